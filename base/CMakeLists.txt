@@ -1,4 +1,4 @@
-pgquorum_pure_library(pgquorum_base check.cpp crc32c.cpp)
+pgquorum_pure_library(pgquorum_base check.cpp crc32c.cpp status.cpp)
 pgquorum_pure_library(pgquorum_base_storage storage/block_tail.cpp storage/file.cpp storage/large_memory.cpp storage/log_record.cpp storage/posix_file.cpp LIBS pgquorum_base)
 # The file system that loses power: for tests and simulators only.
 pgquorum_pure_library(pgquorum_base_storage_testing storage/memory_file.cpp LIBS pgquorum_base_storage)

@@ -4,6 +4,7 @@
 // (extension/pg) can raise it unchanged. SQLSTATE constants are generated from registry/sqlstates/.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -13,54 +14,51 @@
 
 namespace pgquorum {
 
+// One pointer, and null for success: what does not fail costs nothing to return, move or destroy.
 class [[nodiscard]] Status {
  public:
   Status() = default;  // success
+  Status(const Status& other) : error_(other.ok() ? nullptr : other.CopyOfError()) {}
+  Status& operator=(const Status& other) { return *this = Status(other); }
+  Status(Status&&) = default;
+  Status& operator=(Status&&) = default;
 
   static Status Ok() { return Status(); }
 
   // `sqlstate` has exactly five characters; `message` follows PostgreSQL's error style guide
   // (lower case first letter, no full stop).
-  static Status Error(std::string_view sqlstate, std::string message) {
-    PGQUORUM_CHECK(sqlstate.size() == 5);
-    Status s;
-    s.sqlstate_ = sqlstate;
-    s.message_ = std::move(message);
-    return s;
-  }
+  static Status Error(std::string_view sqlstate, std::string message);
 
-  Status&& WithDetail(std::string detail) && {
-    detail_ = std::move(detail);
-    return std::move(*this);
-  }
-  Status&& WithHint(std::string hint) && {
-    hint_ = std::move(hint);
-    return std::move(*this);
-  }
+  // A success stays what it is.
+  Status&& WithDetail(std::string detail) &&;
+  Status&& WithHint(std::string hint) &&;
 
-  bool ok() const { return sqlstate_.empty(); }
-  const std::string& sqlstate() const { return sqlstate_; }
-  const std::string& message() const { return message_; }
-  const std::string& detail() const { return detail_; }
-  const std::string& hint() const { return hint_; }
+  bool ok() const { return error_ == nullptr; }
+  // Empty for a success.
+  const std::string& sqlstate() const { return texts().sqlstate; }
+  const std::string& message() const { return texts().message; }
+  const std::string& detail() const { return texts().detail; }
+  const std::string& hint() const { return texts().hint; }
 
   // One line for logs: "SQLSTATE: message (detail)".
-  std::string ToString() const {
-    if (ok()) {
-      return "ok";
-    }
-    std::string text = sqlstate_ + ": " + message_;
-    if (!detail_.empty()) {
-      text += " (" + detail_ + ")";
-    }
-    return text;
-  }
+  std::string ToString() const;
 
  private:
-  std::string sqlstate_;
-  std::string message_;
-  std::string detail_;
-  std::string hint_;
+  struct Texts {
+    std::string sqlstate;
+    std::string message;
+    std::string detail;
+    std::string hint;
+  };
+  // Not inline: every scope that holds a Status would else carry the destructors of four strings.
+  struct Delete {
+    void operator()(Texts* texts) const;
+  };
+
+  const Texts& texts() const;
+  Texts* CopyOfError() const;
+
+  std::unique_ptr<Texts, Delete> error_;
 };
 
 template <typename T>
