@@ -297,7 +297,8 @@ class Sites(StockCluster):
 
     def settle(self, *tables, timeout=60):
         """Everything that was committed anywhere has been applied everywhere; the tables are then compared."""
-        ends = {name: self.value("SELECT pg_current_wal_flush_lsn()::text", node=name) for name in self.names()}
+        # Not the flush position: a commit with synchronous_commit = off can lie behind it.
+        ends = {name: self.value("SELECT pgquorum_internal.wal_barrier()::text", node=name) for name in self.names()}
 
         def acknowledged(name):
             return self.value("SELECT bool_and(acknowledged_lsn >= %s::pg_lsn) FROM system.replication_peers",
