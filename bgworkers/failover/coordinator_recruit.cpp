@@ -52,6 +52,19 @@ Position Needed(const CoordinatorInputs& in, const NodeReport& report) {
   return enough ? std::min(needed, *enough) : needed;
 }
 
+// Members that answer, but cannot pledge before a repair, which needs a primary to copy from.
+std::vector<NodeId> AwaitingASource(const CoordinatorInputs& in) {
+  std::vector<NodeId> nodes;
+  for (const auto& [id, member] : in.cluster.members()) {
+    const NodeReport* report = FreshReport(in, id);
+    if (in.cluster.MustPledge(id) && report != nullptr && !report->whole &&
+        (report->repair == Repair::kNeedsRewind || report->repair == Repair::kNeedsReclone)) {
+      nodes.push_back(id);
+    }
+  }
+  return nodes;
+}
+
 }  // namespace
 
 void Coordinator::DoRecruit(const In& in, Out& out) {
@@ -262,23 +275,23 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   const Settings& settings = cluster.settings();
   History reach = winner.report->history;
   std::vector<NodeId> voters = {winner.node};
-  std::vector<NodeId> diverged;
+  std::vector<NodeId> to_repair = AwaitingASource(in);  // the last choice first
   for (const Recruit& r : recruits) {
     if (r.node == winner.node || !r.alive || r.report->repair != Repair::kNone) {
       continue;
     }
     const History& theirs = r.report->history;
     bool fits = reach.Compatible(theirs) && reach.Contains({theirs.timeline, theirs.end});
-    (fits ? voters : diverged).push_back(r.node);
+    (fits ? voters : to_repair).push_back(r.node);
   }
-  // A diverged recruit must be rewound before it can acknowledge: only when nobody else is there.
+  // Who must be repaired before it can acknowledge is taken only when nobody else is there.
   uint32_t floor = cluster.recruiting()->accept_loss ? 0 : cluster.MinAcks();
-  if (voters.size() - 1 < floor && !diverged.empty() && AwaitsOthers(in, recruits, out)) {
+  if (voters.size() - 1 < floor && !to_repair.empty() && AwaitsOthers(in, recruits, out)) {
     return;
   }
-  while (voters.size() - 1 < floor && !diverged.empty()) {
-    voters.push_back(diverged.back());
-    diverged.pop_back();
+  while (voters.size() - 1 < floor && !to_repair.empty()) {
+    voters.push_back(to_repair.back());
+    to_repair.pop_back();
   }
   std::sort(voters.begin(), voters.end());
   uint32_t n = cluster.WantedAcks(voters.size());

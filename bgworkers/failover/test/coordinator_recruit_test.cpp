@@ -144,6 +144,25 @@ TEST(Coordinator, WhoOnlyRestartsIsWaitedForBeforeADivergedNodeIsTaken) {
   EXPECT_EQ(b.Proposed<Appoint>()->voters, (std::vector<NodeId>{kB, kC}));
 }
 
+// Without a second voter no primary, and without a primary no repair.
+TEST(Coordinator, ANodeThatCannotPledgeIsTakenWhenNobodyElseCanAcknowledge) {
+  Bench b;
+  b.log.RevokeIt();
+  b.Kill(kC);
+  NodeReport restored = b.Normal(kB);
+  restored.repair = Repair::kNeedsReclone;
+  for (int look = 0; look < 2; ++look) {
+    EXPECT_EQ(b.Proposed<Appoint>(), nullptr);  // C may only be restarting
+    b.now += 1000 * kMs;
+    b.Pledge(kA, {Timeline(2), Lsn(500)});
+    b.Report(restored);
+    b.Step();
+  }
+  ASSERT_NE(b.Proposed<Appoint>(), nullptr) << b.out.waiting_for;
+  EXPECT_EQ(b.Proposed<Appoint>()->node, kA);
+  EXPECT_EQ(b.Proposed<Appoint>()->voters, (std::vector<NodeId>{kA, kB}));
+}
+
 // The only node with the last acknowledgement was promoted by hand: that tail does not count, and
 // stays below the next timeline, unless another node was assigned its id.
 TEST(Coordinator, TailBegunByHandStaysBelowTheNextTimeline) {
