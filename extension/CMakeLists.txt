@@ -14,9 +14,9 @@ pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_bas
 pgquorum_test(shared_state_test test/shared_state_test.cpp LIBS pgquorum_base)
 
 if(NOT PGQUORUM_PURE_ONLY)
-  # Access to shared memory, linked into both modules.
+  # Access to shared memory and WAL files, linked into both modules.
   set(SHMEM_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/shmem.cpp ${CMAKE_CURRENT_SOURCE_DIR}/request_queue.cpp
-      ${CMAKE_CURRENT_SOURCE_DIR}/pg/guard.cpp)
+      ${CMAKE_CURRENT_SOURCE_DIR}/pg/guard.cpp ${CMAKE_CURRENT_SOURCE_DIR}/pg/wal_files.cpp)
   add_library(pgquorum_shmem STATIC ${SHMEM_SOURCES})
   pgquorum_pg_common(pgquorum_shmem)
   target_link_libraries(pgquorum_shmem PUBLIC pgquorum_base)

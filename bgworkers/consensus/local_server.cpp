@@ -85,40 +85,34 @@ Status LocalServer::Open() {
   // A repair that failed at this start, and left the directory as it was, is over: from now on this
   // node may acknowledge, and a later start must not give up what it has acknowledged. Where it is
   // still needed, it is ordered again.
-  if (Status withdrawn =
-          identity::RemoveFileDurably(paths_.state_directory + "/" + identity::kIntentFile);
-      !withdrawn.ok()) {
-    facts_.quarantine = withdrawn.message();
-    return withdrawn;
+  Status status = identity::RemoveFileDurably(paths_.state_directory + "/" + identity::kIntentFile);
+  if (status.ok() && boot.mode == shared::Mode::kMember) {
+    status = ReadStateFiles();
   }
-  facts_.ordered_timeline = failover::Timeline();
-  if (Status marked = boot.mode == shared::Mode::kMember ? mark_.Open() : Status::Ok();
-      !marked.ok()) {
-    facts_.quarantine = marked.message();
+  if (!status.ok()) {
+    facts_.quarantine = status.message();
+  }
+  return status;
+}
+
+Status LocalServer::ReadStateFiles() {
+  if (Status marked = mark_.Open(); !marked.ok()) {
     return marked;
   }
-  Result<std::optional<std::string>> content = pledge_file_.Read();
-  if (!content.ok()) {
-    facts_.quarantine = content.status().message();
-    return content.status();
+  Result<identity::Timelines> timelines = identity::Load<identity::Timelines>(TimelinesFile());
+  if (!timelines.ok()) {
+    return timelines.status();
   }
-  if (content.value()) {
-    ByteReader in(*content.value());
-    facts_.pledge_epoch.number = in.U64();
-    facts_.pledge_epoch.generation = in.U64();
-    facts_.foreign_timeline = failover::Timeline(in.U32());
-    facts_.ordered_timeline = failover::Timeline(in.U32());
-    if (!in.Finished()) {
-      facts_.quarantine = "the pledge file holds no pledge";
-      return Status::Error("XX001", facts_.quarantine);
-    }
+  timelines_ = timelines.value();
+  facts_.foreign_timeline = failover::Timeline(timelines_.foreign);
+  Result<std::optional<std::string>> pledge = pledge_file_.Read();
+  if (!pledge.ok() || !pledge.value()) {
+    return pledge.status();
   }
-  bool repaired = boot.intent_outcome == shared::IntentOutcome::kRewound ||
-                  boot.intent_outcome == shared::IntentOutcome::kRecloned;
-  if (repaired && facts_.foreign_timeline) {
-    return SavePledge(facts_.pledge_epoch, facts_.ordered_timeline, failover::Timeline());
-  }
-  return Status::Ok();
+  ByteReader in(*pledge.value());
+  facts_.pledge_epoch.number = in.U64();
+  facts_.pledge_epoch.generation = in.U64();
+  return in.ok() ? Status::Ok() : Status::Error("XX001", "the pledge file holds no pledge");
 }
 
 const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
@@ -268,7 +262,9 @@ void LocalServer::RefreshMark(const PostgresFacts& pg, TimeNs now) {
                            failover::ToString(mark_.position()).c_str())));
     }
   }
-  if (!facts_.restored) {
+  // The next boot believes that the cluster began the mark's timeline.
+  const bool by_hand = !pg.in_recovery && pg.history.timeline.value() != timelines_.ordered;
+  if (!facts_.restored && !by_hand) {
     mark_.Note(surviving_.Look(facts_.history, pg.insert, pg.flush), now);
   }
   if (Status failed = mark_.TakeError(); !failed.ok()) {

@@ -24,6 +24,7 @@
 #include "bgworkers/failover/cluster_state.h"
 #include "bgworkers/failover/facts.h"
 #include "extension/identity/identity.h"
+#include "extension/identity/timelines.h"
 
 namespace pgquorum::consensus {
 
@@ -35,7 +36,7 @@ class LocalServer {
   };
   LocalServer(Paths paths, const identity::NodeIdentity& identity, bool tls);
 
-  // Reads the pledge and the mark; a damaged one quarantines the node.
+  // Reads pledge, mark and timelines; a damaged one quarantines the node.
   Status Open();
 
   // What is, read anew. `cluster` only turns member ids into addresses and names.
@@ -89,6 +90,11 @@ class LocalServer {
     bool confirmed = false;
   };
 
+  Status ReadStateFiles();
+  std::string TimelinesFile() const {
+    return paths_.state_directory + "/" + identity::kTimelinesFile;
+  }
+
   void RefreshRole(const PostgresFacts& pg);
   void RestartLostReplay(const PostgresFacts& pg);
   void RefreshReplay(const PostgresFacts& pg);
@@ -116,13 +122,10 @@ class LocalServer {
   Status Do(const failover::DemoteRestart& a, const failover::ClusterState& cluster);
   Status Do(const failover::Rewind& a, const failover::ClusterState& cluster);
   Status Do(const failover::Reclone& a, const failover::ClusterState& cluster);
-  Status Do(const failover::MarkForeignTimeline& a, const failover::ClusterState& cluster);
   Status Do(const failover::AcceptDataDirectory& a, const failover::ClusterState& cluster);
 
   Status PutGate(const failover::Rule& rule);
   Status ApplySettings();
-  Status SavePledge(failover::Epoch epoch, std::optional<failover::Timeline> ordered,
-                    failover::Timeline foreign);
   Status Restart(const std::string& reason, StopMode mode = StopMode::kImmediate);
   Status Repair(identity::Intent::Kind kind, failover::NodeId source, failover::Epoch epoch,
                 const failover::ClusterState& cluster);
@@ -138,6 +141,7 @@ class LocalServer {
   PostgresSettings settings_;
   PledgeFile pledge_file_;
   MarkKeeper mark_;
+  identity::Timelines timelines_;
   SurvivingPosition surviving_;
   Promotion promotion_;
   ReplayEndDetector replay_end_;

@@ -109,25 +109,12 @@ Status LocalServer::Do(const failover::SettleReplay&, const ClusterState&) {
 }
 
 Status LocalServer::Do(const failover::WritePledge& a, const ClusterState&) {
-  return SavePledge(a.epoch, facts_.ordered_timeline, facts_.foreign_timeline);
-}
-
-Status LocalServer::Do(const failover::MarkForeignTimeline& a, const ClusterState&) {
-  return SavePledge(facts_.pledge_epoch, facts_.ordered_timeline, a.timeline);
-}
-
-Status LocalServer::SavePledge(Epoch epoch, std::optional<failover::Timeline> ordered,
-                               failover::Timeline foreign) {
   ByteWriter out;
-  out.U64(epoch.number);
-  out.U64(epoch.generation);
-  out.U32(foreign.value());
-  out.U32(ordered.value_or(failover::Timeline()).value());
+  out.U64(a.epoch.number);
+  out.U64(a.epoch.generation);
   Status written = pledge_file_.Write(out.data());
   if (written.ok()) {
-    facts_.pledge_epoch = epoch;
-    facts_.ordered_timeline = ordered;
-    facts_.foreign_timeline = foreign;
+    facts_.pledge_epoch = a.epoch;
   }
   return written;
 }
@@ -184,10 +171,13 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState&) {
     return Status::Ok();
   }
   // Durable before the promotion: what began this timeline was an order, not somebody's hand.
-  Status recorded = SavePledge(facts_.pledge_epoch, a.timeline, failover::Timeline());
-  if (!recorded.ok()) {
+  identity::Timelines next = timelines_;
+  next.Order(a.timeline.value());
+  if (Status recorded = identity::Save(TimelinesFile(), next); !recorded.ok()) {
     return recorded;
   }
+  timelines_ = next;
+  facts_.foreign_timeline = failover::Timeline();
   promotion_ = Promotion();
   Status begun = promotion_.Begin(facts_.history.timeline, a.timeline);
   WakeReplay();

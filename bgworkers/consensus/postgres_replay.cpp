@@ -1,6 +1,5 @@
 #include "bgworkers/consensus/postgres_replay.h"
 
-#include <fcntl.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -11,6 +10,7 @@
 
 #include "bgworkers/consensus/postgres_guard.h"
 #include "bgworkers/consensus/postgres_timeline.h"
+#include "extension/pg/wal_files.h"
 #include "sqlstates.h"
 
 extern "C" {
@@ -65,50 +65,6 @@ std::vector<TimelineSwitch> ReadableTimelines(const History& own) {
   return chain;
 }
 
-// Page source of an XLogReader over pg_wal. Plain memory: it lives across PostgreSQL calls that may
-// raise.
-struct PageSource {
-  const TimelineSwitch* chain;  // oldest first
-  std::size_t chain_size;
-  int fd;
-  XLogSegNo segment;
-};
-
-void OpenSegment(PageSource* source, XLogSegNo segment) {
-  if (source->fd >= 0) {
-    close(source->fd);
-  }
-  source->fd = -1;
-  source->segment = segment;
-  // The newest timeline that has the segment, as the startup process chooses.
-  for (std::size_t i = source->chain_size; i-- > 0 && source->fd < 0;) {
-    if (i > 0) {
-      const XLogRecPtr begin = source->chain[i - 1].end.value();
-      if (segment < begin / static_cast<uint64_t>(wal_segment_size)) {
-        continue;  // this timeline began later
-      }
-    }
-    char path[MAXPGPATH];
-    XLogFilePath(path, source->chain[i].timeline.value(), segment, wal_segment_size);
-    source->fd = open(path, O_RDONLY | O_CLOEXEC);
-  }
-}
-
-int ReadPage(XLogReaderState* reader, XLogRecPtr page, int, XLogRecPtr, char* buffer) {
-  PageSource* source = static_cast<PageSource*>(reader->private_data);
-  const uint64_t size = static_cast<uint64_t>(wal_segment_size);
-  if (source->fd < 0 || source->segment != page / size) {
-    OpenSegment(source, page / size);
-  }
-  if (source->fd < 0) {
-    return -1;
-  }
-  const ssize_t n = pread(source->fd, buffer, XLOG_BLCKSZ, static_cast<off_t>(page % size));
-  return n == XLOG_BLCKSZ ? XLOG_BLCKSZ : -1;
-}
-
-void CloseNothing(XLogReaderState*) {}
-
 bool HasRecordAt(XLogReaderState* reader, XLogRecPtr at) {
   char* error = nullptr;
   XLogBeginRead(reader, at);
@@ -135,25 +91,10 @@ bool RecordFollows(XLogReaderState* reader, XLogRecPtr from) {
 
 Result<bool> WalRecordFollows(const History& history, Lsn from) {
   const std::vector<TimelineSwitch> chain = ReadableTimelines(history);
-  PageSource source{chain.data(), chain.size(), -1, 0};
-  static XLogReaderRoutine routine = [] {
-    XLogReaderRoutine r{};
-    r.page_read = ReadPage;
-    r.segment_close = CloseNothing;
-    return r;
-  }();
+  pg::WalFiles files(chain);
   bool follows = false;
-  Status status = Guarded("could not read the WAL files", [&] {
-    XLogReaderState* reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, &source);
-    if (reader == nullptr) {
-      ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-    }
-    follows = RecordFollows(reader, from.value());
-    XLogReaderFree(reader);
-  });
-  if (source.fd >= 0) {
-    close(source.fd);
-  }
+  Status status = Guarded("could not read the WAL files",
+                          [&] { follows = RecordFollows(files.reader(), from.value()); });
   if (!status.ok()) {
     return status;
   }

@@ -20,6 +20,9 @@ Fit Compare(const LocalFacts& facts, const NodeReport* primary) {
   if (facts.foreign_timeline && theirs.EndOf(facts.foreign_timeline)) {
     return Fit::kIncompatible;  // begun by hand here, assigned there
   }
+  if (facts.foreign_timeline > facts.history.timeline) {
+    return Fit::kIncompatible;  // files of that timeline, but no WAL that a rewind would notice
+  }
   if (!theirs.Compatible(facts.history)) {
     return Fit::kIncompatible;
   }
@@ -72,7 +75,7 @@ std::string Agent::DumpTransitions() {
 
 Position EffectivePosition(const ClusterState& cluster, const LocalFacts& facts) {
   History history = facts.history;
-  while (facts.foreign_timeline && history.EndOf(facts.foreign_timeline) &&
+  while (facts.foreign_timeline && history.timeline >= facts.foreign_timeline &&
          !history.ancestors.empty()) {
     history.timeline = history.ancestors.back().timeline;
     history.end = history.ancestors.back().end;

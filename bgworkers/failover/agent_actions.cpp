@@ -244,14 +244,6 @@ void Agent::ActLeaving(const Context& c, Out& out) {
     return;
   }
   WantAdmission(c.facts, Admission::kAdministrators, out);
-  bool by_hand = c.facts.ordered_timeline
-                     ? *c.facts.ordered_timeline != c.facts.history.timeline
-                     : c.current && !c.cluster.IsAssigned(c.facts.history.timeline);
-  by_hand = by_hand && c.facts.pg == PgState::kPrimary;
-  if (by_hand && !c.facts.history.EndOf(c.facts.foreign_timeline)) {
-    out.push_back(MarkForeignTimeline{c.facts.history.timeline});
-    return;  // durable first
-  }
   out.push_back(DemoteRestart{});
 }
 

@@ -37,9 +37,6 @@ struct ActionPrinter {
   std::string operator()(const DemoteRestart&) const { return "restart as standby"; }
   std::string operator()(const Rewind& a) const { return "rewind from " + IdText(a.source); }
   std::string operator()(const Reclone& a) const { return "re-clone from " + IdText(a.source); }
-  std::string operator()(const MarkForeignTimeline& a) const {
-    return "mark t" + IdText(a.timeline) + " as begun by hand";
-  }
   std::string operator()(const AcceptDataDirectory&) const { return "accept data directory"; }
 };
 

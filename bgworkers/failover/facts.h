@@ -85,13 +85,9 @@ struct LocalFacts {
   bool repair_running = false;
   bool repair_interrupted = false;  // half-rewound or half-cloned: must never serve
   uint32_t repair_attempts = 0;     // failed rewinds in a row since the last success
-  // The newest timeline that a Promote action made this node begin; durable before the promotion,
-  // zero when there was none yet. Tells an ordered promotion from one by hand even when the applied
-  // state is old. Without a value (not recorded) only the applied state is asked.
-  std::optional<Timeline> ordered_timeline;
-  // The oldest timeline of this history that was begun here without an appointment (promoted by
-  // hand); durable, cleared by a rewind or re-clone, and by Promote: the assigned timeline takes in
-  // what lies below it.
+  // From this timeline on the WAL was begun here without an appointment (promoted by hand). Judged
+  // at each boot (extension/identity/timelines.h); cleared by a rewind or re-clone, and by Promote:
+  // the assigned timeline takes in what lies below it.
   Timeline foreign_timeline;
   // The data directory is not the one that this node left: a backup_label, a copy from before the
   // last start, or WAL that ends below the state directory's mark. The last shows at the end of
@@ -165,9 +161,8 @@ struct SetSyncList {
   bool operator==(const SetSyncList&) const = default;
 };
 // pg must show kPromoting (or kPrimary) from the moment this was carried out.
-// Records the timeline durably (LocalFacts::ordered_timeline; foreign_timeline is none from then
-// on), then places the empty .history files
-// below `timeline`, promotes, removes them. Facts: pg, history.
+// Records the order durably (foreign_timeline is none from then on), then places the empty .history
+// files below `timeline` and promotes. Facts: pg, history.
 struct Promote {
   Timeline timeline;
   bool operator==(const Promote&) const = default;
@@ -204,11 +199,6 @@ struct Reclone {
   Epoch epoch;
   bool operator==(const Reclone&) const = default;
 };
-// The node was promoted by hand to `timeline`: remember it. Fact: foreign_timeline.
-struct MarkForeignTimeline {
-  Timeline timeline;
-  bool operator==(const MarkForeignTimeline&) const = default;
-};
 // The restored data directory is this node's own from now on. Fact: restored.
 struct AcceptDataDirectory {
   bool operator==(const AcceptDataDirectory&) const = default;
@@ -217,7 +207,7 @@ struct AcceptDataDirectory {
 using Action =
     std::variant<CloseGate, OpenGate, Admit, ClearUpstream, StopReceiver, SettleReplay, WritePledge,
                  SetUpstream, SetSyncList, Promote, WriteMarker, NudgeStandbys, Checkpoint,
-                 DemoteRestart, Rewind, Reclone, MarkForeignTimeline, AcceptDataDirectory>;
+                 DemoteRestart, Rewind, Reclone, AcceptDataDirectory>;
 std::string ToString(const Action& action);
 
 // The application_name of a standby: "node2.t7". It takes this name only when its position lies in

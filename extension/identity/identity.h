@@ -10,6 +10,7 @@
 //                                          result
 //   STATE/demote             DemoteOrder   the worker asks the postmaster to restart in place
 //   STATE/mark             Mark          mark.h; with DATA/pgquorum.starts
+//   STATE/timelines        Timelines     timelines.h
 //   STATE/conf/              this node's own configuration files
 //   STATE/lock               flock of the running server: one server a state directory
 //
@@ -17,8 +18,10 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/status.h"
@@ -139,6 +142,19 @@ Result<T> Load(const std::string& path) {
         .WithHint(error.hint());
   }
   return value;
+}
+
+// An absent file is an answer.
+template <typename T>
+Result<std::optional<T>> LoadIfThere(const std::string& path) {
+  if (!FileExists(path)) {
+    return std::optional<T>();
+  }
+  Result<T> loaded = Load<T>(path);
+  if (!loaded.ok()) {
+    return loaded.status();
+  }
+  return std::optional<T>(std::move(loaded).value());
 }
 
 template <typename T>

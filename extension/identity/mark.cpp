@@ -13,19 +13,6 @@ namespace {
 
 constexpr uint32_t kMarkVersion = 1;
 
-// An absent file is an answer.
-template <typename T>
-Result<std::optional<T>> LoadIfThere(const std::string& path) {
-  if (!FileExists(path)) {
-    return std::optional<T>();
-  }
-  Result<T> loaded = Load<T>(path);
-  if (!loaded.ok()) {
-    return loaded.status();
-  }
-  return std::optional<T>(std::move(loaded).value());
-}
-
 }  // namespace
 
 std::string Mark::Format() const {

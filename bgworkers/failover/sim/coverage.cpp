@@ -35,6 +35,7 @@ constexpr const char* kNames[] = {
     "switchover-interrupted",
     "diverged-pointed",
     "old-backup-pointed",
+    "foreign-timeline-found",
     "revoke-heartbeats-missed",
     "revoke-postmaster-gone",
     "revoke-wal-not-writable",
@@ -78,6 +79,7 @@ constexpr const char* kNames[] = {
     "foreign-tail",
     "force-quorum",
     "old-backup",
+    "timeline-twice",
 };
 static_assert(std::size(kNames) == static_cast<std::size_t>(Point::kCount));
 

@@ -38,6 +38,7 @@ enum class Point : std::size_t {
   kSwitchoverInterrupted,
   kDivergedPointed,  // at the primary, by hand
   kOldBackupPointed,
+  kForeignTimelineFound,
   kRevokeHeartbeatsMissed,
   kRevokePostmasterGone,
   kRevokeWalNotWritable,
@@ -82,6 +83,7 @@ enum class Point : std::size_t {
   kForeignTail,
   kForceQuorum,
   kOldBackup,
+  kTimelineTwice,
   kCount,
 };
 

@@ -135,10 +135,6 @@ void World::Do(Node& node, const Reclone& a) {
   After(1 * kMs, node, Domain::kPg, [this, &node, a] { PgRepair(node, a.source, false); });
 }
 
-void World::Do(Node& node, const MarkForeignTimeline& a) {
-  node.foreign = bugs_.foreign_forgotten ? Timeline() : a.timeline;
-}
-
 void World::Do(Node& node, const AcceptDataDirectory&) {
   node.restored = false;
 }

@@ -101,6 +101,11 @@ void World::PlanChaos() {
     AfterWorld(long_story ? 500 * kMs : Ms(500, 6000),
                [this, back] { Carry(Faults()[Faults().size() - 1 - back]); });
   }
+  if (seed_ % 20 == 3) {
+    AfterWorld(Ms(100, 5000), [this] {
+      Carry(Fault{Point::kTimelineTwice, 0, &World::FaultTimelineTwice});
+    });
+  }
   if (rng_.Chance(1, 4)) {
     SetForAll("pgquorum.demote_timeout", "1500");
   }

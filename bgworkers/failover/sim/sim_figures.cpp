@@ -19,9 +19,10 @@ void World::DefaultSettings() {
   }
 }
 
-// Nobody is stopped any more, and everybody is back.
+// Nobody is stopped any more, everybody is back, and no slow link still delivers: heartbeats of
+// seconds ago would keep a leader alive that is gone.
 bool World::Calm() {
-  TimeNs until = now_;
+  TimeNs until = std::max(now_, last_slow_arrival_);
   for (const Node& node : nodes_) {
     until = std::max({until, node.worker_paused_until, node.pg_paused_until});
   }

@@ -3,6 +3,7 @@
 // in the synchronous list, receive position lost by a restart, rewind that trusts the source's
 // checkpoint).
 #include <algorithm>
+#include <utility>
 
 #include "bgworkers/failover/bug.h"
 #include "bgworkers/failover/sim/world.h"
@@ -88,12 +89,24 @@ void World::PgStop(Node& node) {
   pg.senders.clear();
 }
 
+// What the postmaster does before recovery begins.
+void World::JudgeLastLife(Node& node) {
+  Timeline wrote_on = std::exchange(node.pg.wrote_on, Timeline());
+  identity::LastLife life{.newest = node.pg.wal.back().timeline.value(),
+                          .wrote_on = wrote_on.value(),
+                          .standby_signal = !wrote_on};
+  if (!bugs_.foreign_forgotten && node.timelines.Judge(life) == identity::Origin::kByHand) {
+    coverage_.Hit(Point::kForeignTimelineFound);
+  }
+}
+
 void World::PgStart(Node& node, TimeNs delay) {
   if (node.left) {
     return;
   }
   node.pg.state = PgState::kStarting;
   node.pg.boot = BootId(++unique_);
+  JudgeLastLife(node);
   After(delay, node, Domain::kPg, [this, &node] {
     Pg& pg = node.pg;
     pg.state = PgState::kStandby;
@@ -368,8 +381,7 @@ void World::PgPromote(Node& node, Timeline timeline, bool by_hand) {
       return;  // the action failed; it is repeated
     }
     CheckPromotion(node, timeline);
-    node.ordered = timeline;
-    node.foreign = Timeline();
+    node.timelines.Order(timeline.value());
   }
   PgDisconnect(node);
   pg.state = PgState::kPromoting;
@@ -379,6 +391,7 @@ void World::PgPromote(Node& node, Timeline timeline, bool by_hand) {
           PgWrite(node, 0);  // the end of recovery
           node.pg.wal.back().timeline = by_hand || timeline <= last ? last + 1 : timeline;
           node.pg.state = PgState::kPrimary;
+          node.pg.wrote_on = node.pg.wal.back().timeline;
           PgFlush(node);
           PumpSoon(node);
         });
@@ -389,7 +402,7 @@ void World::PgRepair(Node& node, NodeId source, bool rewind) {
     return;
   }
   coverage_.Hit(rewind ? Point::kRewind : Point::kReclone);
-  if (!node.repair_interrupted && !node.foreign) {
+  if (!node.repair_interrupted && node.timelines.foreign == 0) {
     node.pg.backup = node.pg.wal;
   }
   PgStop(node);
@@ -437,7 +450,7 @@ void World::PgRepairEnd(Node& node, NodeId source_id, bool rewind) {
     }
     node.repair_interrupted = false;
     node.repair_attempts = 0;
-    node.foreign = Timeline();
+    node.timelines = {};
     node.restored = false;
   }
   node.repair_running = false;

@@ -306,7 +306,7 @@ bool World::FaultForeignTail(Node&, Node&) {
   InChaos(Ms(150, 400), [this, &holder] { PromoteByHand(holder, 400 * kMs); });
   // Once it is back it knows of no primary from which it differs.
   Once(
-      2000 * kMs, [&holder] { return holder.foreign && !holder.up; },
+      2000 * kMs, [&holder] { return holder.pg.wrote_on && !holder.up; },
       [this, primary] { KillNode(*primary, Ms(500, 2500)); });
   auto joined = [this, epoch] {
     return global_.highest_epoch() != epoch && SettledPrimary() != nullptr && AllJoined();
@@ -319,6 +319,27 @@ bool World::FaultForeignTail(Node&, Node&) {
     }
     KeepUp(next, *left[rng_.Below(left.size())]);
     InChaos(Ms(200, 600), [this, &next] { KillNode(next, Ms(2000, 5000)); });
+  });
+  return true;
+}
+
+// A standby is promoted by hand and dies before its worker has noticed. The others give the same id
+// to their next primary, which dies when that standby is back.
+bool World::FaultTimelineTwice(Node&, Node& twin) {
+  if (SettledPrimary() == nullptr || twin.witness || twin.pg.state != PgState::kStandby) {
+    return false;
+  }
+  PromoteByHand(twin, 400 * kMs);
+  RequestVerb(true, false);
+  InChaos(350 * kMs, [this, &twin] {
+    if (twin.pg.state == PgState::kPrimary) {
+      PgWrite(twin, 0);  // a vacuum needs no open gate
+      twin.pg.wal.back().end += 100'000;
+      PgFlush(twin);
+    }
+    TimeNs down = Ms(1500, 3000);
+    KillNode(twin, down);
+    InChaos(down + Ms(0, 600), [this] { KillNode(At(global_.appointment().node), Ms(300, 3000)); });
   });
   return true;
 }

@@ -146,8 +146,7 @@ LocalFacts World::Facts(Node& node) {
   f.repair_running = node.repair_running;
   f.repair_interrupted = node.repair_interrupted;
   f.repair_attempts = node.repair_attempts;
-  f.foreign_timeline = node.foreign;
-  f.ordered_timeline = node.ordered;
+  f.foreign_timeline = Timeline(node.timelines.foreign);
   node.mark_compared = node.mark_compared || f.replay_settled;
   f.restored = node.restored && node.mark_compared && !bugs_.no_mark;
   f.wal_writable = !pg.disk_full;

@@ -80,6 +80,7 @@ TimeNs World::Latency(const Node& from, const Node& to) {
   auto slow = slow_.find({from.id.value(), to.id.value()});
   if (slow != slow_.end() && slow->second.second > now_) {
     latency += static_cast<TimeNs>(rng_.Below(static_cast<uint64_t>(slow->second.first)));
+    last_slow_arrival_ = std::max(last_slow_arrival_, now_ + latency);
   }
   return latency;
 }

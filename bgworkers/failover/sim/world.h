@@ -22,6 +22,7 @@
 #include "bgworkers/failover/coordinator.h"
 #include "bgworkers/failover/lease.h"
 #include "bgworkers/failover/sim/coverage.h"
+#include "extension/identity/timelines.h"
 #include "raftlog/core.h"
 #include "raftlog/test/model_disk.h"
 
@@ -69,6 +70,7 @@ struct Pg {
   std::size_t durable = 0;   // records
   std::size_t replayed = 0;  // records; a primary has all of them
   uint64_t boot_end = 0;
+  Timeline wrote_on;  // what the control file says from a promotion to the next start
   // Standby.
   NodeId upstream;
   Timeline upstream_timeline;
@@ -136,8 +138,7 @@ struct Node {
   bool repair_running = false;
   bool restored = false;
   bool mark_compared = false;  // in this start: from then on a restored directory is known as one
-  Timeline foreign;
-  Timeline ordered;
+  identity::Timelines timelines;
   std::string quarantine;
   // Worker.
   std::shared_ptr<const ClusterState> cluster;  // what the policies look at
@@ -221,6 +222,7 @@ class World {
   // sim_pg.cpp
   void PgStop(Node& node);
   void PgStart(Node& node, TimeNs delay);
+  void JudgeLastLife(Node& node);
   void PgCrash(Node& node, TimeNs down);
   History PgHistory(const Node& node) const;
   uint64_t PgEnd(const Node& node) const;
@@ -266,7 +268,6 @@ class World {
   void Do(Node& node, const DemoteRestart& a);
   void Do(Node& node, const Rewind& a);
   void Do(Node& node, const Reclone& a);
-  void Do(Node& node, const MarkForeignTimeline& a);
   void Do(Node& node, const AcceptDataDirectory& a);
 
   void SendReport(Node& node);
@@ -341,6 +342,7 @@ class World {
   bool FaultFrozenCandidate(Node& node, Node& other);
   bool FaultAllDiverged(Node& node, Node& other);
   bool FaultForeignTail(Node& node, Node& other);
+  bool FaultTimelineTwice(Node& node, Node& other);
   bool FaultOldBackup(Node& node, Node& other);
 
   // sim_force_quorum.cpp
@@ -377,6 +379,7 @@ class World {
   std::map<Link, TimeNs> cuts_;                     // until when
   std::map<uint64_t, TimeNs> raft_port_cut_;        // its worker reaches nobody; PostgreSQL does
   std::map<Link, std::pair<TimeNs, TimeNs>> slow_;  // extra latency, until when
+  TimeNs last_slow_arrival_ = 0;
   std::string violation_;
   bool chaos_ = false;
   bool clients_ = false;

@@ -26,7 +26,6 @@ struct AgentBench {
     facts.history = {{{Timeline(1), Lsn(100)}}, Timeline(2), Lsn(500)};
     facts.boot_end = Lsn(500);
     facts.replay_settled = true;
-    facts.ordered_timeline = Timeline();
   }
   AgentState Step() {
     now += 10 * kMs;
@@ -100,7 +99,6 @@ struct AgentBench {
     ASSERT_EQ(Step(), AgentState::kPromoting);
     ASSERT_TRUE(Wants<Promote>());
     Timeline t = log.state.appointment().timeline;
-    facts.ordered_timeline = t;
     facts.pg = PgState::kPrimary;
     facts.history = {{{Timeline(1), Lsn(100)}, {Timeline(2), Lsn(500)}}, t, Lsn(600)};
     ASSERT_EQ(Step(), AgentState::kMarking);

@@ -226,32 +226,22 @@ TEST(Agent, NeverPromotesBehindTheForkOfItsAppointment) {
   EXPECT_NE(b.agent.detail(), "");
 }
 
-TEST(Agent, PromotionByHandIsMarkedThenDemoted) {
+TEST(Agent, PromotionByHandIsDemoted) {
   Bench b;
   b.facts.pg = PgState::kPrimary;
   b.facts.history.timeline = Timeline(3);
   EXPECT_EQ(b.Step(), AgentState::kDemoting);
-  EXPECT_TRUE(b.Wants<MarkForeignTimeline>());
-  EXPECT_FALSE(b.Wants<DemoteRestart>());  // durable first
-  b.facts.foreign_timeline = Timeline(3);
-  b.Step();
   EXPECT_TRUE(b.Wants<DemoteRestart>());
-  // After a second one the older mark stays: all above it does not count.
-  b.facts.history = {{{Timeline(2), Lsn(500)}, {Timeline(3), Lsn(600)}}, Timeline(4), Lsn(700)};
-  b.Step();
-  EXPECT_FALSE(b.Wants<MarkForeignTimeline>());
 }
 
 TEST(Agent, RestartedWorkerWaitsForTheLogBeforeItJudges) {
   Bench b;
   b.facts.pg = PgState::kPrimary;
   b.facts.history.timeline = Timeline(3);
-  b.facts.ordered_timeline = Timeline(3);
   b.current = false;
   EXPECT_EQ(b.Step(), AgentState::kStarting);
   b.now += 11'000 * kMs;
   EXPECT_EQ(b.Step(), AgentState::kDemoting);
-  EXPECT_FALSE(b.Wants<MarkForeignTimeline>());
 }
 
 TEST(Agent, RestartedWorkerTakesUpItsState) {
@@ -314,6 +304,14 @@ TEST(Agent, RecycledWalNeedsAReclone) {
 TEST(Agent, SameTimelineBegunByHandNeedsAReclone) {
   Bench b;
   b.facts.foreign_timeline = Timeline(2);
+  b.PrimaryReports();
+  EXPECT_EQ(b.Step(), AgentState::kRepairing);
+  EXPECT_EQ(b.out.report.repair, Repair::kNeedsReclone);
+}
+
+TEST(Agent, TimelineBegunByHandWithoutARecordNeedsAReclone) {
+  Bench b;
+  b.facts.foreign_timeline = Timeline(3);
   b.PrimaryReports();
   EXPECT_EQ(b.Step(), AgentState::kRepairing);
   EXPECT_EQ(b.out.report.repair, Repair::kNeedsReclone);

@@ -46,6 +46,8 @@ TEST(FailoverSimulation, SeedsThatFoundAMistake) {
            61209,  // voters refused the lease because of a revoke that had been truncated
            2535,   // a forced quorum followed an appointment in the next entry
            56755,  // rows that no standby had were waited for, on a node that could not lead
+           41369,  // no primary without a second voter, and no repair of one without a primary
+           83701, 84377, 89869,  // a timeline that was begun by hand passed for the cluster's
        }) {
     ASSERT_EQ(World(seed, WorldBugs(), coverage, false).Run(), "")
         << "failover_sim --seed " << seed;

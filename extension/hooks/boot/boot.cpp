@@ -15,6 +15,7 @@ extern "C" {
 #include <string>
 
 #include "extension/guc.h"
+#include "extension/hooks/boot/last_life.h"
 #include "extension/hooks/boot/member.h"
 #include "extension/hooks/boot/reexec.h"
 #include "extension/hooks/boot/repair.h"
@@ -160,11 +161,20 @@ bool MarkedAsRestored(const std::string& state_directory) {
   return !mark.ok() || !mark.value().restored.empty();
 }
 
-void WriteStandbySignal() {
-  Status status = identity::WriteFileDurably(std::string(DataDir) + "/standby.signal", "");
-  if (!status.ok()) {
-    Report(FATAL, status);
+// Recovery begins as a standby's, and finds all the WAL that this node has.
+Status PrepareRecovery() {
+  Status status = RemoveHistoryPlaceholders(DataDir).status();
+  const bool holds_data =
+      g_membership->kind == Membership::Kind::kMember && !g_membership->identity.witness;
+  if (status.ok() && holds_data) {
+    const bool repair_failed = g_boots == 0 && g_outcome == shared::IntentOutcome::kFailed;
+    status = JudgeTimelines(g_membership->marker.state_directory, repair_failed);
   }
+  if (status.ok() && holds_data) {
+    status = CompleteFirstSegments();
+  }
+  return status.ok() ? identity::WriteFileDurably(std::string(DataDir) + "/standby.signal", "")
+                     : status;
 }
 
 // The configuration of a start. Follows nobody, whatever the last life of this node was told.
@@ -341,17 +351,15 @@ bool PrepareStart() {
 }
 
 void InitializeSharedMemory() {
+  const bool standalone = g_membership->kind == Membership::Kind::kStandalone;
+  if (Status prepared = standalone ? Status::Ok() : PrepareRecovery(); !prepared.ok()) {
+    Report(FATAL, prepared);
+  }
   shared::Root* root = shmem::Create(compat::ProcessSlots());
   FillBoot(root->boot);
-  if (g_membership->kind == Membership::Kind::kStandalone) {
-    return;
+  if (!standalone) {
+    SetDemotionBoot(root->boot.boot_id);
   }
-  Result<int> removed = RemoveHistoryPlaceholders(DataDir);
-  if (!removed.ok()) {
-    Report(FATAL, removed.status());
-  }
-  WriteStandbySignal();
-  SetDemotionBoot(root->boot.boot_id);
 }
 
 }  // namespace pgquorum::boot

@@ -18,6 +18,7 @@
 #include "extension/hooks/boot/program.h"
 #include "extension/identity/files.h"
 #include "extension/identity/mark.h"
+#include "extension/identity/timelines.h"
 
 namespace pgquorum::boot {
 
@@ -136,6 +137,9 @@ Repair Finish(const RepairPaths& paths, const Intent& intent) {
   }
   if (status.ok()) {
     status = identity::NoteReplaced(paths.state_directory);
+  }
+  if (status.ok()) {
+    status = identity::RemoveFileDurably(paths.state_directory + "/" + identity::kTimelinesFile);
   }
   if (status.ok()) {
     status = identity::Save(paths.state_directory + "/" + identity::kRepairedFile, intent);
