@@ -255,8 +255,7 @@ SegmentHeader LogStore::HeaderFor(uint64_t sequence) const {
 
 Status LogStore::OpenNewest(uint64_t sequence) {
   Result<std::unique_ptr<File>> file =
-      directory_.fs().Open(JoinPath(directory_.path(), SegmentName(sequence)),
-                           options_.direct ? OpenMode::kDirect : OpenMode::kReadWrite);
+      directory_.fs().Open(JoinPath(directory_.path(), SegmentName(sequence)), options_.mode());
   if (!file.ok()) {
     return file.status();
   }

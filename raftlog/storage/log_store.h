@@ -33,6 +33,7 @@ struct LogStoreOptions {
   // Write past the operating system's cache where the file system can do that, else, and always
   // with false, by write and fdatasync.
   bool direct = true;
+  OpenMode mode() const { return direct ? OpenMode::kDirect : OpenMode::kReadWrite; }
   Status Validate() const;
 };
 

@@ -31,8 +31,8 @@ Status LogStore::Recover() {
   if (!image.ok()) {
     return image.status();
   }
-  Result<std::unique_ptr<SegmentPool>> pool =
-      SegmentPool::Open(fs, directory_.path(), options_.segment_bytes, options_.spare_segments);
+  Result<std::unique_ptr<SegmentPool>> pool = SegmentPool::Open(
+      fs, directory_.path(), options_.segment_bytes, options_.spare_segments, options_.mode());
   if (!pool.ok()) {
     return pool.status();
   }

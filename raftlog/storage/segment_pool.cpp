@@ -15,19 +15,21 @@ constexpr std::string_view kPartialSuffix = ".partial";
 }  // namespace
 
 Result<std::unique_ptr<SegmentPool>> SegmentPool::Open(FileSystem& fs, std::string directory,
-                                                       uint64_t segment_bytes, uint32_t keep) {
+                                                       uint64_t segment_bytes, uint32_t keep,
+                                                       OpenMode mode) {
   Result<std::vector<std::string>> names = fs.List(directory);
   if (!names.ok()) {
     return names.status();
   }
-  std::unique_ptr<SegmentPool> pool(new SegmentPool(fs, std::move(directory), segment_bytes, keep));
+  std::unique_ptr<SegmentPool> pool(
+      new SegmentPool(fs, std::move(directory), segment_bytes, keep, mode));
   for (const std::string& name : names.value()) {
     if (!name.starts_with(kSparePrefix)) {
       continue;
     }
     std::string path = JoinPath(pool->directory_, name);
     bool usable = false;
-    if (!name.ends_with(kPartialSuffix) && pool->spares_.size() < keep) {
+    if (!name.ends_with(kPartialSuffix) && pool->HasRoom()) {
       Result<std::unique_ptr<File>> file = fs.Open(path, OpenMode::kRead);
       if (!file.ok()) {
         return file.status();
@@ -95,8 +97,12 @@ Status SegmentPool::Replenish() {
       return Status::Ok();
     }
     filling_name_ = filling_name_.empty() ? NewSpareName() : filling_name_;
-    Result<std::unique_ptr<File>> file = fs_.Open(
-        JoinPath(directory_, filling_name_ + std::string(kPartialSuffix)), OpenMode::kCreate);
+    const std::string path = JoinPath(directory_, filling_name_ + std::string(kPartialSuffix));
+    Result<std::unique_ptr<File>> file = fs_.Open(path, OpenMode::kCreate);
+    if (file.ok()) {
+      // Zeroes in the operating system's cache would be thrown out again by the commits.
+      file = fs_.Open(path, mode_);
+    }
     if (!file.ok()) {
       return file.status();
     }
@@ -111,11 +117,10 @@ Status SegmentPool::Replenish() {
 }
 
 Status SegmentPool::FillStep() {
-  std::string zeros(std::min(kFillStepBytes, segment_bytes_ - filled_), '\0');
-  Status status = filling_->Write(filled_, zeros);
-  if (status.ok()) {
-    status = filling_->Sync();
-  }
+  // Never written, so it takes no memory.
+  alignas(kDirectBytes) static char untouched[kFillStepBytes];
+  const std::string_view zeros(untouched, std::min(kFillStepBytes, segment_bytes_ - filled_));
+  Status status = filling_->WriteDurably(filled_, zeros);
   filled_ += zeros.size();
   if (!status.ok() || filled_ < segment_bytes_) {
     return status;
@@ -141,7 +146,7 @@ Status SegmentPool::Recycle(const std::string& name, uint64_t bytes) {
   bool wanted;
   {
     std::lock_guard lock(mutex_);
-    wanted = bytes == segment_bytes_ && spares_.size() < keep_;
+    wanted = bytes == segment_bytes_ && HasRoom();
   }
   if (!wanted) {
     return fs_.Remove(JoinPath(directory_, name));

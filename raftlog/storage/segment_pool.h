@@ -15,9 +15,12 @@ namespace pgquorum::raft {
 
 class SegmentPool {
  public:
-  // Picks up the spares that `directory` holds. `keep` of them are made ahead and kept at most.
+  // Picks up the spares that `directory` holds. `keep` of them are made ahead. Twice as many are
+  // kept of those that come back, for they come several at a time: a steady load must not remove
+  // some after each snapshot and fill others before the next. `mode`: how the log is written.
   static Result<std::unique_ptr<SegmentPool>> Open(FileSystem& fs, std::string directory,
-                                                   uint64_t segment_bytes, uint32_t keep);
+                                                   uint64_t segment_bytes, uint32_t keep,
+                                                   OpenMode mode);
 
   // A file named `name`, durably there, of at least `bytes` bytes: a spare where one fits, else a
   // new one (zero-filled on the spot). Its content is zeroes or an earlier segment's records.
@@ -36,16 +39,23 @@ class SegmentPool {
   uint64_t recycled() const;  // segments that came back
 
  private:
-  SegmentPool(FileSystem& fs, std::string directory, uint64_t segment_bytes, uint32_t keep)
-      : fs_(fs), directory_(std::move(directory)), segment_bytes_(segment_bytes), keep_(keep) {}
+  SegmentPool(FileSystem& fs, std::string directory, uint64_t segment_bytes, uint32_t keep,
+              OpenMode mode)
+      : fs_(fs),
+        directory_(std::move(directory)),
+        segment_bytes_(segment_bytes),
+        keep_(keep),
+        mode_(mode) {}
 
   std::string NewSpareName();
+  bool HasRoom() const { return spares_.size() < 2 * keep_; }
   Status FillStep();
 
   FileSystem& fs_;
   std::string directory_;
   uint64_t segment_bytes_;
   uint32_t keep_;
+  OpenMode mode_;
   std::unique_ptr<File> filling_;  // Replenish's
   std::string filling_name_;
   uint64_t filled_ = 0;
