@@ -38,18 +38,17 @@ class Answers {
     return !telling_.exchange(true);
   }
   void Tell() {
-    std::vector<Answer> answers;
     while (true) {
-      answers.clear();  // what the callbacks hold, too, goes before Wait() returns
+      told_.clear();  // what the callbacks hold, too, goes before Wait() returns
       {
         std::lock_guard lock(mutex_);
-        answers.swap(released_);
-        if (answers.empty()) {
+        told_.swap(released_);
+        if (told_.empty()) {
           telling_ = false;
           break;
         }
       }
-      for (Answer& answer : answers) {
+      for (Answer& answer : told_) {
         answer.done(std::move(answer.status), answer.index, std::move(answer.result));
       }
     }
@@ -67,6 +66,7 @@ class Answers {
   };
 
   std::vector<Answer> added_;  // the turn's
+  std::vector<Answer> told_;   // of whoever tells
   std::mutex mutex_;
   std::vector<Answer> released_;
   std::atomic<bool> telling_{false};  // changed under mutex_

@@ -68,7 +68,7 @@ void Host::ReportPeerDead(NodeId peer) {
 }
 
 void Host::Propose(std::string_view command, ProposeDone done) {
-  impl_->Enqueue(EntryType::kCommand, std::string(command), std::move(done));
+  impl_->Enqueue(EntryType::kCommand, command, std::move(done));
 }
 
 void Host::ProposeSession(const SessionCommand& command, ProposeDone done) {

@@ -32,7 +32,7 @@ class Host::Impl {
   Status Start();
   void Stop();
   void Receive(NodeId from, std::string_view bytes, bool more);
-  void Enqueue(EntryType type, std::string data, ProposeDone done);
+  void Enqueue(EntryType type, std::string_view data, ProposeDone done);
   // False: the host does not run, the task never will.
   bool Post(std::function<void()> task) {
     bool posted = inbox_.Task(task);

@@ -197,9 +197,8 @@ void Host::Impl::Receive(NodeId from, std::string_view bytes, bool more) {
   }
 }
 
-void Host::Impl::Enqueue(EntryType type, std::string data, ProposeDone done) {
-  Proposal proposal{type, std::move(data), std::move(done), Clock::now()};
-  switch (inbox_.Propose(proposal)) {
+void Host::Impl::Enqueue(EntryType type, std::string_view data, ProposeDone done) {
+  switch (inbox_.Propose(type, data, done)) {
     case Inbox::Admission::kTaken:
       if (Gathering()) {
         return;
@@ -213,10 +212,10 @@ void Host::Impl::Enqueue(EntryType type, std::string data, ProposeDone done) {
       return;
     case Inbox::Admission::kFull:
       ++refused_proposals_;
-      proposal.done(Status::Error(kErrOverloaded, "too many proposals are waiting"), Index(), {});
+      done(Status::Error(kErrOverloaded, "too many proposals are waiting"), Index(), {});
       return;
     case Inbox::Admission::kClosed:
-      proposal.done(Stopped(), Index(), {});
+      done(Stopped(), Index(), {});
       return;
   }
 }

@@ -21,7 +21,7 @@ namespace pgquorum::raft {
 
 struct Proposal {
   EntryType type = EntryType::kCommand;
-  std::string data;
+  SharedBytes data;
   ProposeDone done;
   std::chrono::steady_clock::time_point since;
 };
@@ -42,6 +42,14 @@ struct InboxContent {
 
   bool HasInput() const { return durable || !tasks.empty() || !messages.empty(); }
   bool empty() const { return !HasInput() && proposals.empty(); }
+  // Keeps the memory of the lists for the next turn.
+  void clear() {
+    durable.reset();
+    tasks.clear();
+    messages.clear();
+    proposals.clear();
+    message_bytes = 0;
+  }
 };
 
 class Inbox {
@@ -73,13 +81,14 @@ class Inbox {
     });
   }
   enum class Admission { kTaken, kFull, kClosed };
-  // `proposal` is moved from only when taken.
-  Admission Propose(Proposal& proposal) {
+  // `done` is moved from only when taken.
+  Admission Propose(EntryType type, std::string_view data, ProposeDone& done) {
+    const auto since = std::chrono::steady_clock::now();
     bool full = false;
     bool taken = Put([&](InboxContent&) {
       full = proposals_.size() >= max_proposals_;
       if (!full) {
-        proposals_.push_back(std::move(proposal));
+        proposals_.push_back({type, proposed_.Copy(data), std::move(done), since});
       }
       return !full;
     });
@@ -105,7 +114,7 @@ class Inbox {
   // With `leave_proposals` they stay behind, unless there is a durable mark: what waited for the
   // disk goes on then.
   void Take(InboxContent& content, bool leave_proposals, uint64_t max_proposal_bytes) {
-    content = InboxContent();
+    content.clear();
     std::lock_guard lock(mutex_);
     std::swap(content, content_);
     if (leave_proposals && !content.durable) {
@@ -166,6 +175,7 @@ class Inbox {
   std::condition_variable wake_;
   InboxContent content_;  // but for the proposals
   std::deque<Proposal> proposals_;
+  BytesPool proposed_;  // memory that one thread takes and another gives back is dear
   bool woken_ = false;
   bool closed_ = true;
 };
