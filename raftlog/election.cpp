@@ -301,6 +301,9 @@ void Core::ReportPeerDead(NodeId peer) {
     if (found != progress_.end() && peer != options_.id) {
       found->second.recent_active = false;
     }
+    if (peer == transfer_target_) {
+      EndTransfer();  // or nothing could be proposed about its death for an election timeout
+    }
     ReportUnreachable(peer);
     return;
   }

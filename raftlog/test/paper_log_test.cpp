@@ -281,6 +281,16 @@ TEST(Paper, T310_TransferIsAborted) {
   EXPECT_TRUE(cluster[1].Propose(EntryType::kCommand, "x").ok());
 }
 
+TEST(Paper, T310_TransferToADeadNodeIsAbortedAtOnce) {
+  Cluster cluster(3);
+  cluster.Elect(1);
+  ASSERT_TRUE(cluster[1].TransferLeadership(NodeId(3)).ok());
+  cluster[1].ReportPeerDead(NodeId(2));
+  EXPECT_FALSE(cluster[1].Propose(EntryType::kCommand, "x").ok());
+  cluster[1].ReportPeerDead(NodeId(3));
+  EXPECT_TRUE(cluster[1].Propose(EntryType::kCommand, "x").ok());
+}
+
 // Thesis 6.2: "a leader ... steps down if an election timeout elapses without a successful round of
 // heartbeats to a majority of its cluster."
 TEST(Paper, T62_LeaderWithoutMajorityStepsDown) {

@@ -48,6 +48,7 @@ TEST(FailoverSimulation, SeedsThatFoundAMistake) {
            56755,  // rows that no standby had were waited for, on a node that could not lead
            41369,  // no primary without a second voter, and no repair of one without a primary
            83701, 84377, 89869,  // a timeline that was begun by hand passed for the cluster's
+           76228,  // the primary died while the Raft leadership was being handed to it
        }) {
     ASSERT_EQ(World(seed, WorldBugs(), coverage, false).Run(), "")
         << "failover_sim --seed " << seed;
