@@ -16,6 +16,7 @@ constexpr std::size_t kCheckedHeaderBytes = 26;  // after the checksum, before t
 
 template <typename T>
 void Put(char* to, T value) {
+#pragma GCC unroll 8  // then it is one instruction
   for (std::size_t i = 0; i < sizeof(T); ++i) {
     to[i] = static_cast<char>(static_cast<uint64_t>(value) >> (8 * i));
   }
@@ -24,6 +25,7 @@ void Put(char* to, T value) {
 template <typename T>
 T Get(const char* from) {
   uint64_t value = 0;
+#pragma GCC unroll 8  // then it is one instruction
   for (std::size_t i = 0; i < sizeof(T); ++i) {
     value |= uint64_t{static_cast<unsigned char>(from[i])} << (8 * i);
   }

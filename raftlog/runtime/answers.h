@@ -19,7 +19,8 @@ class Answers {
   void Add(ProposeDone done, Status status, Index index = Index(), std::string result = {}) {
     added_.push_back({std::move(done), std::move(status), index, std::move(result)});
   }
-  bool empty() const { return added_.empty(); }
+  // From any thread: released, and not being told yet.
+  std::size_t untold() const { return untold_.load(std::memory_order_relaxed); }
 
   // At the end of a turn. True: the caller has to Tell(). Else there is nothing to tell, or whoever
   // is telling goes on with these.
@@ -28,6 +29,7 @@ class Answers {
       return false;
     }
     std::lock_guard lock(mutex_);
+    untold_.fetch_add(added_.size(), std::memory_order_relaxed);
     if (released_.empty()) {
       released_.swap(added_);
     } else {
@@ -49,6 +51,7 @@ class Answers {
         }
       }
       for (Answer& answer : told_) {
+        untold_.fetch_sub(1, std::memory_order_relaxed);
         answer.done(std::move(answer.status), answer.index, std::move(answer.result));
       }
     }
@@ -69,6 +72,7 @@ class Answers {
   std::vector<Answer> told_;   // of whoever tells
   std::mutex mutex_;
   std::vector<Answer> released_;
+  std::atomic<std::size_t> untold_{0};
   std::atomic<bool> telling_{false};  // changed under mutex_
 };
 

@@ -83,9 +83,9 @@ struct HostOptions {
   // every tick; must not block. Empty: never so.
   std::function<bool()> fit_to_lead;
 
-  // Proposals that arrive while this node's disk is writing wait for it (at most a tick) and then
-  // go out together: with many clients fewer messages and writes. False: they go out at once, the
-  // two other nodes may commit them meanwhile.
+  // Proposals that arrive while a batch is under way wait for it (at most a tick) and then go out
+  // together: with many clients fewer messages and writes. They wait for this node's disk, and for
+  // the quorum where that is near (quorum_pace.h). False: they go out at once.
   bool gather_proposals = true;
   // A follower's write + fdatasync happens on the thread that called Receive, which saves waking
   // the writer. Only for a transport whose receiving threads serve one peer each: the thread waits

@@ -16,6 +16,7 @@
 #include "raftlog/runtime/host.h"
 #include "raftlog/runtime/inbox.h"
 #include "raftlog/runtime/log_writer.h"
+#include "raftlog/runtime/quorum_pace.h"
 #include "raftlog/runtime/task_thread.h"
 #include "raftlog/storage/snapshot_store.h"
 #include "raftlog/storage/state_directory.h"
@@ -93,12 +94,13 @@ class Host::Impl {
   void Turn(bool leave_proposals);
   void TakeTurn(Taker taker);
   void EndTurn(std::unique_lock<std::mutex> turn);
-  // From any thread.
-  bool Writing() const {
-    return submitted_.load(std::memory_order_relaxed) > durable_.load(std::memory_order_relaxed);
+  void Tell();
+  // From any thread. Proposals wait for the batch before them and for its answers; whoever ends
+  // that looks into the inbox afterwards.
+  bool Gathering() const {
+    return options_.gather_proposals && (batch_under_way_.load(std::memory_order_relaxed) ||
+                                         answers_.untold() > 0 || awaiting_callers_ > 0);
   }
-  // Proposals wait for the disk, which tells when it is free.
-  bool Gathering() const { return options_.gather_proposals && Writing(); }
   void Feed(InboxContent& content);
   void FeedProposal(Proposal proposal);
   void AwaitApplied(Waiter waiter);
@@ -159,10 +161,12 @@ class Host::Impl {
   uint64_t last_boottime_ns_ = 0;
   Index appended_;  // what on_appended was told
   Index applied_;
+  uint64_t submitted_ = 0;  // sequence of the newest batch given to the writer
+  uint64_t durable_ = 0;    // and of the newest confirmed one
+  QuorumPace pace_;
   // Written in turns, read by any thread. A stale value is harmless: see TakeTurn.
-  std::atomic<uint64_t> submitted_{0};   // sequence of the newest batch given to the writer
-  std::atomic<uint64_t> durable_{0};     // and of the newest confirmed one
-  std::atomic<bool> waited_for_{false};  // proposals of before are not answered yet
+  std::atomic<bool> batch_under_way_{false};  // to the disk, or to a quorum that is near
+  std::atomic<bool> waited_for_{false};       // proposals of before are not answered yet
   bool refilling_ = false;
   bool refill_done_ = false;  // to be told to the log with the next batch
   uint64_t next_request_ = 1;
@@ -182,6 +186,7 @@ class Host::Impl {
   uint64_t stalls_ = 0;
   uint64_t ticks_ = 0;
 
+  std::atomic<int> awaiting_callers_{0};  // threads that do, in Tell
   std::atomic<uint64_t> dropped_messages_{0};
   std::atomic<uint64_t> malformed_messages_{0};
   std::atomic<uint64_t> refused_proposals_{0};

@@ -16,6 +16,8 @@ namespace {
 
 constexpr std::size_t kMaxRecentResults = 4096;
 constexpr int kTurnsInARow = 4;
+// A thread that was woken has had a processor by then, or has nothing more to propose.
+constexpr auto kCallersReturnWithin = std::chrono::microseconds(200);
 // Proposals of one turn: what is on its way to the disk is in memory twice.
 constexpr uint64_t kMaxTurnBytes = uint64_t{1} << 20;
 
@@ -64,12 +66,35 @@ void Host::Impl::Loop() {
 
 // Lets go of the turn, then tells what it has decided.
 void Host::Impl::EndTurn(std::unique_lock<std::mutex> turn) {
-  waited_for_.store(!waiters_.empty(), std::memory_order_relaxed);
   bool tell = answers_.Release();
+  const Log& log = core_->log();
+  if (core_->role() == Role::kLeader) {
+    pace_.Observe(log.last(), log.stable(), log.commit(), Clock::now());
+  } else {
+    pace_ = QuorumPace();
+  }
+  batch_under_way_.store(submitted_ > durable_ || (log.last() > log.commit() && pace_.near()),
+                         std::memory_order_relaxed);
+  waited_for_.store(!waiters_.empty(), std::memory_order_relaxed);
   turn.unlock();
   if (tell) {
-    answers_.Tell();
+    Tell();
   }
+}
+
+// Callers that wait for their outcomes propose again as soon as they run. The next batch waits for
+// them: who misses it by microseconds would wait for two.
+void Host::Impl::Tell() {
+  const std::size_t callers = answers_.untold();
+  if (callers == 1 || !options_.write_on_propose || !options_.gather_proposals) {
+    answers_.Tell();
+    return;
+  }
+  const uint64_t all_back = inbox_.proposed() + callers;
+  ++awaiting_callers_;
+  answers_.Tell();
+  inbox_.AwaitProposed(all_back, Clock::now() + kCallersReturnWithin);
+  --awaiting_callers_;
 }
 
 // The caller has `turn_`.
@@ -96,12 +121,7 @@ void Host::Impl::TakeTurn(Taker taker) {
         (taker == Taker::kReceiver && options_.write_on_receive && core_->role() != Role::kLeader);
     Turn(Gathering());
     bool help = std::exchange(helping_, false);
-    if (taker == Taker::kWriter && Writing() && !answers_.empty()) {
-      turn.unlock();
-      inbox_.Wake();  // the disk does not wait until everybody has been told
-    } else {
-      EndTurn(std::move(turn));
-    }
+    EndTurn(std::move(turn));
     if (help) {
       writer_->Help();
     }
@@ -116,7 +136,7 @@ void Host::Impl::TakeTurn(Taker taker) {
 void Host::Impl::Feed(InboxContent& content) {
   if (fatal_.ok()) {
     if (content.durable) {
-      durable_.store(content.durable->sequence, std::memory_order_relaxed);
+      durable_ = content.durable->sequence;
       core_->Persisted(content.durable->sequence, content.durable->term, content.durable->index);
     }
     bool disk_behind = writer_->queued_bytes() > options_.max_unwritten_bytes;
@@ -267,7 +287,7 @@ void Host::Impl::ObserveEntries(const Persist& persist) {
 
 void Host::Impl::SubmitPersist(Persist persist) {
   LogJob job;
-  submitted_.store(persist.sequence, std::memory_order_relaxed);
+  submitted_ = persist.sequence;
   job.persist = std::move(persist);
   if (refilling_ && !core_->refilling()) {
     refilling_ = false;

@@ -85,14 +85,30 @@ class Inbox {
   Admission Propose(EntryType type, std::string_view data, ProposeDone& done) {
     const auto since = std::chrono::steady_clock::now();
     bool full = false;
+    bool awaited = false;
     bool taken = Put([&](InboxContent&) {
       full = proposals_.size() >= max_proposals_;
       if (!full) {
-        proposals_.push_back({type, proposed_.Copy(data), std::move(done), since});
+        proposals_.push_back({type, bytes_.Copy(data), std::move(done), since});
+        awaited = ++proposed_ == awaited_;
       }
       return !full;
     });
+    if (awaited) {
+      arrived_.notify_all();
+    }
     return taken ? Admission::kTaken : (full ? Admission::kFull : Admission::kClosed);
+  }
+  // Proposals that were ever taken.
+  uint64_t proposed() const {
+    std::lock_guard lock(mutex_);
+    return proposed_;
+  }
+  // Until proposed() is `count`, or `deadline`.
+  void AwaitProposed(uint64_t count, std::chrono::steady_clock::time_point deadline) {
+    std::unique_lock lock(mutex_);
+    awaited_ = count;
+    arrived_.wait_until(lock, deadline, [&] { return proposed_ >= count; });
   }
 
   // Until Wake(), Close() or `deadline`.
@@ -111,13 +127,12 @@ class Inbox {
     wake_.notify_one();
   }
   // Replaces `content` by what is there, of the proposals the oldest up to `max_proposal_bytes`.
-  // With `leave_proposals` they stay behind, unless there is a durable mark: what waited for the
-  // disk goes on then.
+  // With `leave_proposals` they stay behind.
   void Take(InboxContent& content, bool leave_proposals, uint64_t max_proposal_bytes) {
     content.clear();
     std::lock_guard lock(mutex_);
     std::swap(content, content_);
-    if (leave_proposals && !content.durable) {
+    if (leave_proposals) {
       return;
     }
     uint64_t bytes = 0;
@@ -175,7 +190,10 @@ class Inbox {
   std::condition_variable wake_;
   InboxContent content_;  // but for the proposals
   std::deque<Proposal> proposals_;
-  BytesPool proposed_;  // memory that one thread takes and another gives back is dear
+  BytesPool bytes_;  // memory that one thread takes and another gives back is dear
+  std::condition_variable arrived_;
+  uint64_t proposed_ = 0;
+  uint64_t awaited_ = 0;
   bool woken_ = false;
   bool closed_ = true;
 };

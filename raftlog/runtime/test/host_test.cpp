@@ -98,14 +98,7 @@ TEST(Host, AProposerThatWaitsAnywayDoesTheWorkItself) {
   EXPECT_TRUE(by_itself);
 }
 
-TEST(Host, ProposersThatWriteShareTheDisk) {
-  Cluster cluster(3);
-  for (uint64_t id = 1; id <= 3; ++id) {
-    HostOptions options = cluster.OptionsFor(NodeId(id));
-    options.write_on_propose = true;
-    cluster.Start(std::move(options));
-  }
-  NodeId leader = cluster.WaitForLeader();
+void ProposeSideBySide(Cluster& cluster, NodeId leader) {
   constexpr std::size_t kEach = 100;
   std::vector<std::thread> clients;
   for (int client = 0; client < 8; ++client) {
@@ -121,6 +114,31 @@ TEST(Host, ProposersThatWriteShareTheDisk) {
   }
   for (NodeId id : cluster.running()) {
     EXPECT_TRUE(cluster.machine(id).WaitForCount(8 * kEach));
+  }
+}
+
+TEST(Host, ProposersThatWriteShareTheDisk) {
+  Cluster cluster(3);
+  for (uint64_t id = 1; id <= 3; ++id) {
+    HostOptions options = cluster.OptionsFor(NodeId(id));
+    options.write_on_propose = true;
+    cluster.Start(std::move(options));
+  }
+  ProposeSideBySide(cluster, cluster.WaitForLeader());
+}
+
+// A tick sends what has gathered, and would hide a proposal that everybody else had overlooked.
+TEST(Host, NoGatheredProposalNeedsATick) {
+  for (bool waits_anyway : {false, true}) {
+    Cluster cluster(3);
+    for (uint64_t id = 1; id <= 3; ++id) {
+      HostOptions options = cluster.OptionsFor(NodeId(id));
+      options.raft.tick_ns = 3'600'000'000'000;
+      options.write_on_propose = waits_anyway;
+      cluster.Start(std::move(options));
+    }
+    cluster.host(NodeId(1)).Campaign();
+    ProposeSideBySide(cluster, cluster.WaitForLeader());
   }
 }
 
