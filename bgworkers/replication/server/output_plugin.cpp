@@ -86,7 +86,7 @@ bool IsTold(Oid relation) {
 }
 
 void Send(LogicalDecodingContext* ctx) {
-  pg::Boundary([] { EncodeRecord(g_stream->record, g_stream->bytes); });
+  pg::Boundary([] { EncodeBatchedRecord(g_stream->record, g_stream->bytes); });
   OutputPluginPrepareWrite(ctx, true);
   appendBinaryStringInfo(ctx->out, g_stream->bytes.data(),
                          static_cast<int>(g_stream->bytes.size()));

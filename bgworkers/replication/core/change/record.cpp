@@ -264,7 +264,7 @@ Status MalformedRecord(std::string detail) {
 
 void EncodeNote(const RowNote& note, std::string& out) {
   ByteWriter writer;
-  writer.U8(kRecordVersion);
+  writer.U8(kLoneRecordVersion);
   writer.U32(note.relation);
   writer.U64(note.key);
   writer.Bool(note.insert);
@@ -275,7 +275,7 @@ void EncodeNote(const RowNote& note, std::string& out) {
 Result<RowNote> DecodeNote(std::string_view bytes) {
   ByteReader in(bytes);
   RowNote note;
-  if (in.U8() != kRecordVersion) {
+  if (in.U8() != kLoneRecordVersion) {
     return MalformedRecord("It is a note of another version.");
   }
   note.relation = in.U32();
@@ -300,9 +300,16 @@ void Resolve(Knowledge& known, const Stamp& transaction) {
 
 void EncodeRecord(const Record& record, std::string& out) {
   ByteWriter writer;
-  writer.U8(kRecordVersion);
+  writer.U8(kLoneRecordVersion);
   std::visit([&](const auto& body) { Put(writer, body); }, record);
   writer.U32(Crc32c(writer.data()));
+  out = std::move(writer).Take();
+}
+
+void EncodeBatchedRecord(const Record& record, std::string& out) {
+  ByteWriter writer;
+  writer.U8(kRecordVersion);
+  std::visit([&](const auto& body) { Put(writer, body); }, record);
   out = std::move(writer).Take();
 }
 
@@ -310,14 +317,14 @@ Result<Record> DecodeRecord(std::string_view bytes) {
   if (bytes.size() < kChecksumSize + 2) {
     return MalformedRecord("It is shorter than any record.");
   }
-  std::string_view body = bytes.substr(0, bytes.size() - kChecksumSize);
-  ByteReader tail(bytes.substr(body.size()));
-  if (tail.U32() != Crc32c(body)) {
+  const bool lone = bytes[0] == kLoneRecordVersion;
+  std::string_view body = bytes.substr(0, bytes.size() - (lone ? kChecksumSize : 0));
+  if (lone && ByteReader(bytes.substr(body.size())).U32() != Crc32c(body)) {
     return MalformedRecord("Its checksum does not match.");
   }
   ByteReader in(body);
   uint8_t version = in.U8();
-  if (version != kRecordVersion) {
+  if (!lone && version != kRecordVersion) {
     return MalformedRecord("It has version " + std::to_string(version) +
                            ", this site reads version " + std::to_string(kRecordVersion) + ".");
   }

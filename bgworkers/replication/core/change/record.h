@@ -1,7 +1,7 @@
 // Changes as bytes: the records in which a site's transactions travel and are stored.
 //
 // A transaction is a Begin, its rows, and a Commit that counts them; a Relation precedes the first
-// row of its table in a stream. Each record stands alone (version, kind, body, checksum), so that a
+// row of its table in a stream. Each record is read by itself (version, kind, body), so that a
 // transaction of any size is produced and taken without being held in memory. FORMAT.md has the
 // bytes.
 #pragma once
@@ -23,7 +23,10 @@
 
 namespace pgquorum::replication {
 
-inline constexpr uint8_t kRecordVersion = 2;
+// Of records in batches, which is what sites send each other.
+inline constexpr uint8_t kRecordVersion = 3;
+// Of a record that stands alone, which is the same with a checksum; and of notes.
+inline constexpr uint8_t kLoneRecordVersion = 2;
 // The server's own bounds: columns of a table, bytes of a name, bytes of one value.
 inline constexpr std::size_t kMaxColumns = 1600;
 inline constexpr std::size_t kMaxName = 255;
@@ -102,8 +105,11 @@ void Resolve(Knowledge& known, const Stamp& transaction);
 
 // Replaces what is in `out`, whose memory is used again.
 void EncodeRecord(const Record& record, std::string& out);
+// The same for a batch, whose checksum covers it: its own would not compress, and be a quarter of
+// what a small transaction takes on the wire.
+void EncodeBatchedRecord(const Record& record, std::string& out);
 
-// kErrMalformedChange for anything that EncodeRecord does not write.
+// kErrMalformedChange for anything that those two do not write.
 Result<Record> DecodeRecord(std::string_view bytes);
 
 }  // namespace pgquorum::replication

@@ -25,7 +25,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
     Result<replication::Record> record = replication::DecodeRecord(bytes.data());
     if (record.ok()) {
       std::string again;
-      replication::EncodeRecord(record.value(), again);
+      bool lone = bytes.data()[0] == replication::kLoneRecordVersion;
+      (lone ? replication::EncodeRecord : replication::EncodeBatchedRecord)(record.value(), again);
       PGQUORUM_CHECK(again == bytes.data());
     }
   }

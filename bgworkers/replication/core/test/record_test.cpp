@@ -84,6 +84,19 @@ TEST(ChangeRecord, GoldenBytes) {
   }
 }
 
+TEST(ChangeRecord, InABatchItIsTheSameWithoutTheChecksum) {
+  for (const Record& record : Samples()) {
+    std::string lone = Encoded(record);
+    std::string bytes;
+    EncodeBatchedRecord(record, bytes);
+    EXPECT_EQ(Hex(bytes), "03" + Hex(lone.substr(1, lone.size() - 5)));
+    EXPECT_EQ(DecodeRecord(bytes).value(), record);
+    for (std::size_t i = 0; i < bytes.size(); ++i) {
+      EXPECT_FALSE(DecodeRecord(std::string_view(bytes).substr(0, i)).ok());
+    }
+  }
+}
+
 TEST(ChangeRecord, EveryTruncationAndEveryFlippedBitIsRefused) {
   for (const Record& record : Samples()) {
     std::string bytes = Encoded(record);
@@ -126,7 +139,7 @@ TEST(ChangeRecord, BoundsHoldBehindTheChecksum) {
     EXPECT_EQ(record.status().sqlstate(), kErrMalformedChange) << Hex(body);
   }
   EXPECT_EQ(DecodeRecord(WithChecksum("\x01\x06"sv)).status().detail(),
-            "It has version 1, this site reads version 2.");
+            "It has version 1, this site reads version 3.");
 }
 
 TEST(RowNote, ComesBackAndIsResolved) {
