@@ -48,14 +48,16 @@ struct Arguments {
   void AddSite(SiteId site) { Add(INT4OID, Int32GetDatum(site.value()), !site); }
 };
 
-uint64_t Run(const char* statement, const Arguments& arguments) {
+// `plan` is the caller's, static: after a cut there is a conflict to write down for most rows.
+uint64_t Run(SPIPlanPtr& plan, const char* statement, Arguments& arguments) {
   if (SPI_connect() != SPI_OK_CONNECT) {
     elog(ERROR, "SPI_connect failed");
   }
-  // SPI takes the arrays without const and leaves them alone.
-  Arguments copy = arguments;
-  int result =
-      SPI_execute_with_args(statement, copy.count, copy.types, copy.values, copy.nulls, false, 0);
+  if (plan == nullptr) {
+    plan = SPI_prepare(statement, arguments.count, arguments.types);
+    SPI_keepplan(plan);
+  }
+  int result = SPI_execute_plan(plan, arguments.values, arguments.nulls, false, 0);
   if (result < 0) {
     elog(ERROR, "statement failed: %s", SPI_result_code_string(result));
   }
@@ -180,7 +182,9 @@ void LogConflict(const ApplyContext& context, const RelationRecord& remote, cons
   AddLocalRow(arguments, local);
   arguments.AddText(RemoteJson(remote, row));
   arguments.AddText(NameOf(strategy).data());
-  Run("INSERT INTO pgquorum_internal.replication_conflict (table_name, kind, outcome, operation,"
+  static SPIPlanPtr plan = nullptr;
+  Run(plan,
+      "INSERT INTO pgquorum_internal.replication_conflict (table_name, kind, outcome, operation,"
       " local_site_id, local_time, remote_site_id, remote_time, local_row, remote_row, strategy)"
       " VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::json, $11)",
       arguments);
@@ -200,7 +204,9 @@ void LogDeadLetter(const ApplyContext& context, const RelationRecord& remote, co
   arguments.AddText(failure.detail);
   arguments.AddText(KeyText(remote, row));
   arguments.Add(BYTEAOID, ChangeBytes(remote, row));
-  Run("INSERT INTO pgquorum_internal.dead_letter (table_name, operation, remote_site_id,"
+  static SPIPlanPtr plan = nullptr;
+  Run(plan,
+      "INSERT INTO pgquorum_internal.dead_letter (table_name, operation, remote_site_id,"
       " remote_time, remote_row, sqlstate, message, detail, row_key, change)"
       " VALUES ($1, $2, $3, $4, $5::json, $6, $7, $8, $9, $10)",
       arguments);
@@ -216,7 +222,9 @@ void DropEarlierLetters(const ApplyContext& context, const RelationRecord& remot
   arguments.AddTime(context.stamp.hlc);
   arguments.AddText(KeyText(remote, row));
   arguments.Add(INT8OID, Int64GetDatum(before));
-  Run("DELETE FROM pgquorum_internal.dead_letter WHERE table_name = $1 AND remote_site_id = $2"
+  static SPIPlanPtr plan = nullptr;
+  Run(plan,
+      "DELETE FROM pgquorum_internal.dead_letter WHERE table_name = $1 AND remote_site_id = $2"
       " AND remote_time = $3 AND row_key = $4 AND ($5 = 0 OR id < $5)",
       arguments);
   PopActiveSnapshot();
@@ -238,7 +246,9 @@ bool ReportActivity(const Activity& activity) {
   arguments.Add(INT8OID, Int64GetDatum(activity.repeats));
   arguments.Add(INT4OID, Int32GetDatum(MyProcPid));
   arguments.Add(INT8OID, Int64GetDatum(activity.clock_ahead_ms), !activity.clock_is_known);
+  static SPIPlanPtr plan = nullptr;
   uint64_t rows = Run(
+      plan,
       "INSERT INTO pgquorum_internal.replication_activity AS a (site_id, state, last_error,"
       " transactions, row_changes, conflicts, repeats, pid, clock_ahead_ms, reported_at)"
       " SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, now() FROM pgquorum_internal.replication_site"

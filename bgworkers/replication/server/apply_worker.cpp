@@ -8,6 +8,7 @@
 
 #include <libpq-fe.h>
 
+#include <algorithm>
 #include <string>
 
 #include "extension/pg/pg.h"
@@ -109,13 +110,20 @@ XLogRecPtr WhatSurvives() {
   return survives;
 }
 
+// Applying stands still for each flush. Far behind, nobody notices a tenth more.
+int PauseBetweenFlushesMs(TimestampTz now) {
+  auto committed = static_cast<TimestampTz>(g->begin.stamp.hlc.value());
+  long behind_ms = TimestampDifferenceMilliseconds(committed, now);
+  return static_cast<int>(std::clamp(behind_ms / 10, kAcknowledgeMs, kReportMs / 10));
+}
+
 // One flush for all that was applied since the last: nothing is acknowledged before it is durable.
 void Acknowledge(bool more) {
   static TimestampTz looked_at = 0;
   TimestampTz now = GetCurrentTimestamp();
   bool due = TimestampDifferenceExceeds(g->told_at, now, kReportMs);
   if (!due && (g->applied == g->told ||
-               (more && !TimestampDifferenceExceeds(looked_at, now, kAcknowledgeMs)))) {
+               (more && !TimestampDifferenceExceeds(looked_at, now, PauseBetweenFlushesMs(now))))) {
     return;
   }
   looked_at = now;
