@@ -14,6 +14,13 @@ CREATE TABLE pgquorum_internal.replication_group (
   deletions_forgotten_before timestamptz,
   only_one boolean NOT NULL DEFAULT true UNIQUE CHECK (only_one)
 );
+CREATE FUNCTION pgquorum_internal.catalogue_has_changed() RETURNS trigger
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_catalogue_has_changed';
+COMMENT ON FUNCTION pgquorum_internal.catalogue_has_changed() IS 'sessions that remember the table read it anew once this transaction commits';
+REVOKE ALL ON FUNCTION pgquorum_internal.catalogue_has_changed() FROM PUBLIC;
+CREATE TRIGGER has_changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.replication_group
+FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.catalogue_has_changed();
+ALTER TABLE pgquorum_internal.replication_group ENABLE ALWAYS TRIGGER has_changed;
 CREATE TABLE pgquorum_internal.replication_site (
   site_id integer PRIMARY KEY CHECK (site_id BETWEEN 1 AND 65535),
   conninfo text NOT NULL,

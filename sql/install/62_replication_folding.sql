@@ -16,9 +16,9 @@ COMMENT ON COLUMN pgquorum_internal.folded_site.in_use IS 'all sites know it: va
 -- A dump has values of the generation that it says.
 SELECT pg_catalog.pg_extension_config_dump('pgquorum_internal.folded_site', '');
 
-CREATE FUNCTION pgquorum_internal.folding_has_changed() RETURNS void
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_folding_has_changed';
-COMMENT ON FUNCTION pgquorum_internal.folding_has_changed() IS 'sessions read pgquorum_internal.folded_site anew once this transaction commits';
+CREATE TRIGGER has_changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.folded_site
+FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.catalogue_has_changed();
+ALTER TABLE pgquorum_internal.folded_site ENABLE ALWAYS TRIGGER has_changed;
 
 CREATE FUNCTION pgquorum_internal.folding_list() RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog
@@ -48,7 +48,6 @@ BEGIN
   SELECT n, (origin ->> 0)::integer, (origin ->> 1)::integer FROM jsonb_array_elements(list) WITH ORDINALITY l(origin, n)
   WHERE NOT EXISTS (SELECT FROM pgquorum_internal.folded_site f WHERE f.generation = n);
   UPDATE pgquorum_internal.folded_site SET in_use = true, agreed_at = now() WHERE generation <= used AND NOT in_use;
-  PERFORM pgquorum_internal.folding_has_changed();
   RETURN 'taken';
 END
 $$;
@@ -123,6 +122,6 @@ COMMENT ON COLUMN system.replication_departed_sites.state IS
 REVOKE ALL ON system.replication_departed_sites FROM PUBLIC;
 GRANT SELECT ON system.replication_departed_sites TO pgquorum_monitor;
 
-REVOKE ALL ON FUNCTION pgquorum_internal.folding_has_changed(), pgquorum_internal.folding_list(), pgquorum_internal.folding_state(),
+REVOKE ALL ON FUNCTION pgquorum_internal.folding_list(), pgquorum_internal.folding_state(),
   pgquorum_internal.take_folding(jsonb, integer), pgquorum_internal.agree_to_folding(text, integer, jsonb, integer),
   pgquorum_internal.fold_departed_sites(), pgquorum_internal.first_site_id(), pgquorum_internal.check_former_folding(jsonb) FROM PUBLIC;

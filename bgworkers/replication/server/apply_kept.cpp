@@ -315,9 +315,7 @@ void TakeHere(ApplyWork& work, ApplyFacts& facts, bytea* bytes, Execution& run, 
     TakeKept(kept, own_site, stamp, work.kept);
   }
   if (facts.live) {
-    bool is_null = false;
-    work.here.writer = DatumGetTransactionId(
-        slot_getsysattr(run.local, MinTransactionIdAttributeNumber, &is_null));
+    work.here.writer = WriterOf(run.local);
     work.here.stamp = StampHere(StampOf(work.here.writer), own_site, stamp);
     slot_getallattrs(run.local);
     TakeRow(rules, RelationGetDescr(facts.relation), run.local->tts_values, run.local->tts_isnull,

@@ -68,14 +68,6 @@ TableAction ActionInOwnTransaction(Operation operation, bool live) {
   return live ? TableAction::kUpdate : TableAction::kInsert;
 }
 
-RowOutcome ApplyByState(const ApplyContext& context, const TableRules& rules, const Key& key,
-                        Relation relation, const RelationRecord& remote, const RowRecord& row) {
-  RowOutcome outcome = ApplyKeptRow(context, rules, key, relation, remote, row);
-  table_close(relation, NoLock);
-  CommandCounterIncrement();
-  return outcome;
-}
-
 ReferenceChecks CarryOut(TableAction action, Relation relation, Oid root, Execution& run) {
   bool writes = action == TableAction::kInsert || action == TableAction::kUpdate;
   bool takes = action == TableAction::kDelete || action == TableAction::kUpdate;
@@ -85,40 +77,54 @@ ReferenceChecks CarryOut(TableAction action, Relation relation, Oid root, Execut
   return checks;
 }
 
-}  // namespace
+// A row that has come, in `run.remote`, and the table that it is for.
+struct Arrival {
+  const ApplyContext& context;
+  const RelationRecord& remote;
+  const RowRecord& row;
+  const TableRules& rules;
+  Relation relation;
+  const Key& key;
+  bytea* bytes;  // of the key
+};
 
-RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
-                    const RowRecord& row) {
-  Relation relation = OpenTarget(remote, row);
-  Key key = KeyOf(relation);
-  const TableRules* rules = RulesOf(relation);
-  const Strategies& strategies = StrategiesFor(context, *rules);
-  bool can_be_displaced = CanBeDisplaced(relation);
-  if (rules->keeps_state || (can_be_displaced && context.discord != Discord::kRaise)) {
-    return ApplyByState(context, *rules, key, relation, remote, row);
+bool IsDisplaced(const Arrival& in) {
+  return CanBeDisplaced(in.relation) && FindKept(in.rules.root, in.bytes).found;
+}
+
+// Nearly every update replaces the version that its writer had seen. Nothing but that version
+// decides it, since a newer deletion would have removed the row. So the row needs no lock, which
+// costs a record of the log: the write itself finds out if somebody came between. Nothing: this is
+// no such update.
+std::optional<RowOutcome> ApplyUnopposed(const Arrival& in, Execution& run) {
+  const ApplyContext& context = in.context;
+  if (in.row.operation != Operation::kUpdate || run.fires_triggers() ||
+      !FindByKey(in.relation, in.key, run.remote->tts_values, GetActiveSnapshot(), RowExclusiveLock,
+                 run.local)) {
+    return std::nullopt;
   }
-  PushActiveSnapshot(GetTransactionSnapshot());
-  Execution run = BeginExecution(relation);
-  FillSlot(remote, row.image, relation, run.remote);
-  bytea* bytes = KeyBytes(relation, key, run.remote->tts_values);
+  Stamp written = StampHere(StampOf(WriterOf(run.local)), context.own_site, context.stamp);
+  if (!written ||
+      !Follows({true, written, Stamp()}, {in.row.operation, context.stamp, in.row.known.base}) ||
+      IsDisplaced(in) || !UpdateIfUnchanged(run)) {
+    return std::nullopt;
+  }
+  return RowOutcome{false, ChecksOf(in.relation, in.rules.root, run.local, run.remote)};
+}
+
+// Nothing: the row is a displaced one, of which more is known than two stamps.
+std::optional<RowOutcome> ApplyLocked(const Arrival& in, Execution& run) {
+  const auto& [context, remote, row, rules, relation, key, bytes] = in;
   bool live =
       RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote, run.local);
-  // Afterwards: whoever had the row may have displaced it.
-  if (can_be_displaced && FindKept(rules->root, bytes).found) {
-    EndExecution(run);
-    PopActiveSnapshot();
-    return ApplyByState(context, *rules, key, relation, remote, row);
+  if (IsDisplaced(in)) {  // only now: whoever had the row may have displaced it
+    return std::nullopt;
   }
-
+  const Strategies& strategies = StrategiesFor(context, rules);
   Solitude alone = live ? Solitude() : LookAround();
-  RowStamp written = {};
+  RowStamp written = live ? StampOf(WriterOf(run.local)) : RowStamp{};
   RowStamp deleted = {};
-  if (live) {
-    bool is_null = false;
-    written = StampOf(DatumGetTransactionId(
-        slot_getsysattr(run.local, MinTransactionIdAttributeNumber, &is_null)));
-  }
-  bool tombstone = FindTombstone(rules->root, bytes, &deleted);
+  bool tombstone = FindTombstone(rules.root, bytes, &deleted);
   StampedRow local{live, StampHere(written, context.own_site, context.stamp), Stamp()};
   local.deleted = tombstone ? StampHere(deleted, context.own_site, context.stamp) : Stamp();
   if (context.retried) {  // the transaction goes on
@@ -145,17 +151,42 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
                    "The strategy for such conflicts is error: the row stays as it is here."});
   }
   if (verdict.keep_tombstone) {
-    PutTombstone(rules->root, bytes, context.own_site, context.stamp);
+    PutTombstone(rules.root, bytes, context.own_site, context.stamp);
   }
-  ReferenceChecks checks = CarryOut(verdict.action, relation, rules->root, run);
+  ReferenceChecks checks = CarryOut(verdict.action, relation, rules.root, run);
   if (!live && !StillAlone(alone)) {
     CheckNobodyElse(context, relation, key, bytes, verdict.action == TableAction::kInsert, run);
   }
-  EndExecution(run);
-  PopActiveSnapshot();
+  return RowOutcome{verdict.conflict != ConflictKind::kNone, checks};
+}
+
+}  // namespace
+
+RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
+                    const RowRecord& row) {
+  Relation relation = OpenTarget(remote, row);
+  Key key = KeyOf(relation);
+  const TableRules& rules = *RulesOf(relation);
+  std::optional<RowOutcome> outcome;
+  if (!rules.keeps_state && (context.discord == Discord::kRaise || !CanBeDisplaced(relation))) {
+    PushActiveSnapshot(GetTransactionSnapshot());
+    Execution run = BeginExecution(relation);
+    FillSlot(remote, row.image, relation, run.remote);
+    bytea* bytes = KeyBytes(relation, key, run.remote->tts_values);
+    const Arrival in = {context, remote, row, rules, relation, key, bytes};
+    outcome = ApplyUnopposed(in, run);
+    if (!outcome) {
+      outcome = ApplyLocked(in, run);
+    }
+    EndExecution(run);
+    PopActiveSnapshot();
+  }
+  if (!outcome) {
+    outcome = ApplyKeptRow(context, rules, key, relation, remote, row);
+  }
   table_close(relation, NoLock);
   CommandCounterIncrement();
-  return {verdict.conflict != ConflictKind::kNone, checks};
+  return *outcome;
 }
 
 }  // namespace pgquorum::replication::server

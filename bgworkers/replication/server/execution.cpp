@@ -12,11 +12,27 @@ extern "C" {
 #include "nodes/makefuncs.h"
 #include "nodes/readfuncs.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 }
 
 #include "bgworkers/replication/server/former_columns.h"
 
 namespace pgquorum::replication::server {
+
+namespace {
+
+// Every replicated table has triggers, the guard at least. The executor would lock and copy each
+// row for them before it finds that they do not fire for what is applied.
+bool NoneFires(const TriggerDesc* triggers) {
+  bool none = SessionReplicationRole == SESSION_REPLICATION_ROLE_REPLICA;
+  for (int i = 0; none && triggers != nullptr && i < triggers->numtriggers; ++i) {
+    char enabled = triggers->triggers[i].tgenabled;
+    none = enabled == TRIGGER_FIRES_ON_ORIGIN || enabled == TRIGGER_DISABLED;
+  }
+  return none;
+}
+
+}  // namespace
 
 Execution BeginExecution(Relation relation) {
   Execution run = {};
@@ -29,6 +45,9 @@ Execution BeginExecution(Relation relation) {
   ExecInitRangeTable(run.state, list_make1(entry));
   run.target = makeNode(ResultRelInfo);
   InitResultRelInfo(run.target, relation, 1, nullptr, 0);
+  if (NoneFires(relation->trigdesc)) {
+    run.target->ri_TrigDesc = nullptr;
+  }
   // Where triggers look for it; else each opens the table once more, and nobody closes it.
   run.state->es_opened_result_relations =
       lappend(run.state->es_opened_result_relations, run.target);
@@ -198,6 +217,33 @@ void Execute(TableAction action, Execution& run) {
   }
   ExecCloseIndices(run.target);
   EvalPlanQualEnd(&check);
+}
+
+// The steps of ExecSimpleRelationUpdate (execReplication.c), which cannot do without the lock.
+bool UpdateIfUnchanged(Execution& run) {
+  Relation relation = run.target->ri_RelationDesc;
+  const TupleConstr* constraints = RelationGetDescr(relation)->constr;
+  CheckCmdReplicaIdentity(relation, CMD_UPDATE);
+  if (constraints != nullptr) {
+    if (constraints->has_generated_stored) {
+      ExecComputeStoredGenerated(run.target, run.state, run.remote, CMD_INSERT);  // all of them
+    }
+    ExecConstraints(run.target, run.remote, run.state);
+  }
+  TM_FailureData failure;
+  LockTupleMode mode;
+  bool needs_entries = false;
+  if (table_tuple_update(relation, &run.local->tts_tid, run.remote, run.state->es_output_cid,
+                         GetActiveSnapshot(), InvalidSnapshot, true, &failure, &mode,
+                         &needs_entries) != TM_Ok) {
+    return false;
+  }
+  if (needs_entries) {
+    ExecOpenIndices(run.target, false);
+    ExecInsertIndexTuples(run.target, run.remote, run.state, true, false, nullptr, NIL);
+    ExecCloseIndices(run.target);
+  }
+  return true;
 }
 
 }  // namespace pgquorum::replication::server

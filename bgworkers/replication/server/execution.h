@@ -20,6 +20,8 @@ struct Execution {
   ResultRelInfo* target;
   TupleTableSlot* remote;  // what is to be written
   TupleTableSlot* local;   // what is there
+
+  bool fires_triggers() const { return target->ri_TrigDesc != nullptr; }
 };
 
 Execution BeginExecution(Relation relation);
@@ -45,5 +47,8 @@ bool SatisfiesChecks(Execution& run, TupleTableSlot* row);
 
 // Writes `run.remote`, or deletes `run.local`.
 void Execute(TableAction action, Execution& run);
+// Puts `run.remote` in the place of `run.local`, which is not locked and has the same key; for
+// tables where no trigger fires. False: somebody has changed that row since, and nothing was done.
+bool UpdateIfUnchanged(Execution& run);
 
 }  // namespace pgquorum::replication::server

@@ -75,9 +75,10 @@ void TakeTuple(const TableRules& rules, Relation relation, HeapTuple tuple, Tabl
   heap_deform_tuple(tuple, descriptor, values, nulls);
   // What two sites have of a column is compared, and what they began with.
   bool texts = rules.column_level || rules.strategy == Strategy::kCustom;
-  int level = texts ? BeginPlainOutput() : 0;
+  bool settings = texts && rules.text_needs_settings;
+  int level = settings ? BeginPlainOutput() : 0;
   TakeRow(rules, descriptor, values, nulls, texts, out);
-  if (texts) {
+  if (settings) {
     EndPlainOutput(level);
   }
 }

@@ -22,7 +22,6 @@ extern "C" {
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/inval.h"
 #include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/rls.h"
@@ -258,10 +257,8 @@ void ReshapeOne(Relation table, const KeptRow& kept, bytea* key, Snapshot snapsh
   TupleTableSlot* row = nullptr;
   work.live = FindRow(table, key, snapshot, &leaf, &row);
   if (work.live) {
-    bool is_null = false;
     slot_getallattrs(row);
-    work.row.writer =
-        DatumGetTransactionId(slot_getsysattr(row, MinTransactionIdAttributeNumber, &is_null));
+    work.row.writer = WriterOf(row);
     int level = BeginPlainOutput();
     TakeRow(*RulesOf(leaf), RelationGetDescr(leaf), row->tts_values, row->tts_isnull, true,
             work.row);
@@ -353,11 +350,4 @@ PGQUORUM_FUNCTION(pgquorum_shrink_state) {
   bool gone = ShrinkState(table, PG_GETARG_BYTEA_P(1), pgquorum::replication::Hlc(forgettable));
   table_close(table, NoLock);
   PG_RETURN_BOOL(gone);
-}
-
-// All sessions of the database read pgquorum_internal.folded_site anew (extension/crdt/folds.h).
-PGQUORUM_FUNCTION(pgquorum_folding_has_changed) {
-  CacheInvalidateRelcacheByRelid(
-      get_relname_relid("folded_site", get_namespace_oid("pgquorum_internal", false)));
-  return Datum(0);
 }

@@ -8,11 +8,9 @@ extern "C" {
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/indexing.h"
-#include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "nodes/lockoptions.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -26,16 +24,6 @@ namespace {
 
 constexpr int kStateColumns = 5;
 
-Relation OpenStates(LOCKMODE lock) {
-  Oid table = get_relname_relid("row_state", get_namespace_oid("pgquorum_internal", false));
-  if (!OidIsValid(table)) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE),
-                    errmsg("pgquorum's catalogue of row states is missing"),
-                    errhint("Install the extension pgquorum again.")));
-  }
-  return table_open(table, lock);
-}
-
 KeptRow ReadKept(Relation states, HeapTuple tuple) {
   KeptRow kept = {};
   TupleDesc descriptor = RelationGetDescr(states);
@@ -45,20 +33,6 @@ KeptRow ReadKept(Relation states, HeapTuple tuple) {
   kept.author = HeapTupleHeaderGetRawXmin(tuple->t_data);
   kept.writer = DatumGetTransactionId(heap_getattr(tuple, 3, descriptor, &is_null));
   kept.state = DatumGetByteaPCopy(heap_getattr(tuple, 4, descriptor, &is_null));
-  return kept;
-}
-
-KeptRow FindIn(Relation states, Oid relation, bytea* key, Snapshot wanted = nullptr) {
-  Oid index = get_relname_relid("row_state_pkey", RelationGetNamespace(states));
-  ScanKeyData keys[2];
-  ScanKeyInit(&keys[0], 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relation));
-  ScanKeyInit(&keys[1], 2, BTEqualStrategyNumber, F_BYTEAEQ, PointerGetDatum(key));
-  Snapshot snapshot = RegisterSnapshot(wanted == nullptr ? GetLatestSnapshot() : wanted);
-  SysScanDesc scan = systable_beginscan(states, index, true, snapshot, 2, keys);
-  HeapTuple tuple = systable_getnext(scan);
-  KeptRow kept = HeapTupleIsValid(tuple) ? ReadKept(states, tuple) : KeptRow{};
-  systable_endscan(scan);
-  UnregisterSnapshot(snapshot);
   return kept;
 }
 
@@ -101,32 +75,33 @@ Piece PieceOf(const TableRules& rules, Form_pg_attribute column, Datum value, bo
 }  // namespace
 
 KeptRow FindKept(Oid relation, bytea* key, Snapshot snapshot) {
-  Relation states = OpenStates(AccessShareLock);
-  KeptRow kept = FindIn(states, relation, key, snapshot);
-  table_close(states, NoLock);
+  CatalogueScan scan = ScanCatalogue(Catalogue::kRowState, relation, key, snapshot);
+  HeapTuple tuple = scan.Next();
+  KeptRow kept = tuple != nullptr ? ReadKept(scan.table, tuple) : KeptRow{};
+  scan.End();
   return kept;
 }
 
 KeptRow LockKept(Oid relation, bytea* key) {
-  Relation states = OpenStates(RowExclusiveLock);
-  KeptRow kept = FindIn(states, relation, key);
+  Relation states = OpenCatalogue(Catalogue::kRowState, RowExclusiveLock);
+  KeptRow kept = FindKept(relation, key);
   while (kept.found && !Lock(states, kept, LockWaitBlock)) {
     CHECK_FOR_INTERRUPTS();
-    kept = FindIn(states, relation, key);  // somebody wrote it meanwhile
+    kept = FindKept(relation, key);  // somebody wrote it meanwhile
   }
   table_close(states, NoLock);
   return kept;
 }
 
 bool TryLockKept(const KeptRow& kept) {
-  Relation states = OpenStates(RowExclusiveLock);
+  Relation states = OpenCatalogue(Catalogue::kRowState, RowExclusiveLock);
   bool locked = Lock(states, kept, LockWaitSkip);
   table_close(states, NoLock);
   return locked;
 }
 
 void DropKept(const KeptRow& old) {
-  Relation states = OpenStates(RowExclusiveLock);
+  Relation states = OpenCatalogue(Catalogue::kRowState, RowExclusiveLock);
   ItemPointerData place = old.place;
   CatalogTupleDelete(states, &place);
   table_close(states, NoLock);
@@ -134,29 +109,24 @@ void DropKept(const KeptRow& old) {
 }
 
 KeptScan BeginKeptScan(Oid relation, Snapshot snapshot) {
-  Relation states = OpenStates(AccessShareLock);
-  Oid index = get_relname_relid("row_state_pkey", RelationGetNamespace(states));
-  ScanKeyData key;
-  ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relation));
-  return {states, systable_beginscan(states, index, true, snapshot, 1, &key), CurrentMemoryContext};
+  return {ScanCatalogue(Catalogue::kRowState, relation, nullptr, snapshot), CurrentMemoryContext};
 }
 
 bool NextKept(const KeptScan& scan, bytea** key, KeptRow* kept) {
   MemoryContext rows = MemoryContextSwitchTo(scan.memory);
-  HeapTuple tuple = systable_getnext(scan.scan);
+  HeapTuple tuple = scan.states.Next();
   MemoryContextSwitchTo(rows);
   if (!HeapTupleIsValid(tuple)) {
     return false;
   }
   bool is_null = false;
-  *key = DatumGetByteaPCopy(heap_getattr(tuple, 2, RelationGetDescr(scan.states), &is_null));
-  *kept = ReadKept(scan.states, tuple);
+  *key = DatumGetByteaPCopy(heap_getattr(tuple, 2, RelationGetDescr(scan.states.table), &is_null));
+  *kept = ReadKept(scan.states.table, tuple);
   return true;
 }
 
 void EndKeptScan(const KeptScan& scan) {
-  systable_endscan(scan.scan);
-  table_close(scan.states, NoLock);
+  scan.states.End();
 }
 
 void TakeKept(const KeptRow& kept, uint16_t own_site, const Stamp& own_transaction, Kept& out) {
@@ -168,7 +138,7 @@ void TakeKept(const KeptRow& kept, uint16_t own_site, const Stamp& own_transacti
 
 void PutKept(const KeptRow& old, Oid relation, bytea* key, TransactionId writer,
              const std::string& state, bool settled) {
-  Relation states = OpenStates(RowExclusiveLock);
+  Relation states = OpenCatalogue(Catalogue::kRowState, RowExclusiveLock);
   auto* bytes = static_cast<bytea*>(palloc(VARHDRSZ + state.size()));
   SET_VARSIZE(bytes, VARHDRSZ + state.size());
   memcpy(VARDATA(bytes), state.data(), state.size());

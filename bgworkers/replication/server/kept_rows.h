@@ -18,6 +18,7 @@ extern "C" {
 #include "utils/rel.h"
 }
 
+#include "bgworkers/replication/server/catalogue.h"
 #include "bgworkers/replication/server/row_facts.h"
 #include "bgworkers/replication/server/table_rules.h"
 
@@ -45,8 +46,7 @@ void DropKept(const KeptRow& old);
 
 // All that is kept beside the rows of a table. `key` and `kept` are of the current memory context.
 struct KeptScan {
-  Relation states;
-  SysScanDesc scan;
+  CatalogueScan states;
   MemoryContext memory;  // what the scan keeps between rows is there
 };
 KeptScan BeginKeptScan(Oid relation, Snapshot snapshot);

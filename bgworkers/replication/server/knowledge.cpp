@@ -84,10 +84,8 @@ void LoadKnowledge(Relation relation, const TableRules& rules, const Viewer& vie
     TakeKept(kept, viewer.own_site, viewer.own_transaction, out.kept);
   }
   if (row != nullptr) {
-    bool is_null = false;
     slot_getallattrs(row);
-    out.row.writer =
-        DatumGetTransactionId(slot_getsysattr(row, MinTransactionIdAttributeNumber, &is_null));
+    out.row.writer = WriterOf(row);
     out.row.stamp = StampHere(StampOf(out.row.writer), viewer.own_site, viewer.own_transaction);
     TakeRow(rules, descriptor, row->tts_values, row->tts_isnull, true, out.row);
   }

@@ -1,18 +1,14 @@
 #include "bgworkers/replication/server/missing_rows.h"
 
 extern "C" {
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "executor/executor.h"
-#include "utils/fmgroids.h"
-#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/server/catalogue.h"
 #include "bgworkers/replication/server/table_rules.h"
 
 namespace pgquorum::replication::server {
@@ -21,38 +17,31 @@ namespace {
 
 // Whether somebody else has written of the key into a catalogue that begins with table and key, in
 // a transaction that may not have ended. `older`: what is older than this one is no news.
-bool OthersWrote(const char* catalogue, Oid root, bytea* key, const ApplyContext& context,
+bool OthersWrote(Catalogue catalogue, Oid root, bytea* key, const ApplyContext& context,
                  bool older) {
-  Oid schema = get_namespace_oid("pgquorum_internal", false);
-  Relation entries = table_open(get_relname_relid(catalogue, schema), AccessShareLock);
-  Oid index = get_relname_relid(psprintf("%s_pkey", catalogue), schema);
-  ScanKeyData keys[2];
-  ScanKeyInit(&keys[0], 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(root));
-  ScanKeyInit(&keys[1], 2, BTEqualStrategyNumber, F_BYTEAEQ, PointerGetDatum(key));
   SnapshotData everything;
   InitDirtySnapshot(everything);
-  SysScanDesc scan = systable_beginscan(entries, index, true, &everything, 2, keys);
+  CatalogueScan scan = ScanCatalogue(catalogue, root, key, &everything);
   bool found = false;
   HeapTuple tuple = nullptr;
-  while (!found && HeapTupleIsValid(tuple = systable_getnext(scan))) {
+  while (!found && HeapTupleIsValid(tuple = scan.Next())) {
     RowStamp stamp = StampOf(HeapTupleHeaderGetRawXmin(tuple->t_data));
     bool news = !older || StampHere(stamp, context.own_site, context.stamp) > context.stamp;
     found = TransactionIdIsValid(everything.xmin) || TransactionIdIsValid(everything.xmax) ||
             (!stamp.own_transaction && news);
   }
-  systable_endscan(scan);
-  table_close(entries, NoLock);
+  scan.End();
   return found;
 }
 
 }  // namespace
 
 Solitude LookAround() {
+  TransactionId own = GetTopTransactionId();  // now, or it would look like another's later
   Snapshot snapshot = GetLatestSnapshot();
   FullTransactionId next = ReadNextFullTransactionId();
   // What has begun since the last one that ended is not in the snapshot's list.
-  TransactionId own = GetTopTransactionIdIfAny();
-  bool mine = TransactionIdIsValid(own) && TransactionIdFollowsOrEquals(own, snapshot->xmax);
+  bool mine = TransactionIdFollowsOrEquals(own, snapshot->xmax);
   bool alone =
       snapshot->xcnt == 0 && XidFromFullTransactionId(next) - snapshot->xmax == (mine ? 1U : 0U);
   return {alone ? U64FromFullTransactionId(next) : 0};
@@ -65,7 +54,7 @@ bool StillAlone(const Solitude& alone) {
 void CheckNobodyElse(const ApplyContext& context, Relation relation, const Key& key, bytea* bytes,
                      bool written, Execution& run) {
   const TableRules& rules = *RulesOf(relation);
-  const char* catalogue = rules.keeps_state ? "row_state" : "tombstone";
+  Catalogue catalogue = rules.keeps_state ? Catalogue::kRowState : Catalogue::kTombstone;
   if (written ? OthersWrote(catalogue, rules.root, bytes, context, !rules.keeps_state)
               : RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote,
                                              run.local)) {

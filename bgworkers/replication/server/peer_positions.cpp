@@ -8,7 +8,6 @@ extern "C" {
 #include "pgstat.h"
 #include "replication/message.h"
 #include "replication/slot.h"
-#include "storage/condition_variable.h"
 #include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "storage/proc.h"
@@ -139,18 +138,20 @@ void ParkPeer(uint16_t site) {
 
 void MovePosition(XLogRecPtr applied) {
   SpinLockAcquire(&MyReplicationSlot->mutex);
-  bool moves = applied > MyReplicationSlot->data.confirmed_flush;
-  if (moves) {
-    MyReplicationSlot->data.confirmed_flush = applied;
-  }
+  XLogRecPtr before = MyReplicationSlot->data.confirmed_flush;
+  MyReplicationSlot->data.confirmed_flush = Max(before, applied);
   SpinLockRelease(&MyReplicationSlot->mutex);
-  if (!moves) {
+  if (applied <= before) {
     return;
   }
   ReplicationSlotMarkDirty();
-  ReplicationSlot* decoder = DecoderSlot();
-  if (decoder != nullptr) {
-    ConditionVariableBroadcast(&decoder->active_cv);
+  pg_memory_barrier();
+  for (int i = 0; i < MaxBackends; ++i) {
+    PGPROC* process = GetPGProcByNumber(i);
+    XLogRecPtr awaited = process->waitLSN;
+    if (awaited > before && awaited <= applied) {
+      SetLatch(&process->procLatch);
+    }
   }
 }
 
@@ -171,16 +172,11 @@ void WakeSenders() {
   }
 }
 
-// Whoever waits for the decoder's slot to be free is on the same list, and looks again in vain.
-void BeginAwaitingPeers() {
-  ReplicationSlot* slot = DecoderSlot();
-  if (slot != nullptr) {
-    ConditionVariablePrepareToSleep(&slot->active_cv);
-  }
-}
-
-void EndAwaitingPeers() {
-  ConditionVariableCancelSleep();
+// The field is that of the wait for synchronous standbys, which is over by then. Who is still in
+// that one is woken in vain, and goes on waiting (syncrep.c, SyncRepWaitForLSN).
+void AwaitPeersAt(XLogRecPtr position) {
+  MyProc->waitLSN = position;
+  pg_memory_barrier();
 }
 
 }  // namespace pgquorum::replication::server

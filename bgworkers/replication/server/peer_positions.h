@@ -42,9 +42,8 @@ int DecoderPid();
 void WakeDecoder();
 void WakeSenders();
 
-// Whoever waits for a peer's progress: between Begin and End the latch is set when one has moved.
-// Begin again before each look, or what happens in between is missed.
-void BeginAwaitingPeers();
-void EndAwaitingPeers();
+// From now on this process's latch is set when a peer has applied `position`; with zero, no more.
+// Before the first look at the peers, or what happens in between is missed.
+void AwaitPeersAt(XLogRecPtr position);
 
 }  // namespace pgquorum::replication::server

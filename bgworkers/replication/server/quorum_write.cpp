@@ -10,27 +10,21 @@
 #include "extension/pg/pg.h"
 
 extern "C" {
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-#include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
-#include "utils/rel.h"
 #include "utils/resowner.h"
-#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
+#include "bgworkers/replication/server/catalogue.h"
 #include "bgworkers/replication/server/guard_kept.h"
 #include "bgworkers/replication/server/peer_positions.h"
 #include "bgworkers/replication/server/settings.h"
@@ -61,32 +55,10 @@ struct QuorumWrite {
   TimestampTz seen;  // the newest write that it has overwritten
   Wanted wanted;
   XLogRecPtr waits_for;  // the end of the commit
+  XLogRecPtr woke_for;   // of the last one that the decoder was woken for
   XLogRecPtr last;       // of the session's newest commit of replicated rows
 };
 QuorumWrite g_write;
-
-int QuorumOfGroup() {
-  Oid schema = get_namespace_oid("pgquorum_internal", false);
-  Oid table = get_relname_relid("replication_group", schema);
-  if (!OidIsValid(table)) {
-    return 1;
-  }
-  Relation groups = table_open(table, AccessShareLock);
-  Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
-  SysScanDesc scan = systable_beginscan(groups, InvalidOid, false, snapshot, 0, nullptr);
-  HeapTuple group = systable_getnext(scan);
-  int sites = 1;
-  if (HeapTupleIsValid(group)) {
-    bool is_null = false;
-    Datum value =
-        heap_getattr(group, get_attnum(table, "write_quorum"), RelationGetDescr(groups), &is_null);
-    sites = is_null ? 1 : DatumGetInt32(value);
-  }
-  systable_endscan(scan);
-  UnregisterSnapshot(snapshot);
-  table_close(groups, AccessShareLock);
-  return sites;
-}
 
 // Sites that have applied everything before `end`; this one counts. `named`: how many of those that
 // the transaction has named.
@@ -163,8 +135,8 @@ bool AwaitSites() {
   XLogFlush(g_write.waits_for);
   WakeDecoder();
   bool applied = false;
+  AwaitPeersAt(g_write.waits_for);
   while (true) {
-    BeginAwaitingPeers();
     applied = IsApplied();
     if (applied || IsInterrupted()) {
       break;
@@ -180,7 +152,7 @@ bool AwaitSites() {
       ProcDiePending = true;
     }
   }
-  EndAwaitingPeers();
+  AwaitPeersAt(InvalidXLogRecPtr);
   return applied;
 }
 
@@ -199,7 +171,7 @@ void TakeNames() {
 }
 
 void RefuseIfOutOfReach() {
-  int there = SitesBeyond(1);
+  int there = g_write.wanted.sites > 1 ? SitesBeyond(1) : 1;
   if (g_write.wanted.sites > there) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("the transaction is to be applied at %d sites, but the group has %d",
@@ -235,7 +207,11 @@ void OnTransaction(XactEvent event, void*) {
         g_write.last = XactLastCommitEnd;
         g_write.waits_for = g_write.wanted.Others() ? XactLastCommitEnd : InvalidXLogRecPtr;
         g_write.committed = true;
-        WakeDecoder();
+        // Once woken for a commit that is not flushed, the decoder looks by itself until it is.
+        if (!g_write.wanted.Others() && GetFlushRecPtr(nullptr) >= g_write.woke_for) {
+          g_write.woke_for = XactLastCommitEnd;
+          WakeDecoder();
+        }
       }
       g_write.wrote = false;
       break;
@@ -279,7 +255,7 @@ bool NoteReplicatedWrite() {
   g_write.seen = 0;
   g_write.wanted = {};
   auto asked = static_cast<int>(NumberSetting("pgquorum.write_quorum"));
-  g_write.wanted.sites = asked == 0 ? QuorumOfGroup() : asked;
+  g_write.wanted.sites = asked == 0 ? WriteQuorumOfGroup() : asked;
   return true;
 }
 

@@ -10,13 +10,11 @@ extern "C" {
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/indexing.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "replication/origin.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
@@ -25,11 +23,12 @@ extern "C" {
 #include <cstdio>
 #include <cstring>
 
+#include "bgworkers/replication/server/catalogue.h"
+
 namespace pgquorum::replication::server {
 
 namespace {
 
-constexpr char kSchema[] = "pgquorum_internal";
 constexpr int kTombstoneColumns = 2;
 
 // Site of an origin, zero for local writes and for those of foreign origins: what another
@@ -62,35 +61,11 @@ uint16_t SiteOfOrigin(RepOriginId origin) {
   return static_cast<uint16_t>(site);
 }
 
-struct TombstoneTable {
-  Relation relation;
-  Oid index;
-};
-
-TombstoneTable OpenTombstones(LOCKMODE lock) {
-  Oid schema = get_namespace_oid(kSchema, false);
-  Oid table = get_relname_relid("tombstone", schema);
-  Oid index = get_relname_relid("tombstone_pkey", schema);
-  if (!OidIsValid(table) || !OidIsValid(index)) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE),
-                    errmsg("pgquorum's catalogue of tombstones is missing"),
-                    errhint("Install the extension pgquorum again.")));
-  }
-  return {table_open(table, lock), index};
-}
-
 // Copied into the current memory context, or null.
-HeapTuple FetchTombstone(const TombstoneTable& tombstones, Oid relation, bytea* key) {
-  ScanKeyData keys[2];
-  ScanKeyInit(&keys[0], 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relation));
-  ScanKeyInit(&keys[1], 2, BTEqualStrategyNumber, F_BYTEAEQ, PointerGetDatum(key));
-  Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
-  SysScanDesc scan =
-      systable_beginscan(tombstones.relation, tombstones.index, true, snapshot, 2, keys);
-  HeapTuple found = systable_getnext(scan);
-  HeapTuple copy = HeapTupleIsValid(found) ? heap_copytuple(found) : nullptr;
-  systable_endscan(scan);
-  UnregisterSnapshot(snapshot);
+HeapTuple FetchTombstone(Oid relation, bytea* key) {
+  CatalogueScan scan = ScanCatalogue(Catalogue::kTombstone, relation, key);
+  HeapTuple copy = heap_copytuple(scan.Next());
+  scan.End();
   return copy;
 }
 
@@ -112,22 +87,13 @@ bool Key::Has(AttrNumber column) const {
 }
 
 bool IsRegistered(Oid relation) {
-  Oid schema = get_namespace_oid(kSchema, false);
-  Relation tables = table_open(get_relname_relid("replicated_table", schema), AccessShareLock);
-  ScanKeyData key;
-  ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relation));
-  Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
-  SysScanDesc scan = systable_beginscan(tables, get_relname_relid("replicated_table_pkey", schema),
-                                        true, snapshot, 1, &key);
-  bool found = HeapTupleIsValid(systable_getnext(scan));
-  systable_endscan(scan);
-  UnregisterSnapshot(snapshot);
-  table_close(tables, NoLock);
+  CatalogueScan scan = ScanCatalogue(Catalogue::kReplicatedTable, relation, nullptr);
+  bool found = scan.Next() != nullptr;
+  scan.End();
   return found;
 }
 
 Key KeyOf(Relation relation) {
-  RelationGetIndexList(relation);  // fills in which index is the primary key
   Key key = {};
   key.index = RelationGetPrimaryKeyIndex(relation);
   if (!OidIsValid(key.index)) {
@@ -135,12 +101,16 @@ Key KeyOf(Relation relation) {
                     errmsg("replicated table \"%s\" has no primary key any more",
                            RelationGetRelationName(relation))));
   }
-  Relation index = index_open(key.index, AccessShareLock);
+  // The table's lock keeps its primary key there: the index needs none of its own for this.
+  Relation index = RelationIdGetRelation(key.index);
+  if (index == nullptr) {
+    elog(ERROR, "could not open index with OID %u", key.index);
+  }
   key.count = index->rd_index->indnkeyatts;
   for (int i = 0; i < key.count; ++i) {
     key.columns[i] = index->rd_index->indkey.values[i];
   }
-  index_close(index, AccessShareLock);
+  RelationClose(index);
   return key;
 }
 
@@ -202,29 +172,15 @@ Datum KeyValue(Form_pg_attribute column, const char* data, uint32_t size) {
   return PointerGetDatum(copy);
 }
 
-// By the index of the primary key.
 bool FindIn(Relation leaf, const bytea* bytes, Snapshot snapshot, TupleTableSlot* row) {
   Key key = KeyOf(leaf);
   auto* values = static_cast<Datum*>(
       palloc0(sizeof(Datum) * static_cast<Size>(RelationGetDescr(leaf)->natts)));
   KeyValues(leaf, key, bytes, values);
-  Relation index = index_open(key.index, AccessShareLock);
-  ScanKeyData scan_keys[INDEX_MAX_KEYS];
-  for (int i = 0; i < key.count; ++i) {
-    Oid type = index->rd_opcintype[i];
-    Oid equal = get_opfamily_member(index->rd_opfamily[i], type, type, BTEqualStrategyNumber);
-    ScanKeyInit(&scan_keys[i], static_cast<AttrNumber>(i + 1), BTEqualStrategyNumber,
-                get_opcode(equal), values[key.columns[i] - 1]);
-    scan_keys[i].sk_collation = index->rd_indcollation[i];
-  }
-  IndexScanDesc scan = index_beginscan(leaf, index, snapshot, key.count, 0);
-  index_rescan(scan, scan_keys, key.count, nullptr, 0);
-  bool found = index_getnext_slot(scan, ForwardScanDirection, row);
+  bool found = FindByKey(leaf, key, values, snapshot, AccessShareLock, row);
   if (found) {
     ExecMaterializeSlot(row);
   }
-  index_endscan(scan);
-  index_close(index, NoLock);
   return found;
 }
 
@@ -250,6 +206,25 @@ void KeyValues(Relation relation, const Key& key, const bytea* bytes, Datum* val
                     errmsg("what is remembered of a row of \"%s\" has another key than the table",
                            RelationGetRelationName(relation))));
   }
+}
+
+bool FindByKey(Relation leaf, const Key& key, const Datum* values, Snapshot snapshot, LOCKMODE lock,
+               TupleTableSlot* row) {
+  Relation index = index_open(key.index, lock);
+  ScanKeyData scan_keys[INDEX_MAX_KEYS];
+  for (int i = 0; i < key.count; ++i) {
+    Oid type = index->rd_opcintype[i];
+    Oid equal = get_opfamily_member(index->rd_opfamily[i], type, type, BTEqualStrategyNumber);
+    ScanKeyInit(&scan_keys[i], static_cast<AttrNumber>(i + 1), BTEqualStrategyNumber,
+                get_opcode(equal), values[key.columns[i] - 1]);
+    scan_keys[i].sk_collation = index->rd_indcollation[i];
+  }
+  IndexScanDesc scan = index_beginscan(leaf, index, snapshot, key.count, 0);
+  index_rescan(scan, scan_keys, key.count, nullptr, 0);
+  bool found = index_getnext_slot(scan, ForwardScanDirection, row);
+  index_endscan(scan);
+  index_close(index, NoLock);
+  return found;
 }
 
 bool FindRow(Relation table, const bytea* key, Snapshot snapshot, Relation* leaf,
@@ -290,20 +265,23 @@ RowStamp StampOf(TransactionId writer) {
   return stamp;
 }
 
+TransactionId WriterOf(TupleTableSlot* row) {
+  bool is_null = false;
+  return DatumGetTransactionId(slot_getsysattr(row, MinTransactionIdAttributeNumber, &is_null));
+}
+
 bool FindTombstone(Oid relation, bytea* key, RowStamp* stamp) {
-  TombstoneTable tombstones = OpenTombstones(AccessShareLock);
-  HeapTuple tuple = FetchTombstone(tombstones, relation, key);
+  HeapTuple tuple = FetchTombstone(relation, key);
   if (tuple != nullptr) {
     *stamp = StampOf(HeapTupleHeaderGetRawXmin(tuple->t_data));
     heap_freetuple(tuple);
   }
-  table_close(tombstones.relation, NoLock);
   return tuple != nullptr;
 }
 
 void PutTombstone(Oid relation, bytea* key, uint16_t own_site, const Stamp& stamp) {
-  TombstoneTable tombstones = OpenTombstones(RowExclusiveLock);
-  HeapTuple old = FetchTombstone(tombstones, relation, key);
+  Relation tombstones = OpenCatalogue(Catalogue::kTombstone, RowExclusiveLock);
+  HeapTuple old = FetchTombstone(relation, key);
   if (old != nullptr && stamp &&
       StampHere(StampOf(HeapTupleHeaderGetRawXmin(old->t_data)), own_site, stamp) > stamp) {
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -312,15 +290,15 @@ void PutTombstone(Oid relation, bytea* key, uint16_t own_site, const Stamp& stam
   }
   Datum values[kTombstoneColumns] = {ObjectIdGetDatum(relation), PointerGetDatum(key)};
   bool nulls[kTombstoneColumns] = {};
-  HeapTuple tuple = heap_form_tuple(RelationGetDescr(tombstones.relation), values, nulls);
+  HeapTuple tuple = heap_form_tuple(RelationGetDescr(tombstones), values, nulls);
   if (old == nullptr) {
-    CatalogTupleInsert(tombstones.relation, tuple);
+    CatalogTupleInsert(tombstones, tuple);
   } else if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(old->t_data))) {
     // A new version of the same: it is the version's transaction that is the stamp.
-    CatalogTupleUpdate(tombstones.relation, &old->t_self, tuple);
+    CatalogTupleUpdate(tombstones, &old->t_self, tuple);
   }
   heap_freetuple(tuple);
-  table_close(tombstones.relation, NoLock);
+  table_close(tombstones, NoLock);
   CommandCounterIncrement();
 }
 

@@ -51,6 +51,10 @@ bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple);
 // The reverse: puts the key's values at the places of their columns. Raises for bytes that are no
 // key of the table.
 void KeyValues(Relation relation, const Key& key, const bytea* bytes, Datum* values);
+// Whether the snapshot shows a row with the key among `values`, which are in the places of their
+// columns. `lock` is for the index, and stays; the row gets none.
+bool FindByKey(Relation leaf, const Key& key, const Datum* values, Snapshot snapshot, LOCKMODE lock,
+               TupleTableSlot* row);
 // Whether the table, or one of its partitions, has the row, as the snapshot shows it. `leaf` is
 // where it is, opened with a lock for reading that stays; `row` is made for it.
 bool FindRow(Relation table, const bytea* key, Snapshot snapshot, Relation* leaf,
@@ -60,6 +64,8 @@ bool FindRow(Relation table, const bytea* key, Snapshot snapshot, Relation* leaf
 uint64_t KeyHash(const bytea* key);
 
 RowStamp StampOf(TransactionId writer);
+// Of a row that was read from a table.
+TransactionId WriterOf(TupleTableSlot* row);
 // As the cores want it; `own_transaction` for what this transaction has written. Zero: unknown.
 Stamp StampHere(const RowStamp& stamp, uint16_t own_site, const Stamp& own_transaction);
 

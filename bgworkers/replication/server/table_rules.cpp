@@ -1,5 +1,7 @@
 #include "bgworkers/replication/server/table_rules.h"
 
+#include <algorithm>
+
 #include "bgworkers/replication/core/crdt/registry.h"
 
 extern "C" {
@@ -96,6 +98,13 @@ Oid RootOf(Relation relation, const Trigger* guard) {
   return root;
 }
 
+// Of the usual types, those whose output no setting changes.
+bool HasOneText(Oid type) {
+  constexpr Oid kTypes[] = {BOOLOID,   INT2OID,    INT4OID, INT8OID, NUMERICOID, TEXTOID,
+                            BPCHAROID, VARCHAROID, UUIDOID, JSONOID, JSONBOID};
+  return std::find(std::begin(kTypes), std::end(kTypes), type) != std::end(kTypes);
+}
+
 TableRules Read(Relation relation, const Trigger* guard) {
   TableRules rules = {};
   rules.root = RootOf(relation, guard);
@@ -109,6 +118,8 @@ TableRules Read(Relation relation, const Trigger* guard) {
       MemoryContext before = MemoryContextSwitchTo(TopMemoryContext);
       rules.merging = bms_add_member(rules.merging, column->attnum);
       MemoryContextSwitchTo(before);
+    } else if (Travels(column) && !HasOneText(column->atttypid)) {
+      rules.text_needs_settings = true;
     }
   }
   rules.keeps_state = !IsByStamp(rules.strategy) || rules.column_level || rules.merging != nullptr;

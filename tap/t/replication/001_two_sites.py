@@ -382,9 +382,28 @@ def a_site_is_not_joined_by_mistake(_test, sites):
         connection.close()
 
 
+def an_update_meets_a_write_that_is_not_committed(_test, sites):
+    """It has found the version that its writer knew, and learns of the other one only when it writes."""
+    sites.replicate("CREATE TABLE met (id int PRIMARY KEY, v text UNIQUE, size int GENERATED ALWAYS AS (length(v)) STORED)", "met")
+    sites.at("node1", "INSERT INTO met SELECT i, 'old ' || i FROM generate_series(1, 3) i")
+    sites.settle("met")
+    session = sites.connect("node2")
+    for row, write, end in ((1, "UPDATE met SET v = 'here'", "COMMIT"), (2, "DELETE FROM met", "COMMIT"),
+                            (3, "DELETE FROM met", "ROLLBACK")):
+        session.cursor().execute(f"BEGIN; {write} WHERE id = {row}")
+        sites.at("node1", f"UPDATE met SET v = 'there {row}' WHERE id = {row}")
+        sites.await_value("node2", "SELECT count(*) FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted", 1)
+        session.cursor().execute(end)
+        sites.settle("met")
+    session.close()
+    by_index = "SET enable_seqscan = off; SELECT * FROM met WHERE v > '' ORDER BY v"
+    assert sites.at("node2", by_index) == [(1, "here", 4), (3, "there 3", 7)]
+    assert sites.value("SELECT count(*) FROM system.replication_conflicts WHERE table_name = 'public.met'", node="node2") == 2
+
+
 main(rows_that_were_there_arrive, changes_flow_both_ways_and_end, large_values_travel, conflicts_go_to_the_later_write,
      a_row_that_cannot_be_applied_is_kept_aside, a_letter_that_is_too_old_changes_nothing,
      deletions_are_forgotten_when_all_have_passed, truncate_deletes_what_the_site_has,
      rows_go_to_the_partitions_of_each_site, foreign_keys_hold_at_each_site,
      of_rows_with_one_unique_value_the_later_stays, what_is_not_there_is_refused, a_site_is_not_joined_by_mistake,
-     shared=two_sites)
+     an_update_meets_a_write_that_is_not_committed, shared=two_sites)

@@ -158,7 +158,13 @@ def a_commit_that_waits_in_vain_stands(_test, sites):
     holder.autocommit = False
     with holder.cursor() as cursor:
         cursor.execute("LOCK TABLE q IN SHARE ROW EXCLUSIVE MODE")
+    session = sites.connect("node1")
+    session.cursor().execute("SET pgquorum.write_quorum_timeout = '1ms'; UPDATE q SET v = 'alone' WHERE id = 3")
+    assert not session.notices, session.notices
     sites.at("node1", f"SELECT system.set_write_quorum('{GROUP}', 3)")
+    session.cursor().execute("UPDATE q SET v = 'with all' WHERE id = 3")
+    assert " of 3 sites" in "".join(session.notices), "a session that has written before keeps the old quorum"
+    session.close()
     two = "SET pgquorum.write_quorum = 2; SET pgquorum.write_quorum_timeout = '1h';"
     assert sites.notices("node1", two + "INSERT INTO q VALUES (100, 'two')") == ""
     assert sites.value("SELECT v FROM q WHERE id = 100", node="node2") == "two"

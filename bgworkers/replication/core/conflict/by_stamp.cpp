@@ -34,9 +34,6 @@ Stamp KnownToWriter(const Stamp& newest, const std::optional<Stamp>& base, const
   return newest.origin == change.origin || newest == kBeforeAll ? newest : Stamp();
 }
 
-namespace {
-
-// Newer than all that is here, and its writer had seen that.
 bool Follows(const StampedRow& local, const StampedChange& change) {
   Stamp written = local.live && !local.written ? kBeforeAll : local.written;
   if (local.live && local.deleted > written) {
@@ -45,8 +42,6 @@ bool Follows(const StampedRow& local, const StampedChange& change) {
   Stamp newest = local.live ? written : local.deleted;
   return change.stamp > newest && KnownToWriter(newest, change.base, change.stamp) >= newest;
 }
-
-}  // namespace
 
 Result<StampVerdict> DecideByStamp(const StampedRow& local, const StampedChange& change,
                                    const Strategies& strategies) {

@@ -32,6 +32,9 @@ struct StampVerdict {
   bool keep_tombstone = false;  // the change's deletion has to be remembered
 };
 
+// Newer than all that is here, and its writer had seen that: applied by every strategy.
+bool Follows(const StampedRow& local, const StampedChange& change);
+
 // A conflict with `error` and `skip` leaves the row; the others that are by stamp decide by it.
 Result<StampVerdict> DecideByStamp(const StampedRow& local, const StampedChange& change,
                                    const Strategies& strategies = {});

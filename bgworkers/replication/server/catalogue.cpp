@@ -1,0 +1,117 @@
+#include "bgworkers/replication/server/catalogue.h"
+
+extern "C" {
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "catalog/namespace.h"
+#include "commands/trigger.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+}
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+// In the order of Catalogue.
+struct {
+  const char* name;
+  Oid table = InvalidOid;
+} g_catalogues[] = {{"tombstone"}, {"row_state"}, {"replicated_table"}, {"replication_group"}};
+int g_write_quorum = 0;  // 0: not read
+
+void ForgetCatalogue(Datum, Oid relation) {
+  for (auto& catalogue : g_catalogues) {
+    if (!OidIsValid(relation) || relation == catalogue.table) {
+      catalogue.table = InvalidOid;
+    }
+  }
+}
+
+}  // namespace
+
+Relation OpenCatalogue(Catalogue catalogue, LOCKMODE lock) {
+  static bool listening = false;
+  if (!listening) {
+    CacheRegisterRelcacheCallback(ForgetCatalogue, 0);
+    listening = true;
+  }
+  auto& known = g_catalogues[static_cast<int>(catalogue)];
+  if (!OidIsValid(known.table)) {
+    known.table = get_relname_relid(known.name, get_namespace_oid("pgquorum_internal", false));
+  }
+  if (!OidIsValid(known.table)) {
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE),
+                    errmsg("table \"pgquorum_internal.%s\" is missing", known.name),
+                    errhint("Install the extension pgquorum again.")));
+  }
+  return table_open(known.table, lock);
+}
+
+CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
+                            Snapshot snapshot) {
+  CatalogueScan entries = {};
+  entries.table = OpenCatalogue(catalogue, AccessShareLock);
+  entries.index = index_open(RelationGetPrimaryKeyIndex(entries.table), AccessShareLock);
+  entries.slot = table_slot_create(entries.table, nullptr);
+  if (snapshot == nullptr) {
+    snapshot = entries.latest = RegisterSnapshot(GetLatestSnapshot());
+  }
+  ScanKeyData keys[2];
+  ScanKeyInit(&keys[0], 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relation));
+  ScanKeyInit(&keys[1], 2, BTEqualStrategyNumber, F_BYTEAEQ, PointerGetDatum(key));
+  const int count = key == nullptr ? 1 : 2;
+  entries.scan = index_beginscan(entries.table, entries.index, snapshot, count, 0);
+  index_rescan(entries.scan, keys, count, nullptr, 0);
+  return entries;
+}
+
+HeapTuple CatalogueScan::Next() const {
+  return index_getnext_slot(scan, ForwardScanDirection, slot)
+             ? ExecFetchSlotHeapTuple(slot, false, nullptr)
+             : nullptr;
+}
+
+void CatalogueScan::End() const {
+  ExecDropSingleTupleTableSlot(slot);
+  index_endscan(scan);
+  UnregisterSnapshot(latest);
+  index_close(index, NoLock);
+  table_close(table, NoLock);
+}
+
+// Whoever writes the table makes all sessions forget it (pgquorum_catalogue_has_changed).
+int WriteQuorumOfGroup() {
+  AcceptInvalidationMessages();
+  if (g_write_quorum != 0 && OidIsValid(g_catalogues[static_cast<int>(Catalogue::kGroup)].table)) {
+    return g_write_quorum;
+  }
+  g_write_quorum = 0;
+  Relation groups = OpenCatalogue(Catalogue::kGroup, AccessShareLock);
+  AttrNumber column = get_attnum(RelationGetRelid(groups), "write_quorum");
+  Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
+  SysScanDesc scan = systable_beginscan(groups, InvalidOid, false, snapshot, 0, nullptr);
+  HeapTuple group = systable_getnext(scan);
+  bool is_null = false;
+  g_write_quorum =
+      group == nullptr ? 1 : DatumGetInt32(heap_getattr(group, column, groups->rd_att, &is_null));
+  systable_endscan(scan);
+  UnregisterSnapshot(snapshot);
+  table_close(groups, AccessShareLock);
+  return g_write_quorum;
+}
+
+}  // namespace pgquorum::replication::server
+
+// The trigger of tables whose content sessions remember: they read it anew once this commits.
+PGQUORUM_FUNCTION(pgquorum_catalogue_has_changed) {
+  if (!CALLED_AS_TRIGGER(fcinfo)) {
+    ereport(ERROR, (errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+                    errmsg("catalogue_has_changed() is a trigger function")));
+  }
+  CacheInvalidateRelcache(reinterpret_cast<TriggerData*>(fcinfo->context)->tg_relation);
+  return PointerGetDatum(nullptr);
+}
