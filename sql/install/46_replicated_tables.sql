@@ -360,7 +360,7 @@ COMMENT ON COLUMN system.replication_peers.state IS
 COMMENT ON COLUMN system.replication_peers.last_error IS 'why it is not streaming';
 COMMENT ON COLUMN system.replication_peers.transactions IS 'applied here since the worker started';
 COMMENT ON COLUMN system.replication_peers.row_changes IS 'in these transactions';
-COMMENT ON COLUMN system.replication_peers.conflicts IS 'met since the worker started; system.replication_conflicts has all';
+COMMENT ON COLUMN system.replication_peers.conflicts IS 'met since the worker started; system.replication_totals counts all';
 COMMENT ON COLUMN system.replication_peers.repeats IS
   'transactions that were rolled back and applied again since the worker started, as others were in their way or an error came';
 COMMENT ON COLUMN system.replication_peers.dead_letters IS 'of that site, not discarded';

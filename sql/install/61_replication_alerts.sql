@@ -65,19 +65,42 @@ CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint
 LANGUAGE c VOLATILE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_quorum_writes';
 COMMENT ON FUNCTION pgquorum_internal.quorum_writes(boolean) IS 'commits that have waited for other sites, and had them or not';
 
+-- What has left the bounded log of conflicts, so that their totals never fall.
+CREATE TABLE pgquorum_internal.forgotten_conflicts (strategy text PRIMARY KEY, conflicts bigint NOT NULL);
+
+CREATE FUNCTION pgquorum_internal.forget_conflicts() RETURNS void
+LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+  WITH old AS (
+    DELETE FROM pgquorum_internal.replication_conflict
+    WHERE id BETWEEN (SELECT min(id) FROM pgquorum_internal.replication_conflict)
+                 AND (SELECT least(min(id) + 100000, max(id) - current_setting('pgquorum.replication_conflicts_kept')::integer)
+                      FROM pgquorum_internal.replication_conflict)
+    RETURNING strategy)
+  INSERT INTO pgquorum_internal.forgotten_conflicts AS f SELECT strategy, count(*) FROM old GROUP BY strategy
+  ON CONFLICT (strategy) DO UPDATE SET conflicts = f.conflicts + EXCLUDED.conflicts
+$$;
+COMMENT ON FUNCTION pgquorum_internal.forget_conflicts() IS 'removes the oldest beyond pgquorum.replication_conflicts_kept, a part at each call';
+REVOKE ALL ON FUNCTION pgquorum_internal.forget_conflicts() FROM PUBLIC;
+
 CREATE VIEW system.replication_totals AS
-SELECT a.transactions, a.row_changes, c.conflicts, c.settled AS conflicts_settled,
-       pgquorum_internal.quorum_writes(true) AS quorum_writes, pgquorum_internal.quorum_writes(false) AS quorum_writes_missed
+SELECT a.transactions, a.row_changes, c.conflicts + f.conflicts AS conflicts, c.settled + f.settled AS conflicts_settled,
+       pgquorum_internal.quorum_writes(true) AS quorum_writes, pgquorum_internal.quorum_writes(false) AS quorum_writes_missed,
+       f.conflicts AS conflicts_forgotten
 FROM (SELECT CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN coalesce(sum(transactions), 0)::bigint END AS transactions,
              CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN coalesce(sum(row_changes), 0)::bigint END AS row_changes
       FROM pgquorum_internal.reported_activity()) a,
      (SELECT count(*) AS conflicts, count(*) FILTER (WHERE strategy NOT IN ('error', 'skip')) AS settled
-      FROM pgquorum_internal.replication_conflict) c
+      FROM pgquorum_internal.replication_conflict) c,
+     (SELECT coalesce(sum(conflicts), 0)::bigint AS conflicts,
+             coalesce(sum(conflicts) FILTER (WHERE strategy NOT IN ('error', 'skip')), 0)::bigint AS settled
+      FROM pgquorum_internal.forgotten_conflicts) f
 WHERE EXISTS (SELECT FROM pgquorum_internal.replication_group);
 COMMENT ON VIEW system.replication_totals IS 'what this site has done as a member of its multi-master group';
 COMMENT ON COLUMN system.replication_totals.transactions IS 'of other sites, applied here since the workers started; NULL on a standby';
 COMMENT ON COLUMN system.replication_totals.row_changes IS 'in these transactions';
-COMMENT ON COLUMN system.replication_totals.conflicts IS 'that system.replication_conflicts has';
+COMMENT ON COLUMN system.replication_totals.conflicts IS 'that have met here';
+COMMENT ON COLUMN system.replication_totals.conflicts_forgotten IS
+  'of these, no longer in system.replication_conflicts (pgquorum.replication_conflicts_kept)';
 COMMENT ON COLUMN system.replication_totals.conflicts_settled IS 'those after which all sites have the same row';
 COMMENT ON COLUMN system.replication_totals.quorum_writes IS
   'commits here that enough other sites had applied in time, since the server''s start';

@@ -137,8 +137,10 @@ void Look() {
   Wanted wanted[kMaxChildren];
   int count = 0;
   if (Holds("pg_catalog.to_regclass('pgquorum_internal.replication_site') IS NOT NULL")) {
-    SPI_execute("SELECT pgquorum_internal.note_primary() FROM pgquorum_internal.replication_group",
-                false, 0);
+    SPI_execute(
+        "SELECT pgquorum_internal.note_primary(), pgquorum_internal.forget_conflicts()"
+        " FROM pgquorum_internal.replication_group",
+        false, 0);
     PublishClockIsAhead(Holds("pgquorum_internal.clock_is_ahead()"));
     SPI_execute(
         "SELECT site_id, copy_pending FROM pgquorum_internal.replication_site"

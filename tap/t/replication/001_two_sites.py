@@ -401,9 +401,25 @@ def an_update_meets_a_write_that_is_not_committed(_test, sites):
     assert sites.value("SELECT count(*) FROM system.replication_conflicts WHERE table_name = 'public.met'", node="node2") == 2
 
 
+def the_oldest_conflicts_are_forgotten_and_still_counted(_test, sites):
+    sites.replicate("CREATE TABLE twice (id int PRIMARY KEY)", "twice")
+    sites.cut()
+    for node in sites.names():
+        sites.at(node, "INSERT INTO twice SELECT generate_series(1, 10)")
+    sites.heal()
+    sites.settle("twice")
+    totals = "SELECT conflicts, conflicts_settled, conflicts_forgotten FROM system.replication_totals"
+    (met, settled, forgotten), = sites.at("node2", totals)
+    assert met >= 10 and forgotten == 0, (met, forgotten)
+    sites.at("node2", "ALTER SYSTEM SET pgquorum.replication_conflicts_kept = 3")
+    sites.at("node2", "SELECT pg_reload_conf()")
+    sites.await_value("node2", "SELECT string_agg(remote_row ->> 'id', ' ' ORDER BY id) FROM system.replication_conflicts", "8 9 10")
+    assert sites.at("node2", totals) == [(met, settled, met - 3)]
+
+
 main(rows_that_were_there_arrive, changes_flow_both_ways_and_end, large_values_travel, conflicts_go_to_the_later_write,
      a_row_that_cannot_be_applied_is_kept_aside, a_letter_that_is_too_old_changes_nothing,
      deletions_are_forgotten_when_all_have_passed, truncate_deletes_what_the_site_has,
      rows_go_to_the_partitions_of_each_site, foreign_keys_hold_at_each_site,
      of_rows_with_one_unique_value_the_later_stays, what_is_not_there_is_refused, a_site_is_not_joined_by_mistake,
-     an_update_meets_a_write_that_is_not_committed, shared=two_sites)
+     an_update_meets_a_write_that_is_not_committed, the_oldest_conflicts_are_forgotten_and_still_counted, shared=two_sites)
