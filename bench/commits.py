@@ -21,6 +21,8 @@ def quorum(servers, table, rounds):
     ours, theirs = in_turns([servers[rivals.Quorum], servers[rivals.Logical]], rounds, commits).values()
     table.row("commits a second, 8 clients, each applied at another server", ("pgquorum", ours), ("synchronous slot", theirs),
               "≥2.0")
+    alone = [servers[rivals.Quorum].pgbench(UPDATE, *CLIENTS, options="") for _ in range(rounds)]
+    table.row("the same, durable here and waiting for no other server", ("pgquorum", alone), ("synchronous slot", theirs))
 
 
 def _session_us(pair, table):
@@ -45,7 +47,7 @@ def writer(servers, table, rounds):
     seen = {title: [] for title in sides}
     for pair in (ours, merged, plain):
         pair.hold()
-    for number in range(max(rounds, 3)):
+    for number in range(3 * rounds):
         for title in list(sides)[::1 if number % 2 else -1]:
             seen[title].append(_session_us(*sides[title][:2]))
     for pair in (ours, merged, plain):

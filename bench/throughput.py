@@ -135,39 +135,45 @@ def compare_settings(member, stock):
     print("settings: " + "; ".join(f"{k} = {v}" for k, v in SETTINGS.items()), flush=True)
 
 
-def main():
-    parser = argparse.ArgumentParser()
-    parser.add_argument("build", type=pathlib.Path)
-    parser.add_argument("--rounds", type=int, default=3, help=f"of {PAIRS_A_ROUND} pairs")
-    parser.add_argument("--seconds", type=int, default=12, help="of a slice")
-    options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+def measure_round(number, seconds):
+    """Pairs of slices on two new clusters: where their memory and files come to lie decides more than pairs differ."""
     clusters = [Cluster(settings=SETTINGS)]
     try:
         clusters[0].up()
         clusters.append(plain_cluster(clusters[0]))
         clusters[1].up()
-        compare_settings(*clusters)
-        for cluster in clusters:
+        if number == 1:
+            compare_settings(*clusters)
+            print("| round | pgquorum tps | plain tps | ratio | processor µs | plain | ratio | others' processors, each |\n"
+                  "|---|---|---|---|---|---|---|---|", flush=True)
+        for cluster in clusters if number % 2 else clusters[::-1]:
             await_ready(cluster)
             pgbench(cluster, "-i", "-q", "-s", SCALE)
             pgbench(cluster, "-n", "-c", CLIENTS, "-j", THREADS, "-T", 5)  # warm
-        print("| pair | pgquorum tps | plain tps | ratio | processor µs | plain | ratio | others' processors, each |\n"
-              "|---|---|---|---|---|---|---|---|", flush=True)
         pairs = []
-        for number in range(1, options.rounds * PAIRS_A_ROUND + 1):
-            order = (0, 1) if number % 2 else (1, 0)
-            slices = {side: measure(clusters[side], clusters[1 - side], options.seconds) for side in order}
+        for pair in range(PAIRS_A_ROUND):
+            order = (0, 1) if (number + pair) % 2 else (1, 0)
+            slices = {side: measure(clusters[side], clusters[1 - side], seconds) for side in order}
             ours, plain = slices[0], slices[1]
             pairs.append((ours, plain))
             print(f"| {number} | {ours.tps:.0f} | {plain.tps:.0f} | {ours.tps / plain.tps:.3f} | {cpu_us(ours):.0f} | "
                   f"{cpu_us(plain):.0f} | {cpu_us(ours) / cpu_us(plain):.3f} | {ours.others_seconds / ours.elapsed:.2f}, "
                   f"{plain.others_seconds / plain.elapsed:.2f} |", flush=True)
-        report(pairs)
+        return pairs
     finally:
         for cluster in reversed(clusters):
             cluster.down()
+
+
+def main():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("build", type=pathlib.Path)
+    parser.add_argument("--rounds", type=int, default=3, help=f"of {PAIRS_A_ROUND} pairs, each on new clusters")
+    parser.add_argument("--seconds", type=int, default=6, help="of a slice")
+    options = parser.parse_args()
+    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
+        os.environ.setdefault(*line.split("=", 1))
+    report([pair for number in range(1, options.rounds + 1) for pair in measure_round(number, options.seconds)])
 
 
 if __name__ == "__main__":
