@@ -121,6 +121,8 @@ class Host::Impl {
   void ExpireWaiters();
   void Fail(Status status);
   void FailAll(const Status& status);
+
+  // host_status.cpp
   void PublishStatus();
 
   // host_snapshots.cpp
