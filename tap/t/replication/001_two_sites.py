@@ -384,7 +384,8 @@ def a_site_is_not_joined_by_mistake(_test, sites):
 
 def an_update_meets_a_write_that_is_not_committed(_test, sites):
     """It has found the version that its writer knew, and learns of the other one only when it writes."""
-    sites.replicate("CREATE TABLE met (id int PRIMARY KEY, v text UNIQUE, size int GENERATED ALWAYS AS (length(v)) STORED)", "met")
+    sites.replicate("CREATE TABLE met (id int PRIMARY KEY, v text UNIQUE, size int GENERATED ALWAYS AS (length(v)) STORED)",
+                    "met")
     sites.at("node1", "INSERT INTO met SELECT i, 'old ' || i FROM generate_series(1, 3) i")
     sites.settle("met")
     session = sites.connect("node2")
@@ -402,18 +403,19 @@ def an_update_meets_a_write_that_is_not_committed(_test, sites):
 
 
 def the_oldest_conflicts_are_forgotten_and_still_counted(_test, sites):
-    sites.replicate("CREATE TABLE twice (id int PRIMARY KEY)", "twice")
+    sites.replicate("CREATE TABLE at_both (id int PRIMARY KEY)", "at_both")
     sites.cut()
     for node in sites.names():
-        sites.at(node, "INSERT INTO twice SELECT generate_series(1, 10)")
+        sites.at(node, "INSERT INTO at_both SELECT generate_series(1, 10)")
     sites.heal()
-    sites.settle("twice")
+    sites.settle("at_both")
     totals = "SELECT conflicts, conflicts_settled, conflicts_forgotten FROM system.replication_totals"
     (met, settled, forgotten), = sites.at("node2", totals)
     assert met >= 10 and forgotten == 0, (met, forgotten)
     sites.at("node2", "ALTER SYSTEM SET pgquorum.replication_conflicts_kept = 3")
     sites.at("node2", "SELECT pg_reload_conf()")
-    sites.await_value("node2", "SELECT string_agg(remote_row ->> 'id', ' ' ORDER BY id) FROM system.replication_conflicts", "8 9 10")
+    sites.await_value("node2", "SELECT string_agg(remote_row ->> 'id', ' ' ORDER BY id) FROM system.replication_conflicts",
+                      "8 9 10")
     assert sites.at("node2", totals) == [(met, settled, met - 3)]
 
 
