@@ -354,7 +354,7 @@ class Core {
   NodeId incoming_from_;
   uint64_t incoming_written_ = 0;    // confirmed by the runtime
   uint64_t incoming_requested_ = 0;  // handed to the runtime
-  uint64_t incoming_gap_ = 0;        // the piece whose being too far ahead was reported; 0: none
+  uint64_t incoming_gap_ = 0;        // offset of the last piece that was too far ahead; 0: none
   std::optional<SnapshotMeta> install_wanted_;  // to go into the next batch
   std::optional<SnapshotMeta> installing_;      // until durable
   std::optional<SnapshotMeta> restore_wanted_;  // for the state machine

@@ -156,13 +156,15 @@ void Core::HandleSnapshotChunk(Message& m) {
     incoming_requested_ = 0;
     incoming_gap_ = 0;
   }
-  if (m.offset != incoming_requested_) {
-    if (m.offset > incoming_requested_ && (incoming_gap_ == 0 || m.offset <= incoming_gap_)) {
-      // Once for a window, whose later pieces have the same gap; again when the leader repeats it.
-      incoming_gap_ = m.offset;
+  if (m.offset < incoming_requested_) {
+    ReplySnapshot(m.snapshot, incoming_written_, false);
+    return;
+  }
+  if (m.offset > incoming_requested_) {
+    // Once for a window, whose later pieces have the same gap; again whenever the leader goes back.
+    const uint64_t before = std::exchange(incoming_gap_, m.offset);
+    if (before == 0 || m.offset <= before) {
       ReplySnapshot(m.snapshot, incoming_requested_, true);
-    } else if (m.offset < incoming_requested_) {
-      ReplySnapshot(m.snapshot, incoming_written_, false);
     }
     return;
   }

@@ -32,6 +32,7 @@ TEST(Simulation, SeedsThatFoundSomething) {
            15534,  // the loss of a rename brought a spoiled and released segment back
            5011,   // a damaged block was written again, but into the cache alone
            21083,  // a witness asked for votes in terms that a laggard had ended already
+           69659,  // after a lost refusal a later piece of a snapshot was ignored for ever
        }) {
     EXPECT_EQ(World(seed, WorldBugs(), coverage, false).Run(), "") << seed;
   }
