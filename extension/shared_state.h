@@ -33,7 +33,7 @@ namespace pgquorum::shared {
 
 inline constexpr uint32_t kMagic = 0x5047514d;  // "PGQM"
 // Raised with every change of the layout: the two libraries of a half-done upgrade must not mix.
-inline constexpr uint32_t kLayout = 6;
+inline constexpr uint32_t kLayout = 7;
 
 inline constexpr std::size_t kMaxMembers = 16;
 inline constexpr std::size_t kMaxHistory = 64;
@@ -133,6 +133,9 @@ struct Gate {
   std::atomic<uint64_t> settling_until_ns;
   // The timeline to which this node has been appointed while that is not settled; 0: none.
   std::atomic<uint32_t> next_timeline;
+  // 1: the worker has read that the WAL which this boot found has no timeline begun by hand.
+  std::atomic<uint32_t> wal_vouched;
+  std::atomic<uint32_t> ordered_timeline;  // the only one that this server may have begun since
 };
 
 // FNV-1a of the setting's text as written to pgquorum.conf; never 0.

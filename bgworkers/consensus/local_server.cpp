@@ -95,6 +95,15 @@ Status LocalServer::Open() {
   return status;
 }
 
+void LocalServer::TakeTimelines(const identity::Timelines& durable) {
+  timelines_ = durable;
+  facts_.foreign_timeline = failover::Timeline(durable.foreign);
+  facts_.ordered_timeline = failover::Timeline(durable.ordered);
+  shared::Gate& gate = shmem::Attach()->gate;
+  gate.ordered_timeline = durable.ordered;
+  gate.wal_vouched = durable.foreign == 0 ? 1 : 0;
+}
+
 Status LocalServer::ReadStateFiles() {
   if (Status marked = mark_.Open(); !marked.ok()) {
     return marked;
@@ -103,8 +112,7 @@ Status LocalServer::ReadStateFiles() {
   if (!timelines.ok()) {
     return timelines.status();
   }
-  timelines_ = timelines.value();
-  facts_.foreign_timeline = failover::Timeline(timelines_.foreign);
+  TakeTimelines(timelines.value());
   Result<std::optional<std::string>> pledge = pledge_file_.Read();
   if (!pledge.ok() || !pledge.value()) {
     return pledge.status();

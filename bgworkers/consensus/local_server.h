@@ -91,6 +91,7 @@ class LocalServer {
   };
 
   Status ReadStateFiles();
+  void TakeTimelines(const identity::Timelines& durable);
   std::string TimelinesFile() const {
     return paths_.state_directory + "/" + identity::kTimelinesFile;
   }

@@ -176,8 +176,7 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState&) {
   if (Status recorded = identity::Save(TimelinesFile(), next); !recorded.ok()) {
     return recorded;
   }
-  timelines_ = next;
-  facts_.foreign_timeline = failover::Timeline();
+  TakeTimelines(next);
   promotion_ = Promotion();
   Status begun = promotion_.Begin(facts_.history.timeline, a.timeline);
   WakeReplay();

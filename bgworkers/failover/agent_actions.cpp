@@ -310,6 +310,10 @@ void Agent::ActRepair(const Context& c, Out& out) {
     out.push_back(Reclone{c.app.node, c.app.epoch});
     return;
   }
+  if (c.fit == Fit::kUnknown && !c.Broken()) {
+    detail_ = "compares its history, which tells whether a rewind can help";
+    return;
+  }
   if (c.primary->checkpointed != c.app.timeline) {
     detail_ = "waits for the primary's checkpoint";
     return;

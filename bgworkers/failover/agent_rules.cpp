@@ -38,8 +38,8 @@ struct AgentRules {
   static bool WritesWithoutLeave(const A& a, const C& c) {
     bool wrong_timeline =
         c.mine && c.facts.pg == PgState::kPrimary && c.facts.history.timeline != c.app.timeline;
-    bool too_early = c.facts.pg == PgState::kPrimary && a.state_ == S::kPreparing;
-    if (!Writes(c) || (c.mine && !wrong_timeline && !too_early) || a.state_ == S::kDemoting) {
+    bool by_hand = c.facts.pg == PgState::kPrimary && c.facts.ordered_timeline != c.app.timeline;
+    if (!Writes(c) || (c.mine && !wrong_timeline && !by_hand) || a.state_ == S::kDemoting) {
       return false;
     }
     // After a restart of the worker alone the entry may not have come back yet; the gate is shut by
@@ -68,7 +68,7 @@ struct AgentRules {
 
   // ---- starting, waiting, following ----
   static bool StillPrimary(const A&, const C& c) {
-    return c.mine && c.facts.pg == PgState::kPrimary;
+    return c.mine && c.facts.pg == PgState::kPrimary && c.facts.ordered_timeline == c.app.timeline;
   }
   static bool StillFollowing(const A&, const C& c) {
     return Standby(c) && c.cluster.created() && !c.recruiting && c.app.node &&

@@ -23,6 +23,13 @@ std::string Names(const CoordinatorInputs& in, const std::set<NodeId>& nodes) {
   return text.empty() ? "none" : text;
 }
 
+// Whether an administrator has accepted that commits are lost: now, or by asynchronous rules.
+bool LossAccepted(const ClusterState& cluster) {
+  return cluster.recruiting()->accept_loss ||
+         std::all_of(cluster.rules().begin(), cluster.rules().end(),
+                     [](const Rule& rule) { return rule.async; });
+}
+
 // Where the WAL ends of whoever was appointed last, once it has pledged: that is everything that
 // was acknowledged. It won a full recruit, and since then nobody else could acknowledge. Nothing
 // where loss was accepted for it, which the state does not tell from a rule that needs no standby.
@@ -103,7 +110,7 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   }
   const Recruit* best = wanted;
   for (const Recruit& r : recruits) {
-    if (recruiting.accept_loss && !CanLead(in, *r.report)) {
+    if (LossAccepted(in.cluster) && !CanLead(in, *r.report)) {
       continue;  // what only it has is given up: that is what was accepted
     }
     bool further = PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? r.position.lsn > best->position.lsn
@@ -242,7 +249,8 @@ bool Coordinator::FetchFirst(const In& in, const Recruit& wanted, const Recruit&
   const Recruiting& recruiting = *in.cluster.recruiting();
   History source = best.report->history;
   source.end = std::max(source.end, best.position.lsn);
-  bool possible = best.alive && CanLead(in, *best.report) &&
+  // Who has a tail that was begun by hand sends nothing.
+  bool possible = best.alive && source.timeline == best.position.timeline &&
                   source.Compatible(wanted.report->history) && source.Contains(wanted.position);
   if (!possible || fetch_tried_.contains(wanted.node)) {
     return false;

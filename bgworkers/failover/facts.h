@@ -89,6 +89,8 @@ struct LocalFacts {
   // at each boot (extension/identity/timelines.h); cleared by a rewind or re-clone, and by Promote:
   // the assigned timeline takes in what lies below it.
   Timeline foreign_timeline;
+  // What the last Promote has recorded. A promotion by hand may arrive at the appointed id too.
+  Timeline ordered_timeline;
   // The data directory is not the one that this node left: a backup_label, a copy from before the
   // last start, or WAL that ends below the state directory's mark. The last shows at the end of
   // replay: it comes together with the first replay_settled of a boot, never later.

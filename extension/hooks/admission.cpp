@@ -15,6 +15,7 @@ extern "C" {
 }
 
 #include "extension/hooks/commit_gate.h"
+#include "extension/hooks/timeline_guard.h"
 #include "extension/shmem.h"
 
 namespace pgquorum::admission {
@@ -205,6 +206,7 @@ void CheckLogin(const char* user) {
   }
   if (strcmp(user, kReplicator) == 0 && MyProcPort != nullptr) {
     RefuseDataToWitness(root, *MyProcPort);
+    timeline_guard::GuardConnection();
   }
 }
 

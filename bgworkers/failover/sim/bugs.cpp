@@ -53,6 +53,7 @@ constexpr std::span<const CoreDefect> kCore;
 constexpr pgquorum::sim::WorldDefect<WorldBugs> kWorld[] = {
     {"pledge-not-durable", [](WorldBugs& bugs) { bugs.pledge_not_durable = true; }},
     {"foreign-forgotten", [](WorldBugs& bugs) { bugs.foreign_forgotten = true; }},
+    {"foreign-sent", [](WorldBugs& bugs) { bugs.foreign_sent = true; }},
     {"no-mark", [](WorldBugs& bugs) { bugs.no_mark = true; }},
 };
 constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);

@@ -164,6 +164,14 @@ void World::PgDisconnect(Node& node) {
   }
 }
 
+// extension/hooks/timeline_guard.h
+bool World::PgGivesData(const Node& node) const {
+  const Pg& pg = node.pg;
+  bool foreign =
+      node.timelines.foreign != 0 || (pg.wrote_on && pg.wrote_on.value() != node.timelines.ordered);
+  return !foreign || bugs_.foreign_sent;
+}
+
 void World::PgConnect(Node& node) {
   Pg& pg = node.pg;
   if (pg.state != PgState::kStandby || !pg.upstream || pg.connection != 0) {
@@ -171,7 +179,7 @@ void World::PgConnect(Node& node) {
   }
   Node& upstream = At(pg.upstream);
   bool serves = upstream.pg.state == PgState::kPrimary || upstream.pg.state == PgState::kStandby;
-  if (!serves || !Reaches(node, upstream) || !Reaches(upstream, node) ||
+  if (!serves || !PgGivesData(upstream) || !Reaches(node, upstream) || !Reaches(upstream, node) ||
       upstream.pg_paused_until > now_ || pg.stream_error != StreamError::kNone) {
     After(200 * kMs, node, Domain::kPg, [this, &node] { PgConnect(node); });
     return;
@@ -220,7 +228,7 @@ void World::PgStream(Node& upstream, NodeId id) {
   Sender& sender = it->second;
   Node& standby = At(id);
   uint64_t connection = sender.connection;
-  if (!Reaches(upstream, standby)) {
+  if (!Reaches(upstream, standby) || !PgGivesData(upstream)) {
     AfterWorld(1000 * kMs, [this, &standby, connection] {
       if (standby.pg.connection == connection) {
         PgDisconnect(standby);
@@ -423,7 +431,7 @@ void World::PgRepairEnd(Node& node, NodeId source_id, bool rewind) {
   Pg& pg = node.pg;
   bool reached = (source.pg.state == PgState::kPrimary || source.pg.state == PgState::kStandby) &&
                  Reaches(node, source) && Reaches(source, node) && source.pg_paused_until <= now_ &&
-                 !rng_.Chance(1, 10);
+                 !rng_.Chance(1, 10) && PgGivesData(source);
   pg.recycled = std::min(pg.recycled, CommonPrefix(pg.wal, source.pg.wal));
   Timeline theirs = source.pg.wal.empty() ? Timeline() : source.pg.wal.back().timeline;
   bool blind = rewind && (source.pg.checkpointed != theirs ||

@@ -323,13 +323,33 @@ bool World::FaultForeignTail(Node&, Node&) {
   return true;
 }
 
-// A standby is promoted by hand and dies before its worker has noticed. The others give the same id
-// to their next primary, which dies when that standby is back.
-bool World::FaultTimelineTwice(Node&, Node& twin) {
-  if (SettledPrimary() == nullptr || twin.witness || twin.pg.state != PgState::kStandby) {
+// A node is promoted by hand and dies before its worker has noticed: a standby, or the primary
+// after a crash, with a standby that still follows it. The others give the same id to their next
+// primary, which dies when that standby is back.
+bool World::FaultTimelineTwice(Node& twin, Node& standby) {
+  if (SettledPrimary() == nullptr || standby.pg.state != PgState::kStandby) {
     return false;
   }
-  PromoteByHand(twin, 400 * kMs);
+  if (&twin != SettledPrimary()) {
+    PromoteUnnoticed(standby, standby);
+    return true;
+  }
+  CutRaftPort(twin, 2000 * kMs);
+  CutRaftPort(standby, 2000 * kMs);
+  for (Node* other : Standbys()) {
+    if (other != &standby) {
+      Cut(twin, *other, 2000 * kMs);
+    }
+  }
+  PgCrash(twin, 100 * kMs);
+  Once(
+      1000 * kMs, [&twin] { return twin.pg.state == PgState::kStandby; },
+      [this, &twin, &standby] { PromoteUnnoticed(twin, standby); });
+  return true;
+}
+
+void World::PromoteUnnoticed(Node& twin, Node& follower) {
+  PromoteByHand(twin, 700 * kMs);
   RequestVerb(true, false);
   InChaos(350 * kMs, [this, &twin] {
     if (twin.pg.state == PgState::kPrimary) {
@@ -337,11 +357,13 @@ bool World::FaultTimelineTwice(Node&, Node& twin) {
       twin.pg.wal.back().end += 100'000;
       PgFlush(twin);
     }
+  });
+  InChaos(600 * kMs, [this, &twin, &follower] {
     TimeNs down = Ms(1500, 3000);
     KillNode(twin, down);
+    KillNode(follower, down);
     InChaos(down + Ms(0, 600), [this] { KillNode(At(global_.appointment().node), Ms(300, 3000)); });
   });
-  return true;
 }
 
 // An old primary has been rewound and is a voter again. Then somebody restores what it was before,

@@ -147,6 +147,7 @@ LocalFacts World::Facts(Node& node) {
   f.repair_interrupted = node.repair_interrupted;
   f.repair_attempts = node.repair_attempts;
   f.foreign_timeline = Timeline(node.timelines.foreign);
+  f.ordered_timeline = Timeline(node.timelines.ordered);
   node.mark_compared = node.mark_compared || f.replay_settled;
   f.restored = node.restored && node.mark_compared && !bugs_.no_mark;
   f.wal_writable = !pg.disk_full;

@@ -35,6 +35,7 @@ inline constexpr TimeNs kPatience = 60'000 * kMs;  // until then everything must
 struct WorldBugs {
   bool pledge_not_durable = false;  // a restart forgets it
   bool foreign_forgotten = false;   // nobody remembers a promotion by hand
+  bool foreign_sent = false;        // a node that was promoted by hand goes on sending WAL
   bool no_mark = false;             // a directory put back from a copy is taken for the own one
   // No defect: whether outages are measured too. A defect is to be caught by what it breaks.
   bool figures = true;
@@ -226,6 +227,7 @@ class World {
   void PgCrash(Node& node, TimeNs down);
   History PgHistory(const Node& node) const;
   uint64_t PgEnd(const Node& node) const;
+  bool PgGivesData(const Node& node) const;
   void PgConnect(Node& node);
   void PgDisconnect(Node& node);
   void PgStream(Node& upstream, NodeId standby);
@@ -311,6 +313,7 @@ class World {
   std::vector<Node*> Standbys();
   Node* DivergedVoter();
   void KeepUp(const Node& primary, const Node& holder);
+  void PromoteUnnoticed(Node& twin, Node& follower);
   void KillAppointed(Epoch epoch);
   bool FaultKill(Node& node, Node& other);
   bool FaultKillAll(Node& node, Node& other);

@@ -99,6 +99,7 @@ struct AgentBench {
     ASSERT_EQ(Step(), AgentState::kPromoting);
     ASSERT_TRUE(Wants<Promote>());
     Timeline t = log.state.appointment().timeline;
+    facts.ordered_timeline = t;
     facts.pg = PgState::kPrimary;
     facts.history = {{{Timeline(1), Lsn(100)}, {Timeline(2), Lsn(500)}}, t, Lsn(600)};
     ASSERT_EQ(Step(), AgentState::kMarking);

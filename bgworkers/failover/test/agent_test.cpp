@@ -301,6 +301,22 @@ TEST(Agent, RecycledWalNeedsAReclone) {
   EXPECT_EQ(b.out.report.repair, Repair::kNeedsReclone);
 }
 
+// pg_rewind would see equal histories too, and do nothing, again and again.
+TEST(Agent, DivergenceThatHistoriesDoNotShowIsNotRewound) {
+  Bench b;
+  b.Follow();
+  b.log.Apply(AllowRepair{b.log.epoch(), kB});
+  b.facts.replay_settled = false;
+  b.facts.stream_error = StreamError::kDiverged;
+  EXPECT_EQ(b.Step(), AgentState::kRepairing);
+  EXPECT_FALSE(b.Wants<Rewind>());
+  b.facts.upstream = NodeId();
+  b.facts.receiver_running = false;
+  b.facts.replay_settled = true;
+  b.Step();
+  EXPECT_TRUE(b.Wants<Reclone>());
+}
+
 TEST(Agent, SameTimelineBegunByHandNeedsAReclone) {
   Bench b;
   b.facts.foreign_timeline = Timeline(2);

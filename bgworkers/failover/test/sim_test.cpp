@@ -49,6 +49,9 @@ TEST(FailoverSimulation, SeedsThatFoundAMistake) {
            41369,  // no primary without a second voter, and no repair of one without a primary
            83701, 84377, 89869,  // a timeline that was begun by hand passed for the cluster's
            76228,  // the primary died while the Raft leadership was being handed to it
+           95734,  // a standby received a timeline that its upstream had begun by hand
+           2643,   // a promotion by hand arrived at the appointed id and passed for the ordered one
+           18723,  // asynchronous: the most advanced node could not lead and was waited for
        }) {
     ASSERT_EQ(World(seed, WorldBugs(), coverage, false).Run(), "")
         << "failover_sim --seed " << seed;

@@ -2,8 +2,10 @@
 """What a node's last life has left in pg_wal: a timeline that nobody ordered, and one that had only begun to arrive."""
 import shutil
 import signal
+import subprocess
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import bindir
 
 SEGMENT = 16 << 20
 
@@ -63,6 +65,30 @@ def a_timeline_begun_by_hand_is_not_the_clusters(_test, cluster):
     assert f"timeline {own} was begun by hand" in cluster.log_since(twin, since)
 
 
+def a_timeline_begun_by_hand_does_not_leave_its_node(test, cluster):
+    """A recruit that fetches WAL from a standby would follow that one's promotion."""
+    twin, fetcher = cluster.standbys()
+    source, keys = cluster.nodes[twin], cluster.nodes[fetcher].state / "pki"
+    received = cluster.directory / "received"
+    received.mkdir()
+    shutil.chown(received, cluster.account)
+    receiver = subprocess.Popen(
+        [bindir() / "pg_receivewal", "--no-loop", "-D", received, "-d",
+         f"host={source.host} port={source.port} user=pgquorum_replicator application_name={fetcher}.t0 sslmode=verify-ca"
+         f" sslrootcert={keys}/ca.crt sslcert={keys}/node.crt sslkey={keys}/node.key"],
+        stderr=subprocess.PIPE, text=True, user=cluster.account, cwd="/")
+    test.on_end(receiver.kill)
+    wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'", node=twin), "it streams")
+    own = promote_unnoticed(cluster, twin)
+    assert "gives no data to other members" in receiver.communicate(timeout=30)[1]
+    assert not list(received.glob(f"{own:08X}*"))
+    since = cluster.log_size(twin)
+    cluster.signal_processes(twin, "pgquorum consensus", signal.SIGCONT)
+    cluster.await_log(twin, "rewinding", since)
+    cluster.sql("INSERT INTO t VALUES ('beside the fetch')")
+    everybody_has(cluster, "beside the fetch")
+
+
 def a_promotion_that_did_not_end_costs_a_new_copy(_test, cluster):
     """The signal file is gone and the history is written; the control file is still a standby's."""
     node = cluster.standbys()[0]
@@ -112,5 +138,5 @@ def a_half_received_segment_hides_nothing(_test, cluster):
     everybody_has(cluster, "after the segment")
 
 
-main(a_timeline_begun_by_hand_is_not_the_clusters, a_promotion_that_did_not_end_costs_a_new_copy,
-     a_half_received_segment_hides_nothing, shared=three_nodes)
+main(a_timeline_begun_by_hand_is_not_the_clusters, a_timeline_begun_by_hand_does_not_leave_its_node,
+     a_promotion_that_did_not_end_costs_a_new_copy, a_half_received_segment_hides_nothing, shared=three_nodes)
