@@ -173,6 +173,9 @@ Status PrepareRecovery() {
   if (status.ok() && holds_data) {
     status = CompleteFirstSegments();
   }
+  if (status.ok() && holds_data) {
+    status = RemoveOrphanedSegments();
+  }
   return status.ok() ? identity::WriteFileDurably(std::string(DataDir) + "/standby.signal", "")
                      : status;
 }

@@ -152,6 +152,31 @@ Status JudgeTimelines(const std::string& state_directory, bool repair_failed) {
   return origin == identity::Origin::kAccountedFor ? Status::Ok() : status;
 }
 
+Status RemoveOrphanedSegments() {
+  const TimeLineID newest = findNewestTimeLine(ReadControl().timeline);
+  const Result<std::vector<std::string>> names = PosixFileSystem().List(XLOGDIR);
+  if (!names.ok()) {
+    return names.status();
+  }
+  for (const std::string& name : names.value()) {
+    TimeLineID timeline = 0;
+    XLogSegNo segment = 0;
+    if (IsXLogFileName(name.c_str())) {
+      XLogFromFileName(name.c_str(), &timeline, &segment, wal_segment_size);
+    }
+    if (timeline <= newest || existsTimeLineHistory(timeline)) {
+      continue;
+    }
+    const std::string path = SegmentPath(failover::Timeline(timeline), segment);
+    ereport(LOG,
+            (errmsg("pgquorum: removing \"%s\", whose timeline has no history", path.c_str())));
+    if (Status removed = identity::RemoveFileDurably(path); !removed.ok()) {
+      return removed;
+    }
+  }
+  return Status::Ok();
+}
+
 Status CompleteFirstSegments() {
   if (identity::FileExists(BACKUP_LABEL_FILE)) {
     return Status::Ok();  // nothing was received since the copy was made

@@ -20,4 +20,9 @@ Status JudgeTimelines(const std::string& state_directory, bool repair_failed);
 // copy. After an error recovery must not begin.
 Status CompleteFirstSegments();
 
+// Removes segments of timelines that are newer than every history file. pg_rewind keeps such a file
+// (filemap.c, keepwal), and a promotion makes one before its history. Recovery cannot reach them
+// now, but would replay them once the cluster has begun a timeline with that id.
+Status RemoveOrphanedSegments();
+
 }  // namespace pgquorum::boot

@@ -87,6 +87,7 @@ def a_timeline_begun_by_hand_does_not_leave_its_node(test, cluster):
     cluster.await_log(twin, "rewinding", since)
     cluster.sql("INSERT INTO t VALUES ('beside the fetch')")
     everybody_has(cluster, "beside the fetch")
+    assert not list((source.data / "pg_wal").glob(f"{own:08X}*")), "it would be replayed when the cluster takes that number"
 
 
 def a_promotion_that_did_not_end_costs_a_new_copy(_test, cluster):
