@@ -13,6 +13,8 @@
 #include <string_view>
 #include <utility>
 
+#include "base/little_endian.h"
+
 namespace pgquorum {
 
 class ByteWriter {
@@ -20,52 +22,27 @@ class ByteWriter {
   template <std::unsigned_integral T>
   void Fixed(T value) {
     char bytes[sizeof(T)];
-#pragma GCC unroll 8  // then it is one instruction
-    for (std::size_t i = 0; i < sizeof(T); ++i) {
-      bytes[i] = static_cast<char>(value >> (8 * i));
-    }
+    StoreLittleEndian(bytes, value);
     buffer_.append(bytes, sizeof(T));
   }
   // What is known to follow will not make the buffer grow in steps.
-  void Reserve(std::size_t bytes) {
-    buffer_.reserve(bytes);
-  }
-  void U8(uint8_t value) {
-    Fixed(value);
-  }
-  void U16(uint16_t value) {
-    Fixed(value);
-  }
-  void U32(uint32_t value) {
-    Fixed(value);
-  }
-  void U64(uint64_t value) {
-    Fixed(value);
-  }
-  void I64(int64_t value) {
-    Fixed(static_cast<uint64_t>(value));
-  }
-  void Bool(bool value) {
-    U8(value ? 1 : 0);
-  }
+  void Reserve(std::size_t bytes) { buffer_.reserve(bytes); }
+  void U8(uint8_t value) { Fixed(value); }
+  void U16(uint16_t value) { Fixed(value); }
+  void U32(uint32_t value) { Fixed(value); }
+  void U64(uint64_t value) { Fixed(value); }
+  void I64(int64_t value) { Fixed(static_cast<uint64_t>(value)); }
+  void Bool(bool value) { U8(value ? 1 : 0); }
   // A 32-bit length, then the bytes.
   void Bytes(std::string_view value) {
     U32(static_cast<uint32_t>(value.size()));
     buffer_.append(value);
   }
-  void Raw(std::string_view value) {
-    buffer_.append(value);
-  }
+  void Raw(std::string_view value) { buffer_.append(value); }
 
-  std::size_t size() const {
-    return buffer_.size();
-  }
-  const std::string& data() const& {
-    return buffer_;
-  }
-  std::string Take() && {
-    return std::move(buffer_);
-  }
+  std::size_t size() const { return buffer_.size(); }
+  const std::string& data() const& { return buffer_; }
+  std::string Take() && { return std::move(buffer_); }
 
  private:
   std::string buffer_;
@@ -81,29 +58,15 @@ class ByteReader {
       Fail();
       return 0;
     }
-    uint64_t value = 0;
-#pragma GCC unroll 8  // then it is one instruction
-    for (std::size_t i = 0; i < sizeof(T); ++i) {
-      value |= uint64_t{static_cast<unsigned char>(rest_[i])} << (8 * i);
-    }
+    const T value = LoadLittleEndian<T>(rest_.data());
     rest_.remove_prefix(sizeof(T));
-    return static_cast<T>(value);
+    return value;
   }
-  uint8_t U8() {
-    return Fixed<uint8_t>();
-  }
-  uint16_t U16() {
-    return Fixed<uint16_t>();
-  }
-  uint32_t U32() {
-    return Fixed<uint32_t>();
-  }
-  uint64_t U64() {
-    return Fixed<uint64_t>();
-  }
-  int64_t I64() {
-    return static_cast<int64_t>(Fixed<uint64_t>());
-  }
+  uint8_t U8() { return Fixed<uint8_t>(); }
+  uint16_t U16() { return Fixed<uint16_t>(); }
+  uint32_t U32() { return Fixed<uint32_t>(); }
+  uint64_t U64() { return Fixed<uint64_t>(); }
+  int64_t I64() { return static_cast<int64_t>(Fixed<uint64_t>()); }
   // Any byte but 0 and 1 is malformed.
   bool Bool() {
     uint8_t value = U8();
@@ -138,16 +101,10 @@ class ByteReader {
     ok_ = false;
     rest_ = {};
   }
-  bool ok() const {
-    return ok_;
-  }
-  std::size_t remaining() const {
-    return rest_.size();
-  }
+  bool ok() const { return ok_; }
+  std::size_t remaining() const { return rest_.size(); }
   // Everything was read and nothing was malformed.
-  bool Finished() const {
-    return ok_ && rest_.empty();
-  }
+  bool Finished() const { return ok_ && rest_.empty(); }
 
  private:
   std::string_view rest_;
