@@ -168,13 +168,7 @@ Status PrepareRecovery() {
       g_membership->kind == Membership::Kind::kMember && !g_membership->identity.witness;
   if (status.ok() && holds_data) {
     const bool repair_failed = g_boots == 0 && g_outcome == shared::IntentOutcome::kFailed;
-    status = JudgeTimelines(g_membership->marker.state_directory, repair_failed);
-  }
-  if (status.ok() && holds_data) {
-    status = CompleteFirstSegments();
-  }
-  if (status.ok() && holds_data) {
-    status = RemoveOrphanedSegments();
+    status = AccountForLastLife(g_membership->marker.state_directory, repair_failed);
   }
   return status.ok() ? identity::WriteFileDurably(std::string(DataDir) + "/standby.signal", "")
                      : status;

@@ -118,9 +118,8 @@ Status CompleteFirstSegment(std::span<const TimelineSwitch> ancestors, failover:
   return file.ok() ? file.value()->WriteDurably(0, wanted.value()) : file.status();
 }
 
-}  // namespace
-
-Status JudgeTimelines(const std::string& state_directory, bool repair_failed) {
+Status JudgeTimelines(const Control& control, TimeLineID newest, const std::string& state_directory,
+                      bool repair_failed) {
   const std::string file = state_directory + "/" + identity::kTimelinesFile;
   const std::string mark_file = state_directory + "/" + identity::kMarkFile;
   const auto before = identity::LoadIfThere<identity::Timelines>(file);
@@ -132,9 +131,8 @@ Status JudgeTimelines(const std::string& state_directory, bool repair_failed) {
   if (identity::FileExists(BACKUP_LABEL_FILE)) {
     timelines.judged = 0;  // a copy: the traces are of another server's life
   }
-  const Control control = ReadControl();
   const identity::Origin origin =
-      timelines.Judge({.newest = findNewestTimeLine(control.timeline),
+      timelines.Judge({.newest = newest,
                        .wrote_on = control.of_writer && !repair_failed ? control.timeline : 0,
                        .standby_signal = identity::FileExists(STANDBY_SIGNAL_FILE),
                        .marked = mark.value().timeline});
@@ -152,8 +150,10 @@ Status JudgeTimelines(const std::string& state_directory, bool repair_failed) {
   return origin == identity::Origin::kAccountedFor ? Status::Ok() : status;
 }
 
-Status RemoveOrphanedSegments() {
-  const TimeLineID newest = findNewestTimeLine(ReadControl().timeline);
+// Removes segments of timelines that are newer than every history file. pg_rewind keeps such a file
+// (filemap.c, keepwal), and a promotion makes one before its history. Recovery cannot reach them
+// now, but would replay them once the cluster has begun a timeline with that id.
+Status RemoveOrphanedSegments(TimeLineID newest) {
   const Result<std::vector<std::string>> names = PosixFileSystem().List(XLOGDIR);
   if (!names.ok()) {
     return names.status();
@@ -177,17 +177,32 @@ Status RemoveOrphanedSegments() {
   return Status::Ok();
 }
 
-Status CompleteFirstSegments() {
+// A new timeline's first segment begins with a copy of its parent's WAL, and recovery reads only
+// the newest file of a segment. A standby that died while it received that copy would come back
+// without WAL that it has acknowledged, and still has in the parent's file: this completes the
+// copy.
+Status CompleteFirstSegments(const Control& control, TimeLineID newest) {
   if (identity::FileExists(BACKUP_LABEL_FILE)) {
     return Status::Ok();  // nothing was received since the copy was made
   }
-  const Control control = ReadControl();
-  const std::vector<TimelineSwitch> history = HistoryOf(findNewestTimeLine(control.timeline));
+  const std::vector<TimelineSwitch> history = HistoryOf(newest);
   Status status;
   for (std::size_t i = 1; i < history.size() && status.ok(); ++i) {
     status = CompleteFirstSegment(std::span(history).first(i), history[i].timeline, control.redo);
   }
   return status;
+}
+
+}  // namespace
+
+Status AccountForLastLife(const std::string& state_directory, bool repair_failed) {
+  const Control control = ReadControl();
+  const TimeLineID newest = findNewestTimeLine(control.timeline);
+  Status status = JudgeTimelines(control, newest, state_directory, repair_failed);
+  if (status.ok()) {
+    status = CompleteFirstSegments(control, newest);
+  }
+  return status.ok() ? RemoveOrphanedSegments(newest) : status;
 }
 
 }  // namespace pgquorum::boot

@@ -9,20 +9,10 @@
 
 namespace pgquorum::boot {
 
-// Records a timeline that was begun without an order (extension/identity/timelines.h), before
+// Records a timeline that was begun without an order (extension/identity/timelines.h), completes a
+// half-received first segment of a timeline, and removes segments without a history. Before
 // standby.signal is written anew. `repair_failed`: pg_rewind's recovery may have made the control
 // file look like a writer's. After an error recovery must not begin.
-Status JudgeTimelines(const std::string& state_directory, bool repair_failed);
-
-// A new timeline's first segment begins with a copy of its parent's WAL, and recovery reads only
-// the newest file of a segment. A standby that died while it received that copy would come back
-// without WAL that it has acknowledged, and still has in the parent's file: this completes the
-// copy. After an error recovery must not begin.
-Status CompleteFirstSegments();
-
-// Removes segments of timelines that are newer than every history file. pg_rewind keeps such a file
-// (filemap.c, keepwal), and a promotion makes one before its history. Recovery cannot reach them
-// now, but would replay them once the cluster has begun a timeline with that id.
-Status RemoveOrphanedSegments();
+Status AccountForLastLife(const std::string& state_directory, bool repair_failed);
 
 }  // namespace pgquorum::boot
