@@ -142,8 +142,11 @@ def what_the_new_primary_lacks_does_not_go_unnoticed(test):
     that is lost there, and follows."""
     sites = test.cluster(Clusters, nodes=3).group().replicated()
     sites.add_standby(synchronous=False)
-    sites.stop("standby")
+    # Positions move without changes too: the standby has to have the last one that node3 hears of.
     sites.stop("node3")
+    heard = sites.value("SELECT pgquorum_internal.wal_barrier()::text", node="node2")
+    sites.await_value("standby", f"SELECT pg_last_wal_replay_lsn() >= '{heard}'", True)
+    sites.stop("standby")
     sites.at("node2", "INSERT INTO plain VALUES (6, 'lost there')")
     sites.await_value("node1", "SELECT count(*) FROM plain WHERE id = 6", 1)
     sites.doors["node2"].shut()
