@@ -113,8 +113,19 @@ LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
   ORDER BY i.n
 $$;
 
--- Hashes of values are compared where they mean the same at every server: not of types whose values are numbers of
--- this server's catalogue, nor of those without one. Their text stands for them.
+-- An expression for 64 bits of a value that mean the same at every server; `seed` tells columns apart. The server's own hash
+-- serves where it tells all values of a type apart: that of numeric leaves out the sign, and others are of numbers of this
+-- server's catalogue. Else the text stands for the value.
+CREATE FUNCTION pgquorum_internal.value_hash(name name, type regtype, seed bigint) RETURNS text
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog AS $$
+  SELECT format('coalesce(' || CASE
+    WHEN type = ANY ('{int2,int4,int8}'::regtype[]) THEN 'hashint4extended(%2$s, %1$I)'
+    WHEN type = ANY ('{bool,uuid,bytea,date,time,timestamp,timestamptz,float4,float8}'::regtype[])
+      THEN 'hashint4extended(%2$s, hash_record_extended(ROW(%1$I), %2$s))'
+    ELSE 'hashtextextended(%1$I::text COLLATE "C", %2$s)' END || ', hashint4extended(-%2$s, 0))', name, seed)
+$$;
+
+-- Hashes of rows are added up, so those of the columns are mixed once more: two rows that trade a value must show.
 CREATE FUNCTION pgquorum_internal.verified_table(relation regclass) RETURNS pgquorum_internal.verified_table
 LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
   SELECT n.nspname || '.' || c.name, k.list, k.texts, h.expression
@@ -123,17 +134,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
        LATERAL (SELECT string_agg(quote_ident(kc.name), ', ' ORDER BY kc.n) AS list,
                        format('ARRAY[%s]', string_agg(quote_ident(kc.name) || '::text', ', ' ORDER BY kc.n)) AS texts
                 FROM pgquorum_internal.key_columns(relation) kc) k,
-       LATERAL (SELECT format('hash_record_extended(ROW(%s), 0)', string_agg(
-                         quote_ident(a.attname) || CASE WHEN t.by_value THEN '' ELSE '::text' END, ', ' ORDER BY a.attname))
-                         AS expression
-                FROM pg_attribute a,
-                     LATERAL (SELECT typnamespace = 'pg_catalog'::regnamespace AND typtype = 'b' AND typcategory <> 'A'
-                                     AND typname !~ '^(reg|oid)' AND EXISTS (
-                                       SELECT FROM pg_opclass o JOIN pg_am m ON m.oid = o.opcmethod
-                                       WHERE m.amname = 'hash' AND o.opcdefault
-                                         AND (o.opcintype = t.oid OR t.oid = 'varchar'::regtype)) AS by_value
-                              FROM pg_type t WHERE t.oid = a.atttypid) t
-                WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped) h
+       LATERAL (SELECT format('hashint4extended(0, %s)', string_agg(a.hash, ' # ')) AS expression
+                FROM (SELECT pgquorum_internal.value_hash(attname, atttypid, row_number() OVER (ORDER BY attname)) AS hash
+                      FROM pg_attribute WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped) a) h
 $$;
 
 CREATE FUNCTION pgquorum_internal.key_literal(key jsonb) RETURNS text
@@ -390,6 +393,7 @@ REVOKE ALL ON FUNCTION pgquorum_internal.send_to_sites(text[], text[]), pgquorum
   pgquorum_internal.verifications_under_way(), pgquorum_internal.all_sites(), pgquorum_internal.ask_all_sites(text),
   pgquorum_internal.slot_name(integer), pgquorum_internal.others_have_applied(interval, integer),
   pgquorum_internal.all_have_applied(interval), pgquorum_internal.key_columns(regclass), pgquorum_internal.verified_table(regclass),
+  pgquorum_internal.value_hash(name, regtype, bigint),
   pgquorum_internal.key_literal(jsonb), pgquorum_internal.key_range(pgquorum_internal.verified_table, jsonb, jsonb),
   pgquorum_internal.hash_range(pgquorum_internal.verified_table, jsonb, jsonb), pgquorum_internal.all_equal(text[]), pgquorum_internal.range_rows(),
   pgquorum_internal.differing_keys(pgquorum_internal.verified_table, jsonb, jsonb, bigint),
