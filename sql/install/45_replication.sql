@@ -11,7 +11,8 @@ CREATE TABLE pgquorum_internal.replication_group (
   read_quorum integer NOT NULL DEFAULT 1,
   site_id integer NOT NULL CHECK (site_id BETWEEN 1 AND 65535),
   created_at timestamptz NOT NULL DEFAULT now(),
-  deletions_forgotten_before timestamptz,
+  deletions_forgotten_before timestamptz, -- the stable line: every site has applied all that is older
+  writers_before integer[], -- the sites that there have been until then
   only_one boolean NOT NULL DEFAULT true UNIQUE CHECK (only_one)
 );
 CREATE FUNCTION pgquorum_internal.catalogue_has_changed() RETURNS trigger

@@ -74,7 +74,8 @@ BEGIN
     AND NOT EXISTS (SELECT FROM pgquorum_internal.displaced_row d WHERE d.relation = t.relation AND d.key = t.key)
     AND NOT EXISTS (SELECT FROM pgquorum_internal.dead_letter d WHERE to_regclass(d.table_name) = t.relation);
   GET DIAGNOSTICS rows = ROW_COUNT;
-  UPDATE pgquorum_internal.replication_group SET deletions_forgotten_before = line;
+  UPDATE pgquorum_internal.replication_group SET deletions_forgotten_before = line,
+    writers_before = pgquorum_internal.all_sites() || ARRAY(SELECT site_id FROM pgquorum_internal.departed_site);
   RETURN rows + CASE WHEN earlier IS NULL THEN 0 ELSE pgquorum_internal.forget_states(earlier) END;
 END
 $$;

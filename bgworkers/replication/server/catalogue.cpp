@@ -6,10 +6,13 @@ extern "C" {
 #include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
+#include "utils/array.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 }
 
 namespace pgquorum::replication::server {
@@ -21,7 +24,6 @@ struct {
   const char* name;
   Oid table = InvalidOid;
 } g_catalogues[] = {{"tombstone"}, {"row_state"}, {"replicated_table"}, {"replication_group"}};
-int g_write_quorum = 0;  // 0: not read
 
 void ForgetCatalogue(Datum, Oid relation) {
   for (auto& catalogue : g_catalogues) {
@@ -29,6 +31,29 @@ void ForgetCatalogue(Datum, Oid relation) {
       catalogue.table = InvalidOid;
     }
   }
+}
+
+GroupFacts ReadGroup(Relation groups, HeapTuple group) {
+  bool is_null = false;
+  auto column = [&](const char* name) {
+    return heap_getattr(group, get_attnum(RelationGetRelid(groups), name), groups->rd_att,
+                        &is_null);
+  };
+  GroupFacts facts;
+  facts.write_quorum = DatumGetInt32(column("write_quorum"));
+  facts.own_site = static_cast<uint16_t>(DatumGetInt32(column("site_id")));
+  Datum writers = column("writers_before");
+  if (is_null) {
+    return facts;
+  }
+  facts.stable_line = DatumGetTimestampTz(column("deletions_forgotten_before")) - 1;
+  ArrayIterator sites = array_create_iterator(DatumGetArrayTypeP(writers), 0, nullptr);
+  MemoryContext before = MemoryContextSwitchTo(TopMemoryContext);
+  for (Datum site = 0; array_iterate(sites, &site, &is_null);) {
+    facts.writers = lappend_int(facts.writers, DatumGetInt32(site));
+  }
+  MemoryContextSwitchTo(before);
+  return facts;
 }
 
 }  // namespace
@@ -84,24 +109,27 @@ void CatalogueScan::End() const {
 }
 
 // Whoever writes the table makes all sessions forget it (pgquorum_catalogue_has_changed).
-int WriteQuorumOfGroup() {
+const GroupFacts& FactsOfGroup() {
+  static GroupFacts facts;
+  static bool read = false;
   AcceptInvalidationMessages();
-  if (g_write_quorum != 0 && OidIsValid(g_catalogues[static_cast<int>(Catalogue::kGroup)].table)) {
-    return g_write_quorum;
+  if (read && OidIsValid(g_catalogues[static_cast<int>(Catalogue::kGroup)].table)) {
+    return facts;
   }
-  g_write_quorum = 0;
+  read = false;
+  list_free(facts.writers);
+  facts = GroupFacts();
   Relation groups = OpenCatalogue(Catalogue::kGroup, AccessShareLock);
-  AttrNumber column = get_attnum(RelationGetRelid(groups), "write_quorum");
   Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
   SysScanDesc scan = systable_beginscan(groups, InvalidOid, false, snapshot, 0, nullptr);
-  HeapTuple group = systable_getnext(scan);
-  bool is_null = false;
-  g_write_quorum =
-      group == nullptr ? 1 : DatumGetInt32(heap_getattr(group, column, groups->rd_att, &is_null));
+  if (HeapTuple group = systable_getnext(scan)) {
+    facts = ReadGroup(groups, group);
+  }
   systable_endscan(scan);
   UnregisterSnapshot(snapshot);
   table_close(groups, AccessShareLock);
-  return g_write_quorum;
+  read = true;
+  return facts;
 }
 
 }  // namespace pgquorum::replication::server

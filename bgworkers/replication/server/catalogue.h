@@ -6,6 +6,7 @@
 
 extern "C" {
 #include "access/genam.h"
+#include "datatype/timestamp.h"
 #include "executor/tuptable.h"
 #include "utils/rel.h"
 }
@@ -33,7 +34,16 @@ struct CatalogueScan {
 CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
                             Snapshot snapshot = nullptr);
 
-// Sites that a commit waits for, this one included, unless its session says otherwise.
-int WriteQuorumOfGroup();
+// What writers need to know of the group.
+struct GroupFacts {
+  int write_quorum = 1;  // sites that a commit waits for, this one included, by default
+  uint16_t own_site = 0;
+  // Every site has applied all that is not newer; 0: not found out yet. Whoever overwrites a row
+  // whose time the server has forgotten says that he knew all this.
+  TimestampTz stable_line = 0;
+  List* writers = NIL;  // numbers of the sites that there have been until then
+};
+// Valid until the next call.
+const GroupFacts& FactsOfGroup();
 
 }  // namespace pgquorum::replication::server

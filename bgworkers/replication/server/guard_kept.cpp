@@ -1,5 +1,6 @@
 #include "bgworkers/replication/server/guard_kept.h"
 
+#include <algorithm>
 #include <string>
 
 #include "bgworkers/replication/core/change/record.h"
@@ -112,8 +113,7 @@ Knowledge KnowledgeOf(const Change& change, const TableRules& rules) {
   known.seen = change.version.seen;
   bool all_mine = true;
   for (const Mark& mark : change.version.marks) {
-    // A mark of nobody: the row is from before the table was replicated, and travels now.
-    known.marks.push_back(mark.stamp.origin ? mark.stamp : mine);
+    known.marks.push_back(std::max(mark.stamp, kBeforeAll));  // a new column has none
     all_mine = all_mine && known.marks.back() == mine;
   }
   if (all_mine) {
@@ -131,6 +131,10 @@ struct GuardFacts {
   bool kept;
   bool before;  // there is a row
   int columns;
+  bool overrules = false;
+  // Of a row whose time is forgotten here: all that these sites wrote up to there is known.
+  std::optional<Stamp> stable = {};
+  const List* writers = NIL;
 };
 
 Result<bool> Decided(GuardWork& work, const GuardFacts& facts) {
@@ -149,13 +153,21 @@ Result<bool> Decided(GuardWork& work, const GuardFacts& facts) {
     // A CHECK has refused the merge of columns; what the statement saw is one write as a whole.
     policy.check = [](const Image&) { return false; };
   }
+  for (int i = 0; policy.shape().by_causality && i < list_length(facts.writers); ++i) {
+    Origin writer{SiteId(static_cast<uint16_t>(list_nth_int(facts.writers, i))), 1};
+    work.state.seen.Raise(writer, facts.stable->hlc.value());
+  }
   Stamp mine = Mine(rules);
   work.change = Write(facts.operation, "", work.state, work.row.image, work.row.merging,
                       DotOf(mine), mine, around);
   if (!policy.shape().bases) {
     work.change.version.before.reset();
   }
+  if (facts.overrules) {
+    std::ranges::fill(work.change.version.marks, Mark{mine, DotOf(mine)});
+  }
   work.note.known = KnowledgeOf(work.change, rules);
+  work.note.known.base = std::max(work.note.known.base, facts.stable);
   EncodeNote(work.note, work.bytes);
   return !work.note.known.empty();
 }
@@ -232,6 +244,9 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
     work->before.writer = HeapTupleHeaderGetRawXmin(before->t_data);
     work->before.stamp = StampHere(StampOf(work->before.writer), rules.own_site, mine);
     TakeTuple(rules, relation, before, work->before);
+    facts.overrules = rules.column_level && IsOverruling();
+    facts.stable = work->before.stamp ? std::nullopt : BaseOfOldRow();
+    facts.writers = facts.stable ? FactsOfGroup().writers : NIL;
   }
   work->row.writer = writer;
   work->row.stamp = mine;

@@ -17,6 +17,11 @@ namespace pgquorum::replication::server {
 // Tells the decoder what the statement knows of the row, and keeps what the row will not say.
 void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key);
 
+// Whether somebody makes sites equal again (pgquorum.overrule_conflicts).
+bool IsOverruling();
+// The base of a write of a row whose time is forgotten here: others may still know that time, and
+// it is not above this. Nothing while the group has no stable line.
+std::optional<Stamp> BaseOfOldRow();
 // Waits until this site's clock has passed what the statement overwrites.
 void WaitForClock(TimestampTz seen);
 // Before the row that it is about.

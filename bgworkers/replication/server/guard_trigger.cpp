@@ -16,6 +16,7 @@ extern "C" {
 
 #include "bgworkers/replication/server/guard_trigger.h"
 
+#include "bgworkers/replication/server/catalogue.h"
 #include "bgworkers/replication/server/eager_rows.h"
 #include "bgworkers/replication/server/guard_kept.h"
 #include "bgworkers/replication/server/guard_truncate.h"
@@ -50,13 +51,17 @@ void WaitForClock(TimestampTz seen) {
   NoteSeen(seen);
 }
 
-namespace {
-
-// Somebody makes sites equal again that strategy error or skip has left different.
-bool Overrules(const TableRules& rules) {
-  return rules.LeavesConflicts() &&
-         strcmp(GetConfigOption("pgquorum.overrule_conflicts", false, false), "on") == 0;
+bool IsOverruling() {
+  return strcmp(GetConfigOption("pgquorum.overrule_conflicts", false, false), "on") == 0;
 }
+
+std::optional<Stamp> BaseOfOldRow() {
+  const GroupFacts& group = FactsOfGroup();
+  Stamp line{Hlc(static_cast<uint64_t>(group.stable_line)), {SiteId(group.own_site), 1}};
+  return group.stable_line > 0 ? std::optional(line) : std::nullopt;
+}
+
+namespace {
 
 // The receiving sites know what this one wrote itself. What it overwrites of others it has to say,
 // so that they can tell a conflict from an ordinary change.
@@ -66,15 +71,20 @@ void NoteOverwritten(Oid relation, const bytea* key, const RowStamp& stamp, cons
   if (!known) {
     WaitForClock(stamp.time);
   }
-  bool overrules = Overrules(rules);
-  if ((!known && stamp.site != 0) || overrules) {
+  std::optional<Stamp> base;
+  if (rules.LeavesConflicts() && IsOverruling()) {
+    base = PendingStamp({SiteId(rules.own_site), 1});  // stands for everything that is older
+  } else if (!known && stamp.site != 0) {
+    base = StampHere(stamp, stamp.site, Stamp());
+  } else if (!insert && !stamp.own_transaction && stamp.time == 0) {
+    base = BaseOfOldRow();
+  }
+  if (base) {
     static RowNote note;  // an error leaves this frame by a jump
     note.relation = relation;
     note.key = KeyHash(key);
     note.insert = insert;
-    // Its own time stands for everything that is older.
-    note.known.base = overrules ? PendingStamp({SiteId(rules.own_site), 1})
-                                : StampHere(stamp, stamp.site, Stamp());
+    note.known.base = base;
     LogNote(note);
   }
 }

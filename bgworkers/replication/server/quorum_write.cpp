@@ -255,7 +255,7 @@ bool NoteReplicatedWrite() {
   g_write.seen = 0;
   g_write.wanted = {};
   auto asked = static_cast<int>(NumberSetting("pgquorum.write_quorum"));
-  g_write.wanted.sites = asked == 0 ? WriteQuorumOfGroup() : asked;
+  g_write.wanted.sites = asked == 0 ? FactsOfGroup().write_quorum : asked;
   return true;
 }
 

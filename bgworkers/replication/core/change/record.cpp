@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
+#include "base/little_endian.h"
 
 #include "base/pure.h"
 
@@ -30,16 +31,14 @@ void PutStamp(ByteWriter& out, const Stamp& stamp) {
 
 enum class Pending : bool { kRefused, kAllowed };
 
-Stamp GetStamp(ByteReader& in, Pending pending = Pending::kRefused) {
-  Stamp stamp;
-  // Big endian, so that bytes compare like stamps; see EncodeStamp.
-  char bytes[kStampSize];
-  for (char& byte : bytes) {
-    byte = static_cast<char>(in.U8());
-  }
-  stamp = DecodeStamp({bytes, kStampSize});
+// `nobodys`: kBeforeAll may stand here.
+Stamp GetStamp(ByteReader& in, Pending pending = Pending::kRefused, bool nobodys = false) {
+  char bytes[kStampSize];  // as they are: see EncodeStamp
+  StoreLittleEndian(bytes, in.U64());
+  StoreLittleEndian(bytes + sizeof(uint64_t), in.U32());
+  Stamp stamp = DecodeStamp({bytes, kStampSize});
   bool is_time = stamp.hlc <= kHlcMax || (pending == Pending::kAllowed && IsPending(stamp));
-  if (!stamp || !stamp.origin || !is_time) {
+  if (!(stamp && stamp.origin && is_time) && !(nobodys && stamp == kBeforeAll)) {
     in.Fail();
   }
   return stamp;
@@ -139,7 +138,7 @@ Knowledge GetKnowledge(ByteReader& in, Pending pending) {
   if ((has & kHasMarks) != 0) {
     known.marks.resize(in.Count(kMaxColumns, kStampSize));
     for (Stamp& mark : known.marks) {
-      mark = GetStamp(in, pending);
+      mark = GetStamp(in, pending, /*nobodys=*/true);
     }
     if (known.marks.empty()) {
       in.Fail();

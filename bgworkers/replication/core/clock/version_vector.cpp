@@ -28,7 +28,7 @@ uint64_t VersionVector::Of(Origin origin) const {
 }
 
 void VersionVector::Raise(Origin origin, uint64_t sequence) {
-  if (sequence == 0) {
+  if (sequence == 0 || !origin) {  // what nobody wrote, everybody has seen
     return;
   }
   auto found = Find(entries_, origin);

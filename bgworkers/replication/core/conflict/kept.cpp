@@ -134,6 +134,11 @@ Result<RowState> Load(const Kept* kept, const TableRow* row, const Surroundings&
   }
   bool knew = kept != nullptr && kept->writer != 0;
   Change change = WriteOf(knew ? state : RowState(), *row, around);
+  if (knew && !row->stamp) {
+    Merging merging = std::move(state.merging);
+    state = RowState();  // all of it is older than the row, whose stamp no longer says so
+    state.merging = std::move(merging);
+  }
   Status joined = Join(state, StateOf(change, shape), shape, around.folds);
   return joined.ok() ? Result<RowState>(std::move(state)) : joined;
 }
@@ -165,7 +170,7 @@ bool MustKeep(Operation operation, const Kept* kept, const TableRow* before, Ori
     case Operation::kUpdate:
       break;
   }
-  bool foreign = before != nullptr && before->stamp.origin && before->stamp.origin != self;
+  bool foreign = before != nullptr && before->stamp.origin != self;
   return shape.column_level || shape.bases || shape.births || (shape.by_causality && foreign) ||
          (kept != nullptr && kept->writer == 0);
 }

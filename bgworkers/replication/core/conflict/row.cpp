@@ -135,7 +135,7 @@ Status JoinMerging(RowState& state, const Merging& theirs, const crdt::FoldTable
 }  // namespace
 
 bool Knew(const Version& version, const Dot& dot, const Stamp& stamp) {
-  return version.seen.Covers(dot) || stamp.hlc <= version.floor;
+  return version.seen.Covers(dot) || stamp.hlc <= std::max(version.floor, kBeforeAll.hlc);
 }
 
 bool OfOneRow(const Version& a, const Version& b) {

@@ -26,7 +26,8 @@
 
 namespace pgquorum::replication {
 
-// A row from before anything was replicated was everywhere, and is older than every write.
+// Of a row whose time nobody knows here: from before anything was replicated, or frozen since. It
+// was everywhere, is older than every write, and known to every writer.
 inline constexpr Stamp kBeforeAll{Hlc(1), Origin()};
 
 // A column's value in its binary or text form.

@@ -1,0 +1,60 @@
+#!/usr/bin/python3
+"""Rows whose commit time a server no longer knows, as after freezing; each site forgets at a moment of its own."""
+from pgquorum_tap import main
+from pgquorum_tap.sites import GROUP, Sites
+
+TABLES = {"plain": "NULL", "strict": "'error'", "columns": "NULL, column_level => true", "first": "'first_write_wins'",
+          "first_columns": "'first_write_wins', column_level => true", "several": "'multi_value'"}
+
+
+def forget_times(sites, node):
+    """A start without them removes all that there are."""
+    for value in ("off", "on"):
+        sites.at(node, f"ALTER SYSTEM SET track_commit_timestamp = {value}")
+        sites.stop(node)
+        sites.start(node)
+
+
+def with_old_rows(test, forgetting):
+    sites = test.cluster(Sites).group()
+    for table, how in TABLES.items():
+        for node in sites.names():
+            sites.at(node, f"CREATE TABLE {table} (id int PRIMARY KEY, a text, b text)")
+        sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', '{table}', {how})")
+        sites.at("node2", f"INSERT INTO {table} SELECT i, 'a', 'b' FROM generate_series(1, 3) i")
+    sites.settle(*TABLES)
+    assert sites.value("SELECT pgquorum_internal.collect_tombstones()", node="node1") is not None
+    for node in forgetting:
+        forget_times(sites, node)
+        assert sites.value("SELECT count(pg_xact_commit_timestamp(xmin)) FROM plain", node=node) == 0
+    return sites
+
+
+def they_are_written_like_others(sites):
+    for table in TABLES:
+        sites.at("node1", f"UPDATE {table} SET a = 'alone' WHERE id = 1; DELETE FROM {table} WHERE id = 3")
+    sites.settle(*TABLES)
+    for node in sites.names():
+        assert sites.at(node, "SELECT table_name FROM system.replication_conflicts") == []
+        assert sites.at(node, "SELECT * FROM system.row_versions('several')") == []
+    wanted = {"plain": ("one", "b"), "columns": ("one", "two"), "first": ("a", "two"), "first_columns": ("one", "two"),
+              "several": ("one", "b")}
+    sites.cut()
+    for table in wanted:
+        sites.at("node2", f"UPDATE {table} SET b = 'two' WHERE id = 2")
+        sites.at("node1", f"UPDATE {table} SET a = 'one' WHERE id = 2")
+    sites.heal()
+    sites.settle(*TABLES)
+    for table, row in wanted.items():
+        assert sites.at("node1", f"SELECT a, b FROM {table} ORDER BY id") == [("alone", "b"), row], table
+
+
+def one_site_has_forgotten(test):
+    they_are_written_like_others(with_old_rows(test, ["node1"]))
+
+
+def all_have_forgotten(test):
+    they_are_written_like_others(with_old_rows(test, ["node1", "node2"]))
+
+
+main(one_site_has_forgotten, all_have_forgotten)
