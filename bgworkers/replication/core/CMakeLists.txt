@@ -15,7 +15,7 @@ pgquorum_fuzzer(crdt_fuzzer fuzz/crdt_fuzzer.cpp LIBS pgquorum_crdt)
 
 set(conflict_sources
   conflict/by_stamp.cpp conflict/constraints.cpp conflict/decide.cpp conflict/kept.cpp conflict/kept_format.cpp
-  conflict/policy.cpp
+  conflict/marks.cpp conflict/policy.cpp
   conflict/present.cpp conflict/row.cpp)
 pgquorum_pure_library(pgquorum_replication_conflict ${conflict_sources} LIBS pgquorum_crdt)
 # A model of a database over them, for tests and the simulator.

@@ -21,6 +21,7 @@ extern "C" {
 #include "bgworkers/replication/server/displaced_rows.h"
 #include "bgworkers/replication/server/execution.h"
 #include "bgworkers/replication/server/kept_rows.h"
+#include "bgworkers/replication/server/marked_rows.h"
 #include "bgworkers/replication/server/missing_rows.h"
 #include "bgworkers/replication/server/row_facts.h"
 #include "bgworkers/replication/server/table_rules.h"
@@ -76,17 +77,6 @@ ReferenceChecks CarryOut(TableAction action, Relation relation, Oid root, Execut
   Execute(action, run);
   return checks;
 }
-
-// A row that has come, in `run.remote`, and the table that it is for.
-struct Arrival {
-  const ApplyContext& context;
-  const RelationRecord& remote;
-  const RowRecord& row;
-  const TableRules& rules;
-  Relation relation;
-  const Key& key;
-  bytea* bytes;  // of the key
-};
 
 bool IsDisplaced(const Arrival& in) {
   return CanBeDisplaced(in.relation) && FindKept(in.rules.root, in.bytes).found;
@@ -160,6 +150,24 @@ std::optional<RowOutcome> ApplyLocked(const Arrival& in, Execution& run) {
   return RowOutcome{verdict.conflict != ConflictKind::kNone, checks};
 }
 
+// Whether it is worth trying to do without the row's whole state.
+bool MayDoWithStamps(const ApplyContext& context, const TableRules& rules, Relation relation,
+                     Operation operation) {
+  if (rules.keeps_state) {
+    return rules.allows_marks && context.discord == Discord::kRaise &&
+           operation != Operation::kDelete;
+  }
+  return context.discord == Discord::kRaise || !CanBeDisplaced(relation);
+}
+
+std::optional<RowOutcome> ApplyByStamps(const Arrival& in, Execution& run) {
+  if (in.rules.keeps_state) {
+    return ApplyMarkedRow(in, run);
+  }
+  std::optional<RowOutcome> outcome = ApplyUnopposed(in, run);
+  return outcome ? outcome : ApplyLocked(in, run);
+}
+
 }  // namespace
 
 RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
@@ -168,16 +176,12 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
   Key key = KeyOf(relation);
   const TableRules& rules = *RulesOf(relation);
   std::optional<RowOutcome> outcome;
-  if (!rules.keeps_state && (context.discord == Discord::kRaise || !CanBeDisplaced(relation))) {
+  if (MayDoWithStamps(context, rules, relation, row.operation)) {
     PushActiveSnapshot(GetTransactionSnapshot());
     Execution run = BeginExecution(relation);
     FillSlot(remote, row.image, relation, run.remote);
     bytea* bytes = KeyBytes(relation, key, run.remote->tts_values);
-    const Arrival in = {context, remote, row, rules, relation, key, bytes};
-    outcome = ApplyUnopposed(in, run);
-    if (!outcome) {
-      outcome = ApplyLocked(in, run);
-    }
+    outcome = ApplyByStamps({context, remote, row, rules, relation, key, bytes}, run);
     EndExecution(run);
     PopActiveSnapshot();
   }

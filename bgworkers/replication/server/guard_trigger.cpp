@@ -20,6 +20,7 @@ extern "C" {
 #include "bgworkers/replication/server/eager_rows.h"
 #include "bgworkers/replication/server/guard_kept.h"
 #include "bgworkers/replication/server/guard_truncate.h"
+#include "bgworkers/replication/server/marked_rows.h"
 #include "bgworkers/replication/server/quorum_write.h"
 #include "bgworkers/replication/server/row_facts.h"
 #include "bgworkers/replication/server/table_rules.h"
@@ -146,7 +147,10 @@ HeapTuple GuardRow(TriggerData* data) {
   bool first = NoteReplicatedWrite();
   NoteEagerRow(data, *rules, first);
   if (rules->keeps_state) {
-    GuardKept(data, *rules, bytes);
+    bool marked = rules->allows_marks && TRIGGER_FIRED_BY_UPDATE(data->tg_event);
+    if (!marked || !GuardMarkedUpdate(data, *rules, bytes)) {
+      GuardKept(data, *rules, bytes);
+    }
     return row;
   }
   if (TRIGGER_FIRED_BY_INSERT(data->tg_event)) {

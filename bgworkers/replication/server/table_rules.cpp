@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "bgworkers/replication/core/conflict/marks.h"
 #include "bgworkers/replication/core/crdt/registry.h"
 
 extern "C" {
@@ -123,6 +124,7 @@ TableRules Read(Relation relation, const Trigger* guard) {
     }
   }
   rules.keeps_state = !IsByStamp(rules.strategy) || rules.column_level || rules.merging != nullptr;
+  pg::Boundary([&] { rules.allows_marks = AllowsMarksForm(PolicyOf(rules, 1).shape()); });
   return rules;
 }
 

@@ -25,6 +25,7 @@ struct TableRules : Strategies {
   Bitmapset* merging;       // numbers of the columns of replicated types
   // Whether rows have more state than two stamps (core/conflict/kept.h).
   bool keeps_state;
+  bool allows_marks;         // of that state, the short form (core/conflict/marks.h)
   bool text_needs_settings;  // a value's text may depend on the session: DateStyle and the like
 
   // Whether some conflicts leave sites different.

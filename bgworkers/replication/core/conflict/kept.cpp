@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "bgworkers/replication/core/conflict/kept_format.h"
+#include "bgworkers/replication/core/conflict/marks.h"
 #include "bgworkers/replication/core/errors.h"
 
 #include "base/pure.h"
@@ -108,9 +109,47 @@ void Trim(RowState& state, const RowShape& shape) {
   }
 }
 
+Result<RowState> With(RowState state, const Change& change, const Surroundings& around) {
+  RowShape shape = around.policy.shape();
+  Status joined = Join(state, StateOf(change, shape), shape, around.folds);
+  return joined.ok() ? Result<RowState>(std::move(state)) : joined;
+}
+
+Result<RowState> FromMarks(std::string_view kept, const TableRow& row, const Surroundings& around) {
+  Change change = WriteOf(RowState(), row, around);
+  std::vector<Stamp> marks(change.version.marks.size());
+  DecodeMarks(kept, row.stamp, marks);
+  for (std::size_t i = 0; i < marks.size(); ++i) {
+    change.version.marks[i] = {marks[i], DotOf(marks[i])};
+  }
+  return With(RowState(), change, around);
+}
+
+// In the shortest form that says it all.
+std::string Encoded(const RowState& state, const TableRow* row, const Surroundings& around) {
+  RowShape shape = around.policy.shape();
+  if (row != nullptr && AllowsMarksForm(shape)) {
+    std::vector<Stamp> marks;
+    for (const Mark& mark : state.marks) {
+      marks.push_back(std::max(mark.stamp, kBeforeAll));
+    }
+    std::string bytes;
+    EncodeMarks(marks, row->stamp, bytes);
+    Result<RowState> said = FromMarks(bytes, *row, around);
+    if (said.ok() && said.value() == state) {
+      return bytes;
+    }
+  }
+  // With columns that merge, what a column had before its newest value is compared to what is kept.
+  return EncodeKept(state, shape.column_level ? nullptr : row);
+}
+
 }  // namespace
 
 Result<RowState> Load(const Kept* kept, const TableRow* row, const Surroundings& around) {
+  if (kept != nullptr && IsMarksForm(kept->state)) {
+    return row == nullptr ? RowState() : FromMarks(kept->state, *row, around);
+  }
   RowShape shape = around.policy.shape();
   RowState state;
   if (kept != nullptr) {
@@ -139,8 +178,7 @@ Result<RowState> Load(const Kept* kept, const TableRow* row, const Surroundings&
     state = RowState();  // all of it is older than the row, whose stamp no longer says so
     state.merging = std::move(merging);
   }
-  Status joined = Join(state, StateOf(change, shape), shape, around.folds);
-  return joined.ok() ? Result<RowState>(std::move(state)) : joined;
+  return With(std::move(state), change, around);
 }
 
 Result<std::optional<std::string>> ToKeep(const Kept* kept, const RowState& after,
@@ -156,8 +194,7 @@ Result<std::optional<std::string>> ToKeep(const Kept* kept, const RowState& afte
   if (found.value() == wanted && (row != nullptr || kept == nullptr || kept->writer == 0)) {
     return std::optional<std::string>();
   }
-  // With columns that merge, what a column had before its newest value is compared to what is kept.
-  return std::optional(EncodeKept(wanted, shape.column_level ? nullptr : row));
+  return std::optional(Encoded(wanted, row, around));
 }
 
 bool MustKeep(Operation operation, const Kept* kept, const TableRow* before, Origin self,
@@ -257,7 +294,9 @@ Result<std::optional<std::string>> Shrink(const Kept& kept, const TableRow* row,
   }
   RowState state = std::move(found).value();
   if (HighestStamp(state).hlc > forgettable) {
-    return std::optional<std::string>();
+    // Old marks of a row that is still being updated are all that it needs: they are what is left.
+    bool in_use = IsMarksForm(kept.state) && kept.stamp.hlc <= forgettable;
+    return in_use ? std::optional(kept.state) : std::nullopt;
   }
   bool gone = Compact(state, shape, around.truncated, forgettable);
   if (row != nullptr) {
@@ -274,11 +313,14 @@ Result<std::optional<std::string>> Shrink(const Kept& kept, const TableRow* row,
   if (gone) {
     return std::optional(std::string());
   }
-  return std::optional(EncodeKept(state, shape.column_level ? nullptr : row));
+  return std::optional(Encoded(state, row, around));
 }
 
 Result<std::string> Reshape(const Kept& kept, const TableRow* row, const Image& fresh,
                             const std::vector<bool>& gone) {
+  if (IsMarksForm(kept.state)) {
+    return kept.state;
+  }
   bool same = row != nullptr && kept.writer == row->writer;
   std::optional<RowState> state = DecodeKept(kept, same ? row : nullptr);
   if (!state) {

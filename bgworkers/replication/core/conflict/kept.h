@@ -6,8 +6,9 @@
 // leaves what is kept alone. `Load` puts both together again, by four rules:
 //   nothing kept                      the row is a first insert that knew nothing
 //   kept for the row's very writer    what is kept is the state
-//   kept for another row              since then a user here has updated it, knowing all that is
-//   kept kept for no row, but there is one its insert did not know what is kept
+//   kept for another row              a user here has updated it since, knowing what is kept
+//   kept for no row, but there is one its insert did not know what is kept
+// The short form (marks.h) is about whichever row the table has.
 // A state of which the row should be shown, kept for no row, is that of a displaced one
 // (constraints.h): it is not in the table because of others.
 // Whoever writes keeps to them: a deletion, an insert that knows a deletion, the first update after

@@ -31,6 +31,33 @@ TEST(KeptFormat, HasTheColumnsOfTheTable) {
   EXPECT_FALSE(Reshape({0, Stamp(), "damaged"}, nullptr, fresh, {false, true, false}).ok());
 }
 
+TEST(KeptFormat, MarksAloneWhereTheRowHasAllValues) {
+  const crdt::FoldTable no_folds;
+  TablePolicy policy;
+  policy.columns = 2;
+  policy.column_level = true;
+  Surroundings around{policy, Stamp(), no_folds, StableLine()};
+  auto at = [](uint64_t time) { return Stamp{Hlc(time), {SiteId(1), 1}}; };
+  TableRow row{1, at(10), {Value::Of(std::string(100, 'x')), Value::Of("10")}, {}};
+  RowState state = Load(nullptr, &row, around).value();
+  auto update = [&](uint32_t time, const Kept* kept) {
+    row = {time, at(time), {row.image[0], Value::Of(std::to_string(time))}, {}};
+    Change change =
+        Write(Operation::kUpdate, "", state, row.image, {}, DotOf(row.stamp), row.stamp, around);
+    state = Decide(state, change, around).value().after;
+    return ToKeep(kept, state, &row, around).value();
+  };
+  Kept kept{20, at(20), update(20, nullptr).value()};
+  EXPECT_EQ(kept.state.size(), 1 + 2 * kStampSize);
+  EXPECT_EQ(update(30, &kept), std::nullopt);
+  EXPECT_EQ(Load(&kept, &row, around).value().marks, state.marks);
+  EXPECT_EQ(Shrink(kept, &row, Hlc(15), around).value(), std::nullopt);
+  EXPECT_EQ(Shrink(kept, &row, Hlc(25), around).value(), kept.state);
+  EXPECT_EQ(Shrink(kept, &row, Hlc(35), around).value(), "");
+  kept.state.pop_back();
+  EXPECT_FALSE(Load(&kept, &row, around).ok());
+}
+
 TEST(KeptFormat, DamageIsRefused) {
   const crdt::FoldTable no_folds;
   TablePolicy policy;

@@ -158,7 +158,7 @@ class World {
     Operation operation = removal ? Operation::kDelete
                           : live  ? Operation::kUpdate
                                   : Operation::kInsert;
-    TableRow row{writer, pending, Image(2), std::vector<std::string>(1)};
+    TableRow row{writer, pending, Image(2), std::vector<std::string>(policy_.merging_columns)};
     if (live) {
       row.image = place.row->image;
       row.merging = place.row->merging;
@@ -168,7 +168,7 @@ class World {
         value = Value::Of(std::to_string(random_.Below(3)));
       }
     }
-    if (random_.Chance(1, 2)) {
+    if (!row.merging.empty() && random_.Chance(1, 2)) {
       row.merging[0] = Counted(row.merging[0], place.origin, 1 + int64_t(random_.Below(3)));
     }
     Change change =
@@ -302,6 +302,7 @@ struct Case {
   DeletionRule deletions = DeletionRule::kByStrategy;
   std::optional<Strategy> inserts_by = std::nullopt;
   std::optional<Strategy> deletions_by = std::nullopt;
+  std::size_t merging_columns = 1;
 };
 
 class KeptStates : public testing::TestWithParam<Case> {};
@@ -315,7 +316,7 @@ TEST_P(KeptStates, SayTheSameAsWholeOnes) {
   policy.deletions_by = GetParam().deletions_by;
   policy.primary = SiteId(2);
   policy.columns = 2;
-  policy.merging_columns = 1;
+  policy.merging_columns = GetParam().merging_columns;
   policy.custom = BothChanges;
   int stored = 0;
   int forgotten = 0;
@@ -343,6 +344,7 @@ INSTANTIATE_TEST_SUITE_P(
     All, KeptStates,
     testing::Values(Case{"LastWriter", Strategy::kLastWriterWins, false},
                     Case{"LastWriterByColumn", Strategy::kLastWriterWins, true},
+                    Case{"MarksAlone", Strategy::kLastWriterWins, true, {}, {}, {}, 0},
                     Case{"FirstWrite", Strategy::kFirstWriteWins, false},
                     Case{"FirstWriteByColumn", Strategy::kFirstWriteWins, true},
                     Case{"Primary", Strategy::kPrimary, false},
