@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "extension/pg/pg.h"
 
@@ -199,13 +200,27 @@ void CheckPeerIsHeard() {
   }
 }
 
+// For a session's stream: making it anew for each wait is ten system calls.
+WaitEventSet* WaitsOfStream() {
+  static WaitEventSet* waits = nullptr;  // the one before is left behind by an error
+  if (waits != nullptr) {
+    FreeWaitEventSet(std::exchange(waits, nullptr));
+  }
+  waits = CreateWaitEventSet(TopMemoryContext, 3);
+  AddWaitEventToSet(waits, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, nullptr);
+  AddWaitEventToSet(waits, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, nullptr, nullptr);
+  AddWaitEventToSet(waits, WL_SOCKET_READABLE, PQsocket(g->link), nullptr, nullptr);
+  return waits;
+}
+
 // `more`: something is left to apply, so only looks.
-void AwaitPeer(bool more) {
-  if (!more) {
-    int socket = MayReceive() ? WL_SOCKET_READABLE : 0;
-    bool soon = socket == 0 || GangIsBusy() || g->told != g->applied;  // standbys lack something
-    WaitLatchOrSocket(MyLatch, socket | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-                      PQsocket(g->link), soon ? kAcknowledgeMs : kReportMs, PG_WAIT_EXTENSION);
+void AwaitPeer(WaitEventSet* waits, bool more) {
+  if (!more && !MayReceive()) {
+    Pause(kAcknowledgeMs);
+  } else if (!more) {
+    bool soon = GangIsBusy() || g->told != g->applied;  // standbys lack something
+    WaitEvent event;
+    WaitEventSetWait(waits, soon ? kAcknowledgeMs : kReportMs, &event, 1, PG_WAIT_EXTENSION);
     ResetLatch(MyLatch);
   }
   CHECK_FOR_INTERRUPTS();
@@ -216,6 +231,7 @@ void AwaitPeer(bool more) {
 }
 
 [[noreturn]] void Stream(MemoryContext memory) {
+  WaitEventSet* waits = WaitsOfStream();
   while (true) {
     MemoryContextSwitchTo(memory);  // the end of a transaction leaves another
     TakeWhatCame();
@@ -242,7 +258,7 @@ void AwaitPeer(bool more) {
     if (g->until != 0 && g->applied >= g->until) {
       FinishLost();
     }
-    AwaitPeer(more);
+    AwaitPeer(waits, more);
   }
 }
 

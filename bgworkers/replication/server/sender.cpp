@@ -228,14 +228,17 @@ void FlushWhatFits() {
 
 // True: there may be more.
 bool SendMore() {
-  if (g_sender->next == g_sender->batches.size()) {
+  const bool reads = g_sender->next == g_sender->batches.size();
+  if (reads) {
     ReadMore();
   }
   while (g_sender->next < g_sender->batches.size() && !pq_is_send_pending()) {
     SendBatch(g_sender->batches[g_sender->next++]);
     FlushWhatFits();
   }
-  return !g_sender->batches.empty();
+  // Whatever is written after this read wakes the process.
+  bool all_sent = reads && g_sender->next == g_sender->batches.size();
+  return !g_sender->batches.empty() && !(all_sent && g_sender->reader->caught_up());
 }
 
 void CheckPeerIsThere() {

@@ -197,7 +197,8 @@ Result<std::vector<SpooledTransaction>> SpoolReader::Read(uint64_t durable, std:
   uint64_t start = next_;
   while (next_ <= durable) {
     Result<std::optional<SpoolRecord>> record = NextRecord(durable == kWhatIsThere);
-    if ((!record.ok() && !read.empty()) || (record.ok() && !record.value())) {
+    caught_up_ = record.ok() && !record.value();
+    if (caught_up_ || (!record.ok() && !read.empty())) {
       break;  // what comes next is told when it is asked for
     }
     if (!record.ok()) {

@@ -47,6 +47,8 @@ class SpoolReader {
 
   Origin origin() const { return origin_; }
   uint64_t next() const { return next_; }
+  // The last Read with kWhatIsThere came to where the writer was.
+  bool caught_up() const { return caught_up_; }
   void Seek(uint64_t next);
 
  private:
@@ -65,6 +67,7 @@ class SpoolReader {
   SpoolIdentity identity_;
   Origin origin_;
   uint64_t next_;
+  bool caught_up_ = false;
 
   std::unique_ptr<File> file_;  // null: not located yet
   SpoolSegment segment_;
