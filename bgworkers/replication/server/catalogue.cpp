@@ -4,6 +4,8 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
 #include "utils/array.h"
@@ -15,9 +17,16 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "bgworkers/replication/server/spool_state.h"
+
 namespace pgquorum::replication::server {
 
 namespace {
+
+constexpr int kMostEntryColumns = 5;
+constexpr int kRememberedTables = 64;
+// Where entries come and go, finding out that there are none must not cost more than it saves.
+constexpr int kQuestionsForALook = 256;
 
 // In the order of Catalogue.
 struct {
@@ -106,6 +115,44 @@ void CatalogueScan::End() const {
   UnregisterSnapshot(latest);
   index_close(index, NoLock);
   table_close(table, NoLock);
+}
+
+// An entry is counted after it is in the index and before it is committed. So while the count is
+// what it was before a look that found none, none has been committed.
+bool HasNothingOf(Catalogue catalogue, Oid relation) {
+  static struct {
+    Oid empty;  // the relation that had none
+    uint64_t entries_put;
+    int questions;
+  } looks[lengthof(g_catalogues)][kRememberedTables];
+  auto& look = looks[static_cast<int>(catalogue)][relation % kRememberedTables];
+  const uint64_t entries_put = EntriesPut(relation);
+  if (look.empty == relation && look.entries_put == entries_put) {
+    return true;
+  }
+  if (++look.questions >= kQuestionsForALook) {
+    CatalogueScan entries = ScanCatalogue(catalogue, relation, nullptr, SnapshotAny);
+    bool none = index_getnext_tid(entries.scan, ForwardScanDirection) == nullptr;
+    entries.End();
+    look = {none ? relation : InvalidOid, entries_put, 0};
+  }
+  return false;
+}
+
+void PutEntry(Catalogue catalogue, Oid relation, const ItemPointerData* old, Datum* values) {
+  Relation table = OpenCatalogue(catalogue, RowExclusiveLock);
+  bool nulls[kMostEntryColumns] = {};
+  HeapTuple tuple = heap_form_tuple(RelationGetDescr(table), values, nulls);
+  if (old == nullptr) {
+    CatalogTupleInsert(table, tuple);
+  } else {
+    ItemPointerData place = *old;
+    CatalogTupleUpdate(table, &place, tuple);
+  }
+  CountEntryPut(relation);
+  heap_freetuple(tuple);
+  table_close(table, NoLock);
+  CommandCounterIncrement();
 }
 
 // Whoever writes the table makes all sessions forget it (pgquorum_catalogue_has_changed).

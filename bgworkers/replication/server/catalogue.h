@@ -34,6 +34,13 @@ struct CatalogueScan {
 CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
                             Snapshot snapshot = nullptr);
 
+// Many tables have no deletion and nothing kept, and looking for it is a sixth of an insert. True:
+// no entry for a row of `relation` is committed by now. False: there may be one.
+bool HasNothingOf(Catalogue catalogue, Oid relation);
+// Inserts an entry for a row of `relation`, or puts it in the place of the one at `old`. The only
+// way into tombstones and row states, as HasNothingOf() counts on it.
+void PutEntry(Catalogue catalogue, Oid relation, const ItemPointerData* old, Datum* values);
+
 // What writers need to know of the group.
 struct GroupFacts {
   int write_quorum = 1;  // sites that a commit waits for, this one included, by default

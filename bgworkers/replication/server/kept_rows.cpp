@@ -22,8 +22,6 @@ namespace pgquorum::replication::server {
 
 namespace {
 
-constexpr int kStateColumns = 5;
-
 KeptRow ReadKept(Relation states, HeapTuple tuple) {
   KeptRow kept = {};
   TupleDesc descriptor = RelationGetDescr(states);
@@ -75,6 +73,9 @@ Piece PieceOf(const TableRules& rules, Form_pg_attribute column, Datum value, bo
 }  // namespace
 
 KeptRow FindKept(Oid relation, bytea* key, Snapshot snapshot) {
+  if (snapshot == nullptr && HasNothingOf(Catalogue::kRowState, relation)) {
+    return {};
+  }
   CatalogueScan scan = ScanCatalogue(Catalogue::kRowState, relation, key, snapshot);
   HeapTuple tuple = scan.Next();
   KeptRow kept = tuple != nullptr ? ReadKept(scan.table, tuple) : KeptRow{};
@@ -138,24 +139,12 @@ void TakeKept(const KeptRow& kept, uint16_t own_site, const Stamp& own_transacti
 
 void PutKept(const KeptRow& old, Oid relation, bytea* key, TransactionId writer,
              const std::string& state, bool settled) {
-  Relation states = OpenCatalogue(Catalogue::kRowState, RowExclusiveLock);
   auto* bytes = static_cast<bytea*>(palloc(VARHDRSZ + state.size()));
   SET_VARSIZE(bytes, VARHDRSZ + state.size());
   memcpy(VARDATA(bytes), state.data(), state.size());
-  Datum values[kStateColumns] = {ObjectIdGetDatum(relation), PointerGetDatum(key),
-                                 TransactionIdGetDatum(writer), PointerGetDatum(bytes),
-                                 BoolGetDatum(settled)};
-  bool nulls[kStateColumns] = {};
-  HeapTuple tuple = heap_form_tuple(RelationGetDescr(states), values, nulls);
-  if (old.found) {
-    ItemPointerData place = old.place;
-    CatalogTupleUpdate(states, &place, tuple);
-  } else {
-    CatalogTupleInsert(states, tuple);
-  }
-  heap_freetuple(tuple);
-  table_close(states, NoLock);
-  CommandCounterIncrement();
+  Datum values[] = {ObjectIdGetDatum(relation), PointerGetDatum(key), TransactionIdGetDatum(writer),
+                    PointerGetDatum(bytes), BoolGetDatum(settled)};
+  PutEntry(Catalogue::kRowState, relation, old.found ? &old.place : nullptr, values);
 }
 
 int BeginPlainOutput() {

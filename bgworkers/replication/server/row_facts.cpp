@@ -9,7 +9,6 @@ extern "C" {
 #include "access/tableam.h"
 #include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_inherits.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
@@ -28,8 +27,6 @@ extern "C" {
 namespace pgquorum::replication::server {
 
 namespace {
-
-constexpr int kTombstoneColumns = 2;
 
 // Site of an origin, zero for local writes and for those of foreign origins: what another
 // subscription brings in counts as this site's.
@@ -63,6 +60,9 @@ uint16_t SiteOfOrigin(RepOriginId origin) {
 
 // Copied into the current memory context, or null.
 HeapTuple FetchTombstone(Oid relation, bytea* key) {
+  if (HasNothingOf(Catalogue::kTombstone, relation)) {
+    return nullptr;
+  }
   CatalogueScan scan = ScanCatalogue(Catalogue::kTombstone, relation, key);
   HeapTuple copy = heap_copytuple(scan.Next());
   scan.End();
@@ -280,7 +280,6 @@ bool FindTombstone(Oid relation, bytea* key, RowStamp* stamp) {
 }
 
 void PutTombstone(Oid relation, bytea* key, uint16_t own_site, const Stamp& stamp) {
-  Relation tombstones = OpenCatalogue(Catalogue::kTombstone, RowExclusiveLock);
   HeapTuple old = FetchTombstone(relation, key);
   if (old != nullptr && stamp &&
       StampHere(StampOf(HeapTupleHeaderGetRawXmin(old->t_data)), own_site, stamp) > stamp) {
@@ -288,18 +287,12 @@ void PutTombstone(Oid relation, bytea* key, uint16_t own_site, const Stamp& stam
                     errmsg("a row of table \"%s\" was deleted by two sites' workers at once",
                            get_rel_name(relation))));
   }
-  Datum values[kTombstoneColumns] = {ObjectIdGetDatum(relation), PointerGetDatum(key)};
-  bool nulls[kTombstoneColumns] = {};
-  HeapTuple tuple = heap_form_tuple(RelationGetDescr(tombstones), values, nulls);
-  if (old == nullptr) {
-    CatalogTupleInsert(tombstones, tuple);
-  } else if (!TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(old->t_data))) {
-    // A new version of the same: it is the version's transaction that is the stamp.
-    CatalogTupleUpdate(tombstones, &old->t_self, tuple);
+  // Also a new version of the same: it is the version's transaction that is the stamp.
+  if (old == nullptr ||
+      !TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(old->t_data))) {
+    Datum values[] = {ObjectIdGetDatum(relation), PointerGetDatum(key)};
+    PutEntry(Catalogue::kTombstone, relation, old == nullptr ? nullptr : &old->t_self, values);
   }
-  heap_freetuple(tuple);
-  table_close(tombstones, NoLock);
-  CommandCounterIncrement();
 }
 
 uint64_t KeyHash(const bytea* key) {

@@ -63,6 +63,21 @@ def a_damaged_column_is_found_and_repaired(_test, sites):
     assert found == [({"id": "1"},)], found
 
 
+def the_first_deletion_of_a_table_is_not_overlooked(_test, sites):
+    """By a worker that has stopped looking, since there was none."""
+    add(sites, "grown", rows=1000)
+    sites.replicate("CREATE TABLE whole (id int PRIMARY KEY)", "whole")
+    sites.at("node1", "INSERT INTO whole SELECT generate_series(1, 1000)")
+    sites.settle("whole")
+    sites.cut()
+    for table in ("grown", "whole"):
+        sites.at("node1", f"INSERT INTO {table} VALUES (0)")
+        sites.at("node2", f"INSERT INTO {table} VALUES (0); DELETE FROM {table} WHERE id = 0")
+    sites.heal()
+    sites.settle("grown", "whole")
+    assert sites.at("node2", "SELECT id FROM grown WHERE id = 0 UNION ALL SELECT id FROM whole WHERE id = 0") == []
+
+
 def each_column_has_its_last_value(test, sites):
     """One client writes at all sites, which share a clock; every value is new."""
     seed = random.randrange(2**32)
@@ -88,4 +103,5 @@ def each_column_has_its_last_value(test, sites):
 
 
 main(the_same_columns_again_write_the_row_alone, a_column_that_is_newer_than_the_row_merges,
-     a_damaged_column_is_found_and_repaired, each_column_has_its_last_value, shared=three_sites)
+     a_damaged_column_is_found_and_repaired, the_first_deletion_of_a_table_is_not_overlooked,
+     each_column_has_its_last_value, shared=three_sites)
