@@ -1,12 +1,15 @@
 """What replication costs those who write."""
+import random
+import signal
+import time
+
 import cost
 import rivals
-from pgquorum_tap.cluster import children
 from pgquorum_tap.waiting import wait_for
-from rivals import ROWS
 from streams import UPDATE, in_turns
 
 CLIENTS = "-c", 8, "-T", 3
+TURNS, TURN_S = 100, 0.02  # of each writing session in a round: short, as a machine's speed changes within seconds
 
 
 def quorum(servers, table, rounds):
@@ -25,18 +28,29 @@ def quorum(servers, table, rounds):
     table.row("the same, durable here and waiting for no other server", ("pgquorum", alone), ("synchronous slot", theirs))
 
 
-def _session_us(pair, table):
-    """µs of the committing session a transaction."""
-    postmaster = pair.postmaster("node1")
+class Session:
+    """A client that updates rows of a table when it is its turn."""
 
-    def sessions():  # one that has ended and was not asked how has no title
-        return any(not title or "127.0.0.1(" in title and " CALL" not in title and "walsender" not in title
-                   for title in children(postmaster).values())
-    wait_for(lambda: not sessions(), "earlier sessions have ended")
-    before = cost.ended_seconds(postmaster)
-    pair.pgbench(UPDATE.replace("items", table), "-c", 1, "-t", ROWS)
-    wait_for(lambda: not sessions(), "its postmaster has seen it end")  # what a session has used up is counted then
-    return 1e6 * (cost.ended_seconds(postmaster) - before) / ROWS
+    def __init__(self, pair, table):
+        self._pair, self._table = pair, table
+        self.client = pair.start_pgbench(UPDATE.replace("items", table), "-c", 1, "-T", 600)
+        writing = f"SELECT max(pid) FROM pg_stat_activity WHERE query LIKE 'UPDATE {table} %'"
+        self._pid = wait_for(lambda: pair.value(writing, node="node1"), "it writes")
+        self._so_far = 0, 0
+        self.take_turn()
+        self.microseconds()
+
+    def take_turn(self):
+        self.client.send_signal(signal.SIGCONT)
+        time.sleep(TURN_S)
+        self.client.send_signal(signal.SIGSTOP)
+
+    def microseconds(self):
+        """Of the server's process a transaction, since the last call."""
+        now = cost.own_seconds(self._pid), self._pair.value(f"SELECT sum(n)::float8 FROM {self._table}", node="node1")
+        seconds, transactions = (after - before for after, before in zip(now, self._so_far))
+        self._so_far = now
+        return 1e6 * seconds / transactions
 
 
 def writer(servers, table, rounds):
@@ -47,9 +61,15 @@ def writer(servers, table, rounds):
     seen = {title: [] for title in sides}
     for pair in (ours, merged, plain):
         pair.hold()
-    for number in range(3 * rounds):
-        for title in list(sides)[::1 if number % 2 else -1]:
-            seen[title].append(_session_us(*sides[title][:2]))
+    for _ in range(rounds):
+        sessions = {title: Session(*side[:2]) for title, side in sides.items()}
+        for _ in range(TURNS):
+            for session in random.sample(list(sessions.values()), len(sessions)):
+                session.take_turn()
+        for title, session in sessions.items():
+            seen[title].append(session.microseconds())
+            session.client.kill()
+            session.client.wait()
     for pair in (ours, merged, plain):
         pair.hold(False)
         pair.await_applied()

@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import signal
+import subprocess
 
 import cost
 from pgquorum_tap.cluster import bindir, run
@@ -96,14 +97,21 @@ class Pair(Sites):
         sockets = run("ss", "-HtinpO", "state", "established", f"( sport = :{self.nodes['node1'].port} )").stdout
         return sum(int(sent) for pid, sent in re.findall(r"pid=(\d+).*bytes_sent:(\d+)", sockets) if pid in pids)
 
-    def pgbench(self, script, *words, options="-c synchronous_commit=off", node="node1"):
-        """Runs the statements as a pgbench script; transactions a second."""
+    def start_pgbench(self, script, *words, options="-c synchronous_commit=off", node="node1"):
+        """The process that runs the statements as a pgbench script."""
         path = self.directory / f"{node}.sql"
         path.write_text(script + ";\n")
         there = self.nodes[node]
-        done = run(bindir() / "pgbench", "-n", "-M", "prepared", "-f", path, "-h", there.host, "-p", there.port,
-                   "-U", self.account, *words, "postgres", timeout=600, env={**os.environ, "PGOPTIONS": options})
-        return float(re.search(r"tps = ([0-9.]+)", done.stdout)[1])
+        command = (bindir() / "pgbench", "-n", "-M", "prepared", "-f", path, "-h", there.host, "-p", there.port,
+                   "-U", self.account, *words, "postgres")
+        return subprocess.Popen(map(str, command), stdout=subprocess.PIPE, text=True, env={**os.environ, "PGOPTIONS": options})
+
+    def pgbench(self, *words, **options):
+        """To its end; transactions a second."""
+        process = self.start_pgbench(*words, **options)
+        said = process.communicate(timeout=600)[0]
+        assert process.returncode == 0, said
+        return float(re.search(r"tps = ([0-9.]+)", said)[1])
 
 
 class Quorum(Pair):

@@ -19,20 +19,33 @@ LARGE = {"5 inserts and 5 updates a transaction": Load(MIXED, 4, 1000, 10),
 Cost = namedtuple("Cost", "rate receiving sending size")  # rows a second; µs of processor and bytes on the wire, a row
 
 
-def backlog(pair, load):
-    """What is written while node2 applies nothing, and then applied: it does not matter what else the machine does."""
+def _written(pair, load):
+    """Writes while node2 applies nothing; returns what lets it apply, and says the Cost."""
     total = load.clients * load.transactions * load.rows
     pair.at("node2", "CHECKPOINT")
     pair.await_applied()
     before, sent = pair.seconds(), pair.wire_bytes()
     pair.hold()
     pair.pgbench(load.script, "-c", load.clients, "-t", load.transactions)
-    began = time.monotonic()
-    pair.hold(False)
-    pair.await_applied()
-    took = time.monotonic() - began
-    receiving, sending = (1e6 * (after - was) / total for after, was in zip(pair.seconds(), before))
-    return Cost(total / took, receiving, sending, (pair.wire_bytes() - sent) / total)
+
+    def apply():
+        began = time.monotonic()
+        pair.hold(False)
+        pair.await_applied()
+        took = time.monotonic() - began
+        receiving, sending = (1e6 * (after - was) / total for after, was in zip(pair.seconds(), before))
+        return Cost(total / took, receiving, sending, (pair.wire_bytes() - sent) / total)
+    return apply
+
+
+def backlogs(pairs, rounds, load):
+    """{title: Costs}. All are written before the first is applied: a virtual machine's speed changes within seconds."""
+    seen = {pair.title: [] for pair in pairs}
+    for number in range(rounds):
+        written = {pair.title: _written(pair, load) for pair in (pairs if number % 2 else pairs[::-1])}
+        for title, apply in written.items():
+            seen[title].append(apply())
+    return seen
 
 
 def in_turns(pairs, rounds, measure):
@@ -44,11 +57,11 @@ def in_turns(pairs, rounds, measure):
     return seen
 
 
-def _backlogs(servers, table, rounds, loads):
-    kinds = rivals.Quorum, rivals.MergedColumns, rivals.Pglogical, rivals.Logical
+def _compare(servers, table, rounds, loads):
+    kinds = rivals.Quorum, rivals.Pglogical, rivals.MergedColumns, rivals.Logical
     for name, load in loads.items():
-        seen = in_turns([servers[kind] for kind in kinds], rounds, lambda pair, todo=load: backlog(pair, todo))
-        ours, merged, theirs, plain = (seen[kind.title] for kind in kinds)
+        seen = backlogs([servers[kind] for kind in kinds], rounds, load)
+        ours, theirs, merged, plain = (seen[kind.title] for kind in kinds)
 
         def figures(field, title, costs):
             return title, [getattr(found, field) for found in costs]
@@ -63,11 +76,11 @@ def _backlogs(servers, table, rounds, loads):
 
 
 def small(servers, table, rounds):
-    _backlogs(servers, table, rounds, SMALL)
+    _compare(servers, table, rounds, SMALL)
 
 
 def large(servers, table, rounds):
-    _backlogs(servers, table, rounds, LARGE)
+    _compare(servers, table, rounds, LARGE)
 
 
 def appliers(servers, table, rounds):
@@ -75,7 +88,7 @@ def appliers(servers, table, rounds):
     kinds = rivals.SeveralAppliers, rivals.Quorum
     pairs = [servers[kind] for kind in kinds]
     update = SMALL["updates, 1 a transaction"]
-    four, one = in_turns(pairs, rounds, lambda pair: backlog(pair, update)).values()
+    four, one = backlogs(pairs, rounds, update).values()
     table.row("updates, 1 a transaction: µs of processor to apply a row", ("4 appliers", [c.receiving for c in four]),
               ("1 applier", [c.receiving for c in one]))
     table.row("rows applied a second", ("4 appliers", [c.rate for c in four]), ("1 applier", [c.rate for c in one]))
@@ -85,7 +98,7 @@ def appliers(servers, table, rounds):
                          " CREATE TRIGGER nap AFTER UPDATE ON items FOR EACH ROW EXECUTE FUNCTION nap();"
                          " ALTER TABLE items ENABLE ALWAYS TRIGGER nap")
     few = update._replace(transactions=500)
-    four, one = in_turns(pairs, rounds, lambda pair: backlog(pair, few).rate).values()
+    four, one = ([c.rate for c in costs] for costs in backlogs(pairs, rounds, few).values())
     table.row("the same, each row waits for 1 ms", ("4 appliers", four), ("1 applier", one), "≥3.0")
     for pair in pairs:
         pair.at("node2", "DROP TRIGGER nap ON items; DROP FUNCTION nap()")
@@ -95,8 +108,7 @@ def peers(servers, table, rounds):
     """A further peer costs its sender; the decoder works once for all."""
     pairs = [servers[rivals.ThreeSites], servers[rivals.Logical]]
     for name, load in {**SMALL, **LARGE}.items():
-        seen = in_turns(pairs, rounds, lambda pair, todo=load: backlog(pair, todo).sending)
-        ours, theirs = seen.values()
+        ours, theirs = ([c.sending for c in costs] for costs in backlogs(pairs, rounds, load).values())
         table.row(f"{name}: µs of processor that a further peer costs the sending server a row",
                   ("pgquorum", [both / 2 for both in ours]), ("walsender", theirs), "≤0.25")
 
