@@ -4,6 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -32,8 +33,8 @@ constexpr unsigned kPatienceSeconds = 60;  // for one measurement
 struct Arguments {
   std::string directory = "/tmp";
   int rounds = 5;
-  double seconds = 2;
-  double budget_seconds = 240;  // rounds that do not count are repeated as long as this lasts
+  double seconds = 3;           // of each thing in a round
+  double budget_seconds = 420;  // rounds that do not count are repeated as long as this lasts
   std::size_t payload = 256;
   bool gather = true;
   bool direct = true;
@@ -106,6 +107,10 @@ std::optional<Value> InChild(const std::function<Value()>& measure) {
 enum class What { kFloor, kLibrary, kLibraryTls, kProduct, kProductTls, kEtcd };
 constexpr What kAll[] = {What::kFloor,   What::kLibrary,    What::kLibraryTls,
                          What::kProduct, What::kProductTls, What::kEtcd};
+constexpr What kBrackets[] = {What::kFloor, What::kLibrary, What::kLibraryTls, What::kLibrary,
+                              What::kFloor, What::kLibrary, What::kLibraryTls, What::kLibrary,
+                              What::kFloor, What::kLibrary, What::kLibraryTls, What::kLibrary,
+                              What::kFloor};
 const std::vector<int> kClients = {1, 64};
 
 const char* NameOf(What what) {
@@ -179,23 +184,7 @@ class Bench {
     Round round;
     bool whole = yardstick.has_value();
     for (int clients : kClients) {
-      auto measure = [&](What what, std::function<Measured()> function) {
-        auto measured = InChild<Measured>(function);
-        whole = whole && measured;
-        round[{what, clients}] = measured.value_or(Measured());
-      };
-      measure(What::kFloor,
-              [&] { return MeasureFloor(directory_, clients, a_.seconds, a_.payload); });
-      measure(What::kLibrary, [&] {
-        return MeasureLibrary(directory_, clients, a_.seconds, a_.payload,
-                              {false, a_.gather, a_.direct});
-      });
-      if (a_.tls) {
-        measure(What::kLibraryTls, [&] {
-          return MeasureLibrary(directory_, clients, a_.seconds, a_.payload,
-                                {true, a_.gather, a_.direct});
-        });
-      }
+      whole = MeasureInBrackets(clients, round) && whole;
     }
     whole = MeasurePrograms(round) && whole;
     if (!whole) {
@@ -219,6 +208,32 @@ class Bench {
     if (counts) {
       counted_.push_back(std::move(round));
     }
+  }
+
+  // Each is measured before and after what is compared with it: a machine that gets slower or
+  // faster meanwhile does so for both.
+  bool MeasureInBrackets(int clients, Round& round) const {
+    std::map<What, std::vector<Measured>> seen;
+    for (What what : kBrackets) {
+      const bool tls = what == What::kLibraryTls;
+      if (tls && !a_.tls) {
+        continue;
+      }
+      const double seconds = a_.seconds / static_cast<double>(std::ranges::count(kBrackets, what));
+      std::optional<Measured> measured = InChild<Measured>([&] {
+        return what == What::kFloor ? MeasureFloor(directory_, clients, seconds, a_.payload)
+                                    : MeasureLibrary(directory_, clients, seconds, a_.payload,
+                                                     {tls, a_.gather, a_.direct});
+      });
+      if (!measured) {
+        return false;
+      }
+      seen[what].push_back(*measured);
+    }
+    for (auto& [what, all] : seen) {
+      round[{what, clients}] = Median(std::move(all));
+    }
+    return true;
   }
 
   // Where one failed, its rows are missing; without ours the round does not count.
@@ -269,6 +284,20 @@ class Bench {
     return values.empty() ? std::nullopt : std::optional(Median(std::move(values)));
   }
 
+  // Medians of the rounds' own ratios.
+  static std::optional<Measured> RatioOf(const std::vector<Round>& rounds, What what, What against,
+                                         int clients) {
+    std::vector<Measured> ratios;
+    for (const Round& round : rounds) {
+      if (round.contains({what, clients}) && round.contains({against, clients})) {
+        const Measured& a = round.at({what, clients});
+        const Measured& b = round.at({against, clients});
+        ratios.push_back({a.rate / b.rate, a.p50_us / b.p50_us, a.p99_us / b.p99_us, {}});
+      }
+    }
+    return ratios.empty() ? std::nullopt : std::optional(Median(std::move(ratios)));
+  }
+
   void PrintTable(const std::vector<Round>& rounds) const {
     std::printf("\nMedians of %zu rounds, %.1f s each, %zu bytes, durable.\n\n", rounds.size(),
                 a_.seconds, a_.payload);
@@ -276,7 +305,6 @@ class Bench {
         "| what | clients | commits/s | p50 us | p99 us | rate x floor | p50 x | p99 x "
         "| CPU us a commit | waits a commit |\n|---|---|---|---|---|---|---|---|---|---|\n");
     for (int clients : kClients) {
-      Measured floor = *MedianOf(rounds, What::kFloor, clients);
       for (What what : kAll) {
         std::optional<Measured> m = MedianOf(rounds, what, clients);
         if (!m) {
@@ -285,9 +313,9 @@ class Bench {
           }
           continue;
         }
+        Measured ratio = *RatioOf(rounds, what, What::kFloor, clients);
         std::printf("| %s | %d | %.0f | %.0f | %.0f | %.2f | %.2f | %.2f |", NameOf(what), clients,
-                    m->rate, m->p50_us, m->p99_us, m->rate / floor.rate, m->p50_us / floor.p50_us,
-                    m->p99_us / floor.p99_us);
+                    m->rate, m->p50_us, m->p99_us, ratio.rate, ratio.p50_us, ratio.p99_us);
         if (what == What::kEtcd) {
           std::printf(" | |\n");
         } else {
@@ -300,8 +328,7 @@ class Bench {
   void PrintGoals(const std::vector<Round>& rounds) const {
     std::printf("\n| goal | clients | reached | to reach | |\n|---|---|---|---|---|\n");
     for (int clients : kClients) {
-      Measured floor = *MedianOf(rounds, What::kFloor, clients);
-      Measured ours = *MedianOf(rounds, What::kLibrary, clients);
+      Measured ours = *RatioOf(rounds, What::kLibrary, What::kFloor, clients);
       auto least = [clients](const char* name, double value, double goal) {
         std::printf("| %s | %d | %.2f | >= %.2f | %s |\n", name, clients, value, goal,
                     value >= goal ? "yes" : "NO");
@@ -310,21 +337,20 @@ class Bench {
         std::printf("| %s | %d | %.2f | <= %.2f | %s |\n", name, clients, value, goal,
                     value <= goal ? "yes" : "NO");
       };
-      least("rate x floor", ours.rate / floor.rate, clients == 1 ? 0.85 : 0.80);
-      most("p50 x floor", ours.p50_us / floor.p50_us, clients == 1 ? 1.20 : 1.30);
-      most("p99 x floor", ours.p99_us / floor.p99_us, 1.5);
-      if (auto etcd = MedianOf(rounds, What::kEtcd, clients)) {
-        least("rate x etcd", ours.rate / etcd->rate, 2.5);
+      least("rate x floor", ours.rate, clients == 1 ? 0.85 : 0.80);
+      most("p50 x floor", ours.p50_us, clients == 1 ? 1.20 : 1.30);
+      most("p99 x floor", ours.p99_us, 1.5);
+      if (auto etcd = RatioOf(rounds, What::kLibrary, What::kEtcd, clients)) {
+        least("rate x etcd", etcd->rate, 2.5);
       } else {
         std::printf("| rate x etcd | %d | not measured: %s | >= 2.50 | NO |\n", clients,
                     HaveEtcd() ? "it failed" : "no etcd here (Debian: etcd-server)");
       }
-      if (auto tls = MedianOf(rounds, What::kLibraryTls, clients)) {
-        least("rate with TLS x without", tls->rate / ours.rate, 0.85);
+      if (auto tls = RatioOf(rounds, What::kLibraryTls, What::kLibrary, clients)) {
+        least("rate with TLS x without", tls->rate, 0.85);
       }
-      auto product = MedianOf(rounds, What::kProduct, clients);
-      if (auto tls = MedianOf(rounds, What::kProductTls, clients); tls && product) {
-        least("the same, product's transport", tls->rate / product->rate, 0.85);
+      if (auto tls = RatioOf(rounds, What::kProductTls, What::kProduct, clients)) {
+        least("the same, product's transport", tls->rate, 0.85);
       }
     }
   }
