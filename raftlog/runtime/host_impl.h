@@ -187,6 +187,8 @@ class Host::Impl {
   uint64_t snapshots_taken_ = 0;
   uint64_t stalls_ = 0;
   uint64_t ticks_ = 0;
+  uint64_t published_at_ = 0;  // tick
+  bool stirred_ = true;        // by an input since then
 
   std::atomic<int> awaiting_callers_{0};  // threads that do, in Tell
   std::atomic<uint64_t> dropped_messages_{0};

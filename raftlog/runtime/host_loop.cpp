@@ -14,6 +14,7 @@ namespace {
 
 constexpr std::size_t kMaxRecentResults = 4096;
 constexpr int kTurnsInARow = 4;
+constexpr uint64_t kTicksOfAStatusAtRest = 8;
 // A thread that was woken has had a processor by then, or has nothing more to propose.
 constexpr auto kCallersReturnWithin = std::chrono::microseconds(200);
 // Proposals of one turn: what is on its way to the disk is in memory twice.
@@ -99,6 +100,7 @@ void Host::Impl::Tell() {
 void Host::Impl::Turn(bool leave_proposals) {
   inbox_.Take(content_, leave_proposals, kMaxTurnBytes);
   if (!content_.empty()) {
+    stirred_ = true;
     Feed(content_);
     Drain();
   }
@@ -210,7 +212,11 @@ void Host::Impl::MaybeTick() {
   ExpireWaiters();
   MaybeSnapshot();
   PrepareSpares();
-  PublishStatus();
+  // At rest, publishing is most of what a tick costs.
+  if (std::exchange(stirred_, false) || ticks_ - published_at_ >= kTicksOfAStatusAtRest) {
+    published_at_ = ticks_;
+    PublishStatus();
+  }
 }
 
 void Host::Impl::Drain() {
