@@ -9,6 +9,7 @@
 #include "extension/fusion/mixed.h"
 #include "extension/fusion/table_am.h"
 #include "extension/fusion/transaction.h"
+#include "extension/fusion/settings.h"
 #include "extension/pg/pg.h"
 
 extern "C" {
@@ -28,6 +29,8 @@ namespace {
 ExecutorStart_hook_type g_next = nullptr;
 ExecutorFinish_hook_type g_next_finish = nullptr;
 ExecutorRun_hook_type g_next_run = nullptr;
+// Without storage for them no statement has to do with fusion tables, and none pays for them.
+bool g_fusion = false;
 
 bool Writes(const QueryDesc* query) {
   return query->operation != CMD_SELECT || query->plannedstmt->hasModifyingCTE ||
@@ -40,20 +43,25 @@ bool Inserts(const QueryDesc* query) {
 
 void OnStart(QueryDesc* query, int flags) {
   admission::CheckStatement();
-  if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && Writes(query)) {
+  const bool runs = (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0;
+  if (runs && Writes(query)) {
     commit_gate::RefuseWrites();
   }
-  if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0) {
+  if (runs) {
     read_level::BeforeQuery(query);
-    fusion::server::NoteSnapshot(query->snapshot);
   }
-  fusion::server::ShowComparedIndexes(query->plannedstmt);
+  if (g_fusion) {
+    if (runs) {
+      fusion::server::NoteSnapshot(query->snapshot);
+    }
+    fusion::server::ShowComparedIndexes(query->plannedstmt);
+  }
   if (g_next != nullptr) {
     g_next(query, flags);
   } else {
     standard_ExecutorStart(query, flags);
   }
-  if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && fusion::server::Memory() != nullptr) {
+  if (runs && g_fusion && fusion::server::Memory() != nullptr) {
     fusion::server::StopReadingAhead(query->planstate, nullptr);
     if (Inserts(query)) {
       fusion::server::PrepareConflictChecks(query);
@@ -87,12 +95,15 @@ void OnRun(QueryDesc* query, ScanDirection direction, uint64 count, bool once) {
 }  // namespace
 
 void InstallExecutor() {
-  g_next_finish = ExecutorFinish_hook;
-  ExecutorFinish_hook = OnFinish;
   g_next = ExecutorStart_hook;
   ExecutorStart_hook = OnStart;
-  g_next_run = ExecutorRun_hook;
-  ExecutorRun_hook = OnRun;
+  g_fusion = fusion::server::Configured();
+  if (g_fusion) {
+    g_next_finish = ExecutorFinish_hook;
+    ExecutorFinish_hook = OnFinish;
+    g_next_run = ExecutorRun_hook;
+    ExecutorRun_hook = OnRun;
+  }
 }
 
 }  // namespace pgquorum::hooks
