@@ -55,10 +55,3 @@ def processor_seconds(cluster):
 def wal(cluster, primary):
     """Flushes and bytes of WAL of the primary since its start."""
     return cluster.sql("SELECT wal_sync, wal_bytes FROM pg_stat_wal", node=primary)[0]
-
-
-def machine_busy_seconds():
-    """Of all processors together, whatever they did."""
-    with open("/proc/stat", encoding="ascii") as stat:
-        fields = [int(ticks) for ticks in stat.readline().split()[1:]]
-    return (sum(fields[:8]) - fields[3] - fields[4]) * TICK_S

@@ -3,20 +3,22 @@
 
 pgbench, TPC-B-like, 8 clients, against three pgquorum nodes with quorum commit and against plain PostgreSQL with two
 streaming standbys, the same ANY 1, the same settings and TLS on the same connections. Both clusters are up all the time,
-their directories side by side on one disk. They take turns in short slices, each after a checkpoint of all its nodes; two
-slices that follow each other are a pair, and which side goes first changes from pair to pair. A slow minute of the machine
-so hits both sides of a pair, and what is reported is the median of the pairs' ratios with the quartiles.
+their directories side by side on one disk. After a checkpoint of all nodes both are loaded, in turns of a fifth of a
+second, by stopping the other one's pgbench: a virtual machine's speed changes within seconds, by much more than the sides
+differ. Reported is the median of such pairs' ratios with the quartiles.
 
-Time on processors per transaction, summed over all processes of a side's three nodes, does not depend on what else the
-machine does; nor do flushes and bytes of WAL. What the side that is not asked uses up in the meantime is printed too: plain
-PostgreSQL's slices have idle workers of pgquorum beside them.
+Beside it: time on processors per transaction, summed over all processes of a side's three nodes, flushes and bytes of WAL,
+and what each side uses at rest. Plain PostgreSQL's turns have idle workers of pgquorum beside them, so the ratio is also
+printed as if it could have made full use of their time; that one is held against the goal.
 """
 import argparse
 import collections
 import os
 import pathlib
-import re
+import random
+import signal
 import statistics
+import subprocess
 import sys
 import time
 
@@ -29,7 +31,7 @@ from pgquorum_tap.cluster import bindir, run  # noqa: E402
 from pgquorum_tap.stock import StockCluster  # noqa: E402
 
 CLIENTS, THREADS, SCALE, TARGET = 8, 2, 10, 0.97
-PAIRS_A_ROUND = 4
+PAIRS_A_ROUND, TURN_S, REST_S = 3, 0.2, 2
 # On both sides, so that nothing but pgquorum differs. No vacuum and no checkpoint falls into a slice by chance.
 SETTINGS = {"max_wal_senders": "20", "max_replication_slots": "20", "max_worker_processes": "16",
             "wal_keep_size": "512MB", "wal_retrieve_retry_interval": "100ms", "wal_receiver_status_interval": "1s",
@@ -38,7 +40,7 @@ SETTINGS = {"max_wal_senders": "20", "max_replication_slots": "20", "max_worker_
 COMPARED = ("fsync", "synchronous_commit", "full_page_writes", "data_checksums", "wal_log_hints", "wal_level",
             "wal_compression", "wal_sync_method", "hot_standby_feedback", "shared_buffers", "ssl")
 
-Slice = collections.namedtuple("Slice", "tps seconds by_kind flushes wal_bytes idle_seconds others_seconds elapsed")
+Slice = collections.namedtuple("Slice", "tps by_kind flushes wal_bytes at_rest")  # the last in processors
 
 
 def plain_cluster(member):
@@ -59,40 +61,73 @@ def await_ready(cluster):
 
 
 def pgbench(cluster, *words):
+    """The command."""
     primary = cluster.nodes[cluster.await_primary()]
-    done = run(bindir() / "pgbench", "-h", primary.host, "-p", primary.port, "-U", cluster.account, *words, "postgres",
-               timeout=600)
-    found = re.search(r"tps = ([0-9.]+)", done.stdout)
-    return float(found.group(1)) if found else None
+    return [str(word) for word in (bindir() / "pgbench", "-h", primary.host, "-p", primary.port, "-U", cluster.account, *words,
+                                   "postgres")]
 
 
-def await_no_session(cluster, primary):
-    """What a session has used up is counted when its postmaster has seen it end."""
-    wait_for(lambda: cluster.value("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'",
-                                   node=primary) == 0, "the sessions of pgbench have ended")
+def await_sessions(cluster, count):
+    wait_for(lambda: cluster.value("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'") == count,
+             f"pgbench has {count} sessions")
 
 
-def measure(cluster, idle, seconds):
-    """A slice of load on `cluster` while `idle` is idle."""
-    primary = cluster.await_primary()
-    cluster.await_caught_up()
-    for node in cluster.nodes:
-        cluster.sql("CHECKPOINT", node=node)
-    began, busy = time.monotonic(), cost.machine_busy_seconds()
-    before, before_idle = cost.processor_seconds(cluster), cost.processor_seconds(idle)
-    flushes, wal_bytes = cost.wal(cluster, primary)
-    tps = pgbench(cluster, "-n", "-c", CLIENTS, "-j", THREADS, "-T", seconds)
-    await_no_session(cluster, primary)
-    cluster.await_caught_up()
-    after, after_idle = cost.processor_seconds(cluster), cost.processor_seconds(idle)
-    later_flushes, later_bytes = cost.wal(cluster, primary)
-    transactions = tps * seconds
-    used = {kind: after[kind] - before.get(kind, 0) for kind in after}
-    idle_seconds = sum(after_idle.values()) - sum(before_idle.values())
-    others = cost.machine_busy_seconds() - busy - sum(used.values()) - idle_seconds
-    return Slice(tps, seconds, {kind: value / transactions for kind, value in used.items()},
-                 (later_flushes - flushes) / transactions, float(later_bytes - wal_bytes) / transactions,
-                 idle_seconds, others, time.monotonic() - began)
+class Load:
+    """pgbench on a cluster, when it is its turn."""
+
+    def __init__(self, cluster):
+        self._cluster, self._seconds = cluster, 0
+        self._before = self._used()
+        self._client = subprocess.Popen(pgbench(cluster, "-n", "-c", CLIENTS, "-j", THREADS, "-T", 600),
+                                        stdout=subprocess.DEVNULL)
+        await_sessions(cluster, CLIENTS)
+        self._client.send_signal(signal.SIGSTOP)
+        self._untimed = self._transactions()
+
+    def _transactions(self):
+        return self._cluster.value("SELECT count(*) FROM pgbench_history")
+
+    def _used(self):
+        return cost.processor_seconds(self._cluster), self._transactions(), *cost.wal(self._cluster, None)
+
+    def take_turn(self):
+        began = time.monotonic()
+        self._client.send_signal(signal.SIGCONT)
+        time.sleep(TURN_S)
+        self._client.send_signal(signal.SIGSTOP)
+        self._seconds += time.monotonic() - began
+
+    def end(self, at_rest):
+        assert self._client.poll() is None, "pgbench has failed"
+        self._client.kill()
+        self._client.wait()
+        await_sessions(self._cluster, 0)  # what a session has used up is counted when its postmaster has seen it end
+        self._cluster.await_caught_up()
+        (before, *counted), (after, *counts) = self._before, self._used()
+        transactions, flushes, wal_bytes = (float(now - then) for now, then in zip(counts, counted))
+        by_kind = {kind: (after[kind] - before.get(kind, 0)) / transactions for kind in after}
+        return Slice((counts[0] - self._untimed) / self._seconds, by_kind, flushes / transactions, wal_bytes / transactions,
+                     at_rest)
+
+
+def processors_at_rest(clusters):
+    def used():
+        return [sum(cost.processor_seconds(cluster).values()) for cluster in clusters]
+    before = used()
+    time.sleep(REST_S)
+    return [(now - then) / REST_S for now, then in zip(used(), before)]
+
+
+def measure_pair(clusters, seconds, at_rest):
+    for cluster in clusters:
+        cluster.await_caught_up()
+        for node in cluster.nodes:
+            cluster.sql("CHECKPOINT", node=node)
+    loads = [Load(cluster) for cluster in clusters]
+    for _ in range(round(seconds / TURN_S)):
+        for load in random.sample(loads, len(loads)):  # in step with nobody's timer
+            load.take_turn()
+    return [load.end(rest) for load, rest in zip(loads, at_rest)]
 
 
 def cpu_us(one):
@@ -118,12 +153,13 @@ def report_kinds(pairs):
 
 def report(pairs):
     report_kinds(pairs)
-    ours, plain = zip(*pairs)
-    idle = [statistics.median(one.idle_seconds / one.elapsed for one in side) * 100 for side in (plain, ours)]
-    print(f"\nidle beside the other's slices: pgquorum {idle[0]:.1f} %, plain {idle[1]:.1f} % of one processor (three nodes)")
+    ours, plain = (statistics.median(one.at_rest for one in side) for side in zip(*pairs))
+    print(f"\nat rest: pgquorum {100 * ours:.1f} %, plain {100 * plain:.1f} % of one processor (three nodes)")
     print(f"processor a transaction, ratio {quartiles([cpu_us(o) / cpu_us(p) for o, p in pairs])}")
-    print(f"median ratio {quartiles([o.tps / p.tps for o, p in pairs])} (to reach: ≥ {TARGET}), "
-          f"load {os.getloadavg()[0]:.1f} at the end")
+    ratios = [o.tps / p.tps for o, p in pairs]
+    print(f"median ratio {quartiles(ratios)}, load {os.getloadavg()[0]:.1f} at the end")
+    print(f"had plain PostgreSQL the time of the idle workers: "
+          f"{statistics.median(ratios) * (1 - (ours - plain) / os.cpu_count()):.3f} (to reach: ≥ {TARGET})")
 
 
 def compare_settings(member, stock):
@@ -136,7 +172,7 @@ def compare_settings(member, stock):
 
 
 def measure_round(number, seconds):
-    """Pairs of slices on two new clusters: where their memory and files come to lie decides more than pairs differ."""
+    """Pairs on two new clusters: where their memory and files come to lie decides more than pairs differ."""
     clusters = [Cluster(settings=SETTINGS)]
     try:
         clusters[0].up()
@@ -144,21 +180,17 @@ def measure_round(number, seconds):
         clusters[1].up()
         if number == 1:
             compare_settings(*clusters)
-            print("| round | pgquorum tps | plain tps | ratio | processor µs | plain | ratio | others' processors, each |\n"
-                  "|---|---|---|---|---|---|---|---|", flush=True)
+            print("| round | pgquorum tps | plain tps | ratio | processor µs | plain | ratio |\n"
+                  "|---|---|---|---|---|---|---|", flush=True)
         for cluster in clusters if number % 2 else clusters[::-1]:
             await_ready(cluster)
-            pgbench(cluster, "-i", "-q", "-s", SCALE)
-            pgbench(cluster, "-n", "-c", CLIENTS, "-j", THREADS, "-T", 5)  # warm
-        pairs = []
-        for pair in range(PAIRS_A_ROUND):
-            order = (0, 1) if (number + pair) % 2 else (1, 0)
-            slices = {side: measure(clusters[side], clusters[1 - side], seconds) for side in order}
-            ours, plain = slices[0], slices[1]
-            pairs.append((ours, plain))
+            run(*pgbench(cluster, "-i", "-q", "-s", SCALE), timeout=600)
+            run(*pgbench(cluster, "-n", "-c", CLIENTS, "-j", THREADS, "-T", 3))  # warm
+        at_rest = processors_at_rest(clusters)
+        pairs = [measure_pair(clusters, seconds, at_rest) for _ in range(PAIRS_A_ROUND)]
+        for ours, plain in pairs:
             print(f"| {number} | {ours.tps:.0f} | {plain.tps:.0f} | {ours.tps / plain.tps:.3f} | {cpu_us(ours):.0f} | "
-                  f"{cpu_us(plain):.0f} | {cpu_us(ours) / cpu_us(plain):.3f} | {ours.others_seconds / ours.elapsed:.2f}, "
-                  f"{plain.others_seconds / plain.elapsed:.2f} |", flush=True)
+                  f"{cpu_us(plain):.0f} | {cpu_us(ours) / cpu_us(plain):.3f} |", flush=True)
         return pairs
     finally:
         for cluster in reversed(clusters):
@@ -169,7 +201,7 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--rounds", type=int, default=3, help=f"of {PAIRS_A_ROUND} pairs, each on new clusters")
-    parser.add_argument("--seconds", type=int, default=6, help="of a slice")
+    parser.add_argument("--seconds", type=int, default=6, help="of each side in a pair")
     options = parser.parse_args()
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():
         os.environ.setdefault(*line.split("=", 1))
