@@ -220,7 +220,7 @@ BEGIN
   INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (id, site_conninfo);
   RETURN json_build_object('site_id', id, 'conflict_strategy', g.conflict_strategy, 'primary_site', g.primary_site,
     'conflict_function', g.conflict_function, 'inserts', g.inserts, 'deletions', g.deletions, 'write_quorum', g.write_quorum, 'through', g.site_id, 'tables', tables,
-    'rules', pgquorum_internal.group_rules(),
+    'rules', pgquorum_internal.group_rules(), 'line', g.deletions_forgotten_before, 'writers', g.writers_before::text,
     'departed', (SELECT coalesce(json_agg(d.site_id), '[]'::json) FROM pgquorum_internal.departed_site d), 'sites',
     (SELECT coalesce(json_agg(json_build_object('site_id', s.site_id, 'conninfo', s.conninfo)), '[]'::json)
      FROM pgquorum_internal.replication_site s WHERE s.site_id <> id));
@@ -277,9 +277,10 @@ BEGIN
     INSERT INTO pgquorum_internal.replication_site (site_id, conninfo, copy_pending)
     VALUES ((answer ->> 'through')::integer, member, json_array_length(answer -> 'tables') > 0);
     INSERT INTO pgquorum_internal.departed_site (site_id) SELECT d::integer FROM json_array_elements_text(answer -> 'departed') d;
-    INSERT INTO pgquorum_internal.replication_group (name, conflict_strategy, primary_site, write_quorum, site_id, conflict_function,
-                                                     inserts, deletions)
-    VALUES ($1, answer ->> 'conflict_strategy', (answer ->> 'primary_site')::integer, (answer ->> 'write_quorum')::integer,
+    INSERT INTO pgquorum_internal.replication_group (name, deletions_forgotten_before, writers_before, conflict_strategy, primary_site,
+                                                     write_quorum, site_id, conflict_function, inserts, deletions)
+    VALUES ($1, (answer ->> 'line')::timestamptz, (answer ->> 'writers')::integer[],
+            answer ->> 'conflict_strategy', (answer ->> 'primary_site')::integer, (answer ->> 'write_quorum')::integer,
             (answer ->> 'site_id')::integer, answer ->> 'conflict_function', answer ->> 'inserts', answer ->> 'deletions');
     PERFORM pgquorum_internal.take_site_id((answer ->> 'site_id')::integer);
     PERFORM pgquorum_internal.check_former_folding((answer #> '{rules,folding}')::jsonb);

@@ -33,6 +33,7 @@ DECLARE
   t pgquorum_internal.verified_table;
   writer record;
   writers xid[];
+  stable_line timestamptz := (SELECT coalesce(deletions_forgotten_before, '-infinity') FROM pgquorum_internal.replication_group);
 BEGIN
   FOR r IN SELECT e ->> 'table' AS name, e -> 'key' AS key, (e ->> 'time')::bigint AS time, (e ->> 'site')::integer AS site
            FROM jsonb_array_elements(rows) e LOOP
@@ -43,7 +44,8 @@ BEGIN
     FOR writer IN SELECT (extract(epoch FROM c.timestamp - '2000-01-01 00:00:00+00') * 1000000)::bigint AS time,
                          coalesce(substring(o.roname FROM '^pgquorum_\d+_(\d+)$')::integer, own) AS site
                   FROM unnest(writers) w, LATERAL pg_xact_commit_timestamp_origin(w) c LEFT JOIN pg_replication_origin o ON o.roident = c.roident
-                  WHERE c.timestamp > '2000-01-01 00:00:00.000001+00' LOOP  -- kBeforeReplication: nobody knows it
+                  WHERE c.timestamp > '2000-01-01 00:00:00.000001+00'  -- kBeforeReplication: nobody knows it
+                    AND (r.time > 0 OR c.timestamp >= stable_line) LOOP  -- the writer has it, and has forgotten its time
       IF (writer.time, writer.site) > (r.time, r.site) THEN
         RETURN format('%s %s', r.name, r.key);
       END IF;

@@ -276,6 +276,13 @@ class Sites(StockCluster):
             ALTER TABLE {table} ENABLE ALWAYS TRIGGER note;
         """)
 
+    def forget_times(self, node):
+        """Of all commits so far, as a server does of frozen rows: a start without them removes all that there are."""
+        for value in ("off", "on"):
+            self.at(node, f"ALTER SYSTEM SET track_commit_timestamp = {value}")
+            self.stop(node)
+            self.start(node)
+
     def cut(self):
         """No site reaches another."""
         for door in self.doors.values():

@@ -7,16 +7,8 @@ TABLES = {"plain": "NULL", "strict": "'error'", "columns": "NULL, column_level =
           "first_columns": "'first_write_wins', column_level => true", "several": "'multi_value'"}
 
 
-def forget_times(sites, node):
-    """A start without them removes all that there are."""
-    for value in ("off", "on"):
-        sites.at(node, f"ALTER SYSTEM SET track_commit_timestamp = {value}")
-        sites.stop(node)
-        sites.start(node)
-
-
 def with_old_rows(test, forgetting):
-    sites = test.cluster(Sites).group()
+    sites = test.cluster(Sites, settings={"max_prepared_transactions": 4}).group()
     for table, how in TABLES.items():
         for node in sites.names():
             sites.at(node, f"CREATE TABLE {table} (id int PRIMARY KEY, a text, b text)")
@@ -25,7 +17,7 @@ def with_old_rows(test, forgetting):
     sites.settle(*TABLES)
     assert sites.value("SELECT pgquorum_internal.collect_tombstones()", node="node1") is not None
     for node in forgetting:
-        forget_times(sites, node)
+        sites.forget_times(node)
         assert sites.value("SELECT count(pg_xact_commit_timestamp(xmin)) FROM plain", node=node) == 0
     return sites
 
@@ -50,7 +42,9 @@ def they_are_written_like_others(sites):
 
 
 def one_site_has_forgotten(test):
-    they_are_written_like_others(with_old_rows(test, ["node1"]))
+    sites = with_old_rows(test, ["node1"])
+    sites.at("node1", "BEGIN; SET LOCAL pgquorum.eager_transactions = on; UPDATE plain SET a = 'eager' WHERE id = 3; COMMIT")
+    they_are_written_like_others(sites)
 
 
 def all_have_forgotten(test):
