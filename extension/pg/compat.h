@@ -55,6 +55,20 @@ inline Latch* CheckpointerLatch() {
 #endif
 }
 
+// The server's record of a setting, which lives as long as the process; null: there is none.
+inline const config_generic* FindSetting(const char* name) {
+#if PG_VERSION_NUM >= 160000
+  return find_option(name, false, true, ERROR);
+#else
+  for (int i = 0; i < GetNumConfigOptions(); ++i) {
+    if (strcmp(get_guc_variables()[i]->name, name) == 0) {
+      return get_guc_variables()[i];
+    }
+  }
+  return nullptr;
+#endif
+}
+
 // Whether committing backends wait for standbys: set by the checkpointer from
 // synchronous_standby_names. The field had another name before 15.13; build for a current minor.
 inline bool SyncStandbysDefined() {

@@ -11,6 +11,9 @@ extern "C" {
 #include "commands/trigger.h"
 #include "executor/executor.h"
 #include "nodes/makefuncs.h"
+#include "storage/lmgr.h"
+#include "storage/sinval.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -31,6 +34,8 @@ namespace pgquorum::replication::server {
 
 namespace {
 
+constexpr uint32_t kRememberedNames = 61;
+
 // Partitions are addressed through the table that they are parts of, whatever they are elsewhere.
 Relation PartitionFor(const RelationRecord& remote, const RowRecord& row, Relation root) {
   PushActiveSnapshot(GetTransactionSnapshot());
@@ -41,9 +46,32 @@ Relation PartitionFor(const RelationRecord& remote, const RowRecord& row, Relati
   return leaf;
 }
 
-Relation OpenTarget(const RelationRecord& remote, const RowRecord& row) {
+// A name means what it did as long as no catalogue has changed (namespace.c, RangeVarGetRelid).
+Relation OpenByName(const RelationRecord& remote) {
+  static struct {
+    NameData schema;
+    NameData name;
+    Oid table;
+    uint64_t invalidations;
+  } found[kRememberedNames];
+  auto& last = found[remote.id % kRememberedNames];
+  if (last.invalidations == SharedInvalidMessageCounter && remote.name == NameStr(last.name) &&
+      remote.schema == NameStr(last.schema)) {
+    LockRelationOid(last.table, RowExclusiveLock);
+    if (last.invalidations == SharedInvalidMessageCounter) {
+      return table_open(last.table, NoLock);
+    }
+  }
+  const uint64_t invalidations = SharedInvalidMessageCounter;
   RangeVar* name = makeRangeVar(pstrdup(remote.schema.c_str()), pstrdup(remote.name.c_str()), -1);
   Relation relation = table_openrv(name, RowExclusiveLock);
+  last = {{}, relation->rd_rel->relname, RelationGetRelid(relation), invalidations};
+  namestrcpy(&last.schema, name->schemaname);
+  return relation;
+}
+
+Relation OpenTarget(const RelationRecord& remote, const RowRecord& row) {
+  Relation relation = OpenByName(remote);
   if (RulesOf(relation) == nullptr ||
       (!IsReplicated(relation) && !IsRegistered(RelationGetRelid(relation)))) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -19,6 +19,7 @@ extern "C" {
 #include "bgworkers/replication/server/execution.h"
 #include "bgworkers/replication/server/quorum_write.h"
 #include "bgworkers/replication/server/row_facts.h"
+#include "bgworkers/replication/server/settings.h"
 #include "bgworkers/replication/server/site_branches.h"
 #include "extension/pg/ask.h"
 
@@ -62,7 +63,8 @@ RowStamp Overwritten(const TriggerData* data, const TableRules& rules, bytea* ke
 
 // What was written before it was on has not been noted.
 void TakeSetting(bool first) {
-  bool on = strcmp(GetConfigOption("pgquorum.eager_transactions", false, false), "on") == 0;
+  static HotBool setting("pgquorum.eager_transactions");
+  bool on = *setting;
   if (!first && on != g_rows.on) {
     ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
                     errmsg("pgquorum.eager_transactions was changed in a transaction that has "

@@ -12,6 +12,7 @@ extern "C" {
 #include "nodes/makefuncs.h"
 #include "nodes/readfuncs.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 }
 
@@ -30,6 +31,25 @@ bool NoneFires(const TriggerDesc* triggers) {
     none = enabled == TRIGGER_FIRES_ON_ORIGIN || enabled == TRIGGER_DISABLED;
   }
   return none;
+}
+
+struct TypeInput {
+  Oid type;
+  Oid parameter;
+  FmgrInfo function;
+};
+
+// Of the server's own types, which never change. Null: another one.
+TypeInput* RememberedInput(Oid type) {
+  static TypeInput inputs[127];
+  TypeInput& input = inputs[type % lengthof(inputs)];
+  if (input.type == InvalidOid && type < FirstGenbkiObjectId) {
+    Oid function = InvalidOid;
+    getTypeInputInfo(type, &function, &input.parameter);
+    fmgr_info_cxt(function, &input.function, TopMemoryContext);
+    input.type = type;
+  }
+  return input.type == type ? &input : nullptr;
 }
 
 }  // namespace
@@ -86,6 +106,9 @@ AttrNumber LocalColumn(const RelationRecord& remote, std::size_t i, Relation rel
 
 Datum FromText(Relation relation, AttrNumber number, const char* text) {
   Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), number - 1);
+  if (TypeInput* known = RememberedInput(column->atttypid)) {
+    return InputFunctionCall(&known->function, pstrdup(text), known->parameter, column->atttypmod);
+  }
   Oid input = InvalidOid;
   Oid parameter = InvalidOid;
   getTypeInputInfo(column->atttypid, &input, &parameter);
@@ -196,7 +219,8 @@ bool SatisfiesChecks(Execution& run, TupleTableSlot* row) {
 }
 
 void Execute(TableAction action, Execution& run) {
-  if (action == TableAction::kNone) {
+  if (action == TableAction::kNone ||
+      (action == TableAction::kUpdate && !run.fires_triggers() && UpdateIfUnchanged(run))) {
     return;
   }
   EPQState check;
@@ -233,7 +257,7 @@ bool UpdateIfUnchanged(Execution& run) {
   TM_FailureData failure;
   LockTupleMode mode;
   bool needs_entries = false;
-  if (table_tuple_update(relation, &run.local->tts_tid, run.remote, run.state->es_output_cid,
+  if (table_tuple_update(relation, &run.local->tts_tid, run.remote, GetCurrentCommandId(true),
                          GetActiveSnapshot(), InvalidSnapshot, true, &failure, &mode,
                          &needs_entries) != TM_Ok) {
     return false;

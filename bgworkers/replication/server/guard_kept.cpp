@@ -19,6 +19,7 @@ extern "C" {
 
 #include "bgworkers/replication/server/kept_rows.h"
 #include "bgworkers/replication/server/knowledge.h"
+#include "bgworkers/replication/server/settings.h"
 #include "extension/crdt/folds.h"
 #include "extension/pg/boundary.h"
 
@@ -40,13 +41,13 @@ struct GuardWork {
 
 // The values that the statement has computed name the site that they were computed at.
 void CheckWriter(Relation relation, const TableRules& rules) {
-  const char* setting = GetConfigOption("pgquorum.crdt_site_id", false, false);
-  if (rules.merging != nullptr && pg_strtoint32(setting) != rules.own_site) {
+  static HotNumber setting("pgquorum.crdt_site_id");
+  if (rules.merging != nullptr && *setting != rules.own_site) {
     ereport(ERROR,
             (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-             errmsg("this session writes replicated values as site %s, but this is site %u of the "
+             errmsg("this session writes replicated values as site %d, but this is site %u of the "
                     "group of table \"%s\"",
-                    setting, rules.own_site, RelationGetRelationName(relation)),
+                    *setting, rules.own_site, RelationGetRelationName(relation)),
              errhint("Reconnect: the database has its site id from the group. If that does not "
                      "help, somebody has set pgquorum.crdt_site_id for the role or the session.")));
   }

@@ -23,6 +23,7 @@ extern "C" {
 #include "bgworkers/replication/server/marked_rows.h"
 #include "bgworkers/replication/server/quorum_write.h"
 #include "bgworkers/replication/server/row_facts.h"
+#include "bgworkers/replication/server/settings.h"
 #include "bgworkers/replication/server/table_rules.h"
 
 namespace pgquorum::replication::server {
@@ -36,15 +37,15 @@ constexpr long kWaitForClockMs = 10'000;
 // A commit here must be newer than everything that it has seen. That is so unless the clock was set
 // back: then the statement waits for it.
 void WaitForClock(TimestampTz seen) {
-  TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), kWaitForClockMs);
-  if (seen > until) {
+  TimestampTz now = GetCurrentTimestamp();
+  if (seen > TimestampTzPlusMilliseconds(now, kWaitForClockMs)) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("the clock of this site is behind a row that it would overwrite"),
                     errdetail("The row was written at %s.", timestamptz_to_str(seen)),
                     errhint("Set the clock right. Writes of this row are refused until then.")));
   }
-  while (!ClockIsPast(seen)) {
-    long ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), seen) + 1;
+  for (; now <= seen; now = GetCurrentTimestamp()) {
+    long ms = TimestampDifferenceMilliseconds(now, seen) + 1;
     WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, PG_WAIT_EXTENSION);
     ResetLatch(MyLatch);
     CHECK_FOR_INTERRUPTS();
@@ -53,7 +54,8 @@ void WaitForClock(TimestampTz seen) {
 }
 
 bool IsOverruling() {
-  return strcmp(GetConfigOption("pgquorum.overrule_conflicts", false, false), "on") == 0;
+  static HotBool setting("pgquorum.overrule_conflicts");
+  return *setting;
 }
 
 std::optional<Stamp> BaseOfOldRow() {

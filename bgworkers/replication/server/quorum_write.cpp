@@ -158,7 +158,8 @@ bool AwaitSites() {
 
 // Numbers of the sites that pgquorum.write_sites names. Raises when there is one that is none.
 void TakeNames() {
-  const char* names = GetConfigOption("pgquorum.write_sites", true, false);
+  static HotText setting("pgquorum.write_sites");
+  const char* names = *setting;
   g_write.wanted.named = 0;
   if (names == nullptr || names[0] == '\0') {
     return;
@@ -254,7 +255,8 @@ bool NoteReplicatedWrite() {
   g_write.wrote = true;
   g_write.seen = 0;
   g_write.wanted = {};
-  auto asked = static_cast<int>(NumberSetting("pgquorum.write_quorum"));
+  static HotNumber setting("pgquorum.write_quorum");
+  int asked = *setting;
   g_write.wanted.sites = asked == 0 ? FactsOfGroup().write_quorum : asked;
   return true;
 }
