@@ -5,6 +5,7 @@
 
 #include "bgworkers/replication/core/conflict/by_stamp.h"
 #include "bgworkers/replication/core/conflict/kept.h"
+#include "bgworkers/replication/core/errors.h"
 
 extern "C" {
 #include "access/table.h"
@@ -177,6 +178,9 @@ Status Decided(ApplyWork& work, const ApplyFacts& facts) {
     return decision.status();
   }
   work.decision = std::move(decision).value();
+  if (work.decision.row.live && work.decision.row.image.size() < policy.columns) {
+    return Status::Error(kErrMalformedState, "what is kept of a replicated row lacks its values");
+  }
   return work.failure;
 }
 

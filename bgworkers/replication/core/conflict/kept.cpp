@@ -177,6 +177,8 @@ Result<RowState> Load(const Kept* kept, const TableRow* row, const Surroundings&
     Merging merging = std::move(state.merging);
     state = RowState();  // all of it is older than the row, whose stamp no longer says so
     state.merging = std::move(merging);
+  } else if (knew) {
+    Supersede(state, change, shape);  // a savepoint of the transaction that wrote it down
   }
   return With(std::move(state), change, around);
 }

@@ -128,9 +128,10 @@ class World {
     now_ = stamp.hlc.value();
     Stamp pending = PendingStamp(place.origin);
     Sent sent{stamp, {}};
-    uint32_t writer = ++writers_;
+    uint32_t top = ++writers_;
     std::size_t statements = 1 + (random_.Chance(1, 2) ? random_.Below(4) : 0);
     for (std::size_t i = 0; i < statements; ++i) {
+      uint32_t writer = random_.Chance(1, 3) ? ++writers_ : top;  // a savepoint has its own id
       if (std::optional<Change> change = Statement(place, pending, writer)) {
         RowShape shape = policy_.shape();
         Finish(*change, stamp);
