@@ -70,9 +70,12 @@ BEGIN
   END IF;
   -- A time that the server has forgotten is older than all that it knows.
   -- A dead letter is a change that may still come, and so may a displaced row.
-  DELETE FROM pgquorum_internal.tombstone t WHERE coalesce(pg_xact_commit_timestamp(xmin), '-infinity') < line
-    AND NOT EXISTS (SELECT FROM pgquorum_internal.displaced_row d WHERE d.relation = t.relation AND d.key = t.key)
-    AND NOT EXISTS (SELECT FROM pgquorum_internal.dead_letter d WHERE to_regclass(d.table_name) = t.relation);
+  -- Writers may wait for this, so it waits for none.
+  DELETE FROM pgquorum_internal.tombstone WHERE ctid IN (
+    SELECT ctid FROM pgquorum_internal.tombstone t WHERE coalesce(pg_xact_commit_timestamp(xmin), '-infinity') < line
+      AND NOT EXISTS (SELECT FROM pgquorum_internal.displaced_row d WHERE d.relation = t.relation AND d.key = t.key)
+      AND NOT EXISTS (SELECT FROM pgquorum_internal.dead_letter d WHERE to_regclass(d.table_name) = t.relation)
+    FOR UPDATE SKIP LOCKED);
   GET DIAGNOSTICS rows = ROW_COUNT;
   UPDATE pgquorum_internal.replication_group SET deletions_forgotten_before = line,
     writers_before = pgquorum_internal.all_sites() || ARRAY(SELECT site_id FROM pgquorum_internal.departed_site);

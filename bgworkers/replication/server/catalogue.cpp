@@ -8,6 +8,7 @@ extern "C" {
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
+#include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -137,6 +138,19 @@ bool HasNothingOf(Catalogue catalogue, Oid relation) {
     look = {none ? relation : InvalidOid, entries_put, 0};
   }
   return false;
+}
+
+bool LockEntry(Catalogue catalogue, ItemPointerData place, LockWaitPolicy waiting) {
+  CHECK_FOR_INTERRUPTS();
+  Relation table = OpenCatalogue(catalogue, RowExclusiveLock);
+  TupleTableSlot* slot = table_slot_create(table, nullptr);
+  TM_FailureData failure;
+  TM_Result result =
+      table_tuple_lock(table, &place, GetLatestSnapshot(), slot, GetCurrentCommandId(false),
+                       LockTupleNoKeyExclusive, waiting, 0, &failure);
+  ExecDropSingleTupleTableSlot(slot);
+  table_close(table, NoLock);
+  return result == TM_Ok;
 }
 
 void PutEntry(Catalogue catalogue, Oid relation, const ItemPointerData* old, Datum* values) {

@@ -8,6 +8,7 @@ extern "C" {
 #include "access/genam.h"
 #include "datatype/timestamp.h"
 #include "executor/tuptable.h"
+#include "nodes/lockoptions.h"
 #include "utils/rel.h"
 }
 
@@ -37,6 +38,9 @@ CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
 // Many tables have no deletion and nothing kept, and looking for it is a sixth of an insert. True:
 // no entry for a row of `relation` is committed by now. False: there may be one.
 bool HasNothingOf(Catalogue catalogue, Oid relation);
+// Until the transaction ends. False: somebody has changed or removed it since, or has it and was
+// not waited for.
+bool LockEntry(Catalogue catalogue, ItemPointerData place, LockWaitPolicy waiting);
 // Inserts an entry for a row of `relation`, or puts it in the place of the one at `old`. The only
 // way into tombstones and row states, as HasNothingOf() counts on it.
 void PutEntry(Catalogue catalogue, Oid relation, const ItemPointerData* old, Datum* values);

@@ -167,7 +167,7 @@ void CheckReader(Relation table) {
 // Nobody waits for this, and this waits for nobody: a row that is being written is left for later.
 bool LockForShrinking(Relation leaf, TupleTableSlot* row, const KeptRow& kept) {
   if (row == nullptr) {
-    return TryLockKept(kept);
+    return LockEntry(Catalogue::kRowState, kept.place, LockWaitSkip);
   }
   TM_FailureData failure;
   ItemPointerData place = row->tts_tid;

@@ -34,17 +34,6 @@ KeptRow ReadKept(Relation states, HeapTuple tuple) {
   return kept;
 }
 
-bool Lock(Relation states, const KeptRow& kept, LockWaitPolicy waiting) {
-  TupleTableSlot* slot = table_slot_create(states, nullptr);
-  TM_FailureData failure;
-  ItemPointerData place = kept.place;
-  TM_Result result =
-      table_tuple_lock(states, &place, GetLatestSnapshot(), slot, GetCurrentCommandId(false),
-                       LockTupleNoKeyExclusive, waiting, 0, &failure);
-  ExecDropSingleTupleTableSlot(slot);
-  return result == TM_Ok;
-}
-
 // One column of a row on its way into C++ memory.
 struct Piece {
   bool is_null;
@@ -84,21 +73,11 @@ KeptRow FindKept(Oid relation, bytea* key, Snapshot snapshot) {
 }
 
 KeptRow LockKept(Oid relation, bytea* key) {
-  Relation states = OpenCatalogue(Catalogue::kRowState, RowExclusiveLock);
   KeptRow kept = FindKept(relation, key);
-  while (kept.found && !Lock(states, kept, LockWaitBlock)) {
-    CHECK_FOR_INTERRUPTS();
-    kept = FindKept(relation, key);  // somebody wrote it meanwhile
+  while (kept.found && !LockEntry(Catalogue::kRowState, kept.place, LockWaitBlock)) {
+    kept = FindKept(relation, key);
   }
-  table_close(states, NoLock);
   return kept;
-}
-
-bool TryLockKept(const KeptRow& kept) {
-  Relation states = OpenCatalogue(Catalogue::kRowState, RowExclusiveLock);
-  bool locked = Lock(states, kept, LockWaitSkip);
-  table_close(states, NoLock);
-  return locked;
 }
 
 void DropKept(const KeptRow& old) {

@@ -37,8 +37,6 @@ struct KeptRow {
 KeptRow FindKept(Oid relation, bytea* key, Snapshot snapshot = nullptr);
 // The same, locked until the end of the transaction: where there is no row that could be.
 KeptRow LockKept(Oid relation, bytea* key);
-// Without waiting: false when somebody else has it, or has changed it.
-bool TryLockKept(const KeptRow& kept);
 // `settled`: there is nothing in it any more that could be forgotten.
 void PutKept(const KeptRow& old, Oid relation, bytea* key, TransactionId writer,
              const std::string& state, bool settled);

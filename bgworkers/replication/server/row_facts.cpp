@@ -281,6 +281,9 @@ bool FindTombstone(Oid relation, bytea* key, RowStamp* stamp) {
 
 void PutTombstone(Oid relation, bytea* key, uint16_t own_site, const Stamp& stamp) {
   HeapTuple old = FetchTombstone(relation, key);
+  while (old != nullptr && !LockEntry(Catalogue::kTombstone, old->t_self, LockWaitBlock)) {
+    old = FetchTombstone(relation, key);  // upkeep may have forgotten it just now
+  }
   if (old != nullptr && stamp &&
       StampHere(StampOf(HeapTupleHeaderGetRawXmin(old->t_data)), own_site, stamp) > stamp) {
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
