@@ -116,6 +116,12 @@ Change ChangeOf(ApplyWork& work, const ApplyFacts& facts, const RowShape& shape)
     version.seen = known.seen;
     // A writer knows what its site wrote before.
     version.seen.Raise(stamp.origin, stamp.hlc.value() - 1);
+    // A base of its own site is its stable line (StableBase).
+    for (const Version& here : work.local.versions) {
+      if (known.base && known.base->origin == stamp.origin && here.stamp.hlc <= known.base->hlc) {
+        version.seen.Raise(here.dot);
+      }
+    }
   }
   if (shape.bases && !known.before.empty()) {
     version.before = work.before.image;

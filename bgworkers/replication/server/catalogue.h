@@ -49,8 +49,7 @@ void PutEntry(Catalogue catalogue, Oid relation, const ItemPointerData* old, Dat
 struct GroupFacts {
   int write_quorum = 1;  // sites that a commit waits for, this one included, by default
   uint16_t own_site = 0;
-  // Every site has applied all that is not newer; 0: not found out yet. Whoever overwrites a row
-  // whose time the server has forgotten says that he knew all this.
+  // Every site has applied all that is not newer; 0: not found out yet.
   TimestampTz stable_line = 0;
   List* writers = NIL;  // numbers of the sites that there have been until then
 };

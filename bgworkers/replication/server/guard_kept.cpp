@@ -133,7 +133,7 @@ struct GuardFacts {
   bool before;  // there is a row
   int columns;
   bool overrules = false;
-  // Of a row whose time is forgotten here: all that these sites wrote up to there is known.
+  // Where something may be forgotten here: all that these sites wrote up to there is known.
   std::optional<Stamp> stable = {};
   const List* writers = NIL;
 };
@@ -212,6 +212,17 @@ void LogNote(const RowNote& note) {
   LogLogicalMessage(kMessagePrefix, bytes.data(), bytes.size(), true);
 }
 
+void LogBase(Oid relation, const bytea* key, bool insert, const std::optional<Stamp>& base) {
+  static RowNote note;  // an error leaves this frame by a jump
+  if (base) {
+    note.relation = relation;
+    note.key = KeyHash(key);
+    note.insert = insert;
+    note.known.base = base;
+    LogNote(note);
+  }
+}
+
 void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
   static GuardWork* const work = new GuardWork;
   Relation relation = data->tg_relation;
@@ -223,6 +234,10 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
   }
   HeapTuple after = facts.operation == Operation::kUpdate ? data->tg_newtuple : data->tg_trigtuple;
   KeptRow kept = insert ? LockKept(rules.root, key) : FindKept(rules.root, key);
+  const bool by_causality = !IsByStamp(rules.strategy);
+  if (insert && !kept.found && by_causality) {
+    LogBase(RelationGetRelid(relation), key, true, StableBase());
+  }
   if (insert && (!kept.found || IsThere(relation, KeyOf(relation), after))) {
     return;  // the row will say it all, or there will be none
   }
@@ -246,7 +261,10 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
     work->before.stamp = StampHere(StampOf(work->before.writer), rules.own_site, mine);
     TakeTuple(rules, relation, before, work->before);
     facts.overrules = rules.column_level && IsOverruling();
-    facts.stable = work->before.stamp ? std::nullopt : BaseOfOldRow();
+  }
+  // A deletion, the marks of columns or the row's time may have been forgotten.
+  if ((by_causality && (insert || rules.column_level)) || (!insert && !work->before.stamp)) {
+    facts.stable = StableBase();
     facts.writers = facts.stable ? FactsOfGroup().writers : NIL;
   }
   work->row.writer = writer;

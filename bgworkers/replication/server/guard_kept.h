@@ -19,12 +19,14 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key);
 
 // Whether somebody makes sites equal again (pgquorum.overrule_conflicts).
 bool IsOverruling();
-// The base of a write of a row whose time is forgotten here: others may still know that time, and
-// it is not above this. Nothing while the group has no stable line.
-std::optional<Stamp> BaseOfOldRow();
+// A base that says: this site knew all up to the stable line, whatever it has forgotten since.
+// Others may not have forgotten it yet. Nothing while the group has no such line.
+std::optional<Stamp> StableBase();
 // Waits until this site's clock has passed what the statement overwrites.
 void WaitForClock(TimestampTz seen);
 // Before the row that it is about.
 void LogNote(const RowNote& note);
+// One that has nothing but `base`; none without it.
+void LogBase(Oid relation, const bytea* key, bool insert, const std::optional<Stamp>& base);
 
 }  // namespace pgquorum::replication::server

@@ -58,7 +58,7 @@ bool IsOverruling() {
   return *setting;
 }
 
-std::optional<Stamp> BaseOfOldRow() {
+std::optional<Stamp> StableBase() {
   const GroupFacts& group = FactsOfGroup();
   Stamp line{Hlc(static_cast<uint64_t>(group.stable_line)), {SiteId(group.own_site), 1}};
   return group.stable_line > 0 ? std::optional(line) : std::nullopt;
@@ -79,17 +79,10 @@ void NoteOverwritten(Oid relation, const bytea* key, const RowStamp& stamp, cons
     base = PendingStamp({SiteId(rules.own_site), 1});  // stands for everything that is older
   } else if (!known && stamp.site != 0) {
     base = StampHere(stamp, stamp.site, Stamp());
-  } else if (!insert && !stamp.own_transaction && stamp.time == 0) {
-    base = BaseOfOldRow();
+  } else if (!stamp.own_transaction && stamp.time == 0 && (!insert || rules.LeavesConflicts())) {
+    base = StableBase();  // else an insert wins against an old deletion anyway
   }
-  if (base) {
-    static RowNote note;  // an error leaves this frame by a jump
-    note.relation = relation;
-    note.key = KeyHash(key);
-    note.insert = insert;
-    note.known.base = base;
-    LogNote(note);
-  }
+  LogBase(relation, key, insert, base);
 }
 
 void RefuseKeyUpdate(Relation relation) {

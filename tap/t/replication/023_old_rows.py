@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""Rows whose commit time a server no longer knows, as after freezing; each site forgets at a moment of its own."""
+"""Each site forgets at a moment of its own: deletions and what is kept beside rows by upkeep, commit times by freezing."""
+import concurrent.futures
+import contextlib
+
 from pgquorum_tap import main
 from pgquorum_tap.sites import GROUP, Sites
 
@@ -51,4 +54,33 @@ def all_have_forgotten(test):
     they_are_written_like_others(with_old_rows(test, ["node1", "node2"]))
 
 
-main(one_site_has_forgotten, all_have_forgotten)
+def upkeep_has_reached_one_site(test):
+    sites = with_old_rows(test, [])
+    for table in TABLES:
+        sites.at("node1", f"DELETE FROM {table} WHERE id = 1; UPDATE {table} SET a = 'older' WHERE id = 2")
+    sites.settle(*TABLES)
+    sites.at("node2", "UPDATE first_columns SET b = 'old' WHERE id = 2")
+    sites.settle(*TABLES)
+    sites.at("node2", "SELECT pgquorum_internal.forget_tombstones(now(), now())")
+    sites.cut()
+    sites.at("node1", "UPDATE first_columns SET b = 'one' WHERE id = 2")
+    for table in TABLES:
+        sites.at("node2", f"INSERT INTO {table} VALUES (1, 'again'); UPDATE {table} SET a = 'two' WHERE id = 2")
+    sites.heal()
+    sites.settle(*TABLES)
+    assert sites.at("node1", "SELECT a, b FROM first_columns WHERE id < 3 ORDER BY id") == [("again", None), ("two", "one")]
+
+
+def a_deletion_meets_upkeep(test):
+    sites = with_old_rows(test, [])
+    sites.at("node1", "DELETE FROM plain WHERE id = 1; INSERT INTO plain VALUES (1)")
+    with contextlib.closing(sites.connect("node1")) as upkeep, concurrent.futures.ThreadPoolExecutor() as pool:
+        upkeep.cursor().execute("BEGIN; SELECT pgquorum_internal.forget_tombstones(now(), NULL)")
+        deletion = pool.submit(sites.at, "node1", "DELETE FROM plain WHERE id = 1")
+        sites.await_value("node1", "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'transactionid'", 1)
+        upkeep.cursor().execute("COMMIT")
+        deletion.result()
+    assert sites.value("SELECT count(*) FROM pgquorum_internal.tombstone", node="node1") == 1
+
+
+main(one_site_has_forgotten, all_have_forgotten, upkeep_has_reached_one_site, a_deletion_meets_upkeep)

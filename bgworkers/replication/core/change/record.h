@@ -56,7 +56,8 @@ struct RelationRecord {
 // What the writer of a row knew, as far as others cannot infer it.
 struct Knowledge {
   // The newest write of the row that it knew, when somebody else had written it. Without it: the
-  // writer's own site had, or it knew of none.
+  // writer's own site had, or it knew of none. With the writer's own site: it knew all
+  // up to that time.
   std::optional<Stamp> base;
   Stamp life;                // of the replicated values (conflict/row.h); zero: the first
   VersionVector seen;        // strategies by causality: versions that it knew
