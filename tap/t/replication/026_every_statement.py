@@ -1,29 +1,34 @@
 #!/usr/bin/python3
 """Clients at all sites write few rows of many kinds of tables with every kind of statement, while upkeep runs and the network is
-cut now and then; in the end the sites agree."""
+cut now and then; in the end the sites agree. PGQUORUM_SEED picks other tables and statements."""
 import concurrent.futures
 import os
 import random
 
 import psycopg2
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.sites import GROUP, Sites
 
 COLUMNS = "id int PRIMARY KEY, a int, b int, big text, twice int GENERATED ALWAYS AS (2 * a) STORED"
 SHAPES = {"simple": f"({COLUMNS})", "checked": f"({COLUMNS}, CHECK (a + b < 140))",
+          "counted": f"({COLUMNS}, n crdt.pn_counter DEFAULT 0)", "unique": f"({COLUMNS}, UNIQUE (b))",
           "parted": f"({COLUMNS}) PARTITION BY RANGE (id); CREATE TABLE {{t}}_low PARTITION OF {{t}} FOR VALUES FROM (0) TO (10);"
                     " CREATE TABLE {t}_high PARTITION OF {t} DEFAULT"}
 WAYS = {"last": "NULL", "columns": "NULL, column_level => true", "first": "'first_write_wins'",
-        "first_columns": "'first_write_wins', column_level => true"}
-TABLES = {f"{shape}_{way}": (SHAPES[shape], WAYS[way]) for shape in SHAPES for way in WAYS}
+        "first_columns": "'first_write_wins', column_level => true", "lead": "'primary', primary_site => 2",
+        "several": "'multi_value'", "booked": "'vector_clock', inserts => 'first_write_wins'",
+        "gone": "'vector_clock', deletions => 'win'", "stays": "'vector_clock', deletions => 'lose', column_level => true"}
+SEED = int(os.environ.get("PGQUORUM_SEED", 1))
+TABLES = {f"{shape}_{way}": (SHAPES[shape], WAYS[way])
+          for shape in SHAPES for way in random.Random(f"{SEED} {shape}").sample(list(WAYS), 3)}
 STATEMENTS = (
-    "INSERT INTO {t} VALUES ({k}, {v}, 0) ON CONFLICT DO NOTHING",
+    "INSERT INTO {t} VALUES ({k}, {v}) ON CONFLICT DO NOTHING",
     "INSERT INTO {t} VALUES ({k}, 0, {v}) ON CONFLICT (id) DO UPDATE SET b = {v}",
     "MERGE INTO {t} USING (SELECT) s ON id = {k} WHEN MATCHED THEN UPDATE SET a = {v} WHEN NOT MATCHED THEN INSERT VALUES ({k})",
     "UPDATE {t} SET a = {v} WHERE id = {k}",
     "UPDATE {t} SET a = {v} WHERE id BETWEEN {k} AND {k} + 2",
     "UPDATE {t} SET b = NULL WHERE id = {k}",
-    "UPDATE {t} SET b = b WHERE id = {k}",
+    "UPDATE {t} SET {count} WHERE id = {k}",
     "UPDATE {t} SET big = (SELECT string_agg(md5((i + {v})::text), '') FROM generate_series(1, 150) i) WHERE id = {k}",
     "UPDATE {t} SET id = {v} % 20 WHERE id = {k} AND '{t}' NOT LIKE 'parted%'",
     "DELETE FROM {t} WHERE id = {k}")
@@ -35,7 +40,8 @@ def write(sites, node, seed):
     with connection.cursor() as cursor:
         for _ in range(250):
             table, key = dice.choice(list(TABLES)), dice.randrange(20)
-            statements = [dice.choice(FRAMES).format(dice.choice(STATEMENTS)).format(t=table, k=key, v=dice.randrange(100))
+            words = {"t": table, "k": key, "count": "n = n + 1" if "counted" in table else "b = b"}
+            statements = [dice.choice(FRAMES).format(dice.choice(STATEMENTS)).format(v=dice.randrange(100), **words)
                           for _ in range(dice.choice((1, 1, 2, 4)))]
             try:
                 cursor.execute("; ".join(["BEGIN", *statements, "COMMIT"]))
@@ -46,7 +52,6 @@ def write(sites, node, seed):
 
 
 def sites_agree(test):
-    seed = int(os.environ.get("PGQUORUM_SEED", 1))
     settings = {"pgquorum.replication_tombstone_interval": 500, "deadlock_timeout": "100ms"}
     sites = test.cluster(Sites, nodes=3, settings=settings).group()
     for table, (shape, way) in TABLES.items():
@@ -54,11 +59,11 @@ def sites_agree(test):
             sites.at(node, f"CREATE TABLE {table} {shape.format(t=table)}")
         sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', '{table}', {way}, key_updates => {'parted' not in table})")
     for turn in range(4):
-        test.note(f"seed {seed}: {turn}")
+        test.note(f"seed {SEED}: {turn}")
         if turn % 2:
             sites.cut()
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
-            clients = [pool.submit(write, sites, node, f"{seed} {turn} {i}") for i, node in enumerate(2 * sites.names())]
+            clients = [pool.submit(write, sites, node, f"{SEED} {turn} {i}") for i, node in enumerate(2 * sites.names())]
         for client in clients:
             client.result()
         sites.heal()
@@ -66,7 +71,7 @@ def sites_agree(test):
         for node in sites.names():
             letters = sites.at(node, "SELECT table_name, message FROM system.replication_dead_letters")
             assert letters == [], letters
-        sites.settle(*TABLES)
+        wait_for(lambda: sites.settle(*TABLES) is None, "displaced rows have returned", 30, AssertionError)
 
 
 main(sites_agree)
