@@ -124,15 +124,20 @@ COMMENT ON FUNCTION pgquorum_internal.clock_is_ahead() IS 'whether this site''s 
 
 -- ---- by the clock ------------------------------------------------------------------------------------------
 
--- What the housekeeper of a group runs when the setting of the same name says that it is time.
-CREATE FUNCTION pgquorum_internal.keep_up(task text) RETURNS void
+-- What the housekeeper of a group runs when the setting of the same name says that it is time. True: there was as much as
+-- one round takes on (forget_states), and the next must not wait, or what is kept could grow faster than it goes.
+CREATE FUNCTION pgquorum_internal.keep_up(task text) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+DECLARE
+  forgotten bigint;
 BEGIN
   IF task = 'tombstones' THEN
-    PERFORM pgquorum_internal.collect_tombstones(), pgquorum_internal.fold_departed_sites();
+    forgotten := pgquorum_internal.collect_tombstones();
+    PERFORM pgquorum_internal.fold_departed_sites();
   ELSIF task = 'verify' THEN
     PERFORM system.verify_convergence((SELECT name FROM pgquorum_internal.replication_group));
   END IF;
+  RETURN coalesce(forgotten >= 10000, false);
 END
 $$;
 

@@ -38,13 +38,16 @@ struct Task {
 Task g_tasks[] = {{"tombstones", "pgquorum.replication_tombstone_interval", 0},
                   {"verify", "pgquorum.replication_verify_interval", 0}};
 
-void Run(const char* task) {
+// True: there is more to do.
+bool Run(const char* task) {
   BeginWork();
-  char* statement = psprintf("SELECT pgquorum_internal.keep_up('%s')", task);
+  char* statement = psprintf("SELECT WHERE pgquorum_internal.keep_up('%s')", task);
   pgstat_report_activity(STATE_RUNNING, statement);
   SPI_execute(statement, false, 0);
+  bool more = SPI_processed > 0;
   EndWork();
   pgstat_report_activity(STATE_IDLE, nullptr);
+  return more;
 }
 
 // A site that is away makes it fail; it comes back, so it is said once.
@@ -56,7 +59,8 @@ void RunWhenDue(Task& task) {
   if (interval_ms == 0 || !TimestampDifferenceExceeds(task.done_at, now, interval_ms)) {
     return;
   }
-  status = pg::Try([&] { Run(task.name); });
+  bool more = false;
+  status = pg::Try([&] { more = Run(task.name); });
   if (!status.ok()) {
     AbortOutOfAnyTransaction();
     MemoryContextSwitchTo(TopMemoryContext);
@@ -65,7 +69,7 @@ void RunWhenDue(Task& task) {
       ereport(LOG, (errmsg("pgquorum: replication upkeep: %s", logged.c_str())));
     }
   }
-  task.done_at = GetCurrentTimestamp();
+  task.done_at = more ? 0 : GetCurrentTimestamp();
 }
 
 }  // namespace

@@ -224,7 +224,7 @@ bool ShrinkState(Relation table, bytea* key, Hlc forgettable) {
     ExecDropSingleTupleTableSlot(row);
     table_close(leaf, NoLock);
   }
-  return left == Left::kNothing;
+  return left != Left::kAll;
 }
 
 // A row that has no value of its own in any column: defaults that came with the column.
@@ -340,7 +340,7 @@ PGQUORUM_FUNCTION(pgquorum_reshape_states) {
   return Datum(0);
 }
 
-// Whether nothing is kept of the row any more.
+// Whether nothing is kept of the row any more that could be forgotten.
 PGQUORUM_FUNCTION(pgquorum_shrink_state) {
   Relation table = try_table_open(PG_GETARG_OID(0), AccessShareLock);
   if (table == nullptr || RulesOf(table) == nullptr) {

@@ -83,4 +83,14 @@ def a_deletion_meets_upkeep(test):
     assert sites.value("SELECT count(*) FROM pgquorum_internal.tombstone", node="node1") == 1
 
 
-main(one_site_has_forgotten, all_have_forgotten, upkeep_has_reached_one_site, a_deletion_meets_upkeep)
+def upkeep_asks_to_go_on_while_there_is_more(test):
+    sites = with_old_rows(test, [])
+    sites.at("node1", "INSERT INTO columns SELECT generate_series(10, 11000); DELETE FROM columns")
+    sites.settle()
+    rounds = [sites.value("SELECT pgquorum_internal.keep_up('tombstones')", node="node1") for _ in range(3)]
+    assert rounds == [False, True, False], rounds
+    assert sites.value("SELECT count(*) FROM pgquorum_internal.row_state", node="node2") == 0
+
+
+main(one_site_has_forgotten, all_have_forgotten, upkeep_has_reached_one_site, a_deletion_meets_upkeep,
+     upkeep_asks_to_go_on_while_there_is_more)
