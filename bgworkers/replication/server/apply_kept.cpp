@@ -116,11 +116,8 @@ Change ChangeOf(ApplyWork& work, const ApplyFacts& facts, const RowShape& shape)
     version.seen = known.seen;
     // A writer knows what its site wrote before.
     version.seen.Raise(stamp.origin, stamp.hlc.value() - 1);
-    // A base of its own site is its stable line (StableBase).
-    for (const Version& here : work.local.versions) {
-      if (known.base && known.base->origin == stamp.origin && here.stamp.hlc <= known.base->hlc) {
-        version.seen.Raise(here.dot);
-      }
+    if (known.base && known.base->origin == stamp.origin) {  // its stable line (StableBase)
+      KnowUpTo(known.base->hlc, work.local, version);
     }
   }
   if (shape.bases && !known.before.empty()) {

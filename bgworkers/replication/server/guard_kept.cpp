@@ -252,18 +252,21 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
   if (kept.found) {
     TakeKept(kept, rules.own_site, mine, work->kept);
   }
+  // A deletion, the marks of columns or the row's time.
+  bool forgotten = by_causality && (insert || rules.column_level);
   if (!insert) {
     HeapTuple before = data->tg_trigtuple;
     if (!removal) {
       RefuseNull(relation, rules, before, after);
     }
     work->before.writer = HeapTupleHeaderGetRawXmin(before->t_data);
-    work->before.stamp = StampHere(StampOf(work->before.writer), rules.own_site, mine);
+    RowStamp written = StampOf(work->before.writer);
+    forgotten = forgotten || IsOfAnotherAge(before, written);
+    work->before.stamp = StampHere(written, rules.own_site, mine);
     TakeTuple(rules, relation, before, work->before);
     facts.overrules = rules.column_level && IsOverruling();
   }
-  // A deletion, the marks of columns or the row's time may have been forgotten.
-  if ((by_causality && (insert || rules.column_level)) || (!insert && !work->before.stamp)) {
+  if (forgotten) {
     facts.stable = StableBase();
     facts.writers = facts.stable ? FactsOfGroup().writers : NIL;
   }

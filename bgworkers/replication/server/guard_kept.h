@@ -22,6 +22,9 @@ bool IsOverruling();
 // A base that says: this site knew all up to the stable line, whatever it has forgotten since.
 // Others may not have forgotten it yet. Nothing while the group has no such line.
 std::optional<Stamp> StableBase();
+// Whether sites may disagree about when `row` was written: its time is forgotten here, or it is
+// frozen below the stable line, and somewhere its id may be another transaction's by now.
+bool IsOfAnotherAge(HeapTuple row, const RowStamp& stamp);
 // Waits until this site's clock has passed what the statement overwrites.
 void WaitForClock(TimestampTz seen);
 // Before the row that it is about.

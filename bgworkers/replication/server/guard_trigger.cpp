@@ -64,12 +64,21 @@ std::optional<Stamp> StableBase() {
   return group.stable_line > 0 ? std::optional(line) : std::nullopt;
 }
 
+bool IsOfAnotherAge(HeapTuple row, const RowStamp& stamp) {
+  bool frozen = HeapTupleHeaderXminFrozen(row->t_data);
+  return !stamp.own_transaction && stamp.time <= (frozen ? FactsOfGroup().stable_line : 0);
+}
+
 namespace {
 
 // The receiving sites know what this one wrote itself. What it overwrites of others it has to say,
-// so that they can tell a conflict from an ordinary change.
+// so that they can tell a conflict from an ordinary change. `row`: null for an insert.
 void NoteOverwritten(Oid relation, const bytea* key, const RowStamp& stamp, const TableRules& rules,
-                     bool insert) {
+                     HeapTuple row) {
+  // Where the last writer wins, an insert need not have known an old deletion.
+  bool forgotten = row != nullptr
+                       ? IsOfAnotherAge(row, stamp)
+                       : !stamp.own_transaction && stamp.time == 0 && rules.LeavesConflicts();
   bool known = stamp.own_transaction || stamp.time == 0;
   if (!known) {
     WaitForClock(stamp.time);
@@ -77,12 +86,12 @@ void NoteOverwritten(Oid relation, const bytea* key, const RowStamp& stamp, cons
   std::optional<Stamp> base;
   if (rules.LeavesConflicts() && IsOverruling()) {
     base = PendingStamp({SiteId(rules.own_site), 1});  // stands for everything that is older
+  } else if (forgotten) {
+    base = StableBase();
   } else if (!known && stamp.site != 0) {
     base = StampHere(stamp, stamp.site, Stamp());
-  } else if (!stamp.own_transaction && stamp.time == 0 && (!insert || rules.LeavesConflicts())) {
-    base = StableBase();  // else an insert wins against an old deletion anyway
   }
-  LogBase(relation, key, insert, base);
+  LogBase(relation, key, row == nullptr, base);
 }
 
 void RefuseKeyUpdate(Relation relation) {
@@ -151,11 +160,11 @@ HeapTuple GuardRow(TriggerData* data) {
   if (TRIGGER_FIRED_BY_INSERT(data->tg_event)) {
     RowStamp stamp = {};
     FindTombstone(rules->root, bytes, &stamp);
-    NoteOverwritten(id, bytes, stamp, *rules, true);
+    NoteOverwritten(id, bytes, stamp, *rules, nullptr);
     return row;
   }
   NoteOverwritten(id, bytes, StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data)), *rules,
-                  false);
+                  data->tg_trigtuple);
   if (TRIGGER_FIRED_BY_DELETE(data->tg_event)) {
     PutTombstone(rules->root, bytes);
   }

@@ -88,11 +88,12 @@ bool Replaces(const Arrival& in, Marks theirs, const KeptRow& kept, Execution& r
 bool GuardMarkedUpdate(const TriggerData* data, const TableRules& rules, bytea* key) {
   static RowNote note;  // outlives errors
   Stamp mine = PendingStamp({SiteId(rules.own_site), 1});
-  TransactionId writer = HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data);
-  Stamp written = StampHere(StampOf(writer), rules.own_site, mine);
+  RowStamp stamp = StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data));
+  Stamp written = StampHere(stamp, rules.own_site, mine);
   KeptRow kept = FindKept(rules.root, key);
   Marks marks = NewMarks(data->tg_relation);
-  if (!written || !DecodeMarks(BytesOf(kept), written, marks) || IsOverruling()) {
+  if (IsOfAnotherAge(data->tg_trigtuple, stamp) || !DecodeMarks(BytesOf(kept), written, marks) ||
+      IsOverruling()) {
     return false;
   }
   slot_getallattrs(data->tg_trigslot);

@@ -54,6 +54,17 @@ def all_have_forgotten(test):
     they_are_written_like_others(with_old_rows(test, ["node1", "node2"]))
 
 
+def a_frozen_row_has_the_time_of_another_transaction(test):
+    """As when its transaction's id has come round again."""
+    sites = with_old_rows(test, [])
+    sites.at("node2", "SELECT pg_replication_origin_create('unsent')")
+    sites.at("node2", "SELECT pg_replication_origin_session_setup('unsent'); SET session_replication_role = replica; "
+             + "; ".join(f"UPDATE {table} SET a = a" for table in TABLES))
+    sites.at("node1", f"VACUUM FREEZE {', '.join(TABLES)}")
+    assert sites.value("SELECT pgquorum_internal.collect_tombstones()", node="node1") is not None
+    they_are_written_like_others(sites)
+
+
 def upkeep_has_reached_one_site(test):
     sites = with_old_rows(test, [])
     for table in TABLES:
@@ -93,4 +104,4 @@ def upkeep_asks_to_go_on_while_there_is_more(test):
 
 
 main(one_site_has_forgotten, all_have_forgotten, upkeep_has_reached_one_site, a_deletion_meets_upkeep,
-     upkeep_asks_to_go_on_while_there_is_more)
+     a_frozen_row_has_the_time_of_another_transaction, upkeep_asks_to_go_on_while_there_is_more)

@@ -57,7 +57,8 @@ def sites_agree(test):
     for table, (shape, way) in TABLES.items():
         for node in sites.names():
             sites.at(node, f"CREATE TABLE {table} {shape.format(t=table)}")
-        sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', '{table}', {way}, key_updates => {'parted' not in table})")
+        sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', '{table}', {way},"
+                          f" key_updates => {'parted' not in table})")
     for turn in range(4):
         test.note(f"seed {SEED}: {turn}")
         if turn % 2:

@@ -267,6 +267,14 @@ void Supersede(RowState& state, Change& change, const RowShape& shape) {
   }
 }
 
+void KnowUpTo(StableLine line, const RowState& state, Version& version) {
+  for (const Version& old : state.versions) {
+    if (old.stamp.hlc <= line) {
+      version.seen.Raise(old.dot);
+    }
+  }
+}
+
 namespace {
 
 // With everything old, the columns' own times say nothing more than the row's.

@@ -72,6 +72,10 @@ Showing HowToShow(const Decision& decision, const TableRow* here, const Stamp& t
 // Before every Decide. What that had overwritten is what the change has overwritten.
 void Supersede(RowState& state, Change& change, const RowShape& shape);
 
+// The writer of `version` knew all up to `line`, and may have forgotten what `state` still has of
+// it.
+void KnowUpTo(StableLine line, const RowState& state, Version& version);
+
 // What is left of `kept` when no change can come any more that meets anything at or below
 // `forgettable` (see Compact): nothing when it stays as it is, an empty text when the row says all
 // that matters, or there is nothing to say.
