@@ -92,12 +92,14 @@ void BeginReceived(XLogRecPtr applied) {
     g_received->next = 0;
     g_received->taking = false;
     if (g->received < g->applied) {
-      // The disk has lost the end of it: what comes next would leave a hole.
+      // It is new, or the disk has lost its end: what comes next would leave a hole.
       g_received->spool.reset();
       RemoveSpool(g->site);
-      g_received->there = {};
       g->received = g->applied;
-      return Open();
+      Status opened = Open();
+      // Until something is applied, nothing else here says where the stream begins.
+      g_received->there = {g->applied, g->applied};
+      return opened;
     }
     return g_received->reader->SeekBehind(g->applied);
   });
