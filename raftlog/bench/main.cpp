@@ -34,7 +34,7 @@ struct Arguments {
   std::string directory = "/tmp";
   int rounds = 5;
   double seconds = 3;           // of each thing in a round
-  double budget_seconds = 420;  // rounds that do not count are repeated as long as this lasts
+  double budget_seconds = 780;  // rounds that do not count are repeated as long as this lasts
   std::size_t payload = 256;
   bool gather = true;
   bool direct = true;
