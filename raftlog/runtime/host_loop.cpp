@@ -212,7 +212,7 @@ void Host::Impl::MaybeTick() {
   ExpireWaiters();
   MaybeSnapshot();
   PrepareSpares();
-  // At rest, publishing is most of what a tick costs.
+  // A status copies all histograms, and at rest little of it changes.
   if (std::exchange(stirred_, false) || ticks_ - published_at_ >= kTicksOfAStatusAtRest) {
     published_at_ = ticks_;
     PublishStatus();

@@ -35,7 +35,7 @@ struct CatalogueScan {
 CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
                             Snapshot snapshot = nullptr);
 
-// Many tables have no deletion and nothing kept, and looking for it is a sixth of an insert. True:
+// Many tables have no deletion and nothing kept, and every insert would search for it. True:
 // no entry for a row of `relation` is committed by now. False: there may be one.
 bool HasNothingOf(Catalogue catalogue, Oid relation);
 // Until the transaction ends. False: somebody has changed or removed it since, or has it and was

@@ -89,11 +89,13 @@ bool GuardMarkedUpdate(const TriggerData* data, const TableRules& rules, bytea* 
   static RowNote note;  // outlives errors
   Stamp mine = PendingStamp({SiteId(rules.own_site), 1});
   RowStamp stamp = StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data));
+  if (IsOfAnotherAge(data->tg_trigtuple, stamp) || IsOverruling()) {
+    return false;
+  }
   Stamp written = StampHere(stamp, rules.own_site, mine);
   KeptRow kept = FindKept(rules.root, key);
   Marks marks = NewMarks(data->tg_relation);
-  if (IsOfAnotherAge(data->tg_trigtuple, stamp) || !DecodeMarks(BytesOf(kept), written, marks) ||
-      IsOverruling()) {
+  if (!DecodeMarks(BytesOf(kept), written, marks)) {
     return false;
   }
   slot_getallattrs(data->tg_trigslot);
