@@ -56,8 +56,8 @@ class Session:
 def writer(servers, table, rounds):
     """While nobody applies; all of it is decoded and kept meanwhile."""
     ours, merged, plain = (servers[kind] for kind in (rivals.Quorum, rivals.MergedColumns, rivals.Logical))
-    sides = {"not replicated": (ours, "alone", "≤1.02"), "replicated": (ours, "items", "≤1.1"),
-             "replicated, column_level": (merged, "items", "≤1.35"), "server without pgquorum": (plain, "alone", "")}
+    sides = {"not replicated": (ours, "alone", "≤1.02"), "replicated": (ours, "twin", "≤1.1"),
+             "replicated, column_level": (merged, "twin", "≤1.35"), "server without pgquorum": (plain, "alone", "")}
     seen = {title: [] for title in sides}
     for pair in (ours, merged, plain):
         pair.hold()

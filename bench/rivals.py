@@ -16,7 +16,9 @@ SETTINGS = {"wal_sender_timeout": "0", "autovacuum": "off", "max_wal_size": "4GB
             "output_plugin_libraries": "pgoutput, pglogical_output, pgquorum_replication"}
 ROWS = 20_000  # of items, at the beginning
 BODY = "md5(random()::text) || md5(random()::text)"
-TABLES = {"items": "id bigint PRIMARY KEY, body text, n bigint NOT NULL DEFAULT 0",
+ITEM = "id bigint PRIMARY KEY, body text, n bigint NOT NULL DEFAULT 0"
+TABLES = {"items": ITEM,
+          "twin": ITEM,  # of "alone", which is not replicated: no other measure makes it grow
           "ticks": "id bigint PRIMARY KEY, sent timestamptz NOT NULL DEFAULT clock_timestamp()",
           "mark": "id bigint PRIMARY KEY"}
 # Fires for applied rows as well, in the transaction that applies them.
@@ -54,7 +56,8 @@ class Pair(Sites):
         self.at("node1", "CREATE SEQUENCE ids")
         self.connect_them()
         self.at("node2", WITNESS)
-        self.at("node1", f"INSERT INTO items SELECT i, {BODY} FROM generate_series(1, {ROWS}) i")
+        for table in ("items", "twin"):
+            self.at("node1", f"INSERT INTO {table} SELECT i, {BODY} FROM generate_series(1, {ROWS}) i")
         self.await_applied()
         return self
 
