@@ -161,10 +161,16 @@ Result<bool> SpoolReader::ParseHere(SpoolRecord& record) {
   return parsed.has_value();
 }
 
+// Spares who follows the writer a list of all segments behind each transaction.
+bool SpoolReader::NextSegmentIsMissing() const {
+  std::string path = JoinPath(directory_, SpoolSegmentName({origin_, next_}));
+  return limit_ == 0 && fs_.Open(path, OpenMode::kRead).status().sqlstate() == kErrFileMissing;
+}
+
 // The record at offset_. The buffer may have been read before the record was written, and a newer
 // segment may have begun since the file was opened. Nothing: whoever follows is where the writer
-// is.
-Result<std::optional<SpoolRecord>> SpoolReader::NextRecord(bool follows) {
+// is. `has_some`: whether what comes next was trimmed can wait for the next call.
+Result<std::optional<SpoolRecord>> SpoolReader::NextRecord(bool follows, bool has_some) {
   SpoolRecord record;
   for (bool fresh = false;;) {
     if (!file_ || (limit_ != 0 && next_ >= limit_)) {
@@ -179,6 +185,9 @@ Result<std::optional<SpoolRecord>> SpoolReader::NextRecord(bool follows) {
     }
     if (parsed.value()) {
       return std::optional(record);
+    }
+    if (fresh && follows && has_some && NextSegmentIsMissing()) {
+      return std::optional<SpoolRecord>();
     }
     Status retry = fresh ? Locate() : Load(kReadAheadBytes);
     if (fresh && follows && file_ && limit_ == 0 && retry.sqlstate() == kErrDamaged) {
@@ -196,7 +205,7 @@ Result<std::vector<SpooledTransaction>> SpoolReader::Read(uint64_t durable, std:
   std::size_t bytes = 0;
   uint64_t start = next_;
   while (next_ <= durable) {
-    Result<std::optional<SpoolRecord>> record = NextRecord(durable == kWhatIsThere);
+    Result<std::optional<SpoolRecord>> record = NextRecord(durable == kWhatIsThere, !read.empty());
     caught_up_ = record.ok() && !record.value();
     if (caught_up_ || (!record.ok() && !read.empty())) {
       break;  // what comes next is told when it is asked for

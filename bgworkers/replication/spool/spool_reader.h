@@ -59,7 +59,8 @@ class SpoolReader {
   void Skip(std::size_t bytes);
   std::string_view rest() const { return std::string_view(buffer_).substr(at_, filled_ - at_); }
   Result<bool> ParseHere(SpoolRecord& record);
-  Result<std::optional<SpoolRecord>> NextRecord(bool follows);
+  bool NextSegmentIsMissing() const;
+  Result<std::optional<SpoolRecord>> NextRecord(bool follows, bool has_some);
   Status Damaged() const;
 
   FileSystem& fs_;
