@@ -19,6 +19,10 @@ namespace pgquorum {
 
 class ByteWriter {
  public:
+  ByteWriter() = default;
+  // Begins empty, in the memory of `used`.
+  explicit ByteWriter(std::string&& used) : buffer_(std::move(used)) { buffer_.clear(); }
+
   template <std::unsigned_integral T>
   void Fixed(T value) {
     char bytes[sizeof(T)];
@@ -78,7 +82,14 @@ class ByteReader {
   // A view into the input: valid as long as the input is. Fails when longer than `max_length`.
   std::string_view Bytes(std::size_t max_length) {
     std::size_t length = U32();
-    if (length > max_length || length > rest_.size()) {
+    if (length > max_length) {
+      Fail();
+    }
+    return Raw(length);
+  }
+  // The same where the length is known.
+  std::string_view Raw(std::size_t length) {
+    if (length > rest_.size()) {
       Fail();
       return {};
     }

@@ -44,37 +44,50 @@ Stamp GetStamp(ByteReader& in, Pending pending = Pending::kRefused, bool nobodys
   return stamp;
 }
 
-void PutImage(ByteWriter& out, const Image& image) {
-  out.U32(static_cast<uint32_t>(image.size()));
-  for (const Value& value : image) {
+// In batches, a short value's first byte says its length too. Four bytes of length between two
+// values are too few for a compressor's match, and cost it three as they are.
+enum class Lengths : bool { kWide, kShort };
+constexpr uint8_t kEmptyValue = 3;
+constexpr std::size_t kLongestShort = UINT8_MAX - kEmptyValue;
+
+void PutValue(ByteWriter& out, const Value& value, Lengths lengths) {
+  if (value.kind != Value::Kind::kData) {
     out.U8(static_cast<uint8_t>(value.kind));
-    if (value.kind == Value::Kind::kData) {
-      out.Bytes(value.data);
+  } else if (lengths == Lengths::kShort && value.data.size() <= kLongestShort) {
+    out.U8(static_cast<uint8_t>(kEmptyValue + value.data.size()));
+    out.Raw(value.data);
+  } else {
+    out.U8(static_cast<uint8_t>(value.kind));
+    out.Bytes(value.data);
+  }
+}
+
+void GetValue(ByteReader& in, Value& value, Lengths lengths) {
+  uint8_t first = in.U8();
+  bool is_short = first >= kEmptyValue;
+  value.kind = is_short ? Value::Kind::kData : static_cast<Value::Kind>(first);
+  if (value.kind == Value::Kind::kData) {
+    value.data = is_short ? in.Raw(first - kEmptyValue) : in.Bytes(kMaxValue);
+    if (is_short != (lengths == Lengths::kShort && value.data.size() <= kLongestShort)) {
+      in.Fail();
     }
   }
 }
 
-// Never empty.
-Image GetImage(ByteReader& in) {
-  Image image;
-  std::size_t count = in.Count(kMaxColumns, 1);
-  image.reserve(count);
-  for (std::size_t i = 0; i < count && in.ok(); ++i) {
-    switch (in.U8()) {
-      case static_cast<uint8_t>(Value::Kind::kNull):
-        image.push_back(Value::Null());
-        break;
-      case static_cast<uint8_t>(Value::Kind::kData):
-        image.push_back(Value::Of(std::string(in.Bytes(kMaxValue))));
-        break;
-      case static_cast<uint8_t>(Value::Kind::kUnchanged):
-        image.push_back(Value::Unchanged());
-        break;
-      default:
-        in.Fail();
-    }
+void PutImage(ByteWriter& out, const Image& image, Lengths lengths) {
+  out.U32(static_cast<uint32_t>(image.size()));
+  for (const Value& value : image) {
+    PutValue(out, value, lengths);
   }
-  if (count == 0) {
+}
+
+// Never empty.
+Image GetImage(ByteReader& in, Lengths lengths) {
+  Image image(in.Count(kMaxColumns, 1));
+  for (Value& value : image) {
+    GetValue(in, value, lengths);
+  }
+  if (image.empty()) {
     in.Fail();
   }
   return image;
@@ -89,7 +102,7 @@ enum : uint8_t {
   kHasBirth = 32,
 };
 
-void PutKnowledge(ByteWriter& out, const Knowledge& known) {
+void PutKnowledge(ByteWriter& out, const Knowledge& known, Lengths lengths) {
   out.U8(static_cast<uint8_t>(
       (known.base ? kHasBase : 0) | (known.life ? kHasLife : 0) |
       (known.seen.empty() ? 0 : kHasSeen) | (known.marks.empty() ? 0 : kHasMarks) |
@@ -110,14 +123,14 @@ void PutKnowledge(ByteWriter& out, const Knowledge& known) {
     }
   }
   if (!known.before.empty()) {
-    PutImage(out, known.before);
+    PutImage(out, known.before, lengths);
   }
   if (known.birth) {
     PutStamp(out, known.birth);
   }
 }
 
-Knowledge GetKnowledge(ByteReader& in, Pending pending) {
+Knowledge GetKnowledge(ByteReader& in, Pending pending, Lengths lengths) {
   Knowledge known;
   uint8_t has = in.U8();
   if (has > (kHasBase | kHasLife | kHasSeen | kHasMarks | kHasBefore | kHasBirth)) {
@@ -145,7 +158,7 @@ Knowledge GetKnowledge(ByteReader& in, Pending pending) {
     }
   }
   if ((has & kHasBefore) != 0) {
-    known.before = GetImage(in);
+    known.before = GetImage(in, lengths);
   }
   if ((has & kHasBirth) != 0) {
     known.birth = GetStamp(in, pending);
@@ -153,13 +166,13 @@ Knowledge GetKnowledge(ByteReader& in, Pending pending) {
   return known;
 }
 
-void Put(ByteWriter& out, const BeginRecord& begin) {
+void Put(ByteWriter& out, const BeginRecord& begin, Lengths) {
   out.U8(static_cast<uint8_t>(Kind::kBegin));
   PutStamp(out, begin.stamp);
   out.U64(begin.commit_lsn);
 }
 
-void Put(ByteWriter& out, const RelationRecord& relation) {
+void Put(ByteWriter& out, const RelationRecord& relation, Lengths) {
   out.U8(static_cast<uint8_t>(Kind::kRelation));
   out.U32(relation.id);
   out.Bytes(relation.schema);
@@ -171,15 +184,15 @@ void Put(ByteWriter& out, const RelationRecord& relation) {
   }
 }
 
-void Put(ByteWriter& out, const RowRecord& row) {
+void Put(ByteWriter& out, const RowRecord& row, Lengths lengths) {
   out.U8(static_cast<uint8_t>(static_cast<uint8_t>(Kind::kInsert) +
                               static_cast<uint8_t>(row.operation)));
   out.U32(row.relation);
-  PutKnowledge(out, row.known);
-  PutImage(out, row.image);
+  PutKnowledge(out, row.known, lengths);
+  PutImage(out, row.image, lengths);
 }
 
-void Put(ByteWriter& out, const CommitRecord& commit) {
+void Put(ByteWriter& out, const CommitRecord& commit, Lengths) {
   out.U8(static_cast<uint8_t>(Kind::kCommit));
   out.U64(commit.end_lsn);
   out.U32(commit.rows);
@@ -215,12 +228,12 @@ RelationRecord GetRelation(ByteReader& in) {
   return relation;
 }
 
-RowRecord GetRow(ByteReader& in, Operation operation) {
+RowRecord GetRow(ByteReader& in, Operation operation, Lengths lengths) {
   RowRecord row;
   row.operation = operation;
   row.relation = in.U32();
-  row.known = GetKnowledge(in, Pending::kRefused);
-  row.image = GetImage(in);
+  row.known = GetKnowledge(in, Pending::kRefused, lengths);
+  row.image = GetImage(in, lengths);
   return row;
 }
 
@@ -234,7 +247,7 @@ CommitRecord GetCommit(ByteReader& in) {
   return commit;
 }
 
-Record GetBody(ByteReader& in) {
+Record GetBody(ByteReader& in, Lengths lengths) {
   uint8_t kind = in.U8();
   switch (static_cast<Kind>(kind)) {
     case Kind::kBegin:
@@ -242,11 +255,11 @@ Record GetBody(ByteReader& in) {
     case Kind::kRelation:
       return GetRelation(in);
     case Kind::kInsert:
-      return GetRow(in, Operation::kInsert);
+      return GetRow(in, Operation::kInsert, lengths);
     case Kind::kUpdate:
-      return GetRow(in, Operation::kUpdate);
+      return GetRow(in, Operation::kUpdate, lengths);
     case Kind::kDelete:
-      return GetRow(in, Operation::kDelete);
+      return GetRow(in, Operation::kDelete, lengths);
     case Kind::kCommit:
       return GetCommit(in);
   }
@@ -262,12 +275,12 @@ Status MalformedRecord(std::string detail) {
 }  // namespace
 
 void EncodeNote(const RowNote& note, std::string& out) {
-  ByteWriter writer;
+  ByteWriter writer(std::move(out));
   writer.U8(kLoneRecordVersion);
   writer.U32(note.relation);
   writer.U64(note.key);
   writer.Bool(note.insert);
-  PutKnowledge(writer, note.known);
+  PutKnowledge(writer, note.known, Lengths::kWide);
   out = std::move(writer).Take();
 }
 
@@ -280,7 +293,7 @@ Result<RowNote> DecodeNote(std::string_view bytes) {
   note.relation = in.U32();
   note.key = in.U64();
   note.insert = in.Bool();
-  note.known = GetKnowledge(in, Pending::kAllowed);
+  note.known = GetKnowledge(in, Pending::kAllowed, Lengths::kWide);
   return in.Finished() ? Result<RowNote>(std::move(note))
                        : MalformedRecord("It is a damaged note.");
 }
@@ -298,17 +311,17 @@ void Resolve(Knowledge& known, const Stamp& transaction) {
 }
 
 void EncodeRecord(const Record& record, std::string& out) {
-  ByteWriter writer;
+  ByteWriter writer(std::move(out));
   writer.U8(kLoneRecordVersion);
-  std::visit([&](const auto& body) { Put(writer, body); }, record);
+  std::visit([&](const auto& body) { Put(writer, body, Lengths::kWide); }, record);
   writer.U32(Crc32c(writer.data()));
   out = std::move(writer).Take();
 }
 
 void EncodeBatchedRecord(const Record& record, std::string& out) {
-  ByteWriter writer;
+  ByteWriter writer(std::move(out));
   writer.U8(kRecordVersion);
-  std::visit([&](const auto& body) { Put(writer, body); }, record);
+  std::visit([&](const auto& body) { Put(writer, body, Lengths::kShort); }, record);
   out = std::move(writer).Take();
 }
 
@@ -327,7 +340,7 @@ Result<Record> DecodeRecord(std::string_view bytes) {
     return MalformedRecord("It has version " + std::to_string(version) +
                            ", this site reads version " + std::to_string(kRecordVersion) + ".");
   }
-  Record record = GetBody(in);
+  Record record = GetBody(in, lone ? Lengths::kWide : Lengths::kShort);
   if (!in.Finished()) {
     return MalformedRecord("A field is out of bounds.");
   }

@@ -24,8 +24,8 @@
 namespace pgquorum::replication {
 
 // Of records in batches, which is what sites send each other.
-inline constexpr uint8_t kRecordVersion = 3;
-// Of a record that stands alone, which is the same with a checksum; and of notes.
+inline constexpr uint8_t kRecordVersion = 4;
+// Of a record that stands alone, which has a checksum; and of notes.
 inline constexpr uint8_t kLoneRecordVersion = 2;
 // The server's own bounds: columns of a table, bytes of a name, bytes of one value.
 inline constexpr std::size_t kMaxColumns = 1600;

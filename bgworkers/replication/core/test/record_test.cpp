@@ -84,12 +84,24 @@ TEST(ChangeRecord, GoldenBytes) {
   }
 }
 
-TEST(ChangeRecord, InABatchItIsTheSameWithoutTheChecksum) {
+TEST(ChangeRecord, InABatchShortValuesHaveOneByteOfLength) {
+  std::string bytes;
+  EncodeBatchedRecord(Samples()[3], bytes);
+  EXPECT_EQ(Hex(bytes), "04040700000001000000000000000500030001040000000431000203");
+  for (auto [length, head] : {std::pair{252U, "ff"}, {253U, "01fd000000"}}) {
+    Record row = RowRecord{Operation::kInsert, 7, {}, {Value::Of(std::string(length, 'x'))}};
+    EncodeBatchedRecord(row, bytes);
+    EXPECT_EQ(Hex(bytes.substr(11, bytes.size() - 11 - length)), head);
+    EXPECT_EQ(DecodeRecord(bytes).value(), row);
+  }
+  using namespace std::string_view_literals;
+  EXPECT_FALSE(DecodeRecord("\x04\x03\x07\0\0\0\0\x01\0\0\0\x01\x01\0\0\0x"sv).ok());
+}
+
+TEST(ChangeRecord, ComesBackFromABatchWholeOrNotAtAll) {
   for (const Record& record : Samples()) {
-    std::string lone = Encoded(record);
     std::string bytes;
     EncodeBatchedRecord(record, bytes);
-    EXPECT_EQ(Hex(bytes), "03" + Hex(lone.substr(1, lone.size() - 5)));
     EXPECT_EQ(DecodeRecord(bytes).value(), record);
     for (std::size_t i = 0; i < bytes.size(); ++i) {
       EXPECT_FALSE(DecodeRecord(std::string_view(bytes).substr(0, i)).ok());
@@ -139,7 +151,7 @@ TEST(ChangeRecord, BoundsHoldBehindTheChecksum) {
     EXPECT_EQ(record.status().sqlstate(), kErrMalformedChange) << Hex(body);
   }
   EXPECT_EQ(DecodeRecord(WithChecksum("\x01\x06"sv)).status().detail(),
-            "It has version 1, this site reads version 3.");
+            "It has version 1, this site reads version 4.");
 }
 
 TEST(RowNote, ComesBackAndIsResolved) {
