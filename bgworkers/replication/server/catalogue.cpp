@@ -1,6 +1,7 @@
 #include "bgworkers/replication/server/catalogue.h"
 
 extern "C" {
+#include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
@@ -8,8 +9,12 @@ extern "C" {
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
+#include "common/hashfn.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/smgr.h"
 #include "utils/array.h"
+#include "utils/datum.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -18,13 +23,12 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
-#include "bgworkers/replication/server/spool_state.h"
+#include "bgworkers/replication/server/entry_hints.h"
 
 namespace pgquorum::replication::server {
 
 namespace {
 
-constexpr int kMostEntryColumns = 5;
 constexpr int kRememberedTables = 64;
 // Where entries come and go, finding out that there are none must not cost more than it saves.
 constexpr int kQuestionsForALook = 256;
@@ -118,6 +122,11 @@ void CatalogueScan::End() const {
   table_close(table, NoLock);
 }
 
+namespace {
+
+// Many tables have no deletion and nothing kept, and every insert would search for it. True: no
+// entry for a row of `relation` is committed by now. False: there may be one.
+//
 // An entry is counted after it is in the index and before it is committed. So while the count is
 // what it was before a look that found none, none has been committed.
 bool HasNothingOf(Catalogue catalogue, Oid relation) {
@@ -138,6 +147,67 @@ bool HasNothingOf(Catalogue catalogue, Oid relation) {
     look = {none ? relation : InvalidOid, entries_put, 0};
   }
   return false;
+}
+
+uint64_t HashOf(Catalogue catalogue, Oid relation, const bytea* key) {
+  uint64_t seed = (uint64_t{MyDatabaseId} << 32 | relation) * 2 + static_cast<uint64_t>(catalogue);
+  return hash_bytes_extended(reinterpret_cast<const unsigned char*>(VARDATA_ANY(key)),
+                             static_cast<int>(VARSIZE_ANY_EXHDR(key)), seed);
+}
+
+// The size that was seen last is forgotten when the table is truncated (as in visibilitymap.c).
+bool HasBlock(Relation table, BlockNumber block) {
+  BlockNumber seen = RelationGetSmgr(table)->smgr_cached_nblocks[MAIN_FORKNUM];
+  return (seen != InvalidBlockNumber && block < seen) || block < RelationGetNumberOfBlocks(table);
+}
+
+// Whatever lives there now.
+Entry EntryAt(Catalogue catalogue, ItemPointerData place) {
+  Entry entry = {};
+  if (!ItemPointerIsValid(&place)) {
+    return entry;
+  }
+  Relation table = OpenCatalogue(catalogue, AccessShareLock);
+  HeapTupleData tuple = {};
+  tuple.t_self = place;
+  Buffer buffer = InvalidBuffer;
+  if (HasBlock(table, ItemPointerGetBlockNumber(&place)) &&
+      heap_fetch(table, SnapshotSelf, &tuple, &buffer, false)) {
+    entry = CopyEntry(table, &tuple);
+    ReleaseBuffer(buffer);
+  }
+  table_close(table, NoLock);
+  return entry;
+}
+
+}  // namespace
+
+Entry CopyEntry(Relation table, HeapTuple tuple) {
+  Entry entry = {heap_copytuple(tuple), {}};
+  bool is_null = false;
+  for (int i = 0; tuple != nullptr && i < Min(table->rd_att->natts, kMostEntryColumns); ++i) {
+    entry.values[i] = heap_getattr(entry.tuple, i + 1, table->rd_att, &is_null);
+  }
+  return entry;
+}
+
+Entry FindEntry(Catalogue catalogue, Oid relation, const bytea* key, Snapshot snapshot) {
+  if (snapshot == nullptr && HasNothingOf(catalogue, relation)) {
+    return {};
+  }
+  const uint64_t hash = HashOf(catalogue, relation, key);
+  Entry entry = snapshot == nullptr ? EntryAt(catalogue, HintedPlace(hash)) : Entry{};
+  if (entry.tuple != nullptr && DatumGetObjectId(entry.values[0]) == relation &&
+      datum_image_eq(entry.values[1], PointerGetDatum(key), false, -1)) {
+    return entry;  // the primary key lets only one live
+  }
+  CatalogueScan scan = ScanCatalogue(catalogue, relation, key, snapshot);
+  entry = CopyEntry(scan.table, scan.Next());
+  scan.End();
+  if (entry.tuple != nullptr && snapshot == nullptr) {
+    HintPlace(hash, entry.tuple->t_self);
+  }
+  return entry;
 }
 
 bool LockEntry(Catalogue catalogue, ItemPointerData place, LockWaitPolicy waiting) {
@@ -164,6 +234,9 @@ void PutEntry(Catalogue catalogue, Oid relation, const ItemPointerData* old, Dat
     CatalogTupleUpdate(table, &place, tuple);
   }
   CountEntryPut(relation);
+  // An entry that was replaced is searched in the index once, for that prunes its page.
+  HintPlace(HashOf(catalogue, relation, DatumGetByteaPP(values[1])),
+            old == nullptr ? tuple->t_self : ItemPointerData{});
   heap_freetuple(tuple);
   table_close(table, NoLock);
   CommandCounterIncrement();

@@ -35,14 +35,20 @@ struct CatalogueScan {
 CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
                             Snapshot snapshot = nullptr);
 
-// Many tables have no deletion and nothing kept, and every insert would search for it. True:
-// no entry for a row of `relation` is committed by now. False: there may be one.
-bool HasNothingOf(Catalogue catalogue, Oid relation);
+// A tombstone or a row's state, in the current memory context.
+inline constexpr int kMostEntryColumns = 5;
+struct Entry {
+  HeapTuple tuple;  // null: there is none
+  Datum values[kMostEntryColumns];
+};
+Entry CopyEntry(Relation table, HeapTuple tuple);
+// `snapshot` null: as everybody sees it now.
+Entry FindEntry(Catalogue catalogue, Oid relation, const bytea* key, Snapshot snapshot = nullptr);
 // Until the transaction ends. False: somebody has changed or removed it since, or has it and was
 // not waited for.
 bool LockEntry(Catalogue catalogue, ItemPointerData place, LockWaitPolicy waiting);
 // Inserts an entry for a row of `relation`, or puts it in the place of the one at `old`. The only
-// way into tombstones and row states, as HasNothingOf() counts on it.
+// way into tombstones and row states, as FindEntry() counts on it.
 void PutEntry(Catalogue catalogue, Oid relation, const ItemPointerData* old, Datum* values);
 
 // What writers need to know of the group.

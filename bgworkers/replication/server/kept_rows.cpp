@@ -22,15 +22,15 @@ namespace pgquorum::replication::server {
 
 namespace {
 
-KeptRow ReadKept(Relation states, HeapTuple tuple) {
+KeptRow ReadKept(const Entry& entry) {
   KeptRow kept = {};
-  TupleDesc descriptor = RelationGetDescr(states);
-  bool is_null = false;
-  kept.found = true;
-  kept.place = tuple->t_self;
-  kept.author = HeapTupleHeaderGetRawXmin(tuple->t_data);
-  kept.writer = DatumGetTransactionId(heap_getattr(tuple, 3, descriptor, &is_null));
-  kept.state = DatumGetByteaPCopy(heap_getattr(tuple, 4, descriptor, &is_null));
+  if (entry.tuple != nullptr) {
+    kept.found = true;
+    kept.place = entry.tuple->t_self;
+    kept.author = HeapTupleHeaderGetRawXmin(entry.tuple->t_data);
+    kept.writer = DatumGetTransactionId(entry.values[2]);
+    kept.state = DatumGetByteaP(entry.values[3]);
+  }
   return kept;
 }
 
@@ -62,14 +62,7 @@ Piece PieceOf(const TableRules& rules, Form_pg_attribute column, Datum value, bo
 }  // namespace
 
 KeptRow FindKept(Oid relation, bytea* key, Snapshot snapshot) {
-  if (snapshot == nullptr && HasNothingOf(Catalogue::kRowState, relation)) {
-    return {};
-  }
-  CatalogueScan scan = ScanCatalogue(Catalogue::kRowState, relation, key, snapshot);
-  HeapTuple tuple = scan.Next();
-  KeptRow kept = tuple != nullptr ? ReadKept(scan.table, tuple) : KeptRow{};
-  scan.End();
-  return kept;
+  return ReadKept(FindEntry(Catalogue::kRowState, relation, key, snapshot));
 }
 
 KeptRow LockKept(Oid relation, bytea* key) {
@@ -99,9 +92,9 @@ bool NextKept(const KeptScan& scan, bytea** key, KeptRow* kept) {
   if (!HeapTupleIsValid(tuple)) {
     return false;
   }
-  bool is_null = false;
-  *key = DatumGetByteaPCopy(heap_getattr(tuple, 2, RelationGetDescr(scan.states.table), &is_null));
-  *kept = ReadKept(scan.states.table, tuple);
+  Entry entry = CopyEntry(scan.states.table, tuple);
+  *key = DatumGetByteaP(entry.values[1]);
+  *kept = ReadKept(entry);
   return true;
 }
 

@@ -5,7 +5,9 @@
 
 namespace pgquorum::replication::server {
 
-inline constexpr std::size_t kSharedBytes = 2048;
+inline constexpr std::size_t kSpoolStateBytes = 2048;
+inline constexpr std::size_t kEntryHintsBytes = (std::size_t{1} << 20) + 1024;
+inline constexpr std::size_t kSharedBytes = kSpoolStateBytes + kEntryHintsBytes;
 
 }  // namespace pgquorum::replication::server
 

@@ -12,7 +12,9 @@ extern "C" {
 #include "catalog/pg_inherits.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
+#include "port/pg_bswap.h"
 #include "replication/origin.h"
+#include "storage/sinval.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -21,6 +23,8 @@ extern "C" {
 
 #include <cstdio>
 #include <cstring>
+#include <string_view>
+#include <utility>
 
 #include "bgworkers/replication/server/catalogue.h"
 
@@ -28,14 +32,15 @@ namespace pgquorum::replication::server {
 
 namespace {
 
+constexpr Size kUsualKeyBytes = 32;
+
 // Site of an origin, zero for local writes and for those of foreign origins: what another
 // subscription brings in counts as this site's.
 uint16_t SiteOfOrigin(RepOriginId origin) {
-  struct Entry {
+  static struct {
     RepOriginId origin;
     uint16_t site;
-  };
-  static Entry cache[64];
+  } cache[64];
   static int cached = 0;
   if (origin == InvalidRepOriginId) {
     return 0;
@@ -60,19 +65,22 @@ uint16_t SiteOfOrigin(RepOriginId origin) {
 
 // Copied into the current memory context, or null.
 HeapTuple FetchTombstone(Oid relation, bytea* key) {
-  if (HasNothingOf(Catalogue::kTombstone, relation)) {
-    return nullptr;
-  }
-  CatalogueScan scan = ScanCatalogue(Catalogue::kTombstone, relation, key);
-  HeapTuple copy = heap_copytuple(scan.Next());
-  scan.End();
-  return copy;
+  return FindEntry(Catalogue::kTombstone, relation, key).tuple;
 }
 
-void AppendBytes(StringInfo out, const char* data, std::size_t size) {
-  uint32_t length = static_cast<uint32_t>(size);
-  appendBinaryStringInfo(out, reinterpret_cast<const char*>(&length), sizeof(length));
-  appendBinaryStringInfo(out, data, static_cast<int>(size));
+// What is passed by value stands in `word` with its highest byte first: rows that are neighbours in
+// their table's index are so in those of the catalogue.
+std::string_view BytesOfValue(Form_pg_attribute column, Datum value, uint64_t& word) {
+  if (column->attbyval) {
+    word = pg_hton64(value);
+    return {reinterpret_cast<const char*>(&word), sizeof(word)};
+  }
+  if (column->attlen == -1) {
+    auto* data = reinterpret_cast<varlena*>(PG_DETOAST_DATUM_PACKED(value));
+    return {VARDATA_ANY(data), VARSIZE_ANY_EXHDR(data)};
+  }
+  const char* data = DatumGetPointer(value);
+  return {data, column->attlen == -2 ? strlen(data) : static_cast<std::size_t>(column->attlen)};
 }
 
 }  // namespace
@@ -101,6 +109,12 @@ Key KeyOf(Relation relation) {
                     errmsg("replicated table \"%s\" has no primary key any more",
                            RelationGetRelationName(relation))));
   }
+  // An index keeps its columns, and its oid is not another's before a catalogue has changed.
+  static Key last = {};
+  static uint64_t invalidations = 0;
+  if (last.index == key.index && invalidations == SharedInvalidMessageCounter) {
+    return last;
+  }
   // The table's lock keeps its primary key there: the index needs none of its own for this.
   Relation index = RelationIdGetRelation(key.index);
   if (index == nullptr) {
@@ -111,32 +125,27 @@ Key KeyOf(Relation relation) {
     key.columns[i] = index->rd_index->indkey.values[i];
   }
   RelationClose(index);
+  last = key;
+  invalidations = SharedInvalidMessageCounter;
   return key;
 }
 
 // Only types whose equal values have equal bytes are admitted as keys (add_replicated_table).
 bytea* KeyBytes(Relation relation, const Key& key, const Datum* values) {
-  StringInfoData out;
-  initStringInfo(&out);
+  auto* bytes = static_cast<bytea*>(palloc(kUsualKeyBytes));
+  Size size = VARHDRSZ;
   for (int i = 0; i < key.count; ++i) {
-    Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), key.columns[i] - 1);
-    Datum value = values[key.columns[i] - 1];
-    if (column->attbyval) {
-      AppendBytes(&out, reinterpret_cast<const char*>(&value), sizeof(value));
-    } else if (column->attlen == -1) {
-      auto* data = reinterpret_cast<varlena*>(PG_DETOAST_DATUM_PACKED(value));
-      AppendBytes(&out, VARDATA_ANY(data), VARSIZE_ANY_EXHDR(data));
-    } else if (column->attlen == -2) {
-      AppendBytes(&out, DatumGetCString(value), strlen(DatumGetCString(value)));
-    } else {
-      AppendBytes(&out, DatumGetPointer(value), static_cast<std::size_t>(column->attlen));
-    }
+    int place = key.columns[i] - 1;
+    uint64_t word = 0;
+    std::string_view value =
+        BytesOfValue(TupleDescAttr(RelationGetDescr(relation), place), values[place], word);
+    auto length = static_cast<uint32_t>(value.size());
+    Size at = std::exchange(size, size + sizeof(length) + length);
+    bytes = size > kUsualKeyBytes ? static_cast<bytea*>(repalloc(bytes, size)) : bytes;
+    memcpy(reinterpret_cast<char*>(bytes) + at, &length, sizeof(length));
+    memcpy(reinterpret_cast<char*>(bytes) + at + sizeof(length), value.data(), length);
   }
-  int size = out.len + VARHDRSZ;
-  auto* bytes = static_cast<bytea*>(palloc(static_cast<Size>(size)));
   SET_VARSIZE(bytes, size);
-  memcpy(VARDATA(bytes), out.data, static_cast<std::size_t>(out.len));
-  pfree(out.data);
   return bytes;
 }
 
@@ -158,10 +167,10 @@ bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple) {
 namespace {
 
 Datum KeyValue(Form_pg_attribute column, const char* data, uint32_t size) {
-  Datum value = 0;
   if (column->attbyval) {
-    memcpy(&value, data, Min(size, sizeof(value)));
-    return value;
+    uint64_t word = 0;
+    memcpy(&word, data, Min(size, sizeof(word)));
+    return pg_ntoh64(word);
   }
   int header = column->attlen == -1 ? VARHDRSZ : 0;
   auto* copy = static_cast<char*>(palloc0(size + static_cast<Size>(header) + 1));

@@ -22,7 +22,6 @@ namespace {
 
 // Of pgquorum.replication_databases. One that finds no place has no view and no delay.
 constexpr int kMaxDatabases = 32;
-constexpr int kEntryCounts = 61;
 
 struct Shared {
   struct {
@@ -33,9 +32,8 @@ struct Shared {
     pg_atomic_uint32 write_delay_ms;
     pg_atomic_uint32 clock_is_ahead;
   } of[kMaxDatabases];
-  pg_atomic_uint64 entries_put[kEntryCounts];
 };
-static_assert(sizeof(Shared) <= kSharedBytes);
+static_assert(sizeof(Shared) <= kSpoolStateBytes);
 
 Shared* Attach() {
   static Shared* shared = nullptr;
@@ -55,9 +53,6 @@ Shared* Attach() {
       pg_atomic_init_u32(&place.write_delay_ms, 0);
       pg_atomic_init_u32(&place.clock_is_ahead, 0);
     }
-  }
-  for (int i = 0; !found && i < kEntryCounts; ++i) {
-    pg_atomic_init_u64(&shared->entries_put[i], 0);
   }
   LWLockRelease(AddinShmemInitLock);
   return shared;
@@ -125,17 +120,6 @@ void CountQuorumWrite(bool applied) {
   if (place < kMaxDatabases) {
     pg_atomic_fetch_add_u64(&shared->of[place].quorum_writes[applied ? 1 : 0], 1);
   }
-}
-
-void CountEntryPut(Oid relation) {
-  pg_atomic_fetch_add_u64(&Attach()->entries_put[relation % kEntryCounts], 1);
-}
-
-uint64_t EntriesPut(Oid relation) {
-  pg_read_barrier();
-  uint64_t count = pg_atomic_read_u64(&Attach()->entries_put[relation % kEntryCounts]);
-  pg_read_barrier();
-  return count;
 }
 
 void DelayWriter() {

@@ -31,9 +31,4 @@ void CountQuorumWrite(bool applied);
 // which has then succeeded all the same.
 void DelayWriter();
 
-// Writes of tombstones and row states since the server's start (catalogue.h); several tables share
-// a count.
-void CountEntryPut(Oid relation);
-uint64_t EntriesPut(Oid relation);
-
 }  // namespace pgquorum::replication::server

@@ -84,7 +84,7 @@ def stamped(sites, node):
 def deletions(sites, node):
     """Of rows that no writer touches: number and time."""
     found = sites.at(node, "SELECT key, pg_xact_commit_timestamp(xmin)::text FROM pgquorum_internal.tombstone")
-    numbered = {(int.from_bytes(bytes(key)[4:12], "little"), time) for key, time in found}
+    numbered = {(int.from_bytes(bytes(key)[4:12], "big"), time) for key, time in found}
     return {(number, time) for number, time in numbered if number > 5000}
 
 
