@@ -28,7 +28,7 @@ pgquorum_test(replication_conflict_test
   test/kept_test.cpp
   LIBS pgquorum_replication_model)
 
-pgquorum_pure_library(pgquorum_replication_change change/batch.cpp change/record.cpp
+pgquorum_pure_library(pgquorum_replication_change change/batch.cpp change/columns.cpp change/record.cpp
   LIBS pgquorum_replication_conflict lz4 zstd)
 pgquorum_test(replication_change_test test/batch_test.cpp test/by_stamp_test.cpp test/record_test.cpp
   LIBS pgquorum_replication_change)

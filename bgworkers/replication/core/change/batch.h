@@ -68,7 +68,7 @@ class BatchCodec {
   };
   std::unique_ptr<ZSTD_CCtx_s, FreeCompressor> compressor_;
   std::unique_ptr<ZSTD_DCtx_s, FreeDecompressor> decompressor_;
-  std::string compressed_;
+  std::string scratch_;
 };
 
 }  // namespace pgquorum::replication

@@ -44,8 +44,7 @@ Stamp GetStamp(ByteReader& in, Pending pending = Pending::kRefused, bool nobodys
   return stamp;
 }
 
-// In batches, a short value's first byte says its length too. Four bytes of length between two
-// values are too few for a compressor's match, and cost it three as they are.
+// In batches, a short value's first byte says its length too.
 enum class Lengths : bool { kWide, kShort };
 constexpr uint8_t kEmptyValue = 3;
 constexpr std::size_t kLongestShort = UINT8_MAX - kEmptyValue;
@@ -323,6 +322,33 @@ void EncodeBatchedRecord(const Record& record, std::string& out) {
   writer.U8(kRecordVersion);
   std::visit([&](const auto& body) { Put(writer, body, Lengths::kShort); }, record);
   out = std::move(writer).Take();
+}
+
+std::optional<RowLayout> LayoutOf(std::string_view record) {
+  ByteReader in(record);
+  bool batched = in.U8() == kRecordVersion;
+  auto kind = static_cast<Kind>(in.U8());
+  if (!batched || kind < Kind::kInsert || kind > Kind::kDelete) {
+    return std::nullopt;
+  }
+  uint32_t relation = in.U32();
+  GetKnowledge(in, Pending::kRefused, Lengths::kShort);
+  std::size_t values = in.Count(kMaxColumns, 1);
+  RowLayout layout{relation, record.size() - in.remaining(), values};
+  return in.ok() ? std::optional(layout) : std::nullopt;
+}
+
+std::string_view TakeValue(std::string_view& values) {
+  ByteReader in(values);
+  uint8_t first = in.U8();
+  if (first >= kEmptyValue) {
+    in.Raw(first - kEmptyValue);
+  } else if (first == static_cast<uint8_t>(Value::Kind::kData)) {
+    in.Bytes(kMaxValue);
+  }
+  std::string_view value = values.substr(0, in.ok() ? values.size() - in.remaining() : 0);
+  values.remove_prefix(value.size());
+  return value;
 }
 
 Result<Record> DecodeRecord(std::string_view bytes) {

@@ -110,7 +110,17 @@ void EncodeRecord(const Record& record, std::string& out);
 // what a small transaction takes on the wire.
 void EncodeBatchedRecord(const Record& record, std::string& out);
 
-// kErrMalformedChange for anything that those two do not write.
+// Of a row as EncodeBatchedRecord writes it: so many bytes, then so many values. Nothing: no row.
+struct RowLayout {
+  uint32_t relation = 0;
+  std::size_t head = 0;
+  std::size_t values = 0;
+};
+std::optional<RowLayout> LayoutOf(std::string_view record);
+// All bytes of the first of them, which `values` loses. Empty: there is no whole one.
+std::string_view TakeValue(std::string_view& values);
+
+// kErrMalformedChange for anything that the two encoders do not write.
 Result<Record> DecodeRecord(std::string_view bytes);
 
 }  // namespace pgquorum::replication

@@ -9,13 +9,36 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/crc32c.h"
+#include "bgworkers/replication/core/change/batch.h"
+#include "bgworkers/replication/core/change/columns.h"
 #include "bgworkers/replication/core/change/record.h"
 
 #include "base/pure.h"
 
+namespace {
+
+// As columns, as the records of a batch, and as one of them.
+void TryColumns(std::string_view input) {
+  using namespace pgquorum::replication;
+  std::string back;
+  PGQUORUM_CHECK(!FromColumns(input, back) || back.size() < input.size());
+  std::string one;
+  AddToBatch(input, one);
+  for (std::string_view records : {input, std::string_view(one)}) {
+    std::string columns;
+    for (const std::string& part : ToColumns(records)) {
+      columns += part;
+    }
+    PGQUORUM_CHECK(columns.empty() || (FromColumns(columns, back) && back == records));
+  }
+}
+
+}  // namespace
+
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
   using namespace pgquorum;
   std::string_view input(reinterpret_cast<const char*>(data), size);
+  TryColumns(input);
   for (bool with_checksum : {false, true}) {
     ByteWriter bytes;
     bytes.Raw(input);

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "base/random.h"
+#include "bgworkers/replication/core/change/columns.h"
 #include "bgworkers/replication/core/change/record.h"
 
 #include "base/pure.h"
@@ -39,6 +41,58 @@ TEST(Batch, ComesBackWithEachCompression) {
         EXPECT_LT(bytes.size() * 4, records.size());
       }
     }
+  }
+}
+
+// Of `tables` tables in turns, each with a column more than the one before.
+std::string Rows(uint32_t count, uint32_t tables) {
+  std::string records;
+  std::string bytes;
+  Random random(1);
+  for (uint32_t i = 0; i < count; ++i) {
+    RowRecord row{Operation::kUpdate, i % tables, {}, {}};
+    row.known.life = i % 100 == 0 ? Stamp{Hlc(5), {SiteId(3), 1}} : Stamp();
+    row.image = {Value::Of(std::to_string(100'000 + i)),
+                 Value::Of(std::string(i % 100 == 0 ? 300 : 0, 'x')),
+                 Value::Of(std::to_string(random.Below(7))), Value::Of("the same in all rows"),
+                 Value::Of(random.Below(2) == 0 ? "t" : "f")};
+    row.image.resize(row.image.size() + row.relation, Value::Null());
+    EncodeBatchedRecord(row, bytes);
+    AddToBatch(bytes, records);
+  }
+  EncodeBatchedRecord(CommitRecord{1, count}, bytes);
+  AddToBatch(bytes, records);
+  return records;
+}
+
+TEST(Batch, RowsAreSmallerByColumns) {
+  BatchCodec codec;
+  std::string by_columns;
+  std::string by_rows;
+  std::string back;
+  for (uint32_t tables : {100, 3, 1}) {
+    std::string records = Rows(1000, tables);
+    codec.Encode(kHeader, records, Compression::kZstd, by_columns);
+    ASSERT_TRUE(codec.Decode(by_columns, back).ok());
+    EXPECT_EQ(back, records);
+    records += "?";  // no record: all stays in its order
+    codec.Encode(kHeader, records, Compression::kZstd, by_rows);
+    ASSERT_TRUE(codec.Decode(by_rows, back).ok());
+    EXPECT_EQ(back, records);
+  }
+  EXPECT_LT(by_columns.size() * 2, by_rows.size());
+}
+
+TEST(Batch, ColumnsThatDoNotAddUpAreRefused) {
+  std::string columns;
+  for (const std::string& part : ToColumns(Rows(3, 2))) {
+    columns += part;
+  }
+  std::string back;
+  ASSERT_TRUE(FromColumns(columns, back));
+  constexpr std::size_t kCommitBytes = 7 + 14;  // which has no part in the columns
+  for (std::size_t i = 0; i < columns.size(); ++i) {
+    EXPECT_EQ(FromColumns(columns.substr(0, i), back), i == columns.size() - kCommitBytes) << i;
   }
 }
 
