@@ -308,7 +308,7 @@ class Sites(StockCluster):
         ends = {name: self.value("SELECT pgquorum_internal.wal_barrier()::text", node=name) for name in self.names()}
 
         def acknowledged(name):
-            return self.value("SELECT bool_and(acknowledged_lsn >= %s::pg_lsn) FROM system.replication_peers",
+            return self.value("SELECT bool_and(acknowledged_lsn >= %s::pg_lsn IS TRUE) FROM system.replication_peers",
                               (ends[name],), node=name)
         wait_for(lambda: all(acknowledged(name) for name in self.names()), "all changes are acknowledged", timeout)
         for table in tables:

@@ -105,7 +105,7 @@ def hear(sites, node):
     """Everybody else applies what the site has written."""
     end = sites.value("SELECT pg_current_wal_flush_lsn()::text", node=node)
     sites.doors[node].open()
-    heard = "SELECT bool_and(acknowledged_lsn >= %s::pg_lsn) FROM system.replication_peers"
+    heard = "SELECT bool_and(acknowledged_lsn >= %s::pg_lsn IS TRUE) FROM system.replication_peers"
     wait_for(lambda: sites.value(heard, (end,), node=node), f"all have heard {node}")
 
 
