@@ -344,15 +344,16 @@ SELECT s.site_id, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN coalesce(a.s
        o.remote_lsn AS applied_lsn, a.reported_at,
        coalesce(sl.active, false) AS sending, coalesce(sl.wal_status = 'lost', false) AS parked,
        '0/0'::pg_lsn + w.sent AS sent_lsn, '0/0'::pg_lsn + w.received AS received_lsn,
-       '0/0'::pg_lsn + w.durable AS durable_lsn, sl.confirmed_flush_lsn AS acknowledged_lsn,
+       '0/0'::pg_lsn + w.durable AS durable_lsn, acknowledged_lsn,
        CASE WHEN NOT pg_catalog.pg_is_in_recovery()
-            THEN pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_lsn(), sl.confirmed_flush_lsn)::bigint END AS unacknowledged_bytes,
+            THEN pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_lsn(), acknowledged_lsn)::bigint END AS unacknowledged_bytes,
        w.sent_bytes, round(w.lag_us / 1000.0, 3) AS send_lag_ms, a.clock_ahead_ms
 FROM pgquorum_internal.replication_site s
      CROSS JOIN LATERAL (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()) db
      LEFT JOIN pgquorum_internal.reported_activity() a USING (site_id)
      LEFT JOIN pg_catalog.pg_replication_origin_status o ON o.external_id = pg_catalog.format('pgquorum_%s_%s', db.oid, s.site_id)
      LEFT JOIN pg_catalog.pg_replication_slots sl ON sl.slot_name = pg_catalog.format('pgquorum_%s_%s', db.oid, s.site_id)
+     CROSS JOIN LATERAL (SELECT nullif(sl.confirmed_flush_lsn, '0/1')) k(acknowledged_lsn)  -- kNothingApplied
      LEFT JOIN pgquorum_internal.senders() w ON w.pid = sl.active_pid;
 COMMENT ON VIEW system.replication_peers IS 'one row for each other site: what comes from it, and what it has of ours';
 COMMENT ON COLUMN system.replication_peers.state IS
@@ -372,7 +373,7 @@ COMMENT ON COLUMN system.replication_peers.parked IS
 COMMENT ON COLUMN system.replication_peers.sent_lsn IS 'position here up to which changes were sent to that site';
 COMMENT ON COLUMN system.replication_peers.received_lsn IS 'position here up to which that site had received changes when it last said so';
 COMMENT ON COLUMN system.replication_peers.durable_lsn IS 'position here up to which that site had them on disk, applied or not';
-COMMENT ON COLUMN system.replication_peers.acknowledged_lsn IS 'position here up to which that site has applied durably';
+COMMENT ON COLUMN system.replication_peers.acknowledged_lsn IS 'position here up to which that site has applied durably; NULL until it has said so, as while it copies this site''s rows';
 COMMENT ON COLUMN system.replication_peers.unacknowledged_bytes IS 'WAL written here since';
 COMMENT ON COLUMN system.replication_peers.sent_bytes IS 'on the wire, since that site connected';
 COMMENT ON COLUMN system.replication_peers.send_lag_ms IS 'from when a change was sent to its acknowledgement as applied durably; the newest that was measured';

@@ -129,7 +129,8 @@ void TakePositions() {
         g_decoder->spool->AddPeer(site);
       }
       known[site] = true;
-      Status status = g_decoder->spool->AcknowledgePosition(site, g_decoder->own, peers[i].applied);
+      XLogRecPtr needless = Max(peers[i].since, peers[i].applied);
+      Status status = g_decoder->spool->AcknowledgePosition(site, g_decoder->own, needless);
       if (!status.ok()) {
         return status;
       }

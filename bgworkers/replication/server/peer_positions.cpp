@@ -42,18 +42,24 @@ ReplicationSlot* DecoderSlot() {
   return SearchNamedReplicationSlot(name, true);
 }
 
-XLogRecPtr ConfirmedBy(ReplicationSlot* slot) {
+// Nothing decodes from a peer's slot, so the field is free, and it is saved with the slot.
+XLogRecPtr& Since(ReplicationSlot* slot) {
+  return slot->data.two_phase_at;
+}
+
+// 0: nothing is kept.
+XLogRecPtr KeptBehind(ReplicationSlot* slot) {
   SpinLockAcquire(&slot->mutex);
-  XLogRecPtr confirmed = slot->data.confirmed_flush;
+  XLogRecPtr kept = Max(slot->data.confirmed_flush, Since(slot));
   bool parked = slot->data.invalidated_at != InvalidXLogRecPtr;
   SpinLockRelease(&slot->mutex);
-  return parked ? InvalidXLogRecPtr : confirmed;
+  return parked ? InvalidXLogRecPtr : kept;
 }
 
 // What the log has before that is not decoded, so no position there can be given to anybody.
 void AwaitDecoder() {
   TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), kDecoderPatienceMs);
-  for (ReplicationSlot* slot = DecoderSlot(); slot == nullptr || ConfirmedBy(slot) == 0;
+  for (ReplicationSlot* slot = DecoderSlot(); slot == nullptr || KeptBehind(slot) == 0;
        slot = DecoderSlot()) {
     if (GetCurrentTimestamp() > until) {
       ereport(ERROR,
@@ -79,7 +85,10 @@ XLogRecPtr MakePosition(const char* name) {
   // On disk: were the log's end lost in a crash, others' changes would take its place.
   XLogRecPtr position = LogLogicalMessage(kBarrierPrefix, "", 0, false);
   XLogFlush(position);
-  MovePosition(position);
+  SpinLockAcquire(&MyReplicationSlot->mutex);
+  Since(MyReplicationSlot) = position;
+  SpinLockRelease(&MyReplicationSlot->mutex);
+  MovePosition(kNothingApplied);
   ReplicationSlotPersist();
   ReplicationSlotRelease();
   return position;
@@ -111,7 +120,7 @@ int PeerPositions(PeerPosition (&peers)[kMaxPeers]) {
     }
     SpinLockAcquire(&slot->mutex);
     if (slot->data.invalidated_at == InvalidXLogRecPtr) {
-      peers[count++] = {static_cast<uint16_t>(atoi(NameStr(slot->data.name) + length)),
+      peers[count++] = {static_cast<uint16_t>(atoi(NameStr(slot->data.name) + length)), Since(slot),
                         slot->data.confirmed_flush, slot->active_pid};
     }
     SpinLockRelease(&slot->mutex);
@@ -197,7 +206,7 @@ PGQUORUM_FUNCTION(pgquorum_peer_position) {
   if (slot == nullptr && is_new) {
     PG_RETURN_LSN(MakePosition(name));
   }
-  XLogRecPtr position = slot == nullptr ? InvalidXLogRecPtr : ConfirmedBy(slot);
+  XLogRecPtr position = slot == nullptr ? InvalidXLogRecPtr : KeptBehind(slot);
   if (position == InvalidXLogRecPtr) {
     PG_RETURN_NULL();
   }

@@ -24,8 +24,13 @@ char* LsnText(XLogRecPtr position);
 void DecoderSlotName(char* name);
 void PeerSlotName(uint16_t site, char* name);
 
+// Of a peer that has a place and has not acknowledged yet. What lies before its place reaches it by
+// a copy, which has still to be made.
+inline constexpr XLogRecPtr kNothingApplied = 1;
+
 struct PeerPosition {
   uint16_t site;
+  XLogRecPtr since;    // its place: what ends behind it is sent to the peer
   XLogRecPtr applied;  // and durable there; 0: not known yet
   int pid;             // of its sender; 0: not connected
 };

@@ -60,14 +60,14 @@ struct QuorumWrite {
 };
 QuorumWrite g_write;
 
-// Sites that have applied everything before `end`; this one counts. `named`: how many of those that
-// the transaction has named.
+// Sites that have applied the commit that ends at `end`; this one counts, one that has joined since
+// does not. `named`: how many of those that the transaction has named.
 int SitesBeyond(XLogRecPtr end, int* named = nullptr) {
   PeerPosition peers[kMaxPeers];
   int count = PeerPositions(peers);
   int sites = 1;
   for (int i = 0; i < count; ++i) {
-    if (peers[i].applied == InvalidXLogRecPtr || peers[i].applied < end) {
+    if (peers[i].since >= end || peers[i].applied < end) {
       continue;
     }
     ++sites;
@@ -172,7 +172,11 @@ void TakeNames() {
 }
 
 void RefuseIfOutOfReach() {
-  int there = g_write.wanted.sites > 1 ? SitesBeyond(1) : 1;
+  PeerPosition peers[kMaxPeers];
+  int there = 1;
+  for (int i = g_write.wanted.sites > 1 ? PeerPositions(peers) : 0; i-- > 0;) {
+    there += peers[i].applied != InvalidXLogRecPtr ? 1 : 0;
+  }
   if (g_write.wanted.sites > there) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("the transaction is to be applied at %d sites, but the group has %d",

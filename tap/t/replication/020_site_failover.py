@@ -1,56 +1,21 @@
 #!/usr/bin/python3
 """A site that is a primary with a standby fails over. What the others write goes on there exactly once; they take its rows
 again and then its changes, or say that they have what the new primary lacks."""
-import os
-import signal
-
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import Node, bindir
-from pgquorum_tap.ports import free_ports
-from pgquorum_tap.sites import GROUP, Sites
+from pgquorum_tap.failing_over import FailingOver
+from pgquorum_tap.sites import GROUP
 from pgquorum_tap.waiting import TimedOut
 
 TABLES = ("t", "plain")
 
 
-class Clusters(Sites):
-    """node2 has a standby, a synchronous one unless said otherwise."""
-
-    failovers = 0
-
-    def add_standby(self, synchronous=True):
-        first, home = self.nodes["node2"], self.directory / f"standby{self.failovers}"
-        node = Node("standby", "127.0.0.1", free_ports(1), home / "data", None, home / "server.log", "")
-        self._run("mkdir", home)
-        self._run(bindir() / "pg_basebackup", "-D", node.data, "-h", first.host, "-p", first.port, "-U", "postgres", "-R",
-                  "-c", "fast", "-X", "stream", "--no-sync", "-d", "application_name=standby")
-        with open(node.data / "postgresql.conf", "a", encoding="utf-8") as conf:
-            conf.write(f"port = {node.port}\n")
-        self.nodes["standby"] = node
-        self.start("standby")
-        if synchronous:
-            self.at("node2", "ALTER SYSTEM SET synchronous_standby_names = 'standby'")
-            self.at("node2", "SELECT pg_reload_conf()")
-        self.await_value("node2", "SELECT max(sync_state) FROM pg_stat_replication WHERE application_name = 'standby'",
-                         "sync" if synchronous else "async")
-
+class Clusters(FailingOver):
     def is_not_acknowledged(self, end):
         try:
             self.await_value("node1", f"SELECT acknowledged_lsn >= '{end}' FROM system.replication_peers", True, timeout=3)
         except TimedOut:
             return
         raise AssertionError("acknowledged, though the standby has not got it")
-
-    def fail_over(self):
-        """Its address leads to the new primary, as a virtual one does; whether anybody gets through is the door's business."""
-        os.kill(self.postmaster("node2"), signal.SIGKILL)
-        if not self.server_is_alive("standby"):
-            self.start("standby")
-        self.failovers += 1
-        self.nodes["node2"] = self.nodes.pop("standby")
-        self.at("node2", "ALTER SYSTEM SET synchronous_standby_names = ''")
-        self.at("node2", "SELECT pg_promote()")
-        self.doors["node2"].lead_to(self.nodes["node2"].port)
 
     def replicated(self):
         self.replicate("CREATE TABLE t (id int PRIMARY KEY, v text, n crdt.pn_counter DEFAULT 0)", "t")
@@ -120,6 +85,24 @@ def nobody_has_what_a_standby_lacks(test):
     assert sites.at("node1", "SELECT id FROM plain WHERE id > 5") == [(7,)]
 
 
+def who_has_yet_to_copy_has_acknowledged_nothing(test):
+    """Its new place lies behind what it lacks. Deletions would be forgotten, and global reads be stale."""
+    sites = test.cluster(Clusters).group().replicated()
+    sites.add_standby()
+    sites.doors["node2"].shut()
+    sites.fail_over()
+    sites.at("node2", "DELETE FROM plain WHERE id = 1")
+    end = sites.value("SELECT pgquorum_internal.wal_barrier()::text", node="node2")
+    acknowledged = f"SELECT acknowledged_lsn >= '{end}' FROM system.replication_peers"
+    sites.doors["node2"].hold("REPEATABLE READ")
+    sites.doors["node2"].open()
+    assert sites.doors["node2"].holds.wait(30), "node1 has its place, and begins to copy"
+    assert sites.value(acknowledged, node="node2") is None
+    sites.doors["node2"].release()
+    sites.await_value("node2", acknowledged, True)
+    assert sites.value("SELECT min(id) FROM plain", node="node1") == 2
+
+
 def twice_while_nobody_hears(test):
     sites = test.cluster(Clusters).group().replicated()
     sites.doors["node2"].shut()
@@ -173,4 +156,4 @@ def what_the_new_primary_lacks_does_not_go_unnoticed(test):
 
 
 main(a_site_fails_over, nobody_has_what_a_standby_lacks, twice_while_nobody_hears,
-     what_the_new_primary_lacks_does_not_go_unnoticed)
+     what_the_new_primary_lacks_does_not_go_unnoticed, who_has_yet_to_copy_has_acknowledged_nothing)
