@@ -73,8 +73,7 @@ namespace {
 
 // The receiving sites know what this one wrote itself. What it overwrites of others it has to say,
 // so that they can tell a conflict from an ordinary change. `row`: null for an insert.
-void NoteOverwritten(Oid relation, const bytea* key, const RowStamp& stamp, const TableRules& rules,
-                     HeapTuple row) {
+std::optional<Stamp> Overwrite(const RowStamp& stamp, const TableRules& rules, HeapTuple row) {
   // Where the last writer wins, an insert need not have known an old deletion.
   bool forgotten = row != nullptr
                        ? IsOfAnotherAge(row, stamp)
@@ -91,7 +90,7 @@ void NoteOverwritten(Oid relation, const bytea* key, const RowStamp& stamp, cons
   } else if (!known && stamp.site != 0) {
     base = StampHere(stamp, stamp.site, Stamp());
   }
-  LogBase(relation, key, row == nullptr, base);
+  return base;
 }
 
 void RefuseKeyUpdate(Relation relation) {
@@ -125,8 +124,20 @@ HeapTuple GuardKeyUpdate(const TriggerData& data) {
   return GuardRow(&part);
 }
 
-bool SameBytes(const bytea* a, const bytea* b) {
-  return VARSIZE(a) == VARSIZE(b) && memcmp(a, b, VARSIZE(a)) == 0;
+bytea* KeyOfRow(const TriggerData* data) {
+  return KeyBytes(data->tg_relation, KeyOf(data->tg_relation), data->tg_trigtuple);
+}
+
+bool ChangesKey(const TriggerData* data) {
+  Key key = KeyOf(data->tg_relation);
+  for (int i = 0; i < key.count; ++i) {
+    slot_getsomeattrs(data->tg_trigslot, key.columns[i]);
+    slot_getsomeattrs(data->tg_newslot, key.columns[i]);
+    if (!SameValue(data->tg_trigslot, data->tg_newslot, static_cast<Size>(key.columns[i] - 1))) {
+      return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace
@@ -137,10 +148,7 @@ HeapTuple GuardRow(TriggerData* data) {
   if (relation->rd_rel->relreplident != REPLICA_IDENTITY_FULL) {
     RefuseIdentity(relation);
   }
-  Key key = KeyOf(relation);
-  bytea* bytes = KeyBytes(relation, key, data->tg_trigtuple);
-  if (TRIGGER_FIRED_BY_UPDATE(data->tg_event) &&
-      !SameBytes(bytes, KeyBytes(relation, key, data->tg_newtuple))) {
+  if (TRIGGER_FIRED_BY_UPDATE(data->tg_event) && ChangesKey(data)) {
     return GuardKeyUpdate(*data);
   }
   HeapTuple row = TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newtuple : data->tg_trigtuple;
@@ -151,6 +159,7 @@ HeapTuple GuardRow(TriggerData* data) {
   bool first = NoteReplicatedWrite();
   NoteEagerRow(data, *rules, first);
   if (rules->keeps_state) {
+    bytea* bytes = KeyOfRow(data);
     bool marked = rules->allows_marks && TRIGGER_FIRED_BY_UPDATE(data->tg_event);
     if (!marked || !GuardMarkedUpdate(data, *rules, bytes)) {
       GuardKept(data, *rules, bytes);
@@ -158,15 +167,18 @@ HeapTuple GuardRow(TriggerData* data) {
     return row;
   }
   if (TRIGGER_FIRED_BY_INSERT(data->tg_event)) {
+    bytea* bytes = KeyOfRow(data);
     RowStamp stamp = {};
     FindTombstone(rules->root, bytes, &stamp);
-    NoteOverwritten(id, bytes, stamp, *rules, nullptr);
+    LogBase(id, bytes, true, Overwrite(stamp, *rules, nullptr));
     return row;
   }
-  NoteOverwritten(id, bytes, StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data)), *rules,
-                  data->tg_trigtuple);
+  RowStamp stamp = StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data));
+  if (std::optional<Stamp> base = Overwrite(stamp, *rules, data->tg_trigtuple)) {
+    LogBase(id, KeyOfRow(data), false, base);
+  }
   if (TRIGGER_FIRED_BY_DELETE(data->tg_event)) {
-    PutTombstone(rules->root, bytes);
+    PutTombstone(rules->root, KeyOfRow(data));
   }
   return row;
 }

@@ -1,7 +1,6 @@
 #include "bgworkers/replication/server/marked_rows.h"
 
 #include <algorithm>
-#include <span>
 #include <string>
 
 #include "bgworkers/replication/core/conflict/by_stamp.h"
@@ -10,7 +9,6 @@
 extern "C" {
 #include "access/htup_details.h"
 #include "access/xact.h"
-#include "utils/datum.h"
 }
 
 #include "bgworkers/replication/server/guard_kept.h"
@@ -22,8 +20,6 @@ namespace pgquorum::replication::server {
 
 namespace {
 
-using Marks = std::span<Stamp>;
-
 // A place for each column, in the current memory context.
 Marks NewMarks(Relation relation) {
   auto count = static_cast<std::size_t>(RelationGetDescr(relation)->natts);
@@ -34,16 +30,6 @@ std::string_view BytesOf(const KeptRow& kept) {
   return kept.found ? std::string_view(VARDATA(kept.state), VARSIZE(kept.state) - VARHDRSZ) : "";
 }
 
-bool SameValue(TupleTableSlot* a, TupleTableSlot* b, std::size_t i) {
-  Form_pg_attribute column = TupleDescAttr(a->tts_tupleDescriptor, i);
-  if (!Travels(column) || a->tts_isnull[i] || b->tts_isnull[i]) {
-    return !Travels(column) || a->tts_isnull[i] == b->tts_isnull[i];
-  }
-  // The first does not fetch what is stored out of line, and was not touched.
-  return datumIsEqual(a->tts_values[i], b->tts_values[i], column->attbyval, column->attlen) ||
-         datum_image_eq(a->tts_values[i], b->tts_values[i], column->attbyval, column->attlen);
-}
-
 // `row`: the stamp of this transaction, which writes the row.
 void KeepMarks(const KeptRow& kept, Oid table, bytea* key, Marks marks, const Stamp& row) {
   static std::string bytes;  // outlives errors
@@ -51,18 +37,6 @@ void KeepMarks(const KeptRow& kept, Oid table, bytea* key, Marks marks, const St
   if (bytes != BytesOf(kept)) {
     PutKept(kept, table, key, GetCurrentTransactionId(), bytes, false);
   }
-}
-
-// By this site's columns.
-Marks MarksThatCame(const Arrival& in) {
-  Marks marks = NewMarks(in.relation);
-  std::ranges::fill(marks, in.context.stamp);
-  for (std::size_t i = 0; i < in.row.known.marks.size() && i < in.remote.columns.size(); ++i) {
-    if (AttrNumber number = LocalColumn(in.remote, i, in.relation); number != InvalidAttrNumber) {
-      marks[static_cast<std::size_t>(number) - 1] = in.row.known.marks[i];
-    }
-  }
-  return marks;
 }
 
 // Whether the writer had seen `run.local`, and each of its columns is replaced or the same.
@@ -84,6 +58,17 @@ bool Replaces(const Arrival& in, Marks theirs, const KeptRow& kept, Execution& r
 }
 
 }  // namespace
+
+Marks MarksThatCame(const Arrival& in) {
+  Marks marks = NewMarks(in.relation);
+  std::ranges::fill(marks, in.context.stamp);
+  for (std::size_t i = 0; i < in.row.known.marks.size() && i < in.remote.columns.size(); ++i) {
+    if (AttrNumber number = LocalColumn(in.remote, i, in.relation); number != InvalidAttrNumber) {
+      marks[static_cast<std::size_t>(number) - 1] = in.row.known.marks[i];
+    }
+  }
+  return marks;
+}
 
 bool GuardMarkedUpdate(const TriggerData* data, const TableRules& rules, bytea* key) {
   static RowNote note;  // outlives errors

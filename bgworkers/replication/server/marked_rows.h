@@ -6,6 +6,7 @@
 #pragma once
 
 #include <optional>
+#include <span>
 
 #include "extension/pg/pg.h"
 
@@ -17,6 +18,10 @@ extern "C" {
 #include "bgworkers/replication/server/execution.h"
 
 namespace pgquorum::replication::server {
+
+// When each column got its value, by this site's columns; in the current memory context.
+using Marks = std::span<Stamp>;
+Marks MarksThatCame(const Arrival& in);
 
 // A user's update. False: it is not such a write, and nothing was done.
 bool GuardMarkedUpdate(const TriggerData* data, const TableRules& rules, bytea* key);

@@ -12,6 +12,7 @@ extern "C" {
 #include "commands/trigger.h"
 #include "catalog/pg_type.h"
 #include "utils/builtins.h"
+#include "utils/datum.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/reltrigger.h"
@@ -139,6 +140,16 @@ bool TableRules::LeavesConflicts() const {
 
 bool Travels(Form_pg_attribute column) {
   return !column->attisdropped && column->attgenerated == '\0';
+}
+
+bool SameValue(TupleTableSlot* a, TupleTableSlot* b, std::size_t i) {
+  Form_pg_attribute column = TupleDescAttr(a->tts_tupleDescriptor, i);
+  if (!Travels(column) || a->tts_isnull[i] || b->tts_isnull[i]) {
+    return !Travels(column) || a->tts_isnull[i] == b->tts_isnull[i];
+  }
+  // The first does not fetch what is stored out of line, and was not touched.
+  return datumIsEqual(a->tts_values[i], b->tts_values[i], column->attbyval, column->attlen) ||
+         datum_image_eq(a->tts_values[i], b->tts_values[i], column->attbyval, column->attlen);
 }
 
 bool IsMergingType(Oid type) {

@@ -8,6 +8,7 @@
 
 extern "C" {
 #include "catalog/pg_attribute.h"
+#include "executor/tuptable.h"
 #include "nodes/bitmapset.h"
 #include "utils/rel.h"
 }
@@ -42,6 +43,8 @@ TablePolicy PolicyOf(const TableRules& rules, int columns);
 
 // Whether values of the column are sent: not those that each site computes from the others.
 bool Travels(Form_pg_attribute column);
+// Whether two rows, taken apart, would be sent with the same at place `i`.
+bool SameValue(TupleTableSlot* a, TupleTableSlot* b, std::size_t i);
 
 // Whether the type is one of schema crdt.
 bool IsMergingType(Oid type);
