@@ -19,6 +19,7 @@ extern "C" {
 #include "bgworkers/replication/server/conflict_function.h"
 #include "bgworkers/replication/server/displaced_rows.h"
 #include "bgworkers/replication/server/execution.h"
+#include "bgworkers/replication/server/marked_rows.h"
 #include "bgworkers/replication/server/missing_rows.h"
 #include "bgworkers/replication/server/kept_rows.h"
 #include "bgworkers/replication/server/knowledge.h"
@@ -54,7 +55,7 @@ struct ApplyFacts {
   const Key* key;
   const RelationRecord* remote;  // null: knowledge came, not a change
   const RowRecord* row;
-  const AttrNumber* numbers;  // of the remote columns, here
+  Marks marks;  // that came, of a table with column-level merging
   int columns;
   bool kept;
   bool live;
@@ -91,18 +92,6 @@ TablePolicy PolicyOf(ApplyWork& work, const ApplyFacts& facts) {
   return policy;
 }
 
-std::vector<Mark> MarksOf(const ApplyFacts& facts, std::size_t places) {
-  const Stamp& stamp = facts.context->stamp;
-  std::vector<Mark> marks(places, {stamp, DotOf(stamp)});
-  const std::vector<Stamp>& known = facts.row->known.marks;
-  for (std::size_t i = 0; i < known.size() && i < facts.remote->columns.size(); ++i) {
-    if (facts.numbers[i] != InvalidAttrNumber) {  // dropped since
-      marks[static_cast<std::size_t>(facts.numbers[i]) - 1] = {known[i], DotOf(known[i])};
-    }
-  }
-  return marks;
-}
-
 Change ChangeOf(ApplyWork& work, const ApplyFacts& facts, const RowShape& shape) {
   const Stamp& stamp = facts.context->stamp;
   const Knowledge& known = facts.row->known;
@@ -130,8 +119,8 @@ Change ChangeOf(ApplyWork& work, const ApplyFacts& facts, const RowShape& shape)
       version.birth = inserted ? stamp : known.birth ? known.birth : kBeforeAll;
     }
     change.merging = {known.life, work.incoming.merging};
-    if (shape.column_level) {
-      version.marks = MarksOf(facts, shape.columns);
+    for (const Stamp& mark : facts.marks) {
+      version.marks.push_back({mark, DotOf(mark)});
     }
   }
   return change;
@@ -140,10 +129,14 @@ Change ChangeOf(ApplyWork& work, const ApplyFacts& facts, const RowShape& shape)
 // Takes a change in, or what another site knows.
 Result<Decision> Joined(ApplyWork& work, const ApplyFacts& facts, const Surroundings& around) {
   RowShape shape = around.policy.shape();
-  if (facts.remote == nullptr) {
+  // A copy brings the tombstone also of a row that the same transaction has inserted again.
+  bool undone = facts.remote != nullptr && facts.context->copied &&
+                facts.row->operation == Operation::kDelete && work.local.newest &&
+                work.local.newest->stamp == facts.context->stamp;
+  if (facts.remote == nullptr || undone) {
     work.change = Change();
     work.change.version.deleted = true;  // there is no image that came
-    return Learn(work.local, work.knowledge, around);
+    return Learn(work.local, undone ? work.local : work.knowledge, around);
   }
   work.change = ChangeOf(work, facts, shape);
   Supersede(work.local, work.change, shape);
@@ -428,12 +421,10 @@ RowOutcome ApplyKeptRow(const ApplyContext& context, const TableRules& rules, co
     ExecClearTuple(run.remote);
   }
   FillSlot(remote, row.image, relation, run.remote);
-  auto* numbers = static_cast<AttrNumber*>(palloc(sizeof(AttrNumber) * remote.columns.size()));
-  for (std::size_t i = 0; i < remote.columns.size(); ++i) {
-    numbers[i] = LocalColumn(remote, i, relation);
-  }
   bytea* bytes = KeyBytes(relation, key, run.remote->tts_values);
-  ApplyFacts facts = {&context,          &rules, relation, &key, &remote, &row, numbers,
+  Arrival in{context, remote, row, rules, relation, key, bytes};
+  Marks marks = rules.column_level ? MarksThatCame(in) : Marks();
+  ApplyFacts facts = {&context,          &rules, relation, &key, &remote, &row, marks,
                       descriptor->natts, false,  false,    false};
   KeptRow kept = {};
   TakeHere(work, facts, bytes, run, kept);
@@ -470,7 +461,7 @@ ReferenceChecks TakeIn(const ApplyContext& context, Oid table, bytea* bytes, boo
     TakePlaces(relation, work.knowledge);
   }
   ApplyFacts facts = {&context, rules,   relation, &key,
-                      nullptr,  nullptr, nullptr,  RelationGetDescr(relation)->natts,
+                      nullptr,  nullptr, Marks(),  RelationGetDescr(relation)->natts,
                       false,    false,   false};
   KeptRow kept = {};
   TakeHere(work, facts, bytes, run, kept);

@@ -149,6 +149,13 @@ std::optional<RowOutcome> ApplyLocked(const Arrival& in, Execution& run) {
     written.own_transaction = live && local.written == context.stamp;
     deleted.own_transaction = tombstone && local.deleted == context.stamp;
   }
+  if (context.copied && (live ? local.written : local.deleted) == context.stamp) {
+    // A row and a deletion of one stamp: the transaction has inserted it again.
+    if (live) {
+      return RowOutcome{};
+    }
+    deleted.own_transaction = true;
+  }
   StampVerdict verdict;
   if (live ? written.own_transaction : tombstone && deleted.own_transaction) {
     // The transaction has won this row before: what it writes now replaces that.

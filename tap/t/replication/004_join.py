@@ -207,6 +207,29 @@ def nobody_writes_before_the_others_listen(test):
     sites.settle("t")
 
 
+def a_row_that_one_transaction_deleted_and_inserted_is_copied(test):
+    """Row and deletion have one stamp. One of these rows is displaced when it is copied."""
+    sites = test.cluster(Sites, nodes=3)
+    join = f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node1')}', '%s')"
+    sites.at("node1", f"SELECT system.create_replication_group('{GROUP}', 'last_writer_wins')")
+    sites.at("node2", join % sites.address("node2"))
+    sites.replicate("CREATE TABLE t (id int PRIMARY KEY, v int)", "t")
+    sites.replicate("CREATE TABLE u (id int PRIMARY KEY, v int UNIQUE)", "u")
+    sites.cut()
+    for table in "tu":
+        sites.at("node1", f"INSERT INTO {table} VALUES (1, 0), (3, 3)")
+        sites.at("node1", f"DELETE FROM {table}; INSERT INTO {table} VALUES (1, 7), (3, 3)")
+    sites.at("node2", "INSERT INTO u VALUES (2, 7)")
+    sites.heal()
+    sites.await_value("node1", "SELECT id FROM u WHERE v = 7", 2)
+    sites.at("node3", join % sites.address("node3"))
+    sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True)
+    sites.at("node2", "DELETE FROM u WHERE id = 2")
+    for table in "ut":
+        for node in sites.names():
+            sites.await_value(node, f"SELECT array_agg(v ORDER BY id) FROM {table}", [7, 3], timeout=20)
+
+
 def a_link_that_comes_back_is_shown_without_a_change(test):
     sites = test.cluster(Sites).group()
     state = "SELECT state || CASE WHEN last_error IS NULL THEN '' ELSE ', and why' END FROM system.replication_peers"
@@ -217,4 +240,5 @@ def a_link_that_comes_back_is_shown_without_a_change(test):
 
 
 main(a_link_that_comes_back_is_shown_without_a_change, a_join_that_fails_leaves_no_trace,
-     nobody_writes_before_the_others_listen, a_site_joins_while_everybody_writes)
+     nobody_writes_before_the_others_listen, a_site_joins_while_everybody_writes,
+     a_row_that_one_transaction_deleted_and_inserted_is_copied)
