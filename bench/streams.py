@@ -1,4 +1,5 @@
 """What replication costs, how fast it is and how far behind: one site writes, the others apply."""
+import random
 import time
 from collections import namedtuple
 
@@ -41,8 +42,8 @@ def _written(pair, load):
 def backlogs(pairs, rounds, load):
     """{title: Costs}. All are written before the first is applied: a virtual machine's speed changes within seconds."""
     seen = {pair.title: [] for pair in pairs}
-    for number in range(rounds):
-        written = {pair.title: _written(pair, load) for pair in (pairs if number % 2 else pairs[::-1])}
+    for _ in range(rounds):
+        written = {pair.title: _written(pair, load) for pair in random.sample(pairs, len(pairs))}
         for title, apply in written.items():
             seen[title].append(apply())
     return seen
