@@ -1,5 +1,7 @@
 #include "bgworkers/replication/server/execution.h"
 
+#include <utility>
+
 extern "C" {
 #include "access/htup_details.h"
 #include "access/table.h"
@@ -11,6 +13,9 @@ extern "C" {
 #include "executor/nodeModifyTable.h"
 #include "nodes/makefuncs.h"
 #include "nodes/readfuncs.h"
+#include "storage/proc.h"
+#include "storage/sinval.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -52,9 +57,7 @@ TypeInput* RememberedInput(Oid type) {
   return input.type == type ? &input : nullptr;
 }
 
-}  // namespace
-
-Execution BeginExecution(Relation relation) {
+Execution MakeExecution(Relation relation, TupleDesc columns) {
   Execution run = {};
   run.state = CreateExecutorState();
   auto* entry = makeNode(RangeTblEntry);
@@ -71,17 +74,89 @@ Execution BeginExecution(Relation relation) {
   // Where triggers look for it; else each opens the table once more, and nobody closes it.
   run.state->es_opened_result_relations =
       lappend(run.state->es_opened_result_relations, run.target);
+  run.remote = ExecInitExtraTupleSlot(run.state, columns, &TTSOpsVirtual);
+  run.local = ExecInitExtraTupleSlot(run.state, columns, table_slot_callbacks(relation));
+  return run;
+}
+
+// Where no trigger fires, an execution holds nothing but memory between two rows, and serves the
+// table's next one too, with its constraints and generated columns compiled.
+struct Spare {
+  Execution run;
+  MemoryContext memory;
+  Relation relation;       // null: `run` serves no more
+  uint64_t invalidations;  // of the catalogue, when it was made
+  int rows;
+  LocalTransactionId taken_by;  // stays behind after an error
+};
+Spare g_spares[31];
+// Expressions of indexes are compiled for each row, into its memory.
+constexpr int kRowsOfASpare = 256;
+
+void ForgetSpares(Datum, Oid) {
+  for (Spare& spare : g_spares) {
+    spare.relation = nullptr;
+  }
+}
+
+Spare& SpareOf(Relation relation) {
+  return g_spares[RelationGetRelid(relation) % lengthof(g_spares)];
+}
+
+void Renew(Spare& spare, Relation relation) {
+  static bool listening = false;
+  if (!std::exchange(listening, true)) {
+    CacheRegisterRelcacheCallback(ForgetSpares, 0);
+  }
+  if (spare.memory == nullptr) {
+    spare.memory = AllocSetContextCreate(TopMemoryContext, "pgquorum table", ALLOCSET_SMALL_SIZES);
+  }
+  spare = {{}, spare.memory, relation, SharedInvalidMessageCounter, 0, MyProc->lxid};
+  MemoryContextReset(spare.memory);
+  MemoryContext before = MemoryContextSwitchTo(spare.memory);
+  // A copy: slots pin the table's own for the transaction only.
+  spare.run = MakeExecution(relation, CreateTupleDescCopyConstr(RelationGetDescr(relation)));
+  MemoryContextSwitchTo(before);
+}
+
+Execution Begin(const Execution& run) {
   run.state->es_output_cid = GetCurrentCommandId(true);
   AfterTriggerBeginQuery();
-  run.remote = ExecInitExtraTupleSlot(run.state, RelationGetDescr(relation), &TTSOpsVirtual);
-  run.local = table_slot_create(relation, &run.state->es_tupleTable);
   return run;
+}
+
+}  // namespace
+
+Execution BeginExecution(Relation relation) {
+  Spare& spare = SpareOf(relation);
+  if (spare.taken_by == MyProc->lxid || !NoneFires(relation->trigdesc) ||
+      relation->rd_rel->relkind != RELKIND_RELATION) {
+    return Begin(MakeExecution(relation, RelationGetDescr(relation)));
+  }
+  if (spare.relation != relation || spare.taken_by != InvalidLocalTransactionId ||
+      spare.invalidations != SharedInvalidMessageCounter || ++spare.rows == kRowsOfASpare) {
+    Renew(spare, relation);
+  }
+  spare.taken_by = MyProc->lxid;
+  return Begin(spare.run);
 }
 
 void EndExecution(Execution& run) {
   AfterTriggerEndQuery(run.state);
-  ExecResetTupleTable(run.state->es_tupleTable, false);
-  FreeExecutorState(run.state);
+  Spare& spare = SpareOf(run.target->ri_RelationDesc);
+  if (spare.run.state != run.state) {
+    ExecResetTupleTable(run.state->es_tupleTable, false);
+    FreeExecutorState(run.state);
+    return;
+  }
+  ExecClearTuple(run.remote);
+  ExecClearTuple(run.local);
+  if (run.state->es_per_tuple_exprcontext != nullptr) {
+    ReScanExprContext(run.state->es_per_tuple_exprcontext);
+  }
+  run.target->ri_NumIndices = 0;  // they were opened in the row's memory
+  run.target->ri_IndexRelationDescs = nullptr;
+  spare.taken_by = InvalidLocalTransactionId;
 }
 
 AttrNumber LocalColumn(const RelationRecord& remote, std::size_t i, Relation relation) {
