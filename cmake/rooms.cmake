@@ -126,6 +126,8 @@ function(pgquorum_pg_common target)
   pgquorum_common(${target})
   target_include_directories(${target} SYSTEM PRIVATE ${PG_INCLUDE_SERVER} ${PG_INCLUDE})
   target_compile_definitions(${target} PRIVATE _GNU_SOURCE)
+  # Symbols are bound when a module is loaded (-z now), so a call of the server needs no stub.
+  target_compile_options(${target} PRIVATE -fno-plt)
   # Defined by extension/, which comes after some of the modules; the order of generation is all the same.
   add_dependencies(${target} pgquorum_generated)
 endfunction()

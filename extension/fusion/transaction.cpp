@@ -305,12 +305,10 @@ void BeforePrepare() {
 
 void BeforeCommit() {
   FullTransactionId external = GetTopFullTransactionIdIfAny();
-  if (FullTransactionIdIsValid(external)) {
-    NoteReplacedIndexes();
-  }
   if (!FullTransactionIdIsValid(external) || Attached() == nullptr) {
     return;
   }
+  NoteReplacedIndexes();
   Engine& engine = *Attached();
   if (!HasChanges()) {
     if (engine.mine.snapshots) {
