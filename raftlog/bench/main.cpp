@@ -33,8 +33,8 @@ constexpr unsigned kPatienceSeconds = 60;  // for one measurement
 struct Arguments {
   std::string directory = "/tmp";
   int rounds = 5;
-  double seconds = 3;           // of each thing in a round
-  double budget_seconds = 780;  // rounds that do not count are repeated as long as this lasts
+  double seconds = 3;            // of each thing in a round
+  double budget_seconds = 1200;  // rounds that do not count are repeated as long as this lasts
   std::size_t payload = 256;
   bool gather = true;
   bool direct = true;
@@ -104,9 +104,18 @@ std::optional<Value> InChild(const std::function<Value()>& measure) {
   return whole ? std::optional(value) : std::nullopt;
 }
 
-enum class What { kFloor, kLibrary, kLibraryTls, kProduct, kProductTls, kEtcd };
-constexpr What kAll[] = {What::kFloor,   What::kLibrary,    What::kLibraryTls,
-                         What::kProduct, What::kProductTls, What::kEtcd};
+enum class What {
+  kFloor,
+  kLibrary,
+  kLibraryTls,
+  kProduct,
+  kProductTls,
+  kEtcd,
+  kLongFloor,
+  kLongLibrary
+};
+constexpr What kAll[] = {What::kFloor,      What::kLibrary, What::kLibraryTls, What::kProduct,
+                         What::kProductTls, What::kEtcd,    What::kLongFloor,  What::kLongLibrary};
 constexpr What kBrackets[] = {What::kFloor, What::kLibrary, What::kLibraryTls, What::kLibrary,
                               What::kFloor, What::kLibrary, What::kLibraryTls, What::kLibrary,
                               What::kFloor, What::kLibrary, What::kLibraryTls, What::kLibrary,
@@ -127,8 +136,16 @@ const char* NameOf(What what) {
       return "product's transport, TLS 1.3";
     case What::kEtcd:
       return "etcd";
+    case What::kLongFloor:
+      return "floor, sustained";
+    case What::kLongLibrary:
+      return "library, sustained";
   }
   return "";
+}
+
+What FloorOf(What what) {
+  return what >= What::kLongFloor ? What::kLongFloor : What::kFloor;
 }
 
 using Round = std::map<std::pair<What, int>, Measured>;
@@ -186,6 +203,7 @@ class Bench {
     for (int clients : kClients) {
       whole = MeasureInBrackets(clients, round) && whole;
     }
+    whole = MeasureSustained(round) && whole;
     whole = MeasurePrograms(round) && whole;
     if (!whole) {
       std::printf("round %d: a measurement failed (does not count)\n", number);
@@ -233,6 +251,24 @@ class Bench {
     for (auto& [what, all] : seen) {
       round[{what, clients}] = Median(std::move(all));
     }
+    return true;
+  }
+
+  // A bracket ends before the log has changed segments, made new ones and taken snapshots.
+  bool MeasureSustained(Round& round) const {
+    const int clients = kClients.back();
+    auto floor = [&] { return MeasureFloor(directory_, clients, a_.seconds, a_.payload); };
+    auto before = InChild<Measured>(floor);
+    auto library = InChild<Measured>([&] {
+      return MeasureLibrary(directory_, clients, 3 * a_.seconds, a_.payload,
+                            {false, a_.gather, a_.direct});
+    });
+    auto after = InChild<Measured>(floor);
+    if (!before || !library || !after) {
+      return false;
+    }
+    round[{What::kLongFloor, clients}] = Median({*before, *after});
+    round[{What::kLongLibrary, clients}] = *library;
     return true;
   }
 
@@ -313,7 +349,7 @@ class Bench {
           }
           continue;
         }
-        Measured ratio = *RatioOf(rounds, what, What::kFloor, clients);
+        Measured ratio = *RatioOf(rounds, what, FloorOf(what), clients);
         std::printf("| %s | %d | %.0f | %.0f | %.0f | %.2f | %.2f | %.2f |", NameOf(what), clients,
                     m->rate, m->p50_us, m->p99_us, ratio.rate, ratio.p50_us, ratio.p99_us);
         if (what == What::kEtcd) {
