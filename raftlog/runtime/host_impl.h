@@ -179,6 +179,7 @@ class Host::Impl {
   std::deque<Reading> readings_;  // waiting for the state machine
   bool snapshot_busy_ = false;
   bool making_spares_ = false;
+  Index appended_at_tick_;
   Leadership leadership_;
   Histogram commit_us_;
   Histogram read_us_;

@@ -128,19 +128,22 @@ void Host::Impl::Restore(const SnapshotMeta& meta) {
 }
 
 // Segments that a snapshot has freed come back as spares: new ones are made only when most are
-// gone, then until none is missing. A megabyte at a time: every fourth tick (25 MB/s with ticks of
-// 10 ms) beside commits that have a segment to go to, every tick when the next segment would else
-// be filled while they wait.
+// gone, then until none is missing. A commit waits behind one step, so steps are small while
+// entries come, unless the next segment would else be filled while they wait. At rest, a large one
+// every fourth tick (25 MB/s with ticks of 10 ms) leaves the disk to others.
 void Host::Impl::PrepareSpares() {
   uint32_t missing = log_->missing_spares();
   uint32_t wanted = options_.log.spare_segments;
   making_spares_ = missing > 0 && (making_spares_ || 2 * missing > wanted);
-  uint64_t every = missing == wanted ? 1 : 4;
+  const bool urgent = missing == wanted;
+  const bool busy = std::exchange(appended_at_tick_, appended_) != appended_;
+  const uint64_t every = urgent || busy ? 1 : 4;
+  const uint64_t bytes = SegmentPool::kFillStepBytes / (busy && !urgent ? 8 : 1);
   if (!making_spares_ || ticks_ % every != 0 || files_.queued() != 0) {
     return;
   }
-  files_.Submit([this] {
-    Status made = log_->PrepareSpare();
+  files_.Submit([this, bytes] {
+    Status made = log_->PrepareSpare(bytes);
     if (!made.ok() && made.sqlstate() != kErrDiskFull) {
       Post([this, made] { Fail(made); });
     }

@@ -85,7 +85,9 @@ class LogStore : public LogReader {
   // The core has got back what was lost (Core::refilling() turned false).
   void RefillDone() { refill_ = {}; }
   // One step towards a spare segment (SegmentPool::Replenish), while missing_spares() is not 0.
-  Status PrepareSpare() { return pool_->Replenish(); }
+  Status PrepareSpare(uint64_t bytes = SegmentPool::kFillStepBytes) {
+    return pool_->Replenish(bytes);
+  }
   uint32_t missing_spares() const { return pool_->missing(); }
 
   Result<std::vector<Entry>> Read(Index first, Index last, uint64_t max_bytes) override;

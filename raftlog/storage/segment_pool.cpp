@@ -91,7 +91,8 @@ Result<std::unique_ptr<File>> SegmentPool::Take(const std::string& name, uint64_
   return fs_.Open(path, OpenMode::kReadWrite);
 }
 
-Status SegmentPool::Replenish() {
+Status SegmentPool::Replenish(uint64_t bytes) {
+  PGQUORUM_CHECK(bytes <= kFillStepBytes && bytes % kDirectBytes == 0);
   if (!filling_) {
     if (missing() == 0) {
       return Status::Ok();
@@ -109,17 +110,17 @@ Status SegmentPool::Replenish() {
     filling_ = std::move(file).value();
     filled_ = 0;
   }
-  Status status = FillStep();
+  Status status = FillStep(bytes);
   if (!status.ok()) {
     filling_.reset();  // the next attempt begins with an empty file
   }
   return status;
 }
 
-Status SegmentPool::FillStep() {
+Status SegmentPool::FillStep(uint64_t bytes) {
   // Never written, so it takes no memory.
   alignas(kDirectBytes) static char untouched[kFillStepBytes];
-  const std::string_view zeros(untouched, std::min(kFillStepBytes, segment_bytes_ - filled_));
+  const std::string_view zeros(untouched, std::min(bytes, segment_bytes_ - filled_));
   Status status = filling_->WriteDurably(filled_, zeros);
   filled_ += zeros.size();
   if (!status.ok() || filled_ < segment_bytes_) {

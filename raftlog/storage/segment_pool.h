@@ -25,10 +25,10 @@ class SegmentPool {
   // A file named `name`, durably there, of at least `bytes` bytes: a spare where one fits, else a
   // new one (zero-filled on the spot). Its content is zeroes or an earlier segment's records.
   Result<std::unique_ptr<File>> Take(const std::string& name, uint64_t bytes);
-  // A step (kFillStepBytes, synced) towards the next spare, if any is missing: whoever calls sets
-  // the pace, so that commits need not wait behind the filling of a whole file. From any thread,
-  // one at a time.
-  Status Replenish();
+  // A step of `bytes` (whole blocks, up to kFillStepBytes; synced) towards the next spare, if any
+  // is missing: whoever calls sets the pace, so that commits need not wait behind the filling of a
+  // whole file. From any thread, one at a time.
+  Status Replenish(uint64_t bytes);
   static constexpr uint64_t kFillStepBytes = uint64_t{1} << 20;
   uint32_t missing() const;  // spares to be made
   // The segment's file becomes a spare, or is removed when there are enough or it has not the
@@ -49,7 +49,7 @@ class SegmentPool {
 
   std::string NewSpareName();
   bool HasRoom() const { return spares_.size() < 2 * keep_; }
-  Status FillStep();
+  Status FillStep(uint64_t bytes);
 
   FileSystem& fs_;
   std::string directory_;
