@@ -16,7 +16,7 @@ CREATE TABLE pgquorum_internal.departed_site (
 COMMENT ON COLUMN pgquorum_internal.departed_site.until_lsn IS 'position of that site up to which its changes are still to be applied here';
 COMMENT ON COLUMN pgquorum_internal.departed_site.keeper_site_id IS 'the site that had received most of them';
 COMMENT ON COLUMN pgquorum_internal.departed_site.followed IS 'the server that was its primary when this site last heard of it (site_primary.id)';
-COMMENT ON COLUMN pgquorum_internal.departed_site.parted IS 'other sites followed another one: when all have applied what they have, they exchange their rows';
+COMMENT ON COLUMN pgquorum_internal.departed_site.parted IS 'other sites followed another one, or a site was copying rows: when all have applied what they have, they exchange their rows';
 COMMENT ON COLUMN pgquorum_internal.departed_site.awaited_site_ids IS
   'sites that may still lack some: what was received of that site is kept for them';
 

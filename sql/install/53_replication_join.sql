@@ -20,6 +20,10 @@ BEGIN
     RAISE EXCEPTION 'site % is still joining itself', (SELECT site_id FROM pgquorum_internal.replication_group)
       USING ERRCODE = '55000', HINT = 'Join through another site, or wait.';
   END IF;
+  IF EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE awaited_site_ids <> '{}') THEN
+    RAISE EXCEPTION 'the last changes of a lost site are not at all others yet' USING ERRCODE = '55000',
+      DETAIL = 'A joining site would not be given them.', HINT = 'Wait until system.replication_lost_sites is empty.';
+  END IF;
   IF EXISTS (SELECT FROM pgquorum_internal.dead_letter WHERE pgquorum_internal.waits_for_others(sqlstate)) THEN
     RAISE EXCEPTION 'site % has rows aside that wait for others', (SELECT site_id FROM pgquorum_internal.replication_group)
       USING ERRCODE = '55000', DETAIL = 'A joining site would not be given them.',

@@ -17,9 +17,11 @@ CREATE FUNCTION pgquorum_internal.site_is_lost(group_name text, asker integer, i
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 DECLARE
   last uuid := (SELECT (primaries -> -1 ->> 'id')::uuid FROM pgquorum_internal.replication_site WHERE site_id = id);
+  copying boolean := EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending);
 BEGIN
   PERFORM pgquorum_internal.site_has_left(group_name, asker, id);
-  UPDATE pgquorum_internal.departed_site SET awaited_site_ids = pgquorum_internal.all_sites(), followed = coalesce(last, followed)
+  UPDATE pgquorum_internal.departed_site SET awaited_site_ids = pgquorum_internal.all_sites(), followed = coalesce(last, followed),
+    parted = parted OR copying
   WHERE site_id = id;
   RETURN 'noted';
 END
@@ -33,7 +35,8 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
   SELECT 'planned';
 $$;
 
--- Sites that followed different servers of it have changes of both, under the same positions. Each applies its own.
+-- Sites that followed different servers of it have changes of both, under the same positions; one that was copying rows lacks
+-- what lies before its positions. Each applies its own.
 CREATE FUNCTION pgquorum_internal.complete_apart(lost integer) RETURNS text
 LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
   UPDATE pgquorum_internal.departed_site SET until_lsn = pgquorum_internal.received_of(lost, true), keeper_site_id = NULL, parted = true
@@ -48,6 +51,10 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
   WHERE site_id = lost;
   UPDATE pgquorum_internal.replication_site SET copy_pending = true
   WHERE EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE site_id = lost AND parted AND awaited_site_ids = '{}');
+  -- A copy that is under way has begun too early.
+  SELECT pg_terminate_backend(a.pid) FROM pgquorum_internal.replication_activity a JOIN pg_stat_activity p USING (pid)
+  WHERE p.backend_type = 'pgquorum replication' AND a.pid <> pg_backend_pid()
+    AND EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE site_id = lost AND parted AND awaited_site_ids = '{}');
   UPDATE pgquorum_internal.departed_site SET parted = false WHERE site_id = lost AND awaited_site_ids = '{}';
   SELECT 'noted';
 $$;
@@ -59,8 +66,9 @@ DECLARE
   received pg_lsn[] := pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.received_of(%s, true)::text', lost))::pg_lsn[];
   most pg_lsn := (SELECT max(r) FROM unnest(received) r);
   followed text[] := pgquorum_internal.ask_all_sites(format('SELECT followed::text FROM pgquorum_internal.departed_site WHERE site_id = %s', lost));
+  parted boolean[] := pgquorum_internal.ask_all_sites(format('SELECT parted::text FROM pgquorum_internal.departed_site WHERE site_id = %s', lost));
 BEGIN
-  IF (SELECT count(DISTINCT f) > 1 FROM unnest(followed) f) THEN
+  IF true = ANY (parted) OR (SELECT count(DISTINCT f) > 1 FROM unnest(followed) f) THEN
     PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.complete_apart(%s)', lost));
     PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.has_completed(%s, %s)', lost, sites[i]))
     FROM generate_subscripts(received, 1) i WHERE received[i] = '0/0';

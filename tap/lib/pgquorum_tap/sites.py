@@ -36,6 +36,7 @@ class Door:
     first message with a given text back, and whatever comes after it on that connection."""
 
     def __init__(self, port, target):
+        self.port = port
         self._target = target
         self._open = True
         self._lock = threading.Lock()
@@ -240,8 +241,7 @@ class Sites(StockCluster):
 
     def address(self, node):
         """Where other sites find it: its door."""
-        port = self.nodes[node].port + self.size
-        return f"host=127.0.0.1 port={port} user=postgres dbname=postgres"
+        return f"host=127.0.0.1 port={self.doors[node].port} user=postgres dbname=postgres"
 
     def group(self, doors=True):
         """All of them in one group, connected to each other; without doors a joining site says only whom it joins."""

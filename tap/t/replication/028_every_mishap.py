@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Clients at all sites go on writing with every kind of statement while processes are killed and a site fails over. In the end
-the sites agree, have every acknowledged transaction, and have counted each once. PGQUORUM_SEED picks another order."""
+"""Clients at all sites go on writing with every kind of statement while processes are killed, a site fails over, and one is
+lost and comes back as a new one. In the end the sites agree, have every acknowledged transaction that was not lost with its site,
+and have counted each once. PGQUORUM_SEED picks another order."""
 import concurrent.futures
 import contextlib
 import itertools
@@ -11,7 +12,10 @@ import psycopg2
 from pgquorum_tap import main, medley, wait_for
 from pgquorum_tap.failing_over import FailingOver
 from pgquorum_tap.medley import SEED
+from pgquorum_tap.sites import GROUP
+from psycopg2.errors import ObjectNotInPrerequisiteState
 
+MISHAPS = ("worker", "postmaster", "decoder", "failover", "failover", "loss", "vacuum")
 PACE_S = 0.01  # of a client: who applies keeps up
 
 
@@ -19,6 +23,7 @@ class Clients:
     def __init__(self, sites):
         self._sites, self._numbers, self._done = sites, itertools.count(), threading.Event()
         self.acknowledged = {node: [] for node in sites.names()}
+        self.kept_away = {}  # node: set once its client has noticed
 
     @contextlib.contextmanager
     def writing(self, dice):
@@ -41,6 +46,10 @@ class Clients:
         while not self._done.wait(PACE_S):
             number, statements = next(self._numbers), medley.statements(dice)
             try:
+                if node in self.kept_away:
+                    self.kept_away[node].set()
+                    connection = connection and connection.close()
+                    continue
                 connection = connection or self._sites.connect(node)
                 connection.cursor().execute(f"BEGIN; {statements}; INSERT INTO ledger VALUES ({number});"
                                             f" UPDATE total SET n = n + 1 WHERE id = {number % 20}; COMMIT")
@@ -51,14 +60,36 @@ class Clients:
                 connection = connection and connection.close()
 
 
+def replace_node3(sites, clients, dice):
+    clients.kept_away["node3"] = threading.Event()
+    assert clients.kept_away["node3"].wait(30)
+    clients.acknowledged["node3"] = []
+    number = sites.value("SELECT site_id FROM pgquorum_internal.replication_group", node="node3")
+    sites.stop("node3")
+    sites.heal()
+    sites.at("node1", f"SELECT system.remove_replication_site('{GROUP}', {number})")
+    sites.start("node3")
+    sites.at("node3", f"SELECT system.leave_replication_group('{GROUP}', force => true)")
+    sites.at("node3", f"TRUNCATE ledger, total, {', '.join(medley.TABLES)}")
+    places = GROUP, sites.address(dice.choice(("node1", "node2"))), sites.address("node3")
+    wait_for(lambda: sites.at("node3", "SELECT system.join_replication_group(%s, %s, %s)", places), "it may join",
+             errors=ObjectNotInPrerequisiteState)
+    sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True)
+    del clients.kept_away["node3"]
+
+
 def happen(mishap, sites, clients, dice):
     if mishap == "failover":
         sites.add_standby()
-    # Some have heard more of that site than others.
+    # What that site writes meanwhile is nowhere else.
     sites.doors[dice.choice(sites.names())].shut()
     clients.await_more()
     if mishap == "failover":
         sites.fail_over()
+    elif mishap == "loss":
+        replace_node3(sites, clients, dice)
+    elif mishap == "vacuum":  # entries move away from where they were seen
+        sites.at(dice.choice(sites.names()), "VACUUM FULL pgquorum_internal.row_state, pgquorum_internal.tombstone")
     else:
         sites.interrupt(dice.choice(sites.names()), mishap, dice.choice(sites.names()))
     sites.heal()
@@ -73,9 +104,10 @@ def nothing_is_lost_or_doubled(test):
     sites.at("node1", "INSERT INTO total SELECT generate_series(0, 19)")
     sites.settle()
     dice, clients = random.Random(SEED), Clients(sites)
-    for _ in range(2):
+    mishaps = dice.sample(MISHAPS, len(MISHAPS))
+    for some in (mishaps[:4], mishaps[4:]):
         with clients.writing(dice):
-            for mishap in dice.sample(["worker", "postmaster", "decoder", "failover"], 4):
+            for mishap in some:
                 test.note(f"seed {SEED}: {mishap}")
                 happen(mishap, sites, clients, dice)
         wait_for(lambda: all(map(sites.streaming, sites.names())), "all sites stream")

@@ -1,0 +1,85 @@
+#!/usr/bin/python3
+"""A site is lost while others copy its rows. No position says what each has of them; in the end all have what any had."""
+import contextlib
+
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.failing_over import FailingOver
+from pgquorum_tap.sites import GROUP
+from psycopg2.errors import ObjectNotInPrerequisiteState
+
+TABLES = ("one", "two")  # in the order in which they are copied
+
+
+def make_tables(sites):
+    for table in TABLES:
+        sites.replicate(f"CREATE TABLE {table} (id int PRIMARY KEY)", table)
+
+
+def write_at_node2(sites):
+    for table in TABLES:
+        sites.at("node2", f"INSERT INTO {table} VALUES (1)")
+
+
+def locked(sites, node, table):
+    connection = sites.connect(node)
+    connection.cursor().execute(f"BEGIN; LOCK TABLE {table} IN SHARE MODE")
+    return contextlib.closing(connection)
+
+
+def lose_node2(sites):
+    sites.doors["node2"].shut()
+    sites.at("node1", f"SELECT system.remove_replication_site('{GROUP}', 2)")
+
+
+def after_its_failover(test):
+    sites = test.cluster(FailingOver, nodes=3).group()
+    make_tables(sites)
+    sites.add_standby()
+    sites.doors["node2"].shut()
+    write_at_node2(sites)
+    sites.fail_over()
+    with locked(sites, "node1", "two"), locked(sites, "node3", "one"):
+        sites.heal()
+        for node in ("node1", "node3"):
+            sites.await_value(node, "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation::regclass::text ~ 'one|two'", 1)
+        lose_node2(sites)
+    assert sites.contents("node1", "one") == [("(1)",)]
+    sites.await_value("node3", "SELECT count(*) FROM one", 1, timeout=30)
+    assert sites.at("node1", f"SELECT * FROM system.verify_convergence('{GROUP}')") == []
+
+
+def while_a_site_joins_through_it(test):
+    sites = test.cluster(FailingOver, nodes=3)
+    join = f"SELECT system.join_replication_group('{GROUP}', %s, %s)"
+    sites.at("node1", f"SELECT system.create_replication_group('{GROUP}')")
+    sites.at("node2", join, (sites.address("node1"), sites.address("node2")))
+    make_tables(sites)
+    write_at_node2(sites)
+    sites.await_value("node1", "SELECT count(*) FROM two", 1)
+    sites.doors["node2"].hold("FROM public.two t")
+    sites.at("node3", join, (sites.address("node2"), sites.address("node3")))
+    assert sites.doors["node2"].holds.wait(30), "node3 has one table, and asks for the other"
+    lose_node2(sites)
+    sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True, timeout=30)
+    assert sites.contents("node3", "two") == [("(1)",)]
+    assert sites.at("node1", f"SELECT * FROM system.verify_convergence('{GROUP}')") == []
+
+
+def nobody_joins_before_all_have_its_changes(test):
+    sites = test.cluster(FailingOver, nodes=3).group()
+    make_tables(sites)
+    join = f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node3')}', '{sites.address('node2')}')"
+    with locked(sites, "node3", "one"):
+        write_at_node2(sites)
+        sites.await_value("node1", "SELECT count(*) FROM two", 1)
+        lose_node2(sites)
+        sites.at("node2", f"SELECT system.leave_replication_group('{GROUP}', force => true)")
+        sites.at("node2", "TRUNCATE one, two")
+        sites.heal()
+        wait_for(lambda: sites.refused("node2", join, "55000", "lost site") is None, "its former group is gone", 20,
+                 AssertionError)
+    wait_for(lambda: sites.at("node2", join), "it may join", errors=ObjectNotInPrerequisiteState)
+    sites.await_value("node2", "SELECT count(*) FROM two", 1)
+
+
+main(after_its_failover, while_a_site_joins_through_it, nobody_joins_before_all_have_its_changes)
