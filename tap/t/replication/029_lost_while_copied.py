@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """A site is lost while others copy its rows. No position says what each has of them; in the end all have what any had."""
+import concurrent.futures
 import contextlib
 
 from pgquorum_tap import main, wait_for
@@ -48,16 +49,39 @@ def after_its_failover(test):
     assert sites.at("node1", f"SELECT * FROM system.verify_convergence('{GROUP}')") == []
 
 
-def while_a_site_joins_through_it(test):
+def join(sites, node, through):
+    return sites.at(node, "SELECT system.join_replication_group(%s, %s, %s)",
+                    (GROUP, sites.address(through), sites.address(node)))
+
+
+def all_but_node3(test):
     sites = test.cluster(FailingOver, nodes=3)
-    join = f"SELECT system.join_replication_group('{GROUP}', %s, %s)"
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}')")
-    sites.at("node2", join, (sites.address("node1"), sites.address("node2")))
+    join(sites, "node2", "node1")
     make_tables(sites)
+    return sites
+
+
+def a_site_that_joins_later_is_not_in_a_commits_quorum(test):
+    """It acknowledges positions behind the commit, which would be lost with the site that made it."""
+    sites = all_but_node3(test)
+    commit = "SET pgquorum.write_quorum = 2; SET pgquorum.write_quorum_timeout = '2min'; INSERT INTO one VALUES (1)"
+    with concurrent.futures.ThreadPoolExecutor() as pool, locked(sites, "node1", "one"):
+        said = pool.submit(sites.notices, "node2", commit)
+        sites.await_value("node2", "SELECT count(*) FROM one", 1)
+        join(sites, "node3", "node1")
+        sites.await_value("node2", "SELECT count(acknowledged_lsn) FROM system.replication_peers WHERE site_id = 3", 1)
+        assert sites.contents("node3", "one") == []
+        sites.at("node2", "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query = %s", (commit,))
+        assert "1 of 2 sites have applied it" in said.result(), said.result()
+
+
+def while_a_site_joins_through_it(test):
+    sites = all_but_node3(test)
     write_at_node2(sites)
     sites.await_value("node1", "SELECT count(*) FROM two", 1)
     sites.doors["node2"].hold("FROM public.two t")
-    sites.at("node3", join, (sites.address("node2"), sites.address("node3")))
+    join(sites, "node3", "node2")
     assert sites.doors["node2"].holds.wait(30), "node3 has one table, and asks for the other"
     lose_node2(sites)
     sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True, timeout=30)
@@ -68,7 +92,7 @@ def while_a_site_joins_through_it(test):
 def nobody_joins_before_all_have_its_changes(test):
     sites = test.cluster(FailingOver, nodes=3).group()
     make_tables(sites)
-    join = f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node3')}', '{sites.address('node2')}')"
+    again = f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node3')}', '{sites.address('node2')}')"
     with locked(sites, "node3", "one"):
         write_at_node2(sites)
         sites.await_value("node1", "SELECT count(*) FROM two", 1)
@@ -76,10 +100,11 @@ def nobody_joins_before_all_have_its_changes(test):
         sites.at("node2", f"SELECT system.leave_replication_group('{GROUP}', force => true)")
         sites.at("node2", "TRUNCATE one, two")
         sites.heal()
-        wait_for(lambda: sites.refused("node2", join, "55000", "lost site") is None, "its former group is gone", 20,
+        wait_for(lambda: sites.refused("node2", again, "55000", "lost site") is None, "its former group is gone", 20,
                  AssertionError)
-    wait_for(lambda: sites.at("node2", join), "it may join", errors=ObjectNotInPrerequisiteState)
+    wait_for(lambda: sites.at("node2", again), "it may join", errors=ObjectNotInPrerequisiteState)
     sites.await_value("node2", "SELECT count(*) FROM two", 1)
 
 
-main(after_its_failover, while_a_site_joins_through_it, nobody_joins_before_all_have_its_changes)
+main(after_its_failover, while_a_site_joins_through_it, nobody_joins_before_all_have_its_changes,
+     a_site_that_joins_later_is_not_in_a_commits_quorum)
