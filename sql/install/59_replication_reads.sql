@@ -56,12 +56,20 @@ BEGIN
 END
 $$;
 
--- A worker's position is written a moment before what it has committed can be seen.
+-- A worker's position is written a moment before what it has committed can be seen; at a site that joins, long before the
+-- rows that lie before it are copied.
 CREATE FUNCTION pgquorum_internal.await_visible_commits(until timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 DECLARE
   under_way text[];
 BEGIN
+  WHILE EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending)
+        AND EXISTS (SELECT FROM pg_trigger WHERE tgname = 'zz_pgquorum_joining') LOOP
+    IF clock_timestamp() > until THEN
+      RAISE EXCEPTION 'this site is still copying the rows of the group' USING ERRCODE = '55000', HINT = 'Read at another site.';
+    END IF;
+    PERFORM pg_sleep(0.01);
+  END LOOP;
   PERFORM pg_stat_clear_snapshot();
   under_way := ARRAY(SELECT pid || ' ' || backend_xid FROM pg_stat_activity
                      WHERE backend_type ~ '^pgquorum replication' AND datname = current_database() AND backend_xid IS NOT NULL);

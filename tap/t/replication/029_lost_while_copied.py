@@ -72,6 +72,9 @@ def a_site_that_joins_later_is_not_in_a_commits_quorum(test):
         join(sites, "node3", "node1")
         sites.await_value("node2", "SELECT count(acknowledged_lsn) FROM system.replication_peers WHERE site_id = 3", 1)
         assert sites.contents("node3", "one") == []
+        # Nor does a read there take these positions for the rows.
+        token = sites.value("SELECT '2:' || pgquorum_internal.wal_barrier()", node="node2")
+        sites.refused("node3", f"SELECT system.await_token('{token}', '1 second')", "55000")
         sites.at("node2", "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query = %s", (commit,))
         assert "1 of 2 sites have applied it" in said.result(), said.result()
 
