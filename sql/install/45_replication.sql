@@ -29,12 +29,14 @@ CREATE TABLE pgquorum_internal.replication_site (
   copy_pending boolean NOT NULL DEFAULT false,
   copied_lsn pg_lsn,
   primaries jsonb,
+  own_primary integer,
   joined_at timestamptz NOT NULL DEFAULT now()
 );
 COMMENT ON COLUMN pgquorum_internal.replication_site.has_slot IS 'this site has made its replication slot there';
-COMMENT ON COLUMN pgquorum_internal.replication_site.copy_pending IS 'this site lacks rows that were there before: it has joined through that one, or that one has failed over';
+COMMENT ON COLUMN pgquorum_internal.replication_site.copy_pending IS 'this site lacks rows that were there before: it has joined through that one, or one of the two has failed over';
 COMMENT ON COLUMN pgquorum_internal.replication_site.copied_lsn IS 'position of that site up to which its rows have been copied';
 COMMENT ON COLUMN pgquorum_internal.replication_site.primaries IS 'the servers that have been its primary, as far as this site has followed them';
+COMMENT ON COLUMN pgquorum_internal.replication_site.own_primary IS 'the primary of this site that has acknowledged to it last (site_primary.number); NULL: the first';
 CREATE TABLE pgquorum_internal.replicated_table (
   relation oid PRIMARY KEY,
   conflict_strategy text,

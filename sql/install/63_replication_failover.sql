@@ -90,6 +90,28 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION pgquorum_internal.peer_relies_on(site_id integer) RETURNS pg_lsn
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_peer_relies_on';
+COMMENT ON FUNCTION pgquorum_internal.peer_relies_on(integer) IS
+  'how much of its own log another site needs to have what it has acknowledged; NULL: not known since this server''s start';
+
+-- What an earlier primary of this site has acknowledged does not come again. Where this one may lack it, it takes the rows.
+CREATE FUNCTION pgquorum_internal.inherit_acknowledgements(id integer, relied_on pg_lsn) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+DECLARE
+  last integer := (SELECT own_primary FROM pgquorum_internal.replication_site WHERE site_id = id);
+  own integer;
+  parted pg_lsn;
+BEGIN
+  SELECT max(number), min(since_lsn) INTO own, parted FROM pgquorum_internal.site_primary
+  WHERE number > coalesce(last, (SELECT min(number) FROM pgquorum_internal.site_primary));
+  IF own IS NOT NULL THEN
+    UPDATE pgquorum_internal.replication_site SET own_primary = own, copy_pending = copy_pending OR relied_on <= parted IS NOT TRUE
+    WHERE site_id = id;
+  END IF;
+END
+$$;
+
 -- Behind all that the transaction sees, once a failover cannot take it away any more.
 CREATE FUNCTION pgquorum_internal.snapshot_end() RETURNS pg_lsn
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
@@ -153,4 +175,5 @@ COMMENT ON FUNCTION system.resume_replication_site(text, integer) IS
 
 REVOKE ALL ON FUNCTION system.resume_replication_site(text, integer), pgquorum_internal.timeline_end(integer), pgquorum_internal.note_primary(),
   pgquorum_internal.site_primaries(), pgquorum_internal.follow_primary(integer, jsonb), pgquorum_internal.snapshot_end(),
+  pgquorum_internal.peer_relies_on(integer), pgquorum_internal.inherit_acknowledgements(integer, pg_lsn),
   pgquorum_internal.forget_parked(text, integer) FROM PUBLIC;

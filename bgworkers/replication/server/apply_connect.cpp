@@ -106,6 +106,17 @@ void FollowPrimary() {
   ereport(LOG, (errmsg("pgquorum: site %u has failed over: its rows are taken anew", g->site)));
 }
 
+// After a failover inside of this site, the place there may be ahead of the tables here.
+void InheritAcknowledgements() {
+  char* relied_on = AskForText(
+      g->link, psprintf("SELECT pgquorum_internal.peer_relies_on(%u)::text", g->own_site));
+  BeginOwnWork();
+  SPI_execute(psprintf("SELECT pgquorum_internal.inherit_acknowledgements(%u, %s)", g->site,
+                       relied_on == nullptr ? "NULL" : quote_literal_cstr(relied_on)),
+              false, 0);
+  EndWork();
+}
+
 }  // namespace
 
 void NoteClock(TimestampTz theirs) {
@@ -173,7 +184,11 @@ void Connect() {
   OpenLink(&g->link, g->conninfo, name);
   CheckPeer();
   FollowPrimary();
-  BeginReceived(Max(PlaceAtPeer(), applied));
+  XLogRecPtr place = PlaceAtPeer();
+  MemoryContext memory = CurrentMemoryContext;
+  InheritAcknowledgements();
+  MemoryContextSwitchTo(memory);
+  BeginReceived(Max(place, applied));
   g->told = 0;
   g->heard_at = GetCurrentTimestamp();
   PQclear(Ask(g->link, "SET statement_timeout = 0", PGRES_COMMAND_OK));

@@ -146,6 +146,7 @@ void Acknowledge(bool more) {
   pq_sendint64(&out, g->received);
   pq_sendint64(&out, Max(g->durable, applied));
   pq_sendint64(&out, applied);
+  pq_sendint64(&out, std::min(g->local_end, SurvivingEnd()));
   bool sent = PQputCopyData(g->link, out.data, out.len) == 1 && PQflush(g->link) >= 0;
   pfree(out.data);
   if (!sent) {
@@ -272,7 +273,7 @@ void Session() {
     Stream(memory);
   }
   Connect();
-  if (CopyIsPending()) {  // now that the slot there holds what is written from here on
+  while (CopyIsPending()) {  // now that the slot there holds what is written from here on
     CloseLink(&g->link);
     CopyTables();
     MemoryContextSwitchTo(memory);

@@ -47,6 +47,11 @@ XLogRecPtr& Since(ReplicationSlot* slot) {
   return slot->data.two_phase_at;
 }
 
+// Another free one. It is not saved: 0 after a start of the server.
+XLogRecPtr& ReliesOn(ReplicationSlot* slot) {
+  return slot->candidate_restart_lsn;
+}
+
 // 0: nothing is kept.
 XLogRecPtr KeptBehind(ReplicationSlot* slot) {
   SpinLockAcquire(&slot->mutex);
@@ -88,7 +93,7 @@ XLogRecPtr MakePosition(const char* name) {
   SpinLockAcquire(&MyReplicationSlot->mutex);
   Since(MyReplicationSlot) = position;
   SpinLockRelease(&MyReplicationSlot->mutex);
-  MovePosition(kNothingApplied);
+  MovePosition(kNothingApplied, kNothingApplied);
   ReplicationSlotPersist();
   ReplicationSlotRelease();
   return position;
@@ -145,8 +150,9 @@ void ParkPeer(uint16_t site) {
   SpinLockRelease(&slot->mutex);
 }
 
-void MovePosition(XLogRecPtr applied) {
+void MovePosition(XLogRecPtr applied, XLogRecPtr relies_on) {
   SpinLockAcquire(&MyReplicationSlot->mutex);
+  ReliesOn(MyReplicationSlot) = relies_on;
   XLogRecPtr before = MyReplicationSlot->data.confirmed_flush;
   MyReplicationSlot->data.confirmed_flush = Max(before, applied);
   SpinLockRelease(&MyReplicationSlot->mutex);
@@ -211,4 +217,19 @@ PGQUORUM_FUNCTION(pgquorum_peer_position) {
     PG_RETURN_NULL();
   }
   PG_RETURN_LSN(position);
+}
+
+// What the peer `site` said with its last acknowledgement (MovePosition); null: not known.
+PGQUORUM_FUNCTION(pgquorum_peer_relies_on) {
+  using namespace pgquorum::replication::server;
+  char name[NAMEDATALEN];
+  PeerSlotName(static_cast<uint16_t>(PG_GETARG_INT32(0)), name);
+  XLogRecPtr relies_on = InvalidXLogRecPtr;
+  if (ReplicationSlot* slot = SearchNamedReplicationSlot(name, true)) {
+    SpinLockAcquire(&slot->mutex);
+    relies_on = ReliesOn(slot);
+    SpinLockRelease(&slot->mutex);
+  }
+  fcinfo->isnull = relies_on == InvalidXLogRecPtr;
+  PG_RETURN_LSN(relies_on);
 }

@@ -39,8 +39,9 @@ int PeerPositions(PeerPosition (&peers)[kMaxPeers]);
 // The peer does not hold back anything any more, and is told so. Its sender must have ended.
 void ParkPeer(uint16_t site);
 
-// The slot that this process has acquired moves to what its peer has applied.
-void MovePosition(XLogRecPtr applied);
+// The slot that this process has acquired moves to what its peer has applied. The peer has that as
+// long as it has its own log up to `relies_on`.
+void MovePosition(XLogRecPtr applied, XLogRecPtr relies_on);
 
 // 0: none is running.
 int DecoderPid();

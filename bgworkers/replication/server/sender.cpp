@@ -6,7 +6,7 @@
 //   to the peer     'b' batch (core/change/batch.h)
 //                   'k' position that all peers have applied, and the time here; once a second
 //   from the peer   'r' received, durable, applied: positions up to which it has everything, on
-//                       disk, in its tables
+//                       disk, in its tables; and how much of its own log the last relies on
 //
 // Positions and times are 8 bytes, big endian. In the same way a site forwards what it has received
 // of another one that is lost.
@@ -94,6 +94,7 @@ void TakeAcknowledgement(StringInfo message) {
   auto received = static_cast<XLogRecPtr>(pq_getmsgint64(message));
   auto durable = static_cast<XLogRecPtr>(pq_getmsgint64(message));
   auto applied = static_cast<XLogRecPtr>(pq_getmsgint64(message));
+  auto relies_on = static_cast<XLogRecPtr>(pq_getmsgint64(message));
   if (applied > durable || durable > received || received > Max(g_sender->sent, g_sender->start)) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
                     errmsg("another site acknowledges what it was not sent")));
@@ -105,7 +106,7 @@ void TakeAcknowledgement(StringInfo message) {
     g_sender->timed = 0;
   }
   if (MyReplicationSlot != nullptr) {
-    MovePosition(applied);
+    MovePosition(applied, relies_on);
   }
 }
 

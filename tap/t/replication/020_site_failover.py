@@ -64,6 +64,7 @@ def a_site_fails_over(test):
         [(2, "not sent"), (3, "later"), (4, "old"), (5, "old"), (6, "not sent"), (7, "after it"), (8, "applied")]
     assert sites.at("node1", "SELECT id, v, n::bigint FROM t ORDER BY 1") == \
         [(2, "not sent", 10), (3, "later", 11), (4, "old", 11), (5, "old", 11), (6, "not sent", 10)]
+    assert sites.value("SELECT copied_lsn FROM pgquorum_internal.replication_site", node="node2") is None, "it lacked nothing"
     assert sites.at("node1", f"SELECT * FROM system.verify_convergence('{GROUP}')") == []
 
 
@@ -101,6 +102,19 @@ def who_has_yet_to_copy_has_acknowledged_nothing(test):
     sites.doors["node2"].release()
     sites.await_value("node2", acknowledged, True)
     assert sites.value("SELECT min(id) FROM plain", node="node1") == 2
+
+
+def what_only_the_old_primary_had_applied_comes_again(test):
+    """node1 has heard nothing of node2's log meanwhile, and so cannot see that its end is gone."""
+    sites = test.cluster(Clusters).group().replicated()
+    sites.doors["node2"].shut()
+    sites.add_standby(synchronous=False)
+    sites.stop("standby")
+    sites.at("node1", "SET pgquorum.write_quorum = 2; INSERT INTO plain VALUES (6, 'acknowledged'); UPDATE t SET n = n + 1")
+    sites.fail_over()
+    sites.heal()
+    sites.stream()
+    sites.settle(*TABLES)
 
 
 def twice_while_nobody_hears(test):
@@ -156,4 +170,5 @@ def what_the_new_primary_lacks_does_not_go_unnoticed(test):
 
 
 main(a_site_fails_over, nobody_has_what_a_standby_lacks, twice_while_nobody_hears,
-     what_the_new_primary_lacks_does_not_go_unnoticed, who_has_yet_to_copy_has_acknowledged_nothing)
+     what_the_new_primary_lacks_does_not_go_unnoticed, who_has_yet_to_copy_has_acknowledged_nothing,
+     what_only_the_old_primary_had_applied_comes_again)
