@@ -9,6 +9,7 @@ SETTINGS = {"pgquorum.replication_tombstone_interval": 500, "deadlock_timeout": 
 COLUMNS = "id int PRIMARY KEY, a int, b int, big text, twice int GENERATED ALWAYS AS (2 * a) STORED"
 SHAPES = {"simple": f"({COLUMNS})", "checked": f"({COLUMNS}, CHECK (a + b < 140))",
           "counted": f"({COLUMNS}, n crdt.pn_counter DEFAULT 0)", "unique": f"({COLUMNS}, UNIQUE (b))",
+          "child": f"({COLUMNS}, FOREIGN KEY (id) REFERENCES {{parent}} ON DELETE CASCADE)",
           "parted": f"({COLUMNS}) PARTITION BY RANGE (id); CREATE TABLE {{t}}_low PARTITION OF {{t}} FOR VALUES FROM (0) TO (10);"
                     " CREATE TABLE {t}_high PARTITION OF {t} DEFAULT"}
 WAYS = {"last": "NULL", "columns": "NULL, column_level => true", "first": "'first_write_wins'",
@@ -35,7 +36,7 @@ FRAMES = ("{}", "{}", "{}", "SAVEPOINT s; {}; RELEASE s", "SAVEPOINT s; {}; ROLL
 def make_tables(sites):
     for table, (shape, way) in TABLES.items():
         for node in sites.names():
-            sites.at(node, f"CREATE TABLE {table} {shape.format(t=table)}")
+            sites.at(node, f"CREATE TABLE {table} {shape.format(t=table, parent=next(iter(TABLES)))}")
         sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', '{table}', {way},"
                           f" key_updates => {'parted' not in table})")
 
