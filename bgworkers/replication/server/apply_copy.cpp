@@ -331,7 +331,7 @@ void CopyTable(Oid table) {
   char* name = MemoryContextStrdup(memory, CellAt(0, 2));
   char* columns = MemoryContextStrdup(memory, CellAt(0, 3));
   Relation relation = table_open(table, AccessShareLock);
-  bool keeps_state = RulesOf(relation)->keeps_state;
+  bool keeps_state = RulesOf(relation).keeps_state;
   table_close(relation, NoLock);
   EndWork();
   MemoryContextSwitchTo(memory);

@@ -456,7 +456,7 @@ ReferenceChecks TakeIn(const ApplyContext& context, Oid table, bytea* bytes, boo
   Execution run = BeginExecution(relation);
   Key key = KeyOf(relation);
   FillKey(relation, key, bytes, run.remote);
-  const TableRules* rules = RulesOf(relation);
+  const TableRules* rules = &RulesOf(relation);
   if (others_places) {
     TakePlaces(relation, work.knowledge);
   }

@@ -99,7 +99,7 @@ void DisplaceAll(const ApplyContext& context, const char* query, int count, Oid*
   SPI_finish();
   for (uint64_t i = 0; i < rows; ++i) {
     Relation relation = table_open(orphans[i].table, RowExclusiveLock);
-    if (RulesOf(relation) == nullptr) {
+    if (FindRules(relation) == nullptr) {
       ereport(ERROR,
               (errcode(ERRCODE_FOREIGN_KEY_VIOLATION),
                errmsg("rows of table \"%s\", which is not replicated, refer to one that would go",

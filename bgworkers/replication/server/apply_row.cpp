@@ -72,7 +72,7 @@ Relation OpenByName(const RelationRecord& remote) {
 
 Relation OpenTarget(const RelationRecord& remote, const RowRecord& row) {
   Relation relation = OpenByName(remote);
-  if (RulesOf(relation) == nullptr ||
+  if (FindRules(relation) == nullptr ||
       (!IsReplicated(relation) && !IsRegistered(RelationGetRelid(relation)))) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("table \"%s.%s\" is not replicated at this site yet",
@@ -209,7 +209,7 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
                     const RowRecord& row) {
   Relation relation = OpenTarget(remote, row);
   Key key = KeyOf(relation);
-  const TableRules& rules = *RulesOf(relation);
+  const TableRules& rules = RulesOf(relation);
   std::optional<RowOutcome> outcome;
   if (MayDoWithStamps(context, rules, relation, row.operation)) {
     PushActiveSnapshot(GetTransactionSnapshot());

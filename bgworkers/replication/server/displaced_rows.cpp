@@ -94,7 +94,7 @@ Local LoadLocal(const ApplyContext& context, Relation relation, ItemPointer plac
                            RelationGetRelationName(relation))));
   }
   slot_getallattrs(row);
-  const TableRules& rules = *RulesOf(relation);
+  const TableRules& rules = RulesOf(relation);
   Local local = {};
   local.key = KeyBytes(relation, KeyOf(relation), row->tts_values);
   local.kept = FindKept(rules.root, local.key);
@@ -149,7 +149,7 @@ void Displace(const ApplyContext& context, Relation relation, ItemPointer place,
   static std::string bytes;
   Execution run = BeginExecution(relation);
   Local local = LoadLocal(context, relation, place, run.local);
-  Oid table = RulesOf(relation)->root;
+  Oid table = RulesOf(relation).root;
   pg::Boundary([&] { bytes = EncodeKept(Work().state, nullptr); });
   QueueReferences(ChecksOf(relation, table, run.local, nullptr));
   PutKept(local.kept, table, local.key, InvalidTransactionId, bytes, false);

@@ -19,7 +19,7 @@ bool FormerColumn(Relation relation, const char* name, AttrNumber* number) {
   Relation columns = table_open(table, AccessShareLock);
   ScanKeyData wanted[2];
   ScanKeyInit(&wanted[0], get_attnum(table, "relation"), BTEqualStrategyNumber, F_OIDEQ,
-              ObjectIdGetDatum(RulesOf(relation)->root));
+              ObjectIdGetDatum(RulesOf(relation).root));
   ScanKeyInit(&wanted[1], get_attnum(table, "name"), BTEqualStrategyNumber, F_NAMEEQ,
               CStringGetDatum(name));
   SysScanDesc scan = systable_beginscan(columns, InvalidOid, false, nullptr, 2, wanted);

@@ -111,7 +111,7 @@ void RefuseIdentity(Relation relation) {
 
 // For other sites the row is deleted, and another is inserted.
 HeapTuple GuardKeyUpdate(const TriggerData& data) {
-  const TableRules* rules = RulesOf(data.tg_relation);
+  const TableRules* rules = FindRules(data.tg_relation);
   if (rules != nullptr && !rules->key_updates) {
     RefuseKeyUpdate(data.tg_relation);
   }
@@ -152,7 +152,7 @@ HeapTuple GuardRow(TriggerData* data) {
     return GuardKeyUpdate(*data);
   }
   HeapTuple row = TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newtuple : data->tg_trigtuple;
-  const TableRules* rules = RulesOf(relation);
+  const TableRules* rules = FindRules(relation);
   if (rules == nullptr) {
     return row;  // disabled while the statement runs
   }

@@ -36,7 +36,7 @@ void DeleteRow(Relation relation, TupleTableSlot* slot, Snapshot snapshot) {
 }  // namespace
 
 void GuardTruncate(Relation relation) {
-  if (RulesOf(relation) == nullptr || relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) {
+  if (FindRules(relation) == nullptr || relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) {
     return;  // a former partition; or the partitions' own triggers see to it
   }
   if (!IsReplicated(relation)) {

@@ -130,7 +130,7 @@ bool MayHaveSeveral(const KeptRow& kept, const TableRules& rules) {
 
 void PutVersionsOf(ReturnSetInfo* result, Relation table, const KeptRow& kept, bytea* key,
                    Snapshot snapshot) {
-  if (!MayHaveSeveral(kept, *RulesOf(table))) {
+  if (!MayHaveSeveral(kept, RulesOf(table))) {
     return;
   }
   Relation leaf = nullptr;
@@ -140,7 +140,7 @@ void PutVersionsOf(ReturnSetInfo* result, Relation table, const KeptRow& kept, b
     leaf = OpenLeaf(table_open(RelationGetRelid(table), AccessShareLock), key, AccessShareLock);
   }
   if (leaf != nullptr) {
-    const TableRules& rules = *RulesOf(leaf);
+    const TableRules& rules = RulesOf(leaf);
     LoadKnowledge(leaf, rules, {rules.own_site, {}}, kept, row, Work());
     PutVersions(result, leaf, rules, key, row);
     table_close(leaf, NoLock);
@@ -181,7 +181,7 @@ enum class Left : int { kAll, kNothing, kSome };
 Left Shrunk(Relation relation, const KeptRow& kept, TupleTableSlot* row, Hlc forgettable,
             std::string& left) {
   KnownRow& work = Work();
-  const TableRules& rules = *RulesOf(relation);
+  const TableRules& rules = RulesOf(relation);
   LoadKnowledge(relation, rules, {rules.own_site, {}}, kept, row, work);
   return pg::Boundary([&]() -> Result<Left> {
     TablePolicy policy =
@@ -237,7 +237,7 @@ void TakeFresh(Relation table, TableRow& fresh, std::vector<bool>& gone) {
     values[i] = getmissingattr(descriptor, i + 1, &nulls[i]);
   }
   int level = BeginPlainOutput();
-  TakeRow(*RulesOf(table), descriptor, values, nulls, true, fresh);
+  TakeRow(RulesOf(table), descriptor, values, nulls, true, fresh);
   EndPlainOutput(level);
   pg::Boundary([&] {
     gone.assign(count, false);
@@ -251,7 +251,7 @@ void ReshapeOne(Relation table, const KeptRow& kept, bytea* key, Snapshot snapsh
                 const TableRow& fresh, const std::vector<bool>& gone) {
   static std::string bytes;
   KnownRow& work = Work();
-  uint16_t own_site = RulesOf(table)->own_site;
+  uint16_t own_site = RulesOf(table).own_site;
   TakeKept(kept, own_site, PendingStamp({SiteId(own_site), 1}), work.kept);
   Relation leaf = nullptr;
   TupleTableSlot* row = nullptr;
@@ -260,7 +260,7 @@ void ReshapeOne(Relation table, const KeptRow& kept, bytea* key, Snapshot snapsh
     slot_getallattrs(row);
     work.row.writer = WriterOf(row);
     int level = BeginPlainOutput();
-    TakeRow(*RulesOf(leaf), RelationGetDescr(leaf), row->tts_values, row->tts_isnull, true,
+    TakeRow(RulesOf(leaf), RelationGetDescr(leaf), row->tts_values, row->tts_isnull, true,
             work.row);
     EndPlainOutput(level);
     ExecDropSingleTupleTableSlot(row);
@@ -310,7 +310,7 @@ PGQUORUM_FUNCTION(pgquorum_row_versions) {
   auto* result = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
   Relation table = table_open(PG_GETARG_OID(0), AccessShareLock);
   CheckReader(table);
-  const TableRules* rules = RulesOf(table);
+  const TableRules* rules = FindRules(table);
   if (rules != nullptr && rules->keeps_state) {
     Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
     KeptScan scan = BeginKeptScan(RelationGetRelid(table), snapshot);
@@ -343,7 +343,7 @@ PGQUORUM_FUNCTION(pgquorum_reshape_states) {
 // Whether nothing is kept of the row any more that could be forgotten.
 PGQUORUM_FUNCTION(pgquorum_shrink_state) {
   Relation table = try_table_open(PG_GETARG_OID(0), AccessShareLock);
-  if (table == nullptr || RulesOf(table) == nullptr) {
+  if (table == nullptr || FindRules(table) == nullptr) {
     PG_RETURN_BOOL(false);  // dropped, or taken out of the group just now
   }
   auto forgettable = static_cast<uint64_t>(PG_GETARG_TIMESTAMPTZ(2));

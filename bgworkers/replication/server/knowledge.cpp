@@ -55,15 +55,6 @@ Datum Export(Relation relation, const bytea* key, KnownRow& work) {
   return PointerGetDatum(cstring_to_text_with_len(bytes.data(), static_cast<int>(bytes.size())));
 }
 
-const TableRules& RulesFor(Relation relation) {
-  const TableRules* rules = RulesOf(relation);
-  if (rules == nullptr) {
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("table \"%s\" is not replicated", RelationGetRelationName(relation))));
-  }
-  return *rules;
-}
-
 }  // namespace
 
 TablePolicy PolicyShowing(const TableRules& rules, int columns, const TableRow* row) {
@@ -137,7 +128,7 @@ using namespace pgquorum::replication::server;  // lint: allow(using) C entry po
 // Of a row that the caller's snapshot shows.
 PGQUORUM_FUNCTION(pgquorum_row_knowledge) {
   Relation relation = table_open(PG_GETARG_OID(0), AccessShareLock);
-  const TableRules& rules = RulesFor(relation);
+  const TableRules& rules = RulesOf(relation);
   TupleTableSlot* row = table_slot_create(relation, nullptr);
   Snapshot snapshot = GetActiveSnapshot();
   auto* place = reinterpret_cast<ItemPointer>(PG_GETARG_POINTER(1));
@@ -161,7 +152,7 @@ PGQUORUM_FUNCTION(pgquorum_kept_knowledge) {
   if (relation == nullptr) {
     PG_RETURN_NULL();  // its partition has been dropped, with all that was in it
   }
-  const TableRules& rules = RulesFor(relation);
+  const TableRules& rules = RulesOf(relation);
   KeptRow kept = FindKept(rules.root, key, GetActiveSnapshot());
   if (!kept.found || kept.writer != InvalidTransactionId) {
     ereport(ERROR, (errcode(ERRCODE_NO_DATA_FOUND), errmsg("nothing is kept of such a key")));

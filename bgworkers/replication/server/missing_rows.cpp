@@ -53,7 +53,7 @@ bool StillAlone(const Solitude& alone) {
 
 void CheckNobodyElse(const ApplyContext& context, Relation relation, const Key& key, bytea* bytes,
                      bool written, Execution& run) {
-  const TableRules& rules = *RulesOf(relation);
+  const TableRules& rules = RulesOf(relation);
   Catalogue catalogue = rules.keeps_state ? Catalogue::kRowState : Catalogue::kTombstone;
   if (written ? OthersWrote(catalogue, rules.root, bytes, context, !rules.keeps_state)
               : RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote,

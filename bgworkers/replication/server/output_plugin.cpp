@@ -282,7 +282,7 @@ void SendRow(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relati
   Oid id = RelationGetRelid(relation);
   if (!IsTold(id)) {
     // Rows of a partition are rows of its table: other sites may be partitioned otherwise.
-    Oid root = RulesOf(relation)->root;
+    Oid root = RulesOf(relation).root;
     char* schema = get_namespace_name(get_rel_namespace(root));
     char* name = get_rel_name(root);
     pg::Boundary([&] { MakeRelation(relation, schema, name, key); });
@@ -296,7 +296,7 @@ void SendRow(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relati
   int count = Texts(relation, operation == Operation::kDelete ? &key : nullptr, row, old, texts);
   Text* before = nullptr;
   if (operation != Operation::kInsert && old != nullptr &&
-      RulesOf(relation)->strategy == Strategy::kCustom) {
+      RulesOf(relation).strategy == Strategy::kCustom) {
     before = static_cast<Text*>(palloc(size));
     Texts(relation, nullptr, old, nullptr, before);
   }
@@ -310,7 +310,7 @@ void SendRow(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relati
 
 // For other sites a row with another key is another row.
 bool HasNewKey(Relation relation, HeapTuple old, HeapTuple row) {
-  if (old == nullptr || row == nullptr || !RulesOf(relation)->key_updates) {
+  if (old == nullptr || row == nullptr || !RulesOf(relation).key_updates) {
     return false;
   }
   Key key = KeyOf(relation);

@@ -170,7 +170,7 @@ bool IsReplicated(Relation relation) {
   return guard != nullptr && guard->tgenabled != TRIGGER_DISABLED;
 }
 
-const TableRules* RulesOf(Relation relation) {
+const TableRules* FindRules(Relation relation) {
   static bool listening = false;
   if (!listening) {
     CacheRegisterRelcacheCallback(ForgetRules, 0);
@@ -194,6 +194,15 @@ const TableRules* RulesOf(Relation relation) {
     place.relation = id;
   }
   return &place.rules;
+}
+
+const TableRules& RulesOf(Relation relation) {
+  const TableRules* rules = FindRules(relation);
+  if (rules == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("table \"%s\" is not replicated", RelationGetRelationName(relation))));
+  }
+  return *rules;
 }
 
 TablePolicy PolicyOf(const TableRules& rules, int columns) {

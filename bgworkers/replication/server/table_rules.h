@@ -36,7 +36,9 @@ struct TableRules : Strategies {
 
 // Valid until the next call; null when the table has no guard. A disabled one still says what
 // applies to changes that come. Raises.
-const TableRules* RulesOf(Relation relation);
+const TableRules* FindRules(Relation relation);
+// Raises 55000 in place of null: a table may leave the group while its lock is waited for.
+const TableRules& RulesOf(Relation relation);
 
 // As the cores want them. `columns`: as many places as the table ever had columns.
 TablePolicy PolicyOf(const TableRules& rules, int columns);

@@ -169,4 +169,23 @@ def a_site_leaves(_test, sites):
     assert sites.value("SELECT count(*) FROM t", node="node1") > 1
 
 
-main(a_table_is_taken_out_while_it_is_written, a_site_is_lost, what_it_had_counted_is_folded, a_site_leaves, shared=three_sites)
+def a_worker_finds_its_table_out_of_the_group(test, _shared):
+    """It was waiting for the table, to try a displaced row again."""
+    sites = test.cluster(Sites).group()
+    sites.replicate("CREATE TABLE u (id int PRIMARY KEY, v int UNIQUE)", "u")
+    sites.cut()
+    for i, node in enumerate(sites.names()):
+        sites.at(node, f"INSERT INTO u VALUES ({i}, 7)")
+    sites.heal()
+    sites.settle("u")
+    leaver = sites.connect("node2")
+    leaver.cursor().execute("BEGIN; LOCK TABLE u")
+    worker = wait_for(lambda: sites.value("SELECT max(pid) FROM pg_locks WHERE NOT granted", node="node2"), "it waits")
+    leaver.cursor().execute(f"SELECT system.leave_replication_group('{GROUP}', force => true); COMMIT")
+    sites.await_value("node2", f"SELECT count(*) FROM pg_stat_activity WHERE pid = {worker}", 0)
+    leaver.cursor().execute("SELECT 'the server has not crashed'")
+    leaver.close()
+
+
+main(a_worker_finds_its_table_out_of_the_group,
+     a_table_is_taken_out_while_it_is_written, a_site_is_lost, what_it_had_counted_is_folded, a_site_leaves, shared=three_sites)
