@@ -207,7 +207,12 @@ DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
   id integer;
   tables json;
+  until timestamptz := clock_timestamp() + '15 seconds';
 BEGIN
+  -- A new site often follows the removal of a lost one, whose last changes take a moment. Not under the lock: they need it.
+  WHILE EXISTS (SELECT FROM system.replication_lost_sites) AND clock_timestamp() < until LOOP
+    PERFORM pg_sleep(0.05);
+  END LOOP;
   LOCK TABLE pgquorum_internal.replication_site IN SHARE ROW EXCLUSIVE MODE;
   tables := pgquorum_internal.tables_for_joiner();
   IF encoding <> getdatabaseencoding() THEN
