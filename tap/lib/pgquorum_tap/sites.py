@@ -296,7 +296,8 @@ class Sites(StockCluster):
         return self.at(node, f"SELECT t::text FROM {table} t ORDER BY 1")
 
     def await_value(self, node, query, value, timeout=60):
-        wait_for(lambda: self.value(query, node=node) == value, f"{node}: {query} is {value}", timeout)
+        """The row itself may still have to come."""
+        wait_for(lambda: self.value(query, node=node) == value, f"{node}: {query} is {value}", timeout, IndexError)
 
     def server_is_alive(self, node):
         """Some process of it still holds its socket or its shared memory."""
