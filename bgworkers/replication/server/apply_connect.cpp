@@ -190,7 +190,7 @@ void Connect() {
   MemoryContextSwitchTo(memory);
   BeginReceived(Max(place, applied));
   g->told = 0;
-  g->heard_at = GetCurrentTimestamp();
+  g->since_heard.Start();
   PQclear(Ask(g->link, "SET statement_timeout = 0", PGRES_COMMAND_OK));
   PQclear(Ask(g->link,
               psprintf("CALL pgquorum_internal.send_changes(%u, %u, %u, '%s')", kRecordVersion,

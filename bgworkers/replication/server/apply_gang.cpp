@@ -31,6 +31,7 @@ extern "C" {
 #include "bgworkers/replication/server/apply_transaction.h"
 #include "bgworkers/replication/server/apply_turns.h"
 #include "bgworkers/replication/server/settings.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/boundary.h"
 #include "extension/pg/worker.h"
 
@@ -75,13 +76,13 @@ struct Gang {
   uint64_t newest = 0;  // number
   std::deque<Given> given;
   std::map<uint32_t, Table> tables;
-  TimestampTz checked_at = 0;
+  Stopwatch since_check;
 
   // Transactions are quick: the worker applies them as it does without a gang.
   bool idle = false;
   int to_hand_out = kHandedOut;
   double usual_us = 0;  // time that one takes here
-  TimestampTz began_at = 0;
+  Stopwatch since_begin;
 
   // The transaction that is being put together.
   std::string records;
@@ -132,11 +133,9 @@ bool StartMember(dsm_segment* segment, shm_toc* contents, int i) {
 
 // What one that has ended was to apply will not be applied, and all later ones wait for it.
 void CheckMembers() {
-  TimestampTz now = GetCurrentTimestamp();
-  if (!TimestampDifferenceExceeds(g_gang->checked_at, now, kCheckMs)) {
+  if (!g_gang->since_check.Lap(kCheckMs)) {
     return;
   }
-  g_gang->checked_at = now;
   for (int i = 0; i < g_gang->count; ++i) {
     pid_t pid = 0;
     if (GetBackgroundWorkerPid(g_gang->members[i].handle, &pid) == BGWH_STOPPED) {
@@ -243,11 +242,10 @@ void ChooseWhoApplies() {
 }
 
 void NoteTimeHere() {
-  TimestampTz now = GetCurrentTimestamp();
   if (std::holds_alternative<BeginRecord>(g->record)) {
-    g_gang->began_at = now;
+    g_gang->since_begin.Start();
   } else if (!g->in_transaction) {
-    double took = Min(static_cast<double>(now - g_gang->began_at), kLongest);
+    double took = Min(static_cast<double>(g_gang->since_begin.ElapsedUs()), kLongest);
     g_gang->usual_us += (took - g_gang->usual_us) * kWeight;
     g->taken = Max(g->taken, g->applied);
   }

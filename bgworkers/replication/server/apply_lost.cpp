@@ -16,7 +16,6 @@ extern "C" {
 #include "utils/memutils.h"
 #include "utils/pg_lsn.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 }
 
 #include "bgworkers/replication/server/peer_link.h"
@@ -102,7 +101,7 @@ void ConnectToKeeper() {
     TakeRowsInstead();
   }
   g->told = 0;
-  g->heard_at = GetCurrentTimestamp();
+  g->since_heard.Start();
   PQclear(Ask(g->link,
               psprintf("CALL pgquorum_internal.forward_changes(%u, %u, %u, '%s')", kRecordVersion,
                        g->site, g->own_site, LsnText(g->received)),

@@ -14,6 +14,7 @@
 #include "bgworkers/replication/server/apply_state.h"
 #include "bgworkers/replication/server/displaced_rows.h"
 #include "bgworkers/replication/server/spi_work.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/boundary.h"
 #include "extension/pg/guard.h"
 
@@ -132,19 +133,16 @@ void NoteFailure(const char* sqlstate, const char* message, const char* detail) 
 }  // namespace
 
 void RetryDeadLetters() {
-  static TimestampTz looked_at = 0;
-  static TimestampTz tried_at = 0;
+  static Stopwatch since_look;
+  static Stopwatch since_try;
   static int64_t resume = 0;
   static Status status;
-  TimestampTz now = GetCurrentTimestamp();
-  if (g->in_transaction || !TimestampDifferenceExceeds(looked_at, now, kLookMs)) {
+  if (g->in_transaction || !since_look.Lap(kLookMs)) {
     return;
   }
-  looked_at = now;
   MemoryContext memory = CurrentMemoryContext;
   replorigin_session_origin = InvalidRepOriginId;
-  bool all = TimestampDifferenceExceeds(tried_at, now, kTryMs);
-  tried_at = all ? now : tried_at;
+  bool all = since_try.Lap(kTryMs);
   int tries = 0;
   int64_t after = all ? resume : 0;
   for (; tries < kMaxTries && ReadLetter(after, all); after = g_letter.id) {

@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/server/displaced_rows.h"
 #include "bgworkers/replication/server/missing_rows.h"
 #include "bgworkers/replication/server/spi_work.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/boundary.h"
 #include "extension/pg/guard.h"
 
@@ -119,14 +120,13 @@ void TryOne(const Waiting& one) {
 }  // namespace
 
 void ReturnDisplaced() {
-  static TimestampTz tried_at = 0;
+  static Stopwatch since_try;
   static uint64_t passed = 0;
-  TimestampTz now = GetCurrentTimestamp();
-  if (g->in_transaction || !TimestampDifferenceExceeds(tried_at, now, kTryMs) ||
+  if (g->in_transaction || !since_try.HasRun(kTryMs) ||
       (passed == 0 && !g_round.again && StillAlone(g_round.alone))) {
     return;
   }
-  tried_at = now;
+  since_try.Start();
   MemoryContext memory = CurrentMemoryContext;
   replorigin_session_origin = InvalidRepOriginId;
   ReadRows(passed);

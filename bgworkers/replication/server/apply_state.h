@@ -12,6 +12,7 @@
 #include "bgworkers/replication/core/change/record.h"
 
 #include "bgworkers/replication/server/apply_log.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/pg.h"
 
 extern "C" {
@@ -66,9 +67,9 @@ struct Worker {
   XLogRecPtr released = 0;
   XLogRecPtr local_end = 0;  // of the newest commit here
   XLogRecPtr told = 0;       // last position that the peer was told
-  TimestampTz told_at = 0;
-  TimestampTz heard_at = 0;
-  TimestampTz reported_at = 0;
+  Stopwatch since_told;
+  Stopwatch since_heard;
+  Stopwatch since_reported;
 
   const char* state = "connecting";
   std::string last_error;

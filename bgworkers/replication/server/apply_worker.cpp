@@ -43,6 +43,7 @@ extern "C" {
 #include "bgworkers/replication/server/peer_link.h"
 #include "bgworkers/replication/server/received.h"
 #include "bgworkers/replication/server/standbys.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/guard.h"
 
 namespace pgquorum::replication::server {
@@ -56,12 +57,11 @@ constexpr long kReconnectMs = 1'000;
 constexpr long kAcknowledgeMs = 5;  // while there is more to apply
 
 void Report(bool now) {
-  TimestampTz time = GetCurrentTimestamp();
   if (!g->activity_changed || g->in_transaction || g->until != 0 || g->applier ||
-      (!now && !TimestampDifferenceExceeds(g->reported_at, time, kReportMs))) {
+      (!now && !g->since_reported.HasRun(kReportMs))) {
     return;
   }
-  g->reported_at = time;
+  g->since_reported.Start();
   g->activity_changed = false;
   g->activity.state = g->state;
   g->activity.last_error = g->last_error.empty() ? nullptr : g->last_error.c_str();
@@ -112,22 +112,20 @@ XLogRecPtr WhatSurvives() {
 }
 
 // Applying stands still for each flush. Far behind, nobody notices a tenth more.
-int PauseBetweenFlushesMs(TimestampTz now) {
+int PauseBetweenFlushesMs() {
   auto committed = static_cast<TimestampTz>(g->begin.stamp.hlc.value());
-  long behind_ms = TimestampDifferenceMilliseconds(committed, now);
+  long behind_ms = TimestampDifferenceMilliseconds(committed, GetCurrentTimestamp());
   return static_cast<int>(std::clamp(behind_ms / 10, kAcknowledgeMs, kReportMs / 10));
 }
 
 // One flush for all that was applied since the last: nothing is acknowledged before it is durable.
 void Acknowledge(bool more) {
-  static TimestampTz looked_at = 0;
-  TimestampTz now = GetCurrentTimestamp();
-  bool due = TimestampDifferenceExceeds(g->told_at, now, kReportMs);
-  if (!due && (g->applied == g->told ||
-               (more && !TimestampDifferenceExceeds(looked_at, now, PauseBetweenFlushesMs(now))))) {
+  static Stopwatch since_flush;
+  bool due = g->since_told.HasRun(kReportMs);
+  if (!due && (g->applied == g->told || (more && !since_flush.HasRun(PauseBetweenFlushesMs())))) {
     return;
   }
-  looked_at = now;
+  since_flush.Start();
   if (g->local_end != 0) {
     XLogFlush(g->local_end);
   }
@@ -154,7 +152,7 @@ void Acknowledge(bool more) {
                     errmsg("could not acknowledge to site %u", g->site)));
   }
   g->told = applied;
-  g->told_at = now;
+  g->since_told.Start();
 }
 
 }  // namespace
@@ -184,7 +182,7 @@ void TakeWhatCame() {
               (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("the stream of site %u ended", g->site),
                errdetail_internal("%s", pchomp(PQerrorMessage(g->link)))));
     }
-    g->heard_at = GetCurrentTimestamp();
+    g->since_heard.Start();
     TakeMessage(length);
     PQfreemem(g->message);
     g->message = nullptr;
@@ -194,8 +192,7 @@ void TakeWhatCame() {
 
 // Only after looking at what has come while something was applied, however long that took.
 void CheckPeerIsHeard() {
-  if (wal_receiver_timeout > 0 && MayReceive() &&
-      TimestampDifferenceExceeds(g->heard_at, GetCurrentTimestamp(), wal_receiver_timeout)) {
+  if (wal_receiver_timeout > 0 && MayReceive() && g->since_heard.HasRun(wal_receiver_timeout)) {
     ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
                     errmsg("site %u was not heard for wal_receiver_timeout", g->site)));
   }

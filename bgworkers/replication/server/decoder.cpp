@@ -38,7 +38,6 @@ extern "C" {
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
@@ -50,6 +49,7 @@ extern "C" {
 #include "bgworkers/replication/server/spool_place.h"
 #include "bgworkers/replication/server/spool_state.h"
 #include "bgworkers/replication/server/standbys.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/boundary.h"
 
 namespace pgquorum::replication::server {
@@ -76,12 +76,12 @@ struct Decoder {
   std::string records;  // of the batch that is being filled
   std::string batch;
   bool continues = false;   // the batch begins inside of a transaction
-  TimestampTz began = 0;    // when its first record came
+  Stopwatch age;            // since its first record came
   uint64_t sequence = 0;    // of the newest batch
   XLogRecPtr from = 0;      // behind the newest finished one
   XLogRecPtr position = 0;  // behind the newest record that was decoded
   XLogRecPtr flushed = 0;   // the log's end that survives, when it was last asked for
-  TimestampTz kept_up_at = 0;
+  Stopwatch since_upkeep;
   bool unsynced = false;
 
   Compression compression = Compression::kZstd;  // settings
@@ -210,7 +210,7 @@ void Publish() {
 }
 
 void KeepUp() {
-  g_decoder->kept_up_at = GetCurrentTimestamp();
+  g_decoder->since_upkeep.Start();
   Sync();
   TakePositions();
   Trim();
@@ -219,7 +219,7 @@ void KeepUp() {
 }
 
 void KeepUpWhenDue() {
-  if (TimestampDifferenceExceeds(g_decoder->kept_up_at, GetCurrentTimestamp(), kUpkeepMs)) {
+  if (g_decoder->since_upkeep.HasRun(kUpkeepMs)) {
     KeepUp();
   }
 }
@@ -274,7 +274,7 @@ void PrepareWrite(LogicalDecodingContext* context, XLogRecPtr, TransactionId, bo
 // A record of the transaction that is being decoded.
 void Write(LogicalDecodingContext* context, XLogRecPtr, TransactionId, bool) {
   if (g_decoder->records.empty()) {
-    g_decoder->began = GetCurrentTimestamp();
+    g_decoder->age.Start();
   }
   pg::Boundary([&] {
     AddToBatch({context->out->data, static_cast<std::size_t>(context->out->len)},
@@ -287,17 +287,16 @@ void Write(LogicalDecodingContext* context, XLogRecPtr, TransactionId, bool) {
 
 // The log has nothing more for the moment. Sends what is there, and says how long nothing is due.
 long Settle() {
-  TimestampTz now = GetCurrentTimestamp();
   long due = GetXLogInsertRecPtr() > g_decoder->flushed ? kUnflushedMs : kLookMs;
   if (!g_decoder->records.empty()) {
-    long ms = g_decoder->batch_timeout_ms - TimestampDifferenceMilliseconds(g_decoder->began, now);
+    long ms = g_decoder->age.LeftOf(g_decoder->batch_timeout_ms);
     if (ms > 0) {
       return Min(due, ms);
     }
     CloseBatch(g_decoder->position, false);
   } else if (g_decoder->position > g_decoder->from &&
-             (TakeBarrier() || TimestampDifferenceExceeds(g_decoder->began, now, kProgressMs))) {
-    g_decoder->began = now;
+             (TakeBarrier() || g_decoder->age.HasRun(kProgressMs))) {
+    g_decoder->age.Start();
     CloseBatch(g_decoder->position, false);
   }
   KeepUpWhenDue();

@@ -1,5 +1,6 @@
 #include "bgworkers/replication/server/finish_branches.h"
 #include "bgworkers/replication/server/spi_work.h"
+#include "bgworkers/replication/server/stopwatch.h"
 
 #include "extension/pg/pg.h"
 
@@ -9,7 +10,6 @@ extern "C" {
 #include "executor/spi.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 }
 
 namespace pgquorum::replication::server {
@@ -19,7 +19,7 @@ namespace {
 constexpr int kNameSize = 200;
 constexpr int kAskAgainMs = 3'000;
 
-TimestampTz g_ask_at = 0;  // whoever knows does not answer yet
+Stopwatch g_since_asked;  // whoever knows does not answer yet
 
 // The name of one, and whether it is to be committed.
 bool FindBranch(char* name, bool* commit) {
@@ -32,13 +32,13 @@ bool FindBranch(char* name, bool* commit) {
   bool is_null = false;
   if (DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null))) {
     SPI_execute("SELECT gid, committed::text FROM pgquorum_internal.ended_branches()", false, 1);
-    g_ask_at = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), kAskAgainMs);
+    g_since_asked.Start();
     if (SPI_processed > 0) {
       HeapTuple row = SPI_tuptable->vals[0];
       strlcpy(name, SPI_getvalue(row, SPI_tuptable->tupdesc, 1), kNameSize);
       *commit = SPI_getvalue(row, SPI_tuptable->tupdesc, 2)[0] == 't';
       found = true;
-      g_ask_at = 0;
+      g_since_asked = Stopwatch();
     }
   }
   EndWork();
@@ -50,7 +50,7 @@ bool FindBranch(char* name, bool* commit) {
 void FinishBranches() {
   char name[kNameSize];
   bool commit = false;
-  while (GetCurrentTimestamp() >= g_ask_at && FindBranch(name, &commit)) {
+  while (g_since_asked.HasRun(kAskAgainMs) && FindBranch(name, &commit)) {
     StartTransactionCommand();
     FinishPreparedTransaction(name, commit);
     CommitTransactionCommand();

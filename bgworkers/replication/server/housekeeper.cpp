@@ -11,7 +11,6 @@ extern "C" {
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
@@ -21,6 +20,7 @@ extern "C" {
 #include "bgworkers/replication/server/database_worker.h"
 #include "bgworkers/replication/server/settings.h"
 #include "bgworkers/replication/server/spi_work.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/guard.h"
 
 namespace pgquorum::replication::server {
@@ -32,11 +32,11 @@ constexpr long kLookMs = 1'000;
 struct Task {
   const char* name;     // of pgquorum_internal.keep_up()
   const char* setting;  // its interval in ms, 0: never
-  TimestampTz done_at;
+  Stopwatch since_done;
 };
 
-Task g_tasks[] = {{"tombstones", "pgquorum.replication_tombstone_interval", 0},
-                  {"verify", "pgquorum.replication_verify_interval", 0}};
+Task g_tasks[] = {{"tombstones", "pgquorum.replication_tombstone_interval", {}},
+                  {"verify", "pgquorum.replication_verify_interval", {}}};
 
 // True: there is more to do.
 bool Run(const char* task) {
@@ -54,9 +54,8 @@ bool Run(const char* task) {
 void RunWhenDue(Task& task) {
   static Status status;
   static std::string logged;
-  auto interval_ms = static_cast<int>(NumberSetting(task.setting));
-  TimestampTz now = GetCurrentTimestamp();
-  if (interval_ms == 0 || !TimestampDifferenceExceeds(task.done_at, now, interval_ms)) {
+  int64_t interval_ms = NumberSetting(task.setting);
+  if (interval_ms == 0 || !task.since_done.HasRun(interval_ms)) {
     return;
   }
   bool more = false;
@@ -69,7 +68,7 @@ void RunWhenDue(Task& task) {
       ereport(LOG, (errmsg("pgquorum: replication upkeep: %s", logged.c_str())));
     }
   }
-  task.done_at = more ? 0 : GetCurrentTimestamp();
+  task.since_done = more ? Stopwatch() : Stopwatch::Started();
 }
 
 }  // namespace
@@ -77,7 +76,7 @@ void RunWhenDue(Task& task) {
 void RunHousekeeper() {
   BeginDatabaseWorker();
   for (Task& task : g_tasks) {
-    task.done_at = GetCurrentTimestamp();
+    task.since_done.Start();
   }
   while (true) {
     if (ConfigReloadPending) {

@@ -9,11 +9,11 @@ extern "C" {
 #include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
 #include "bgworkers/replication/server/row_facts.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/boundary.h"
 #include "extension/pg/guard.h"
 
@@ -73,10 +73,10 @@ void OpenLink(PGconn** link, const char* conninfo, const char* application_name)
   if (*link == nullptr) {
     ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
   }
-  TimestampTz give_up = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), kConnectMs);
+  Stopwatch waited = Stopwatch::Started();
   PostgresPollingStatusType state = PGRES_POLLING_WRITING;
   while (PQstatus(*link) != CONNECTION_BAD && state != PGRES_POLLING_OK) {
-    if (state == PGRES_POLLING_FAILED || GetCurrentTimestamp() > give_up) {
+    if (state == PGRES_POLLING_FAILED || waited.HasRun(kConnectMs)) {
       break;
     }
     WaitForSocket(*link, state == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,

@@ -15,11 +15,11 @@ extern "C" {
 #include "storage/spin.h"
 #include "utils/builtins.h"
 #include "utils/pg_lsn.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
 #include "bgworkers/replication/server/output_plugin.h"
+#include "bgworkers/replication/server/stopwatch.h"
 
 namespace pgquorum::replication::server {
 
@@ -63,10 +63,10 @@ XLogRecPtr KeptBehind(ReplicationSlot* slot) {
 
 // What the log has before that is not decoded, so no position there can be given to anybody.
 void AwaitDecoder() {
-  TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), kDecoderPatienceMs);
+  Stopwatch waited = Stopwatch::Started();
   for (ReplicationSlot* slot = DecoderSlot(); slot == nullptr || KeptBehind(slot) == 0;
        slot = DecoderSlot()) {
-    if (GetCurrentTimestamp() > until) {
+    if (waited.HasRun(kDecoderPatienceMs)) {
       ereport(ERROR,
               (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                errmsg("this site does not capture its changes yet"),

@@ -29,6 +29,7 @@ extern "C" {
 #include "bgworkers/replication/server/peer_positions.h"
 #include "bgworkers/replication/server/settings.h"
 #include "bgworkers/replication/server/spool_state.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/ask.h"
 
 namespace pgquorum::replication::server {
@@ -128,10 +129,8 @@ bool IsInterrupted() {
 
 // Returns whether they have it.
 bool AwaitSites() {
-  TimestampTz until = g_write.wanted.all ? DT_NOEND
-                                         : TimestampTzPlusMilliseconds(
-                                               GetCurrentTimestamp(),
-                                               NumberSetting("pgquorum.write_quorum_timeout"));
+  static HotNumber timeout_ms("pgquorum.write_quorum_timeout");
+  Stopwatch waited = Stopwatch::Started();
   XLogFlush(g_write.waits_for);
   WakeDecoder();
   bool applied = false;
@@ -141,7 +140,7 @@ bool AwaitSites() {
     if (applied || IsInterrupted()) {
       break;
     }
-    if (GetCurrentTimestamp() >= until) {
+    if (!g_write.wanted.all && waited.HasRun(*timeout_ms)) {
       Warn("too few other sites have applied it in time");
       break;
     }

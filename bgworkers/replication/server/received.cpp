@@ -11,7 +11,6 @@
 extern "C" {
 #include "miscadmin.h"
 #include "replication/origin.h"
-#include "utils/timestamp.h"
 }
 
 #include "bgworkers/replication/server/apply_batch.h"
@@ -19,6 +18,7 @@ extern "C" {
 #include "bgworkers/replication/server/peer_positions.h"
 #include "bgworkers/replication/server/settings.h"
 #include "bgworkers/replication/server/spool_place.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/boundary.h"
 
 namespace pgquorum::replication::server {
@@ -42,7 +42,7 @@ struct Received {
   uint64_t max_bytes = 0;
   bool unsynced = false;
   bool alone = false;  // too much for the others to be served from here
-  TimestampTz kept_up_at = 0;
+  Stopwatch since_upkeep;
 };
 Received* g_received = nullptr;
 
@@ -180,12 +180,10 @@ void ApplyWithoutPeer() {
 }
 
 void KeepUpReceived() {
-  TimestampTz now = GetCurrentTimestamp();
   bool full = g_received->spool->index().bytes() > g_received->max_bytes;
-  if (!TimestampDifferenceExceeds(g_received->kept_up_at, now, full ? kFullMs : kUpkeepMs)) {
+  if (!g_received->since_upkeep.Lap(full ? kFullMs : kUpkeepMs)) {
     return;
   }
-  g_received->kept_up_at = now;
   bool alone = full && g->released < g->told;
   if (alone && !g_received->alone) {
     ereport(LOG, (errmsg("pgquorum: changes of site %u are no longer kept for the others", g->site),

@@ -47,6 +47,7 @@ extern "C" {
 #include "bgworkers/replication/server/peer_positions.h"
 #include "bgworkers/replication/server/shown_numbers.h"
 #include "bgworkers/replication/server/spool_place.h"
+#include "bgworkers/replication/server/stopwatch.h"
 #include "extension/pg/boundary.h"
 
 namespace pgquorum::replication::server {
@@ -72,10 +73,10 @@ struct Sender {
   XLogRecPtr durable = 0;
   uint64_t bytes = 0;
   XLogRecPtr timed = 0;  // one position at a time is timed until it is applied
-  TimestampTz timed_at = 0;
+  Stopwatch since_timed;
   int64_t lag_us = 0;
-  TimestampTz heard_at = 0;
-  TimestampTz said_at = 0;
+  Stopwatch since_heard;
+  Stopwatch since_said;
 };
 Sender* g_sender = nullptr;
 
@@ -102,7 +103,7 @@ void TakeAcknowledgement(StringInfo message) {
   g_sender->received = received;
   g_sender->durable = durable;
   if (g_sender->timed != 0 && applied >= g_sender->timed) {
-    g_sender->lag_us = GetCurrentTimestamp() - g_sender->timed_at;
+    g_sender->lag_us = g_sender->since_timed.ElapsedUs();
     g_sender->timed = 0;
   }
   if (MyReplicationSlot != nullptr) {
@@ -133,7 +134,7 @@ bool TakeMessages() {
     if (kind != 'd') {
       return false;
     }
-    g_sender->heard_at = GetCurrentTimestamp();
+    g_sender->since_heard.Start();
     TakeAcknowledgement(&message);
   }
 }
@@ -195,7 +196,7 @@ void SendBatch(const SpooledTransaction& batch) {
   g_sender->complete = header.unfinished ? g_sender->complete : Max(g_sender->complete, header.to);
   if (g_sender->timed == 0) {
     g_sender->timed = header.to;
-    g_sender->timed_at = GetCurrentTimestamp();
+    g_sender->since_timed.Start();
   }
 }
 
@@ -214,9 +215,8 @@ void SayHowFarAllAre() {
   StringInfoData out;
   initStringInfo(&out);
   pq_sendbyte(&out, 'k');
-  g_sender->said_at = GetCurrentTimestamp();
   pq_sendint64(&out, AppliedByAll());
-  pq_sendint64(&out, g_sender->said_at);
+  pq_sendint64(&out, GetCurrentTimestamp());
   pq_putmessage_noblock('d', out.data, static_cast<size_t>(out.len));
   pfree(out.data);
 }
@@ -243,13 +243,11 @@ bool SendMore() {
 }
 
 void CheckPeerIsThere() {
-  TimestampTz now = GetCurrentTimestamp();
-  if (wal_sender_timeout > 0 &&
-      TimestampDifferenceExceeds(g_sender->heard_at, now, wal_sender_timeout)) {
+  if (wal_sender_timeout > 0 && g_sender->since_heard.HasRun(wal_sender_timeout)) {
     ereport(COMMERROR, (errmsg("pgquorum: another site was not heard for wal_sender_timeout")));
     EndSession();
   }
-  if (TimestampDifferenceExceeds(g_sender->said_at, now, kLookMs) && !pq_is_send_pending()) {
+  if (!pq_is_send_pending() && g_sender->since_said.Lap(kLookMs)) {
     SayHowFarAllAre();
   }
 }
@@ -350,7 +348,7 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
                                                      SpoolIdentityOf(origin), origin, 1);
   });
   g_sender->start = start;
-  g_sender->heard_at = g_sender->said_at = GetCurrentTimestamp();
+  g_sender->since_heard = g_sender->since_said = Stopwatch::Started();
   BeginCopy();
   Stream();
   EndCopy();

@@ -21,13 +21,13 @@ extern "C" {
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
 #include "bgworkers/replication/server/eager_rows.h"
 #include "bgworkers/replication/server/output_plugin.h"
 #include "bgworkers/replication/server/peer_link.h"
+#include "bgworkers/replication/server/stopwatch.h"
 
 namespace pgquorum::replication::server {
 
@@ -95,8 +95,8 @@ void PrepareBranches() {
 
 // This transaction has ended: nothing may be raised any more, and who does not answer finds out by
 // itself.
-void AwaitQuietly(PGconn* link, TimestampTz until) {
-  while (PQstatus(link) == CONNECTION_OK && PQisBusy(link) != 0 && GetCurrentTimestamp() < until) {
+void AwaitQuietly(PGconn* link, Stopwatch waited) {
+  while (PQstatus(link) == CONNECTION_OK && PQisBusy(link) != 0 && !waited.HasRun(kPatienceMs)) {
     int woken = WaitLatchOrSocket(
         MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_POSTMASTER_DEATH,
         PQsocket(link), 100, PG_WAIT_EXTENSION);
@@ -117,10 +117,10 @@ void EndBranches(const char* verb) {
       PQsendQuery(g_branches[i].link, statement);
     }
   }
-  TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), kPatienceMs);
+  Stopwatch waited = Stopwatch::Started();
   for (int i = 0; i < g_branch_count; ++i) {
     if (g_branches[i].prepared) {
-      AwaitQuietly(g_branches[i].link, until);
+      AwaitQuietly(g_branches[i].link, waited);
     }
   }
   CloseBranches();

@@ -1,6 +1,7 @@
 #include "bgworkers/replication/server/spool_state.h"
 
 #include "bgworkers/replication/server/memory_policy.h"
+#include "bgworkers/replication/server/stopwatch.h"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -12,7 +13,6 @@ extern "C" {
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 #include "utils/pg_lsn.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
@@ -127,9 +127,9 @@ void DelayWriter() {
   if (ms == 0) {
     return;
   }
-  TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), ms);
+  Stopwatch waited = Stopwatch::Started();
   for (long left = ms; left > 0 && !ProcDiePending && !QueryCancelPending;
-       left = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), until)) {
+       left = waited.LeftOf(ms)) {
     int woken = WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH, left,
                           PG_WAIT_EXTENSION);
     ResetLatch(MyLatch);

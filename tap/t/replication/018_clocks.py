@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """One site's clock jumps, forwards and back: commits stay newer than what they have seen, and the sites agree."""
+import concurrent.futures
 import random
 import threading
 
@@ -10,7 +11,7 @@ from pgquorum_tap.sites import GROUP
 
 
 def two_sites(test):
-    sites = test.cluster(Clocks).group()
+    sites = test.cluster(Clocks, settings={"wal_sender_timeout": "5min"}).group()
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY, v text)", "t")
     sites.replicate("CREATE TABLE k (id int PRIMARY KEY, v text, n crdt.pn_counter DEFAULT 0)", "k")
     return sites
@@ -64,6 +65,31 @@ def a_clock_that_is_far_behind_refuses_newer_rows(_test, sites):
         sites.at("node2", f"UPDATE {table} SET v = 'right again'")
         everywhere(sites, table, "right again")
         assert len(sites.contents("node1", table)) == 2
+
+
+def what_is_waited_for_takes_as_long_as_ever(_test, sites):
+    """An hour that only the clock has made is no silence of the other site; one that it takes back is not waited for."""
+    senders = "SELECT active_pid FROM pg_replication_slots WHERE slot_name ~ '^pgquorum_[0-9]'"
+    ahead = "SELECT round(clock_ahead_ms / 3600000.0) FROM system.replication_peers"
+    sites.settle()
+    before = [sites.value(senders, node=node) for node in sites.names()]
+    for hours in (1, -1, 0):
+        sites.set_clock(3600 * hours)
+        sites.await_value("node1", ahead, hours)
+        sites.await_value("node2", ahead, -hours)
+    assert [sites.value(senders, node=node) for node in sites.names()] == before
+    with sites.connect("node1") as blocker, concurrent.futures.ThreadPoolExecutor() as pool:
+        blocker.cursor().execute("LOCK t")  # until the end of the block: node1 applies nothing
+        commit = pool.submit(sites.notices, "node2", "SET pgquorum.write_quorum = 2; SET pgquorum.write_quorum_timeout = '2s';"
+                                                     " INSERT INTO t VALUES (3, 'alone')")
+        sites.await_value("node2", "SELECT count(*) FROM t WHERE id = 3", 1)
+        sites.set_clock(-3600)
+        try:
+            assert "in time" in commit.result(30)
+        finally:
+            sites.set_clock(0)
+    blocker.close()
+    sites.settle("t")
 
 
 def write(sites, node, seed, counted):
@@ -130,5 +156,5 @@ def a_clock_that_is_far_ahead_is_refused(_test, sites):
 
 
 main(what_comes_from_the_future_waits_for_it, a_clock_that_is_set_back_is_waited_for,
-     a_clock_that_is_far_behind_refuses_newer_rows, sites_agree_while_it_jumps, a_clock_that_is_far_ahead_is_refused,
-     shared=two_sites)
+     a_clock_that_is_far_behind_refuses_newer_rows, what_is_waited_for_takes_as_long_as_ever, sites_agree_while_it_jumps,
+     a_clock_that_is_far_ahead_is_refused, shared=two_sites)
