@@ -87,6 +87,11 @@ CREATE FUNCTION pgquorum_internal.replication_guard() RETURNS trigger
 LANGUAGE c AS '$libdir/pgquorum_replication', 'pgquorum_replication_guard';
 COMMENT ON FUNCTION pgquorum_internal.replication_guard() IS 'trigger of replicated tables: tombstones, keys, order of time';
 
+CREATE FUNCTION pgquorum_internal.stamp_of(writer xid, OUT "time" bigint, OUT site integer)
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_stamp_of';
+COMMENT ON FUNCTION pgquorum_internal.stamp_of(xid) IS
+  'when and at which site the rows of a transaction here were written; microseconds since 2000, 0: nobody knows any more';
+
 -- ---- a site ----------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.check_replication_server() RETURNS void
@@ -234,12 +239,28 @@ BEGIN
 END
 $$;
 
--- The same credentials, another place. What stands last in a connection string counts.
-CREATE FUNCTION pgquorum_internal.own_conninfo(conninfo text) RETURNS text
+-- Of another site as a user gives it: its database has the name of this one unless it says otherwise.
+CREATE FUNCTION pgquorum_internal.site_conninfo(conninfo text) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+BEGIN
+  IF conninfo IS NULL OR conninfo ~ '^postgres(ql)?://' THEN
+    RAISE EXCEPTION 'the connection string must consist of keywords and values' USING ERRCODE = '22023',
+      HINT = 'For example: host=site2 port=5432 user=postgres dbname=app';
+  END IF;
+  RETURN format('dbname=''%s'' ', replace(replace(current_database(), '\', '\\'), '''', '\''')) || conninfo;
+END
+$$;
+
+-- Unless it is given: the same credentials, another place. What stands last in a connection string counts.
+CREATE FUNCTION pgquorum_internal.own_conninfo(conninfo text, given text) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 DECLARE
-  address text := pgquorum_internal.ask_site(conninfo, 'SELECT pg_catalog.host(pg_catalog.inet_client_addr())');
+  address text;
 BEGIN
+  IF given IS NOT NULL THEN
+    RETURN pgquorum_internal.site_conninfo(given);
+  END IF;
+  address := pgquorum_internal.ask_site(conninfo, 'SELECT pg_catalog.host(pg_catalog.inet_client_addr())');
   IF address IS NULL THEN  -- through a socket of this machine
     address := split_part(current_setting('unix_socket_directories'), ',', 1);
     address := coalesce(nullif(address, ''), 'localhost');
@@ -252,8 +273,8 @@ $$;
 CREATE FUNCTION system.join_replication_group(name text, conninfo text, own_conninfo text DEFAULT NULL)
 RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
 DECLARE
-  member text := conninfo;
-  own text := own_conninfo;
+  member text;
+  own text;
   answer json;
   other record;
   told text[] := '{}';
@@ -261,12 +282,8 @@ DECLARE
 BEGIN
   PERFORM pgquorum_internal.check_replication_server();
   PERFORM pgquorum_internal.check_group_free();
-  IF member IS NULL OR member ~ '^postgres(ql)?://' OR coalesce(own, '') ~ '^postgres(ql)?://' THEN
-    RAISE EXCEPTION 'the connection string must consist of keywords and values' USING ERRCODE = '22023',
-      HINT = 'For example: host=site2 port=5432 user=postgres dbname=app';
-  END IF;
-  member := format('dbname=''%s'' ', replace(replace(current_database(), '\', '\\'), '''', '\''')) || member;
-  own := coalesce(own, pgquorum_internal.own_conninfo(member));
+  member := pgquorum_internal.site_conninfo(conninfo);
+  own := pgquorum_internal.own_conninfo(member, own_conninfo);
   IF pgquorum_internal.ask_site(member, 'SELECT pgquorum_internal.database_identity()')
      = pgquorum_internal.database_identity() THEN
     RAISE EXCEPTION 'the connection string leads to this database itself' USING ERRCODE = '22023';

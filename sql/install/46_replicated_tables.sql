@@ -155,18 +155,21 @@ BEGIN
 END
 $$;
 
--- A change that is made before the slot of a peer exists would never reach it.
+-- A change that is made before the slot of a peer exists would never reach it. NULL: all have one.
+CREATE FUNCTION pgquorum_internal.site_without_place() RETURNS integer
+LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+  SELECT min(site_id) FROM pgquorum_internal.replication_site s
+  WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = pgquorum_internal.slot_name(s.site_id) AND confirmed_flush_lsn IS NOT NULL)
+$$;
+
 CREATE FUNCTION pgquorum_internal.await_peers() RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 DECLARE
   until timestamptz := clock_timestamp() + interval '30 seconds';
   missing integer;
-  own oid := (SELECT oid FROM pg_database WHERE datname = current_database());
 BEGIN
   LOOP
-    SELECT min(site_id) INTO missing FROM pgquorum_internal.replication_site s
-    WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = format('pgquorum_%s_%s', own, s.site_id)
-                      AND confirmed_flush_lsn IS NOT NULL);
+    missing := pgquorum_internal.site_without_place();
     EXIT WHEN missing IS NULL;
     IF clock_timestamp() > until THEN
       RAISE EXCEPTION 'site % is not connected to site %', missing,
@@ -450,8 +453,9 @@ REVOKE ALL ON FUNCTION pgquorum_internal.ask_site(text, text), pgquorum_internal
   pgquorum_internal.check_replication_server(), pgquorum_internal.own_group(text),
   pgquorum_internal.database_identity(), pgquorum_internal.check_group_free(),
   pgquorum_internal.add_site(text, integer, text), pgquorum_internal.forget_site(integer),
-  pgquorum_internal.admit_site(text, text, text, text), pgquorum_internal.own_conninfo(text),
+  pgquorum_internal.admit_site(text, text, text, text), pgquorum_internal.own_conninfo(text, text), pgquorum_internal.site_conninfo(text),
   pgquorum_internal.table_signature(regclass), pgquorum_internal.await_peers(), pgquorum_internal.parts_of(regclass),
+  pgquorum_internal.site_without_place(), pgquorum_internal.stamp_of(xid),
   pgquorum_internal.check_part(regclass), pgquorum_internal.prepare_part(regclass), pgquorum_internal.put_guard(regclass, text),
   pgquorum_internal.adopt_partitions(), pgquorum_internal.touch_rows(regclass, text),
   pgquorum_internal.find_table(text, text), pgquorum_internal.check_table(text, text, text, text, text),

@@ -28,12 +28,12 @@ $$;
 CREATE FUNCTION pgquorum_internal.newer_row(rows jsonb) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 DECLARE
-  own integer := (SELECT site_id FROM pgquorum_internal.replication_group);
   r record;
   t pgquorum_internal.verified_table;
   writer record;
   writers xid[];
-  stable_line timestamptz := (SELECT coalesce(deletions_forgotten_before, '-infinity') FROM pgquorum_internal.replication_group);
+  stable_line bigint := (SELECT coalesce(extract(epoch FROM deletions_forgotten_before - '2000-01-01 00:00:00+00') * 1000000, 0)
+                         FROM pgquorum_internal.replication_group);
 BEGIN
   FOR r IN SELECT e ->> 'table' AS name, e -> 'key' AS key, (e ->> 'time')::bigint AS time, (e ->> 'site')::integer AS site
            FROM jsonb_array_elements(rows) e LOOP
@@ -41,11 +41,8 @@ BEGIN
     EXECUTE format('SELECT array_agg(xmin) FROM %s WHERE (%s) = %s', t.name, t.key, pgquorum_internal.key_literal(r.key)) INTO writers;
     writers := writers || ARRAY(SELECT xmin FROM pgquorum_internal.tombstone d WHERE d.relation = r.name::regclass
                                 AND d.key = pgquorum_internal.key_bytes(r.name::regclass, ARRAY(SELECT jsonb_array_elements_text(r.key))));
-    FOR writer IN SELECT (extract(epoch FROM c.timestamp - '2000-01-01 00:00:00+00') * 1000000)::bigint AS time,
-                         coalesce(substring(o.roname FROM '^pgquorum_\d+_(\d+)$')::integer, own) AS site
-                  FROM unnest(writers) w, LATERAL pg_xact_commit_timestamp_origin(w) c LEFT JOIN pg_replication_origin o ON o.roident = c.roident
-                  WHERE c.timestamp > '2000-01-01 00:00:00.000001+00'  -- kBeforeReplication: nobody knows it
-                    AND (r.time > 0 OR c.timestamp >= stable_line) LOOP  -- the writer has it, and has forgotten its time
+    FOR writer IN SELECT s.* FROM unnest(writers) w, LATERAL pgquorum_internal.stamp_of(w) s
+                  WHERE s.time > 0 AND (r.time > 0 OR s.time >= stable_line) LOOP  -- the writer has it, and has forgotten its time
       IF (writer.time, writer.site) > (r.time, r.site) THEN
         RETURN format('%s %s', r.name, r.key);
       END IF;

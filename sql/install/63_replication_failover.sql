@@ -46,14 +46,16 @@ END
 $$;
 COMMENT ON FUNCTION pgquorum_internal.note_primary() IS 'writes down that this server is the site''s primary, once after each failover';
 
+CREATE FUNCTION pgquorum_internal.known_primaries() RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog
+AS $$ SELECT jsonb_agg(jsonb_build_object('id', id, 'since', since_lsn) ORDER BY number) FROM pgquorum_internal.site_primary $$;
+
 -- For another site.
 CREATE FUNCTION pgquorum_internal.site_primaries() RETURNS jsonb
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 BEGIN
   PERFORM pgquorum_internal.note_primary();
-  RETURN (SELECT jsonb_build_object('end', pg_current_wal_insert_lsn(), 'primaries',
-                                    jsonb_agg(jsonb_build_object('id', id, 'since', since_lsn) ORDER BY number))
-          FROM pgquorum_internal.site_primary);
+  RETURN jsonb_build_object('end', pg_current_wal_insert_lsn(), 'primaries', pgquorum_internal.known_primaries());
 END
 $$;
 
@@ -174,6 +176,6 @@ COMMENT ON FUNCTION system.resume_replication_site(text, integer) IS
   'for a site that keeps nothing for this one any more: takes its rows as they are now, with their times, and then its changes again';
 
 REVOKE ALL ON FUNCTION system.resume_replication_site(text, integer), pgquorum_internal.timeline_end(integer), pgquorum_internal.note_primary(),
-  pgquorum_internal.site_primaries(), pgquorum_internal.follow_primary(integer, jsonb), pgquorum_internal.snapshot_end(),
+  pgquorum_internal.known_primaries(), pgquorum_internal.site_primaries(), pgquorum_internal.follow_primary(integer, jsonb), pgquorum_internal.snapshot_end(),
   pgquorum_internal.peer_relies_on(integer), pgquorum_internal.inherit_acknowledgements(integer, pg_lsn),
   pgquorum_internal.forget_parked(text, integer) FROM PUBLIC;

@@ -291,15 +291,8 @@ void TakeAll(const char* query, Oid table, void (*take)(PGresult*, Oid)) {
 }
 
 // A stamp that the server has forgotten, or never had, is the oldest that there is.
-constexpr char kStamp[] =
-    "coalesce((extract(epoch FROM s.\"timestamp\") * 1000000)::bigint - 946684800000000, 1),"
-    " coalesce(o.site, (SELECT site_id FROM pgquorum_internal.replication_group))";
-constexpr char kStampSource[] =
-    "CROSS JOIN LATERAL pg_catalog.pg_xact_commit_timestamp_origin(t.xmin) s"
-    " LEFT JOIN (SELECT roident, split_part(roname, '_', 3)::integer AS site"
-    " FROM pg_catalog.pg_replication_origin, pg_catalog.pg_database"
-    " WHERE datname = current_database() AND roname ~ format('^pgquorum_%s_\\d+$', oid)) o"
-    " ON o.roident = s.roident";
+constexpr char kStamp[] = "greatest(s.time, 1), s.site";
+constexpr char kStampSource[] = "CROSS JOIN LATERAL pgquorum_internal.stamp_of(t.xmin) s";
 
 // Of rows that are not in the table, deleted and displaced ones.
 void CopyKept(Oid table, const char* name) {
@@ -389,11 +382,7 @@ void CopyAll() {
   DisplaceOrphans(ContextOfCopy());
   EndStamped();
   if (joins) {  // what is written here before a site has its slot would never reach it
-    AwaitTrue(
-        "NOT EXISTS (SELECT FROM pgquorum_internal.replication_site s"
-        " LEFT JOIN pg_catalog.pg_replication_slots r"
-        " ON r.slot_name = pgquorum_internal.slot_name(s.site_id)"
-        " WHERE r.confirmed_flush_lsn IS NULL)");
+    AwaitTrue("pgquorum_internal.site_without_place() IS NULL");
   }
   BeginOwnWork();
   SPI_execute(psprintf("SELECT pgquorum_internal.finish_copy(%u)", g->site), false, 0);

@@ -11,6 +11,7 @@ extern "C" {
 #include "access/xact.h"
 #include "catalog/pg_inherits.h"
 #include "common/hashfn.h"
+#include "funcapi.h"
 #include "miscadmin.h"
 #include "port/pg_bswap.h"
 #include "replication/origin.h"
@@ -332,3 +333,15 @@ bool ClockIsPast(TimestampTz time) {
 }
 
 }  // namespace pgquorum::replication::server
+
+// StampOf() for SQL, with this site's number in place of zero.
+PGQUORUM_FUNCTION(pgquorum_stamp_of) {
+  using namespace pgquorum::replication::server;
+  RowStamp stamp = StampOf(PG_GETARG_TRANSACTIONID(0));
+  Datum values[] = {Int64GetDatum(stamp.time),
+                    Int32GetDatum(stamp.site == 0 ? FactsOfGroup().own_site : stamp.site)};
+  bool nulls[lengthof(values)] = {};
+  TupleDesc descriptor = nullptr;
+  get_call_result_type(fcinfo, nullptr, &descriptor);
+  return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls));
+}
