@@ -70,12 +70,14 @@ DECLARE
 BEGIN
   IF true = ANY (parted) OR (SELECT count(DISTINCT f) > 1 FROM unnest(followed) f) THEN
     PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.complete_apart(%s)', lost));
-    PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.has_completed(%s, %s)', lost, sites[i]))
-    FROM generate_subscripts(received, 1) i WHERE received[i] = '0/0';
+  ELSIF most > '0/0' THEN
+    PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.complete(%s, %s, %L)', lost,
+                                                   sites[array_position(received, most)], most));
     RETURN;
   END IF;
-  PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.complete(%s, %s, %L)', lost,
-                                                 sites[array_position(received, most)], most));
+  -- Who has nothing of it and is to get nothing needs no worker.
+  PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.has_completed(%s, %s)', lost, sites[i]))
+  FROM generate_subscripts(received, 1) i WHERE received[i] = '0/0';
 END
 $$;
 
