@@ -13,6 +13,10 @@ CREATE TABLE pgquorum_internal.replication_group (
   created_at timestamptz NOT NULL DEFAULT now(),
   deletions_forgotten_before timestamptz, -- the stable line: every site has applied all that is older
   writers_before integer[], -- the sites that there have been until then
+  takes_writes boolean NOT NULL DEFAULT true, -- false: it was a standby, and not all others have connected yet
+  -- The sites that this one is a physical copy of, the oldest first, and the first transaction id here that is no longer theirs.
+  forebears integer[] NOT NULL DEFAULT '{}',
+  forebear_ends xid8[] NOT NULL DEFAULT '{}',
   only_one boolean NOT NULL DEFAULT true UNIQUE CHECK (only_one)
 );
 CREATE FUNCTION pgquorum_internal.catalogue_has_changed() RETURNS trigger
@@ -30,6 +34,7 @@ CREATE TABLE pgquorum_internal.replication_site (
   copied_lsn pg_lsn,
   primaries jsonb,
   own_primary integer,
+  parent_conninfo text,
   joined_at timestamptz NOT NULL DEFAULT now()
 );
 COMMENT ON COLUMN pgquorum_internal.replication_site.has_slot IS 'this site has made its replication slot there';
@@ -37,6 +42,7 @@ COMMENT ON COLUMN pgquorum_internal.replication_site.copy_pending IS 'this site 
 COMMENT ON COLUMN pgquorum_internal.replication_site.copied_lsn IS 'position of that site up to which its rows have been copied';
 COMMENT ON COLUMN pgquorum_internal.replication_site.primaries IS 'the servers that have been its primary, as far as this site has followed them';
 COMMENT ON COLUMN pgquorum_internal.replication_site.own_primary IS 'the primary of this site that has acknowledged to it last (site_primary.number); NULL: the first';
+COMMENT ON COLUMN pgquorum_internal.replication_site.parent_conninfo IS 'of a site that began as a standby of this one: how it reaches this one';
 CREATE TABLE pgquorum_internal.replicated_table (
   relation oid PRIMARY KEY,
   conflict_strategy text,
@@ -96,8 +102,6 @@ COMMENT ON FUNCTION pgquorum_internal.stamp_of(xid) IS
 
 CREATE FUNCTION pgquorum_internal.check_replication_server() RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
-DECLARE
-  databases text := current_setting('pgquorum.replication_databases');
 BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     RAISE EXCEPTION 'only a superuser may set up replication between sites' USING ERRCODE = '42501';
@@ -105,6 +109,15 @@ BEGIN
   IF pg_is_in_recovery() THEN
     RAISE EXCEPTION 'this server is a standby' USING ERRCODE = '25006', HINT = 'Ask the site''s primary.';
   END IF;
+  PERFORM pgquorum_internal.check_replication_settings();
+END
+$$;
+
+CREATE FUNCTION pgquorum_internal.check_replication_settings() RETURNS void
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+DECLARE
+  databases text := current_setting('pgquorum.replication_databases');
+BEGIN
   IF current_setting('wal_level') <> 'logical' THEN
     RAISE EXCEPTION 'wal_level is not logical' USING ERRCODE = '55000',
       HINT = 'Set wal_level = logical and restart the server.';
@@ -132,16 +145,17 @@ BEGIN
     RAISE EXCEPTION 'this database is in no replication group "%"', coalesce(group_name, 'NULL')
       USING ERRCODE = '42704', HINT = 'system.replication_groups shows the group that it is in.';
   END IF;
+  PERFORM pgquorum_internal.require_own_identity();
   RETURN g;
 END
 $$;
 
--- A name that says which database of which server this is.
+-- A name that says which database of which running server this is. Physical copies share their system identifier.
 CREATE FUNCTION pgquorum_internal.database_identity() RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog
 AS $$
-  SELECT system_identifier || '/' || (SELECT oid FROM pg_database WHERE datname = current_database())
-  FROM pg_control_system()
+  SELECT concat_ws('/', system_identifier, extract(epoch FROM pg_postmaster_start_time()), d.oid)
+  FROM pg_control_system(), pg_database d WHERE d.datname = current_database()
 $$;
 
 CREATE FUNCTION pgquorum_internal.check_group_free() RETURNS void

@@ -67,6 +67,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
              replace(inserts, 'last_write_wins', 'last_writer_wins'))::pgquorum_internal.table_rules
 $$;
 
+CREATE FUNCTION pgquorum_internal.rules_of(r pgquorum_internal.replicated_table) RETURNS pgquorum_internal.table_rules
+LANGUAGE sql IMMUTABLE AS $$ SELECT r.conflict_strategy, r.primary_site, r.column_level, r.conflict_function, r.key_updates, r.deletions, r.inserts $$;
+
 CREATE FUNCTION pgquorum_internal.effective_rules(declared pgquorum_internal.table_rules) RETURNS pgquorum_internal.table_rules
 LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
   SELECT CASE WHEN declared.strategy IS NULL
@@ -247,7 +250,7 @@ LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'p
 -- The table's own rights decide what they show and write.
 GRANT EXECUTE ON FUNCTION system.row_versions(regclass), system.choose_row_version(regclass, jsonb, integer) TO PUBLIC;
 REVOKE ALL ON FUNCTION pgquorum_internal.declared_rules(text, integer, boolean, regproc, boolean, text, text), pgquorum_internal.base_type(oid), pgquorum_internal.has_merging_columns(regclass),
-  pgquorum_internal.effective_rules(pgquorum_internal.table_rules), pgquorum_internal.qualified_name(regproc),
+  pgquorum_internal.rules_of(pgquorum_internal.replicated_table), pgquorum_internal.effective_rules(pgquorum_internal.table_rules), pgquorum_internal.qualified_name(regproc),
   pgquorum_internal.check_conflict_function(regclass, text),
   pgquorum_internal.guard_arguments(regclass, pgquorum_internal.table_rules), pgquorum_internal.take_site_id(integer),
   pgquorum_internal.check_strategy(pgquorum_internal.table_rules, boolean), pgquorum_internal.row_knowledge(oid, tid),

@@ -101,11 +101,10 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION pgquorum_internal.put_guard(target regclass, arguments text) RETURNS void
+CREATE FUNCTION pgquorum_internal.put_row_guard(target regclass, arguments text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 BEGIN
-  PERFORM pgquorum_internal.prepare_part(p) FROM pgquorum_internal.parts_of(target) p;
-  EXECUTE format('CREATE TRIGGER zz_pgquorum_guard BEFORE INSERT OR UPDATE OR DELETE ON %s'
+  EXECUTE format('CREATE OR REPLACE TRIGGER zz_pgquorum_guard BEFORE INSERT OR UPDATE OR DELETE ON %s'
                  ' FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.replication_guard(%s)', target, arguments);
 END
 $$;
@@ -222,7 +221,9 @@ DECLARE
   arguments text := pgquorum_internal.guard_arguments(target, rules);
 BEGIN
   PERFORM pgquorum_internal.drop_guard(target); -- of the site whose dump made the table
-  PERFORM pgquorum_internal.check_references(target, arguments), pgquorum_internal.put_guard(target, arguments);
+  PERFORM pgquorum_internal.check_references(target, arguments);
+  PERFORM pgquorum_internal.prepare_part(p) FROM pgquorum_internal.parts_of(target) p;
+  PERFORM pgquorum_internal.put_row_guard(target, arguments);
   IF pgquorum_internal.has_merging_columns(target) THEN
     EXECUTE format('CREATE TRIGGER zz_pgquorum_assign BEFORE UPDATE ON %s FOR EACH ROW EXECUTE FUNCTION crdt.assign()', target);
   END IF;
@@ -450,13 +451,13 @@ REVOKE ALL ON system.replication_groups, system.replicated_tables, system.replic
 GRANT SELECT ON system.replication_groups, system.replicated_tables, system.replication_peers,
   system.replication_conflicts, system.replication_dead_letters TO pgquorum_monitor;
 REVOKE ALL ON FUNCTION pgquorum_internal.ask_site(text, text), pgquorum_internal.replication_guard(),
-  pgquorum_internal.check_replication_server(), pgquorum_internal.own_group(text),
+  pgquorum_internal.check_replication_server(), pgquorum_internal.check_replication_settings(), pgquorum_internal.own_group(text),
   pgquorum_internal.database_identity(), pgquorum_internal.check_group_free(),
   pgquorum_internal.add_site(text, integer, text), pgquorum_internal.forget_site(integer),
   pgquorum_internal.admit_site(text, text, text, text), pgquorum_internal.own_conninfo(text, text), pgquorum_internal.site_conninfo(text),
   pgquorum_internal.table_signature(regclass), pgquorum_internal.await_peers(), pgquorum_internal.parts_of(regclass),
   pgquorum_internal.site_without_place(), pgquorum_internal.stamp_of(xid),
-  pgquorum_internal.check_part(regclass), pgquorum_internal.prepare_part(regclass), pgquorum_internal.put_guard(regclass, text),
+  pgquorum_internal.check_part(regclass), pgquorum_internal.prepare_part(regclass), pgquorum_internal.put_row_guard(regclass, text),
   pgquorum_internal.adopt_partitions(), pgquorum_internal.touch_rows(regclass, text),
   pgquorum_internal.find_table(text, text), pgquorum_internal.check_table(text, text, text, text, text),
   pgquorum_internal.equip_table(regclass, pgquorum_internal.table_rules, jsonb),

@@ -85,17 +85,18 @@ BEGIN
 END
 $$;
 
--- Of a table that is no longer replicated; a sequence that another one uses as well stays as it is.
+-- Of a table that is no longer replicated; a sequence that another one uses as well stays as it is. NULL: all.
 CREATE FUNCTION pgquorum_internal.restore_sequences(target regclass) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 DECLARE
   s record;
 BEGIN
-  FOR s IN DELETE FROM pgquorum_internal.replicated_sequence r USING pgquorum_internal.sequences_of(target) o
-           WHERE r.sequence = o.sequence
+  FOR s IN DELETE FROM pgquorum_internal.replicated_sequence r
+           WHERE r.sequence IN (SELECT o.sequence FROM pgquorum_internal.sequences_of(target) o)
              AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table t, pgquorum_internal.sequences_of(t.relation) other
-                             WHERE other.sequence = o.sequence AND t.relation <> target)
-           RETURNING o.sequence AS name, r.own_increment, r.own_start LOOP
+                             WHERE other.sequence = r.sequence AND t.relation <> target)
+              OR target IS NULL AND EXISTS (SELECT FROM pg_sequence WHERE seqrelid = r.sequence)
+           RETURNING r.sequence::regclass AS name, r.own_increment, r.own_start LOOP
     EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s START WITH %s', s.name, s.own_increment, s.own_start);
   END LOOP;
 END

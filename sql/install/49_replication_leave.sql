@@ -35,6 +35,9 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
 BEGIN
+  IF pg_is_in_recovery() THEN
+    RAISE EXCEPTION 'a site of the group is still a standby' USING ERRCODE = '55000', HINT = 'Wait until it is promoted, or remove it.';
+  END IF;
   IF site IS DISTINCT FROM g.site_id AND NOT EXISTS (SELECT FROM pgquorum_internal.replication_site s WHERE s.site_id = site) THEN
     RAISE EXCEPTION 'site % is not in replication group "%" any more', site, group_name USING ERRCODE = '55000',
       HINT = 'Run system.leave_replication_group() with force => true there.';

@@ -15,10 +15,16 @@ $$;
 -- At the member that a new site joins through: the tables that it will be given.
 CREATE FUNCTION pgquorum_internal.tables_for_joiner() RETURNS json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+DECLARE
+  child integer := (SELECT min(site_id) FROM pgquorum_internal.replication_site WHERE parent_conninfo IS NOT NULL AND NOT has_slot);
 BEGIN
-  IF EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) THEN
+  IF EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) OR NOT (SELECT takes_writes FROM pgquorum_internal.replication_group) THEN
     RAISE EXCEPTION 'site % is still joining itself', (SELECT site_id FROM pgquorum_internal.replication_group)
       USING ERRCODE = '55000', HINT = 'Join through another site, or wait.';
+  END IF;
+  IF child IS NOT NULL THEN
+    RAISE EXCEPTION 'a standby is still to become site %', child USING ERRCODE = '55000',
+      HINT = 'Wait. If its promotion was broken off, system.remove_replication_site() takes that site away.';
   END IF;
   IF EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE awaited_site_ids <> '{}') THEN
     RAISE EXCEPTION 'the last changes of a lost site are not at all others yet' USING ERRCODE = '55000',
@@ -29,8 +35,7 @@ BEGIN
       USING ERRCODE = '55000', DETAIL = 'A joining site would not be given them.',
       HINT = 'system.replication_dead_letters shows them. Join through a site that has none.';
   END IF;
-  RETURN (SELECT coalesce(json_agg(json_build_object('schema', n.nspname, 'name', c.relname, 'rules',
-                                                     ROW(r.conflict_strategy, r.primary_site, r.column_level, r.conflict_function, r.key_updates, r.deletions, r.inserts)::text,
+  RETURN (SELECT coalesce(json_agg(json_build_object('schema', n.nspname, 'name', c.relname, 'rules', pgquorum_internal.rules_of(r)::text,
                                                      'signature', pgquorum_internal.table_signature(c.oid),
                                                      'floors', pgquorum_internal.sequence_floors(c.oid))), '[]'::json)
           FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation

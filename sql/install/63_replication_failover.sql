@@ -31,6 +31,7 @@ BEGIN
   IF own = (SELECT timeline FROM pgquorum_internal.site_primary ORDER BY number DESC LIMIT 1) THEN
     RETURN;
   END IF;
+  PERFORM pgquorum_internal.require_own_identity();
   LOCK TABLE pgquorum_internal.site_primary IN SHARE ROW EXCLUSIVE MODE;
   SELECT * INTO newest FROM pgquorum_internal.site_primary ORDER BY number DESC LIMIT 1;
   IF newest.timeline IS DISTINCT FROM own THEN

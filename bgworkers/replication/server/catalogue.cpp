@@ -47,6 +47,20 @@ void ForgetCatalogue(Datum, Oid relation) {
   }
 }
 
+void ReadForebears(ArrayType* sites, ArrayType* ends, GroupFacts& facts) {
+  facts.forebear_count = ArrayGetNItems(ARR_NDIM(sites), ARR_DIMS(sites));
+  if (facts.forebear_count == 0) {
+    return;
+  }
+  facts.forebears = static_cast<GroupFacts::Forebear*>(MemoryContextAlloc(
+      TopMemoryContext, sizeof(GroupFacts::Forebear) * static_cast<Size>(facts.forebear_count)));
+  for (int i = 0; i < facts.forebear_count; ++i) {
+    facts.forebears[i] = {
+        static_cast<uint16_t>(reinterpret_cast<const int32*>(ARR_DATA_PTR(sites))[i]),
+        FullTransactionIdFromU64(reinterpret_cast<const uint64*>(ARR_DATA_PTR(ends))[i])};
+  }
+}
+
 GroupFacts ReadGroup(Relation groups, HeapTuple group) {
   bool is_null = false;
   auto column = [&](const char* name) {
@@ -56,6 +70,9 @@ GroupFacts ReadGroup(Relation groups, HeapTuple group) {
   GroupFacts facts;
   facts.write_quorum = DatumGetInt32(column("write_quorum"));
   facts.own_site = static_cast<uint16_t>(DatumGetInt32(column("site_id")));
+  facts.takes_writes = DatumGetBool(column("takes_writes"));
+  ReadForebears(DatumGetArrayTypeP(column("forebears")),
+                DatumGetArrayTypeP(column("forebear_ends")), facts);
   Datum writers = column("writers_before");
   if (is_null) {
     return facts;
@@ -252,6 +269,9 @@ const GroupFacts& FactsOfGroup() {
   }
   read = false;
   list_free(facts.writers);
+  if (facts.forebears != nullptr) {
+    pfree(facts.forebears);
+  }
   facts = GroupFacts();
   Relation groups = OpenCatalogue(Catalogue::kGroup, AccessShareLock);
   Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());

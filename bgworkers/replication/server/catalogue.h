@@ -6,6 +6,7 @@
 
 extern "C" {
 #include "access/genam.h"
+#include "access/transam.h"
 #include "datatype/timestamp.h"
 #include "executor/tuptable.h"
 #include "nodes/lockoptions.h"
@@ -58,6 +59,15 @@ struct GroupFacts {
   // Every site has applied all that is not newer; 0: not found out yet.
   TimestampTz stable_line = 0;
   List* writers = NIL;  // numbers of the sites that there have been until then
+  bool takes_writes = true;
+  // Sites that this one is a physical copy of, the oldest first: what was written here without an
+  // origin, by a transaction before `end`, is theirs.
+  struct Forebear {
+    uint16_t site;
+    FullTransactionId end;
+  };
+  int forebear_count = 0;
+  Forebear* forebears = nullptr;
 };
 // Valid until the next call.
 const GroupFacts& FactsOfGroup();

@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/server/finish_branches.h"
 #include "bgworkers/replication/server/housekeeper.h"
 #include "bgworkers/replication/server/manager_release.h"
+#include "bgworkers/replication/server/promoted_standby.h"
 #include "bgworkers/replication/server/spi_work.h"
 #include "bgworkers/replication/server/spool_state.h"
 #include "extension/pg/guard.h"
@@ -138,8 +139,8 @@ void Look() {
   int count = 0;
   if (Holds("pg_catalog.to_regclass('pgquorum_internal.replication_site') IS NOT NULL")) {
     SPI_execute(
-        "SELECT pgquorum_internal.note_primary(), pgquorum_internal.forget_conflicts()"
-        " FROM pgquorum_internal.replication_group",
+        "SELECT pgquorum_internal.note_primary(), pgquorum_internal.forget_conflicts(),"
+        " pgquorum_internal.open_when_heard() FROM pgquorum_internal.replication_group",
         false, 0);
     PublishClockIsAhead(Holds("pgquorum_internal.clock_is_ahead()"));
     SPI_execute(
@@ -197,6 +198,7 @@ void pgquorum_replication_manager_main(Datum) {
   pqsignal(SIGTERM, die);
   BackgroundWorkerUnblockSignals();
   BackgroundWorkerInitializeConnection(MyBgworkerEntry->bgw_extra, nullptr, 0);
+  TakeOwnIdentity();
   while (true) {
     if (ConfigReloadPending) {
       ConfigReloadPending = false;

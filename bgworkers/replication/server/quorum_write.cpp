@@ -27,6 +27,7 @@ extern "C" {
 #include "bgworkers/replication/server/catalogue.h"
 #include "bgworkers/replication/server/guard_kept.h"
 #include "bgworkers/replication/server/peer_positions.h"
+#include "bgworkers/replication/server/promoted_standby.h"
 #include "bgworkers/replication/server/settings.h"
 #include "bgworkers/replication/server/spool_state.h"
 #include "bgworkers/replication/server/stopwatch.h"
@@ -250,6 +251,15 @@ bool NoteReplicatedWrite() {
   if (g_write.wrote) {
     return false;
   }
+  RequireOwnIdentity();
+  const GroupFacts& group = FactsOfGroup();
+  if (!group.takes_writes) {
+    ereport(ERROR,
+            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+             errmsg("site %u does not take writes of replicated tables yet", group.own_site),
+             errdetail("It is new, and they would not reach a site that has yet to connect."),
+             errhint("system.replication_alerts says which one that is.")));
+  }
   if (!g_write.registered) {
     RegisterXactCallback(OnTransaction, nullptr);  // lint: allow(xact_callback) another library
     RegisterResourceReleaseCallback(OnRelease, nullptr);
@@ -260,7 +270,7 @@ bool NoteReplicatedWrite() {
   g_write.wanted = {};
   static HotNumber setting("pgquorum.write_quorum");
   int asked = *setting;
-  g_write.wanted.sites = asked == 0 ? FactsOfGroup().write_quorum : asked;
+  g_write.wanted.sites = asked == 0 ? group.write_quorum : asked;
   return true;
 }
 

@@ -64,6 +64,20 @@ uint16_t SiteOfOrigin(RepOriginId origin) {
   return static_cast<uint16_t>(site);
 }
 
+// Of a transaction without a site's origin; zero: it ran here. One whose commit time is known is
+// less than 2^31 ids old, so an end that is older than that lies before it.
+uint16_t ForebearOf(TransactionId writer) {
+  const GroupFacts& group = FactsOfGroup();
+  for (int i = 0; i < group.forebear_count; ++i) {
+    FullTransactionId end = group.forebears[i].end;
+    if (TransactionIdPrecedes(writer, XidFromFullTransactionId(end)) &&
+        ReadNextFullTransactionId().value - end.value < uint64_t{1} << 31) {
+      return group.forebears[i].site;
+    }
+  }
+  return 0;
+}
+
 // Copied into the current memory context, or null.
 HeapTuple FetchTombstone(Oid relation, bytea* key) {
   return FindEntry(Catalogue::kTombstone, relation, key).tuple;
@@ -269,6 +283,7 @@ RowStamp StampOf(TransactionId writer) {
     RepOriginId origin = InvalidRepOriginId;
     if (!stamp.own_transaction && TransactionIdGetCommitTsData(writer, &stamp.time, &origin)) {
       stamp.site = SiteOfOrigin(origin);
+      stamp.site = stamp.site == 0 ? ForebearOf(writer) : stamp.site;
       stamp.time = stamp.time <= kBeforeReplication ? 0 : stamp.time;
     }
   }

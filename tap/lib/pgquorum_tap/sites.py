@@ -178,7 +178,33 @@ class Sites(StockCluster):
             self.await_value(name, "SHOW ssl", "on")
 
     def names(self):
-        return list(self.nodes)
+        return [name for name in self.nodes if name != "standby"]
+
+    def copy(self, name):
+        """The server "standby" follows that one from now on."""
+        first, port = self.nodes[name], free_ports(1)
+        home = self.directory / f"standby{len(list(self.directory.glob('standby*')))}"
+        node = Node("standby", "127.0.0.1", port, home / "data", None, home / "server.log", "")
+        self._run("mkdir", home)
+        self._run(bindir() / "pg_basebackup", "-D", node.data, "-h", first.host, "-p", first.port, "-U", "postgres", "-R",
+                  "-c", "fast", "-X", "stream", "--no-sync", "-d", "application_name=standby")
+        with open(node.data / "postgresql.conf", "a", encoding="utf-8") as conf:
+            conf.write(f"port = {node.port}\n")
+        self.nodes["standby"] = node
+        self.start("standby")
+
+    def name_standby(self, name):
+        """It has that name and its door from now on. Returns its address."""
+        self.nodes[name] = self.nodes.pop("standby")
+        if name not in self.doors:
+            self.doors[name] = Door(free_ports(1), None)
+        self.doors[name].lead_to(self.nodes[name].port)
+        return self.address(name)
+
+    def promote(self, parent, name):
+        """The standby becomes a site under that name. Returns its number."""
+        return self.value("SELECT system.promote_standby_to_site(%s, %s, %s)",
+                          (GROUP, self.name_standby(name), self.address(parent)), parent)
 
     def at(self, node, query, parameters=None):
         """Rows of a statement at one site."""
@@ -256,7 +282,7 @@ class Sites(StockCluster):
 
     def streaming(self, node):
         states = self.at(node, "SELECT state FROM system.replication_peers")
-        return len(states) == self.size - 1 and all(state == "streaming" for (state,) in states)
+        return len(states) == len(self.names()) - 1 and all(state == "streaming" for (state,) in states)
 
     def replicate(self, definition, table, at=None):
         """Creates a table everywhere and adds it to the group."""

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Clients at all sites go on writing with every kind of statement while processes are killed, a site fails over, and one is
-lost and comes back as a new one. In the end the sites agree, have every acknowledged transaction that was not lost with its site,
-and have counted each once. PGQUORUM_SEED picks another order."""
+lost and comes back as a new one, by a logical and by a physical copy. In the end the sites agree, have every acknowledged
+transaction that was not lost with its site, and have counted each once. PGQUORUM_SEED picks another order."""
 import concurrent.futures
 import contextlib
 import itertools
@@ -15,7 +15,7 @@ from pgquorum_tap.medley import SEED
 from pgquorum_tap.sites import GROUP
 from psycopg2.errors import ObjectNotInPrerequisiteState
 
-MISHAPS = ("worker", "postmaster", "decoder", "failover", "failover", "loss", "vacuum")
+MISHAPS = ("worker", "postmaster", "decoder", "failover", "failover", "loss", "loss and standby", "vacuum")
 PACE_S = 0.01  # of a client: who applies keeps up
 
 
@@ -60,7 +60,24 @@ class Clients:
                 connection = connection and connection.close()
 
 
-def replace_node3(sites, clients, dice):
+def join_again(sites, member):
+    sites.start("node3")
+    sites.at("node3", f"SELECT system.leave_replication_group('{GROUP}', force => true)")
+    sites.at("node3", f"TRUNCATE ledger, total, {', '.join(medley.TABLES)}")
+    places = GROUP, sites.address(member), sites.address("node3")
+    wait_for(lambda: sites.at("node3", "SELECT system.join_replication_group(%s, %s, %s)", places), "it may join",
+             errors=ObjectNotInPrerequisiteState)
+    sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True)
+
+
+def begin_as_standby(sites, member):
+    sites.copy(member)
+    places = GROUP, sites.name_standby("node3"), sites.address(member)
+    wait_for(lambda: sites.at(member, "SELECT system.promote_standby_to_site(%s, %s, %s)", places), "it may join",
+             errors=ObjectNotInPrerequisiteState)
+
+
+def replace_node3(sites, clients, dice, join):
     clients.kept_away["node3"] = threading.Event()
     assert clients.kept_away["node3"].wait(30)
     clients.acknowledged["node3"] = []
@@ -68,13 +85,7 @@ def replace_node3(sites, clients, dice):
     sites.stop("node3")
     sites.heal()
     sites.at("node1", f"SELECT system.remove_replication_site('{GROUP}', {number})")
-    sites.start("node3")
-    sites.at("node3", f"SELECT system.leave_replication_group('{GROUP}', force => true)")
-    sites.at("node3", f"TRUNCATE ledger, total, {', '.join(medley.TABLES)}")
-    places = GROUP, sites.address(dice.choice(("node1", "node2"))), sites.address("node3")
-    wait_for(lambda: sites.at("node3", "SELECT system.join_replication_group(%s, %s, %s)", places), "it may join",
-             errors=ObjectNotInPrerequisiteState)
-    sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True)
+    join(sites, dice.choice(("node1", "node2")))
     del clients.kept_away["node3"]
 
 
@@ -86,8 +97,8 @@ def happen(mishap, sites, clients, dice):
     clients.await_more()
     if mishap == "failover":
         sites.fail_over()
-    elif mishap == "loss":
-        replace_node3(sites, clients, dice)
+    elif mishap.startswith("loss"):
+        replace_node3(sites, clients, dice, join_again if mishap == "loss" else begin_as_standby)
     elif mishap == "vacuum":  # entries move away from where they were seen
         sites.at(dice.choice(sites.names()), "VACUUM FULL pgquorum_internal.row_state, pgquorum_internal.tombstone")
     else:
