@@ -180,16 +180,17 @@ class Sites(StockCluster):
     def names(self):
         return [name for name in self.nodes if name != "standby"]
 
-    def copy(self, name):
-        """The server "standby" follows that one from now on."""
-        first, port = self.nodes[name], free_ports(1)
+    def copy(self, source, prepare=lambda data: None):
+        """The server "standby" follows `source`, a name or any Node, from now on."""
+        first, port = self.nodes[source] if isinstance(source, str) else source, free_ports(1)
         home = self.directory / f"standby{len(list(self.directory.glob('standby*')))}"
         node = Node("standby", "127.0.0.1", port, home / "data", None, home / "server.log", "")
         self._run("mkdir", home)
         self._run(bindir() / "pg_basebackup", "-D", node.data, "-h", first.host, "-p", first.port, "-U", "postgres", "-R",
-                  "-c", "fast", "-X", "stream", "--no-sync", "-d", "application_name=standby")
+                  "-c", "fast", "-X", "stream", "--no-sync", "--no-password", "-d", "application_name=standby")
         with open(node.data / "postgresql.conf", "a", encoding="utf-8") as conf:
             conf.write(f"port = {node.port}\n")
+        prepare(node.data)
         self.nodes["standby"] = node
         self.start("standby")
 

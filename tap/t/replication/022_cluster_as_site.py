@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """A site may be a cluster with failover of its own: its primary is killed while both sites write. Nobody is asked to do
 anything, nothing that was acknowledged is missing at either site, and nothing is there twice."""
+import os
 import threading
 
 import psycopg2
@@ -25,6 +26,24 @@ def write(connect, first, acknowledged, ended):
             connection = None
     if connection:
         connection.close()
+
+
+def a_copy_of_its_primary_becomes_a_site(alone, cluster, place):
+    """As docs/multi-master.md says."""
+    def leave_cluster(data):
+        (data / "pgquorum.member").unlink()
+        (data / "pgquorum.conf").write_text("")
+    cluster.sql("ALTER ROLE postgres PASSWORD 'secret'")
+    os.environ["PGPASSWORD"] = "secret"
+    alone.copy(cluster.nodes[cluster.await_primary()], leave_cluster)
+    standby = alone.name_standby("node2")
+    assert cluster.value("SELECT system.promote_standby_to_site(%s, %s, %s)", (GROUP, standby, place)) == 3
+    alone.at("node2", "INSERT INTO t VALUES (-1)")
+    cluster.sql("INSERT INTO t VALUES (-2)")
+    for node in alone.names():
+        alone.await_value(node, "SELECT count(*) FROM t WHERE id < 0", 2)
+    assert alone.at("node2", f"SELECT * FROM system.verify_convergence('{GROUP}')") == []
+    cluster.await_healthy()
 
 
 def its_primary_is_killed(test):
@@ -74,6 +93,7 @@ def its_primary_is_killed(test):
     assert alone.sql(rows)[0][2] == len(there), "each counted once"
     assert alone.sql(f"SELECT * FROM system.verify_convergence('{GROUP}')") == []
     assert alone.sql("SELECT * FROM system.replication_dead_letters") == []
+    a_copy_of_its_primary_becomes_a_site(alone, cluster, place)
 
 
 main(its_primary_is_killed)
