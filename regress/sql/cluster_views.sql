@@ -46,6 +46,21 @@ CREATE ROLE regress_monitor IN ROLE pgquorum_monitor;
 CREATE ROLE regress_admin IN ROLE pgquorum_admin;
 SET ROLE regress_monitor;
 SELECT count(*) FROM system.cluster_health;
+-- The right to a view is not that to the functions in it.
+DO $$
+DECLARE
+  name regclass;
+BEGIN
+  FOR name IN SELECT oid FROM pg_class WHERE relnamespace = 'system'::regnamespace AND relkind = 'v'
+                AND has_table_privilege(oid, 'SELECT') ORDER BY relname LOOP
+    BEGIN
+      EXECUTE format('SELECT * FROM %s', name);
+    EXCEPTION WHEN insufficient_privilege THEN
+      RAISE WARNING '%: %', name, SQLERRM;
+    END;
+  END LOOP;
+END
+$$;
 SELECT system.pause_failover();
 SET ROLE regress_admin;
 SELECT count(*) FROM system.replication_stats;

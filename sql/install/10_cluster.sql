@@ -102,29 +102,12 @@ COMMENT ON COLUMN system.failover_history.started_at IS 'the old primary was rev
 COMMENT ON COLUMN system.failover_history.finished_at IS 'the new primary had its barrier behind it, or a later epoch superseded it';
 COMMENT ON COLUMN system.failover_history.duration_ms IS 'from detected_at, or started_at where that is not known, to finished_at';
 
--- On the primary the walsenders say most; elsewhere the members' own reports are all there is. Servers that
--- stream without being members are shown as well.
-CREATE VIEW system.replication_stats AS
-SELECT coalesce(m.node_id, r.application_name) AS node_id,
-       coalesce(r.state, CASE WHEN m.streaming THEN 'streaming' WHEN NOT m.streaming THEN 'disconnected' END) AS state,
-       m.synchronous, r.sync_state, r.sent_lsn, r.write_lsn, coalesce(r.flush_lsn, m.flush_lsn) AS flush_lsn,
-       coalesce(r.replay_lsn, m.replay_lsn) AS replay_lsn, m.lag_bytes, round(m.lag_us / 1000.0, 3) AS lag_ms,
-       round(extract(epoch FROM r.write_lag) * 1000, 3) AS write_lag_ms,
-       round(extract(epoch FROM r.flush_lag) * 1000, 3) AS flush_lag_ms,
-       round(extract(epoch FROM r.replay_lag) * 1000, 3) AS replay_lag_ms,
-       m.timeline, coalesce(r.reply_time, m.last_seen) AS last_seen
-FROM (SELECT * FROM pgquorum_internal.members() WHERE node_id IS NOT NULL AND role IN ('standby', 'observer')) m
-     FULL JOIN pg_catalog.pg_stat_replication r ON r.application_name = m.application_name;
-COMMENT ON VIEW system.replication_stats IS 'one row for each standby: how far it has received, flushed and replayed';
-COMMENT ON COLUMN system.replication_stats.synchronous IS 'named in the primary''s synchronous_standby_names';
-COMMENT ON COLUMN system.replication_stats.sync_state IS 'as in pg_stat_replication; NULL on a standby';
-
 GRANT pg_monitor TO pgquorum_monitor;
 REVOKE ALL ON FUNCTION pgquorum_internal.members(), pgquorum_internal.raft(), pgquorum_internal.gate(),
   pgquorum_internal.node(), pgquorum_internal.history() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.members(), pgquorum_internal.raft(), pgquorum_internal.gate(),
   pgquorum_internal.node(), pgquorum_internal.history() TO pgquorum_monitor;
 REVOKE ALL ON system.cluster_health, system.cluster_members, system.raft_status, system.write_gate,
-  system.node_status, system.failover_history, system.replication_stats FROM PUBLIC;
+  system.node_status, system.failover_history FROM PUBLIC;
 GRANT SELECT ON system.cluster_health, system.cluster_members, system.raft_status, system.write_gate,
-  system.node_status, system.failover_history, system.replication_stats TO pgquorum_monitor;
+  system.node_status, system.failover_history TO pgquorum_monitor;

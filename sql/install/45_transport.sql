@@ -11,9 +11,9 @@ COMMENT ON PROCEDURE pgquorum_internal.send_changes(integer, integer, integer, p
   'sends this site''s changes to another one, as long as it listens';
 
 CREATE FUNCTION pgquorum_internal.senders(OUT pid integer, OUT relation oid, OUT sent bigint, OUT received bigint,
-  OUT durable bigint, OUT sent_bytes bigint, OUT lag_us bigint) RETURNS SETOF record
+  OUT durable bigint, OUT sent_bytes bigint, OUT received_us bigint, OUT durable_us bigint, OUT applied_us bigint) RETURNS SETOF record
 LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgquorum_senders';
-COMMENT ON FUNCTION pgquorum_internal.senders() IS 'what the processes that send changes say of themselves';
+COMMENT ON FUNCTION pgquorum_internal.senders() IS 'what the processes that send changes say of themselves; a lag of -1 is not known';
 -- A standby has none: an unlogged table cannot even be named there, but where the statement is planned when it runs.
 CREATE FUNCTION pgquorum_internal.reported_activity() RETURNS SETOF pgquorum_internal.replication_activity
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog AS $$

@@ -342,20 +342,30 @@ COMMENT ON COLUMN system.replicated_tables.inserts IS 'strategy for rows of one 
 COMMENT ON COLUMN system.replicated_tables.captured IS 'false when somebody has removed or disabled the trigger: writes at this site then stay here';
 COMMENT ON COLUMN system.replicated_tables.tombstones IS 'deleted keys that are remembered';
 
+-- The server shows origins to superusers only, also through a view.
+CREATE FUNCTION pgquorum_internal.applied_of(site integer) RETURNS pg_lsn
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+BEGIN
+  RETURN (SELECT remote_lsn FROM pg_replication_origin_status WHERE external_id = pgquorum_internal.slot_name(site));
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.applied_of(integer) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.applied_of(integer) TO pgquorum_monitor;
+
 CREATE VIEW system.replication_peers AS
 SELECT s.site_id, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN coalesce(a.state, 'starting') END AS state, a.last_error, a.transactions, a.row_changes, a.conflicts, a.repeats,
        (SELECT count(*) FROM pgquorum_internal.dead_letter d WHERE d.remote_site_id = s.site_id) AS dead_letters,
-       o.remote_lsn AS applied_lsn, a.reported_at,
+       pgquorum_internal.applied_of(s.site_id) AS applied_lsn, a.reported_at,
        coalesce(sl.active, false) AS sending, coalesce(sl.wal_status = 'lost', false) AS parked,
        '0/0'::pg_lsn + w.sent AS sent_lsn, '0/0'::pg_lsn + w.received AS received_lsn,
        '0/0'::pg_lsn + w.durable AS durable_lsn, acknowledged_lsn,
        CASE WHEN NOT pg_catalog.pg_is_in_recovery()
             THEN pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_lsn(), acknowledged_lsn)::bigint END AS unacknowledged_bytes,
-       w.sent_bytes, round(w.lag_us / 1000.0, 3) AS send_lag_ms, a.clock_ahead_ms
+       w.sent_bytes, round(nullif(w.applied_us, -1) / 1000.0, 3) AS send_lag_ms, a.clock_ahead_ms,
+       round(nullif(w.received_us, -1) / 1000.0, 3) AS received_lag_ms, round(nullif(w.durable_us, -1) / 1000.0, 3) AS durable_lag_ms
 FROM pgquorum_internal.replication_site s
      CROSS JOIN LATERAL (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()) db
      LEFT JOIN pgquorum_internal.reported_activity() a USING (site_id)
-     LEFT JOIN pg_catalog.pg_replication_origin_status o ON o.external_id = pg_catalog.format('pgquorum_%s_%s', db.oid, s.site_id)
      LEFT JOIN pg_catalog.pg_replication_slots sl ON sl.slot_name = pg_catalog.format('pgquorum_%s_%s', db.oid, s.site_id)
      CROSS JOIN LATERAL (SELECT nullif(sl.confirmed_flush_lsn, '0/1')) k(acknowledged_lsn)  -- kNothingApplied
      LEFT JOIN pgquorum_internal.senders() w ON w.pid = sl.active_pid;
@@ -380,7 +390,9 @@ COMMENT ON COLUMN system.replication_peers.durable_lsn IS 'position here up to w
 COMMENT ON COLUMN system.replication_peers.acknowledged_lsn IS 'position here up to which that site has applied durably; NULL until it has said so, as while it copies this site''s rows';
 COMMENT ON COLUMN system.replication_peers.unacknowledged_bytes IS 'WAL written here since';
 COMMENT ON COLUMN system.replication_peers.sent_bytes IS 'on the wire, since that site connected';
-COMMENT ON COLUMN system.replication_peers.send_lag_ms IS 'from when a change was sent to its acknowledgement as applied durably; the newest that was measured';
+COMMENT ON COLUMN system.replication_peers.send_lag_ms IS 'from when a change was sent to its acknowledgement as applied durably; the newest that was measured, or as long as one has waited since';
+COMMENT ON COLUMN system.replication_peers.received_lag_ms IS 'the same until that site said that it has received it';
+COMMENT ON COLUMN system.replication_peers.durable_lag_ms IS 'the same until that site said that it has it on disk';
 COMMENT ON COLUMN system.replication_peers.clock_ahead_ms IS
   'that site''s clock less this one''s when it last differed by another 100 ms; less what a message takes';
 

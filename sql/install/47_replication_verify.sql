@@ -400,3 +400,4 @@ REVOKE ALL ON FUNCTION pgquorum_internal.send_to_sites(text[], text[]), pgquorum
   pgquorum_internal.read_rows(pgquorum_internal.verified_table, jsonb[]), pgquorum_internal.named_key(regclass, jsonb),
   pgquorum_internal.settle_differences(regclass, pgquorum_internal.verified_table, jsonb[], interval),
   pgquorum_internal.verify_table(regclass, integer, integer, bigint, interval) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.verifications_under_way() TO pgquorum_monitor;

@@ -90,10 +90,8 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
 $$;
 
 CREATE VIEW system.replication_lost_sites AS
-SELECT d.site_id, d.departed_at AS removed_at, d.until_lsn, o.remote_lsn AS applied_lsn, d.keeper_site_id, d.awaited_site_ids
+SELECT d.site_id, d.departed_at AS removed_at, d.until_lsn, pgquorum_internal.applied_of(d.site_id) AS applied_lsn, d.keeper_site_id, d.awaited_site_ids
 FROM pgquorum_internal.departed_site d
-     CROSS JOIN LATERAL (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()) db
-     LEFT JOIN pg_catalog.pg_replication_origin_status o ON o.external_id = pg_catalog.format('pgquorum_%s_%s', db.oid, d.site_id)
 WHERE d.awaited_site_ids <> '{}';
 COMMENT ON VIEW system.replication_lost_sites IS
   'sites that were removed because they are lost, and whose last changes are not at all others yet';

@@ -219,8 +219,9 @@ COMMENT ON FUNCTION system.begin_strong(text, interval) IS
   'for the first statement of a transaction: from here to its end no other one that names the same scope runs at any site, and it reads what they have written';
 
 CREATE VIEW system.replication_regions AS
-SELECT s.site_id, r.region FROM unnest(pgquorum_internal.all_sites()) s(site_id) LEFT JOIN pgquorum_internal.site_region r USING (site_id)
-WHERE s.site_id IS NOT NULL;
+SELECT s.site_id, r.region
+FROM (SELECT site_id FROM pgquorum_internal.replication_group UNION ALL SELECT site_id FROM pgquorum_internal.replication_site) s
+     LEFT JOIN pgquorum_internal.site_region r USING (site_id);
 COMMENT ON VIEW system.replication_regions IS 'where the sites of the group are, for reads at level regional';
 
 REVOKE ALL ON system.replication_regions FROM PUBLIC;

@@ -10,6 +10,7 @@
 //
 // Positions and times are 8 bytes, big endian. In the same way a site forwards what it has received
 // of another one that is lost.
+#include <algorithm>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -56,8 +57,38 @@ namespace {
 
 constexpr std::size_t kReadBytes = std::size_t{1} << 20;  // as much as is read at once
 constexpr int64_t kSenderMark = 0x70677365;
-constexpr int kSenderNumbers = 5;
+constexpr int kSenderNumbers = 7;
 constexpr long kLookMs = 1'000;  // for a spool that begins anew, and to say that we are here
+
+// How long what is sent takes to one stage at the peer. One position at a time is timed; when it
+// is there, the newest that has been sent since.
+class StageLag {
+ public:
+  void NoteSent(XLogRecPtr position) {
+    newest_ = {position, Stopwatch::Started()};
+    timed_ = timed_.position == 0 ? newest_ : timed_;
+  }
+  void NoteReached(XLogRecPtr position) {
+    if (timed_.position != 0 && position >= timed_.position) {
+      bool all = position >= newest_.position;
+      last_us_ = (all ? newest_ : timed_).since.ElapsedUs();
+      timed_ = all ? Sent() : newest_;
+    }
+  }
+  // It grows while the peer is stuck. -1: nothing was sent yet.
+  int64_t us() const {
+    return timed_.position == 0 ? last_us_ : std::max(last_us_, timed_.since.ElapsedUs());
+  }
+
+ private:
+  struct Sent {
+    XLogRecPtr position = 0;
+    Stopwatch since;
+  };
+  Sent timed_;
+  Sent newest_;
+  int64_t last_us_ = -1;
+};
 
 // An error jumps over frames, never over this.
 struct Sender {
@@ -72,9 +103,9 @@ struct Sender {
   XLogRecPtr received = 0;
   XLogRecPtr durable = 0;
   uint64_t bytes = 0;
-  XLogRecPtr timed = 0;  // one position at a time is timed until it is applied
-  Stopwatch since_timed;
-  int64_t lag_us = 0;
+  StageLag to_received;
+  StageLag to_durable;
+  StageLag to_applied;
   Stopwatch since_heard;
   Stopwatch since_said;
 };
@@ -102,10 +133,9 @@ void TakeAcknowledgement(StringInfo message) {
   }
   g_sender->received = received;
   g_sender->durable = durable;
-  if (g_sender->timed != 0 && applied >= g_sender->timed) {
-    g_sender->lag_us = g_sender->since_timed.ElapsedUs();
-    g_sender->timed = 0;
-  }
+  g_sender->to_received.NoteReached(received);
+  g_sender->to_durable.NoteReached(durable);
+  g_sender->to_applied.NoteReached(applied);
   if (MyReplicationSlot != nullptr) {
     MovePosition(applied, relies_on);
   }
@@ -194,9 +224,8 @@ void SendBatch(const SpooledTransaction& batch) {
   g_sender->bytes += batch.bytes.size();
   g_sender->sent = Max(g_sender->sent, header.to);
   g_sender->complete = header.unfinished ? g_sender->complete : Max(g_sender->complete, header.to);
-  if (g_sender->timed == 0) {
-    g_sender->timed = header.to;
-    g_sender->since_timed.Start();
+  for (StageLag* lag : {&g_sender->to_received, &g_sender->to_durable, &g_sender->to_applied}) {
+    lag->NoteSent(header.to);
   }
 }
 
@@ -256,7 +285,10 @@ void Show() {
   const int64_t numbers[kSenderNumbers] = {static_cast<int64_t>(g_sender->sent),
                                            static_cast<int64_t>(g_sender->received),
                                            static_cast<int64_t>(g_sender->durable),
-                                           static_cast<int64_t>(g_sender->bytes), g_sender->lag_us};
+                                           static_cast<int64_t>(g_sender->bytes),
+                                           g_sender->to_received.us(),
+                                           g_sender->to_durable.us(),
+                                           g_sender->to_applied.us()};
   ShowNumbers(kSenderMark, InvalidOid, numbers, kSenderNumbers);
 }
 
@@ -371,7 +403,8 @@ PGQUORUM_FUNCTION(pgquorum_forward_changes) {
   PG_RETURN_VOID();
 }
 
-// What the senders say of themselves: process, sent, received, durable, bytes, lag in µs.
+// What the senders say of themselves: process, sent, received, durable, bytes, and the lag of each
+// stage in µs.
 PGQUORUM_FUNCTION(pgquorum_senders) {
   using namespace pgquorum::replication::server;
   return ShownNumbersOfAll(fcinfo, kSenderMark, kSenderNumbers);

@@ -36,6 +36,35 @@ def each_row_came_once(sites):
     sites.at("node2", "TRUNCATE witness")
 
 
+def each_stage_shows_its_lag(_test, sites):
+    stats = "SET ROLE pgquorum_monitor; SELECT {} FROM system.replication_stats WHERE site_id = 2 AND state = 'streaming'"
+    alerts = "SET ROLE pgquorum_monitor; SELECT count(*) FROM system.replication_alerts WHERE alert = 'lag'"
+    sites.replicate("CREATE TABLE slow (id int PRIMARY KEY)", "slow")
+    # Nothing arrives.
+    worker, = sites.signal_processes("node2", APPLIES, signal.SIGSTOP)
+    sites.at("node1", "INSERT INTO slow VALUES (-1)")
+    sites.await_value("node1", alerts, 1)
+    assert sites.value(stats.format("least(write_lag_ms, flush_lag_ms) > 4000 AND write_lsn < sent_lsn"), node="node1")
+    os.kill(worker, signal.SIGCONT)
+    # Changes arrive, and take long to be applied.
+    sites.at("node2", """
+        CREATE TABLE pace AS SELECT 0.3 AS seconds;
+        CREATE FUNCTION dawdle() RETURNS trigger LANGUAGE plpgsql AS
+          'BEGIN PERFORM pg_sleep(seconds) FROM public.pace; RETURN NULL; END';
+        CREATE TRIGGER dawdle AFTER INSERT ON slow FOR EACH ROW EXECUTE FUNCTION dawdle();
+        ALTER TABLE slow ENABLE ALWAYS TRIGGER dawdle""")
+    writer = sites.connect("node1")
+    for key in range(100):
+        writer.cursor().execute(f"INSERT INTO slow VALUES ({key})")
+    writer.close()
+    sites.await_value("node1", stats.format("replay_lag_ms > 2 * flush_lag_ms + 1000 AND replay_lsn < flush_lsn"), True)
+    sites.at("node2", "DELETE FROM pace")
+    wait_for(lambda: sites.settle() or sites.value(stats.format("replay_lag_ms < 1000"), node="node1"), "it has caught up")
+    assert sites.value(alerts, node="node1") == 0
+    for (view,) in sites.at("node1", "SELECT viewname FROM pg_views WHERE schemaname = 'system' AND viewname ~ '^replicat'"):
+        sites.at("node1", f"SET ROLE pgquorum_admin; SELECT * FROM system.{view}")
+
+
 def a_decoder_that_dies_inside_of_a_transaction(test, sites):
     """The other site has a part of it already, and gets it again from its start."""
     for attempt in range(1, 6):
@@ -188,5 +217,5 @@ def a_site_that_holds_back_too_much_is_parked(_test, sites):
 
 main(transactions_of_one_batch_fail, a_backlog_is_one_session, a_decoder_that_dies_inside_of_a_transaction,
      a_server_that_dies_with_changes_that_nobody_took, changes_are_compressed,
-     a_change_waits_for_others_to_fill_its_batch, writers_slow_down_for_a_slow_site,
+     each_stage_shows_its_lag, a_change_waits_for_others_to_fill_its_batch, writers_slow_down_for_a_slow_site,
      a_site_that_holds_back_too_much_is_parked, shared=two_sites)
