@@ -1,8 +1,10 @@
 #include "extension/hooks/replicated_ddl.h"
 
 extern "C" {
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_index.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
@@ -10,6 +12,7 @@ extern "C" {
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 }
 
 #include "extension/pg/ask.h"
@@ -47,38 +50,102 @@ bool Defines(const AlterTableStmt* statement) {
   return false;
 }
 
+// What its owner changes at all sites. Partitions are each site's own, and others than the owner
+// are refused by the server itself.
+Oid Shared(Oid table) {
+  bool shared = OidIsValid(table) && !get_rel_relispartition(table) && IsReplicated(table) &&
+                pg_class_ownercheck(table, GetUserId());
+  return shared ? table : InvalidOid;
+}
+
+Oid Shared(const RangeVar* name) {
+  return Shared(RangeVarGetRelid(name, NoLock, true));
+}
+
+Oid SharedInSchema(const char* name) {
+  Oid schema = get_namespace_oid(name, true);
+  if (!OidIsValid(schema) || !pg::IsInstalled() || !pg_namespace_ownercheck(schema, GetUserId())) {
+    return InvalidOid;
+  }
+  const char* table =
+      pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.replicated_in(%u)", schema));
+  return table == nullptr ? InvalidOid : atooid(table);
+}
+
 // Rows under way bear the table's name.
-const RangeVar* Moved(const Node* node) {
+Oid Moved(const Node* node) {
   if (IsA(node, RenameStmt)) {
     const auto* rename = reinterpret_cast<const RenameStmt*>(node);
-    return rename->renameType == OBJECT_TABLE ? rename->relation : nullptr;
+    if (rename->renameType == OBJECT_SCHEMA) {
+      return SharedInSchema(rename->subname);
+    }
+    return rename->renameType == OBJECT_TABLE ? Shared(rename->relation) : InvalidOid;
   }
   if (IsA(node, AlterObjectSchemaStmt)) {
     const auto* move = reinterpret_cast<const AlterObjectSchemaStmt*>(node);
-    return move->objectType == OBJECT_TABLE ? move->relation : nullptr;
+    return move->objectType == OBJECT_TABLE ? Shared(move->relation) : InvalidOid;
   }
-  return nullptr;
+  return InvalidOid;
 }
 
-// The table whose definition a statement changes, by name.
-const RangeVar* Changed(const Node* node) {
+// A unique index decides which rows a table has, so all sites have the same. `by_itself`: the
+// statement can run in a transaction, and is about nothing else.
+Oid OfUniqueIndex(Oid table, bool by_itself) {
+  if (OidIsValid(table) && !by_itself) {
+    ereport(ERROR,
+            (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+             errmsg("a unique index of replicated table \"%s\" is made and dropped at all sites",
+                    get_rel_name(table)),
+             errdetail("That takes a statement for it alone, without CONCURRENTLY."),
+             errhint("Or SET pgquorum.replicate_ddl = off, and run it at every site.")));
+  }
+  return table;
+}
+
+Oid LosesUniqueIndex(const DropStmt* statement) {
+  ListCell* cell = nullptr;
+  foreach (cell, statement->objects) {
+    RangeVar* name = makeRangeVarFromNameList(static_cast<List*>(lfirst(cell)));
+    HeapTuple tuple =
+        SearchSysCache1(INDEXRELID, ObjectIdGetDatum(RangeVarGetRelid(name, NoLock, true)));
+    if (tuple == nullptr) {
+      continue;
+    }
+    const auto* index = reinterpret_cast<Form_pg_index>(GETSTRUCT(tuple));
+    Oid table = index->indisunique && index->indisvalid ? index->indrelid : InvalidOid;
+    ReleaseSysCache(tuple);
+    if (OidIsValid(Shared(table))) {
+      return OfUniqueIndex(table, !statement->concurrent && list_length(statement->objects) == 1);
+    }
+  }
+  return InvalidOid;
+}
+
+// The replicated table whose definition a statement changes.
+Oid Changed(const Node* node) {
   switch (nodeTag(node)) {
     case T_AlterTableStmt: {
       const auto* alter = reinterpret_cast<const AlterTableStmt*>(node);
-      return alter->objtype == OBJECT_TABLE && Defines(alter) ? alter->relation : nullptr;
+      return alter->objtype == OBJECT_TABLE && Defines(alter) ? Shared(alter->relation)
+                                                              : InvalidOid;
     }
     case T_RenameStmt: {
       const auto* rename = reinterpret_cast<const RenameStmt*>(node);
       return rename->renameType == OBJECT_COLUMN && rename->relationType == OBJECT_TABLE
-                 ? rename->relation
-                 : nullptr;
+                 ? Shared(rename->relation)
+                 : InvalidOid;
     }
     case T_IndexStmt: {
       const auto* index = reinterpret_cast<const IndexStmt*>(node);
-      return index->unique && !index->concurrent ? index->relation : nullptr;
+      return index->unique ? OfUniqueIndex(Shared(index->relation), !index->concurrent)
+                           : InvalidOid;
+    }
+    case T_DropStmt: {
+      const auto* drop = reinterpret_cast<const DropStmt*>(node);
+      return drop->removeType == OBJECT_INDEX ? LosesUniqueIndex(drop) : InvalidOid;
     }
     default:
-      return nullptr;
+      return InvalidOid;
   }
 }
 
@@ -97,32 +164,29 @@ char* TextOf(const PlannedStmt* statement, const char* query) {
 }  // namespace
 
 bool IsReplicated(Oid table) {
-  return OidIsValid(get_trigger_oid(table, kGuardTrigger, true));
+  return OidIsValid(get_trigger_oid(table, kGuardTrigger, true)) && pg::IsInstalled();
 }
 
 const char* Before(const PlannedStmt* statement, const char* query, ProcessUtilityContext context) {
-  const RangeVar* moved = Moved(statement->utilityStmt);
-  const RangeVar* name = moved != nullptr ? moved : Changed(statement->utilityStmt);
-  if (name == nullptr || context == PROCESS_UTILITY_SUBCOMMAND || !IsOn()) {
+  if (context == PROCESS_UTILITY_SUBCOMMAND || !IsOn()) {
     return nullptr;
   }
-  Oid table = RangeVarGetRelid(name, NoLock, true);
-  if (!OidIsValid(table) || get_rel_relispartition(table) || !IsReplicated(table) ||
-      !pg_class_ownercheck(table, GetUserId())) {  // refused here by the server itself
-    return nullptr;
-  }
-  if (moved != nullptr) {
+  if (Oid moved = Moved(statement->utilityStmt)) {
     ereport(ERROR,
             (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-             errmsg("replicated table \"%s\" can get no other name or schema", name->relname),
+             errmsg("replicated table \"%s\" can get no other name or schema", get_rel_name(moved)),
              errhint("Take it out of the group with system.remove_replicated_table(), rename it at "
                      "every site and add it again.")));
+  }
+  Oid table = Changed(statement->utilityStmt);
+  if (!OidIsValid(table)) {
+    return nullptr;
   }
   if (GetCurrentTransactionNestLevel() > 1) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                     errmsg("the definition of replicated table \"%s\" cannot be changed behind a "
                            "savepoint or in a block with exceptions",
-                           name->relname),
+                           get_rel_name(table)),
                     errhint("Change it in the transaction itself.")));
   }
   return pg::AskAsSuperuser(

@@ -2,6 +2,7 @@
 
 extern "C" {
 #include "catalog/pg_authid.h"
+#include "commands/extension.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/memutils.h"
@@ -10,7 +11,16 @@ extern "C" {
 
 namespace pgquorum::pg {
 
+bool IsInstalled() {
+  return OidIsValid(get_extension_oid("pgquorum", true));
+}
+
 char* AskAsSuperuser(const char* statement) {
+  if (!IsInstalled()) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("extension pgquorum is not installed in this database"),
+                    errhint("CREATE EXTENSION pgquorum;")));
+  }
   MemoryContext caller = CurrentMemoryContext;
   Oid user = InvalidOid;
   int security = 0;

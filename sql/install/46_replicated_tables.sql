@@ -54,25 +54,27 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION pgquorum_internal.require_fit(part regclass) RETURNS void
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+DECLARE
+  unfit record := pgquorum_internal.check_part(part);
+BEGIN
+  IF unfit.problem IS NOT NULL THEN
+    RAISE EXCEPTION 'table "%" cannot be replicated', part
+      USING ERRCODE = '55000', DETAIL = unfit.problem, HINT = coalesce(unfit.advice, 'docs/multi-master.md says which tables can be.');
+  END IF;
+END
+$$;
+
 -- What makes a table fit, or why it does not; the answer is what must be the same at every site. How it is partitioned need not be.
 CREATE FUNCTION pgquorum_internal.table_signature(relation regclass) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
-DECLARE
-  part regclass;
-  problem text;
-  advice text;
 BEGIN
   IF (SELECT relispartition FROM pg_class WHERE oid = relation) THEN
     RAISE EXCEPTION 'table "%" cannot be replicated', relation
       USING ERRCODE = '55000', DETAIL = 'It is a partition.', HINT = 'Add the partitioned table; its partitions come with it.';
   END IF;
-  FOR part IN SELECT p FROM pgquorum_internal.parts_of(relation) p ORDER BY p <> relation, p LOOP
-    SELECT * INTO problem, advice FROM pgquorum_internal.check_part(part);
-    IF problem IS NOT NULL THEN
-      RAISE EXCEPTION 'table "%" cannot be replicated', part
-        USING ERRCODE = '55000', DETAIL = problem, HINT = coalesce(advice, 'docs/multi-master.md says which tables can be.');
-    END IF;
-  END LOOP;
+  PERFORM pgquorum_internal.require_fit(p) FROM (SELECT p FROM pgquorum_internal.parts_of(relation) p ORDER BY p <> relation, p) parts;
   RETURN (SELECT string_agg(format('%I %s%s%s%s', attname, format_type(atttypid, atttypmod),
                                    CASE WHEN attnotnull THEN ' NOT NULL' ELSE '' END,
                                    CASE WHEN attnum = ANY ((i.indkey::smallint[])[0:i.indnkeyatts - 1]) THEN ' KEY' ELSE '' END,
@@ -109,16 +111,20 @@ BEGIN
 END
 $$;
 
--- A partition that is made or attached later. Rows that it brings along would be at this site only.
+-- A partition that is made or attached later; a child or a parent is refused. Rows that it brings along would be at this site only.
 CREATE FUNCTION pgquorum_internal.adopt_partitions() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
 DECLARE
   part regclass;
   rows boolean;
 BEGIN
+  PERFORM pgquorum_internal.require_fit(r.relation)
+  FROM pg_event_trigger_ddl_commands() d JOIN pg_inherits i ON i.inhrelid = d.objid JOIN pg_class c ON c.oid = d.objid AND NOT c.relispartition
+       JOIN pgquorum_internal.replicated_table r ON r.relation IN (i.inhrelid, i.inhparent);
   FOR part IN SELECT p FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation AND c.relkind = 'p',
                             LATERAL pgquorum_internal.parts_of(r.relation) p
               WHERE NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = p AND tgname = 'zz_pgquorum_guard_truncate') LOOP
+    PERFORM pgquorum_internal.require_fit(part);
     EXECUTE format('SELECT EXISTS (SELECT FROM %s)', part) INTO rows;
     IF rows THEN
       RAISE EXCEPTION 'table "%" has rows and cannot become a partition of a replicated table', part USING ERRCODE = '55000',
@@ -128,7 +134,7 @@ BEGIN
   END LOOP;
 END
 $$;
-CREATE EVENT TRIGGER pgquorum_partitions ON ddl_command_end WHEN TAG IN ('CREATE TABLE', 'ALTER TABLE')
+CREATE EVENT TRIGGER pgquorum_partitions ON ddl_command_end WHEN TAG IN ('CREATE TABLE', 'CREATE FOREIGN TABLE', 'CREATE SCHEMA', 'ALTER TABLE')
   EXECUTE FUNCTION pgquorum_internal.adopt_partitions();
 
 -- Writes rows once more as they are. No column may be named that only defaults can be assigned to; a table may have no other.
@@ -462,7 +468,8 @@ REVOKE ALL ON system.replication_groups, system.replicated_tables, system.replic
   system.replication_conflicts, system.replication_dead_letters FROM PUBLIC;
 GRANT SELECT ON system.replication_groups, system.replicated_tables, system.replication_peers,
   system.replication_conflicts, system.replication_dead_letters TO pgquorum_monitor;
-REVOKE ALL ON FUNCTION pgquorum_internal.ask_site(text, text), pgquorum_internal.replication_guard(),
+-- Not replication_guard(): who makes a partition needs the right to the triggers that it inherits. Nobody else can name it.
+REVOKE ALL ON FUNCTION pgquorum_internal.ask_site(text, text), pgquorum_internal.require_fit(regclass),
   pgquorum_internal.check_replication_server(), pgquorum_internal.check_replication_settings(), pgquorum_internal.own_group(text),
   pgquorum_internal.database_identity(), pgquorum_internal.check_group_free(),
   pgquorum_internal.add_site(text, integer, text), pgquorum_internal.forget_site(integer),

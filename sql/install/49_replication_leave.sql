@@ -72,17 +72,25 @@ BEGIN
 END
 $$;
 
+-- The table itself may be gone.
+CREATE FUNCTION pgquorum_internal.forget_relation(target oid) RETURNS void
+LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+  DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
+  DELETE FROM pgquorum_internal.tombstone WHERE relation = target;
+  DELETE FROM pgquorum_internal.row_state WHERE relation = target;
+  DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
+$$;
+
 CREATE FUNCTION pgquorum_internal.forget_table(group_name text, asker integer, schema_name text, table_name text) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
 DECLARE
   target oid := pgquorum_internal.find_table(schema_name, table_name);
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
+  -- So that adopt_partitions() leaves it alone; what is kept beside rows goes once no worker can write any.
   DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
   PERFORM pgquorum_internal.drop_guard(target), pgquorum_internal.restore_sequences(target);
-  DELETE FROM pgquorum_internal.tombstone WHERE relation = target;
-  DELETE FROM pgquorum_internal.row_state WHERE relation = target;
-  DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
+  PERFORM pgquorum_internal.forget_relation(target);
   RETURN 'forgotten';
 END
 $$;
@@ -243,6 +251,6 @@ REVOKE ALL ON FUNCTION system.remove_replicated_table(text, regclass), system.le
   system.remove_replication_site(text, integer, boolean) FROM PUBLIC;
 REVOKE ALL ON FUNCTION pgquorum_internal.require_superuser(), pgquorum_internal.drop_guard(regclass),
   pgquorum_internal.stop_capture(text, integer, text, text), pgquorum_internal.forget_table(text, integer, text, text),
-  pgquorum_internal.ask_others(text), pgquorum_internal.await_others(text),
+  pgquorum_internal.forget_relation(oid), pgquorum_internal.ask_others(text), pgquorum_internal.await_others(text),
   pgquorum_internal.site_has_left(text, integer, integer),
   pgquorum_internal.asked_by(text, integer) FROM PUBLIC;

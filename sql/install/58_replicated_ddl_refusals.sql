@@ -1,0 +1,65 @@
+-- Multi-master: what would take a table out of its group at one site, unnoticed. Event triggers see it by its effect, whichever
+-- statement it comes of: a schema that is dropped takes its tables along, a type its columns.
+
+-- False in a branch, where the same happens at every site, and for who has said that it is for this site alone.
+CREATE FUNCTION pgquorum_internal.sites_would_differ() RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog
+AS $$ SELECT EXISTS (SELECT FROM pgquorum_internal.replication_site) AND current_setting('pgquorum.replicate_ddl', true) = 'on' $$;
+
+-- One of the replicated tables of a schema, which then keeps its name (extension/hooks/replicated_ddl.cpp).
+CREATE FUNCTION pgquorum_internal.replicated_in(schema oid) RETURNS oid
+LANGUAGE sql STABLE SET search_path = pg_catalog
+AS $$ SELECT min(c.oid) FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation WHERE c.relnamespace = schema $$;
+
+CREATE FUNCTION pgquorum_internal.watch_drops() RETURNS event_trigger
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+DECLARE
+  gone record;
+BEGIN
+  -- ALTER TABLE drops its columns at all sites.
+  FOR gone IN SELECT d.objid, d.objsubid, d.object_identity FROM pg_event_trigger_dropped_objects() d
+                     JOIN pgquorum_internal.replicated_table r ON d.classid = 'pg_class'::regclass AND r.relation = d.objid
+              WHERE d.objsubid = 0 OR TG_TAG <> 'ALTER TABLE' LOOP
+    IF pgquorum_internal.sites_would_differ() THEN
+      RAISE EXCEPTION 'cannot drop % at one site: it is % replicated table', gone.object_identity, CASE gone.objsubid WHEN 0 THEN 'a' ELSE 'a column of a' END
+        USING ERRCODE = '2BP01', HINT = 'Take the table out of the group with system.remove_replicated_table() first.';
+    ELSIF gone.objsubid = 0 THEN
+      PERFORM pgquorum_internal.forget_relation(gone.objid);
+      DELETE FROM pgquorum_internal.replicated_sequence s WHERE NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = s.sequence);
+    END IF;
+  END LOOP;
+END
+$$;
+CREATE EVENT TRIGGER pgquorum_drops ON sql_drop EXECUTE FUNCTION pgquorum_internal.watch_drops();
+
+-- VACUUM FULL and CLUSTER do not come here, and keep the writers of rows.
+CREATE FUNCTION pgquorum_internal.watch_rewrites() RETURNS event_trigger
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+DECLARE
+  target regclass := pg_event_trigger_table_rewrite_oid();
+BEGIN
+  IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = target AND tgname = 'zz_pgquorum_guard') AND pgquorum_internal.sites_would_differ() THEN
+    RAISE EXCEPTION 'the definition of replicated table "%" cannot be changed in this way', target USING ERRCODE = '0A000',
+      DETAIL = 'All of its rows would be written anew, which would end what is known of their writes.',
+      HINT = 'Take the table out of the group with system.remove_replicated_table() first.';
+  END IF;
+END
+$$;
+CREATE EVENT TRIGGER pgquorum_rewrites ON table_rewrite EXECUTE FUNCTION pgquorum_internal.watch_rewrites();
+
+-- The name is what makes a table a replicated one: the other sites would be sent rows that they have no place for.
+CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+BEGIN
+  IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_trigger'::regclass AND t.oid = c.objid
+             WHERE t.tgname = 'zz_pgquorum_guard' AND t.tgfoid <> 'pgquorum_internal.replication_guard()'::regprocedure) THEN
+    RAISE EXCEPTION 'trigger name "zz_pgquorum_guard" is reserved' USING ERRCODE = '42939',
+      HINT = 'system.add_replicated_table() makes this trigger.';
+  END IF;
+END
+$$;
+CREATE EVENT TRIGGER pgquorum_guards ON ddl_command_end WHEN TAG IN ('CREATE TRIGGER', 'ALTER TRIGGER', 'CREATE SCHEMA')
+  EXECUTE FUNCTION pgquorum_internal.watch_guards();
+
+REVOKE ALL ON FUNCTION pgquorum_internal.sites_would_differ(), pgquorum_internal.watch_drops(), pgquorum_internal.watch_rewrites(),
+  pgquorum_internal.watch_guards(), pgquorum_internal.replicated_in(oid) FROM PUBLIC;
