@@ -149,12 +149,13 @@ def what_fails_changes_nothing(test):
     sites.refused("node1", promotion(sites, "node2", "node3"), "22023", "not at the address")
     for name, wrong, right, state, text in (("synchronous_standby_names", "other", "", "55000", "synchronous standbys"),
                                             ("max_replication_slots", 2, 10, "53400", "replication slots"),
-                                            ("pgquorum.replication_databases", "postgres,other", "postgres", "0A000", "one site")):
+                                            ("pgquorum.replication_databases", "postgres,x", "postgres", "0A000", "one site")):
         set_at(sites, "node3", name, wrong)
         sites.refused("node1", asked, state, text)
         sites.at("node3", f"ALTER SYSTEM SET {name} = '{right}'")
     set_at(sites, "node3", "work_mem", "4MB")
-    sites.at("node1", "CREATE SUBSCRIPTION s CONNECTION 'port=1' PUBLICATION p WITH (connect = false); ALTER SUBSCRIPTION s ENABLE")
+    sites.at("node1", "CREATE SUBSCRIPTION s CONNECTION 'port=1' PUBLICATION p WITH (connect = false)")
+    sites.at("node1", "ALTER SUBSCRIPTION s ENABLE")
     sites.await_value("node3", "SELECT subenabled FROM pg_subscription", True)
     sites.refused("node1", asked, "55000", "subscriptions")
     sites.at("node1", "ALTER SUBSCRIPTION s DISABLE")
