@@ -11,6 +11,8 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
 DECLARE
   c pg_class;
   pkey pg_index;
+  late name := (SELECT tgname FROM pg_trigger WHERE tgrelid = relation AND tgtype & 3 = 3 -- BEFORE, FOR EACH ROW
+                AND tgname > 'zz_pgquorum_guard' LIMIT 1);
 BEGIN
   SELECT * INTO c FROM pg_class WHERE oid = relation;
   SELECT * INTO pkey FROM pg_index WHERE indrelid = relation AND indisprimary AND indisvalid;
@@ -48,6 +50,9 @@ BEGIN
                 WHERE p.oid IS NULL OR NOT coalesce(l.collisdeterministic, true)) THEN
     problem := 'Equal values of its key can be written differently (numeric, floating point, case-insensitive text).';
     advice := 'Use a key of integers, text, uuid, dates or times.';
+  ELSIF late IS NOT NULL THEN
+    problem := format('Its trigger "%s" could change or skip a row after the guard has noted it: triggers fire in the order of their names.', late);
+    advice := 'Give it a name that sorts before "zz_pgquorum", byte by byte.';
   ELSE
     problem := pgquorum_internal.sequence_problem(relation);
   END IF;
@@ -111,7 +116,8 @@ BEGIN
 END
 $$;
 
--- A partition that is made or attached later; a child or a parent is refused. Rows that it brings along would be at this site only.
+-- A partition that is made or attached later; rows that it brings along would be at this site only.
+-- Other children, and parents, are refused.
 CREATE FUNCTION pgquorum_internal.adopt_partitions() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
 DECLARE
@@ -121,6 +127,7 @@ BEGIN
   PERFORM pgquorum_internal.require_fit(r.relation)
   FROM pg_event_trigger_ddl_commands() d JOIN pg_inherits i ON i.inhrelid = d.objid JOIN pg_class c ON c.oid = d.objid AND NOT c.relispartition
        JOIN pgquorum_internal.replicated_table r ON r.relation IN (i.inhrelid, i.inhparent);
+  PERFORM pgquorum_internal.table_signature(c.oid) FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation AND c.relispartition;
   FOR part IN SELECT p FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation AND c.relkind = 'p',
                             LATERAL pgquorum_internal.parts_of(r.relation) p
               WHERE NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = p AND tgname = 'zz_pgquorum_guard_truncate') LOOP

@@ -47,7 +47,7 @@ END
 $$;
 CREATE EVENT TRIGGER pgquorum_rewrites ON table_rewrite EXECUTE FUNCTION pgquorum_internal.watch_rewrites();
 
--- The name is what makes a table a replicated one: the other sites would be sent rows that they have no place for.
+-- A guard is ours, as its name makes a table a replicated one; it fires last, and for what users write alone.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
 BEGIN
@@ -56,9 +56,18 @@ BEGIN
     RAISE EXCEPTION 'trigger name "zz_pgquorum_guard" is reserved' USING ERRCODE = '42939',
       HINT = 'system.add_replicated_table() makes this trigger.';
   END IF;
+  IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_class'::regclass AND t.tgrelid = c.objid
+             WHERE t.tgname ~ '^zz_pgquorum_' AND t.tgenabled IN ('A', 'R')) THEN
+    RAISE EXCEPTION 'triggers of pgquorum do not fire for what other sites have written' USING ERRCODE = '0A000',
+      HINT = 'Leave those whose names begin with zz_pgquorum_ as they are.';
+  END IF;
+  PERFORM pgquorum_internal.require_fit(t.tgrelid)
+  FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_trigger'::regclass AND t.oid = c.objid
+       JOIN pg_trigger guard ON guard.tgrelid = t.tgrelid AND guard.tgname = 'zz_pgquorum_guard'
+  WHERE t.tgname > guard.tgname AND t.tgfoid <> guard.tgfoid;
 END
 $$;
-CREATE EVENT TRIGGER pgquorum_guards ON ddl_command_end WHEN TAG IN ('CREATE TRIGGER', 'ALTER TRIGGER', 'CREATE SCHEMA')
+CREATE EVENT TRIGGER pgquorum_guards ON ddl_command_end WHEN TAG IN ('CREATE TRIGGER', 'ALTER TRIGGER', 'ALTER TABLE', 'CREATE SCHEMA')
   EXECUTE FUNCTION pgquorum_internal.watch_guards();
 
 REVOKE ALL ON FUNCTION pgquorum_internal.sites_would_differ(), pgquorum_internal.watch_drops(), pgquorum_internal.watch_rewrites(),

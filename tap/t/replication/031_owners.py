@@ -53,6 +53,8 @@ def rows_stay_in_the_log_and_keep_their_times(_test, sites):
                                    ("ALTER TABLE b.t SET ACCESS METHOD other", "0A000", "written anew"),
                                    ("CREATE UNLOGGED TABLE b.rest PARTITION OF b.p DEFAULT", "55000", "unlogged"),
                                    ("CREATE TABLE b.child () INHERITS (b.t)", "55000", "parent or child"),
+                                   ("CREATE TABLE b.above (id int) PARTITION BY RANGE (id);"
+                                    " ALTER TABLE b.above ATTACH PARTITION b.t DEFAULT", "55000", "It is a partition"),
                                    ("ALTER SCHEMA b RENAME TO c", "0A000", "no other name or schema")):
         sites.refused("node1", APP + statement, state, text)
     sites.at("node1", f"{APP} INSERT INTO b.t VALUES (1); INSERT INTO b.p VALUES (1); CLUSTER b.t USING t_pkey")
@@ -64,11 +66,29 @@ def unique_indexes_come_and_go_everywhere(_test, sites):
     own_schema(sites, "d", ("t", "(id int PRIMARY KEY, n int)"))
     indexes = "SELECT array_agg(indexname::text ORDER BY indexname) FROM pg_indexes WHERE schemaname = 'd'"
     sites.at("node1", f"{APP} CREATE UNIQUE INDEX once ON d.t (n); CREATE INDEX own ON d.t (n)")
-    for statement in ("CREATE UNIQUE INDEX CONCURRENTLY ON d.t (n)", "DROP INDEX CONCURRENTLY d.once", "DROP INDEX d.own, d.once"):
+    for statement in ("CREATE UNIQUE INDEX CONCURRENTLY ON d.t (n)", "DROP INDEX CONCURRENTLY d.once",
+                      "DROP INDEX d.own, d.once"):
         sites.refused("node1", statement, "0A000", "unique index")
     assert sites.value(indexes, node="node2") == ["once", "t_pkey"]
     sites.at("node1", f"{APP} DROP INDEX d.once; DROP INDEX d.own")
     assert [sites.value(indexes, node=node) for node in sites.names()] == [["t_pkey"]] * 2
+
+
+def the_guard_has_the_last_word(_test, sites):
+    """A trigger behind it could give a row another key, or keep one whose deletion is noted."""
+    own_schema(sites, "f", ("t", "(id int PRIMARY KEY)"))
+    for node in sites.names():
+        sites.at(node, f"""{APP} CREATE TABLE f.u (id int PRIMARY KEY);
+                           CREATE FUNCTION f.skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'""")
+    trigger = APP + "CREATE TRIGGER {} DELETE ON f.{} FOR EACH ROW EXECUTE FUNCTION f.skip()"
+    sites.at("node1", trigger.format("early BEFORE", "t"))
+    sites.at("node1", trigger.format("zzz AFTER", "t"))
+    for statement in (trigger.format('"ändern" BEFORE', "t"), "ALTER TRIGGER early ON f.t RENAME TO zzzz"):
+        sites.refused("node1", statement, "55000", "after the guard")
+    sites.at("node2", trigger.format("zzz BEFORE", "u"))
+    sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'f.u')", "55000", "after the guard")
+    for mode in ("ALWAYS", "REPLICA"):
+        sites.refused("node1", f"{APP} ALTER TABLE f.t ENABLE {mode} TRIGGER zz_pgquorum_guard", "0A000")
 
 
 def nobody_else_makes_a_guard(_test, sites):
@@ -92,4 +112,4 @@ def nobody_else_makes_a_guard(_test, sites):
 
 
 main(nothing_is_dropped_at_one_site, rows_stay_in_the_log_and_keep_their_times, unique_indexes_come_and_go_everywhere,
-     nobody_else_makes_a_guard, shared=two_sites)
+     the_guard_has_the_last_word, nobody_else_makes_a_guard, shared=two_sites)
