@@ -2,7 +2,8 @@
 # every target can depend on it.
 set(GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(GLOB REGISTRY CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/registry/settings/*.toml
-     ${CMAKE_SOURCE_DIR}/registry/sqlstates/*.txt ${CMAKE_SOURCE_DIR}/sql/install/*.sql)
+     ${CMAKE_SOURCE_DIR}/registry/sqlstates/*.txt ${CMAKE_SOURCE_DIR}/sql/install/*.sql
+     ${CMAKE_SOURCE_DIR}/sql/updates/*)
 add_custom_command(
   OUTPUT ${GENERATED}/.stamp
   # Files that do not change keep their time; the build must look at them again all the same.
@@ -10,6 +11,6 @@ add_custom_command(
              ${GENERATED}/sqlstates.h
   COMMAND ${CMAKE_SOURCE_DIR}/scripts/generate code ${GENERATED}
   COMMAND ${CMAKE_COMMAND} -E touch ${GENERATED}/.stamp
-  DEPENDS ${REGISTRY} ${CMAKE_SOURCE_DIR}/scripts/generate
+  DEPENDS ${REGISTRY} ${CMAKE_SOURCE_DIR}/scripts/generate ${CMAKE_SOURCE_DIR}/scripts/sqlscripts.py
   COMMENT "Generating code from the registries")
 add_custom_target(pgquorum_generated DEPENDS ${GENERATED}/.stamp)

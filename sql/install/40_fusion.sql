@@ -21,7 +21,7 @@ REVOKE ALL ON FUNCTION system.fusion_table_size(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.fusion_table_size(regclass) TO pgquorum_monitor;
 
 CREATE FUNCTION system.fusion_indexes_size(regclass) RETURNS bigint LANGUAGE sql STABLE STRICT
-SET search_path = pg_catalog AS 'SELECT sum(system.fusion_table_size(indexrelid))::bigint FROM pg_index WHERE indrelid = $1';
+SET search_path = pg_catalog, pg_temp AS 'SELECT sum(system.fusion_table_size(indexrelid))::bigint FROM pg_index WHERE indrelid = $1';
 COMMENT ON FUNCTION system.fusion_indexes_size(regclass) IS 'bytes of all indexes of a fusion table; NULL when it has none';
 REVOKE ALL ON FUNCTION system.fusion_indexes_size(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.fusion_indexes_size(regclass) TO pgquorum_monitor;

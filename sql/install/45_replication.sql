@@ -101,7 +101,7 @@ COMMENT ON FUNCTION pgquorum_internal.stamp_of(xid) IS
 -- ---- a site ----------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.check_replication_server() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     RAISE EXCEPTION 'only a superuser may set up replication between sites' USING ERRCODE = '42501';
@@ -114,7 +114,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.check_replication_settings() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   databases text := current_setting('pgquorum.replication_databases');
 BEGIN
@@ -136,7 +136,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.own_group(group_name text) RETURNS pgquorum_internal.replication_group
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
 BEGIN
@@ -152,14 +152,14 @@ $$;
 
 -- A name that says which database of which running server this is. Physical copies share their system identifier.
 CREATE FUNCTION pgquorum_internal.database_identity() RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$
   SELECT concat_ws('/', system_identifier, extract(epoch FROM pg_postmaster_start_time()), d.oid)
   FROM pg_control_system(), pg_database d WHERE d.datname = current_database()
 $$;
 
 CREATE FUNCTION pgquorum_internal.check_group_free() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   existing text := (SELECT name FROM pgquorum_internal.replication_group);
   prefix text := (SELECT format('^pgquorum_%s_', oid) FROM pg_database WHERE datname = current_database());
@@ -180,7 +180,7 @@ $$;
 CREATE FUNCTION system.create_replication_group(name text, conflict_strategy text DEFAULT 'last_writer_wins',
   primary_site integer DEFAULT NULL, write_quorum integer DEFAULT 1, read_quorum integer DEFAULT 1,
   conflict_function regproc DEFAULT NULL, inserts text DEFAULT NULL, deletions text DEFAULT NULL)
-RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   own_id integer := pgquorum_internal.first_site_id();
   rules record := pgquorum_internal.declared_rules(conflict_strategy, primary_site, false, conflict_function, false, inserts, deletions);
@@ -206,7 +206,7 @@ COMMENT ON FUNCTION system.create_replication_group(text, text, integer, integer
 -- ---- joining ---------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.add_site(group_name text, id integer, site_conninfo text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.own_group(group_name);
   INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (id, site_conninfo);
@@ -216,12 +216,12 @@ $$;
 
 -- Taken back when a join fails half-way: only a site that nothing was exchanged with.
 CREATE FUNCTION pgquorum_internal.forget_site(id integer) RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
 AS $$ DELETE FROM pgquorum_internal.replication_site WHERE site_id = id AND NOT has_slot; SELECT 'forgotten'; $$;
 
 -- Runs at the member that a new site joins through. Tells it what it needs to know.
 CREATE FUNCTION pgquorum_internal.admit_site(group_name text, encoding text, identity text, site_conninfo text)
-RETURNS json LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+RETURNS json LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
   id integer;
@@ -255,7 +255,7 @@ $$;
 
 -- Of another site as a user gives it: its database has the name of this one unless it says otherwise.
 CREATE FUNCTION pgquorum_internal.site_conninfo(conninfo text) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF conninfo IS NULL OR conninfo ~ '^postgres(ql)?://' THEN
     RAISE EXCEPTION 'the connection string must consist of keywords and values' USING ERRCODE = '22023',
@@ -267,7 +267,7 @@ $$;
 
 -- Unless it is given: the same credentials, another place. What stands last in a connection string counts.
 CREATE FUNCTION pgquorum_internal.own_conninfo(conninfo text, given text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   address text;
 BEGIN
@@ -285,7 +285,7 @@ END
 $$;
 
 CREATE FUNCTION system.join_replication_group(name text, conninfo text, own_conninfo text DEFAULT NULL)
-RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   member text;
   own text;

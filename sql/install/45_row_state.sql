@@ -39,7 +39,7 @@ GRANT SELECT ON system.displaced_rows TO pgquorum_monitor;
 
 -- The type that values of a column have: a domain is looked through.
 CREATE FUNCTION pgquorum_internal.base_type(type oid) RETURNS oid
-LANGUAGE sql STABLE STRICT SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
   WITH RECURSIVE t AS (
     SELECT oid, typbasetype FROM pg_type WHERE oid = type
     UNION ALL SELECT b.oid, b.typbasetype FROM t JOIN pg_type b ON b.oid = t.typbasetype)
@@ -47,7 +47,7 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.has_merging_columns(relation regclass) RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT EXISTS (SELECT FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
                  WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
                    AND t.typnamespace::regnamespace::text = 'crdt')
@@ -60,7 +60,7 @@ CREATE TYPE pgquorum_internal.table_rules AS (strategy text, primary_site intege
 -- As the functions of schema system are told them. last_writer_wins goes by two names.
 CREATE FUNCTION pgquorum_internal.declared_rules(strategy text, primary_site integer, column_level boolean, conflict_function regproc,
   key_updates boolean, inserts text, deletions text) RETURNS pgquorum_internal.table_rules
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT ROW(replace(strategy, 'last_write_wins', 'last_writer_wins'), primary_site, coalesce(column_level, false),
              pgquorum_internal.qualified_name(conflict_function), coalesce(key_updates, false),
              replace(deletions, 'last_write_wins', 'last_writer_wins'),
@@ -71,7 +71,7 @@ CREATE FUNCTION pgquorum_internal.rules_of(r pgquorum_internal.replicated_table)
 LANGUAGE sql IMMUTABLE AS $$ SELECT r.conflict_strategy, r.primary_site, r.column_level, r.conflict_function, r.key_updates, r.deletions, r.inserts $$;
 
 CREATE FUNCTION pgquorum_internal.effective_rules(declared pgquorum_internal.table_rules) RETURNS pgquorum_internal.table_rules
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT CASE WHEN declared.strategy IS NULL
               THEN ROW(conflict_strategy, coalesce(declared.primary_site, primary_site), declared.column_level,
                        coalesce(declared.conflict_function, conflict_function), declared.key_updates,
@@ -82,7 +82,7 @@ $$;
 
 -- What fits together. `merging`: the table has columns of replicated types.
 CREATE FUNCTION pgquorum_internal.check_strategy(r pgquorum_internal.table_rules, merging boolean)
-RETURNS void LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+RETURNS void LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   by_kind text[] := array_remove(ARRAY[r.inserts, r.deletions], NULL);
   used text[] := r.strategy || by_kind;
@@ -130,12 +130,12 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.qualified_name(f regproc) RETURNS text
-LANGUAGE sql STABLE STRICT SET search_path = pg_catalog
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp
 AS $$ SELECT format('%I.%I', n.nspname, p.proname) FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace WHERE p.oid = f $$;
 
 -- Of strategy custom, as this site has it: raises when it cannot decide about rows of the table.
 CREATE FUNCTION pgquorum_internal.check_conflict_function(relation regclass, function_name text) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   row_type text := (SELECT format_type(reltype, NULL) FROM pg_class WHERE oid = relation);
   signature text := '%1$s(%2$s, %2$s, %2$s, integer, timestamptz, integer, timestamptz)';
@@ -160,7 +160,7 @@ $$;
 
 -- What the guard of a table is told, as arguments of its trigger. Without any: last_writer_wins of plain columns.
 CREATE FUNCTION pgquorum_internal.guard_arguments(relation regclass, declared pgquorum_internal.table_rules) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   r pgquorum_internal.table_rules := pgquorum_internal.effective_rules(declared);
 BEGIN
@@ -179,7 +179,7 @@ $$;
 
 -- Sessions that begin from now on write replicated values under this site's number.
 CREATE FUNCTION pgquorum_internal.take_site_id(id integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   EXECUTE format('ALTER DATABASE %I SET pgquorum.crdt_site_id = %s', current_database(), id);
   PERFORM set_config('pgquorum.crdt_site_id', id::text, false);
@@ -195,7 +195,7 @@ COMMENT ON FUNCTION system.row_versions(regclass) IS
   'rows of which several versions are kept, that sites wrote without knowing of each other''s; the next write of such a row replaces all of them';
 
 CREATE FUNCTION system.choose_row_version(table_name regclass, key jsonb, site_id integer) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v record;
   chosen jsonb;

@@ -16,7 +16,7 @@ LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgqu
 COMMENT ON FUNCTION pgquorum_internal.senders() IS 'what the processes that send changes say of themselves; a lag of -1 is not known';
 -- A standby has none: an unlogged table cannot even be named there, but where the statement is planned when it runs.
 CREATE FUNCTION pgquorum_internal.reported_activity() RETURNS SETOF pgquorum_internal.replication_activity
-LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT pg_is_in_recovery() THEN
     RETURN QUERY SELECT * FROM pgquorum_internal.replication_activity;

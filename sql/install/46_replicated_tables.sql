@@ -2,12 +2,12 @@
 
 -- A table and, if it is partitioned, its partitions at all levels.
 CREATE FUNCTION pgquorum_internal.parts_of(relation regclass) RETURNS SETOF regclass
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT relation UNION SELECT relid FROM pg_partition_tree(relation) $$;
 
 -- What stands in the way of replicating a table, or one of its partitions.
 CREATE FUNCTION pgquorum_internal.check_part(relation regclass, OUT problem text, OUT advice text)
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c pg_class;
   pkey pg_index;
@@ -60,7 +60,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.require_fit(part regclass) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   unfit record := pgquorum_internal.check_part(part);
 BEGIN
@@ -73,7 +73,7 @@ $$;
 
 -- What makes a table fit, or why it does not; the answer is what must be the same at every site. How it is partitioned need not be.
 CREATE FUNCTION pgquorum_internal.table_signature(relation regclass) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF (SELECT relispartition FROM pg_class WHERE oid = relation) THEN
     RAISE EXCEPTION 'table "%" cannot be replicated', relation
@@ -99,7 +99,7 @@ $$;
 
 -- Of a table or partition: what rows need to be told apart in the log, and the trigger that partitions do not inherit.
 CREATE FUNCTION pgquorum_internal.prepare_part(part regclass) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   -- In this order: the second fires adopt_partitions(), which must find nothing to do.
   EXECUTE format('CREATE TRIGGER zz_pgquorum_guard_truncate BEFORE TRUNCATE ON %s'
@@ -109,7 +109,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.put_row_guard(target regclass, arguments text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   EXECUTE format('CREATE OR REPLACE TRIGGER zz_pgquorum_guard BEFORE INSERT OR UPDATE OR DELETE ON %s'
                  ' FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.replication_guard(%s)', target, arguments);
@@ -119,7 +119,7 @@ $$;
 -- A partition that is made or attached later; rows that it brings along would be at this site only.
 -- Other children, and parents, are refused.
 CREATE FUNCTION pgquorum_internal.adopt_partitions() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   part regclass;
   rows boolean;
@@ -146,7 +146,7 @@ CREATE EVENT TRIGGER pgquorum_partitions ON ddl_command_end WHEN TAG IN ('CREATE
 
 -- Writes rows once more as they are. No column may be named that only defaults can be assigned to; a table may have no other.
 CREATE FUNCTION pgquorum_internal.touch_rows(target regclass, condition text) RETURNS bigint
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   touched record;
   rows bigint;
@@ -169,13 +169,13 @@ $$;
 
 -- A change that is made before the slot of a peer exists would never reach it. NULL: all have one.
 CREATE FUNCTION pgquorum_internal.site_without_place() RETURNS integer
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT min(site_id) FROM pgquorum_internal.replication_site s
   WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = pgquorum_internal.slot_name(s.site_id) AND confirmed_flush_lsn IS NOT NULL)
 $$;
 
 CREATE FUNCTION pgquorum_internal.await_peers() RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   until timestamptz := clock_timestamp() + interval '30 seconds';
   missing integer;
@@ -194,7 +194,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.find_table(schema_name text, table_name text) RETURNS regclass
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   found regclass := to_regclass(format('%I.%I', schema_name, table_name));
 BEGIN
@@ -209,7 +209,7 @@ $$;
 
 -- At a peer, before anything is done.
 CREATE FUNCTION pgquorum_internal.check_table(group_name text, schema_name text, table_name text, signature text,
-  conflict_function text) RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+  conflict_function text) RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
   relation regclass := pgquorum_internal.find_table(schema_name, table_name);
@@ -229,7 +229,7 @@ $$;
 
 -- Its guard, and whatever else it needs here.
 CREATE FUNCTION pgquorum_internal.equip_table(target regclass, rules pgquorum_internal.table_rules, floors jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   arguments text := pgquorum_internal.guard_arguments(target, rules);
 BEGIN
@@ -249,7 +249,7 @@ $$;
 
 CREATE FUNCTION pgquorum_internal.register_table(schema_name text, table_name text, rules pgquorum_internal.table_rules,
   must_be_empty boolean, floors jsonb DEFAULT '{}')
-RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass := pgquorum_internal.find_table(schema_name, table_name);
   rows boolean;
@@ -272,7 +272,7 @@ $$;
 CREATE FUNCTION system.add_replicated_table(group_name text, table_name regclass, conflict_strategy text DEFAULT NULL,
   column_level boolean DEFAULT false, primary_site integer DEFAULT NULL, conflict_function regproc DEFAULT NULL,
   key_updates boolean DEFAULT false, deletions text DEFAULT NULL, inserts text DEFAULT NULL)
-RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   declared pgquorum_internal.table_rules := pgquorum_internal.declared_rules(conflict_strategy, primary_site, column_level,
                                                                              conflict_function, key_updates, inserts, deletions);
@@ -357,7 +357,7 @@ COMMENT ON COLUMN system.replicated_tables.tombstones IS 'deleted keys that are 
 
 -- The server shows origins to superusers only, also through a view.
 CREATE FUNCTION pgquorum_internal.applied_of(site integer) RETURNS pg_lsn
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   RETURN (SELECT remote_lsn FROM pg_replication_origin_status WHERE external_id = pgquorum_internal.slot_name(site));
 END
@@ -458,7 +458,7 @@ COMMENT ON COLUMN system.replication_dead_letters.retry_requested IS 'it will be
 COMMENT ON COLUMN system.replication_dead_letters.remote_row IS 'the row as it came; of a deletion its key. For pgquorum_admin';
 
 CREATE FUNCTION system.discard_dead_letter(id bigint) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   DELETE FROM pgquorum_internal.dead_letter d WHERE d.id = discard_dead_letter.id;
   IF NOT FOUND THEN

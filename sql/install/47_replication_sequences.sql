@@ -13,7 +13,7 @@ CREATE FUNCTION pgquorum_internal.sequence_step() RETURNS integer LANGUAGE sql I
 
 -- Of identity and serial columns, and of defaults that call nextval().
 CREATE FUNCTION pgquorum_internal.sequences_of(target regclass, OUT sequence regclass, OUT column_name name) RETURNS SETOF record
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT DISTINCT ON (s.oid) s.oid::regclass, a.attname
   FROM pg_attribute a
        LEFT JOIN pg_attrdef f ON f.adrelid = a.attrelid AND f.adnum = a.attnum
@@ -27,7 +27,7 @@ $$;
 
 -- Why a sequence cannot be spread, or NULL.
 CREATE FUNCTION pgquorum_internal.sequence_problem(target regclass) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT format('Its sequence %s %s.', s.sequence, CASE WHEN q.seqcycle THEN 'starts again when it has reached its end'
                                                         ELSE 'counts downwards' END)
   FROM pgquorum_internal.sequences_of(target) s JOIN pg_sequence q ON q.seqrelid = s.sequence
@@ -36,7 +36,7 @@ $$;
 
 -- By column: the lowest value that neither the sequence has given here nor a row holds.
 CREATE FUNCTION pgquorum_internal.sequence_floors(target regclass) RETURNS jsonb
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   s record;
   next bigint;
@@ -57,14 +57,14 @@ $$;
 
 -- The first value from `floor` on that is this site's.
 CREATE FUNCTION pgquorum_internal.own_value(floor bigint) RETURNS bigint
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT floor + mod(mod(g.site_id - floor, step) + step, step)
   FROM pgquorum_internal.replication_group g, pgquorum_internal.sequence_step() step
 $$;
 
 -- `floors`: of the site that adds the table, or through which this one joins.
 CREATE FUNCTION pgquorum_internal.spread_sequences(target regclass, floors jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   s record;
   own jsonb := pgquorum_internal.sequence_floors(target);
@@ -87,7 +87,7 @@ $$;
 
 -- Of a table that is no longer replicated; a sequence that another one uses as well stays as it is. NULL: all.
 CREATE FUNCTION pgquorum_internal.restore_sequences(target regclass) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   s record;
 BEGIN
@@ -104,7 +104,7 @@ $$;
 
 -- For a site that joins: never given before, and no living site has its remainder.
 CREATE FUNCTION pgquorum_internal.next_site_id() RETURNS integer
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   living integer[] := pgquorum_internal.all_sites();
   highest integer := (SELECT max(id) FROM (SELECT unnest(living) UNION ALL SELECT site_id FROM pgquorum_internal.departed_site) s(id));

@@ -41,14 +41,14 @@ LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgqu
 
 -- This site first, then the others by number.
 CREATE FUNCTION pgquorum_internal.all_sites() RETURNS integer[]
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT (SELECT site_id FROM pgquorum_internal.replication_group)
          || (SELECT coalesce(array_agg(site_id ORDER BY site_id), '{}') FROM pgquorum_internal.replication_site)
 $$;
 
 -- The first value of a statement at every site, in that order. They work at the same time.
 CREATE FUNCTION pgquorum_internal.ask_all_sites(statement text) RETURNS text[]
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog SET timezone = 'UTC' SET datestyle = 'ISO'
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO'
 SET intervalstyle = 'postgres' SET extra_float_digits = 3 SET bytea_output = 'hex' AS $$
 DECLARE
   own text;
@@ -62,12 +62,12 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.slot_name(site integer) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT format('pgquorum_%s_%s', oid, site) FROM pg_database WHERE datname = current_database() $$;
 
 -- Whether all other sites have applied what can be seen here now, or one of them.
 CREATE FUNCTION pgquorum_internal.others_have_applied(patience interval, only_site integer DEFAULT NULL) RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   position pg_lsn := pgquorum_internal.wal_barrier();
   until timestamptz := clock_timestamp() + patience;
@@ -87,7 +87,7 @@ $$;
 
 -- Whether what could be seen at any site when this began has been applied at every other; what a lost site had sent, too.
 CREATE FUNCTION pgquorum_internal.all_have_applied(patience interval) RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   RETURN (SELECT bool_and(a::boolean) AND NOT EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE awaited_site_ids <> '{}')
           FROM unnest(pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.others_have_applied(%L)', patience))) a);
@@ -105,7 +105,7 @@ CREATE TYPE pgquorum_internal.verified_table AS (
 
 -- Of the primary key, in its order.
 CREATE FUNCTION pgquorum_internal.key_columns(relation regclass, OUT n bigint, OUT name name) RETURNS SETOF record
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT i.n, a.attname
   FROM pg_index x, unnest(x.indkey::smallint[]) WITH ORDINALITY i(attnum, n)
        JOIN pg_attribute a ON a.attrelid = relation AND a.attnum = i.attnum
@@ -117,7 +117,7 @@ $$;
 -- serves where it tells all values of a type apart: that of numeric leaves out the sign, and others are of numbers of this
 -- server's catalogue. Else the text stands for the value.
 CREATE FUNCTION pgquorum_internal.value_hash(name name, type regtype, seed bigint) RETURNS text
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT format('coalesce(' || CASE
     WHEN type = ANY ('{int2,int4,int8}'::regtype[]) THEN 'hashint4extended(%2$s, %1$I)'
     WHEN type = ANY ('{bool,uuid,bytea,date,time,timestamp,timestamptz,float4,float8}'::regtype[])
@@ -127,7 +127,7 @@ $$;
 
 -- Hashes of rows are added up, so those of the columns are mixed once more: two rows that trade a value must show.
 CREATE FUNCTION pgquorum_internal.verified_table(relation regclass) RETURNS pgquorum_internal.verified_table
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT n.nspname || '.' || c.name, k.list, k.texts, h.expression
   FROM (SELECT quote_ident(relname) AS name, relnamespace FROM pg_class WHERE oid = relation) c
        JOIN (SELECT oid, quote_ident(nspname) AS nspname FROM pg_namespace) n ON n.oid = c.relnamespace,
@@ -140,12 +140,12 @@ LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.key_literal(key jsonb) RETURNS text
-LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog
+LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp
 AS $$ SELECT format('(%s)', string_agg(quote_literal(v), ', ' ORDER BY n)) FROM jsonb_array_elements_text(key) WITH ORDINALITY e(v, n) $$;
 
 -- Keys are arrays of texts; a bound that is null is none. The lower one does not belong to the range.
 CREATE FUNCTION pgquorum_internal.key_range(t pgquorum_internal.verified_table, lower jsonb, upper jsonb) RETURNS text
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT coalesce('(' || t.key || ') > ' || pgquorum_internal.key_literal(lower), 'true') || ' AND '
          || coalesce('(' || t.key || ') <= ' || pgquorum_internal.key_literal(upper), 'true')
 $$;
@@ -154,7 +154,7 @@ $$;
 
 -- Of each site: number of rows, sum of their hashes.
 CREATE FUNCTION pgquorum_internal.hash_range(t pgquorum_internal.verified_table, lower jsonb, upper jsonb) RETURNS text[]
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.ask_all_sites(format('SELECT count(*) || '' '' || coalesce(sum(%s), 0) FROM %s WHERE %s',
     t.hash, t.name, pgquorum_internal.key_range(t, lower, upper)))
 $$;
@@ -163,12 +163,12 @@ $$;
 CREATE FUNCTION pgquorum_internal.range_rows() RETURNS integer LANGUAGE sql IMMUTABLE AS 'SELECT 65536';
 
 CREATE FUNCTION pgquorum_internal.all_equal(answers text[]) RETURNS boolean
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT count(DISTINCT a) = 1 FROM unnest(answers) a $$;
 
 -- Keys whose rows are not the same everywhere, in a range that is not. At most `most` of them.
 CREATE FUNCTION pgquorum_internal.differing_keys(t pgquorum_internal.verified_table, lower jsonb, upper jsonb, most bigint)
-RETURNS SETOF jsonb LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+RETURNS SETOF jsonb LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   pending jsonb[] := ARRAY[jsonb_build_array(lower, upper)];
   range jsonb;
@@ -215,7 +215,7 @@ $$;
 
 -- What each site has of some rows: [key, hash, time of the write] of those that are there.
 CREATE FUNCTION pgquorum_internal.read_rows(t pgquorum_internal.verified_table, keys jsonb[]) RETURNS text[]
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.ask_all_sites(format(
     'SELECT coalesce(json_agg(json_build_array(%s, (%s)::text, pg_xact_commit_timestamp(xmin))), ''[]'') FROM %s WHERE (%s) IN (%s)',
     t.key_values, t.hash, t.name, t.key,
@@ -223,14 +223,14 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.named_key(relation regclass, key jsonb) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_object_agg(k.name, key -> (k.n - 1)::integer) FROM pgquorum_internal.key_columns(relation) k
 $$;
 
 -- Those of `keys` that differ, with what each site has.
 CREATE FUNCTION pgquorum_internal.settle_differences(relation regclass, t pgquorum_internal.verified_table,
   keys jsonb[], patience interval)
-RETURNS SETOF pgquorum_internal.row_difference LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+RETURNS SETOF pgquorum_internal.row_difference LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   sites integer[] := pgquorum_internal.all_sites();
   before text[] := pgquorum_internal.read_rows(t, keys);
@@ -272,7 +272,7 @@ $$;
 CREATE TYPE pgquorum_internal.table_verdict AS (row_count bigint, complete boolean, found pgquorum_internal.row_difference[]);
 
 CREATE FUNCTION pgquorum_internal.verify_table(target regclass, nth integer, tables integer, most bigint, patience interval)
-RETURNS pgquorum_internal.table_verdict LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+RETURNS pgquorum_internal.table_verdict LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   t pgquorum_internal.verified_table := pgquorum_internal.verified_table(target);
   lower jsonb;
@@ -308,7 +308,7 @@ $$;
 CREATE FUNCTION system.verify_convergence(group_name text, table_name regclass DEFAULT NULL,
   max_differences integer DEFAULT 1000, patience interval DEFAULT '30 seconds')
 RETURNS TABLE (differing_table text, key jsonb, site_id integer, row_hash bigint, written_at timestamptz, settled boolean)
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE
   started timestamptz := clock_timestamp();

@@ -1,7 +1,7 @@
 -- Multi-master: a row becomes at every site what it is at one of them, by an ordinary write.
 
 CREATE FUNCTION pgquorum_internal.ask_site_number(site integer, statement text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   answer text;
 BEGIN
@@ -15,12 +15,12 @@ $$;
 
 -- The row with that key, given as an object of its columns' values.
 CREATE FUNCTION pgquorum_internal.key_condition(target regclass, key jsonb) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT string_agg(format('%I = %L', k.name, key ->> k.name), ' AND ') FROM pgquorum_internal.key_columns(target) k
 $$;
 
 CREATE FUNCTION pgquorum_internal.write_row_again(group_name text, schema_name text, table_name text, key jsonb, asker integer)
-RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog SET pgquorum.overrule_conflicts = on AS $$
+RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.overrule_conflicts = on AS $$
 DECLARE
   target regclass := pgquorum_internal.find_table(schema_name, table_name);
 BEGIN
@@ -30,7 +30,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.delete_row(group_name text, schema_name text, table_name text, key jsonb, asker integer)
-RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog SET pgquorum.overrule_conflicts = on AS $$
+RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.overrule_conflicts = on AS $$
 DECLARE
   target regclass := pgquorum_internal.find_table(schema_name, table_name);
   rows bigint;
@@ -43,7 +43,7 @@ END
 $$;
 
 CREATE FUNCTION system.repair_row(group_name text, table_name regclass, key jsonb, source_site_id integer)
-RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
   sites integer[] := pgquorum_internal.all_sites();

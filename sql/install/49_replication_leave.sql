@@ -21,7 +21,7 @@ COMMENT ON COLUMN pgquorum_internal.departed_site.awaited_site_ids IS
   'sites that may still lack some: what was received of that site is kept for them';
 
 CREATE FUNCTION pgquorum_internal.require_superuser() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     RAISE EXCEPTION 'only a superuser may change a replication group' USING ERRCODE = '42501';
@@ -31,7 +31,7 @@ $$;
 
 -- A site that was removed and does not know it yet asks for nothing.
 CREATE FUNCTION pgquorum_internal.asked_by(group_name text, site integer) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
 BEGIN
@@ -48,7 +48,7 @@ $$;
 -- ---- a table -------------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.drop_guard(target regclass) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   part regclass;
   name text;
@@ -64,7 +64,7 @@ $$;
 
 -- From here on this site's writes stay here; what others have sent is still taken.
 CREATE FUNCTION pgquorum_internal.stop_capture(group_name text, asker integer, schema_name text, table_name text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog SET client_min_messages = 'warning' AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning' AS $$
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   EXECUTE format('ALTER TABLE %s DISABLE TRIGGER zz_pgquorum_guard', pgquorum_internal.find_table(schema_name, table_name));
@@ -74,7 +74,7 @@ $$;
 
 -- The table itself may be gone.
 CREATE FUNCTION pgquorum_internal.forget_relation(target oid) RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
   DELETE FROM pgquorum_internal.tombstone WHERE relation = target;
   DELETE FROM pgquorum_internal.row_state WHERE relation = target;
@@ -82,7 +82,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.forget_table(group_name text, asker integer, schema_name text, table_name text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target oid := pgquorum_internal.find_table(schema_name, table_name);
 BEGIN
@@ -96,7 +96,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.ask_others(statement text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   other record;
 BEGIN
@@ -107,7 +107,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.await_others(what text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT pgquorum_internal.others_have_applied('30 seconds') THEN
     RAISE EXCEPTION 'not all sites have applied what was written at site %',
@@ -118,7 +118,7 @@ END
 $$;
 
 CREATE FUNCTION system.remove_replicated_table(group_name text, table_name regclass) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog SET client_min_messages = 'warning' AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning' AS $$
 DECLARE
   relation text;
   g pgquorum_internal.replication_group;
@@ -160,7 +160,7 @@ COMMENT ON FUNCTION system.remove_replicated_table(text, regclass) IS
 -- ---- a site --------------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.site_has_left(group_name text, asker integer, id integer) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   -- First, so that no worker begins for it (apply_connect.cpp).
@@ -174,7 +174,7 @@ END
 $$;
 
 CREATE FUNCTION system.leave_replication_group(group_name text, force boolean DEFAULT false) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog SET client_min_messages = 'warning' AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning' AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   target regclass;
@@ -207,7 +207,7 @@ COMMENT ON FUNCTION system.leave_replication_group(text, boolean) IS
   'takes this site out of its group once the others have its writes; its tables stay as they are. Forced: without asking the others';
 
 CREATE FUNCTION system.remove_replication_site(group_name text, site_id integer, force boolean DEFAULT false) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE
   lost pgquorum_internal.replication_site;

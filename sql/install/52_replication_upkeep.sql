@@ -4,7 +4,7 @@
 
 -- The worker of the letter's site applies it with the stamp that it came with, in a transaction that removes the letter.
 CREATE FUNCTION system.retry_dead_letter(id bigint) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   letter pgquorum_internal.dead_letter;
 BEGIN
@@ -25,7 +25,7 @@ COMMENT ON FUNCTION system.retry_dead_letter(bigint) IS
 -- ---- deletions ---------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.clock_and_transaction() RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   clock timestamptz := clock_timestamp();
 BEGIN
@@ -35,7 +35,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.older_transactions_ended(transaction xid8, patience interval) RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   until timestamptz := clock_timestamp() + patience;
 BEGIN
@@ -51,7 +51,7 @@ $$;
 
 -- What is kept beside rows, up to `line`. So many at a time: users who write them wait until this ends.
 CREATE FUNCTION pgquorum_internal.forget_states(line timestamptz) RETURNS bigint
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT count(*) FILTER (WHERE pgquorum_internal.shrink_state(s.relation, s.key, line))
   FROM (SELECT relation, key FROM pgquorum_internal.row_state t
         WHERE NOT settled AND coalesce(pg_xact_commit_timestamp(xmin), '-infinity') < line
@@ -61,7 +61,7 @@ $$;
 
 -- `earlier`: the line before, up to which writers have known everything since.
 CREATE FUNCTION pgquorum_internal.forget_tombstones(line timestamptz, earlier timestamptz) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   rows bigint;
 BEGIN
@@ -89,7 +89,7 @@ $$;
 -- Where it matters who had seen what, a later change may come from a writer who had not seen the deletion. So what is kept
 -- beside rows goes one round later: whoever had not seen the first line has ended before the second, and has been heard.
 CREATE FUNCTION pgquorum_internal.collect_tombstones(patience interval DEFAULT '10 seconds') RETURNS bigint
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   started text[] := pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.clock_and_transaction()');
   line timestamptz := (SELECT min((s::json ->> 'clock')::timestamptz) FROM unnest(started) s);
@@ -114,7 +114,7 @@ $$;
 
 -- Of two sites nobody knows which one is right.
 CREATE FUNCTION pgquorum_internal.clock_is_ahead() RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT 2 * count(*) FILTER (WHERE a.state <> 'connecting'
                               AND a.clock_ahead_ms < - (SELECT setting::integer FROM pg_settings WHERE name = 'pgquorum.replication_clock_limit'))
          > count(*) + 1
@@ -127,7 +127,7 @@ COMMENT ON FUNCTION pgquorum_internal.clock_is_ahead() IS 'whether this site''s 
 -- What the housekeeper of a group runs when the setting of the same name says that it is time. True: there was as much as
 -- one round takes on (forget_states), and the next must not wait, or what is kept could grow faster than it goes.
 CREATE FUNCTION pgquorum_internal.keep_up(task text) RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   forgotten bigint;
 BEGIN

@@ -5,7 +5,7 @@
 -- each deletion with its stamp (bgworkers/replication/server/apply_copy.cpp), and opens the tables.
 
 CREATE FUNCTION pgquorum_internal.refuse_while_joining() RETURNS trigger
-LANGUAGE plpgsql SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   RAISE EXCEPTION 'replicated table "%" is not complete at this site yet', TG_RELID::regclass USING ERRCODE = '55000',
     DETAIL = 'The site is joining the group and copies existing rows.', HINT = 'Wait until system.replication_peers shows no state "copying".';
@@ -14,7 +14,7 @@ $$;
 
 -- At the member that a new site joins through: the tables that it will be given.
 CREATE FUNCTION pgquorum_internal.tables_for_joiner() RETURNS json
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   child integer := (SELECT min(site_id) FROM pgquorum_internal.replication_site WHERE parent_conninfo IS NOT NULL AND NOT has_slot);
 BEGIN
@@ -46,7 +46,7 @@ $$;
 -- At the new site.
 CREATE FUNCTION pgquorum_internal.register_joining(schema_name text, table_name text, rules pgquorum_internal.table_rules,
   signature text, floors jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass := pgquorum_internal.find_table(schema_name, table_name);
   mine text := pgquorum_internal.table_signature(target);
@@ -77,7 +77,7 @@ $$;
 
 -- All rows of that site are here. When no others are awaited, tables that were closed become like those of the others.
 CREATE FUNCTION pgquorum_internal.finish_copy(id integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass;
 BEGIN

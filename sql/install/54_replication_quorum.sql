@@ -9,7 +9,7 @@ CREATE TABLE pgquorum_internal.site_region (
 -- ---- what all sites know alike -------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.check_quorum(name text, value integer) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF value IS NULL OR value NOT BETWEEN 1 AND pgquorum_internal.sequence_step() THEN
     RAISE EXCEPTION '% must be between 1 and %', name, pgquorum_internal.sequence_step() USING ERRCODE = '22023',
@@ -20,14 +20,14 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.group_rules() RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object('write_quorum', write_quorum, 'read_quorum', read_quorum, 'folding', pgquorum_internal.folding_list(),
     'regions', (SELECT coalesce(jsonb_object_agg(r.site_id, r.region), '{}') FROM pgquorum_internal.site_region r))
   FROM pgquorum_internal.replication_group
 $$;
 
 CREATE FUNCTION pgquorum_internal.take_group_rules(group_name text, asker integer, rules jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   UPDATE pgquorum_internal.replication_group
@@ -41,7 +41,7 @@ $$;
 
 -- Changes some of them at every site.
 CREATE FUNCTION pgquorum_internal.agree_on_rules(g pgquorum_internal.replication_group, changed jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   call text := format('SELECT pgquorum_internal.take_group_rules(%L, %s, %L)', g.name, g.site_id,
                       pgquorum_internal.group_rules() || changed);
@@ -53,7 +53,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.set_quorum(group_name text, name text, value integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   sites integer := cardinality(pgquorum_internal.all_sites());
@@ -69,13 +69,13 @@ END
 $$;
 
 CREATE FUNCTION system.set_write_quorum(group_name text, write_quorum integer) RETURNS void
-LANGUAGE sql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog
+LANGUAGE sql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT pgquorum_internal.set_quorum(group_name, 'write_quorum', write_quorum) $$;
 COMMENT ON FUNCTION system.set_write_quorum(text, integer) IS
   'sites that must have applied a transaction when its commit returns, the committing one included; at every site, all reachable';
 
 CREATE FUNCTION system.set_read_quorum(group_name text, read_quorum integer) RETURNS void
-LANGUAGE sql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog
+LANGUAGE sql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT pgquorum_internal.set_quorum(group_name, 'read_quorum', read_quorum) $$;
 COMMENT ON FUNCTION system.set_read_quorum(text, integer) IS
   'sites that a read at level global must have heard from, this one included; at every site, all reachable';
@@ -87,7 +87,7 @@ LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgqu
 COMMENT ON FUNCTION pgquorum_internal.last_replicated_commit() IS 'where this session''s newest commit of replicated rows ends';
 
 CREATE FUNCTION pgquorum_internal.refuse_old_snapshot() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     RAISE EXCEPTION 'other sites can be awaited at isolation level read committed only' USING ERRCODE = '25001',
@@ -97,14 +97,14 @@ END
 $$;
 
 CREATE FUNCTION system.consistency_token() RETURNS text
-LANGUAGE sql VOLATILE PARALLEL RESTRICTED SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE PARALLEL RESTRICTED SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
   SELECT site_id || ':' || pgquorum_internal.last_replicated_commit() FROM pgquorum_internal.replication_group
 $$;
 COMMENT ON FUNCTION system.consistency_token() IS
   'names this session''s newest commit of replicated rows, for system.await_token() at another site; NULL: there was none';
 
 CREATE FUNCTION system.await_token(token text, patience interval DEFAULT '10 seconds') RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   until timestamptz := clock_timestamp() + patience;
   parts text[] := regexp_match(token, '^([0-9]{1,5}):([0-9A-F]{1,8}/[0-9A-F]{1,8})$');
@@ -135,7 +135,7 @@ COMMENT ON FUNCTION system.await_token(text, interval) IS
   'returns when this site has applied what the token names: what follows reads it';
 
 CREATE FUNCTION system.await_all_sites(patience interval DEFAULT '10 seconds') RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
 BEGIN

@@ -7,7 +7,7 @@
 
 -- The values of some columns as conditions, or NULL when one of them is null: such a row refers to nothing.
 CREATE FUNCTION pgquorum_internal.reference_condition(target oid, columns smallint[], source oid, source_columns smallint[], r json)
-RETURNS text LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+RETURNS text LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT CASE WHEN bool_or(r ->> s.attname IS NULL) THEN NULL
               ELSE string_agg(format('t.%I = %L', a.attname, r ->> s.attname), ' AND ') END
   FROM unnest(columns, source_columns) AS c(a, s)
@@ -17,7 +17,7 @@ $$;
 
 -- Raises 23503 when the row, which is there now, refers to one that is not.
 CREATE FUNCTION pgquorum_internal.check_parents(child oid, r json) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c pg_constraint;
   condition text;
@@ -37,7 +37,7 @@ $$;
 
 -- Rows that refer to values which a row had that has gone.
 CREATE FUNCTION pgquorum_internal.orphans_of(parent oid, r json, OUT child oid, OUT place tid, OUT reason text) RETURNS SETOF record
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c pg_constraint;
   here text;
@@ -60,7 +60,7 @@ $$;
 
 -- Raises 23503 when there are such rows.
 CREATE FUNCTION pgquorum_internal.check_children(parent oid, r json) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   o record;
 BEGIN
@@ -73,7 +73,7 @@ $$;
 
 -- Rows of all replicated tables that refer to one which is not there.
 CREATE FUNCTION pgquorum_internal.all_orphans(OUT child oid, OUT place tid, OUT reason text) RETURNS SETOF record
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c record;
 BEGIN
@@ -92,12 +92,12 @@ $$;
 
 -- Dead letters that go by themselves when their reason does.
 CREATE FUNCTION pgquorum_internal.waits_for_others(sqlstate text) RETURNS boolean
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT sqlstate IN ('23503', '23505') $$;
 
 -- What a table with constraints between rows must be like, when it is added.
 CREATE FUNCTION pgquorum_internal.check_references(target regclass, arguments text) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   parent regclass := (SELECT c.confrelid FROM pg_constraint c
                       WHERE c.conrelid = target AND c.contype = 'f' AND c.conparentid = 0 AND c.confrelid <> target

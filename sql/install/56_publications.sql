@@ -28,7 +28,7 @@ COMMENT ON FUNCTION pgquorum_internal.check_published_view(regclass, regprocedur
 
 -- Columns that a condition looks at; NULL: a publication of the server's cannot have such a filter.
 CREATE FUNCTION pgquorum_internal.columns_of_condition(relation regclass, condition text) RETURNS smallint[]
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public SET client_min_messages = 'error' AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp SET client_min_messages = 'error' AS $$
 DECLARE
   columns smallint[];
 BEGIN
@@ -47,7 +47,7 @@ $$;
 
 -- One table of a publication, complete and checked: relation, columns, key, row_filter, transformations, operations.
 CREATE FUNCTION pgquorum_internal.published_table(wanted jsonb) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp AS $$
 DECLARE
   target regclass;
   columns text[];
@@ -112,7 +112,7 @@ $$;
 
 -- The expression that is sent in place of a column.
 CREATE FUNCTION pgquorum_internal.transformed(publication oid, target regclass, name text, is_key boolean, rule jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   type text;
   kind text;
@@ -155,7 +155,7 @@ $$;
 
 -- The view that the decoder follows. Its first column says which operations are sent and which columns are the key.
 CREATE FUNCTION pgquorum_internal.make_published_view(publication oid, t jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp AS $$
 DECLARE
   target regclass := (t ->> 'relation')::oid;
   list text;
@@ -175,7 +175,7 @@ $$;
 -- ---- publications ------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.require_publisher() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     RAISE EXCEPTION 'only a superuser may change a publication of this kind' USING ERRCODE = '42501';
@@ -186,7 +186,7 @@ $$;
 -- Whether a publication of the server's can do it: the same operations everywhere, no transformation, and where updates or
 -- deletions are sent, a filter that looks at the replica identity only and columns that contain it.
 CREATE FUNCTION pgquorum_internal.is_plain(t jsonb) RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass := (t ->> 'relation')::oid;
   identity smallint[] := ARRAY(SELECT attnum FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
@@ -206,7 +206,7 @@ $$;
 -- What stands behind FOR TABLE. The filter of a table that the decoder sends lets no row through, and looks at a column outside
 -- the key where there is one: so the server refuses updates that are not logged in full.
 CREATE FUNCTION pgquorum_internal.table_clause(t jsonb, plain boolean) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT (t ->> 'relation')::oid::regclass
     || CASE WHEN NOT plain OR (t ->> 'all_columns')::boolean THEN ''
             ELSE (SELECT format(' (%s)', string_agg(quote_ident(c), ', ')) FROM jsonb_array_elements_text(t -> 'columns') c) END
@@ -217,7 +217,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.set_publication(publication text, tables jsonb, exists_before boolean) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp AS $$
 DECLARE
   checked jsonb;
   part regclass;
@@ -267,13 +267,13 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.published_views(publication oid) RETURNS SETOF regclass
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT oid::regclass FROM pg_class WHERE relnamespace = 'pgquorum_internal'::regnamespace AND relkind = 'v'
     AND relname ~ format('^published_%s_[0-9]+$', publication)
 $$;
 
 CREATE FUNCTION pgquorum_internal.let_read(publication oid, reader regrole) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v regclass;
 BEGIN
@@ -285,7 +285,7 @@ $$;
 
 -- Returns who had been allowed to subscribe.
 CREATE FUNCTION pgquorum_internal.drop_published_views(publication oid) RETURNS oid[]
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v regclass;
   readers oid[];
@@ -300,7 +300,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.own_publication(publication text) RETURNS pgquorum_internal.publication
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   p pgquorum_internal.publication;
 BEGIN
@@ -314,7 +314,7 @@ END
 $$;
 
 CREATE FUNCTION system.create_publication(name text, tables jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, public AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, public, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.require_publisher();
   IF EXISTS (SELECT FROM pg_publication WHERE pubname = name) THEN
@@ -327,7 +327,7 @@ COMMENT ON FUNCTION system.create_publication(text, jsonb) IS
   'publishes tables for PostgreSQL''s own subscribers, with columns, row_filter, transformations and operations of each; returns the plugin that their slots need';
 
 CREATE FUNCTION system.alter_publication(name text, tables jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, public AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, public, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.require_publisher(), pgquorum_internal.own_publication(name);
   PERFORM pgquorum_internal.set_publication(name, tables, true);
@@ -337,7 +337,7 @@ COMMENT ON FUNCTION system.alter_publication(text, jsonb) IS
   'replaces all tables of a publication; rows that are written from now on are sent as they say now';
 
 CREATE FUNCTION system.drop_publication(name text) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   id oid;
 BEGIN

@@ -14,7 +14,7 @@ COMMENT ON PROCEDURE pgquorum_internal.forward_changes(integer, integer, integer
 
 -- Until there is a plan nobody gives back what it has received.
 CREATE FUNCTION pgquorum_internal.site_is_lost(group_name text, asker integer, id integer) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   last uuid := (SELECT (primaries -> -1 ->> 'id')::uuid FROM pgquorum_internal.replication_site WHERE site_id = id);
   copying boolean := EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending);
@@ -29,7 +29,7 @@ $$;
 
 -- The manager of the database starts a worker for it.
 CREATE FUNCTION pgquorum_internal.complete(lost integer, keeper integer, until pg_lsn) RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   UPDATE pgquorum_internal.departed_site SET until_lsn = until, keeper_site_id = keeper
   WHERE site_id = lost AND (SELECT site_id FROM pgquorum_internal.replication_group) = ANY (awaited_site_ids);
   SELECT 'planned';
@@ -38,14 +38,14 @@ $$;
 -- Sites that followed different servers of it have changes of both, under the same positions; one that was copying rows lacks
 -- what lies before its positions. Each applies its own.
 CREATE FUNCTION pgquorum_internal.complete_apart(lost integer) RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   UPDATE pgquorum_internal.departed_site SET until_lsn = pgquorum_internal.received_of(lost, true), keeper_site_id = NULL, parted = true
   WHERE site_id = lost AND (SELECT site_id FROM pgquorum_internal.replication_group) = ANY (awaited_site_ids);
   SELECT 'planned';
 $$;
 
 CREATE FUNCTION pgquorum_internal.has_completed(lost integer, site integer) RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   UPDATE pgquorum_internal.departed_site SET awaited_site_ids = array_remove(awaited_site_ids, site),
     until_lsn = CASE WHEN site = (SELECT site_id FROM pgquorum_internal.replication_group) THEN NULL ELSE until_lsn END
   WHERE site_id = lost;
@@ -60,7 +60,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.complete_survivors(lost integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   sites integer[] := pgquorum_internal.all_sites();
   received pg_lsn[] := pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.received_of(%s, true)::text', lost))::pg_lsn[];
@@ -84,7 +84,7 @@ $$;
 -- The keeper no longer has all that this site lacks. It gives its rows, with their times, as to a site that joins
 -- (53_replication_join.sql).
 CREATE FUNCTION pgquorum_internal.copy_instead(lost integer) RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   UPDATE pgquorum_internal.replication_site SET copy_pending = true
   WHERE site_id = (SELECT keeper_site_id FROM pgquorum_internal.departed_site d WHERE d.site_id = lost)
 $$;

@@ -2,7 +2,7 @@
 
 -- Called by the decoder. The role that subscribes is the session's.
 CREATE FUNCTION pgquorum_internal.check_subscriber(publication text) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   p pgquorum_internal.publication := pgquorum_internal.own_publication(publication);
 BEGIN
@@ -19,7 +19,7 @@ END
 $$;
 
 CREATE FUNCTION system.grant_publication(publication text, subscriber regrole) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   p pgquorum_internal.publication;
 BEGIN
@@ -44,7 +44,7 @@ COMMENT ON FUNCTION system.grant_publication(text, regrole) IS
   'lets a role subscribe to a publication with transformations, and from now on to such ones only';
 
 CREATE FUNCTION system.create_publication_slot(publication text, slot_name text) RETURNS pg_lsn
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   p pgquorum_internal.publication;
 BEGIN
@@ -69,7 +69,7 @@ COMMENT ON FUNCTION pgquorum_internal.publish_row(name, oid, record) IS 'sends a
 
 -- Rows of a range of the key, to the log. Returns where the next one begins; NULL: there is none.
 CREATE FUNCTION pgquorum_internal.send_published_rows(slot_name text, target oid, lower jsonb) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   t pgquorum_internal.verified_table := pgquorum_internal.verified_table(target);
   upper jsonb;
@@ -89,7 +89,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.tables_to_send(publication text, slot_name text) RETURNS oid[]
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   p pgquorum_internal.publication;
 BEGIN

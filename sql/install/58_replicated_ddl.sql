@@ -38,7 +38,7 @@ COMMENT ON FUNCTION pgquorum_internal.run_as(name, text) IS 'runs a statement wi
 -- ---- at each site --------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.require_prepared() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF current_setting('max_prepared_transactions')::integer = 0 THEN
     RAISE EXCEPTION 'site % cannot prepare transactions', (SELECT site_id FROM pgquorum_internal.replication_group) USING ERRCODE = '55000',
@@ -48,7 +48,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.ready_for_ddl(group_name text, asker integer) RETURNS bigint
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   own integer := (SELECT site_id FROM pgquorum_internal.replication_group);
 BEGIN
@@ -63,7 +63,7 @@ $$;
 
 -- One change of the group at a time: whoever has the turn at the site with the lowest number.
 CREATE FUNCTION pgquorum_internal.take_ddl_turn() RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog SET lock_timeout = '30s' AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET lock_timeout = '30s' AS $$
 BEGIN
   LOCK TABLE pgquorum_internal.ddl_history IN EXCLUSIVE MODE;
   RETURN 'taken';
@@ -71,14 +71,14 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.merging_columns(target regclass) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT coalesce(jsonb_agg(a.attnum ORDER BY a.attnum), '[]') FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
   WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped AND t.typnamespace::regnamespace::text = 'crdt'
 $$;
 
 -- As number 0: the files that hold its rows. With others, all rows have been written anew. As -1: columns of replicated types.
 CREATE FUNCTION pgquorum_internal.columns_by_number(target regclass) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT coalesce(jsonb_object_agg(attnum, attname), '{}')
          || jsonb_build_object(0, (SELECT string_agg(pg_relation_filenode(p)::text, ' ' ORDER BY p) FROM pgquorum_internal.parts_of(target) p),
                                -1, pgquorum_internal.merging_columns(target))
@@ -87,7 +87,7 @@ $$;
 
 -- Whether the table may stay replicated with its new definition, and the form that rows have now: the same at every site.
 CREATE FUNCTION pgquorum_internal.check_definition(target regclass, before jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog SET timezone = 'UTC' SET datestyle = 'ISO' SET intervalstyle = 'postgres' AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO' SET intervalstyle = 'postgres' AS $$
 DECLARE
   leaf regclass := coalesce((SELECT relid FROM pg_partition_tree(target) WHERE isleaf ORDER BY relid LIMIT 1), target);
   problem text;
@@ -122,7 +122,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.note_ddl(change jsonb, target regclass, before jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   INSERT INTO pgquorum_internal.ddl_history (epoch, statement_number, site_id, transaction, table_name, statement)
   VALUES ((change ->> 'epoch')::bigint, (change ->> 'number')::integer, (change ->> 'site')::integer,
@@ -154,19 +154,19 @@ BEGIN
   PERFORM set_config(s.key, s.value, true) FROM jsonb_each_text(change -> 'settings') s ORDER BY s.key = 'search_path';
   PERFORM pg_catalog.set_config('pgquorum.replicate_ddl', 'off', true), pg_catalog.set_config('lock_timeout', '30s', true);
   PERFORM pgquorum_internal.run_as(owner, statement);
-  PERFORM pg_catalog.set_config('search_path', 'pg_catalog', true);
+  PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
   RETURN pgquorum_internal.note_ddl(change, target, before);
 END
 $$;
 
 CREATE FUNCTION pgquorum_internal.forget_former_columns() RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$ DELETE FROM pgquorum_internal.former_column; SELECT 'forgotten'; $$;
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$ DELETE FROM pgquorum_internal.former_column; SELECT 'forgotten'; $$;
 
 -- ---- where a user has run it ---------------------------------------------------------------------------------
 
 -- A transaction has one at each other site. No site comes or goes before it has ended.
 CREATE FUNCTION pgquorum_internal.open_branches_once(g pgquorum_internal.replication_group) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT pgquorum_internal.has_branches() THEN
     LOCK TABLE pgquorum_internal.replication_site IN SHARE MODE;
@@ -179,11 +179,11 @@ $$;
 
 -- Its locks count for all sites.
 CREATE FUNCTION pgquorum_internal.first_site() RETURNS integer
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$ SELECT min(s) FROM unnest(pgquorum_internal.all_sites()) s $$;
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$ SELECT min(s) FROM unnest(pgquorum_internal.all_sites()) s $$;
 
 -- While a site goes, some may still take it for the first.
 CREATE FUNCTION pgquorum_internal.check_first_site(expected integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF pgquorum_internal.first_site() IS DISTINCT FROM expected THEN
     RAISE EXCEPTION 'a site is leaving the group' USING ERRCODE = '40001', HINT = 'Try the transaction again.';
@@ -193,7 +193,7 @@ $$;
 
 -- What a call does there lasts as long as this transaction.
 CREATE FUNCTION pgquorum_internal.call_at_first_site(g pgquorum_internal.replication_group, call text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF g.site_id = pgquorum_internal.first_site() THEN
     EXECUTE 'SELECT ' || call;
@@ -205,7 +205,7 @@ $$;
 
 -- For the first change of a transaction. Returns its epoch.
 CREATE FUNCTION pgquorum_internal.begin_ddl_transaction(g pgquorum_internal.replication_group) RETURNS bigint
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   ready text := format('SELECT pgquorum_internal.ready_for_ddl(%L, %s)', g.name, g.site_id);
   own bigint;
@@ -226,7 +226,7 @@ $$;
 
 -- Before the statement runs here. Returns what end_ddl() needs; NULL: no other site is concerned.
 CREATE FUNCTION pgquorum_internal.begin_ddl(target oid, statement text, role text, search_path text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   change jsonb;
@@ -256,7 +256,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.end_ddl(begun jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   mine text := pgquorum_internal.note_ddl(begun -> 'change', (begun ->> 'relation')::oid, begun -> 'before');
   other text := (SELECT o FROM jsonb_array_elements_text(begun -> 'others') o WHERE o <> mine LIMIT 1);
@@ -292,7 +292,7 @@ COMMENT ON FUNCTION system.replicate_ddl(text) IS
 
 -- What has become of a transaction of another site; NULL: it cannot be known now.
 CREATE FUNCTION pgquorum_internal.outcome_of(site integer, transaction xid8) RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   place text := (SELECT conninfo FROM pgquorum_internal.replication_site WHERE site_id = site);
   other record;
@@ -321,7 +321,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.ended_branches() RETURNS TABLE (gid text, committed boolean)
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT gid, committed
   FROM (SELECT p.gid, regexp_match(p.gid, '^pgquorum branch (\d+) (\d+) ') AS m FROM pg_prepared_xacts p
         WHERE p.database = current_database() AND p.gid ~ '^pgquorum branch ' AND p.prepared < clock_timestamp() - interval '2 seconds'

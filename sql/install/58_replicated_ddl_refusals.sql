@@ -3,16 +3,16 @@
 
 -- False in a branch, where the same happens at every site, and for who has said that it is for this site alone.
 CREATE FUNCTION pgquorum_internal.sites_would_differ() RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT EXISTS (SELECT FROM pgquorum_internal.replication_site) AND current_setting('pgquorum.replicate_ddl', true) = 'on' $$;
 
 -- One of the replicated tables of a schema, which then keeps its name (extension/hooks/replicated_ddl.cpp).
 CREATE FUNCTION pgquorum_internal.replicated_in(schema oid) RETURNS oid
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT min(c.oid) FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation WHERE c.relnamespace = schema $$;
 
 CREATE FUNCTION pgquorum_internal.watch_drops() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   gone record;
 BEGIN
@@ -34,7 +34,7 @@ CREATE EVENT TRIGGER pgquorum_drops ON sql_drop EXECUTE FUNCTION pgquorum_intern
 
 -- VACUUM FULL and CLUSTER do not come here, and keep the writers of rows.
 CREATE FUNCTION pgquorum_internal.watch_rewrites() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass := pg_event_trigger_table_rewrite_oid();
 BEGIN
@@ -49,7 +49,7 @@ CREATE EVENT TRIGGER pgquorum_rewrites ON table_rewrite EXECUTE FUNCTION pgquoru
 
 -- A guard is ours, as its name makes a table a replicated one; it fires last, and for what users write alone.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_trigger'::regclass AND t.oid = c.objid
              WHERE t.tgname = 'zz_pgquorum_guard' AND t.tgfoid <> 'pgquorum_internal.replication_guard()'::regprocedure) THEN

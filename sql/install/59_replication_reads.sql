@@ -1,7 +1,7 @@
 -- Multi-master: levels at which a session reads, and transactions of which one runs at a time in the whole group.
 
 CREATE FUNCTION system.set_site_region(group_name text, site_id integer, region text) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   regions jsonb;
@@ -23,7 +23,7 @@ COMMENT ON FUNCTION system.set_site_region(text, integer, text) IS
 
 -- Numbers of the other sites that a list of numbers and regions names.
 CREATE FUNCTION pgquorum_internal.named_sites(names text) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   wanted text;
   found integer[] := '{}';
@@ -45,7 +45,7 @@ $$;
 
 -- At a site that another one hears from: what this one has applied of each other, once the asker has what was committed here.
 CREATE FUNCTION pgquorum_internal.tell_watermarks(asker integer, patience interval) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   -- Before the wait: whoever reads a commit here that came from elsewhere must find it there.
   marks jsonb := (SELECT coalesce(jsonb_object_agg(site_id, pg_replication_origin_progress(pgquorum_internal.slot_name(site_id), false)), '{}')
@@ -59,7 +59,7 @@ $$;
 -- A worker's position is written a moment before what it has committed can be seen; at a site that joins, long before the
 -- rows that lie before it are copied.
 CREATE FUNCTION pgquorum_internal.await_visible_commits(until timestamptz) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   under_way text[];
 BEGIN
@@ -84,7 +84,7 @@ $$;
 
 -- Returns when this site has applied what `wanted` of `sites` had, or had applied, when they were asked.
 CREATE FUNCTION pgquorum_internal.hear_from(sites integer[], wanted integer, patience interval) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   until timestamptz := clock_timestamp() + patience;
   own integer := (SELECT site_id FROM pgquorum_internal.replication_group);
@@ -134,7 +134,7 @@ END
 $$;
 
 CREATE FUNCTION system.begin_read(level text DEFAULT NULL, token text DEFAULT NULL, patience interval DEFAULT NULL) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   asked text := coalesce(level, current_setting('pgquorum.read_level'));
@@ -176,7 +176,7 @@ COMMENT ON FUNCTION system.begin_read(text, text, interval) IS
 -- ---- one at a time in the group ------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.take_scope(scope text, patience interval) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   before text := current_setting('lock_timeout');
 BEGIN
@@ -190,7 +190,7 @@ $$;
 -- The lock is in a branch at the site with the lowest number: it is durable there before this transaction commits, and free
 -- once it has. Who takes it next waits until everything that was committed anywhere is here.
 CREATE FUNCTION system.begin_strong(scope text DEFAULT '', patience interval DEFAULT '10 seconds') RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   applied text[];

@@ -9,7 +9,7 @@ LANGUAGE c STABLE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquo
 COMMENT ON FUNCTION pgquorum_internal.key_bytes(regclass, text[]) IS 'the key of a row as pgquorum_internal.tombstone has it';
 
 CREATE FUNCTION pgquorum_internal.lock_rows(rows jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   before text := current_setting('lock_timeout');
   lock bigint;
@@ -26,7 +26,7 @@ $$;
 
 -- A row of which this site has another version than the writer has overwritten, and a newer one; NULL: there is none.
 CREATE FUNCTION pgquorum_internal.newer_row(rows jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   r record;
   t pgquorum_internal.verified_table;
@@ -54,7 +54,7 @@ $$;
 
 -- Called when the transaction commits. Returns how many other sites there are.
 CREATE FUNCTION pgquorum_internal.agree_on_rows(written jsonb) RETURNS integer
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   rows jsonb;

@@ -69,7 +69,7 @@ COMMENT ON FUNCTION pgquorum_internal.quorum_writes(boolean) IS 'commits that ha
 CREATE TABLE pgquorum_internal.forgotten_conflicts (strategy text PRIMARY KEY, conflicts bigint NOT NULL);
 
 CREATE FUNCTION pgquorum_internal.forget_conflicts() RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   WITH old AS (
     DELETE FROM pgquorum_internal.replication_conflict
     WHERE id BETWEEN (SELECT min(id) FROM pgquorum_internal.replication_conflict)

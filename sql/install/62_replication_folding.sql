@@ -21,12 +21,12 @@ FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.catalogue_has_changed();
 ALTER TABLE pgquorum_internal.folded_site ENABLE ALWAYS TRIGGER has_changed;
 
 CREATE FUNCTION pgquorum_internal.folding_list() RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT coalesce(jsonb_agg(jsonb_build_array(site_id, incarnation) ORDER BY generation), '[]') FROM pgquorum_internal.folded_site $$;
 
 -- A site has departed for this one when nothing of it can come any more. NULL: this site is joining, and may be given older values.
 CREATE FUNCTION pgquorum_internal.folding_state() RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object('list', pgquorum_internal.folding_list(), 'gone',
     (SELECT coalesce(jsonb_agg(d.site_id), '[]') FROM pgquorum_internal.departed_site d
      WHERE d.awaited_site_ids = '{}' AND d.until_lsn IS NULL
@@ -37,7 +37,7 @@ $$;
 
 -- `used`: so many of them are known to all.
 CREATE FUNCTION pgquorum_internal.take_folding(list jsonb, used integer) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF EXISTS (SELECT FROM jsonb_array_elements(list) WITH ORDINALITY l(origin, n) JOIN pgquorum_internal.folded_site f ON f.generation = n
              WHERE jsonb_build_array(f.site_id, f.incarnation) <> origin) THEN
@@ -54,7 +54,7 @@ $$;
 
 -- At another site.
 CREATE FUNCTION pgquorum_internal.agree_to_folding(group_name text, asker integer, list jsonb, used integer) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   IF asker <> (SELECT min(s) FROM unnest(pgquorum_internal.all_sites()) s) THEN
@@ -67,7 +67,7 @@ $$;
 -- A step a round: sites that have left are named to all, and in the next round, when all have said that they know, put to use.
 -- How many are in use; NULL: this site does not decide, or somebody is joining.
 CREATE FUNCTION pgquorum_internal.fold_departed_sites() RETURNS integer
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   states jsonb[];
@@ -96,7 +96,7 @@ $$;
 
 -- At a site that joins: what it has folded in a former group must be the beginning of what this one has.
 CREATE FUNCTION pgquorum_internal.check_former_folding(list jsonb) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF (SELECT count(*) FROM pgquorum_internal.folded_site) > jsonb_array_length(list) THEN
     RAISE EXCEPTION 'replicated values of this database have folded other sites' USING ERRCODE = '55000',
@@ -107,7 +107,7 @@ $$;
 
 -- Of a former group of this database: its numbers name what values have folded.
 CREATE FUNCTION pgquorum_internal.first_site_id() RETURNS integer
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT coalesce(max(site_id), 0) + 1 FROM pgquorum_internal.folded_site $$;
 
 CREATE VIEW system.replication_departed_sites AS

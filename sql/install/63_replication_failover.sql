@@ -15,7 +15,7 @@ COMMENT ON COLUMN pgquorum_internal.site_primary.since_lsn IS 'where it went on 
 
 -- NULL: that timeline does not lead here.
 CREATE FUNCTION pgquorum_internal.timeline_end(id integer) RETURNS pg_lsn
-LANGUAGE sql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT split_part(line, E'\t', 2)::pg_lsn
   FROM string_to_table(pg_read_file(format('pg_wal/%s.history', left(pg_walfile_name(pg_current_wal_lsn()), 8)), 0, 1000000, true), E'\n') line
   WHERE split_part(line, E'\t', 1) = id::text
@@ -23,7 +23,7 @@ $$;
 
 -- What an earlier time as a primary has left is dropped: a standby does not keep what decoding needs from there on.
 CREATE FUNCTION pgquorum_internal.note_primary() RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   own integer := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer;
   newest pgquorum_internal.site_primary;
@@ -48,12 +48,12 @@ $$;
 COMMENT ON FUNCTION pgquorum_internal.note_primary() IS 'writes down that this server is the site''s primary, once after each failover';
 
 CREATE FUNCTION pgquorum_internal.known_primaries() RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT jsonb_agg(jsonb_build_object('id', id, 'since', since_lsn) ORDER BY number) FROM pgquorum_internal.site_primary $$;
 
 -- For another site.
 CREATE FUNCTION pgquorum_internal.site_primaries() RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.note_primary();
   RETURN jsonb_build_object('end', pg_current_wal_insert_lsn(), 'primaries', pgquorum_internal.known_primaries());
@@ -63,7 +63,7 @@ $$;
 -- NULL: the primary of another site is the one that it was. 'anew': it has all that this site has of it, and its rows are to be
 -- taken anew. Anything else says what it lacks.
 CREATE FUNCTION pgquorum_internal.follow_primary(id integer, told jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   other pgquorum_internal.replication_site;
   now jsonb := told -> 'primaries';
@@ -100,7 +100,7 @@ COMMENT ON FUNCTION pgquorum_internal.peer_relies_on(integer) IS
 
 -- What an earlier primary of this site has acknowledged does not come again. Where this one may lack it, it takes the rows.
 CREATE FUNCTION pgquorum_internal.inherit_acknowledgements(id integer, relied_on pg_lsn) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   last integer := (SELECT own_primary FROM pgquorum_internal.replication_site WHERE site_id = id);
   own integer;
@@ -117,7 +117,7 @@ $$;
 
 -- Behind all that the transaction sees, once a failover cannot take it away any more.
 CREATE FUNCTION pgquorum_internal.snapshot_end() RETURNS pg_lsn
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   position pg_lsn := pgquorum_internal.wal_barrier();
 BEGIN
@@ -131,7 +131,7 @@ $$;
 
 -- At another site: so that a place can be made anew.
 CREATE FUNCTION pgquorum_internal.forget_parked(group_name text, asker integer) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots
@@ -141,7 +141,7 @@ END
 $$;
 
 CREATE FUNCTION system.resume_replication_site(group_name text, site_id integer) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 #variable_conflict use_column
 DECLARE
   other pgquorum_internal.replication_site;

@@ -10,7 +10,7 @@ COMMENT ON FUNCTION pgquorum_internal.require_own_identity() IS 'raises while th
 
 -- The sites of other databases would be there twice.
 CREATE FUNCTION pgquorum_internal.require_only_site() RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF btrim(current_setting('pgquorum.replication_databases')) <> current_database() THEN
     RAISE EXCEPTION 'a site can be copied physically only if it is the one site of its server' USING ERRCODE = '0A000',
@@ -22,7 +22,7 @@ $$;
 
 -- Whatever would go wrong once it is promoted. Returns its database_identity().
 CREATE FUNCTION pgquorum_internal.check_standby(system_id bigint, parent integer) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT pg_is_in_recovery() OR system_id <> (SELECT system_identifier FROM pg_control_system())
      OR parent IS DISTINCT FROM (SELECT site_id FROM pgquorum_internal.replication_group) THEN
@@ -50,7 +50,7 @@ $$;
 
 -- The slot is the mark (bgworkers/replication/server/promoted_standby.h). From here on the server needs nobody to go on.
 CREATE FUNCTION pgquorum_internal.leave_parent(id integer) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT pg_is_in_recovery() OR NOT EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE site_id = id AND parent_conninfo IS NOT NULL) THEN
     RAISE EXCEPTION 'the server has stopped following the site that it was copied from' USING ERRCODE = '55000';
@@ -65,7 +65,7 @@ $$;
 
 -- Guards carry the number of their site, and sequences count from its place.
 CREATE FUNCTION pgquorum_internal.renumber_tables() RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   t record;
 BEGIN
@@ -79,7 +79,7 @@ $$;
 
 -- The parent becomes a peer like the others, applied up to where the two logs part. Of the others the origins say it already.
 CREATE FUNCTION pgquorum_internal.become_site(id integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   parent integer := (SELECT site_id FROM pgquorum_internal.replication_group);
   origin text := pgquorum_internal.slot_name(parent);
@@ -106,14 +106,14 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.open_when_heard() RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
 AS $$ UPDATE pgquorum_internal.replication_group SET takes_writes = true WHERE NOT takes_writes AND pgquorum_internal.site_without_place() IS NULL $$;
 
 -- ---- at the parent -------------------------------------------------------------------------------------------
 
 -- Asked by the standby: so it is committed at once, and reaches the standby in the log.
 CREATE FUNCTION pgquorum_internal.admit_standby(group_name text, identity text, standby text, own text) RETURNS integer
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   id integer := pgquorum_internal.admit_site(group_name, getdatabaseencoding(), identity, standby) ->> 'site_id';
 BEGIN
@@ -125,12 +125,12 @@ $$;
 
 -- The first value of a statement that the server at `through` has another one run.
 CREATE FUNCTION pgquorum_internal.ask_through(through text, conninfo text, statement text) RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT pgquorum_internal.ask_site(through, format('SELECT pgquorum_internal.ask_site(%L, %L)', conninfo, statement)) $$;
 
 -- Whether a condition has come to hold at another server in time.
 CREATE FUNCTION pgquorum_internal.comes_true(conninfo text, condition text, until timestamptz) RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   WHILE pgquorum_internal.ask_site(conninfo, 'SELECT ' || condition)::boolean IS NOT TRUE LOOP
     IF clock_timestamp() > until THEN
@@ -144,7 +144,7 @@ $$;
 
 -- Every link that the new site will need, before anything is changed. `identity`: the standby's.
 CREATE FUNCTION pgquorum_internal.check_links(standby text, identity text, own text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   who text := 'SELECT pgquorum_internal.database_identity()';
   other record;
@@ -164,7 +164,7 @@ $$;
 
 -- Every site keeps its changes for the new one from now on, and the standby has all from before.
 CREATE FUNCTION pgquorum_internal.catch_standby_up(g pgquorum_internal.replication_group, id integer, until timestamptz) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   standby text := (SELECT conninfo FROM pgquorum_internal.replication_site WHERE site_id = id);
   other record;
@@ -203,7 +203,7 @@ $$;
 
 -- After a failure. This site comes last: as long as it knows the new one, system.remove_replication_site() can do the rest.
 CREATE FUNCTION pgquorum_internal.forget_standby(group_name text, id integer, standby text, own text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   forget text := format('SELECT pgquorum_internal.forget_site(%s)', id);
 BEGIN
@@ -217,7 +217,7 @@ $$;
 
 -- Nothing is taken back from here on: a standby that has not answered may be promoted all the same.
 CREATE FUNCTION pgquorum_internal.release_standby(standby text, id integer, until timestamptz) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   done boolean := false;
   why text := 'It does once all other sites have connected to it.';
@@ -237,7 +237,7 @@ $$;
 
 CREATE FUNCTION system.promote_standby_to_site(group_name text, conninfo text, own_conninfo text DEFAULT NULL,
   patience interval DEFAULT '5 minutes')
-RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog AS $$
+RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   until timestamptz := clock_timestamp() + patience;
   g pgquorum_internal.replication_group;

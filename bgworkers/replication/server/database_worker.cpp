@@ -26,7 +26,7 @@ void SetTextForms() {
   static const char* const kForms[][2] = {
       {"bytea_output", "hex"},     {"datestyle", "ISO"},
       {"extra_float_digits", "3"}, {"intervalstyle", "postgres"},
-      {"lc_monetary", "C"},        {"search_path", "pg_catalog"},
+      {"lc_monetary", "C"},        {"search_path", "pg_catalog, pg_temp"},
       {"timezone", "UTC"}};
   for (const auto& form : kForms) {
     SetConfigOption(form[0], form[1], PGC_USERSET, PGC_S_OVERRIDE);

@@ -121,8 +121,9 @@ void PutKept(const KeptRow& old, Oid relation, bytea* key, TransactionId writer,
 
 int BeginPlainOutput() {
   static const char* const kSettings[][2] = {
-      {"bytea_output", "hex"}, {"datestyle", "ISO"},          {"extra_float_digits", "3"},
-      {"lc_monetary", "C"},    {"intervalstyle", "postgres"}, {"search_path", "pg_catalog"},
+      {"bytea_output", "hex"},       {"datestyle", "ISO"},
+      {"extra_float_digits", "3"},   {"lc_monetary", "C"},
+      {"intervalstyle", "postgres"}, {"search_path", "pg_catalog, pg_temp"},
       {"timezone", "UTC"},
   };
   int level = NewGUCNestLevel();

@@ -66,7 +66,7 @@ void OpenLink(PGconn** link, const char* conninfo, const char* application_name)
   const char* values[] = {
       conninfo, application_name, GetDatabaseEncodingName(),
       "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 "
-      "-c timezone=UTC -c bytea_output=hex -c lc_monetary=C -c search_path=pg_catalog "
+      "-c timezone=UTC -c bytea_output=hex -c lc_monetary=C -c search_path=pg_catalog,pg_temp "
       "-c pgquorum.read_level=local -c pgquorum.eager_transactions=off",
       nullptr};
   *link = PQconnectStartParams(names, values, 1);
