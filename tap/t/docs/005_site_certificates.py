@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""docs/multi-master.md, sites that show certificates: its commands, files and statements as they stand there."""
+"""docs/multi-master/certificates.md, sites that show certificates: its commands, files and statements as they stand there."""
 import pathlib
 import re
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sites import Sites
 
-PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "multi-master.md"
+PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "multi-master" / "certificates.md"
 
 
 class Certified(Sites):
@@ -21,8 +21,7 @@ class Certified(Sites):
 
 
 def blocks(kind):
-    section = re.search(r"^## Certificates for sites$(.*?)^## ", PAGE.read_text(), re.MULTILINE | re.DOTALL).group(1)
-    found = re.findall(r"^```(\w*)\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
+    found = re.findall(r"^```(\w*)\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
     return [text for of, text in found if of == kind]
 
 

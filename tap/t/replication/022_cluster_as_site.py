@@ -29,7 +29,7 @@ def write(connect, first, acknowledged, ended):
 
 
 def a_copy_of_its_primary_becomes_a_site(alone, cluster, place):
-    """As docs/multi-master.md says."""
+    """As docs/multi-master/adding-a-site.md says."""
     def leave_cluster(data):
         (data / "pgquorum.member").unlink()
         (data / "pgquorum.conf").write_text("")
