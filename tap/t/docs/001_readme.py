@@ -1,77 +1,90 @@
 #!/usr/bin/python3
-"""The README's five minutes, word by word; only addresses and directories are others."""
+"""The README's tour, fed to one shell as if it were pasted. Only the ports and the two directories are replaced."""
+import os
 import pathlib
 import re
-import subprocess
 
-import psycopg2
-
-from pgquorum_tap import main, wait_for
+from pgquorum_tap import main
 from pgquorum_tap.by_hand import ByHand
-from pgquorum_tap.cluster import bindir
+from pgquorum_tap.cluster import Node, bindir, run
+from pgquorum_tap.ports import free_ports
 
-README = pathlib.Path(__file__).resolve().parents[3] / "README.md"
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+BINDIR, DIRECTORY = "/usr/lib/postgresql/15/bin", "/tmp/pgquorum-tour"
+SEPARATOR = "-- end of step --"
 
 
 def steps():
-    """{number: [code block, …]} of the section."""
-    section = re.search(r"^## Five minutes$(.*?)^## ", README.read_text(), re.MULTILINE | re.DOTALL).group(1)
+    """{number: commands} of the tour."""
+    section = re.search(r"^## Tour$(.*?)^## ", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL).group(1)
     parts = re.split(r"^\*\*(\d)\. ", section, flags=re.MULTILINE)
-    return {int(number): re.findall(r"^```\w*\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+    return {int(number): "".join(re.findall(r"^```\w*\n(.*?)^```$", text, re.MULTILINE | re.DOTALL))
             for number, text in zip(parts[1::2], parts[2::2])}
 
 
-class Machines(ByHand):
-    """Three machines on one: what the README says on 10.0.0.N is done in the place of nodeN."""
+class Tour(ByHand):
+    """The cluster that the tour creates. The test observes it through the Unix sockets, as the tour's reader does."""
 
-    def place(self, text, machine):
-        for i, node in enumerate(self.nodes.values(), 1):
-            text = text.replace(f"10.0.0.{i}:5432", f"{node.host}:{node.port}")
-            text = text.replace(f"10.0.0.{i}:5433", self.raft_address(node))
-        return text.replace("/var/lib/postgresql/15/prod", str(self.nodes[machine].data))
+    def up(self):
+        self.account = os.environ["PGQUORUM_OWNER"]
+        self._port = free_ports(2 * self.size)
+        for i in range(self.size):
+            data = self.directory / f"node{i + 1}"
+            state = data.with_suffix(".pgquorum")
+            self.nodes[data.name] = Node(data.name, str(self.directory), self._port + i, data, state, state / "server.log", "")
+        self.now_members(self.nodes)
 
-    def shell(self, text, machine):
-        done = subprocess.run(["bash", "-euc", self.place(text, machine)], cwd=self.directory, text=True,
-                              capture_output=True, timeout=180, env={"PATH": f"{bindir()}:/usr/bin:/bin"}, check=False)
-        assert done.returncode == 0, f"{text}\n{done.stdout}{done.stderr}"
-        return done.stdout
+    def paste(self, *blocks):
+        """Feeds the blocks to one shell without a pause, stopping at the first error; returns the output of each."""
+        text = "".join(f"{block}echo '{SEPARATOR}'\n" for block in blocks)
+        text = re.sub(r"\b54([45])([123])\b",
+                      lambda port: str(self._port + (self.size if port[1] == "5" else 0) + int(port[2]) - 1), text)
+        text = text.replace(BINDIR, str(bindir())).replace(DIRECTORY, str(self.directory))
+        done = run(ROOT / "scripts" / "as-owner", "env", "HOME=/", "bash", "-eu", "-o", "pipefail", input=text, timeout=300,
+                   cwd="/", env={"PATH": "/usr/bin:/bin"})
+        outputs = done.stdout.split(SEPARATOR)[:-1]
+        assert len(outputs) == len(blocks), done.stdout
+        return outputs
+
+    def resume(self, block):
+        """Pastes a block into a new shell that stands where the tour's did."""
+        return self.paste(f"PATH={BINDIR}:$PATH; cd {DIRECTORY}\n{block}")[0]
+
+    def sql(self, query, parameters=None, node=None):
+        """Peer authentication admits only the servers' own account, so this goes through psql."""
+        assert parameters is None
+        port = self.nodes[node].port
+        done = run(ROOT / "scripts" / "as-owner", bindir() / "psql", "-XAt", "-h", self.directory, "-p", port, "-c", query,
+                   "postgres", cwd="/", check=False)
+        return [tuple(line.split("|")) for line in done.stdout.splitlines()]
+
+    def primary(self):
+        return next((node for node in self.nodes if self.sql("SELECT gate_open FROM system.write_gate", node=node) == [("t",)]),
+                    None)
+
+    def log_tails(self, lines=40):
+        return {node: "\n".join(self.log_since(node).splitlines()[-lines:])
+                for node in self.nodes if self.nodes[node].log.exists()}
 
 
-def the_five_minutes(test):
-    done = steps()
-    assert sorted(done) == [1, 2, 3, 4, 5, 6], sorted(done)
-    cluster = Machines(nodes=3)
-    test.on_end(cluster.down)
-    cluster.prepare()
-    # The one thing that is the test's: the administrator comes in over the network, without a password.
-    first = done[1][0].replace("10.0.0.0/24", "127.0.0.0/8")
-    cluster.shell(first.replace("--hba", "--hba 'host all postgres samenet trust' --hba"), "node1")
-    cluster.now_members(["node1"])
-    wait_for(lambda: cluster.primary() == "node1", "the first node is primary", 60)
-    for machine in ("node2", "node3"):
-        cluster.shell(done[2][0], "node1")
-        cluster.shell(done[3][0].replace("node2", machine).replace("10.0.0.2", f"10.0.0.{machine[-1]}"), machine)
-        cluster.now_members(["node1", "node2", "node3"][:int(machine[-1])])
+def the_tour(test):
+    tour = steps()
+    assert sorted(tour) == [1, 2, 3, 4, 5, 6, 7], sorted(tour)
+    cluster = test.cluster(Tour, nodes=3)
+    _, _, inspected, connected, switched, crashed = cluster.paste(*(tour[number] for number in range(1, 7)))
+    assert inspected.count("healthy") == 3, inspected
+    assert re.search(r"^ f +\| app$", connected, re.MULTILINE), connected
+    assert f" {cluster.nodes['node2'].port}\n" in switched, switched
+    primary = cluster.await_primary()
+    assert primary != "node2" and f" {cluster.nodes[primary].port}\n" in crashed and "still here" in crashed, crashed
     cluster.await_healthy()
-    assert cluster.shell(done[4][0], "node2").count("healthy") == 3
-    with psycopg2.connect(cluster.url()) as connection:
-        connection.autocommit = True
-        cursor = connection.cursor()
-        for statement in re.sub(r"--.*", "", done[4][1]).split(";"):
-            if statement.strip():
-                cursor.execute(statement)
-    found = cluster.shell(done[5][0].strip() + " -Atc 'SELECT pg_is_in_recovery(), current_user'", "node3")
-    assert found.strip() == "f|app", found
-    for statement in done[6][0].split(";"):
-        if statement.strip():
-            cluster.sql(statement, node="node2")
-    assert cluster.await_primary() == "node2"
-    # Unplanned: kill it, and start it again.
+    # The same after kill -9, which gives the server no chance to stop.
+    cluster.kill(primary)
+    cluster.await_primary(other_than=primary)
+    cluster.resume(f"pgquorum node start --data {primary}\n")
     cluster.await_healthy()
-    cluster.kill("node2")
-    cluster.await_primary(other_than="node2")
-    cluster.shell("pgquorum node start --data /var/lib/postgresql/15/prod", "node2")
-    cluster.await_healthy()
+    cluster.resume(tour[7])
+    assert not cluster.directory.exists()
 
 
-main(the_five_minutes)
+main(the_tour)
