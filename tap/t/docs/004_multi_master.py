@@ -50,7 +50,7 @@ def setting_up(_test, sites):
 
 
 def sites_differ(_test, sites):
-    retry, verify, one, all_of_them = sites.page("runbooks/sites-differ.md", "Do")
+    retry, verify, one, all_of_them = sites.page("runbooks/sites-differ.md", "Steps")
     sites.at("node2", "ALTER TABLE orders DISABLE TRIGGER zz_pgquorum_guard")
     assert sites.alerts("node2") == {"not captured"}
     sites.at("node2", "UPDATE orders SET v = 'only here' WHERE id IN (17, 18, 19);"
@@ -74,9 +74,9 @@ def sites_differ(_test, sites):
 def a_site_is_replaced(_test, sites):
     sites.stop("node3")
     wait_for(lambda: sites.alerts("node1") == {"nothing comes", "nothing goes"}, "somebody is told")
-    for statement in sites.page("runbooks/replace-a-site.md", "Remove"):
+    for statement in sites.page("runbooks/replace-a-site.md", "Remove the site"):
         assert sites.at("node1", statement) in ([], [("",)]), statement
-    (join, still_copying) = sites.page("runbooks/replace-a-site.md", "Put a new one in its place")[1:]
+    (join, still_copying) = sites.page("runbooks/replace-a-site.md", "Add a new site")[1:]
     sites.at("node4", join)
     sites.await_value("node4", still_copying, 0)
     sites.at("node4", "UPDATE orders SET v = 'from the new one' WHERE id = 2")
@@ -84,7 +84,7 @@ def a_site_is_replaced(_test, sites):
     # The old one comes back.
     sites.start("node3")
     wait_for(lambda: "missed changes" in sites.alerts("node3"), "it learns that it is out")
-    for statement in sites.page("runbooks/replace-a-site.md", "The old one comes back"):
+    for statement in sites.page("runbooks/replace-a-site.md", "If the removed site comes back"):
         sites.at("node3", statement)
     wait_for(lambda: sites.value("SELECT count(*) FROM pg_replication_slots", node="node3") == 0, "its slots are gone")
     sites.at("node3", join)
@@ -93,7 +93,7 @@ def a_site_is_replaced(_test, sites):
     sites.all_stream(*sites.names())
     for node in sites.names():
         assert sites.alerts(node) == set(), (node, sites.alerts(node))
-        for statement in sites.page("runbooks/replace-a-site.md", "See that it worked"):
+        for statement in sites.page("runbooks/replace-a-site.md", "Verify"):
             assert sites.at(node, statement) == [], node
 
 
