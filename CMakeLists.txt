@@ -41,9 +41,7 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(rooms)
 include(generated)
 
-# Pure rooms first; a room exists when it has a CMakeLists.txt of its own.
-foreach(room base raftlog cachefusion bgworkers extension)
-  if(EXISTS ${CMAKE_SOURCE_DIR}/${room}/CMakeLists.txt)
-    add_subdirectory(${room})
-  endif()
+# From the bottom up: a folder includes only those before it (scripts/lint.d/20_includes).
+foreach(folder base raftlog cachefusion multimaster cluster transport pgcommon bgworkers extension cli)
+  add_subdirectory(${folder})
 endforeach()

@@ -148,3 +148,11 @@ function(pgquorum_pg_module target)
   target_link_libraries(${target} PRIVATE ${ARG_LIBS})
   add_dependencies(pgquorum_product ${target})
 endfunction()
+
+# A static library that includes postgres.h, for modules to link.
+function(pgquorum_pg_library target)
+  cmake_parse_arguments(ARG "" "" "LIBS" ${ARGN})
+  add_library(${target} STATIC ${ARG_UNPARSED_ARGUMENTS})
+  pgquorum_pg_common(${target})
+  target_link_libraries(${target} PUBLIC ${ARG_LIBS})
+endfunction()

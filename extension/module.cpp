@@ -1,6 +1,6 @@
 // Entry point of the preloaded library.
-#include "extension/fusion/settings.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/engine/settings.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -8,9 +8,9 @@ extern "C" {
 #include "utils/guc.h"
 }
 
-#include "extension/guc.h"
-#include "extension/hooks/boot/boot.h"
-#include "extension/hooks/boot/reexec.h"
+#include "pgcommon/guc.h"
+#include "extension/boot/boot.h"
+#include "extension/boot/reexec.h"
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/raft_settings.h"
 #include "extension/resources.h"

@@ -1,10 +1,10 @@
 #include "extension/resources.h"
 
-#include "bgworkers/replication/server/memory_policy.h"
+#include "pgcommon/memory_policy.h"
 
-#include "extension/fusion/memory.h"
-#include "extension/fusion/settings.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/engine/memory.h"
+#include "extension/fusion/engine/settings.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -14,9 +14,9 @@ extern "C" {
 }
 
 #include "extension/crdt/values.h"
-#include "extension/guc.h"
-#include "extension/pg/compat.h"
-#include "extension/shmem.h"
+#include "pgcommon/guc.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::resources {
 

@@ -17,6 +17,13 @@ TOKEN = re.compile(
     r"--[^\n]*|/\*.*?\*/|'(?:[^']|'')*'|\"[^\"]*\"|\$(\w*)\$.*?\$\1\$|[;()]|[^;()'\"$/-]+|.", re.S)
 
 
+def sources(root: pathlib.Path) -> list[str]:
+    """The files of the install script, in order, relative to root."""
+    order = pathlib.Path(root, "sql/order")
+    lines = order.read_text().splitlines() if order.exists() else []
+    return [f"sql/{line}" for line in lines if line and not line.startswith("#")]
+
+
 def statements(sql):
     """Statements of a script without comments; a semicolon inside quotes or parentheses does not end one."""
     parts, depth = [], 0
@@ -73,7 +80,7 @@ class Objects:
     def __init__(self, root):
         self.functions, self.views, self.unread = {}, {}, []
         self._rows_of = {}  # "schema.function" -> [(column, type)]
-        for path in sorted(pathlib.Path(root, "sql/install").glob("*.sql")):
+        for path in (pathlib.Path(root, name) for name in sources(root)):
             for statement in statements(path.read_text()):
                 self._read(path, statement)
 
@@ -93,7 +100,7 @@ class Objects:
     def _place(path, name):
         lines = path.read_text().splitlines()
         line = next((n for n, text in enumerate(lines, 1) if f"system.{name}" in text), 1)
-        return {"file": f"sql/install/{path.name}", "line": line, "comment": "", "who": "everybody"}
+        return {"file": f"sql/{path.parent.name}/{path.name}", "line": line, "comment": "", "who": "everybody"}
 
     def _function(self, path, schema, name, args, result):
         args, result = split_list(args), result or ""

@@ -13,7 +13,7 @@ NAMED_OBJECT = re.compile(r"CREATE (?:UNLOGGED )?(?:TABLE|TYPE|DOMAIN|SEQUENCE|S
 
 
 def install_script(root: pathlib.Path) -> str:
-    parts = [f"-- {path.name}\n{path.read_text()}" for path in sorted((root / "sql/install").glob("*.sql"))]
+    parts = [f"-- {name}\n{(root / name).read_text()}" for name in sqlobjects.sources(root)]
     return "\n".join([GUARD.format("CREATE EXTENSION pgquorum"), *parts])
 
 

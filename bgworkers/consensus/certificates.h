@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "bgworkers/transport/pki.h"
+#include "transport/pki.h"
 
 namespace pgquorum::consensus {
 

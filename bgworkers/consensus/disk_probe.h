@@ -8,8 +8,8 @@
 
 #include <atomic>
 
-#include "bgworkers/consensus/disk_silence.h"
-#include "bgworkers/failover/ids.h"
+#include "cluster/policy/disk_silence.h"
+#include "cluster/failover/ids.h"
 #include "raftlog/runtime/task_thread.h"
 
 namespace pgquorum::consensus {

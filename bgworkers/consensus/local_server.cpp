@@ -1,4 +1,4 @@
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -12,10 +12,10 @@ extern "C" {
 
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
-#include "bgworkers/consensus/postgres_guard.h"
-#include "bgworkers/consensus/probe_policy.h"
-#include "extension/identity/files.h"
-#include "extension/shmem.h"
+#include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "cluster/policy/probe_policy.h"
+#include "cluster/identity/files.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
 

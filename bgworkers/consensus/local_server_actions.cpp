@@ -1,6 +1,6 @@
 // What the agent asks for, carried out. Each action is idempotent; the agent repeats it until the
 // facts show its effect.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -11,8 +11,8 @@ extern "C" {
 
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
-#include "bgworkers/consensus/postgres_guard.h"
-#include "extension/shmem.h"
+#include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
 

@@ -1,10 +1,10 @@
 // A standby whose startup process looks for WAL of a timeline that nobody continues.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 #include <algorithm>
 
 #include "bgworkers/consensus/local_server.h"
-#include "bgworkers/consensus/postgres_timeline.h"
+#include "bgworkers/consensus/postgres/postgres_timeline.h"
 
 namespace pgquorum::consensus {
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "extension/identity/identity.h"
+#include "cluster/identity/identity.h"
 
 #include "base/pure.h"
 

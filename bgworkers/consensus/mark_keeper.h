@@ -8,8 +8,8 @@
 #include <string>
 
 #include "base/status.h"
-#include "bgworkers/consensus/mark_policy.h"
-#include "extension/identity/mark.h"
+#include "cluster/policy/mark_policy.h"
+#include "cluster/identity/mark.h"
 #include "raftlog/runtime/task_thread.h"
 
 namespace pgquorum::consensus {

@@ -1,5 +1,5 @@
 // What makes the worker library loadable.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {

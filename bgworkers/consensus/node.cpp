@@ -1,4 +1,4 @@
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -10,9 +10,9 @@ extern "C" {
 #include <utility>
 
 #include "bgworkers/consensus/node.h"
-#include "bgworkers/consensus/raft_options.h"
+#include "cluster/raft_options.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "bgworkers/transport/pki.h"
+#include "transport/pki.h"
 
 namespace pgquorum::consensus {
 

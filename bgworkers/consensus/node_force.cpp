@@ -1,14 +1,14 @@
 // A forced quorum (docs/design/0011-forced-quorum.md): the order at a start, what a survivor says
 // to those who were left out, and what becomes of a node that hears it.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "bgworkers/consensus/node.h"
-#include "extension/identity/files.h"
-#include "extension/identity/force_order.h"
-#include "extension/identity/text_record.h"
+#include "cluster/identity/files.h"
+#include "cluster/identity/force_order.h"
+#include "cluster/identity/text_record.h"
 
 namespace pgquorum::consensus {
 

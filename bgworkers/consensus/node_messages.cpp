@@ -1,9 +1,9 @@
 // What the nodes say to each other outside the Raft log: reports and leases, and what the transport
 // notices about peers.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 #include "bgworkers/consensus/node.h"
-#include "extension/identity/peers.h"
+#include "cluster/identity/peers.h"
 
 namespace pgquorum::consensus {
 

@@ -1,5 +1,5 @@
 // What the SQL views see: the applied state and the newest reports, copied to shared memory.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "utils/timestamp.h"
@@ -7,7 +7,7 @@ extern "C" {
 
 #include <algorithm>
 
-#include "bgworkers/consensus/health_policy.h"
+#include "cluster/policy/health_policy.h"
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/raft_metrics.h"
 

@@ -1,11 +1,11 @@
 // The verbs: from SQL (through shared memory) and from nodes that want to join (through the
 // transport).
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "bgworkers/transport/pki.h"
-#include "bgworkers/transport/token.h"
+#include "transport/pki.h"
+#include "transport/token.h"
 
 namespace pgquorum::consensus {
 

@@ -1,10 +1,10 @@
 // The verb that restarts a node's server: asked of any member, judged there, carried out by the
 // node itself. Nothing of it is in the log: who is asked twice has restarted by then and says so.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 #include "bgworkers/consensus/node.h"
-#include "bgworkers/consensus/restart_policy.h"
-#include "extension/identity/text_record.h"
+#include "cluster/policy/restart_policy.h"
+#include "cluster/identity/text_record.h"
 
 namespace pgquorum::consensus {
 

@@ -1,5 +1,5 @@
 // The policies' turns: facts and reports in, actions and proposals out.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 #include <algorithm>
 

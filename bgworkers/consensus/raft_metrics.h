@@ -1,7 +1,7 @@
 // What the Raft host measures, in the form that shared memory holds for the views.
 #pragma once
 
-#include "extension/raft_metrics.h"
+#include "pgcommon/raft_metrics.h"
 #include "raftlog/runtime/host.h"
 
 namespace pgquorum::consensus {

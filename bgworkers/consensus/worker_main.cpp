@@ -1,5 +1,5 @@
 // Entry point of the worker library: the consensus worker's main function and its loop.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -22,8 +22,8 @@ extern "C" {
 #include <memory>
 
 #include "bgworkers/consensus/node.h"
-#include "bgworkers/consensus/postgres_guard.h"
-#include "extension/shmem.h"
+#include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
 namespace {

@@ -8,7 +8,7 @@ extern "C" {
 }
 
 #include "extension/api/rows.h"
-#include "extension/shmem.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::api {
 

@@ -1,8 +1,8 @@
 // What the views of the cluster are made from, with the age of it.
 #pragma once
 
-#include "extension/pg/pg.h"
-#include "extension/shared_state.h"
+#include "pgcommon/pg.h"
+#include "pgcommon/shared_state.h"
 
 namespace pgquorum::api {
 

@@ -1,9 +1,9 @@
 // SQL area "failover states": the agent's state table as this library carries it out.
-#include "bgworkers/failover/agent.h"
-#include "extension/pg/pg.h"
+#include "cluster/failover/agent.h"
+#include "pgcommon/pg.h"
 
 #include "extension/api/rows.h"
-#include "extension/pg/boundary.h"
+#include "pgcommon/boundary.h"
 
 namespace {
 

@@ -1,9 +1,9 @@
 // SQL area "fusion": what the views of fusion show. Everything is read from shared memory as it is;
 // no view waits for the storage or opens it.
-#include "extension/fusion/engine.h"
-#include "extension/fusion/index_am.h"
-#include "extension/fusion/settings.h"
-#include "extension/fusion/table_am.h"
+#include "extension/fusion/engine/engine.h"
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/settings.h"
+#include "extension/fusion/table/table_am.h"
 
 extern "C" {
 #include "access/relation.h"
@@ -12,8 +12,8 @@ extern "C" {
 }
 
 #include "extension/api/rows.h"
-#include "extension/guc.h"
-#include "extension/pg/boundary.h"
+#include "pgcommon/guc.h"
+#include "pgcommon/boundary.h"
 
 namespace pgquorum::api {
 namespace {

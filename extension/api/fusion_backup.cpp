@@ -1,5 +1,5 @@
 // SQL area "fusion": system.fusion_backup() and its progress.
-#include "extension/fusion/backup.h"
+#include "extension/fusion/engine/backup.h"
 
 #include "extension/api/rows.h"
 

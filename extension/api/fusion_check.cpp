@@ -1,5 +1,5 @@
 // SQL area "fusion": system.fusion_check().
-#include "extension/fusion/check.h"
+#include "extension/fusion/engine/check.h"
 
 #include "extension/api/rows.h"
 

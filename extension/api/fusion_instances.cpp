@@ -1,11 +1,11 @@
 // SQL area "fusion": system.fusion_instances.
 #include "cachefusion/storage/votes.h"
 
-#include "extension/fusion/engine.h"
-#include "extension/fusion/settings.h"
+#include "extension/fusion/engine/engine.h"
+#include "extension/fusion/engine/settings.h"
 
 #include "extension/api/rows.h"
-#include "extension/pg/boundary.h"
+#include "pgcommon/boundary.h"
 
 namespace pgquorum::api {
 namespace {

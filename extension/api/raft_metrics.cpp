@@ -1,7 +1,7 @@
 // SQL area "raft metrics": what the Raft library of this node counts and measures.
 #include "extension/api/cluster.h"
 #include "extension/api/rows.h"
-#include "extension/raft_metrics.h"
+#include "pgcommon/raft_metrics.h"
 
 namespace pgquorum::api {
 namespace {

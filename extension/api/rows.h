@@ -3,7 +3,7 @@
 // Nothing here owns memory: PostgreSQL's calls may raise at any point.
 #pragma once
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "catalog/pg_type.h"

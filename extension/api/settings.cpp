@@ -1,7 +1,7 @@
 // SQL area "settings": the settings of the cluster.
 #include "extension/api/cluster.h"
 #include "extension/api/rows.h"
-#include "extension/shmem.h"
+#include "pgcommon/shmem.h"
 
 using namespace pgquorum;  // lint: allow(using) C entry points
 

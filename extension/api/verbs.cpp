@@ -1,6 +1,6 @@
 // SQL area "verbs": actions on the cluster. Each is a request to the consensus worker of this node,
 // standby or primary, and returns when the cluster has decided or the outcome shows.
-#include "extension/pg/boundary.h"
+#include "pgcommon/boundary.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -8,7 +8,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
-#include "extension/shmem.h"
+#include "pgcommon/shmem.h"
 #include "sqlstates.h"
 
 namespace pgquorum::api {

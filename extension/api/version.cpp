@@ -1,11 +1,11 @@
 // SQL area "version".
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "utils/builtins.h"
 }
 
-#include "extension/version.h"
+#include "pgcommon/version.h"
 
 PGQUORUM_FUNCTION(pgquorum_version) {
   (void)fcinfo;

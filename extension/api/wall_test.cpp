@@ -3,8 +3,8 @@
 #include <stdexcept>
 #include <string>
 
-#include "extension/pg/boundary.h"
-#include "extension/pg/guard.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/guard.h"
 
 extern "C" {
 #include "utils/builtins.h"

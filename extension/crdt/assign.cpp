@@ -1,7 +1,7 @@
 // Assignment to a column that has a value: crdt.assign(old, new) and the trigger of that name.
-#include "extension/crdt/folds.h"
+#include "pgcommon/folds.h"
 #include "extension/crdt/values.h"
-#include "bgworkers/replication/core/crdt/registry.h"
+#include "multimaster/crdt/registry.h"
 
 extern "C" {
 #include "access/htup_details.h"

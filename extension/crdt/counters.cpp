@@ -1,6 +1,6 @@
 // g_counter and pn_counter.
-#include "bgworkers/replication/core/crdt/counter.h"
-#include "bgworkers/replication/core/crdt/registry.h"
+#include "multimaster/crdt/counter.h"
+#include "multimaster/crdt/registry.h"
 #include "extension/crdt/values.h"
 
 extern "C" {

@@ -8,7 +8,7 @@
 #include <new>
 
 #include "extension/crdt/values.h"
-#include "extension/guc.h"
+#include "pgcommon/guc.h"
 
 extern "C" {
 #include "storage/lwlock.h"

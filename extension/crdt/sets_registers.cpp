@@ -1,8 +1,8 @@
 // g_set, two_p_set, or_set; lww_register, mv_register.
 #include <algorithm>
 
-#include "bgworkers/replication/core/crdt/registry.h"
-#include "bgworkers/replication/core/crdt/shown.h"
+#include "multimaster/crdt/registry.h"
+#include "multimaster/crdt/shown.h"
 #include "extension/crdt/values.h"
 
 namespace pgquorum::crdt_types {

@@ -4,9 +4,9 @@
 // by casts. Bytes that have come in are a value, whoever sent them.
 #include <algorithm>
 
-#include "bgworkers/replication/core/crdt/registry.h"
-#include "bgworkers/replication/core/crdt/shown.h"
-#include "extension/crdt/folds.h"
+#include "multimaster/crdt/registry.h"
+#include "multimaster/crdt/shown.h"
+#include "pgcommon/folds.h"
 #include "extension/crdt/values.h"
 
 extern "C" {

@@ -1,9 +1,9 @@
 #include "extension/crdt/values.h"
 
-#include "bgworkers/replication/core/crdt/registry.h"
-#include "bgworkers/replication/core/crdt/shown.h"
-#include "bgworkers/replication/core/errors.h"
-#include "extension/guc.h"
+#include "multimaster/crdt/registry.h"
+#include "multimaster/crdt/shown.h"
+#include "multimaster/errors.h"
+#include "pgcommon/guc.h"
 
 extern "C" {
 #include "access/htup_details.h"

@@ -8,10 +8,10 @@
 #include <string_view>
 #include <vector>
 
-#include "bgworkers/replication/core/crdt/assign.h"
-#include "bgworkers/replication/core/crdt/types.h"
-#include "extension/pg/boundary.h"
-#include "extension/pg/guard.h"
+#include "multimaster/crdt/assign.h"
+#include "multimaster/crdt/types.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/guard.h"
 
 extern "C" {
 #include "utils/array.h"

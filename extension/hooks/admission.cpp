@@ -1,6 +1,6 @@
 #include "extension/hooks/admission.h"
 
-#include "extension/pg/port.h"
+#include "pgcommon/port.h"
 
 extern "C" {
 #include "access/xact.h"
@@ -16,7 +16,7 @@ extern "C" {
 
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/timeline_guard.h"
-#include "extension/shmem.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::admission {
 

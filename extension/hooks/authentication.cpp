@@ -1,15 +1,15 @@
 // Dispatcher of ClientAuthentication_hook.
-#include "extension/pg/port.h"
+#include "pgcommon/port.h"
 
 extern "C" {
 #include "libpq/auth.h"
 #include "miscadmin.h"
 }
 
-#include "extension/guc.h"
+#include "pgcommon/guc.h"
 #include "extension/hooks/admission.h"
 #include "extension/hooks/hooks.h"
-#include "extension/shmem.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::hooks {
 

@@ -1,6 +1,6 @@
 #include "extension/hooks/commit_gate.h"
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/xact.h"
@@ -15,8 +15,8 @@ extern "C" {
 
 #include <csignal>
 
-#include "extension/pg/compat.h"
-#include "extension/shmem.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::commit_gate {
 

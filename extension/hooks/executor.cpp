@@ -4,13 +4,13 @@
 // number, the hook that was there before, bitmap scans of and ON CONFLICT on fusion tables. Before
 // the finish, which runs AFTER triggers: whether rows of fusion tables and others may meet in a
 // transaction.
-#include "extension/fusion/index_am.h"
-#include "extension/fusion/memory.h"
-#include "extension/fusion/mixed.h"
-#include "extension/fusion/table_am.h"
-#include "extension/fusion/transaction.h"
-#include "extension/fusion/settings.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/memory.h"
+#include "extension/fusion/engine/mixed.h"
+#include "extension/fusion/table/table_am.h"
+#include "extension/fusion/engine/transaction.h"
+#include "extension/fusion/engine/settings.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "executor/executor.h"

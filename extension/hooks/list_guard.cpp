@@ -4,7 +4,7 @@
 // function in its table entry; ours runs before the original. A reload with another value (ALTER
 // SYSTEM, an edited file) is then refused by each process with a log line, and the list in force
 // stays: the moment in which an empty list would release every waiting commit does not exist.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/parallel.h"
@@ -13,8 +13,8 @@ extern "C" {
 }
 
 #include "extension/hooks/hooks.h"
-#include "extension/pg/compat.h"
-#include "extension/shmem.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::hooks {
 

@@ -1,6 +1,6 @@
 #include "extension/hooks/managed_settings.h"
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/xact.h"
@@ -14,8 +14,8 @@ extern "C" {
 
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/raft_settings.h"
-#include "extension/pg/raise.h"
-#include "extension/shmem.h"
+#include "pgcommon/raise.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::managed_settings {
 

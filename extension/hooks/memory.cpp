@@ -1,13 +1,13 @@
 // Dispatcher of shmem_request_hook and shmem_startup_hook.
-#include "extension/fusion/memory.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/engine/memory.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
 #include "storage/ipc.h"
 }
 
-#include "extension/hooks/boot/boot.h"
+#include "extension/boot/boot.h"
 #include "extension/hooks/hooks.h"
 #include "extension/resources.h"
 

@@ -5,7 +5,7 @@
 // which node2 does not have. So the name is judged (admission.h) where it takes effect, in the
 // setting's check: it may come with the startup packet, from its options, from the role's settings
 // or by SET in a replication connection to a database.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "replication/walsender.h"
@@ -14,7 +14,7 @@ extern "C" {
 
 #include "extension/hooks/admission.h"
 #include "extension/hooks/hooks.h"
-#include "extension/pg/compat.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::hooks {
 

@@ -1,8 +1,8 @@
 // Dispatcher of object_access_hook: relations that are made or altered, and what is dropped.
-#include "extension/fusion/index_am.h"
-#include "extension/fusion/segments.h"
-#include "extension/fusion/statements.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/segments.h"
+#include "extension/fusion/engine/statements.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "catalog/objectaccess.h"

@@ -3,9 +3,9 @@
 // A query of a transaction that has changed fusion tables gets no parallel plan: a worker does not
 // know the transaction's words (executor.cpp sees to plans that were made before). And the planner
 // learns the sizes of fusion indexes.
-#include "extension/fusion/index_am.h"
-#include "extension/fusion/table_am.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/table/table_am.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "nodes/pathnodes.h"

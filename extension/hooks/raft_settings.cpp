@@ -1,6 +1,6 @@
 #include "extension/hooks/raft_settings.h"
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -8,9 +8,9 @@ extern "C" {
 #include "utils/guc.h"
 }
 
-#include "extension/guc.h"
-#include "extension/pg/raise.h"
-#include "extension/raft_settings.h"
+#include "pgcommon/guc.h"
+#include "pgcommon/raise.h"
+#include "cluster/raft_settings.h"
 
 namespace pgquorum::hooks {
 

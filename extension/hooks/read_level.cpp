@@ -11,9 +11,9 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
-#include "extension/guc.h"
+#include "pgcommon/guc.h"
 #include "extension/hooks/replicated_ddl.h"
-#include "extension/pg/ask.h"
+#include "pgcommon/ask.h"
 
 namespace pgquorum::hooks::read_level {
 

@@ -3,7 +3,7 @@
 // then takes its snapshot.
 #pragma once
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "executor/execdesc.h"

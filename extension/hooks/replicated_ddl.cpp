@@ -15,7 +15,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
-#include "extension/pg/ask.h"
+#include "pgcommon/ask.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 

@@ -3,7 +3,7 @@
 // (bgworkers/replication/server/site_branches.cpp).
 #pragma once
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "nodes/plannodes.h"

@@ -1,12 +1,12 @@
 #include "extension/hooks/timeline_guard.h"
 
-#include "extension/pg/port.h"
+#include "pgcommon/port.h"
 
 extern "C" {
 #include "access/xlog.h"
 }
 
-#include "extension/shmem.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::timeline_guard {
 

@@ -4,8 +4,8 @@
 // transactions: nothing is captured or made durable for a transaction that may not commit here. At
 // commit fusion comes before the fence, which looks at the lease once more before it lets the
 // answer go.
-#include "extension/fusion/transaction.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/engine/transaction.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/transam.h"

@@ -4,11 +4,11 @@
 // access method of fusion indexes, the hook that was there before, rows that COPY brought. COMMIT
 // PREPARED and ROLLBACK PREPARED have no transaction id of their own, so no transaction callback
 // sees them: they are fenced here.
-#include "extension/fusion/index_am.h"
-#include "extension/fusion/mixed.h"
-#include "extension/fusion/statements.h"
-#include "extension/fusion/transaction.h"
-#include "extension/pg/pg.h"
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/mixed.h"
+#include "extension/fusion/engine/statements.h"
+#include "extension/fusion/engine/transaction.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "nodes/parsenodes.h"
@@ -23,7 +23,7 @@ extern "C" {
 #include "extension/hooks/managed_settings.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/replicated_ddl.h"
-#include "extension/pg/guard.h"
+#include "pgcommon/guard.h"
 
 namespace pgquorum::hooks {
 

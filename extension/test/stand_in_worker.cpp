@@ -2,7 +2,7 @@
 // do to the gate what the real one would. tap/t/extension loads it in place of the real module.
 #include <string>
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"
@@ -16,7 +16,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
-#include "extension/shmem.h"
+#include "pgcommon/shmem.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {

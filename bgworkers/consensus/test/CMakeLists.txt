@@ -1,13 +1,13 @@
-# The operations on the own server (../postgres_*): what is pure as a unit test; the rest in a worker of
+# The operations on the own server (../postgres/postgres_*): what is pure as a unit test; the rest in a worker of
 # real servers, driven by ops_servers.py (make check-ops).
 pgquorum_test(postgres_ops_test pledge_file_test.cpp postgres_settings_test.cpp
               postgres_timeline_test.cpp postgres_wal_test.cpp ../pledge_file.cpp
-              ../postgres_settings.cpp ../postgres_timeline.cpp ../postgres_wal.cpp LIBS pgquorum_identity)
+              ../postgres/postgres_settings.cpp ../postgres/postgres_timeline.cpp ../postgres/postgres_wal.cpp LIBS pgquorum_identity)
 add_dependencies(postgres_ops_test pgquorum_generated)
 
 option(PGQUORUM_DEV_TESTS "Build the test modules for development servers" OFF)
 if(PGQUORUM_DEV_TESTS AND NOT PGQUORUM_PURE_ONLY)
-  file(GLOB OPERATIONS CONFIGURE_DEPENDS ../postgres_*.cpp)
+  file(GLOB OPERATIONS CONFIGURE_DEPENDS ../postgres/postgres_*.cpp)
   pgquorum_pg_module(pgquorum_ops_test ops_module.cpp ops_operations.cpp ${OPERATIONS} ../pledge_file.cpp
                      LIBS pgquorum_shmem pgquorum_identity)
 endif()

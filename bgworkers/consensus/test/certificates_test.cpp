@@ -6,7 +6,7 @@
 #include <filesystem>
 
 #include "base/test/scratch.h"
-#include "bgworkers/transport/pki.h"
+#include "transport/pki.h"
 
 #include "base/pure.h"
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/status.h"
-#include "bgworkers/failover/ids.h"
+#include "cluster/failover/ids.h"
 
 namespace pgquorum::consensus {
 

@@ -7,7 +7,7 @@
 #include "bgworkers/consensus/test/ops_json.h"
 #include "bgworkers/consensus/test/ops_operations.h"
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "miscadmin.h"

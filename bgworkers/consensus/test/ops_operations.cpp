@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "bgworkers/consensus/pledge_file.h"
-#include "bgworkers/consensus/postgres_guard.h"
-#include "bgworkers/consensus/postgres_timeline.h"
+#include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "bgworkers/consensus/postgres/postgres_timeline.h"
 #include "bgworkers/consensus/test/ops_json.h"
 
 extern "C" {

@@ -6,12 +6,12 @@
 #include <string>
 #include <vector>
 
-#include "bgworkers/consensus/postgres_config.h"
-#include "bgworkers/consensus/postgres_control.h"
-#include "bgworkers/consensus/postgres_facts.h"
-#include "bgworkers/consensus/postgres_promote.h"
-#include "bgworkers/consensus/postgres_replay.h"
-#include "bgworkers/consensus/postgres_slots.h"
+#include "bgworkers/consensus/postgres/postgres_config.h"
+#include "bgworkers/consensus/postgres/postgres_control.h"
+#include "bgworkers/consensus/postgres/postgres_facts.h"
+#include "bgworkers/consensus/postgres/postgres_promote.h"
+#include "bgworkers/consensus/postgres/postgres_replay.h"
+#include "bgworkers/consensus/postgres/postgres_slots.h"
 
 namespace pgquorum::consensus {
 

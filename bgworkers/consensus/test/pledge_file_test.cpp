@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/test/scratch.h"
-#include "extension/identity/files.h"
+#include "cluster/identity/files.h"
 
 namespace pgquorum::consensus {
 namespace {

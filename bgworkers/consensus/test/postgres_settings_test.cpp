@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "bgworkers/consensus/postgres_config.h"
+#include "bgworkers/consensus/postgres/postgres_config.h"
 
 namespace pgquorum::consensus {
 namespace {

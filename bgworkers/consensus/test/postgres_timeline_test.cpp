@@ -1,4 +1,4 @@
-#include "bgworkers/consensus/postgres_timeline.h"
+#include "bgworkers/consensus/postgres/postgres_timeline.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "bgworkers/consensus/postgres_wal.h"
+#include "bgworkers/consensus/postgres/postgres_wal.h"
 
 #include <gtest/gtest.h>
 

@@ -2,5 +2,5 @@
 # server names the decoders of each role by library.
 if(NOT PGQUORUM_PURE_ONLY)
   file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp)
-  pgquorum_pg_module(pgquorum_publication ${SOURCES} ${CMAKE_SOURCE_DIR}/extension/pg/ask.cpp LIBS pgquorum_base)
+  pgquorum_pg_module(pgquorum_publication ${SOURCES} LIBS pgquorum_pgcommon pgquorum_base)
 endif()

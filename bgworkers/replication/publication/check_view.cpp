@@ -1,6 +1,6 @@
 // Whether a decoder can evaluate what a publication's view says: it sees the row and the server's
 // catalogue, and nothing else.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/relation.h"

@@ -1,6 +1,6 @@
 // Logical decoding for PostgreSQL's own subscribers: the walsender that serves one of them loads
 // this. Each change passes the view of its table (published_table.h).
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/xact.h"
@@ -21,7 +21,7 @@ extern "C" {
 
 #include "bgworkers/replication/publication/publication_messages.h"
 #include "bgworkers/replication/publication/publication_rows.h"
-#include "extension/pg/ask.h"
+#include "pgcommon/ask.h"
 
 namespace pgquorum::replication::publication {
 

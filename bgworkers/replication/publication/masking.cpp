@@ -1,5 +1,5 @@
 // SQL functions of publications: keyed hashes, and rows that are published once more.
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/genam.h"

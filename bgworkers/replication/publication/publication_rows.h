@@ -1,7 +1,7 @@
 // Existing rows that are published once more: each as a message in the log, for one slot.
 #pragma once
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/htup.h"

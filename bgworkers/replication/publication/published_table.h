@@ -2,7 +2,7 @@
 // that is being decoded. PostgreSQL's memory only; every function may raise an error.
 #pragma once
 
-#include "extension/pg/pg.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/htup.h"

@@ -1,0 +1,27 @@
+#include "bgworkers/consensus/postgres/postgres_control.h"
+
+#include <signal.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "cluster/identity/files.h"
+#include "sqlstates.h"
+
+extern "C" {
+#include "postgres.h"
+
+#include "miscadmin.h"
+}
+
+namespace pgquorum::consensus {
+
+Status StopServer(StopMode mode) {
+  if (kill(PostmasterPid, mode == StopMode::kFast ? SIGINT : SIGQUIT) != 0) {
+    return Status::Error(sqlstate::kInternalError,
+                         "could not signal the postmaster: " + identity::ErrnoText(errno));
+  }
+  return Status::Ok();
+}
+
+}  // namespace pgquorum::consensus

@@ -1,0 +1,23 @@
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/xlogdefs.h"
+}
+
+namespace pgquorum::replication::server {
+
+// Whether this site has joined through the worker's peer and lacks the rows that were there before.
+bool CopyIsPending();
+
+// Takes them from the peer: every row and every tombstone with its stamp, as if its own transaction
+// came late. What streams in from others meanwhile meets them as it would meet a late transaction:
+// the order does not matter, and an interrupted copy is begun again from its start.
+void CopyTables();
+
+// The replication origin of a site, this one included; made when there is none. In transactions of
+// its own.
+RepOriginId OriginOf(uint16_t site);
+
+}  // namespace pgquorum::replication::server

@@ -1,0 +1,346 @@
+// A transaction of another site, record by record, into the tables here. See rules 3 and 7 of the
+// README.
+#include "bgworkers/replication/apply/apply_transaction.h"
+
+#include <string>
+
+#include "multimaster/change/record.h"
+
+#include "bgworkers/replication/apply/apply_state.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "replication/origin.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+#include "utils/timestamp.h"
+}
+
+#include "bgworkers/replication/apply/apply_log.h"
+#include "bgworkers/replication/apply/apply_references.h"
+#include "bgworkers/replication/apply/apply_row.h"
+#include "bgworkers/replication/apply/apply_turns.h"
+#include "bgworkers/replication/metadata/row_facts.h"
+#include "bgworkers/replication/settings.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/guard.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+constexpr long kReportMs = 1'000;
+constexpr int kAttempts = 3;
+constexpr std::size_t kMaxPostponed = 10'000;
+
+}  // namespace
+
+namespace {
+
+// The text is the same every time, so that the server's log has it once.
+void CheckClocks(TimestampTz time) {
+  auto limit = static_cast<int>(NumberSetting("pgquorum.replication_clock_limit"));
+  if (!TimestampDifferenceExceeds(GetCurrentTimestamp(), time, limit)) {
+    return;
+  }
+  SetState(kClockAhead);
+  ereport(ERROR,
+          (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+           errmsg("site %u writes with times that are too far ahead of this site's clock", g->site),
+           errdetail("A transaction has the time %s; pgquorum.replication_clock_limit is %d ms.",
+                     timestamptz_to_str(time), limit),
+           errhint("Set the clocks right. What was written ahead of time is taken once this site's "
+                   "clock is near that time.")));
+}
+
+}  // namespace
+
+void AwaitClock(TimestampTz time) {
+  const char* before = g->state;
+  if (strcmp(before, kParked) == 0 || strcmp(before, kClockAhead) == 0) {
+    before = g->link == nullptr ? "connecting" : "streaming";
+  }
+  while (!ClockIsPast(time)) {
+    CheckClocks(time);
+    if (TimestampDifferenceExceeds(GetCurrentTimestamp(), time, kReportMs)) {
+      SetState(kParked);
+    }
+    long ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), time) + 1;
+    PauseApplying(Min(ms, kReportMs));
+  }
+  if (strcmp(g->state, kParked) == 0) {
+    SetState(before);
+  }
+}
+
+namespace {
+
+void TakeBegin() {
+  const BeginRecord& begin = g->begin;
+  auto time = static_cast<TimestampTz>(begin.stamp.hlc.value());
+  g->rows = 0;
+  g->skipping = begin.commit_lsn < g->applied;
+  if (g->skipping) {
+    g->in_transaction = true;
+    return;
+  }
+  AwaitClock(time);
+  ReportWhenDue();
+  replorigin_session_origin = g->origin;
+  replorigin_session_origin_timestamp = time;
+  StartTransactionCommand();
+  g->in_transaction = true;
+}
+
+}  // namespace
+
+bool IsTheRowsFault(const std::string& sqlstate) {
+  std::string kind = sqlstate.substr(0, 2);
+  // RX: a replicated value that does not merge with what is here.
+  return kind == "22" || kind == "23" || kind == "42" || kind == "0A" || kind == "RX";
+}
+
+namespace {
+
+void ApplyOne(const ApplyContext& context, const RelationRecord& relation, const RowRecord& row) {
+  RowOutcome outcome = ApplyRow(context, relation, row);
+  g->activity.conflicts += outcome.conflict ? 1 : 0;
+  CheckReferencesLater(outcome.checks);
+}
+
+// In a subtransaction. The status is made of plain words before the next call that may raise.
+Status Attempt(const ApplyContext& context, const RelationRecord& relation, const RowRecord& row) {
+  MemoryContext memory = CurrentMemoryContext;
+  ResourceOwner owner = CurrentResourceOwner;
+  BeginInternalSubTransaction(nullptr);
+  MemoryContextSwitchTo(memory);
+  Status status = pg::Try([&] {
+    DropEarlierLetters(context, relation, row, 0);
+    ApplyOne(context, relation, row);
+    if (context.discord == Discord::kRaise) {
+      CheckReferencesNow();
+    } else {
+      SettleReferences(context);
+    }
+    ReleaseCurrentSubTransaction();
+  });
+  if (!status.ok()) {
+    ForgetReferences();
+    RollbackAndReleaseCurrentSubTransaction();
+  }
+  MemoryContextSwitchTo(memory);
+  CurrentResourceOwner = owner;
+  return status;
+}
+
+bool IsDiscord(const std::string& sqlstate) {
+  return sqlstate == "23503" || sqlstate == "23505";
+}
+
+// Rows that do not go together: which of them leaves its table is the same at every site.
+void Settle(const ApplyContext& context, const RelationRecord& relation, const RowRecord& row,
+            Status& status) {
+  static std::string reason;
+  ApplyContext settling = context;
+  settling.discord = Discord::kSettle;
+  status = Attempt(settling, relation, row);
+  for (int attempt = 1; attempt < kAttempts && status.sqlstate() == "23505"; ++attempt) {
+    status = Attempt(settling, relation, row);  // somebody took the room that was made
+  }
+  if (status.sqlstate() == "23503") {
+    reason = status.message();
+    settling.discord = Discord::kYield;
+    settling.reason = reason.c_str();
+    status = Attempt(settling, relation, row);
+  }
+}
+
+void ApplyCarefully(const ApplyContext& context, const RelationRecord& relation,
+                    const RowRecord& row, bool last) {
+  static Status status;  // outlives every jump
+  // A row that somebody inserted meanwhile is seen by the next attempt.
+  for (int attempt = 0; attempt < kAttempts; ++attempt) {
+    status = Attempt(context, relation, row);
+    if (status.ok()) {
+      return;
+    }
+  }
+  if (IsDiscord(status.sqlstate())) {
+    // What stands in its way may go with a later row of the transaction.
+    if (!last && g->postponed.size() < kMaxPostponed) {
+      pg::Boundary([&] { g->postponed.push_back(row); });
+      return;
+    }
+    Settle(context, relation, row, status);
+    if (status.ok()) {
+      return;
+    }
+  }
+  if (!IsTheRowsFault(status.sqlstate())) {
+    static pg::ErrorText error;
+    pg::FillErrorText(error, status);
+    pg::Raise(error);
+  }
+  LogDeadLetter(context, relation, row,
+                {status.sqlstate().c_str(), status.message().c_str(), status.detail().c_str()});
+}
+
+}  // namespace
+
+const RelationRecord& TableOf(const RowRecord& row) {
+  auto found = g->relations.find(row.relation);
+  if (!g->in_transaction || found == g->relations.end()) {
+    ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
+                    errmsg("site %u sends a row out of turn", g->site)));
+  }
+  return found->second;
+}
+
+namespace {
+
+void WriteRow(const RowRecord& row, bool last) {
+  const RelationRecord& table = TableOf(row);
+  ApplyContext context{g->own_site, g->begin.stamp};
+  MemoryContext before = MemoryContextSwitchTo(TopTransactionContext);
+  MemoryContext memory =
+      AllocSetContextCreate(TopTransactionContext, "pgquorum row", ALLOCSET_DEFAULT_SIZES);
+  MemoryContextSwitchTo(memory);
+  if (g->careful_lsn == g->begin.commit_lsn) {
+    ApplyCarefully(context, table, row, last);
+  } else {
+    ApplyOne(context, table, row);
+  }
+  MemoryContextSwitchTo(before);
+  MemoryContextDelete(memory);
+}
+
+// A later statement on the same row counts.
+void ForgetPostponed(const RowRecord& row) {
+  std::erase_if(g->postponed, [&](const RowRecord& earlier) {
+    if (earlier.relation != row.relation) {
+      return false;
+    }
+    const std::vector<RelationRecord::Column>& columns = g->relations.at(row.relation).columns;
+    bool same = true;
+    for (std::size_t i = 0; same && i < columns.size(); ++i) {
+      same = !columns[i].key || earlier.image[i] == row.image[i];
+    }
+    return same;
+  });
+}
+
+void TakeRow(const RowRecord& row) {
+  ++g->rows;
+  if (!g->skipping) {
+    if (!g->postponed.empty()) {
+      pg::Boundary([&] { ForgetPostponed(row); });
+    }
+    WriteRow(row, false);
+  }
+}
+
+// All rows are there.
+void FinishRows() {
+  CheckReferencesNow();
+  while (!g->postponed.empty()) {
+    std::size_t count = g->postponed.size();
+    static std::vector<RowRecord> again;
+    pg::Boundary([&] {
+      again = std::move(g->postponed);
+      g->postponed.clear();
+    });
+    bool last = g->postponed_before == count;  // nothing has changed since the last round
+    g->postponed_before = count;
+    for (const RowRecord& row : again) {
+      WriteRow(row, last);
+    }
+  }
+  g->postponed_before = 0;
+}
+
+void TakeCommit(const CommitRecord& commit) {
+  if (g->headless && commit.end_lsn > g->applied) {
+    ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+                    errmsg("the beginning of a transaction of site %u is missing", g->site)));
+  }
+  if (!g->headless && commit.rows != g->rows) {
+    ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
+                    errmsg("a transaction of site %u has %u rows, %u came", g->site, commit.rows,
+                           g->rows)));
+  }
+  if (!g->skipping) {  // one that is here already says nothing about the one to be careful with
+    FinishRows();
+    g->careful_lsn = 0;
+    if (g->number != 0) {
+      TakeTurn(g->number, commit.end_lsn);
+    }
+    replorigin_session_origin_lsn = commit.end_lsn;
+    CommitTransactionCommand();
+    g->local_end = Max(g->local_end, XactLastCommitEnd);  // one without changes has none
+    if (g->number != 0) {
+      PassTurn(g->number, g->local_end);
+    }
+    ++g->activity.transactions;
+    g->activity.rows += g->rows;
+    g->activity_changed = true;
+    if (!g->last_error.empty()) {
+      g->last_error.clear();
+      g->state = "streaming";
+    }
+  }
+  g->in_transaction = g->headless = false;
+  g->applied = Max(g->applied, commit.end_lsn);
+}
+
+// What outlasts the record is kept.
+bool DecodeInto(std::string_view bytes, pg::ErrorText& error) {
+  Result<Record> decoded = DecodeRecord(bytes);
+  if (!decoded.ok()) {
+    pg::FillErrorText(error, decoded.status());
+    return false;
+  }
+  g->record = std::move(decoded).value();
+  if (auto* relation = std::get_if<RelationRecord>(&g->record)) {
+    g->relations[relation->id] = *relation;
+  } else if (auto* begin = std::get_if<BeginRecord>(&g->record)) {
+    g->begin = *begin;
+  }
+  return true;
+}
+
+}  // namespace
+
+void ReadRecord(std::string_view record) {
+  static pg::ErrorText error;
+  bool read = false;
+  pg::Boundary([&] { read = DecodeInto(record, error); });
+  if (!read) {
+    pg::Raise(error);
+  }
+}
+
+void TakeRecord(std::string_view record) {
+  ReadRecord(record);
+  if (std::holds_alternative<BeginRecord>(g->record)) {
+    TakeBegin();
+  } else if (auto* row = std::get_if<RowRecord>(&g->record)) {
+    TakeRow(*row);
+  } else if (auto* commit = std::get_if<CommitRecord>(&g->record)) {
+    TakeCommit(*commit);
+  }
+}
+
+void GiveUpTransaction() {
+  AbortOutOfAnyTransaction();
+  g->in_transaction = g->headless = false;
+  replorigin_session_origin_lsn = InvalidXLogRecPtr;
+  replorigin_session_origin_timestamp = 0;
+  g->postponed.clear();
+  g->postponed_before = 0;
+  ForgetReferences();
+  if (g->number != 0) {
+    LeavePosition();
+  }
+}
+
+}  // namespace pgquorum::replication::server

@@ -1,0 +1,356 @@
+// The worker that takes one peer's transactions and applies them: one for each peer and database.
+//
+// Exactly once: the position behind each transaction is committed with it (replication origin), and
+// the stream is asked for from there. An error ends the transaction and the session; the next
+// session starts at the same place. A transaction that fails for what is in it is then applied row
+// by row, and the rows that fail become dead letters.
+#include "bgworkers/replication/apply/apply_worker.h"
+
+#include <libpq-fe.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/interrupt.h"
+#include "replication/origin.h"
+#include "replication/walreceiver.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+}
+
+#include "bgworkers/replication/apply/apply_batch.h"
+#include "bgworkers/replication/apply/apply_copy.h"
+#include "bgworkers/replication/apply/apply_gang.h"
+#include "bgworkers/replication/apply/apply_log.h"
+#include "bgworkers/replication/apply/apply_lost.h"
+#include "bgworkers/replication/apply/apply_retry.h"
+#include "bgworkers/replication/apply/apply_state.h"
+#include "bgworkers/replication/apply/apply_transaction.h"
+#include "bgworkers/replication/database_worker.h"
+#include "bgworkers/replication/remote/peer_link.h"
+#include "bgworkers/replication/apply/received.h"
+#include "bgworkers/replication/send/standbys.h"
+#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/guard.h"
+
+namespace pgquorum::replication::server {
+
+Worker* g = nullptr;
+
+namespace {
+
+constexpr long kReportMs = 1'000;
+constexpr long kReconnectMs = 1'000;
+constexpr long kAcknowledgeMs = 5;  // while there is more to apply
+
+void Report(bool now) {
+  if (!g->activity_changed || g->in_transaction || g->until != 0 || g->applier ||
+      (!now && !g->since_reported.HasRun(kReportMs))) {
+    return;
+  }
+  g->since_reported.Start();
+  g->activity_changed = false;
+  g->activity.state = g->state;
+  g->activity.last_error = g->last_error.empty() ? nullptr : g->last_error.c_str();
+  if (!ReportActivity(g->activity)) {
+    ereport(LOG, (errmsg("pgquorum: site %u has left, its worker ends", g->site)));
+    proc_exit(0);
+  }
+}
+
+}  // namespace
+
+void SetState(const char* state) {
+  if (strcmp(g->state, state) != 0) {
+    g->state = state;
+    g->activity_changed = true;
+    Report(true);
+  }
+}
+
+namespace {
+
+void Pause(long ms) {
+  WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, PG_WAIT_EXTENSION);
+  ResetLatch(MyLatch);
+  CHECK_FOR_INTERRUPTS();
+}
+
+// ---- what the peer is told ---------------------------------------------------------------------
+
+// What was acknowledged does not come again, so it must survive a failover inside of this site.
+// Neither commits nor the stream wait for the standbys: a position is remembered, and may be told
+// once they have the log up to there.
+XLogRecPtr WhatSurvives() {
+  static XLogRecPtr applied = 0;
+  static XLogRecPtr end = 0;  // of the log, when that was applied
+  XLogRecPtr surviving = SurvivingEnd();
+  if (surviving >= g->local_end) {
+    end = 0;
+    return g->applied;
+  }
+  XLogRecPtr survives = g->told;
+  if (end == 0 || surviving >= end) {
+    survives = end == 0 ? survives : Max(survives, applied);
+    applied = g->applied;
+    end = g->local_end;
+  }
+  return survives;
+}
+
+// Applying stands still for each flush. Far behind, nobody notices a tenth more.
+int PauseBetweenFlushesMs() {
+  auto committed = static_cast<TimestampTz>(g->begin.stamp.hlc.value());
+  long behind_ms = TimestampDifferenceMilliseconds(committed, GetCurrentTimestamp());
+  return static_cast<int>(std::clamp(behind_ms / 10, kAcknowledgeMs, kReportMs / 10));
+}
+
+// One flush for all that was applied since the last: nothing is acknowledged before it is durable.
+void Acknowledge(bool more) {
+  static Stopwatch since_flush;
+  bool due = g->since_told.HasRun(kReportMs);
+  if (!due && (g->applied == g->told || (more && !since_flush.HasRun(PauseBetweenFlushesMs())))) {
+    return;
+  }
+  since_flush.Start();
+  if (g->local_end != 0) {
+    XLogFlush(g->local_end);
+  }
+  if (g->link == nullptr) {
+    return;
+  }
+  XLogRecPtr applied = WhatSurvives();
+  if (!due && applied == g->told) {
+    return;
+  }
+  // A batch that ends inside of a transaction brings others, and does not say where they end.
+  g->received = Max(g->received, g->applied);
+  StringInfoData out;
+  initStringInfo(&out);
+  pq_sendbyte(&out, 'r');
+  pq_sendint64(&out, g->received);
+  pq_sendint64(&out, Max(g->durable, applied));
+  pq_sendint64(&out, applied);
+  pq_sendint64(&out, std::min(g->local_end, SurvivingEnd()));
+  bool sent = PQputCopyData(g->link, out.data, out.len) == 1 && PQflush(g->link) >= 0;
+  pfree(out.data);
+  if (!sent) {
+    ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
+                    errmsg("could not acknowledge to site %u", g->site)));
+  }
+  g->told = applied;
+  g->since_told.Start();
+}
+
+}  // namespace
+
+void ReportWhenDue() {
+  Report(false);
+}
+
+void PauseApplying(long ms) {
+  Pause(ms);
+  Acknowledge(false);
+}
+
+namespace {
+
+// ---- a session ---------------------------------------------------------------------------------
+
+void TakeWhatCame() {
+  while (MayReceive()) {
+    int length = PQgetCopyData(g->link, &g->message, 1);
+    if (length == 0) {
+      return;
+    }
+    if (length < 0) {
+      PQclear(PQgetResult(g->link));
+      ereport(ERROR,
+              (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("the stream of site %u ended", g->site),
+               errdetail_internal("%s", pchomp(PQerrorMessage(g->link)))));
+    }
+    g->since_heard.Start();
+    TakeMessage(length);
+    PQfreemem(g->message);
+    g->message = nullptr;
+    CHECK_FOR_INTERRUPTS();
+  }
+}
+
+// Only after looking at what has come while something was applied, however long that took.
+void CheckPeerIsHeard() {
+  if (wal_receiver_timeout > 0 && MayReceive() && g->since_heard.HasRun(wal_receiver_timeout)) {
+    ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
+                    errmsg("site %u was not heard for wal_receiver_timeout", g->site)));
+  }
+}
+
+// For a session's stream: making it anew for each wait is ten system calls.
+WaitEventSet* WaitsOfStream() {
+  static WaitEventSet* waits = nullptr;  // the one before is left behind by an error
+  if (waits != nullptr) {
+    FreeWaitEventSet(std::exchange(waits, nullptr));
+  }
+  waits = CreateWaitEventSet(TopMemoryContext, 3);
+  AddWaitEventToSet(waits, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, nullptr);
+  AddWaitEventToSet(waits, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, nullptr, nullptr);
+  AddWaitEventToSet(waits, WL_SOCKET_READABLE, PQsocket(g->link), nullptr, nullptr);
+  return waits;
+}
+
+// `more`: something is left to apply, so only looks.
+void AwaitPeer(WaitEventSet* waits, bool more) {
+  if (!more && !MayReceive()) {
+    Pause(kAcknowledgeMs);
+  } else if (!more) {
+    bool soon = GangIsBusy() || g->told != g->applied;  // standbys lack something
+    WaitEvent event;
+    WaitEventSetWait(waits, soon ? kAcknowledgeMs : kReportMs, &event, 1, PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
+  }
+  CHECK_FOR_INTERRUPTS();
+  if (MayReceive() && PQconsumeInput(g->link) == 0) {
+    ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
+                    errmsg("the connection to site %u was lost", g->site)));
+  }
+}
+
+[[noreturn]] void Stream(MemoryContext memory) {
+  WaitEventSet* waits = WaitsOfStream();
+  while (true) {
+    MemoryContextSwitchTo(memory);  // the end of a transaction leaves another
+    TakeWhatCame();
+    CheckPeerIsHeard();
+    bool more = ApplyReceived();
+    if (ConfigReloadPending) {
+      ConfigReloadPending = false;
+      ProcessConfigFile(PGC_SIGHUP);
+      EndIfGangChanges();
+    }
+    if (HasGang()) {
+      NoteGangsProgress();
+    }
+    Acknowledge(more || GangIsBusy());
+    KeepUpReceived();
+    if (!g->in_transaction) {
+      MemoryContextReset(memory);
+      if (g->last_error.empty()) {
+        SetState("streaming");
+      }
+      Report(false);
+      RetryDeadLetters();
+    }
+    if (g->until != 0 && g->applied >= g->until) {
+      FinishLost();
+    }
+    AwaitPeer(waits, more);
+  }
+}
+
+void Session() {
+  static MemoryContext memory =
+      AllocSetContextCreate(TopMemoryContext, "pgquorum session", ALLOCSET_DEFAULT_SIZES);
+  MemoryContextReset(memory);
+  MemoryContextSwitchTo(memory);
+  if (g->until != 0) {
+    ConnectToKeeper();
+    Stream(memory);
+  }
+  Connect();
+  while (CopyIsPending()) {  // now that the slot there holds what is written from here on
+    CloseLink(&g->link);
+    CopyTables();
+    MemoryContextSwitchTo(memory);
+    Connect();
+  }
+  if (strcmp(g->state, "retrying") != 0) {  // what is retried is told until it has succeeded
+    g->last_error.clear();
+  }
+  Stream(memory);
+}
+
+bool SaysWhatIsWrong(const char* state) {
+  return strcmp(state, kSlotLost) == 0 || strcmp(state, kClockAhead) == 0 ||
+         strcmp(state, kDiverged) == 0;
+}
+
+// After an error: nothing of the transaction and of the session is left but what it said.
+void CleanUp(const Status& status) {
+  bool in_transaction = g->in_transaction && !g->skipping;
+  GiveUpStream();
+  if (g->message != nullptr) {
+    PQfreemem(g->message);
+    g->message = nullptr;
+  }
+  CloseLink(&g->link);
+  g->relations.clear();
+  g->activity.repeats += in_transaction ? 1 : 0;
+  bool the_row = in_transaction && IsTheRowsFault(status.sqlstate());
+  g->careful_lsn = the_row ? g->begin.commit_lsn : 0;
+  g->last_error = status.ToString();
+  g->activity_changed = true;
+  if (!SaysWhatIsWrong(g->state)) {
+    g->state = in_transaction ? "retrying" : "connecting";
+  }
+}
+
+[[noreturn]] void Loop() {
+  static Status status;
+  static std::string logged;
+  while (true) {
+    status = pg::Try([] { Session(); });
+    CleanUp(status);
+    if (g->last_error != logged) {  // not the same line every second
+      logged = g->last_error;
+      ereport(LOG, (errmsg("pgquorum: replication from site %u: %s", g->site, logged.c_str())));
+    }
+    status = pg::Try([] {
+      Report(true);
+      RetryDeadLetters();
+      ApplyWithoutPeer();  // what has come does not need the site that sent it
+    });
+    if (!status.ok()) {
+      CleanUp(status);
+    }
+    MemoryContextSwitchTo(TopMemoryContext);
+    if (g->careful_lsn == 0) {
+      Pause(kReconnectMs);
+    }
+  }
+}
+
+}  // namespace
+
+void BeginApplying(uint16_t site) {
+  g = new Worker;
+  g->site = site;
+  g->activity.site = site;
+  BeginDatabaseWorker();
+  SetConfigOption("session_replication_role", "replica", PGC_SUSET, PGC_S_OVERRIDE);
+  SetTextForms();  // rows as text are compared with those that come
+  // A commit is acknowledged after a flush; one flush serves many.
+  SetConfigOption("synchronous_commit", "off", PGC_USERSET, PGC_S_OVERRIDE);
+}
+
+void RunApplyWorker(uint16_t site) {
+  BeginApplying(site);
+  ReadConfiguration();
+  OpenReceived();
+  StartGang();
+  Loop();
+}
+
+}  // namespace pgquorum::replication::server

@@ -1,0 +1,348 @@
+#include "bgworkers/replication/apply/execution.h"
+
+#include <utility>
+
+extern "C" {
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/pg_inherits.h"
+#include "commands/trigger.h"
+#include "executor/execPartition.h"
+#include "executor/nodeModifyTable.h"
+#include "nodes/makefuncs.h"
+#include "nodes/readfuncs.h"
+#include "storage/proc.h"
+#include "storage/sinval.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+}
+
+#include "bgworkers/replication/metadata/former_columns.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+// Every replicated table has triggers, the guard at least. The executor would lock and copy each
+// row for them before it finds that they do not fire for what is applied.
+bool NoneFires(const TriggerDesc* triggers) {
+  bool none = SessionReplicationRole == SESSION_REPLICATION_ROLE_REPLICA;
+  for (int i = 0; none && triggers != nullptr && i < triggers->numtriggers; ++i) {
+    char enabled = triggers->triggers[i].tgenabled;
+    none = enabled == TRIGGER_FIRES_ON_ORIGIN || enabled == TRIGGER_DISABLED;
+  }
+  return none;
+}
+
+struct TypeInput {
+  Oid type;
+  Oid parameter;
+  FmgrInfo function;
+};
+
+// Of the server's own types, which never change. Null: another one.
+TypeInput* RememberedInput(Oid type) {
+  static TypeInput inputs[127];
+  TypeInput& input = inputs[type % lengthof(inputs)];
+  if (input.type == InvalidOid && type < FirstGenbkiObjectId) {
+    Oid function = InvalidOid;
+    getTypeInputInfo(type, &function, &input.parameter);
+    fmgr_info_cxt(function, &input.function, TopMemoryContext);
+    input.type = type;
+  }
+  return input.type == type ? &input : nullptr;
+}
+
+Execution MakeExecution(Relation relation, TupleDesc columns) {
+  Execution run = {};
+  run.state = CreateExecutorState();
+  auto* entry = makeNode(RangeTblEntry);
+  entry->rtekind = RTE_RELATION;
+  entry->relid = RelationGetRelid(relation);
+  entry->relkind = relation->rd_rel->relkind;
+  entry->rellockmode = AccessShareLock;
+  ExecInitRangeTable(run.state, list_make1(entry));
+  run.target = makeNode(ResultRelInfo);
+  InitResultRelInfo(run.target, relation, 1, nullptr, 0);
+  if (NoneFires(relation->trigdesc)) {
+    run.target->ri_TrigDesc = nullptr;
+  }
+  // Where triggers look for it; else each opens the table once more, and nobody closes it.
+  run.state->es_opened_result_relations =
+      lappend(run.state->es_opened_result_relations, run.target);
+  run.remote = ExecInitExtraTupleSlot(run.state, columns, &TTSOpsVirtual);
+  run.local = ExecInitExtraTupleSlot(run.state, columns, table_slot_callbacks(relation));
+  return run;
+}
+
+// Where no trigger fires, an execution holds nothing but memory between two rows, and serves the
+// table's next one too, with its constraints and generated columns compiled.
+struct Spare {
+  Execution run;
+  MemoryContext memory;
+  Relation relation;       // null: `run` serves no more
+  uint64_t invalidations;  // of the catalogue, when it was made
+  int rows;
+  LocalTransactionId taken_by;  // stays behind after an error
+};
+Spare g_spares[31];
+// Expressions of indexes are compiled for each row, into its memory.
+constexpr int kRowsOfASpare = 256;
+
+void ForgetSpares(Datum, Oid) {
+  for (Spare& spare : g_spares) {
+    spare.relation = nullptr;
+  }
+}
+
+Spare& SpareOf(Relation relation) {
+  return g_spares[RelationGetRelid(relation) % lengthof(g_spares)];
+}
+
+void Renew(Spare& spare, Relation relation) {
+  static bool listening = false;
+  if (!std::exchange(listening, true)) {
+    CacheRegisterRelcacheCallback(ForgetSpares, 0);
+  }
+  if (spare.memory == nullptr) {
+    spare.memory = AllocSetContextCreate(TopMemoryContext, "pgquorum table", ALLOCSET_SMALL_SIZES);
+  }
+  spare = {{}, spare.memory, relation, SharedInvalidMessageCounter, 0, MyProc->lxid};
+  MemoryContextReset(spare.memory);
+  MemoryContext before = MemoryContextSwitchTo(spare.memory);
+  // A copy: slots pin the table's own for the transaction only.
+  spare.run = MakeExecution(relation, CreateTupleDescCopyConstr(RelationGetDescr(relation)));
+  MemoryContextSwitchTo(before);
+}
+
+Execution Begin(const Execution& run) {
+  run.state->es_output_cid = GetCurrentCommandId(true);
+  AfterTriggerBeginQuery();
+  return run;
+}
+
+}  // namespace
+
+Execution BeginExecution(Relation relation) {
+  Spare& spare = SpareOf(relation);
+  if (spare.taken_by == MyProc->lxid || !NoneFires(relation->trigdesc) ||
+      relation->rd_rel->relkind != RELKIND_RELATION) {
+    return Begin(MakeExecution(relation, RelationGetDescr(relation)));
+  }
+  if (spare.relation != relation || spare.taken_by != InvalidLocalTransactionId ||
+      spare.invalidations != SharedInvalidMessageCounter || ++spare.rows == kRowsOfASpare) {
+    Renew(spare, relation);
+  }
+  spare.taken_by = MyProc->lxid;
+  return Begin(spare.run);
+}
+
+void EndExecution(Execution& run) {
+  AfterTriggerEndQuery(run.state);
+  Spare& spare = SpareOf(run.target->ri_RelationDesc);
+  if (spare.run.state != run.state) {
+    ExecResetTupleTable(run.state->es_tupleTable, false);
+    FreeExecutorState(run.state);
+    return;
+  }
+  ExecClearTuple(run.remote);
+  ExecClearTuple(run.local);
+  if (run.state->es_per_tuple_exprcontext != nullptr) {
+    ReScanExprContext(run.state->es_per_tuple_exprcontext);
+  }
+  run.target->ri_NumIndices = 0;  // they were opened in the row's memory
+  run.target->ri_IndexRelationDescs = nullptr;
+  spare.taken_by = InvalidLocalTransactionId;
+}
+
+AttrNumber LocalColumn(const RelationRecord& remote, std::size_t i, Relation relation) {
+  const char* name = remote.columns[i].name.c_str();
+  TupleDesc columns = RelationGetDescr(relation);
+  if (i < static_cast<std::size_t>(columns->natts) && !TupleDescAttr(columns, i)->attisdropped &&
+      strcmp(NameStr(TupleDescAttr(columns, i)->attname), name) == 0) {
+    return static_cast<AttrNumber>(i + 1);  // at the same place, as almost always
+  }
+  AttrNumber number = get_attnum(RelationGetRelid(relation), name);
+  if (number == InvalidAttrNumber && !FormerColumn(relation, name, &number)) {
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_UNDEFINED_COLUMN),
+         errmsg("replicated table \"%s\" has no column \"%s\" at this site",
+                RelationGetRelationName(relation), name),
+         errhint("It was added elsewhere with pgquorum.replicate_ddl = off. Add it here too, and "
+                 "retry the dead letters.")));
+  }
+  return number;
+}
+
+Datum FromText(Relation relation, AttrNumber number, const char* text) {
+  Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), number - 1);
+  if (TypeInput* known = RememberedInput(column->atttypid)) {
+    return InputFunctionCall(&known->function, pstrdup(text), known->parameter, column->atttypmod);
+  }
+  Oid input = InvalidOid;
+  Oid parameter = InvalidOid;
+  getTypeInputInfo(column->atttypid, &input, &parameter);
+  return OidInputFunctionCall(input, pstrdup(text), parameter, column->atttypmod);
+}
+
+namespace {
+
+void FillColumn(const RelationRecord& remote, const Image& image, std::size_t i, Relation relation,
+                TupleTableSlot* slot) {
+  AttrNumber number = LocalColumn(remote, i, relation);
+  if (number == InvalidAttrNumber) {
+    return;  // dropped since
+  }
+  const Value& value = image[i];
+  slot->tts_isnull[number - 1] = value.kind != Value::Kind::kData;
+  if (value.kind == Value::Kind::kUnchanged) {
+    ereport(ERROR,
+            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+             errmsg("a value of column \"%s\" did not come along", remote.columns[i].name.c_str()),
+             errhint("REPLICA IDENTITY FULL must stay in force on replicated tables.")));
+  }
+  if (value.kind == Value::Kind::kData) {
+    slot->tts_values[number - 1] = FromText(relation, number, value.data.c_str());
+  }
+}
+
+}  // namespace
+
+void FillSlot(const RelationRecord& remote, const Image& image, Relation relation,
+              TupleTableSlot* slot) {
+  if (image.size() != remote.columns.size()) {
+    ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
+                    errmsg("a row of \"%s\" has another number of values than its table",
+                           remote.name.c_str())));
+  }
+  // A column that is newer than the row has what the others' rows got when it was added.
+  for (int i = 0; i < slot->tts_tupleDescriptor->natts; ++i) {
+    slot->tts_values[i] = getmissingattr(slot->tts_tupleDescriptor, i + 1, &slot->tts_isnull[i]);
+  }
+  for (std::size_t i = 0; i < image.size(); ++i) {
+    FillColumn(remote, image, i, relation, slot);
+  }
+  ExecStoreVirtualTuple(slot);
+}
+
+void FillKey(Relation relation, const Key& key, const bytea* bytes, TupleTableSlot* slot) {
+  for (int i = 0; i < slot->tts_tupleDescriptor->natts; ++i) {
+    slot->tts_isnull[i] = !key.Has(static_cast<AttrNumber>(i + 1));
+  }
+  KeyValues(relation, key, bytes, slot->tts_values);
+  ExecStoreVirtualTuple(slot);
+}
+
+Relation OpenLeaf(Relation root, const bytea* key, LOCKMODE lock) {
+  if (root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE) {
+    return root;
+  }
+  List* parts = find_all_inheritors(RelationGetRelid(root), lock, nullptr);
+  table_close(root, NoLock);
+  ListCell* cell = nullptr;
+  foreach (cell, parts) {
+    if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_PARTITIONED_TABLE) {
+      continue;
+    }
+    Relation leaf = table_open(lfirst_oid(cell), lock);
+    Execution run = BeginExecution(leaf);
+    FillKey(leaf, KeyOf(leaf), key, run.remote);
+    bool fits = ExecPartitionCheck(run.target, run.remote, run.state, false);
+    EndExecution(run);
+    if (fits) {
+      return leaf;
+    }
+    table_close(leaf, NoLock);
+  }
+  return nullptr;
+}
+
+Relation OpenPartition(Relation root, Execution& run) {
+  auto* work = makeNode(ModifyTableState);
+  work->ps.state = run.state;
+  work->operation = CMD_INSERT;
+  work->resultRelInfo = run.target;
+  PartitionTupleRouting* routing = ExecSetupPartitionTupleRouting(run.state, root);
+  ResultRelInfo* leaf = ExecFindPartition(work, run.target, routing, run.remote, run.state);
+  Oid id = RelationGetRelid(leaf->ri_RelationDesc);
+  ExecCleanupTupleRouting(work, routing);
+  EndExecution(run);
+  table_close(root, NoLock);
+  return table_open(id, RowExclusiveLock);
+}
+
+bool SatisfiesChecks(Execution& run, TupleTableSlot* row) {
+  Relation relation = run.target->ri_RelationDesc;
+  const TupleConstr* constraints = RelationGetDescr(relation)->constr;
+  if (constraints != nullptr && constraints->has_generated_stored) {
+    ExecComputeStoredGenerated(run.target, run.state, row, CMD_INSERT);
+  }
+  ExprContext* context = GetPerTupleExprContext(run.state);
+  context->ecxt_scantuple = row;
+  for (int i = 0; constraints != nullptr && i < constraints->num_check; ++i) {
+    auto* expression = static_cast<Expr*>(stringToNode(constraints->check[i].ccbin));
+    if (!ExecCheck(ExecPrepareExpr(expression, run.state), context)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+void Execute(TableAction action, Execution& run) {
+  if (action == TableAction::kNone ||
+      (action == TableAction::kUpdate && !run.fires_triggers() && UpdateIfUnchanged(run))) {
+    return;
+  }
+  EPQState check;
+  EvalPlanQualInit(&check, run.state, nullptr, NIL, -1);
+  ExecOpenIndices(run.target, false);
+  switch (action) {
+    case TableAction::kInsert:
+      ExecSimpleRelationInsert(run.target, run.state, run.remote);
+      break;
+    case TableAction::kUpdate:
+      ExecSimpleRelationUpdate(run.target, run.state, &check, run.local, run.remote);
+      break;
+    case TableAction::kDelete:
+      ExecSimpleRelationDelete(run.target, run.state, &check, run.local);
+      break;
+    case TableAction::kNone:
+      break;
+  }
+  ExecCloseIndices(run.target);
+  EvalPlanQualEnd(&check);
+}
+
+// The steps of ExecSimpleRelationUpdate (execReplication.c), which cannot do without the lock.
+bool UpdateIfUnchanged(Execution& run) {
+  Relation relation = run.target->ri_RelationDesc;
+  const TupleConstr* constraints = RelationGetDescr(relation)->constr;
+  CheckCmdReplicaIdentity(relation, CMD_UPDATE);
+  if (constraints != nullptr) {
+    if (constraints->has_generated_stored) {
+      ExecComputeStoredGenerated(run.target, run.state, run.remote, CMD_INSERT);  // all of them
+    }
+    ExecConstraints(run.target, run.remote, run.state);
+  }
+  TM_FailureData failure;
+  LockTupleMode mode;
+  bool needs_entries = false;
+  if (table_tuple_update(relation, &run.local->tts_tid, run.remote, GetCurrentCommandId(true),
+                         GetActiveSnapshot(), InvalidSnapshot, true, &failure, &mode,
+                         &needs_entries) != TM_Ok) {
+    return false;
+  }
+  if (needs_entries) {
+    ExecOpenIndices(run.target, false);
+    ExecInsertIndexTuples(run.target, run.remote, run.state, true, false, nullptr, NIL);
+    ExecCloseIndices(run.target);
+  }
+  return true;
+}
+
+}  // namespace pgquorum::replication::server

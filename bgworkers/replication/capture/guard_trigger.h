@@ -1,0 +1,15 @@
+// The trigger of replicated tables, for the parts of it that are in other files.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "commands/trigger.h"
+}
+
+namespace pgquorum::replication::server {
+
+// One row of a user's statement, before it is written. Raises.
+HeapTuple GuardRow(TriggerData* data);
+
+}  // namespace pgquorum::replication::server

@@ -1,0 +1,256 @@
+// One transaction at all sites: statements run at the others in transactions of their own
+// (branches), which are prepared before this one commits and end as it does.
+//
+// Whether a prepared branch is to be committed is what this server's commit log says of this
+// transaction. So whoever finds one left over, after a crash of any site at any moment, asks for
+// that (finish_branches.cpp).
+#include "bgworkers/replication/remote/site_branches.h"
+
+#include <libpq-fe.h>
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "replication/message.h"
+#include "storage/latch.h"
+#include "utils/acl.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/wait_event.h"
+}
+
+#include "bgworkers/replication/capture/eager_rows.h"
+#include "bgworkers/replication/send/output_plugin.h"
+#include "bgworkers/replication/remote/peer_link.h"
+#include "bgworkers/replication/stopwatch.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+constexpr int kMaxBranches = 64;
+constexpr int kNameSize = 200;  // GIDSIZE, with the zero
+constexpr int kPatienceMs = 10'000;
+
+struct Branch {
+  PGconn* link;
+  char name[kNameSize];
+  bool holds;     // what is to last as long as this transaction: locks, changes
+  bool prepared;  // and cannot be lost
+};
+
+// Static: errors leave frames by a jump. Closed at the transaction's end.
+Branch g_branches[kMaxBranches];
+int g_branch_count = 0;
+
+void CloseBranches() {
+  for (int i = 0; i < g_branch_count; ++i) {
+    CloseLink(&g_branches[i].link);
+  }
+  g_branch_count = 0;
+}
+
+void Send(const Branch& branch, const char* verb) {
+  if (PQsendQuery(branch.link, psprintf("%s '%s'", verb, branch.name)) == 0) {
+    ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
+                    errmsg("the connection to the other site was lost"),
+                    errdetail_internal("%s", pchomp(PQerrorMessage(branch.link)))));
+  }
+}
+
+// Branches are named after this transaction's number, and a crash gives numbers again that the log
+// on disk does not have: somebody else's commit would then be taken for this one's.
+void KeepNumber() {
+  XLogFlush(LogLogicalMessage(kBarrierPrefix, "", 0, false));
+}
+
+// Those that have only read end with their connections.
+void PrepareBranches() {
+  bool any = false;
+  for (int i = 0; i < g_branch_count; ++i) {
+    any = any || g_branches[i].holds;
+  }
+  if (!any) {
+    return;
+  }
+  KeepNumber();
+  ForceSyncCommit();  // they end as this transaction did, and a crash must not change that
+  for (int i = 0; i < g_branch_count; ++i) {
+    if (g_branches[i].holds) {
+      Send(g_branches[i], "PREPARE TRANSACTION");
+    }
+  }
+  for (int i = 0; i < g_branch_count; ++i) {
+    if (g_branches[i].holds) {
+      AwaitCommand(g_branches[i].link);
+      g_branches[i].prepared = true;
+    }
+  }
+}
+
+// This transaction has ended: nothing may be raised any more, and who does not answer finds out by
+// itself.
+void AwaitQuietly(PGconn* link, Stopwatch waited) {
+  while (PQstatus(link) == CONNECTION_OK && PQisBusy(link) != 0 && !waited.HasRun(kPatienceMs)) {
+    int woken = WaitLatchOrSocket(
+        MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_POSTMASTER_DEATH,
+        PQsocket(link), 100, PG_WAIT_EXTENSION);
+    if ((woken & WL_LATCH_SET) != 0) {
+      ResetLatch(MyLatch);
+    }
+    if ((woken & WL_POSTMASTER_DEATH) != 0 || PQconsumeInput(link) == 0) {
+      return;
+    }
+  }
+}
+
+void EndBranches(const char* verb) {
+  for (int i = 0; i < g_branch_count; ++i) {
+    if (g_branches[i].prepared) {
+      char statement[kNameSize + 32];
+      snprintf(statement, sizeof(statement), "%s '%s'", verb, g_branches[i].name);
+      PQsendQuery(g_branches[i].link, statement);
+    }
+  }
+  Stopwatch waited = Stopwatch::Started();
+  for (int i = 0; i < g_branch_count; ++i) {
+    if (g_branches[i].prepared) {
+      AwaitQuietly(g_branches[i].link, waited);
+    }
+  }
+  CloseBranches();
+}
+
+void OnTransaction(XactEvent event, void*) {
+  switch (event) {
+    case XACT_EVENT_PRE_COMMIT:
+      AgreeOnRows();  // may open branches
+      PrepareBranches();
+      break;
+    case XACT_EVENT_PRE_PREPARE:
+      if (g_branch_count > 0 || HasEagerRows()) {
+        ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                        errmsg("a transaction that other sites take part in cannot be prepared")));
+      }
+      break;
+    case XACT_EVENT_COMMIT:
+      EndBranches("COMMIT PREPARED");
+      break;
+    case XACT_EVENT_ABORT:
+      ForgetEagerRows();
+      EndBranches("ROLLBACK PREPARED");
+      break;
+    default:
+      break;
+  }
+}
+
+void Open(const char* conninfo, const char* name) {
+  Branch& branch = g_branches[g_branch_count];
+  branch = {};
+  strlcpy(branch.name, name, sizeof(branch.name));
+  ++g_branch_count;
+  OpenLink(&branch.link, conninfo, "pgquorum");
+  PQclear(Ask(branch.link, "BEGIN", PGRES_COMMAND_OK));
+}
+
+}  // namespace
+
+void RegisterBranches() {
+  static bool registered = false;
+  if (!registered) {
+    RegisterXactCallback(OnTransaction, nullptr);  // lint: allow(xact_callback) another library
+    registered = true;
+  }
+}
+
+}  // namespace pgquorum::replication::server
+
+// Opens branches at other sites, under names that are unique in their servers.
+PGQUORUM_FUNCTION(pgquorum_open_branches) {
+  using namespace pgquorum::replication::server;
+  RegisterBranches();
+  Datum* places = nullptr;
+  Datum* names = nullptr;
+  int count = 0;
+  int name_count = 0;
+  deconstruct_array(PG_GETARG_ARRAYTYPE_P(0), TEXTOID, -1, false, TYPALIGN_INT, &places, nullptr,
+                    &count);
+  deconstruct_array(PG_GETARG_ARRAYTYPE_P(1), TEXTOID, -1, false, TYPALIGN_INT, &names, nullptr,
+                    &name_count);
+  if (!superuser() || g_branch_count > 0 || count != name_count || count > kMaxBranches) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("branches at other sites cannot be opened")));
+  }
+  for (int i = 0; i < count; ++i) {
+    Open(TextDatumGetCString(places[i]), TextDatumGetCString(names[i]));
+  }
+  PG_RETURN_VOID();
+}
+
+// Whether this transaction has any.
+PGQUORUM_FUNCTION(pgquorum_has_branches) {
+  PG_RETURN_BOOL(pgquorum::replication::server::g_branch_count > 0);
+}
+
+// The first value of a statement in the first branches, or all; they work at the same time. Whether
+// it only reads, so that nothing of it has to outlive the connection.
+PGQUORUM_FUNCTION(pgquorum_run_in_branches) {
+  using namespace pgquorum::replication::server;
+  if (!superuser()) {
+    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                    errmsg("only a superuser may ask another site")));
+  }
+  char* statement = text_to_cstring(PG_GETARG_TEXT_PP(0));
+  int count = PG_ARGISNULL(1) ? g_branch_count : Min(PG_GETARG_INT32(1), g_branch_count);
+  auto* answers = static_cast<Datum*>(palloc0(sizeof(Datum) * static_cast<Size>(Max(count, 1))));
+  auto* nulls = static_cast<bool*>(palloc0(sizeof(bool) * static_cast<Size>(Max(count, 1))));
+  for (int i = 0; i < count; ++i) {
+    g_branches[i].holds = g_branches[i].holds || !PG_GETARG_BOOL(2);
+    if (PQsendQuery(g_branches[i].link, statement) == 0) {
+      ereport(ERROR,
+              (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("could not send to the other site"),
+               errdetail_internal("%s", pchomp(PQerrorMessage(g_branches[i].link)))));
+    }
+  }
+  for (int i = 0; i < count; ++i) {
+    char* answer = TextOfAnswer(g_branches[i].link);
+    nulls[i] = answer == nullptr;
+    answers[i] = answer == nullptr ? Datum(0) : CStringGetTextDatum(answer);
+  }
+  int lower = 1;
+  PG_RETURN_ARRAYTYPE_P(construct_md_array(answers, nulls, count == 0 ? 0 : 1, &count, &lower,
+                                           TEXTOID, -1, false, TYPALIGN_INT));
+}
+
+// A statement as another role. Whatever functions it calls cannot become the session's user, who is
+// a superuser.
+PGQUORUM_FUNCTION(pgquorum_run_as) {
+  if (!superuser()) {
+    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                    errmsg("only a superuser may run statements as another role")));
+  }
+  Oid role = get_role_oid(NameStr(*PG_GETARG_NAME(0)), false);
+  char* statement = text_to_cstring(PG_GETARG_TEXT_PP(1));
+  Oid user = InvalidOid;
+  int security = 0;
+  GetUserIdAndSecContext(&user, &security);
+  SetUserIdAndSecContext(role, security | SECURITY_LOCAL_USERID_CHANGE);
+  if (SPI_connect() != SPI_OK_CONNECT) {
+    elog(ERROR, "SPI_connect failed");
+  }
+  int result = SPI_execute(statement, false, 0);
+  if (result < 0) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("the statement cannot run at all sites"),
+                    errdetail_internal("%s", SPI_result_code_string(result))));
+  }
+  SPI_finish();
+  SetUserIdAndSecContext(user, security);
+  PG_RETURN_VOID();
+}

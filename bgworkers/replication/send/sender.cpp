@@ -1,0 +1,411 @@
+// What a peer's worker calls to take this site's changes: a procedure that does not return. It
+// follows the spool's files and sends their batches as they are, and takes the peer's
+// acknowledgements, through the copy mode of both directions that the server's own replication
+// uses. So peers are ordinary clients, with whatever TLS and authentication the server asks for.
+//
+//   to the peer     'b' batch (core/change/batch.h)
+//                   'k' position that all peers have applied, and the time here; once a second
+//   from the peer   'r' received, durable, applied: positions up to which it has everything, on
+//                       disk, in its tables; and how much of its own log the last relies on
+//
+// Positions and times are 8 bytes, big endian. In the same way a site forwards what it has received
+// of another one that is lost.
+#include <algorithm>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "base/storage/errors.h"
+#include "base/storage/file.h"
+#include "multimaster/change/batch.h"
+#include "multimaster/change/record.h"
+#include "multimaster/errors.h"
+#include "multimaster/spool/spool_reader.h"
+
+#include "pgcommon/pg.h"
+#include "pgcommon/port.h"
+
+extern "C" {
+#include "executor/spi.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "pgstat.h"
+#include "postmaster/interrupt.h"
+#include "replication/slot.h"
+#include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "tcop/dest.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/pg_lsn.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+}
+
+#include "bgworkers/replication/send/peer_positions.h"
+#include "bgworkers/replication/shown_numbers.h"
+#include "bgworkers/replication/send/spool_place.h"
+#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/boundary.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+constexpr std::size_t kReadBytes = std::size_t{1} << 20;  // as much as is read at once
+constexpr int64_t kSenderMark = 0x70677365;
+constexpr int kSenderNumbers = 7;
+constexpr long kLookMs = 1'000;  // for a spool that begins anew, and to say that we are here
+
+// How long what is sent takes to one stage at the peer. One position at a time is timed; when it
+// is there, the newest that has been sent since.
+class StageLag {
+ public:
+  void NoteSent(XLogRecPtr position) {
+    newest_ = {position, Stopwatch::Started()};
+    timed_ = timed_.position == 0 ? newest_ : timed_;
+  }
+  void NoteReached(XLogRecPtr position) {
+    if (timed_.position != 0 && position >= timed_.position) {
+      bool all = position >= newest_.position;
+      last_us_ = (all ? newest_ : timed_).since.ElapsedUs();
+      timed_ = all ? Sent() : newest_;
+    }
+  }
+  // It grows while the peer is stuck. -1: nothing was sent yet.
+  int64_t us() const {
+    return timed_.position == 0 ? last_us_ : std::max(last_us_, timed_.since.ElapsedUs());
+  }
+
+ private:
+  struct Sent {
+    XLogRecPtr position = 0;
+    Stopwatch since;
+  };
+  Sent timed_;
+  Sent newest_;
+  int64_t last_us_ = -1;
+};
+
+// An error jumps over frames, never over this.
+struct Sender {
+  std::unique_ptr<SpoolReader> reader;
+  std::vector<SpooledTransaction> batches;  // read, and sent up to `next`
+  std::size_t next = 0;
+  bool located = false;
+  XLogRecPtr start = 0;     // the peer has everything up to here
+  XLogRecPtr sent = 0;      // it was sent what ends before it, or a part of that
+  XLogRecPtr complete = 0;  // all of it
+  int decoder = 0;          // process that writes the files
+  XLogRecPtr received = 0;
+  XLogRecPtr durable = 0;
+  uint64_t bytes = 0;
+  StageLag to_received;
+  StageLag to_durable;
+  StageLag to_applied;
+  Stopwatch since_heard;
+  Stopwatch since_said;
+};
+Sender* g_sender = nullptr;
+
+[[noreturn]] void EndSession() {
+  whereToSendOutput = DestNone;
+  proc_exit(0);
+}
+
+// ---- from the peer -----------------------------------------------------------------------------
+
+void TakeAcknowledgement(StringInfo message) {
+  if (pq_getmsgbyte(message) != 'r') {
+    ereport(ERROR,
+            (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("unknown message of another site")));
+  }
+  auto received = static_cast<XLogRecPtr>(pq_getmsgint64(message));
+  auto durable = static_cast<XLogRecPtr>(pq_getmsgint64(message));
+  auto applied = static_cast<XLogRecPtr>(pq_getmsgint64(message));
+  auto relies_on = static_cast<XLogRecPtr>(pq_getmsgint64(message));
+  if (applied > durable || durable > received || received > Max(g_sender->sent, g_sender->start)) {
+    ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
+                    errmsg("another site acknowledges what it was not sent")));
+  }
+  g_sender->received = received;
+  g_sender->durable = durable;
+  g_sender->to_received.NoteReached(received);
+  g_sender->to_durable.NoteReached(durable);
+  g_sender->to_applied.NoteReached(applied);
+  if (MyReplicationSlot != nullptr) {
+    MovePosition(applied, relies_on);
+  }
+}
+
+// False: the peer has ended the copy.
+bool TakeMessages() {
+  static StringInfoData message;
+  if (message.data == nullptr) {
+    MemoryContext before = MemoryContextSwitchTo(TopMemoryContext);
+    initStringInfo(&message);
+    MemoryContextSwitchTo(before);
+  }
+  while (true) {
+    unsigned char kind = 0;
+    pq_startmsgread();
+    int got = pq_getbyte_if_available(&kind);
+    if (got == 0) {
+      pq_endmsgread();
+      return true;
+    }
+    resetStringInfo(&message);
+    if (got < 0 || pq_getmessage(&message, PQ_SMALL_MESSAGE_LIMIT) != 0 || kind == 'X') {
+      EndSession();
+    }
+    if (kind != 'd') {
+      return false;
+    }
+    g_sender->since_heard.Start();
+    TakeAcknowledgement(&message);
+  }
+}
+
+// ---- to the peer -------------------------------------------------------------------------------
+
+void RaiseLost() {
+  ereport(ERROR,
+          (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+           errmsg("changes behind %s are no longer kept for this site", LsnText(g_sender->start)),
+           errdetail("It has applied less than it had acknowledged, or this site was restored."),
+           errhint("The site has to be set up again.")));
+}
+
+// What the files have now; nothing when there is no spool yet.
+void ReadMore() {
+  g_sender->next = 0;
+  int decoder = DecoderPid();
+  if (decoder != g_sender->decoder) {  // it may have put other files in the place of those
+    g_sender->decoder = decoder;
+    g_sender->start = Max(g_sender->start, g_sender->complete);
+    g_sender->located = false;
+  }
+  pg::Boundary([]() -> Status {
+    g_sender->batches.clear();
+    if (!g_sender->located) {
+      Status sought = g_sender->reader->SeekBehind(g_sender->start);
+      if (!sought.ok()) {
+        return sought.sqlstate() == kErrFileMissing ? Status::Ok() : sought;
+      }
+      g_sender->located = true;
+    }
+    Result<std::vector<SpooledTransaction>> read = g_sender->reader->Read(kWhatIsThere, kReadBytes);
+    if (!read.ok()) {
+      g_sender->located = read.status().sqlstate() != kErrSequenceGap;
+      return g_sender->located ? read.status() : Status::Ok();
+    }
+    g_sender->batches = std::move(read).value();
+    return Status::Ok();
+  });
+}
+
+void SendBatch(const SpooledTransaction& batch) {
+  BatchHeader header = pg::Boundary([&] { return PeekBatch(batch.bytes); });
+  if (header.to <= g_sender->start) {
+    return;  // it has that
+  }
+  if (header.from > Max(g_sender->sent, g_sender->start)) {
+    RaiseLost();
+  }
+  StringInfoData out;
+  initStringInfo(&out);
+  pq_sendbyte(&out, 'b');
+  appendBinaryStringInfo(&out, batch.bytes.data(), static_cast<int>(batch.bytes.size()));
+  pq_putmessage_noblock('d', out.data, static_cast<size_t>(out.len));
+  pfree(out.data);
+  g_sender->bytes += batch.bytes.size();
+  g_sender->sent = Max(g_sender->sent, header.to);
+  g_sender->complete = header.unfinished ? g_sender->complete : Max(g_sender->complete, header.to);
+  for (StageLag* lag : {&g_sender->to_received, &g_sender->to_durable, &g_sender->to_applied}) {
+    lag->NoteSent(header.to);
+  }
+}
+
+// 0 when nobody knows: of a site that is lost.
+XLogRecPtr AppliedByAll() {
+  PeerPosition peers[kMaxPeers];
+  int count = MyReplicationSlot == nullptr ? 0 : PeerPositions(peers);
+  XLogRecPtr applied = count == 0 ? 0 : peers[0].applied;
+  for (int i = 1; i < count; ++i) {
+    applied = Min(applied, peers[i].applied);
+  }
+  return applied;
+}
+
+void SayHowFarAllAre() {
+  StringInfoData out;
+  initStringInfo(&out);
+  pq_sendbyte(&out, 'k');
+  pq_sendint64(&out, AppliedByAll());
+  pq_sendint64(&out, GetCurrentTimestamp());
+  pq_putmessage_noblock('d', out.data, static_cast<size_t>(out.len));
+  pfree(out.data);
+}
+
+void FlushWhatFits() {
+  if (pq_flush_if_writable() != 0) {
+    EndSession();
+  }
+}
+
+// True: there may be more.
+bool SendMore() {
+  const bool reads = g_sender->next == g_sender->batches.size();
+  if (reads) {
+    ReadMore();
+  }
+  while (g_sender->next < g_sender->batches.size() && !pq_is_send_pending()) {
+    SendBatch(g_sender->batches[g_sender->next++]);
+    FlushWhatFits();
+  }
+  // Whatever is written after this read wakes the process.
+  bool all_sent = reads && g_sender->next == g_sender->batches.size();
+  return !g_sender->batches.empty() && !(all_sent && g_sender->reader->caught_up());
+}
+
+void CheckPeerIsThere() {
+  if (wal_sender_timeout > 0 && g_sender->since_heard.HasRun(wal_sender_timeout)) {
+    ereport(COMMERROR, (errmsg("pgquorum: another site was not heard for wal_sender_timeout")));
+    EndSession();
+  }
+  if (!pq_is_send_pending() && g_sender->since_said.Lap(kLookMs)) {
+    SayHowFarAllAre();
+  }
+}
+
+void Show() {
+  const int64_t numbers[kSenderNumbers] = {static_cast<int64_t>(g_sender->sent),
+                                           static_cast<int64_t>(g_sender->received),
+                                           static_cast<int64_t>(g_sender->durable),
+                                           static_cast<int64_t>(g_sender->bytes),
+                                           g_sender->to_received.us(),
+                                           g_sender->to_durable.us(),
+                                           g_sender->to_applied.us()};
+  ShowNumbers(kSenderMark, InvalidOid, numbers, kSenderNumbers);
+}
+
+void Stream() {
+  WaitEvent event = {};
+  bool look = true;
+  while (true) {
+    CHECK_FOR_INTERRUPTS();
+    if (!TakeMessages()) {
+      return;
+    }
+    FlushWhatFits();
+    if (look && !pq_is_send_pending()) {
+      look = SendMore();
+    }
+    CheckPeerIsThere();
+    Show();
+    bool pending = pq_is_send_pending();
+    if (look && !pending) {
+      continue;
+    }
+    ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos,
+                    WL_SOCKET_READABLE | (pending ? WL_SOCKET_WRITEABLE : 0), nullptr);
+    int woken = WaitEventSetWait(FeBeWaitSet, kLookMs, &event, 1, PG_WAIT_EXTENSION);
+    if (woken != 0 && (event.events & WL_POSTMASTER_DEATH) != 0) {
+      proc_exit(1);
+    }
+    if (woken == 0 || (event.events & WL_LATCH_SET) != 0) {
+      ResetLatch(MyLatch);
+      look = true;
+    }
+  }
+}
+
+void BeginCopy() {
+  StringInfoData out;
+  pq_beginmessage(&out, 'W');
+  pq_sendbyte(&out, 0);
+  pq_sendint16(&out, 0);
+  pq_endmessage(&out);
+  pq_flush();
+}
+
+void EndCopy() {
+  pq_putemptymessage('c');
+  pq_flush();
+}
+
+// A stream for days must not keep old rows from being removed.
+void LeaveSnapshotBehind(FunctionCallInfo fcinfo) {
+  auto* context = reinterpret_cast<CallContext*>(fcinfo->context);
+  if (context == nullptr || !IsA(context, CallContext) || context->atomic) {
+    ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+                    errmsg("changes are sent outside of a transaction block only")));
+  }
+  SPI_connect_ext(SPI_OPT_NONATOMIC);
+  SPI_commit();
+  SPI_finish();
+}
+
+// The arguments of both procedures: version of the records, the site whose changes they are, the
+// peer, from where on.
+void Send(FunctionCallInfo fcinfo, bool forwards) {
+  if (!superuser()) {
+    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                    errmsg("only a superuser may take another site's changes")));
+  }
+  if (PG_GETARG_INT32(0) != kRecordVersion) {
+    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+                    errmsg("changes were asked for in version %d", PG_GETARG_INT32(0)),
+                    errdetail("This server writes version %d.", kRecordVersion),
+                    errhint("Run the same version of pgquorum on all sites.")));
+  }
+  auto site = static_cast<uint16_t>(PG_GETARG_INT32(1));
+  Origin origin{SiteId(site), 1};
+  XLogRecPtr start = PG_GETARG_LSN(3);
+  LeaveSnapshotBehind(fcinfo);
+  if (!forwards) {
+    char name[NAMEDATALEN];
+    PeerSlotName(static_cast<uint16_t>(PG_GETARG_INT32(2)), name);
+    ReplicationSlotAcquire(name, true);
+  }
+  static char directory[MAXPGPATH];
+  SpoolDirectory(forwards ? site : kOwnChanges, directory);
+  pg::Boundary([&] {
+    delete g_sender;  // of a call before this one that failed
+    g_sender = new Sender;
+    g_sender->reader = std::make_unique<SpoolReader>(PosixFileSystem(), directory,
+                                                     SpoolIdentityOf(origin), origin, 1);
+  });
+  g_sender->start = start;
+  g_sender->since_heard = g_sender->since_said = Stopwatch::Started();
+  BeginCopy();
+  Stream();
+  EndCopy();
+  if (!forwards) {
+    ReplicationSlotRelease();
+  }
+}
+
+}  // namespace
+
+}  // namespace pgquorum::replication::server
+
+PGQUORUM_FUNCTION(pgquorum_send_changes) {
+  pgquorum::replication::server::Send(fcinfo, false);
+  PG_RETURN_VOID();
+}
+
+PGQUORUM_FUNCTION(pgquorum_forward_changes) {
+  pgquorum::replication::server::Send(fcinfo, true);
+  PG_RETURN_VOID();
+}
+
+// What the senders say of themselves: process, sent, received, durable, bytes, and the lag of each
+// stage in µs.
+PGQUORUM_FUNCTION(pgquorum_senders) {
+  using namespace pgquorum::replication::server;
+  return ShownNumbersOfAll(fcinfo, kSenderMark, kSenderNumbers);
+}

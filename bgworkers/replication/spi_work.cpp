@@ -1,0 +1,48 @@
+#include "bgworkers/replication/spi_work.h"
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "replication/origin.h"
+#include "utils/snapmgr.h"
+}
+
+#include "pgcommon/boundary.h"
+
+namespace pgquorum::replication::server {
+
+void BeginWork() {
+  StartTransactionCommand();
+  PushActiveSnapshot(GetTransactionSnapshot());
+  if (SPI_connect() != SPI_OK_CONNECT) {
+    elog(ERROR, "SPI_connect failed");
+  }
+}
+
+void BeginOwnWork() {
+  replorigin_session_origin = InvalidRepOriginId;
+  BeginWork();
+}
+
+void EndWork() {
+  SPI_finish();
+  PopActiveSnapshot();
+  CommitTransactionCommand();
+}
+
+bool Holds(const char* condition) {
+  SPI_execute(psprintf("SELECT %s", condition), true, 1);
+  bool is_null = false;
+  return DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null));
+}
+
+bool IsTrue(const char* condition) {
+  BeginOwnWork();
+  bool holds = Holds(condition);
+  EndWork();
+  return holds;
+}
+
+}  // namespace pgquorum::replication::server

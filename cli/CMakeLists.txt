@@ -1,0 +1,24 @@
+# The command line. It links the identity files and the client half of the transport; no server code.
+pgquorum_pure_library(pgquorum_cli_text config_text.cpp LIBS pgquorum_base)
+pgquorum_test(cli_text_test test/config_text_test.cpp LIBS pgquorum_cli_text)
+pgquorum_pure_library(pgquorum_cli_force force_plan.cpp LIBS pgquorum_identity pgquorum_raftlog)
+pgquorum_test(cli_force_test test/force_plan_test.cpp LIBS pgquorum_cli_force)
+pgquorum_pure_library(pgquorum_cli_move state_mover.cpp files.cpp console.cpp
+                      LIBS pgquorum_cli_text pgquorum_identity pgquorum_raft_storage)
+pgquorum_test(cli_move_test test/state_mover_test.cpp LIBS pgquorum_cli_move)
+
+file(GLOB CLI_SOURCES CONFIGURE_DEPENDS *.cpp)
+list(REMOVE_ITEM CLI_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/config_text.cpp
+     ${CMAKE_CURRENT_SOURCE_DIR}/force_plan.cpp ${CMAKE_CURRENT_SOURCE_DIR}/state_mover.cpp
+     ${CMAKE_CURRENT_SOURCE_DIR}/files.cpp ${CMAKE_CURRENT_SOURCE_DIR}/console.cpp)
+if(NOT PGQUORUM_PURE_ONLY)
+  add_executable(pgquorum_cli ${CLI_SOURCES})
+  pgquorum_common(pgquorum_cli)
+  # Vendor headers are not ours to warn about.
+  target_include_directories(pgquorum_cli SYSTEM PRIVATE ${PG_INCLUDE})
+  set_target_properties(pgquorum_cli PROPERTIES OUTPUT_NAME pgquorum
+                        RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
+  target_link_libraries(pgquorum_cli PRIVATE pgquorum_cli_move pgquorum_cli_text pgquorum_cli_force pgquorum_raft_storage pgquorum_transport pgquorum_identity
+                        pgquorum_base pq)
+  add_dependencies(pgquorum_product pgquorum_cli)
+endif()

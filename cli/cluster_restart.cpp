@@ -1,0 +1,240 @@
+// pgquorum cluster restart: one node after the other, the primary last and by a switchover, which
+// restarts it. Nothing is kept between two calls: whoever goes on names the nodes that are left.
+#include <algorithm>
+#include <cstdio>
+#include <string>
+#include <utility>
+
+#include "cli/await.h"
+#include "cli/commands.h"
+#include "cli/console.h"
+#include "cli/rows_json.h"
+#include "cli/sql.h"
+
+namespace pgquorum::cli {
+namespace {
+
+constexpr std::chrono::milliseconds kInterval{100};
+
+constexpr char kMembers[] =
+    "SELECT h.node_id, h.role, h.status, coalesce(h.reason, ''), coalesce(m.boot_id, ''), "
+    "coalesce(h.pending_restart, false) "
+    "FROM system.cluster_health h JOIN system.cluster_members m USING (node_id) "
+    "ORDER BY h.role = 'primary', h.node_id";
+
+struct Member {
+  std::string name;
+  std::string role;
+  std::string status;
+  std::string reason;
+  std::string boot;
+  bool pending = false;
+};
+using Members = std::vector<Member>;
+
+const Member* Find(const Members& members, const std::string& name) {
+  const auto found = std::find_if(members.begin(), members.end(),
+                                  [&name](const Member& m) { return m.name == name; });
+  return found == members.end() ? nullptr : &*found;
+}
+
+// Standbys first.
+Result<Members> Look(const RestartOptions& options) {
+  Result<Connection> connection = ConnectTo(options.url, options.data);
+  if (!connection.ok()) {
+    return connection.status();
+  }
+  const Result<Rows> rows = connection.value().Query(kMembers);
+  if (!rows.ok()) {
+    return WithoutExtension(rows.status());
+  }
+  Members members;
+  for (const auto& row : rows.value().values) {
+    members.push_back({row[0].value_or(""), row[1].value_or(""), row[2].value_or(""),
+                       row[3].value_or(""), row[4].value_or(""), row[5].value_or("f") == "t"});
+  }
+  return members;
+}
+
+// Who is not well, and why; empty: nobody, and there is a primary.
+std::string Complaint(const Members& members) {
+  bool primary = false;
+  for (const Member& member : members) {
+    if (member.status != "healthy") {
+      return member.name + " is " + member.status +
+             (member.reason.empty() ? "" : ": " + member.reason);
+    }
+    primary = primary || member.role == "primary";
+  }
+  return primary ? "" : "there is no primary";
+}
+
+std::string List(const std::vector<std::string>& names, const char* separator) {
+  std::string text;
+  for (const std::string& name : names) {
+    text += (text.empty() ? "" : separator) + name;
+  }
+  return text;
+}
+
+class RollingRestart {
+ public:
+  explicit RollingRestart(const RestartOptions& options) : options_(options) {}
+
+  Status Plan() {
+    const Result<Members> members = Look(options_);
+    if (!members.ok()) {
+      return members.status();
+    }
+    for (const std::string& name : options_.nodes) {
+      if (Find(members.value(), name) == nullptr) {
+        return InvalidArgument("there is no member \"" + name + "\"")
+            .WithHint("pgquorum cluster status lists the members.");
+      }
+    }
+    if (members.value().size() < 2) {
+      return WrongState("there is no other node that could go on meanwhile")
+          .WithHint("Restart the server with: pgquorum node stop, pgquorum node start");
+    }
+    if (const std::string complaint = Complaint(members.value()); !complaint.empty()) {
+      return WrongState("not every node is healthy")
+          .WithDetail(OneLine(complaint))
+          .WithHint("Nothing was restarted. Mend that node first, or take it out of the cluster.");
+    }
+    primary_ = members.value().back().name;
+    for (const Member& member : members.value()) {
+      const bool named = options_.nodes.empty() ||
+                         std::find(options_.nodes.begin(), options_.nodes.end(), member.name) !=
+                             options_.nodes.end();
+      if (named && (member.pending || !options_.pending)) {
+        left_.push_back(member.name);
+      }
+    }
+    return Status::Ok();
+  }
+
+  Status Run() {
+    const auto began = std::chrono::steady_clock::now();
+    while (!left_.empty()) {
+      const std::string node = left_.front();
+      const auto step = std::chrono::steady_clock::now();
+      Say("Restarting " + node);
+      if (Status s = Restart(node); !s.ok()) {
+        return Status::Error(s.sqlstate(), s.message())
+            .WithDetail(s.detail())
+            .WithHint("To go on later: pgquorum cluster restart " + List(left_, " "));
+      }
+      left_.erase(left_.begin());
+      const int64_t took = Milliseconds(step);
+      Say(node + " is back and healthy after " + std::to_string(took) + " ms" +
+          (left_.empty() ? "" : "; left: " + List(left_, ", ")));
+      restarted_.push_back(Json{{"node_id", node}, {"duration_ms", took}});
+    }
+    total_ms_ = Milliseconds(began);
+    return Status::Ok();
+  }
+
+  void Print() const {
+    if (options_.json) {
+      const Json document{{"restarted", restarted_},
+                          {"left", left_},
+                          {"primary", primary_},
+                          {"duration_ms", total_ms_}};
+      std::printf("%s\n", document.dump(2).c_str());
+    } else if (restarted_.empty()) {
+      std::printf("no node waits for a restart\n");
+    } else {
+      std::printf("%zu restarted in %lld ms; %s is the primary\n", restarted_.size(),
+                  static_cast<long long>(total_ms_), primary_.c_str());
+    }
+  }
+
+ private:
+  static int64_t Milliseconds(SteadyTime since) {
+    return std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::steady_clock::now() -
+                                                                 since)
+        .count();
+  }
+
+  // The role may have moved since the plan was made: what the node is now decides.
+  Status Restart(const std::string& node) {
+    const SteadyTime deadline = After(std::chrono::seconds(options_.timeout_s));
+    const Result<Members> members = Look(options_);
+    if (!members.ok()) {
+      return members.status();
+    }
+    const Member* member = Find(members.value(), node);
+    if (member == nullptr) {
+      return WrongState(node + " is no member any more");
+    }
+    const Status ordered = member->role == "primary" ? HandOver() : Order(node);
+    return ordered.ok() ? Await(node, member->boot, deadline) : ordered;
+  }
+
+  Status HandOver() const {
+    Say("Making another node the primary, which restarts this one");
+    FailoverOptions failover;
+    failover.data = options_.data;
+    failover.url = options_.url;
+    failover.timeout_s = options_.timeout_s;
+    return SwitchOver(failover).status();
+  }
+
+  Status Order(const std::string& node) const {
+    Result<Connection> connection = ConnectTo(options_.url, options_.data);
+    if (!connection.ok()) {
+      return connection.status();
+    }
+    const Result<Rows> quiet = connection.value().Query("SET client_min_messages = warning");
+    const Result<Rows> asked =
+        connection.value().Query("SELECT system.restart_node($1, make_interval(secs => $2::int))",
+                                 {node, std::to_string(options_.timeout_s)});
+    // The session may be one of the very server that restarts.
+    return asked.ok() || SessionEnded(asked.status()) ? Status::Ok() : asked.status();
+  }
+
+  // Another start than before, and everybody healthy.
+  Status Await(const std::string& node, const std::string& boot, SteadyTime deadline) {
+    std::string missing;
+    const bool back = AwaitUntil(deadline, kInterval, [&] {
+      const Result<Members> members = Look(options_);
+      if (!members.ok()) {
+        missing = members.status().message();
+        return false;  // the asked node restarts
+      }
+      const Member* member = Find(members.value(), node);
+      const bool again = member != nullptr && member->boot != boot;
+      missing = again ? Complaint(members.value()) : node + " has not started again";
+      for (const Member& m : members.value()) {
+        primary_ = m.role == "primary" ? m.name : primary_;
+      }
+      return missing.empty();
+    });
+    return back ? Status::Ok()
+                : WrongState("not every node is healthy " + std::to_string(options_.timeout_s) +
+                             " s after the restart of " + node)
+                      .WithDetail(OneLine(missing));
+  }
+
+  const RestartOptions& options_;
+  std::vector<std::string> left_;
+  Json restarted_ = Json::array();
+  std::string primary_;
+  int64_t total_ms_ = 0;
+};
+
+}  // namespace
+
+Status ClusterRestart(const RestartOptions& options) {
+  RollingRestart restart(options);
+  if (Status planned = restart.Plan(); !planned.ok()) {
+    return planned;
+  }
+  const Status done = restart.Run();
+  if (done.ok() || options.json) {
+    restart.Print();
+  }
+  return done;
+}
+
+}  // namespace pgquorum::cli

@@ -1,0 +1,60 @@
+#include "cluster/policy/restart_policy.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "cluster/policy/health_policy.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::consensus {
+
+using failover::NodeId;
+
+namespace {
+
+Health HealthOf(const RestartInputs& in, NodeId node) {
+  const auto view = in.peers.find(node);
+  const auto primary = in.peers.find(in.cluster.appointment().node);
+  return JudgeHealth({in.cluster, node, view == in.peers.end() ? nullptr : &view->second,
+                      primary == in.peers.end() ? nullptr : &primary->second, in.now})
+      .health;
+}
+
+bool MajorityWithout(const RestartInputs& in, const std::vector<NodeId>& voters, NodeId node) {
+  const auto answering = std::count_if(voters.begin(), voters.end(), [&](NodeId voter) {
+    const Health health = HealthOf(in, voter);
+    return voter != node && health != Health::kUnknown && health != Health::kFailed;
+  });
+  return voters.empty() || 2 * static_cast<std::size_t>(answering) > voters.size();
+}
+
+}  // namespace
+
+std::string WhyNotRestart(const RestartInputs& in, NodeId node) {
+  const failover::ClusterState& cluster = in.cluster;
+  if (cluster.recruiting() || !cluster.appointment().settled) {
+    return "the cluster has no settled primary now";
+  }
+  if (cluster.appointment().node == node) {
+    return "it is the primary";
+  }
+  if (!MajorityWithout(in, in.voters.current, node) ||
+      !MajorityWithout(in, in.voters.outgoing, node)) {
+    return "without it the nodes that answer are no majority, and nobody could write";
+  }
+  const failover::Rule& rule = cluster.rule();
+  uint32_t left = 0;
+  for (const NodeId voter : rule.voters) {
+    const bool counts = voter != node && voter != rule.primary;
+    left += counts && HealthOf(in, voter) == Health::kHealthy ? 1 : 0;
+  }
+  // A group of two data nodes goes on with one: its commits wait for the other no longer than
+  // pgquorum.dead_voter_timeout.
+  if (rule.IsVoter(node) && left < std::min(rule.n, cluster.MinAcks())) {
+    return "no other standby is healthy, and commits would wait for it";
+  }
+  return "";
+}
+
+}  // namespace pgquorum::consensus

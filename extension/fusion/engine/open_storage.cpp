@@ -1,0 +1,296 @@
+#include "extension/fusion/engine/open_storage.h"
+
+#include <cinttypes>
+#include <cstdio>
+#include <cstdlib>
+
+#include "base/storage/errors.h"
+#include "base/storage/file.h"
+#include "extension/fusion/engine/settings.h"
+#include "extension/fusion/engine/storage_lock.h"
+#include "extension/fusion/engine/vote.h"
+
+extern "C" {
+#include "access/transam.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "storage/lwlock.h"
+#include "utils/timestamp.h"
+}
+
+#include "pgcommon/guard.h"
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::fusion::server {
+namespace {
+
+struct Position {
+  TimeLineID timeline = 0;
+  XLogRecPtr lsn = InvalidXLogRecPtr;
+};
+
+Position Now() {
+  Position now;
+  now.lsn = GetFlushRecPtr(&now.timeline);
+  return now;
+}
+
+Result<Marker> ReadMarker() {
+  Result<std::string> text = ReadWhole(PosixFileSystem(), JoinPath(DataDir, kMarker), 64);
+  if (!text.ok()) {
+    return text.status().sqlstate() == kErrFileMissing ? Result<Marker>(Marker()) : text.status();
+  }
+  Marker marker;
+  uint64_t before = 0;
+  uint64_t begun = 0;
+  // Without the second half: of a version that noted the storage alone.
+  int fields = sscanf(text.value().c_str(), "%16" SCNx64 " %" SCNu64 " %" SCNu64,
+                      &marker.storage_id, &before, &begun);
+  marker.before = Incarnation(before);
+  marker.begun = Incarnation(begun);
+  return (fields == 1 || fields == 3) && marker.storage_id != 0
+             ? Result<Marker>(marker)
+             : Status::Error(kErrDamaged, std::string("file \"") + kMarker +
+                                              "\" of the data directory is damaged");
+}
+
+Status Foreign(std::string detail, std::string hint) {
+  return Status::Error(kErrForeignStorage, "the fusion storage does not belong to this server")
+      .WithDetail(std::move(detail))
+      .WithHint(std::move(hint));
+}
+
+Status CheckIdentity(const StorageIdentity& identity) {
+  if (identity.system_identifier != GetSystemIdentifier()) {
+    return Foreign("It was made by a server with another system identifier.",
+                   "Set pgquorum.fusion_storage to this server's own directory.");
+  }
+  Position now = Now();
+  // On another timeline numbers of transactions may have been given out a second time, so the
+  // commit log could not say what became of those that the storage prepared with it.
+  if (identity.catalog_timeline != now.timeline) {
+    return Foreign("It was used last on timeline " + std::to_string(identity.catalog_timeline) +
+                       ", this server is on " + std::to_string(now.timeline) + ".",
+                   "A promoted or recovered server cannot take a fusion storage over yet; open it "
+                   "on the server "
+                   "that used it last.");
+  }
+  if (now.lsn < identity.catalog_position) {
+    return Foreign(
+        "Its catalogs have been further than this server's: the server was restored or rewound.",
+        "Open it on the server that used it last.");
+  }
+  return Status::Ok();
+}
+
+Result<StorageIdentity> MakeStorage() {
+  std::string directory = Directory();
+  Result<std::vector<std::string>> names = PosixFileSystem().List(directory);
+  if (!names.ok()) {
+    return names.status();
+  }
+  for (const std::string& name : names.value()) {
+    if (name != kLockName && name != ControlName(kThisInstance) &&
+        name != DoubleWriteName(kThisInstance)) {
+      return Status::Error(kErrForeignStorage,
+                           "pgquorum.fusion_storage is neither a fusion storage nor empty")
+          .WithDetail("It holds \"" + name + "\".")
+          .WithHint("Set it to an empty directory, which becomes a new storage.");
+    }
+  }
+  StorageIdentity identity;
+  Position now = Now();
+  identity.system_identifier = GetSystemIdentifier();
+  identity.catalog_position = now.lsn;
+  identity.catalog_timeline = now.timeline;
+  Result<uint64_t> id = DrawStorageId();
+  if (!id.ok()) {
+    return id.status();
+  }
+  identity.storage_id = id.value();
+  Status made = CreateStorage(PosixFileSystem(), directory, identity, kThisInstance);
+  return made.ok() ? Result<StorageIdentity>(identity) : made;
+}
+
+// Neither the data directory nor the storage has been exchanged or put back alone.
+Status CheckPair(const Marker& marker, const StorageIdentity& identity) {
+  constexpr char kSamePair[] =
+      "Data directory and storage belong together: restore both from the same backup.";
+  if (marker.storage_id == 0) {
+    return Status::Ok();
+  }
+  if (marker.storage_id != identity.storage_id) {
+    return Foreign("It is not the storage that this server used last.", kSamePair);
+  }
+  Result<ControlState> control = ReadControl(PosixFileSystem(), Directory(), kThisInstance);
+  if (!control.ok()) {
+    return control.status();
+  }
+  Incarnation last = control.value().incarnation;
+  if (marker.begun.value() == 0 || last == marker.begun || last == marker.before) {
+    return Status::Ok();
+  }
+  return Foreign(last < marker.begun
+                     ? "It is older than what this server used last: it was put back alone."
+                     : "It has been used since by a server whose data directory this one is not: "
+                       "the data directory was put back alone.",
+                 kSamePair);
+}
+
+Result<Marker> Identify() {
+  Result<Marker> marker = ReadMarker();
+  if (!marker.ok()) {
+    return marker;
+  }
+  Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
+  if (!identity.ok() && identity.status().sqlstate() == kErrFileMissing) {
+    if (marker.value().storage_id != 0) {
+      return Foreign("The directory holds no storage, but this server has had one.",
+                     "Is it mounted? To begin with a new one, drop the fusion tables' data for "
+                     "good by removing "
+                     "the file pgquorum_fusion from the data directory.");
+    }
+    identity = MakeStorage();
+  }
+  if (!identity.ok()) {
+    return identity.status();
+  }
+  Status status = CheckIdentity(identity.value());
+  if (status.ok()) {
+    status = CheckPair(marker.value(), identity.value());
+  }
+  marker.value().storage_id = identity.value().storage_id;
+  return status.ok() ? marker : status;
+}
+
+// Before the new thread begins, so that the marker names the storage's latest one at any moment.
+Status NoteOpening(const Marker& marker, Incarnation begun) {
+  Result<ControlState> control = ReadControl(PosixFileSystem(), Directory(), kThisInstance);
+  return control.ok()
+             ? WriteMarker(DataDir, {marker.storage_id, control.value().incarnation, begun})
+             : control.status();
+}
+
+// What PostgreSQL's commit log says about a transaction that was prepared with it.
+Result<bool> Decided(uint64_t external) {
+  FullTransactionId id = FullTransactionIdFromU64(external);
+  FullTransactionId next = ReadNextFullTransactionId();
+  TransactionId xid = XidFromFullTransactionId(id);
+  if (!FullTransactionIdPrecedes(id, next) ||
+      U64FromFullTransactionId(next) - external > UINT32_MAX / 2 ||
+      TransactionIdPrecedes(xid, ShmemVariableCache->oldestClogXid)) {
+    return Status::Error(kErrForeignStorage,
+                         "the outcome of a fusion transaction cannot be told any more")
+        .WithDetail("The server's commit log does not reach transaction " +
+                    std::to_string(external) + ".")
+        .WithHint(
+            "The server's data directory is not the one that the storage was used with last.");
+  }
+  bool committed = false;
+  Status status = pg::Try([&] { committed = TransactionIdDidCommit(xid); });
+  return status.ok() ? Result<bool>(committed) : status;
+}
+
+void Report(const RecoveryReport& report, const Transactions::Resolution& resolution,
+            int64_t begun) {
+  SharedMemory& memory = *Memory();
+  memory.opened_at = GetCurrentTimestamp();
+  memory.recovery_us = memory.opened_at - begun;
+  memory.recovery_records = report.records;
+  memory.recovery_applied = report.applied;
+  memory.recovery_bytes = report.redo_bytes;
+  memory.recovery_torn_pages = report.torn_pages;
+  memory.recovery_committed = resolution.committed;
+  memory.recovery_aborted = resolution.aborted;
+}
+
+}  // namespace
+
+Status OpenStorage(Engine& engine) {
+  if (shmem::Attach()->boot.mode != shared::Mode::kStandalone) {
+    return Status::Error("0A000", "a member of a cluster cannot use a fusion storage yet")
+        .WithHint("Unset pgquorum.fusion_storage.");
+  }
+  Status status = LockAsServer(Directory(), false);
+  if (!status.ok()) {
+    return status;
+  }
+  Result<Marker> marker = Identify();
+  if (!marker.ok()) {
+    return marker.status();
+  }
+  status = TakePlace();
+  if (!status.ok()) {
+    return status;
+  }
+  int64_t begun = GetCurrentTimestamp();
+  RecoveryOptions options;
+  options.segment_files = &SegmentFiles();
+  RecoveryCounters& counters = Memory()->recovery;
+  counters.redo_bytes.store(0);
+  counters.redo_total.store(0);
+  counters.pages_written.store(0);
+  options.counters = &counters;
+  Result<RecoveryReport> report = Recover(PosixFileSystem(), Directory(), kThisInstance, options);
+  counters.phase.store(RecoveryPhase::kNone);
+  if (!report.ok()) {
+    return report.status();
+  }
+  Incarnation thread = report.value().control.incarnation;
+  status = NoteOpening(marker.value(), thread);
+  if (!status.ok()) {
+    return status;
+  }
+  status = engine.storage.Open(report.value().control);
+  if (!status.ok()) {
+    engine.storage.shared().redo.broken.store(1);
+    return status;
+  }
+  // The gate is open, but nobody passes before the state says so.
+  Result<Transactions::Resolution> resolution =
+      engine.transactions.Resolve(report.value().control.oldest_unresolved, Decided);
+  if (!resolution.ok()) {
+    engine.storage.shared().redo.broken.store(1);
+    return resolution.status();
+  }
+  Report(report.value(), resolution.value(), begun);
+  status = WriteMarker(DataDir, {marker.value().storage_id, thread, thread});
+  if (status.ok()) {
+    status = CheckPlace();  // the recovery may have taken longer than a lease
+  }
+  if (!status.ok()) {
+    engine.storage.shared().redo.broken.store(1);
+  }
+  return status;
+}
+
+Result<uint64_t> DrawStorageId() {
+  uint64_t id = 0;
+  while (id == 0) {
+    if (!pg_strong_random(&id, sizeof(id))) {
+      return Status::Error("XX000", "could not draw a random number");
+    }
+  }
+  return id;
+}
+
+Status WriteMarker(const std::string& data_directory, const Marker& marker) {
+  char text[64];
+  snprintf(text, sizeof(text), "%016" PRIx64 " %" PRIu64 " %" PRIu64 "\n", marker.storage_id,
+           marker.before.value(), marker.begun.value());
+  return WriteAtomically(PosixFileSystem(), data_directory, kMarker, text);
+}
+
+Status NoteCatalogPosition() {
+  Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
+  if (!identity.ok()) {
+    return identity.status();
+  }
+  StorageIdentity noted = identity.value();
+  Position now = Now();
+  noted.catalog_position = now.lsn;
+  noted.catalog_timeline = now.timeline;
+  return WriteIdentity(PosixFileSystem(), Directory(), noted);
+}
+
+}  // namespace pgquorum::fusion::server

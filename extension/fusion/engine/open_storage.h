@@ -1,0 +1,33 @@
+// From a directory to an open storage: whose it is, recovery, the outcome of transactions that a
+// crash interrupted. The worker does this; nobody else may.
+//
+// Include after extension/fusion/engine.h.
+#pragma once
+
+#include "extension/fusion/engine/engine.h"
+
+namespace pgquorum::fusion::server {
+
+// Opens the storage for all processes. RX300 when it is not this server's, 55006 when it is in use.
+// Repeatable until it succeeds.
+Status OpenStorage(Engine& engine);
+
+// The server's data directory and the storage name each other, so that neither can be put back to
+// an earlier state, or exchanged, without the other: the marker holds the storage's id and its
+// latest redo thread. While the storage is being opened these are two: the one that was and the one
+// that begins. Without a marker a mount that is missing, an empty directory, would become a new
+// storage.
+inline constexpr char kMarker[] = "pgquorum_fusion";
+struct Marker {
+  uint64_t storage_id = 0;  // 0: the server has had no storage yet
+  Incarnation before;
+  Incarnation begun;  // 0: not known
+};
+Result<uint64_t> DrawStorageId();
+Status WriteMarker(const std::string& data_directory, const Marker& marker);
+
+// Writes down how far the catalogs have come. A server whose own are behind that is a restored
+// backup, a standby left behind or a rewound node: its catalogs name other segments.
+Status NoteCatalogPosition();
+
+}  // namespace pgquorum::fusion::server

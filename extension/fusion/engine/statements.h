@@ -1,0 +1,44 @@
+// Utility statements on fusion tables: what PostgreSQL must see differently to carry them out.
+//
+// Include after extension/fusion/engine.h.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/htup.h"
+#include "nodes/plannodes.h"
+}
+
+namespace pgquorum::fusion::server {
+
+// The statement with an access method of its own where the default would make a temporary or
+// unlogged table a fusion table; itself when there is nothing to change.
+PlannedStmt* PassingAsHeap(PlannedStmt* statement);
+
+// Before the statement. PostgreSQL asks in some places whether an index is a btree, by the number
+// of its access method in the relation cache: constraints that take an index, indexes that are
+// attached to a partitioned one, REFRESH … CONCURRENTLY. For these statements our entries say yes,
+// until the next invalidation.
+void ShowIndexesAsBtree(Node* statement);
+void ShowIndexAsBtree(Oid index);
+void ShowPartitionsAsBtree(Oid table);
+
+// REFRESH … CONCURRENTLY compares a view with a temporary table that it makes with the view's
+// access method: while one of a fusion view runs, that table becomes a heap table.
+bool RefreshesBesideReaders(Node* statement);
+bool SetRefreshing(bool refreshing);  // what it was before
+bool IsRefreshing();
+
+// ALTER COLUMN TYPE makes indexes anew from their texts, and there is no operator class of
+// fusion_btree: while it runs, this process's copy of that access method's row bears btree's name.
+bool RebuildsIndexes(Node* statement);
+HeapTuple NameBtree();
+void NameFusionBtree(HeapTuple method);
+
+// Object access: a relation has been made, or its row in pg_class has changed; neither is seen yet
+// (table_method.cpp).
+void TableMade(Oid table);
+void TableAltered(Oid table);
+
+}  // namespace pgquorum::fusion::server

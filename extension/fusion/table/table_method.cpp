@@ -1,0 +1,111 @@
+// ALTER TABLE … SET ACCESS METHOD between heap and fusion.
+//
+// PostgreSQL writes the rows into a table that it makes for the purpose, exchanges the files of the
+// two, and builds the table's indexes anew, with the access methods that they have. So the indexes
+// change theirs when the files have been exchanged. And a fusion table has no TOAST table, from
+// which PostgreSQL concludes that the new one needs none: it gets one when it is made.
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/statements.h"
+#include "extension/fusion/table/table_am.h"
+
+extern "C" {
+#include "access/genam.h"
+#include "access/table.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_am.h"
+#include "catalog/pg_class.h"
+#include "catalog/toasting.h"
+#include "commands/defrem.h"
+#include "storage/lockdefs.h"
+#include "utils/fmgroids.h"
+#include "utils/relcache.h"
+#include "utils/snapmgr.h"
+}
+
+namespace pgquorum::fusion::server {
+namespace {
+
+constexpr char kTableAmName[] = "fusion";
+
+// As this very command has written it; InvalidOid when there is no such relation.
+Oid MethodNow(Oid table) {
+  Oid method = InvalidOid;
+  Relation catalog = table_open(RelationRelationId, AccessShareLock);
+  ScanKeyData key;
+  ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(table));
+  SysScanDesc scan = systable_beginscan(catalog, ClassOidIndexId, true, SnapshotSelf, 1, &key);
+  HeapTuple row = systable_getnext(scan);
+  if (HeapTupleIsValid(row)) {
+    method = reinterpret_cast<Form_pg_class>(GETSTRUCT(row))->relam;
+  }
+  systable_endscan(scan);
+  table_close(catalog, AccessShareLock);
+  return method;
+}
+
+bool HoldsRows(Relation rel) {
+  return rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_MATVIEW;
+}
+
+void ChangeIndexes(Relation table, bool to_fusion) {
+  List* indexes = RelationGetIndexList(table);
+  ListCell* cell;
+  foreach (cell, indexes) {
+    Relation index = RelationIdGetRelation(lfirst_oid(cell));
+    bool ours = RelationIsValid(index) && IsFusionIndex(index);
+    bool btree = RelationIsValid(index) && !ours && index->rd_rel->relam == BTREE_AM_OID;
+    if (RelationIsValid(index)) {
+      RelationClose(index);
+    }
+    if (to_fusion && btree) {
+      ChangeIndexMethod(lfirst_oid(cell), get_index_am_oid(kIndexAmName, false));
+    } else if (!to_fusion && ours) {
+      ChangeIndexMethod(lfirst_oid(cell), BTREE_AM_OID);
+      Use().index_files = true;  // their segments go with the commit
+    }
+  }
+  list_free(indexes);
+}
+
+}  // namespace
+
+void TableMade(Oid table) {
+  Relation rel = Memory() != nullptr ? RelationIdGetRelation(table) : nullptr;
+  if (!RelationIsValid(rel)) {
+    return;
+  }
+  Oid replaces = HoldsRows(rel) && !IsFusionTable(rel) ? rel->rd_rel->relrewrite : InvalidOid;
+  RelationClose(rel);
+  Relation old = OidIsValid(replaces) ? RelationIdGetRelation(replaces) : nullptr;
+  if (!RelationIsValid(old)) {
+    return;
+  }
+  bool fusion = IsFusionTable(old);
+  RelationClose(old);
+  if (fusion) {
+    CommandCounterIncrement();
+    NewHeapCreateToastTable(table, Datum{0}, AccessExclusiveLock, InvalidOid);
+  }
+}
+
+void TableAltered(Oid table) {
+  if (Memory() == nullptr || table < FirstNormalObjectId) {
+    return;
+  }
+  Relation rel = RelationIdGetRelation(table);
+  if (!RelationIsValid(rel)) {
+    return;
+  }
+  Oid method = HoldsRows(rel) ? MethodNow(table) : InvalidOid;
+  if (OidIsValid(method) && method != rel->rd_rel->relam) {
+    bool to_fusion = method == get_table_am_oid(kTableAmName, true);
+    if (to_fusion || IsFusionTable(rel)) {
+      ChangeIndexes(rel, to_fusion);
+    }
+  }
+  RelationClose(rel);
+}
+
+}  // namespace pgquorum::fusion::server

@@ -1,0 +1,10 @@
+# What backends and workers share. Every module links its own copy.
+pgquorum_test(shared_state_test test/shared_state_test.cpp LIBS pgquorum_base)
+if(PGQUORUM_PURE_ONLY)
+  return()
+endif()
+
+pgquorum_pg_library(pgquorum_pgcommon ask.cpp folds.cpp guard.cpp raise.cpp wal_files.cpp LIBS pgquorum_crdt pgquorum_base)
+pgquorum_pg_library(pgquorum_shmem request_queue.cpp shmem.cpp LIBS pgquorum_pgcommon)
+# The settings' variables exist once, in the preloaded module.
+pgquorum_pg_library(pgquorum_guc guc.cpp LIBS pgquorum_shmem)
