@@ -1,7 +1,7 @@
 // Errors as values for the pure rooms: no exception leaves a public function there.
 //
 // A Status carries what PostgreSQL's ereport() needs (SQLSTATE, message, detail, hint), so the wall
-// (extension/pg) can raise it unchanged. SQLSTATE constants are generated from registry/sqlstates/.
+// (pgcommon) can raise it unchanged. SQLSTATE constants are generated from registry/sqlstates/.
 #pragma once
 
 #include <memory>

@@ -10,7 +10,7 @@
 namespace pgquorum::cli {
 namespace {
 
-// Never chosen by itself, and what a new member begins with (bgworkers/failover/commands.h).
+// Never chosen by itself, and what a new member begins with (cluster/failover/commands.h).
 constexpr char kNeverPrimary[] = "0";
 constexpr char kUsualPriority[] = "100";
 

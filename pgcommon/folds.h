@@ -1,5 +1,5 @@
 // Sites that have left for good, whose parts of replicated values are folded into one: as the sites
-// of the group have agreed (sql/install/62_replication_folding.sql).
+// of the group have agreed (sql/replication/replication_folding.sql).
 #pragma once
 
 #include "multimaster/crdt/types.h"

@@ -16,7 +16,7 @@ extern "C" {
 // two libraries loaded with RTLD_GLOBAL never see each other's symbols.
 #define PGQUORUM_EXPORT extern "C" __attribute__((visibility("default")))
 
-// Declares a version-1 SQL function; its body goes through pg::Boundary (extension/pg/boundary.h).
+// Declares a version-1 SQL function; its body goes through pg::Boundary (pgcommon/boundary.h).
 #define PGQUORUM_FUNCTION(name)                                 \
   PGQUORUM_EXPORT const Pg_finfo_record* pg_finfo_##name(void); \
   PGQUORUM_EXPORT Datum name(PG_FUNCTION_ARGS);                 \

@@ -84,7 +84,7 @@ struct Boot {
   // kFailed: attempts of the intent so far. Whoever writes the intent anew for another try carries
   // the number over, or the bound never comes.
   uint32_t intent_attempts;
-  // 1: the data directory is not the one that this node left (extension/identity/mark.h). The
+  // 1: the data directory is not the one that this node left (cluster/identity/mark.h). The
   // worker sets it too, when replay ends below the mark, and clears it when the node accepts the
   // directory.
   uint32_t restored;

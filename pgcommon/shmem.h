@@ -1,4 +1,4 @@
-// Access to pgquorum's shared memory (extension/shared_state.h).
+// Access to pgquorum's shared memory (pgcommon/shared_state.h).
 //
 // Both libraries link this file's object code; each finds the memory by ShmemInitStruct under the
 // same name. They share nothing else: no pointer, no exported C++ function.

@@ -37,7 +37,7 @@ def cluster_settings(root):
     member = re.compile(r"((?:^ *//.*\n)+)^ *[\w:]+ \w+ = ([^;]+);", re.M)
     limit = re.compile(r"\"(pgquorum\.\w+)\",\s*([-\d']+),\s*([\w']+)(?:,\s*Unit::\w+)?\)")
     rows = []
-    for header in sorted(pathlib.Path(root, "bgworkers").glob("*/settings.h")):
+    for header in sorted(pathlib.Path(root, "cluster").glob("*/settings.h")):
         source = header.with_suffix(".cpp")
         limits = {n: (low, high) for n, low, high in limit.findall(source.read_text() if source.exists() else "")}
         for comment, default in member.findall(header.read_text()):
@@ -67,7 +67,7 @@ def number(expression):
 
 
 def settings_page(root, settings):
-    out = ["# Settings", "", NOTE.format("`registry/settings` and `bgworkers/*/settings.h`"), "",
+    out = ["# Settings", "", NOTE.format("`registry/settings` and `cluster/*/settings.h`"), "",
            "## Settings of a node", "", "In `postgresql.conf`, on the command line, or by `ALTER SYSTEM`.", ""]
     out += table(("setting", "type", "default", "allowed", "takes effect", "meaning"), map(node_setting, settings))
     if shared := cluster_settings(root):
@@ -92,7 +92,7 @@ def sqlstates_page(states):
 def sql_page(root):
     objects = sqlobjects.Objects(root)
     out = ["# Functions and views", "",
-           NOTE.format("`sql/install`"), "All are in schema `system` and work on standbys too, unless said otherwise.",
+           NOTE.format("`sql/`"), "All are in schema `system` and work on standbys too, unless said otherwise.",
            "", "## Functions", ""]
     out += table(("function", "returns", "who may call it", "meaning"),
                  [(f"`system.{name}({f['args']})`", f"`{f['result']}`", f["who"], cell(f["comment"]))

@@ -14,8 +14,7 @@ import sys
 ROOT = pathlib.Path(os.environ.get("LINT_ROOT") or pathlib.Path(__file__).resolve().parent.parent)
 # Bad examples live here; nothing but the self-test reads them.
 TESTDATA = "scripts/lint.testdata/"
-PURE_ROOMS = ("base/", "raftlog/", "cachefusion/", "bgworkers/failover/", "bgworkers/replication/core/",
-              "bgworkers/replication/spool/")
+PURE_ROOMS = ("base/", "raftlog/", "cachefusion/", "cluster/failover/", "multimaster/")
 _findings = []
 
 
@@ -85,7 +84,7 @@ def allowed(part):
 @functools.cache
 def is_pure(name):
     """Files without PostgreSQL, clock, thread, disk and network: the pure rooms, and policies beside their worker."""
-    policy = name.startswith("bgworkers/") and re.search(r"_policy\.(h|cpp)$", name) and name not in allowed("policies")
+    policy = name.startswith(("bgworkers/", "cluster/")) and re.search(r"_policy\.(h|cpp)$", name) and name not in allowed("policies")
     return bool(policy) or name.startswith(PURE_ROOMS)
 
 

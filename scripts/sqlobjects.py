@@ -1,4 +1,4 @@
-"""Reads the functions and views of schema system, their comments and rights, from sql/install, without a server."""
+"""Reads the functions and views of schema system, their comments and rights, from sql, without a server."""
 
 import pathlib
 import re
@@ -100,7 +100,7 @@ class Objects:
     def _place(path, name):
         lines = path.read_text().splitlines()
         line = next((n for n, text in enumerate(lines, 1) if f"system.{name}" in text), 1)
-        return {"file": f"sql/{path.parent.name}/{path.name}", "line": line, "comment": "", "who": "everybody"}
+        return {"file": "/".join(path.parts[-3:]), "line": line, "comment": "", "who": "everybody"}
 
     def _function(self, path, schema, name, args, result):
         args, result = split_list(args), result or ""

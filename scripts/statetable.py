@@ -1,4 +1,4 @@
-"""The page of the failover agent's state machine, from its table in bgworkers/failover/agent_rules.cpp.
+"""The page of the failover agent's state machine, from its table in cluster/failover/agent_rules.cpp.
 
 The table is the program: what the page shows is what runs. The agent itself dumps the same rows.
 """
@@ -6,8 +6,8 @@ The table is the program: what the page shows is what runs. The agent itself dum
 import pathlib
 import re
 
-TABLE = "bgworkers/failover/agent_rules.cpp"
-STATES = "bgworkers/failover/agent.h"
+TABLE = "cluster/failover/agent_rules.cpp"
+STATES = "cluster/failover/agent.h"
 TEXT = r'((?:"(?:[^"\\]|\\.)*"\s*)+)'
 ROW = re.compile(rf"\{{\{{S::k(\w+),\s*{TEXT},\s*S::k(\w+),\s*{TEXT}\}}")
 

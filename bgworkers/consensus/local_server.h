@@ -1,5 +1,5 @@
 // The PostgreSQL server that this worker lives in, as the failover agent sees it: facts out,
-// actions in (the contract is in bgworkers/failover/facts.h). No decision is taken here.
+// actions in (the contract is in cluster/failover/facts.h). No decision is taken here.
 //
 // Main thread of the worker only.
 #pragma once

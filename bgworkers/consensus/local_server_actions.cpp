@@ -284,7 +284,7 @@ Status LocalServer::Do(const failover::AcceptDataDirectory&, const ClusterState&
   if (accepted.ok()) {
     facts_.restored = false;
     shmem::Attach()->boot.restored = 0;
-    // The counterpart of what was said at the start (extension/hooks/boot).
+    // The counterpart of what was said at the start (extension/boot).
     ereport(LOG, (errmsg("pgquorum: this data directory counts from now on")));
   }
   return accepted;

@@ -1,4 +1,4 @@
-// Keeps the mark (extension/identity/mark.h) up to date, on a thread of its own: the main loop
+// Keeps the mark (cluster/identity/mark.h) up to date, on a thread of its own: the main loop
 // never waits for the disk because of it.
 //
 // Main thread of the worker only.

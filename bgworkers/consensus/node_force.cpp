@@ -92,7 +92,7 @@ void Node::AnswerStatus(const transport::TransportCallbacks::Answer& answer) con
 }
 
 // A survivor says that this node was left out. Durable first; then the server starts again, and
-// stays closed (extension/hooks/boot): no Raft, no lease, no pledge, no upstream.
+// stays closed (extension/boot): no Raft, no lease, no pledge, no upstream.
 void Node::OnShutOut(NodeId from, std::string_view body) {
   Result<ForceOrder> order = ForceOrder::Parse(body);
   bool known = cluster_->FindMember(from) != nullptr;

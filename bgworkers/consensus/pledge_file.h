@@ -12,7 +12,7 @@
 
 namespace pgquorum::consensus {
 
-// Opaque bytes of bgworkers/failover in an envelope of
+// Opaque bytes of cluster/failover in an envelope of
 // magic, version, length and CRC-32C. The envelope is seeded with the cluster id, so that the file
 // of another cluster never verifies.
 //

@@ -86,7 +86,7 @@ struct LocalFacts {
   bool repair_interrupted = false;  // half-rewound or half-cloned: must never serve
   uint32_t repair_attempts = 0;     // failed rewinds in a row since the last success
   // From this timeline on the WAL was begun here without an appointment (promoted by hand). Judged
-  // at each boot (extension/identity/timelines.h); cleared by a rewind or re-clone, and by Promote:
+  // at each boot (cluster/identity/timelines.h); cleared by a rewind or re-clone, and by Promote:
   // the assigned timeline takes in what lies below it.
   Timeline foreign_timeline;
   // What the last Promote has recorded. A promotion by hand may arrive at the appointed id too.

@@ -1,5 +1,5 @@
 // Finds out what this data directory is: standalone, a member, or a member that must stay closed.
-// Plain C++ over the files of extension/identity; no PostgreSQL, so that it is tested without one.
+// Plain C++ over the files of cluster/identity; no PostgreSQL, so that it is tested without one.
 #pragma once
 
 #include <cstdint>

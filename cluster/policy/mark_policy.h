@@ -1,5 +1,5 @@
 // Which position goes into the mark, and when; and what the mark says about the end of replay.
-// Pure. The mark itself: extension/identity/mark.h.
+// Pure. The mark itself: cluster/identity/mark.h.
 #pragma once
 
 #include "cluster/failover/ids.h"

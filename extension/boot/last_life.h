@@ -9,7 +9,7 @@
 
 namespace pgquorum::boot {
 
-// Records a timeline that was begun without an order (extension/identity/timelines.h), completes a
+// Records a timeline that was begun without an order (cluster/identity/timelines.h), completes a
 // half-received first segment of a timeline, and removes segments without a history. Before
 // standby.signal is written anew. `repair_failed`: pg_rewind's recovery may have made the control
 // file look like a writer's. After an error recovery must not begin.

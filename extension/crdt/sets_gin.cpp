@@ -14,7 +14,7 @@ PGQUORUM_EXPORT Datum pgquorum_crdt_texts(PG_FUNCTION_ARGS);  // sets_registers.
 namespace pgquorum::crdt_types {
 namespace {
 
-// Numbers of the operators in the classes of sql/install/51_crdt_operators.sql.
+// Numbers of the operators in the classes of sql/crdt/crdt_operators.sql.
 constexpr StrategyNumber kContains = 1;
 constexpr StrategyNumber kContainsAll = 2;
 constexpr StrategyNumber kOverlaps = 3;

@@ -1,4 +1,4 @@
-// Where the rules of extension/raft_settings.h are applied.
+// Where the rules of cluster/raft_settings.h are applied.
 #pragma once
 
 namespace pgquorum::hooks {

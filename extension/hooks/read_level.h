@@ -1,6 +1,6 @@
 // Reads of replicated tables at the level that pgquorum.read_level names: the first one in a
-// transaction waits for other sites (system.begin_read(), sql/install/59_replication_reads.sql) and
-// then takes its snapshot.
+// transaction waits for other sites (system.begin_read(), sql/replication/replication_reads.sql)
+// and then takes its snapshot.
 #pragma once
 
 #include "pgcommon/pg.h"

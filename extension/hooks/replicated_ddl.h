@@ -1,6 +1,6 @@
 // Definitions of replicated tables change at every site: a statement that does so is run at the
 // others first, in a transaction that ends as this one does
-// (bgworkers/replication/server/site_branches.cpp).
+// (bgworkers/replication/remote/site_branches.cpp).
 #pragma once
 
 #include "pgcommon/pg.h"

@@ -39,7 +39,7 @@ std::string Rest(const std::vector<std::string>& words, std::size_t from) {
 }
 
 std::vector<Scenario> Load() {
-  std::ifstream in(PGQUORUM_SOURCE_DIR "/bgworkers/replication/core/testdata/conflicts.txt");
+  std::ifstream in(PGQUORUM_SOURCE_DIR "/multimaster/testdata/conflicts.txt");
   std::vector<Scenario> scenarios;
   for (std::string line; std::getline(in, line);) {
     std::vector<std::string> words = Words(line);

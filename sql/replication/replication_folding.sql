@@ -1,5 +1,5 @@
 -- Multi-master: replicated values have a part for each site that ever wrote them. Of sites that have left for good these parts are
--- folded into one, by the rules of bgworkers/replication/core/crdt/types.h: all sites fold the same ones in the same order, and
+-- folded into one, by the rules of multimaster/crdt/types.h: all sites fold the same ones in the same order, and
 -- none begins before all know that it may.
 
 -- Stays when this database leaves its group: values keep their generation.

@@ -2,7 +2,7 @@
 --
 -- A joining site registers the group's tables, empty and closed to its own users, and its workers make their slots and take
 -- what is written from now on. The worker of the site through which it joined then takes what was there before, each row and
--- each deletion with its stamp (bgworkers/replication/server/apply_copy.cpp), and opens the tables.
+-- each deletion with its stamp (bgworkers/replication/apply/apply_copy.cpp), and opens the tables.
 
 CREATE FUNCTION pgquorum_internal.refuse_while_joining() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

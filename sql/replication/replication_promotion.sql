@@ -48,7 +48,7 @@ BEGIN
 END
 $$;
 
--- The slot is the mark (bgworkers/replication/server/promoted_standby.h). From here on the server needs nobody to go on.
+-- The slot is the mark (bgworkers/replication/launcher/promoted_standby.h). From here on the server needs nobody to go on.
 CREATE FUNCTION pgquorum_internal.leave_parent(id integer) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

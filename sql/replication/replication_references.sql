@@ -3,7 +3,7 @@
 -- A row is checked once its whole transaction is there. Where it does not go with others, the transaction is applied row by row,
 -- and some leave their tables, the same ones at every site: of rows with one unique value the older, and rows without the row
 -- that they refer to. What is known of them stays in row_state, for no row, and they return when the reason has gone
--- (bgworkers/replication/core/conflict/constraints.h).
+-- (multimaster/conflict/constraints.h).
 
 -- The values of some columns as conditions, or NULL when one of them is null: such a row refers to nothing.
 CREATE FUNCTION pgquorum_internal.reference_condition(target oid, columns smallint[], source oid, source_columns smallint[], r json)

@@ -1,5 +1,5 @@
 -- Multi-master: what a lost site had sent to some of the others only. Each site keeps what it has received of another one until
--- all have it (bgworkers/replication/server/received.h). When one is lost, whoever has received most of it is the *keeper*, and
+-- all have it (bgworkers/replication/apply/received.h). When one is lost, whoever has received most of it is the *keeper*, and
 -- the others take from there what they lack, as the transactions that they were, while everybody goes on writing.
 
 CREATE FUNCTION pgquorum_internal.received_of(site integer, newest boolean) RETURNS pg_lsn

@@ -1,4 +1,4 @@
--- Multi-master: what is kept beside rows whose state is more than two stamps (bgworkers/replication/core/conflict/kept.h),
+-- Multi-master: what is kept beside rows whose state is more than two stamps (multimaster/conflict/kept.h),
 -- and the rules of a table as its guard trigger carries them.
 
 CREATE TABLE pgquorum_internal.row_state (
@@ -12,7 +12,7 @@ CREATE TABLE pgquorum_internal.row_state (
 COMMENT ON COLUMN pgquorum_internal.row_state.writer IS 'transaction that wrote the row that this is about; 0: there was none';
 COMMENT ON COLUMN pgquorum_internal.row_state.settled IS 'holds nothing that could still be forgotten';
 
--- Rows that are not in their table because of others (sql/install/55_replication_references.sql). What is known of them is in
+-- Rows that are not in their table because of others (sql/replication/replication_references.sql). What is known of them is in
 -- row_state, for no row.
 CREATE TABLE pgquorum_internal.displaced_row (
   relation oid,

@@ -78,7 +78,7 @@ class SettingsFile {
   // Ok when *this* process has the written values in force (the worker's main loop runs
   // ProcessConfigFile(PGC_SIGHUP) on SIGHUP). 55000 with the first difference otherwise: not
   // reloaded yet, or overridden by postgresql.auto.conf. Other processes: shared memory's
-  // generation slots (extension/shmem.h).
+  // generation slots (pgcommon/shmem.h).
   Status CheckInForce() const;
 
  private:

@@ -13,7 +13,7 @@ enum class StopMode : uint8_t {
   kImmediate,  // SIGQUIT: no checkpoint, no waiting for standbys or for commits that wait for them
 };
 
-// The caller has written the intent (extension/identity) that tells the postmaster
+// The caller has written the intent (cluster/identity) that tells the postmaster
 // what to do next, durably, before this. Returns; the worker gets SIGQUIT from the postmaster soon
 // after.
 Status StopServer(StopMode mode);

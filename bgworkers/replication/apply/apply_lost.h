@@ -1,6 +1,6 @@
 // A site that is lost: what it had sent to some of the others reaches all of them, as the
 // transactions that it was. Its worker goes on with what has come here, and then with what another
-// site has received more of it (sql/install/56_replication_survivors.sql says which).
+// site has received more of it (sql/replication/replication_survivors.sql says which).
 #pragma once
 
 namespace pgquorum::replication::server {

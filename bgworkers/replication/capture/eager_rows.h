@@ -1,5 +1,5 @@
 // Eager transactions (pgquorum.eager_transactions): rows that one has written, and what the other
-// sites are asked about them before it commits (sql/install/60_replication_eager.sql).
+// sites are asked about them before it commits (sql/replication/replication_eager.sql).
 #pragma once
 
 #include "bgworkers/replication/metadata/table_rules.h"

@@ -1,4 +1,4 @@
-// A standby of one site that was promoted to be another (sql/install/64_replication_promotion.sql,
+// A standby of one site that was promoted to be another (sql/replication/replication_promotion.sql,
 // docs/design/0029). Until its catalogue says so it looks like that site after a failover, and must
 // neither write nor speak as that site. What tells them apart is its *mark*: a replication slot
 // that holds nothing, the one durable thing that a standby can make, and that no copy of it has.

@@ -1,5 +1,5 @@
 // Names that columns had before the newest change of a table's definition: rows that were written
-// before it may still come (sql/install/58_replicated_ddl.sql).
+// before it may still come (sql/replication/replicated_ddl.sql).
 #pragma once
 
 #include "pgcommon/pg.h"

@@ -1,4 +1,4 @@
-// All deliberate defects by name: the policies' (bgworkers/failover/bug.h, only in
+// All deliberate defects by name: the policies' (cluster/failover/bug.h, only in
 // failover_sim_bugs) and those of the world around them.
 #pragma once
 

@@ -442,10 +442,10 @@ TEST(Agent, TheTableIsSound) {
     reached.insert(t.to);
   }
   EXPECT_EQ(reached.size(), kAgentStates);
-  std::ifstream readme(PGQUORUM_SOURCE_DIR "/bgworkers/failover/README.md");
+  std::ifstream readme(PGQUORUM_SOURCE_DIR "/cluster/failover/README.md");
   std::string text{std::istreambuf_iterator<char>(readme), {}};
   EXPECT_NE(text.find(Agent::DumpTransitions()), std::string::npos)
-      << "bgworkers/failover/README.md shows another table than\n"
+      << "cluster/failover/README.md shows another table than\n"
       << Agent::DumpTransitions();
 }
 

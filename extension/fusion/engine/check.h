@@ -1,7 +1,7 @@
 // What is wrong with the fusion tables of this database: their pages and large values, the pages of
 // indexes, indexes against their tables, segments that no catalog names.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/engine.h"

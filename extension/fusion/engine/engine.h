@@ -7,7 +7,7 @@
 // Between two Boundary calls nothing is latched or pinned, so that is where waits, interrupts and
 // PostgreSQL's calls belong.
 //
-// Pure headers first: include this before extension/pg/pg.h.
+// Pure headers first: include this before pgcommon/pg.h.
 #pragma once
 
 #include <cstdint>

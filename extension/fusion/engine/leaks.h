@@ -5,7 +5,7 @@
 // databases left, then one for each database that has segments. Each compares under the lock that
 // keeps those out who make or drop segments, as system.fusion_check(true) does.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/engine.h"

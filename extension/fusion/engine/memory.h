@@ -2,7 +2,7 @@
 // the storage may be used. It is made when the server starts and anew after every crash of a
 // backend.
 //
-// Pure headers first: include this before extension/pg/pg.h.
+// Pure headers first: include this before pgcommon/pg.h.
 #pragma once
 
 #include <atomic>

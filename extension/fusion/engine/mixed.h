@@ -6,7 +6,7 @@
 // temporary and unlogged tables, row locks, and rows of a table whose content is this transaction's
 // own (made, truncated or rewritten by it), which appear with the catalogs.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "pgcommon/pg.h"

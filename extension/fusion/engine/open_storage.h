@@ -1,7 +1,7 @@
 // From a directory to an open storage: whose it is, recovery, the outcome of transactions that a
 // crash interrupted. The worker does this; nobody else may.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/engine.h"

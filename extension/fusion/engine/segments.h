@@ -5,7 +5,7 @@
 // transaction has committed. What a crash leaves in between is named by no catalog; its number may
 // be given out again, and then what lies there is removed first.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include <vector>

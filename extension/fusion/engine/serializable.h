@@ -11,7 +11,7 @@
 //
 // Every function may raise 40001 and does nothing outside of serializable transactions.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/engine.h"

@@ -1,6 +1,6 @@
 // Utility statements on fusion tables: what PostgreSQL must see differently to carry them out.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "pgcommon/pg.h"

@@ -5,7 +5,7 @@
 // it; a recovery asks PostgreSQL's commit log. Without one the fusion part commits by itself, with
 // one flush, after everything that could still fail has passed.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/engine.h"

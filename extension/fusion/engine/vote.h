@@ -2,7 +2,7 @@
 // place before it recovers anything; a process of its own renews the vote, since a checkpoint or a
 // recovery may take longer than a lease.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/engine.h"

@@ -1,7 +1,7 @@
 // The index access method `fusion_btree`: which functions PostgreSQL calls, a file for each kind.
 // The tree itself is cachefusion/index.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "cachefusion/index/index_tree.h"

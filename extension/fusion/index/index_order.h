@@ -6,7 +6,7 @@
 // The order is that of the operator classes' support functions. They are called while pages are
 // latched, so through pg::Try: an error becomes a status, which leaves with the latches released.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include <string>

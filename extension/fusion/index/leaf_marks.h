@@ -1,7 +1,7 @@
 // What serializable transactions have read of an index (serializable.h): PostgreSQL's predicate
 // locks on its leaves.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "cachefusion/index/index_tree.h"

@@ -4,7 +4,7 @@
 // (transaction.h). Those who wait for one row stand in line: each holds PostgreSQL's own lock on
 // the row, in the mode of what he wants, while he waits, and nobody longer than that.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/transaction.h"

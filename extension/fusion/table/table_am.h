@@ -1,6 +1,6 @@
 // The table access method `fusion`: which functions PostgreSQL calls, a file for each kind.
 //
-// Include after extension/fusion/engine.h.
+// Include after extension/fusion/engine/engine.h.
 #pragma once
 
 #include "extension/fusion/engine/engine.h"

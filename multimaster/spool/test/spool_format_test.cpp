@@ -36,8 +36,7 @@ std::string GoldenBytes() {
 }
 
 TEST(SpoolFormat, MatchesTheGoldenFile) {
-  ExpectGolden("bgworkers/replication/spool/testdata/segment_v1.bin", GoldenBytes(),
-               "SPOOL_REWRITE_GOLDEN");
+  ExpectGolden("multimaster/spool/testdata/segment_v1.bin", GoldenBytes(), "SPOOL_REWRITE_GOLDEN");
 }
 
 TEST(SpoolFormat, ReadsBackWhatItWrote) {

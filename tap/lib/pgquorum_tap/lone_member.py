@@ -42,7 +42,7 @@ def crc32c(data):
 
 
 def record(kind, values):
-    """The text of one of pgquorum's files (extension/identity/text_record.h)."""
+    """The text of one of pgquorum's files (cluster/identity/text_record.h)."""
     text = f"pgquorum {kind} 1\n" + "".join(f"{k} = {v}\n" for k, v in sorted(values.items()))
     return text + f"crc32c = {crc32c(text.encode()):08x}\n"
 
