@@ -84,7 +84,7 @@ def allowed(part):
 @functools.cache
 def is_pure(name):
     """Files without PostgreSQL, clock, thread, disk and network: the pure rooms, and policies beside their worker."""
-    policy = name.startswith(("bgworkers/", "cluster/")) and re.search(r"_policy\.(h|cpp)$", name) and name not in allowed("policies")
+    policy = re.search(r"^(bgworkers|cluster)/.*_policy\.(h|cpp)$", name) and name not in allowed("policies")
     return bool(policy) or name.startswith(PURE_ROOMS)
 
 
