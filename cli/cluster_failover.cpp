@@ -67,7 +67,7 @@ std::optional<Json> AwaitOutcome(const FailoverOptions& options, const std::stri
 Status Judge(const FailoverOptions& options, const Json& outcome) {
   const std::string primary = outcome.value("new_primary", "");
   if (outcome.value("outcome", "") != "succeeded") {
-    return WrongState("another decision of the cluster overtook the failover")
+    return WrongState("the failover was superseded by another cluster decision")
         .WithHint("pgquorum cluster status shows who is the primary now.");
   }
   if (!options.to.empty() && primary != options.to) {
@@ -110,7 +110,7 @@ Result<Json> CarryOut(const FailoverOptions& options) {
   if (!outcome) {
     return Status::Error(kOutcomeUnknown, "the outcome of the failover is not known")
         .WithDetail(asked.ok() ? "No node showed it in time." : OneLine(asked.message()))
-        .WithHint("Look before you repeat: pgquorum cluster status, system.failover_history");
+        .WithHint("Before retrying, check pgquorum cluster status and system.failover_history.");
   }
   return *outcome;
 }

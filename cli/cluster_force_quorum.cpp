@@ -58,7 +58,7 @@ Status RefuseMarks(const fs::path& data, const fs::path& state) {
   if (const auto running = FindRunningServer(data)) {
     return WrongState("the server of " + data.string() + " runs (process " +
                       std::to_string(running->pid) + ")")
-        .WithDetail("A quorum is forced by the start of a server, which nothing else may disturb.")
+        .WithDetail("A quorum is forced during server startup, so the server must be stopped.")
         .WithHint("Stop it first: pgquorum node stop --data " + data.string());
   }
   if (Exists(state / identity::kMovingFile)) {
@@ -66,13 +66,13 @@ Status RefuseMarks(const fs::path& data, const fs::path& state) {
         .WithHint("Finish that first with pgquorum node move-state.");
   }
   if (std::optional<std::string> why = boot::WhyShutOut(state.string())) {
-    return WrongState("this node belongs to the cluster no more").WithDetail(*why);
+    return WrongState("this node is no longer a member of the cluster").WithDetail(*why);
   }
   const fs::path waiting = state / identity::kForceOrderFile;
   if (Exists(waiting)) {
-    return WrongState("an order to force a quorum waits already")
+    return WrongState("a request to force a quorum is already pending")
         .WithDetail("It is the file " + waiting.string() + ".")
-        .WithHint("Start the server to carry it out, or remove the file to take it back.");
+        .WithHint("Start the server to carry it out, or remove the file to cancel it.");
   }
   return Status::Ok();
 }
@@ -127,7 +127,7 @@ Result<StoppedNode> OpenStopped(const ForceQuorumOptions& options) {
   }
   const auto marker = identity::Load<identity::Marker>(data / identity::kMarkerFile);
   if (!marker.ok()) {
-    return WrongState(data.string() + " is no member of a cluster")
+    return WrongState(data.string() + " is not a member of a cluster")
         .WithDetail(marker.status().message());
   }
   StoppedNode node;
@@ -242,7 +242,7 @@ SurvivorLogs AskSurvivors(const StoppedNode& node, const identity::ForceOrder& o
                   : Result<identity::TextRecord>(text.status());
     if (!record.ok()) {
       Say("survivor " + survivor.name +
-          " does not tell how long its log is: " + OneLine(record.status().message()));
+          " did not report the length of its Raft log: " + OneLine(record.status().message()));
       continue;
     }
     const Result<uint64_t> term = record.value().GetNumber("last_term");
@@ -306,8 +306,8 @@ Status ClusterForceQuorum(const ForceQuorumOptions& options) {
   if (!options.confirm_data_loss) {
     return InvalidArgument("a quorum is forced only with --confirm-data-loss")
         .WithDetail(
-            "Acknowledged commits that only the nodes left out had are lost. Should one of those "
-            "still serve clients, the data splits.")
+            "Acknowledged commits that exist only on the excluded nodes are lost. If one of those "
+            "nodes still serves clients, the data diverges.")
         .WithHint("Make sure that they are off and stay off: docs/runbooks/lost-majority.md.");
   }
   const std::string requester = Requester();

@@ -32,7 +32,7 @@ Result<identity::Peer> FindSource(const Admission& admission) {
       return member;
     }
   }
-  return WrongState("the cluster has no primary now, so there is nobody to copy the data from")
+  return WrongState("the cluster has no primary to copy the data from")
       .WithHint("Try again when `pgquorum cluster status` shows a primary.");
 }
 
@@ -178,7 +178,8 @@ Status ClusterJoin(const JoinOptions& options) {
   }
   const Result<identity::Endpoint> contact = identity::Endpoint::Parse(options.cluster_address);
   if (!contact.ok()) {
-    return InvalidArgument("--cluster-address \"" + options.cluster_address + "\" is no HOST:PORT");
+    return InvalidArgument("--cluster-address \"" + options.cluster_address +
+                           "\" is not a valid HOST:PORT");
   }
   Result<SetupPlan> plan = PlanSetup(options, options.node_id, options.listen, options.raft);
   if (!plan.ok()) {

@@ -33,7 +33,7 @@ Status ClusterRemove(const MemberOptions& options) {
   if (!removed.ok()) {
     return WithoutExtension(removed.status());
   }
-  std::printf("%s is no member any more\n", options.node.c_str());
+  std::printf("%s is no longer a member\n", options.node.c_str());
   return Status::Ok();
 }
 
@@ -66,8 +66,10 @@ Status ClusterDrain(const DrainOptions& options) {
       return s;
     }
   }
-  std::printf("%s is drained: another node is the primary, and this one will not be by itself\n",
-              options.node.c_str());
+  std::printf(
+      "%s is drained: another node is the primary, and this one will not be promoted "
+      "automatically\n",
+      options.node.c_str());
   return Status::Ok();
 }
 

@@ -93,13 +93,14 @@ class RollingRestart {
       }
     }
     if (members.value().size() < 2) {
-      return WrongState("there is no other node that could go on meanwhile")
+      return WrongState("no other node can serve during the restart")
           .WithHint("Restart the server with: pgquorum node stop, pgquorum node start");
     }
     if (const std::string complaint = Complaint(members.value()); !complaint.empty()) {
       return WrongState("not every node is healthy")
           .WithDetail(OneLine(complaint))
-          .WithHint("Nothing was restarted. Mend that node first, or take it out of the cluster.");
+          .WithHint(
+              "Nothing was restarted. Repair that node first, or remove it from the cluster.");
     }
     primary_ = members.value().back().name;
     for (const Member& member : members.value()) {
@@ -165,7 +166,7 @@ class RollingRestart {
     }
     const Member* member = Find(members.value(), node);
     if (member == nullptr) {
-      return WrongState(node + " is no member any more");
+      return WrongState(node + " is no longer a member");
     }
     const Status ordered = member->role == "primary" ? HandOver() : Order(node);
     return ordered.ok() ? Await(node, member->boot, deadline) : ordered;

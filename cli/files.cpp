@@ -87,7 +87,7 @@ Status EnsurePrivateDirectory(const fs::path& path, uid_t uid, gid_t gid) {
   struct stat info {};
   if (stat(path.c_str(), &info) == 0) {
     if (!S_ISDIR(info.st_mode)) {
-      return InvalidArgument(path.string() + " exists and is no directory");
+      return InvalidArgument(path.string() + " exists and is not a directory");
     }
     if (info.st_uid == uid) {
       return Status::Ok();

@@ -68,8 +68,8 @@ Result<identity::ForceOrder> PlanForce(uint64_t self, const identity::Peers& mem
   }
   if (!order.Survives(self)) {
     return Status::Error("22023", "this node is not among the survivors")
-        .WithDetail("The order is carried out by the node in whose directory it is given.")
-        .WithHint("Name this node too, or give the order on one that is named.");
+        .WithDetail("The quorum is forced by the node whose data directory is given.")
+        .WithHint("Name this node too, or run the command on one of the survivors.");
   }
   if (order.lost.empty()) {
     return Status::Error("55000", kRefused)
@@ -114,8 +114,9 @@ Status RefuseUnheard(const identity::ForceOrder& order, const SurvivorLogs& hear
   }
   return Status::Error("55000", kRefused)
       .WithDetail("Not heard of: " + identity::NamesOf(silent) +
-                  ". A survivor may know more of what the cluster decided than this node.")
-      .WithHint("Start its server and give the order again, or do not name it: it can join anew.");
+                  ". A survivor may have a more recent Raft log than this node.")
+      .WithHint(
+          "Start its server and run the command again, or leave it out and join it again later.");
 }
 
 Status RefuseBehind(const raft::LogPosition& own, const SurvivorLogs& survivors) {
@@ -127,10 +128,9 @@ Status RefuseBehind(const raft::LogPosition& own, const SurvivorLogs& survivors)
                       std::to_string(at.term.value()) + ", this node only entry " +
                       std::to_string(own.index.value()) + " of term " +
                       std::to_string(own.term.value()) + ".")
-          .WithHint(
-              votes ? "Start this server again, and give the order on " + name + "."
-                    : "It has no vote, so the order cannot be given there. Do not name it: it can "
-                      "join anew.");
+          .WithHint(votes ? "Start this server again, and give the order on " + name + "."
+                          : "It is not a voter, so the command cannot run there. Leave it out and "
+                            "join it again later.");
     }
   }
   return Status::Ok();
@@ -142,9 +142,9 @@ Status RefuseWithoutCopy(const identity::ForceOrder& order, bool half_repaired) 
   }
   return Status::Error("55000", kRefused)
       .WithDetail(
-          "This node would be the only survivor, and the repair of its data directory from another "
-          "node has not ended: such a directory never serves.")
-      .WithHint("Give the order on a survivor with a whole copy, or restore a backup.");
+          "This node would be the only survivor, but the repair of its data directory is "
+          "incomplete, so it cannot serve clients.")
+      .WithHint("Run the command on a survivor with a complete copy, or restore a backup.");
 }
 
 }  // namespace pgquorum::cli

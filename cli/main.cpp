@@ -55,9 +55,10 @@ void AddMemberOptions(CLI::App* verb, Options* options) {
 void AddMoveStateVerb(CLI::App* node, Action& action) {
   auto* options = Make<MoveStateOptions>();
   CLI::App* move = node->add_subcommand(
-      "move-state", "Move the state directory of a stopped node; again after an interruption");
+      "move-state",
+      "Move the state directory of a stopped node; rerun to resume after an interruption");
   move->add_option("--data", options->data, "Data directory")->required()->envname("PGDATA");
-  move->add_option("--to", options->to, "The new place: an empty directory or none yet")
+  move->add_option("--to", options->to, "New location: an empty or nonexistent directory")
       ->required();
   move->add_flag("--json", options->json, "For programs");
   move->callback([=, &action] { action = [=] { return Finish(NodeMoveState(*options)); }; });
@@ -149,15 +150,17 @@ CLI::App* AddMemberVerb(CLI::App* cluster, Action& action, const char* name,
 void AddForceQuorumVerb(CLI::App* cluster, Action& action) {
   auto* options = Make<ForceQuorumOptions>();
   CLI::App* force = cluster->add_subcommand(
-      "force-quorum", "When most voters are gone for good: go on without them, whatever is lost");
-  force->add_option("--data", options->data, "Data directory of one of them, its server stopped")
+      "force-quorum", "Force a quorum after losing most voters permanently; may lose data");
+  force
+      ->add_option("--data", options->data,
+                   "Data directory of a surviving node, with its server stopped")
       ->required()
       ->envname("PGDATA");
-  force->add_option("--nodes", options->nodes, "The nodes that are left, this one among them")
+  force->add_option("--nodes", options->nodes, "The surviving nodes, including this one")
       ->required()
       ->delimiter(',');
   force->add_flag("--confirm-data-loss", options->confirm_data_loss,
-                  "The other nodes are off and stay off, and what only they had may be lost");
+                  "Confirm that the other nodes stay off and that data only they had may be lost");
   force->add_flag("--json", options->json, "For programs");
   force->callback([=, &action] { action = [=] { return Finish(ClusterForceQuorum(*options)); }; });
 }
@@ -216,9 +219,9 @@ void AddClusterVerbs(CLI::App& app, Action& action) {
                 Make<MemberOptions>());
   auto* drain_options = Make<DrainOptions>();
   AddMemberVerb(cluster, action, "drain",
-                "Before maintenance: another node becomes the primary, and this one will not be",
+                "Drain a node for maintenance: move the primary role away and do not promote it",
                 ClusterDrain, drain_options)
-      ->add_flag("--end", drain_options->end, "The maintenance is over");
+      ->add_flag("--end", drain_options->end, "Make a drained node eligible for promotion again");
   AddForceQuorumVerb(cluster, action);
 }
 

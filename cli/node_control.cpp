@@ -110,7 +110,7 @@ Status NodeStart(const StartOptions& options) {
 
 Status NodeStop(const StopOptions& options) {
   if (options.mode != "fast" && options.mode != "immediate" && options.mode != "smart") {
-    return InvalidArgument("\"" + options.mode + "\" is no way to stop a server")
+    return InvalidArgument("\"" + options.mode + "\" is not a valid shutdown mode")
         .WithHint("--mode is smart, fast or immediate.");
   }
   const Result<Node> node = OpenNode(options);

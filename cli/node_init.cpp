@@ -94,7 +94,7 @@ Status Build(const Installation& installation, const InitOptions& options, Setup
 
 Status NodeInit(const InitOptions& options) {
   if (!identity::IsClusterName(options.cluster)) {
-    return InvalidArgument("\"" + options.cluster + "\" is no cluster name")
+    return InvalidArgument("\"" + options.cluster + "\" is not a valid cluster name")
         .WithHint(
             "A cluster name is a lower case letter followed by up to 30 lower case letters, "
             "digits, underscores or hyphens.");

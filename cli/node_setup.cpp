@@ -13,14 +13,14 @@ namespace {
 Result<identity::Endpoint> ParseAddress(const std::string& text, const char* option) {
   Result<identity::Endpoint> endpoint = identity::Endpoint::Parse(text);
   if (!endpoint.ok()) {
-    return InvalidArgument(std::string(option) + " \"" + text + "\" is no HOST:PORT")
+    return InvalidArgument(std::string(option) + " \"" + text + "\" is not a valid HOST:PORT")
         .WithDetail(endpoint.status().message())
         .WithHint("Examples: 10.0.0.11:5432, db1.example.com:5432, [2001:db8::11]:5432.");
   }
   const std::string& host = endpoint.value().host;
   if (host == "0.0.0.0" || host == "::" || host == "*") {
     return InvalidArgument(std::string(option) + " needs an address that the other nodes can reach")
-        .WithDetail("\"" + host + "\" means every address of this machine, and none to others.");
+        .WithDetail("\"" + host + "\" is a wildcard address, which other nodes cannot connect to.");
   }
   return endpoint;
 }
@@ -30,7 +30,7 @@ Result<identity::Endpoint> ParseAddress(const std::string& text, const char* opt
 Result<SetupPlan> PlanSetup(const NodeOptions& options, const std::string& node_id,
                             const std::string& listen, const std::string& raft) {
   if (!identity::IsNodeName(node_id)) {
-    return InvalidArgument("\"" + node_id + "\" is no node id")
+    return InvalidArgument("\"" + node_id + "\" is not a valid node id")
         .WithHint(
             "A node id is a lower case letter followed by up to 30 lower case letters, "
             "digits or underscores, like node1.");

@@ -36,7 +36,8 @@ Status CheckOptions(const SandboxUpOptions& options) {
         .WithDetail("The nodes take ports PORT to PORT + 2 x NODES - 1, above 1023.");
   }
   if (options.witness && options.nodes < 2) {
-    return InvalidArgument("a witness alone is no cluster: --witness makes the last node one");
+    return InvalidArgument(
+        "a cluster cannot consist of only a witness: --witness makes the last node one");
   }
   const auto count = static_cast<std::size_t>(options.nodes);
   if ((!options.hosts.empty() && options.hosts.size() != count) ||

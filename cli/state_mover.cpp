@@ -96,7 +96,7 @@ Result<std::optional<MoveOrder>> StateMover::OrderIn(const fs::path& state) cons
 Status StateMover::Open() {
   Result<identity::Marker> marker = identity::Load<identity::Marker>(data_ / identity::kMarkerFile);
   if (!marker.ok()) {
-    return WrongState(data_.string() + " is no member of a cluster")
+    return WrongState(data_.string() + " is not a member of a cluster")
         .WithDetail(marker.status().message());
   }
   marker_ = std::move(marker).value();
@@ -110,7 +110,7 @@ Status StateMover::Lock(const fs::path& state) {
   if (!lock.ok()) {
     return lock.status().sqlstate() == kErrInUse
                ? WrongState("state directory " + state.string() + " is in use")
-                     .WithDetail("The server runs, or a process that it left behind.")
+                     .WithDetail("The server, or a process that it left behind, is still running.")
                : lock.status();
   }
   locks_.push_back(std::move(lock).value());
@@ -123,7 +123,7 @@ Status StateMover::CheckTarget() const {
         .WithDetail("A base backup would copy it to other nodes and a rewind would overwrite it.");
   }
   if (IsInside(to_, from_) || IsInside(from_, to_) || IsInside(data_, to_)) {
-    return InvalidArgument(to_.string() + " is no place beside " + from_.string())
+    return InvalidArgument(to_.string() + " cannot be used together with " + from_.string())
         .WithDetail("One of the two, or the data directory, would lie inside the other.");
   }
   if (!Exists(to_)) {
@@ -447,7 +447,7 @@ Result<MoveOutcome> StateMover::Finish() {
 Result<MoveOutcome> StateMover::TakeBack(const MoveOrder& order) {
   if (order.phase != Phase::kCopying) {
     return WrongState("the state directory has been copied to " + order.to)
-        .WithDetail("The original is given up already, so that the two never vote both.")
+        .WithDetail("The original is already retired, so that the two copies can never both vote.")
         .WithHint("Finish the move with --to " + order.to + "; then it can be moved back.");
   }
   // The unfinished copy keeps its mark: nobody takes it for a state directory.

@@ -120,7 +120,8 @@ Status LocalServer::ReadStateFiles() {
   ByteReader in(*pledge.value());
   facts_.pledge_epoch.number = in.U64();
   facts_.pledge_epoch.generation = in.U64();
-  return in.ok() ? Status::Ok() : Status::Error("XX001", "the pledge file holds no pledge");
+  return in.ok() ? Status::Ok()
+                 : Status::Error("XX001", "the pledge file contains no valid pledge");
 }
 
 const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
@@ -264,8 +265,8 @@ void LocalServer::RefreshMark(const PostgresFacts& pg, TimeNs now) {
     if (!facts_.restored && EndsBelowMark(facts_.history, mark_.position())) {
       boot.restored = 1;
       facts_.restored = true;
-      ereport(LOG, (errmsg("pgquorum: this data directory does not count for what the node has "
-                           "acknowledged: its WAL ends at %s, but had reached %s",
+      ereport(LOG, (errmsg("pgquorum: this data directory is not accepted for quorum: its WAL ends "
+                           "at %s, but had reached %s",
                            failover::ToString(facts_.position()).c_str(),
                            failover::ToString(mark_.position()).c_str())));
     }
@@ -276,7 +277,7 @@ void LocalServer::RefreshMark(const PostgresFacts& pg, TimeNs now) {
     mark_.Note(surviving_.Look(facts_.history, pg.insert, pg.flush), now);
   }
   if (Status failed = mark_.TakeError(); !failed.ok()) {
-    ereport(LOG, (errmsg("pgquorum: the mark: %s", failed.message().c_str())));
+    ereport(LOG, (errmsg("pgquorum: durable LSN watermark: %s", failed.message().c_str())));
   }
 }
 
@@ -299,7 +300,7 @@ void LocalServer::RefreshStreaming(const PostgresFacts& pg) {
   if (facts_.stream_error == failover::StreamError::kWalRecycled) {
     ereport(LOG, (errmsg("pgquorum: the upstream has removed WAL that this standby needs")));
   } else if (facts_.stream_error == failover::StreamError::kDiverged) {
-    ereport(LOG, (errmsg("pgquorum: what the upstream sends does not continue the WAL here")));
+    ereport(LOG, (errmsg("pgquorum: WAL from the upstream server diverges from the local WAL")));
   }
 }
 

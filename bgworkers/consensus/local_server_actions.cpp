@@ -60,7 +60,8 @@ Status LocalServer::Do(const failover::OpenGate& a, const ClusterState& cluster)
 // another.
 Status LocalServer::PutGate(const failover::Rule& rule) {
   if (rule.epoch != gate_.epoch) {
-    return Status::Error("55000", "the rule in force is of another epoch");
+    return Status::Error("55000",
+                         "the active synchronous standby configuration belongs to another epoch");
   }
   shmem::GateOpening opening{};
   opening.epoch_generation = rule.epoch.generation;
@@ -123,7 +124,7 @@ Result<Upstream> LocalServer::UpstreamTo(NodeId node, const std::string& applica
                                          const ClusterState& cluster) const {
   const failover::Member* member = cluster.FindMember(node);
   if (member == nullptr) {
-    return Status::Error("55000", "the upstream is no member of the cluster");
+    return Status::Error("55000", "the upstream server is not a member of the cluster");
   }
   Upstream upstream;
   upstream.host = member->info.listen_host;
@@ -285,7 +286,7 @@ Status LocalServer::Do(const failover::AcceptDataDirectory&, const ClusterState&
     facts_.restored = false;
     shmem::Attach()->boot.restored = 0;
     // The counterpart of what was said at the start (extension/boot).
-    ereport(LOG, (errmsg("pgquorum: this data directory counts from now on")));
+    ereport(LOG, (errmsg("pgquorum: restored data directory accepted for quorum")));
   }
   return accepted;
 }

@@ -27,7 +27,7 @@ void LocalServer::RestartLostReplay(const PostgresFacts& pg) {
                   [asked](const auto& ancestor) { return ancestor.timeline == asked; })) {
     return;
   }
-  Status begun = Restart("replay looks for a timeline that nobody continued");
+  Status begun = Restart("recovery targets an abandoned timeline");
   if (!begun.ok()) {
     ereport(LOG, (errmsg("pgquorum: could not restart: %s", begun.message().c_str())));
   }

@@ -56,7 +56,7 @@ Result<Node::Options> ReadOptions() {
   Node::Options options;
   const shared::Root* root = shmem::Attach();
   if (root == nullptr) {
-    return Status::Error("XX000", "pgquorum's shared memory has another layout than this library");
+    return Status::Error("XX000", "pgquorum's shared memory layout does not match this library");
   }
   options.data_directory = DataDir;
   options.state_directory = std::string(root->boot.state_directory.view());
@@ -99,8 +99,10 @@ void Wait(WaitEventSet* set, failover::TimeNs until) {
 // earned.
 void EndWaiters() {
   if (shmem::Waiters() > 0) {
-    ereport(LOG, (errmsg("pgquorum: commits wait for a quorum that will not come; the server stops "
-                         "immediately")));
+    ereport(
+        LOG,
+        (errmsg(
+            "pgquorum: commits are waiting for an unreachable quorum; shutting down immediately")));
     kill(PostmasterPid, SIGQUIT);
   }
 }

@@ -90,7 +90,7 @@ TEST(RefuseBehind, AnObserverIsLeftOutInstead) {
   const raft::LogPosition longer{raft::Term(4), raft::Index(11)};
   EXPECT_NE(RefuseBehind(own, {{"node2", longer, true}}).hint().find("on node2"),
             std::string::npos);
-  EXPECT_NE(RefuseBehind(own, {{"node2", longer, false}}).hint().find("Do not name it"),
+  EXPECT_NE(RefuseBehind(own, {{"node2", longer, false}}).hint().find("Leave it out"),
             std::string::npos);
 }
 

@@ -74,7 +74,7 @@ bool Pause(uint32_t attempts) {
 [[noreturn]] void GiveUp(const Repair& repair) {
   Report(FATAL, Status::Error(sqlstate::kObjectNotInPrerequisiteState,
                               "the data directory is unfinished and must not be opened")
-                    .WithDetail("The last attempt to make it whole failed: " + repair.error)
+                    .WithDetail("The last repair attempt failed: " + repair.error)
                     .WithHint("The next start tries again. If the source named in the state "
                               "directory's file \"intent\" is gone for good, join the node anew."));
   pg_unreachable();
@@ -89,7 +89,7 @@ void CarryOutIntent(const std::string& state_directory) {
       case RepairResult::kNothing:
         return;
       case RepairResult::kDone:
-        LogLine("the data directory was made anew from the primary; starting again");
+        LogLine("the data directory was rebuilt from the primary; restarting");
         StartAgain();
       case RepairResult::kUntouched:
         Report(WARNING, Status::Error(sqlstate::kIoError, "could not repair the data directory")
@@ -147,8 +147,7 @@ Status JudgeDirectory(const std::string& state_directory) {
     return mark.status();
   }
   if (!mark.value().restored.empty()) {
-    ereport(LOG, (errmsg("pgquorum: this data directory does not count for what the node has "
-                         "acknowledged: %s",
+    ereport(LOG, (errmsg("pgquorum: this data directory is not accepted for quorum: %s",
                          mark.value().restored.c_str())));
   }
   return Status::Ok();

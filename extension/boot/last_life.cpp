@@ -48,8 +48,7 @@ Control ReadControl() {
 
 Status MarkAsDoubtful(const std::string& mark_file, identity::Mark mark, uint32_t timeline) {
   mark.restored = "it is not known who began timeline " + std::to_string(timeline);
-  ereport(LOG, (errmsg("pgquorum: this data directory does not count for what the node has "
-                       "acknowledged: %s",
+  ereport(LOG, (errmsg("pgquorum: this data directory is not accepted for quorum: %s",
                        mark.restored.c_str())));
   return identity::Save(mark_file, mark);
 }
@@ -140,7 +139,7 @@ Status JudgeTimelines(const Control& control, TimeLineID newest, const std::stri
   if (origin == identity::Origin::kDoubtful) {
     status = MarkAsDoubtful(mark_file, mark.value(), timelines.foreign);
   } else if (origin == identity::Origin::kByHand) {
-    ereport(LOG, (errmsg("pgquorum: timeline %u was begun by hand and does not count",
+    ereport(LOG, (errmsg("pgquorum: ignoring timeline %u, which was created by a manual promotion",
                          timelines.foreign)));
   }
   if (status.ok() && timelines != before.value()) {

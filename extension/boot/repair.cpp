@@ -240,7 +240,7 @@ ProgramResult RewindTarget(const RepairPaths& paths, const Intent& intent,
     if (std::strstr(line, kListIsMade) != nullptr) {
       Status laid = identity::WriteFileDurably(OutdatedFile(paths), kPoison);
       if (!laid.ok() && log != nullptr) {
-        log(("nothing keeps another server from this directory: " + laid.message()).c_str());
+        log(("could not lock the directory against other servers: " + laid.message()).c_str());
       }
     }
     if (log != nullptr) {

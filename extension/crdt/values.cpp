@@ -121,7 +121,7 @@ Status CheckForeign(crdt::Type type, std::string_view bytes) {
       return Status::Error(replication::kErrMalformedState,
                            "replicated value holds text that is not valid in this database")
           .WithDetail("The encoding of the database is " + std::string(GetDatabaseEncodingName()) +
-                      ", and a zero byte is no text.");
+                      ", and text cannot contain a zero byte.");
     }
   }
   return Status::Ok();

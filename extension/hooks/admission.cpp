@@ -134,7 +134,7 @@ Refusal JudgeMember(const CountedName& name, const shared::MemberView* member) {
   switch (member->admission) {
     case shared::Admission::kPledged:
       return refusal.Because(kNotNow, "%s",
-                             "The node has promised itself to a later epoch than this server's.");
+                             "The node has pledged to a later epoch than this server's.");
     case shared::Admission::kDiverged:
       return refusal.Because(kNotNow, "%s", "Its WAL is not part of this server's history.");
     default:
@@ -177,7 +177,7 @@ Refusal Judge(const shared::Root* root, const CountedName& name, const Port& con
                            connection.peer_cn);
   }
   if (known && member == nullptr) {
-    return refusal.Because(kNotTheirs, "It is no member of cluster \"%s\".",
+    return refusal.Because(kNotTheirs, "It is not a member of cluster \"%s\".",
                            root->boot.cluster_name.data);
   }
   return JudgeMember(name, member);

@@ -126,9 +126,8 @@ void Release(shared::Root& root) {
 // standby (syncrep.c).
 void DropUnanswered(shared::Root& root) {
   root.counters.answers_dropped.fetch_add(1, std::memory_order_relaxed);
-  ereport(LOG,
-          (errmsg("dropping a connection without an answer"),
-           errdetail("The lease ran out while a transaction committed that no standby backs.")));
+  ereport(LOG, (errmsg("dropping a connection without an answer"),
+                errdetail("The lease expired during a commit that no standby has acknowledged.")));
   whereToSendOutput = DestNone;
   ProcDiePending = true;
   InterruptPending = true;

@@ -50,8 +50,8 @@ bool IsHeldByCommand(Snapshot snapshot) {
 void RefuseShared(const QueryDesc* query) {
   if (query->snapshot->regd_count > (IsHeldByCommand(query->snapshot) ? 2U : 1U)) {
     ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-                    errmsg("a function that is not volatile cannot be the first that reads a "
-                           "replicated table at this read level"),
+                    errmsg("at this read level, the first read of a replicated table cannot be in "
+                           "a non-volatile function"),
                     errhint("Call system.begin_read() before it, or declare it VOLATILE.")));
   }
 }

@@ -92,12 +92,13 @@ Oid Moved(const Node* node) {
 // statement can run in a transaction, and is about nothing else.
 Oid OfUniqueIndex(Oid table, bool by_itself) {
   if (OidIsValid(table) && !by_itself) {
-    ereport(ERROR,
-            (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-             errmsg("a unique index of replicated table \"%s\" is made and dropped at all sites",
-                    get_rel_name(table)),
-             errdetail("That takes a statement for it alone, without CONCURRENTLY."),
-             errhint("Or SET pgquorum.replicate_ddl = off, and run it at every site.")));
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+         errmsg("a unique index of replicated table \"%s\" must be created or dropped at all sites",
+                get_rel_name(table)),
+         errdetail("Use a separate statement for the index, without CONCURRENTLY."),
+         errhint("Or SET pgquorum.replicate_ddl = off, and run it at every site.")));
   }
   return table;
 }
@@ -172,11 +173,12 @@ const char* Before(const PlannedStmt* statement, const char* query, ProcessUtili
     return nullptr;
   }
   if (Oid moved = Moved(statement->utilityStmt)) {
-    ereport(ERROR,
-            (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-             errmsg("replicated table \"%s\" can get no other name or schema", get_rel_name(moved)),
-             errhint("Take it out of the group with system.remove_replicated_table(), rename it at "
-                     "every site and add it again.")));
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+         errmsg("cannot rename replicated table \"%s\" or change its schema", get_rel_name(moved)),
+         errhint("Take it out of the group with system.remove_replicated_table(), rename it at "
+                 "every site and add it again.")));
   }
   Oid table = Changed(statement->utilityStmt);
   if (!OidIsValid(table)) {
@@ -184,10 +186,10 @@ const char* Before(const PlannedStmt* statement, const char* query, ProcessUtili
   }
   if (GetCurrentTransactionNestLevel() > 1) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("the definition of replicated table \"%s\" cannot be changed behind a "
-                           "savepoint or in a block with exceptions",
+                    errmsg("the definition of replicated table \"%s\" cannot be changed after a "
+                           "savepoint or in an exception block",
                            get_rel_name(table)),
-                    errhint("Change it in the transaction itself.")));
+                    errhint("Run the statement in the top-level transaction.")));
   }
   return pg::AskAsSuperuser(
       psprintf("SELECT pgquorum_internal.begin_ddl(%u, %s, %s, %s)", table,

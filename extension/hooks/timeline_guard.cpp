@@ -22,7 +22,7 @@ void RefuseIfForeign() {
   if (gate.wal_vouched.load() == 0 ||
       (!RecoveryInProgress() && GetWALInsertionTimeLine() != gate.ordered_timeline.load())) {
     ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("this node gives no data to other members"),
+                    errmsg("this node cannot send data to other members"),
                     errdetail("It was promoted by hand, is closed, or has only just started.")));
   }
 }

@@ -16,7 +16,9 @@ COMMENT ON ACCESS METHOD fusion_btree IS 'indexes of fusion tables';
 
 CREATE FUNCTION system.fusion_table_size(regclass) RETURNS bigint
 LANGUAGE c STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_table_size';
-COMMENT ON FUNCTION system.fusion_table_size(regclass) IS 'bytes of a fusion table with its large values, or of one of its indexes; NULL for other relations. pg_relation_size knows nothing of them';
+COMMENT ON FUNCTION system.fusion_table_size(regclass) IS
+  'size in bytes of a fusion table with its large values, or of one of its indexes; NULL for other relations. pg_relation_size '
+  'does not count these';
 REVOKE ALL ON FUNCTION system.fusion_table_size(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.fusion_table_size(regclass) TO pgquorum_monitor;
 
@@ -75,11 +77,14 @@ COMMENT ON VIEW system.fusion_redo IS 'the redo of fusion tables; positions are 
 CREATE VIEW system.fusion_checkpoint AS SELECT * FROM pgquorum_internal.fusion_checkpoint();
 COMMENT ON VIEW system.fusion_checkpoint IS 'where a recovery of the fusion storage would begin now, and how much redo it would read';
 CREATE VIEW system.fusion_transactions AS SELECT * FROM pgquorum_internal.fusion_transactions();
-COMMENT ON VIEW system.fusion_transactions IS 'numbers of fusion transactions; vacuum removes what commits up to oldest_snapshot have removed';
+COMMENT ON VIEW system.fusion_transactions IS
+  'fusion transaction counters; vacuum removes row versions deleted by commits up to oldest_snapshot';
 CREATE VIEW system.fusion_instances AS SELECT * FROM pgquorum_internal.fusion_instances();
-COMMENT ON VIEW system.fusion_instances IS 'who uses the storage of fusion tables, as the storage itself says: votes that their servers renew once a second';
+COMMENT ON VIEW system.fusion_instances IS
+  'servers using the fusion storage, according to the votes that they renew in it once a second';
 CREATE VIEW system.fusion_recovery_progress AS SELECT * FROM pgquorum_internal.fusion_recovery_progress();
-COMMENT ON VIEW system.fusion_recovery_progress IS 'how far the recovery of the fusion storage is; the redo is read twice, and its size is 0 before it was read once; no row when none runs';
+COMMENT ON VIEW system.fusion_recovery_progress IS
+  'progress of fusion storage recovery; the redo is read twice, and its size is 0 during the first pass; no row outside recovery';
 
 DO $$
 DECLARE name text;

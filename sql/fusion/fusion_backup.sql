@@ -1,6 +1,8 @@
 CREATE FUNCTION system.fusion_backup(directory text, OUT "position" pg_lsn, OUT bytes bigint, OUT pages bigint)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_backup';
-COMMENT ON FUNCTION system.fusion_backup(text) IS 'copies data directory and fusion storage, as they are at one moment, into a new or empty directory of the server; sessions go on meanwhile. position: that moment; pages: of fusion tables, each verified';
+COMMENT ON FUNCTION system.fusion_backup(text) IS
+  'copies a consistent snapshot of the data directory and fusion storage into a new or empty directory on the server, while '
+  'sessions continue. position: the snapshot position; pages: fusion table pages, each verified';
 REVOKE ALL ON FUNCTION system.fusion_backup(text) FROM PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.fusion_backup_progress(

@@ -26,7 +26,8 @@ BEGIN
   PERFORM pgquorum_internal.require_publisher();
   p := pgquorum_internal.own_publication(publication);
   IF p.plugin <> 'pgquorum_publication' THEN
-    RAISE EXCEPTION 'publication "%" is PostgreSQL''s own and has no rights', publication USING ERRCODE = '55000',
+    RAISE EXCEPTION 'publication "%" is a native PostgreSQL publication and has no privileges', publication
+      USING ERRCODE = '55000',
       HINT = 'Every role with REPLICATION may subscribe; for the initial copy, GRANT SELECT on its tables.';
   END IF;
   IF NOT EXISTS (SELECT FROM pg_roles WHERE oid = subscriber AND rolreplication AND rolcanlogin AND NOT rolsuper) THEN

@@ -22,7 +22,8 @@ COMMENT ON FUNCTION pgquorum_internal.keyed_hash(text, oid) IS 'HMAC-SHA256 with
 
 CREATE FUNCTION pgquorum_internal.check_published_view(view regclass, allowed regprocedure) RETURNS void
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_publication', 'pgquorum_check_published_view';
-COMMENT ON FUNCTION pgquorum_internal.check_published_view(regclass, regprocedure) IS 'refuses what a decoder cannot evaluate';
+COMMENT ON FUNCTION pgquorum_internal.check_published_view(regclass, regprocedure) IS
+  'rejects expressions that logical decoding cannot evaluate';
 
 -- ---- what is asked for -------------------------------------------------------------------------------------
 
@@ -64,7 +65,7 @@ BEGIN
   WHERE k NOT IN ('table', 'columns', 'row_filter', 'transformations', 'operations') LIMIT 1;
   IF unknown IS NOT NULL THEN
     RAISE EXCEPTION 'unknown property "%" of a published table', unknown USING ERRCODE = '22023',
-      HINT = 'There are table, columns, row_filter, transformations and operations.';
+      HINT = 'Valid properties are table, columns, row_filter, transformations and operations.';
   END IF;
   target := (wanted ->> 'table')::regclass;
   IF NOT EXISTS (SELECT FROM pg_class c WHERE c.oid = target AND relkind IN ('r', 'p') AND relpersistence = 'p'
@@ -87,7 +88,7 @@ BEGIN
   SELECT o INTO unknown FROM unnest(operations) o WHERE o NOT IN ('insert', 'update', 'delete', 'truncate') LIMIT 1;
   IF unknown IS NOT NULL OR operations = '{}' THEN
     RAISE EXCEPTION 'invalid operation to publish: "%"', coalesce(unknown, '') USING ERRCODE = '22023',
-      HINT = 'There are insert, update, delete and truncate.';
+      HINT = 'Valid operations are insert, update, delete and truncate.';
   END IF;
   key := ARRAY(SELECT a.attname FROM pg_index i JOIN pg_attribute a ON a.attrelid = target AND a.attnum = ANY (i.indkey::smallint[])
                WHERE i.indrelid = target AND i.indisprimary ORDER BY a.attnum);
@@ -233,12 +234,12 @@ BEGIN
   END IF;
   SELECT jsonb_agg(pgquorum_internal.published_table(e) ORDER BY n) INTO checked FROM jsonb_array_elements(tables) WITH ORDINALITY a(e, n);
   IF (SELECT count(DISTINCT e ->> 'relation') FROM jsonb_array_elements(checked) e) < jsonb_array_length(checked) THEN
-    RAISE EXCEPTION 'a table stands in the publication twice' USING ERRCODE = '42710';
+    RAISE EXCEPTION 'a table is listed twice in the publication' USING ERRCODE = '42710';
   END IF;
   plain := (SELECT count(DISTINCT e -> 'operations') = 1 AND bool_and(pgquorum_internal.is_plain(e)) FROM jsonb_array_elements(checked) e);
   plugin := CASE WHEN plain THEN 'pgoutput' ELSE 'pgquorum_publication' END;
   IF exists_before AND plugin <> (SELECT p.plugin FROM pgquorum_internal.publication p WHERE p.name = publication) THEN
-    RAISE EXCEPTION 'publication "%" would have to be subscribed to in another way', publication USING ERRCODE = '55000',
+    RAISE EXCEPTION 'this change to publication "%" requires a different output plugin', publication USING ERRCODE = '55000',
       DETAIL = format('Its slots would need the plugin %s.', plugin), HINT = 'Create another publication, and subscribe to that.';
   END IF;
   SELECT string_agg(DISTINCT o, ', ') INTO operations
@@ -334,7 +335,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION system.alter_publication(text, jsonb) IS
-  'replaces all tables of a publication; rows that are written from now on are sent as they say now';
+  'replaces all tables of a publication; the new definition applies to rows written from now on';
 
 CREATE FUNCTION system.drop_publication(name text) RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -357,8 +358,8 @@ SELECT p.name, (t ->> 'relation')::oid::regclass::text AS table_name,
        t -> 'transformations' AS transformations, ARRAY(SELECT pg_catalog.jsonb_array_elements_text(t -> 'operations')) AS operations, p.plugin
 FROM pgquorum_internal.publication p, LATERAL pg_catalog.jsonb_array_elements(p.tables) t
 WHERE EXISTS (SELECT FROM pg_catalog.pg_publication WHERE pubname = p.name);
-COMMENT ON VIEW system.publications IS 'tables that are published for subscribers that are no sites, by system.create_publication()';
-COMMENT ON COLUMN system.publications.transformations IS 'of each column that is sent differently';
+COMMENT ON VIEW system.publications IS 'tables published to logical replication subscribers by system.create_publication()';
+COMMENT ON COLUMN system.publications.transformations IS 'transformation of each column that has one';
 COMMENT ON COLUMN system.publications.plugin IS
   'pgoutput: an ordinary CREATE SUBSCRIPTION; pgquorum_publication: with a slot of system.create_publication_slot()';
 

@@ -99,9 +99,9 @@ BEGIN
   WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped AND NOT before ? a.attnum::text
     AND (a.attidentity <> '' OR a.atthasdef AND a.attgenerated = '' AND NOT l.atthasmissing) LIMIT 1;
   IF problem IS NULL AND pgquorum_internal.merging_columns(target) <> before -> '-1' THEN
-    problem := 'Columns of replicated types come and go with their table.';
+    problem := 'CRDT columns cannot be added to or dropped from a replicated table.';
   ELSIF problem IS NULL AND pgquorum_internal.columns_by_number(target) -> '0' <> before -> '0' THEN
-    problem := 'All of its rows would be written anew, which would end what is known of their writes.';
+    problem := 'The table would be rewritten, which would discard the commit timestamps of its rows.';
   ELSIF problem IS NULL AND EXISTS (SELECT FROM pgquorum_internal.sequences_of(target) s
                                     WHERE NOT EXISTS (SELECT FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = s.sequence)) THEN
     problem := 'It gets a sequence that gives all sites the same values.';
@@ -332,9 +332,9 @@ $$;
 
 CREATE VIEW system.ddl_history AS
 SELECT epoch, site_id, table_name, statement, run_at FROM pgquorum_internal.ddl_history ORDER BY epoch, statement_number;
-COMMENT ON VIEW system.ddl_history IS 'definitions that were changed at all sites of the group';
-COMMENT ON COLUMN system.ddl_history.epoch IS 'grows from transaction to transaction, the same at every site';
-COMMENT ON COLUMN system.ddl_history.site_id IS 'where a user has run it';
+COMMENT ON VIEW system.ddl_history IS 'schema changes that were applied at all sites of the group';
+COMMENT ON COLUMN system.ddl_history.epoch IS 'increases with each transaction; the same at every site';
+COMMENT ON COLUMN system.ddl_history.site_id IS 'site at which the statement was issued';
 
 REVOKE ALL ON system.ddl_history FROM PUBLIC;
 GRANT SELECT ON system.ddl_history TO pgquorum_monitor;

@@ -40,7 +40,7 @@ DECLARE
 BEGIN
   IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = target AND tgname = 'zz_pgquorum_guard') AND pgquorum_internal.sites_would_differ() THEN
     RAISE EXCEPTION 'the definition of replicated table "%" cannot be changed in this way', target USING ERRCODE = '0A000',
-      DETAIL = 'All of its rows would be written anew, which would end what is known of their writes.',
+      DETAIL = 'The table would be rewritten, which would discard the commit timestamps of its rows.',
       HINT = 'Take the table out of the group with system.remove_replicated_table() first.';
   END IF;
 END

@@ -51,7 +51,8 @@ BEGIN
     problem := 'Equal values of its key can be written differently (numeric, floating point, case-insensitive text).';
     advice := 'Use a key of integers, text, uuid, dates or times.';
   ELSIF late IS NOT NULL THEN
-    problem := format('Its trigger "%s" could change or skip a row after the guard has noted it: triggers fire in the order of their names.', late);
+    problem := format('Its trigger "%s" could change or skip a row after the capture trigger has recorded it: triggers '
+                      'fire in name order.', late);
     advice := 'Give it a name that sorts before "zz_pgquorum", byte by byte.';
   ELSE
     problem := pgquorum_internal.sequence_problem(relation);
@@ -324,15 +325,15 @@ FROM pgquorum_internal.replication_group g;
 COMMENT ON VIEW system.replication_groups IS 'the multi-master group that this database is a site of';
 COMMENT ON COLUMN system.replication_groups.site_id IS 'this site';
 COMMENT ON COLUMN system.replication_groups.primary_site IS 'strategy primary: the site whose writes win';
-COMMENT ON COLUMN system.replication_groups.conflict_function IS 'strategy custom: what decides';
+COMMENT ON COLUMN system.replication_groups.conflict_function IS 'strategy custom: the conflict function';
 COMMENT ON COLUMN system.replication_groups.inserts IS 'strategy for rows of one key that were inserted separately; NULL: conflict_strategy';
-COMMENT ON COLUMN system.replication_groups.deletions IS 'strategy for deletions and writes that had not seen them; NULL: conflict_strategy';
+COMMENT ON COLUMN system.replication_groups.deletions IS 'strategy for deletions against concurrent writes; NULL: conflict_strategy';
 COMMENT ON COLUMN system.replication_groups.sites IS 'this one included';
 COMMENT ON COLUMN system.replication_groups.write_quorum IS
   'sites that must have applied a transaction when its commit returns; pgquorum.write_quorum may ask for another number';
-COMMENT ON COLUMN system.replication_groups.read_quorum IS 'sites that a read at level global has heard from, this one included';
+COMMENT ON COLUMN system.replication_groups.read_quorum IS 'sites that a read at level global consults, including this one';
 COMMENT ON COLUMN system.replication_groups.deletions_forgotten_before IS
-  'deletions that are older are remembered no more: all sites have passed them';
+  'older tombstones are removed: all sites have applied those deletions';
 
 CREATE VIEW system.replicated_tables AS
 SELECT t.relation::regclass::text AS table_name, coalesce(t.conflict_strategy, g.conflict_strategy) AS conflict_strategy,
@@ -348,12 +349,12 @@ FROM pgquorum_internal.replicated_table t CROSS JOIN pgquorum_internal.replicati
 COMMENT ON VIEW system.replicated_tables IS 'tables that this site exchanges with the others';
 COMMENT ON COLUMN system.replicated_tables.column_level IS 'columns that were changed at different sites are merged into one row';
 COMMENT ON COLUMN system.replicated_tables.primary_site IS 'strategy primary: the site whose writes win';
-COMMENT ON COLUMN system.replicated_tables.conflict_function IS 'strategy custom: what decides';
+COMMENT ON COLUMN system.replicated_tables.conflict_function IS 'strategy custom: the conflict function';
 COMMENT ON COLUMN system.replicated_tables.key_updates IS 'the key of a row may be changed: for other sites it is deleted and inserted';
-COMMENT ON COLUMN system.replicated_tables.deletions IS 'strategy for deletions and writes that had not seen them; NULL: conflict_strategy';
+COMMENT ON COLUMN system.replicated_tables.deletions IS 'strategy for deletions against concurrent writes; NULL: conflict_strategy';
 COMMENT ON COLUMN system.replicated_tables.inserts IS 'strategy for rows of one key that were inserted separately; NULL: conflict_strategy';
 COMMENT ON COLUMN system.replicated_tables.captured IS 'false when somebody has removed or disabled the trigger: writes at this site then stay here';
-COMMENT ON COLUMN system.replicated_tables.tombstones IS 'deleted keys that are remembered';
+COMMENT ON COLUMN system.replicated_tables.tombstones IS 'number of tombstones';
 
 -- The server shows origins to superusers only, also through a view.
 CREATE FUNCTION pgquorum_internal.applied_of(site integer) RETURNS pg_lsn
@@ -382,32 +383,35 @@ FROM pgquorum_internal.replication_site s
      LEFT JOIN pg_catalog.pg_replication_slots sl ON sl.slot_name = pg_catalog.format('pgquorum_%s_%s', db.oid, s.site_id)
      CROSS JOIN LATERAL (SELECT nullif(sl.confirmed_flush_lsn, '0/1')) k(acknowledged_lsn)  -- kNothingApplied
      LEFT JOIN pgquorum_internal.senders() w ON w.pid = sl.active_pid;
-COMMENT ON VIEW system.replication_peers IS 'one row for each other site: what comes from it, and what it has of ours';
+COMMENT ON VIEW system.replication_peers IS 'one row for each other site: replication status in both directions';
 COMMENT ON COLUMN system.replication_peers.state IS
   'starting, connecting, streaming, copying (this site joins, or that one has failed over, and its rows are taken), parked (its clock is ahead of ours), clock ahead (by more than pgquorum.replication_clock_limit: its changes are not taken), retrying (a transaction failed), slot lost (it no longer keeps what this site lacks) or diverged (its new primary lacks what this site has); NULL on a standby';
 COMMENT ON COLUMN system.replication_peers.last_error IS 'why it is not streaming';
 COMMENT ON COLUMN system.replication_peers.transactions IS 'applied here since the worker started';
 COMMENT ON COLUMN system.replication_peers.row_changes IS 'in these transactions';
-COMMENT ON COLUMN system.replication_peers.conflicts IS 'met since the worker started; system.replication_totals counts all';
+COMMENT ON COLUMN system.replication_peers.conflicts IS 'since the worker started; system.replication_totals counts all';
 COMMENT ON COLUMN system.replication_peers.repeats IS
-  'transactions that were rolled back and applied again since the worker started, as others were in their way or an error came';
-COMMENT ON COLUMN system.replication_peers.dead_letters IS 'of that site, not discarded';
+  'transactions rolled back and retried since the worker started, because of lock conflicts or errors';
+COMMENT ON COLUMN system.replication_peers.dead_letters IS 'dead letters from that site that have not been discarded';
 COMMENT ON COLUMN system.replication_peers.applied_lsn IS 'position of that site up to which its changes are applied here';
-COMMENT ON COLUMN system.replication_peers.reported_at IS 'when the worker last said so; it does when something changes';
+COMMENT ON COLUMN system.replication_peers.reported_at IS 'time of the worker''s last report; it reports on every change';
 COMMENT ON COLUMN system.replication_peers.sending IS 'that site is connected and receives';
 COMMENT ON COLUMN system.replication_peers.parked IS
-  'that site held back more changes than there is room for (pgquorum.replication_spool_size): nothing is kept for it any more until it calls system.resume_replication_site()';
+  'unapplied changes for that site exceeded pgquorum.replication_spool_size: none are retained for it until it calls '
+  'system.resume_replication_site()';
 COMMENT ON COLUMN system.replication_peers.sent_lsn IS 'position here up to which changes were sent to that site';
-COMMENT ON COLUMN system.replication_peers.received_lsn IS 'position here up to which that site had received changes when it last said so';
-COMMENT ON COLUMN system.replication_peers.durable_lsn IS 'position here up to which that site had them on disk, applied or not';
+COMMENT ON COLUMN system.replication_peers.received_lsn IS 'local position up to which that site last reported receiving changes';
+COMMENT ON COLUMN system.replication_peers.durable_lsn IS
+  'local position up to which that site has flushed changes to disk, applied or not';
 COMMENT ON COLUMN system.replication_peers.acknowledged_lsn IS 'position here up to which that site has applied durably; NULL until it has said so, as while it copies this site''s rows';
 COMMENT ON COLUMN system.replication_peers.unacknowledged_bytes IS 'WAL written here since';
 COMMENT ON COLUMN system.replication_peers.sent_bytes IS 'on the wire, since that site connected';
-COMMENT ON COLUMN system.replication_peers.send_lag_ms IS 'from when a change was sent to its acknowledgement as applied durably; the newest that was measured, or as long as one has waited since';
-COMMENT ON COLUMN system.replication_peers.received_lag_ms IS 'the same until that site said that it has received it';
-COMMENT ON COLUMN system.replication_peers.durable_lag_ms IS 'the same until that site said that it has it on disk';
+COMMENT ON COLUMN system.replication_peers.send_lag_ms IS
+  'time from sending a change until it is acknowledged as durably applied: the latest measurement, or the current wait if longer';
+COMMENT ON COLUMN system.replication_peers.received_lag_ms IS 'time from sending a change until that site reported receiving it';
+COMMENT ON COLUMN system.replication_peers.durable_lag_ms IS 'time from sending a change until that site reported it flushed';
 COMMENT ON COLUMN system.replication_peers.clock_ahead_ms IS
-  'that site''s clock less this one''s when it last differed by another 100 ms; less what a message takes';
+  'that site''s clock minus this one''s, minus the message delay; updated when it changes by 100 ms';
 
 CREATE VIEW system.replication_conflicts AS
 SELECT id, detected_at, table_name, kind, operation, outcome, local_site_id, local_time, remote_site_id, remote_time,
@@ -434,16 +438,18 @@ FROM pgquorum_internal.replication_conflict
                 FROM pgquorum_internal.replicated_table r CROSS JOIN pgquorum_internal.replication_group g) t
      ON t.relation = pg_catalog.to_regclass(table_name);
 COMMENT ON VIEW system.replication_conflicts IS
-  'changes of other sites that met a write which their writers had not seen; each site logs those that it met';
+  'conflicts between changes from other sites and concurrent writes; each site logs those that it detects';
 COMMENT ON COLUMN system.replication_conflicts.kind IS
   'insert_insert, update_update, update_deleted (a change meets a deletion) or delete_updated (a deletion meets a change)';
 COMMENT ON COLUMN system.replication_conflicts.operation IS 'what the other site did: insert, update or delete';
 COMMENT ON COLUMN system.replication_conflicts.outcome IS
-  'applied: the other site''s write stands; skipped: the one that was here; merged: the row is made of both; kept_both: all versions are kept (system.row_versions()); dead_letter: the one that was here, and the other is kept aside';
+  'applied: the remote write won; skipped: the local row won; merged: the row combines both; kept_both: all versions are kept '
+  '(system.row_versions()); dead_letter: the local row stays and the remote one becomes a dead letter';
 COMMENT ON COLUMN system.replication_conflicts.winner_site_id IS 'NULL when the row is made of both, and when sites are left different';
-COMMENT ON COLUMN system.replication_conflicts.local_site_id IS 'who had written what was here';
-COMMENT ON COLUMN system.replication_conflicts.local_row IS 'the row as it was here; NULL when it was deleted, and for who is not in pgquorum_admin';
-COMMENT ON COLUMN system.replication_conflicts.remote_row IS 'the row as it came; of a deletion its key. For pgquorum_admin';
+COMMENT ON COLUMN system.replication_conflicts.local_site_id IS 'site that wrote the local row';
+COMMENT ON COLUMN system.replication_conflicts.local_row IS
+  'the local row; NULL if it was deleted, and for roles outside pgquorum_admin';
+COMMENT ON COLUMN system.replication_conflicts.remote_row IS 'the received row, or a deletion''s key; for pgquorum_admin';
 
 CREATE VIEW system.replication_dead_letters AS
 SELECT id, failed_at, table_name, operation, remote_site_id, remote_time,
@@ -452,10 +458,11 @@ SELECT id, failed_at, table_name, operation, remote_site_id, remote_time,
        attempts, retry_requested
 FROM pgquorum_internal.dead_letter;
 COMMENT ON VIEW system.replication_dead_letters IS
-  'rows of other sites that could not be applied here; the rest of their transactions was. Until they are mended this site differs';
+  'rows from other sites that could not be applied here; the rest of each transaction was applied. This site differs until they '
+  'are resolved';
 COMMENT ON COLUMN system.replication_dead_letters.attempts IS 'how often it has failed; message and failed_at are of the last time';
 COMMENT ON COLUMN system.replication_dead_letters.retry_requested IS 'it will be tried again in a moment';
-COMMENT ON COLUMN system.replication_dead_letters.remote_row IS 'the row as it came; of a deletion its key. For pgquorum_admin';
+COMMENT ON COLUMN system.replication_dead_letters.remote_row IS 'the received row, or a deletion''s key; for pgquorum_admin';
 
 CREATE FUNCTION system.discard_dead_letter(id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -466,7 +473,8 @@ BEGIN
   END IF;
 END
 $$;
-COMMENT ON FUNCTION system.discard_dead_letter(bigint) IS 'removes a dead letter, once its row has been mended by hand or given up';
+COMMENT ON FUNCTION system.discard_dead_letter(bigint) IS
+  'removes a dead letter whose row was repaired manually or is no longer needed';
 
 REVOKE ALL ON FUNCTION system.create_replication_group(text, text, integer, integer, integer, regproc, text, text), system.join_replication_group(text, text, text),
   system.add_replicated_table(text, regclass, text, boolean, integer, regproc, boolean, text, text), system.discard_dead_letter(bigint) FROM PUBLIC;

@@ -21,7 +21,8 @@ CREATE TABLE pgquorum_internal.replication_group (
 );
 CREATE FUNCTION pgquorum_internal.catalogue_has_changed() RETURNS trigger
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_catalogue_has_changed';
-COMMENT ON FUNCTION pgquorum_internal.catalogue_has_changed() IS 'sessions that remember the table read it anew once this transaction commits';
+COMMENT ON FUNCTION pgquorum_internal.catalogue_has_changed() IS
+  'invalidates cached information about the table in all sessions when this transaction commits';
 REVOKE ALL ON FUNCTION pgquorum_internal.catalogue_has_changed() FROM PUBLIC;
 CREATE TRIGGER has_changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.replication_group
 FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.catalogue_has_changed();
@@ -91,7 +92,8 @@ COMMENT ON FUNCTION pgquorum_internal.ask_site(text, text) IS 'first value of a 
 
 CREATE FUNCTION pgquorum_internal.replication_guard() RETURNS trigger
 LANGUAGE c AS '$libdir/pgquorum_replication', 'pgquorum_replication_guard';
-COMMENT ON FUNCTION pgquorum_internal.replication_guard() IS 'trigger of replicated tables: tombstones, keys, order of time';
+COMMENT ON FUNCTION pgquorum_internal.replication_guard() IS
+  'capture trigger of replicated tables: maintains tombstones, checks keys and timestamp order';
 
 CREATE FUNCTION pgquorum_internal.stamp_of(writer xid, OUT "time" bigint, OUT site integer)
 LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_stamp_of';
@@ -107,7 +109,7 @@ BEGIN
     RAISE EXCEPTION 'only a superuser may set up replication between sites' USING ERRCODE = '42501';
   END IF;
   IF pg_is_in_recovery() THEN
-    RAISE EXCEPTION 'this server is a standby' USING ERRCODE = '25006', HINT = 'Ask the site''s primary.';
+    RAISE EXCEPTION 'this server is a standby' USING ERRCODE = '25006', HINT = 'Connect to the site''s primary.';
   END IF;
   PERFORM pgquorum_internal.check_replication_settings();
 END
@@ -167,7 +169,7 @@ BEGIN
   -- An origin's old position would make a new group skip changes.
   IF existing IS NULL AND (EXISTS (SELECT FROM pg_replication_origin WHERE roname ~ prefix)
                            OR EXISTS (SELECT FROM pg_replication_slots WHERE slot_name ~ prefix)) THEN
-    RAISE EXCEPTION 'what is left of this database''s former group is still being taken away' USING ERRCODE = '55000',
+    RAISE EXCEPTION 'slots or origins of the previous group are still being dropped' USING ERRCODE = '55000',
       HINT = 'Try again in a second.';
   END IF;
   IF existing IS NOT NULL THEN
@@ -239,7 +241,7 @@ BEGIN
       DETAIL = format('%s there, %s here.', encoding, getdatabaseencoding());
   END IF;
   IF pgquorum_internal.ask_site(site_conninfo, 'SELECT pgquorum_internal.database_identity()') <> identity THEN
-    RAISE EXCEPTION 'the new site is not at the address under which the others would look for it'
+    RAISE EXCEPTION 'the new site is not reachable at the address that the other sites would use'
       USING ERRCODE = '22023', HINT = 'Give system.join_replication_group() own_conninfo: how others reach the new site.';
   END IF;
   id := pgquorum_internal.next_site_id();

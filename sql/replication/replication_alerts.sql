@@ -63,7 +63,8 @@ COMMENT ON COLUMN system.replication_alerts.site_id IS 'the other site that it i
 
 CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint
 LANGUAGE c VOLATILE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_quorum_writes';
-COMMENT ON FUNCTION pgquorum_internal.quorum_writes(boolean) IS 'commits that have waited for other sites, and had them or not';
+COMMENT ON FUNCTION pgquorum_internal.quorum_writes(boolean) IS
+  'counts of commits that waited for other sites, successfully or not';
 
 -- What has left the bounded log of conflicts, so that their totals never fall.
 CREATE TABLE pgquorum_internal.forgotten_conflicts (strategy text PRIMARY KEY, conflicts bigint NOT NULL);
@@ -98,13 +99,13 @@ WHERE EXISTS (SELECT FROM pgquorum_internal.replication_group);
 COMMENT ON VIEW system.replication_totals IS 'what this site has done as a member of its multi-master group';
 COMMENT ON COLUMN system.replication_totals.transactions IS 'of other sites, applied here since the workers started; NULL on a standby';
 COMMENT ON COLUMN system.replication_totals.row_changes IS 'in these transactions';
-COMMENT ON COLUMN system.replication_totals.conflicts IS 'that have met here';
+COMMENT ON COLUMN system.replication_totals.conflicts IS 'conflicts detected at this site';
 COMMENT ON COLUMN system.replication_totals.conflicts_forgotten IS
   'of these, no longer in system.replication_conflicts (pgquorum.replication_conflicts_kept)';
-COMMENT ON COLUMN system.replication_totals.conflicts_settled IS 'those after which all sites have the same row';
+COMMENT ON COLUMN system.replication_totals.conflicts_settled IS 'conflicts after which all sites have the same row';
 COMMENT ON COLUMN system.replication_totals.quorum_writes IS
   'commits here that enough other sites had applied in time, since the server''s start';
-COMMENT ON COLUMN system.replication_totals.quorum_writes_missed IS 'commits here that waited in vain (RX215)';
+COMMENT ON COLUMN system.replication_totals.quorum_writes_missed IS 'local commits whose wait for other sites failed (RX215)';
 
 REVOKE ALL ON system.replication_alerts, system.replication_totals FROM PUBLIC;
 REVOKE ALL ON FUNCTION pgquorum_internal.quorum_writes(boolean) FROM PUBLIC;

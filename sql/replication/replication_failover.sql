@@ -11,7 +11,7 @@ CREATE TABLE pgquorum_internal.site_primary (
   since_lsn pg_lsn NOT NULL
 );
 COMMENT ON TABLE pgquorum_internal.site_primary IS 'the primaries that this site has had, as far as this server has followed them';
-COMMENT ON COLUMN pgquorum_internal.site_primary.since_lsn IS 'where it went on with what the one before had written';
+COMMENT ON COLUMN pgquorum_internal.site_primary.since_lsn IS 'position at which it took over from the previous primary';
 
 -- NULL: that timeline does not lead here.
 CREATE FUNCTION pgquorum_internal.timeline_end(id integer) RETURNS pg_lsn
@@ -45,7 +45,8 @@ BEGIN
   END IF;
 END
 $$;
-COMMENT ON FUNCTION pgquorum_internal.note_primary() IS 'writes down that this server is the site''s primary, once after each failover';
+COMMENT ON FUNCTION pgquorum_internal.note_primary() IS
+  'records that this server is the site''s primary, once after each failover';
 
 CREATE FUNCTION pgquorum_internal.known_primaries() RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
@@ -84,7 +85,7 @@ BEGIN
   IF common = 0 OR had > parted THEN
     RETURN format('It is here up to %s. That server has what was written up to %s.', had, coalesce(parted, '0/0'));
   ELSIF had > (told ->> 'end')::pg_lsn THEN
-    RETURN 'The end of that server''s log is gone: it was restored, or its disk has lost it.';
+    RETURN 'The end of that server''s WAL is missing: it was restored from a backup, or lost on disk.';
   ELSIF other.primaries = now THEN
     RETURN NULL;
   END IF;
@@ -160,12 +161,14 @@ BEGIN
   IF NOT other.has_slot
      OR (other.primaries = told -> 'primaries'
          AND pgquorum_internal.ask_site(other.conninfo, format('SELECT pgquorum_internal.peer_position(%s, false)::text', g.site_id)) IS NOT NULL) THEN
-    RAISE EXCEPTION 'nothing is missing from site %', other.site_id USING ERRCODE = '55000', HINT = 'system.replication_peers shows what it does.';
+    RAISE EXCEPTION 'nothing is missing from site %', other.site_id USING ERRCODE = '55000',
+      HINT = 'Check its state in system.replication_peers.';
   END IF;
   lacks := pgquorum_internal.follow_primary(other.site_id, told);
   IF lacks <> 'anew' THEN
-    RAISE EXCEPTION 'this site has changes of site % that its primary has not', other.site_id USING ERRCODE = '55000', DETAIL = lacks,
-      HINT = 'Remove that site, and let it join again. Synchronous standbys inside of a site avoid this.';
+    RAISE EXCEPTION 'this site has changes from site % that are missing on that site''s primary', other.site_id
+      USING ERRCODE = '55000', DETAIL = lacks,
+      HINT = 'Remove that site and join it again. Synchronous standbys within a site prevent this.';
   ELSIF lacks IS NULL THEN
     PERFORM pgquorum_internal.ask_site(other.conninfo, format('SELECT pgquorum_internal.forget_parked(%L, %s)', group_name, g.site_id));
     UPDATE pgquorum_internal.replication_site s SET has_slot = false, copy_pending = true WHERE s.site_id = other.site_id;
@@ -174,7 +177,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION system.resume_replication_site(text, integer) IS
-  'for a site that keeps nothing for this one any more: takes its rows as they are now, with their times, and then its changes again';
+  'resynchronizes from a site that no longer retains changes for this one: copies its current rows with their commit '
+  'timestamps, then resumes streaming';
 
 REVOKE ALL ON FUNCTION system.resume_replication_site(text, integer), pgquorum_internal.timeline_end(integer), pgquorum_internal.note_primary(),
   pgquorum_internal.known_primaries(), pgquorum_internal.site_primaries(), pgquorum_internal.follow_primary(integer, jsonb), pgquorum_internal.snapshot_end(),

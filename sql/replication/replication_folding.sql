@@ -11,7 +11,7 @@ CREATE TABLE pgquorum_internal.folded_site (
   agreed_at timestamptz NOT NULL DEFAULT now(),
   UNIQUE (site_id, incarnation)
 );
-COMMENT ON COLUMN pgquorum_internal.folded_site.in_use IS 'all sites know it: values are folded when they are next written';
+COMMENT ON COLUMN pgquorum_internal.folded_site.in_use IS 'known to all sites: CRDT values are compacted when next written';
 
 -- A dump has values of the generation that it says.
 SELECT pg_catalog.pg_extension_config_dump('pgquorum_internal.folded_site', '');
@@ -41,8 +41,8 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF EXISTS (SELECT FROM jsonb_array_elements(list) WITH ORDINALITY l(origin, n) JOIN pgquorum_internal.folded_site f ON f.generation = n
              WHERE jsonb_build_array(f.site_id, f.incarnation) <> origin) THEN
-    RAISE EXCEPTION 'replicated values of this database have folded other sites' USING ERRCODE = '55000',
-      DETAIL = 'It was in another group before, in which they had left.', HINT = 'Use a new database.';
+    RAISE EXCEPTION 'CRDT values in this database were compacted for a different set of sites' USING ERRCODE = '55000',
+      DETAIL = 'The database was in another group, which those sites had left.', HINT = 'Use a new database.';
   END IF;
   INSERT INTO pgquorum_internal.folded_site (generation, site_id, incarnation)
   SELECT n, (origin ->> 0)::integer, (origin ->> 1)::integer FROM jsonb_array_elements(list) WITH ORDINALITY l(origin, n)
@@ -58,7 +58,8 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   IF asker <> (SELECT min(s) FROM unnest(pgquorum_internal.all_sites()) s) THEN
-    RAISE EXCEPTION 'site % does not decide which sites are folded', asker USING ERRCODE = '55000', DETAIL = 'The one with the lowest number does.';
+    RAISE EXCEPTION 'site % does not coordinate CRDT compaction', asker USING ERRCODE = '55000',
+      DETAIL = 'The site with the lowest id does.';
   END IF;
   RETURN pgquorum_internal.take_folding(list, used);
 END
@@ -99,8 +100,8 @@ CREATE FUNCTION pgquorum_internal.check_former_folding(list jsonb) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF (SELECT count(*) FROM pgquorum_internal.folded_site) > jsonb_array_length(list) THEN
-    RAISE EXCEPTION 'replicated values of this database have folded other sites' USING ERRCODE = '55000',
-      DETAIL = 'It was in another group before, in which they had left.', HINT = 'Use a new database.';
+    RAISE EXCEPTION 'CRDT values in this database were compacted for a different set of sites' USING ERRCODE = '55000',
+      DETAIL = 'The database was in another group, which those sites had left.', HINT = 'Use a new database.';
   END IF;
 END
 $$;
@@ -116,9 +117,11 @@ SELECT d.site_id, d.departed_at,
        CASE WHEN f.in_use THEN f.agreed_at END AS folded_since
 FROM pgquorum_internal.departed_site d
      LEFT JOIN pgquorum_internal.folded_site f ON f.site_id = d.site_id AND f.incarnation = 1;
-COMMENT ON VIEW system.replication_departed_sites IS 'sites that have left the group for good, and what becomes of their part of replicated values';
+COMMENT ON VIEW system.replication_departed_sites IS
+  'sites that have left the group permanently, and the compaction state of their entries in CRDT values';
 COMMENT ON COLUMN system.replication_departed_sites.state IS
-  'awaited: some sites lack changes of it; kept: values have a part of it; agreed: not all sites are known to know that it is folded; folded: it goes from each value that is written';
+  'awaited: some sites lack its changes; kept: values still hold its entries; agreed: compaction is decided, but not confirmed '
+  'by all sites; folded: its entries are compacted whenever a value is written';
 REVOKE ALL ON system.replication_departed_sites FROM PUBLIC;
 GRANT SELECT ON system.replication_departed_sites TO pgquorum_monitor;
 

@@ -23,15 +23,16 @@ BEGIN
       USING ERRCODE = '55000', HINT = 'Join through another site, or wait.';
   END IF;
   IF child IS NOT NULL THEN
-    RAISE EXCEPTION 'a standby is still to become site %', child USING ERRCODE = '55000',
-      HINT = 'Wait. If its promotion was broken off, system.remove_replication_site() takes that site away.';
+    RAISE EXCEPTION 'a standby is still being promoted to site %', child USING ERRCODE = '55000',
+      HINT = 'Wait for the promotion. If it was interrupted, remove that site with system.remove_replication_site().';
   END IF;
   IF EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE awaited_site_ids <> '{}') THEN
-    RAISE EXCEPTION 'the last changes of a lost site are not at all others yet' USING ERRCODE = '55000',
+    RAISE EXCEPTION 'the last changes of a lost site have not reached all other sites yet' USING ERRCODE = '55000',
       DETAIL = 'A joining site would not be given them.', HINT = 'Wait until system.replication_lost_sites is empty.';
   END IF;
   IF EXISTS (SELECT FROM pgquorum_internal.dead_letter WHERE pgquorum_internal.waits_for_others(sqlstate)) THEN
-    RAISE EXCEPTION 'site % has rows aside that wait for others', (SELECT site_id FROM pgquorum_internal.replication_group)
+    RAISE EXCEPTION 'site % has dead letters that are waiting for other rows',
+      (SELECT site_id FROM pgquorum_internal.replication_group)
       USING ERRCODE = '55000', DETAIL = 'A joining site would not be given them.',
       HINT = 'system.replication_dead_letters shows them. Join through a site that has none.';
   END IF;

@@ -133,29 +133,30 @@ BEGIN
   END IF;
   PERFORM pgquorum_internal.ask_others(format('SELECT pgquorum_internal.asked_by(%L, %s)', group_name, g.site_id));
   IF EXISTS (SELECT FROM pgquorum_internal.displaced_row d WHERE d.relation = table_name) THEN
-    RAISE EXCEPTION 'rows of table "%" are displaced by others', table_name USING ERRCODE = '55000',
+    RAISE EXCEPTION 'table "%" has displaced rows', table_name USING ERRCODE = '55000',
       DETAIL = 'They are in no site''s table and would be lost.',
-      HINT = 'system.displaced_rows shows them and what stands in their way. Change that, or insert their keys anew.';
+      HINT = 'system.displaced_rows shows them and the constraints that they violate. Resolve the conflicts, or insert their '
+             'keys again.';
   END IF;
   IF NOT pgquorum_internal.all_have_applied('30 seconds') THEN
     RAISE EXCEPTION 'not all sites have applied what was written to the table' USING ERRCODE = '55000',
-      DETAIL = 'Nothing was changed.', HINT = 'Ask again when system.replication_peers shows that all sites stream.';
+      DETAIL = 'Nothing was changed.', HINT = 'Retry when system.replication_peers shows that all sites are streaming.';
   END IF;
   -- The others stop, what they had sent arrives here; then this site stops, and what it had sent arrives there.
   PERFORM pgquorum_internal.ask_others('SELECT pgquorum_internal.stop_capture' || relation);
   IF NOT pgquorum_internal.all_have_applied('30 seconds') THEN
     RAISE EXCEPTION 'not all sites have applied what was written to the table' USING ERRCODE = '55000',
-      DETAIL = 'The others capture no changes of it any more.',
-      HINT = 'Ask again when system.replication_peers shows that all sites stream.';
+      DETAIL = 'The other sites no longer capture its changes.',
+      HINT = 'Retry when system.replication_peers shows that all sites are streaming.';
   END IF;
   EXECUTE format('LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE', table_name);
-  PERFORM pgquorum_internal.await_others('The others capture no changes of the table any more; ask again.');
+  PERFORM pgquorum_internal.await_others('The other sites no longer capture changes of the table; retry the call.');
   PERFORM pgquorum_internal.ask_others('SELECT pgquorum_internal.forget_table' || relation);
   EXECUTE 'SELECT pgquorum_internal.forget_table' || relation;
 END
 $$;
 COMMENT ON FUNCTION system.remove_replicated_table(text, regclass) IS
-  'makes a table each site''s own again, at every site, with the same rows; every site has to be reachable';
+  'stops replicating a table at every site, leaving the same rows at each; every site must be reachable';
 
 -- ---- a site --------------------------------------------------------------------------------------------------
 

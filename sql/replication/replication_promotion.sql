@@ -26,7 +26,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT pg_is_in_recovery() OR system_id <> (SELECT system_identifier FROM pg_control_system())
      OR parent IS DISTINCT FROM (SELECT site_id FROM pgquorum_internal.replication_group) THEN
-    RAISE EXCEPTION 'the server is no standby of site %', parent USING ERRCODE = '55000',
+    RAISE EXCEPTION 'the server is not a standby of site %', parent USING ERRCODE = '55000',
       HINT = 'Make one with pg_basebackup --write-recovery-conf, and start it.';
   END IF;
   PERFORM pgquorum_internal.check_replication_settings(), pgquorum_internal.require_only_site();
@@ -35,7 +35,7 @@ BEGIN
       DETAIL = 'Only its cluster promotes it.', HINT = 'Make a standby with pg_basebackup.';
   ELSIF current_setting('synchronous_standby_names') <> '' AND NOT EXISTS (SELECT FROM pg_stat_replication) THEN
     RAISE EXCEPTION 'the standby would wait for synchronous standbys of its own, and has none' USING ERRCODE = '55000',
-      HINT = 'Set synchronous_standby_names to nothing there.';
+      HINT = 'Set synchronous_standby_names to an empty string on the standby.';
   ELSIF current_setting('max_logical_replication_workers') <> '0' AND EXISTS (SELECT FROM pg_subscription WHERE subenabled) THEN
     RAISE EXCEPTION 'the standby would take the changes of its primary''s subscriptions' USING ERRCODE = '55000',
       HINT = 'Start it with max_logical_replication_workers = 0, and disable the subscriptions there once it is a site.';
@@ -150,7 +150,7 @@ DECLARE
   other record;
 BEGIN
   IF pgquorum_internal.ask_through(standby, own, who) <> pgquorum_internal.database_identity() THEN
-    RAISE EXCEPTION 'this site is not at the address under which the new one would look for it' USING ERRCODE = '22023',
+    RAISE EXCEPTION 'this site is not reachable at the address that the new site would use' USING ERRCODE = '22023',
       HINT = 'Give own_conninfo: how the standby reaches this site.';
   END IF;
   FOR other IN SELECT site_id, conninfo FROM pgquorum_internal.replication_site WHERE has_slot LOOP
@@ -178,8 +178,8 @@ BEGIN
     PERFORM pgquorum_internal.ask_site(other.conninfo, place);
     IF NOT pgquorum_internal.comes_true(other.conninfo,
          format('pgquorum_internal.others_have_applied(%L, %s)', until - clock_timestamp(), g.site_id), until) THEN
-      RAISE EXCEPTION 'this site has not applied in time what site % has written', other.site_id USING ERRCODE = '55000',
-        HINT = 'system.replication_peers shows what keeps it.';
+      RAISE EXCEPTION 'timed out waiting to apply the changes of site %', other.site_id USING ERRCODE = '55000',
+        HINT = 'Check system.replication_peers for the cause.';
     END IF;
   END LOOP;
   -- A definition that is prepared here comes in no stream. No further one can be: it would need the new site.
@@ -190,13 +190,13 @@ BEGIN
     PERFORM pg_sleep(0.05);
   END LOOP;
   IF NOT pgquorum_internal.comes_true(standby, format('pg_catalog.pg_last_wal_replay_lsn() >= %L', pgquorum_internal.wal_barrier()), until) THEN
-    RAISE EXCEPTION 'the standby has not replayed the log of this site in time' USING ERRCODE = '55000',
-      HINT = 'pg_stat_replication shows how far it is. Ask again, or with more patience.';
+    RAISE EXCEPTION 'timed out waiting for the standby to replay the WAL of this site' USING ERRCODE = '55000',
+      HINT = 'Check its progress in pg_stat_replication. Retry, or pass a longer timeout in argument "patience".';
   END IF;
   IF true = ANY (SELECT pgquorum_internal.ask_site(conninfo, kept) IS NULL FROM pgquorum_internal.replication_site WHERE site_id <> id)
      OR pgquorum_internal.peer_position(id, false) IS NULL THEN
     RAISE EXCEPTION 'a site no longer keeps its changes for the new one' USING ERRCODE = '55000',
-      DETAIL = 'It has failed over, or had no room for them.', HINT = 'Ask again.';
+      DETAIL = 'It has failed over, or its spool was full.', HINT = 'Ask again.';
   END IF;
 END
 $$;
@@ -230,7 +230,8 @@ BEGIN
   END;
   IF NOT done THEN
     RAISE EXCEPTION 'site % is in the group, and does not take writes yet', id USING ERRCODE = '55000', DETAIL = why,
-      HINT = 'If it was promoted, it goes on by itself; system.replication_peers shows what keeps it. If it is still a standby, remove that site and ask again.';
+      HINT = 'If it was promoted, it finishes automatically; check system.replication_peers. If it is still a standby, remove '
+             'that site and retry.';
   END IF;
 END
 $$;

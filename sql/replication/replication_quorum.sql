@@ -91,7 +91,8 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     RAISE EXCEPTION 'other sites can be awaited at isolation level read committed only' USING ERRCODE = '25001',
-      DETAIL = 'What arrives is not seen by a transaction that has its snapshot.', HINT = 'Wait before the transaction begins.';
+      DETAIL = 'A transaction that already has a snapshot cannot see changes applied during the wait.',
+      HINT = 'Wait before the transaction begins.';
   END IF;
 END
 $$;
@@ -101,7 +102,8 @@ LANGUAGE sql VOLATILE PARALLEL RESTRICTED SECURITY DEFINER SET search_path = pg_
   SELECT site_id || ':' || pgquorum_internal.last_replicated_commit() FROM pgquorum_internal.replication_group
 $$;
 COMMENT ON FUNCTION system.consistency_token() IS
-  'names this session''s newest commit of replicated rows, for system.await_token() at another site; NULL: there was none';
+  'consistency token of this session''s latest commit of replicated rows, for system.await_token() at another site; NULL if '
+  'there was none';
 
 CREATE FUNCTION system.await_token(token text, patience interval DEFAULT '10 seconds') RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -123,8 +125,8 @@ BEGIN
   END IF;
   WHILE site <> own AND coalesce(pg_replication_origin_progress(pgquorum_internal.slot_name(site), false) < parts[2]::pg_lsn, true) LOOP
     IF clock_timestamp() > until THEN
-      RAISE EXCEPTION 'this site has not applied in time what the token names' USING ERRCODE = '55000',
-        HINT = 'system.replication_peers shows what keeps it. Wait longer, or read at the site that wrote.';
+      RAISE EXCEPTION 'timed out waiting for consistency token "%"', token USING ERRCODE = '55000',
+        HINT = 'Check system.replication_peers for the cause. Use a longer timeout, or read at the site that issued the token.';
     END IF;
     PERFORM pg_sleep(0.002);
   END LOOP;
@@ -132,7 +134,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION system.await_token(text, interval) IS
-  'returns when this site has applied what the token names: what follows reads it';
+  'waits until this site has applied the commit that the token identifies, so that later statements see it';
 
 CREATE FUNCTION system.await_all_sites(patience interval DEFAULT '10 seconds') RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -145,8 +147,8 @@ BEGIN
     coalesce(array_agg(format('SELECT pgquorum_internal.others_have_applied(%L, %s)', patience, g.site_id)), '{}'))
   FROM pgquorum_internal.replication_site;
   IF 'f' = ANY (pgquorum_internal.answers_of_sites()) THEN
-    RAISE EXCEPTION 'this site has not applied in time what the others had committed' USING ERRCODE = '55000',
-      HINT = 'system.replication_peers shows what keeps it.';
+    RAISE EXCEPTION 'timed out waiting to apply the commits of the other sites' USING ERRCODE = '55000',
+      HINT = 'Check system.replication_peers for the cause.';
   END IF;
 END
 $$;

@@ -19,7 +19,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION system.set_site_region(text, integer, text) IS
-  'says where a site is, for reads at level regional; NULL: nowhere in particular. At every site, all reachable';
+  'sets the region of a site, for reads at level regional; NULL: no region. Applies at every site; all must be reachable';
 
 -- Numbers of the other sites that a list of numbers and regions names.
 CREATE FUNCTION pgquorum_internal.named_sites(names text) RETURNS text
@@ -75,7 +75,8 @@ BEGIN
                      WHERE backend_type ~ '^pgquorum replication' AND datname = current_database() AND backend_xid IS NOT NULL);
   WHILE under_way <> '{}' AND EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE pid || ' ' || backend_xid = ANY (under_way)) LOOP
     IF clock_timestamp() > until THEN
-      RAISE EXCEPTION 'this site is still applying a transaction of another' USING ERRCODE = '55000', HINT = 'Wait longer.';
+      RAISE EXCEPTION 'this site is still applying a transaction from another site'
+        USING ERRCODE = '55000', HINT = 'Wait longer.';
     END IF;
     PERFORM pg_sleep(0.001), pg_stat_clear_snapshot();
   END LOOP;
@@ -115,8 +116,9 @@ BEGIN
     END IF;
   END LOOP;
   IF heard < wanted THEN
-    RAISE EXCEPTION 'this site has heard from % of % other sites in time', heard, wanted USING ERRCODE = '55000',
-      HINT = 'system.replication_peers shows what keeps them. Wait longer, or read at another level.';
+    RAISE EXCEPTION 'this site has received answers from only % of % other sites before the timeout', heard, wanted
+      USING ERRCODE = '55000',
+      HINT = 'Check system.replication_peers for the cause. Use a longer timeout or another read level.';
   END IF;
   LOOP
     SELECT m.key INTO behind FROM unnest(marks) u(a), jsonb_each_text(u.a) m
@@ -124,8 +126,8 @@ BEGIN
       AND coalesce(pg_replication_origin_progress(pgquorum_internal.slot_name(m.key::integer), false), '0/0') < m.value::pg_lsn LIMIT 1;
     EXIT WHEN behind IS NULL;
     IF clock_timestamp() > until THEN
-      RAISE EXCEPTION 'this site has not applied what another one has of site %', behind USING ERRCODE = '55000',
-        HINT = 'system.replication_peers shows what keeps it.';
+      RAISE EXCEPTION 'this site has not applied changes of site % that another site already has', behind USING ERRCODE = '55000',
+        HINT = 'Check system.replication_peers for the cause.';
     END IF;
     PERFORM pg_sleep(0.002);
   END LOOP;
@@ -143,10 +145,10 @@ DECLARE
 BEGIN
   IF asked NOT IN ('local', 'regional', 'global', 'session_consistent', 'strong') THEN
     RAISE EXCEPTION 'there is no read level "%"', asked USING ERRCODE = '22023',
-      HINT = 'There are local, regional, global, session_consistent and strong.';
+      HINT = 'Valid read levels are local, regional, global, session_consistent and strong.';
   END IF;
   IF token IS NOT NULL AND asked <> 'session_consistent' THEN
-    RAISE EXCEPTION 'a token belongs to level session_consistent' USING ERRCODE = '22023';
+    RAISE EXCEPTION 'a token can be used only with read level session_consistent' USING ERRCODE = '22023';
   END IF;
   SELECT * INTO g FROM pgquorum_internal.replication_group;
   IF asked = 'local' OR NOT FOUND THEN
@@ -160,7 +162,8 @@ BEGIN
       near := ARRAY(SELECT r.site_id FROM pgquorum_internal.site_region r JOIN pgquorum_internal.site_region o ON o.region = r.region
                     WHERE o.site_id = g.site_id AND r.site_id <> g.site_id);
       IF NOT EXISTS (SELECT FROM pgquorum_internal.site_region WHERE site_id = g.site_id) THEN
-        RAISE EXCEPTION 'nobody has said in which region site % is', g.site_id USING ERRCODE = '55000', HINT = 'system.set_site_region() says it.';
+        RAISE EXCEPTION 'no region is set for site %', g.site_id
+          USING ERRCODE = '55000', HINT = 'system.set_site_region() says it.';
       END IF;
       PERFORM pgquorum_internal.hear_from(near, cardinality(near), time_left);
     WHEN 'global' THEN
@@ -210,13 +213,14 @@ BEGIN
     format('SELECT pgquorum_internal.others_have_applied(%L, %s) FROM pgquorum_internal.check_first_site(%s)',
            patience, g.site_id, pgquorum_internal.first_site()), only_reads => true);
   IF 'f' = ANY (applied) THEN
-    RAISE EXCEPTION 'this site has not applied in time what the others had committed' USING ERRCODE = '55000',
-      HINT = 'system.replication_peers shows what keeps it.';
+    RAISE EXCEPTION 'timed out waiting to apply the commits of the other sites' USING ERRCODE = '55000',
+      HINT = 'Check system.replication_peers for the cause.';
   END IF;
 END
 $$;
 COMMENT ON FUNCTION system.begin_strong(text, interval) IS
-  'for the first statement of a transaction: from here to its end no other one that names the same scope runs at any site, and it reads what they have written';
+  'call first in a transaction: until it ends, no other transaction with the same scope runs at any site, and it sees the '
+  'writes of earlier ones';
 
 CREATE VIEW system.replication_regions AS
 SELECT s.site_id, r.region

@@ -83,7 +83,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION system.repair_row(text, regclass, jsonb, integer) IS
-  'makes a row at every site what it is at one of them, by a write that is newer than all others; a row that is not there is deleted';
+  'copies a row from one site to all sites, as a write newer than all others; if the row is absent there, deletes it everywhere';
 
 REVOKE ALL ON FUNCTION system.repair_row(text, regclass, jsonb, integer) FROM PUBLIC;
 REVOKE ALL ON FUNCTION pgquorum_internal.ask_site_number(integer, text), pgquorum_internal.key_condition(regclass, jsonb),

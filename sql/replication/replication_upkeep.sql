@@ -14,13 +14,13 @@ BEGIN
   END IF;
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replication_site s WHERE s.site_id = letter.remote_site_id) THEN
     RAISE EXCEPTION 'site %, from which dead letter % came, has left the group', letter.remote_site_id, id USING ERRCODE = '55000',
-      HINT = 'Mend the row by hand or with system.repair_row(), and discard the letter.';
+      HINT = 'Repair the row manually or with system.repair_row(), and discard the dead letter.';
   END IF;
   UPDATE pgquorum_internal.dead_letter d SET retry_requested = true WHERE d.id = letter.id;
 END
 $$;
 COMMENT ON FUNCTION system.retry_dead_letter(bigint) IS
-  'has a row that could not be applied tried again, within about a second; the letter goes, or says why it failed once more';
+  'retries a dead letter within about a second; it is removed on success, or updated with the new error';
 
 -- ---- deletions ---------------------------------------------------------------------------------------------
 

@@ -370,7 +370,7 @@ WHERE d.verification = (SELECT max(id) FROM pgquorum_internal.replication_verifi
 COMMENT ON VIEW system.replication_differences IS 'what the newest comparison found: what each site has of each row that differs';
 COMMENT ON COLUMN system.replication_differences.verification IS 'id in system.replication_verifications';
 COMMENT ON COLUMN system.replication_differences.row_hash IS 'NULL: that site has no such row';
-COMMENT ON COLUMN system.replication_differences.written_at IS 'stamp of the row there';
+COMMENT ON COLUMN system.replication_differences.written_at IS 'commit timestamp of the row at that site';
 COMMENT ON COLUMN system.replication_differences.settled IS
   'true: all sites had applied everything, and it differs; false: it kept changing, or a site did not catch up in time';
 

@@ -30,10 +30,11 @@ SELECT relation::regclass::text AS table_name, site_id, written_at, reason, disp
        CASE WHEN pg_catalog.pg_has_role('pgquorum_admin', 'USAGE') THEN row_value END AS row_value
 FROM pgquorum_internal.displaced_row;
 COMMENT ON VIEW system.displaced_rows IS
-  'rows of replicated tables that are in none of the sites'' tables, as others stand in their way; they return by themselves when these do not any more';
-COMMENT ON COLUMN system.displaced_rows.site_id IS 'who wrote the row last';
+  'rows of replicated tables that are withheld at all sites because they would violate a constraint; they return automatically '
+  'once the conflict is gone';
+COMMENT ON COLUMN system.displaced_rows.site_id IS 'site that last wrote the row';
 COMMENT ON COLUMN system.displaced_rows.reason IS 'the unique index or foreign key that it would violate';
-COMMENT ON COLUMN system.displaced_rows.row_value IS 'the row. For pgquorum_admin';
+COMMENT ON COLUMN system.displaced_rows.row_value IS 'the row; visible to pgquorum_admin';
 REVOKE ALL ON system.displaced_rows FROM PUBLIC;
 GRANT SELECT ON system.displaced_rows TO pgquorum_monitor;
 
@@ -91,39 +92,46 @@ BEGIN
   IF r.strategy IS NULL OR r.strategy NOT IN ('last_writer_wins', 'first_write_wins', 'primary', 'custom', 'vector_clock',
                                               'multi_value', 'error', 'skip') THEN
     RAISE EXCEPTION 'unknown conflict strategy "%"', coalesce(r.strategy, 'NULL')
-      USING ERRCODE = '22023', HINT = 'There are last_writer_wins, first_write_wins, primary, custom, vector_clock, multi_value, error and skip.';
+      USING ERRCODE = '22023',
+      HINT = 'Valid strategies are last_writer_wins, first_write_wins, primary, custom, vector_clock, multi_value, error and skip.';
   ELSIF 'primary' = ANY (used) AND r.primary_site IS NULL THEN
     RAISE EXCEPTION 'strategy primary needs a site' USING ERRCODE = '22023', HINT = 'Give primary_site: the number of the site whose writes win.';
   ELSIF 'primary' <> ALL (used) AND r.primary_site IS NOT NULL THEN
-    RAISE EXCEPTION 'strategy % has no primary site', r.strategy USING ERRCODE = '22023';
+    RAISE EXCEPTION 'strategy % does not accept a primary site', r.strategy USING ERRCODE = '22023';
   ELSIF r.primary_site NOT BETWEEN 1 AND 65535 THEN
     RAISE EXCEPTION 'there is no site %', r.primary_site USING ERRCODE = '22023';
   ELSIF r.strategy = 'custom' AND r.conflict_function IS NULL THEN
     RAISE EXCEPTION 'strategy custom needs a function' USING ERRCODE = '22023',
       HINT = 'Give conflict_function: the function that decides between two versions of a row, at every site.';
   ELSIF r.strategy <> 'custom' AND r.conflict_function IS NOT NULL THEN
-    RAISE EXCEPTION 'strategy % has no function', r.strategy USING ERRCODE = '22023', HINT = 'Use strategy custom.';
+    RAISE EXCEPTION 'strategy % does not accept a conflict function', r.strategy
+      USING ERRCODE = '22023', HINT = 'Use strategy custom.';
   ELSIF r.strategy IN ('custom', 'multi_value') AND r.column_level THEN
-    RAISE EXCEPTION 'strategy % decides about whole rows', r.strategy USING ERRCODE = '22023', HINT = 'Use it without column_level.';
+    RAISE EXCEPTION 'strategy % applies to whole rows', r.strategy USING ERRCODE = '22023', HINT = 'Use it without column_level.';
   ELSIF r.deletions NOT IN ('win', 'lose', 'last_writer_wins', 'first_write_wins', 'primary', 'error', 'skip') THEN
-    RAISE EXCEPTION 'no strategy for deletions: "%"', r.deletions USING ERRCODE = '22023',
-      HINT = 'They win or lose, or go by last_writer_wins, first_write_wins, primary, error or skip; NULL: like all conflicts.';
+    RAISE EXCEPTION 'invalid conflict strategy for deletions: "%"', r.deletions USING ERRCODE = '22023',
+      HINT = 'Valid values are win, lose, last_writer_wins, first_write_wins, primary, error and skip; NULL uses the general '
+             'conflict strategy.';
   ELSIF r.inserts NOT IN ('last_writer_wins', 'first_write_wins', 'primary', 'error', 'skip') THEN
-    RAISE EXCEPTION 'no strategy for inserts: "%"', r.inserts USING ERRCODE = '22023',
-      HINT = 'They go by last_writer_wins, first_write_wins, primary, error or skip; NULL: like all conflicts.';
+    RAISE EXCEPTION 'invalid conflict strategy for inserts: "%"', r.inserts USING ERRCODE = '22023',
+      HINT = 'Valid values are last_writer_wins, first_write_wins, primary, error and skip; NULL uses the general conflict '
+             'strategy.';
   ELSIF r.strategy = 'multi_value' AND by_kind <> '{}' THEN
-    RAISE EXCEPTION 'strategy multi_value keeps what met, of whatever kind' USING ERRCODE = '22023', HINT = 'Use it without inserts and deletions.';
+    RAISE EXCEPTION 'strategy multi_value keeps all versions for every kind of conflict'
+      USING ERRCODE = '22023', HINT = 'Use it without inserts and deletions.';
   ELSIF by_stamp AND NOT by_kind <@ ARRAY['last_writer_wins', 'error', 'skip'] THEN
-    RAISE EXCEPTION 'strategy % has only last_writer_wins, error and skip for inserts and deletions', r.strategy USING ERRCODE = '22023',
-      DETAIL = 'It looks at nothing but the times of the last writes.',
+    RAISE EXCEPTION 'strategy % supports only last_writer_wins, error and skip for inserts and deletions', r.strategy
+      USING ERRCODE = '22023',
+      DETAIL = 'It compares only the commit timestamps of the last writes.',
       HINT = 'Use vector_clock, which shows the later write as last_writer_wins does, primary, first_write_wins or custom.';
   ELSIF NOT by_stamp AND by_kind && ARRAY['error', 'skip'] THEN
-    RAISE EXCEPTION 'strategy % has no error and skip for inserts and deletions', r.strategy USING ERRCODE = '22023',
+    RAISE EXCEPTION 'strategy % does not support error and skip for inserts and deletions', r.strategy USING ERRCODE = '22023',
       HINT = 'Use last_writer_wins for the other conflicts.';
   ELSIF used && ARRAY['error', 'skip'] AND r.key_updates THEN
-    RAISE EXCEPTION 'strategies error and skip decide about single keys' USING ERRCODE = '22023', HINT = 'Use them without key_updates.';
+    RAISE EXCEPTION 'strategies error and skip do not support key updates'
+      USING ERRCODE = '22023', HINT = 'Use them without key_updates.';
   ELSIF used && ARRAY['error', 'skip'] AND (r.column_level OR merging) THEN
-    RAISE EXCEPTION 'strategies error and skip decide about whole rows, and leave sites different'
+    RAISE EXCEPTION 'strategies error and skip apply to whole rows, and leave sites different'
       USING ERRCODE = '22023', HINT = 'Use another strategy for tables with column-level merging or columns of replicated types.';
   END IF;
 END
@@ -147,11 +155,11 @@ DECLARE
 BEGIN
   SELECT * INTO p FROM pg_proc WHERE oid = found;
   IF found IS NULL OR p.prorettype NOT IN ('anyelement'::regtype, (SELECT reltype FROM pg_class WHERE oid = relation)) THEN
-    RAISE EXCEPTION 'function % cannot decide about rows of table "%"', function_name, relation USING ERRCODE = '42883',
-      DETAIL = format('There is none with such arguments and such a result at site %s.',
+    RAISE EXCEPTION 'function % cannot resolve conflicts of table "%"', function_name, relation USING ERRCODE = '42883',
+      DETAIL = format('No function with the required argument and result types exists at site %s.',
                       (SELECT g.site_id FROM pgquorum_internal.replication_group g)), HINT = wanted;
   ELSIF p.provolatile <> 'i' OR p.proisstrict THEN
-    RAISE EXCEPTION 'function % cannot decide about rows of table "%"', function_name, relation USING ERRCODE = '22023',
+    RAISE EXCEPTION 'function % cannot resolve conflicts of table "%"', function_name, relation USING ERRCODE = '22023',
       DETAIL = CASE WHEN p.proisstrict THEN 'It is strict; a row that was deleted is null.'
                     ELSE 'It is not immutable: sites might decide differently.' END, HINT = wanted;
   END IF;
@@ -192,7 +200,7 @@ CREATE FUNCTION system.row_versions(table_name regclass, OUT key jsonb, OUT site
   OUT shown boolean, OUT deleted boolean, OUT row_value json) RETURNS SETOF record
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_row_versions';
 COMMENT ON FUNCTION system.row_versions(regclass) IS
-  'rows of which several versions are kept, that sites wrote without knowing of each other''s; the next write of such a row replaces all of them';
+  'rows with several concurrent versions from different sites; the next write of such a row replaces all of them';
 
 CREATE FUNCTION system.choose_row_version(table_name regclass, key jsonb, site_id integer) RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -234,7 +242,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION system.choose_row_version(regclass, jsonb, integer) IS
-  'makes a row, at every site, what it is in the version of one of them; for key and sites see system.row_versions()';
+  'sets a row at every site to the version written by one site; for key and sites see system.row_versions()';
 
 -- ---- for sites that join, and for what is over ---------------------------------------------------------------
 

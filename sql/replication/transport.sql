@@ -13,7 +13,7 @@ COMMENT ON PROCEDURE pgquorum_internal.send_changes(integer, integer, integer, p
 CREATE FUNCTION pgquorum_internal.senders(OUT pid integer, OUT relation oid, OUT sent bigint, OUT received bigint,
   OUT durable bigint, OUT sent_bytes bigint, OUT received_us bigint, OUT durable_us bigint, OUT applied_us bigint) RETURNS SETOF record
 LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgquorum_senders';
-COMMENT ON FUNCTION pgquorum_internal.senders() IS 'what the processes that send changes say of themselves; a lag of -1 is not known';
+COMMENT ON FUNCTION pgquorum_internal.senders() IS 'status reported by the sender processes; a lag of -1 is unknown';
 -- A standby has none: an unlogged table cannot even be named there, but where the statement is planned when it runs.
 CREATE FUNCTION pgquorum_internal.reported_activity() RETURNS SETOF pgquorum_internal.replication_activity
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -23,11 +23,11 @@ BEGIN
   END IF;
 END
 $$;
-COMMENT ON FUNCTION pgquorum_internal.reported_activity() IS 'what the workers that apply changes said last';
+COMMENT ON FUNCTION pgquorum_internal.reported_activity() IS 'last status reported by the apply workers';
 
 CREATE FUNCTION pgquorum_internal.spool_state(OUT decoded_lsn pg_lsn, OUT spooled_bytes bigint, OUT write_delay_ms integer)
 LANGUAGE c VOLATILE PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_spool_state';
-COMMENT ON FUNCTION pgquorum_internal.spool_state() IS 'what the process that decodes changes says of itself';
+COMMENT ON FUNCTION pgquorum_internal.spool_state() IS 'status reported by the decoder process';
 
 CREATE VIEW system.replication_spool AS
 SELECT * FROM pgquorum_internal.spool_state() WHERE decoded_lsn IS NOT NULL;

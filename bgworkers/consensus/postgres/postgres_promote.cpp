@@ -58,7 +58,7 @@ Status Promotion::Begin(Timeline current, Timeline assigned) {
     return NotNow("the server is not in recovery");
   }
   if (PromoteIsTriggered() || CheckPromoteSignal()) {
-    return NotNow("somebody else has asked this server to promote");
+    return NotNow("promotion was already requested from outside pgquorum");
   }
   Status status = PlaceTimelinePlaceholders(".", current, assigned);
   if (status.ok()) {

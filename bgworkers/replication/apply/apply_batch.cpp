@@ -39,7 +39,7 @@ void BeginBatch() {
 void EndBatch() {
   if (g->in_transaction != g->batch.unfinished) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
-                    errmsg("a batch of site %u ends out of turn", g->site)));
+                    errmsg("unexpected end of batch from site %u", g->site)));
   }
   if (g->batch.unfinished || g->batch.to <= g->taken) {
     return;

@@ -52,7 +52,7 @@ XLogRecPtr PlaceAtPeer() {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("site %u no longer keeps its changes for this site", g->site),
                     errdetail("Changes of that site that were not applied here are missing."),
-                    errhint("system.resume_replication_site() takes its rows anew.")));
+                    errhint("Run system.resume_replication_site() to copy its rows again.")));
   }
   if (!g->has_slot) {
     RememberSlot();
@@ -95,15 +95,17 @@ void FollowPrimary() {
   }
   if (strcmp(outcome, "anew") != 0) {
     SetState(kDiverged);
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("this site has changes of site %u that its primary has not", g->site),
-                    errdetail_internal("%s", outcome),
-                    errhint("Remove that site, and let it join again. Synchronous standbys inside "
-                            "of a site avoid this.")));
+    ereport(ERROR,
+            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+             errmsg("this site has changes from site %u that are missing on that site's primary",
+                    g->site),
+             errdetail_internal("%s", outcome),
+             errhint("Remove that site and join it again. Synchronous standbys within a site "
+                     "prevent this.")));
   }
   XLogFlush(XactLastCommitEnd);  // before anything of the new primary is kept on disk
   g->has_slot = false;
-  ereport(LOG, (errmsg("pgquorum: site %u has failed over: its rows are taken anew", g->site)));
+  ereport(LOG, (errmsg("pgquorum: site %u has failed over: copying its rows again", g->site)));
 }
 
 // After a failover inside of this site, the place there may be ahead of the tables here.

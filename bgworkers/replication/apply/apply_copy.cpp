@@ -106,8 +106,9 @@ void AwaitPeer() {
     CloseLink(&g_copy.link);
     if (passed == nullptr || passed[0] != 't') {
       ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                      errmsg("site %u has not applied what the others wrote", g->site),
-                      errhint("Its system.replication_peers says why; the copy goes on then.")));
+                      errmsg("site %u has not yet applied the changes of the other sites", g->site),
+                      errhint("Check system.replication_peers at that site. The copy resumes when "
+                              "it has caught up.")));
     }
   }
 }
@@ -318,7 +319,8 @@ void CopyTable(Oid table) {
                table),
       true, 1);
   if (SPI_processed != 1) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE), errmsg("a table of the group is gone here")));
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE),
+                    errmsg("a replicated table of the group does not exist at this site")));
   }
   char* schema = MemoryContextStrdup(memory, CellAt(0, 1));
   char* name = MemoryContextStrdup(memory, CellAt(0, 2));

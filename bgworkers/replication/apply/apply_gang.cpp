@@ -128,7 +128,7 @@ bool StartMember(dsm_segment* segment, shm_toc* contents, int i) {
 
 [[noreturn]] void EndWithMember() {
   ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                  errmsg("a process that applies changes of site %u has ended", g->site)));
+                  errmsg("a parallel apply worker for site %u has exited", g->site)));
 }
 
 // What one that has ended was to apply will not be applied, and all later ones wait for it.
@@ -297,8 +297,7 @@ bool HasGang() {
 
 void EndIfGangChanges() {
   if (Wanted() != (HasGang() ? g_gang->count : 0)) {
-    ereport(LOG, (errmsg("pgquorum: changes of site %u are applied by another number of processes"
-                         " from now on",
+    ereport(LOG, (errmsg("pgquorum: the number of parallel apply workers for site %u has changed",
                          g->site)));
     proc_exit(0);
   }

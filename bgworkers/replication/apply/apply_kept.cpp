@@ -175,7 +175,8 @@ Status Decided(ApplyWork& work, const ApplyFacts& facts) {
   }
   work.decision = std::move(decision).value();
   if (work.decision.row.live && work.decision.row.image.size() < policy.columns) {
-    return Status::Error(kErrMalformedState, "what is kept of a replicated row lacks its values");
+    return Status::Error(kErrMalformedState,
+                         "row metadata of a replicated row has no column values");
   }
   return work.failure;
 }
@@ -451,7 +452,7 @@ ReferenceChecks TakeIn(const ApplyContext& context, Oid table, bytea* bytes, boo
     ereport(ERROR, (errcode(ERRCODE_CHECK_VIOLATION),
                     errmsg("no partition of table \"%s\" found for a row of another site",
                            get_rel_name(table)),
-                    errhint("Make the partition that other sites have.")));
+                    errhint("Create the partition that the other sites have.")));
   }
   Execution run = BeginExecution(relation);
   Key key = KeyOf(relation);

@@ -117,7 +117,8 @@ void FinishLost() {
                "'SELECT pgquorum_internal.has_completed(%u, %u)')",
                g->site, g->own_site));
   Run(psprintf("SELECT pgquorum_internal.has_completed(%u, %u)", g->site, g->own_site));
-  ereport(LOG, (errmsg("pgquorum: all that site %u had sent to anybody is applied here", g->site)));
+  ereport(LOG, (errmsg("pgquorum: applied all changes that other sites had received from site %u",
+                       g->site)));
   proc_exit(0);
 }
 

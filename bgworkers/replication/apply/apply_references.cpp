@@ -102,7 +102,7 @@ void DisplaceAll(const ApplyContext& context, const char* query, int count, Oid*
     if (FindRules(relation) == nullptr) {
       ereport(ERROR,
               (errcode(ERRCODE_FOREIGN_KEY_VIOLATION),
-               errmsg("rows of table \"%s\", which is not replicated, refer to one that would go",
+               errmsg("rows of non-replicated table \"%s\" reference a row that would be removed",
                       RelationGetRelationName(relation)),
                errdetail_internal("%s", orphans[i].reason)));
     }

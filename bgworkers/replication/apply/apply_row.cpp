@@ -172,8 +172,8 @@ std::optional<RowOutcome> ApplyLocked(const Arrival& in, Execution& run) {
   }
   if (verdict.outcome == Outcome::kDeadLetter) {
     LogDeadLetter(context, remote, row,
-                  {kErrConflict.data(), "the change met a write that it had not seen",
-                   "The strategy for such conflicts is error: the row stays as it is here."});
+                  {kErrConflict.data(), "the change conflicts with a concurrent write",
+                   "The conflict strategy is \"error\", so the local row is left unchanged."});
   }
   if (verdict.keep_tombstone) {
     PutTombstone(rules.root, bytes, context.own_site, context.stamp);

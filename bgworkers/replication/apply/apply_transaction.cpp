@@ -46,11 +46,12 @@ void CheckClocks(TimestampTz time) {
   SetState(kClockAhead);
   ereport(ERROR,
           (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-           errmsg("site %u writes with times that are too far ahead of this site's clock", g->site),
-           errdetail("A transaction has the time %s; pgquorum.replication_clock_limit is %d ms.",
-                     timestamptz_to_str(time), limit),
-           errhint("Set the clocks right. What was written ahead of time is taken once this site's "
-                   "clock is near that time.")));
+           errmsg("commit timestamps of site %u are too far ahead of this site's clock", g->site),
+           errdetail(
+               "A transaction has commit timestamp %s; pgquorum.replication_clock_limit is %d ms.",
+               timestamptz_to_str(time), limit),
+           errhint("Synchronize the clocks. The transaction is applied once this site's clock is "
+                   "near its timestamp.")));
 }
 
 }  // namespace
@@ -191,7 +192,7 @@ const RelationRecord& TableOf(const RowRecord& row) {
   auto found = g->relations.find(row.relation);
   if (!g->in_transaction || found == g->relations.end()) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
-                    errmsg("site %u sends a row out of turn", g->site)));
+                    errmsg("unexpected row message from site %u", g->site)));
   }
   return found->second;
 }
@@ -265,8 +266,8 @@ void TakeCommit(const CommitRecord& commit) {
   }
   if (!g->headless && commit.rows != g->rows) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
-                    errmsg("a transaction of site %u has %u rows, %u came", g->site, commit.rows,
-                           g->rows)));
+                    errmsg("a transaction of site %u has %u rows, but %u were received", g->site,
+                           commit.rows, g->rows)));
   }
   if (!g->skipping) {  // one that is here already says nothing about the one to be careful with
     FinishRows();

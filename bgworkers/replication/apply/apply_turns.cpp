@@ -92,7 +92,7 @@ void AwaitCommitOf(uint64_t number, bool holds) {
       look_ms = Min(look_ms * 2, kLastLookMs);
       if (KeepsSomebodyWaiting()) {
         ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                        errmsg("a lock is given up until the transactions before have committed")));
+                        errmsg("releasing a lock until earlier transactions have committed")));
       }
     }
   }

@@ -194,7 +194,7 @@ void TakeWhatCame() {
 void CheckPeerIsHeard() {
   if (wal_receiver_timeout > 0 && MayReceive() && g->since_heard.HasRun(wal_receiver_timeout)) {
     ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
-                    errmsg("site %u was not heard for wal_receiver_timeout", g->site)));
+                    errmsg("no message from site %u within wal_receiver_timeout", g->site)));
   }
 }
 

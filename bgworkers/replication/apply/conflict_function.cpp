@@ -138,7 +138,7 @@ Status FailureOf(const TableRules& rules, const Status& status) {
   return Status::Error(kErrConflictFunction,
                        "conflict function " + std::string(rules.conflict_function) + " failed")
       .WithDetail(status.ToString())
-      .WithHint("Mend the function at every site, and retry the dead letter.");
+      .WithHint("Fix the function at every site, and retry the dead letter.");
 }
 
 }  // namespace

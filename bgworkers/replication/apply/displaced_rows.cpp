@@ -90,7 +90,7 @@ Local LoadLocal(const ApplyContext& context, Relation relation, ItemPointer plac
   if (table_tuple_lock(relation, place, GetLatestSnapshot(), row, GetCurrentCommandId(false),
                        LockTupleExclusive, LockWaitBlock, 0, &failure) != TM_Ok) {
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                    errmsg("a row of table \"%s\" was changed while another was to take its place",
+                    errmsg("a row of table \"%s\" was changed concurrently while being displaced",
                            RelationGetRelationName(relation))));
   }
   slot_getallattrs(row);

@@ -201,10 +201,10 @@ void FillColumn(const RelationRecord& remote, const Image& image, std::size_t i,
   const Value& value = image[i];
   slot->tts_isnull[number - 1] = value.kind != Value::Kind::kData;
   if (value.kind == Value::Kind::kUnchanged) {
-    ereport(ERROR,
-            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-             errmsg("a value of column \"%s\" did not come along", remote.columns[i].name.c_str()),
-             errhint("REPLICA IDENTITY FULL must stay in force on replicated tables.")));
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("the received row has no value for column \"%s\"",
+                           remote.columns[i].name.c_str()),
+                    errhint("REPLICA IDENTITY FULL must stay in force on replicated tables.")));
   }
   if (value.kind == Value::Kind::kData) {
     slot->tts_values[number - 1] = FromText(relation, number, value.data.c_str());
@@ -217,7 +217,7 @@ void FillSlot(const RelationRecord& remote, const Image& image, Relation relatio
               TupleTableSlot* slot) {
   if (image.size() != remote.columns.size()) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
-                    errmsg("a row of \"%s\" has another number of values than its table",
+                    errmsg("the number of values in a received row does not match table \"%s\"",
                            remote.name.c_str())));
   }
   // A column that is newer than the row has what the others' rows got when it was added.

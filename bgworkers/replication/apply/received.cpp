@@ -79,7 +79,7 @@ void OpenReceived() {
   if (!g_received->spool->damage().empty()) {
     ereport(WARNING, (errmsg("pgquorum: changes from site %u were damaged on disk: %s", g->site,
                              g_received->spool->damage()[0].what.c_str()),
-                      errdetail("They are asked for again.")));
+                      errdetail("They will be requested again.")));
   }
 }
 
@@ -114,7 +114,7 @@ void KeepReceived(std::string_view batch) {
   BatchHeader header = pg::Boundary([&] { return PeekBatch(batch); });
   if (header.from > g->received) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
-                    errmsg("changes of site %u between %s and %s did not come", g->site,
+                    errmsg("changes of site %u between %s and %s were not received", g->site,
                            LsnText(g->received), LsnText(header.from))));
   }
   if (header.to <= g->received) {

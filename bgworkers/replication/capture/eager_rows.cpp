@@ -69,7 +69,7 @@ void TakeSetting(bool first) {
     ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
                     errmsg("pgquorum.eager_transactions was changed in a transaction that has "
                            "written replicated rows"),
-                    errhint("Set it before the first of them.")));
+                    errhint("Set it before the transaction writes a replicated row.")));
   }
   g_rows.on = on;
 }
@@ -125,13 +125,13 @@ bool RefersAnew(const TriggerData* data) {
 void RefuseDependentRow(const TriggerData* data, const TableRules& rules) {
   const char* why = nullptr;
   if (rules.keeps_state) {
-    why = "Its rows have more state than the times of their writes.";
+    why = "The table needs row metadata beyond commit timestamps.";
   } else if (TRIGGER_FIRED_BY_DELETE(data->tg_event)) {
     return;
   } else if (TakesUniqueValue(data)) {
-    why = "It would give a row a value of a unique index beside the primary key.";
+    why = "The write sets a value of a unique index other than the primary key.";
   } else if (RefersAnew(data)) {
-    why = "It would have a row refer to another one.";
+    why = "The write sets a foreign key reference.";
   }
   if (why != nullptr) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -63,7 +63,8 @@ void RefuseNull(Relation relation, const TableRules& rules, HeapTuple old, HeapT
                errmsg("replicated column \"%s\" of table \"%s\" cannot be set to null",
                       NameStr(TupleDescAttr(RelationGetDescr(relation), column - 1)->attname),
                       RelationGetRelationName(relation)),
-               errdetail("A null has no state: what other sites have of the value would return."),
+               errdetail("A null has no CRDT state, so the next merge would restore the value from "
+                         "other sites."),
                errhint("Use crdt.reset() for a counter, crdt.set(…, NULL) for a register.")));
     }
   }

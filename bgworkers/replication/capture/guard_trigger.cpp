@@ -39,10 +39,11 @@ constexpr long kWaitForClockMs = 10'000;
 void WaitForClock(TimestampTz seen) {
   TimestampTz now = GetCurrentTimestamp();
   if (seen > TimestampTzPlusMilliseconds(now, kWaitForClockMs)) {
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("the clock of this site is behind a row that it would overwrite"),
-                    errdetail("The row was written at %s.", timestamptz_to_str(seen)),
-                    errhint("Set the clock right. Writes of this row are refused until then.")));
+    ereport(ERROR,
+            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+             errmsg("the clock of this site is behind a row that it would overwrite"),
+             errdetail("The row was written at %s.", timestamptz_to_str(seen)),
+             errhint("Correct the system clock. Writes to this row are rejected until then.")));
   }
   for (; now <= seen; now = GetCurrentTimestamp()) {
     long ms = TimestampDifferenceMilliseconds(now, seen) + 1;
@@ -189,7 +190,7 @@ PGQUORUM_FUNCTION(pgquorum_replication_guard) {
   using namespace pgquorum::replication::server;
   if (!CALLED_AS_TRIGGER(fcinfo)) {
     ereport(ERROR, (errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
-                    errmsg("the guard of replicated tables is a trigger function")));
+                    errmsg("replication_guard() must be called as a trigger")));
   }
   auto* data = reinterpret_cast<TriggerData*>(fcinfo->context);
   if (TRIGGER_FIRED_BY_TRUNCATE(data->tg_event)) {

@@ -43,8 +43,8 @@ void GuardTruncate(Relation relation) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("replicated table \"%s\" cannot be truncated now",
                            RelationGetRelationName(relation)),
-                    errdetail("Changes of it are not captured at this site: it is being copied or "
-                              "removed from the group, or its guard was disabled."),
+                    errdetail("Its changes are not captured at this site: it is being copied or "
+                              "removed from the group, or its capture trigger is disabled."),
                     errhint("Wait until system.replicated_tables shows it as captured.")));
   }
   // The statement's own snapshot may be older than the lock; TRUNCATE takes all that is there.

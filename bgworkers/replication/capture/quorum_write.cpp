@@ -108,8 +108,8 @@ void Warn(const char* why) {
            sites < g_write.wanted.sites
                ? errdetail("%d of %d sites have applied it.", sites, g_write.wanted.sites)
                : errdetail("Not all sites that pgquorum.write_sites names have applied it."),
-           errhint("The others apply it when they are reached; system.replication_peers shows "
-                   "what keeps them.")));
+           errhint("The other sites apply it when they become reachable. Check "
+                   "system.replication_peers.")));
 }
 
 // The commit stands: interrupts are held, and whatever ends the wait is said and left to the
@@ -203,8 +203,8 @@ void OnTransaction(XactEvent event, void*) {
       if (g_write.wrote && g_write.wanted.Others()) {
         ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                         errmsg("a prepared transaction cannot wait for other sites"),
-                        errhint("SET LOCAL pgquorum.write_quorum = 1 in it, and write_sites to "
-                                "nothing.")));
+                        errhint("In this transaction, SET LOCAL pgquorum.write_quorum = 1 and set "
+                                "pgquorum.write_sites to an empty string.")));
       }
       break;
     case XACT_EVENT_COMMIT:
@@ -257,8 +257,9 @@ bool NoteReplicatedWrite() {
     ereport(ERROR,
             (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
              errmsg("site %u does not take writes of replicated tables yet", group.own_site),
-             errdetail("It is new, and they would not reach a site that has yet to connect."),
-             errhint("system.replication_alerts says which one that is.")));
+             errdetail("The site is new, and its writes would not reach a site that has not "
+                       "connected to it yet."),
+             errhint("Check system.replication_alerts for the site that has not connected.")));
   }
   if (!g_write.registered) {
     RegisterXactCallback(OnTransaction, nullptr);  // lint: allow(xact_callback) another library

@@ -65,7 +65,7 @@ void RunWhenDue(Task& task) {
     MemoryContextSwitchTo(TopMemoryContext);
     if (status.ToString() != logged) {
       logged = status.ToString();
-      ereport(LOG, (errmsg("pgquorum: replication upkeep: %s", logged.c_str())));
+      ereport(LOG, (errmsg("pgquorum: replication maintenance: %s", logged.c_str())));
     }
   }
   task.since_done = more ? Stopwatch() : Stopwatch::Started();

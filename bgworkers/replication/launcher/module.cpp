@@ -176,8 +176,10 @@ void Release() {
     AbortOutOfAnyTransaction();
     MemoryContextSwitchTo(TopMemoryContext);
     if (status.sqlstate() != "55006") {
-      ereport(LOG, (errmsg("pgquorum: could not take away what is left of a replication group: %s",
-                           status.ToString().c_str())));
+      ereport(
+          LOG,
+          (errmsg("pgquorum: could not drop slots or origins of the previous replication group: %s",
+                  status.ToString().c_str())));
     }
   }
 }

@@ -50,8 +50,8 @@ void RaiseMarked(const Mark& mark) {
       (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
        errmsg("this server was promoted to become site %d, and is not that site yet", mark.site),
        errdetail("That takes a moment, unless site %d has been removed from the group.", mark.site),
-       errhint("If it has, give this server up. Only if it is to take the place of its former "
-               "primary, which is gone, drop replication slot \"%s\".",
+       errhint("If the site was removed, discard this server. To use it in place of its former "
+               "primary, which must be gone, drop replication slot \"%s\".",
                NameStr(mark.slot))));
 }
 

@@ -158,7 +158,7 @@ void CheckReader(Relation table) {
   }
   if (check_enable_rls(id, InvalidOid, true) == RLS_ENABLED) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("versions of rows of table \"%s\" are not shown to you",
+                    errmsg("permission denied to view row versions of table \"%s\"",
                            RelationGetRelationName(table)),
                     errdetail("Row-level security applies to you on this table.")));
   }

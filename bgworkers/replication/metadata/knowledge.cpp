@@ -98,7 +98,8 @@ bytea* TakeKnowledge(const char* data, std::size_t size, RowState& out) {
     ByteReader in({data, size});
     key = in.Bytes(size);
     if (!in.ok()) {
-      return Status::Error(kErrMalformedState, "what another site knows of a row is damaged");
+      return Status::Error(kErrMalformedState,
+                           "row metadata received from another site is corrupt");
     }
     Result<RowState> state = DecodeState(std::string_view(data, size).substr(4 + key.size()));
     if (!state.ok()) {
@@ -133,7 +134,8 @@ PGQUORUM_FUNCTION(pgquorum_row_knowledge) {
   Snapshot snapshot = GetActiveSnapshot();
   auto* place = reinterpret_cast<ItemPointer>(PG_GETARG_POINTER(1));
   if (!table_tuple_fetch_row_version(relation, place, snapshot, row)) {
-    ereport(ERROR, (errcode(ERRCODE_NO_DATA_FOUND), errmsg("there is no such row")));
+    ereport(ERROR, (errcode(ERRCODE_NO_DATA_FOUND),
+                    errmsg("row not found in table \"%s\"", RelationGetRelationName(relation))));
   }
   slot_getallattrs(row);
   bytea* key = KeyBytes(relation, KeyOf(relation), row->tts_values);
@@ -155,7 +157,7 @@ PGQUORUM_FUNCTION(pgquorum_kept_knowledge) {
   const TableRules& rules = RulesOf(relation);
   KeptRow kept = FindKept(rules.root, key, GetActiveSnapshot());
   if (!kept.found || kept.writer != InvalidTransactionId) {
-    ereport(ERROR, (errcode(ERRCODE_NO_DATA_FOUND), errmsg("nothing is kept of such a key")));
+    ereport(ERROR, (errcode(ERRCODE_NO_DATA_FOUND), errmsg("no row metadata found for this key")));
   }
   LoadKnowledge(relation, rules, {rules.own_site, {}}, kept, nullptr, Work());
   Datum exported = Export(relation, key, Work());

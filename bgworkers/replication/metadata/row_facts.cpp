@@ -226,9 +226,10 @@ void KeyValues(Relation relation, const Key& key, const bytea* bytes, Datum* val
     at += length;
   }
   if (found != key.count || at != size) {
-    ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
-                    errmsg("what is remembered of a row of \"%s\" has another key than the table",
-                           RelationGetRelationName(relation))));
+    ereport(ERROR,
+            (errcode(ERRCODE_DATA_CORRUPTED),
+             errmsg("the key in the row metadata does not match the primary key of table \"%s\"",
+                    RelationGetRelationName(relation))));
   }
 }
 

@@ -75,10 +75,9 @@ void TakeArgument(TableRules& rules, const char* argument) {
   } else if (strncmp(argument, "strategy=", 9) == 0 && StrategyNamed(argument + 9)) {
     rules.strategy = *StrategyNamed(argument + 9);
   } else {
-    ereport(ERROR,
-            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-             errmsg("the guard of a replicated table has an unknown argument \"%s\"", argument),
-             errhint("Only system.add_replicated_table() makes this trigger.")));
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("unrecognized capture trigger argument \"%s\"", argument),
+                    errhint("Only system.add_replicated_table() makes this trigger.")));
   }
 }
 

@@ -32,11 +32,12 @@ bool CallsForeign(Node* node, void* allowed) {
 
 void Check(Node* expression, const char* what, Oid* allowed) {
   if (contain_mutable_functions(expression) || CallsForeign(expression, allowed)) {
-    ereport(ERROR,
-            (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-             errmsg("%s cannot be evaluated for a publication", what),
-             errdetail("Rows are read from the log, where only immutable functions that come with "
-                       "PostgreSQL can be called.")));
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+         errmsg("%s cannot be evaluated for a publication", what),
+         errdetail(
+             "Rows are decoded from WAL, where only built-in immutable functions can be called.")));
   }
 }
 
@@ -53,10 +54,10 @@ PGQUORUM_FUNCTION(pgquorum_check_published_view) {
   if (query->hasSubLinks || query->hasAggs || query->hasWindowFuncs || query->hasTargetSRFs ||
       query->setOperations != nullptr || query->groupClause != NIL ||
       query->limitCount != nullptr) {
-    ereport(
-        ERROR,
-        (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("publications look at one row at a time"),
-         errdetail("There can be no subqueries, aggregates or functions that return sets.")));
+    ereport(ERROR,
+            (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+             errmsg("publication expressions can use only the current row"),
+             errdetail("There can be no subqueries, aggregates or functions that return sets.")));
   }
   ListCell* cell = nullptr;
   foreach (cell, query->targetList) {

@@ -80,7 +80,7 @@ void TakePublication(const char* names) {
   List* list = NIL;
   if (!SplitIdentifierString(pstrdup(names), ',', &list) || list_length(list) != 1) {
     ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-                    errmsg("a subscription of this kind names one publication"),
+                    errmsg("the subscription must name exactly one publication"),
                     errdetail("It names %s.", names)));
   }
   g_stream.publication = pstrdup(static_cast<char*>(linitial(list)));
@@ -92,7 +92,7 @@ void TakeOption(const DefElem* option) {
     int version = pg_strtoint32(strVal(option->arg));
     if (version < kMinProtocol || version > kMaxProtocol) {
       ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                      errmsg("the subscriber speaks version %d of the protocol", version),
+                      errmsg("unsupported subscriber protocol version %d", version),
                       errdetail("Versions %d to %d are known.", kMinProtocol, kMaxProtocol)));
     }
   } else if (strcmp(name, "publication_names") == 0) {
@@ -163,7 +163,7 @@ void OnStartup(LogicalDecodingContext* ctx, OutputPluginOptions* options, bool i
   }
   if (g_stream.publication == nullptr) {
     ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-                    errmsg("the subscriber has named no publication")));
+                    errmsg("the subscriber did not specify a publication")));
   }
   CheckRights();
   MakeTables(ctx->context);
@@ -265,7 +265,7 @@ void DecodeChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation r
   if (operation != 'i' && before == nullptr) {
     ereport(ERROR,
             (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-             errmsg("a change of published table \"%s\" lacks the row as it was", table.name),
+             errmsg("a change of published table \"%s\" does not include the old row", table.name),
              errhint("Its REPLICA IDENTITY must be FULL.")));
   }
   TupleTableSlot* old = nullptr;

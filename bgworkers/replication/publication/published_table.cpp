@@ -57,14 +57,14 @@ void PrepareColumn(PublishedColumn& column, const TargetEntry* target, bool key,
 void PrepareColumns(PublishedTable& published, const Query* query) {
   auto* first = static_cast<TargetEntry*>(linitial(query->targetList));
   if (!IsA(first->expr, Const)) {
-    elog(ERROR, "view %u is none of a publication", published.view);
+    elog(ERROR, "view %u does not belong to a publication", published.view);
   }
   published.operations =
       TextDatumGetCString(reinterpret_cast<const Const*>(first->expr)->constvalue);
   const char* keys = strchr(published.operations, '/');
   int count = list_length(query->targetList) - 1;
   if (keys == nullptr || strlen(keys + 1) != static_cast<Size>(count)) {
-    elog(ERROR, "view %u is none of a publication", published.view);
+    elog(ERROR, "view %u does not belong to a publication", published.view);
   }
   published.columns = static_cast<PublishedColumn*>(
       palloc0(sizeof(PublishedColumn) * static_cast<Size>(Max(count, 1))));
@@ -133,10 +133,10 @@ void Fill(const PublishedTable& published, HeapTuple row, TupleTableSlot* old,
     if (!out->tts_isnull[i] && TupleDescAttr(published.descriptor, i)->attlen == -1 &&
         VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(out->tts_values[i]))) {
       if (old == nullptr) {
-        ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                        errmsg("a change of published table \"%s\" is not complete in the log",
-                               published.name),
-                        errhint("Its REPLICA IDENTITY must be FULL.")));
+        ereport(ERROR,
+                (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                 errmsg("a change of published table \"%s\" is incomplete in WAL", published.name),
+                 errhint("Its REPLICA IDENTITY must be FULL.")));
       }
       out->tts_values[i] = old->tts_values[i];
       out->tts_isnull[i] = old->tts_isnull[i];

@@ -160,7 +160,7 @@ PGQUORUM_FUNCTION(pgquorum_ask_site) {
   using namespace pgquorum::replication::server;
   if (!superuser()) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("only a superuser may ask another site")));
+                    errmsg("only a superuser may run statements at another site")));
   }
   char* conninfo = text_to_cstring(PG_GETARG_TEXT_PP(0));
   char* statement = text_to_cstring(PG_GETARG_TEXT_PP(1));

@@ -204,7 +204,7 @@ PGQUORUM_FUNCTION(pgquorum_run_in_branches) {
   using namespace pgquorum::replication::server;
   if (!superuser()) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("only a superuser may ask another site")));
+                    errmsg("only a superuser may run statements at another site")));
   }
   char* statement = text_to_cstring(PG_GETARG_TEXT_PP(0));
   int count = PG_ARGISNULL(1) ? g_branch_count : Min(PG_GETARG_INT32(1), g_branch_count);

@@ -52,7 +52,7 @@ void CloseLinks(XactEvent event, void*) {
 void CheckSuperuser() {
   if (!superuser()) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("only a superuser may ask another site")));
+                    errmsg("only a superuser may run statements at another site")));
   }
 }
 
@@ -103,9 +103,12 @@ PGQUORUM_FUNCTION(pgquorum_send_to_sites) {
   Datum* statements = nullptr;
   int count = Texts(PG_GETARG_ARRAYTYPE_P(0), &places);
   if (Texts(PG_GETARG_ARRAYTYPE_P(1), &statements) != count || count > kMaxLinks || g_asked > 0) {
-    ereport(ERROR,
-            (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-             errmsg("one statement for each of at most %d sites, one at a time", kMaxLinks)));
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+         errmsg(
+             "expected one statement per site, for at most %d sites, with no other request pending",
+             kMaxLinks)));
   }
   for (int i = 0; i < count; ++i) {
     PGconn* link = LinkAt(i, TextDatumGetCString(places[i]));

@@ -166,14 +166,13 @@ void ParkOne() {
   }
   ParkPeer(site);
   ereport(WARNING,
-          (errmsg("pgquorum: site %u is parked: it holds back more changes than there is "
-                  "room for",
+          (errmsg("pgquorum: site %u is parked: its unapplied changes exceed the spool size limit",
                   site),
            errdetail("It has not applied what this site has written, and the spool has %llu "
                      "bytes.",
                      static_cast<unsigned long long>(g_decoder->spool->index().bytes())),
-           errhint("Remove it with system.remove_replication_site() and let it join again. "
-                   "pgquorum.replication_spool_size says how much is kept.")));
+           errhint("Remove it with system.remove_replication_site() and join it again. "
+                   "pgquorum.replication_spool_size sets the limit.")));
 }
 
 void Trim() {
@@ -377,7 +376,7 @@ void Begin() {
     ereport(
         ERROR,
         (errcode(ERRCODE_DATA_CORRUPTED),
-         errmsg("the spool of site %u is ahead of the server's log", g_decoder->own.site.value()),
+         errmsg("the spool of site %u is ahead of the server's WAL", g_decoder->own.site.value()),
          errhint("The data directory was restored in part. Remove the directory %s in it; "
                  "peers that have applied more than is here must be set up again.",
                  kSpoolParent)));
@@ -402,7 +401,7 @@ void Begin() {
     XLogRecord* record = XLogReadRecord(reader, &error);
     if (record == nullptr) {
       ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
-                      errmsg("could not read the log: %s", error == nullptr ? "it ends" : error)));
+                      errmsg("could not read WAL: %s", error == nullptr ? "it ends" : error)));
     }
     LogicalDecodingProcessRecord(g_decoder->context, reader);
     g_decoder->position = Max(g_decoder->position, reader->EndRecPtr);

@@ -129,7 +129,7 @@ void TakeAcknowledgement(StringInfo message) {
   auto relies_on = static_cast<XLogRecPtr>(pq_getmsgint64(message));
   if (applied > durable || durable > received || received > Max(g_sender->sent, g_sender->start)) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
-                    errmsg("another site acknowledges what it was not sent")));
+                    errmsg("another site acknowledged a position that was not sent to it")));
   }
   g_sender->received = received;
   g_sender->durable = durable;
@@ -174,7 +174,7 @@ bool TakeMessages() {
 void RaiseLost() {
   ereport(ERROR,
           (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-           errmsg("changes behind %s are no longer kept for this site", LsnText(g_sender->start)),
+           errmsg("changes after %s are no longer kept for this site", LsnText(g_sender->start)),
            errdetail("It has applied less than it had acknowledged, or this site was restored."),
            errhint("The site has to be set up again.")));
 }
@@ -273,7 +273,8 @@ bool SendMore() {
 
 void CheckPeerIsThere() {
   if (wal_sender_timeout > 0 && g_sender->since_heard.HasRun(wal_sender_timeout)) {
-    ereport(COMMERROR, (errmsg("pgquorum: another site was not heard for wal_sender_timeout")));
+    ereport(COMMERROR,
+            (errmsg("pgquorum: no message from another site within wal_sender_timeout")));
     EndSession();
   }
   if (!pq_is_send_pending() && g_sender->since_said.Lap(kLookMs)) {
@@ -342,7 +343,7 @@ void LeaveSnapshotBehind(FunctionCallInfo fcinfo) {
   auto* context = reinterpret_cast<CallContext*>(fcinfo->context);
   if (context == nullptr || !IsA(context, CallContext) || context->atomic) {
     ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-                    errmsg("changes are sent outside of a transaction block only")));
+                    errmsg("changes cannot be sent inside a transaction block")));
   }
   SPI_connect_ext(SPI_OPT_NONATOMIC);
   SPI_commit();
@@ -358,7 +359,7 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
   }
   if (PG_GETARG_INT32(0) != kRecordVersion) {
     ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-                    errmsg("changes were asked for in version %d", PG_GETARG_INT32(0)),
+                    errmsg("unsupported replication protocol version %d", PG_GETARG_INT32(0)),
                     errdetail("This server writes version %d.", kRecordVersion),
                     errhint("Run the same version of pgquorum on all sites.")));
   }

@@ -106,11 +106,12 @@ void RefuseIfClockIsAhead() {
   Shared* shared = Attach();
   int place = PlaceIn(shared, false);
   if (place < kMaxDatabases && pg_atomic_read_u32(&shared->of[place].clock_is_ahead) != 0) {
-    ereport(ERROR,
-            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-             errmsg("the clock of this site is too far ahead of most other sites' clocks"),
-             errdetail("They would refuse what it writes: pgquorum.replication_clock_limit."),
-             errhint("Set the clock right. system.replication_peers shows the differences.")));
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+         errmsg("the clock of this site is too far ahead of most other sites' clocks"),
+         errdetail("They would reject its writes because of pgquorum.replication_clock_limit."),
+         errhint("Correct the system clock. system.replication_peers shows the clock offsets.")));
   }
 }
 

@@ -87,7 +87,7 @@ Status Claim(Backup& backup) {
   BackupProgress& progress = Memory()->backup;
   int32_t nobody = 0;
   if (!progress.pid.compare_exchange_strong(nobody, MyProcPid)) {
-    return Status::Error(kErrInUse, "a backup is being made already")
+    return Status::Error(kErrInUse, "another backup is in progress")
         .WithDetail("Process " + std::to_string(nobody) + " makes it.");
   }
   backup.ours = true;
@@ -107,7 +107,7 @@ Status MakeDirectories(Backup& backup) {
     return InvalidDirectory(backup.target, "the path is not absolute");
   }
   if (Within(backup.target, DataDir) || Within(backup.target, Directory())) {
-    return InvalidDirectory(backup.target, "it lies within what is to be copied");
+    return InvalidDirectory(backup.target, "it is inside a directory being backed up");
   }
   std::error_code error;
   if (files::exists(backup.target, error) && !files::is_empty(backup.target, error)) {
@@ -115,7 +115,7 @@ Status MakeDirectories(Backup& backup) {
   }
   if (files::exists(backup.partial, error)) {
     return Status::Error("58P02", "\"" + backup.partial + "\" exists")
-        .WithHint("A server that crashed during a backup leaves it. Remove it.");
+        .WithHint("It may be left over from a crash during a backup. Remove it.");
   }
   if (!files::create_directory(backup.partial, error)) {
     return Status::Error(

@@ -112,7 +112,7 @@ void ContinueLeakSearch(Engine& engine) {
   Oid next = InvalidOid;
   pg::ErrorText error = {};
   if (!pg::Attempt([&]() -> Status { return FindNext(engine, next); }, error)) {
-    ereport(LOG, (errmsg("could not look for fusion segments of nobody: %s", error.message)));
+    ereport(LOG, (errmsg("could not search for orphaned fusion segments: %s", error.message)));
     g_searching = false;
   } else if (!OidIsValid(next)) {
     g_searching = false;

@@ -77,7 +77,8 @@ Status CheckIdentity(const StorageIdentity& identity) {
   }
   if (now.lsn < identity.catalog_position) {
     return Foreign(
-        "Its catalogs have been further than this server's: the server was restored or rewound.",
+        "The storage has seen newer system catalogs than this server has: the server was restored "
+        "or rewound.",
         "Open it on the server that used it last.");
   }
   return Status::Ok();
@@ -130,10 +131,10 @@ Status CheckPair(const Marker& marker, const StorageIdentity& identity) {
   if (marker.begun.value() == 0 || last == marker.begun || last == marker.before) {
     return Status::Ok();
   }
-  return Foreign(last < marker.begun
-                     ? "It is older than what this server used last: it was put back alone."
-                     : "It has been used since by a server whose data directory this one is not: "
-                       "the data directory was put back alone.",
+  return Foreign(last < marker.begun ? "It is older than the storage this server used last: it was "
+                                       "restored without the data directory."
+                                     : "It has since been used with a different data directory: "
+                                       "the data directory was restored without the storage.",
                  kSamePair);
 }
 
@@ -145,10 +146,10 @@ Result<Marker> Identify() {
   Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
   if (!identity.ok() && identity.status().sqlstate() == kErrFileMissing) {
     if (marker.value().storage_id != 0) {
-      return Foreign("The directory holds no storage, but this server has had one.",
-                     "Is it mounted? To begin with a new one, drop the fusion tables' data for "
-                     "good by removing "
-                     "the file pgquorum_fusion from the data directory.");
+      return Foreign(
+          "The directory holds no storage, but this server has had one.",
+          "Check that the storage is mounted. To start a new one and permanently discard the data "
+          "of all fusion tables, remove the file pgquorum_fusion from the data directory.");
     }
     identity = MakeStorage();
   }
@@ -180,7 +181,7 @@ Result<bool> Decided(uint64_t external) {
       U64FromFullTransactionId(next) - external > UINT32_MAX / 2 ||
       TransactionIdPrecedes(xid, ShmemVariableCache->oldestClogXid)) {
     return Status::Error(kErrForeignStorage,
-                         "the outcome of a fusion transaction cannot be told any more")
+                         "could not determine the outcome of a fusion transaction")
         .WithDetail("The server's commit log does not reach transaction " +
                     std::to_string(external) + ".")
         .WithHint(
@@ -268,7 +269,7 @@ Result<uint64_t> DrawStorageId() {
   uint64_t id = 0;
   while (id == 0) {
     if (!pg_strong_random(&id, sizeof(id))) {
-      return Status::Error("XX000", "could not draw a random number");
+      return Status::Error("XX000", "could not generate a random number");
     }
   }
   return id;

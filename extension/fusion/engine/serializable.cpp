@@ -63,8 +63,8 @@ Result<TransactionId> Behind(Engine& engine, const VersionHeader& version, const
                                "could not serialize access due to read/write dependencies among "
                                "transactions")
                      .WithDetail(
-                         "It is not known any more who has changed a row since this "
-                         "transaction began.")
+                         "The transaction that changed a row after this one began can no longer be "
+                         "identified.")
                      .WithHint("The transaction might succeed if retried.");
 }
 
@@ -164,7 +164,7 @@ void ReadMarked(Relation rel, SnapshotData* snapshot, const View& view, RowAddre
   if (shown && !engine.own.Has(CreatorOf(HeaderOfVersion(engine.scratch)))) {
     MarkRow(rel, snapshot, at);
     if (!ReadScratch(engine, rel, at)) {
-      elog(ERROR, "a row of a fusion table that is seen is gone");
+      elog(ERROR, "a visible row of a fusion table is missing");
     }
   }
   VersionHeader version = HeaderOfVersion(engine.scratch);

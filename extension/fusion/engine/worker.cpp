@@ -126,7 +126,7 @@ void Work(Worker& worker) {
   pg::ErrorText error = {};
   if (!pg::Attempt([&]() -> Status { return Tick(worker); }, error)) {
     worker.engine->storage.shared().redo.broken.store(1);
-    strlcpy(error.hint, "Mend what the server's log tells of and restart the server.",
+    strlcpy(error.hint, "Fix the problem reported in the server log and restart the server.",
             sizeof(error.hint));
     Fail(OpenState::kBroken, error);
   }

@@ -143,11 +143,12 @@ void FillPages(Sorting& sorting, Relation table, Builder& builder, bool unique) 
 
 IndexBuildResult* BuildFusionIndex(Relation table, Relation index, IndexInfo* info) {
   if (!IsFusionTable(table)) {
-    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("access method \"%s\" indexes fusion tables only", kIndexAmName),
-                    errdetail("Table \"%s\" is no fusion table.", RelationGetRelationName(table)),
-                    errhint("Drop the index \"%s\", and create it anew on the table.",
-                            RelationGetRelationName(index))));
+    ereport(ERROR,
+            (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+             errmsg("access method \"%s\" indexes fusion tables only", kIndexAmName),
+             errdetail("Table \"%s\" is not a fusion table.", RelationGetRelationName(table)),
+             errhint("Drop the index \"%s\", and create it anew on the table.",
+                     RelationGetRelationName(index))));
   }
   Engine& engine = Use();
   FindComparisons(index);

@@ -119,7 +119,7 @@ void RequireFusion(const RangeVar* name) {
   }
   ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                   errmsg("access method \"%s\" indexes fusion tables only", kIndexAmName),
-                  errdetail("\"%s\" is no fusion table.", name->relname)));
+                  errdetail("\"%s\" is not a fusion table.", name->relname)));
 }
 
 }  // namespace

@@ -246,7 +246,7 @@ bool FetchTuple(IndexFetchTableData* fetch, ItemPointer tid, SnapshotData* snaps
 }
 
 TransactionId DeleteTuples(Relation, TM_IndexDeleteOp*) {
-  elog(ERROR, "fusion indexes do not ask their table which entries may go");
+  elog(ERROR, "fusion tables do not support index tuple deletion checks");
   pg_unreachable();
 }
 

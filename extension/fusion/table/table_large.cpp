@@ -98,7 +98,7 @@ void Borrow(LongRow& row, const OldRow& old) {
       }
     }
     if (row.chains[i].head == 0) {
-      elog(ERROR, "a large value of relation \"%s\" is in no version of its row",
+      elog(ERROR, "a large value of relation \"%s\" was not found in any version of its row",
            RelationGetRelationName(row.rel));
     }
   }

@@ -125,10 +125,10 @@ def a_failed_init_leaves_nothing_behind(test):
 def wrong_input_says_what_is_wrong(test):
     data = test.directory() / "data"
     good = {"--node-id": "node1", "--cluster": "prod", "--listen": "127.0.0.1:7001", "--raft": "127.0.0.1:7002"}
-    for change, words in (({"--node-id": "Node-1"}, "no node id"),
-                          ({"--cluster": "two words"}, "no cluster name"),
-                          ({"--listen": "127.0.0.1"}, "no HOST:PORT"),
-                          ({"--listen": "127.0.0.1:99999"}, "no HOST:PORT"),
+    for change, words in (({"--node-id": "Node-1"}, "not a valid node id"),
+                          ({"--cluster": "two words"}, "not a valid cluster name"),
+                          ({"--listen": "127.0.0.1"}, "not a valid HOST:PORT"),
+                          ({"--listen": "127.0.0.1:99999"}, "not a valid HOST:PORT"),
                           ({"--listen": "0.0.0.0:7001"}, "address that the other nodes can reach"),
                           ({"--raft": "127.0.0.1:7001"}, "must differ"),
                           ({"--state-directory": str(data / "inside")}, "outside of the data directory"),

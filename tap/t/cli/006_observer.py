@@ -75,7 +75,7 @@ def a_node_is_removed(test, cluster):
     primary = cluster.await_primary()
     refused = ask(cluster, "remove", primary, check=False)
     assert refused.returncode == 1 and "primary cannot leave" in refused.stderr, refused
-    assert ask(cluster, "remove", OBSERVER).stdout == f"{OBSERVER} is no member any more\n"
+    assert ask(cluster, "remove", OBSERVER).stdout == f"{OBSERVER} is no longer a member\n"
     cluster.forget(OBSERVER)
     wait_for(lambda: OBSERVER not in cluster.health(primary), "it is gone", 30, NOT_YET)
     cluster.await_healthy()

@@ -11,7 +11,7 @@ import psycopg2
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
 
-NOT_OURS = "this data directory does not count for what the node has acknowledged"
+NOT_OURS = "this data directory is not accepted for quorum"
 WAITS = "but too few voters answer for a failover"
 
 

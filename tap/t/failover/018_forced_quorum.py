@@ -90,7 +90,7 @@ def the_survivor_of_two_deaths_goes_on_by_order(test, cluster):
     told = json.loads(done.stdout)
     assert told["survivors"] == [left] and sorted(told["shut_out"]) == sorted(lost), told
     refused_again = order(cluster, left, "--confirm-data-loss")
-    assert refused_again.returncode == 1 and "waits already" in refused_again.stderr, refused_again
+    assert refused_again.returncode == 1 and "is already pending" in refused_again.stderr, refused_again
     since = cluster.log_size(left)
     cluster.start(left)
     cluster.now_members([left])
@@ -111,7 +111,7 @@ def the_survivor_of_two_deaths_goes_on_by_order(test, cluster):
             assert closed(cluster, node), f"{node} is open again"
             refused(cluster, node, 1, "runs (process", "--confirm-data-loss")
             cluster.stop(node)
-            refused(cluster, node, 1, "belongs to the cluster no more", "--confirm-data-loss")
+            refused(cluster, node, 1, "is no longer a member of the cluster", "--confirm-data-loss")
             anew(cluster, node)
         cluster.await_healthy()
     Checker(cluster, later).check()

@@ -62,7 +62,7 @@ def a_timeline_begun_by_hand_is_not_the_clusters(_test, cluster):
     cluster.await_log(twin, "pledged -> ", since)
     cluster.start(heir)
     everybody_has(cluster, "beside the twin")
-    assert f"timeline {own} was begun by hand" in cluster.log_since(twin, since)
+    assert f"ignoring timeline {own}, which was created by a manual promotion" in cluster.log_since(twin, since)
 
 
 def a_timeline_begun_by_hand_does_not_leave_its_node(test, cluster):
@@ -80,7 +80,7 @@ def a_timeline_begun_by_hand_does_not_leave_its_node(test, cluster):
     test.on_end(receiver.kill)
     wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'", node=twin), "it streams")
     own = promote_unnoticed(cluster, twin)
-    assert "gives no data to other members" in receiver.communicate(timeout=30)[1]
+    assert "cannot send data to other members" in receiver.communicate(timeout=30)[1]
     assert not list(received.glob(f"{own:08X}*"))
     since = cluster.log_size(twin)
     cluster.signal_processes(twin, "pgquorum consensus", signal.SIGCONT)

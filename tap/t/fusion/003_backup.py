@@ -205,7 +205,7 @@ def what_fails_leaves_nothing(server):
     fails(server, f"SET statement_timeout = '300ms'; SELECT system.fusion_backup('{backups}/cancelled')",
           psycopg2.errors.QueryCanceled)
     assert "not empty" in fails(server, f"SELECT system.fusion_backup('{backups}/0')", psycopg2.Error)
-    assert "within" in fails(server, f"SELECT system.fusion_backup('{server.storage}/backup')", psycopg2.Error)
+    assert "is inside" in fails(server, f"SELECT system.fusion_backup('{server.storage}/backup')", psycopg2.Error)
     fails(server, "SELECT system.fusion_backup('relative')", psycopg2.errors.InvalidParameterValue)
     if os.geteuid() == 0:
         small = backups / "small"

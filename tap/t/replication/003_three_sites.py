@@ -213,7 +213,8 @@ def a_read_sees_what_it_asks_for(_test, sites):
         token = write.fetchone()[0]
     writer.close()
     reader.close()
-    sites.refused("node2", f"SELECT system.await_token('{token}', '200 milliseconds')", "55000", "in time")
+    sites.refused("node2", f"SELECT system.await_token('{token}', '200 milliseconds')", "55000",
+                  f'timed out waiting for consistency token "{token}"')
     sites.refused("node2", "SELECT system.await_all_sites('200 milliseconds')", "08006")
     sites.refused("node2", "SELECT system.await_token('nonsense')", "22023")
     sites.refused("node2", "SELECT system.await_token('77:0/1')", "42704")

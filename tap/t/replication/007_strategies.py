@@ -221,7 +221,7 @@ def what_does_not_fit_is_refused(_test, sites):
         sites.at(node, "CREATE TABLE odd (id int PRIMARY KEY, n crdt.g_counter)")
     add = f"SELECT system.add_replicated_table('{GROUP}', 'odd', %s)"
     sites.refused("node1", add % "'primary'", "22023", "needs a site")
-    sites.refused("node1", add % "'vector_clock', primary_site => 1", "22023", "no primary site")
+    sites.refused("node1", add % "'vector_clock', primary_site => 1", "22023", "not accept a primary site")
     sites.refused("node1", add % "'error'", "22023", "whole rows")
     sites.refused("node1", add % "'custom'", "22023", "needs a function")
     sites.refused("node1", add % "'custom', conflict_function => 'decide'", "42883", "RETURNS public.odd")
@@ -233,7 +233,7 @@ def what_does_not_fit_is_refused(_test, sites):
     sites.at("node1", "ALTER FUNCTION own IMMUTABLE")
     sites.refused("node1", add % "'custom', conflict_function => 'own'", "42883", "at site 2")
     sites.refused("node1", add % "'nonsense'", "22023")
-    sites.refused("node1", add % "'primary', primary_site => 1, deletions => 'nonsense'", "22023", "win or lose")
+    sites.refused("node1", add % "'primary', primary_site => 1, deletions => 'nonsense'", "22023", "are win, lose")
     sites.refused("node1", add % "'last_writer_wins', inserts => 'error'", "22023", "whole rows")
     sites.refused("node1", add % "'last_writer_wins', deletions => 'win'", "22023", "vector_clock")
     sites.at("node1", add % "'last_write_wins'")

@@ -124,8 +124,8 @@ def rows_with_more_state_take_part(_test, sites):
         sites.await_value(node, "SELECT string_agg(v::text, ' ') FROM v", "(0,same,5)")
         sites.await_value(node, "SELECT a || c FROM k WHERE id = 1", "node15")
     for table in ("k", "v"):  # updates under way would be older than rows that they have to replace
-        sites.refused("node1", f"ALTER TABLE {table} ALTER COLUMN c TYPE bigint", "0A000", "written anew")
-    sites.refused("node1", "ALTER TABLE k ADD COLUMN m crdt.g_counter", "0A000", "come and go")
+        sites.refused("node1", f"ALTER TABLE {table} ALTER COLUMN c TYPE bigint", "0A000", "would be rewritten")
+    sites.refused("node1", "ALTER TABLE k ADD COLUMN m crdt.g_counter", "0A000", "cannot be added to or dropped")
 def rows_in_the_old_form_fit_the_new_one(_test, sites):
     """What arrives after the change was written before it, as when a row is under way at that moment."""
     sites.replicate("CREATE TABLE f (id int PRIMARY KEY, a text, b text, c text)", "f")
@@ -175,8 +175,8 @@ def what_cannot_be_is_refused_everywhere(_test, sites):
             ("ALTER TABLE t ADD COLUMN at timestamptz DEFAULT clock_timestamp()", "0A000", "computed for each row"),
             ("ALTER TABLE t ADD COLUMN at timestamptz DEFAULT now()", "0A000", "differ between sites"),
             ("ALTER TABLE t ADD COLUMN s serial", "0A000", "computed for each row"),
-            ("ALTER TABLE t RENAME TO u", "0A000", "no other name"),
-            ("ALTER TABLE t SET SCHEMA system", "0A000", "no other name"),
+            ("ALTER TABLE t RENAME TO u", "0A000", "cannot rename"),
+            ("ALTER TABLE t SET SCHEMA system", "0A000", "cannot rename"),
             ("ALTER TABLE t DROP CONSTRAINT t_pkey", "55000", "no primary key"),
             ("DO $$ BEGIN ALTER TABLE t ADD x int; EXCEPTION WHEN division_by_zero THEN NULL; END $$", "0A000", "savepoint"),
             ("BEGIN; ALTER TABLE t DROP a; ALTER TABLE t ADD a int; COMMIT", "0A000", "in this transaction")):

@@ -39,7 +39,7 @@ def quorums_of_writes_and_reads_meet(_test, sites):
     sites.refused("node3", read("global", patience="300 ms"), "55000")
     # Also when the site that wrote it cannot be asked: the other one has it.
     sites.doors["node1"].shut()
-    sites.refused("node3", read("global", patience="300 ms"), "55000", "has not applied what another one has of site 1")
+    sites.refused("node3", read("global", patience="300 ms"), "55000", "changes of site 1 that another site already has")
     sites.doors["node1"].open()
     holder.close()
     assert sites.at("node3", read("global")) == [(1,)]
@@ -128,7 +128,7 @@ def the_setting_waits_by_itself(_test, sites):
     for query, state, text in (
             ("SELECT count(*) FROM t", "55000", "this site has "), ("COPY t TO '/dev/null'", "0A000", "cannot wait"),
             ("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t", "25001", "read committed"),
-            ("ALTER FUNCTION n STABLE; SELECT n(1)", "25001", "not volatile")):
+            ("ALTER FUNCTION n STABLE; SELECT n(1)", "25001", "non-volatile")):
         sites.refused("node3", level % "300 ms" + query, state, text)
     # What is not read from a replicated table does not wait.
     sites.at("node3", level % "300 ms" + "SELECT count(*) FROM system.replication_peers; EXPLAIN SELECT count(*) FROM t")

@@ -147,7 +147,7 @@ def what_could_leave_again_is_refused(_test, sites):
     sites.at("node1", "INSERT INTO c VALUES (1, 1, 1, 1)")
     sites.settle("c")
     for statement, text in (("INSERT INTO c VALUES (2, 2, NULL, 2)", "unique index"), ("UPDATE c SET u = 5", "unique index"),
-                            ("UPDATE c SET t = 2", "refer to another")):
+                            ("UPDATE c SET t = 2", "foreign key reference")):
         sites.refused("node2", EAGER_ON + statement, "0A000", text)
     sites.at("node2", EAGER_ON + "UPDATE c SET v = 3, u = 1")
     assert sites.at("node3", "SELECT v FROM c") == [(3,)]

@@ -156,7 +156,8 @@ def what_the_new_primary_lacks_does_not_go_unnoticed(test):
     sites.await_value("node1", "SELECT state FROM system.replication_peers WHERE site_id = 2", "diverged")
     assert sites.at("node1", "SELECT alert, site_id FROM system.replication_alerts WHERE severity = 'critical'") == \
         [("diverged", 2)]
-    sites.refused("node1", f"SELECT system.resume_replication_site('{GROUP}', 2)", "55000", "that its primary has not")
+    sites.refused("node1", f"SELECT system.resume_replication_site('{GROUP}', 2)", "55000",
+                  "that are missing on that site's primary")
     sites.at("node1", "INSERT INTO plain VALUES (7, 'goes on')")
     sites.await_value("node2", "SELECT count(*) FROM plain WHERE id = 7", 1)
     assert sites.value("SELECT count(*) FROM plain WHERE id >= 1000", node="node1") == 0

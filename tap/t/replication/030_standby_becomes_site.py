@@ -143,10 +143,10 @@ def what_fails_changes_nothing(test):
     sites.copy("node1")
     sites.name_standby("node3")
     asked = promotion(sites, "node1", "node3")
-    sites.refused("node1", promotion(sites, "node1", "node2"), "55000", "no standby of site 1")
-    sites.refused("node2", promotion(sites, "node2", "node3"), "55000", "no standby of site 2")
+    sites.refused("node1", promotion(sites, "node1", "node2"), "55000", "not a standby of site 1")
+    sites.refused("node2", promotion(sites, "node2", "node3"), "55000", "not a standby of site 2")
     sites.refused("node3", asked, "25006")
-    sites.refused("node1", promotion(sites, "node2", "node3"), "22023", "not at the address")
+    sites.refused("node1", promotion(sites, "node2", "node3"), "22023", "not reachable at the address")
     for name, wrong, right, state, text in (("synchronous_standby_names", "other", "", "55000", "synchronous standbys"),
                                             ("max_replication_slots", 2, 10, "53400", "replication slots"),
                                             ("pgquorum.replication_databases", "postgres,x", "postgres", "0A000", "one site")):
@@ -164,7 +164,7 @@ def what_fails_changes_nothing(test):
     sites.refused("node1", asked, "08006")
     sites.heal()
     sites.at("node3", "SELECT pg_wal_replay_pause()")
-    sites.refused("node1", promotion(sites, "node1", "node3", ", '3 seconds'"), "55000", "in time")
+    sites.refused("node1", promotion(sites, "node1", "node3", ", '3 seconds'"), "55000", "timed out waiting")
     is_as_before(sites)
     cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^SELECT system.promote'"
     broken_off(sites, asked, lambda: sites.at("node1", cancel), "57014")
@@ -172,7 +172,7 @@ def what_fails_changes_nothing(test):
     # The standby is out of reach when that is to be taken back.
     broken_off(sites, asked, sites.doors["node3"].shut, "08006")
     sites.heal()
-    sites.refused("node1", asked, "55000", "still to become site 3")
+    sites.refused("node1", asked, "55000", "being promoted to site 3")
     sites.at("node1", f"SELECT system.remove_replication_site('{GROUP}', 3, force => true)")
     sites.at("node3", "SELECT pg_wal_replay_resume()")
     assert sites.value(asked, node="node1") == 4

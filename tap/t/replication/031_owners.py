@@ -48,14 +48,14 @@ def rows_stay_in_the_log_and_keep_their_times(_test, sites):
     sites.at("node1", "CREATE ACCESS METHOD other TYPE TABLE HANDLER heap_tableam_handler")
     for node in sites.names():
         sites.at(node, f"{APP} CREATE TABLE b.low PARTITION OF b.p FOR VALUES FROM (0) TO (10)")
-    for statement, state, text in (("ALTER TABLE b.t SET UNLOGGED", "0A000", "written anew"),
-                                   ("ALTER TABLE b.low SET UNLOGGED", "0A000", "written anew"),
-                                   ("ALTER TABLE b.t SET ACCESS METHOD other", "0A000", "written anew"),
+    for statement, state, text in (("ALTER TABLE b.t SET UNLOGGED", "0A000", "would be rewritten"),
+                                   ("ALTER TABLE b.low SET UNLOGGED", "0A000", "would be rewritten"),
+                                   ("ALTER TABLE b.t SET ACCESS METHOD other", "0A000", "would be rewritten"),
                                    ("CREATE UNLOGGED TABLE b.rest PARTITION OF b.p DEFAULT", "55000", "unlogged"),
                                    ("CREATE TABLE b.child () INHERITS (b.t)", "55000", "parent or child"),
                                    ("CREATE TABLE b.above (id int) PARTITION BY RANGE (id);"
                                     " ALTER TABLE b.above ATTACH PARTITION b.t DEFAULT", "55000", "It is a partition"),
-                                   ("ALTER SCHEMA b RENAME TO c", "0A000", "no other name or schema")):
+                                   ("ALTER SCHEMA b RENAME TO c", "0A000", "or change its schema")):
         sites.refused("node1", APP + statement, state, text)
     sites.at("node1", f"{APP} INSERT INTO b.t VALUES (1); INSERT INTO b.p VALUES (1); CLUSTER b.t USING t_pkey")
     sites.settle("b.t", "b.p")
@@ -84,9 +84,9 @@ def the_guard_has_the_last_word(_test, sites):
     sites.at("node1", trigger.format("early BEFORE", "t"))
     sites.at("node1", trigger.format("zzz AFTER", "t"))
     for statement in (trigger.format('"ändern" BEFORE', "t"), "ALTER TRIGGER early ON f.t RENAME TO zzzz"):
-        sites.refused("node1", statement, "55000", "after the guard")
+        sites.refused("node1", statement, "55000", "after the capture trigger")
     sites.at("node2", trigger.format("zzz BEFORE", "u"))
-    sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'f.u')", "55000", "after the guard")
+    sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'f.u')", "55000", "after the capture trigger")
     for mode in ("ALWAYS", "REPLICA"):
         sites.refused("node1", f"{APP} ALTER TABLE f.t ENABLE {mode} TRIGGER zz_pgquorum_guard", "0A000")
 
