@@ -4,6 +4,7 @@ project(pgquorum VERSION 0.2.0 LANGUAGES C CXX)
 
 option(PGQUORUM_WERROR "Warnings are errors (CI sets it)" OFF)
 option(PGQUORUM_PURE_ONLY "Build the pure rooms and their tests alone (sanitizer builds)" OFF)
+option(PGQUORUM_UNITY "Compile files in batches; OFF shows a missing include" ON)
 option(PGQUORUM_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 set(PGQUORUM_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 set(PG_CONFIG "/usr/lib/postgresql/15/bin/pg_config" CACHE FILEPATH "pg_config of the server to build for")
