@@ -16,15 +16,20 @@ include $(sort $(wildcard make/*.mk))
 # ---- build ----------------------------------------------------------------------------------------
 CMAKE_FLAGS = -G Ninja -DPG_CONFIG=$(PG_CONFIG) $(if $(filter true,$(CI)),-DPGQUORUM_WERROR=ON)
 
-.PHONY: all product
-all: deps
-	@cmake -S . -B $(BUILD) $(CMAKE_FLAGS) >/dev/null
-	cmake --build $(BUILD) --parallel $(JOBS)
+.PHONY: all product configure everything
+all: product
 
-# What is installed, without unit tests, simulators and benchmarks: half of the time.
-product: deps
+configure:
+	@scripts/install-deps --check build
 	@cmake -S . -B $(BUILD) $(CMAKE_FLAGS) >/dev/null
+
+# What is installed.
+product: configure
 	cmake --build $(BUILD) --parallel $(JOBS) --target pgquorum_product
+
+# With unit tests, simulators and benchmarks.
+everything: configure
+	cmake --build $(BUILD) --parallel $(JOBS)
 
 # Installs the Debian packages that are missing; does nothing, and needs no rights, when all are there.
 .PHONY: deps
@@ -33,67 +38,62 @@ deps:
 
 .PHONY: clean
 clean:
-	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan $(BUILD)-fuzz
+	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan $(BUILD)-fuzz $(BUILD)-unit $(BUILD)-sim
 
 # ---- install -------------------------------------------------------------------------------
 # `make install` into the server of PG_CONFIG; `make temp-install` into a copy of the server tree below
 # $(BUILD), which is what every test, demo and benchmark uses.
-MODULES = $(addprefix $(BUILD)/modules/,pgquorum pgquorum_worker pgquorum_replication pgquorum_publication)
-EXTENSION = pgquorum
-EXTENSION_DIR = $(BUILD)/generated
-INSTALL_PROGRAM_ = install -m 755
-INSTALL_DATA_ = install -m 644
-
 bindir = $(shell $(PG_CONFIG) --bindir)
-pkglibdir = $(shell $(PG_CONFIG) --pkglibdir)
-sharedir = $(shell $(PG_CONFIG) --sharedir)
+PGXS_MAKE = $(MAKE) --no-print-directory -C $(BUILD)/pgxs -f $(CURDIR)/make/pgxs.make PG_CONFIG=$(PG_CONFIG) SOURCE=$(CURDIR)
 
-.PHONY: install install-files
-install: product install-files
+.PHONY: pgxs-files install install-files uninstall installcheck
+pgxs-files:
+	@scripts/generate code $(BUILD)/generated
+	@mkdir -p $(BUILD)/pgxs
+	@ln -sfr -t $(BUILD)/pgxs extension/pgquorum.control $(BUILD)/generated/pgquorum--*.sql $(BUILD)/bin/pgquorum \
+		$(wildcard $(BUILD)/modules/*.so)
 
-install-files:
-	install -d $(DESTDIR)$(bindir) $(DESTDIR)$(pkglibdir) $(DESTDIR)$(sharedir)/extension
-	$(INSTALL_PROGRAM_) $(addsuffix .so,$(MODULES)) $(DESTDIR)$(pkglibdir)
-	$(INSTALL_DATA_) extension/pgquorum.control $(EXTENSION_DIR)/pgquorum--*.sql $(DESTDIR)$(sharedir)/extension
-	$(INSTALL_PROGRAM_) $(BUILD)/bin/pgquorum $(DESTDIR)$(bindir)
+install: product
+	@$(MAKE) --no-print-directory install-files
 
-.PHONY: uninstall
-uninstall:
-	rm -f $(addprefix $(DESTDIR)$(pkglibdir)/,$(notdir $(addsuffix .so,$(MODULES))))
-	rm -f $(DESTDIR)$(sharedir)/extension/pgquorum.control $(DESTDIR)$(sharedir)/extension/pgquorum--*.sql
-	rm -f $(DESTDIR)$(bindir)/pgquorum
+install-files: pgxs-files
+	@$(PGXS_MAKE) install
+
+# installcheck runs the SQL tests against a running server (PGHOST, PGPORT) that preloads pgquorum and has
+# pgquorum.fusion_storage set. REGRESS="a b" picks tests.
+uninstall installcheck: pgxs-files
+	@$(PGXS_MAKE) $@
 
 .PHONY: temp-install
 temp-install: product
 	@scripts/temp-install "$(PG_CONFIG)" "$(BUILD)"
 
 # ---- checks ---------------------------------------------------------------------------------------
-.PHONY: check check-unit check-regress check-tap check-asan lint format docs
-check: export RESULTS = $(abspath $(BUILD))/results
-check:
-	@rm -rf $(BUILD)/results
-	@mkdir -p $(BUILD)
-	@$(MAKE) --no-print-directory lint
-	@$(MAKE) --no-print-directory temp-install
-# Tests with servers wait more than they work: what is built and run without servers takes what they leave.
-	@$(MAKE) --no-print-directory check-servers INSTALLED=yes >$(BUILD)/servers.log 2>&1 & servers=$$!; \
-	nice -n 15 $(MAKE) --no-print-directory --keep-going check-asan check-others check-tsan; others=$$?; \
-	wait $$servers; servers=$$?; cat $(BUILD)/servers.log; exit $$((others + servers))
-	@scripts/check-summary $(BUILD)/results
+.PHONY: check check-quick check-long check-unit check-regress check-tap check-tap-long check-asan lint format docs
+# One part after the other: a compiler beside the servers would disturb their timing.
+check: deps
+	@scripts/run-parts $(BUILD) lint temp-install check-others check-asan check-regress check-tap
 
-.PHONY: check-servers
-check-servers:
-	@$(MAKE) --no-print-directory --keep-going check-regress check-tap
+# The TAP files of the areas that differ from BASE (default: the upstream branch, or else the last commit).
+check-quick: deps
+	@areas=$$(scripts/changed-areas $(BASE)) && \
+	TAP_AREAS=$$areas scripts/run-parts $(BUILD) lint temp-install check-others check-asan check-regress $${areas:+check-tap}
 
-check-unit: all
-	@scripts/run-ctest $(BUILD) unit
+# Fragments add to it.
+check-long: check check-tap-long check-unit
+
+# Without sanitizers and batches, so that a missing include shows; with the simulators' deliberate bugs.
+check-unit: deps
+	@cmake -S . -B $(BUILD)-unit $(CMAKE_FLAGS) -DPGQUORUM_UNITY=OFF >/dev/null
+	cmake --build $(BUILD)-unit --parallel $(JOBS)
+	@scripts/run-ctest $(BUILD)-unit unit
 
 .PHONY: asan-tree
 asan-tree: deps
 	@cmake -S . -B $(BUILD)-asan $(CMAKE_FLAGS) -DPGQUORUM_PURE_ONLY=ON -DPGQUORUM_SANITIZE=address,undefined >/dev/null
 
 check-asan: asan-tree
-	cmake --build $(BUILD)-asan --parallel $(JOBS)
+	cmake --build $(BUILD)-asan --parallel $(JOBS) --target pgquorum_tests
 	@scripts/run-ctest $(BUILD)-asan asan
 
 # INSTALLED: the temporary installation is there already (two builds in one folder at a time would disturb each other).
@@ -103,12 +103,15 @@ TEMP_INSTALL = $(if $(INSTALLED),,temp-install)
 check-regress: $(TEMP_INSTALL)
 	@scripts/run-regress $(BUILD) $(TEST)
 
-# TEST="area/001_name" picks files of tap/t.
+# TEST="area/001_name area" picks files and folders of tap/t.
 check-tap: $(TEMP_INSTALL)
-	@scripts/run-tap $(BUILD) $(TEST)
+	@scripts/run-tap $(BUILD) $(TEST) $(TAP_AREAS)
+
+check-tap-long: $(TEMP_INSTALL)
+	@scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt)
 
 lint: deps
-	@scripts/lint
+	@BUILD=$(BUILD) PG_CONFIG=$(PG_CONFIG) scripts/lint
 
 format:
 	@scripts/format
@@ -119,7 +122,9 @@ docs:
 
 # ---- demo -----------------------------------------------------------------------------------------
 .PHONY: demo demo-down
-demo: temp-install
+demo:
+	@scripts/install-deps demo
+	@$(MAKE) --no-print-directory temp-install
 	@scripts/demo $(BUILD)
 
 demo-down:
@@ -128,4 +133,4 @@ demo-down:
 .PHONY: help
 help:
 	@sed -n 's/^#   //p' Makefile; \
-	grep -hE '^(check|check-[a-z]+|lint|format|docs|demo|demo-[a-z]+|install|temp-install|deps|sim|bench-[a-z]+):' Makefile $(wildcard make/*.mk) | cut -d: -f1 | sort -u | sed 's/^/  make /'
+	grep -hE '^(check|check-[a-z-]+|lint|format|docs|demo|demo-[a-z]+|install|uninstall installcheck|temp-install|deps|sim|bench-[a-z]+):' Makefile $(wildcard make/*.mk) | cut -d: -f1 | tr ' ' '\n' | sort -u | sed 's/^/  make /'

@@ -2,7 +2,7 @@
 KILLS ?= 200
 
 .PHONY: check-raft-kills
-check-raft-kills: all
+check-raft-kills: everything
 	PGQUORUM_RAFT_KILLS=$(KILLS) $(BUILD)/raftlog/runtime/raft_process_test --gtest_filter='*KillNine'
 
 check-long: check-raft-kills

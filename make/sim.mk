@@ -13,7 +13,8 @@ sim: deps
 	@set -e; $(foreach sim,$(SIM),echo "== $(sim)"; \
 	$(SIM_PROGRAM_$(sim)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(SEEDS));)
 
-# The full counts: `make check`, and 100,000 seeds of each simulator.
-.PHONY: check-long
-check-long: check
+.PHONY: check-sim
+check-sim:
 	@$(MAKE) --no-print-directory sim SEEDS=100000
+
+check-long: check-sim
