@@ -1,0 +1,78 @@
+"""Runs clang-tidy on a list of files: in batches, as the build compiles them, and only on batches that have changed."""
+
+import functools
+import hashlib
+import os
+import pathlib
+import re
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import lintlib
+
+SCRIPTS = pathlib.Path(__file__).resolve().parent
+CONFIG = SCRIPTS.parent / ".clang-tidy"
+PROGRAM = "clang-tidy-14"
+WORK = lintlib.ROOT / os.environ.get("BUILD", "build") / "clang-tidy"
+
+
+def output_of(*command: object) -> str:
+    return subprocess.run([str(word) for word in command], cwd=lintlib.ROOT, check=True, capture_output=True, text=True).stdout
+
+
+def compiler_flags() -> list[str]:
+    """Also writes the generated headers."""
+    pg_config = os.environ.get("PG_CONFIG", "/usr/lib/postgresql/15/bin/pg_config")
+    if lintlib.files(under="registry/"):
+        output_of(SCRIPTS / "generate", "code", WORK)
+    plugin = "--plugin=protoc-gen-grpc=/usr/bin/grpc_cpp_plugin"
+    for proto in map(pathlib.Path, lintlib.files(".proto")):
+        output_of("protoc", f"-I{proto.parent}", f"--cpp_out={WORK}", f"--grpc_out={WORK}", plugin, proto)
+    system = [*output_of(pg_config, "--includedir-server", "--includedir").split(), WORK]
+    return ["-std=c++20", "-w", "-D_GNU_SOURCE", '-DPGQUORUM_SOURCE_DIR="."', "-I.", *(f"-isystem{path}" for path in system)]
+
+
+def batches(names: list[str]) -> list[list[str]]:
+    found: dict[tuple[str, str], list[str]] = {}
+    for folder in sorted({os.path.dirname(name) for name in names}):
+        files = [name for name in names if os.path.dirname(name) == folder]
+        for name, number in zip(files, output_of(SCRIPTS / "unity-batches", lintlib.ROOT, *files).split(";")):
+            found.setdefault((folder, number), []).append(name)
+    return list(found.values())
+
+
+@functools.cache
+def included(path: pathlib.Path) -> list[pathlib.Path]:
+    headers = re.findall(r'^#include "([^"]+)"', path.read_text(), re.M)
+    return [folder / header for header in headers for folder in (lintlib.ROOT, WORK) if (folder / header).exists()]
+
+
+def fingerprint(batch: list[str], flags: list[str]) -> str:
+    """Of everything of ours that the verdict depends on."""
+    inputs = [CONFIG, *(lintlib.ROOT / name for name in batch)]
+    for path in inputs:
+        inputs += [header for header in included(path) if header not in inputs]
+    return hashlib.sha256(b"\0".join([repr((PROGRAM, batch, flags)).encode(), *(p.read_bytes() for p in inputs)])).hexdigest()
+
+
+def check_batch(batch: list[str], flags: list[str]) -> subprocess.CompletedProcess[str] | None:
+    unit = WORK / f"{fingerprint(batch, flags)}.cpp"
+    passed = unit.with_suffix(".passed")
+    if passed.exists():
+        return None
+    # The guard comes first, since the files of a batch are in no order that it would accept.
+    unit.write_text("".join(f'#include "{name}"\n' for name in [*lintlib.files(under="base/pure.h"), *batch]))
+    ours = "|".join(map(re.escape, batch))
+    command = [PROGRAM, "--quiet", f"--config-file={CONFIG}", f"--header-filter=(^|/)({ours})$", str(unit), "--", *flags]
+    result = subprocess.run(command, cwd=lintlib.ROOT, capture_output=True, text=True)
+    if result.returncode == 0:
+        passed.touch()
+    return result
+
+
+def run(names: list[str]) -> list[subprocess.CompletedProcess[str]]:
+    """The runs that were needed."""
+    WORK.mkdir(parents=True, exist_ok=True)
+    flags = compiler_flags()
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        return [result for result in pool.map(lambda batch: check_batch(batch, flags), batches(names)) if result]
