@@ -13,4 +13,6 @@ pgquorum_test(failover_test
   test/coordinator_rules_test.cpp test/lease_test.cpp
   LIBS pgquorum_failover)
 
+pgquorum_test(command_tags_test test/command_tags_test.cpp LIBS pgquorum_failover)
+
 add_subdirectory(sim)

@@ -1,5 +1,9 @@
 #include "cluster/failover/commands.h"
 
+#include <algorithm>
+#include <array>
+#include <type_traits>
+
 #include "cluster/failover/codec.h"
 
 #include "base/pure.h"
@@ -7,18 +11,81 @@
 namespace pgquorum::failover {
 namespace {
 
-// An encoded command: format version, index in Command, fields. The indexes are part of the format:
-// new commands go to the end of the variant.
+// An encoded command: format version, tag, fields.
 constexpr uint8_t kVersion = 1;
 
+// Tags are stored in the Raft log: never change or reuse one.
+constexpr uint8_t Tag(std::type_identity<CreateCluster>) {
+  return 0;
+}
+constexpr uint8_t Tag(std::type_identity<IssueToken>) {
+  return 1;
+}
+constexpr uint8_t Tag(std::type_identity<AddMember>) {
+  return 2;
+}
+constexpr uint8_t Tag(std::type_identity<UpdateMember>) {
+  return 3;
+}
+constexpr uint8_t Tag(std::type_identity<SetMemberState>) {
+  return 4;
+}
+constexpr uint8_t Tag(std::type_identity<ForgetMember>) {
+  return 5;
+}
+constexpr uint8_t Tag(std::type_identity<Revoke>) {
+  return 6;
+}
+constexpr uint8_t Tag(std::type_identity<FetchTail>) {
+  return 7;
+}
+constexpr uint8_t Tag(std::type_identity<Appoint>) {
+  return 8;
+}
+constexpr uint8_t Tag(std::type_identity<Resume>) {
+  return 9;
+}
+constexpr uint8_t Tag(std::type_identity<Settle>) {
+  return 10;
+}
+constexpr uint8_t Tag(std::type_identity<ChangeRule>) {
+  return 11;
+}
+constexpr uint8_t Tag(std::type_identity<RequestFailover>) {
+  return 12;
+}
+constexpr uint8_t Tag(std::type_identity<BeginDrain>) {
+  return 13;
+}
+constexpr uint8_t Tag(std::type_identity<FinishRequest>) {
+  return 14;
+}
+constexpr uint8_t Tag(std::type_identity<SetSetting>) {
+  return 15;
+}
+constexpr uint8_t Tag(std::type_identity<ForceQuorum>) {
+  return 16;
+}
+constexpr uint8_t Tag(std::type_identity<AllowRepair>) {
+  return 17;
+}
+
+// The tag of each alternative of Command, by its index.
+constexpr auto kTags = []<typename... T>(std::type_identity<std::variant<T...>>) {
+  return std::array{Tag(std::type_identity<T>())...};
+}(std::type_identity<Command>());
+static_assert(std::ranges::all_of(kTags,
+                                  [](uint8_t tag) { return std::ranges::count(kTags, tag) == 1; }),
+              "two commands have the same tag");
+
 template <std::size_t I = 0>
-bool ReadAlternative(ByteReader& in, std::size_t index, Command& command) {
+bool ReadAlternative(ByteReader& in, uint8_t tag, Command& command) {
   if constexpr (I < std::variant_size_v<Command>) {
-    if (index == I) {
+    if (tag == kTags[I]) {
       codec::Read(in, command.emplace<I>());
       return true;
     }
-    return ReadAlternative<I + 1>(in, index, command);
+    return ReadAlternative<I + 1>(in, tag, command);
   } else {
     return false;
   }
@@ -115,7 +182,7 @@ const char* ToString(Reason reason) {
 std::string Encode(const Command& command) {
   ByteWriter out;
   out.U8(kVersion);
-  out.U8(static_cast<uint8_t>(command.index()));
+  out.U8(kTags[command.index()]);
   std::visit([&out](const auto& c) { codec::Write(out, c); }, command);
   return std::move(out).Take();
 }
@@ -123,15 +190,15 @@ std::string Encode(const Command& command) {
 Result<Command> DecodeCommand(std::string_view bytes) {
   ByteReader in(bytes);
   uint8_t version = in.U8();
-  uint8_t index = in.U8();
+  uint8_t tag = in.U8();
   if (in.ok() && version != kVersion) {
     return Status::Error("0A000", "command has an unknown version")
         .WithDetail("version " + std::to_string(version));
   }
   Command command;
-  if (in.ok() && !ReadAlternative(in, index, command)) {
+  if (in.ok() && !ReadAlternative(in, tag, command)) {
     return Status::Error("0A000", "command is unknown to this version")
-        .WithDetail("command " + std::to_string(index));
+        .WithDetail("command " + std::to_string(tag));
   }
   if (!in.Finished()) {
     return Status::Error("22P03", "command is malformed");
