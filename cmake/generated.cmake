@@ -7,9 +7,10 @@ add_custom_command(
   OUTPUT ${GENERATED}/.stamp
   # Files that do not change keep their time; the build must look at them again all the same.
   BYPRODUCTS ${GENERATED}/settings.h ${GENERATED}/settings_calls.inc ${GENERATED}/settings_definitions.inc
-             ${GENERATED}/sqlstates.h
+             ${GENERATED}/sqlstates.h ${GENERATED}/cluster_settings_members.inc ${GENERATED}/cluster_settings_table.inc
   COMMAND ${CMAKE_SOURCE_DIR}/scripts/generate code ${GENERATED}
   COMMAND ${CMAKE_COMMAND} -E touch ${GENERATED}/.stamp
   DEPENDS ${REGISTRY} ${CMAKE_SOURCE_DIR}/scripts/generate ${CMAKE_SOURCE_DIR}/scripts/sqlscripts.py
+          ${CMAKE_SOURCE_DIR}/scripts/cluster_settings.py
   COMMENT "Generating code from the registries")
 add_custom_target(pgquorum_generated DEPENDS ${GENERATED}/.stamp)

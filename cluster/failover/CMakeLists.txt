@@ -4,8 +4,9 @@ set(failover_core_sources
   agent.cpp agent_actions.cpp agent_report.cpp agent_rules.cpp cluster_members.cpp cluster_state.cpp commands.cpp
   coordinator.cpp coordinator_detect.cpp coordinator_recruit.cpp coordinator_requests.cpp
   coordinator_rules.cpp facts.cpp ids.cpp
-  lease.cpp report.cpp settings.cpp state_codec.cpp)
+  lease.cpp report.cpp setting_table.cpp settings.cpp state_codec.cpp)
 pgquorum_pure_library(pgquorum_failover ${failover_core_sources} LIBS pgquorum_base)
+add_dependencies(pgquorum_failover pgquorum_generated)
 
 pgquorum_test(failover_test
   test/agent_restored_test.cpp test/agent_test.cpp test/cluster_state_test.cpp test/coordinator_detect_test.cpp
@@ -14,5 +15,15 @@ pgquorum_test(failover_test
   LIBS pgquorum_failover)
 
 pgquorum_test(command_tags_test test/command_tags_test.cpp LIBS pgquorum_failover)
+
+# Settings of every type, generated from a registry of the test's own.
+set(sample ${GENERATED}/sample/cluster_settings_members.inc ${GENERATED}/sample/cluster_settings_table.inc)
+add_custom_command(
+  OUTPUT ${sample}
+  COMMAND ${CMAKE_SOURCE_DIR}/scripts/generate settings ${GENERATED}/sample ${CMAKE_CURRENT_SOURCE_DIR}/test
+  DEPENDS test/sample_settings.toml ${CMAKE_SOURCE_DIR}/scripts/generate ${CMAKE_SOURCE_DIR}/scripts/cluster_settings.py)
+add_custom_target(sample_settings DEPENDS ${sample})
+pgquorum_test(setting_table_test test/setting_table_test.cpp LIBS pgquorum_failover)
+add_dependencies(setting_table_test sample_settings)
 
 add_subdirectory(sim)

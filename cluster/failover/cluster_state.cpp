@@ -85,7 +85,7 @@ uint32_t ClusterState::MinAcks() const {
 }
 
 uint32_t ClusterState::WantedAcks(std::size_t voters) const {
-  if (settings_.async || voters == 0) {
+  if (settings_.async() || voters == 0) {
     return 0;
   }
   std::size_t wanted = settings_.wanted_acks != 0 ? settings_.wanted_acks : voters / 2;
@@ -190,16 +190,16 @@ ApplyResult ClusterState::Do(const Appoint& c) {
   if (c.n > c.voters.size() - 1) {
     return Refused("more acknowledgements than standbys");
   }
-  if (c.n < MinAcks() && !recruiting_->accept_loss && !settings_.async) {
+  if (c.n < MinAcks() && !recruiting_->accept_loss && !settings_.async()) {
     return Refused("fewer acknowledgements than minimum_acks");
   }
   Rule next;
   next.epoch = c.epoch;
   next.primary = c.node;
   next.voters = c.voters;
-  next.n = settings_.async ? 0 : c.n;
+  next.n = settings_.async() ? 0 : c.n;
   next.g = next.n;
-  next.async = settings_.async;
+  next.async = settings_.async();
   for (NodeId voter : c.voters) {
     if (voter != c.node && next.g > 0) {
       next.sync.push_back(voter);
@@ -328,7 +328,7 @@ ApplyResult ClusterState::Do(const ChangeRule& c) {
   if (c.g < c.n || c.g > c.sync.size() || c.n > c.voters.size() - 1) {
     return Refused("acknowledgements must satisfy n <= g <= size of the synchronous set");
   }
-  if (c.n < std::min(MinAcks(), old.n) && !settings_.async) {
+  if (c.n < std::min(MinAcks(), old.n) && !settings_.async()) {
     return Refused("fewer acknowledgements than minimum_acks");
   }
   bool shrinks = std::any_of(old.voters.begin(), old.voters.end(),
@@ -349,7 +349,7 @@ ApplyResult ClusterState::Do(const ChangeRule& c) {
   rule.n = c.n;
   rule.sync = c.sync;
   rule.g = c.g;
-  rule.async = c.n == 0 && (settings_.async || rule.async);
+  rule.async = c.n == 0 && (settings_.async() || rule.async);
   ++rule.version;
   return {};
 }

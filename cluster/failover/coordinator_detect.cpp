@@ -106,7 +106,7 @@ bool Coordinator::EnoughAnswer(const In& in, bool without_primary, bool with_div
     candidates += 1;
   }
   std::size_t acks = answering.empty() ? 0 : answering.size() - 1;
-  bool allowed = in.cluster.settings().async || acks >= in.cluster.MinAcks();
+  bool allowed = in.cluster.settings().async() || acks >= in.cluster.MinAcks();
   return candidates > 0 && allowed && in.cluster.RecruitedForAllRules(answering);
 }
 

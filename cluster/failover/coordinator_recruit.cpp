@@ -303,7 +303,7 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   }
   std::sort(voters.begin(), voters.end());
   uint32_t n = cluster.WantedAcks(voters.size());
-  if (!settings.async) {
+  if (!settings.async()) {
     if (voters.size() - 1 < floor) {
       out.waiting_for = "more voters: " + std::to_string(floor) + " must be able to acknowledge";
       return;
@@ -313,7 +313,7 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   const NodeReport* old = AnyReport(in, cluster.recruiting()->from);
   bool forced =
       cluster.recruiting()->reason == Reason::kForced || cluster.recruiting()->accept_loss;
-  if (settings.async && !forced && old != nullptr &&
+  if (settings.async() && !forced && old != nullptr &&
       old->history.end.value() > winner.position.lsn.value() + settings.max_failover_lag) {
     out.waiting_for = cluster.NameOf(winner.node) + " lags too far for an automatic failover";
     return;

@@ -149,13 +149,13 @@ void Coordinator::Maintain(const In& in, Out& out) {
     }
   }
   // Below the floor lost voters stay: then commits wait for them rather than for nobody.
-  uint32_t floor = cluster.settings().async ? 0 : std::min(cluster.MinAcks(), rule.n);
+  uint32_t floor = cluster.settings().async() ? 0 : std::min(cluster.MinAcks(), rule.n);
   while (voters.size() - 1 < floor && !lost.empty()) {
     voters.push_back(lost.back());
     lost.pop_back();
   }
   uint32_t n = cluster.WantedAcks(voters.size());
-  if (!cluster.settings().async) {
+  if (!cluster.settings().async()) {
     uint32_t most = static_cast<uint32_t>(voters.size() - 1);
     n = std::max(n, std::min(cluster.MinAcks(), most));
   }

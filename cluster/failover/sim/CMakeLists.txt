@@ -15,6 +15,7 @@ if(PGQUORUM_SANITIZE)
 endif()
 pgquorum_defective_twin(pgquorum_failover_defective PGQUORUM_FAILOVER_BUGS
   ${failover_sim_sources} ../../cluster_machine.cpp CORE ${failover_core_sources} LIBS raftlog_testkit pgquorum_identity)
+add_dependencies(pgquorum_failover_defective pgquorum_generated)
 pgquorum_program(failover_sim_bugs main.cpp LIBS pgquorum_failover_defective)
 
 pgquorum_test(failover_sim_bugs_test ../test/sim_bugs_test.cpp LIBS pgquorum_failover_defective)
