@@ -5,11 +5,14 @@ extern "C" {
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "storage/dsm.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
+
+#include <span>
 
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
@@ -40,8 +43,10 @@ void WakeProcess(int32_t procno) {
   }
 }
 
-RequestSlot* Claim(shared::Root* root) {
-  for (RequestSlot& slot : root->requests.slots) {
+RequestSlot* Claim(shared::Root* root, shared::Verb verb) {
+  const std::size_t usable =
+      verb == shared::Verb::kView ? shared::kViewSlots : shared::kRequestSlots;
+  for (RequestSlot& slot : std::span(root->requests.slots).last(usable)) {
     if (Move(&slot, SlotState::kFree, SlotState::kClaimed)) {
       return &slot;
     }
@@ -150,7 +155,7 @@ RequestSlot* Start(shared::Root* root, const shared::RequestArguments& arguments
              "It is restarted by itself; the server log says why it stopped.");
     return nullptr;
   }
-  RequestSlot* slot = Claim(root);
+  RequestSlot* slot = Claim(root, arguments.verb);
   if (slot == nullptr) {
     SetError(error, sqlstate::kConfigurationLimitExceeded, "too many cluster requests are waiting");
     return nullptr;
@@ -159,15 +164,14 @@ RequestSlot* Start(shared::Root* root, const shared::RequestArguments& arguments
   return slot;
 }
 
-}  // namespace
-
-bool Call(const shared::RequestArguments& arguments, char* text, std::size_t size,
-          pg::ErrorText* error) {
+// The successful answer, valid until the next call, or null with the error.
+const shared::RequestAnswer* Exchange(const shared::RequestArguments& arguments,
+                                      pg::ErrorText* error) {
   shared::Root* root = Attach();
   int32_t worker_pid = root == nullptr ? 0 : root->worker.pid.load();
   RequestSlot* slot = Start(root, arguments, error);
   if (slot == nullptr) {
-    return false;
+    return nullptr;
   }
   SayWhatIsToCome(arguments);
   static shared::RequestAnswer answer;  // too large for the stack
@@ -177,18 +181,107 @@ bool Call(const shared::RequestArguments& arguments, char* text, std::size_t siz
     case Wait::kTimeout:
       SetError(error, sqlstate::kTransactionResolutionUnknown, "no answer from the cluster in time",
                kMayStillHappen);
-      return false;
+      return nullptr;
     case Wait::kWorkerGone:
       SetError(error, sqlstate::kTransactionResolutionUnknown,
                "the consensus worker stopped while it handled the request", kMayStillHappen);
-      return false;
+      return nullptr;
   }
   if (strncmp(answer.sqlstate, "00000", 5) != 0) {
     SetError(error, answer.sqlstate, answer.message.data, answer.detail.data, answer.hint.data);
-    return false;
+    return nullptr;
   }
-  strlcpy(text, answer.text.data, size);
-  return true;
+  return &answer;
+}
+
+constexpr std::size_t kInlineRowBytes = sizeof(shared::RequestAnswer::text);
+constexpr std::size_t kMaxRowBytes = std::size_t{64} << 20;
+constexpr long kRetryMs = 10;
+
+bool IsTransient(const pg::ErrorText& error) {
+  const std::string_view state = error.sqlstate;
+  return state == sqlstate::kConsensusUnavailable ||
+         state == sqlstate::kConfigurationLimitExceeded ||
+         state == sqlstate::kTransactionResolutionUnknown;
+}
+
+// Repeats a read-only request until it succeeds. Raises other errors, and at the deadline.
+const shared::RequestAnswer& ExchangeUntil(shared::RequestArguments& arguments,
+                                           TimestampTz deadline) {
+  pg::ErrorText error = {};
+  while (const long left_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), deadline)) {
+    arguments.timeout_ms = static_cast<uint32_t>(left_ms);
+    if (const shared::RequestAnswer* answer = Exchange(arguments, &error)) {
+      return *answer;
+    }
+    if (!IsTransient(error)) {
+      pg::Raise(error);
+    }
+    WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kRetryMs,
+              PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
+    CHECK_FOR_INTERRUPTS();
+  }
+  SetError(&error, sqlstate::kConsensusUnavailable, "timed out waiting for the consensus worker",
+           "The consensus worker of this node provides the rows of this view.",
+           "Query another node. system.node_status and the server log show the worker's state.");
+  pg::Raise(error);
+}
+
+// A segment that is gone belonged to a backend that no longer waits.
+Status CopyToSegment(dsm_handle handle, std::string_view bytes) {
+  return pg::Try([&] {
+    if (dsm_segment* segment = dsm_attach(handle)) {
+      std::memcpy(dsm_segment_address(segment), bytes.data(), bytes.size());
+      dsm_detach(segment);
+    }
+  });
+}
+
+void Deliver(RequestSlot* slot) {
+  int32_t procno = slot->backend_procno.load();
+  if (Move(slot, SlotState::kTaken, SlotState::kAnswered)) {
+    WakeProcess(procno);
+  } else {
+    Move(slot, SlotState::kAbandoned, SlotState::kFree);
+  }
+}
+
+}  // namespace
+
+bool Call(const shared::RequestArguments& arguments, char* text, std::size_t size,
+          pg::ErrorText* error) {
+  const shared::RequestAnswer* answer = Exchange(arguments, error);
+  if (answer != nullptr) {
+    strlcpy(text, answer->text.data, size);
+  }
+  return answer != nullptr;
+}
+
+// The backend owns the segment, so an error or its exit frees it.
+std::string_view FetchRows(shared::RequestArguments arguments) {
+  const TimestampTz deadline =
+      TimestampTzPlusMilliseconds(GetCurrentTimestamp(), arguments.timeout_ms);
+  dsm_segment* segment = nullptr;
+  for (;;) {
+    const shared::RequestAnswer& answer = ExchangeUntil(arguments, deadline);
+    const auto size = static_cast<std::size_t>(answer.number);
+    void* rows = nullptr;
+    if (size <= kInlineRowBytes) {
+      rows = std::memcpy(palloc(size), answer.text.data, size);
+    } else if (size <= arguments.segment_size) {
+      rows = std::memcpy(palloc(size), dsm_segment_address(segment), size);
+    }
+    if (segment != nullptr) {
+      dsm_detach(segment);
+    }
+    if (rows != nullptr) {
+      return {static_cast<const char*>(rows), size};
+    }
+    arguments.segment_size = size + size / 4;  // the view may grow in the meantime
+    segment = dsm_create(arguments.segment_size, 0);
+    arguments.segment = dsm_segment_handle(segment);
+  }
 }
 
 void ForgetPredecessorsRequests() {
@@ -223,12 +316,25 @@ void Answer(RequestSlot* slot, const Status& status, std::string_view text, int6
   slot->answer.hint.Set(status.hint());
   slot->answer.text.Set(text);
   slot->answer.number = number;
-  int32_t procno = slot->backend_procno.load();
-  if (Move(slot, SlotState::kTaken, SlotState::kAnswered)) {
-    WakeProcess(procno);
-  } else {
-    Move(slot, SlotState::kAbandoned, SlotState::kFree);
+  Deliver(slot);
+}
+
+void AnswerRows(RequestSlot* slot, std::string_view rows) {
+  if (rows.size() > kMaxRowBytes) {
+    return Answer(slot, Status::Error("54000", "the rows of the view exceed " +
+                                                   std::to_string(kMaxRowBytes >> 20) + " MB"));
   }
+  slot->answer = {};
+  if (rows.size() <= kInlineRowBytes) {
+    rows.copy(slot->answer.text.data, rows.size());
+  } else if (rows.size() <= slot->arguments.segment_size) {
+    if (const Status copied = CopyToSegment(slot->arguments.segment, rows); !copied.ok()) {
+      return Answer(slot, copied);
+    }
+  }
+  std::memcpy(slot->answer.sqlstate, "00000", 5);
+  slot->answer.number = static_cast<int64_t>(rows.size());
+  Deliver(slot);
 }
 
 bool IsAbandoned(const RequestSlot* slot) {

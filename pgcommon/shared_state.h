@@ -4,7 +4,7 @@
 //   Boot       the postmaster, once, in shmem_startup_hook, before any child exists; two fields
 //              about the data directory are the consensus worker's afterwards
 //   Gate       the consensus worker; read by every backend at commit and at authentication
-//   NodeView, HistoryView, SettingsView, RaftMetricsView
+//   NodeView, RaftMetricsView
 //              the consensus worker (SeqLocked); read by the SQL views
 //   Counters   everybody, by atomic addition
 //   Requests   claimed by backends, answered by the consensus worker (extension/request_queue.h)
@@ -33,11 +33,12 @@ namespace pgquorum::shared {
 
 inline constexpr uint32_t kMagic = 0x5047514d;  // "PGQM"
 // Raised with every change of the layout: the two libraries of a half-done upgrade must not mix.
-inline constexpr uint32_t kLayout = 7;
+inline constexpr uint32_t kLayout = 8;
 
 inline constexpr std::size_t kMaxMembers = 16;
-inline constexpr std::size_t kMaxHistory = 64;
 inline constexpr std::size_t kRequestSlots = 32;
+// Views use only this many of them, so that monitoring cannot lock out commands.
+inline constexpr std::size_t kViewSlots = 16;
 
 // Text of at most N - 1 bytes, always terminated. Longer input is cut between UTF-8 characters.
 template <std::size_t N>
@@ -245,59 +246,6 @@ struct NodeView {
   MemberView members[kMaxMembers];
 };
 
-enum class EventKind : uint32_t {
-  kBootstrap = 1,
-  kFailover = 2,
-  kSwitchover = 3,
-  kForcedFailover = 4,
-  kResume = 5,
-};
-enum class EventOutcome : uint32_t { kRunning = 0, kSucceeded = 1, kAbandoned = 2 };
-
-// One change of the primary, from the applied log: the same on every node but for the times that
-// only the coordinator saw.
-struct HistoryEntry {
-  uint64_t id;  // Raft index of the revoke (or first entry) of the change
-  uint64_t epoch_generation;
-  uint64_t epoch_number;
-  EventKind kind;
-  EventOutcome outcome;
-  Name old_primary;
-  Name new_primary;
-  uint32_t old_timeline;
-  uint32_t new_timeline;
-  int64_t detected_us;
-  int64_t revoked_us;
-  int64_t appointed_us;
-  int64_t promoted_us;
-  int64_t settled_us;
-  uint64_t lost_bytes_bound;  // accept_loss only: WAL that may be gone
-  Reason reason;
-};
-
-struct HistoryView {
-  uint32_t count;
-  uint32_t padding;
-  HistoryEntry entries[kMaxHistory];  // newest first
-};
-
-// Settings of the cluster, from the applied log.
-inline constexpr std::size_t kMaxSettings = 40;
-
-struct SettingView {
-  Name name;
-  Name value;
-  Name default_value;
-  Text<8> unit;
-  Text<96> allowed;
-};
-
-struct SettingsView {
-  uint32_t count;
-  uint32_t padding;
-  SettingView entries[kMaxSettings];  // by name
-};
-
 // ---- counters --------------------------------------------------------------------------------
 
 struct Counters {
@@ -331,22 +279,27 @@ enum class Verb : uint32_t {
   kFailover = 1,         // node = target or empty for the best one
   kForceFailover = 2,    // node, accept_loss
   kCreateJoinToken = 3,  // number = time to live in seconds; answer text = the token
-  kRemoveMember = 4,     // node, force
   kSetPriority = 5,      // node, number = 0 to 100
-  kPauseFailover = 6,    // flag force: 1 pause, 0 go on
   kSetSetting = 7,       // node = name with its prefix, text = value or empty for the default
   kRestartNode = 8,      // node
+  kCommand = 9,          // function, values: a file of bgworkers/consensus/commands
+  kView = 10,            // function, values, segment: a file of bgworkers/consensus/views
 };
 
 struct RequestArguments {
   Verb verb;
-  uint32_t force;        // 1: skip the checks that the verb documents
   uint32_t accept_loss;  // kForceFailover only
   uint32_t timeout_ms;   // of the caller; the worker need not answer later
   int64_t number;
   Name node;
   Name user;  // who asked: session user, for the audit in the log and the history
   Text<512> text;
+  Name function;
+  uint32_t values_size;
+  char values[2048];  // the function's arguments (pgcommon/row_codec.h)
+  // The backend's dynamic shared memory segment for rows that do not fit the answer.
+  uint32_t segment;
+  uint64_t segment_size;  // 0: there is none
 };
 
 struct RequestAnswer {
@@ -354,7 +307,7 @@ struct RequestAnswer {
   Text<512> message;
   Text<512> detail;
   Text<512> hint;
-  int64_t number;
+  int64_t number;  // kView: size of the rows, which are in `text` if they fit
   Text<4096> text;
 };
 
@@ -401,8 +354,6 @@ struct Root {
   WorkerLink worker;
   Counters counters;
   SeqLocked<NodeView> node;
-  SeqLocked<HistoryView> history;
-  SeqLocked<SettingsView> settings;
   SeqLocked<RaftMetricsView> raft_metrics;
   Requests requests;
 
@@ -412,8 +363,6 @@ struct Root {
 
 static_assert(std::is_trivially_copyable_v<Boot>);
 static_assert(std::is_trivially_copyable_v<NodeView>);
-static_assert(std::is_trivially_copyable_v<HistoryView>);
-static_assert(std::is_trivially_copyable_v<SettingsView>);
 static_assert(std::is_trivially_copyable_v<RequestArguments>);
 static_assert(std::is_trivially_copyable_v<RequestAnswer>);
 static_assert(std::is_standard_layout_v<Root>);

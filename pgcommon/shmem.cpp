@@ -199,14 +199,6 @@ void PublishNode(const shared::NodeView& view) {
   Attach()->node.Publish(view);
 }
 
-void PublishHistory(const shared::HistoryView& view) {
-  Attach()->history.Publish(view);
-}
-
-void PublishSettings(const shared::SettingsView& view) {
-  Attach()->settings.Publish(view);
-}
-
 void PublishRaftMetrics(const shared::RaftMetricsView& view) {
   Attach()->raft_metrics.Publish(view);
 }

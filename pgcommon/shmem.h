@@ -70,8 +70,6 @@ void SetSettling(uint64_t until_ns, uint32_t next_timeline);
 void AcceptLists(const std::vector<std::string>& lists);
 
 void PublishNode(const shared::NodeView& view);
-void PublishHistory(const shared::HistoryView& view);
-void PublishSettings(const shared::SettingsView& view);
 void PublishRaftMetrics(const shared::RaftMetricsView& view);
 
 // Backends between pre-commit and the end of their wait for the quorum.
@@ -91,6 +89,9 @@ shared::RequestSlot* TakeRequest();
 // Answers and wakes the backend; frees the slot when nobody waits any more.
 void Answer(shared::RequestSlot* slot, const Status& status, std::string_view text = {},
             int64_t number = 0);
+// Answers a request for a view. Rows that fit neither the slot nor the backend's segment are
+// answered with their size alone; the backend then asks again with a segment that is large enough.
+void AnswerRows(shared::RequestSlot* slot, std::string_view rows);
 // Whether somebody still waits for the answer.
 bool IsAbandoned(const shared::RequestSlot* slot);
 
@@ -101,6 +102,10 @@ bool IsAbandoned(const shared::RequestSlot* slot);
 // outcome is then open). Raises on cancel and termination, after giving the slot back.
 bool Call(const shared::RequestArguments& arguments, char* text, std::size_t size,
           pg::ErrorText* error);
+
+// Returns the rows of a view, allocated in the current memory context. Reading changes nothing, so
+// it waits for a free slot and for a restarting worker until the timeout. Raises every error.
+std::string_view FetchRows(shared::RequestArguments arguments);
 
 // Writes this process's slot; the assign hook of pgquorum.sync_generation.
 void NoteSyncGeneration(uint64_t generation);

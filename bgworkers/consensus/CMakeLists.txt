@@ -1,6 +1,6 @@
 # The consensus worker. A new .cpp file here is picked up by the next configure.
 if(NOT PGQUORUM_PURE_ONLY)
-  file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp commands/*.cpp postgres/*.cpp)
+  file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp commands/*.cpp postgres/*.cpp views/*.cpp)
   pgquorum_pg_module(pgquorum_worker ${SOURCES}
                      LIBS pgquorum_cluster_machine pgquorum_raft_runtime pgquorum_transport pgquorum_health pgquorum_failover
                           pgquorum_shmem pgquorum_identity pgquorum_base)

@@ -23,6 +23,7 @@
 #include "cluster/cluster_machine.h"
 #include "bgworkers/consensus/inbox.h"
 #include "bgworkers/consensus/local_server.h"
+#include "bgworkers/consensus/registry.h"
 #include "cluster/policy/stall_meter.h"
 #include "cluster/failover/agent.h"
 #include "cluster/failover/coordinator.h"
@@ -140,17 +141,18 @@ class Node {
   struct Waiting {
     shared::RequestSlot* slot = nullptr;
     failover::RequestId request;       // answered when this one has an outcome
-    failover::NodeId leaving;          // answered when this member is gone
+    Completion completion = {};        // answered when this has an outcome
     failover::NodeId restarting = {};  // answered when this one has another boot id than this
     failover::BootId boot = {};
   };
   void TakeRequests();
   void HandleRequest(shared::RequestSlot* slot);
+  NodeState State() const { return {*cluster_, peers_, self_}; }
+  void RunCommand(shared::RequestSlot* slot);
+  void ServeView(shared::RequestSlot* slot);
   void RequestFailover(shared::RequestSlot* slot, failover::RequestKind kind);
   void CreateJoinToken(shared::RequestSlot* slot);
-  void RemoveMember(shared::RequestSlot* slot);
   void SetPriority(shared::RequestSlot* slot);
-  void PauseFailover(shared::RequestSlot* slot);
   void ChangeSetting(shared::RequestSlot* slot);
   // Proposes in this worker's session: carried out once, and repeated until it is answered or not
   // `wanted` any more.
@@ -175,8 +177,6 @@ class Node {
 
   // node_publish.cpp
   void Publish(failover::TimeNs now);
-  void PublishHistory();
-  void PublishSettings();
   void FillMember(shared::MemberView& out, const failover::Member& member,
                   failover::TimeNs now) const;
 

@@ -24,12 +24,6 @@ int64_t WallTime(TimeNs then, TimeNs now) {
   return then == 0 ? 0 : GetCurrentTimestamp() - (now - then) / 1000;
 }
 
-// Microseconds since 1970 (commands) to microseconds since 2000 (PostgreSQL).
-int64_t FromUnix(int64_t unix_us) {
-  constexpr int64_t kEpochDifference = (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
-  return unix_us == 0 ? 0 : unix_us - kEpochDifference;
-}
-
 shared::MemberStatus StatusOf(Health health) {
   switch (health) {
     case Health::kHealthy:
@@ -44,19 +38,6 @@ shared::MemberStatus StatusOf(Health health) {
       break;
   }
   return shared::MemberStatus::kUnknown;
-}
-
-shared::EventKind KindOf(const failover::HistoryEntry& entry) {
-  if (entry.reason == failover::Reason::kSwitchover) {
-    return shared::EventKind::kSwitchover;
-  }
-  if (entry.reason == failover::Reason::kForced || entry.reason == failover::Reason::kForceQuorum) {
-    return shared::EventKind::kForcedFailover;
-  }
-  if (entry.from == entry.to) {
-    return shared::EventKind::kResume;
-  }
-  return entry.from ? shared::EventKind::kFailover : shared::EventKind::kBootstrap;
 }
 
 }  // namespace
@@ -165,55 +146,7 @@ void Node::Publish(TimeNs now) {
   }
   shmem::PublishRaftMetrics(RaftMetrics(raft, machine_.leader_changes()));
   shmem::PublishNode(view);
-  if (published_index_ != cluster_->applied_index()) {
-    published_index_ = cluster_->applied_index();
-    PublishHistory();
-    PublishSettings();
-  }
-}
-
-void Node::PublishSettings() {
-  auto view = std::make_unique<shared::SettingsView>();
-  *view = shared::SettingsView{};
-  for (const failover::SettingText& setting : cluster_->settings().List()) {
-    if (view->count == shared::kMaxSettings) {
-      break;
-    }
-    shared::SettingView& out = view->entries[view->count++];
-    out.name.Set(setting.name);
-    out.value.Set(setting.value);
-    out.default_value.Set(setting.default_value);
-    out.unit.Set(setting.unit);
-    out.allowed.Set(setting.allowed);
-  }
-  shmem::PublishSettings(*view);
-}
-
-void Node::PublishHistory() {
-  auto view = std::make_unique<shared::HistoryView>();
-  *view = shared::HistoryView{};
-  const auto& history = cluster_->history();
-  for (auto entry = history.rbegin(); entry != history.rend() && view->count < shared::kMaxHistory;
-       ++entry) {
-    shared::HistoryEntry& out = view->entries[view->count++];
-    out.id = static_cast<uint64_t>(entry->started_us);
-    out.epoch_generation = entry->epoch.generation;
-    out.epoch_number = entry->epoch.number;
-    out.kind = KindOf(*entry);
-    out.outcome =
-        entry->outcome == failover::RequestOutcome::kPending ? shared::EventOutcome::kRunning
-        : entry->outcome == failover::RequestOutcome::kDone  ? shared::EventOutcome::kSucceeded
-                                                             : shared::EventOutcome::kAbandoned;
-    out.old_primary.Set(entry->from ? cluster_->NameOf(entry->from) : "");
-    out.new_primary.Set(entry->to ? cluster_->NameOf(entry->to) : "");
-    out.new_timeline = entry->timeline.value();
-    out.detected_us = FromUnix(entry->outage_began_us);
-    out.revoked_us = FromUnix(entry->started_us);
-    out.appointed_us = FromUnix(entry->appointed_us);
-    out.settled_us = FromUnix(entry->finished_us);
-    out.reason.Set(entry->detail.empty() ? failover::ToString(entry->reason) : entry->detail);
-  }
-  shmem::PublishHistory(*view);
+  published_index_ = cluster_->applied_index();
 }
 
 }  // namespace pgquorum::consensus

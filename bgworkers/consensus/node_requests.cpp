@@ -20,11 +20,32 @@ constexpr TimeNs kRepeatInterval = 50 * failover::kMs;
 // How long a joining node's request is repeated: about as long as it waits for the answer.
 constexpr TimeNs kJoinPatience = 10'000 * failover::kMs;
 
+FunctionCall CallOf(const shared::RequestArguments& arguments) {
+  return {arguments.user.view(), {arguments.values, arguments.values_size}};
+}
+
+Status UnknownFunction(const shared::RequestArguments& arguments) {
+  return Status::Error("0A000", "function \"" + std::string(arguments.function.view()) +
+                                    "\" is not supported by the pgquorum library on this node")
+      .WithHint("Upgrade pgquorum on this node, or call the function on an upgraded node.");
+}
+
+void AnswerOutcome(shared::RequestSlot* slot, const Result<std::string>& outcome) {
+  if (!outcome.ok()) {
+    shmem::Answer(slot, outcome.status());
+  } else if (outcome.value().size() >= sizeof(slot->answer.text)) {
+    shmem::Answer(slot,
+                  Status::Error("54000", "the command succeeded, but its result is too long"));
+  } else {
+    shmem::Answer(slot, Status::Ok(), outcome.value());
+  }
+}
+
 }  // namespace
 
 void Node::TakeRequests() {
   while (shared::RequestSlot* slot = shmem::TakeRequest()) {
-    if (!cluster_->created()) {
+    if (!cluster_->created() && slot->arguments.verb != shared::Verb::kView) {
       shmem::Answer(slot, Status::Error("RX000", "this node does not know its cluster yet")
                               .WithHint("Wait until it has reached a majority of the members."));
       continue;
@@ -41,12 +62,12 @@ void Node::HandleRequest(shared::RequestSlot* slot) {
       return RequestFailover(slot, failover::RequestKind::kForceFailover);
     case shared::Verb::kCreateJoinToken:
       return CreateJoinToken(slot);
-    case shared::Verb::kRemoveMember:
-      return RemoveMember(slot);
+    case shared::Verb::kCommand:
+      return RunCommand(slot);
     case shared::Verb::kSetPriority:
       return SetPriority(slot);
-    case shared::Verb::kPauseFailover:
-      return PauseFailover(slot);
+    case shared::Verb::kView:
+      return ServeView(slot);
     case shared::Verb::kSetSetting:
       return ChangeSetting(slot);
     case shared::Verb::kRestartNode:
@@ -55,6 +76,36 @@ void Node::HandleRequest(shared::RequestSlot* slot) {
       break;
   }
   shmem::Answer(slot, Status::Error("0A000", "this version of pgquorum does not know the request"));
+}
+
+void Node::RunCommand(shared::RequestSlot* slot) {
+  CommandHandler* handler = RegisteredCommand::Find(slot->arguments.function.view());
+  if (handler == nullptr) {
+    return shmem::Answer(slot, UnknownFunction(slot->arguments));
+  }
+  const Result<CommandPlan> plan = handler(CallOf(slot->arguments), State());
+  if (!plan.ok()) {
+    return shmem::Answer(slot, plan.status());
+  }
+  const Waiting waiting{slot, failover::RequestId(), plan.value().completion};
+  if (plan.value().entry) {
+    ProposeFor(slot, *plan.value().entry,
+               [this, waiting](const failover::ApplyResult&) { waiting_.push_back(waiting); });
+  } else {
+    waiting_.push_back(waiting);
+  }
+}
+
+void Node::ServeView(shared::RequestSlot* slot) {
+  RowProvider* provider = RegisteredView::Find(slot->arguments.function.view());
+  if (provider == nullptr) {
+    return shmem::Answer(slot, UnknownFunction(slot->arguments));
+  }
+  shared::RowWriter rows;
+  if (cluster_->created()) {
+    provider(CallOf(slot->arguments), State(), rows);
+  }
+  shmem::AnswerRows(slot, rows.bytes());
 }
 
 void Node::ProposeOnce(const failover::Command& command, std::function<bool()> wanted,
@@ -111,7 +162,7 @@ void Node::RequestFailover(shared::RequestSlot* slot, failover::RequestKind kind
     verb.target = target->id;
   }
   ProposeFor(slot, verb, [this, slot, id = verb.id](const failover::ApplyResult&) {
-    waiting_.push_back({slot, id, NodeId()});
+    waiting_.push_back({slot, id});
   });
 }
 
@@ -136,19 +187,6 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
   });
 }
 
-void Node::RemoveMember(shared::RequestSlot* slot) {
-  const failover::Member* member = cluster_->FindMember(slot->arguments.node.view());
-  if (member == nullptr) {
-    shmem::Answer(slot, Status::Error("22023", "there is no such member")
-                            .WithHint("system.cluster_health lists the members."));
-    return;
-  }
-  failover::SetMemberState leave{member->id, failover::MemberState::kLeaving};
-  ProposeFor(slot, leave, [this, slot, id = member->id](const failover::ApplyResult&) {
-    waiting_.push_back({slot, failover::RequestId(), id});
-  });
-}
-
 void Node::SetPriority(shared::RequestSlot* slot) {
   const failover::Member* member = cluster_->FindMember(slot->arguments.node.view());
   int64_t priority = slot->arguments.number;
@@ -170,23 +208,23 @@ void Node::SetPriority(shared::RequestSlot* slot) {
              [slot](const failover::ApplyResult&) { shmem::Answer(slot, Status::Ok()); });
 }
 
-void Node::PauseFailover(shared::RequestSlot* slot) {
-  failover::SetSetting set{"pgquorum.automatic_failover",
-                           slot->arguments.force != 0 ? "off" : "on"};
-  ProposeFor(slot, set,
-             [slot](const failover::ApplyResult&) { shmem::Answer(slot, Status::Ok()); });
-}
-
-// Whether the value is allowed is the state machine's to say; whether there is such a setting only
-// this version's: an entry may be of a newer one.
+// Only the proposer refuses unknown names: the state machine may apply entries of a newer version.
 void Node::ChangeSetting(shared::RequestSlot* slot) {
   failover::SetSetting set;
-  set.key = std::string(slot->arguments.node.view());
+  set.key = failover::Settings::CanonicalName(slot->arguments.node.view());
   set.value = std::string(slot->arguments.text.view());
   if (!failover::Settings::IsKnown(set.key)) {
     shmem::Answer(slot,
                   Status::Error("42704", "unrecognized configuration parameter \"" + set.key + "\"")
                       .WithHint("system.cluster_settings lists the cluster's settings."));
+    return;
+  }
+  // A node of an older version stores any value of a setting that it does not know, so an invalid
+  // one must not reach the Raft log.
+  const Status valid =
+      set.value.empty() ? Status::Ok() : failover::Settings::Validate(set.key, set.value);
+  if (!valid.ok()) {
+    shmem::Answer(slot, valid);
     return;
   }
   ereport(LOG, (errmsg("pgquorum: \"%s\" sets %s to %s", slot->arguments.user.data, set.key.c_str(),
@@ -198,7 +236,11 @@ void Node::ChangeSetting(shared::RequestSlot* slot) {
 // Requests that end with the cluster's state, not with their first entry.
 void Node::AnswerFinished() {
   std::erase_if(waiting_, [this](const Waiting& waiting) {
-    return AnswerIfFinished(waiting) || shmem::IsAbandoned(waiting.slot);
+    if (shmem::IsAbandoned(waiting.slot)) {
+      shmem::Answer(waiting.slot, Status::Ok());  // frees the slot
+      return true;
+    }
+    return AnswerIfFinished(waiting);
   });
 }
 
@@ -212,12 +254,12 @@ bool Node::AnswerIfFinished(const Waiting& waiting) {
     }
     return back;
   }
-  if (waiting.leaving) {
-    const bool gone = cluster_->FindMember(waiting.leaving) == nullptr;
-    if (gone) {
-      shmem::Answer(waiting.slot, Status::Ok());
+  if (waiting.completion) {
+    const Outcome outcome = waiting.completion(State());
+    if (outcome) {
+      AnswerOutcome(waiting.slot, *outcome);
     }
-    return gone;
+    return outcome.has_value();
   }
   const failover::FailoverRequest* request = cluster_->FindRequest(waiting.request);
   if (request != nullptr && request->outcome == failover::RequestOutcome::kPending) {

@@ -65,7 +65,7 @@ void Node::RestartNode(shared::RequestSlot* slot) {
   }
   const RestartOrder order{peer->second.report->boot, std::string(slot->arguments.user.view()) +
                                                           " on " + options_.identity.node_name};
-  Waiting waiting{slot, failover::RequestId(), NodeId()};
+  Waiting waiting{slot, failover::RequestId()};
   waiting.restarting = member->id;
   waiting.boot = order.boot;
   waiting_.push_back(waiting);

@@ -1,4 +1,4 @@
-// SQL area "cluster": health, members, Raft, gate, history.
+// SQL area "cluster": health, members, Raft, gate.
 #include "extension/api/cluster.h"
 
 extern "C" {
@@ -61,17 +61,6 @@ const char* NameOf(shared::MemberStatus status) {
 const char* NameOf(shared::EpochPhase phase) {
   constexpr const char* kNames[] = {"", "revoked", "appointed", "settled"};
   return kNames[static_cast<uint32_t>(phase)];
-}
-
-const char* NameOf(shared::EventKind kind) {
-  constexpr const char* kNames[] = {"",           "bootstrap",       "failover",
-                                    "switchover", "forced failover", "resume"};
-  return kNames[static_cast<uint32_t>(kind)];
-}
-
-const char* NameOf(shared::EventOutcome outcome) {
-  constexpr const char* kNames[] = {"running", "succeeded", "abandoned"};
-  return kNames[static_cast<uint32_t>(outcome)];
 }
 
 const char* NameOf(shared::Mode mode) {
@@ -290,23 +279,6 @@ void PutNode(ReturnSetInfo* rows, const shared::Root& root) {
   row.PutInto(rows);
 }
 
-void PutEvent(ReturnSetInfo* rows, const shared::HistoryEntry& event) {
-  Row row;
-  row.Long(event.epoch_number);
-  row.Id(event.epoch_generation);
-  row.Text(NameOf(event.kind));
-  row.Text(NameOf(event.outcome));
-  row.Text(event.old_primary.view());
-  row.Text(event.new_primary.view());
-  row.LongOrNull(event.new_timeline);
-  row.Time(event.detected_us);
-  row.Time(event.revoked_us);
-  row.Time(event.appointed_us);
-  row.Time(event.settled_us);
-  row.Text(event.reason.view());
-  row.PutInto(rows);
-}
-
 }  // namespace
 }  // namespace pgquorum::api
 
@@ -350,17 +322,5 @@ PGQUORUM_FUNCTION(pgquorum_gate) {
 PGQUORUM_FUNCTION(pgquorum_node) {
   shared::Root& root = api::Memory();
   api::PutNode(api::BeginRows(fcinfo), root);
-  return 0;
-}
-
-PGQUORUM_FUNCTION(pgquorum_history) {
-  static shared::HistoryView history;  // too large for the stack
-  shared::Root& root = api::Memory();
-  ReturnSetInfo* rows = api::BeginRows(fcinfo);
-  if (root.history.Read(history)) {
-    for (uint32_t i = 0; i < Min(history.count, uint32_t{shared::kMaxHistory}); ++i) {
-      api::PutEvent(rows, history.entries[i]);
-    }
-  }
   return 0;
 }

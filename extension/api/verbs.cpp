@@ -8,22 +8,12 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "extension/api/worker_call.h"
 #include "pgcommon/shmem.h"
 #include "sqlstates.h"
 
 namespace pgquorum::api {
 namespace {
-
-constexpr int64_t kMaxTimeoutMs = 3'600'000;
-
-// The request of this session's role. Raises for arguments that no verb accepts.
-shared::RequestArguments Begin(shared::Verb verb) {
-  shared::RequestArguments arguments = {};
-  arguments.verb = verb;
-  arguments.timeout_ms = 10'000;
-  arguments.user.Set(GetUserNameFromId(GetSessionUserId(), false));
-  return arguments;
-}
 
 void SetNode(shared::RequestArguments& arguments, FunctionCallInfo fcinfo, int index) {
   if (PG_ARGISNULL(index)) {
@@ -39,24 +29,6 @@ void RequireNode(const shared::RequestArguments& arguments) {
   }
 }
 
-int64_t Milliseconds(FunctionCallInfo fcinfo, int index, const char* what) {
-  if (PG_ARGISNULL(index)) {
-    ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("%s must not be null", what)));
-  }
-  const Interval* value = PG_GETARG_INTERVAL_P(index);
-  int64_t days = value->day + int64_t{value->month} * DAYS_PER_MONTH;
-  int64_t milliseconds = value->time / 1000 + days * SECS_PER_DAY * 1000;
-  if (milliseconds <= 0) {
-    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("%s must be positive", what)));
-  }
-  return milliseconds;
-}
-
-void SetTimeout(shared::RequestArguments& arguments, FunctionCallInfo fcinfo, int index) {
-  arguments.timeout_ms =
-      static_cast<uint32_t>(Min(Milliseconds(fcinfo, index, "timeout"), kMaxTimeoutMs));
-}
-
 // Sends the request; returns the answer's text, or null when it has none. Raises its error.
 text* Send(const shared::RequestArguments& arguments) {
   static char answer[sizeof(shared::RequestAnswer::text)];
@@ -66,15 +38,6 @@ text* Send(const shared::RequestArguments& arguments) {
     pg::Raise(error);
   }
   return answer[0] == '\0' ? nullptr : cstring_to_text(answer);
-}
-
-// For functions of (node text, timeout interval).
-void SendForNode(shared::Verb verb, FunctionCallInfo fcinfo) {
-  shared::RequestArguments arguments = Begin(verb);
-  SetNode(arguments, fcinfo, 0);
-  RequireNode(arguments);
-  SetTimeout(arguments, fcinfo, 1);
-  Send(arguments);
 }
 
 }  // namespace
@@ -119,15 +82,13 @@ PGQUORUM_FUNCTION(pgquorum_create_join_token) {
   PG_RETURN_TEXT_P(answer);
 }
 
-// remove_member(node text, timeout interval) -> void
-PGQUORUM_FUNCTION(pgquorum_remove_member) {
-  SendForNode(shared::Verb::kRemoveMember, fcinfo);
-  PG_RETURN_VOID();
-}
-
 // restart_node(node text, timeout interval) -> void
 PGQUORUM_FUNCTION(pgquorum_restart_node) {
-  SendForNode(shared::Verb::kRestartNode, fcinfo);
+  shared::RequestArguments arguments = Begin(shared::Verb::kRestartNode);
+  SetNode(arguments, fcinfo, 0);
+  RequireNode(arguments);
+  SetTimeout(arguments, fcinfo, 1);
+  Send(arguments);
   PG_RETURN_VOID();
 }
 
@@ -143,20 +104,5 @@ PGQUORUM_FUNCTION(pgquorum_set_priority) {
   }
   arguments.number = PG_GETARG_INT32(1);
   Send(arguments);
-  PG_RETURN_VOID();
-}
-
-// pause_failover() and resume_failover() -> void
-PGQUORUM_FUNCTION(pgquorum_pause_failover) {
-  (void)fcinfo;
-  shared::RequestArguments arguments = Begin(shared::Verb::kPauseFailover);
-  arguments.force = 1;
-  Send(arguments);
-  PG_RETURN_VOID();
-}
-
-PGQUORUM_FUNCTION(pgquorum_resume_failover) {
-  (void)fcinfo;
-  Send(Begin(shared::Verb::kPauseFailover));
   PG_RETURN_VOID();
 }

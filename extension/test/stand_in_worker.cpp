@@ -16,6 +16,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
@@ -28,8 +29,43 @@ namespace {
 
 using namespace pgquorum;  // lint: allow(using) a test module
 
+// The arguments of a call, as "name=value name=value".
+std::string ArgumentsOf(const shared::RequestArguments& request) {
+  shared::RowReader reader({request.values, request.values_size});
+  std::string text;
+  while (!reader.AtEnd()) {
+    const char* separator = text.empty() ? "" : " ";
+    for (shared::Cell cell; reader.Next(cell); separator = "=") {
+      text.append(separator).append(cell.null ? "NULL" : cell.text);
+    }
+  }
+  return text;
+}
+
+// A view with the argument `n` has that many rows; any other has none.
+void ServeView(shared::RequestSlot* slot) {
+  const std::string arguments = ArgumentsOf(slot->arguments);
+  const int count = arguments.starts_with("n=") ? std::stoi(arguments.substr(2)) : 0;
+  shared::RowWriter rows;
+  for (int i = 1; i <= count; ++i) {
+    rows.Number(i);
+    rows.TextOrNull(i % 2 == 0 ? "" : "row " + std::to_string(i));
+    rows.Time(int64_t{i} * 1'000'000);
+    rows.EndRow();
+  }
+  shmem::AnswerRows(slot, rows.bytes());
+}
+
 // What the answer to a request is depends on the node that it names.
 void Handle(shared::RequestSlot* slot) {
+  if (slot->arguments.verb == shared::Verb::kView) {
+    return ServeView(slot);
+  }
+  if (slot->arguments.verb == shared::Verb::kCommand) {
+    return shmem::Answer(
+        slot, Status::Ok(),
+        std::string(slot->arguments.function.view()) + ": " + ArgumentsOf(slot->arguments));
+  }
   std::string_view node = slot->arguments.node.view();
   if (node == "silent") {
     return;  // never answered: the backend must get out by itself

@@ -1,0 +1,27 @@
+// system.remove_member(node, timeout): marks a member as leaving and waits until it is gone.
+#include "bgworkers/consensus/registry.h"
+
+namespace pgquorum::consensus {
+namespace {
+
+Result<CommandPlan> RemoveMember(const FunctionCall& call, const NodeState& state) {
+  const std::string name = call.Text("node").value_or("");
+  if (name.empty()) {
+    return Status::Error("22004", "a node must be named")
+        .WithHint("system.cluster_members lists the nodes.");
+  }
+  const failover::Member* member = state.cluster.FindMember(name);
+  if (member == nullptr) {
+    return Status::Error("22023", "there is no such member")
+        .WithHint("system.cluster_health lists the members.");
+  }
+  const auto gone = [id = member->id](const NodeState& now) {
+    return now.cluster.FindMember(id) == nullptr ? Outcome(std::string()) : std::nullopt;
+  };
+  return CommandPlan{failover::SetMemberState{member->id, failover::MemberState::kLeaving}, gone};
+}
+
+const RegisteredCommand kRemoveMember("remove_member", RemoveMember);
+
+}  // namespace
+}  // namespace pgquorum::consensus

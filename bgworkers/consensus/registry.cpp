@@ -1,0 +1,38 @@
+#include "bgworkers/consensus/registry.h"
+
+#include <charconv>
+
+namespace pgquorum::consensus {
+
+FunctionCall::FunctionCall(std::string_view user, std::string_view encoded_arguments)
+    : user_(user) {
+  shared::RowReader reader(encoded_arguments);
+  shared::Cell name;
+  while (reader.Next(name)) {
+    for (shared::Cell value; reader.Next(value);) {
+      if (!value.null) {
+        arguments_.emplace(name.text, value.text);
+      }
+    }
+  }
+}
+
+std::optional<std::string> FunctionCall::Text(const std::string& name) const {
+  const auto found = arguments_.find(name);
+  return found == arguments_.end() ? std::nullopt : std::optional(found->second);
+}
+
+std::optional<bool> FunctionCall::Bool(const std::string& name) const {
+  const std::optional<std::string> text = Text(name);
+  return text ? std::optional(*text == "t") : std::nullopt;
+}
+
+std::optional<int64_t> FunctionCall::Integer(const std::string& name) const {
+  const std::string text = Text(name).value_or("");
+  const char* last = text.data() + text.size();
+  int64_t value = 0;
+  const auto [end, error] = std::from_chars(text.data(), last, value);
+  return error == std::errc() && end == last ? std::optional(value) : std::nullopt;
+}
+
+}  // namespace pgquorum::consensus

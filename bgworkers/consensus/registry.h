@@ -1,0 +1,89 @@
+// What a file in commands/ or views/ needs to add an SQL function (docs/extending.md).
+//
+// Handlers run in the consensus worker's main loop: they must not block or call PostgreSQL.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
+#include "cluster/failover/cluster_state.h"
+#include "cluster/failover/coordinator.h"
+#include "pgcommon/row_codec.h"
+
+namespace pgquorum::consensus {
+
+// What this node knows now. Valid only during the call that receives it.
+struct NodeState {
+  const failover::ClusterState& cluster;
+  const failover::PeerViews& peers;
+  failover::NodeId self;
+};
+
+// One call of an SQL function. An argument that is NULL or not declared is nullopt.
+class FunctionCall {
+ public:
+  FunctionCall(std::string_view user, std::string_view encoded_arguments);
+
+  const std::string& user() const { return user_; }
+  std::optional<std::string> Text(const std::string& name) const;
+  std::optional<bool> Bool(const std::string& name) const;
+  // Also intervals (milliseconds) and timestamps (microseconds since 1970).
+  std::optional<int64_t> Integer(const std::string& name) const;
+
+ private:
+  std::string user_;
+  std::map<std::string, std::string> arguments_;
+};
+
+// The function's result as text (empty: NULL or void), its error, or nullopt to keep waiting.
+using Outcome = std::optional<Result<std::string>>;
+using Completion = std::function<Outcome(const NodeState&)>;
+
+struct CommandPlan {
+  // Proposed to Raft exactly once. If the state machine refuses it, the call fails.
+  std::optional<failover::Command> entry;
+  // Polled after `entry` is applied, until it has an outcome or the caller stops waiting.
+  Completion completion = [](const NodeState&) { return Outcome(std::string()); };
+};
+
+using CommandHandler = Result<CommandPlan>(const FunctionCall&, const NodeState&);
+// May run more than once for one query.
+using RowProvider = void(const FunctionCall&, const NodeState&, shared::RowWriter&);
+
+// A constant of this type at namespace scope registers a handler when the library is loaded.
+template <typename Handler>
+class Registration {
+ public:
+  Registration(const char* function, Handler* handler) noexcept
+      : function_(function), handler_(handler), next_(first_) {
+    PGQUORUM_CHECK(Find(function) == nullptr);
+    first_ = this;
+  }
+  Registration(const Registration&) = delete;
+  Registration& operator=(const Registration&) = delete;
+
+  static Handler* Find(std::string_view function) {
+    for (const Registration* entry = first_; entry != nullptr; entry = entry->next_) {
+      if (function == entry->function_) {
+        return entry->handler_;
+      }
+    }
+    return nullptr;
+  }
+
+ private:
+  static inline const Registration* first_ = nullptr;
+  const char* function_;
+  Handler* handler_;
+  const Registration* next_;
+};
+
+using RegisteredCommand = Registration<CommandHandler>;
+using RegisteredView = Registration<RowProvider>;
+
+}  // namespace pgquorum::consensus

@@ -1,0 +1,16 @@
+// Turns a call of an SQL function into a request to the consensus worker. All of these may raise.
+#pragma once
+
+#include "pgcommon/pg.h"
+#include "pgcommon/shared_state.h"
+
+namespace pgquorum::api {
+
+// A request of the session user, with the default timeout.
+shared::RequestArguments Begin(shared::Verb verb);
+
+// The interval argument at `index`, which must be positive; `what` names it in errors.
+int64_t Milliseconds(FunctionCallInfo fcinfo, int index, const char* what);
+void SetTimeout(shared::RequestArguments& arguments, FunctionCallInfo fcinfo, int index);
+
+}  // namespace pgquorum::api
