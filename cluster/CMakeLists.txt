@@ -5,7 +5,8 @@ add_subdirectory(failover)
 pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_base)
 pgquorum_pure_library(pgquorum_cluster_machine cluster_machine.cpp raft_options.cpp
                       LIBS pgquorum_failover pgquorum_raftlog pgquorum_identity pgquorum_raft_settings)
-pgquorum_test(cluster_machine_test test/cluster_machine_test.cpp test/raft_options_test.cpp LIBS pgquorum_cluster_machine)
+pgquorum_test(cluster_machine_test test/cluster_machine_test.cpp test/raft_options_test.cpp test/release_formats_test.cpp
+              LIBS pgquorum_cluster_machine)
 
 pgquorum_pure_library(pgquorum_health policy/health_policy.cpp policy/mark_policy.cpp policy/restart_policy.cpp
                       policy/stream_policy.cpp LIBS pgquorum_failover)

@@ -31,6 +31,7 @@ pgquorum_test(replication_conflict_test
 pgquorum_pure_library(pgquorum_replication_change change/batch.cpp change/columns.cpp change/record.cpp
   LIBS pgquorum_replication_conflict lz4 zstd)
 pgquorum_test(replication_change_test test/batch_test.cpp test/by_stamp_test.cpp test/record_test.cpp
+  test/release_formats_test.cpp
   LIBS pgquorum_replication_change)
 pgquorum_fuzzer(change_record_fuzzer fuzz/record_fuzzer.cpp LIBS pgquorum_replication_change)
 

@@ -40,7 +40,7 @@ pgquorum_pure_library(pgquorum_transport client.cpp grpc_setup.cpp in_calls.cpp 
 target_link_libraries(pgquorum_transport PRIVATE pgquorum_wire PUBLIC Threads::Threads)
 
 pgquorum_test(transport_mesh_test test/mesh_test.cpp LIBS pgquorum_transport)
-pgquorum_test(transport_wire_test test/wire_test.cpp LIBS pgquorum_transport pgquorum_wire)
+pgquorum_test(transport_wire_test test/wire_test.cpp test/release_formats_test.cpp LIBS pgquorum_transport pgquorum_wire)
 pgquorum_test(transport_process_test test/process_test.cpp LIBS pgquorum_transport)
 pgquorum_program(transport_idle_mesh bench/idle_mesh.cpp LIBS pgquorum_transport)
 pgquorum_test(transport_security_test test/security_test.cpp LIBS pgquorum_transport pgquorum_wire)

@@ -5,6 +5,6 @@ pgquorum_pure_library(pgquorum_fusion_storage
 
 pgquorum_test(fusion_storage_test
   test/backup_test.cpp test/cache_test.cpp test/crash_test.cpp test/format_test.cpp test/progress_test.cpp
-  test/recovery_test.cpp test/redo_test.cpp test/votes_test.cpp
+  test/recovery_test.cpp test/redo_test.cpp test/release_formats_test.cpp test/votes_test.cpp
   TIMEOUT 900  # power is lost at every operation, under sanitizers too
   LIBS pgquorum_fusion_storage pgquorum_base_storage_testing)

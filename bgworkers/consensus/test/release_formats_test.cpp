@@ -1,0 +1,28 @@
+// The pledge file, as release 0.1.0 wrote it.
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "base/bytes.h"
+#include "base/test/release_golden.h"
+#include "base/test/scratch.h"
+#include "bgworkers/consensus/pledge_file.h"
+#include "cluster/identity/files.h"
+
+namespace pgquorum::consensus::release {
+namespace {
+
+TEST(ReleaseFormats, PledgeFile) {
+  const ScratchDirectory scratch;
+  const std::string path = scratch.path() + "/pledge";
+  const PledgeFile file(path, 11);
+  ByteWriter epoch;
+  epoch.U64(7);
+  epoch.U64(8);
+  ASSERT_TRUE(file.Write(epoch.data()).ok());
+  ExpectReleaseBytes("state_pledge.bin", identity::ReadFile(path, 1024).value());
+  EXPECT_EQ(file.Read().value(), epoch.data());
+}
+
+}  // namespace
+}  // namespace pgquorum::consensus::release
