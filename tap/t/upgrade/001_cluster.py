@@ -8,6 +8,7 @@ from pgquorum_tap.upgrade import RELEASE, UpgradableCluster, copy_installation, 
 
 HISTORY = "SELECT epoch, kind, outcome, old_primary, new_primary FROM system.failover_history ORDER BY epoch"
 SETTING = "SELECT value FROM system.cluster_settings WHERE name = 'pgquorum.rewind_attempts'"
+AUTOMATIC = "SELECT value FROM system.cluster_settings WHERE name = 'pgquorum.automatic_failover'"
 PRIORITIES = "SELECT node_id, priority FROM system.cluster_members"
 
 
@@ -38,6 +39,15 @@ def upgrade_node(cluster, load, node):
     pgquorum("cluster", "drain", node, "--end", "--url", cluster.url("any"))
     assert not cluster.runs_release(node)
     await_writes(load)
+
+
+def use_sql_of_the_release(cluster):
+    """Until ALTER EXTENSION, the release's functions and views call the new libraries."""
+    assert cluster.value(SETTING) == "7"
+    assert cluster.sql(HISTORY)[-1][1:3] == ("switchover", "succeeded")
+    for function, expected in (("pause_failover", "off"), ("resume_failover", "on")):
+        cluster.sql(f"SELECT system.{function}()")
+        wait_for(lambda value=expected: cluster.value(AUTOMATIC) == value, f"automatic failover is {expected}")
 
 
 def node_by_node_with_failovers_between_versions(test):
@@ -102,6 +112,7 @@ def install_then_rolling_restart(test):
         assert all(cluster.runs_release(node) for node in cluster.nodes)
         pgquorum("cluster", "restart", "--url", cluster.url("any"))
         wait_for(lambda: not any(cluster.runs_release(node) for node in cluster.nodes), f"no node runs {RELEASE}", 30, NOT_YET)
+        use_sql_of_the_release(cluster)
         cluster.update_extension()
         await_writes(load)
     Checker(cluster, load).check()
