@@ -15,15 +15,6 @@ pgquorum_test(failover_test
   LIBS pgquorum_failover)
 
 pgquorum_test(command_tags_test test/command_tags_test.cpp LIBS pgquorum_failover)
-
-# Settings of every type, generated from a registry of the test's own.
-set(sample ${GENERATED}/sample/cluster_settings_members.inc ${GENERATED}/sample/cluster_settings_table.inc)
-add_custom_command(
-  OUTPUT ${sample}
-  COMMAND ${CMAKE_SOURCE_DIR}/scripts/generate settings ${GENERATED}/sample ${CMAKE_CURRENT_SOURCE_DIR}/test
-  DEPENDS test/sample_settings.toml ${CMAKE_SOURCE_DIR}/scripts/generate ${CMAKE_SOURCE_DIR}/scripts/cluster_settings.py)
-add_custom_target(sample_settings DEPENDS ${sample})
 pgquorum_test(setting_table_test test/setting_table_test.cpp LIBS pgquorum_failover)
-add_dependencies(setting_table_test sample_settings)
 
 add_subdirectory(sim)
