@@ -75,6 +75,8 @@ def the_primarys_wal_disk_is_full(test, cluster):
         taken.append(fill(disk, 1024))
         wait_for(lambda: cluster.primary() not in (None, node), "another primary", 30)
     result = write_through(cluster, fault, recover=lambda _: taken[0].unlink())
+    # The cluster is shared: the timelines of the next tests would fill this disk, and cost the node its role once more.
+    run("mount", "-o", "remount,size=4g", disk)
     assert result.old == node and result.new != node, (result.old, result.new)
     assert not result.problems, result.problems
     reason = cluster.value("SELECT reason FROM system.failover_history LIMIT 1")
