@@ -40,9 +40,9 @@ def statements(sql):
 
 
 def split_list(text):
-    """Splits at commas outside of parentheses."""
+    """Splits at commas outside of parentheses and string literals."""
     parts, depth = [""], 0
-    for c in text:
+    for c in re.findall(r"'[^']*'|.", text, re.S):
         depth += (c == "(") - (c == ")")
         if c == "," and depth == 0:
             parts.append("")
