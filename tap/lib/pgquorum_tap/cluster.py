@@ -94,6 +94,8 @@ class Cluster:
             words += ["--set", f"{name}={value}"]
         pgquorum(*words, timeout=self._timeout + 60)
         self.attach()
+        # The command asks the last node only; the others may apply its admission a moment later.
+        self.await_healthy()
         return self
 
     def attach(self):
