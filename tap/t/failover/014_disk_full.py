@@ -116,12 +116,17 @@ def the_primarys_disk_is_lost(test, cluster):
     cluster.await_healthy()
     postmaster = cluster.postmaster(node)
 
+    def fault(_):
+        disk.lose()
+        # A node whose WAL is on another disk goes on committing until it notices.
+        wait_for(lambda: cluster.primary() not in (None, node), "another primary", 60)
+
     def recover(_):
         wait_for(lambda: os.waitpid(postmaster, os.WNOHANG)[0] == postmaster, "the server has ended", 60)
         run("umount", "--lazy", cluster.nodes[node].data)
         cluster.remove(node)
         cluster.join(node)
-    result = write_through(cluster, lambda _: disk.lose(), recover=recover)
+    result = write_through(cluster, fault, recover=recover)
     assert result.old == node and result.new != node, (result.old, result.new)
     assert not result.problems, result.problems
     test.note(f"write outage {result.outage_ms:.0f} ms")
