@@ -271,6 +271,9 @@ class Cluster:
         assert found, f"no process of {node} is a {title}"
         for pid in found:
             os.kill(pid, number)
+        if number == signal.SIGKILL:
+            # Until the postmaster has reaped them it takes connections, as if it had recovered already.
+            wait_for(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in found), f"{node} has noticed the crash")
         return found
 
     def write_without_standbys(self, node, statement):
