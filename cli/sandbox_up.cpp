@@ -227,8 +227,14 @@ class Builder {
 
   Status AllHealthy() {
     Say("waiting until all nodes are healthy");
-    return AwaitHealthy(sandbox_.nodes.back(), sandbox_.nodes.size(),
-                        "the cluster did not become healthy");
+    // Each node applies the last admission in its own time, and the user may connect to any.
+    for (const SandboxNode& node : sandbox_.nodes) {
+      if (Status s = AwaitHealthy(node, sandbox_.nodes.size(), "the cluster did not become healthy");
+          !s.ok()) {
+        return s;
+      }
+    }
+    return Status::Ok();
   }
 
  private:

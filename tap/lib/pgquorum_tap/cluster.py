@@ -93,10 +93,7 @@ class Cluster:
         for name, value in self._settings.items():
             words += ["--set", f"{name}={value}"]
         pgquorum(*words, timeout=self._timeout + 60)
-        self.attach()
-        # The command asks the last node only; the others may apply its admission a moment later.
-        self.await_healthy()
-        return self
+        return self.attach()
 
     def attach(self):
         """Reads the description of a sandbox that exists."""

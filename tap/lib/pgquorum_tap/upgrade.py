@@ -63,7 +63,9 @@ class Upgradable:
 
     def up(self):
         with using(self._release):
-            return super().up()
+            super().up()
+        self.await_healthy()  # the release's command asks the last node only
+        return self
 
     def start(self, node):
         with contextlib.nullcontext() if node in self._upgraded else using(self._release):
