@@ -1,5 +1,6 @@
 """A sandbox cluster under test: the pgquorum command does the work, this class asks it to and looks."""
 import collections
+import contextlib
 import itertools
 import json
 import os
@@ -28,6 +29,14 @@ class CommandFailed(AssertionError):
 def bindir():
     """Programs of the temporary installation (scripts/temp-install)."""
     return pathlib.Path(os.environ["PGQUORUM_BINDIR"])
+
+
+def kill_and_await(*pids):
+    """kill -9; returns when they are reaped. Until then a postmaster takes connections, as if it had recovered already."""
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):  # the first death makes the postmaster end the others
+            os.kill(pid, signal.SIGKILL)
+    wait_for(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in pids), "the killed processes are gone")
 
 
 def run(*words, check=True, timeout=180, **options):
@@ -255,7 +264,7 @@ class Cluster:
     def kill_backend(self, node):
         """kill -9 of a client backend that was made for it."""
         connection = self.connect(node)
-        os.kill(connection.info.backend_pid, signal.SIGKILL)
+        kill_and_await(connection.info.backend_pid)
         connection.close()
 
     def server_processes(self, node, title):
@@ -266,11 +275,11 @@ class Cluster:
         """Signals them, at least one."""
         found = self.server_processes(node, title)
         assert found, f"no process of {node} is a {title}"
-        for pid in found:
-            os.kill(pid, number)
         if number == signal.SIGKILL:
-            # Until the postmaster has reaped them it takes connections, as if it had recovered already.
-            wait_for(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in found), f"{node} has noticed the crash")
+            kill_and_await(*found)
+        else:
+            for pid in found:
+                os.kill(pid, number)
         return found
 
     def write_without_standbys(self, node, statement):

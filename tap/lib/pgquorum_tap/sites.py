@@ -3,13 +3,12 @@ shut (a forwarder of connections), so that sites can be cut off without being ro
 import os
 import pwd
 import selectors
-import signal
 import socket
 import threading
 
 import psycopg2
 
-from .cluster import Node, bindir
+from .cluster import Node, bindir, kill_and_await
 from .ports import free_ports
 from .stock import CONF, StockCluster
 from .waiting import wait_for
@@ -235,11 +234,9 @@ class Sites(StockCluster):
         site `sender`."""
         applying = "SELECT min(pid) FROM pg_stat_activity WHERE backend_type = 'pgquorum replication'"
         if what == "worker":
-            os.kill(wait_for(lambda: self.value(applying, node=node), "a worker applies"), signal.SIGKILL)
+            kill_and_await(wait_for(lambda: self.value(applying, node=node), "a worker applies"))
         elif what == "postmaster":
-            postmaster = self.postmaster(node)
-            os.kill(postmaster, signal.SIGKILL)
-            wait_for(lambda: not os.path.exists(f"/proc/{postmaster}"), "it is gone")
+            kill_and_await(self.postmaster(node))
             wait_for(lambda: not self.server_is_alive(node), "its children are gone")
             self.start(node)
         else:

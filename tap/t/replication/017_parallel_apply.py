@@ -1,12 +1,12 @@
 #!/usr/bin/python3
 """Several processes apply one site's transactions: each once, and nobody ever sees a later one without those before it."""
-import os
 import random
 import signal
 import threading
 
 import psycopg2
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import kill_and_await
 from pgquorum_tap.sites import GROUP, Sites
 
 NOT_YET = (psycopg2.OperationalError, psycopg2.InterfaceError, psycopg2.DatabaseError)
@@ -67,7 +67,7 @@ def order_is_kept_whoever_dies(test, sites):
         wait_for(lambda: sites.value("SELECT count(*) FROM t", node="node2") > first + random.randint(20, 200),
                  "some are applied", errors=NOT_YET)
         if kill == "applier":  # the server starts all of its processes again
-            os.kill(random.choice(sites.server_processes("node2", APPLIER)), signal.SIGKILL)
+            kill_and_await(random.choice(sites.server_processes("node2", APPLIER)))
         elif kill == "worker":
             sites.signal_processes("node2", "pgquorum replication from", signal.SIGTERM)
         elif kill == "postmaster":
