@@ -74,10 +74,12 @@ temp-install: product
 check: deps
 	@scripts/run-parts $(BUILD) lint temp-install check-others check-asan check-regress check-tap
 
-# The TAP files of the areas that differ from BASE (default: the upstream branch, or else the last commit).
+# The unit tests that were rebuilt since they last passed, and the TAP files of the areas that differ from BASE (default: the
+# upstream branch, or else the last commit).
 check-quick: deps
 	@areas=$$(scripts/changed-areas $(BASE)) && \
-	TAP_AREAS=$$areas scripts/run-parts $(BUILD) lint temp-install check-others check-asan check-regress $${areas:+check-tap}
+	ONLY_REBUILT=yes TAP_AREAS=$$areas \
+		scripts/run-parts $(BUILD) lint temp-install check-others check-asan check-regress $${areas:+check-tap}
 
 # Fragments add to it.
 check-long: check check-tap-long check-unit
