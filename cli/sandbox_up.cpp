@@ -229,7 +229,8 @@ class Builder {
     Say("waiting until all nodes are healthy");
     // Each node applies the last admission in its own time, and the user may connect to any.
     for (const SandboxNode& node : sandbox_.nodes) {
-      if (Status s = AwaitHealthy(node, sandbox_.nodes.size(), "the cluster did not become healthy");
+      if (Status s =
+              AwaitHealthy(node, sandbox_.nodes.size(), "the cluster did not become healthy");
           !s.ok()) {
         return s;
       }

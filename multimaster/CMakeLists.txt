@@ -27,8 +27,11 @@ pgquorum_test(replication_conflict_test
   test/kept_format_test.cpp
   test/kept_test.cpp
   LIBS pgquorum_replication_model)
+# The longest test starts first, so that it does not run alone at the end.
+set_tests_properties(replication_conflict_test PROPERTIES COST 1000)
 
-pgquorum_pure_library(pgquorum_replication_change change/batch.cpp change/columns.cpp change/record.cpp
+pgquorum_pure_library(pgquorum_replication_change change/batch.cpp change/columns.cpp change/dead_letter.cpp
+  change/record.cpp
   LIBS pgquorum_replication_conflict lz4 zstd)
 pgquorum_test(replication_change_test test/batch_test.cpp test/by_stamp_test.cpp test/record_test.cpp
   test/release_formats_test.cpp

@@ -3,8 +3,8 @@
 #include "pgcommon/pg.h"
 
 #include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/restart_order.h"
 #include "cluster/policy/restart_policy.h"
-#include "cluster/identity/text_record.h"
 
 namespace pgquorum::consensus {
 
@@ -12,32 +12,7 @@ using failover::NodeId;
 
 namespace {
 
-constexpr char kRestartRequest[] = "restart";
 constexpr int kAnswerTimeoutMs = 2000;
-
-// What a node is asked by another: end the start that the boot id names.
-struct RestartOrder {
-  failover::BootId boot;
-  std::string by;
-
-  std::string Format() const {
-    identity::TextRecord record(kRestartRequest, 1);
-    record.SetHex("boot", boot.value());
-    record.Set("by", by);
-    return record.Format();
-  }
-  static Result<RestartOrder> Parse(const std::string& text) {
-    Result<identity::TextRecord> record = identity::TextRecord::Parse(text, kRestartRequest, 1);
-    if (!record.ok()) {
-      return record.status();
-    }
-    Result<uint64_t> boot = record.value().GetHex("boot");
-    if (!boot.ok()) {
-      return boot.status();
-    }
-    return RestartOrder{failover::BootId(boot.value()), record.value().GetOr("by", "")};
-  }
-};
 
 }  // namespace
 

@@ -11,6 +11,7 @@
 #include "base/crc32c.h"
 #include "multimaster/change/batch.h"
 #include "multimaster/change/columns.h"
+#include "multimaster/change/dead_letter.h"
 #include "multimaster/change/record.h"
 
 #include "base/pure.h"
@@ -39,6 +40,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
   using namespace pgquorum;
   std::string_view input(reinterpret_cast<const char*>(data), size);
   TryColumns(input);
+  (void)replication::DecodeDeadLetter(input);
   for (bool with_checksum : {false, true}) {
     ByteWriter bytes;
     bytes.Raw(input);

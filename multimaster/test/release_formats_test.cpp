@@ -6,6 +6,7 @@
 
 #include "base/test/release_golden.h"
 #include "multimaster/change/batch.h"
+#include "multimaster/change/dead_letter.h"
 #include "multimaster/change/record.h"
 #include "multimaster/conflict/kept.h"
 #include "multimaster/conflict/marks.h"
@@ -82,6 +83,15 @@ TEST(ReleaseFormats, RowNoteInWal) {
   std::string bytes;
   EncodeNote(note, bytes);
   ExpectReleaseFormat("row_note.bin", note, bytes, DecodeNote);
+}
+
+TEST(ReleaseFormats, DeadLetter) {
+  const DeadLetterChange change{
+      {7, "public", "t", {{"id", true}, {"note", false}}},
+      {Operation::kUpdate, 7, FullKnowledge(), {Value::Of("1"), Value::Of("new")}}};
+  const std::string bytes = EncodeDeadLetter(change.relation, change.row);
+  ExpectReleaseFormat("dead_letter.bin", change, bytes, DecodeDeadLetter);
+  EXPECT_FALSE(DecodeDeadLetter(bytes.substr(0, bytes.size() - 1)).ok());
 }
 
 TEST(ReleaseFormats, RowMetadata) {

@@ -9,6 +9,7 @@ pgquorum_pure_library(pgquorum_raft_stream frame_stream.cpp
   LIBS pgquorum_base OpenSSL::SSL Threads::Threads)
 
 pgquorum_test(raft_host_test test/force_test.cpp test/host_test.cpp test/quorum_pace_test.cpp
+  test/release_formats_test.cpp
   LIBS pgquorum_raft_runtime pgquorum_base_storage_testing)
 pgquorum_test(raft_memory_test test/memory_test.cpp LIBS pgquorum_raft_runtime raftlog_testkit)
 pgquorum_test(raft_stream_test test/frame_stream_test.cpp LIBS pgquorum_raft_stream)

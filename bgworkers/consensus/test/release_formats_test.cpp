@@ -1,4 +1,4 @@
-// The pledge file, as release 0.1.0 wrote it.
+// The pledge file and the restart request, as release 0.1.0 wrote them.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -7,6 +7,7 @@
 #include "base/test/release_golden.h"
 #include "base/test/scratch.h"
 #include "bgworkers/consensus/pledge_file.h"
+#include "bgworkers/consensus/restart_order.h"
 #include "cluster/identity/files.h"
 
 namespace pgquorum::consensus::release {
@@ -22,6 +23,14 @@ TEST(ReleaseFormats, PledgeFile) {
   ASSERT_TRUE(file.Write(epoch.data()).ok());
   ExpectReleaseBytes("state_pledge.bin", identity::ReadFile(path, 1024).value());
   EXPECT_EQ(file.Read().value(), epoch.data());
+}
+
+TEST(ReleaseFormats, RestartRequest) {
+  const RestartOrder order{failover::BootId(11), "alice on node1"};
+  const auto read = RestartOrder::Parse(ExpectReleaseBytes("node_restart.txt", order.Format()));
+  ASSERT_TRUE(read.ok());
+  EXPECT_EQ(read.value().boot, order.boot);
+  EXPECT_EQ(read.value().by, order.by);
 }
 
 }  // namespace

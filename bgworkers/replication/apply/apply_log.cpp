@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "base/bytes.h"
+#include "multimaster/change/dead_letter.h"
 #include "multimaster/change/record.h"
 
 extern "C" {
@@ -136,18 +136,9 @@ char* KeyText(const RelationRecord& remote, const RowRecord& row) {
   return out.data;
 }
 
-// Both records, so that it can be applied as if it came again.
 Datum ChangeBytes(const RelationRecord& remote, const RowRecord& row) {
   static std::string bytes;
-  pg::Boundary([&] {
-    std::string record;
-    ByteWriter out;
-    EncodeRecord(remote, record);
-    out.Bytes(record);
-    EncodeRecord(row, record);
-    out.Bytes(record);
-    bytes = std::move(out).Take();
-  });
+  pg::Boundary([&] { bytes = EncodeDeadLetter(remote, row); });
   return PointerGetDatum(cstring_to_text_with_len(bytes.data(), static_cast<int>(bytes.size())));
 }
 

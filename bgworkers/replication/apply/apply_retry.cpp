@@ -2,9 +2,9 @@
 
 #include <string>
 #include <string_view>
-#include <variant>
+#include <utility>
 
-#include "base/bytes.h"
+#include "multimaster/change/dead_letter.h"
 #include "multimaster/change/record.h"
 
 #include "bgworkers/replication/apply/apply_gang.h"
@@ -51,14 +51,12 @@ Letter g_letter;
 
 // The two records that LogDeadLetter() has written.
 Status TakeChange(std::string_view bytes) {
-  ByteReader in(bytes);
-  Result<Record> relation = DecodeRecord(in.Bytes(bytes.size()));
-  Result<Record> row = DecodeRecord(in.Bytes(bytes.size()));
-  if (!relation.ok() || !row.ok()) {
-    return relation.ok() ? row.status() : relation.status();
+  Result<DeadLetterChange> change = DecodeDeadLetter(bytes);
+  if (!change.ok()) {
+    return change.status();
   }
-  g_letter.relation = std::get<RelationRecord>(std::move(relation).value());
-  g_letter.row = std::get<RowRecord>(std::move(row).value());
+  g_letter.relation = std::move(change.value().relation);
+  g_letter.row = std::move(change.value().row);
   return Status::Ok();
 }
 
