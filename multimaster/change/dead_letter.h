@@ -21,3 +21,5 @@ std::string EncodeDeadLetter(const RelationRecord& relation, const RowRecord& ro
 Result<DeadLetterChange> DecodeDeadLetter(std::string_view bytes);
 
 }  // namespace pgquorum::replication
+
+#include "base/pure.h"
