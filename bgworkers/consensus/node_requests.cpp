@@ -4,6 +4,7 @@
 
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/wall_clock.h"
+#include "cluster/failover/feature_level.h"
 #include "transport/pki.h"
 #include "transport/token.h"
 
@@ -110,6 +111,10 @@ void Node::ServeView(shared::RequestSlot* slot) {
 
 void Node::ProposeOnce(const failover::Command& command, std::function<bool()> wanted,
                        std::function<void(const Result<failover::ApplyResult>&)> done) {
+  if (const Status supported = failover::CheckMembersSupport(command, *cluster_, peers_);
+      !supported.ok()) {
+    return done(supported);
+  }
   session_.Submit(failover::Encode(command), std::move(wanted),
                   [this, done = std::move(done)](const Status& status, const std::string& result) {
                     if (!status.ok()) {

@@ -5,6 +5,7 @@
 
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/wall_clock.h"
+#include "cluster/failover/feature_level.h"
 
 namespace pgquorum::consensus {
 
@@ -105,6 +106,7 @@ bool Node::StepAgent(TimeNs now) {
   self.report = agent_out_.report;
   self.report->sequence = ++report_sequence_;
   self.report->worker = worker_id_;
+  self.report->feature_level = failover::kFeatureLevel;
   self.received_at = now;
   self.connected = true;
   agent_due_ = agent_out_.wake_at;

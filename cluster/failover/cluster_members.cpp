@@ -335,6 +335,13 @@ ApplyResult ClusterState::Do(const SetSetting& c) {
   return {};
 }
 
+ApplyResult ClusterState::Do(const PutRecord& c) {
+  if (c.epoch && *c.epoch != highest_epoch()) {
+    return Superseded(*c.epoch, highest_epoch());
+  }
+  return {records_.Put(c, applied_index_), NodeId(), Timeline()};
+}
+
 ApplyResult ClusterState::Do(const ForceQuorum& c) {
   if (c.current != highest_epoch()) {
     return Superseded(c.current, highest_epoch());

@@ -20,6 +20,7 @@
 #include "base/status.h"
 #include "cluster/failover/commands.h"
 #include "cluster/failover/ids.h"
+#include "cluster/failover/records.h"
 #include "cluster/failover/settings.h"
 
 namespace pgquorum::failover {
@@ -187,6 +188,7 @@ class ClusterState {
   const FailoverRequest* PendingRequest() const;
   const std::deque<HistoryEntry>& history() const { return history_; }
   const std::map<std::string, Token>& tokens() const { return tokens_; }
+  const RecordStore& records() const { return records_; }
 
   static constexpr std::size_t kMaxHistory = 256;
   static constexpr std::size_t kMaxRequests = 32;
@@ -216,6 +218,7 @@ class ClusterState {
   ApplyResult Do(const SetSetting& c);
   ApplyResult Do(const ForceQuorum& c);
   ApplyResult Do(const AllowRepair& c);
+  ApplyResult Do(const PutRecord& c);
 
   Status CheckInfo(const MemberInfo& info, NodeId self) const;
   Timeline AssignTimeline(Timeline floor, Timeline parent);
@@ -242,6 +245,7 @@ class ClusterState {
   Settings settings_;  // derived from setting_values_
   std::vector<FailoverRequest> requests_;
   std::deque<HistoryEntry> history_;
+  RecordStore records_;
 };
 
 }  // namespace pgquorum::failover

@@ -114,6 +114,12 @@ auto Tie(Is<ForceQuorum> auto& v) {
 auto Tie(Is<AllowRepair> auto& v) {
   return std::tie(v.epoch, v.node);
 }
+auto Tie(Is<PutRecord> auto& v) {
+  return std::tie(v.space, v.key, v.value, v.expected_version, v.epoch);
+}
+auto Tie(Is<Record> auto& v) {
+  return std::tie(v.value, v.version);
+}
 auto Tie(Is<Member> auto& v) {
   return std::tie(v.id, v.info, v.state);
 }
@@ -195,6 +201,8 @@ void Write(ByteWriter& out, const std::optional<T>& v) {
     Write(out, *v);
   }
 }
+template <typename K, typename V>
+void Write(ByteWriter& out, const std::map<K, V>& v);
 template <typename A, typename B>
 void Write(ByteWriter& out, const std::pair<A, B>& v) {
   Write(out, v.first);
@@ -265,6 +273,8 @@ void Read(ByteReader& in, std::optional<T>& v) {
     Read(in, v.emplace());
   }
 }
+template <typename K, typename V>
+void Read(ByteReader& in, std::map<K, V>& values);
 template <typename A, typename B>
 void Read(ByteReader& in, std::pair<A, B>& v) {
   Read(in, v.first);

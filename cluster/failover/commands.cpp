@@ -69,6 +69,9 @@ constexpr uint8_t Tag(std::type_identity<ForceQuorum>) {
 constexpr uint8_t Tag(std::type_identity<AllowRepair>) {
   return 17;
 }
+constexpr uint8_t Tag(std::type_identity<PutRecord>) {
+  return 18;
+}
 
 // The tag of each alternative of Command, by its index.
 constexpr auto kTags = []<typename... T>(std::type_identity<std::variant<T...>>) {
@@ -143,6 +146,7 @@ struct CommandPrinter {
   std::string operator()(const BeginDrain& c) const { return "drain for " + IdText(c.target); }
   std::string operator()(const FinishRequest& c) const { return "finish request: " + c.detail; }
   std::string operator()(const SetSetting& c) const { return "set " + c.key + " = " + c.value; }
+  std::string operator()(const PutRecord& c) const { return "put " + c.space + " " + c.key; }
   std::string operator()(const AllowRepair& c) const {
     return "allow repair in place of " + IdText(c.node);
   }

@@ -208,10 +208,20 @@ struct AllowRepair {
   bool operator==(const AllowRepair&) const = default;
 };
 
+// Compare-and-set on a record (records.h). An empty value removes it.
+struct PutRecord {
+  std::string space;
+  std::string key;
+  std::string value;
+  std::optional<uint64_t> expected_version;  // 0: the record must not exist
+  std::optional<Epoch> epoch;                // refused unless it is still the highest
+  bool operator==(const PutRecord&) const = default;
+};
+
 using Command =
     std::variant<CreateCluster, IssueToken, AddMember, UpdateMember, SetMemberState, ForgetMember,
                  Revoke, FetchTail, Appoint, Resume, Settle, ChangeRule, RequestFailover,
-                 BeginDrain, FinishRequest, SetSetting, ForceQuorum, AllowRepair>;
+                 BeginDrain, FinishRequest, SetSetting, ForceQuorum, AllowRepair, PutRecord>;
 
 std::string Encode(const Command& command);
 // 22P03 for bytes that are no command, 0A000 for a command or version that this build does not

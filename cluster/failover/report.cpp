@@ -28,6 +28,9 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
   }
   codec::Read(in, report.whole);
   codec::Read(in, report.pending_restart);
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.feature_level);
+  }
 }
 
 template <typename T>
@@ -65,6 +68,9 @@ std::string Encode(const NodeReport& report) {
   ByteWriter appended;
   codec::Write(appended, report.whole);
   codec::Write(appended, report.pending_restart);
+  if (report.feature_level != 0) {
+    codec::Write(appended, report.feature_level);
+  }
   return EncodeMessage(report) + std::move(appended).Take();
 }
 std::string Encode(const LeaseRequest& request) {

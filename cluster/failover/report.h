@@ -96,6 +96,7 @@ struct NodeReport {
   // Appended later: a node of an older version does not send them.
   bool whole = false;  // the data directory can pledge: no repair was interrupted, none restored
   std::optional<bool> pending_restart;  // a changed parameter is in force only after a restart
+  uint32_t feature_level = 0;           // feature_level.h
 
   bool operator==(const NodeReport&) const = default;
 };

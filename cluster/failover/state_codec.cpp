@@ -10,6 +10,10 @@ namespace pgquorum::failover {
 
 struct StateCodec {
   static constexpr uint8_t kStateVersion = 1;
+  // Written only when there are records, so that release 0.1.0 reads the rest during an upgrade.
+  static constexpr uint8_t kStateWithRecords = 2;
+
+  static auto& Records(auto& s) { return s.records_.spaces_; }
 
   static auto Fields(auto& s) {
     return std::tie(s.name_, s.cluster_id_, s.system_identifier_, s.applied_index_, s.last_node_,
@@ -39,21 +43,27 @@ struct StateCodec {
 
 std::string ClusterState::Snapshot() const {
   ByteWriter out;
-  out.U8(StateCodec::kStateVersion);
+  out.U8(records_.empty() ? StateCodec::kStateVersion : StateCodec::kStateWithRecords);
   std::apply([&out](const auto&... field) { (codec::Write(out, field), ...); },
              StateCodec::Fields(*this));
+  if (!records_.empty()) {
+    codec::Write(out, StateCodec::Records(*this));
+  }
   return std::move(out).Take();
 }
 
 Result<ClusterState> ClusterState::Restore(std::string_view bytes) {
   ByteReader in(bytes);
   uint8_t version = in.U8();
-  if (in.ok() && version != StateCodec::kStateVersion) {
+  if (in.ok() && version != StateCodec::kStateVersion && version != StateCodec::kStateWithRecords) {
     return Status::Error("0A000", "snapshot has an unknown version")
         .WithDetail("version " + std::to_string(version));
   }
   ClusterState state;
   std::apply([&in](auto&... field) { (codec::Read(in, field), ...); }, StateCodec::Fields(state));
+  if (version == StateCodec::kStateWithRecords) {
+    codec::Read(in, StateCodec::Records(state));
+  }
   if (!in.Finished() || !StateCodec::Sane(state)) {
     return Status::Error("XX001", "snapshot of the cluster state is damaged");
   }

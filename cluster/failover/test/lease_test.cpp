@@ -99,7 +99,9 @@ TEST(Report, SurvivesTheWireAndOlderOnesAreDropped) {
   report.pending_restart = false;
   std::string bytes = Encode(report);
   EXPECT_EQ(DecodeNodeReport(bytes).value(), report);
-  EXPECT_EQ(DecodeNodeReport(bytes + "more").value(), report);  // of a newer version
+  NodeReport current = report;
+  current.feature_level = 1;
+  EXPECT_EQ(DecodeNodeReport(Encode(current) + "more").value(), current);  // of a newer version
   EXPECT_FALSE(DecodeNodeReport(bytes.substr(0, bytes.size() - 1)).ok());
   NodeReport older = report;
   older.whole = false;

@@ -22,8 +22,7 @@ TEST(ReleaseFormats, SnapshotContent) {
   cluster.Stop(id);
 
   const HostOptions options = cluster.OptionsFor(id);
-  const auto store =
-      SnapshotStore::Open(PosixFileSystem(), options.directory, options.cluster_id);
+  const auto store = SnapshotStore::Open(PosixFileSystem(), options.directory, options.cluster_id);
   ASSERT_TRUE(store.ok());
   ExpectReleaseBytes("raft_host_state.bin", store.value()->Load(meta).value());
 
