@@ -63,9 +63,7 @@ class Upgradable:
 
     def up(self):
         with using(self._release):
-            super().up()
-        self.await_healthy()  # the release's command asks the last node only
-        return self
+            return super().up()
 
     def start(self, node):
         with contextlib.nullcontext() if node in self._upgraded else using(self._release):
@@ -98,7 +96,10 @@ class _Sandbox(Cluster):
 
 
 class UpgradableCluster(Upgradable, _Sandbox):
-    pass
+    def up(self):
+        super().up()
+        self.await_healthy()  # the release's command asks the last node only
+        return self
 
 
 class UpgradableSites(Upgradable, Sites):
