@@ -1,55 +1,22 @@
 // pgquorum: the command line of the cluster. This file is the grammar; the verbs are beside it.
-#include <functional>
 #include <string>
 
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
 #include "cli/console.h"
+#include "cli/grammar.h"
 #include "cli/sandbox.h"
 #include "pgcommon/version.h"
 
 namespace pgquorum::cli {
 namespace {
 
-// A verb that was chosen; returns the exit code.
-using Action = std::function<int()>;
-
-int Finish(const Status& status) {
-  return status.ok() ? kExitOk : ReportError(status);
-}
-
-int Finish(const Status& status, bool healthy) {
+int FinishStatus(const Status& status, bool healthy) {
   if (!status.ok()) {
     return ReportError(status);
   }
   return healthy ? kExitOk : kExitUnhealthy;
-}
-
-// Options live as long as the program: the parser writes to them and the verb reads them.
-template <typename Options>
-Options* Make() {
-  static Options options;
-  return &options;
-}
-
-void AddNodeOptions(CLI::App* verb, NodeOptions* options) {
-  verb->add_option("--data", options->data, "Data directory")->required()->envname("PGDATA");
-  verb->add_option("--bindir", options->bindir, "Directory of the server's programs");
-}
-
-template <typename Options>
-void AddMemberOptions(CLI::App* verb, Options* options) {
-  AddNodeOptions(verb, options);
-  verb->add_option("--node-id", options->node_id, "Name of the node in the cluster")->required();
-  verb->add_option("--listen", options->listen, "HOST:PORT where others reach the server")
-      ->required();
-  verb->add_option("--raft", options->raft, "HOST:PORT where other nodes reach the cluster worker")
-      ->required();
-  verb->add_option("--state-directory", options->state_directory,
-                   "Identity, certificates and Raft log (default: data directory + .pgquorum)");
-  verb->add_option("--socket-directory", options->socket_directory,
-                   "Directory of the server's Unix socket");
 }
 
 void AddMoveStateVerb(CLI::App* node, Action& action) {
@@ -66,15 +33,7 @@ void AddMoveStateVerb(CLI::App* node, Action& action) {
 
 void AddNodeVerbs(CLI::App& app, Action& action) {
   CLI::App* node = app.add_subcommand("node", "This machine's server")->require_subcommand(1);
-  auto* init_options = Make<InitOptions>();
-  CLI::App* init = node->add_subcommand(
-      "init", "Make a data directory, new or existing, the first node of a cluster");
-  AddMemberOptions(init, init_options);
-  init->add_option("--cluster", init_options->cluster, "Name of the cluster")->required();
-  init->add_option("--set", init_options->settings,
-                   "NAME=VALUE for postgresql.conf; may be repeated");
-  init->add_option("--hba", init_options->hba_lines, "A line for pg_hba.conf; may be repeated");
-  init->callback([=, &action] { action = [=] { return Finish(NodeInit(*init_options)); }; });
+  AddInitVerb(node, action);
 
   auto* start_options = Make<StartOptions>();
   CLI::App* start = node->add_subcommand("start", "Start the server");
@@ -176,30 +135,7 @@ void AddClusterVerbs(CLI::App& app, Action& action) {
       ->capture_default_str();
   token->callback([=, &action] { action = [=] { return Finish(ClusterToken(*token_options)); }; });
 
-  auto* join_options = Make<JoinOptions>();
-  CLI::App* join = cluster->add_subcommand("join", "Make this machine a node of a cluster");
-  AddMemberOptions(join, join_options);
-  join->add_option("--token", join_options->token,
-                   "Token of `cluster token`; - reads it from stdin")
-      ->required();
-  join->add_option("--cluster-address", join_options->cluster_address,
-                   "HOST:RAFTPORT of any member")
-      ->required();
-  join->add_flag("--insecure", join_options->insecure,
-                 "The cluster runs with pgquorum.tls = off: send the token in the clear");
-  CLI::Option* witness = join->add_flag(
-      "--witness", join_options->witness,
-      "Vote and hold no data: the third vote of a cluster of two; any small machine will do");
-  join->add_flag("--observer", join_options->observer,
-                 "Follow the primary and serve reads, without a vote")
-      ->excludes(witness);
-  join->add_option("--set", join_options->settings,
-                   "NAME=VALUE for a witness's postgresql.conf; may be repeated")
-      ->needs(witness);
-  join->add_option("--hba", join_options->hba_lines,
-                   "A line for a witness's pg_hba.conf; may be repeated")
-      ->needs(witness);
-  join->callback([=, &action] { action = [=] { return Finish(ClusterJoin(*join_options)); }; });
+  AddJoinVerb(cluster, action);
 
   auto* status_options = Make<StatusOptions>();
   CLI::App* status = cluster->add_subcommand("status", "Show the nodes and their state");
@@ -210,7 +146,7 @@ void AddClusterVerbs(CLI::App& app, Action& action) {
     action = [=] {
       bool healthy = false;
       const Status shown = ClusterStatus(*status_options, &healthy);
-      return Finish(shown, healthy);
+      return FinishStatus(shown, healthy);
     };
   });
   AddFailoverVerb(cluster, action);
@@ -266,7 +202,7 @@ void AddSandboxVerbs(CLI::App& app, Action& action) {
     action = [=] {
       bool healthy = false;
       const Status shown = SandboxStatus(*status_options, &healthy);
-      return Finish(shown, healthy);
+      return FinishStatus(shown, healthy);
     };
   });
 
