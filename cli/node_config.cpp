@@ -308,7 +308,7 @@ Status WriteAuthentication(const ServerDirectory& directory, const std::string& 
     return hba;
   }
   return EditBlock(ident_file.empty() ? base / "pg_ident.conf" : fs::path(ident_file),
-                   {"pgquorum /^[a-z][a-z0-9_]*$ " + role},
+                   {"pgquorum /^[A-Za-z][A-Za-z0-9_-]*$ " + role},
                    "names of node certificates map to pgquorum_replicator", {});
 }
 

@@ -32,8 +32,8 @@ Result<SetupPlan> PlanSetup(const NodeOptions& options, const std::string& node_
   if (!identity::IsNodeName(node_id)) {
     return InvalidArgument("\"" + node_id + "\" is not a valid node id")
         .WithHint(
-            "A node id is a lower case letter followed by up to 30 lower case letters, "
-            "digits or underscores, like node1.");
+            "A node id is a letter followed by up to 30 letters, digits, underscores or hyphens, "
+            "like pg-node-1.");
   }
   SetupPlan plan;
   plan.node.node_name = node_id;

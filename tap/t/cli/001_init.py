@@ -125,7 +125,7 @@ def a_failed_init_leaves_nothing_behind(test):
 def wrong_input_says_what_is_wrong(test):
     data = test.directory() / "data"
     good = {"--node-id": "node1", "--cluster": "prod", "--listen": "127.0.0.1:7001", "--raft": "127.0.0.1:7002"}
-    for change, words in (({"--node-id": "Node-1"}, "not a valid node id"),
+    for change, words in (({"--node-id": "node 1"}, "not a valid node id"),
                           ({"--cluster": "two words"}, "not a valid cluster name"),
                           ({"--listen": "127.0.0.1"}, "not a valid HOST:PORT"),
                           ({"--listen": "127.0.0.1:99999"}, "not a valid HOST:PORT"),
