@@ -12,6 +12,9 @@
 
 namespace pgquorum::transport {
 
+// What this build tells the cluster that it joins (cluster/failover/feature_level.h).
+inline constexpr uint32_t kJoinFeatureLevel = 1;
+
 struct JoinRequest {
   std::string secret;  // of the token, 16 bytes; filled in by JoinClient
   std::string node_name;
@@ -23,6 +26,7 @@ struct JoinRequest {
   std::string certificate_signing_request;  // PEM, see CreateNodeKey()
   bool witness = false;                     // wants to vote and to hold no data
   bool observer = false;                    // wants the data and no vote
+  uint32_t feature_level = 0;               // of the sender; filled in on arrival
 };
 
 struct JoinMember {
@@ -43,7 +47,7 @@ struct JoinResponse {
   uint64_t primary_node_id = 0;  // one of `members`; 0 when there is none now
   std::vector<JoinMember> members;
   std::string ca_certificate;    // PEM
-  std::string ca_key;            // PEM; empty for a witness, which admits nobody
+  std::string ca_key;            // PEM; empty for a witness or an observer
   std::string node_certificate;  // PEM
   // "Ask there": set by a member that cannot decide itself; everything above is then empty.
   std::string leader_raft_host;

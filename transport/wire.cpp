@@ -116,6 +116,7 @@ void ToWire(const JoinRequest& request, wire::JoinCall& out) {
   out.set_certificate_signing_request(request.certificate_signing_request);
   out.set_witness(request.witness);
   out.set_observer(request.observer);
+  out.set_feature_level(kJoinFeatureLevel);
 }
 
 Result<JoinRequest> FromWire(const wire::JoinCall& call) {
@@ -139,6 +140,7 @@ Result<JoinRequest> FromWire(const wire::JoinCall& call) {
   request.certificate_signing_request = call.certificate_signing_request();
   request.witness = call.witness();
   request.observer = call.observer();
+  request.feature_level = call.feature_level();
   return request;
 }
 

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "cluster/failover/cluster_state.h"
+#include "cluster/failover/node_name.h"
 #include "cluster/failover/state_helpers.h"
 
 #include "base/pure.h"
@@ -10,10 +11,11 @@ namespace pgquorum::failover {
 namespace {
 
 bool ValidName(const std::string& name) {
-  if (name.empty() || name.size() > kMaxNameLength || name[0] < 'a' || name[0] > 'z') {
+  const std::string normalized = NormalizedName(name);
+  if (name.empty() || name.size() > kMaxNameLength || normalized[0] < 'a' || normalized[0] > 'z') {
     return false;
   }
-  return std::all_of(name.begin(), name.end(), [](char c) {
+  return std::all_of(normalized.begin(), normalized.end(), [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
   });
 }
@@ -59,7 +61,7 @@ std::string ClusterState::NameOf(NodeId node) const {
 Status ClusterState::CheckInfo(const MemberInfo& info, NodeId self) const {
   if (!ValidName(info.name)) {
     return Status::Error("22023", "invalid node name \"" + info.name.substr(0, 64) + "\"")
-        .WithHint("Use up to 31 lower case letters, digits and underscores, a letter first.");
+        .WithHint("Use up to 31 letters, digits, underscores and hyphens, a letter first.");
   }
   if (!ValidHost(info.raft_host) || info.raft_port == 0) {
     return Status::Error("22023", "invalid Raft address of node \"" + info.name + "\"");
@@ -75,6 +77,12 @@ Status ClusterState::CheckInfo(const MemberInfo& info, NodeId self) const {
     }
     if (other.info.name == info.name) {
       return Duplicate("node name \"" + info.name + "\"");
+    }
+    if (NormalizedName(other.info.name) == NormalizedName(info.name)) {
+      return Status::Error("42710", "node name \"" + info.name + "\" is too similar to \"" +
+                                        other.info.name + "\"")
+          .WithHint(
+              "Choose a name that differs in more than letter case, hyphens and underscores.");
     }
     if (other.info.raft_host == info.raft_host && other.info.raft_port == info.raft_port) {
       return Duplicate("the Raft address");
@@ -138,7 +146,7 @@ ApplyResult ClusterState::Do(const AddMember& c) {
   if (token == tokens_.end() || token->second.expires_us < c.now_us ||
       (token->second.kind == MemberKind::kWitness && c.info.kind != MemberKind::kWitness)) {
     return {Status::Error("42501", "the join token is not valid")
-                .WithHint("Tokens can be used once and expire; ask a member for a new one."),
+                .WithHint("It has been used up or has expired; ask a member for a new one."),
             NodeId(), Timeline()};
   }
   if (c.system_identifier != 0 && c.system_identifier != system_identifier_) {

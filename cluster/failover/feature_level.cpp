@@ -1,21 +1,44 @@
 #include "cluster/failover/feature_level.h"
 
+#include <algorithm>
 #include <variant>
+
+#include "cluster/failover/node_name.h"
 
 #include "base/pure.h"
 
 namespace pgquorum::failover {
+namespace {
+
+bool HasExtendedName(const MemberInfo& info) {
+  return info.name != NormalizedName(info.name);
+}
+
+uint32_t LevelOf(const Command& command) {
+  const auto* add = std::get_if<AddMember>(&command);
+  return std::holds_alternative<PutRecord>(command) || (add && HasExtendedName(add->info)) ? 1 : 0;
+}
+
+}  // namespace
+
+uint32_t RequiredFeatureLevel(const ClusterState& cluster) {
+  const auto extended = [](const auto& member) { return HasExtendedName(member.second.info); };
+  const auto& members = cluster.members();
+  return !cluster.records().empty() || std::any_of(members.begin(), members.end(), extended) ? 1
+                                                                                             : 0;
+}
 
 Status CheckMembersSupport(const Command& command, const ClusterState& cluster,
                            const PeerViews& peers) {
-  // An existing record proves that the check has passed before, also for members that are down now.
-  if (!std::holds_alternative<PutRecord>(command) || !cluster.records().empty()) {
+  // A level in use proves that the check has passed before, also for members that are down now.
+  const uint32_t level = LevelOf(command);
+  if (level <= RequiredFeatureLevel(cluster)) {
     return Status::Ok();
   }
   for (const auto& [id, member] : cluster.members()) {
     const auto peer = peers.find(id);
     const bool heard = peer != peers.end() && peer->second.report;
-    if (!heard || peer->second.report->feature_level == 0) {
+    if (!heard || peer->second.report->feature_level < level) {
       return Status::Error("55000", "this operation needs pgquorum 0.2.0 or later on every node")
           .WithDetail("Node \"" + member.info.name +
                       (heard ? "\" runs an older version." : "\" has not reported its version."))

@@ -11,8 +11,12 @@
 
 namespace pgquorum::failover {
 
-// Release 0.1.0 reports none, which reads as 0. Level 1 has PutRecord.
+// Release 0.1.0 reports none, which reads as 0. Level 1 has PutRecord, and node names with
+// capitals and hyphens.
 inline constexpr uint32_t kFeatureLevel = 1;
+
+// The lowest level at which a node can hold this state.
+uint32_t RequiredFeatureLevel(const ClusterState& cluster);
 
 // 55000, naming a member, unless every member is known to apply the command.
 Status CheckMembersSupport(const Command& command, const ClusterState& cluster,

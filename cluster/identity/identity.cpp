@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "cluster/identity/files.h"
+#include "cluster/failover/node_name.h"
 #include "cluster/identity/text_record.h"
 
 namespace pgquorum::identity {
@@ -67,7 +68,7 @@ Result<T> Finish(const Fields& fields, T value) {
 }  // namespace
 
 bool IsNodeName(std::string_view name) {
-  return MatchesName(name, "abcdefghijklmnopqrstuvwxyz0123456789_");
+  return IsClusterName(failover::NormalizedName(name));
 }
 
 bool IsClusterName(std::string_view name) {

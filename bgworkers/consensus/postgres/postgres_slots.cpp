@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "cluster/failover/node_name.h"
 #include "sqlstates.h"
 
 extern "C" {
@@ -65,7 +66,7 @@ void Remember(Status* first, Status status) {
 }  // namespace
 
 std::string SlotName(std::string_view node) {
-  return std::string(kPrefix) + std::string(node);
+  return std::string(kPrefix) + failover::NormalizedName(node);
 }
 
 Status SlotsUsable() {
@@ -212,8 +213,10 @@ Status ReconcileSlots(const SlotPlan& plan) {
         slot.name == RewindRetention::kSlot) {
       continue;
     }
-    const std::string node = slot.name.substr(kPrefix.size());
-    if (node == plan.self || plan.members.find(node) == plan.members.end()) {
+    const auto owns = [&](const auto& member) {
+      return member.first != plan.self && SlotName(member.first) == slot.name;
+    };
+    if (std::none_of(plan.members.begin(), plan.members.end(), owns)) {
       Remember(&first, DropSlot(slot.name));
     }
   }

@@ -45,7 +45,8 @@ TEST(Endpoint, RefusesWhatCannotBeAnAddress) {
 TEST(Names, FollowTheirRules) {
   EXPECT_TRUE(IsNodeName("node_1"));
   EXPECT_TRUE(IsNodeName(std::string(31, 'a')));
-  for (const char* name : {"", "1node", "Node", "node-1", "node.1"}) {
+  EXPECT_TRUE(IsNodeName("PG-node-3"));
+  for (const char* name : {"", "1node", "-node", "node 1", "node.1"}) {
     EXPECT_FALSE(IsNodeName(name)) << name;
   }
   EXPECT_FALSE(IsNodeName(std::string(32, 'a')));
