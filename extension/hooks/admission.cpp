@@ -15,6 +15,7 @@ extern "C" {
 }
 
 #include "extension/hooks/commit_gate.h"
+#include "extension/hooks/node_certificate.h"
 #include "extension/hooks/timeline_guard.h"
 #include "pgcommon/shmem.h"
 
@@ -148,15 +149,51 @@ const shared::NodeView* ReadMembers(const shared::Root* root) {
   return root->node.Read(view) && view.member_count > 0 ? &view : nullptr;
 }
 
-// Its machine may be trusted less than those of the data.
-void RefuseDataToWitness(const shared::Root* root, const Port& connection) {
-  const shared::NodeView* view = ReadMembers(root);
-  const char* name = connection.peer_cn;
-  if (view == nullptr || name == nullptr) {
-    return;
+// A node that has just been admitted by another member may arrive before this one has applied that.
+const shared::MemberView* AwaitMember(const shared::Root* root, const char* name) {
+  constexpr uint64_t kPatienceNs = 3'000'000'000;
+  constexpr long kLookMs = 10;
+  const uint64_t deadline = shmem::BootTimeNs() + kPatienceNs;
+  while (true) {
+    const shared::NodeView* view = ReadMembers(root);
+    const shared::MemberView* member =
+        view == nullptr ? nullptr : Find(*view, {false, name, strlen(name), 0});
+    if (member != nullptr || shmem::BootTimeNs() >= deadline) {
+      return member;
+    }
+    CHECK_FOR_INTERRUPTS();
+    WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kLookMs, PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
   }
-  const shared::MemberView* member = Find(*view, {false, name, strlen(name), 0});
-  if (member != nullptr && member->role == shared::MemberRole::kWitness) {
+}
+
+// Data goes to members only, and not to a witness: its machine may be trusted less.
+void CheckNodeCertificate(const shared::Root* root, const Port& connection) {
+  const char* name = connection.peer_cn;
+  if (name == nullptr) {
+    return;  // the administrator has chosen another method in pg_hba.conf
+  }
+  if (root->boot.mode == shared::Mode::kClosed) {
+    ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("this node is closed"),
+                    errdetail_internal("%s", root->boot.closed_reason.data)));
+  }
+  if (!node_certificate::IsFromClusterAuthority(connection, root->boot.state_directory.data)) {
+    ereport(FATAL,
+            (errcode(kNotTheirs),
+             errmsg("the certificate of \"%s\" was not issued by the cluster's authority", name)));
+  }
+  const shared::MemberView* member = AwaitMember(root, name);
+  if (member == nullptr && ReadMembers(root) == nullptr) {
+    ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+                    errmsg("this node does not know its cluster's members yet")));
+  }
+  if (member == nullptr) {
+    ereport(FATAL, (errcode(kNotTheirs),
+                    errmsg("node \"%s\" is not a member of cluster \"%s\"", name,
+                           root->boot.cluster_name.data),
+                    errhint("A removed node comes back with pgquorum cluster join.")));
+  }
+  if (member->role == shared::MemberRole::kWitness) {
     ereport(FATAL, (errcode(kNotTheirs), errmsg("node \"%s\" is a witness", name),
                     errdetail("It gets no data: it neither copies nor streams.")));
   }
@@ -205,7 +242,7 @@ void CheckLogin(const char* user) {
     Refuse(root, FATAL);
   }
   if (strcmp(user, kReplicator) == 0 && MyProcPort != nullptr) {
-    RefuseDataToWitness(root, *MyProcPort);
+    CheckNodeCertificate(root, *MyProcPort);
     timeline_guard::GuardConnection();
   }
 }
