@@ -22,6 +22,27 @@ constexpr char kMembers[] =
     "FROM system.cluster_health h JOIN system.cluster_members m USING (node_id) "
     "ORDER BY h.role = 'primary', h.node_id";
 
+// Nodes whose last start kept a standby limit above the configured value (docs/parameters.md), the
+// lowest configuration first. The second column: only a primary with those limits can change that.
+constexpr char kHeldUp[] =
+    "WITH limits AS MATERIALIZED (SELECT * FROM system.cluster_parameters WHERE name IN "
+    "('max_connections', "
+    "'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions', "
+    "'max_locks_per_transaction')) "
+    "SELECT l.node_id, bool_or(l.configured_value::int < p.setting::int), bool_and(m.data_voter "
+    "AND m.priority > 0) "
+    "FROM limits l JOIN system.cluster_members m USING (node_id), limits p JOIN "
+    "system.cluster_members pm USING (node_id) "
+    "WHERE pm.role = 'primary' AND p.name = l.name GROUP BY 1 HAVING bool_or(l.pending_restart) "
+    "ORDER BY sum(l.configured_value::int), bool_or(m.role = 'primary'), 1";
+
+constexpr char kPending[] =
+    "SELECT string_agg(name || ' on ' || node_id, ', ' ORDER BY name, node_id) "
+    "FROM system.cluster_parameters WHERE pending_restart";
+
+// A standby may restart before it has replayed the new primary's first checkpoint.
+constexpr int kLoweringRounds = 4;
+
 struct Member {
   std::string name;
   std::string role;
@@ -38,13 +59,18 @@ const Member* Find(const Members& members, const std::string& name) {
   return found == members.end() ? nullptr : &*found;
 }
 
-// Standbys first.
-Result<Members> Look(const RestartOptions& options) {
+Result<Rows> Ask(const RestartOptions& options, const char* query,
+                 const std::vector<std::string>& parameters = {}) {
   Result<Connection> connection = ConnectTo(options.url, options.data);
   if (!connection.ok()) {
     return connection.status();
   }
-  const Result<Rows> rows = connection.value().Query(kMembers);
+  return connection.value().Query(query, parameters);
+}
+
+// Standbys first.
+Result<Members> Look(const RestartOptions& options) {
+  const Result<Rows> rows = Ask(options, kMembers);
   if (!rows.ok()) {
     return WithoutExtension(rows.status());
   }
@@ -116,23 +142,12 @@ class RollingRestart {
 
   Status Run() {
     const auto began = std::chrono::steady_clock::now();
-    while (!left_.empty()) {
-      const std::string node = left_.front();
-      const auto step = std::chrono::steady_clock::now();
-      Say("Restarting " + node);
-      if (Status s = Restart(node); !s.ok()) {
-        return Status::Error(s.sqlstate(), s.message())
-            .WithDetail(s.detail())
-            .WithHint("To go on later: pgquorum cluster restart " + List(left_, " "));
-      }
-      left_.erase(left_.begin());
-      const int64_t took = Milliseconds(step);
-      Say(node + " is back and healthy after " + std::to_string(took) + " ms" +
-          (left_.empty() ? "" : "; left: " + List(left_, ", ")));
-      restarted_.push_back(Json{{"node_id", node}, {"duration_ms", took}});
+    if (Status s = RestartLeft(); !s.ok()) {
+      return std::move(s).WithHint("To go on later: pgquorum cluster restart " + List(left_, " "));
     }
+    Status finished = options_.nodes.empty() ? FinishParameters() : Status::Ok();
     total_ms_ = Milliseconds(began);
-    return Status::Ok();
+    return finished;
   }
 
   void Print() const {
@@ -157,8 +172,87 @@ class RollingRestart {
         .count();
   }
 
+  // `successor`: who takes over from a primary; empty: the cluster chooses.
+  Status RestartLeft(const std::string& successor = "") {
+    while (!left_.empty()) {
+      const std::string node = left_.front();
+      const auto step = std::chrono::steady_clock::now();
+      Say("Restarting " + node);
+      if (Status s = Restart(node, successor); !s.ok()) {
+        return s;
+      }
+      left_.erase(left_.begin());
+      const int64_t took = Milliseconds(step);
+      Say(node + " is back and healthy after " + std::to_string(took) + " ms" +
+          (left_.empty() ? "" : "; left: " + List(left_, ", ")));
+      restarted_.push_back(Json{{"node_id", node}, {"duration_ms", took}});
+    }
+    return Status::Ok();
+  }
+
+  // Brings into force what one restart of each node could not, and fails if something is left.
+  Status FinishParameters() {
+    const Result<Rows> known =
+        Ask(options_, "SELECT WHERE to_regclass('system.cluster_parameters') IS NOT NULL");
+    if (!known.ok() || known.value().values.empty()) {
+      return known.status();  // the extension is not updated yet
+    }
+    for (int round = 0; round < kLoweringRounds; ++round) {
+      if (Status s = LowerLimits(); !s.ok()) {
+        return std::move(s).WithHint("To go on later: pgquorum cluster restart --pending");
+      }
+    }
+    const Result<Rows> pending = Ask(options_, kPending);
+    if (!pending.ok() || !pending.value().values[0][0]) {
+      return pending.status();
+    }
+    return WrongState("not every parameter has come into force")
+        .WithDetail("Still pending: " + OneLine(pending.value().values[0][0].value_or("")) + ".")
+        .WithHint(
+            "The server logs say why. Correct the value, or try again with: pgquorum cluster "
+            "restart --pending");
+  }
+
+  // Restarts the nodes that can have their limits now. If there is none, moves the primary first.
+  Status LowerLimits() {
+    const Result<Rows> held = Ask(options_, kHeldUp);
+    if (!held.ok()) {
+      return held.status();
+    }
+    std::string target;
+    for (const auto& row : held.value().values) {
+      if (row[1] != "t") {
+        left_.push_back(row[0].value_or(""));
+      } else if (row[2] == "t" && target.empty()) {
+        target = row[0].value_or("");
+      }
+    }
+    if (!left_.empty() || target.empty() || lowered_) {
+      return RestartLeft();
+    }
+    return MakeLowerPrimary(target);
+  }
+
+  Status MakeLowerPrimary(const std::string& target) {
+    Say("Lowering limits: " + target + " starts with them and takes over, then the others restart");
+    if (target == primary_) {
+      left_ = {target};
+      if (Status s = RestartLeft(); !s.ok()) {
+        return s;
+      }
+    }
+    const Result<Rows> allowed =
+        Ask(options_, "SELECT pgquorum_internal.allow_lower_limits($1)", {target});
+    if (!allowed.ok()) {
+      return allowed.status();
+    }
+    lowered_ = true;  // once: nodes with different configurations could take turns for ever
+    left_ = {target, primary_};
+    return RestartLeft(target);
+  }
+
   // The role may have moved since the plan was made: what the node is now decides.
-  Status Restart(const std::string& node) {
+  Status Restart(const std::string& node, const std::string& successor) {
     const SteadyTime deadline = After(std::chrono::seconds(options_.timeout_s));
     const Result<Members> members = Look(options_);
     if (!members.ok()) {
@@ -168,15 +262,16 @@ class RollingRestart {
     if (member == nullptr) {
       return WrongState(node + " is no longer a member");
     }
-    const Status ordered = member->role == "primary" ? HandOver() : Order(node);
+    const Status ordered = member->role == "primary" ? HandOver(successor) : Order(node);
     return ordered.ok() ? Await(node, member->boot, deadline) : ordered;
   }
 
-  Status HandOver() const {
+  Status HandOver(const std::string& successor) const {
     Say("Making another node the primary, which restarts this one");
     FailoverOptions failover;
     failover.data = options_.data;
     failover.url = options_.url;
+    failover.to = successor;
     failover.timeout_s = options_.timeout_s;
     return SwitchOver(failover).status();
   }
@@ -221,6 +316,7 @@ class RollingRestart {
   std::vector<std::string> left_;
   Json restarted_ = Json::array();
   std::string primary_;
+  bool lowered_ = false;
   int64_t total_ms_ = 0;
 };
 

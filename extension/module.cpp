@@ -12,6 +12,7 @@ extern "C" {
 #include "extension/boot/boot.h"
 #include "extension/boot/reexec.h"
 #include "extension/hooks/hooks.h"
+#include "extension/hooks/parameter_boot.h"
 #include "extension/hooks/raft_settings.h"
 #include "extension/resources.h"
 
@@ -41,6 +42,7 @@ void _PG_init(void) {
   }
   hooks::CheckRaftSettings();
   bool member = boot::PrepareStart();
+  hooks::PrepareParameters();
   resources::RegisterWorkers(member);
   hooks::InstallMemory();
   hooks::InstallTransaction();

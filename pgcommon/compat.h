@@ -92,24 +92,15 @@ inline config_string* FindStringSetting(const char* name) {
 #endif
 }
 
-// A parameter was changed in the files that this process has read, and only a restart of the server
-// brings it into force.
-inline bool AnySettingAwaitsRestart() {
+// The server's records of all settings. Valid until the memory context is reset or a setting is
+// defined.
+inline config_generic** AllSettings(int* count) {
 #if PG_VERSION_NUM >= 160000
-  int count = 0;
-  config_generic** settings = get_guc_variables(&count);
+  return get_guc_variables(count);
 #else
-  config_generic** settings = get_guc_variables();
-  int count = GetNumConfigOptions();
+  *count = GetNumConfigOptions();
+  return get_guc_variables();
 #endif
-  bool found = false;
-  for (int i = 0; i < count && !found; ++i) {
-    found = (settings[i]->status & GUC_PENDING_RESTART) != 0;
-  }
-#if PG_VERSION_NUM >= 160000
-  pfree(settings);
-#endif
-  return found;
 }
 
 }  // namespace pgquorum::compat

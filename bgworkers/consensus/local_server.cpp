@@ -2,6 +2,7 @@
 
 extern "C" {
 #include "miscadmin.h"
+#include "postmaster/postmaster.h"
 #include "replication/walreceiver.h"
 #include "storage/proc.h"
 #include "utils/timestamp.h"
@@ -30,6 +31,9 @@ namespace {
 constexpr TimeNs kProbeTimeout = 3000 * failover::kMs;
 // How long replay may take to its end before the queries that could hold it up are cancelled.
 constexpr TimeNs kReplayPatience = 100 * failover::kMs;
+// While replay is seen to wait for queries: how often they are cancelled, and when terminated.
+constexpr TimeNs kCancelInterval = 10 * failover::kMs;
+constexpr TimeNs kTerminateAfter = 400 * failover::kMs;
 
 // A generation above every one that a process of this boot has seen: a restarted worker must not
 // take an old list for its own.
@@ -44,10 +48,12 @@ uint64_t HighestSeenGeneration() {
 
 }  // namespace
 
-LocalServer::LocalServer(Paths paths, const identity::NodeIdentity& identity, bool tls)
+LocalServer::LocalServer(Paths paths, const identity::NodeIdentity& identity, bool tls,
+                         const failover::PeerViews& peers)
     : paths_(std::move(paths)),
       identity_(identity),
       tls_(tls),
+      peers_(peers),
       settings_file_(paths_.data_directory),
       pledge_file_(paths_.state_directory + "/pledge", identity.cluster_id),
       mark_(paths_.state_directory + "/" + identity::kMarkFile) {
@@ -58,6 +64,7 @@ Status LocalServer::Open() {
   facts_.witness = identity_.witness;
   const shared::Boot& boot = shmem::Attach()->boot;
   facts_.boot = failover::BootId(boot.boot_id);
+  facts_.readiness.port = static_cast<uint16_t>(PostPortNumber);
   if (facts_.witness) {
     return Status::Ok();
   }
@@ -137,6 +144,7 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   const PostgresFacts& pg = gatherer_.Gather();
   RefreshRole(pg);
   RefreshReplay(pg);
+  ResolveConflicts(now);
   RefreshMark(pg, now);
   RestartLostReplay(pg);
   RefreshStreaming(pg);
@@ -206,6 +214,8 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
   }
   facts_.receiver_running = pg.receiver.running;
   facts_.receiver_streaming = pg.receiver.streaming;
+  facts_.readiness.receiver_connecting = pg.receiver.running && !pg.receiver.connected;
+  facts_.readiness.replay_paused = pg.replay.paused;
   if (pg.receiver.flushed_moved) {
     facts_.receive_timeline = pg.receiver.timeline;
     facts_.receive_lsn = pg.receiver.flushed;
@@ -247,6 +257,29 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
       }
     }
   }
+}
+
+// A standby that was told to follow nobody is needed for a change of the primary. While it waits
+// for a query it does not even read that it was told so.
+void LocalServer::ResolveConflicts(TimeNs now) {
+  const int32_t startup = gatherer_.startup_pid();
+  if (wanted_upstream_ || !ReplayAwaitsQuery(startup)) {
+    conflict_since_ = 0;
+    return;
+  }
+  const bool first = conflict_since_ == 0;
+  if (first) {
+    conflict_since_ = now;
+  } else if (now < cancel_due_) {
+    return;
+  }
+  cancel_due_ = now + kCancelInterval;
+  const Result<int> cancelled = CancelReplayConflicts(now - conflict_since_ >= kTerminateAfter);
+  if (first && cancelled.ok() && cancelled.value() > 0) {
+    ereport(LOG,
+            (errmsg("pgquorum: cancelled %d queries that replay waited for", cancelled.value())));
+  }
+  InterruptConflictWait(startup);
 }
 
 // Does the directory hold what this node is known to have had? Asked once a boot, before anything
@@ -397,7 +430,6 @@ void LocalServer::RefreshHealth(const PostgresFacts& pg, TimeNs now) {
   }
   RefreshDisk(pg, now);
   facts_.wants_step_down = step_down_;
-  facts_.pending_restart = pg.pending_restart;
   facts_.connections = static_cast<uint32_t>(pg.client_backends);
   facts_.uptime_s = static_cast<uint64_t>(pg.uptime_s);
 }
@@ -416,6 +448,10 @@ void LocalServer::RefreshDisk(const PostgresFacts& pg, TimeNs now) {
 void LocalServer::UpdateGate(TimeNs lease_deadline, const ClusterState& cluster) {
   lease_deadline_ = lease_deadline;
   if (!shmem::GateIsOpen()) {
+    // Commits that a switchover lets finish need the lease for their answer.
+    if (facts_.pg == PgState::kPrimary && cluster.rule().epoch == gate_.epoch) {
+      shmem::RenewLease(static_cast<uint64_t>(std::max<TimeNs>(0, lease_deadline)));
+    }
     return;
   }
   if (!PutGate(cluster.rule()).ok()) {

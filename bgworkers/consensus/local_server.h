@@ -34,7 +34,8 @@ class LocalServer {
     std::string data_directory;
     std::string state_directory;
   };
-  LocalServer(Paths paths, const identity::NodeIdentity& identity, bool tls);
+  LocalServer(Paths paths, const identity::NodeIdentity& identity, bool tls,
+              const failover::PeerViews& peers);
 
   // Reads pledge, mark and timelines; a damaged one quarantines the node.
   Status Open();
@@ -50,6 +51,9 @@ class LocalServer {
 
   // Something that people should see to, shown with the health; empty: nothing.
   void SetWarning(std::string warning) { facts_.warning = std::move(warning); }
+
+  // Why this server would be of no use as the primary; empty: nothing.
+  void SetObstacle(std::string obstacle) { facts_.readiness.obstacle = std::move(obstacle); }
 
   // How long its disk may leave a server without an answer. Before Refresh().
   void SetDiskTimeout(failover::TimeNs timeout) { disk_timeout_ = timeout; }
@@ -99,6 +103,7 @@ class LocalServer {
   void RefreshRole(const PostgresFacts& pg);
   void RestartLostReplay(const PostgresFacts& pg);
   void RefreshReplay(const PostgresFacts& pg);
+  void ResolveConflicts(failover::TimeNs now);
   void RefreshMark(const PostgresFacts& pg, failover::TimeNs now);
   void RefreshStreaming(const PostgresFacts& pg);
   void RefreshList(const PostgresFacts& pg);
@@ -136,6 +141,7 @@ class LocalServer {
   Paths paths_;
   identity::NodeIdentity identity_;
   bool tls_;
+  const failover::PeerViews& peers_;
 
   FactGatherer gatherer_;
   SettingsFile settings_file_;
@@ -169,9 +175,11 @@ class LocalServer {
   uint64_t checkpoint_tag_asked_ = 0;
   Lsn checkpoint_from_;  // a checkpoint whose redo point is at or after this answers the request
   bool step_down_ = false;
-  bool reached_local_end_ = false;     // in this boot, replay came to the end of the local WAL
-  failover::TimeNs behind_since_ = 0;  // when replay was last at the end of what was received
-  failover::TimeNs settle_asked_ = 0;  // 0: replay is settled, or nobody asked
+  bool reached_local_end_ = false;       // in this boot, replay came to the end of the local WAL
+  failover::TimeNs behind_since_ = 0;    // when replay was last at the end of what was received
+  failover::TimeNs settle_asked_ = 0;    // 0: replay is settled, or nobody asked
+  failover::TimeNs conflict_since_ = 0;  // 0: replay does not wait for a query
+  failover::TimeNs cancel_due_ = 0;
   failover::TimeNs stop_began_ = 0;
 };
 

@@ -13,6 +13,7 @@ extern "C" {
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "pgcommon/shmem.h"
+#include "pgcommon/standby_limits.h"
 
 namespace pgquorum::consensus {
 
@@ -104,6 +105,13 @@ Status LocalServer::Do(const failover::SettleReplay&, const ClusterState&) {
   if (settle_asked_ == 0) {
     settle_asked_ = static_cast<TimeNs>(shmem::BootTimeNs());
   }
+  if (gatherer_.last().replay.paused) {
+    // To lift a pause for insufficient limits ends the server.
+    const Result<ControlFact> control = ReadControlFile();
+    if (control.ok() && parameters::AnyBelow(pg::LimitsInForce(), control.value().limits)) {
+      return RestartOrderly("replay needs the primary's higher limits");
+    }
+  }
   Status lifted = LiftReplayPause();
   WakeReplay();
   return lifted;
@@ -128,7 +136,11 @@ Result<Upstream> LocalServer::UpstreamTo(NodeId node, const std::string& applica
   }
   Upstream upstream;
   upstream.host = member->info.listen_host;
-  upstream.port = member->info.listen_port;
+  // A node on another port than its entry names may hold the only copy of a commit.
+  const auto peer = peers_.find(node);
+  const uint16_t reported =
+      peer != peers_.end() && peer->second.report ? peer->second.report->readiness.port : 0;
+  upstream.port = reported != 0 ? reported : member->info.listen_port;
   upstream.application_name = application_name;
   upstream.tls = tls_;
   upstream.pki_directory = paths_.state_directory + "/pki";

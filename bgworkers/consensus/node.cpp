@@ -10,6 +10,7 @@ extern "C" {
 #include <utility>
 
 #include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/readiness.h"
 #include "cluster/raft_options.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "transport/pki.h"
@@ -31,6 +32,7 @@ constexpr TimeNs kBusyInterval = 5 * kMs;
 // Facts of a settled node that arrive without an event: positions, health.
 constexpr TimeNs kCalmInterval = 100 * kMs;
 constexpr TimeNs kSlotsInterval = 1000 * kMs;
+constexpr TimeNs kInspectionInterval = 1000 * kMs;
 // A main loop that has not turned for so long hangs: another node shall lead.
 constexpr TimeNs kHangingLoop = 5000 * kMs;
 constexpr int kMaxSteps = 8;
@@ -54,7 +56,9 @@ Node::Node(Options options)
       self_(options_.identity.raft_node_id),
       random_(shmem::BootTimeNs() ^ (uint64_t{static_cast<uint32_t>(MyProcPid)} << 32) ^
               options_.identity.raft_node_id),
-      server_({options_.data_directory, options_.state_directory}, options_.identity, options_.tls),
+      server_({options_.data_directory, options_.state_directory}, options_.identity, options_.tls,
+              peers_),
+      parameters_(options_.data_directory, options_.state_directory, self_),
       agent_(self_),
       coordinator_(self_),
       lease_(self_),
@@ -239,6 +243,7 @@ TimeNs Node::Turn() {
   CatchUp(now);
   ProposeAgain(now);
   TakeRequests();
+  InspectServer(now);
   for (int step = 0; step < kMaxSteps && StepAgent(now); ++step) {
     now = static_cast<TimeNs>(shmem::BootTimeNs());
   }
@@ -287,6 +292,34 @@ bool Node::Settled() const {
   return !list_pending && cluster_->PendingRequest() == nullptr;
 }
 
+// Configuration, parameters and slots: what would get in the way of a change of the primary.
+void Node::InspectServer(TimeNs now) {
+  if (options_.identity.witness) {
+    server_.SetWarning(certificate_warning_);
+    return;
+  }
+  if (server_.postgres().hot_standby_active || !server_.postgres().in_recovery) {
+    parameters_.EndTrial();
+  }
+  if (current_) {
+    parameters_.Apply(*cluster_, server_.facts().boot);
+  }
+  if (now < inspection_due_ && !parameters_.Reloaded()) {
+    return;
+  }
+  inspection_due_ = now + kInspectionInterval;
+  const ConfigFiles files = ReadConfigFiles();
+  parameters_.Refresh(files);
+  server_.SetObstacle(
+      FindObstacle(files, server_.postgres(), options_.identity.listen, options_.tls));
+  server_.SetWarning(certificate_warning_.empty() ? FindStaleSlot(server_.postgres())
+                                                  : certificate_warning_);
+  if (current_ && !server_.stopping() &&
+      parameters_.FollowPrimary(*cluster_, peers_, server_.postgres(), now)) {
+    ObeyRestart("pgquorum, to adopt the primary's higher limits");
+  }
+}
+
 // New files are for the connections to come, here and, by a reload, in the server: nothing that
 // lives is ended.
 void Node::WatchCertificates() {
@@ -303,7 +336,6 @@ void Node::WatchCertificates() {
     if (!finding.warning.empty()) {
       ereport(WARNING, (errmsg("pgquorum: %s", finding.warning.c_str())));
     }
-    server_.SetWarning(finding.warning);
   }
   if (finding.replaced) {
     Status reloaded = ReloadConfiguration();

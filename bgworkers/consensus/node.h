@@ -23,6 +23,7 @@
 #include "cluster/cluster_machine.h"
 #include "bgworkers/consensus/inbox.h"
 #include "bgworkers/consensus/local_server.h"
+#include "bgworkers/consensus/parameter_keeper.h"
 #include "bgworkers/consensus/registry.h"
 #include "cluster/policy/stall_meter.h"
 #include "cluster/failover/agent.h"
@@ -101,6 +102,7 @@ class Node {
   void Bootstrap();
   void ReconcileSlots();
   void WatchCertificates();
+  void InspectServer(failover::TimeNs now);
   failover::TimeNs LookInterval(failover::TimeNs now);
   bool Settled() const;
 
@@ -185,7 +187,9 @@ class Node {
   Random random_;
   Inbox inbox_;
   ClusterMachine machine_;
+  failover::PeerViews peers_;
   LocalServer server_;
+  ParameterKeeper parameters_;
   failover::Agent agent_;
   failover::Coordinator coordinator_;
   failover::LeaseHolder lease_;
@@ -194,7 +198,6 @@ class Node {
   RaftTransport raft_transport_{transport_};
 
   std::shared_ptr<const failover::ClusterState> cluster_;
-  failover::PeerViews peers_;
   std::map<failover::NodeId, PeerLog> peer_logs_;
   failover::AgentOutput agent_out_;
   std::string last_detail_;
@@ -209,6 +212,7 @@ class Node {
   failover::TimeNs coordinator_due_ = 0;
   failover::TimeNs publish_due_ = 0;
   failover::TimeNs slots_due_ = 0;
+  failover::TimeNs inspection_due_ = 0;
   // When the main loop turned last. It may hang, for its log can be on a disk that does; the host's
   // threads go on, and would keep a leadership that nobody acts upon.
   std::atomic<failover::TimeNs> turned_at_{0};

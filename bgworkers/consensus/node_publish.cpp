@@ -84,7 +84,7 @@ void Node::FillMember(shared::MemberView& out, const failover::Member& member, T
     return;
   }
   const failover::NodeReport& report = *view->report;
-  out.streaming = report.receiver_running ? 1 : 0;
+  out.streaming = report.receiver_running && !report.readiness.receiver_connecting ? 1 : 0;
   if (report.pending_restart) {
     out.pending_restart =
         *report.pending_restart ? shared::PendingRestart::kYes : shared::PendingRestart::kNo;

@@ -61,6 +61,7 @@ failover::Lsn Node::UpstreamFloor() const {
 // True when something was asked for, so that another look at the facts is due.
 bool Node::StepAgent(TimeNs now) {
   cluster_ = machine_.published();
+  AnswerFinished();  // first: a switchover's caller needs its answer before this server stops
   server_.SetUpstreamFloor(UpstreamFloor());
   server_.SetDiskTimeout(cluster_->settings().disk_timeout);
   const failover::LocalFacts& facts = server_.Refresh(now);
@@ -107,6 +108,10 @@ bool Node::StepAgent(TimeNs now) {
   self.report->sequence = ++report_sequence_;
   self.report->worker = worker_id_;
   self.report->feature_level = failover::kFeatureLevel;
+  if (!facts.witness) {
+    self.report->parameters = parameters_.report();
+    self.report->pending_restart = parameters_.PendingRestart();
+  }
   self.received_at = now;
   self.connected = true;
   agent_due_ = agent_out_.wake_at;

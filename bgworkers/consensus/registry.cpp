@@ -2,7 +2,26 @@
 
 #include <charconv>
 
+#include "cluster/policy/health_policy.h"
+
 namespace pgquorum::consensus {
+
+failover::TimeNs NodeState::Now() const {
+  const failover::PeerView* own = FindPeer(self);
+  return own == nullptr ? 0 : own->received_at;
+}
+
+const failover::PeerView* NodeState::FindPeer(failover::NodeId node) const {
+  const auto found = peers.find(node);
+  return found == peers.end() ? nullptr : &found->second;
+}
+
+const failover::NodeReport* NodeState::FreshReport(failover::NodeId node) const {
+  const failover::PeerView* peer = FindPeer(node);
+  const bool fresh = peer != nullptr && peer->report && peer->reset_at == 0 &&
+                     peer->Age(Now()) <= kStaleHeartbeats * cluster.settings().heartbeat_interval;
+  return fresh ? &*peer->report : nullptr;
+}
 
 FunctionCall::FunctionCall(std::string_view user, std::string_view encoded_arguments)
     : user_(user) {

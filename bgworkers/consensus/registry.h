@@ -22,6 +22,12 @@ struct NodeState {
   const failover::ClusterState& cluster;
   const failover::PeerViews& peers;
   failover::NodeId self;
+
+  // The time of this node's own report, which every turn of the main loop renews.
+  failover::TimeNs Now() const;
+  const failover::PeerView* FindPeer(failover::NodeId node) const;
+  // Null unless the node answers.
+  const failover::NodeReport* FreshReport(failover::NodeId node) const;
 };
 
 // One call of an SQL function. An argument that is NULL or not declared is nullopt.

@@ -34,6 +34,7 @@ NodeReport Agent::MakeReport(const Context& c) const {
   r.newest_timeline = f.newest_timeline;
   r.wal_floor = f.wal_floor;
   r.warning = f.warning;
+  r.readiness = f.readiness;
   r.receiver_running = f.receiver_running;
   r.upstream = f.upstream;
   r.upstream_timeline = f.upstream_timeline;
@@ -67,7 +68,6 @@ NodeReport Agent::MakeReport(const Context& c) const {
   r.listener_ok = f.listener_ok;
   r.wal_writable = f.wal_writable;
   r.clients_admitted = f.admission == Admission::kClients;
-  r.pending_restart = f.pending_restart;
   r.stalled_ms = f.stalled_ms;
   r.connections = f.connections;
   r.uptime_s = f.uptime_s;

@@ -28,6 +28,7 @@ enum class Bug {
   kNoLeaseWait,              // does not wait out the leases
   kOnlyLastRule,             // recruits for the latest rule alone
   kRuleWithoutConfirmation,  // raises n, shrinks V before the list is in force
+  kObstructedIgnored,        // never waits for the WAL of an obstructed recruit
   // The lease's and the state machine's.
   kLeaseFromReply,    // counts from the answer
   kGrantAfterRevoke,  // grants whatever the log holds

@@ -142,6 +142,15 @@ auto Tie(Is<HistoryEntry> auto& v) {
   return std::tie(v.epoch, v.reason, v.from, v.to, v.timeline, v.outage_began_us, v.started_us,
                   v.appointed_us, v.finished_us, v.outcome, v.detail);
 }
+auto Tie(Is<Readiness> auto& v) {
+  return std::tie(v.receiver_connecting, v.replay_paused, v.obstacle, v.port);
+}
+auto Tie(Is<ParameterState> auto& v) {
+  return std::tie(v.name, v.setting, v.configured, v.problem, v.pending_restart);
+}
+auto Tie(Is<ParameterReport> auto& v) {
+  return std::tie(v.applied_index, v.limits, v.states);
+}
 auto Tie(Is<NodeReport> auto& v) {
   return std::tie(v.node, v.boot, v.sequence, v.worker, v.pg, v.repair, v.known_epoch,
                   v.applied_index, v.pledge_epoch, v.pledge_position, v.wants_resume,

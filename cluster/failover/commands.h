@@ -19,7 +19,7 @@ enum class MemberKind : uint8_t { kData = 1, kWitness = 2 };
 
 // What a node may do when it is not the primary.
 struct MemberInfo {
-  std::string name;  // [a-z][a-z0-9_]{0,30}
+  std::string name;  // [A-Za-z][A-Za-z0-9_-]{0,30}
   std::string listen_host;
   uint16_t listen_port = 0;
   std::string raft_host;

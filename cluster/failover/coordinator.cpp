@@ -96,11 +96,27 @@ bool Coordinator::BeginGeneration(const In& in, Out& out) {
   return true;
 }
 
+// An automatic failover would begin now, and find a node without an obstacle.
+bool Coordinator::AnotherCanTakeOver(const In& in) const {
+  const std::vector<NodeId>& voters = in.cluster.rule().voters;
+  return in.cluster.appointment().settled && in.cluster.settings().automatic_failover &&
+         EnoughAnswer(in, /*without_primary=*/true) &&
+         std::any_of(voters.begin(), voters.end(), [&in](NodeId voter) {
+           const NodeReport* report = FreshReport(in, voter);
+           return report != nullptr && Healthy(*report) && !Obstructed(*report);
+         });
+}
+
 void Coordinator::AnswerResume(const In& in, Out& out) {
   const Appointment& app = in.cluster.appointment();
   const NodeReport* report = FreshReport(in, in.cluster.rule().primary);
   if (report != nullptr && report->wants_resume && report->boot != app.boot &&
       report->known_epoch == app.epoch && report->pledge_epoch <= app.epoch) {
+    if (Obstructed(*report) && AnotherCanTakeOver(in)) {
+      out.waiting_for = "a failover away from " + in.cluster.NameOf(report->node) + ": " +
+                        report->readiness.obstacle;
+      return;
+    }
     Timeline floor = HighestReportedTimeline(in);
     if (!CanBegin(*report, floor)) {
       out.waiting_for = in.cluster.NameOf(report->node) + " has a history file of timeline " +

@@ -92,6 +92,7 @@ class Coordinator {
   void Track(const In& in);
   bool BeginGeneration(const In& in, Out& out);
   void AnswerResume(const In& in, Out& out);
+  bool AnotherCanTakeOver(const In& in) const;
   // coordinator_detect.cpp
   void Detect(const In& in, Out& out);
   Evidence Judge(const In& in, Out& out);
@@ -101,6 +102,8 @@ class Coordinator {
   void DoRecruit(const In& in, Out& out);
   bool Complete(const In& in, const std::vector<Recruit>& recruits, Out& out);
   const Recruit* Prefer(const In& in, const std::vector<Recruit>& recruits) const;
+  static const Recruit& MostAdvanced(const In& in, const std::vector<Recruit>& recruits,
+                                     const Recruit& wanted);
   bool Fetching(const In& in, Out& out);
   bool FetchFirst(const In& in, const Recruit& wanted, const Recruit& best, Out& out);
   bool AwaitsOthers(const In& in, const std::vector<Recruit>& recruits, Out& out) const;

@@ -108,15 +108,12 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
     out.waiting_for = "a recruited node that is fit to be the primary";
     return;
   }
-  const Recruit* best = wanted;
-  for (const Recruit& r : recruits) {
-    if (LossAccepted(in.cluster) && !CanLead(in, *r.report)) {
-      continue;  // what only it has is given up: that is what was accepted
-    }
-    bool further = PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? r.position.lsn > best->position.lsn
-                                                          : r.position > best->position;
-    best = further ? &r : best;
+  if (Obstructed(*wanted->report) && wanted->node != target && AwaitsOthers(in, recruits, out)) {
+    out.waiting_for = "another voter to pledge, because of " + in.cluster.NameOf(wanted->node) +
+                      ": " + wanted->report->readiness.obstacle;
+    return;
   }
+  const Recruit* best = &MostAdvanced(in, recruits, *wanted);
   if (best->position == wanted->position || PGQUORUM_FAILOVER_BUG(kLongestWalWins)) {
     AppointOne(in, recruits, PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? *best : *wanted, out);
     return;
@@ -128,7 +125,8 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   const Recruit* other = nullptr;
   for (const Recruit& r : recruits) {
     if (r.alive && r.position == best->position && r.report->wal_writable &&
-        CanLead(in, *r.report) && CanBegin(*r.report, HighestReportedTimeline(in))) {
+        CanLead(in, *r.report) && CanBegin(*r.report, HighestReportedTimeline(in)) &&
+        (other == nullptr || !Obstructed(*r.report))) {
       other = &r;
     }
   }
@@ -137,6 +135,36 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   } else {
     out.waiting_for = "the most advanced node, " + in.cluster.NameOf(best->node) + ", to answer";
   }
+}
+
+// The recruit whose WAL the next primary must have; `wanted` if nobody is further.
+const Coordinator::Recruit& Coordinator::MostAdvanced(const In& in,
+                                                      const std::vector<Recruit>& recruits,
+                                                      const Recruit& wanted) {
+  // An obstructed node may be unable to send its WAL. Where the others are a full recruit without
+  // it, what only it has was never acknowledged.
+  std::set<NodeId> others;
+  for (const Recruit& r : recruits) {
+    if (!Obstructed(*r.report)) {
+      others.insert(r.node);
+    }
+  }
+  const bool others_suffice =
+      (!LossAccepted(in.cluster) && in.cluster.RecruitedForAllRules(others)) ||
+      PGQUORUM_FAILOVER_BUG(kObstructedIgnored);
+  const Recruit* best = &wanted;
+  for (const Recruit& r : recruits) {
+    if (LossAccepted(in.cluster) && !CanLead(in, *r.report)) {
+      continue;  // what only it has is given up: that is what was accepted
+    }
+    if (others_suffice && Obstructed(*r.report)) {
+      continue;
+    }
+    bool further = PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? r.position.lsn > best->position.lsn
+                                                          : r.position > best->position;
+    best = further ? &r : best;
+  }
+  return *best;
 }
 
 bool Coordinator::Complete(const In& in, const std::vector<Recruit>& recruits, Out& out) {
@@ -196,8 +224,8 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
     uint32_t priority = member.info.priority;
     bool stays = member.state != MemberState::kLeaving;
     bool assigned = in.cluster.IsAssigned(r.report->history.timeline);
-    return std::make_tuple(r.node == target, assigned, stays, priority > 0, !avoided, priority,
-                           r.position,
+    return std::make_tuple(r.node == target, assigned, !Obstructed(*r.report), stays, priority > 0,
+                           !avoided, priority, r.position,
                            // The lowest id at last, so that every leader chooses the same.
                            ~r.node.value());
   };

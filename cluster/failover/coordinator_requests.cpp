@@ -120,6 +120,12 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target) const {
   if (!Healthy(*report)) {
     return name + " is not healthy";
   }
+  if (Obstructed(*report)) {
+    return name + " cannot be the primary: " + report->readiness.obstacle;
+  }
+  if (report->readiness.replay_paused) {
+    return name + " has paused replay";
+  }
   if (!Streams(in, *report)) {
     return name + " does not stream from the primary";
   }

@@ -35,13 +35,20 @@ inline const NodeReport* FreshReport(const CoordinatorInputs& in, NodeId node) {
 inline bool Streams(const CoordinatorInputs& in, const NodeReport& report) {
   const Appointment& app = in.cluster.appointment();
   return report.pg == PgState::kStandby && report.repair == Repair::kNone &&
-         report.receiver_running && report.upstream == app.node &&
-         report.upstream_timeline == app.timeline && report.receive_timeline == app.timeline;
+         report.receiver_running && !report.readiness.receiver_connecting &&
+         report.upstream == app.node && report.upstream_timeline == app.timeline &&
+         report.receive_timeline == app.timeline;
 }
 
 inline bool Healthy(const NodeReport& report) {
   return report.repair == Repair::kNone && report.listener_ok && report.wal_writable &&
          !report.wants_step_down;
+}
+
+// Its configuration would keep standbys or clients from using it as the primary. It is the last
+// choice, but a choice: it may be the only node that has every acknowledged commit.
+inline bool Obstructed(const NodeReport& report) {
+  return !report.readiness.obstacle.empty();
 }
 
 // How far a leftover history file may lie ahead of every timeline in use. A promotion needs a file

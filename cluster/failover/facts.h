@@ -105,8 +105,8 @@ struct LocalFacts {
   uint32_t connections = 0;
   uint64_t uptime_s = 0;
   std::string detail;
-  std::optional<bool> pending_restart;  // a changed parameter waits for one; no value: not known
-  std::string warning;                  // what will be a failure if nobody acts; empty: nothing
+  std::string warning;  // what will be a failure if nobody acts; empty: nothing
+  Readiness readiness;
 
   Position position() const { return {history.timeline, history.end}; }
 };

@@ -31,6 +31,10 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
   if (in.ok() && !in.Finished()) {
     codec::Read(in, report.feature_level);
   }
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.readiness);
+    codec::Read(in, report.parameters);
+  }
 }
 
 template <typename T>
@@ -70,6 +74,8 @@ std::string Encode(const NodeReport& report) {
   codec::Write(appended, report.pending_restart);
   if (report.feature_level != 0) {
     codec::Write(appended, report.feature_level);
+    codec::Write(appended, report.readiness);
+    codec::Write(appended, report.parameters);
   }
   return EncodeMessage(report) + std::move(appended).Take();
 }

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/status.h"
 #include "cluster/failover/ids.h"
@@ -33,6 +34,32 @@ enum class Repair : uint8_t {
   kQuarantined = 4,  // closed until an administrator acts; NodeReport::detail says why
 };
 const char* ToString(Repair repair);
+
+// What keeps a running server from taking over.
+struct Readiness {
+  bool receiver_connecting = false;  // a WAL receiver runs, but no upstream sends to it
+  bool replay_paused = false;
+  std::string obstacle;  // why it would be of no use as the primary; empty: nothing
+  uint16_t port = 0;     // that it listens on, which may differ from its member entry
+  bool operator==(const Readiness&) const = default;
+};
+
+// One of PostgreSQL's parameters on one node.
+struct ParameterState {
+  std::string name;
+  std::string setting;     // in force, as in pg_settings
+  std::string configured;  // in the node's configuration files
+  std::string problem;     // why the cluster's value does not apply here
+  bool pending_restart = false;
+  bool operator==(const ParameterState&) const = default;
+};
+
+struct ParameterReport {
+  uint64_t applied_index = 0;    // the server has read what the Raft log held up to here
+  std::vector<uint32_t> limits;  // in force, in the order of cluster/policy/standby_limits.h
+  std::vector<ParameterState> states;
+  bool operator==(const ParameterReport&) const = default;
+};
 
 struct NodeReport {
   NodeId node;
@@ -97,6 +124,8 @@ struct NodeReport {
   bool whole = false;  // the data directory can pledge: no repair was interrupted, none restored
   std::optional<bool> pending_restart;  // a changed parameter is in force only after a restart
   uint32_t feature_level = 0;           // feature_level.h
+  Readiness readiness;
+  ParameterReport parameters;
 
   bool operator==(const NodeReport&) const = default;
 };

@@ -202,6 +202,7 @@ Status RestoreNodeFiles(const std::string& data_directory, const std::string& st
 std::string BootConfiguration() {
   return "# Written by pgquorum; changes are lost. This is the configuration of a start: follow\n"
          "# nobody. The consensus worker replaces it by what the cluster decided.\n"
+         "include_if_exists 'pgquorum.parameters.conf'\n"
          "primary_conninfo = ''\n"
          "primary_slot_name = ''\n"
          "synchronous_standby_names = ''\n"

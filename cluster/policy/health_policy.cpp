@@ -13,6 +13,10 @@ using failover::PgState;
 
 namespace {
 
+constexpr char kListenerDead[] = "its listener does not answer";
+constexpr char kWalNotWritable[] =
+    "its WAL cannot be written: the disk is full, refuses changes or hangs";
+
 HealthVerdict Verdict(Health health, int32_t score, std::string reason) {
   HealthVerdict v;
   v.health = health;
@@ -33,13 +37,14 @@ HealthVerdict JudgePrimary(const HealthInputs& in, const NodeReport& report) {
     return Verdict(Health::kFenced, 20, "it holds no lease, so it may not commit");
   }
   if (!report.listener_ok) {
-    return Verdict(Health::kDegraded, 30, "its listener does not answer");
+    return Verdict(Health::kDegraded, 30, kListenerDead);
   }
   if (!report.wal_writable) {
-    return Verdict(Health::kDegraded, 30,
-                   "its WAL cannot be written: the disk is full, refuses changes or hangs");
+    return Verdict(Health::kDegraded, 30, kWalNotWritable);
   }
-  HealthVerdict v = Verdict(Health::kHealthy, 100, "");
+  HealthVerdict v = report.readiness.obstacle.empty()
+                        ? Verdict(Health::kHealthy, 100, "")
+                        : Verdict(Health::kDegraded, 50, report.readiness.obstacle);
   v.lag_bytes = 0;
   v.lag_ms = 0;
   return v;
@@ -48,7 +53,8 @@ HealthVerdict JudgePrimary(const HealthInputs& in, const NodeReport& report) {
 HealthVerdict JudgeStandby(const HealthInputs& in, const NodeReport& report) {
   HealthVerdict v = Verdict(Health::kDegraded, 50, "");
   const failover::Appointment& appointment = in.cluster.appointment();
-  bool streams = report.receiver_running && report.upstream == appointment.node;
+  bool streams = report.receiver_running && !report.readiness.receiver_connecting &&
+                 report.upstream == appointment.node;
   v.lag_ms = streams ? static_cast<int64_t>(report.replay_lag_ms) : -1;
   if (streams && in.primary != nullptr && in.primary->report && Fresh(in, *in.primary)) {
     failover::Lsn sent = in.primary->report->history.end;
@@ -58,6 +64,14 @@ HealthVerdict JudgeStandby(const HealthInputs& in, const NodeReport& report) {
   }
   if (report.repair != failover::Repair::kNone) {
     v.reason = failover::ToString(report.repair);
+  } else if (!report.readiness.obstacle.empty()) {
+    v.reason = report.readiness.obstacle;
+  } else if (!report.listener_ok) {
+    v.reason = kListenerDead;
+  } else if (!report.wal_writable) {
+    v.reason = kWalNotWritable;
+  } else if (report.readiness.replay_paused) {
+    v.reason = "replay is paused";
   } else if (!appointment.settled) {
     v.reason = "the cluster has no settled primary";
   } else if (!streams) {
@@ -122,6 +136,30 @@ HealthVerdict JudgeHealth(const HealthInputs& in) {
     v.reason = in.view->report->warning;
   }
   return v;
+}
+
+std::string WhyNotPromotable(const HealthInputs& in) {
+  const failover::Member* member = in.cluster.FindMember(in.node);
+  if (member == nullptr) {
+    return "it is not a member";
+  }
+  if (!member->data()) {
+    return "it is a witness and holds no data";
+  }
+  if (!member->info.voting) {
+    return "it is an observer";
+  }
+  if (member->state == failover::MemberState::kLeaving) {
+    return "it is leaving the cluster";
+  }
+  // Not JudgeHealth(): a warning does not keep a node from taking over.
+  if (const HealthVerdict v = JudgeWork(in); v.health != Health::kHealthy) {
+    return v.reason.empty() ? "it is not healthy" : v.reason;
+  }
+  if (in.cluster.appointment().node == in.node) {
+    return "it is the primary";
+  }
+  return in.cluster.rule().IsVoter(in.node) ? "" : "it is not a data voter yet";
 }
 
 }  // namespace pgquorum::consensus

@@ -36,6 +36,9 @@ inline constexpr int64_t kStaleHeartbeats = 20;
 
 HealthVerdict JudgeHealth(const HealthInputs& in);
 
+// Why the node could not become the primary now; empty: it could.
+std::string WhyNotPromotable(const HealthInputs& in);
+
 }  // namespace pgquorum::consensus
 
 #include "base/pure.h"

@@ -118,23 +118,6 @@ void StoreRow(shared::RowReader& reader, ReturnSetInfo* result) {
   tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
-Datum CallCommand(const char* name, FunctionCallInfo fcinfo) {
-  const shared::RequestArguments request = BuildRequest(shared::Verb::kCommand, name, fcinfo);
-  char answer[sizeof(shared::RequestAnswer::text)];
-  pg::ErrorText error = {};
-  if (!shmem::Call(request, answer, sizeof(answer), &error)) {
-    pg::Raise(error);
-  }
-  const Oid type = get_func_rettype(fcinfo->flinfo->fn_oid);
-  if (type == VOIDOID) {
-    PG_RETURN_VOID();
-  }
-  if (answer[0] == '\0') {
-    PG_RETURN_NULL();
-  }
-  return ParseValue(type, answer);
-}
-
 Datum CallView(const char* name, FunctionCallInfo fcinfo) {
   ReturnSetInfo* result = BeginRows(fcinfo);
   if (Memory().boot.mode != shared::Mode::kMember) {
@@ -155,6 +138,23 @@ Datum CallView(const char* name, FunctionCallInfo fcinfo) {
 }
 
 }  // namespace
+
+Datum CallCommand(const char* name, FunctionCallInfo fcinfo) {
+  const shared::RequestArguments request = BuildRequest(shared::Verb::kCommand, name, fcinfo);
+  char answer[sizeof(shared::RequestAnswer::text)];
+  pg::ErrorText error = {};
+  if (!shmem::Call(request, answer, sizeof(answer), &error)) {
+    pg::Raise(error);
+  }
+  const Oid type = get_func_rettype(fcinfo->flinfo->fn_oid);
+  if (type == VOIDOID) {
+    PG_RETURN_VOID();
+  }
+  if (answer[0] == '\0') {
+    PG_RETURN_NULL();
+  }
+  return ParseValue(type, answer);
+}
 
 shared::RequestArguments Begin(shared::Verb verb) {
   shared::RequestArguments arguments = {};

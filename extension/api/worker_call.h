@@ -6,6 +6,9 @@
 
 namespace pgquorum::api {
 
+// Sends the call's arguments to the worker's command `name` and returns its result.
+Datum CallCommand(const char* name, FunctionCallInfo fcinfo);
+
 // A request of the session user, with the default timeout.
 shared::RequestArguments Begin(shared::Verb verb);
 

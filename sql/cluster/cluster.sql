@@ -59,7 +59,7 @@ COMMENT ON VIEW system.cluster_health IS 'one row for each node: its role, and w
 COMMENT ON COLUMN system.cluster_health.node_id IS 'name of the node; NULL on a server that is no member of a cluster';
 COMMENT ON COLUMN system.cluster_health.role IS 'primary, standby, witness or observer';
 COMMENT ON COLUMN system.cluster_health.health_score IS '0 to 100';
-COMMENT ON COLUMN system.cluster_health.status IS 'healthy, degraded, failed, unknown or fenced; healthy for a standby means streaming on the current timeline and at most two seconds behind';
+COMMENT ON COLUMN system.cluster_health.status IS 'healthy, degraded, failed, unknown or fenced; a healthy standby streams on the current timeline, is at most two seconds behind, and has no setting that would block its promotion';
 COMMENT ON COLUMN system.cluster_health.uptime IS 'since the start of the server';
 COMMENT ON COLUMN system.cluster_health.timeline IS 'timeline that the node is on';
 COMMENT ON COLUMN system.cluster_health.lsn IS 'end of the WAL that the node wrote (primary) or replayed (standby)';
@@ -101,6 +101,19 @@ COMMENT ON COLUMN system.failover_history.detected_at IS 'estimate of when the o
 COMMENT ON COLUMN system.failover_history.started_at IS 'the old primary was revoked';
 COMMENT ON COLUMN system.failover_history.finished_at IS 'the new primary had its barrier behind it, or a later epoch superseded it';
 COMMENT ON COLUMN system.failover_history.duration_ms IS 'from detected_at, or started_at where that is not known, to finished_at';
+
+CREATE FUNCTION pgquorum_internal.promotability(OUT node_id text, OUT promotable boolean, OUT reason text, OUT priority integer)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
+COMMENT ON FUNCTION pgquorum_internal.promotability() IS 'whether each member could become the primary, by its last report';
+REVOKE ALL ON FUNCTION pgquorum_internal.promotability() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.promotability() TO pgquorum_monitor;
+
+CREATE VIEW system.promotability AS SELECT * FROM pgquorum_internal.promotability();
+COMMENT ON VIEW system.promotability IS 'for each node, whether it could become the primary now, and why not; empty on a standalone server';
+COMMENT ON COLUMN system.promotability.reason IS 'why it could not; NULL if it could';
+COMMENT ON COLUMN system.promotability.priority IS 'higher is preferred among promotable nodes';
+REVOKE ALL ON system.promotability FROM PUBLIC;
+GRANT SELECT ON system.promotability TO pgquorum_monitor;
 
 GRANT pg_monitor TO pgquorum_monitor;
 REVOKE ALL ON FUNCTION pgquorum_internal.members(), pgquorum_internal.raft(), pgquorum_internal.gate(),

@@ -14,6 +14,7 @@
 #include "bgworkers/consensus/postgres/postgres_wal.h"
 #include "cluster/identity/files.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/standby_limits.h"
 #include "sqlstates.h"
 
 extern "C" {
@@ -105,6 +106,7 @@ Result<ControlFact> ReadControlFile() {
     fact.checksums = copy.data_checksum_version != 0;
     fact.wal_log_hints = copy.wal_log_hints;
     fact.wal_segment_size = copy.xlog_seg_size;
+    fact.limits = pg::LimitsOf(copy);
     return fact;
   }
   return Status::Error(sqlstate::kDataCorrupted, "the control file fails its checksum");
@@ -138,7 +140,6 @@ const PostgresFacts& FactGatherer::Gather() {
   GatherSyncQueue();
   GatherControl();
   GatherDisk();
-  GatherSettings();
   return facts_;
 }
 
@@ -185,6 +186,15 @@ void FactGatherer::GatherReceiver() {
   }
   fact.pid = fact.running ? copy.pid : 0;
   fact.streaming = copy.walRcvState == WALRCV_STREAMING;
+  // A receiver calls itself streaming from its start on, and sets both times to that of its start.
+  // An idle upstream may have nothing to send.
+  const int32_t pid = copy.ready_to_display ? fact.pid : 0;
+  if (pid != connected_pid_) {
+    connected_pid_ = pid;
+    connected_at_ = facts_.gathered_at_ns;
+  }
+  fact.connected = pid != 0 && (copy.lastMsgSendTime != copy.lastMsgReceiptTime ||
+                                facts_.gathered_at_ns - connected_at_ >= kRefusalTimeNs);
   fact.host = fact.running && copy.ready_to_display ? copy.sender_host : "";
   fact.port = fact.running && copy.ready_to_display ? copy.sender_port : 0;
   fact.slot = fact.running ? copy.slotname : "";
@@ -386,14 +396,6 @@ void FactGatherer::GatherControl() {
   }
   facts_.checkpointed_timeline = !facts_.in_recovery && facts_.history.timeline &&
                                  facts_.control.checkpoint_timeline == facts_.history.timeline;
-}
-
-// Every process that reads the configuration finds out by itself.
-void FactGatherer::GatherSettings() {
-  if (settings_read_at_ == 0 || facts_.gathered_at_ns - settings_read_at_ >= kSlowIntervalNs) {
-    settings_read_at_ = facts_.gathered_at_ns;
-    facts_.pending_restart = compat::AnySettingAwaitsRestart();
-  }
 }
 
 void FactGatherer::GatherDisk() {

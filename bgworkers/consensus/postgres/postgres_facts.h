@@ -13,6 +13,7 @@
 
 #include "base/status.h"
 #include "cluster/failover/ids.h"
+#include "cluster/policy/standby_limits.h"
 
 namespace pgquorum::consensus {
 
@@ -42,6 +43,7 @@ struct ReceiverFact {
   bool running = false;    // a process exists or is being started: may still write WAL
   int32_t pid = 0;         // 0 while it is being started
   bool streaming = false;  // connected and in streaming state
+  bool connected = false;  // the upstream has accepted this process, and keeps it
   std::string host;        // of the connection; empty until connected
   int32_t port = 0;
   std::string slot;
@@ -72,7 +74,8 @@ struct ControlFact {
   Lsn min_recovery_end;
   bool checksums = false;
   bool wal_log_hints = false;
-  uint32_t wal_segment_size = 0;  // bytes
+  uint32_t wal_segment_size = 0;   // bytes
+  parameters::Limits limits = {};  // of the primary that wrote the WAL replayed last
 };
 
 struct PostgresFacts {
@@ -110,10 +113,9 @@ struct PostgresFacts {
   bool checkpointed_timeline = false;  // primary: a checkpoint on `history.timeline` is complete
 
   int32_t client_backends = 0;
-  uint64_t wal_free_bytes = 0;   // of pg_wal's file system, for an unprivileged process
-  bool wal_writable = true;      // room for two more segments
-  bool pending_restart = false;  // a changed parameter is in force only after a restart
-  int64_t uptime_s = 0;          // of the postmaster (a crash restart does not reset it)
+  uint64_t wal_free_bytes = 0;  // of pg_wal's file system, for an unprivileged process
+  bool wal_writable = true;     // room for two more segments
+  int64_t uptime_s = 0;         // of the postmaster (a crash restart does not reset it)
 };
 
 // Keeps what need not be read again: names of walsenders by pid, the parsed history, the control
@@ -156,10 +158,11 @@ class FactGatherer {
   void GatherSyncQueue();
   void GatherControl();
   void GatherDisk();
-  void GatherSettings();
   void Warn(const char* part, const Status& status);
 
   static constexpr int64_t kSlowIntervalNs = 1'000'000'000;
+  // An upstream that refuses to stream says so within this time.
+  static constexpr int64_t kRefusalTimeNs = 500'000'000;
   // Lists pg_wal, which may hold thousands of files.
   static constexpr int64_t kTimelinesIntervalNs = 5'000'000'000;
 
@@ -170,12 +173,13 @@ class FactGatherer {
   int64_t backends_read_at_ = 0;
   int64_t control_read_at_ = 0;
   int64_t disk_read_at_ = 0;
-  int64_t settings_read_at_ = 0;
   int64_t timelines_read_at_ = 0;
   int64_t segments_read_at_ = 0;
   Timeline history_of_;
   Lsn last_received_;
   int64_t last_received_at_ = 0;
+  int32_t connected_pid_ = 0;  // the receiver that was last seen with a connection, and since when
+  int64_t connected_at_ = 0;
 };
 
 // The end of the last record, now; not in recovery. Where the server says that the next record

@@ -183,6 +183,20 @@ bool ReplayAwaitsWal(int32_t startup_pid) {
          event == WAIT_EVENT_RECOVERY_WAL_STREAM;
 }
 
+bool ReplayAwaitsQuery(int32_t startup_pid) {
+  constexpr uint32_t kClassMask = 0xFF000000;
+  const uint32_t event = StartupWaitEvent(startup_pid);
+  return (event & kClassMask) == PG_WAIT_LOCK || (event & kClassMask) == PG_WAIT_BUFFER_PIN ||
+         event == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
+         event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE;
+}
+
+void InterruptConflictWait(int32_t startup_pid) {
+  if (ReplayAwaitsQuery(startup_pid)) {
+    kill(startup_pid, SIGHUP);
+  }
+}
+
 void EndReceiver(const ReceiverFact& receiver) {
   // The pid is the one that shared memory names now, not one of the past.
   if (receiver.pid != 0 && AuxiliaryPidGetProc(receiver.pid) != nullptr) {
@@ -201,7 +215,7 @@ Status LiftReplayPause() {
   return Guarded("could not resume replay", [] { SetRecoveryPause(false); });
 }
 
-Result<int> CancelReplayConflicts() {
+Result<int> CancelReplayConflicts(bool terminate) {
   if (!RecoveryInProgress()) {
     return Status::Error(sqlstate::kObjectNotInPrerequisiteState, "the server is not in recovery");
   }
@@ -210,8 +224,10 @@ Result<int> CancelReplayConflicts() {
     // Every transaction of every database, whatever its snapshot.
     VirtualTransactionId* id = GetConflictingVirtualXIDs(InvalidTransactionId, InvalidOid);
     for (; VirtualTransactionIdIsValid(*id); ++id) {
-      if (CancelVirtualTransaction(*id, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT) != 0) {
-        ++told;
+      const pid_t pid = CancelVirtualTransaction(*id, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
+      told += pid != 0 ? 1 : 0;
+      if (pid != 0 && terminate) {
+        kill(pid, SIGTERM);
       }
     }
   });

@@ -55,7 +55,14 @@ Result<bool> WalRecordFollows(const failover::History& history, Lsn from);
 
 // Cancels every query and idle-in-transaction session that could hold replay up, with the error
 // that PostgreSQL itself gives for a recovery conflict (40001). Returns how many were told.
-Result<int> CancelReplayConflicts();
+// `terminate` ends their sessions: one that is blocked in sending to its client obeys nothing less.
+Result<int> CancelReplayConflicts(bool terminate = false);
+
+// The startup process waits for a query. It reads no new configuration meanwhile.
+bool ReplayAwaitsQuery(int32_t startup_pid);
+
+// Cuts short the startup process's sleep, of up to a second, between two looks at a conflict.
+void InterruptConflictWait(int32_t startup_pid);
 
 // Ends the walreceiver if there is one: SIGTERM, upon which it flushes what it has received and
 // exits. Call it at each turn of the main loop while `receiver.running` although the configuration

@@ -1,6 +1,7 @@
 // The text of the settings: postgres_config.h without the server.
 #include "bgworkers/consensus/postgres/postgres_config.h"
 
+#include "cluster/policy/parameter_policy.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {
@@ -104,6 +105,7 @@ std::string QuoteSetting(std::string_view value) {
 std::string FormatSettings(const PostgresSettings& settings) {
   std::string text =
       "# Written by pgquorum's consensus worker, which replaces it at any time. Do not edit.\n";
+  AppendLine(&text, "include_if_exists", parameters::kParameterFile);
   AppendLine(&text, "primary_conninfo", settings.primary_conninfo);
   AppendLine(&text, "primary_slot_name", settings.primary_slot_name);
   AppendLine(&text, "synchronous_standby_names", settings.synchronous_standby_names);

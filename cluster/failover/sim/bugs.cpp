@@ -41,6 +41,7 @@ constexpr CoreDefect kCore[] = {
     {"no-lease-wait", Bug::kNoLeaseWait},
     {"only-last-rule", Bug::kOnlyLastRule},
     {"rule-without-confirmation", Bug::kRuleWithoutConfirmation},
+    {"obstructed-ignored", Bug::kObstructedIgnored},
     {"lease-from-reply", Bug::kLeaseFromReply},
     {"grant-after-revoke", Bug::kGrantAfterRevoke},
     {"foreign-tail-hides", Bug::kForeignTailHides},

@@ -80,6 +80,7 @@ constexpr const char* kNames[] = {
     "force-quorum",
     "old-backup",
     "timeline-twice",
+    "obstructed",
 };
 static_assert(std::size(kNames) == static_cast<std::size_t>(Point::kCount));
 

@@ -84,6 +84,7 @@ enum class Point : std::size_t {
   kForceQuorum,
   kOldBackup,
   kTimelineTwice,
+  kObstructed,
   kCount,
 };
 

@@ -106,6 +106,11 @@ void World::PlanChaos() {
       Carry(Fault{Point::kTimelineTwice, 0, &World::FaultTimelineTwice});
     });
   }
+  if (seed_ % 10 == 7) {
+    AfterWorld(Ms(100, 5000), [this] {
+      Carry(Fault{Point::kObstructed, 0, &World::FaultObstructed});
+    });
+  }
   if (rng_.Chance(1, 4)) {
     SetForAll("pgquorum.demote_timeout", "1500");
   }
@@ -352,6 +357,7 @@ void World::Heal() {
     node.pg.disk_full = false;
     node.quarantine.clear();
     node.promotes_from = 0;
+    node.obstructed = false;
   }
 }
 

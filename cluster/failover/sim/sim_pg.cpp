@@ -179,8 +179,9 @@ void World::PgConnect(Node& node) {
   }
   Node& upstream = At(pg.upstream);
   bool serves = upstream.pg.state == PgState::kPrimary || upstream.pg.state == PgState::kStandby;
-  if (!serves || !PgGivesData(upstream) || !Reaches(node, upstream) || !Reaches(upstream, node) ||
-      upstream.pg_paused_until > now_ || pg.stream_error != StreamError::kNone) {
+  if (!serves || upstream.obstructed || !PgGivesData(upstream) || !Reaches(node, upstream) ||
+      !Reaches(upstream, node) || upstream.pg_paused_until > now_ ||
+      pg.stream_error != StreamError::kNone) {
     After(200 * kMs, node, Domain::kPg, [this, &node] { PgConnect(node); });
     return;
   }

@@ -283,6 +283,28 @@ bool World::FaultAllDiverged(Node&, Node&) {
   return true;
 }
 
+// Nobody can connect to a node any more. It is the primary, or the standby that alone has the
+// newest rows; then the primary restarts or dies.
+bool World::FaultObstructed(Node& node, Node&) {
+  Node* primary = SettledPrimary();
+  if (primary == nullptr || node.witness) {
+    return false;
+  }
+  node.obstructed = true;
+  AfterWorld(Ms(2000, 9000), [&node] { node.obstructed = false; });
+  if (&node != primary) {
+    KeepUp(*primary, node);
+  }
+  InChaos(Ms(200, 600), [this, primary, down = Ms(50, 4000)] {
+    if (rng_.Chance(1, 3)) {
+      FaultBackend(*primary, *primary);
+    } else {
+      KillNode(*primary, down);
+    }
+  });
+  return true;
+}
+
 // Of the standbys only this one hears from the primary in time.
 void World::KeepUp(const Node& primary, const Node& holder) {
   for (Node* standby : Standbys()) {

@@ -152,6 +152,7 @@ LocalFacts World::Facts(Node& node) {
   f.restored = node.restored && node.mark_compared && !bugs_.no_mark;
   f.wal_writable = !pg.disk_full;
   f.quarantine = node.quarantine;
+  f.readiness.obstacle = node.obstructed ? "simulated" : "";
   if (now_ - node.stalled_at < 1000 * kMs) {
     f.stalled_ms = static_cast<uint32_t>(node.stalled / kMs);
   }

@@ -125,6 +125,7 @@ struct Node {
   RaftNode raft;
   bool delayed = false;      // a standby that applies late on purpose, never a voter
   TimeNs promotes_from = 0;  // until then a promotion does not begin
+  bool obstructed = false;   // it listens on an address where nobody looks for it
   bool left = false;         // the cluster has forgotten it
   TimeNs stalled = 0;        // the last pause of the worker, and when it ended
   TimeNs stalled_at = 0;
@@ -347,6 +348,7 @@ class World {
   bool FaultForeignTail(Node& node, Node& other);
   bool FaultTimelineTwice(Node& node, Node& other);
   bool FaultOldBackup(Node& node, Node& other);
+  bool FaultObstructed(Node& node, Node& other);
 
   // sim_force_quorum.cpp
   bool FaultForceQuorum(Node& node, Node& other);

@@ -123,6 +123,30 @@ TEST_F(HealthPolicy, StandbyThatDoesNotStreamIsDegradedAndItsLagUnknown) {
   EXPECT_EQ(Judge(2).lag_bytes, -1);
 }
 
+TEST_F(HealthPolicy, WhatKeepsAStandbyFromTakingOverIsItsReason) {
+  const NodeReport normal = *standby_.report;
+  const auto reason = [&](void (*spoil)(NodeReport&)) {
+    standby_.report = normal;
+    spoil(*standby_.report);
+    EXPECT_EQ(Judge(2).health, Health::kDegraded);
+    EXPECT_EQ(WhyNotPromotable({cluster_, NodeId(2), &standby_, &primary_, kNow}), Judge(2).reason);
+    return Judge(2).reason;
+  };
+  EXPECT_EQ(reason([](NodeReport& r) { r.readiness.receiver_connecting = true; }),
+            "it does not stream from the primary");
+  EXPECT_EQ(reason([](NodeReport& r) { r.readiness.replay_paused = true; }), "replay is paused");
+  EXPECT_EQ(reason([](NodeReport& r) { r.readiness.obstacle = "wrong port"; }), "wrong port");
+  EXPECT_EQ(reason([](NodeReport& r) { r.listener_ok = false; }), "its listener does not answer");
+  EXPECT_TRUE(reason([](NodeReport& r) { r.wal_writable = false; }).starts_with("its WAL"));
+}
+
+TEST_F(HealthPolicy, HealthyNodesThatAreNoCandidates) {
+  EXPECT_EQ(WhyNotPromotable({cluster_, NodeId(1), &primary_, &primary_, kNow}),
+            "it is the primary");
+  EXPECT_EQ(WhyNotPromotable({cluster_, NodeId(2), &standby_, &primary_, kNow}),
+            "it is not a data voter yet");
+}
+
 TEST_F(HealthPolicy, PrimaryWithoutItsLeaseIsFenced) {
   primary_.report->gate_open = false;
   EXPECT_EQ(Judge(1).health, Health::kFenced);

@@ -1,0 +1,9 @@
+// Keeps changes of parameters from leaving a member unable to start (docs/parameters.md).
+#pragma once
+
+namespace pgquorum::hooks {
+
+// In the postmaster, after boot::PrepareStart() and before anything is sized by the parameters.
+void PrepareParameters();
+
+}  // namespace pgquorum::hooks
