@@ -11,6 +11,7 @@ extern "C" {
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
+#include "utils/wait_event.h"
 }
 
 #include <csignal>
@@ -28,9 +29,14 @@ struct InFlight {
   bool unbacked;  // no quorum stands behind the answer
   bool raised;    // synchronous_commit was raised for this commit
   int asked_synchronous_commit;
+  uint64_t lease_deadline_ns;  // when the commit began; closing the gate erases the shared one
   sigset_t mask_before;
 };
 InFlight g_commit;
+
+// How long the answer to a commit waits for a lapsed lease to be renewed.
+constexpr uint64_t kRenewalTimeoutNs = 2'000'000'000;
+constexpr long kRenewalPollMs = 10;
 
 enum class Verdict { kOpen, kClosedNode, kSwitchover, kFenced, kLapsed, kListMissing };
 
@@ -122,12 +128,28 @@ void Release(shared::Root& root) {
   sigprocmask(SIG_SETMASK, &g_commit.mask_before, nullptr);
 }
 
+// A quorum alone does not make an answer safe: a failover with accept_loss can go on without the
+// standbys that acknowledged, and waits only for the lease. Standbys that return acknowledge
+// sooner than they renew the lease, so a lapsed one is awaited.
+bool AwaitLease(const shared::Gate& gate) {
+  uint64_t now = shmem::BootTimeNs();
+  const uint64_t give_up_at = now + kRenewalTimeoutNs;
+  while (now >= Max(g_commit.lease_deadline_ns, gate.lease_deadline_ns.load())) {
+    if (now >= give_up_at) {
+      return false;
+    }
+    (void)WaitLatch(nullptr, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kRenewalPollMs, PG_WAIT_EXTENSION);
+    now = shmem::BootTimeNs();
+  }
+  return true;
+}
+
 // The connection ends without an answer: what a backend does that is terminated in the wait for a
 // standby (syncrep.c).
 void DropUnanswered(shared::Root& root) {
   root.counters.answers_dropped.fetch_add(1, std::memory_order_relaxed);
   ereport(LOG, (errmsg("dropping a connection without an answer"),
-                errdetail("The lease expired during a commit that no standby has acknowledged.")));
+                errdetail("The lease expired during the commit.")));
   whereToSendOutput = DestNone;
   ProcDiePending = true;
   InterruptPending = true;
@@ -150,6 +172,7 @@ void BeginCommit() {
   RaiseSynchronousCommit(*root);
   HoldSignals();
   g_commit.active = true;
+  g_commit.lease_deadline_ns = root->gate.lease_deadline_ns.load();
   g_commit.unbacked = root->gate.required_acks.load(std::memory_order_relaxed) == 0 ||
                       synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_WRITE;
   root->counters.waiters.fetch_add(1, std::memory_order_acq_rel);
@@ -170,7 +193,7 @@ void EndCommit() {
     return;
   }
   shared::Root* root = shmem::Attach();
-  bool late = g_commit.unbacked && Judge(*root) != Verdict::kOpen;
+  bool late = g_commit.unbacked ? Judge(*root) != Verdict::kOpen : !AwaitLease(root->gate);
   Release(*root);
   if (late) {
     DropUnanswered(*root);
