@@ -11,7 +11,7 @@ add_dependencies(pgquorum_failover pgquorum_generated)
 pgquorum_test(failover_test
   test/agent_restored_test.cpp test/agent_test.cpp test/cluster_state_test.cpp test/coordinator_detect_test.cpp
   test/coordinator_readiness_test.cpp test/coordinator_recruit_test.cpp test/coordinator_requests_test.cpp
-  test/coordinator_rules_test.cpp test/lease_test.cpp test/records_test.cpp
+  test/coordinator_rules_test.cpp test/lease_test.cpp test/node_name_test.cpp test/records_test.cpp
   LIBS pgquorum_failover)
 
 pgquorum_test(command_tags_test test/command_tags_test.cpp LIBS pgquorum_failover)
