@@ -10,6 +10,8 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include "bgworkers/replication/pinned_settings.h"
+
 namespace pgquorum::replication::server {
 
 void BeginDatabaseWorker() {
@@ -19,18 +21,14 @@ void BeginDatabaseWorker() {
   Oid database = InvalidOid;
   memcpy(&database, MyBgworkerEntry->bgw_extra, sizeof(database));
   BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, 0);
-  SetConfigOption("default_transaction_isolation", "read committed", PGC_USERSET, PGC_S_OVERRIDE);
+  PinSettings();
 }
 
-void SetTextForms() {
-  static const char* const kForms[][2] = {
-      {"bytea_output", "hex"},     {"datestyle", "ISO"},
-      {"extra_float_digits", "3"}, {"intervalstyle", "postgres"},
-      {"lc_monetary", "C"},        {"search_path", "pg_catalog, pg_temp"},
-      {"timezone", "UTC"}};
-  for (const auto& form : kForms) {
-    SetConfigOption(form[0], form[1], PGC_USERSET, PGC_S_OVERRIDE);
+void PinSettings() {
+  for (const PinnedSetting& setting : kPinnedSettings) {
+    SetConfigOption(setting.name, setting.value, PGC_USERSET, PGC_S_OVERRIDE);
   }
+  SetConfigOption("default_transaction_read_only", "off", PGC_USERSET, PGC_S_OVERRIDE);
 }
 
 }  // namespace pgquorum::replication::server

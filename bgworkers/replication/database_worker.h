@@ -7,8 +7,7 @@ namespace pgquorum::replication::server {
 // administrator.
 void BeginDatabaseWorker();
 
-// Values as text in the forms that change records have, whatever the database's settings are. The
-// same as in peer_link.cpp.
-void SetTextForms();
+// Overrides the database's and the role's settings (pinned_settings.h). Part of the above.
+void PinSettings();
 
 }  // namespace pgquorum::replication::server

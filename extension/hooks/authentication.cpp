@@ -9,6 +9,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "extension/hooks/admission.h"
 #include "extension/hooks/hooks.h"
+#include "extension/hooks/replication_login.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::hooks {
@@ -27,6 +28,7 @@ void OnAuthentication(Port* port, int status) {
     admission::AwaitSettling();
     admission::CheckLogin(port->user_name);
     admission::MarkSession();
+    replication_login::Prepare(*port);
   }
 }
 

@@ -1,5 +1,22 @@
 -- Publications: who subscribes, and the rows that exist already.
 
+-- Its members get no base backup and no WAL (extension/hooks/replication_login.h). Roles belong to the server, so it may exist,
+-- and so may subscribers that release 0.1.0 has set up.
+DO $$
+DECLARE
+  subscriber pg_catalog.regrole;
+BEGIN
+  IF pg_catalog.to_regrole('pgquorum_subscriber') IS NULL THEN
+    CREATE ROLE pgquorum_subscriber NOLOGIN;
+  END IF;
+  FOR subscriber IN SELECT setrole FROM pg_catalog.pg_db_role_setting
+                    WHERE setrole <> 0 AND setdatabase = 0 AND 'output_plugin_libraries=pgquorum_publication' = ANY (setconfig)
+                      AND NOT pg_catalog.pg_has_role(setrole, 'pgquorum_subscriber', 'MEMBER') LOOP
+    EXECUTE pg_catalog.format('GRANT pgquorum_subscriber TO %s', subscriber);
+  END LOOP;
+END
+$$;
+
 -- Called by the decoder. The role that subscribes is the session's.
 CREATE FUNCTION pgquorum_internal.check_subscriber(publication text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -35,6 +52,9 @@ BEGIN
       DETAIL = 'It needs LOGIN and REPLICATION, and must not be a superuser, who sees everything.';
   END IF;
   PERFORM pgquorum_internal.let_read((SELECT oid FROM pg_publication WHERE pubname = publication), subscriber);
+  IF NOT pg_has_role(subscriber, 'pgquorum_subscriber', 'MEMBER') THEN
+    EXECUTE format('GRANT pgquorum_subscriber TO %s', subscriber);
+  END IF;
   -- Other decoders would show the role every row of every table as it is. Servers before 15.19 have no such limit.
   IF current_setting('output_plugin_libraries', true) IS NOT NULL THEN
     EXECUTE format('ALTER ROLE %s SET output_plugin_libraries = pgquorum_publication', subscriber);
@@ -74,17 +94,24 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   t pgquorum_internal.verified_table := pgquorum_internal.verified_table(target);
   upper jsonb;
+  locked record;
+  sending refcursor;
 BEGIN
   IF t.key IS NULL THEN
     RAISE EXCEPTION 'rows of table "%" cannot be sent once more', target::regclass USING ERRCODE = '55000',
       DETAIL = 'It has no primary key by which subscribers would know them.';
   END IF;
-  EXECUTE format('SELECT to_jsonb(%s) FROM %s WHERE %s ORDER BY %s OFFSET 999 LIMIT 1', t.key_values, t.name,
-                 pgquorum_internal.key_range(t, lower, NULL), t.key) INTO upper;
+  upper := pgquorum_internal.range_end(target, t, lower, 1000);
   -- Locked until this commits: what is sent is the newest version then.
-  EXECUTE format('WITH locked AS MATERIALIZED (SELECT "pgquorum row" AS r FROM %s "pgquorum row" WHERE %s FOR SHARE)'
-                 ' SELECT count(pgquorum_internal.publish_row(%L, %s, r)) FROM locked', t.name,
-                 pgquorum_internal.key_range(t, lower, upper), slot_name, target) INTO t.hash;
+  FOR locked IN SELECT l.part, array_agg(l.place) AS places
+                FROM pgquorum_internal.locate_rows(target, format('WHERE %s FOR SHARE', pgquorum_internal.key_range(t, lower, upper))) l
+                GROUP BY l.part LOOP
+    sending := (SELECT c FROM pgquorum_internal.plan_as_owner(locked.part,
+      format('SELECT count(pgquorum_internal.publish_row(%L, %s, t.*)) FROM', slot_name, locked.part),
+      format('t WHERE t.ctid = ANY (%L::tid[])', locked.places)) c);
+    MOVE sending;
+    CLOSE sending;
+  END LOOP;
   RETURN upper;
 END
 $$;

@@ -126,7 +126,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   INSERT INTO pgquorum_internal.ddl_history (epoch, statement_number, site_id, transaction, table_name, statement)
   VALUES ((change ->> 'epoch')::bigint, (change ->> 'number')::integer, (change ->> 'site')::integer,
-          (change ->> 'transaction')::xid8, target::text, change ->> 'statement');
+          (change ->> 'transaction')::xid8, target::text, pgquorum_internal.without_password(change ->> 'statement'));
   IF target IS NULL THEN
     RETURN '';
   END IF;
@@ -171,7 +171,8 @@ BEGIN
   IF NOT pgquorum_internal.has_branches() THEN
     LOCK TABLE pgquorum_internal.replication_site IN SHARE MODE;
     PERFORM pgquorum_internal.open_branches(coalesce(array_agg(conninfo ORDER BY site_id), '{}'), coalesce(array_agg(
-      format('pgquorum branch %s %s %s %s', g.site_id, pg_current_xact_id(), site_id, gen_random_uuid()) ORDER BY site_id), '{}'))
+      format('pgquorum branch %s %s %s %s timeline %s', g.site_id, pg_current_xact_id(), site_id, gen_random_uuid(),
+             left(pg_walfile_name(pg_current_wal_lsn()), 8)) ORDER BY site_id), '{}'))
     FROM pgquorum_internal.replication_site;
   END IF;
 END
@@ -246,6 +247,11 @@ BEGIN
     'number', (SELECT 1 + count(*) FROM pgquorum_internal.ddl_history WHERE epoch = current_epoch))
     || coalesce((SELECT jsonb_build_object('schema', n.nspname, 'table', c.relname)
                  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = target), '{}');
+  IF statement <> pgquorum_internal.without_password(statement) THEN
+    PERFORM pgquorum_internal.run_in_branches($q$
+      SELECT set_config('log_statement', 'none', false), set_config('log_min_error_statement', 'panic', false),
+             set_config('log_min_duration_statement', '-1', false), set_config('log_error_verbosity', 'terse', false)$q$);
+  END IF;
   -- The table is locked at the other sites from here on: this one does not wait for its lock for ever either.
   IF timeout = '0' THEN
     PERFORM set_config('lock_timeout', '30s', true);
@@ -276,6 +282,9 @@ DECLARE
   before text := pg_catalog.current_setting('pgquorum.replicate_ddl');
 BEGIN
   PERFORM pgquorum_internal.require_superuser();
+  IF statement OPERATOR(pg_catalog.<>) pgquorum_internal.without_password(statement) THEN
+    PERFORM pgquorum_internal.hide_statement(), pg_catalog.set_config('log_error_verbosity', 'terse', true);
+  END IF;
   begun := pgquorum_internal.begin_ddl(NULL, statement, current_user, pg_catalog.current_setting('search_path'));
   PERFORM pg_catalog.set_config('pgquorum.replicate_ddl', 'off', true);
   EXECUTE statement;
@@ -291,7 +300,11 @@ COMMENT ON FUNCTION system.replicate_ddl(text) IS
 -- ---- branches that nobody has ended --------------------------------------------------------------------------
 
 -- What has become of a transaction of another site; NULL: it cannot be known now.
-CREATE FUNCTION pgquorum_internal.outcome_of(site integer, transaction xid8) RETURNS boolean
+--
+-- After a failover that site may give the ID to another transaction, so the commit log does not tell. Its ddl_history does: no
+-- other schema change can commit while this branch holds the epoch, and a branch without one holds only locks. A standby or an
+-- earlier primary may lack the row, and is not believed. Release 0.1.0 names no timeline.
+CREATE FUNCTION pgquorum_internal.outcome_of(site integer, transaction xid8, timeline text) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   place text := (SELECT conninfo FROM pgquorum_internal.replication_site WHERE site_id = site);
@@ -300,11 +313,20 @@ DECLARE
   all_answered boolean := true;
 BEGIN
   BEGIN
-    IF place IS NOT NULL THEN
+    IF place IS NOT NULL AND timeline IS NOT NULL THEN
+      RETURN pgquorum_internal.ask_site(place, format($q$
+        SELECT CASE WHEN pg_is_in_recovery() THEN NULL
+                    WHEN left(pg_walfile_name(pg_current_wal_lsn()), 8) COLLATE "C" < %L THEN NULL
+                    WHEN pg_visible_in_snapshot(%L, pg_current_snapshot()) THEN (%s)
+                    WHEN pg_xact_status(%2$L) = 'aborted' THEN false END$q$, timeline, transaction, seen))::boolean;
+    ELSIF place IS NOT NULL THEN
       RETURN CASE pgquorum_internal.ask_site(place, format('SELECT pg_xact_status(%L)', transaction))
              WHEN 'committed' THEN true WHEN 'aborted' THEN false END;
     END IF;
-  EXCEPTION WHEN connection_failure THEN NULL;
+  EXCEPTION
+    WHEN connection_failure THEN NULL;
+    WHEN invalid_parameter_value THEN  -- the ID is in the future: the primary that gave it out is gone
+      RETURN CASE WHEN timeline IS NOT NULL THEN false END;
   END;
   -- Somebody who has committed it knows. If nobody has and the site is gone for good, nobody will.
   FOR other IN SELECT conninfo FROM pgquorum_internal.replication_site WHERE site_id <> site LOOP
@@ -325,8 +347,9 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT gid, committed
   FROM (SELECT p.gid, regexp_match(p.gid, '^pgquorum branch (\d+) (\d+) ') AS m FROM pg_prepared_xacts p
         WHERE p.database = current_database() AND p.gid ~ '^pgquorum branch ' AND p.prepared < clock_timestamp() - interval '2 seconds'
+          AND p.owner IN (SELECT rolname FROM pg_roles WHERE rolsuper)  -- any role can choose such a name
         OFFSET 0) b,
-       LATERAL pgquorum_internal.outcome_of(m[1]::integer, m[2]::xid8) committed
+       LATERAL pgquorum_internal.outcome_of(m[1]::integer, m[2]::xid8, substring(gid FROM ' timeline ([0-9A-F]{8})$')) committed
   WHERE committed IS NOT NULL
 $$;
 
@@ -347,5 +370,5 @@ REVOKE ALL ON FUNCTION system.replicate_ddl(text), pgquorum_internal.open_branch
   pgquorum_internal.first_site(), pgquorum_internal.check_first_site(integer),
   pgquorum_internal.call_at_first_site(pgquorum_internal.replication_group, text),
   pgquorum_internal.begin_ddl_transaction(pgquorum_internal.replication_group), pgquorum_internal.begin_ddl(oid, text, text, text),
-  pgquorum_internal.end_ddl(jsonb), pgquorum_internal.outcome_of(integer, xid8),
+  pgquorum_internal.end_ddl(jsonb), pgquorum_internal.outcome_of(integer, xid8, text),
   pgquorum_internal.ended_branches() FROM PUBLIC;

@@ -255,6 +255,11 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION pgquorum_internal.quote_conninfo(value text) RETURNS text
+LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp
+AS $$ SELECT '''' || regexp_replace(value, E'([\\\\''])', E'\\\\\\1', 'g') || '''' $$;
+REVOKE ALL ON FUNCTION pgquorum_internal.quote_conninfo(text) FROM PUBLIC;
+
 -- Of another site as a user gives it: its database has the name of this one unless it says otherwise.
 CREATE FUNCTION pgquorum_internal.site_conninfo(conninfo text) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -263,7 +268,7 @@ BEGIN
     RAISE EXCEPTION 'the connection string must consist of keywords and values' USING ERRCODE = '22023',
       HINT = 'For example: host=site2 port=5432 user=postgres dbname=app';
   END IF;
-  RETURN format('dbname=''%s'' ', replace(replace(current_database(), '\', '\\'), '''', '\''')) || conninfo;
+  RETURN format('dbname=%s ', pgquorum_internal.quote_conninfo(current_database())) || conninfo;
 END
 $$;
 
@@ -278,11 +283,13 @@ BEGIN
   END IF;
   address := pgquorum_internal.ask_site(conninfo, 'SELECT pg_catalog.host(pg_catalog.inet_client_addr())');
   IF address IS NULL THEN  -- through a socket of this machine
-    address := split_part(current_setting('unix_socket_directories'), ',', 1);
+    -- The first item of the list, which is in double quotes or ends at a comma.
+    address := btrim(current_setting('unix_socket_directories'));
+    address := coalesce(replace(substring(address FROM '^"((?:[^"]|"")*)"'), '""', '"'), btrim(split_part(address, ',', 1)));
     address := coalesce(nullif(address, ''), 'localhost');
   END IF;
-  RETURN conninfo || format(' hostaddr='''' host=%s port=%s dbname=''%s''', address, current_setting('port'),
-                            replace(replace(current_database(), '\', '\\'), '''', '\'''));
+  RETURN conninfo || format(' hostaddr='''' host=%s port=%s dbname=%s', pgquorum_internal.quote_conninfo(address),
+                            current_setting('port'), pgquorum_internal.quote_conninfo(current_database()));
 END
 $$;
 
@@ -296,6 +303,7 @@ DECLARE
   told text[] := '{}';
   place text;
 BEGIN
+  PERFORM pgquorum_internal.hide_statement();
   PERFORM pgquorum_internal.check_replication_server();
   PERFORM pgquorum_internal.check_group_free();
   member := pgquorum_internal.site_conninfo(conninfo);
@@ -304,13 +312,13 @@ BEGIN
      = pgquorum_internal.database_identity() THEN
     RAISE EXCEPTION 'the connection string leads to this database itself' USING ERRCODE = '22023';
   END IF;
-  answer := pgquorum_internal.ask_site(member, format('SELECT pgquorum_internal.admit_site(%L, %L, %L, %L)',
-    name, getdatabaseencoding(), pgquorum_internal.database_identity(), own))::json;
+  answer := pgquorum_internal.ask_site_privately(member, format('SELECT pgquorum_internal.admit_site(%L, %L, %L, $1)',
+    name, getdatabaseencoding(), pgquorum_internal.database_identity()), own)::json;
   told := ARRAY[member];
   BEGIN
     FOR other IN SELECT * FROM json_to_recordset(answer -> 'sites') AS s(site_id integer, conninfo text) LOOP
-      PERFORM pgquorum_internal.ask_site(other.conninfo,
-        format('SELECT pgquorum_internal.add_site(%L, %s, %L)', name, answer ->> 'site_id', own));
+      PERFORM pgquorum_internal.ask_site_privately(other.conninfo,
+        format('SELECT pgquorum_internal.add_site(%L, %s, $1)', name, answer ->> 'site_id'), own);
       told := told || other.conninfo;
       INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (other.site_id, other.conninfo);
     END LOOP;

@@ -38,7 +38,8 @@ BEGIN
   FOR r IN SELECT e ->> 'table' AS name, e -> 'key' AS key, (e ->> 'time')::bigint AS time, (e ->> 'site')::integer AS site
            FROM jsonb_array_elements(rows) e LOOP
     t := pgquorum_internal.verified_table(r.name::regclass);
-    EXECUTE format('SELECT array_agg(xmin) FROM %s WHERE (%s) = %s', t.name, t.key, pgquorum_internal.key_literal(r.key)) INTO writers;
+    writers := ARRAY(SELECT w::xid FROM pgquorum_internal.query_as_owner(r.name::regclass, 'SELECT xmin FROM',
+                                          format('WHERE (%s) = %s', t.key, pgquorum_internal.key_literal(r.key))) w);
     writers := writers || ARRAY(SELECT xmin FROM pgquorum_internal.tombstone d WHERE d.relation = r.name::regclass
                                 AND d.key = pgquorum_internal.key_bytes(r.name::regclass, ARRAY(SELECT jsonb_array_elements_text(r.key))));
     FOR writer IN SELECT s.* FROM unnest(writers) w, LATERAL pgquorum_internal.stamp_of(w) s

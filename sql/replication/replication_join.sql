@@ -51,7 +51,6 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass := pgquorum_internal.find_table(schema_name, table_name);
   mine text := pgquorum_internal.table_signature(target);
-  rows boolean;
   part regclass;
 BEGIN
   IF mine <> signature THEN
@@ -59,8 +58,7 @@ BEGIN
       USING ERRCODE = '42P16', DETAIL = format('There: %s. Here: %s.', signature, mine);
   END IF;
   EXECUTE format('LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE', target);
-  EXECUTE format('SELECT EXISTS (SELECT FROM %s)', target) INTO rows;
-  IF rows THEN
+  IF pgquorum_internal.has_rows(target) THEN
     RAISE EXCEPTION 'table "%" is not empty at the joining site', target
       USING ERRCODE = '55000', HINT = 'It is given the rows of the others.';
   END IF;

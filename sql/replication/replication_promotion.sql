@@ -126,7 +126,7 @@ $$;
 -- The first value of a statement that the server at `through` has another one run.
 CREATE FUNCTION pgquorum_internal.ask_through(through text, conninfo text, statement text) RETURNS text
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT pgquorum_internal.ask_site(through, format('SELECT pgquorum_internal.ask_site(%L, %L)', conninfo, statement)) $$;
+AS $$ SELECT pgquorum_internal.ask_site_privately(through, format('SELECT pgquorum_internal.ask_site($1, %L)', statement), conninfo) $$;
 
 -- Whether a condition has come to hold at another server in time.
 CREATE FUNCTION pgquorum_internal.comes_true(conninfo text, condition text, until timestamptz) RETURNS boolean
@@ -171,7 +171,7 @@ DECLARE
   place text := format('SELECT pgquorum_internal.peer_position(%s, true)', id);
   kept text := format('SELECT pgquorum_internal.peer_position(%s, false)', id);
 BEGIN
-  PERFORM pgquorum_internal.ask_site(conninfo, format('SELECT pgquorum_internal.add_site(%L, %s, %L)', g.name, id, standby))
+  PERFORM pgquorum_internal.ask_site_privately(conninfo, format('SELECT pgquorum_internal.add_site(%L, %s, $1)', g.name, id), standby)
   FROM pgquorum_internal.replication_site WHERE site_id <> id;
   EXECUTE place;
   FOR other IN SELECT site_id, conninfo FROM pgquorum_internal.replication_site WHERE site_id <> id LOOP
@@ -247,6 +247,7 @@ DECLARE
   identity text;
   id integer;
 BEGIN
+  PERFORM pgquorum_internal.hide_statement();
   PERFORM pgquorum_internal.check_replication_server(), pgquorum_internal.require_only_site(), pgquorum_internal.refuse_old_snapshot();
   IF patience IS NULL THEN
     RAISE EXCEPTION 'patience must not be null' USING ERRCODE = '22004';
@@ -257,7 +258,8 @@ BEGIN
     format('SELECT pgquorum_internal.check_standby(%s, %s)', (SELECT system_identifier FROM pg_control_system()), g.site_id));
   own := pgquorum_internal.own_conninfo(standby, own_conninfo);
   PERFORM pgquorum_internal.check_links(standby, identity, own);
-  id := pgquorum_internal.ask_through(standby, own, format('SELECT pgquorum_internal.admit_standby(%L, %L, %L, %L)', group_name, identity, standby, own));
+  id := pgquorum_internal.ask_site_privately(standby, format('SELECT pgquorum_internal.ask_site_privately($2, %L, $1::text, $2)',
+          format('SELECT pgquorum_internal.admit_standby(%L, %L, $1, $2)', group_name, identity)), standby, own);
   BEGIN
     PERFORM pgquorum_internal.catch_standby_up(g, id, until);
   EXCEPTION WHEN OTHERS OR query_canceled THEN

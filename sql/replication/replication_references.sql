@@ -21,18 +21,24 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c pg_constraint;
   condition text;
-  found_there boolean;
 BEGIN
   FOR c IN SELECT * FROM pg_constraint WHERE conrelid = child AND contype = 'f' AND conparentid = 0 LOOP
     condition := pgquorum_internal.reference_condition(c.confrelid, c.confkey, child, c.conkey, r);
     CONTINUE WHEN condition IS NULL;
-    EXECUTE format('SELECT true FROM %s t WHERE %s FOR KEY SHARE', c.confrelid::regclass, condition) INTO found_there;
-    IF found_there IS NULL THEN
+    PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', format('t WHERE %s FOR KEY SHARE', condition));
+    IF NOT FOUND THEN
       RAISE EXCEPTION 'a row of table "%" violates foreign key constraint "%" at this site', child::regclass, c.conname
         USING ERRCODE = '23503', DETAIL = format('Table %s has no row with %s.', c.confrelid::regclass, replace(condition, 't.', ''));
     END IF;
   END LOOP;
 END
+$$;
+
+-- Where the rows of a table are for which `tail`, the part of a query after the table's alias t, holds.
+CREATE FUNCTION pgquorum_internal.locate_rows(target oid, tail text, OUT part oid, OUT place tid) RETURNS SETOF record
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT split_part(r, ' ', 1)::oid, split_part(r, ' ', 2)::tid
+  FROM pgquorum_internal.query_as_owner(target, 'SELECT concat(t.tableoid, '' '', t.ctid) FROM', 't ' || tail) r
 $$;
 
 -- Rows that refer to values which a row had that has gone.
@@ -42,18 +48,17 @@ DECLARE
   c pg_constraint;
   here text;
   there text;
-  found_there boolean;
 BEGIN
   FOR c IN SELECT * FROM pg_constraint WHERE confrelid = parent AND contype = 'f' AND conparentid = 0 LOOP
     here := pgquorum_internal.reference_condition(parent, c.confkey, parent, c.confkey, orphans_of.r);
     there := pgquorum_internal.reference_condition(c.conrelid, c.conkey, parent, c.confkey, orphans_of.r);
     CONTINUE WHEN here IS NULL;
     -- Most updates leave the values: the table that refers to them may have no index to look them up.
-    EXECUTE format('SELECT true FROM %s t WHERE %s', parent::regclass, here) INTO found_there;
-    CONTINUE WHEN found_there;
-    RETURN QUERY EXECUTE format('SELECT t.tableoid, t.ctid, %L::text FROM %s t WHERE %s FOR UPDATE',
-      format('foreign key constraint "%s": table %s has no row with %s', c.conname, parent::regclass, replace(here, 't.', '')),
-      c.conrelid::regclass, there);
+    PERFORM FROM pgquorum_internal.query_as_owner(parent, 'SELECT 1 FROM', 't WHERE ' || here);
+    CONTINUE WHEN FOUND;
+    RETURN QUERY
+      SELECT l.*, format('foreign key constraint "%s": table %s has no row with %s', c.conname, parent::regclass, replace(here, 't.', ''))
+      FROM pgquorum_internal.locate_rows(c.conrelid, format('WHERE %s FOR UPDATE', there)) l;
   END LOOP;
 END
 $$;
@@ -76,16 +81,32 @@ CREATE FUNCTION pgquorum_internal.all_orphans(OUT child oid, OUT place tid, OUT 
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c record;
+  reference json;
 BEGIN
-  FOR c IN SELECT k.conname, k.conrelid, k.confrelid, string_agg(format('p.%I = t.%I', a.attname, s.attname), ' AND ') AS refers,
+  FOR c IN SELECT k.conname, k.conrelid, k.confrelid, k.conkey, k.confkey, string_agg(format('t.%I', s.attname), ', ') AS columns,
+                  string_agg(format('p.%I = t.%I', a.attname, s.attname), ' AND ') AS refers,
                   string_agg(format('t.%I IS NOT NULL', s.attname), ' AND ') AS full_reference
            FROM pg_constraint k JOIN pgquorum_internal.replicated_table r ON r.relation = k.conrelid
                 CROSS JOIN unnest(k.conkey, k.confkey) AS n(s, a)
                 JOIN pg_attribute s ON s.attrelid = k.conrelid AND s.attnum = n.s
                 JOIN pg_attribute a ON a.attrelid = k.confrelid AND a.attnum = n.a
-           WHERE k.contype = 'f' AND k.conparentid = 0 GROUP BY k.oid, k.conname, k.conrelid, k.confrelid LOOP
-    RETURN QUERY EXECUTE format('SELECT t.tableoid, t.ctid, %L::text FROM %s t WHERE %s AND NOT EXISTS (SELECT FROM %s p WHERE %s)',
-      format('foreign key constraint "%s"', c.conname), c.conrelid::regclass, c.full_reference, c.confrelid::regclass, c.refers);
+           WHERE k.contype = 'f' AND k.conparentid = 0 GROUP BY k.oid, k.conname, k.conrelid, k.confrelid, k.conkey, k.confkey LOOP
+    reason := format('foreign key constraint "%s"', c.conname);
+    IF (SELECT count(DISTINCT relowner) = 1 FROM pg_class
+        WHERE oid IN (SELECT pgquorum_internal.parts_of(c.conrelid) UNION SELECT pgquorum_internal.parts_of(c.confrelid))) THEN
+      RETURN QUERY SELECT l.*, reason FROM pgquorum_internal.locate_rows(c.conrelid,
+        format('WHERE %s AND NOT EXISTS (SELECT FROM %s p WHERE %s)', c.full_reference, c.confrelid::regclass, c.refers)) l;
+      CONTINUE;
+    END IF;
+    -- No role may join the tables of two owners, so each value is looked up by itself.
+    FOR reference IN SELECT DISTINCT v FROM pgquorum_internal.query_as_owner(c.conrelid,
+                       format('SELECT to_json(d.*) FROM (SELECT DISTINCT %s FROM', c.columns), format('t WHERE %s) d', c.full_reference)) v LOOP
+      PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM',
+        't WHERE ' || pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conrelid, c.conkey, reference));
+      CONTINUE WHEN FOUND;
+      RETURN QUERY SELECT l.*, reason FROM pgquorum_internal.locate_rows(c.conrelid,
+        'WHERE ' || pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conrelid, c.conkey, reference)) l;
+    END LOOP;
   END LOOP;
 END
 $$;
@@ -123,3 +144,4 @@ $$;
 REVOKE ALL ON FUNCTION pgquorum_internal.reference_condition(oid, smallint[], oid, smallint[], json),
   pgquorum_internal.check_parents(oid, json), pgquorum_internal.orphans_of(oid, json), pgquorum_internal.check_children(oid, json), pgquorum_internal.all_orphans(),
   pgquorum_internal.waits_for_others(text), pgquorum_internal.check_references(regclass, text) FROM PUBLIC;
+REVOKE ALL ON FUNCTION pgquorum_internal.locate_rows(oid, text) FROM PUBLIC;

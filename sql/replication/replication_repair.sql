@@ -36,8 +36,7 @@ DECLARE
   rows bigint;
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
-  EXECUTE format('DELETE FROM %s WHERE %s', target, pgquorum_internal.key_condition(target, key));
-  GET DIAGNOSTICS rows = ROW_COUNT;
+  rows := pgquorum_internal.write_as_owner(target, 'DELETE FROM', 'WHERE ' || pgquorum_internal.key_condition(target, key));
   RETURN CASE rows WHEN 0 THEN 'none' ELSE 'deleted' END;
 END
 $$;

@@ -47,7 +47,7 @@ BEGIN
            FROM pgquorum_internal.sequences_of(target) o JOIN pg_attribute a ON a.attrelid = target AND a.attname = o.column_name LOOP
     EXECUTE format('SELECT last_value + is_called::integer FROM %s', s.sequence) INTO next;
     IF s.counts THEN
-      EXECUTE format('SELECT max(%I) FROM %s', s.column_name, target) INTO highest;
+      highest := (SELECT max(m::bigint) FROM pgquorum_internal.query_as_owner(target, format('SELECT max(%I) FROM', s.column_name), '') m);
     END IF;
     floors := floors || jsonb_build_object(s.column_name, greatest(next, highest + 1));
   END LOOP;

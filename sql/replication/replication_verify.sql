@@ -155,12 +155,21 @@ $$;
 -- Of each site: number of rows, sum of their hashes.
 CREATE FUNCTION pgquorum_internal.hash_range(t pgquorum_internal.verified_table, lower jsonb, upper jsonb) RETURNS text[]
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.ask_all_sites(format('SELECT count(*) || '' '' || coalesce(sum(%s), 0) FROM %s WHERE %s',
-    t.hash, t.name, pgquorum_internal.key_range(t, lower, upper)))
+  SELECT pgquorum_internal.ask_all_owners(
+    'coalesce(sum(split_part(r, '' '', 1)::bigint) || '' '' || sum(split_part(r, '' '', 2)::numeric), ''0 0'')', t.name,
+    format('SELECT count(*) || '' '' || coalesce(sum(%s), 0) FROM', t.hash), 'WHERE ' || pgquorum_internal.key_range(t, lower, upper))
 $$;
 
 -- Rows of this site in a range that all sites add up at once: long enough that asking costs little.
 CREATE FUNCTION pgquorum_internal.range_rows() RETURNS integer LANGUAGE sql IMMUTABLE AS 'SELECT 65536';
+
+-- The key of the row that comes `rows` after `lower`, in the table or in one of its partitions; NULL: there are fewer.
+CREATE FUNCTION pgquorum_internal.range_end(target regclass, t pgquorum_internal.verified_table, lower jsonb, rows integer) RETURNS jsonb
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT k::jsonb FROM pgquorum_internal.query_as_owner(target, format('SELECT to_jsonb(%s) FROM (SELECT %s FROM', t.key_values, t.key),
+    format('WHERE %s ORDER BY %s OFFSET %s LIMIT 1) k', pgquorum_internal.key_range(t, lower, NULL), t.key, rows - 1)) k LIMIT 1
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.range_end(regclass, pgquorum_internal.verified_table, jsonb, integer) FROM PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.all_equal(answers text[]) RETURNS boolean
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
@@ -176,6 +185,7 @@ DECLARE
   most_rows bigint;
   found bigint := 0;
   cuts jsonb;
+  condition text;
 BEGIN
   WHILE cardinality(pending) > 0 AND found < most LOOP
     range := pending[cardinality(pending)];
@@ -183,25 +193,27 @@ BEGIN
     answers := pgquorum_internal.hash_range(t, nullif(range -> 0, 'null'), nullif(range -> 1, 'null'));
     CONTINUE WHEN pgquorum_internal.all_equal(answers);
     most_rows := (SELECT max(split_part(a, ' ', 1)::bigint) FROM unnest(answers) a);
-    IF most_rows <= 128 THEN
+    condition := 'WHERE ' || pgquorum_internal.key_range(t, nullif(range -> 0, 'null'), nullif(range -> 1, 'null'));
+    cuts := NULL;
+    IF most_rows > 128 THEN
+      -- Every site says where it would cut; the one that has most rows is heard.
+      SELECT c::jsonb INTO cuts
+      FROM unnest(answers, pgquorum_internal.ask_all_owners('(array_agg(r ORDER BY json_array_length(r::json) DESC NULLS LAST))[1]', t.name,
+             format('SELECT json_agg(k) FROM (SELECT %s AS k, row_number() OVER (ORDER BY %s) AS n, count(*) OVER () AS rows FROM',
+                    t.key_values, t.key), condition || ') r WHERE n % (rows / 16 + 1) = 0')) u(a, c)
+      ORDER BY split_part(a, ' ', 1)::bigint DESC LIMIT 1;
+    END IF;
+    IF coalesce(jsonb_array_length(cuts), 0) < 2 THEN
       RETURN QUERY
         WITH rows AS (
           SELECT r -> 0 AS key, r ->> 1 AS hash
-          FROM unnest(pgquorum_internal.ask_all_sites(format(
-                 'SELECT coalesce(json_agg(json_build_array(%s, %s)), ''[]'') FROM %s WHERE %s', t.key_values, t.hash, t.name,
-                 pgquorum_internal.key_range(t, nullif(range -> 0, 'null'), nullif(range -> 1, 'null'))))) a,
+          FROM unnest(pgquorum_internal.ask_all_owners('coalesce(json_agg(r::json), ''[]'')', t.name,
+                        format('SELECT json_build_array(%s, %s) FROM', t.key_values, t.hash), condition)) a,
                jsonb_array_elements(a::jsonb) r)
         SELECT key FROM rows GROUP BY key HAVING count(*) < cardinality(answers) OR count(DISTINCT hash) > 1 LIMIT most - found;
       GET DIAGNOSTICS most_rows = ROW_COUNT;
       found := found + most_rows;
     ELSE
-      -- Every site says where it would cut; the one that has most rows is heard.
-      SELECT c::jsonb INTO cuts
-      FROM unnest(answers, pgquorum_internal.ask_all_sites(format(
-             'SELECT json_agg(k) FROM (SELECT %s AS k, row_number() OVER (ORDER BY %s) AS n, count(*) OVER () AS rows FROM %s'
-             ' WHERE %s) r WHERE n %% (rows / 16 + 1) = 0', t.key_values, t.key, t.name,
-             pgquorum_internal.key_range(t, nullif(range -> 0, 'null'), nullif(range -> 1, 'null'))))) u(a, c)
-      ORDER BY split_part(a, ' ', 1)::bigint DESC LIMIT 1;
       cuts := jsonb_build_array(range -> 0) || cuts || jsonb_build_array(range -> 1);
       FOR i IN REVERSE jsonb_array_length(cuts) - 2 .. 0 LOOP
         pending := pending || jsonb_build_array(cuts -> i, cuts -> (i + 1));
@@ -216,10 +228,9 @@ $$;
 -- What each site has of some rows: [key, hash, time of the write] of those that are there.
 CREATE FUNCTION pgquorum_internal.read_rows(t pgquorum_internal.verified_table, keys jsonb[]) RETURNS text[]
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.ask_all_sites(format(
-    'SELECT coalesce(json_agg(json_build_array(%s, (%s)::text, pg_xact_commit_timestamp(xmin))), ''[]'') FROM %s WHERE (%s) IN (%s)',
-    t.key_values, t.hash, t.name, t.key,
-    (SELECT string_agg(pgquorum_internal.key_literal(k), ', ') FROM unnest(keys) k)))
+  SELECT pgquorum_internal.ask_all_owners('coalesce(json_agg(r::json), ''[]'')', t.name,
+    format('SELECT json_build_array(%s, (%s)::text, pg_xact_commit_timestamp(xmin)) FROM', t.key_values, t.hash),
+    format('WHERE (%s) IN (%s)', t.key, (SELECT string_agg(pgquorum_internal.key_literal(k), ', ') FROM unnest(keys) k)))
 $$;
 
 CREATE FUNCTION pgquorum_internal.named_key(relation regclass, key jsonb) RETURNS jsonb
@@ -286,8 +297,7 @@ BEGIN
   LOOP
     PERFORM pgquorum_internal.report_verification(target, tables, nth - 1, greatest(estimate, done), done, cardinality(keys));
     -- Rows that are passed over cost no more than their entries in the index.
-    EXECUTE format('SELECT to_jsonb(%s) FROM (SELECT %s FROM %s WHERE %s ORDER BY %s OFFSET %s LIMIT 1) k', t.key_values, t.key,
-                   t.name, pgquorum_internal.key_range(t, lower, NULL), t.key, pgquorum_internal.range_rows() - 1) INTO upper;
+    upper := pgquorum_internal.range_end(target, t, lower, pgquorum_internal.range_rows());
     answers := pgquorum_internal.hash_range(t, lower, upper);
     done := done + split_part(answers[1], ' ', 1)::bigint;
     IF NOT pgquorum_internal.all_equal(answers) AND cardinality(keys) < most THEN

@@ -193,7 +193,6 @@ void Connect() {
   BeginReceived(Max(place, applied));
   g->told = 0;
   g->since_heard.Start();
-  PQclear(Ask(g->link, "SET statement_timeout = 0", PGRES_COMMAND_OK));
   PQclear(Ask(g->link,
               psprintf("CALL pgquorum_internal.send_changes(%u, %u, %u, '%s')", kRecordVersion,
                        g->site, g->own_site, LsnText(g->received)),

@@ -276,24 +276,50 @@ void TakeKnowledgeOf(PGresult* rows, Oid table) {
 }
 
 // In batches through a cursor, so that no table has to fit into memory.
-void TakeAll(const char* query, Oid table, void (*take)(PGresult*, Oid)) {
+void TakeCursor(const char* cursor, Oid table, void (*take)(PGresult*, Oid)) {
   static PGresult* rows = nullptr;  // outlives a jump, and is freed at the next start
-  PQclear(Ask(g_copy.link, psprintf("DECLARE c NO SCROLL CURSOR FOR %s", query), PGRES_COMMAND_OK));
+  char statement[2 * NAMEDATALEN];
+  snprintf(statement, sizeof(statement), "FETCH 500 FROM %s", cursor);
   int count = 0;
   do {
     PQclear(rows);
     rows = nullptr;
-    rows = Ask(g_copy.link, "FETCH 500 FROM c", PGRES_TUPLES_OK);
+    rows = Ask(g_copy.link, statement, PGRES_TUPLES_OK);
     count = PQntuples(rows);
     take(rows, table);
   } while (count > 0);
   EndStamped();
-  PQclear(Ask(g_copy.link, "CLOSE c", PGRES_COMMAND_OK));
+  snprintf(statement, sizeof(statement), "CLOSE %s", cursor);
+  PQclear(Ask(g_copy.link, statement, PGRES_COMMAND_OK));
+}
+
+void TakeAll(const char* query, Oid table, void (*take)(PGresult*, Oid)) {
+  PQclear(Ask(g_copy.link, psprintf("DECLARE c NO SCROLL CURSOR FOR %s", query), PGRES_COMMAND_OK));
+  TakeCursor("c", table, take);
 }
 
 // A stamp that the server has forgotten, or never had, is the oldest that there is.
 constexpr char kStamp[] = "greatest(s.time, 1), s.site";
 constexpr char kStampSource[] = "CROSS JOIN LATERAL pgquorum_internal.stamp_of(t.xmin) s";
+
+// The rows of a user's table, each after its stamp. The other site plans the query as the table's
+// owner, unless it still has the functions of release 0.1.0.
+void TakeTable(const char* name, const char* columns, Oid table, void (*take)(PGresult*, Oid)) {
+  const char* head = psprintf("SELECT %s, %s FROM", kStamp, columns);
+  const char* tail = psprintf("t %s", kStampSource);
+  if (AskForText(g_copy.link, "SELECT to_regproc('pgquorum_internal.plan_as_owner')") == nullptr) {
+    TakeAll(psprintf("%s %s %s", head, name, tail), table, take);
+    return;
+  }
+  char* cursors =
+      AskForText(g_copy.link, psprintf("SELECT string_agg(quote_ident(c), ',')"
+                                       " FROM pgquorum_internal.plan_as_owner(%s, %s, %s) c",
+                                       quote_literal_cstr(name), quote_literal_cstr(head),
+                                       quote_literal_cstr(tail)));
+  while (const char* cursor = strsep(&cursors, ",")) {
+    TakeCursor(cursor, table, take);
+  }
+}
 
 // Of rows that are not in the table, deleted and displaced ones.
 void CopyKept(Oid table, const char* name) {
@@ -339,10 +365,8 @@ void CopyTable(Oid table) {
   CopyKept(table, qualified);
   MemoryContextSwitchTo(memory);
   if (keeps_state) {
-    TakeAll(psprintf("SELECT %s, pgquorum_internal.row_knowledge(t.tableoid, t.ctid), NULL"
-                     " FROM %s t %s",
-                     kStamp, qualified, kStampSource),
-            table, TakeKnowledgeOf);
+    TakeTable(qualified, "pgquorum_internal.row_knowledge(t.tableoid, t.ctid), NULL", table,
+              TakeKnowledgeOf);
     MemoryContextSwitchTo(TopMemoryContext);
     return;
   }
@@ -351,8 +375,7 @@ void CopyTable(Oid table) {
                    kStamp, kStampSource, quote_literal_cstr(qualified)),
           table, TakeTombstones);
   MemoryContextSwitchTo(memory);
-  TakeAll(psprintf("SELECT %s, %s FROM %s t %s", kStamp, columns, qualified, kStampSource), table,
-          TakeRows);
+  TakeTable(qualified, columns, table, TakeRows);
   MemoryContextSwitchTo(TopMemoryContext);
 }
 

@@ -18,6 +18,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "bgworkers/replication/table_owner.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::replication::server {
@@ -50,6 +51,7 @@ struct Arguments {
 
 // `plan` is the caller's, static: after a cut there is a conflict to write down for most rows.
 uint64_t Run(SPIPlanPtr& plan, const char* statement, Arguments& arguments) {
+  SavedUser caller = SwitchToSuperuser();
   if (SPI_connect() != SPI_OK_CONNECT) {
     elog(ERROR, "SPI_connect failed");
   }
@@ -63,6 +65,7 @@ uint64_t Run(SPIPlanPtr& plan, const char* statement, Arguments& arguments) {
   }
   uint64_t processed = SPI_processed;
   SPI_finish();
+  RestoreUser(caller);
   return processed;
 }
 

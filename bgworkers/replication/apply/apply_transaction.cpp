@@ -98,7 +98,16 @@ void TakeBegin() {
 bool IsTheRowsFault(const std::string& sqlstate) {
   std::string kind = sqlstate.substr(0, 2);
   // RX: a replicated value that does not merge with what is here.
-  return kind == "22" || kind == "23" || kind == "42" || kind == "0A" || kind == "RX";
+  if (kind == "22" || kind == "23" || kind == "42" || kind == "0A" || kind == "RX") {
+    return true;
+  }
+  // Errors of triggers and functions on the table, which must not hold up other tables.
+  for (const char* of_code : {"09", "21", "27", "2D", "2F", "38", "39", "3F", "44", "54", "P0"}) {
+    if (kind == of_code) {
+      return true;
+    }
+  }
+  return false;
 }
 
 namespace {

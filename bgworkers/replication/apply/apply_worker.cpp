@@ -340,7 +340,6 @@ void BeginApplying(uint16_t site) {
   g->activity.site = site;
   BeginDatabaseWorker();
   SetConfigOption("session_replication_role", "replica", PGC_SUSET, PGC_S_OVERRIDE);
-  SetTextForms();  // rows as text are compared with those that come
   // A commit is acknowledged after a flush; one flush serves many.
   SetConfigOption("synchronous_commit", "off", PGC_USERSET, PGC_S_OVERRIDE);
 }

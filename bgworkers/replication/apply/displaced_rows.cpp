@@ -25,6 +25,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/knowledge.h"
 #include "bgworkers/replication/metadata/table_rules.h"
+#include "bgworkers/replication/table_owner.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::replication::server {
@@ -109,11 +110,13 @@ Local LoadLocal(const ApplyContext& context, Relation relation, ItemPointer plac
 }
 
 void RunStatement(const char* statement, int count, Oid* types, Datum* values) {
+  SavedUser caller = SwitchToSuperuser();
   if (SPI_connect() != SPI_OK_CONNECT) {
     elog(ERROR, "SPI_connect failed");
   }
   SPI_execute_with_args(statement, count, types, values, nullptr, false, 0);
   SPI_finish();
+  RestoreUser(caller);
 }
 
 }  // namespace

@@ -119,7 +119,11 @@ void Renew(Spare& spare, Relation relation) {
   MemoryContextSwitchTo(before);
 }
 
-Execution Begin(const Execution& run) {
+Execution Begin(Execution run) {
+  if (run.fires_triggers()) {
+    StopDeferringTriggers(run.target->ri_RelationDesc);
+  }
+  run.caller = SwitchToOwner(run.target->ri_RelationDesc);
   run.state->es_output_cid = GetCurrentCommandId(true);
   AfterTriggerBeginQuery();
   return run;
@@ -143,6 +147,7 @@ Execution BeginExecution(Relation relation) {
 
 void EndExecution(Execution& run) {
   AfterTriggerEndQuery(run.state);
+  RestoreUser(run.caller);
   Spare& spare = SpareOf(run.target->ri_RelationDesc);
   if (spare.run.state != run.state) {
     ExecResetTupleTable(run.state->es_tupleTable, false);
@@ -262,7 +267,29 @@ Relation OpenLeaf(Relation root, const bytea* key, LOCKMODE lock) {
   return nullptr;
 }
 
+namespace {
+
+// Tuple routing opens the partition's indexes, which evaluates their expressions as the owner of
+// the partitioned table. Trying each partition does not.
+Relation SearchPartition(Relation root, Execution& run) {
+  const char* name = pstrdup(RelationGetRelationName(root));
+  bytea* key = KeyBytes(root, KeyOf(root), run.remote->tts_values);
+  EndExecution(run);
+  Relation leaf = OpenLeaf(root, key, RowExclusiveLock);
+  if (leaf == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_CHECK_VIOLATION),
+                    errmsg("no partition of table \"%s\" found for a row of another site", name),
+                    errhint("Create the partition that the other sites have.")));
+  }
+  return leaf;
+}
+
+}  // namespace
+
 Relation OpenPartition(Relation root, Execution& run) {
+  if (HasMixedOwners(root)) {
+    return SearchPartition(root, run);
+  }
   auto* work = makeNode(ModifyTableState);
   work->ps.state = run.state;
   work->operation = CMD_INSERT;

@@ -4,6 +4,7 @@
 #include "multimaster/change/record.h"
 
 #include "bgworkers/replication/metadata/row_facts.h"
+#include "bgworkers/replication/table_owner.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -20,10 +21,12 @@ struct Execution {
   ResultRelInfo* target;
   TupleTableSlot* remote;  // what is to be written
   TupleTableSlot* local;   // what is there
+  SavedUser caller;
 
   bool fires_triggers() const { return target->ri_TrigDesc != nullptr; }
 };
 
+// Everything between the two calls runs as the table's owner.
 Execution BeginExecution(Relation relation);
 void EndExecution(Execution& run);
 

@@ -21,6 +21,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/remote/site_branches.h"
+#include "bgworkers/replication/table_owner.h"
 #include "pgcommon/ask.h"
 
 namespace pgquorum::replication::server {
@@ -213,9 +214,11 @@ PGQUORUM_FUNCTION(pgquorum_key_bytes) {
   }
   auto* values = static_cast<Datum*>(
       palloc0(sizeof(Datum) * static_cast<Size>(RelationGetDescr(relation)->natts)));
+  SavedUser caller = SwitchToOwner(relation);
   for (int i = 0; i < count; ++i) {
     values[key.columns[i] - 1] = FromText(relation, key.columns[i], TextDatumGetCString(texts[i]));
   }
+  RestoreUser(caller);
   bytea* bytes = KeyBytes(relation, key, values);
   table_close(relation, AccessShareLock);
   PG_RETURN_BYTEA_P(bytes);

@@ -11,7 +11,6 @@ extern "C" {
 #include "access/xact.h"
 #include "executor/executor.h"
 #include "nodes/lockoptions.h"
-#include "replication/message.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/snapmgr.h"
@@ -22,6 +21,7 @@ extern "C" {
 #include "bgworkers/replication/settings.h"
 #include "pgcommon/folds.h"
 #include "pgcommon/boundary.h"
+#include "bgworkers/replication/signed_message.h"
 
 namespace pgquorum::replication::server {
 
@@ -210,7 +210,7 @@ Operation OperationOf(const TriggerData* data) {
 void LogNote(const RowNote& note) {
   static std::string bytes;
   pg::Boundary([&] { EncodeNote(note, bytes); });
-  LogLogicalMessage(kMessagePrefix, bytes.data(), bytes.size(), true);
+  LogSignedMessage(kMessagePrefix, bytes.data(), bytes.size());
 }
 
 void LogBase(Oid relation, const bytea* key, bool insert, const std::optional<Stamp>& base) {
@@ -280,7 +280,7 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
     WaitForClock(static_cast<TimestampTz>(seen.hlc.value()));
   }
   if (note) {
-    LogLogicalMessage(kMessagePrefix, work->bytes.data(), work->bytes.size(), true);
+    LogSignedMessage(kMessagePrefix, work->bytes.data(), work->bytes.size());
   }
   if (pg::Boundary([&] { return StateToKeep(*work, facts); })) {
     PutKept(kept, rules.root, key, removal ? InvalidTransactionId : writer, work->bytes, false);

@@ -20,6 +20,7 @@ extern "C" {
 
 #include "bgworkers/replication/apply/apply_member.h"
 #include "bgworkers/replication/apply/apply_worker.h"
+#include "bgworkers/replication/database_worker.h"
 #include "bgworkers/replication/send/decoder.h"
 #include "bgworkers/replication/remote/finish_branches.h"
 #include "bgworkers/replication/launcher/housekeeper.h"
@@ -200,6 +201,7 @@ void pgquorum_replication_manager_main(Datum) {
   pqsignal(SIGTERM, die);
   BackgroundWorkerUnblockSignals();
   BackgroundWorkerInitializeConnection(MyBgworkerEntry->bgw_extra, nullptr, 0);
+  PinSettings();
   TakeOwnIdentity();
   while (true) {
     if (ConfigReloadPending) {

@@ -22,6 +22,7 @@ extern "C" {
 #include "bgworkers/replication/publication/publication_messages.h"
 #include "bgworkers/replication/publication/publication_rows.h"
 #include "pgcommon/ask.h"
+#include "bgworkers/replication/signed_message.h"
 
 namespace pgquorum::replication::publication {
 
@@ -88,6 +89,10 @@ void TakePublication(const char* names) {
 
 void TakeOption(const DefElem* option) {
   const char* name = option->defname;
+  if (option->arg == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+                    errmsg("option \"%s\" of a subscription needs a value", name)));
+  }
   if (strcmp(name, "proto_version") == 0) {
     int version = pg_strtoint32(strVal(option->arg));
     if (version < kMinProtocol || version > kMaxProtocol) {
@@ -298,14 +303,15 @@ void OnChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relat
 // An existing row. What the subscriber has under its key, if anything, is older.
 void OnMessage(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, XLogRecPtr, bool transactional,
                const char* prefix, Size size, const char* message) {
-  if (!transactional || strcmp(prefix, kRowPrefix) != 0) {
+  if (!transactional || strcmp(prefix, kRowPrefix) != 0 ||
+      VerifyMessage(txn->xid, message, &size) == MessageAuthor::kOther) {
     return;
   }
   MemoryContext before = MemoryContextSwitchTo(g_stream.row);
   RowMessage head;
   HeapTuple row = RowOfMessage(message, size, &head);
-  if (strcmp(NameStr(head.slot), NameStr(MyReplicationSlot->data.name)) == 0) {
-    Relation relation = RelationIdGetRelation(head.table);
+  bool ours = row != nullptr && namestrcmp(&head.slot, NameStr(MyReplicationSlot->data.name)) == 0;
+  if (Relation relation = ours ? RelationIdGetRelation(head.table) : nullptr) {
     PublishedTable& table = TableOf(relation);
     RelationClose(relation);
     if (OidIsValid(table.view)) {

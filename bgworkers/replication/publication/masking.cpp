@@ -8,7 +8,6 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "common/hmac.h"
 #include "common/sha2.h"
-#include "replication/message.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
@@ -16,6 +15,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/publication/publication_rows.h"
+#include "bgworkers/replication/signed_message.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
@@ -69,7 +69,7 @@ void Hash(const bytea* key, const text* value, uint8* out) {
 
 HeapTuple RowOfMessage(const char* message, Size size, RowMessage* head) {
   if (size < sizeof(*head) + SizeofHeapTupleHeader) {
-    elog(ERROR, "a message of %zu bytes holds no published row", size);
+    return nullptr;
   }
   memcpy(head, message, sizeof(*head));
   Size length = size - sizeof(*head);
@@ -106,7 +106,7 @@ PGQUORUM_FUNCTION(pgquorum_publish_row) {
   auto* message = static_cast<char*>(palloc(sizeof(head) + length));
   memcpy(message, &head, sizeof(head));
   memcpy(message + sizeof(head), row, length);
-  LogLogicalMessage(kRowPrefix, message, sizeof(head) + length, true);
+  pgquorum::replication::LogSignedMessage(kRowPrefix, message, sizeof(head) + length);
   pfree(message);
   PG_RETURN_VOID();
 }

@@ -17,7 +17,7 @@ struct RowMessage {
   Oid table;
 };
 
-// The row of a message, in the caller's memory. Raises when the message is not one.
+// The row of a message, in the caller's memory. Null when the message is too short for one.
 HeapTuple RowOfMessage(const char* message, Size size, RowMessage* head);
 
 }  // namespace pgquorum::replication::publication

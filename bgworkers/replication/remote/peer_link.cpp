@@ -3,16 +3,20 @@
 #include <libpq-fe.h>
 
 extern "C" {
+#include "catalog/pg_type.h"
+#include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 }
 
 #include "bgworkers/replication/metadata/row_facts.h"
+#include "bgworkers/replication/pinned_settings.h"
 #include "bgworkers/replication/stopwatch.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
@@ -59,16 +63,43 @@ void RaiseResultError(PGconn* link, PGresult* result) {
                   texts[2] == nullptr ? 0 : errhint("%s", texts[2])));
 }
 
+// Not default_transaction_read_only: target_session_attrs finds the primary by it.
+const char* PinnedOptions() {
+  static const char* options = nullptr;
+  if (options == nullptr) {
+    StringInfoData text;
+    initStringInfo(&text);
+    for (const PinnedSetting& setting : kPinnedSettings) {
+      appendStringInfo(&text, " -c %s=", setting.name);
+      for (const char* c = setting.value; *c != '\0'; ++c) {
+        appendStringInfo(&text, *c == ' ' ? "\\%c" : "%c", *c);
+      }
+    }
+    options = MemoryContextStrdup(TopMemoryContext, text.data);
+  }
+  return options;
+}
+
+// libpq's message quotes the word that it cannot parse, which may be part of a password.
+void CheckSyntax(const char* conninfo) {
+  PQconninfoOption* parsed = PQconninfoParse(conninfo, nullptr);
+  bool valid = parsed != nullptr;
+  PQconninfoFree(parsed);
+  if (!valid && strstr(conninfo, "password") != nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
+                    errmsg("the connection string of the other site is invalid"),
+                    errhint("Check its keywords, and put single quotes around a password that "
+                            "contains spaces.")));
+  }
+}
+
 }  // namespace
 
 void OpenLink(PGconn** link, const char* conninfo, const char* application_name) {
+  CheckSyntax(conninfo);
   const char* names[] = {"dbname", "application_name", "client_encoding", "options", nullptr};
-  const char* values[] = {
-      conninfo, application_name, GetDatabaseEncodingName(),
-      "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 "
-      "-c timezone=UTC -c bytea_output=hex -c lc_monetary=C -c search_path=pg_catalog,pg_temp "
-      "-c pgquorum.read_level=local -c pgquorum.eager_transactions=off",
-      nullptr};
+  const char* values[] = {conninfo, application_name, GetDatabaseEncodingName(), PinnedOptions(),
+                          nullptr};
   *link = PQconnectStartParams(names, values, 1);
   if (*link == nullptr) {
     ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
@@ -85,6 +116,10 @@ void OpenLink(PGconn** link, const char* conninfo, const char* application_name)
   }
   if (PQstatus(*link) != CONNECTION_OK) {
     RaiseLinkError(*link, "could not connect to the other site");
+  }
+  const char* read_only = PQparameterStatus(*link, "default_transaction_read_only");
+  if (read_only != nullptr && strcmp(read_only, "on") == 0) {
+    PQclear(Ask(*link, "SET default_transaction_read_only = off", PGRES_COMMAND_OK));
   }
 }
 
@@ -152,6 +187,26 @@ char* TextOfAnswer(PGconn* link) {
   return text;
 }
 
+namespace {
+
+// The other site may log the statement, but not its parameters.
+char* AskWithSecrets(PGconn* link, const char* statement, ArrayType* secrets) {
+  Datum* texts = nullptr;
+  int count = 0;
+  deconstruct_array(secrets, TEXTOID, -1, false, TYPALIGN_INT, &texts, nullptr, &count);
+  auto* values = static_cast<const char**>(palloc(sizeof(char*) * static_cast<Size>(count)));
+  for (int i = 0; i < count; ++i) {
+    values[i] = TextDatumGetCString(texts[i]);
+  }
+  PQclear(Ask(link, "SET log_parameter_max_length = 0", PGRES_COMMAND_OK));
+  if (PQsendQueryParams(link, statement, count, nullptr, values, nullptr, nullptr, 0) == 0) {
+    RaiseLinkError(link, "could not send to the other site");
+  }
+  return TextOfAnswer(link);
+}
+
+}  // namespace
+
 }  // namespace pgquorum::replication::server
 
 // One statement at another site: what the SQL functions of this capability are made of.
@@ -170,7 +225,8 @@ PGQUORUM_FUNCTION(pgquorum_ask_site) {
   pg::Finally(
       [&] {
         OpenLink(&link, conninfo, "pgquorum");
-        answer = AskForText(link, statement);
+        answer = PG_NARGS() > 2 ? AskWithSecrets(link, statement, PG_GETARG_ARRAYTYPE_P(2))
+                                : AskForText(link, statement);
       },
       [] { CloseLink(&link); });
   if (answer == nullptr) {

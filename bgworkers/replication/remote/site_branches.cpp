@@ -1,9 +1,9 @@
 // One transaction at all sites: statements run at the others in transactions of their own
 // (branches), which are prepared before this one commits and end as it does.
 //
-// Whether a prepared branch is to be committed is what this server's commit log says of this
-// transaction. So whoever finds one left over, after a crash of any site at any moment, asks for
-// that (finish_branches.cpp).
+// Whether a prepared branch is to be committed is what has become of this transaction. So whoever
+// finds one left over, after a crash or failover of any site at any moment, asks this site
+// (finish_branches.cpp, pgquorum_internal.outcome_of).
 #include "bgworkers/replication/remote/site_branches.h"
 
 #include <libpq-fe.h>
@@ -28,6 +28,7 @@ extern "C" {
 #include "bgworkers/replication/send/output_plugin.h"
 #include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/stopwatch.h"
+#include "bgworkers/replication/table_owner.h"
 
 namespace pgquorum::replication::server {
 
@@ -231,16 +232,14 @@ PGQUORUM_FUNCTION(pgquorum_run_in_branches) {
 // A statement as another role. Whatever functions it calls cannot become the session's user, who is
 // a superuser.
 PGQUORUM_FUNCTION(pgquorum_run_as) {
+  using namespace pgquorum::replication::server;
   if (!superuser()) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
                     errmsg("only a superuser may run statements as another role")));
   }
   Oid role = get_role_oid(NameStr(*PG_GETARG_NAME(0)), false);
   char* statement = text_to_cstring(PG_GETARG_TEXT_PP(1));
-  Oid user = InvalidOid;
-  int security = 0;
-  GetUserIdAndSecContext(&user, &security);
-  SetUserIdAndSecContext(role, security | SECURITY_LOCAL_USERID_CHANGE);
+  SavedUser caller = SwitchToRole(role);
   if (SPI_connect() != SPI_OK_CONNECT) {
     elog(ERROR, "SPI_connect failed");
   }
@@ -251,6 +250,6 @@ PGQUORUM_FUNCTION(pgquorum_run_as) {
                     errdetail_internal("%s", SPI_result_code_string(result))));
   }
   SPI_finish();
-  SetUserIdAndSecContext(user, security);
+  RestoreUser(caller);
   PG_RETURN_VOID();
 }

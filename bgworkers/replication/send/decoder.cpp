@@ -420,7 +420,6 @@ void Begin() {
 void RunDecoder() {
   g_decoder = new Decoder;
   BeginDatabaseWorker();
-  SetTextForms();
   if (GetConfigOption("output_plugin_libraries", true, false) != nullptr) {
     SetConfigOption("output_plugin_libraries", "pgoutput, pgquorum_replication", PGC_SUSET,
                     PGC_S_OVERRIDE);

@@ -27,6 +27,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "pgcommon/boundary.h"
+#include "bgworkers/replication/signed_message.h"
 
 namespace pgquorum::replication::server {
 
@@ -353,16 +354,20 @@ void OnChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relat
 }
 
 // What the guard says about the next row of its table.
-void OnMessage(LogicalDecodingContext*, ReorderBufferTXN*, XLogRecPtr, bool transactional,
+void OnMessage(LogicalDecodingContext*, ReorderBufferTXN* txn, XLogRecPtr, bool transactional,
                const char* prefix, Size size, const char* message) {
   g_stream->barrier = g_stream->barrier || strcmp(prefix, kBarrierPrefix) == 0;
   if (!transactional || strcmp(prefix, kMessagePrefix) != 0) {
     return;
   }
+  MessageAuthor author = VerifyMessage(txn->xid, message, &size);
+  if (author == MessageAuthor::kOther) {
+    return;
+  }
   pg::Boundary([&]() -> Status {
     Result<RowNote> note = DecodeNote({message, size});
     if (!note.ok()) {
-      return note.status();
+      return author == MessageAuthor::kPgquorum ? note.status() : Status::Ok();
     }
     int place = note.value().insert ? 1 : 0;
     g_stream->notes[place] = std::move(note).value();

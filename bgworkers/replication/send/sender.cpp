@@ -50,6 +50,7 @@ extern "C" {
 #include "bgworkers/replication/send/spool_place.h"
 #include "bgworkers/replication/stopwatch.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -362,6 +363,10 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
                     errmsg("unsupported replication protocol version %d", PG_GETARG_INT32(0)),
                     errdetail("This server writes version %d.", kRecordVersion),
                     errhint("Run the same version of pgquorum on all sites.")));
+  }
+  // The database's owner could otherwise make every stream time out.
+  if (compat::FindSetting("wal_sender_timeout")->source == PGC_S_DATABASE) {
+    SetConfigOption("wal_sender_timeout", "60s", PGC_USERSET, PGC_S_OVERRIDE);
   }
   auto site = static_cast<uint16_t>(PG_GETARG_INT32(1));
   Origin origin{SiteId(site), 1};

@@ -1,0 +1,138 @@
+// The SQL functions of sql/replication/table_owner.sql. Each takes a table and the text before and
+// after its name, and runs that statement as the table's owner.
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/table.h"
+#include "catalog/pg_inherits.h"
+#include "executor/spi.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/portal.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/tuplestore.h"
+}
+
+#include "bgworkers/replication/table_owner.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+// The table, or its leaf partitions if they have other owners. All are locked.
+List* TargetsOf(Oid id) {
+  Relation table = table_open(id, AccessShareLock);
+  bool mixed = HasMixedOwners(table);
+  table_close(table, NoLock);
+  if (!mixed) {
+    return list_make1_oid(id);
+  }
+  List* leaves = NIL;
+  ListCell* cell = nullptr;
+  foreach (cell, find_all_inheritors(id, AccessShareLock, nullptr)) {
+    if (get_rel_relkind(lfirst_oid(cell)) != RELKIND_PARTITIONED_TABLE) {
+      leaves = lappend_oid(leaves, lfirst_oid(cell));
+    }
+  }
+  return leaves;
+}
+
+// Calls `run(target, statement)` for each target of the function's first argument.
+template <typename F>
+void ForEachTarget(FunctionCallInfo fcinfo, F run) {
+  if (!superuser()) {
+    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                    errmsg("only a superuser may run statements as a table's owner")));
+  }
+  const char* head = text_to_cstring(PG_GETARG_TEXT_PP(1));
+  const char* tail = text_to_cstring(PG_GETARG_TEXT_PP(2));
+  ListCell* cell = nullptr;
+  foreach (cell, TargetsOf(PG_GETARG_OID(0))) {
+    Relation target = table_open(lfirst_oid(cell), NoLock);
+    const char* only = target->rd_rel->relkind == RELKIND_PARTITIONED_TABLE ? "" : "ONLY ";
+    const char* name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(target)),
+                                                  RelationGetRelationName(target));
+    run(target, psprintf("%s %s%s %s", head, only, name, tail));
+    table_close(target, NoLock);
+  }
+}
+
+// Leaves SPI connected, with the result.
+void ExecuteAsOwner(Relation target, const char* statement, bool returns_rows) {
+  if (SPI_connect() != SPI_OK_CONNECT) {
+    elog(ERROR, "SPI_connect failed");
+  }
+  SavedUser saved = SwitchToOwner(target);
+  int result = SPI_execute(statement, false, 0);
+  RestoreUser(saved);
+  if (result < 0 || (returns_rows && result != SPI_OK_SELECT)) {
+    elog(ERROR, "unexpected result of a statement: %s", SPI_result_code_string(result));
+  }
+}
+
+// Only the planner runs as the owner, so the query may call pgquorum's internal functions.
+const char* OpenCursor(Relation target, const char* statement) {
+  Portal portal = CreateNewPortal();
+  MemoryContext caller = MemoryContextSwitchTo(portal->portalContext);
+  const char* source = pstrdup(statement);
+  RawStmt* parsed = linitial_node(RawStmt, pg_parse_query(source));
+  List* queries = pg_analyze_and_rewrite_fixedparams(parsed, source, nullptr, 0, nullptr);
+  SavedUser saved = SwitchToOwner(target);
+  List* plans = pg_plan_queries(queries, source, CURSOR_OPT_NO_SCROLL, nullptr);
+  RestoreUser(saved);
+  PortalDefineQuery(portal, nullptr, source, CMDTAG_SELECT, plans, nullptr);
+  MemoryContextSwitchTo(caller);
+  portal->cursorOptions = CURSOR_OPT_NO_SCROLL;
+  PortalStart(portal, nullptr, 0, GetActiveSnapshot());
+  return portal->name;
+}
+
+void ReturnText(FunctionCallInfo fcinfo, const char* text) {
+  auto* result = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
+  bool is_null = text == nullptr;
+  Datum value = is_null ? Datum{0} : CStringGetTextDatum(text);
+  tuplestore_putvalues(result->setResult, result->setDesc, &value, &is_null);
+}
+
+}  // namespace
+
+}  // namespace pgquorum::replication::server
+
+PGQUORUM_FUNCTION(pgquorum_query_as_owner) {
+  using namespace pgquorum::replication::server;
+  InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
+  ForEachTarget(fcinfo, [&](Relation target, const char* statement) {
+    ExecuteAsOwner(target, statement, true);
+    for (uint64_t i = 0; i < SPI_processed; ++i) {
+      ReturnText(fcinfo, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1));
+    }
+    SPI_finish();
+  });
+  return Datum{0};
+}
+
+PGQUORUM_FUNCTION(pgquorum_write_as_owner) {
+  using namespace pgquorum::replication::server;
+  uint64_t rows = 0;
+  ForEachTarget(fcinfo, [&](Relation target, const char* statement) {
+    StopDeferringTriggers(target);
+    ExecuteAsOwner(target, statement, false);
+    rows += SPI_processed;
+    SPI_finish();
+  });
+  PG_RETURN_INT64(static_cast<int64_t>(rows));
+}
+
+PGQUORUM_FUNCTION(pgquorum_plan_as_owner) {
+  using namespace pgquorum::replication::server;
+  InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
+  ForEachTarget(fcinfo, [&](Relation target, const char* statement) {
+    ReturnText(fcinfo, OpenCursor(target, statement));
+  });
+  return Datum{0};
+}

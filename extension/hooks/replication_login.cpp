@@ -1,0 +1,96 @@
+#include "extension/hooks/replication_login.h"
+
+#include <string_view>
+
+extern "C" {
+#include "miscadmin.h"
+#include "replication/slot.h"
+#include "replication/walsender.h"
+#include "tcop/pquery.h"
+#include "utils/acl.h"
+#include "utils/guc.h"
+}
+
+namespace pgquorum::hooks::replication_login {
+
+namespace {
+
+constexpr char kCopyOutResponse = 'H';
+constexpr char kCopyBothResponse = 'W';
+constexpr char kReadyForQuery = 'Z';
+
+// PostgreSQL has no hook for replication commands. But every command that sends files or WAL starts
+// a copy first, so a subscriber's outgoing messages are checked instead.
+const PQcommMethods* g_socket = nullptr;
+PQcommMethods g_checked;
+// An error caught in PL/pgSQL can leave a slot acquired, which the next command has not asked for.
+bool g_slot_left_over = false;
+
+bool IsSubscriber(const char* user) {
+  Oid subscribers = get_role_oid("pgquorum_subscriber", true);
+  Oid role = get_role_oid(user, true);
+  return OidIsValid(subscribers) && OidIsValid(role) && !superuser_arg(role) &&
+         is_member_of_role_nosuper(role, subscribers);
+}
+
+void Refuse(int level, const char* user) {
+  ereport(level, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                  errmsg("role \"%s\" may only stream masked publications", user),
+                  errdetail("It is a member of pgquorum_subscriber. Base backups, WAL and other "
+                            "output plugins would show it unmasked data."),
+                  errhint("Use another role for backups and standbys.")));
+}
+
+bool StreamsPublication() {
+  return !g_slot_left_over && MyReplicationSlot != nullptr &&
+         strcmp(NameStr(MyReplicationSlot->data.plugin), "pgquorum_publication") == 0;
+}
+
+int PutCheckedMessage(char type, const char* data, size_t size) {
+  // An SQL COPY runs in a portal, and table privileges decide about it.
+  if ((type == kCopyOutResponse && ActivePortal == nullptr) ||
+      (type == kCopyBothResponse && !StreamsPublication())) {
+    Refuse(ERROR, MyProcPort->user_name);
+  }
+  if (type == kReadyForQuery) {
+    g_slot_left_over = MyReplicationSlot != nullptr;
+  }
+  return g_socket->putmessage(type, data, size);
+}
+
+void RestrictSubscriber(const char* user) {
+  if (!am_db_walsender) {
+    Refuse(FATAL, user);
+  }
+  g_socket = PqCommMethods;
+  g_checked = *g_socket;
+  g_checked.putmessage = PutCheckedMessage;
+  PqCommMethods = &g_checked;
+}
+
+// With target_session_attrs, another site finds the primary by this setting. It must say whether
+// the server takes writes, whatever default the database's owner has chosen.
+void IgnoreReadOnlyDefault() {
+  constexpr char kName[] = "default_transaction_read_only";
+  SetConfigOption(kName, GetConfigOption(kName, false, false), PGC_USERSET, PGC_S_CLIENT);
+}
+
+// By what OpenLink() sends. Pretending gains a client nothing: it can change the setting itself.
+bool IsSite(const Port& port) {
+  return port.application_name != nullptr &&
+         std::string_view(port.application_name).starts_with("pgquorum") &&
+         port.cmdline_options != nullptr &&
+         strstr(port.cmdline_options, "pgquorum.eager_transactions=off") != nullptr;
+}
+
+}  // namespace
+
+void Prepare(const Port& port) {
+  if (am_walsender && IsSubscriber(port.user_name)) {
+    RestrictSubscriber(port.user_name);
+  } else if (IsSite(port)) {
+    IgnoreReadOnlyDefault();
+  }
+}
+
+}  // namespace pgquorum::hooks::replication_login

@@ -1,0 +1,12 @@
+// Logins of the subscribers of masked publications, and of other multi-master sites.
+#pragma once
+
+#include "pgcommon/port.h"
+
+namespace pgquorum::hooks::replication_login {
+
+// Call after authentication. Restricts a member of pgquorum_subscriber to logical streaming through
+// pgquorum_publication, and raises FATAL if it asks for a physical replication connection.
+void Prepare(const Port& port);
+
+}  // namespace pgquorum::hooks::replication_login

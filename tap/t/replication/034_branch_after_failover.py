@@ -1,0 +1,65 @@
+#!/usr/bin/python3
+"""A site fails over while its schema change is prepared at another site. The new primary has never seen the transaction, and
+may give its ID to another one."""
+import contextlib
+import threading
+
+import psycopg2
+from pgquorum_tap import main
+from pgquorum_tap.failing_over import FailingOver
+
+HAS_COLUMN = "SELECT count(*) = 1 FROM pg_attribute WHERE attrelid = 't'::regclass AND attname = 'added'"
+
+
+def use_ids(sites, count):
+    sites.at("node2", f"DO $$BEGIN FOR i IN 1 .. {count} LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END$$")
+
+
+def fail_over_with_a_prepared_branch(test, committed=False):
+    """Returns the sites and the transaction's ID. node1 cannot reach the new primary yet."""
+    sites = test.cluster(FailingOver, settings={"max_prepared_transactions": 10, "fsync": "off"}).group()
+    sites.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
+    sites.add_standby(synchronous=committed)
+    if not committed:
+        sites.stop("standby")
+        use_ids(sites, 500)
+
+    def change():
+        with contextlib.suppress(psycopg2.Error):
+            sites.at("node2", "ALTER TABLE t ADD added int")
+    door = sites.doors["node1"]
+    door.hold("COMMIT PREPARED" if committed else "PREPARE TRANSACTION", answer=not committed)
+    session = threading.Thread(target=change)
+    session.start()
+    assert door.holds.wait(60), "the branch is prepared"
+    sites.doors["node2"].shut()
+    transaction = sites.value("SELECT split_part(gid, ' ', 4) FROM pg_prepared_xacts", node="node1")
+    sites.fail_over()
+    session.join()
+    return sites, transaction
+
+
+def outcome(sites):
+    sites.doors["node2"].open()
+    sites.await_value("node1", "SELECT count(*) FROM pg_prepared_xacts", 0, timeout=30)
+    return [sites.value(HAS_COLUMN, node=node) for node in sites.names()]
+
+
+def the_id_is_given_to_a_transaction_that_commits(test):
+    sites, transaction = fail_over_with_a_prepared_branch(test)
+    use_ids(sites, 1000)
+    assert sites.value(f"SELECT pg_xact_status('{transaction}')", node="node2") == "committed"
+    assert outcome(sites) == [False, False]
+
+
+def the_id_is_still_in_the_future(test):
+    sites, _ = fail_over_with_a_prepared_branch(test)
+    assert outcome(sites) == [False, False]
+
+
+def the_new_primary_has_the_commit(test):
+    sites, _ = fail_over_with_a_prepared_branch(test, committed=True)
+    assert outcome(sites) == [True, True]
+
+
+main(the_id_is_given_to_a_transaction_that_commits, the_id_is_still_in_the_future, the_new_primary_has_the_commit)
