@@ -26,7 +26,8 @@ constexpr char kOutcome[] =
     "FROM system.failover_history "
     "WHERE epoch > $1::bigint AND kind = $2 AND outcome <> 'running' ORDER BY epoch DESC LIMIT 1";
 
-Status Ask(Connection& connection, const FailoverOptions& options) {
+// Takes the connection, and closes it: an old primary waits for that before it stops.
+Status Ask(Connection connection, const FailoverOptions& options) {
   // That the session may end is this program's own affair: it finds the outcome.
   const Result<Rows> quiet = connection.Query("SET client_min_messages = warning", {});
   if (!quiet.ok()) {
@@ -98,7 +99,7 @@ Result<Json> CarryOut(const FailoverOptions& options) {
   if (!newest.ok()) {
     return WithoutExtension(newest.status());
   }
-  const Status asked = Ask(connection.value(), options);
+  const Status asked = Ask(std::move(connection).value(), options);
   if (!asked.ok() && !SessionEnded(asked)) {
     return asked;
   }

@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <string>
 
+#include "cli/await.h"
 #include "cli/commands.h"
 #include "cli/console.h"
 #include "cli/rows_json.h"
@@ -53,16 +54,40 @@ Json HasQuorum(Connection& connection) {
   return known ? Json(*leader.value().values[0][0] == "t") : Json();
 }
 
-}  // namespace
-
-Status ClusterToken(const TokenOptions& options) {
+Result<Rows> AskForToken(const TokenOptions& options) {
   Result<Connection> connection = ConnectTo(options.url, options.data);
   if (!connection.ok()) {
     return connection.status();
   }
-  const Result<Rows> rows =
-      connection.value().Query("SELECT system.create_join_token(make_interval(secs => $1::int))",
-                               {std::to_string(options.lifetime_s)});
+  const std::string lifetime = std::to_string(options.lifetime_s);
+  // Release 0.1.0 has only the first form.
+  return options.uses == 1
+             ? connection.value().Query(
+                   "SELECT system.create_join_token(make_interval(secs => $1::int))", {lifetime})
+             : connection.value().Query(
+                   "SELECT system.create_join_token(make_interval(secs => $1::int), $2::int)",
+                   {lifetime, std::to_string(options.uses)});
+}
+
+// The worker is not ready or knows no Raft leader, or the server takes no connections yet.
+bool IsStarting(const Status& status, const TokenOptions& options) {
+  if (status.sqlstate() == kConnectionFailure) {
+    return ServerIsStarting(options.url, options.data);
+  }
+  return status.sqlstate() == "RX000" || status.sqlstate() == "RX007";
+}
+
+}  // namespace
+
+Status ClusterToken(const TokenOptions& options) {
+  Result<Rows> rows = AskForToken(options);
+  if (IsStarting(rows.status(), options)) {
+    Say("waiting for the node to reach its cluster");
+    AwaitUntil(After(std::chrono::seconds(options.timeout_s)), std::chrono::milliseconds(100), [&] {
+      rows = AskForToken(options);
+      return !IsStarting(rows.status(), options);
+    });
+  }
   if (!rows.ok()) {
     return WithoutExtension(rows.status());
   }

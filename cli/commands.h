@@ -33,6 +33,8 @@ Status NodeMoveState(const MoveStateOptions& options);
 struct TokenOptions : NodeOptions {
   std::string url;
   int lifetime_s = 3600;
+  int uses = 1;
+  int timeout_s = 30;  // for a node that is starting
 };
 Status ClusterToken(const TokenOptions& options);
 

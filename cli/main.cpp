@@ -8,6 +8,7 @@
 #include "cli/grammar.h"
 #include "cli/sandbox.h"
 #include "pgcommon/version.h"
+#include "transport/token.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -60,7 +61,8 @@ void AddFailoverVerb(CLI::App* cluster, Action& action) {
       cluster->add_subcommand("failover", "Make another node the primary, without losing anything");
   failover->add_option("--data", options->data, "Data directory of a member on this machine");
   failover->add_option("--url", options->url, "Connection string of a member");
-  failover->add_option("--to,--target", options->to,
+  failover->alias("switchover");
+  failover->add_option("node,--to,--target", options->to,
                        "Node that becomes the primary (default: the best one)");
   CLI::Option* immediate = failover->add_flag(
       "--immediate", options->immediate, "In an emergency: without the checks of health and lag");
@@ -127,11 +129,17 @@ void AddForceQuorumVerb(CLI::App* cluster, Action& action) {
 void AddClusterVerbs(CLI::App& app, Action& action) {
   CLI::App* cluster = app.add_subcommand("cluster", "The cluster")->require_subcommand(1);
   auto* token_options = Make<TokenOptions>();
-  CLI::App* token = cluster->add_subcommand("token", "Print a token that lets one new node join");
+  CLI::App* token = cluster->add_subcommand("token", "Print a token that lets new nodes join");
   token->add_option("--data", token_options->data, "Data directory of a member on this machine");
   token->add_option("--url", token_options->url, "Connection string of a member");
   token->add_option("--lifetime", token_options->lifetime_s, "Seconds until it expires")
       ->check(CLI::Range(1, 7 * 86400))
+      ->capture_default_str();
+  token->add_option("--uses", token_options->uses, "Number of nodes that may join with it")
+      ->check(CLI::Range(1, transport::kMaxTokenUses))
+      ->capture_default_str();
+  token->add_option("--timeout", token_options->timeout_s, "Seconds to wait for a starting node")
+      ->check(CLI::Range(0, 3600))
       ->capture_default_str();
   token->callback([=, &action] { action = [=] { return Finish(ClusterToken(*token_options)); }; });
 
@@ -232,6 +240,7 @@ int Main(int argc, char** argv) {
   CLI::App app{"pgquorum: PostgreSQL servers as one cluster"};
   app.set_version_flag("--version", std::string("pgquorum ") + kVersion);
   app.require_subcommand(1);
+  app.fallthrough();  // inherited by the commands: -q may follow them
   bool quiet = false;
   app.add_flag("-q,--quiet", quiet, "No progress on standard error");
   app.footer("Exit codes: 0 done; 1 failed; 2 wrong arguments; 3 not healthy (status)");

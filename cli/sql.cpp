@@ -81,9 +81,11 @@ bool SessionEnded(const Status& status) {
   return status.sqlstate().substr(0, 3) == "57P" || status.sqlstate() == kConnectionFailure;
 }
 
-Result<Connection> ConnectTo(const std::string& url, const std::string& data) {
+namespace {
+
+Result<std::string> ConninfoOf(const std::string& url, const std::string& data) {
   if (!url.empty() || data.empty()) {
-    return Connection::Open(url);
+    return url;
   }
   const fs::path directory = Absolute(data);
   const Result<Account> account = ServerAccount(directory);
@@ -100,8 +102,25 @@ Result<Connection> ConnectTo(const std::string& url, const std::string& data) {
   }
   const std::string host =
       server->socket_directory.empty() ? server->listen_host : server->socket_directory;
-  return Connection::Open("host=" + QuoteConninfo(host) + " port=" + std::to_string(server->port) +
-                          " dbname=" + kServiceDatabase);
+  return "host=" + QuoteConninfo(host) + " port=" + std::to_string(server->port) +
+         " dbname=" + kServiceDatabase;
+}
+
+}  // namespace
+
+Result<Connection> ConnectTo(const std::string& url, const std::string& data) {
+  const Result<std::string> conninfo = ConninfoOf(url, data);
+  return conninfo.ok() ? Connection::Open(conninfo.value()) : conninfo.status();
+}
+
+bool ServerIsStarting(const std::string& url, const std::string& data) {
+  const Result<std::string> conninfo = ConninfoOf(url, data);
+  if (!conninfo.ok()) {
+    return false;
+  }
+  const char* const keywords[] = {"connect_timeout", "dbname", nullptr};
+  const char* const values[] = {"5", conninfo.value().c_str(), nullptr};
+  return PQpingParams(keywords, values, 1) == PQPING_REJECT;
 }
 
 }  // namespace pgquorum::cli

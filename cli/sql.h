@@ -38,5 +38,7 @@ bool SessionEnded(const Status& status);
 // Unix socket as its own account (root becomes that account); or, with neither, by libpq's
 // environment.
 Result<Connection> ConnectTo(const std::string& url, const std::string& data);
+// It runs, but accepts no connections now.
+bool ServerIsStarting(const std::string& url, const std::string& data);
 
 }  // namespace pgquorum::cli

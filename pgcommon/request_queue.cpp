@@ -74,12 +74,10 @@ void GiveBack(RequestSlot* slot) {
 
 enum class Wait { kAnswered, kTimeout, kWorkerGone };
 
-// A session on the old primary cannot outlive the restart that a failover ends in, and that comes
-// too fast for last words.
+// A session on the old primary cannot outlive the restart that a forced failover ends in, and that
+// comes too fast for last words.
 void SayWhatIsToCome(const shared::RequestArguments& arguments) {
-  bool failover =
-      arguments.verb == shared::Verb::kFailover || arguments.verb == shared::Verb::kForceFailover;
-  if (!failover || RecoveryInProgress()) {
+  if (arguments.verb != shared::Verb::kForceFailover || RecoveryInProgress()) {
     return;
   }
   ereport(NOTICE,

@@ -76,6 +76,10 @@ std::string JoinToken::SecretHash() const {
   return HashSecret(secret);
 }
 
+std::string HashOfUse(const std::string& secret, int use) {
+  return HashSecret(use == 0 ? secret : secret + static_cast<char>(use));
+}
+
 Result<JoinToken> JoinToken::Create(const std::string& ca_certificate_path) {
   std::ifstream file(ca_certificate_path, std::ios::binary);
   if (!file) {

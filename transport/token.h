@@ -36,4 +36,8 @@ struct JoinToken {
 
 std::string HashSecret(std::string_view secret);
 
+// A token for several nodes is stored as one hash for each use; use 0 has SecretHash().
+inline constexpr int kMaxTokenUses = 16;
+std::string HashOfUse(const std::string& secret, int use);
+
 }  // namespace pgquorum::transport

@@ -2,7 +2,11 @@
 // transport).
 #include "pgcommon/pg.h"
 
+#include <algorithm>
+#include <memory>
+
 #include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/postgres/postgres_client.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/feature_level.h"
 #include "transport/pki.h"
@@ -14,6 +18,8 @@ using failover::NodeId;
 using failover::TimeNs;
 
 namespace {
+
+static_assert(transport::kJoinFeatureLevel == failover::kFeatureLevel);
 
 constexpr int64_t kMaxTokenSeconds = 7 * 24 * 3600;
 constexpr TimeNs kRepeatInterval = 50 * failover::kMs;
@@ -40,6 +46,38 @@ void AnswerOutcome(shared::RequestSlot* slot, const Result<std::string>& outcome
   } else {
     shmem::Answer(slot, Status::Ok(), outcome.value());
   }
+}
+
+bool HoldsAuthorityKey(const failover::Member& member) {
+  return member.data() && member.info.voting;
+}
+
+// That of the first use if none is known: this node may not have applied the token yet.
+std::string UnusedTokenHash(const failover::ClusterState& cluster, const std::string& secret) {
+  for (int use = 0; use < transport::kMaxTokenUses; ++use) {
+    if (std::string hash = transport::HashOfUse(secret, use); cluster.tokens().contains(hash)) {
+      return hash;
+    }
+  }
+  return transport::HashOfUse(secret, 0);
+}
+
+Status CheckTokenRequest(int64_t seconds, int64_t uses, const failover::ClusterState& cluster) {
+  if (seconds <= 0 || seconds > kMaxTokenSeconds) {
+    return Status::Error("22023", "a join token is valid for 1 second to 7 days");
+  }
+  if (uses < 1 || uses > transport::kMaxTokenUses) {
+    return Status::Error(
+        "22023", "a join token admits 1 to " + std::to_string(transport::kMaxTokenUses) + " nodes");
+  }
+  const auto valid = std::count_if(
+      cluster.tokens().begin(), cluster.tokens().end(),
+      [now = UnixMicroseconds()](const auto& token) { return token.second.expires_us >= now; });
+  if (static_cast<std::size_t>(valid + uses) > failover::ClusterState::kMaxTokens) {
+    return Status::Error("53400", "too many join tokens are outstanding")
+        .WithHint("Use an existing token, or wait until one expires.");
+  }
+  return Status::Ok();
 }
 
 }  // namespace
@@ -173,8 +211,9 @@ void Node::RequestFailover(shared::RequestSlot* slot, failover::RequestKind kind
 
 void Node::CreateJoinToken(shared::RequestSlot* slot) {
   int64_t seconds = slot->arguments.number;
-  if (seconds <= 0 || seconds > kMaxTokenSeconds) {
-    shmem::Answer(slot, Status::Error("22023", "a join token is valid for 1 second to 7 days"));
+  const int64_t uses = CallOf(slot->arguments).Integer("uses").value_or(1);
+  if (const Status valid = CheckTokenRequest(seconds, uses, *cluster_); !valid.ok()) {
+    shmem::Answer(slot, valid);
     return;
   }
   Result<transport::JoinToken> token = transport::JoinToken::Create(
@@ -184,12 +223,27 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
     return;
   }
   failover::IssueToken issue;
-  issue.token_hash = token.value().SecretHash();
   issue.now_us = UnixMicroseconds();
   issue.expires_us = issue.now_us + seconds * 1'000'000;
-  ProposeFor(slot, issue, [slot, text = token.value().Format()](const failover::ApplyResult&) {
-    shmem::Answer(slot, Status::Ok(), text);
-  });
+  // The slot is answered once, after the last entry.
+  struct Progress {
+    int64_t pending;
+    Status status;
+  };
+  const auto progress = std::make_shared<Progress>(Progress{uses, Status::Ok()});
+  for (int use = 0; use < uses; ++use) {
+    issue.token_hash = transport::HashOfUse(token.value().secret, use);
+    ProposeOnce(
+        issue, [slot] { return !shmem::IsAbandoned(slot); },
+        [slot, progress, text = token.value().Format()](const Result<failover::ApplyResult>& done) {
+          if (!done.ok()) {
+            progress->status = done.status();
+          }
+          if (--progress->pending == 0) {
+            shmem::Answer(slot, progress->status, progress->status.ok() ? text : "");
+          }
+        });
+  }
 }
 
 void Node::SetPriority(shared::RequestSlot* slot) {
@@ -268,7 +322,16 @@ bool Node::AnswerIfFinished(const Waiting& waiting) {
   }
   const failover::FailoverRequest* request = cluster_->FindRequest(waiting.request);
   if (request != nullptr && request->outcome == failover::RequestOutcome::kPending) {
-    return false;
+    // The revoke of a switchover is the last that a session on the old primary can learn.
+    const bool last_word = request->verb.kind == failover::RequestKind::kSwitchover &&
+                           request->epoch && server_.facts().pg == failover::PgState::kPrimary &&
+                           request->verb.target != self_;
+    if (last_word) {
+      const int32_t backend = waiting.slot->backend_procno.load();
+      shmem::Answer(waiting.slot, Status::Ok(), cluster_->NameOf(request->verb.target));
+      AwaitResultDelivered(backend);
+    }
+    return last_word;
   }
   if (request != nullptr && request->outcome == failover::RequestOutcome::kDone) {
     shmem::Answer(waiting.slot, Status::Ok(), cluster_->NameOf(cluster_->appointment().node));
@@ -279,15 +342,20 @@ bool Node::AnswerIfFinished(const Waiting& waiting) {
   return true;
 }
 
-// A node with a one-time token asks to become a member. Runs on any member: the proposal finds the
-// leader, and the answer is signed with the cluster's key, which every data member holds. A witness
-// sends to one that does.
+// A node with a token asks to become a member. Runs on any member: the proposal finds the
+// leader, and the answer is signed with the cluster's key, which every voting data member holds. A
+// witness or an observer sends to one that does.
 void Node::OnJoin(transport::JoinRequest request, transport::JoinAnswer answer) {
-  if (options_.identity.witness) {
+  const failover::Member* self = cluster_->FindMember(self_);
+  if (options_.identity.witness || (self != nullptr && !HoldsAuthorityKey(*self))) {
     return SendJoinerOn(answer);
   }
+  if (request.feature_level < failover::RequiredFeatureLevel(*cluster_)) {
+    return answer(Status::Error("0A000", "the joining node's version cannot join this cluster")
+                      .WithHint("Install the version of pgquorum that the cluster runs."));
+  }
   failover::AddMember add;
-  add.token_hash = transport::HashSecret(request.secret);
+  add.token_hash = UnusedTokenHash(*cluster_, request.secret);
   add.system_identifier = request.system_identifier;
   add.info.name = request.node_name;
   add.info.listen_host = request.listen_host;
@@ -305,7 +373,14 @@ void Node::OnJoin(transport::JoinRequest request, transport::JoinAnswer answer) 
   TimeNs until = static_cast<TimeNs>(shmem::BootTimeNs()) + kJoinPatience;
   ProposeOnce(
       add, [until] { return static_cast<TimeNs>(shmem::BootTimeNs()) < until; },
-      [this, request, answer](const Result<failover::ApplyResult>& applied) {
+      [this, request, answer,
+       tried = add.token_hash](const Result<failover::ApplyResult>& applied) {
+        // Another node may have taken this use of the token first.
+        const std::string next = UnusedTokenHash(*cluster_, request.secret);
+        if (applied.status().sqlstate() == "42501" && next != tried &&
+            cluster_->tokens().contains(next)) {
+          return OnJoin(request, answer);
+        }
         AnswerJoin(request, answer, applied);
       });
 }
@@ -315,12 +390,13 @@ void Node::SendJoinerOn(const transport::JoinAnswer& answer) {
   for (const auto& [id, member] : cluster_->members()) {
     auto peer = peers_.find(id);
     bool connected = peer != peers_.end() && peer->second.connected;
-    if (member.data() && connected && (best == nullptr || id == cluster_->appointment().node)) {
+    if (HoldsAuthorityKey(member) && connected &&
+        (best == nullptr || id == cluster_->appointment().node)) {
       best = &member;
     }
   }
   if (best == nullptr) {
-    answer(Status::Error("55000", "a witness admits nobody, and this one reaches no data node now")
+    answer(Status::Error("55000", "this node admits nobody, and reaches no voting data node now")
                .WithHint("Give the address of another member."));
     return;
   }
@@ -355,7 +431,7 @@ void Node::AnswerJoin(const transport::JoinRequest& request, const transport::Jo
     return;
   }
   response.ca_certificate = signed_node.value().ca_certificate;
-  if (!request.witness) {
+  if (!request.witness && !request.observer) {
     response.ca_key = signed_node.value().ca_key;
   }
   response.node_certificate = signed_node.value().node_certificate;

@@ -3,12 +3,16 @@
 #include "pgcommon/boundary.h"
 
 extern "C" {
+#include "access/xlog.h"
 #include "miscadmin.h"
+#include "replication/slot.h"
+#include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 }
 
 #include "extension/api/worker_call.h"
+#include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
 #include "sqlstates.h"
 
@@ -40,6 +44,32 @@ text* Send(const shared::RequestArguments& arguments) {
   return answer[0] == '\0' ? nullptr : cstring_to_text(answer);
 }
 
+// The users' logical slots of this server, separated by commas. Those of multi-master replication
+// are made again on the new primary.
+const char* LogicalSlotsLeftBehind() {
+  StringInfoData names;
+  initStringInfo(&names);
+  LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+  for (int i = 0; i < max_replication_slots; ++i) {
+    const ReplicationSlot* slot = &ReplicationSlotCtl->replication_slots[i];
+    if (slot->in_use && SlotIsLogical(slot) && slot->data.persistency == RS_PERSISTENT &&
+        strcmp(NameStr(slot->data.plugin), "pgquorum_replication") != 0) {
+      appendStringInfo(&names, "%s%s", names.len == 0 ? "" : ", ", NameStr(slot->data.name));
+    }
+  }
+  LWLockRelease(ReplicationSlotControlLock);
+  return names.data;
+}
+
+void SetUses(shared::RequestArguments& arguments, int32 uses) {
+  shared::RowWriter row;
+  row.Text("uses");
+  row.Text(std::to_string(uses));
+  row.EndRow();
+  arguments.values_size =
+      static_cast<uint32_t>(row.bytes().copy(arguments.values, sizeof(arguments.values)));
+}
+
 }  // namespace
 }  // namespace pgquorum::api
 
@@ -51,9 +81,16 @@ PGQUORUM_FUNCTION(pgquorum_failover) {
   shared::RequestArguments arguments = Begin(shared::Verb::kFailover);
   SetNode(arguments, fcinfo, 0);
   SetTimeout(arguments, fcinfo, 1);
+  const char* slots = RecoveryInProgress() ? "" : LogicalSlotsLeftBehind();
   text* answer = Send(arguments);
   if (answer == nullptr) {
     PG_RETURN_NULL();
+  }
+  if (slots[0] != '\0') {
+    ereport(WARNING,
+            (errmsg("logical replication slots do not follow to the new primary: %s", slots),
+             errhint("Create them on the new primary and synchronize their consumers again. Drop "
+                     "them on this node, where they hold WAL back.")));
   }
   PG_RETURN_TEXT_P(answer);
 }
@@ -71,10 +108,14 @@ PGQUORUM_FUNCTION(pgquorum_force_failover) {
   PG_RETURN_TEXT_P(answer);
 }
 
-// create_join_token(ttl interval) -> text
+// create_join_token(ttl interval [, uses integer]) -> text
 PGQUORUM_FUNCTION(pgquorum_create_join_token) {
   shared::RequestArguments arguments = Begin(shared::Verb::kCreateJoinToken);
   arguments.number = Max(int64_t{1}, Milliseconds(fcinfo, 0, "ttl") / 1000);
+  if (PG_NARGS() > 1) {
+    const int32 uses = PG_ARGISNULL(1) ? 0 : PG_GETARG_INT32(1);
+    pg::Boundary([&] { SetUses(arguments, uses); });
+  }
   text* answer = Send(arguments);
   if (answer == nullptr) {
     ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("the cluster returned no token")));

@@ -3,7 +3,7 @@
 CREATE FUNCTION system.failover(target text DEFAULT NULL, timeout interval DEFAULT '60 seconds')
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_failover';
 COMMENT ON FUNCTION system.failover(text, interval) IS
-  'planned switchover to the target, or to the best node: refused with a reason when it is not safe; returns when the new primary serves';
+  'planned switchover to the target, or to the best node: refused with a reason when it is not safe; returns when the new primary serves or, called on the primary, when the switchover is committed';
 
 CREATE FUNCTION system.force_failover(target text DEFAULT NULL, accept_loss boolean DEFAULT false,
                                       timeout interval DEFAULT '60 seconds')
@@ -14,6 +14,12 @@ COMMENT ON FUNCTION system.force_failover(text, boolean, interval) IS
 CREATE FUNCTION system.create_join_token(ttl interval DEFAULT '1 hour')
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_create_join_token';
 COMMENT ON FUNCTION system.create_join_token(interval) IS 'a token with which one node may join the cluster once';
+
+CREATE FUNCTION system.create_join_token(ttl interval, uses integer)
+RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_create_join_token';
+COMMENT ON FUNCTION system.create_join_token(interval, integer) IS 'a token with which up to 16 nodes may join the cluster';
+REVOKE ALL ON FUNCTION system.create_join_token(interval, integer) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.create_join_token(interval, integer) TO pgquorum_admin;
 
 CREATE FUNCTION system.remove_member(node text, timeout interval DEFAULT '60 seconds')
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_remove_member';
