@@ -1,6 +1,7 @@
 # The command line. It links the identity files and the client half of the transport; no server code.
-pgquorum_pure_library(pgquorum_cli_text config_text.cpp LIBS pgquorum_base)
-pgquorum_test(cli_text_test test/config_text_test.cpp LIBS pgquorum_cli_text)
+pgquorum_pure_library(pgquorum_cli_text config_text.cpp config_file.cpp config_carry.cpp LIBS pgquorum_base)
+pgquorum_test(cli_text_test test/config_text_test.cpp test/config_file_test.cpp LIBS pgquorum_cli_text)
+pgquorum_fuzzer(config_fuzzer fuzz/config_fuzzer.cpp LIBS pgquorum_cli_text)
 pgquorum_pure_library(pgquorum_cli_force force_plan.cpp LIBS pgquorum_identity pgquorum_raftlog)
 pgquorum_test(cli_force_test test/force_plan_test.cpp LIBS pgquorum_cli_force)
 pgquorum_pure_library(pgquorum_cli_move state_mover.cpp files.cpp console.cpp
@@ -9,6 +10,7 @@ pgquorum_test(cli_move_test test/state_mover_test.cpp LIBS pgquorum_cli_move)
 
 file(GLOB CLI_SOURCES CONFIGURE_DEPENDS *.cpp)
 list(REMOVE_ITEM CLI_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/config_text.cpp
+     ${CMAKE_CURRENT_SOURCE_DIR}/config_file.cpp ${CMAKE_CURRENT_SOURCE_DIR}/config_carry.cpp
      ${CMAKE_CURRENT_SOURCE_DIR}/force_plan.cpp ${CMAKE_CURRENT_SOURCE_DIR}/state_mover.cpp
      ${CMAKE_CURRENT_SOURCE_DIR}/files.cpp ${CMAKE_CURRENT_SOURCE_DIR}/console.cpp)
 if(NOT PGQUORUM_PURE_ONLY)

@@ -2,12 +2,13 @@
 #include <iostream>
 
 #include "cli/admission.h"
-#include "cli/commands.h"
-#include "cli/config_text.h"
+#include "cli/adoption.h"
 #include "cli/console.h"
-#include "cli/node_config.h"
+#include "cli/join_source.h"
 #include "cli/node_setup.h"
-#include "cluster/identity/files.h"
+#include "cli/setup_checks.h"
+#include "cli/setup_directories.h"
+#include "transport/token.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -23,7 +24,9 @@ Result<std::string> ReadToken(const std::string& option) {
     return InvalidArgument("the join token is empty")
         .WithHint("Get one on a member with: pgquorum cluster token --data DIR");
   }
-  return token.substr(begin, end - begin + 1);
+  token = token.substr(begin, end - begin + 1);
+  const Status valid = transport::JoinToken::Parse(token).status();
+  return valid.ok() ? Result<std::string>(token) : valid;
 }
 
 Result<identity::Peer> FindSource(const Admission& admission) {
@@ -36,186 +39,157 @@ Result<identity::Peer> FindSource(const Admission& admission) {
       .WithHint("Try again when `pgquorum cluster status` shows a primary.");
 }
 
-Status CopyData(const Installation& installation, const SetupPlan& plan,
-                const identity::Peer& source) {
-  const fs::path pki = plan.state / identity::kPkiDirectory;
-  const std::string conninfo =
-      "host=" + QuoteConninfo(source.listen.host) + " port=" + std::to_string(source.listen.port) +
-      " user=" + kReplicatorRole +
-      " sslmode=verify-ca sslrootcert=" + QuoteConninfo((pki / "ca.crt").string()) +
-      " sslcert=" + QuoteConninfo((pki / "node.crt").string()) +
-      " sslkey=" + QuoteConninfo((pki / "node.key").string()) +
-      " connect_timeout=10 application_name=" + QuoteConninfo(plan.node.node_name + ".join");
-  Say("copying the data of " + source.name + " (" + source.listen.Format() + ")");
-  Command command;
-  command.argv = {installation.Program("pg_basebackup"),
-                  "-D",
-                  plan.data.string(),
-                  "-d",
-                  conninfo,
-                  "--wal-method=stream",
-                  "--checkpoint=fast",
-                  "--no-password"};
-  if (StderrIsTerminal()) {
-    command.argv.emplace_back("--progress");
-    command.show_output = true;
+void RaiseLimits(ReplayLimits& limits, const ReplayLimits& others) {
+  for (const auto& [name, value] : others) {
+    limits[name] = std::max(limits[name], value);
   }
-  return RunOrFail(command, "copy the data of " + source.name).status();
 }
 
-// A primary of Debian's layout has its configuration elsewhere, so the copy came without.
-Status EnsureConfiguration(const fs::path& data) {
-  if (FindServerDirectory(data).ok()) {
-    return Status::Ok();
-  }
-  Say("the copy holds no configuration: starting from PostgreSQL's defaults");
-  const std::pair<const char*, const char*> files[] = {
-      {"postgresql.conf", ""},
-      {"pg_hba.conf",
-       "local all all peer\nhost all all 127.0.0.1/32 scram-sha-256\n"
-       "host all all ::1/128 scram-sha-256\n"},
-      {"pg_ident.conf", ""}};
-  for (const auto& [name, content] : files) {
-    if (Status s = WriteFile(data / name, content); !s.ok()) {
-      return s;
-    }
-  }
-  return Status::Ok();
-}
-
-Status Configure(const Installation& installation, SetupPlan& plan) {
-  // The source's: whom it follows and waits for is not for us.
-  if (Status s = identity::RemoveFileDurably(plan.data / identity::kNodeConfigFile); !s.ok()) {
-    return s;
-  }
-  if (Status s = EnsureConfiguration(plan.data); !s.ok()) {
-    return s;
-  }
-  const Result<ServerDirectory> directory = FindServerDirectory(plan.data);
-  if (!directory.ok()) {
-    return directory.status();
-  }
-  const uint64_t expected = plan.node.system_identifier;
-  if (Status s = ConfigureServer(installation, directory.value(), plan); !s.ok()) {
-    return s;
-  }
-  if (plan.node.system_identifier != expected) {
+Status Configure(SetupPlan& plan, const ExistingServer& server, const SourceFacts& source,
+                 UndoLog& undo) {
+  if (server.control.system_identifier != plan.node.system_identifier) {
     return SystemError("the copied data is not of this cluster")
-        .WithDetail("The cluster's system identifier is " + std::to_string(expected) +
-                    ", that of the copy " + std::to_string(plan.node.system_identifier) + ".");
+        .WithDetail("The cluster's system identifier is " +
+                    std::to_string(plan.node.system_identifier) + ", that of the copy " +
+                    std::to_string(server.control.system_identifier) + ".");
   }
-  return MakeMember(plan);
+  plan.config.checksums = server.control.checksums;
+  plan.config.primary_limits = server.control.limits;
+  RaiseLimits(plan.config.primary_limits, source.limits);
+  const Result<FileEdits> edits = PlanConfiguration(server.directory, plan.config);
+  const Status written = edits.ok() ? WriteConfiguration(edits.value(), undo) : edits.status();
+  return written.ok() ? CheckConfiguration(plan.installation, server.directory) : written;
 }
 
-// A witness copies nothing: its server is its own and empty. It is there to carry the worker, and
-// answers what the views of any node answer.
-Status SetUpWitness(const Installation& installation, SetupPlan& plan) {
-  // Segments of WAL that nobody will write need not be large.
-  if (Status s = CreateServerDirectory(installation, plan.data, {"--wal-segsize=1"}); !s.ok()) {
-    return s;
+Status SetUpStandby(SetupPlan& plan, const identity::Peer& primary,
+                    const std::optional<ExistingServer>& adopted, UndoLog& undo) {
+  const Result<SourceFacts> source = AskSource(plan, primary);
+  if (!source.ok() || adopted) {
+    return source.ok() ? Configure(plan, *adopted, source.value(), undo) : source.status();
   }
-  const Result<ServerDirectory> directory = FindServerDirectory(plan.data);
+  const Status copied = CopyData(plan, primary);
+  const Result<ControlData> control =
+      copied.ok() ? ReadControlData(plan.installation, plan.data) : copied;
+  const Result<ServerDirectory> directory =
+      control.ok() ? InstallConfiguration(plan.data, source.value(), undo) : control.status();
   if (!directory.ok()) {
     return directory.status();
   }
-  if (Status s = ConfigureServer(installation, directory.value(), plan); !s.ok()) {
-    return s;
-  }
-  if (Status s = PrepareDatabase(installation, directory.value()); !s.ok()) {
-    return s;
-  }
-  return MakeMember(plan);
+  plan.config.carried = true;
+  return Configure(plan, {directory.value(), control.value()}, source.value(), undo);
 }
 
-Status Join(const Installation& installation, const std::string& token,
-            const identity::Endpoint& contact, const JoinOptions& options, SetupPlan& plan,
-            bool* admitted) {
+Result<Admission> Ask(const JoinOptions& options, const std::string& token, const SetupPlan& plan) {
+  const identity::Endpoint& contact = plan.node.join_addresses.front();
   Say("asking " + contact.Format() + " to admit node " + plan.node.node_name);
-  const Result<Admission> admission =
-      AskToJoin(plan.state / identity::kPkiDirectory, token, contact, plan.node, options.observer,
-                options.insecure);
+  Result<Admission> admission = AskToJoin(plan.state / identity::kPkiDirectory, token, contact,
+                                          plan.node, options.observer, options.insecure);
+  if (admission.status().sqlstate() == kConnectionFailure && PostgresAnswersAt(contact)) {
+    return InvalidArgument("--cluster-address " + contact.Format() +
+                           " is a PostgreSQL port, not a Raft port")
+        .WithHint("Give the member's --raft address. The token has not been used.");
+  }
+  return admission;
+}
+
+Status Join(const JoinOptions& options, const std::string& token,
+            const std::optional<ExistingServer>& adopted, SetupPlan& plan, UndoLog& undo) {
+  const Status created = CreateDirectories(plan, undo);
+  const Result<Admission> admission = created.ok() ? Ask(options, token, plan) : created;
   if (!admission.ok()) {
     return admission.status();
   }
-  *admitted = true;
   plan.node.cluster_name = admission.value().cluster_name;
   plan.node.cluster_id = admission.value().cluster_id;
   plan.node.raft_node_id = admission.value().raft_node_id;
   plan.node.system_identifier = admission.value().system_identifier;
-  plan.node.join_addresses = {contact};
   identity::Peers peers;
   peers.cluster_id = plan.node.cluster_id;
   peers.members = admission.value().members;
-  if (Status s = identity::Save(plan.state / identity::kPeersFile, peers); !s.ok()) {
-    return s;
+  Status status = identity::Save(plan.state / identity::kPeersFile, peers);
+  if (status.ok() && plan.node.witness) {
+    // A witness copies nothing: its server is its own and empty. It is there to carry the worker,
+    // and answers what the views of any node answer. Segments of WAL that nobody will write need
+    // not be large.
+    status = CreateServer(plan, {"--wal-segsize=1"}, undo);
+  } else if (status.ok()) {
+    const Result<identity::Peer> primary = FindSource(admission.value());
+    status = primary.ok() ? SetUpStandby(plan, primary.value(), adopted, undo) : primary.status();
   }
-  if (plan.node.witness) {
-    return SetUpWitness(installation, plan);
+  return status.ok() ? MakeMember(plan, undo) : status;
+}
+
+// Everything that can be checked without the cluster. Returns the standby of --adopt.
+Result<std::optional<ExistingServer>> Check(const JoinOptions& options, SetupPlan& plan) {
+  if (plan.adopting && !options.adopt) {
+    return WrongState("data directory " + plan.data.string() + " is not empty")
+        .WithHint(
+            "A joining node begins with an empty one. Move the directory away first, or give "
+            "--adopt if it is a standby of the cluster's primary.");
   }
-  const Result<identity::Peer> source = FindSource(admission.value());
-  if (!source.ok()) {
-    return source.status();
+  if (!plan.adopting && options.adopt) {
+    return InvalidArgument("there is no standby to adopt in " + plan.data.string())
+        .WithHint("Leave out --adopt to copy the data from the primary.");
   }
-  if (Status s = CopyData(installation, plan, source.value()); !s.ok()) {
-    return s;
+  Status status = CheckStopped(plan.data);
+  if (status.ok()) {
+    status = CheckMachine(plan);
   }
-  return Configure(installation, plan);
+  if (!status.ok() || !plan.adopting) {
+    return status.ok() ? Result<std::optional<ExistingServer>>(std::nullopt) : status;
+  }
+  const Result<ExistingServer> standby = OpenExistingServer(plan.installation, plan.data);
+  status = standby.ok() ? CheckIsStandby(standby.value()) : standby.status();
+  if (!status.ok()) {
+    return status;
+  }
+  // The cluster refuses a standby of another system, and the token stays valid.
+  plan.node.system_identifier = standby.value().control.system_identifier;
+  return std::optional(standby.value());
 }
 
 }  // namespace
 
 Status ClusterJoin(const JoinOptions& options) {
-  const Result<Installation> installation = FindInstallation(options.bindir);
-  if (!installation.ok()) {
-    return installation.status();
-  }
   const Result<std::string> token = ReadToken(options.token);
   if (!token.ok()) {
     return token.status();
-  }
-  if (Status s = CheckOwnSettings(options.settings); !s.ok()) {
-    return s;
   }
   const Result<identity::Endpoint> contact = identity::Endpoint::Parse(options.cluster_address);
   if (!contact.ok()) {
     return InvalidArgument("--cluster-address \"" + options.cluster_address +
                            "\" is not a valid HOST:PORT");
   }
-  Result<SetupPlan> plan = PlanSetup(options, options.node_id, options.listen, options.raft);
-  if (!plan.ok()) {
-    return plan.status();
+  Result<SetupPlan> planned = PlanSetup(options);
+  if (!planned.ok()) {
+    return planned.status();
   }
-  if (Exists(plan.value().data) && !IsEmptyDirectory(plan.value().data)) {
-    return WrongState("data directory " + plan.value().data.string() + " is not empty")
-        .WithHint("A joining node begins with an empty one. Move the directory away first.");
+  SetupPlan& plan = planned.value();
+  plan.node.join_addresses = {contact.value()};
+  plan.node.witness = plan.config.witness = options.witness;
+  const Result<std::optional<ExistingServer>> adopted = Check(options, plan);
+  if (!adopted.ok()) {
+    return adopted.status();
   }
-  plan.value().socket_directory = options.socket_directory;
-  plan.value().settings = options.settings;
-  plan.value().hba_lines = options.hba_lines;
-  plan.value().node.witness = options.witness;
-  SetupGuard guard(plan.value());
-  if (Status s = guard.Prepare(); !s.ok()) {
-    return s;
+  UndoLog undo;
+  Status joined = undo.Finish(Join(options, token.value(), adopted.value(), plan, undo));
+  if (!joined.ok() && plan.node.raft_node_id != 0) {
+    std::string hint = joined.hint().empty() ? "" : joined.hint() + " ";
+    return std::move(joined).WithHint(
+        hint +
+        "The cluster has admitted the node already. Before the next try run on a member: "
+        "pgquorum cluster remove " +
+        options.node_id + " --data DIR");
   }
-  bool admitted = false;
-  Status joined =
-      Join(installation.value(), token.value(), contact.value(), options, plan.value(), &admitted);
   if (!joined.ok()) {
-    guard.Undo(true);
-    if (admitted && joined.hint().empty()) {
-      return std::move(joined).WithHint(
-          "The cluster has admitted the node already. Before the next try run on a member: "
-          "pgquorum cluster remove " +
-          options.node_id + " --data DIR");
-    }
     return joined;
   }
   Say("node " + options.node_id + " is " +
       (options.witness    ? "a witness"
        : options.observer ? "an observer"
                           : "a member") +
-      " of cluster " + plan.value().node.cluster_name +
-      "; start it with: pgquorum node start --data " + plan.value().data.string());
+      " of cluster " + plan.node.cluster_name + "; start it with: pgquorum node start --data " +
+      plan.data.string());
   return Status::Ok();
 }
 

@@ -99,37 +99,6 @@ bool HasBlock(std::string_view text) {
   return false;
 }
 
-bool MaySet(std::string_view text, std::string_view name) {
-  const std::string without_block = SetBlock(text, {}, BlockPlace::kBottom);
-  for (std::string_view line : Lines(without_block)) {
-    const std::string_view setting = SettingOf(line);
-    if (EqualsIgnoringCase(setting, name) || EqualsIgnoringCase(setting.substr(0, 7), "include")) {
-      return true;
-    }
-  }
-  return false;
-}
-
-std::optional<std::string> ValueInBlock(std::string_view text, std::string_view name) {
-  const std::string start = std::string(name) + " = '";
-  bool inside = false;
-  for (std::string_view line : Lines(text)) {
-    inside = (inside || IsBegin(line)) && !IsEnd(line);
-    if (inside && line.starts_with(start)) {
-      std::string value;
-      for (std::size_t i = start.size(); i < line.size() && line[i] != '\n'; ++i) {
-        // QuoteSetting doubles what is special.
-        i += line[i] == '\'' || line[i] == '\\' ? 1 : 0;
-        if (i < line.size() && line[i] != '\n') {
-          value += line[i];
-        }
-      }
-      return value;
-    }
-  }
-  return std::nullopt;
-}
-
 std::string MoveInBlock(std::string_view text, std::string_view from, std::string_view to) {
   const std::string old_whole = QuoteSetting(from);
   const std::string old_start = old_whole.substr(0, old_whole.size() - 1) + "/";

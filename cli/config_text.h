@@ -2,7 +2,6 @@
 // else left byte for byte as it was.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,11 +22,6 @@ enum class BlockPlace {
 std::string SetBlock(std::string_view text, const std::vector<std::string>& lines,
                      BlockPlace place);
 bool HasBlock(std::string_view text);
-
-// Whether a line outside of the block sets `name`, or includes a file that may.
-bool MaySet(std::string_view text, std::string_view name);
-// What the block says of `name`.
-std::optional<std::string> ValueInBlock(std::string_view text, std::string_view name);
 
 // 'value' as postgresql.conf reads it: quoted, with quotes and backslashes doubled.
 std::string QuoteSetting(std::string_view value);

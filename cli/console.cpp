@@ -66,6 +66,10 @@ void Say(const std::string& text) {
   }
 }
 
+void Warn(const std::string& text) {
+  std::fprintf(stderr, "pgquorum: warning: %s\n", text.c_str());
+}
+
 void SetQuiet(bool value) {
   quiet = value;
 }

@@ -34,6 +34,8 @@ int ReportError(const Status& status);
 
 // A step or a change that the user should know of, on standard error; nothing with --quiet.
 void Say(const std::string& text);
+// What the user must not miss, on standard error; also with --quiet.
+void Warn(const std::string& text);
 void SetQuiet(bool quiet);
 
 bool StdoutIsTerminal();

@@ -1,14 +1,17 @@
 #include "cli/node_config.h"
 
 #include <algorithm>
-#include <charconv>
+#include <cstdlib>
+#include <set>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include <unistd.h>
+
 #include "cli/config_text.h"
+#include "cli/configuration.h"
 #include "cli/console.h"
-#include "cluster/identity/files.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -58,25 +61,29 @@ constexpr Fixed kWitness[] = {
     {"wal_retrieve_retry_interval", "1h", "no WAL will ever come"},
 };
 
-// Owned by pgquorum.conf; anything in postgresql.auto.conf would silently win over it.
+// The cluster decides these, whatever the files say.
 constexpr const char* kFollowedSettings[] = {
-    "primary_conninfo",          "primary_slot_name",   "synchronous_standby_names",
-    "recovery_target",           "recovery_target_lsn", "recovery_target_name",
-    "recovery_target_time",      "recovery_target_xid", "recovery_target_action",
-    "recovery_target_inclusive", "promote_trigger_file"};
+    "pgquorum.sync_generation",  "primary_conninfo",
+    "primary_slot_name",         "promote_trigger_file",
+    "recovery_end_command",      "recovery_min_apply_delay",
+    "recovery_target",           "recovery_target_action",
+    "recovery_target_inclusive", "recovery_target_lsn",
+    "recovery_target_name",      "recovery_target_time",
+    "recovery_target_xid",       "restore_command",
+    "synchronous_standby_names", "wal_retrieve_retry_interval"};
 
-// PostgreSQL's own values (guc.c), as `postgres -C` shows them, which takes a twentieth of a second
-// for each. The two files' own places are the configuration's folder.
+// PostgreSQL's own values (guc.c), as `postgres -C` shows them.
 constexpr std::pair<std::string_view, const char*> kBuiltIn[] = {
     {"full_page_writes", "on"},
-    {"hba_file", ""},
     {"hot_standby", "on"},
-    {"ident_file", ""},
     {"listen_addresses", "localhost"},
     {"max_connections", "100"},
+    {"max_locks_per_transaction", "64"},
+    {"max_prepared_transactions", "0"},
     {"max_replication_slots", "10"},
     {"max_wal_senders", "10"},
     {"max_worker_processes", "8"},
+    {"port", "5432"},
     {"recovery_target_timeline", "latest"},
     {"restart_after_crash", "on"},
     {"shared_buffers", "16384"},
@@ -92,88 +99,72 @@ constexpr std::pair<std::string_view, const char*> kBuiltIn[] = {
     {"wal_retrieve_retry_interval", "5000"},
 };
 
+// The server takes "0x10", "1e2" and "0MB" too.
+long Number(const std::string& value) {
+  char* end = nullptr;
+  const long number = std::strtol(value.c_str(), &end, 0);
+  const bool real = *end == '.' || *end == 'e' || *end == 'E';
+  return real ? static_cast<long>(std::strtod(value.c_str(), nullptr)) : number;
+}
+
 class Planner {
  public:
   // `own`: lines of --set, which are to be written in front of what is planned.
-  Planner(const Installation& installation, const ServerDirectory& directory,
-          const std::vector<std::string>& own)
-      : installation_(installation),
-        directory_(directory),
-        own_(own),
-        text_(TextOf(directory.config / "postgresql.conf")),
-        auto_text_(TextOf(directory.data / "postgresql.auto.conf")) {}
+  Planner(const Configuration& configuration, std::vector<std::pair<std::string, std::string>> own)
+      : configuration_(configuration), own_(std::move(own)) {}
 
-  // The value now, or "" after an error, which status() keeps.
-  std::string Now(const std::string& name) {
-    for (auto line = own_.rbegin(); line != own_.rend(); ++line) {
-      if (line->starts_with(name + "=")) {
-        return line->substr(name.size() + 1);
-      }
-    }
+  // What the user has chosen, by --set or in a file.
+  std::optional<std::string> Chosen(const std::string& name) const {
+    const auto own = std::find_if(own_.rbegin(), own_.rend(),
+                                  [&](const auto& setting) { return setting.first == name; });
+    return own == own_.rend() ? configuration_.Value(name) : own->second;
+  }
+
+  std::string Now(const std::string& name) const {
     const auto* built_in = std::find_if(std::begin(kBuiltIn), std::end(kBuiltIn),
                                         [&](const auto& known) { return known.first == name; });
-    if (built_in != std::end(kBuiltIn) && !MaySet(text_, name) && !MaySet(auto_text_, name)) {
-      return ValueInBlock(text_, name).value_or(built_in->second);
-    }
-    const Result<std::string> value = ConfiguredValue(installation_, directory_, name);
-    if (!value.ok() && status_.ok()) {
-      status_ = value.status();
-    }
-    return value.ok() ? value.value() : "";
+    return Chosen(name).value_or(built_in == std::end(kBuiltIn) ? "" : built_in->second);
   }
 
   void Set(const std::string& name, const std::string& value, const char* reason) {
     settings_.push_back({name, Now(name), value, reason});
   }
 
-  // `postgres -C` knows no parameter of a library, as it loads none.
-  void SetOwn(const std::string& name, const std::string& value, const char* reason) {
-    settings_.push_back({name, "", value, reason});
+  // Also when it is high enough: what stands in the source's managed block, which a base backup
+  // brings along, goes with that block.
+  void AtLeast(const Minimum& minimum) {
+    Set(minimum.name, std::to_string(std::max(Number(Now(minimum.name)), minimum.value)),
+        minimum.reason);
   }
 
-  void AtLeast(const Minimum& minimum) {
-    const std::string now = Now(minimum.name);
-    long value = 0;
-    std::from_chars(now.data(), now.data() + now.size(), value);
-    // Also when it is high enough: what stands in the source's managed block, which a base backup
-    // brings along, goes with that block.
-    settings_.push_back(
-        {minimum.name, now, std::to_string(std::max(value, minimum.value)), minimum.reason});
+  // As a line of the user's: it is theirs to change later.
+  void MatchPrimary(const std::string& name, long value) {
+    if (Number(Now(name)) < value) {
+      Say("  postgresql.conf: " + name + " = " + std::to_string(value) + " (was " + Now(name) +
+          "): a standby needs at least the primary's value");
+      own_.emplace_back(name, std::to_string(value));
+    }
   }
 
   const std::vector<Setting>& settings() const { return settings_; }
-  const Status& status() const { return status_; }
+  const std::vector<std::pair<std::string, std::string>>& own() const { return own_; }
 
  private:
-  // Missing and unreadable files are reported where they are written.
-  static std::string TextOf(const fs::path& file) {
-    const Result<std::string> text = identity::ReadFile(file);
-    return text.ok() ? text.value() : "";
-  }
-
-  const Installation& installation_;
-  const ServerDirectory& directory_;
-  const std::vector<std::string>& own_;
-  std::string text_;
-  std::string auto_text_;
+  const Configuration& configuration_;
+  std::vector<std::pair<std::string, std::string>> own_;
   std::vector<Setting> settings_;
-  Status status_;
 };
 
-bool IsLoopback(const std::string& host) {
-  return host == "localhost" || host == "::1" || host.starts_with("127.");
-}
-
-// The node's address, and localhost for the administrator; a list that covers the address stays.
-std::string ListenAddresses(const std::string& host, const std::string& now) {
-  if (now == "*" || now == "0.0.0.0") {
-    return now;
-  }
-  return IsLoopback(host) ? host : "localhost," + host;
+std::string ListenAddresses(const Planner& planner, const NodePlan& plan) {
+  const std::string chosen = planner.Chosen("listen_addresses").value_or("");
+  const bool given = std::any_of(plan.settings.begin(), plan.settings.end(),
+                                 [](const auto& own) { return own.first == "listen_addresses"; });
+  return AddListenAddress(plan.carried && !given ? WildcardAddresses(chosen) : chosen,
+                          plan.listen.host);
 }
 
 void PlanReplication(Planner& planner, const NodePlan& plan) {
-  planner.Set("wal_level", planner.Now("wal_level") == "logical" ? "logical" : "replica",
+  planner.Set("wal_level", Lower(planner.Now("wal_level")) == "logical" ? "logical" : "replica",
               "streaming replication");
   for (const Minimum& minimum : kMinimums) {
     planner.AtLeast(minimum);
@@ -187,18 +178,35 @@ void PlanReplication(Planner& planner, const NodePlan& plan) {
   }
   // WAL back to the last common checkpoint must still exist when an old primary is rewound.
   const std::string keep = planner.Now("wal_keep_size");
-  planner.Set("wal_keep_size", keep == "0" ? "512MB" : keep, "an old primary is rewound with it");
+  planner.Set("wal_keep_size", Number(keep) == 0 && !keep.starts_with("0.") ? "512MB" : keep,
+              "an old primary is rewound with it");
+}
+
+// Not silenced by --quiet: clients may be locked out.
+void WarnOfReplacedCertificates(const Planner& planner, const NodePlan& plan) {
+  const std::string ssl = Lower(planner.Now("ssl"));
+  const bool on = ssl == "on" || ssl == "1" || ssl.starts_with('t') || ssl.starts_with('y');
+  if (!on || plan.carried) {
+    return;
+  }
+  Warn("the server certificate " + planner.Now("ssl_cert_file") +
+       " is replaced by one of the cluster's own authority: clients that verify it (sslmode "
+       "verify-ca or verify-full) will fail");
+  if (!planner.Now("ssl_ca_file").empty()) {
+    Warn("client certificates of " + planner.Now("ssl_ca_file") + " will no longer be accepted");
+  }
 }
 
 void PlanSettings(Planner& planner, const NodePlan& plan) {
+  for (const auto& [name, value] : plan.primary_limits) {
+    planner.MatchPrimary(name, value);
+  }
   planner.Set("shared_preload_libraries",
               AddLibrary(planner.Now("shared_preload_libraries"), "pgquorum"),
               "the cluster runs inside the server");
-  planner.SetOwn("pgquorum.state_directory", plan.state.string(),
-                 "identity, certificates and Raft log of this node");
-  planner.Set("listen_addresses",
-              ListenAddresses(plan.listen.host, planner.Now("listen_addresses")),
-              "the address of --listen");
+  planner.Set("pgquorum.state_directory", plan.state.string(),
+              "identity, certificates and Raft log of this node");
+  planner.Set("listen_addresses", ListenAddresses(planner, plan), "the address of --listen");
   planner.Set("port", std::to_string(plan.listen.port), "the port of --listen");
   if (!plan.socket_directory.empty()) {
     planner.Set("unix_socket_directories", plan.socket_directory, "--socket-directory");
@@ -215,16 +223,95 @@ void PlanSettings(Planner& planner, const NodePlan& plan) {
   planner.Set("ssl_ca_file", pki / "ca.crt", "certificates of this cluster");
   planner.Set("ssl_cert_file", pki / "node.crt", "certificate of this node");
   planner.Set("ssl_key_file", pki / "node.key", "key of this node");
+  for (const char* name : {"ssl_crl_file", "ssl_crl_dir"}) {
+    if (!planner.Now(name).empty()) {
+      planner.Set(name, "", "it has no list of the cluster's authority, so all nodes would fail");
+    }
+  }
 }
 
 std::string ShownValue(const std::string& value) {
   return value.empty() ? "''" : value;
 }
 
-Status WriteSettings(const ServerDirectory& directory, const std::vector<Setting>& settings,
-                     const std::vector<std::string>& own) {
+// Edits of several files. The first error is kept, and returned at the end.
+class Editor {
+ public:
+  std::string& Text(const fs::path& file) {
+    if (!edits_.contains(file)) {
+      const Result<std::string> text = ReadConfigFile(file);
+      status_ = status_.ok() ? text.status() : status_;
+      edits_[file] = originals_[file] = text.ok() ? text.value() : "";
+    }
+    return edits_[file];
+  }
+
+  Result<FileEdits> Finish() && {
+    std::erase_if(edits_, [&](const auto& edit) { return originals_[edit.first] == edit.second; });
+    for (const auto& [file, text] : edits_) {
+      // A file is replaced by renaming another over it.
+      std::error_code error;
+      const fs::path directory = fs::weakly_canonical(file, error).parent_path();
+      if (status_.ok() && Exists(file) && access(directory.c_str(), W_OK) != 0) {
+        status_ =
+            WrongState("could not change " + file.string())
+                .WithDetail("The server's account may not write to " + directory.string() + ".")
+                .WithHint("Allow that while the command runs.");
+      }
+    }
+    return status_.ok() ? Result<FileEdits>(std::move(edits_)) : status_;
+  }
+
+ private:
+  FileEdits originals_;
+  FileEdits edits_;
+  Status status_;
+};
+
+std::string Place(const Assignment& assignment) {
+  return assignment.file.filename().string() + ":" + std::to_string(assignment.line.number);
+}
+
+// Takes out the lines that a later one in postgresql.conf does not override. The server reads
+// postgresql.auto.conf last, and skips an earlier line only if both spell the name alike.
+void RemoveConflicts(Editor& editor, const ServerDirectory& directory,
+                     const Configuration& configuration, const Planner& planner) {
+  const std::set<std::string> followed(std::begin(kFollowedSettings), std::end(kFollowedSettings));
+  std::set<std::string> names = followed;
+  for (const Setting& setting : planner.settings()) {
+    names.insert(setting.name);
+  }
+  for (const auto& [name, value] : planner.own()) {
+    names.insert(name);
+    if (followed.contains(name)) {
+      Say("  --set: " + name + " is overridden: the cluster sets it");
+    }
+  }
+  const fs::path auto_conf = directory.data / "postgresql.auto.conf";
+  for (const Assignment& assignment : configuration.assignments) {
+    const ConfigLine& line = assignment.line;
+    if (line.in_block || assignment.file == auto_conf || !names.contains(line.name)) {
+      continue;
+    }
+    if (assignment.from_auto_conf || line.spelling != line.name) {
+      std::string& text = editor.Text(assignment.file);
+      text = CommentOutLine(text, line.number);
+      Say("  " + Place(assignment) + ": commented out " + line.name +
+          ": it would conflict with pgquorum's");
+    } else if (followed.contains(line.name)) {
+      Say("  " + Place(assignment) + ": " + line.name + " is overridden: the cluster sets it");
+    }
+  }
+  for (const std::string& name : names) {
+    if (RemoveSetting(editor.Text(auto_conf), name)) {
+      Say("  postgresql.auto.conf: removed " + name + ": it would override pgquorum's");
+    }
+  }
+}
+
+void EditSettings(Editor& editor, const ServerDirectory& directory, const Planner& planner) {
   std::vector<std::string> lines;
-  for (const Setting& setting : settings) {
+  for (const Setting& setting : planner.settings()) {
     lines.push_back(setting.name + " = " + QuoteSetting(setting.new_value));
     if (setting.old_value != setting.new_value) {
       Say("  postgresql.conf: " + setting.name + " = " + ShownValue(setting.new_value) + " (was " +
@@ -236,136 +323,58 @@ Status WriteSettings(const ServerDirectory& directory, const std::vector<Setting
   const fs::path include = directory.separate_config() ? directory.data / identity::kNodeConfigFile
                                                        : fs::path(identity::kNodeConfigFile);
   lines.push_back("include_if_exists " + QuoteSetting(include.string()));
-  const fs::path file = directory.config / "postgresql.conf";
-  const Result<std::string> text = identity::ReadFile(file);
-  if (!text.ok()) {
-    return text.status();
+  std::string& text = editor.Text(directory.config / "postgresql.conf");
+  text = SetBlock(text, {}, BlockPlace::kBottom);  // also ends the last line
+  for (const auto& [name, value] : planner.own()) {
+    text += name + " = " + QuoteSetting(value) + "\n";
   }
-  std::string changed = text.value();
-  for (const std::string& setting : own) {
-    const std::size_t equals = setting.find('=');
-    changed += setting.substr(0, equals) + " = " + QuoteSetting(setting.substr(equals + 1)) + "\n";
-  }
-  return WriteFile(file, SetBlock(changed, lines, BlockPlace::kBottom));
+  text = SetBlock(text, lines, BlockPlace::kBottom);
 }
 
-// postgresql.auto.conf is read after postgresql.conf, so what it sets would win over the block.
-Status CleanAutoConf(const ServerDirectory& directory, const std::vector<Setting>& settings) {
-  const fs::path file = directory.data / "postgresql.auto.conf";
-  if (!Exists(file)) {
-    return Status::Ok();
-  }
-  Result<std::string> read = identity::ReadFile(file);
-  if (!read.ok()) {
-    return read.status();
-  }
-  std::string text = read.value();
-  std::vector<std::string> names(std::begin(kFollowedSettings), std::end(kFollowedSettings));
-  for (const Setting& setting : settings) {
-    names.push_back(setting.name);
-  }
-  bool changed = false;
-  for (const std::string& name : names) {
-    if (RemoveSetting(text, name)) {
-      Say("  postgresql.auto.conf: removed " + name + ": it would override pgquorum's");
-      changed = true;
-    }
-  }
-  return changed ? WriteFile(file, text) : Status::Ok();
-}
-
-Status EditBlock(const fs::path& file, const std::vector<std::string>& lines, const char* told,
-                 const std::vector<std::string>& own) {
-  const Result<std::string> text = identity::ReadFile(file);
-  if (!text.ok()) {
-    return text.status();
-  }
+void EditBlock(Editor& editor, const fs::path& file, const std::vector<std::string>& lines,
+               const char* told, const std::vector<std::string>& own) {
   std::string others;
   for (const std::string& line : own) {
     others += line + "\n";
   }
-  const std::string changed = SetBlock(others + text.value(), lines, BlockPlace::kTop);
-  if (changed == text.value()) {
-    return Status::Ok();
+  std::string& text = editor.Text(file);
+  const std::string changed = SetBlock(others + text, lines, BlockPlace::kTop);
+  if (changed != text) {
+    Say("  " + file.filename().string() + ": " + told);
+    text = changed;
   }
-  Say("  " + file.filename().string() + ": " + told);
-  return WriteFile(file, changed);
 }
 
-Status WriteAuthentication(const ServerDirectory& directory, const std::string& hba_file,
-                           const std::string& ident_file,
-                           const std::vector<std::string>& hba_lines) {
+void EditAuthentication(Editor& editor, const ServerDirectory& directory, const Planner& planner,
+                        const std::vector<std::string>& hba_lines) {
   const std::string role = kReplicatorRole;
-  const fs::path base = directory.config;
-  const Status hba = EditBlock(
-      hba_file.empty() ? base / "pg_hba.conf" : fs::path(hba_file),
+  EditBlock(
+      editor, directory.config / planner.Chosen("hba_file").value_or("pg_hba.conf"),
       {"hostssl replication " + role + " all cert map=pgquorum",
        "hostssl " + std::string(kServiceDatabase) + " " + role + " all cert map=pgquorum",
        "host all,replication " + role + " all reject", "local all,replication " + role + " reject"},
       "nodes come in as pgquorum_replicator, with their certificate and in no other way",
       hba_lines);
-  if (!hba.ok()) {
-    return hba;
-  }
-  return EditBlock(ident_file.empty() ? base / "pg_ident.conf" : fs::path(ident_file),
-                   {"pgquorum /^[A-Za-z][A-Za-z0-9_-]*$ " + role},
-                   "names of node certificates map to pgquorum_replicator", {});
+  EditBlock(editor, directory.config / planner.Chosen("ident_file").value_or("pg_ident.conf"),
+            {"pgquorum /^[A-Za-z][A-Za-z0-9_-]*$ " + role},
+            "names of node certificates map to pgquorum_replicator", {});
 }
 
 }  // namespace
 
-Status ConfigureNode(const Installation& installation, const ServerDirectory& directory,
-                     const NodePlan& plan) {
-  Planner planner(installation, directory, plan.settings);
+Result<FileEdits> PlanConfiguration(const ServerDirectory& directory, const NodePlan& plan) {
+  const Result<Configuration> configuration = Configuration::Load(directory);
+  if (!configuration.ok()) {
+    return configuration.status();
+  }
+  Planner planner(configuration.value(), plan.settings);
   PlanSettings(planner, plan);
-  const std::string hba_file = planner.Now("hba_file");
-  const std::string ident_file = planner.Now("ident_file");
-  if (!planner.status().ok()) {
-    return planner.status();
-  }
-  if (Status s = WriteSettings(directory, planner.settings(), plan.settings); !s.ok()) {
-    return s;
-  }
-  if (Status s = CleanAutoConf(directory, planner.settings()); !s.ok()) {
-    return s;
-  }
-  return WriteAuthentication(directory, hba_file, ident_file, plan.hba_lines);
-}
-
-Status SaveNodeFiles(const fs::path& data, const fs::path& state) {
-  const fs::path conf = state / identity::kConfDirectory;
-  if (Status s = identity::MakeDirectory(conf); !s.ok()) {
-    return s;
-  }
-  for (const char* name : identity::kNodeFiles) {
-    if (!Exists(data / name)) {
-      continue;  // Debian's layout keeps it elsewhere, where no rewind reaches it
-    }
-    if (Status s = identity::CopyFileDurably(data / name, conf / name); !s.ok()) {
-      return s;
-    }
-  }
-  return Status::Ok();
-}
-
-Status PrepareDatabase(const Installation& installation, const ServerDirectory& directory) {
-  const std::string role = kReplicatorRole;
-  std::vector<std::string> sql = {
-      "DO $$ BEGIN IF NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = '" + role +
-          "') THEN CREATE ROLE " + role + "; END IF; END $$",
-      "ALTER ROLE " + role +
-          " LOGIN REPLICATION NOSUPERUSER NOCREATEDB NOCREATEROLE NOBYPASSRLS PASSWORD NULL",
-  };
-  // What pg_rewind calls on its source (PostgreSQL's documentation of pg_rewind, "Notes").
-  for (const char* function :
-       {"pg_ls_dir(text, boolean, boolean)", "pg_stat_file(text, boolean)",
-        "pg_read_binary_file(text)", "pg_read_binary_file(text, bigint, bigint, boolean)"}) {
-    sql.push_back("GRANT EXECUTE ON FUNCTION pg_catalog." + std::string(function) + " TO " + role);
-  }
-  sql.push_back("CREATE EXTENSION IF NOT EXISTS pgquorum");
-  Say("  role " + role + " (replication, no superuser) and extension pgquorum in database " +
-      kServiceDatabase);
-  return RunSingleUser(installation, directory, kServiceDatabase, sql);
+  Editor editor;
+  RemoveConflicts(editor, directory, configuration.value(), planner);
+  EditSettings(editor, directory, planner);
+  EditAuthentication(editor, directory, planner, plan.hba_lines);
+  WarnOfReplacedCertificates(planner, plan);
+  return std::move(editor).Finish();
 }
 
 }  // namespace pgquorum::cli

@@ -1,8 +1,10 @@
-// What pgquorum needs of a server's configuration, and writing it down: a managed block in
-// postgresql.conf, pg_hba.conf and pg_ident.conf. Everything that changes is named to the user.
+// What pgquorum needs of a server's configuration: a managed block in postgresql.conf, pg_hba.conf
+// and pg_ident.conf. Everything that changes is named to the user.
 #pragma once
 
+#include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/status.h"
@@ -24,21 +26,17 @@ struct NodePlan {
   std::string socket_directory;
   bool checksums = false;
   bool witness = false;
-  std::vector<std::string> settings;   // NAME=VALUE, the user's own
+  bool carried = false;  // the files are another machine's, and so are the addresses in them
+  std::vector<std::pair<std::string, std::string>> settings;  // the user's; names in lower case
   std::vector<std::string> hba_lines;  // the user's own, for the top of pg_hba.conf
+  ReplayLimits primary_limits;         // of a standby: its own must not be lower
 };
 
-// Writes the three blocks and takes settings that pgquorum owns out of postgresql.auto.conf, which
-// would override them. Prints a line for each change.
-Status ConfigureNode(const Installation& installation, const ServerDirectory& directory,
-                     const NodePlan& plan);
+// The new text of every file that has to change.
+using FileEdits = std::map<fs::path, std::string>;
 
-// Copies the node's own files (identity::kNodeFiles) from the data directory to STATE/conf. Call it
-// last, after every edit: they are put back after a rewind or re-clone.
-Status SaveNodeFiles(const fs::path& data, const fs::path& state);
-
-// Creates the replicator role and the extension on a stopped server, which must be a primary's
-// directory, and gives pg_rewind's functions to the role.
-Status PrepareDatabase(const Installation& installation, const ServerDirectory& directory);
+// Adds the three blocks and takes out lines that would win over them. Prints a line for each
+// change, and writes nothing.
+Result<FileEdits> PlanConfiguration(const ServerDirectory& directory, const NodePlan& plan);
 
 }  // namespace pgquorum::cli

@@ -1,13 +1,14 @@
 // pgquorum node init: makes a data directory, new or existing, the first node of a cluster.
 #include <random>
 
-#include <unistd.h>
-
 #include "transport/pki.h"
-#include "cli/commands.h"
+#include "cli/adoption.h"
 #include "cli/console.h"
 #include "cli/node_config.h"
 #include "cli/node_setup.h"
+#include "cli/setup_checks.h"
+#include "cli/setup_database.h"
+#include "cli/setup_directories.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -24,70 +25,66 @@ uint64_t RandomId() {
   return id;
 }
 
-// What must be true of an existing data directory; a reason otherwise.
-Status CheckAdoptable(const Installation& installation, const ServerDirectory& directory) {
-  const std::string data = directory.data.string();
-  if (Status s = CheckVersion(installation, directory.data); !s.ok()) {
-    return s;
+// A server that has passed every check, and what will change in its files.
+struct Adoption {
+  ExistingServer server;
+  FileEdits edits;
+};
+
+Result<Adoption> PlanAdoption(const InitOptions& options, SetupPlan& plan, bool running) {
+  const Result<ExistingServer> server = OpenExistingServer(plan.installation, plan.data);
+  Status status = server.ok() ? CheckIsPrimary(server.value(), running) : server.status();
+  if (status.ok()) {
+    status = CheckUnloggedTables(plan.installation, server.value(), options.empty_unlogged_tables,
+                                 !options.dry_run);
   }
-  if (const auto running = FindRunningServer(directory.data)) {
-    return WrongState("a server runs in " + data + " (process " + std::to_string(running->pid) +
-                      ")")
-        .WithHint("Stop it first. `pgquorum node start` starts it as a member of the cluster.");
+  if (!status.ok()) {
+    return status;
   }
-  if (Exists(directory.data / "standby.signal") || Exists(directory.data / "recovery.signal")) {
-    return WrongState(data + " is a standby or is being restored")
-        .WithHint(
-            "The first node of a cluster is made from a primary. Others join it with "
-            "`pgquorum cluster join` and get their data from there.");
-  }
-  const Result<ControlData> control = ReadControlData(installation, directory.data);
-  if (!control.ok()) {
-    return control.status();
-  }
-  if (control.value().state != "shut down") {
-    return WrongState("the server of " + data + " was not shut down cleanly")
-        .WithDetail("Its state is \"" + control.value().state + "\".")
-        .WithHint("Start it as before, stop it with `pg_ctl stop -m fast`, and try again.");
-  }
-  Say("adopting data directory " + data +
-      (directory.separate_config() ? ", configuration in " + directory.config.string() : ""));
-  return Status::Ok();
+  plan.node.system_identifier = server.value().control.system_identifier;
+  plan.config.checksums = server.value().control.checksums;
+  const Result<FileEdits> edits = PlanConfiguration(server.value().directory, plan.config);
+  return edits.ok() ? Result<Adoption>({server.value(), edits.value()}) : edits.status();
 }
 
-Status Build(const Installation& installation, const InitOptions& options, SetupPlan& plan,
-             bool* created_data) {
-  if (IsEmptyDirectory(plan.data)) {
-    *created_data = true;
-    if (Status s = CreateServerDirectory(installation, plan.data, {}); !s.ok()) {
+Status Adopt(const SetupPlan& plan, const Adoption& adoption, UndoLog& undo) {
+  const Status written = WriteConfiguration(adoption.edits, undo);
+  const ExistingServer& server = adoption.server;
+  return written.ok() ? PrepareAdoptedDatabase(
+                            {plan.installation, server.directory, server.control.limits}, undo)
+                      : written;
+}
+
+Status Build(SetupPlan& plan, const std::optional<Adoption>& adoption, UndoLog& undo) {
+  Status status = CreateDirectories(plan, undo);
+  if (status.ok()) {
+    status =
+        transport::CreateClusterPki(plan.state / identity::kPkiDirectory, plan.node.cluster_name,
+                                    plan.node.cluster_id, plan.node.node_name);
+  }
+  if (status.ok()) {
+    status = adoption ? Adopt(plan, *adoption, undo) : CreateServer(plan, {}, undo);
+  }
+  return status.ok() ? MakeMember(plan, undo) : status;
+}
+
+void SayWhatIsCreated() {
+  Say("  role " + std::string(kReplicatorRole) +
+      " (replication, no superuser) and extension pgquorum in database " + kServiceDatabase);
+}
+
+Status FinishDryRun(SetupPlan& plan, bool running) {
+  if (!plan.adopting) {
+    Say("would create data directory " + plan.data.string());
+    plan.config.checksums = true;
+    if (Status s = PlanConfiguration({plan.data, plan.data}, plan.config).status(); !s.ok()) {
       return s;
     }
   }
-  const Result<ServerDirectory> directory = FindServerDirectory(plan.data);
-  if (!directory.ok()) {
-    return directory.status();
-  }
-  if (!*created_data) {
-    if (Status s = CheckAdoptable(installation, directory.value()); !s.ok()) {
-      return s;
-    }
-  }
-  plan.node.cluster_name = options.cluster;
-  plan.node.cluster_id = RandomId();
-  plan.node.raft_node_id = kFirstRaftNode;
-  const std::string pki = plan.state / identity::kPkiDirectory;
-  const Status certified = transport::CreateClusterPki(pki, plan.node.cluster_name,
-                                                       plan.node.cluster_id, plan.node.node_name);
-  if (!certified.ok()) {
-    return certified;
-  }
-  if (Status s = ConfigureServer(installation, directory.value(), plan); !s.ok()) {
-    return s;
-  }
-  if (Status s = PrepareDatabase(installation, directory.value()); !s.ok()) {
-    return s;
-  }
-  return MakeMember(plan);
+  SayWhatIsCreated();
+  Say(std::string("dry run: all checks passed, and nothing was changed") +
+      (running ? "; stop the server before the real run" : ""));
+  return Status::Ok();
 }
 
 }  // namespace
@@ -99,32 +96,40 @@ Status NodeInit(const InitOptions& options) {
             "A cluster name is a lower case letter followed by up to 30 lower case letters, "
             "digits, underscores or hyphens.");
   }
-  if (Status s = CheckOwnSettings(options.settings); !s.ok()) {
+  Result<SetupPlan> planned = PlanSetup(options);
+  if (!planned.ok()) {
+    return planned.status();
+  }
+  SetupPlan& plan = planned.value();
+  plan.node.cluster_name = options.cluster;
+  plan.node.cluster_id = RandomId();
+  plan.node.raft_node_id = kFirstRaftNode;
+  const std::optional<RunningServer> running = FindRunningServer(plan.data);
+  Status status = CheckMachine(plan, running ? running->port : 0);
+  if (status.ok() && !options.dry_run) {
+    status = CheckStopped(plan.data);
+  }
+  if (!status.ok()) {
+    return status;
+  }
+  std::optional<Adoption> adoption;
+  if (plan.adopting) {
+    Result<Adoption> checked = PlanAdoption(options, plan, running.has_value());
+    if (!checked.ok()) {
+      return checked.status();
+    }
+    adoption = std::move(checked).value();
+  }
+  if (options.dry_run) {
+    return FinishDryRun(plan, running.has_value());
+  }
+  UndoLog undo;
+  if (Status s = undo.Finish(Build(plan, adoption, undo)); !s.ok()) {
     return s;
   }
-  const Result<Installation> installation = FindInstallation(options.bindir);
-  if (!installation.ok()) {
-    return installation.status();
-  }
-  Result<SetupPlan> plan = PlanSetup(options, options.node_id, options.listen, options.raft);
-  if (!plan.ok()) {
-    return plan.status();
-  }
-  plan.value().socket_directory = options.socket_directory;
-  plan.value().settings = options.settings;
-  plan.value().hba_lines = options.hba_lines;
-  SetupGuard guard(plan.value());
-  if (Status s = guard.Prepare(); !s.ok()) {
-    return s;
-  }
-  bool created_data = false;
-  const Status built = Build(installation.value(), options, plan.value(), &created_data);
-  if (!built.ok()) {
-    guard.Undo(created_data);
-    return built;
-  }
+  SayWhatIsCreated();
   Say("node " + options.node_id + " is the first of cluster " + options.cluster +
-      "; start it with: pgquorum node start --data " + plan.value().data.string());
+      "; start it with: pgquorum node start --data " + plan.data.string());
   return Status::Ok();
 }
 

@@ -1,11 +1,12 @@
 #include "cli/node_setup.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
+#include <system_error>
 
+#include "cli/config_file.h"
 #include "cli/console.h"
-#include "cli/node_config.h"
-#include "cluster/identity/files.h"
+#include "cli/setup_database.h"
+#include "cli/setup_directories.h"
+#include "cluster/identity/member.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -25,150 +26,143 @@ Result<identity::Endpoint> ParseAddress(const std::string& text, const char* opt
   return endpoint;
 }
 
+bool IsWithin(const fs::path& path, const fs::path& directory) {
+  std::error_code error;
+  return (fs::weakly_canonical(path, error).string() + "/")
+      .starts_with(fs::weakly_canonical(directory, error).string() + "/");
+}
+
+Status PlanDirectories(const SetupOptions& options, SetupPlan& plan) {
+  plan.data = Absolute(options.data);
+  plan.state = options.state_directory.empty()
+                   ? fs::path(identity::StateDirectory("", plan.data.string()))
+                   : Absolute(options.state_directory);
+  plan.wal = options.wal_directory.empty() ? fs::path() : Absolute(options.wal_directory);
+  if (IsWithin(plan.state, plan.data)) {
+    return InvalidArgument("the state directory must be outside of the data directory")
+        .WithDetail("A base backup would copy it to other nodes and a rewind would overwrite it.");
+  }
+  if (IsWithin(plan.data, plan.state)) {
+    return InvalidArgument("the data directory must be outside of the state directory");
+  }
+  for (const fs::path& other : {plan.data, plan.state}) {
+    if (!plan.wal.empty() && (IsWithin(plan.wal, other) || IsWithin(other, plan.wal))) {
+      return InvalidArgument("--waldir must be apart from " + other.string());
+    }
+  }
+  plan.adopting = !IsUnusedDataDirectory(plan.data);
+  return Status::Ok();
+}
+
+Status PlanOwnLines(const SetupOptions& options, NodePlan& config) {
+  for (const std::string& setting : options.settings) {
+    const std::size_t equals = setting.find('=');
+    std::string name = Lower(setting.substr(0, equals));
+    name.erase(name.find_last_not_of(' ') + 1);
+    if (equals == std::string::npos || !IsParameterName(name) ||
+        setting.find('\n') != std::string::npos) {
+      return InvalidArgument("--set \"" + OneLine(setting) + "\" is not NAME=VALUE");
+    }
+    if (name == "data_directory" || name == "config_file") {
+      return InvalidArgument("--set cannot change " + name).WithHint("It follows from --data.");
+    }
+    config.settings.emplace_back(name, setting.substr(equals + 1));
+  }
+  for (const std::string& line : options.hba_lines) {
+    if (std::string error = HbaLineError(line); !error.empty()) {
+      return InvalidArgument("--hba \"" + OneLine(line) + "\" is not a line of pg_hba.conf")
+          .WithDetail(std::move(error))
+          .WithHint("Example: host all all 10.0.0.0/24 scram-sha-256");
+    }
+  }
+  config.hba_lines = options.hba_lines;
+  return Status::Ok();
+}
+
 }  // namespace
 
-Result<SetupPlan> PlanSetup(const NodeOptions& options, const std::string& node_id,
-                            const std::string& listen, const std::string& raft) {
-  if (!identity::IsNodeName(node_id)) {
-    return InvalidArgument("\"" + node_id + "\" is not a valid node id")
+Result<SetupPlan> PlanSetup(const SetupOptions& options) {
+  if (!identity::IsNodeName(options.node_id)) {
+    return InvalidArgument("\"" + options.node_id + "\" is not a valid node id")
         .WithHint(
             "A node id is a letter followed by up to 30 letters, digits, underscores or hyphens, "
             "like pg-node-1.");
   }
   SetupPlan plan;
-  plan.node.node_name = node_id;
-  const Result<identity::Endpoint> listen_at = ParseAddress(listen, "--listen");
-  const Result<identity::Endpoint> raft_at = ParseAddress(raft, "--raft");
+  plan.node.node_name = options.node_id;
+  const Result<identity::Endpoint> listen_at = ParseAddress(options.listen, "--listen");
+  const Result<identity::Endpoint> raft_at = ParseAddress(options.raft, "--raft");
   if (!listen_at.ok() || !raft_at.ok()) {
     return listen_at.ok() ? raft_at.status() : listen_at.status();
   }
   if (listen_at.value() == raft_at.value()) {
     return InvalidArgument("--listen and --raft must differ: two servers cannot share one port");
   }
-  plan.node.listen = listen_at.value();
+  plan.node.listen = plan.config.listen = listen_at.value();
   plan.node.raft = raft_at.value();
-  plan.data = Absolute(options.data);
-  plan.state = options.state_directory.empty()
-                   ? fs::path(identity::StateDirectory("", plan.data.string()))
-                   : Absolute(options.state_directory);
-  const std::string inside = plan.state.string() + "/";
-  if (inside.starts_with(plan.data.string() + "/")) {
-    return InvalidArgument("the state directory must be outside of the data directory")
-        .WithDetail("A base backup would copy it to other nodes and a rewind would overwrite it.");
+  Status status = PlanDirectories(options, plan);
+  if (status.ok()) {
+    status = PlanOwnLines(options, plan.config);
   }
-  return plan;
-}
-
-Status SetupGuard::Prepare() {
-  if (Exists(plan_.data / identity::kMarkerFile)) {
-    return WrongState(plan_.data.string() + " belongs to a cluster already")
-        .WithDetail("It holds the file " + std::string(identity::kMarkerFile) + ".");
-  }
-  state_existed_ = Exists(plan_.state);
-  if (state_existed_ && !IsEmptyDirectory(plan_.state)) {
-    return WrongState("state directory " + plan_.state.string() + " is not empty")
-        .WithHint(
-            "It may hold the identity and vote of another node. Remove it only when that node "
-            "is gone for good, or choose another with --state-directory.");
-  }
-  const Result<Account> account = ServerAccount(plan_.data);
+  const Result<Installation> installation = status.ok() ? FindInstallation(options.bindir) : status;
+  const Result<Account> account =
+      installation.ok() ? ServerAccount(plan.data) : installation.status();
   if (!account.ok()) {
     return account.status();
   }
-  for (const fs::path& directory : {plan_.data, plan_.state}) {
-    const Status made = EnsurePrivateDirectory(directory, account.value().uid, account.value().gid);
-    if (!made.ok()) {
-      return made;
-    }
-  }
-  return BecomeAccount(account.value());
+  plan.installation = installation.value();
+  plan.account = account.value();
+  plan.config.state = plan.state;
+  plan.config.socket_directory = options.socket_directory;
+  return plan;
 }
 
-void SetupGuard::Undo(bool created_data) const {
-  // Content only: as another account than root we may not be able to create the directory again.
-  RemoveQuietly(plan_.state, false);
-  if (!state_existed_) {
-    RemoveQuietly(plan_.state, true);
-  }
-  if (created_data) {
-    RemoveQuietly(plan_.data, false);
-  }
-}
-
-Status CheckOwnSettings(const std::vector<std::string>& settings) {
-  for (const std::string& setting : settings) {
-    if (setting.find('=') == std::string::npos || setting.find('\n') != std::string::npos) {
-      return InvalidArgument("--set \"" + setting + "\" is not NAME=VALUE");
-    }
-  }
-  return Status::Ok();
-}
-
-Status CreateServerDirectory(const Installation& installation, const fs::path& data,
-                             const std::vector<std::string>& more) {
-  Say("creating data directory " + data.string());
+Status CreateServer(SetupPlan& plan, const std::vector<std::string>& more, UndoLog& undo) {
+  Say("creating data directory " + plan.data.string());
   Command command;
   command.argv = {
-      installation.Program("initdb"), "-D", data.string(), "--data-checksums", "--encoding=UTF8",
+      plan.installation.Program("initdb"), "--data-checksums", "--encoding=UTF8",
       // The account's own name over the socket, passwords over the network: never "trust".
       "--auth-local=peer", "--auth-host=scram-sha-256", "--no-instructions"};
   command.argv.insert(command.argv.end(), more.begin(), more.end());
-  return RunOrFail(command, "create data directory " + data.string()).status();
+  Status status = FillDataDirectory(plan, command, "create data directory " + plan.data.string());
+  const Result<ControlData> control =
+      status.ok() ? ReadControlData(plan.installation, plan.data) : status;
+  const Result<ServerDirectory> directory =
+      control.ok() ? FindServerDirectory(plan.data) : control.status();
+  if (!directory.ok()) {
+    return directory.status();
+  }
+  plan.node.system_identifier = control.value().system_identifier;
+  plan.config.checksums = control.value().checksums;
+  const Result<FileEdits> edits = PlanConfiguration(directory.value(), plan.config);
+  status = edits.ok() ? WriteConfiguration(edits.value(), undo) : edits.status();
+  return status.ok() ? PrepareDatabase({plan.installation, directory.value(), {}}) : status;
 }
 
-Status CheckVersion(const Installation& installation, const fs::path& data) {
-  Command command;
-  command.argv = {installation.Program("postgres"), "--version"};
-  const Result<Outcome> outcome = RunOrFail(command, "ask the server for its version");
-  if (!outcome.ok()) {
-    return outcome.status();
-  }
-  const Result<std::string> file = identity::ReadFile(data / "PG_VERSION");
-  if (!file.ok()) {
-    return file.status();
-  }
-  const std::string wanted = OneLine(file.value());
-  const std::string& said = outcome.value().out;  // "postgres (PostgreSQL) 15.4 (Debian …)"
-  const std::size_t at = said.find(") ");
-  if (at == std::string::npos || said.compare(at + 2, wanted.size() + 1, wanted + ".") != 0) {
-    return InvalidArgument("data directory " + data.string() + " is of PostgreSQL " + wanted)
-        .WithDetail("The server program is: " + OneLine(said))
-        .WithHint("Give the directory of that version's programs with --bindir.");
+Status WriteConfiguration(const FileEdits& edits, UndoLog& undo) {
+  for (const auto& [file, text] : edits) {
+    if (Status s = undo.Write(file, text); !s.ok()) {
+      return s;
+    }
   }
   return Status::Ok();
 }
 
-Status ConfigureServer(const Installation& installation, const ServerDirectory& directory,
-                       SetupPlan& plan) {
-  const Result<ControlData> control = ReadControlData(installation, directory.data);
-  if (!control.ok()) {
-    return control.status();
-  }
-  plan.node.system_identifier = control.value().system_identifier;
-  NodePlan node;
-  node.listen = plan.node.listen;
-  node.state = plan.state;
-  node.socket_directory = plan.socket_directory;
-  node.settings = plan.settings;
-  node.hba_lines = plan.hba_lines;
-  node.checksums = control.value().checksums;
-  node.witness = plan.node.witness;
-  return ConfigureNode(installation, directory, node);
-}
-
-Status MakeMember(const SetupPlan& plan) {
-  const Status identity_saved = identity::Save(plan.state / identity::kIdentityFile, plan.node);
-  if (!identity_saved.ok()) {
-    return identity_saved;
-  }
+Status MakeMember(const SetupPlan& plan, UndoLog& undo) {
   identity::Marker marker;
   marker.cluster_id = plan.node.cluster_id;
   marker.raft_node_id = plan.node.raft_node_id;
   marker.state_directory = plan.state.string();
-  if (Status s = identity::Save(plan.data / identity::kMarkerFile, marker); !s.ok()) {
-    return s;
+  Status status = identity::Save(plan.state / identity::kIdentityFile, plan.node);
+  if (status.ok()) {
+    status = undo.Write(plan.data / identity::kMarkerFile, marker.Format());
   }
-  return SaveNodeFiles(plan.data, plan.state);
+  // Replaces the primary's, which a base backup brings along.
+  if (status.ok()) {
+    status = undo.Write(plan.data / identity::kNodeConfigFile, boot::BootConfiguration());
+  }
+  return status.ok() ? boot::SaveNodeFiles(plan.data, plan.state) : status;
 }
 
 }  // namespace pgquorum::cli

@@ -5,58 +5,37 @@
 #include <vector>
 
 #include "base/status.h"
-#include "cli/commands.h"
+#include "cli/node_config.h"
 #include "cli/process.h"
 #include "cli/server.h"
+#include "cli/setup_options.h"
+#include "cli/undo_log.h"
 #include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {
 
 struct SetupPlan {
+  Installation installation;
+  Account account;  // of the server
   fs::path data;
   fs::path state;
-  std::string socket_directory;
-  std::vector<std::string> settings;
-  std::vector<std::string> hba_lines;
-  identity::NodeIdentity node;  // filled in as the setup goes on
+  fs::path wal;           // empty: in the data directory
+  bool adopting = false;  // the data directory is in use, and its content is kept
+  // Both are filled in as the setup goes on.
+  NodePlan config;
+  identity::NodeIdentity node;
 };
 
-// Checks names and addresses. Nothing is touched.
-Result<SetupPlan> PlanSetup(const NodeOptions& options, const std::string& node_id,
-                            const std::string& listen, const std::string& raft);
+// Checks names, addresses and the form of --set and --hba. Nothing is touched.
+Result<SetupPlan> PlanSetup(const SetupOptions& options);
 
-// Creates both directories for the account of the server and becomes that account; takes back what
-// was created when the setup fails.
-class SetupGuard {
- public:
-  explicit SetupGuard(const SetupPlan& plan) : plan_(plan) {}
+// A new server with a member's configuration and database; `more` goes to initdb's command line.
+Status CreateServer(SetupPlan& plan, const std::vector<std::string>& more, UndoLog& undo);
 
-  // Refuses directories that belong to a node already.
-  Status Prepare();
-  // Removes the state directory, and the data directory's content when we created it.
-  void Undo(bool created_data) const;
-
- private:
-  const SetupPlan& plan_;
-  bool state_existed_ = false;
-};
-
-// NAME=VALUE each.
-Status CheckOwnSettings(const std::vector<std::string>& settings);
-
-// initdb; `more` goes to its command line.
-Status CreateServerDirectory(const Installation& installation, const fs::path& data,
-                             const std::vector<std::string>& more);
-
-// The installation's major version must be the data directory's.
-Status CheckVersion(const Installation& installation, const fs::path& data);
-
-// Node configuration for the plan (ConfigureNode) and the system identifier into plan.node.
-Status ConfigureServer(const Installation& installation, const ServerDirectory& directory,
-                       SetupPlan& plan);
+Status WriteConfiguration(const FileEdits& edits, UndoLog& undo);
 
 // Writes identity, marker and the copies of the node's files: the last step, from here on the
 // directory starts as a member.
-Status MakeMember(const SetupPlan& plan);
+Status MakeMember(const SetupPlan& plan, UndoLog& undo);
 
 }  // namespace pgquorum::cli

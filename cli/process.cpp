@@ -1,6 +1,7 @@
 #include "cli/process.h"
 
 #include <array>
+#include <atomic>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
@@ -12,6 +13,7 @@
 #include <poll.h>
 #include <pwd.h>
 #include <sched.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -20,6 +22,52 @@
 
 namespace pgquorum::cli {
 namespace {
+
+constexpr int kInterrupts[] = {SIGINT, SIGTERM, SIGHUP};
+
+// Shared with the signal handler.
+std::atomic<bool> shielding = false;  // children get a process group of their own
+std::atomic<bool> catching = false;
+std::atomic<bool> interrupted = false;
+std::atomic<pid_t> child_group = 0;
+
+void OnInterrupt(int /*signal*/) {
+  const int saved = errno;
+  if (catching) {
+    interrupted = true;
+    // The whole group: pg_basebackup and initdb have children that write too.
+    if (const pid_t group = child_group; group != 0) {
+      kill(-group, SIGTERM);
+    }
+  }
+  errno = saved;
+}
+
+// The child leads a process group, so that only this process decides when a signal reaches it, and
+// does not outlive this process.
+pid_t ForkShielded() {
+  sigset_t blocked;
+  sigset_t before;
+  sigfillset(&blocked);
+  sigprocmask(SIG_BLOCK, &blocked, &before);
+  const pid_t pid = fork();
+  if (pid == 0) {
+    setpgid(0, 0);
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    signal(SIGTERM, SIG_DFL);
+    signal(SIGTTOU, SIG_IGN);  // it may show progress on the terminal
+    return 0;                  // PrepareChild() unblocks the signals
+  }
+  if (pid > 0) {
+    setpgid(pid, pid);
+    child_group = pid;
+    if (interrupted) {
+      kill(-pid, SIGTERM);
+    }
+  }
+  sigprocmask(SIG_SETMASK, &before, nullptr);
+  return pid;
+}
 
 Result<Account> Lookup(const passwd* entry, const std::string& who) {
   if (entry == nullptr) {
@@ -56,11 +104,28 @@ struct Pipe {
   }
 };
 
-bool ChangeTo(const Account& account) {
-  return initgroups(account.name.c_str(), account.gid) == 0 && setgid(account.gid) == 0 &&
-         setuid(account.uid) == 0 && setenv("HOME", account.home.c_str(), 1) == 0 &&
+// The saved ids, which `keep_root` leaves, do not pass through exec.
+bool ChangeTo(const Account& account, bool keep_root = false) {
+  return initgroups(account.name.c_str(), account.gid) == 0 &&
+         setresgid(account.gid, account.gid, keep_root ? 0 : account.gid) == 0 &&
+         setresuid(account.uid, account.uid, keep_root ? 0 : account.uid) == 0 &&
+         setenv("HOME", account.home.c_str(), 1) == 0 &&
          setenv("USER", account.name.c_str(), 1) == 0 &&
          setenv("LOGNAME", account.name.c_str(), 1) == 0;
+}
+
+Status SwitchAccount(const Account& account, bool keep_root) {
+  if (geteuid() != 0) {
+    return Status::Ok();
+  }
+  if (!ChangeTo(account, keep_root)) {
+    return SystemErrorErrno("could not become account " + account.name);
+  }
+  // The caller's directory may be closed to the account, and programs like initdb look at it.
+  if (access(".", X_OK) != 0 && chdir("/") != 0) {
+    return SystemErrorErrno("could not change to the root directory");
+  }
+  return Status::Ok();
 }
 
 [[noreturn]] void ExecChild(const Command& command, int in, int out, int err) {
@@ -122,17 +187,34 @@ Result<Account> ServerAccount(const fs::path& existing) {
 }
 
 Status BecomeAccount(const Account& account) {
-  if (geteuid() != 0) {
-    return Status::Ok();
+  return SwitchAccount(account, false);
+}
+
+Status BorrowAccount(const Account& account) {
+  return SwitchAccount(account, true);
+}
+
+AsRoot::AsRoot() : raised_(geteuid() != 0 && seteuid(0) == 0) {
+  PGQUORUM_CHECK(!raised_ || setegid(0) == 0);
+}
+
+AsRoot::~AsRoot() {
+  PGQUORUM_CHECK(!raised_ || (setegid(getgid()) == 0 && seteuid(getuid()) == 0));
+}
+
+void CatchInterrupts() {
+  shielding = catching = true;
+  for (const int number : kInterrupts) {
+    // What nohup has turned off stays off.
+    if (signal(number, OnInterrupt) == SIG_IGN) {
+      signal(number, SIG_IGN);
+    }
   }
-  if (!ChangeTo(account)) {
-    return SystemErrorErrno("could not become account " + account.name);
-  }
-  // The caller's directory may be closed to the account, and programs like initdb look at it.
-  if (access(".", X_OK) != 0 && chdir("/") != 0) {
-    return SystemErrorErrno("could not change to the root directory");
-  }
-  return Status::Ok();
+}
+
+bool IgnoreInterrupts() {
+  catching = false;
+  return interrupted.exchange(false);
 }
 
 bool PrepareChild(const Command& command) {
@@ -165,7 +247,7 @@ Result<Outcome> Run(const Command& command) {
   }
   // A child that ends without reading all its input must not end us.
   signal(SIGPIPE, SIG_IGN);
-  const pid_t pid = fork();
+  const pid_t pid = shielding ? ForkShielded() : fork();
   if (pid < 0) {
     return SystemErrorErrno("could not start " + command.argv[0]);
   }
@@ -181,6 +263,7 @@ Result<Outcome> Run(const Command& command) {
   int status = 0;
   while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
   }
+  child_group = 0;
   outcome.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
   return outcome;
 }

@@ -27,6 +27,27 @@ Result<Account> ServerAccount(const fs::path& existing);
 // Becomes the account for good (root only; nothing to do otherwise).
 Status BecomeAccount(const Account& account);
 
+// The same, but AsRoot still works. Child programs cannot become root.
+Status BorrowAccount(const Account& account);
+
+// Root again for its lifetime, in a process that began as root and called BorrowAccount().
+class AsRoot {
+ public:
+  AsRoot();
+  ~AsRoot();
+  AsRoot(const AsRoot&) = delete;
+  AsRoot& operator=(const AsRoot&) = delete;
+
+ private:
+  bool raised_;
+};
+
+// From here on SIGINT, SIGTERM and SIGHUP end the child of Run(), and every later one, instead of
+// this process.
+void CatchInterrupts();
+// From here on they do nothing. True if one came since CatchInterrupts().
+bool IgnoreInterrupts();
+
 struct Command {
   std::vector<std::string> argv;                                 // argv[0] is the program's path
   std::vector<std::pair<std::string, std::string>> environment;  // added to ours

@@ -127,19 +127,6 @@ Result<ServerDirectory> OpenAsOwner(const fs::path& data) {
   return directory;
 }
 
-Result<std::string> ConfiguredValue(const Installation& installation,
-                                    const ServerDirectory& directory, const std::string& name) {
-  Command command;
-  command.argv = {installation.Program("postgres"), "-D", directory.config.string(), "-C", name};
-  command.environment = {kPlainLanguage};
-  Result<Outcome> outcome =
-      RunOrFail(command, "read the configuration of " + directory.data.string());
-  if (!outcome.ok()) {
-    return outcome.status();
-  }
-  return FirstLine(outcome.value().out);
-}
-
 Result<ControlData> ReadControlData(const Installation& installation, const fs::path& data) {
   Command command;
   command.argv = {installation.Program("pg_controldata"), data.string()};
@@ -157,6 +144,15 @@ Result<ControlData> ReadControlData(const Installation& installation, const fs::
   }
   control.system_identifier = *identifier;
   control.checksums = ControlValue(text, "Data page checksum version") != "0";
+  for (const auto& [name, label] : {std::pair("max_connections", "max_connections"),
+                                    std::pair("max_locks_per_transaction", "max_locks_per_xact"),
+                                    std::pair("max_prepared_transactions", "max_prepared_xacts"),
+                                    std::pair("max_wal_senders", "max_wal_senders"),
+                                    std::pair("max_worker_processes", "max_worker_processes")}) {
+    if (const auto value = Number(ControlValue(text, std::string(label) + " setting"))) {
+      control.limits[name] = static_cast<long>(*value);
+    }
+  }
   return control;
 }
 
@@ -194,31 +190,6 @@ std::optional<RunningServer> FindRunningServer(const fs::path& data) {
     return std::nullopt;
   }
   return server;
-}
-
-Status RunSingleUser(const Installation& installation, const ServerDirectory& directory,
-                     const std::string& database, const std::vector<std::string>& statements) {
-  Command command;
-  command.argv = {installation.Program("postgres"), "--single", "-D", directory.config.string(),
-                  // In plain words on standard error, wherever the server usually writes its log.
-                  "-c", "log_destination=stderr", "-c", "logging_collector=off", "-c",
-                  "log_min_messages=error", "-c", "log_error_verbosity=default", database};
-  command.environment = {kPlainLanguage};
-  for (const std::string& statement : statements) {
-    command.input += statement + "\n";
-  }
-  const Result<Outcome> outcome = RunOrFail(command, "run SQL in single-user mode");
-  if (!outcome.ok()) {
-    return outcome.status();
-  }
-  const std::string& said = outcome.value().err;
-  for (const char* level : {"ERROR:  ", "FATAL:  ", "PANIC:  "}) {
-    if (const std::size_t at = said.find(level); at != std::string::npos) {
-      return SystemError("SQL in single-user mode failed in database " + database)
-          .WithDetail(OneLine(said.substr(at)));
-    }
-  }
-  return Status::Ok();
 }
 
 }  // namespace pgquorum::cli

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -35,14 +36,15 @@ Result<ServerDirectory> FindServerDirectory(const fs::path& data);
 // The same, and becomes the account that owns it.
 Result<ServerDirectory> OpenAsOwner(const fs::path& data);
 
-// A parameter as the configuration files set it (`postgres -C`).
-Result<std::string> ConfiguredValue(const Installation& installation,
-                                    const ServerDirectory& directory, const std::string& name);
+// max_connections and the four other parameters that a standby needs at least as high as the
+// server whose WAL it replays.
+using ReplayLimits = std::map<std::string, long>;
 
 struct ControlData {
   std::string state;  // "shut down", "in production", …
   uint64_t system_identifier = 0;
   bool checksums = false;
+  ReplayLimits limits;
 };
 Result<ControlData> ReadControlData(const Installation& installation, const fs::path& data);
 
@@ -58,10 +60,5 @@ std::optional<RunningServer> FindRunningServer(const fs::path& data);
 
 // True when the process exists and is not a zombie.
 bool ProcessLives(pid_t pid);
-
-// Runs SQL in single-user mode on a stopped server, a statement a line. An error of any statement
-// is an error.
-Status RunSingleUser(const Installation& installation, const ServerDirectory& directory,
-                     const std::string& database, const std::vector<std::string>& statements);
 
 }  // namespace pgquorum::cli

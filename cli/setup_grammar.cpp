@@ -4,8 +4,7 @@
 namespace pgquorum::cli {
 namespace {
 
-template <typename Options>
-void AddMemberOptions(CLI::App* verb, Options* options) {
+void AddMemberOptions(CLI::App* verb, SetupOptions* options) {
   AddNodeOptions(verb, options);
   verb->add_option("--node-id", options->node_id, "Name of the node in the cluster")->required();
   verb->add_option("--listen", options->listen, "HOST:PORT where others reach the server")
@@ -16,6 +15,10 @@ void AddMemberOptions(CLI::App* verb, Options* options) {
                    "Identity, certificates and Raft log (default: data directory + .pgquorum)");
   verb->add_option("--socket-directory", options->socket_directory,
                    "Directory of the server's Unix socket");
+  verb->add_option("--waldir", options->wal_directory,
+                   "Directory for the WAL of a new data directory");
+  verb->add_option("--set", options->settings, "NAME=VALUE for postgresql.conf; may be repeated");
+  verb->add_option("--hba", options->hba_lines, "A line for pg_hba.conf; may be repeated");
 }
 
 }  // namespace
@@ -26,9 +29,10 @@ void AddInitVerb(CLI::App* node, Action& action) {
       "init", "Make a data directory, new or existing, the first node of a cluster");
   AddMemberOptions(init, options);
   init->add_option("--cluster", options->cluster, "Name of the cluster")->required();
-  init->add_option("--set", options->settings,
-                   "NAME=VALUE for postgresql.conf; may be repeated");
-  init->add_option("--hba", options->hba_lines, "A line for pg_hba.conf; may be repeated");
+  init->add_flag("--dry-run", options->dry_run,
+                 "Check and show the changes without making them; the server may be running");
+  init->add_flag("--empty-unlogged-tables", options->empty_unlogged_tables,
+                 "Adopt a server although its unlogged tables lose their rows");
   init->callback([=, &action] { action = [=] { return Finish(NodeInit(*options)); }; });
 }
 
@@ -36,11 +40,9 @@ void AddJoinVerb(CLI::App* cluster, Action& action) {
   auto* options = Make<JoinOptions>();
   CLI::App* join = cluster->add_subcommand("join", "Make this machine a node of a cluster");
   AddMemberOptions(join, options);
-  join->add_option("--token", options->token,
-                   "Token of `cluster token`; - reads it from stdin")
+  join->add_option("--token", options->token, "Token of `cluster token`; - reads it from stdin")
       ->required();
-  join->add_option("--cluster-address", options->cluster_address,
-                   "HOST:RAFTPORT of any member")
+  join->add_option("--cluster-address", options->cluster_address, "HOST:RAFTPORT of any member")
       ->required();
   join->add_flag("--insecure", options->insecure,
                  "The cluster runs with pgquorum.tls = off: send the token in the clear");
@@ -50,12 +52,10 @@ void AddJoinVerb(CLI::App* cluster, Action& action) {
   join->add_flag("--observer", options->observer,
                  "Follow the primary and serve reads, without a vote")
       ->excludes(witness);
-  join->add_option("--set", options->settings,
-                   "NAME=VALUE for a witness's postgresql.conf; may be repeated")
-      ->needs(witness);
-  join->add_option("--hba", options->hba_lines,
-                   "A line for a witness's pg_hba.conf; may be repeated")
-      ->needs(witness);
+  join->add_flag(
+          "--adopt", options->adopt,
+          "Keep the data and configuration of a stopped standby instead of copying the primary's")
+      ->excludes(witness);
   join->callback([=, &action] { action = [=] { return Finish(ClusterJoin(*options)); }; });
 }
 

@@ -14,29 +14,30 @@ struct NodeOptions {
   std::string state_directory;  // empty: the data directory's path plus ".pgquorum"
 };
 
-struct InitOptions : NodeOptions {
+struct SetupOptions : NodeOptions {
   std::string node_id;
-  std::string cluster;
   std::string listen;
   std::string raft;
   std::string socket_directory;
+  std::string wal_directory;
   std::vector<std::string> settings;  // NAME=VALUE
   std::vector<std::string> hba_lines;
 };
+
+struct InitOptions : SetupOptions {
+  std::string cluster;
+  bool dry_run = false;
+  bool empty_unlogged_tables = false;
+};
 Status NodeInit(const InitOptions& options);
 
-struct JoinOptions : NodeOptions {
+struct JoinOptions : SetupOptions {
   std::string token;  // "-": read from standard input, so that it is in no process list
-  std::string node_id;
   std::string cluster_address;
   bool insecure = false;  // the cluster runs with pgquorum.tls = off
   bool witness = false;
   bool observer = false;
-  std::vector<std::string> settings;   // of a witness: NAME=VALUE
-  std::vector<std::string> hba_lines;  // of a witness
-  std::string listen;
-  std::string raft;
-  std::string socket_directory;
+  bool adopt = false;  // the data directory is a standby's, and is kept
 };
 Status ClusterJoin(const JoinOptions& options);
 

@@ -48,19 +48,6 @@ TEST(MoveInBlock, MovesPathsOfTheBlockAlone) {
   EXPECT_EQ(MoveInBlock(moved, "/a/b", "/c's"), moved);
 }
 
-TEST(ConfigText, WhoSetsAParameter) {
-  const std::string text =
-      "#port = 1\nWork_Mem = '4MB'\n" +
-      SetBlock("", {"port = '2'", "ssl_ca_file = '/it''s \\\\ here'", "include_if_exists 'x'"},
-               BlockPlace::kBottom);
-  EXPECT_TRUE(MaySet(text, "work_mem"));
-  EXPECT_FALSE(MaySet(text, "port"));
-  EXPECT_TRUE(MaySet("include_dir = 'conf.d'\n" + text, "port"));
-  EXPECT_EQ(ValueInBlock(text, "port"), "2");
-  EXPECT_EQ(ValueInBlock(text, "ssl_ca_file"), "/it's \\ here");
-  EXPECT_EQ(ValueInBlock(text, "work_mem"), std::nullopt);
-}
-
 TEST(RemoveSetting, MatchesTheWholeNameInAnyCase) {
   std::string text = "port = 1\n PORT 2\nportal = 3\n#port = 4\n";
   EXPECT_TRUE(RemoveSetting(text, "port"));

@@ -134,6 +134,12 @@ def wrong_input_says_what_is_wrong(test):
                           ({"--state-directory": str(data / "inside")}, "outside of the data directory"),
                           ({"--bindir": "/nonexistent"}, "no PostgreSQL server program"),
                           ({"--set": "novalue"}, "NAME=VALUE"),
+                          ({"--set": "two words=1"}, "NAME=VALUE"),
+                          ({"--set": "no_such_parameter=1"}, "no_such_parameter"),
+                          ({"--set": "work_mem=much"}, "work_mem"),
+                          ({"--set": "Data_Directory=/tmp"}, "data_directory"),
+                          ({"--hba": "host all all 10.0.0.1 md5"}, "needs a mask"),
+                          ({"--waldir": str(data / "wal")}, "must be apart"),
                           ({"--no-such-option": "x"}, "--no-such-option")):
         options = [word for pair in {**good, **change}.items() for word in pair]
         done = pgquorum("node", "init", "--data", data, *options, check=False)

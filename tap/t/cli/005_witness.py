@@ -11,10 +11,10 @@ from pgquorum_tap.cluster import pgquorum, run
 
 def a_node_and_a_witness(test):
     cluster = test.cluster(ByHand, nodes=3)
-    # Only a witness gets its configuration here; a data node's comes with its data.
+    # A witness has no data to adopt.
     refused = pgquorum("cluster", "join", "--token", "x", "--node-id", "node2", "--data", cluster.nodes["node2"].data,
                        "--cluster-address", "127.0.0.1:1", "--listen", "127.0.0.1:2", "--raft", "127.0.0.1:3",
-                       "--set", "work_mem=1MB", check=False)
+                       "--witness", "--adopt", check=False)
     assert refused.returncode == 2 and "--witness" in refused.stderr, refused.stderr
     cluster.join("node2", witness=True)
     cluster.await_healthy()
