@@ -110,6 +110,7 @@ check-tap: $(TEMP_INSTALL)
 	@scripts/run-tap $(BUILD) $(TEST) $(TAP_AREAS)
 
 check-tap-long: $(TEMP_INSTALL)
+	@scripts/install-deps long
 	@scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt)
 
 lint: deps
