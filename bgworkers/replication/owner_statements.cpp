@@ -10,6 +10,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/portal.h"
@@ -42,18 +43,28 @@ List* TargetsOf(Oid id) {
   return leaves;
 }
 
+void CheckActsAsOwner(Relation target) {
+  if (!has_privs_of_role(GetUserId(), target->rd_rel->relowner)) {
+    const char* user = GetUserNameFromId(GetUserId(), false);
+    ereport(ERROR,
+            (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+             errmsg("role \"%s\" cannot act as the owner of table \"%s\"", user,
+                    RelationGetRelationName(target)),
+             errhint("At every site, run GRANT %s TO %s, or give the table to a role that it has.",
+                     quote_identifier(GetUserNameFromId(target->rd_rel->relowner, false)),
+                     quote_identifier(user))));
+  }
+}
+
 // Calls `run(target, statement)` for each target of the function's first argument.
 template <typename F>
 void ForEachTarget(FunctionCallInfo fcinfo, F run) {
-  if (!superuser()) {
-    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("only a superuser may run statements as a table's owner")));
-  }
   const char* head = text_to_cstring(PG_GETARG_TEXT_PP(1));
   const char* tail = text_to_cstring(PG_GETARG_TEXT_PP(2));
   ListCell* cell = nullptr;
   foreach (cell, TargetsOf(PG_GETARG_OID(0))) {
     Relation target = table_open(lfirst_oid(cell), NoLock);
+    CheckActsAsOwner(target);
     const char* only = target->rd_rel->relkind == RELKIND_PARTITIONED_TABLE ? "" : "ONLY ";
     const char* name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(target)),
                                                   RelationGetRelationName(target));
@@ -81,8 +92,13 @@ const char* OpenCursor(Relation target, const char* statement) {
   MemoryContext caller = MemoryContextSwitchTo(portal->portalContext);
   const char* source = pstrdup(statement);
   RawStmt* parsed = linitial_node(RawStmt, pg_parse_query(source));
-  List* queries = pg_analyze_and_rewrite_fixedparams(parsed, source, nullptr, 0, nullptr);
   SavedUser saved = SwitchToOwner(target);
+  Oid owner = InvalidOid;
+  int context = 0;
+  GetUserIdAndSecContext(&owner, &context);
+  SetUserIdAndSecContext(saved.user, context);  // still exempt from forced row-level security
+  List* queries = pg_analyze_and_rewrite_fixedparams(parsed, source, nullptr, 0, nullptr);
+  SetUserIdAndSecContext(owner, context);
   List* plans = pg_plan_queries(queries, source, CURSOR_OPT_NO_SCROLL, nullptr);
   RestoreUser(saved);
   PortalDefineQuery(portal, nullptr, source, CMDTAG_SELECT, plans, nullptr);

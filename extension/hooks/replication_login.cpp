@@ -26,11 +26,11 @@ PQcommMethods g_checked;
 // An error caught in PL/pgSQL can leave a slot acquired, which the next command has not asked for.
 bool g_slot_left_over = false;
 
-bool IsSubscriber(const char* user) {
-  Oid subscribers = get_role_oid("pgquorum_subscriber", true);
+bool IsMember(const char* user, const char* group_name) {
+  Oid group = get_role_oid(group_name, true);
   Oid role = get_role_oid(user, true);
-  return OidIsValid(subscribers) && OidIsValid(role) && !superuser_arg(role) &&
-         is_member_of_role_nosuper(role, subscribers);
+  return OidIsValid(group) && OidIsValid(role) && !superuser_arg(role) &&
+         is_member_of_role_nosuper(role, group);
 }
 
 void Refuse(int level, const char* user) {
@@ -86,10 +86,13 @@ bool IsSite(const Port& port) {
 }  // namespace
 
 void Prepare(const Port& port) {
-  if (am_walsender && IsSubscriber(port.user_name)) {
+  if (am_walsender && IsMember(port.user_name, "pgquorum_subscriber")) {
     RestrictSubscriber(port.user_name);
   } else if (IsSite(port)) {
     IgnoreReadOnlyDefault();
+    if (IsMember(port.user_name, "pgquorum_site")) {  // it sends connection strings as parameters
+      SetConfigOption("log_parameter_max_length", "0", PGC_SUSET, PGC_S_CLIENT);
+    }
   }
 }
 

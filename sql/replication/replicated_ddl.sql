@@ -149,9 +149,10 @@ DECLARE
                           THEN pgquorum_internal.find_table(change ->> 'schema', change ->> 'table') END;
   before jsonb := pgquorum_internal.columns_by_number(target);
   statement text := change ->> 'statement';
-  owner name := change ->> 'role';
+  owner name := pgquorum_internal.role_for_ddl(change ->> 'role', target);
 BEGIN
-  PERFORM set_config(s.key, s.value, true) FROM jsonb_each_text(change -> 'settings') s ORDER BY s.key = 'search_path';
+  PERFORM set_config(s.key, s.value, true) FROM jsonb_each_text(change -> 'settings') s
+  WHERE s.key IN ('search_path', 'timezone', 'datestyle', 'intervalstyle') ORDER BY s.key = 'search_path';
   PERFORM pg_catalog.set_config('pgquorum.replicate_ddl', 'off', true), pg_catalog.set_config('lock_timeout', '30s', true);
   PERFORM pgquorum_internal.run_as(owner, statement);
   PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
@@ -247,7 +248,7 @@ BEGIN
     'number', (SELECT 1 + count(*) FROM pgquorum_internal.ddl_history WHERE epoch = current_epoch))
     || coalesce((SELECT jsonb_build_object('schema', n.nspname, 'table', c.relname)
                  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = target), '{}');
-  IF statement <> pgquorum_internal.without_password(statement) THEN
+  IF target IS NULL AND statement <> pgquorum_internal.without_password(statement) THEN
     PERFORM pgquorum_internal.run_in_branches($q$
       SELECT set_config('log_statement', 'none', false), set_config('log_min_error_statement', 'panic', false),
              set_config('log_min_duration_statement', '-1', false), set_config('log_error_verbosity', 'terse', false)$q$);
@@ -347,7 +348,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT gid, committed
   FROM (SELECT p.gid, regexp_match(p.gid, '^pgquorum branch (\d+) (\d+) ') AS m FROM pg_prepared_xacts p
         WHERE p.database = current_database() AND p.gid ~ '^pgquorum branch ' AND p.prepared < clock_timestamp() - interval '2 seconds'
-          AND p.owner IN (SELECT rolname FROM pg_roles WHERE rolsuper)  -- any role can choose such a name
+          AND pg_has_role(p.owner, 'pgquorum_site', 'MEMBER')  -- any role can choose such a name
         OFFSET 0) b,
        LATERAL pgquorum_internal.outcome_of(m[1]::integer, m[2]::xid8, substring(gid FROM ' timeline ([0-9A-F]{8})$')) committed
   WHERE committed IS NOT NULL

@@ -201,7 +201,7 @@ BEGIN
       (SELECT g.site_id FROM pgquorum_internal.replication_group g)
       USING ERRCODE = '42P01', HINT = 'Create it at every site, with the same columns.';
   END IF;
-  RETURN found;
+  RETURN pgquorum_internal.check_site_access(found);
 END
 $$;
 

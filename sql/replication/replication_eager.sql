@@ -37,7 +37,7 @@ DECLARE
 BEGIN
   FOR r IN SELECT e ->> 'table' AS name, e -> 'key' AS key, (e ->> 'time')::bigint AS time, (e ->> 'site')::integer AS site
            FROM jsonb_array_elements(rows) e LOOP
-    t := pgquorum_internal.verified_table(r.name::regclass);
+    t := pgquorum_internal.verified_table(pgquorum_internal.check_site_access(r.name::regclass));
     writers := ARRAY(SELECT w::xid FROM pgquorum_internal.query_as_owner(r.name::regclass, 'SELECT xmin FROM',
                                           format('WHERE (%s) = %s', t.key, pgquorum_internal.key_literal(r.key))) w);
     writers := writers || ARRAY(SELECT xmin FROM pgquorum_internal.tombstone d WHERE d.relation = r.name::regclass

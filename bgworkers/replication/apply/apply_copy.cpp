@@ -384,8 +384,8 @@ void RememberCopied() {
   char* seen = AskForText(g_copy.link, "SELECT pgquorum_internal.snapshot_end()::text");
   BeginOwnWork();
   SPI_execute(psprintf("UPDATE pgquorum_internal.replication_site"
-                       " SET copied_lsn = greatest(copied_lsn, '%s') WHERE site_id = %u",
-                       seen, g->site),
+                       " SET copied_lsn = greatest(copied_lsn, %s) WHERE site_id = %u",
+                       quote_literal_cstr(seen), g->site),
               false, 0);
   EndWork();
 }

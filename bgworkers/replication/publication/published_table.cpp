@@ -5,6 +5,7 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/builtins.h"
@@ -38,6 +39,21 @@ void FindView(PublishedTable& published, Oid publication, Relation relation) {
       return;
     }
   }
+}
+
+// A domain's checks are its owner's code, which must not run as the view's owner or the subscriber.
+Node* WithoutDomainChecks(Node* node, void* context) {
+  if (node == nullptr) {
+    return nullptr;
+  }
+  auto* mutator = reinterpret_cast<Node* (*)()>(reinterpret_cast<void (*)()>(WithoutDomainChecks));
+  node = expression_tree_mutator(node, mutator, context);
+  if (!IsA(node, CoerceToDomain)) {
+    return node;
+  }
+  const auto* cast = reinterpret_cast<const CoerceToDomain*>(node);
+  return reinterpret_cast<Node*>(makeRelabelType(cast->arg, cast->resulttype, cast->resulttypmod,
+                                                 cast->resultcollid, COERCE_IMPLICIT_CAST));
 }
 
 void PrepareColumn(PublishedColumn& column, const TargetEntry* target, bool key, EState* state) {
@@ -101,6 +117,8 @@ void Prepare(PublishedTable& published, Oid publication, Relation relation) {
   PrepareRows(published, relation);
   Relation view = RelationIdGetRelation(published.view);
   auto* query = static_cast<Query*>(copyObjectImpl(get_view_query(view)));
+  query->targetList = reinterpret_cast<List*>(
+      WithoutDomainChecks(reinterpret_cast<Node*>(query->targetList), nullptr));
   published.execution = CreateExecutorState();
   // Functions are called as the view's owner: subscribers may not ask for hashes of their choice.
   Oid user = InvalidOid;
@@ -109,7 +127,7 @@ void Prepare(PublishedTable& published, Oid publication, Relation relation) {
   SetUserIdAndSecContext(view->rd_rel->relowner, security | SECURITY_LOCAL_USERID_CHANGE);
   RelationClose(view);
   PrepareColumns(published, query);
-  Node* condition = query->jointree->quals;
+  Node* condition = WithoutDomainChecks(query->jointree->quals, nullptr);
   published.filter = condition == nullptr
                          ? nullptr
                          : ExecPrepareExpr(reinterpret_cast<Expr*>(condition), published.execution);

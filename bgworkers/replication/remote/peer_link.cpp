@@ -198,7 +198,11 @@ char* AskWithSecrets(PGconn* link, const char* statement, ArrayType* secrets) {
   for (int i = 0; i < count; ++i) {
     values[i] = TextDatumGetCString(texts[i]);
   }
-  PQclear(Ask(link, "SET log_parameter_max_length = 0", PGRES_COMMAND_OK));
+  // A member of pgquorum_site gets this setting when it logs in.
+  const char* is_superuser = PQparameterStatus(link, "is_superuser");
+  if (is_superuser != nullptr && strcmp(is_superuser, "on") == 0) {
+    PQclear(Ask(link, "SET log_parameter_max_length = 0", PGRES_COMMAND_OK));
+  }
   if (PQsendQueryParams(link, statement, count, nullptr, values, nullptr, nullptr, 0) == 0) {
     RaiseLinkError(link, "could not send to the other site");
   }

@@ -29,6 +29,7 @@ extern "C" {
 #include "executor/spi.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "nodes/parsenodes.h"
 #include "pgstat.h"
 #include "postmaster/interrupt.h"
@@ -354,9 +355,10 @@ void LeaveSnapshotBehind(FunctionCallInfo fcinfo) {
 // The arguments of both procedures: version of the records, the site whose changes they are, the
 // peer, from where on.
 void Send(FunctionCallInfo fcinfo, bool forwards) {
-  if (!superuser()) {
-    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("only a superuser may take another site's changes")));
+  if (!has_privs_of_role(GetUserId(), get_role_oid("pgquorum_site", true))) {
+    ereport(ERROR,
+            (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+             errmsg("only a superuser or a member of pgquorum_site may take a site's changes")));
   }
   if (PG_GETARG_INT32(0) != kRecordVersion) {
     ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),

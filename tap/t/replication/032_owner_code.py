@@ -79,6 +79,12 @@ def rows_are_added_and_copied_as_the_owner(_test, sites):
     assert sites.value("SELECT count(*) FROM t", node="node2") == 2, "row-level security hides nothing"
 
 
+def orphans_are_found_between_tables_of_two_owners(_test, sites):
+    """As at the end of a copy. The transaction is rolled back with its connection."""
+    assert sites.at("node2", "BEGIN; SET session_replication_role = replica; INSERT INTO child VALUES (8, 1), (9, 99);"
+                             " SELECT c.id FROM pgquorum_internal.all_orphans() o JOIN child c ON c.ctid = o.place") == [(9,)]
+
+
 def changes_and_conflicts_are_applied_as_the_owner(_test, sites):
     watch = Watch(sites)
     sites.at("node1", "INSERT INTO t (id) VALUES (3); INSERT INTO child VALUES (3, 3); DELETE FROM t WHERE id = 2;"
@@ -130,6 +136,13 @@ def partitions_are_attached_and_published_as_the_owner(_test, sites):
     inserts = ("SET output_plugin_libraries = pgquorum_publication; SELECT count(*) FROM pg_logical_slot_get_binary_changes("
                "'p', NULL, NULL, 'proto_version', '1', 'publication_names', 'p') WHERE get_byte(data, 0) = ascii('I')")
     assert sites.value(inserts, node="node1") == 1000
+    sites.at("node1", "CREATE TABLE masked (id int PRIMARY KEY, c checked)")
+    sites.at("node1", """SELECT system.alter_publication('p',
+                           '[{"table": "masked", "transformations": {"c": {"mask": "constant", "value": 1}}}]')""")
+    sites.at("node1", "INSERT INTO masked VALUES (1, 2)")
+    watch = Watch(sites)
+    assert sites.value(inserts, node="node1") == 1
+    watch.saw("node1")
     sites.at("node1", "SELECT pg_drop_replication_slot('p')")
 
 
@@ -157,6 +170,7 @@ def a_schema_change_is_restricted_at_other_sites(_test, sites):
     sites.at("node1", "SET ROLE app; ALTER TABLE orders ADD CHECK (id > 0)")
 
 
-main(rows_are_added_and_copied_as_the_owner, changes_and_conflicts_are_applied_as_the_owner,
+main(rows_are_added_and_copied_as_the_owner, orphans_are_found_between_tables_of_two_owners,
+     changes_and_conflicts_are_applied_as_the_owner,
      rows_are_compared_and_repaired_as_the_owner, partitions_are_attached_and_published_as_the_owner,
      the_owners_code_is_restricted_and_stops_nothing, a_schema_change_is_restricted_at_other_sites, shared=first_site)

@@ -135,6 +135,16 @@ def a_subscriber_gets_only_its_publication(_test, sites):
     sites.at("node1", "SELECT pg_drop_replication_slot('physical'), pg_drop_replication_slot('messages')")
 
 
+def a_subscriber_of_the_last_release_is_restricted_too(_test, sites):
+    """The install and the update script find it by the setting that it was given."""
+    sites.at("node1", "CREATE ROLE old LOGIN REPLICATION; ALTER ROLE old SET output_plugin_libraries = pgquorum_publication")
+    sites.at("node1", "CREATE DATABASE second")
+    connection = psycopg2.connect(sites.node_url("node1"), dbname="second")
+    connection.cursor().execute("CREATE EXTENSION pgquorum; COMMIT")
+    connection.close()
+    assert sites.value("SELECT pg_has_role('old', 'pgquorum_subscriber', 'MEMBER')", node="node1")
+
+
 def a_prepared_transaction_of_a_user_is_no_branch(_test, sites):
     name = "pgquorum branch 99999999999 1 1 mine"
     sites.at("node2", f"SET ROLE app; BEGIN; PREPARE TRANSACTION '{name}'")
@@ -182,5 +192,6 @@ def a_socket_directory_may_have_any_name(test, _sites):
 
 
 main(passwords_stay_private, messages_of_users_are_ignored, rows_that_users_emit_are_not_published,
-     a_subscriber_gets_only_its_publication, a_prepared_transaction_of_a_user_is_no_branch, the_databases_defaults_stop_nothing,
+     a_subscriber_gets_only_its_publication, a_subscriber_of_the_last_release_is_restricted_too,
+     a_prepared_transaction_of_a_user_is_no_branch, the_databases_defaults_stop_nothing,
      a_socket_directory_may_have_any_name, shared=two_sites)

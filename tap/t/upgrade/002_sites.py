@@ -77,8 +77,13 @@ def site_by_site_with_unsent_changes(test):
             change_schema(sites, node, f"upgraded_{node}")
         # One site updates the extension while connected, the other with unsent changes.
         sites.update_extension("node1")
+        sites.at("node1", "UPDATE pgquorum_internal.replication_site SET copy_pending = true")  # as after a failover
+        sites.await_value("node1", "SELECT copied_lsn IS NOT NULL AND NOT copy_pending FROM pgquorum_internal.replication_site",
+                          True)
         change_schema(sites, "node1", "from_updated")
         change_schema(sites, "node2", "to_updated")
+        for node in sites.names():
+            assert sites.at(node, f"SELECT * FROM system.verify_convergence('{GROUP}', 'stock')") == []
         group.write_while_cut_off()
         sites.update_extension("node2")
         group.converge()
