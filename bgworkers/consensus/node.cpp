@@ -255,6 +255,9 @@ TimeNs Node::Turn() {
     slots_due_ = now + kSlotsInterval;
     ReconcileSlots();
     WatchCertificates();
+    if (const Status ended = removed_members_.Disconnect(*cluster_); !ended.ok()) {
+      ereport(LOG, (errmsg("pgquorum: %s", ended.message().c_str())));
+    }
   }
   if (report_now_ || now >= report_due_) {
     SendReport(now);

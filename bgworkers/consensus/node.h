@@ -24,6 +24,7 @@
 #include "bgworkers/consensus/inbox.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/parameter_keeper.h"
+#include "bgworkers/consensus/postgres/postgres_removed.h"
 #include "bgworkers/consensus/registry.h"
 #include "cluster/policy/stall_meter.h"
 #include "cluster/failover/agent.h"
@@ -230,6 +231,7 @@ class Node {
   failover::TimeNs busy_since_ = 0;      // 0: calm
   failover::TimeNs settling_until_ = 0;  // 0: not about to become the primary
   std::vector<Waiting> waiting_;
+  RemovedMembers removed_members_;
   raft::SessionClient session_;
   failover::TimeNs repeat_due_ = 0;
   bool bootstrap_proposed_ = false;
