@@ -136,11 +136,14 @@ Result<Upstream> LocalServer::UpstreamTo(NodeId node, const std::string& applica
   }
   Upstream upstream;
   upstream.host = member->info.listen_host;
-  // A node on another port than its entry names may hold the only copy of a commit.
-  const auto peer = peers_.find(node);
-  const uint16_t reported =
-      peer != peers_.end() && peer->second.report ? peer->second.report->readiness.port : 0;
-  upstream.port = reported != 0 ? reported : member->info.listen_port;
+  upstream.port = member->info.listen_port;
+  // Its entry may not have followed a move yet. And on a wrong port it may hold the only copy of a
+  // commit.
+  if (const auto peer = peers_.find(node);
+      peer != peers_.end() && peer->second.report && peer->second.report->readiness.port != 0) {
+    upstream.host = peer->second.report->addresses.listen_host;
+    upstream.port = peer->second.report->readiness.port;
+  }
   upstream.application_name = application_name;
   upstream.tls = tls_;
   upstream.pki_directory = paths_.state_directory + "/pki";

@@ -255,6 +255,7 @@ TimeNs Node::Turn() {
     slots_due_ = now + kSlotsInterval;
     ReconcileSlots();
     WatchCertificates();
+    RecordNewAddresses();
     if (const Status ended = removed_members_.Disconnect(*cluster_); !ended.ok()) {
       ereport(LOG, (errmsg("pgquorum: %s", ended.message().c_str())));
     }

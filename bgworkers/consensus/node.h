@@ -122,6 +122,10 @@ class Node {
   void UpdatePeers();
   std::vector<transport::Peer> PeersToDial(const identity::Peers& file) const;
 
+  // node_address.cpp
+  failover::MemberInfo ReportedInfo(const failover::Member& member) const;
+  void RecordNewAddresses();
+
   // node_force.cpp
   Result<std::optional<identity::ForceOrder>> ReadForceOrder() const;
   void Force(const identity::ForceOrder& order, raft::HostOptions& options) const;

@@ -45,7 +45,11 @@ void Node::OnFrame(NodeId from, transport::Channel channel, const std::string& p
     Result<failover::NodeReport> report = failover::DecodeNodeReport(payload);
     // A member may speak for itself only.
     if (report.ok() && report.value().node == from) {
-      failover::Accept(peers_[from], std::move(report).value(), now);
+      failover::PeerView& peer = peers_[from];
+      if (!peer.report || peer.report->addresses != report.value().addresses) {
+        peers_index_ = 0;  // UpdatePeers() looks again
+      }
+      failover::Accept(peer, std::move(report).value(), now);
     }
     return;
   }
@@ -208,10 +212,11 @@ void Node::UpdatePeers() {
   identity::Peers file;
   file.cluster_id = cluster_->cluster_id();
   for (const auto& [id, member] : cluster_->members()) {
+    const failover::MemberInfo info = ReportedInfo(member);
     file.members.push_back({id.value(),
-                            member.info.name,
-                            {member.info.listen_host, member.info.listen_port},
-                            {member.info.raft_host, member.info.raft_port}});
+                            info.name,
+                            {info.listen_host, info.listen_port},
+                            {info.raft_host, info.raft_port}});
   }
   for (auto peer = peers_.begin(); peer != peers_.end();) {
     bool gone = peer->first != self_ && cluster_->FindMember(peer->first) == nullptr;

@@ -108,6 +108,8 @@ bool Node::StepAgent(TimeNs now) {
   self.report->sequence = ++report_sequence_;
   self.report->worker = worker_id_;
   self.report->feature_level = failover::kFeatureLevel;
+  const identity::NodeIdentity& me = options_.identity;
+  self.report->addresses = {me.listen.host, me.listen.port, me.raft.host, me.raft.port};
   if (!facts.witness) {
     self.report->parameters = parameters_.report();
     self.report->pending_restart = parameters_.PendingRestart();

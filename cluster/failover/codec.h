@@ -151,6 +151,9 @@ auto Tie(Is<ParameterState> auto& v) {
 auto Tie(Is<ParameterReport> auto& v) {
   return std::tie(v.applied_index, v.limits, v.states);
 }
+auto Tie(Is<Addresses> auto& v) {
+  return std::tie(v.listen_host, v.listen_port, v.raft_host, v.raft_port);
+}
 auto Tie(Is<NodeReport> auto& v) {
   return std::tie(v.node, v.boot, v.sequence, v.worker, v.pg, v.repair, v.known_epoch,
                   v.applied_index, v.pledge_epoch, v.pledge_position, v.wants_resume,

@@ -34,6 +34,7 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
   if (in.ok() && !in.Finished()) {
     codec::Read(in, report.readiness);
     codec::Read(in, report.parameters);
+    codec::Read(in, report.addresses);
   }
 }
 
@@ -76,6 +77,7 @@ std::string Encode(const NodeReport& report) {
     codec::Write(appended, report.feature_level);
     codec::Write(appended, report.readiness);
     codec::Write(appended, report.parameters);
+    codec::Write(appended, report.addresses);
   }
   return EncodeMessage(report) + std::move(appended).Take();
 }

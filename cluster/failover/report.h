@@ -61,6 +61,15 @@ struct ParameterReport {
   bool operator==(const ParameterReport&) const = default;
 };
 
+// Where the node is by its identity file. Its member entry follows.
+struct Addresses {
+  std::string listen_host;
+  uint16_t listen_port = 0;
+  std::string raft_host;
+  uint16_t raft_port = 0;
+  bool operator==(const Addresses&) const = default;
+};
+
 struct NodeReport {
   NodeId node;
   BootId boot;
@@ -126,6 +135,7 @@ struct NodeReport {
   uint32_t feature_level = 0;           // feature_level.h
   Readiness readiness;
   ParameterReport parameters;
+  Addresses addresses;
 
   bool operator==(const NodeReport&) const = default;
 };

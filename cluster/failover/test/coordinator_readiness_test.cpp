@@ -102,6 +102,7 @@ TEST(Readiness, ItTravelsInTheReport) {
   NodeReport report;
   report.feature_level = 1;
   report.readiness = {true, true, "wrong port", 5433};
+  report.addresses = {"db1", 5432, "10.0.0.1", 7432};
   report.parameters = {7, {100, 16}, {{"work_mem", "4096", "4MB", "overridden", true}}};
   const Result<NodeReport> decoded = DecodeNodeReport(Encode(report));
   ASSERT_TRUE(decoded.ok());
