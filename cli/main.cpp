@@ -6,6 +6,7 @@
 #include "cli/commands.h"
 #include "cli/console.h"
 #include "cli/grammar.h"
+#include "cli/node_address.h"
 #include "cli/sandbox.h"
 #include "pgcommon/version.h"
 #include "transport/token.h"
@@ -53,6 +54,7 @@ void AddNodeVerbs(CLI::App& app, Action& action) {
       ->check(CLI::Range(1, 86400));
   stop->callback([=, &action] { action = [=] { return Finish(NodeStop(*stop_options)); }; });
   AddMoveStateVerb(node, action);
+  AddSetAddressVerb(node, action);
 }
 
 void AddFailoverVerb(CLI::App* cluster, Action& action) {
