@@ -1,7 +1,5 @@
 #include "cli/setup_database.h"
 
-#include <algorithm>
-
 #include "cli/console.h"
 #include "cli/node_config.h"
 
@@ -32,15 +30,21 @@ std::string RoleExists(const std::string& role) {
   return "to_regrole('" + role + "') IS NOT NULL";
 }
 
-std::string DropRole(const std::string& role) {
-  return If(RoleExists(role), "DROP OWNED BY " + role + "; DROP ROLE " + role);
+constexpr char kOwnRoles[] = "SELECT oid FROM pg_roles WHERE starts_with(rolname, 'pgquorum_')";
+constexpr char kOwnExtension[] = "SELECT oid FROM pg_extension WHERE extname = 'pgquorum'";
+
+// One row: the OIDs of pgquorum's roles and extension, as an array.
+Result<std::vector<std::string>> ExistingObjects(const SingleUser& server) {
+  return server.Query(kServiceDatabase, std::string("SELECT ARRAY(") + kOwnRoles + " UNION ALL " +
+                                            kOwnExtension + ")");
 }
 
-// The names of our roles and of the extension, as far as they exist.
-Result<std::vector<std::string>> ExistingObjects(const SingleUser& server) {
-  return server.Query(kServiceDatabase,
-                      "SELECT rolname FROM pg_roles WHERE rolname LIKE 'pgquorum\\_%' UNION ALL "
-                      "SELECT extname FROM pg_extension WHERE extname = 'pgquorum'");
+// Drops the extension and the roles, including those of its script, unless they are in `existing`.
+std::vector<std::string> DropNewObjects(const std::string& existing) {
+  const std::string is_new = " AND oid <> ALL ('" + existing + "')";
+  return {If("EXISTS (" + (kOwnExtension + is_new) + ")", "DROP EXTENSION pgquorum"),
+          "DO $$ DECLARE r regrole; BEGIN FOR r IN " + (kOwnRoles + is_new) +
+              " LOOP EXECUTE format('DROP OWNED BY %s; DROP ROLE %1$s', r); END LOOP; END $$"};
 }
 
 Status CreateServiceDatabase(const SingleUser& server, UndoLog& undo) {
@@ -91,19 +95,9 @@ Status PrepareAdoptedDatabase(const SingleUser& server, UndoLog& undo) {
   if (!existing.ok()) {
     return existing.status();
   }
-  const auto is_new = [&](const char* name) {
-    return std::count(existing.value().begin(), existing.value().end(), name) == 0;
-  };
-  std::vector<std::string> drops;
-  if (is_new("pgquorum")) {
-    drops.emplace_back("DROP EXTENSION IF EXISTS pgquorum");
-  }
-  for (const char* role : {kReplicatorRole, "pgquorum_admin", "pgquorum_monitor"}) {
-    if (is_new(role)) {
-      drops.push_back(DropRole(role));
-    }
-  }
-  undo.Add([=] { return server.Run(kServiceDatabase, drops); });
+  undo.Add([=, drops = DropNewObjects(existing.value().at(0))] {
+    return server.Run(kServiceDatabase, drops);
+  });
   if (Status s = PrepareDatabase(server); !s.ok()) {
     return s;
   }

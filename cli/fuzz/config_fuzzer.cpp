@@ -13,7 +13,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   using namespace pgquorum::cli;
   std::string text(bytes, bytes + size);
   for (char& c : text) {
-    c = c >= 0 && c < 8 ? "a'\\\n =#,"[static_cast<int>(c)] : c;  // what the syntax is made of
+    c = c >= 0 && c < 8 ? "a'\\\n =#,"[static_cast<unsigned char>(c)]
+                        : c;  // what the syntax is made of
   }
   const std::vector<ConfigLine> lines = ParseConfig(text);
   if (!lines.empty()) {

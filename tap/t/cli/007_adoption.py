@@ -154,5 +154,26 @@ def standbys_are_adopted_without_a_copy(test):
     assert (standby.data / file).samefile(standby.home / "table")
 
 
+def a_standby_of_another_history_gets_the_clusters_data(test):
+    """It followed a promoted server, whose timeline has the number that the cluster takes too."""
+    primary = Machine(test).initdb()
+    primary.pg_ctl("start")
+    primary.sql("CREATE TABLE t AS SELECT 1 AS i")
+    standby = Machine(test, "node2").follow(primary)
+    standby.pg_ctl("promote")
+    standby.sql("INSERT INTO t VALUES (100)")
+    standby.pg_ctl("stop")
+    append(standby.data / "standby.signal", "")
+    standby.pg_ctl("start")
+    standby.pg_ctl("stop")
+    primary.pg_ctl("stop")
+    primary.init()
+    primary.start()
+    primary.sql("INSERT INTO t VALUES (2)")
+    standby.join(primary, "--adopt")
+    standby.start(healthy=2)
+    standby.await_value("SELECT sum(i) FROM t", 3)
+
+
 main(any_line_in_any_place, a_failure_leaves_the_server_as_it_was, a_signal_undoes_everything, a_dry_run_and_unlogged_tables,
-     standbys_are_adopted_without_a_copy)
+     standbys_are_adopted_without_a_copy, a_standby_of_another_history_gets_the_clusters_data)

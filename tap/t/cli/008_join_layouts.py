@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """Nodes of different layouts in one cluster: Debian's, volumes, a WAL directory. Each is fit to replace the primary."""
+import os
 import pathlib
+import signal
 
 from pgquorum_tap import main
 from pgquorum_tap.cluster import bindir, pgquorum, run
@@ -50,6 +52,24 @@ def the_extension_is_an_ordinary_one(_, primary):
     assert "CREATE EXTENSION IF NOT EXISTS pgquorum" in dump, dump
     assert primary.sql("SELECT min(oid) >= 16384 FROM pg_roles WHERE rolname LIKE 'pgquorum%'") == "t"
     assert primary.sql("SELECT has_function_privilege('app', 'system.configuration_files()', 'EXECUTE')") == "f"
+
+
+def an_interrupted_join_is_undone(test, primary):
+    node = Machine(test, "node4")
+    token = primary.token()
+    # The base backup waits for a checkpoint.
+    checkpointer = int(primary.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"))
+    os.kill(checkpointer, signal.SIGSTOP)
+    try:
+        running = node.spawn("cluster", "join", "--token", token, "--cluster-address", f"127.0.0.1:{primary.port + 1}")
+        primary.await_value("SELECT count(*) FROM pg_stat_progress_basebackup", 1)
+        running.terminate()
+        said = running.communicate(timeout=60)[1]
+    finally:
+        os.kill(checkpointer, signal.SIGCONT)
+    assert running.returncode == 1 and "interrupted" in said and "cluster remove node4" in said, said
+    assert not any(node.home.iterdir()), list(node.home.iterdir())
+    pgquorum("cluster", "remove", "node4", "--data", primary.data)
 
 
 def a_node_on_volumes_gets_the_configuration(test, primary):
@@ -110,5 +130,5 @@ def a_first_node_on_a_volume(test, _):
 
 
 enter_private_mounts()
-main(the_extension_is_an_ordinary_one, a_node_on_volumes_gets_the_configuration, a_debian_node_keeps_its_places,
-     a_first_node_on_a_volume, shared=a_debian_primary)
+main(the_extension_is_an_ordinary_one, an_interrupted_join_is_undone, a_node_on_volumes_gets_the_configuration,
+     a_debian_node_keeps_its_places, a_first_node_on_a_volume, shared=a_debian_primary)
