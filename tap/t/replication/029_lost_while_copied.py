@@ -83,7 +83,7 @@ def while_a_site_joins_through_it(test):
     sites = all_but_node3(test)
     write_at_node2(sites)
     sites.await_value("node1", "SELECT count(*) FROM two", 1)
-    sites.doors["node2"].hold("FROM public.two t")
+    sites.doors["node2"].hold("plan_as_owner('public.two'")
     join(sites, "node3", "node2")
     assert sites.doors["node2"].holds.wait(30), "node3 has one table, and asks for the other"
     lose_node2(sites)
