@@ -3,6 +3,7 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "storage/latch.h"
 #include "storage/proc.h"
 #include "utils/wait_event.h"
 }
@@ -14,13 +15,13 @@ namespace {
 
 constexpr uint64_t kSendPatienceNs = 800'000'000;
 constexpr uint64_t kDisconnectPatienceNs = 200'000'000;
-constexpr long kPollUs = 500;
+constexpr long kPollMs = 1;
 
 template <typename Condition>
 void PollUntil(uint64_t patience_ns, Condition condition) {
   const uint64_t deadline = shmem::BootTimeNs() + patience_ns;
   while (!condition() && shmem::BootTimeNs() < deadline) {
-    pg_usleep(kPollUs);
+    WaitLatch(nullptr, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kPollMs, PG_WAIT_EXTENSION);
   }
 }
 
