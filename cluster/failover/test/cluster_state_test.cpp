@@ -89,7 +89,7 @@ TEST(ClusterState, NamesAndAddressesAreUnique) {
   };
   EXPECT_EQ(join(Info("node1", 5002)), "42710");
   EXPECT_EQ(join(Info("node2", 5001)), "42710");
-  for (const char* name : {"", "1node", "Node", "a-b", "abcdefghijklmnopqrstuvwxyz012345"}) {
+  for (const char* name : {"", "1node", "-node", "a.b", "abcdefghijklmnopqrstuvwxyz012345"}) {
     EXPECT_EQ(join(Info(name, 5002)), "22023") << name;
   }
   MemberInfo bad_host = Info("node2", 5002);
