@@ -11,6 +11,7 @@
 #include "cluster/identity/member.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/identity.h"
+#include "cluster/identity/start_guard.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -69,6 +70,16 @@ Status PutConfigurationBack(const Node& node, const std::string& state_setting) 
   return boot::RestoreNodeFiles(data, *state);
 }
 
+// Release 0.1.0 wrote no start guard, and the library cannot add one unless it is loaded.
+Status AddStartGuard(const fs::path& data) {
+  const fs::path file = data / identity::kNodeConfigFile;
+  const Result<std::string> text = identity::ReadFile(file);
+  const bool guarded = text.ok() && text.value().find(boot::kStartGuardLine) != std::string::npos;
+  return guarded || !Exists(data / identity::kMarkerFile)
+             ? Status::Ok()
+             : identity::WriteFileDurably(file, boot::BootConfiguration());
+}
+
 Command PgCtl(const Node& node, const std::string& verb, int timeout_s) {
   Command command;
   command.argv = {node.installation.Program("pg_ctl"), verb, "-D",
@@ -89,6 +100,9 @@ Status NodeStart(const StartOptions& options) {
                       " runs already (process " + std::to_string(running->pid) + ")");
   }
   if (Status s = PutConfigurationBack(node.value(), options.state_directory); !s.ok()) {
+    return s;
+  }
+  if (Status s = AddStartGuard(node.value().directory.data); !s.ok()) {
     return s;
   }
   const fs::path log =

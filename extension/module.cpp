@@ -31,6 +31,7 @@ void _PG_init(void) {
                     errhint("Add pgquorum to shared_preload_libraries and restart the server.")));
   }
   guc::Define();
+  hooks::InstallStartGuard();
   // Single-user mode (pg_rewind uses it), binary upgrade and `postgres -C` get the settings and
   // nothing else.
   if (!IsPostmasterEnvironment || IsBinaryUpgrade) {
@@ -53,8 +54,8 @@ void _PG_init(void) {
     hooks::InstallObjectAccess();
   }
   hooks::InstallAuthentication();
+  hooks::InstallRewindSource();
   if (member) {
-    hooks::InstallListGuard();
     hooks::InstallNameGuard();
   }
 }

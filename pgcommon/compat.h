@@ -92,6 +92,21 @@ inline config_string* FindStringSetting(const char* name) {
 #endif
 }
 
+// In a check hook: replaces the proposed text by a copy of `text`, unless memory is short.
+inline void ReplaceSettingText(char** value, const char* text) {
+#if PG_VERSION_NUM >= 160000
+  if (char* copy = guc_strdup(LOG, text)) {
+    guc_free(*value);
+    *value = copy;
+  }
+#else
+  if (char* copy = strdup(text)) {
+    free(*value);
+    *value = copy;
+  }
+#endif
+}
+
 // The server's records of all settings. Valid until the memory context is reset or a setting is
 // defined.
 inline config_generic** AllSettings(int* count) {

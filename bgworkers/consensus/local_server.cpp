@@ -16,6 +16,7 @@ extern "C" {
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "cluster/policy/probe_policy.h"
 #include "cluster/identity/files.h"
+#include "cluster/identity/repair_failure.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -88,6 +89,9 @@ Status LocalServer::Open() {
     Result<identity::Intent> failed =
         identity::Load<identity::Intent>(paths_.state_directory + "/" + identity::kIntentFile);
     repair_error_ = failed.ok() ? failed.value().last_error : "";
+    if (boot::IsTransientFailure(repair_error_)) {
+      facts_.repair_attempts = 0;  // no reason for a full copy
+    }
   }
   // A repair that failed at this start, and left the directory as it was, is over: from now on this
   // node may acknowledge, and a later start must not give up what it has acknowledged. Where it is
@@ -151,6 +155,9 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   RefreshPromotion(pg);
   RefreshList(pg);
   RefreshHealth(pg, now);
+  if (!repair_error_.empty()) {
+    facts_.detail = repair_error_;
+  }
   return facts_;
 }
 

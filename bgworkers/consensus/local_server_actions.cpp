@@ -12,6 +12,8 @@ extern "C" {
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "cluster/identity/repair_failure.h"
+#include "cluster/identity/start_guard.h"
 #include "pgcommon/shmem.h"
 #include "pgcommon/standby_limits.h"
 
@@ -28,6 +30,8 @@ namespace {
 constexpr uint32_t kRetrieveRetryMs = 100;
 // Each attempt at a new copy costs the primary a checkpoint.
 constexpr uint64_t kRecloneAgainAfterS = 30;
+// Between attempts the node runs, votes, and reports why the last one failed.
+constexpr uint64_t kTransientRetryAfterS = 3;
 
 }  // namespace
 
@@ -200,6 +204,10 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState&) {
 }
 
 Status LocalServer::Do(const failover::WriteMarker& a, const ClusterState&) {
+  // The promotion has removed it.
+  if (Status written = boot::WriteStandbySignal(paths_.data_directory); !written.ok()) {
+    ereport(WARNING, (errmsg("pgquorum: %s", written.message().c_str())));
+  }
   Result<failover::Position> marker = consensus::WriteMarker(failover::ToString(a.epoch));
   if (!marker.ok()) {
     return marker.status();
@@ -256,6 +264,13 @@ Status LocalServer::Do(const failover::DemoteRestart&, const ClusterState&) {
 
 Status LocalServer::Repair(identity::Intent::Kind kind, NodeId source, Epoch epoch,
                            const ClusterState& cluster) {
+  // A base backup that fails on a file of the source has copied much by then.
+  const bool costly =
+      kind == identity::Intent::Kind::kReclone && repair_error_.find("denied") != std::string::npos;
+  if (boot::IsTransientFailure(repair_error_) &&
+      facts_.uptime_s < (costly ? kRecloneAgainAfterS : kTransientRetryAfterS)) {
+    return Status::Ok();
+  }
   // The postmaster does not carry out what failed that often. Now and then it is tried anew: what
   // was in the way may be gone.
   bool given_up = kind == identity::Intent::Kind::kReclone &&

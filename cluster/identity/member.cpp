@@ -13,6 +13,7 @@
 #include "cluster/identity/files.h"
 #include "cluster/identity/force_order.h"
 #include "cluster/identity/move_order.h"
+#include "cluster/identity/start_guard.h"
 
 namespace pgquorum::boot {
 
@@ -207,7 +208,7 @@ std::string BootConfiguration() {
          "primary_slot_name = ''\n"
          "synchronous_standby_names = ''\n"
          "pgquorum.sync_generation = " +
-         std::to_string(kBootSyncGeneration) + "\n";
+         std::to_string(kBootSyncGeneration) + "\n" + kStartGuardLine;
 }
 
 Result<int> RemoveHistoryPlaceholders(const std::string& data_directory) {

@@ -64,6 +64,7 @@ HealthVerdict JudgeStandby(const HealthInputs& in, const NodeReport& report) {
   }
   if (report.repair != failover::Repair::kNone) {
     v.reason = failover::ToString(report.repair);
+    v.reason += report.detail.empty() ? "" : ": " + report.detail;
   } else if (!report.readiness.obstacle.empty()) {
     v.reason = report.readiness.obstacle;
   } else if (!report.listener_ok) {

@@ -19,8 +19,12 @@ extern "C" {
 #include "cluster/identity/member.h"
 #include "extension/boot/reexec.h"
 #include "extension/boot/repair.h"
+#include "extension/boot/service_manager.h"
+#include "extension/hooks/hooks.h"
+#include "cluster/identity/copy_check.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/mark.h"
+#include "cluster/identity/start_guard.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/raise.h"
 #include "pgcommon/shmem.h"
@@ -61,7 +65,7 @@ bool Pause(uint32_t attempts) {
   for (int signal : {SIGTERM, SIGINT, SIGQUIT}) {
     sigaddset(&shutdown, signal);
   }
-  timespec timeout = {static_cast<time_t>(Min(attempts, 5U)), 0};
+  timespec timeout = {static_cast<time_t>(Min(attempts, 30U)), 0};
   return sigtimedwait(&shutdown, nullptr, &timeout) < 0;
 }
 
@@ -82,7 +86,8 @@ bool Pause(uint32_t attempts) {
 
 // Carries out the intent, if there is one. Returns only when the directory may be opened as it is.
 void CarryOutIntent(const std::string& state_directory) {
-  RepairPaths paths{DataDir, state_directory, Directory(my_exec_path), ConfigFileName};
+  RepairPaths paths{DataDir, state_directory, Directory(my_exec_path), ConfigFileName,
+                    static_cast<uint32_t>(wal_segment_size)};
   for (uint32_t attempt = 1;; ++attempt) {
     Repair repair = AttemptRepair(paths, LogLine);
     switch (repair.result) {
@@ -104,7 +109,9 @@ void CarryOutIntent(const std::string& state_directory) {
       case RepairResult::kUnfinished:
         Report(WARNING, Status::Error(sqlstate::kIoError, "could not repair the data directory")
                             .WithDetail(repair.error));
-        if (attempt >= identity::kMaxRecloneAttempts || !Pause(attempt)) {
+        // Nobody may be there to start a server that gives up. Only a damaged intent, which names
+        // no source, is hopeless.
+        if (repair.intent.source_conninfo.empty() || !Pause(attempt)) {
           GiveUp(repair);
         }
     }
@@ -169,14 +176,21 @@ Status PrepareRecovery() {
     const bool repair_failed = g_boots == 0 && g_outcome == shared::IntentOutcome::kFailed;
     status = AccountForLastLife(g_membership->marker.state_directory, repair_failed);
   }
-  return status.ok() ? identity::WriteFileDurably(std::string(DataDir) + "/standby.signal", "")
-                     : status;
+  if (status.ok()) {
+    status = WriteStandbySignal(DataDir);
+  }
+  return status.ok() ? identity::SyncDirectory(DataDir) : status;
 }
 
 // The configuration of a start. Follows nobody, whatever the last life of this node was told.
 Status ApplyBootConfiguration() {
   Status status = identity::WriteFileDurably(std::string(DataDir) + "/" + identity::kNodeConfigFile,
                                              BootConfiguration());
+  // It is included, and every process would log its absence at every reload.
+  const std::string parameters = std::string(DataDir) + "/pgquorum.parameters.conf";
+  if (status.ok() && !identity::FileExists(parameters)) {
+    status = identity::WriteFileDurably(parameters, "");
+  }
   if (!status.ok()) {
     return status;
   }
@@ -191,7 +205,7 @@ Status ApplyBootConfiguration() {
   if ((conninfo != nullptr && *conninfo != '\0') || (names != nullptr && *names != '\0')) {
     return Status::Error(sqlstate::kObjectNotInPrerequisiteState,
                          "primary_conninfo or synchronous_standby_names is set outside of "
-                         "\"pgquorum.conf\", most likely by ALTER SYSTEM");
+                         "the configuration files, on the server's command line");
   }
   return Status::Ok();
 }
@@ -221,12 +235,46 @@ void CloseShutOut(const std::string& state_directory, const std::string& why) {
   Close(why);
 }
 
+std::string DetachHint() {
+  return "To use a copy of a member as an ordinary server, run \"pgquorum node detach --data " +
+         std::string(DataDir) + "\".";
+}
+
+// Starting as a standby would replay past the target, and a member would then stream on.
+void RefusePointInTimeRecovery() {
+  bool wanted = g_membership->kind == Membership::Kind::kClosed;
+  for (const char* name : {"recovery_target", "recovery_target_lsn", "recovery_target_name",
+                           "recovery_target_time", "recovery_target_xid"}) {
+    wanted = wanted || *GetConfigOption(name, false, false) != '\0';
+  }
+  if (wanted && identity::FileExists(RECOVERY_SIGNAL_FILE)) {
+    Report(FATAL, Status::Error(sqlstate::kObjectNotInPrerequisiteState,
+                                "archive recovery is not possible on a cluster member")
+                      .WithDetail("The data directory has both \"recovery.signal\" and "
+                                  "\"pgquorum.member\".")
+                      .WithHint(DetachHint()));
+  }
+}
+
+void RefuseCopy(const std::string& state_directory) {
+  if (std::optional<std::string> original = FindOriginal(state_directory, DataDir)) {
+    Report(
+        FATAL,
+        Status::Error(sqlstate::kForeignIdentity, "this data directory is a copy of node \"" +
+                                                      g_membership->identity.node_name + "\"")
+            .WithDetail("The node's own data directory is \"" + *original + "\".")
+            .WithHint(DetachHint() + " To make it replace the original instead, remove \"" +
+                      state_directory + "/" + kDataDirectoryFile + "\" and rename the original."));
+  }
+}
+
 void LogMembership() {
   if (g_membership->kind == Membership::Kind::kClosed) {
     Report(WARNING,
            Status::Error(sqlstate::kForeignIdentity,
                          "this node is closed: it runs as a standby for administrators only")
-               .WithDetail(g_membership->reason));
+               .WithDetail(g_membership->reason)
+               .WithHint(DetachHint()));
   } else if (g_membership->kind == Membership::Kind::kMember) {
     const identity::NodeIdentity& id = g_membership->identity;
     ereport(LOG,
@@ -246,8 +294,9 @@ void PrepareMember() {
   const std::string& state = g_membership->marker.state_directory;
   std::string error;
   if (!LockStateDirectory(state, &error)) {
-    Report(FATAL, Status::Error(sqlstate::kForeignIdentity, error));
+    Report(FATAL, Status::Error(sqlstate::kForeignIdentity, error).WithHint(DetachHint()));
   }
+  RefuseCopy(state);
   if (std::optional<std::string> why = WhyShutOut(state)) {
     CloseShutOut(state, *why);
     return;
@@ -259,7 +308,10 @@ void PrepareMember() {
     Close(status.message());
     return;
   }
-  status = JudgeDirectory(state);
+  status = RecordDataDirectory(state, DataDir);
+  if (status.ok()) {
+    status = JudgeDirectory(state);
+  }
   if (status.ok()) {
     status = identity::RemoveFileDurably(state + "/" + identity::kDemoteFile);
   }
@@ -332,9 +384,12 @@ bool PrepareStart() {
   if (g_membership->kind == Membership::Kind::kStandalone) {
     return false;
   }
+  RefusePointInTimeRecovery();
   if (g_membership->kind == Membership::Kind::kMember) {
     PrepareMember();
   }
+  hooks::InstallListGuard();
+  hooks::InstallSettingOverrides();
   Status status = ApplyBootConfiguration();
   if (!status.ok() && g_membership->kind == Membership::Kind::kMember) {
     Close(status.message());
@@ -355,6 +410,7 @@ void InitializeSharedMemory() {
   FillBoot(root->boot);
   if (!standalone) {
     SetDemotionBoot(root->boot.boot_id);
+    EndServiceNotifications();
   }
 }
 

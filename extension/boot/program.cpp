@@ -16,6 +16,13 @@ namespace {
 
 constexpr std::size_t kMaxOutput = 16 * 1024;
 
+// What a connection asks for outranks the defaults of its database and role.
+constexpr char kSessionOptions[] =
+    "PGOPTIONS=-c role=none -c search_path= -c statement_timeout=0 -c lock_timeout=0 "
+    "-c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0 "
+    "-c default_transaction_isolation=read\\ committed -c local_preload_libraries= "
+    "-c client_min_messages=error -c max_parallel_workers_per_gather=0 -c jit=off ";
+
 // In the child, between fork and exec: only async-signal-safe calls.
 [[noreturn]] void BecomeProgram(char* const* argv, char* const* environment, int output,
                                 pid_t parent) {
@@ -38,7 +45,7 @@ constexpr std::size_t kMaxOutput = 16 * 1024;
   _exit(127);
 }
 
-std::vector<std::string> ProgramEnvironment() {
+std::vector<std::string> ProgramEnvironment(const ProgramOptions& options) {
   std::vector<std::string> result;
   for (char** entry = environ; *entry != nullptr; ++entry) {
     // libpq settings of the service's environment must not redirect the program.
@@ -48,6 +55,7 @@ std::vector<std::string> ProgramEnvironment() {
     }
   }
   result.emplace_back("LC_ALL=C");
+  result.push_back(kSessionOptions + options.session_options);
   return result;
 }
 
@@ -119,10 +127,11 @@ void Collect(int fd, pid_t child, const OnLine& on_line, ProgramResult& result) 
 
 }  // namespace
 
-ProgramResult RunProgram(const std::vector<std::string>& argv, const OnLine& on_line) {
+ProgramResult RunProgram(const std::vector<std::string>& argv, const OnLine& on_line,
+                         const ProgramOptions& options) {
   ProgramResult result;
   std::vector<std::string> arguments = argv;
-  std::vector<std::string> environment = ProgramEnvironment();
+  std::vector<std::string> environment = ProgramEnvironment(options);
   std::vector<char*> argument_pointers = Pointers(arguments);
   std::vector<char*> environment_pointers = Pointers(environment);
   int ends[2];
@@ -141,7 +150,15 @@ ProgramResult RunProgram(const std::vector<std::string>& argv, const OnLine& on_
     close(ends[0]);
     return result;
   }
-  Collect(ends[0], child, on_line, result);
+  const OnLine watch = [&](const char* line) {
+    if (!options.stop_after.empty() && std::strstr(line, options.stop_after.c_str()) != nullptr) {
+      kill(child, SIGKILL);
+    }
+    if (on_line != nullptr) {
+      on_line(line);
+    }
+  };
+  Collect(ends[0], child, watch, result);
   close(ends[0]);
   int status = 0;
   while (waitpid(child, &status, 0) < 0 && errno == EINTR) {

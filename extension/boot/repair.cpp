@@ -1,23 +1,28 @@
 #include "extension/boot/repair.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cctype>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 #include <ctime>
 #include <filesystem>
+#include <utility>
 #include <vector>
 
 #include "extension/boot/clone_spaces.h"
 #include "cluster/identity/member.h"
 #include "extension/boot/program.h"
+#include "extension/boot/rewind.h"
+#include "extension/boot/rewind_target.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/mark.h"
+#include "cluster/identity/repair_failure.h"
+#include "cluster/identity/start_guard.h"
 #include "cluster/identity/timelines.h"
 
 namespace pgquorum::boot {
@@ -52,8 +57,11 @@ std::string Complaint(const ProgramResult& run) {
 // program's own fsync of every file, changed or not.
 Status SyncAll(const std::string& data_directory) {
   std::error_code error;
-  bool elsewhere = fs::is_symlink(fs::symlink_status(data_directory + "/pg_wal", error)) ||
-                   !fs::is_empty(data_directory + "/pg_tblspc", error);
+  struct stat data = {};
+  struct stat wal = {};
+  bool elsewhere = ::stat(data_directory.c_str(), &data) != 0 ||
+                   ::stat((data_directory + "/pg_wal").c_str(), &wal) != 0 ||
+                   data.st_dev != wal.st_dev || !fs::is_empty(data_directory + "/pg_tblspc", error);
   if (elsewhere || error) {
     ::sync();
     return Status::Ok();
@@ -78,32 +86,6 @@ std::string SourceOf(const Intent& intent) {
 uint32_t AttemptLimit(const Intent& intent) {
   return intent.kind == Intent::Kind::kRewind ? identity::kMaxRewindAttempts
                                               : identity::kMaxRecloneAttempts;
-}
-
-// pg_rewind runs the server in single-user mode when the target was not shut down cleanly; that
-// refuses a standby's signal file, and a lock file of a living process: ours. The state directory's
-// lock keeps other servers out meanwhile.
-constexpr char kLockFileAside[] = "/postmaster.pid.pgquorum";
-
-Status PrepareForSingleUser(const RepairPaths& paths) {
-  for (const char* name : {"standby.signal", "recovery.signal"}) {
-    Status status = identity::RemoveFileDurably(paths.data_directory + "/" + name);
-    if (!status.ok()) {
-      return status;
-    }
-  }
-  std::string lock = paths.data_directory + "/postmaster.pid";
-  if (::rename(lock.c_str(), (paths.data_directory + kLockFileAside).c_str()) != 0 &&
-      errno != ENOENT) {
-    return Status::Error("58030", "could not rename \"" + lock + "\": " + std::strerror(errno));
-  }
-  return Status::Ok();
-}
-
-// For the start that goes on in this process.
-void PutLockFileBack(const RepairPaths& paths) {
-  (void)::rename((paths.data_directory + kLockFileAside).c_str(),
-                 (paths.data_directory + "/postmaster.pid").c_str());
 }
 
 Repair Failed(const RepairPaths& paths, Intent intent, RepairResult result, std::string error) {
@@ -133,7 +115,7 @@ Repair Finish(const RepairPaths& paths, const Intent& intent) {
                                         BootConfiguration());
   }
   if (status.ok()) {
-    status = identity::WriteFileDurably(paths.data_directory + "/standby.signal", "");
+    status = WriteStandbySignal(paths.data_directory);
   }
   if (status.ok()) {
     status = identity::NoteReplaced(paths.state_directory);
@@ -153,130 +135,44 @@ Repair Finish(const RepairPaths& paths, const Intent& intent) {
   return {RepairResult::kDone, intent, ""};
 }
 
-// pg_rewind empties the configuration files long before it fills them again. A server that is
-// killed in between would start without this library, and open the directory. What stops it is
-// first a backup_label that no server accepts. pg_rewind removes it, for it removes everything that
-// its source does not have, before it has filled the files again (filemap.c, decide_file_action).
-// What it has not seen when it listed the directory it leaves alone: so a recovery.conf follows,
-// beside which no server since 12 recovers (readRecoverySignalFile), as soon as the list is made.
-constexpr char kPoison[] = "pgquorum: a rewind of this directory is unfinished\n";
-constexpr char kListIsMade[] = "reading WAL in target";  // pg_rewind --progress
-
-std::string LabelFile(const RepairPaths& paths) {
-  return paths.data_directory + "/backup_label";
-}
-
-std::string OutdatedFile(const RepairPaths& paths) {
-  return paths.data_directory + "/recovery.conf";
-}
-
-Status RemovePoison(const RepairPaths& paths) {
-  Status status;
-  for (const std::string& file : {LabelFile(paths), OutdatedFile(paths)}) {
-    Result<std::string> content = identity::ReadFile(file);
-    if (status.ok() && content.ok() && content.value() == kPoison) {
-      status = identity::RemoveFileDurably(file);
-    }
+// The program's complaint, and the remedy where only the primary's administrator has one.
+std::string RewindError(const ProgramResult& run) {
+  const bool no_connect = run.output.find("permission denied for database") != std::string::npos;
+  if (no_connect) {
+    return "permission denied: run GRANT CONNECT ON DATABASE postgres TO pgquorum_replicator";
   }
-  return status;
-}
-
-bool WasShutDownCleanly(const RepairPaths& paths) {
-  ProgramResult run =
-      RunProgram({paths.bin_directory + "/pg_controldata", "-D", paths.data_directory}, nullptr);
-  constexpr char kState[] = "Database cluster state:";
-  std::size_t at = run.output.find(kState);
-  std::size_t value =
-      at == std::string::npos ? at : run.output.find_first_not_of(' ', at + sizeof(kState) - 1);
-  return value != std::string::npos && run.output.compare(value, 9, "shut down") == 0;
-}
-
-std::vector<std::string> RewindCommand(const RepairPaths& paths, const Intent& intent) {
-  return {paths.bin_directory + "/pg_rewind",
-          "--target-pgdata=" + paths.data_directory,
-          "--source-server=" + SourceOf(intent),
-          "--config-file=" + paths.config_file,
-          "--progress",
-          "--no-sync",
-          "--no-ensure-shutdown"};
-}
-
-// What pg_rewind would do by itself, but before the poison is laid. An unreachable source is
-// noticed first: recovery without the standby's signal file ends in a record that the primary never
-// wrote.
-ProgramResult RecoverTarget(const RepairPaths& paths, const Intent& intent,
-                            void (*log)(const char*)) {
-  std::vector<std::string> dry = RewindCommand(paths, intent);
-  dry.emplace_back("--dry-run");
-  ProgramResult run = RunProgram(dry, nullptr);
-  if (run.stopped || RewindLeftTargetUntouched(run.output)) {
-    run.success = false;
-    return run;
+  std::string complaint = Complaint(run);
+  // A broken connection may be named only in a later line.
+  if (!IsTransientFailure(complaint) && IsTransientFailure(run.output)) {
+    complaint += "; the connection to server failed, or it denied access";
   }
-  return RunProgram({paths.bin_directory + "/postgres", "--single", "-F", "-D",
-                     paths.data_directory, "-c", "config_file=" + paths.config_file, "template1"},
-                    log);
-}
-
-// The program's part, with the lock file aside and the intent touched.
-ProgramResult RewindTarget(const RepairPaths& paths, const Intent& intent,
-                           void (*log)(const char*)) {
-  ProgramResult failed;
-  Status status = RemovePoison(paths);
-  if (status.ok() && !WasShutDownCleanly(paths)) {
-    ProgramResult recovered = RecoverTarget(paths, intent, log);
-    if (!recovered.success) {
-      return recovered;
-    }
-  }
-  if (status.ok()) {
-    status = identity::WriteFileDurably(LabelFile(paths), kPoison);
-  }
-  if (!status.ok()) {
-    failed.ending = status.message();
-    return failed;
-  }
-  return RunProgram(RewindCommand(paths, intent), [&](const char* line) {
-    if (std::strstr(line, kListIsMade) != nullptr) {
-      Status laid = identity::WriteFileDurably(OutdatedFile(paths), kPoison);
-      if (!laid.ok() && log != nullptr) {
-        log(("could not lock the directory against other servers: " + laid.message()).c_str());
-      }
-    }
-    if (log != nullptr) {
-      log(line);
-    }
-  });
+  return complaint.starts_with("pg_rewind: ") ? complaint : "pg_rewind: " + complaint;
 }
 
 Repair RunRewind(const RepairPaths& paths, Intent intent, void (*log)(const char*)) {
-  bool was_touched = intent.touched;
-  Status status = PrepareForSingleUser(paths);
-  if (status.ok()) {
-    intent.touched = true;
-    status = identity::Save(IntentFile(paths), intent);
-  }
+  const bool was_touched = std::exchange(intent.touched, true);
+  Status status = identity::Save(IntentFile(paths), intent);
   if (!status.ok()) {
-    PutLockFileBack(paths);
-    intent.touched = was_touched;
     return Failed(paths, intent, was_touched ? RepairResult::kUnfinished : RepairResult::kUntouched,
                   status.message());
   }
-  ProgramResult run = RewindTarget(paths, intent, log);
-  bool untouched = !was_touched && RewindLeftTargetUntouched(run.output);
-  if (run.success || untouched) {
+  const RewindRun run = Rewind(paths, SourceOf(intent), log);
+  bool untouched = !was_touched && run.untouched;
+  if (run.program.success || untouched) {
     // It is still there when nothing had to be rewound.
-    status = RemovePoison(paths);
-    if (run.success && status.ok()) {
+    status = RemoveRewindLock(paths.data_directory);
+    if (run.program.success && status.ok()) {
       return Finish(paths, intent);
     }
     untouched = untouched && status.ok();
   }
-  PutLockFileBack(paths);
-  Repair failed =
-      Failed(paths, intent, untouched ? RepairResult::kUntouched : RepairResult::kUnfinished,
-             "pg_rewind: " + Complaint(run));
-  if (run.stopped) {
+  const std::string error = RewindError(run.program);
+  if (!untouched && (run.program.stopped || IsTransientFailure(error))) {
+    --intent.attempts;  // it says nothing about whether a rewind can succeed
+  }
+  Repair failed = Failed(paths, intent,
+                         untouched ? RepairResult::kUntouched : RepairResult::kUnfinished, error);
+  if (run.program.stopped) {
     failed.result = RepairResult::kStopped;
   }
   return failed;
@@ -333,7 +229,10 @@ Status SwapIn(const RepairPaths& paths, const Intent& intent, const Spaces& spac
   if (status.ok()) {
     status = SwapInSpaces(paths.data_directory, spaces);
   }
-  return status.ok() ? SwapInClone(paths.data_directory) : status;
+  if (status.ok()) {
+    status = SwapInClone(paths.data_directory);
+  }
+  return status.ok() ? RemoveRewindLock(paths.data_directory) : status;
 }
 
 Repair RunReclone(const RepairPaths& paths, Intent intent, void (*log)(const char*)) {
@@ -373,26 +272,6 @@ Repair RunReclone(const RepairPaths& paths, Intent intent, void (*log)(const cha
 
 }  // namespace
 
-bool RewindLeftTargetUntouched(const std::string& output) {
-  constexpr std::array kSigns = {
-      "connection to server",  // libpq could not connect: the first thing that pg_rewind does
-      "source and target clusters are from different systems",
-      "target server needs to use either data checksums or",
-      "could not find common ancestor of the source and target",
-      "could not translate host name",
-  };
-  // From this line on it changes the target.
-  if (output.find("need to copy") != std::string::npos) {
-    return false;
-  }
-  for (const char* sign : kSigns) {
-    if (output.find(sign) != std::string::npos) {
-      return true;
-    }
-  }
-  return false;
-}
-
 Repair AttemptRepair(const RepairPaths& paths, void (*log)(const char* line)) {
   if (!identity::FileExists(IntentFile(paths))) {
     return {};
@@ -411,6 +290,16 @@ Repair AttemptRepair(const RepairPaths& paths, void (*log)(const char* line)) {
   }
   if (!intent.touched && intent.attempts >= AttemptLimit(intent)) {
     return {RepairResult::kUntouched, intent, "given up: " + intent.last_error};
+  }
+  if (Status whole = DissolveRewindTarget(paths.data_directory); !whole.ok()) {
+    return Failed(paths, intent, RepairResult::kUnfinished, whole.message());
+  }
+  // A rewind that completed but may not have reached the disk cannot be repeated: its crash
+  // recovery would write on the source's timeline.
+  if (intent.touched && intent.kind == Intent::Kind::kRewind &&
+      HasRewindLabel(paths.data_directory)) {
+    intent.kind = Intent::Kind::kReclone;
+    intent.attempts = 0;
   }
   ++intent.attempts;
   return intent.kind == Intent::Kind::kRewind ? RunRewind(paths, intent, log)

@@ -14,6 +14,7 @@ struct RepairPaths {
   std::string state_directory;
   std::string bin_directory;  // of pg_rewind and pg_basebackup
   std::string config_file;    // in force, absolute
+  uint32_t wal_segment_size = uint32_t{16} << 20;
 };
 
 enum class RepairResult {
@@ -37,7 +38,7 @@ Repair AttemptRepair(const RepairPaths& paths, void (*log)(const char* line));
 // Whether pg_rewind's output proves that it ended before its first change to the target.
 bool RewindLeftTargetUntouched(const std::string& output);
 
-// Puts the finished copy DATA/pgquorum.clone in the place of the data directory's content. The old
+// Puts the finished copy DATA/pgquorum.clone in the place of the database's files. The old
 // content is moved to DATA/pgquorum.old and removed at last. After an interruption the directory
 // holds a mixture: only a new clone and a new swap make it whole.
 inline constexpr char kCloneDirectory[] = "pgquorum.clone";

@@ -12,8 +12,13 @@ void InstallUtility();         // ProcessUtility_hook
 void InstallPlanner();         // get_relation_info_hook
 void InstallObjectAccess();    // object_access_hook
 void InstallAuthentication();  // ClientAuthentication_hook
+void InstallRewindSource();    // post_parse_analyze_hook
 
-void InstallListGuard();  // check hook of synchronous_standby_names; members only
-void InstallNameGuard();  // check hook of application_name; members only
+void InstallListGuard();   // check hook of synchronous_standby_names; members only
+void InstallNameGuard();   // check hook of application_name; members only
+void InstallStartGuard();  // check hook of wal_consistency_checking; in every mode of the server
+// Check hooks of the parameters that failover depends on; members only. After InstallListGuard(),
+// which is to judge the replaced value, and before the configuration is read again.
+void InstallSettingOverrides();
 
 }  // namespace pgquorum::hooks

@@ -4,12 +4,14 @@
 
 extern "C" {
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/formatting.h"
 #include "utils/guc.h"
+#include "utils/varlena.h"
 }
 
 #include "extension/hooks/commit_gate.h"
@@ -27,6 +29,7 @@ constexpr uint32_t kTimeoutMs = 10'000;
 // Written by the worker, or in the way of what it writes.
 constexpr const char* kManaged[] = {
     "hot_standby",
+    "pgquorum.sync_generation",
     "primary_conninfo",
     "primary_slot_name",
     "promote_trigger_file",
@@ -42,6 +45,7 @@ constexpr const char* kManaged[] = {
     "recovery_target_xid",
     "restore_command",
     "synchronous_standby_names",
+    "wal_consistency_checking",
     "wal_retrieve_retry_interval",
 };
 
@@ -72,20 +76,28 @@ void RefuseManaged(const char* name) {
 
 void RefuseDanger(const char* name, const char* value) {
   bool on = true;
+  int seconds = 1;
   const char* why = nullptr;
+  const char* hint = nullptr;
   if (IsOneOf(name, kMustBeOn) && parse_bool(value, &on) && !on) {
     why = "Without it an acknowledged commit may be lost.";
   } else if (pg_strcasecmp(name, "wal_level") == 0 && pg_strcasecmp(value, "minimal") == 0) {
     why = "Standbys need more.";
-  } else if (pg_strcasecmp(name, "shared_preload_libraries") == 0 &&
-             strstr(value, "pgquorum") == nullptr) {
+  } else if (pg_strcasecmp(name, "wal_log_hints") == 0 && parse_bool(value, &on) && !on &&
+             !DataChecksumsEnabled()) {
+    why = "Without data checksums, pg_rewind needs it.";
+  } else if (pg_strcasecmp(name, "wal_receiver_status_interval") == 0 &&
+             parse_int(value, &seconds, GUC_UNIT_S, nullptr) && seconds == 0) {
+    why = "A standby would never acknowledge a commit.";
+  } else if (pg_strcasecmp(name, "shared_preload_libraries") == 0 && !ListsPgquorum(value)) {
     why = "A member does not work without the library pgquorum.";
+    hint = "List the libraries without quotes around the list: pgquorum, pg_stat_statements.";
   }
   if (why != nullptr) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("parameter \"%s\" may not be set to \"%s\" on a member of a cluster",
                            name, value),
-                    errdetail_internal("%s", why)));
+                    errdetail_internal("%s", why), hint == nullptr ? 0 : errhint("%s", hint)));
   }
 }
 
@@ -127,6 +139,19 @@ void SetForCluster(const char* name, const char* value, bool top_level) {
 }
 
 }  // namespace
+
+bool ListsPgquorum(const char* libraries) {
+  List* paths = NIL;
+  bool found = false;
+  if (SplitDirectoriesString(pstrdup(libraries), ',', &paths)) {
+    for (int i = 0; i < list_length(paths) && !found; ++i) {
+      std::string_view name = static_cast<const char*>(list_nth(paths, i));
+      name.remove_prefix(name.rfind('/') + 1);
+      found = name == "pgquorum" || name == "pgquorum.so";
+    }
+  }
+  return found;
+}
 
 bool Handle(Node* statement, bool top_level) {
   if (!IsA(statement, AlterSystemStmt)) {

@@ -21,4 +21,7 @@ namespace pgquorum::managed_settings {
 // inside a function.
 bool Handle(Node* statement, bool top_level);
 
+// Whether a value of shared_preload_libraries names this library.
+bool ListsPgquorum(const char* libraries);
+
 }  // namespace pgquorum::managed_settings

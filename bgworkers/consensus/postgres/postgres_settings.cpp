@@ -2,6 +2,7 @@
 #include "bgworkers/consensus/postgres/postgres_config.h"
 
 #include "cluster/policy/parameter_policy.h"
+#include "cluster/identity/start_guard.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {
@@ -61,6 +62,10 @@ std::string BuildPrimaryConninfo(const Upstream& upstream) {
   AppendOption(&text, "keepalives_interval", "1");
   AppendOption(&text, "keepalives_count", "3");
   AppendOption(&text, "tcp_user_timeout", std::to_string(upstream.tcp_user_timeout_ms));
+  // Otherwise libpq takes these from the server's environment (PGHOSTADDR and so on).
+  AppendOption(&text, "hostaddr", "");
+  AppendOption(&text, "target_session_attrs", "any");
+  AppendOption(&text, "channel_binding", "prefer");
   return text;
 }
 
@@ -118,7 +123,7 @@ std::string FormatSettings(const PostgresSettings& settings) {
     AppendLine(&text, "wal_retrieve_retry_interval",
                std::to_string(settings.wal_retrieve_retry_interval_ms) + "ms");
   }
-  return text;
+  return text + boot::kStartGuardLine;
 }
 
 }  // namespace pgquorum::consensus

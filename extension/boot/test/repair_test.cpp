@@ -77,7 +77,7 @@ TEST_F(RepairTest, RewindPutsThisNodesFilesBack) {
   // Copies the source's configuration and marker over ours, as the real one does.
   Program("pg_rewind", "echo port = 2 > " + root_ + "/data/postgresql.conf; echo foreign > " +
                            root_ + "/data/pgquorum.member; test ! -e " + root_ +
-                           "/data/postmaster.pid");
+                           "/data/pgquorum.rewind/postmaster.pid");
   ASSERT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kDone);
   EXPECT_EQ(Read("/data/postgresql.conf"), "port = 1\n");
   EXPECT_TRUE(identity::Load<identity::Marker>(root_ + "/data/pgquorum.member").ok());
@@ -110,17 +110,61 @@ TEST_F(RepairTest, NoServerOpensTheDirectoryWhileARewindWorks) {
   EXPECT_FALSE(Exists("/data/backup_label"));
 }
 
+// Ends a dry run; otherwise the rest of the script runs in the target.
+constexpr char kInTarget[] = R"sh(
+case "$*" in *--dry-run*)
+  echo 'rewinding from last common checkpoint at 1/6000060 on timeline 1'; exit 0;; esac
+cd "${1#--target-pgdata=}"
+)sh";
+
 TEST_F(RepairTest, NoServerOpensTheDirectoryWhenTheRewindHasRemovedWhatItListed) {
   Order(Intent::Kind::kRewind);
-  const std::string file = root_ + "/data/recovery.conf";
-  Program("pg_rewind", "echo 'pg_rewind: reading WAL in target'; rm " + root_ +
-                           "/data/backup_label; for i in $(seq 1000); do test -s " + file +
-                           " && break; sleep 0.01; done; kill -9 $$");
+  Program("pg_rewind", std::string(kInTarget) + "rm -f backup_label; kill -9 $$");
   EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kUnfinished);
-  EXPECT_NE(Read("/data/recovery.conf").find("unfinished"), std::string::npos);
-  Program("pg_rewind", "test ! -e " + file);  // the next one must not list it
+  EXPECT_NE(Read("/data/backup_label").find("unfinished"), std::string::npos);
+  Write("/data/recovery.conf", Read("/data/backup_label"));  // as release 0.1.0 left it
+  Program("pg_rewind", std::string(kInTarget) + "test ! -e recovery.conf");
   EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kDone);
   EXPECT_FALSE(Exists("/data/recovery.conf"));
+}
+
+TEST_F(RepairTest, RewindSeesOnlyTheDatabaseAndTheWalSinceTheCommonRedo) {
+  Order(Intent::Kind::kRewind);
+  Write("/data/server.key", "mine");
+  Write("/data/pg_wal/000000010000000100000004", "retained");
+  Write("/data/pg_wal/000000010000000100000005", "diverged");
+  Program("pg_waldump", "echo 'desc: CHECKPOINT_ONLINE redo 1/5FFFF28; tli 1'");
+  Program("pg_rewind", std::string(kInTarget) + "ls -m . pg_wal/ > " + root_ +
+                           "/seen; echo $PGOPTIONS >> " + root_ +
+                           "/seen; rm pg_wal/0*; echo theirs > server.key; echo new > base/1");
+  ASSERT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kDone);
+  EXPECT_TRUE(
+      Read("/seen").starts_with(".:\nPG_VERSION, base, global, pg_tblspc, pg_wal\n\n"
+                                "pg_wal/:\n000000010000000100000005, archive_status\n"))
+      << Read("/seen");
+  EXPECT_TRUE(Read("/seen").ends_with("first_segment=0000000100000005\n")) << Read("/seen");
+  EXPECT_EQ(Read("/data/server.key"), "mine");
+  EXPECT_EQ(Read("/data/base/1"), "new\n");
+  EXPECT_TRUE(Exists("/data/pg_wal/000000010000000100000004"));
+  EXPECT_FALSE(Exists("/data/pg_wal/000000010000000100000005"));
+  EXPECT_FALSE(Exists("/data/pgquorum.rewind") || Exists("/data/pg_wal/pgquorum.rewind"));
+}
+
+TEST_F(RepairTest, ALostSourceNeverTurnsARewindIntoAReclone) {
+  Order(Intent::Kind::kRewind);
+  Program("pg_rewind", "echo 'need to copy'; echo 'server closed the connection'; exit 1");
+  for (int i = 0; i < 5; ++i) {
+    EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kUnfinished);
+  }
+  EXPECT_EQ(Stored().kind, Intent::Kind::kRewind);
+}
+
+TEST_F(RepairTest, ARewindThatMayNotHaveReachedTheDiskIsNotRepeated) {
+  Order(Intent::Kind::kRewind);
+  Program("pg_rewind",
+          std::string(kInTarget) + "echo 'BACKUP METHOD: pg_rewind' > backup_label; kill -9 $$");
+  EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kUnfinished);
+  EXPECT_EQ(AttemptRepair(paths_, nullptr).intent.kind, Intent::Kind::kReclone);
 }
 
 TEST_F(RepairTest, ACrashedTargetIsRecoveredFirstButOnlyForAReachableSource) {
@@ -185,9 +229,12 @@ echo label > $d/backup_label
 
 TEST_F(RepairTest, RecloneReplacesTheContentAndKeepsTheNode) {
   Order(Intent::Kind::kReclone);
-  Program("pg_basebackup", kFakeBackup);
+  Write("/data/server.key", "mine");
+  Program("pg_basebackup", std::string(kFakeBackup) + "echo theirs | tee $d/server.key $d/notes");
   Repair repair = AttemptRepair(paths_, nullptr);
   ASSERT_EQ(repair.result, RepairResult::kDone) << repair.error;
+  EXPECT_EQ(Read("/data/server.key"), "mine");
+  EXPECT_FALSE(Exists("/data/notes"));
   EXPECT_EQ(Read("/data/global/pg_control"), "new control\n");
   EXPECT_FALSE(Exists("/data/base/1"));
   EXPECT_TRUE(Exists("/data/base/2"));
@@ -286,15 +333,16 @@ TEST_F(SpaceTest, ATablespaceThatIsNewHereIsCopiedToItsPath) {
 TEST_F(RepairTest, RecloneKeepsALinkedWalDirectory) {
   fs::remove(root_ + "/data/pg_wal");
   fs::create_directory(root_ + "/wal");
-  Write("/wal/old_segment", "old");
+  Write("/wal/000000010000000000000001", "old");
   fs::create_directory_symlink(root_ + "/wal", root_ + "/data/pg_wal");
   Order(Intent::Kind::kReclone);
-  Program("pg_basebackup", std::string(kFakeBackup) + "echo wal > $d/pg_wal/new_segment\n");
+  Program("pg_basebackup",
+          std::string(kFakeBackup) + "echo wal > $d/pg_wal/000000020000000000000002\n");
   Repair repair = AttemptRepair(paths_, nullptr);
   ASSERT_EQ(repair.result, RepairResult::kDone) << repair.error;
   EXPECT_TRUE(fs::is_symlink(root_ + "/data/pg_wal"));
-  EXPECT_TRUE(Exists("/wal/new_segment"));
-  EXPECT_FALSE(Exists("/wal/old_segment"));
+  EXPECT_TRUE(Exists("/wal/000000020000000000000002"));
+  EXPECT_FALSE(Exists("/wal/000000010000000000000001"));
 }
 
 TEST_F(RepairTest, AFailedCopyLeavesTheOldContent) {

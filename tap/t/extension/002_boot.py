@@ -3,6 +3,7 @@
 import os
 import shutil
 import signal
+import subprocess
 
 import psycopg2
 from pgquorum_tap import main, wait_for
@@ -109,14 +110,14 @@ def a_copied_data_directory_is_closed_or_refused(test):
 
 
 def an_upstream_that_pgquorum_did_not_choose_closes_the_node(test):
+    """On the command line. In a file it is overridden: see 007_configuration."""
     member = LoneMember(test)
     member.start()
     assert member.state_of("ALTER SYSTEM SET primary_conninfo = 'host=127.0.0.1 port=1'")[0] == "55000"
     member.stop("fast")
-    with open(member.data / "postgresql.auto.conf", "a", encoding="ascii") as conf:
-        conf.write("primary_conninfo = 'host=127.0.0.1 port=1'\n")
-    member.start()
+    run("pg_ctl", "-D", member.data, "-l", member.log, "-w", "-o", "-c primary_conninfo='host=127.0.0.1 port=1'", "start")
     is_closed(member, "set outside of")
+    assert member.value("SHOW primary_conninfo") == ""
 
 
 def a_diverged_member_is_rewound_in_place(test):
@@ -185,8 +186,8 @@ def a_kill_in_the_middle_of_a_rewind_is_survived(test):
     saved = member.state / "conf"
     options = f"-c shared_preload_libraries='' -c hba_file='{saved}/pg_hba.conf' -c ident_file='{saved}/pg_ident.conf'"
     run("pg_ctl", "-D", member.data, "-l", stray, "-w", "-t", "10", "-o", f"-p {member.port} {options}", "start", check=False)
-    # pg_rewind removes the label among the first things that it does.
-    refusals = ('invalid data in file "backup_label"', 'recovery command file "recovery.conf" is not supported')
+    # The database's directories are in pg_rewind's target, or back in place beside the label.
+    refusals = ('invalid data in file "backup_label"', 'FATAL:  could not open directory "pg_')
     assert any(refusal in stray.read_text() for refusal in refusals), stray.read_text()
     # The worst case: nothing in the data directory says what it is.
     for name in ("postgresql.conf", "pgquorum.member"):
@@ -212,6 +213,35 @@ def a_member_is_cloned_anew_in_place(test):
     assert member.value("SHOW port") == str(member.port)
 
 
+def pg_wal_may_be_a_mount_point(test):
+    """With a lost+found that only root can read. The source does not filter its files, as one of release 0.1.0."""
+    if os.geteuid() != 0:
+        test.skip("mounting needs root")
+    member, source = diverged_pair(test)
+    wal, aside = member.data / "pg_wal", member.root / "wal"
+    wal.rename(aside)
+    wal.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", wal], check=True)
+    test.on_end(subprocess.run, ["umount", "--lazy", wal])
+    subprocess.run(["cp", "-a", f"{aside}/.", wal], check=True)
+    for directory in (member.data, wal):
+        (directory / "lost+found").mkdir(mode=0o700)
+    member.write(member.data / "notes", "mine")
+    source.write(source.data / "notes", "theirs")
+    for kind, outcome in (("rewind", "rewound"), ("reclone", "recloned")):
+        member.order_repair(kind, source)
+        since = len(member.log.read_text())
+        run("pg_ctl", "-D", member.data, "-l", member.log, "-W", "start")
+        wait_for(lambda at=since: "entering standby mode" in member.log.read_text()[at:], f"it is {outcome}")
+        with open(member.data / "pgquorum.conf", "a", encoding="ascii") as conf:
+            conf.write(f"primary_conninfo = 'host=127.0.0.1 port={source.port} user=postgres'\n")
+        member.reload()
+        wait_rows(member, [1, 2])
+        assert member.value("SELECT last_repair FROM system.node_status") == outcome
+        assert (member.data / "notes").read_text() == "mine" and (wal / "lost+found").exists()
+        member.stop()
+
+
 def a_restart_in_place_keeps_the_process(test):
     member = LoneMember(test, "logging_collector = on")
     member.start()
@@ -235,4 +265,4 @@ main(a_member_starts_as_a_standby_and_a_standalone_server_does_not, a_member_wit
      a_copied_data_directory_is_closed_or_refused, an_upstream_that_pgquorum_did_not_choose_closes_the_node,
      a_diverged_member_is_rewound_in_place, an_unreachable_source_leaves_the_server_as_it_was,
      a_half_rewound_directory_is_never_opened, a_kill_in_the_middle_of_a_rewind_is_survived,
-     a_member_is_cloned_anew_in_place, a_restart_in_place_keeps_the_process)
+     a_member_is_cloned_anew_in_place, pg_wal_may_be_a_mount_point, a_restart_in_place_keeps_the_process)

@@ -66,8 +66,8 @@ def another_state_directory(test, cluster):
 
 def an_upstream_of_the_administrators_own(test, cluster):
     node = cluster.standbys()[0]
-    said = with_setting(cluster, node, "primary_conninfo = 'host=192.0.2.1'", "this node is closed", after_include=True)
-    assert "primary_conninfo" in said and "started streaming" not in said, said
+    said = with_setting(cluster, node, "primary_conninfo = 'host=127.0.0.1 port=1'", "started streaming", after_include=True)
+    assert '"primary_conninfo" in file' in said and "is overridden" in said and "port 1 failed" not in said, said
 
 
 def one_node_without_tls(test, cluster):

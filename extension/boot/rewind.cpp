@@ -1,0 +1,205 @@
+#include "extension/boot/rewind.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cstdio>
+#include <optional>
+
+#include "cluster/identity/files.h"
+#include "cluster/identity/repair_failure.h"
+#include "cluster/identity/start_guard.h"
+#include "extension/boot/data_layout.h"
+#include "extension/boot/rewind_target.h"
+
+namespace pgquorum::boot {
+
+namespace {
+
+// As a backup_label, no server accepts this. Release 0.1.0 also wrote it to recovery.conf.
+constexpr char kRewindLock[] = "pgquorum: a rewind of this directory is unfinished\n";
+
+// From pg_rewind's output.
+constexpr char kCommonCheckpoint[] = "rewinding from last common checkpoint at ";
+constexpr char kChangesBegin[] = "need to copy";
+
+constexpr char kAllSegments[] = "0000000000000000";
+
+// The text after `label`, up to the end of its line.
+std::string TextAfter(const std::string& output, std::string_view label) {
+  const std::size_t at = output.find(label);
+  const std::size_t begin =
+      at == std::string::npos ? at : output.find_first_not_of(' ', at + label.size());
+  return begin == std::string::npos ? "" : output.substr(begin, output.find('\n', begin) - begin);
+}
+
+std::optional<uint64_t> LeadingLsn(std::string_view text) {
+  const char* end = text.data() + text.size();
+  uint32_t high = 0;
+  uint32_t low = 0;
+  const std::from_chars_result first = std::from_chars(text.data(), end, high, 16);
+  if (first.ec != std::errc() || first.ptr == end || *first.ptr != '/' ||
+      std::from_chars(first.ptr + 1, end, low, 16).ec != std::errc()) {
+    return std::nullopt;
+  }
+  return uint64_t{high} << 32 | low;
+}
+
+bool WasShutDownCleanly(const RepairPaths& paths) {
+  const ProgramResult run =
+      RunProgram({paths.bin_directory + "/pg_controldata", "-D", paths.data_directory});
+  return TextAfter(run.output, "Database cluster state:").starts_with("shut down");
+}
+
+std::vector<std::string> RewindCommand(const RepairPaths& paths, const std::string& target,
+                                       const std::string& source) {
+  return {paths.bin_directory + "/pg_rewind",
+          "--target-pgdata=" + target,
+          "--source-server=" + source,
+          "--progress",
+          "--no-sync",
+          "--no-ensure-shutdown"};
+}
+
+// Connects, and if the target was shut down cleanly, finds the last common checkpoint.
+ProgramResult Probe(const RepairPaths& paths, const std::string& source) {
+  std::vector<std::string> command = RewindCommand(paths, paths.data_directory, source);
+  command.emplace_back("--dry-run");
+  return RunProgram(command, nullptr, {.session_options = "", .stop_after = kCommonCheckpoint});
+}
+
+// Single-user mode refuses signal files, and the lock file of a living process: ours. The state
+// directory's lock keeps other servers out meanwhile.
+ProgramResult RecoverFromCrash(const RepairPaths& paths, const OnLine& log) {
+  const std::string data = paths.data_directory + "/";
+  constexpr std::array kInTheWay = {"postmaster.pid", kStandbySignalFile, "recovery.signal"};
+  Status status;
+  for (const char* name : kInTheWay) {
+    status = status.ok() ? MoveIfThere(data + name, data + name + ".pgquorum") : status;
+  }
+  ProgramResult run;
+  run.ending = status.message();
+  if (status.ok()) {
+    run = RunProgram(
+        {paths.bin_directory + "/postgres", "--single", "-F", "-D", paths.data_directory, "-c",
+         "config_file=" + paths.config_file, "-c", std::string(kStartGuardSetting) + "=",
+         // Its checkpoints must not recycle the WAL that pg_rewind reads.
+         "-c", "wal_keep_size=1TB", "template1"},
+        log);
+  }
+  for (const char* name : kInTheWay) {
+    (void)MoveIfThere(data + name + ".pgquorum", data + name).ok();
+  }
+  return run;
+}
+
+// The segment in which recovery begins after the rewind: that of the common checkpoint's redo
+// position. If that cannot be found out, all segments are copied.
+std::string FirstSegment(const RepairPaths& paths, const std::string& probe_output) {
+  const std::string checkpoint = TextAfter(probe_output, kCommonCheckpoint);
+  if (!LeadingLsn(checkpoint)) {
+    return kAllSegments;
+  }
+  const ProgramResult record = RunProgram(
+      {paths.bin_directory + "/pg_waldump", "--path=" + paths.data_directory + "/" + kWalDirectory,
+       "--start=" + checkpoint.substr(0, checkpoint.find(' ')),
+       "--timeline=" + TextAfter(checkpoint, "on timeline"), "--limit=1"});
+  const std::optional<uint64_t> redo = LeadingLsn(TextAfter(record.output, " redo "));
+  if (!record.success || !redo) {
+    return kAllSegments;
+  }
+  char name[sizeof(kAllSegments)];
+  std::snprintf(name, sizeof(name), "%08X%08X", static_cast<uint32_t>(*redo >> 32),
+                static_cast<uint32_t>(*redo) / paths.wal_segment_size);
+  return name;
+}
+
+RewindRun FileFailure(const Status& status, bool untouched) {
+  RewindRun run;
+  run.program.ending = status.message();
+  run.untouched = untouched;
+  return run;
+}
+
+RewindRun RewindStopped(const RepairPaths& paths, const std::string& source,
+                        const std::string& first_segment, const OnLine& log) {
+  const std::string& data = paths.data_directory;
+  Status status = identity::WriteFileDurably(data + "/backup_label", kRewindLock);
+  if (status.ok()) {
+    status = AssembleRewindTarget(data, first_segment);
+  }
+  RewindRun run = FileFailure(status, true);
+  if (status.ok()) {
+    bool changed = false;  // noted line by line, because only the end of the output is kept
+    const auto watch = [&](const char* line) {
+      changed = changed || std::string_view(line).find(kChangesBegin) != std::string_view::npos;
+      if (log != nullptr) {
+        log(line);
+      }
+    };
+    const std::string options = std::string("-c ") + kFirstSegmentSetting + "=" + first_segment;
+    run.program = RunProgram(RewindCommand(paths, data + "/" + kRewindDirectory, source), watch,
+                             {.session_options = options, .stop_after = ""});
+    run.untouched = !changed && RewindLeftTargetUntouched(run.program.output);
+  }
+  status = DissolveRewindTarget(data);
+  return status.ok() ? run : FileFailure(status, false);
+}
+
+}  // namespace
+
+bool RewindLeftTargetUntouched(const std::string& output) {
+  constexpr std::array kSigns = {
+      "source and target clusters are from different systems",
+      "target server needs to use either data checksums or",
+      "could not find common ancestor of the source and target",
+  };
+  const auto says = [&output](const char* sign) { return output.find(sign) != std::string::npos; };
+  return !says(kChangesBegin) &&
+         (IsTransientFailure(output) || std::any_of(kSigns.begin(), kSigns.end(), says));
+}
+
+RewindRun Rewind(const RepairPaths& paths, const std::string& source, const OnLine& log) {
+  // Crash recovery ends in a record that the primary never wrote, so the source is tried first.
+  ProgramResult probe = Probe(paths, source);
+  const bool reached = probe.output.find(kCommonCheckpoint) != std::string::npos;
+  if (probe.stopped || (!reached && RewindLeftTargetUntouched(probe.output))) {
+    probe.success = false;
+    return {probe, true};
+  }
+  if (!WasShutDownCleanly(paths)) {
+    Status unlocked = RemoveRewindLock(paths.data_directory);
+    if (!unlocked.ok()) {
+      return FileFailure(unlocked, false);
+    }
+    const ProgramResult recovery = RecoverFromCrash(paths, log);
+    // It also fails after a complete recovery, if there is no template1.
+    if (recovery.stopped || (!recovery.success && !WasShutDownCleanly(paths))) {
+      RewindRun failed = {recovery, false};
+      failed.program.success = false;
+      return failed;
+    }
+    probe = Probe(paths, source);
+  }
+  return RewindStopped(paths, source, FirstSegment(paths, probe.output), log);
+}
+
+Status RemoveRewindLock(const std::string& data_directory) {
+  Status status;
+  for (const char* name : {"/backup_label", "/recovery.conf"}) {
+    const Result<std::string> content = identity::ReadFile(data_directory + name);
+    if (status.ok() && content.ok() && content.value() == kRewindLock) {
+      status = identity::RemoveFileDurably(data_directory + name);
+    }
+  }
+  return status;
+}
+
+bool HasRewindLabel(const std::string& data_directory) {
+  const Result<std::string> label = identity::ReadFile(data_directory + "/backup_label");
+  return label.ok() && TextAfter(label.value(), "BACKUP METHOD:") == "pg_rewind";
+}
+
+}  // namespace pgquorum::boot
+
+#include "base/pure.h"
