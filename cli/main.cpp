@@ -7,6 +7,7 @@
 #include "cli/console.h"
 #include "cli/grammar.h"
 #include "cli/node_address.h"
+#include "cli/node_detach.h"
 #include "cli/sandbox.h"
 #include "pgcommon/version.h"
 #include "transport/token.h"
@@ -55,6 +56,7 @@ void AddNodeVerbs(CLI::App& app, Action& action) {
   stop->callback([=, &action] { action = [=] { return Finish(NodeStop(*stop_options)); }; });
   AddMoveStateVerb(node, action);
   AddSetAddressVerb(node, action);
+  AddDetachVerb(node, action);
 }
 
 void AddFailoverVerb(CLI::App* cluster, Action& action) {
