@@ -23,6 +23,9 @@ namespace {
 GucStringCheckHook g_original = nullptr;
 
 bool Allowed(const char* value) {
+  if (MyBackendType == B_LOGGER) {
+    return true;  // it has detached from shared memory
+  }
   shared::Root* root = shmem::Created();
   if (root == nullptr) {
     return true;  // the postmaster before shared memory exists

@@ -12,6 +12,8 @@ extern "C" {
 #include "access/xlog_internal.h"
 #include "lib/stringinfo.h"
 #include "parser/analyze.h"
+#include "replication/message.h"
+#include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -61,6 +63,14 @@ const char* FilteredListing(const char* first_segment) {
   return psprintf(kFilteredListing, entries.data, quote_literal_cstr(first_segment), last + 8);
 }
 
+// The target is consistent only at the source's insert position. On an idle primary the WAL up to
+// there would not be flushed, and so not be streamed, for many seconds.
+void FlushWalForTarget(int /*code*/, Datum /*argument*/) {
+  if (!RecoveryInProgress()) {
+    XLogFlush(LogLogicalMessage("pgquorum_rewind", "", 0, false));
+  }
+}
+
 void OnAnalyzed(ParseState* state, Query* query, JumbleState* jumble) {
   if (g_next_analyze != nullptr) {
     g_next_analyze(state, query, jumble);
@@ -72,6 +82,11 @@ void OnAnalyzed(ParseState* state, Query* query, JumbleState* jumble) {
   const char* first_segment = GetConfigOption(boot::kFirstSegmentSetting, true, false);
   if (first_segment == nullptr || *first_segment == '\0') {
     return;
+  }
+  static bool flushes_at_exit = false;
+  if (!flushes_at_exit) {
+    flushes_at_exit = true;
+    before_shmem_exit(FlushWalForTarget, 0);
   }
   const char* text = FilteredListing(first_segment);
   Query* filtered = parse_analyze_fixedparams(linitial_node(RawStmt, pg_parse_query(text)), text,

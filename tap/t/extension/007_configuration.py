@@ -52,6 +52,15 @@ def conflicting_lines_are_overridden_on_reload(test):
     assert member.value("SHOW primary_slot_name") == "ordered"
 
 
+def the_logging_collector_survives_a_reload(test):
+    member = LoneMember(test, "logging_collector = on\nlog_filename = 'first'")
+    member.start()
+    member.write(member.data / "postgresql.auto.conf", "log_filename = 'second'\n")
+    reload(member)
+    wait_for((member.data / "log" / "second").exists, "it has read the configuration")
+    assert "system logger process" not in "".join(log.read_text() for log in (member.data / "log").iterdir())
+
+
 def the_list_of_libraries_is_parsed(test):
     member = LoneMember(test)
     member.start()
@@ -83,4 +92,5 @@ def systemd_hears_of_no_stop_at_a_restart_in_place(test):
 
 
 main(conflicting_lines_are_overridden_at_the_start, conflicting_lines_are_overridden_on_reload,
-     the_list_of_libraries_is_parsed, systemd_hears_of_no_stop_at_a_restart_in_place)
+     the_logging_collector_survives_a_reload, the_list_of_libraries_is_parsed,
+     systemd_hears_of_no_stop_at_a_restart_in_place)
