@@ -51,9 +51,9 @@ def settings_out_of_range(test, cluster):
 
 
 def too_few_workers(test, cluster):
-    """A member refuses to start; the number that is needed is named."""
+    """A standby needs as many as its primary: it starts with that number, and says so."""
     node = cluster.standbys()[0]
-    said = with_setting(cluster, node, "max_worker_processes = 0", "max_worker_processes", refused=True)
+    said = with_setting(cluster, node, "max_worker_processes = 0", "started streaming")
     test.note(next(line for line in said.splitlines() if "max_worker_processes" in line))
 
 
