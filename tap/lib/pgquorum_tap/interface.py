@@ -56,7 +56,7 @@ def _commands(*words):
     for position, _ in enumerate(_section(help_text, "Positionals"), 1):
         yield f"{command} ARGUMENT{position}"
     for subcommand in _section(help_text, "Subcommands"):
-        yield from _commands(*words, subcommand)
+        yield from _commands(*words, subcommand.rstrip(","))  # aliases follow the comma
 
 
 def _key_paths(value, path):
