@@ -176,6 +176,11 @@ void LocalServer::RefreshRole(const PostgresFacts& pg) {
     facts_.pg =
         pg.hot_standby_active || reached_local_end_ ? PgState::kStandby : PgState::kStarting;
   }
+  // A promotion before the consistent point ends the server.
+  const bool unready = facts_.pg == PgState::kStandby && !pg.hot_standby_active;
+  facts_.readiness.obstacle = unready && obstacle_.empty()
+                                  ? "its recovery has not reached a state that can serve queries"
+                                  : obstacle_;
   facts_.history = pg.history;
   facts_.newest_timeline = pg.newest_known;
   facts_.wal_floor = pg.wal_floor;

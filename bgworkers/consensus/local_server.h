@@ -53,7 +53,7 @@ class LocalServer {
   void SetWarning(std::string warning) { facts_.warning = std::move(warning); }
 
   // Why this server would be of no use as the primary; empty: nothing.
-  void SetObstacle(std::string obstacle) { facts_.readiness.obstacle = std::move(obstacle); }
+  void SetObstacle(std::string obstacle) { obstacle_ = std::move(obstacle); }
 
   // How long its disk may leave a server without an answer. Before Refresh().
   void SetDiskTimeout(failover::TimeNs timeout) { disk_timeout_ = timeout; }
@@ -169,6 +169,7 @@ class LocalServer {
   failover::Timeline wanted_upstream_timeline_;
   ListChange list_;
   std::string list_text_;
+  std::string obstacle_;
   std::string repair_error_;  // of a repair that failed at this start
   failover::OpenGate gate_;
   failover::TimeNs lease_deadline_ = 0;

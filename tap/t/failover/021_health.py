@@ -145,5 +145,21 @@ def a_slot_that_holds_wal_back_shows(test, cluster):
     cluster.await_healthy()
 
 
+def a_standby_that_cannot_open_is_not_promotable(test, cluster):
+    """After a restart it has no snapshot while a transaction with many subtransactions is open."""
+    primary, standby, _ = await_ready(cluster)
+    with contextlib.closing(cluster.connect(primary)) as writer:
+        writer.cursor().execute("BEGIN; CREATE TABLE u (i int);" + "SAVEPOINT s; INSERT INTO u VALUES (1);" * 100)
+        cluster.sql("CHECKPOINT")
+        cluster.await_caught_up()
+        cluster.sql("CHECKPOINT", node=standby)
+        cluster.stop(standby)
+        cluster.start(standby)
+        await_unfit(cluster, standby, "has not reached a state that can serve queries")
+    cluster.sql("CHECKPOINT")
+    await_ready(cluster)
+
+
 main(what_is_in_the_way_shows, a_rejected_receiver_does_not_stream, a_query_does_not_hold_up_a_failover,
-     a_node_on_another_port_is_passed_over, a_slot_that_holds_wal_back_shows, shared=three_nodes)
+     a_node_on_another_port_is_passed_over, a_slot_that_holds_wal_back_shows,
+     a_standby_that_cannot_open_is_not_promotable, shared=three_nodes)
