@@ -2,7 +2,8 @@
 # every target can depend on it.
 set(GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(GLOB REGISTRY CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/registry/settings/*.toml ${CMAKE_SOURCE_DIR}/cluster/failover/test/*.toml
-     ${CMAKE_SOURCE_DIR}/registry/sqlstates/*.txt ${CMAKE_SOURCE_DIR}/sql/order ${CMAKE_SOURCE_DIR}/sql/*/*)
+     ${CMAKE_SOURCE_DIR}/registry/sqlstates/*.txt ${CMAKE_SOURCE_DIR}/sql/order ${CMAKE_SOURCE_DIR}/sql/*/*
+     ${CMAKE_SOURCE_DIR}/sql/updates/*/*.sql)
 add_custom_command(
   OUTPUT ${GENERATED}/.stamp
   # Files that do not change keep their time; the build must look at them again all the same.

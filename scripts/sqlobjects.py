@@ -21,7 +21,11 @@ def sources(root: pathlib.Path) -> list[str]:
     """The files of the install script, in order, relative to root."""
     order = pathlib.Path(root, "sql/order")
     lines = order.read_text().splitlines() if order.exists() else []
-    return [f"sql/{line}" for line in lines if line and not line.startswith("#")]
+    names = []
+    for line in lines:
+        if line and not line.startswith("#"):
+            names += sorted(str(path.relative_to(order.parent)) for path in order.parent.glob(line)) if "*" in line else [line]
+    return [f"sql/{name}" for name in dict.fromkeys(names)]
 
 
 def statements(sql):

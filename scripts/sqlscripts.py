@@ -46,9 +46,10 @@ def all_scripts(root: pathlib.Path, version: str) -> dict[str, str]:
     folder = root / "sql/updates"
     scripts = released_scripts(folder)
     current = scripts[f"pgquorum--{version}.sql"] = install_script(root)
-    for start in folder.glob(f"[0-9]*--{version}.sql"):
+    for start in folder.glob(f"[0-9]*--{version}"):
         released = scripts[f"pgquorum--{start.name.split('--')[0]}.sql"]
         derived = [f"{statement};\n" for statement in changed_statements(released, current)]
         guard = GUARD.format("ALTER EXTENSION pgquorum UPDATE")
-        scripts[f"pgquorum--{start.name}"] = "\n".join([guard, start.read_text(), *derived])
+        by_hand = [path.read_text() for path in sorted(start.glob("*.sql"))]
+        scripts[f"pgquorum--{start.name}.sql"] = "\n".join([guard, *by_hand, *derived])
     return scripts
