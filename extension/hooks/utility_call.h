@@ -1,0 +1,28 @@
+// One call of ProcessUtility_hook, as the dispatcher hands it to the capabilities.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "tcop/utility.h"
+}
+
+namespace pgquorum::hooks {
+
+struct UtilityCall {
+  ProcessUtility_hook_type next;  // the hook that was installed before ours, or PostgreSQL's own
+  PlannedStmt* statement;
+  const char* query;
+  bool read_only_tree;
+  ProcessUtilityContext context;
+  ParamListInfo params;
+  QueryEnvironment* environment;
+  DestReceiver* dest;
+  QueryCompletion* completion;
+
+  void Run() const {
+    next(statement, query, read_only_tree, context, params, environment, dest, completion);
+  }
+};
+
+}  // namespace pgquorum::hooks
