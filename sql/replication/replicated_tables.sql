@@ -22,7 +22,10 @@ BEGIN
     problem := 'Only ordinary and partitioned tables can be replicated: no view, no parent or child, not temporary, not unlogged.';
   ELSIF c.relnamespace::regnamespace::text IN ('pg_catalog', 'information_schema', 'system', 'pgquorum_internal') THEN
     problem := 'It belongs to the system.';
-  ELSIF pkey IS NULL THEN
+  ELSIF c.relam = (SELECT oid FROM pg_am WHERE amname = 'fusion') THEN
+    problem := 'It is a fusion table. Its changes are not in WAL, so they would not reach the other sites.';
+    advice := format('ALTER TABLE %s SET ACCESS METHOD heap;', relation);
+  ELSIF pkey IS NULL AND (SELECT requires_key FROM pgquorum_internal.replicated_table r WHERE r.relation = check_part.relation) THEN
     problem := 'It has no primary key, so that its rows cannot be told apart at other sites.';
     advice := format('ALTER TABLE %s ADD PRIMARY KEY (…);', relation);
   ELSIF NOT pkey.indimmediate THEN
@@ -85,7 +88,7 @@ BEGIN
                                    CASE WHEN attnotnull THEN ' NOT NULL' ELSE '' END,
                                    CASE WHEN attnum = ANY ((i.indkey::smallint[])[0:i.indnkeyatts - 1]) THEN ' KEY' ELSE '' END,
                                    CASE WHEN attgenerated <> '' THEN ' GENERATED ' || pg_get_expr(d.adbin, d.adrelid) ELSE '' END), ', ' ORDER BY attname)
-          FROM pg_attribute JOIN pg_index i ON i.indrelid = attrelid AND i.indisprimary
+          FROM pg_attribute LEFT JOIN pg_index i ON i.indrelid = attrelid AND i.indisprimary
                LEFT JOIN pg_attrdef d ON d.adrelid = attrelid AND d.adnum = attnum
           WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped)
          || coalesce((SELECT string_agg(', ' || d, '' ORDER BY d)
@@ -100,7 +103,7 @@ $$;
 
 -- Of a table or partition: what rows need to be told apart in the log, and the trigger that partitions do not inherit.
 CREATE FUNCTION pgquorum_internal.prepare_part(part regclass) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 BEGIN
   -- In this order: the second fires adopt_partitions(), which must find nothing to do.
   EXECUTE format('CREATE TRIGGER zz_pgquorum_guard_truncate BEFORE TRUNCATE ON %s'
@@ -110,7 +113,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.put_row_guard(target regclass, arguments text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 BEGIN
   EXECUTE format('CREATE OR REPLACE TRIGGER zz_pgquorum_guard BEFORE INSERT OR UPDATE OR DELETE ON %s'
                  ' FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.replication_guard(%s)', target, arguments);
@@ -124,6 +127,10 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   part regclass;
 BEGIN
+  PERFORM pgquorum_internal.require_fit(c.oid)
+  FROM pg_event_trigger_ddl_commands() d JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
+       JOIN pg_am a ON a.oid = c.relam AND a.amname = 'fusion'
+  WHERE EXISTS (SELECT FROM pgquorum_internal.replicated_table r WHERE r.relation = coalesce(pg_partition_root(c.oid), c.oid));
   PERFORM pgquorum_internal.require_fit(r.relation)
   FROM pg_event_trigger_ddl_commands() d JOIN pg_inherits i ON i.inhrelid = d.objid JOIN pg_class c ON c.oid = d.objid AND NOT c.relispartition
        JOIN pgquorum_internal.replicated_table r ON r.relation IN (i.inhrelid, i.inhparent);
@@ -145,7 +152,7 @@ CREATE EVENT TRIGGER pgquorum_partitions ON ddl_command_end WHEN TAG IN ('CREATE
 
 -- Writes rows once more as they are. No column may be named that only defaults can be assigned to; a table may have no other.
 CREATE FUNCTION pgquorum_internal.touch_rows(target regclass, condition text) RETURNS bigint
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   touched record;
   rows bigint;
@@ -227,7 +234,7 @@ $$;
 
 -- Its guard, and whatever else it needs here.
 CREATE FUNCTION pgquorum_internal.equip_table(target regclass, rules pgquorum_internal.table_rules, floors jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   arguments text := pgquorum_internal.guard_arguments(target, rules);
 BEGIN
@@ -268,7 +275,7 @@ $$;
 CREATE FUNCTION system.add_replicated_table(group_name text, table_name regclass, conflict_strategy text DEFAULT NULL,
   column_level boolean DEFAULT false, primary_site integer DEFAULT NULL, conflict_function regproc DEFAULT NULL,
   key_updates boolean DEFAULT false, deletions text DEFAULT NULL, inserts text DEFAULT NULL)
-RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   declared pgquorum_internal.table_rules := pgquorum_internal.declared_rules(conflict_strategy, primary_site, column_level,
                                                                              conflict_function, key_updates, inserts, deletions);
@@ -284,6 +291,10 @@ BEGIN
   SELECT n.nspname, c.relname INTO schema_name, name
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = table_name;
   signature := pgquorum_internal.table_signature(table_name);
+  IF NOT pgquorum_internal.has_key(table_name) THEN
+    RAISE EXCEPTION 'table "%" cannot be replicated', table_name USING ERRCODE = '55000', DETAIL = 'It has no primary key.',
+      HINT = format('ALTER TABLE %s ADD PRIMARY KEY (…);', table_name);
+  END IF;
   PERFORM pgquorum_internal.check_references(table_name, pgquorum_internal.guard_arguments(table_name, rules));
   IF rules.conflict_function IS NOT NULL THEN
     PERFORM pgquorum_internal.check_conflict_function(table_name, rules.conflict_function);
@@ -351,63 +362,6 @@ COMMENT ON COLUMN system.replicated_tables.inserts IS 'strategy for rows of one 
 COMMENT ON COLUMN system.replicated_tables.captured IS 'false when somebody has removed or disabled the trigger: writes at this site then stay here';
 COMMENT ON COLUMN system.replicated_tables.tombstones IS 'number of tombstones';
 
--- The server shows origins to superusers only, also through a view.
-CREATE FUNCTION pgquorum_internal.applied_of(site integer) RETURNS pg_lsn
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RETURN (SELECT remote_lsn FROM pg_replication_origin_status WHERE external_id = pgquorum_internal.slot_name(site));
-END
-$$;
-REVOKE ALL ON FUNCTION pgquorum_internal.applied_of(integer) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.applied_of(integer) TO pgquorum_monitor;
-
-CREATE VIEW system.replication_peers AS
-SELECT s.site_id, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN coalesce(a.state, 'starting') END AS state, a.last_error, a.transactions, a.row_changes, a.conflicts, a.repeats,
-       (SELECT count(*) FROM pgquorum_internal.dead_letter d WHERE d.remote_site_id = s.site_id) AS dead_letters,
-       pgquorum_internal.applied_of(s.site_id) AS applied_lsn, a.reported_at,
-       coalesce(sl.active, false) AS sending, coalesce(sl.wal_status = 'lost', false) AS parked,
-       '0/0'::pg_lsn + w.sent AS sent_lsn, '0/0'::pg_lsn + w.received AS received_lsn,
-       '0/0'::pg_lsn + w.durable AS durable_lsn, acknowledged_lsn,
-       CASE WHEN NOT pg_catalog.pg_is_in_recovery()
-            THEN pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_lsn(), acknowledged_lsn)::bigint END AS unacknowledged_bytes,
-       w.sent_bytes, round(nullif(w.applied_us, -1) / 1000.0, 3) AS send_lag_ms, a.clock_ahead_ms,
-       round(nullif(w.received_us, -1) / 1000.0, 3) AS received_lag_ms, round(nullif(w.durable_us, -1) / 1000.0, 3) AS durable_lag_ms
-FROM pgquorum_internal.replication_site s
-     CROSS JOIN LATERAL (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()) db
-     LEFT JOIN pgquorum_internal.reported_activity() a USING (site_id)
-     LEFT JOIN pg_catalog.pg_replication_slots sl ON sl.slot_name = pg_catalog.format('pgquorum_%s_%s', db.oid, s.site_id)
-     CROSS JOIN LATERAL (SELECT nullif(sl.confirmed_flush_lsn, '0/1')) k(acknowledged_lsn)  -- kNothingApplied
-     LEFT JOIN pgquorum_internal.senders() w ON w.pid = sl.active_pid;
-COMMENT ON VIEW system.replication_peers IS 'one row for each other site: replication status in both directions';
-COMMENT ON COLUMN system.replication_peers.state IS
-  'starting, connecting, streaming, copying (this site joins, or that one has failed over, and its rows are taken), parked (its clock is ahead of ours), clock ahead (by more than pgquorum.replication_clock_limit: its changes are not taken), retrying (a transaction failed), slot lost (it no longer keeps what this site lacks) or diverged (its new primary lacks what this site has); NULL on a standby';
-COMMENT ON COLUMN system.replication_peers.last_error IS 'why it is not streaming';
-COMMENT ON COLUMN system.replication_peers.transactions IS 'applied here since the worker started';
-COMMENT ON COLUMN system.replication_peers.row_changes IS 'in these transactions';
-COMMENT ON COLUMN system.replication_peers.conflicts IS 'since the worker started; system.replication_totals counts all';
-COMMENT ON COLUMN system.replication_peers.repeats IS
-  'transactions rolled back and retried since the worker started, because of lock conflicts or errors';
-COMMENT ON COLUMN system.replication_peers.dead_letters IS 'dead letters from that site that have not been discarded';
-COMMENT ON COLUMN system.replication_peers.applied_lsn IS 'position of that site up to which its changes are applied here';
-COMMENT ON COLUMN system.replication_peers.reported_at IS 'time of the worker''s last report; it reports on every change';
-COMMENT ON COLUMN system.replication_peers.sending IS 'that site is connected and receives';
-COMMENT ON COLUMN system.replication_peers.parked IS
-  'unapplied changes for that site exceeded pgquorum.replication_spool_size: none are retained for it until it calls '
-  'system.resume_replication_site()';
-COMMENT ON COLUMN system.replication_peers.sent_lsn IS 'position here up to which changes were sent to that site';
-COMMENT ON COLUMN system.replication_peers.received_lsn IS 'local position up to which that site last reported receiving changes';
-COMMENT ON COLUMN system.replication_peers.durable_lsn IS
-  'local position up to which that site has flushed changes to disk, applied or not';
-COMMENT ON COLUMN system.replication_peers.acknowledged_lsn IS 'position here up to which that site has applied durably; NULL until it has said so, as while it copies this site''s rows';
-COMMENT ON COLUMN system.replication_peers.unacknowledged_bytes IS 'WAL written here since';
-COMMENT ON COLUMN system.replication_peers.sent_bytes IS 'on the wire, since that site connected';
-COMMENT ON COLUMN system.replication_peers.send_lag_ms IS
-  'time from sending a change until it is acknowledged as durably applied: the latest measurement, or the current wait if longer';
-COMMENT ON COLUMN system.replication_peers.received_lag_ms IS 'time from sending a change until that site reported receiving it';
-COMMENT ON COLUMN system.replication_peers.durable_lag_ms IS 'time from sending a change until that site reported it flushed';
-COMMENT ON COLUMN system.replication_peers.clock_ahead_ms IS
-  'that site''s clock minus this one''s, minus the message delay; updated when it changes by 100 ms';
-
 CREATE VIEW system.replication_conflicts AS
 SELECT id, detected_at, table_name, kind, operation, outcome, local_site_id, local_time, remote_site_id, remote_time,
        CASE WHEN strategy IN ('error', 'skip') THEN NULL WHEN outcome = 'applied' THEN remote_site_id
@@ -474,9 +428,9 @@ COMMENT ON FUNCTION system.discard_dead_letter(bigint) IS
 REVOKE ALL ON FUNCTION system.create_replication_group(text, text, integer, integer, integer, regproc, text, text), system.join_replication_group(text, text, text),
   system.add_replicated_table(text, regclass, text, boolean, integer, regproc, boolean, text, text), system.discard_dead_letter(bigint) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.discard_dead_letter(bigint) TO pgquorum_admin;
-REVOKE ALL ON system.replication_groups, system.replicated_tables, system.replication_peers,
+REVOKE ALL ON system.replication_groups, system.replicated_tables,
   system.replication_conflicts, system.replication_dead_letters FROM PUBLIC;
-GRANT SELECT ON system.replication_groups, system.replicated_tables, system.replication_peers,
+GRANT SELECT ON system.replication_groups, system.replicated_tables,
   system.replication_conflicts, system.replication_dead_letters TO pgquorum_monitor;
 -- Not replication_guard(): who makes a partition needs the right to the triggers that it inherits. Nobody else can name it.
 REVOKE ALL ON FUNCTION pgquorum_internal.ask_site(text, text), pgquorum_internal.require_fit(regclass),

@@ -53,7 +53,8 @@ CREATE TABLE pgquorum_internal.replicated_table (
   key_updates boolean NOT NULL DEFAULT false,
   inserts text,
   deletions text,
-  added_at timestamptz NOT NULL DEFAULT now()
+  added_at timestamptz NOT NULL DEFAULT now(),
+  requires_key boolean NOT NULL DEFAULT true -- false: it is insert-only while it has no primary key
 );
 -- The stamp of a tombstone is the commit timestamp of the transaction that wrote it.
 CREATE TABLE pgquorum_internal.tombstone (
@@ -248,6 +249,7 @@ BEGIN
   INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (id, site_conninfo);
   RETURN json_build_object('site_id', id, 'conflict_strategy', g.conflict_strategy, 'primary_site', g.primary_site,
     'conflict_function', g.conflict_function, 'inserts', g.inserts, 'deletions', g.deletions, 'write_quorum', g.write_quorum, 'through', g.site_id, 'tables', tables,
+    'schemas', ARRAY(SELECT schema_name FROM pgquorum_internal.replicated_schema),
     'rules', pgquorum_internal.group_rules(), 'line', g.deletions_forgotten_before, 'writers', g.writers_before::text,
     'departed', (SELECT coalesce(json_agg(d.site_id), '[]'::json) FROM pgquorum_internal.departed_site d), 'sites',
     (SELECT coalesce(json_agg(json_build_object('site_id', s.site_id, 'conninfo', s.conninfo)), '[]'::json)
@@ -333,6 +335,7 @@ BEGIN
     PERFORM pgquorum_internal.take_site_id((answer ->> 'site_id')::integer);
     PERFORM pgquorum_internal.check_former_folding((answer #> '{rules,folding}')::jsonb);
     PERFORM pgquorum_internal.take_group_rules($1, (answer ->> 'site_id')::integer, (answer -> 'rules')::jsonb);
+    INSERT INTO pgquorum_internal.replicated_schema SELECT json_array_elements_text(answer -> 'schemas');
     PERFORM pgquorum_internal.register_joining(t.schema, t.name, t.rules::pgquorum_internal.table_rules, t.signature, t.floors)
     FROM json_to_recordset(answer -> 'tables') AS t(schema text, name text, rules text, signature text, floors jsonb);
   EXCEPTION WHEN OTHERS THEN

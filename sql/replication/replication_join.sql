@@ -47,7 +47,7 @@ $$;
 -- At the new site.
 CREATE FUNCTION pgquorum_internal.register_joining(schema_name text, table_name text, rules pgquorum_internal.table_rules,
   signature text, floors jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   target regclass := pgquorum_internal.find_table(schema_name, table_name);
   mine text := pgquorum_internal.table_signature(target);
@@ -76,7 +76,7 @@ $$;
 
 -- All rows of that site are here. When no others are awaited, tables that were closed become like those of the others.
 CREATE FUNCTION pgquorum_internal.finish_copy(id integer) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   target regclass;
 BEGIN

@@ -48,7 +48,7 @@ $$;
 -- ---- a table -------------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.drop_guard(target regclass) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   part regclass;
   name text;
@@ -64,7 +64,8 @@ $$;
 
 -- From here on this site's writes stay here; what others have sent is still taken.
 CREATE FUNCTION pgquorum_internal.stop_capture(group_name text, asker integer, schema_name text, table_name text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning' AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning'
+SET pgquorum.replicate_ddl = off AS $$
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   EXECUTE format('ALTER TABLE %s DISABLE TRIGGER zz_pgquorum_guard', pgquorum_internal.find_table(schema_name, table_name));
@@ -82,7 +83,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.forget_table(group_name text, asker integer, schema_name text, table_name text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   target oid := pgquorum_internal.find_table(schema_name, table_name);
 BEGIN
@@ -118,7 +119,8 @@ END
 $$;
 
 CREATE FUNCTION system.remove_replicated_table(group_name text, table_name regclass) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning' AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning'
+SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   relation text;
   g pgquorum_internal.replication_group;
@@ -175,7 +177,8 @@ END
 $$;
 
 CREATE FUNCTION system.leave_replication_group(group_name text, force boolean DEFAULT false) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning' AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'warning'
+SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   g pgquorum_internal.replication_group;
   target regclass;
@@ -193,6 +196,7 @@ BEGIN
   FOR target IN DELETE FROM pgquorum_internal.replicated_table RETURNING relation LOOP
     PERFORM pgquorum_internal.drop_guard(target), pgquorum_internal.restore_sequences(target);
   END LOOP;
+  DELETE FROM pgquorum_internal.replicated_schema;
   DELETE FROM pgquorum_internal.tombstone;
   DELETE FROM pgquorum_internal.row_state;
   DELETE FROM pgquorum_internal.displaced_row;

@@ -42,3 +42,62 @@ REVOKE ALL ON FUNCTION pgquorum_internal.peer_position(integer, boolean), pgquor
   pgquorum_internal.spool_state() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.senders(), pgquorum_internal.reported_activity(), pgquorum_internal.spool_state() TO pgquorum_monitor;
 REVOKE ALL ON PROCEDURE pgquorum_internal.send_changes(integer, integer, integer, pg_lsn) FROM PUBLIC;
+
+-- The server shows origins to superusers only, also through a view.
+CREATE FUNCTION pgquorum_internal.applied_of(site integer) RETURNS pg_lsn
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT remote_lsn FROM pg_replication_origin_status WHERE external_id = pgquorum_internal.slot_name(site));
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.applied_of(integer) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.applied_of(integer) TO pgquorum_monitor;
+
+CREATE VIEW system.replication_peers AS
+SELECT s.site_id, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN coalesce(a.state, 'starting') END AS state, a.last_error, a.transactions, a.row_changes, a.conflicts, a.repeats,
+       (SELECT count(*) FROM pgquorum_internal.dead_letter d WHERE d.remote_site_id = s.site_id) AS dead_letters,
+       pgquorum_internal.applied_of(s.site_id) AS applied_lsn, a.reported_at,
+       coalesce(sl.active, false) AS sending, coalesce(sl.wal_status = 'lost', false) AS parked,
+       '0/0'::pg_lsn + w.sent AS sent_lsn, '0/0'::pg_lsn + w.received AS received_lsn,
+       '0/0'::pg_lsn + w.durable AS durable_lsn, acknowledged_lsn,
+       CASE WHEN NOT pg_catalog.pg_is_in_recovery()
+            THEN pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_lsn(), acknowledged_lsn)::bigint END AS unacknowledged_bytes,
+       w.sent_bytes, round(nullif(w.applied_us, -1) / 1000.0, 3) AS send_lag_ms, a.clock_ahead_ms,
+       round(nullif(w.received_us, -1) / 1000.0, 3) AS received_lag_ms, round(nullif(w.durable_us, -1) / 1000.0, 3) AS durable_lag_ms
+FROM pgquorum_internal.replication_site s
+     CROSS JOIN LATERAL (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()) db
+     LEFT JOIN pgquorum_internal.reported_activity() a USING (site_id)
+     LEFT JOIN pg_catalog.pg_replication_slots sl ON sl.slot_name = pg_catalog.format('pgquorum_%s_%s', db.oid, s.site_id)
+     CROSS JOIN LATERAL (SELECT nullif(sl.confirmed_flush_lsn, '0/1')) k(acknowledged_lsn)  -- kNothingApplied
+     LEFT JOIN pgquorum_internal.senders() w ON w.pid = sl.active_pid;
+COMMENT ON VIEW system.replication_peers IS 'one row for each other site: replication status in both directions';
+COMMENT ON COLUMN system.replication_peers.state IS
+  'starting, connecting, streaming, copying (this site joins, or that one has failed over, and its rows are taken), parked (its clock is ahead of ours), clock ahead (by more than pgquorum.replication_clock_limit: its changes are not taken), retrying (a transaction failed), slot lost (it no longer keeps what this site lacks) or diverged (its new primary lacks what this site has); NULL on a standby';
+COMMENT ON COLUMN system.replication_peers.last_error IS 'why it is not streaming';
+COMMENT ON COLUMN system.replication_peers.transactions IS 'applied here since the worker started';
+COMMENT ON COLUMN system.replication_peers.row_changes IS 'in these transactions';
+COMMENT ON COLUMN system.replication_peers.conflicts IS 'since the worker started; system.replication_totals counts all';
+COMMENT ON COLUMN system.replication_peers.repeats IS
+  'transactions rolled back and retried since the worker started, because of lock conflicts or errors';
+COMMENT ON COLUMN system.replication_peers.dead_letters IS 'dead letters from that site that have not been discarded';
+COMMENT ON COLUMN system.replication_peers.applied_lsn IS 'position of that site up to which its changes are applied here';
+COMMENT ON COLUMN system.replication_peers.reported_at IS 'time of the worker''s last report; it reports on every change';
+COMMENT ON COLUMN system.replication_peers.sending IS 'that site is connected and receives';
+COMMENT ON COLUMN system.replication_peers.parked IS
+  'unapplied changes for that site exceeded pgquorum.replication_spool_size: none are retained for it until it calls '
+  'system.resume_replication_site()';
+COMMENT ON COLUMN system.replication_peers.sent_lsn IS 'position here up to which changes were sent to that site';
+COMMENT ON COLUMN system.replication_peers.received_lsn IS 'local position up to which that site last reported receiving changes';
+COMMENT ON COLUMN system.replication_peers.durable_lsn IS
+  'local position up to which that site has flushed changes to disk, applied or not';
+COMMENT ON COLUMN system.replication_peers.acknowledged_lsn IS 'position here up to which that site has applied durably; NULL until it has said so, as while it copies this site''s rows';
+COMMENT ON COLUMN system.replication_peers.unacknowledged_bytes IS 'WAL written here since';
+COMMENT ON COLUMN system.replication_peers.sent_bytes IS 'on the wire, since that site connected';
+COMMENT ON COLUMN system.replication_peers.send_lag_ms IS
+  'time from sending a change until it is acknowledged as durably applied: the latest measurement, or the current wait if longer';
+COMMENT ON COLUMN system.replication_peers.received_lag_ms IS 'time from sending a change until that site reported receiving it';
+COMMENT ON COLUMN system.replication_peers.durable_lag_ms IS 'time from sending a change until that site reported it flushed';
+COMMENT ON COLUMN system.replication_peers.clock_ahead_ms IS
+  'that site''s clock minus this one''s, minus the message delay; updated when it changes by 100 ms';
+REVOKE ALL ON system.replication_peers FROM PUBLIC;
+GRANT SELECT ON system.replication_peers TO pgquorum_monitor;
