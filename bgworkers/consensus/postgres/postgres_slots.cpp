@@ -210,7 +210,7 @@ Status ReconcileSlots(const SlotPlan& plan) {
   Status first;
   for (const SlotFact& slot : slots.value()) {
     if (!slot.physical || slot.active_pid != 0 || !slot.name.starts_with(kPrefix) ||
-        slot.name == RewindRetention::kSlot) {
+        slot.name.starts_with(kOwnSlotPrefix)) {
       continue;
     }
     const auto owns = [&](const auto& member) {

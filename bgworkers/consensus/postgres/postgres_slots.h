@@ -16,6 +16,9 @@
 
 namespace pgquorum::consensus {
 
+// Of the slots that belong to no member: no name of a node can produce two underscores.
+inline constexpr std::string_view kOwnSlotPrefix = "pgquorum__";
+
 struct SlotFact {
   std::string name;
   bool physical = true;
@@ -73,7 +76,6 @@ class RewindRetention {
   //   own_end: end of the own WAL
   Status Update(failover::Lsn redo, failover::Lsn own_end);
 
-  // Two underscores: no member's name can make this.
   static constexpr char kSlot[] = "pgquorum__rewind";
 
  private:
