@@ -8,8 +8,10 @@ pgquorum_pure_library(pgquorum_cluster_machine cluster_machine.cpp raft_options.
 pgquorum_test(cluster_machine_test test/cluster_machine_test.cpp test/raft_options_test.cpp test/release_formats_test.cpp
               LIBS pgquorum_cluster_machine)
 
-pgquorum_pure_library(pgquorum_parameters policy/parameter_policy.cpp policy/standby_limits.cpp LIBS pgquorum_identity)
-pgquorum_pure_library(pgquorum_health policy/health_policy.cpp policy/listen_policy.cpp policy/mark_policy.cpp
-                      policy/restart_policy.cpp policy/stream_policy.cpp LIBS pgquorum_failover)
+set(PARAMETER_SOURCES policy/parameter_policy.cpp policy/standby_limits.cpp)
+pgquorum_pure_library(pgquorum_parameters ${PARAMETER_SOURCES} LIBS pgquorum_identity)
+file(GLOB POLICY_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} policy/*.cpp)
+list(REMOVE_ITEM POLICY_SOURCES ${PARAMETER_SOURCES})
+pgquorum_pure_library(pgquorum_health ${POLICY_SOURCES} LIBS pgquorum_failover)
 file(GLOB POLICY_TESTS CONFIGURE_DEPENDS policy/test/*.cpp)
 pgquorum_test(health_policy_test ${POLICY_TESTS} LIBS pgquorum_health pgquorum_parameters)
