@@ -156,7 +156,7 @@ def a_site_leaves(_test, sites):
     assert sites.at("node1", "SELECT sites FROM system.replication_groups") == [(1,)]
     # What is written there is its own, and it can found a group of its own.
     sites.at("node2", "TRUNCATE t")
-    assert sites.value(number, node="node2") == 3  # as it counted before
+    assert [sites.value(number, node="node2") for _ in range(2)] == [18, 19]  # as it counted before, above all rows
     # Values there have folded site 3: nobody may count under its number again.
     assert sites.at("node2", "SELECT system.create_replication_group('own')") == [(4,)]
     sites.at("node2", "SELECT system.leave_replication_group('own')")
