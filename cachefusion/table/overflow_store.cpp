@@ -69,7 +69,8 @@ Status OverflowStore::WritePage(const OverflowHeader& header, std::string_view d
     mine.length = static_cast<uint32_t>(data.size());
     if (mine.head == 0) {
       mine.head = block;
-      mine.serial = guard.value().header().psn;  // grows with every use of the page
+      // The psn grows with every use of the page, and starts again in a copy for another database.
+      mine.serial = guard.value().header().psn + (segment_ >> 32 << 32);
     }
     Mutation mutation(storage_.pages(), header.creator);
     FormatOverflow(mutation.Change(guard.value()), mine, data);

@@ -31,6 +31,16 @@ void Stamp(PageChange& change, uint32_t block, const Stamped& what) {
   }
 }
 
+// Of a dead version. The horizon protects the large values of committed ones.
+Result<bool> HasValuesInUse(std::string_view version, Visibility& visibility) {
+  const VersionHeader header = HeaderOfVersion(version);
+  if (ChainListBytes(version) == 0 || !visibility.MayStillBeRead(CreatorOf(header))) {
+    return false;
+  }
+  Result<Visibility::Stamps> stamps = visibility.StampsOf(header);
+  return stamps.ok() ? Result<bool>(stamps.value().creator.never()) : stamps.status();
+}
+
 }  // namespace
 
 Status TableStore::CollectDead(uint32_t block, Scn horizon, Visibility& visibility,
@@ -57,12 +67,21 @@ Status TableStore::CollectDead(uint32_t block, Scn horizon, Visibility& visibili
       return is_dead.status();
     }
     if (is_dead.value()) {
-      dead.push_back(RowAddress::Of(block, slot));
+      Result<bool> kept = HasValuesInUse(bytes, visibility);
+      if (!kept.ok()) {
+        return kept.status();
+      }
+      if (!kept.value()) {
+        dead.push_back(RowAddress::Of(block, slot));
+      }
       continue;
     }
     Result<Visibility::Stamps> stamps = visibility.StampsOf(header);
     if (!stamps.ok()) {
       return stamps.status();
+    }
+    if (stamps.value().creator.never()) {
+      continue;  // aborted just now: HasValuesInUse() will need its word
     }
     if (stamps.value().creator != CreatorOf(header) ||
         stamps.value().remover != RemoverOf(header)) {
@@ -88,7 +107,8 @@ Status TableStore::CollectOverflow(PageGuard guard, Visibility& visibility) {
   VersionHeader made{};
   made.creator = OverflowOn(guard.page()).creator;
   Result<Visibility::Stamps> stamps = visibility.StampsOf(made);
-  if (!stamps.ok() || !stamps.value().creator.never()) {
+  if (!stamps.ok() || !stamps.value().creator.never() ||
+      visibility.MayStillBeRead(CreatorOf(made))) {
     return stamps.status();
   }
   std::size_t room = 0;

@@ -1,4 +1,4 @@
-pgquorum_pure_library(pgquorum_fusion_tx row_holders.cpp serial_writers.cpp transactions.cpp transaction_table.cpp visibility.cpp
-  LIBS pgquorum_fusion_storage)
-pgquorum_test(fusion_tx_test test/serial_writers_test.cpp test/tx_crash_test.cpp test/visibility_test.cpp
-  LIBS pgquorum_fusion_tx pgquorum_base_storage_testing)
+pgquorum_pure_library(pgquorum_fusion_tx commit_history.cpp row_holders.cpp serial_writers.cpp transactions.cpp
+  transaction_table.cpp visibility.cpp LIBS pgquorum_fusion_storage)
+pgquorum_test(fusion_tx_test test/commit_history_test.cpp test/serial_writers_test.cpp test/tx_crash_test.cpp
+  test/visibility_test.cpp LIBS pgquorum_fusion_tx pgquorum_base_storage_testing)

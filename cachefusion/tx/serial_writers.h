@@ -16,6 +16,7 @@
 // (40001) and may try again; nobody gets a wrong answer.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <optional>
@@ -74,9 +75,11 @@ class SerialWriters {
 
   // The commit number of a snapshot of PostgreSQL's that was taken when `ended` was the highest
   // transaction that had; `latest`: the number that is seen now. `open(id)`: was the transaction
-  // not over then? All that were have been published. kErrSerialization: there is none.
+  // not over then? All that were have been published. kErrSerialization: there is none. Where
+  // several numbers show the same serializable commits, the one nearest to `preferred`.
   template <typename F>
-  Result<Scn> NumberOf(const std::atomic<uint64_t>& latest, HighestEnded ended, F open) const;
+  Result<Scn> NumberOf(const std::atomic<uint64_t>& latest, HighestEnded ended, F open,
+                       Scn preferred = Scn(UINT64_MAX)) const;
 
   // No snapshot may be given up that sees fewer commits; 0: no bound.
   uint64_t Held() const { return memory_.held.load(); }
@@ -103,8 +106,8 @@ class SerialWriters {
 inline constexpr std::string_view kErrSerialization = "40001";
 
 template <typename F>
-Result<Scn> SerialWriters::NumberOf(const std::atomic<uint64_t>& latest, HighestEnded ended,
-                                    F open) const {
+Result<Scn> SerialWriters::NumberOf(const std::atomic<uint64_t>& latest, HighestEnded ended, F open,
+                                    Scn preferred) const {
   LatchHold hold(latches_, kCommitLatch, LatchMode::kShared);
   uint64_t number = latest.load();
   uint64_t seen = 0;  // the latest commit that the snapshot knows
@@ -125,7 +128,7 @@ Result<Scn> SerialWriters::NumberOf(const std::atomic<uint64_t>& latest, Highest
     return Status::Error(kErrSerialization, "could not serialize access due to concurrent commits")
         .WithHint("The transaction might succeed if retried.");
   }
-  return Scn(number);
+  return Scn(std::clamp(preferred.value(), seen, number));
 }
 
 template <typename F>

@@ -15,7 +15,7 @@
 namespace pgquorum::fusion {
 
 enum class TxState : uint8_t {
-  kActive = 0,     // or never used; after a recovery: none is left
+  kActive = 0,     // or never used; none after a recovery. Value: see NoteParent(), or 0
   kPrepared = 1,   // PostgreSQL decides; value: its full transaction id
   kDeciding = 2,   // committed as soon as this entry is durable; seen by nobody yet
   kCommitted = 3,  // value: the commit number

@@ -30,6 +30,22 @@ TxWord Transactions::Begin() {
   return TxWord::Of(instance_, shared.next_transaction.fetch_add(1));
 }
 
+Status Transactions::NoteParent(TxWord child, TxWord parent) {
+  // Not kChild: a reader that went on to the parent could miss the child's abort.
+  uint64_t number = child.number();
+  return table_.Write({&number, 1}, {TxState::kActive, parent.number()}).status();
+}
+
+Result<TxWord> Transactions::ParentOf(TxWord word) {
+  Result<TxEntry> entry = table_.Read(word.number());
+  if (!entry.ok()) {
+    return entry.status();
+  }
+  auto [state, parent] = entry.value();
+  bool nested = (state == TxState::kActive || state == TxState::kChild) && parent != 0;
+  return nested && parent < word.number() ? TxWord::Of(instance_, parent) : TxWord();
+}
+
 Scn Transactions::TakeSnapshot() {
   StorageShared& shared = storage_.shared();
   if (slot().oldest_snapshot.load() == 0) {
@@ -57,6 +73,10 @@ void Transactions::Finished() {
 
 Scn Transactions::Horizon() const {
   uint64_t horizon = storage_.shared().scn.load();
+  if (history_ != nullptr) {
+    // Before the slots: a snapshot that this misses has been numbered, and is in its slot.
+    horizon = history_->Bound(Scn(horizon)).value();
+  }
   for (const TxSlot& slot : slots_) {
     uint64_t snapshot = slot.oldest_snapshot.load();
     if (snapshot != 0) {
@@ -65,7 +85,8 @@ Scn Transactions::Horizon() const {
   }
   // After the latest number was read: a commit that it counts is held from before.
   uint64_t held = serial_ == nullptr ? 0 : serial_->Held();
-  return Scn(held == 0 ? horizon : std::min(horizon, held - 1));
+  Scn found(held == 0 ? horizon : std::min(horizon, held - 1));
+  return history_ == nullptr ? found : history_->Advance(found);
 }
 
 uint64_t Transactions::OldestUnresolved() const {
@@ -140,7 +161,7 @@ Status Transactions::PrepareNothing() {
   return storage_.FlushRedo(storage_.redo().end());
 }
 
-Status Transactions::Publish(TxWord transaction, SerialPart serial) {
+Status Transactions::Publish(TxWord transaction, SerialPart serial, EndedCount ended) {
   Result<PageGuard> guard = table_.Hold(transaction.number());
   if (!guard.ok()) {
     return guard.status();
@@ -154,6 +175,9 @@ Status Transactions::Publish(TxWord transaction, SerialPart serial) {
   if (end.ok()) {
     if (serial.transaction != 0) {
       serial_->Commit(Scn(scn), serial.transaction, serial.ended);
+    }
+    if (history_ != nullptr) {
+      history_->Note(Scn(scn), ended);
     }
     storage_.shared().scn.store(scn);
   }

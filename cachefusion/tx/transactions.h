@@ -25,6 +25,7 @@
 
 #include "base/status.h"
 #include "cachefusion/storage/storage.h"
+#include "cachefusion/tx/commit_history.h"
 #include "cachefusion/tx/serial_writers.h"
 #include "cachefusion/tx/transaction_table.h"
 #include "cachefusion/tx/word.h"
@@ -49,21 +50,27 @@ struct Outcome {
 class Transactions {
  public:
   // `slots`: of all processes; `mine`: the index of this one.
-  // `serial`: null where nobody is serializable.
+  // `serial`: null where nobody is serializable. `history`: null without PostgreSQL.
   Transactions(Storage& storage, InstanceId instance, std::span<TxSlot> slots, std::size_t mine,
-               SerialWriters* serial = nullptr)
+               SerialWriters* serial = nullptr, CommitHistory* history = nullptr)
       : storage_(storage),
         instance_(instance),
         table_(storage, instance),
         slots_(slots),
         mine_(mine),
-        serial_(serial) {}
+        serial_(serial),
+        history_(history) {}
 
   // The number of a new transaction or subtransaction. Nothing is written.
   TxWord Begin();
+  // Before a subtransaction's first change. Others can then wait for `parent` in its place, once
+  // it has been merged into that.
+  Status NoteParent(TxWord child, TxWord parent);
+  // None for a top-level transaction and for an aborted subtransaction.
+  Result<TxWord> ParentOf(TxWord word);
   // The latest commit number, protected against Horizon() until EndSnapshots().
   Scn TakeSnapshot();
-  // The same for a number that was found by SerialWriters::NumberOf().
+  // The same for a number that was found by SerialWriters or CommitHistory.
   void TakeSnapshot(Scn number);
   // No snapshot of this process is in use any more.
   void EndSnapshots();
@@ -79,7 +86,7 @@ class Transactions {
   // The same for a transaction that wrote no rows, but segments that PostgreSQL's catalogs name.
   Status PrepareNothing();
   // Step 2. The process's transaction is finished.
-  Status Publish(TxWord transaction, SerialPart serial = {});
+  Status Publish(TxWord transaction, SerialPart serial = {}, EndedCount ended = 0);
   // Aborts a transaction or subtransaction, `words` ascending. Not durable, and need not be.
   Status Abort(std::span<const TxWord> words);
   // After Publish or Abort of the top level; also for a transaction that wrote nothing.
@@ -132,6 +139,7 @@ class Transactions {
   std::size_t mine_;
   std::array<Known, 64> known_;
   SerialWriters* serial_;
+  CommitHistory* history_;
 };
 
 }  // namespace pgquorum::fusion

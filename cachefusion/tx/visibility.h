@@ -103,6 +103,11 @@ class Visibility {
   Result<VersionState> StateOf(const VersionHeader& version, TxWord& other);
   // Nobody will ever see the version: it may be thrown away.
   Result<bool> IsDead(const VersionHeader& version, Scn horizon);
+  // Whether a large value that the aborted `creator` wrote may still be read: a rolled-back
+  // subtransaction can leave a pointer to it with its parent.
+  bool MayStillBeRead(TxWord creator) const {
+    return !creator.stamped() && creator.number() >= transactions_.OldestUnresolved();
+  }
   // Whether `next` really is what replaced `version`, and has not been rolled back: the slot may
   // have been used again.
   Result<bool> Follows(const VersionHeader& version, const VersionHeader& next);

@@ -117,7 +117,7 @@ Engine::Engine()
               &SegmentFiles()),
       serial(*Serial(), latches),
       transactions(storage, kThisInstance, Slots(),
-                   static_cast<std::size_t>(compat::MyProcNumber()), &serial),
+                   static_cast<std::size_t>(compat::MyProcNumber()), &serial, &history),
       visibility(transactions, own) {}
 
 Result<TableStore*> Engine::Table(uint64_t segment) {

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,7 @@
 #include "cachefusion/tx/transactions.h"
 #include "cachefusion/tx/visibility.h"
 
+#include "extension/fusion/engine/ended_count.h"
 #include "extension/fusion/engine/latches.h"
 #include "extension/fusion/engine/memory.h"
 
@@ -29,12 +31,14 @@ namespace pgquorum::fusion::server {
 // What belongs to the transaction that this process is in. transaction.cpp and segments.cpp change
 // it.
 struct OwnState {
-  struct Word {
-    int level;  // of the subtransaction
+  std::vector<TxWord> words;  // ascending; the first is the top level's
+  // The word under which an open (sub)transaction writes. Only these are locked.
+  struct Level {
+    int level;
     TxWord word;
   };
-  std::vector<Word> words;  // ascending; the first is the top level's
-  bool prepared = false;    // PostgreSQL's commit record decides
+  std::vector<Level> levels;  // ascending
+  bool prepared = false;      // PostgreSQL's commit record decides
 
   struct Segment {
     int level;
@@ -44,6 +48,11 @@ struct OwnState {
   std::vector<Segment> segments;
   std::vector<uint32_t> databases;  // dropped: all their segments go at the commit
   bool snapshots = false;           // a commit number is in use
+  Scn settled;                      // SettleSnapshot()
+
+  // table/large_pointer.h
+  std::map<uint64_t, uint32_t> truncations;  // of each segment, in place
+  std::set<uint32_t> large_value_tables;     // whose pointers the executor has been given
 };
 
 struct Engine {
@@ -56,6 +65,7 @@ struct Engine {
   ServerLatches latches;
   Storage storage;
   SerialWriters serial;
+  CommitHistory history{*History(), OldestEndedAnywhere};
   Transactions transactions;
   OwnTransactions own;
   Visibility visibility;

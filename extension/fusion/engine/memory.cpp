@@ -22,6 +22,7 @@ struct Layout {
   std::size_t latches;
   std::size_t slots;
   std::size_t serial;
+  std::size_t history;
   std::size_t engine;
   std::size_t end;
 };
@@ -31,7 +32,8 @@ Layout LayoutOf(const StorageSizes& sizes) {
   layout.latches = CACHELINEALIGN(sizeof(SharedMemory));
   layout.slots = CACHELINEALIGN(layout.latches + sizeof(PaddedLatch) * sizes.LatchCount());
   layout.serial = CACHELINEALIGN(layout.slots + sizeof(TxSlot) * compat::ProcessSlots());
-  layout.engine = CACHELINEALIGN(layout.serial + sizeof(SerialMemory));
+  layout.history = CACHELINEALIGN(layout.serial + sizeof(SerialMemory));
+  layout.engine = CACHELINEALIGN(layout.history + sizeof(HistoryMemory));
   layout.end = layout.engine + kPageBytes + sizes.MemoryBytes();
   return layout;
 }
@@ -82,6 +84,10 @@ std::span<TxSlot> Slots() {
 
 SerialMemory* Serial() {
   return reinterpret_cast<SerialMemory*>(At(LayoutOf(Sizes()).serial));
+}
+
+HistoryMemory* History() {
+  return reinterpret_cast<HistoryMemory*>(At(LayoutOf(Sizes()).history));
 }
 
 void* EngineMemory() {

@@ -90,6 +90,7 @@ struct alignas(64) PaddedLatch {
 PaddedLatch* LatchArray();
 std::span<TxSlot> Slots();
 SerialMemory* Serial();
+HistoryMemory* History();
 void* EngineMemory();
 
 void ChangeState(OpenState state);

@@ -90,12 +90,16 @@ bool SerialNumberOf(Engine& engine, SnapshotData* snapshot, bool must) {
       XactLockTableWait(ending, nullptr, nullptr, XLTW_None);
     }
   }
+  Scn moment;
+  if (!FindMoment(engine, snapshot, must, moment)) {
+    return false;
+  }
   HighestEnded ended = snapshot->xmax;
   TransactionIdRetreat(ended);
   return pg::Boundary([&]() -> Result<bool> {
-    Result<Scn> number =
-        engine.serial.NumberOf(engine.storage.shared().scn, ended,
-                               [&](SerialTransaction id) { return OpenIn(snapshot, id); });
+    Result<Scn> number = engine.serial.NumberOf(
+        engine.storage.shared().scn, ended,
+        [&](SerialTransaction id) { return OpenIn(snapshot, id); }, moment);
     if (!number.ok()) {
       return must ? Result<bool>(number.status()) : Result<bool>(false);
     }

@@ -1,5 +1,7 @@
 #include "extension/fusion/engine/transaction.h"
 
+#include <algorithm>
+
 #include "extension/fusion/engine/mixed.h"
 #include "extension/fusion/engine/segments.h"
 #include "extension/fusion/engine/serializable.h"
@@ -9,6 +11,8 @@ extern "C" {
 #include "access/transam.h"
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "replication/logicalworker.h"
 #include "replication/message.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
@@ -37,21 +41,44 @@ LOCKTAG TagOf(TxWord word) {
   return tag;
 }
 
+// Errors leave a number behind that nothing refers to.
 void BeginWord(Engine& engine, int level, ResourceOwner owner) {
-  pg::Boundary([&] { engine.mine.words.reserve(engine.mine.words.size() + 1); });
+  OwnState& mine = engine.mine;
   TxWord word = engine.transactions.Begin();
   LOCKTAG tag = TagOf(word);
-  // It is held until the subtransaction has ended; others wait for it. An error leaves a number
-  // behind that nothing refers to.
+  // It is held until the subtransaction has ended; others wait for it.
   ResourceOwner before = CurrentResourceOwner;
   CurrentResourceOwner = owner;
   LockAcquire(&tag, ExclusiveLock, false, false);
   CurrentResourceOwner = before;
   BeginSerialWord(engine, word);
-  pg::Boundary([&] {
-    engine.own.Add(word);
-    engine.mine.words.push_back({level, word});
+  pg::Boundary([&]() -> Status {
+    Status noted = mine.levels.empty()
+                       ? Status::Ok()
+                       : engine.transactions.NoteParent(word, mine.levels.back().word);
+    if (noted.ok()) {
+      engine.own.Add(word);
+      mine.words.push_back(word);
+      mine.levels.push_back({level, word});
+    }
+    return noted;
   });
+}
+
+// A committed subtransaction hands its word to a parent that has none. Otherwise it gives up its
+// lock, or a loop of savepoints would fill the lock table: waiters go on to the parent's.
+void MergeIntoParent(std::vector<OwnState::Level>& levels) {
+  OwnState::Level& child = levels.back();
+  if (levels[levels.size() - 2].level < child.level - 1) {
+    --child.level;
+    return;
+  }
+  LOCKTAG tag = TagOf(child.word);
+  ResourceOwner before = CurrentResourceOwner;
+  CurrentResourceOwner = CurTransactionResourceOwner;
+  LockRelease(&tag, ExclusiveLock, false);
+  CurrentResourceOwner = before;
+  levels.pop_back();
 }
 
 void RefuseToWrite() {
@@ -62,9 +89,17 @@ void RefuseToWrite() {
   }
 }
 
+void NumberPlainly(Engine& engine, SnapshotData* snapshot, bool must) {
+  Scn moment;
+  if (FindMoment(engine, snapshot, must, moment)) {
+    engine.transactions.TakeSnapshot(moment);
+    snapshot->lsn = moment.value();
+  }
+}
+
 // The commit number of the snapshot that a REPEATABLE READ transaction keeps. It is taken once; who
 // comes later with a snapshot without a number has one that is younger (a check of a foreign key).
-void NumberTransactionSnapshot(Scn now) {
+void NumberTransactionSnapshot(Engine& engine, SnapshotData* snapshot) {
   if (!IsolationUsesXactSnapshot() || !FirstSnapshotSet) {
     return;
   }
@@ -72,10 +107,21 @@ void NumberTransactionSnapshot(Scn now) {
   if (first->lsn != InvalidXLogRecPtr) {
     return;
   }
-  first->lsn = now.value();
+  NumberPlainly(engine, first, false);
   // Copies that were made before it had its number.
-  if (ActiveSnapshotSet() && GetActiveSnapshot()->lsn == InvalidXLogRecPtr) {
-    GetActiveSnapshot()->lsn = now.value();
+  for (SnapshotData* copy : {snapshot, ActiveSnapshotSet() ? GetActiveSnapshot() : snapshot}) {
+    if (copy->lsn == InvalidXLogRecPtr && EndedIn(copy) == EndedIn(first)) {
+      copy->lsn = first->lsn;
+    }
+  }
+}
+
+// A parallel worker gets its leader's number with the query's snapshot, but not with the
+// transaction's, which volatile functions read with.
+void InheritTransactionNumber(const SnapshotData* snapshot) {
+  if (IsParallelWorker() && IsolationUsesXactSnapshot() && FirstSnapshotSet &&
+      GetTransactionSnapshot()->lsn == InvalidXLogRecPtr) {
+    GetTransactionSnapshot()->lsn = snapshot->lsn;
   }
 }
 
@@ -101,16 +147,18 @@ void NumberSerially(Engine& engine, SnapshotData* snapshot, bool must) {
 // with the snapshot, and every new snapshot begins with none.
 void Number(Engine& engine, SnapshotData* snapshot, bool must) {
   if (snapshot->lsn != InvalidXLogRecPtr) {
+    InheritTransactionNumber(snapshot);
     return;
   }
-  engine.mine.snapshots = true;
+  Announce(engine);
   if (IsolationIsSerializable()) {
     NumberSerially(engine, snapshot, must);
     return;
   }
-  Scn now = engine.transactions.TakeSnapshot();
-  NumberTransactionSnapshot(now);
-  snapshot->lsn = now.value();
+  NumberTransactionSnapshot(engine, snapshot);
+  if (snapshot->lsn == InvalidXLogRecPtr) {
+    NumberPlainly(engine, snapshot, must);
+  }
 }
 
 // Something that must not fail has: half a transaction would be visible, or nobody could tell its
@@ -120,12 +168,8 @@ void Number(Engine& engine, SnapshotData* snapshot, bool must) {
   pg_unreachable();
 }
 
-std::vector<TxWord> Children(const OwnState& mine) {
-  std::vector<TxWord> children;
-  for (std::size_t i = 1; i < mine.words.size(); ++i) {
-    children.push_back(mine.words[i].word);
-  }
-  return children;
+std::span<const TxWord> Children(const OwnState& mine) {
+  return std::span<const TxWord>(mine.words).subspan(1);
 }
 
 Status PrepareWords(Engine& engine, uint64_t external) {
@@ -134,9 +178,18 @@ Status PrepareWords(Engine& engine, uint64_t external) {
     return engine.transactions.PrepareNothing();
   }
   Status prepared =
-      engine.transactions.Prepare(engine.mine.words[0].word, Children(engine.mine), external);
+      engine.transactions.Prepare(engine.mine.words[0], Children(engine.mine), external);
   engine.mine.prepared = prepared.ok();
   return prepared;
+}
+
+// The end of the last WAL record. The insert position lies beyond it after a full page.
+XLogRecPtr EndOfWal() {
+  XLogRecPtr next = GetXLogInsertRecPtr();
+  if (next % static_cast<uint64_t>(wal_segment_size) == SizeOfXLogLongPHD) {
+    return next - SizeOfXLogLongPHD;
+  }
+  return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
 }
 
 // Between PostgreSQL's commit and the publication, a serializable reader must wait
@@ -145,8 +198,8 @@ std::atomic<SerialTransaction>& SerialCommit() {
   return Slots()[static_cast<std::size_t>(compat::MyProcNumber())].serial_commit;
 }
 
-Status CommitWords(Engine& engine, bool flush) {
-  TxWord top = engine.mine.words[0].word;
+Status CommitWords(Engine& engine, bool flush, EndedCount ended) {
+  TxWord top = engine.mine.words[0];
   if (!engine.mine.prepared) {
     Status decided = engine.transactions.Decide(top, Children(engine.mine), flush);
     if (!decided.ok()) {
@@ -155,23 +208,25 @@ Status CommitWords(Engine& engine, bool flush) {
   }
   return engine.transactions.Publish(
       top,
-      {SerialCommit().load(), XidFromFullTransactionId(ShmemVariableCache->latestCompletedXid)});
+      {SerialCommit().load(), XidFromFullTransactionId(ShmemVariableCache->latestCompletedXid)},
+      ended);
 }
 
-// Aborts the words from the position `first` on and forgets them. Nothing may be raised here. A
-// word that could not be marked would hold its rows for ever, so the storage is then used no more.
-void AbortWords(Engine& engine, std::size_t first) {
+// Aborts the words of the innermost `count` levels, with their committed subtransactions, and
+// forgets them. Nothing may be raised here. A word that could not be marked would hold its rows for
+// ever, so the storage is then used no more.
+void AbortLevels(Engine& engine, std::size_t count) {
   constexpr int kTries = 100;  // every frame may be in use for a moment
-  std::vector<OwnState::Word>& words = engine.mine.words;
-  if (first >= words.size()) {
+  if (count == 0) {
     return;
   }
+  std::vector<OwnState::Level>& levels = engine.mine.levels;
+  std::vector<TxWord>& words = engine.mine.words;
+  TxWord oldest = levels[levels.size() - count].word;
+  auto first = std::find(words.rbegin(), words.rend(), oldest).base() - 1;
+  std::span<const TxWord> aborted(first, words.end());
   pg::ErrorText error = {};
   auto abort = [&]() -> Status {
-    std::vector<TxWord> aborted;
-    for (std::size_t i = first; i < words.size(); ++i) {
-      aborted.push_back(words[i].word);
-    }
     Status status = Status::Ok();
     for (int i = 0; i < kTries; ++i) {
       status = engine.transactions.Abort(aborted);
@@ -185,12 +240,16 @@ void AbortWords(Engine& engine, std::size_t first) {
     engine.storage.shared().redo.broken.store(1);
     ereport(LOG, (errmsg("could not abort a fusion transaction: %s", error.message)));
   }
-  engine.own.RemoveFrom(words[first].word);
-  words.resize(first);
+  engine.own.RemoveFrom(oldest);
+  words.erase(first, words.end());
+  levels.resize(levels.size() - count);
 }
 
 void Finish(Engine& engine) {
   engine.mine.words.clear();
+  engine.mine.levels.clear();
+  engine.mine.truncations.clear();
+  engine.mine.large_value_tables.clear();
   engine.own.Clear();
   engine.mine.prepared = false;
   SerialCommit().store(0);
@@ -207,18 +266,18 @@ bool Concerned(const Engine* engine) {
 
 Writer CurrentWriter(uint32_t command) {
   Engine& engine = Use();
-  std::vector<OwnState::Word>& words = engine.mine.words;
+  std::vector<OwnState::Level>& levels = engine.mine.levels;
   int level = GetCurrentTransactionNestLevel();
-  if (words.empty() || words.back().level != level) {
+  if (levels.empty() || levels.back().level != level) {
     RefuseToWrite();
-    if (words.empty()) {
+    if (levels.empty()) {
       BeginWord(engine, 1, TopTransactionResourceOwner);
     }
     if (level > 1) {
       BeginWord(engine, level, CurTransactionResourceOwner);
     }
   }
-  return {words.back().word, command};
+  return {levels.back().word, command};
 }
 
 Snapshot SeenBy(SnapshotData* snapshot) {
@@ -240,17 +299,38 @@ Snapshot SeenBy(SnapshotData* snapshot) {
 void Announce(Engine& engine) {
   if (!engine.mine.snapshots) {
     engine.mine.snapshots = true;
-    engine.transactions.TakeSnapshot();
+    // Low enough for every snapshot of this transaction, also those without a number yet.
+    Scn latest(engine.storage.shared().scn.load());
+    engine.transactions.TakeSnapshot(engine.history.NumberOf(latest, OldestEndedHere()).scn);
   }
 }
 
-bool AwaitEnd(TxWord word, Patience patience) {
-  LOCKTAG tag = TagOf(word);
-  if (LockAcquire(&tag, ShareLock, false, patience == Patience::kNone) == LOCKACQUIRE_NOT_AVAIL) {
-    return false;
+bool FindMoment(Engine& engine, SnapshotData* snapshot, bool must, Scn& moment) {
+  Scn latest(engine.storage.shared().scn.load());
+  CommitHistory::Number number = engine.history.NumberOf(latest, EndedIn(snapshot));
+  if (number.forgotten && must) {
+    ereport(ERROR,
+            (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+             errmsg("snapshot is too old to read fusion tables"),
+             errdetail("Too many transactions committed before the snapshot was first used."),
+             errhint("The transaction might succeed if retried.")));
   }
-  LockRelease(&tag, ShareLock, false);
-  if (Use().storage.broken()) {
+  moment = number.scn;
+  return !number.forgotten;
+}
+
+bool AwaitEnd(TxWord word, Patience patience) {
+  Engine& engine = Use();
+  // A subtransaction without its lock has been rolled back, or has become part of its parent.
+  while (!word.none()) {
+    LOCKTAG tag = TagOf(word);
+    if (LockAcquire(&tag, ShareLock, false, patience == Patience::kNone) == LOCKACQUIRE_NOT_AVAIL) {
+      return false;
+    }
+    LockRelease(&tag, ShareLock, false);
+    word = pg::Boundary([&] { return engine.transactions.ParentOf(word); });
+  }
+  if (engine.storage.broken()) {
     // Its owner may have ended without being able to say how.
     ereport(ERROR, (errcode(MAKE_SQLSTATE('R', 'X', '3', '0', '2')),
                     errmsg("fusion storage is broken by an earlier error"),
@@ -260,6 +340,7 @@ bool AwaitEnd(TxWord word, Patience patience) {
 }
 
 void SettleSnapshot(SnapshotData* snapshot) {
+  SeenBy(snapshot);
   std::span<TxSlot> slots = Slots();
   for (uint32_t process = 0; process < slots.size(); ++process) {
     // In this order: who is in a transaction again has finished the one before. A commit takes one
@@ -271,7 +352,8 @@ void SettleSnapshot(SnapshotData* snapshot) {
       ResetLatch(MyLatch);
     }
   }
-  SeenBy(snapshot);
+  Engine& engine = Use();
+  engine.mine.settled = Scn(engine.storage.shared().scn.load());
 }
 
 void NoteSnapshot(SnapshotData* snapshot) {
@@ -299,17 +381,30 @@ void BeforePrepare() {
   if (HasChanges()) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                     errmsg("cannot PREPARE a transaction that has changed fusion tables"),
-                    errhint("End such a transaction with COMMIT.")));
+                    IsLogicalWorker() ? errhint("Convert the subscribed fusion tables with ALTER "
+                                                "TABLE ... SET ACCESS METHOD heap.")
+                                      : errhint("End such a transaction with COMMIT.")));
   }
 }
 
 void BeforeCommit() {
+  if (Attached() == nullptr) {
+    return;
+  }
+  Engine& engine = *Attached();
+  if (!engine.mine.words.empty()) {
+    PrepareEndedAtCommit();
+  }
   FullTransactionId external = GetTopFullTransactionIdIfAny();
-  if (!FullTransactionIdIsValid(external) || Attached() == nullptr) {
+  if (!FullTransactionIdIsValid(external)) {
+    if (!engine.mine.words.empty()) {
+      // The rows may depend on WAL that others have not flushed, such as the record that reserved
+      // a sequence value. Redo can reach the disk at any time, so this goes for lazy commits too.
+      XLogFlush(EndOfWal());
+    }
     return;
   }
   NoteReplacedIndexes();
-  Engine& engine = *Attached();
   if (!HasChanges()) {
     if (engine.mine.snapshots) {
       pg::Boundary([&] { return engine.transactions.FlushLazyCommits(); });
@@ -337,8 +432,9 @@ void AfterCommit() {
   }
   if (!engine->mine.words.empty()) {
     bool flush = synchronous_commit > SYNCHRONOUS_COMMIT_OFF;
+    EndedCount ended = EndedAtCommit();
     pg::ErrorText error = {};
-    if (!pg::Attempt([&]() -> Status { return CommitWords(*engine, flush); }, error)) {
+    if (!pg::Attempt([&]() -> Status { return CommitWords(*engine, flush, ended); }, error)) {
       Panic("could not finish the commit of a fusion transaction", error);
     }
   }
@@ -353,7 +449,7 @@ void AfterAbort() {
   if (engine == nullptr) {
     return;
   }
-  AbortWords(*engine, 0);
+  AbortLevels(*engine, engine->mine.levels.size());
   EndSegments(*engine, false);
   Finish(*engine);
 }
@@ -365,17 +461,13 @@ void EndSubtransaction(bool committed) {
   if (engine == nullptr || !HasChanges()) {
     return;
   }
-  std::vector<OwnState::Word>& words = engine->mine.words;
-  std::size_t first = words.size();
-  while (first > 0 && words[first - 1].level >= level) {
-    --first;
-  }
-  if (committed) {
-    for (std::size_t i = first; i < words.size(); ++i) {
-      words[i].level = level - 1;
+  std::vector<OwnState::Level>& levels = engine->mine.levels;
+  if (!levels.empty() && levels.back().level == level) {
+    if (committed) {
+      MergeIntoParent(levels);
+    } else {
+      AbortLevels(*engine, 1);
     }
-  } else {
-    AbortWords(*engine, first);
   }
   EndSegmentsOfSubtransaction(*engine, level, committed);
 }

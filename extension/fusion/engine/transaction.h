@@ -23,6 +23,10 @@ Writer CurrentWriter(uint32_t command);
 // has given it one before.
 Snapshot SeenBy(SnapshotData* snapshot);
 
+// The commit number of the moment at which PostgreSQL took the snapshot; after Announce(). If that
+// is no longer known: 40001, or false when it is no `must`.
+bool FindMoment(Engine& engine, SnapshotData* snapshot, bool must, Scn& moment);
+
 // Who walks through an index: no page that is deleted from now on is used again before the end of
 // the transaction.
 void Announce(Engine& engine);
@@ -33,7 +37,7 @@ enum class Patience { kWait, kNone };
 bool AwaitEnd(TxWord word, Patience patience);
 // For an index that is made while others write. PostgreSQL has waited until nobody is left who does
 // not know it, but takes those for ended who have not published their rows yet: they are awaited,
-// and then the snapshot gets its commit number. Who is not seen by it has made his entries. Raises.
+// and OwnState::settled becomes the last commit. Later ones have made their entries. Raises.
 void SettleSnapshot(SnapshotData* snapshot);
 
 // ---- hooks ------------------------------------------------------------------------------------

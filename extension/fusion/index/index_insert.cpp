@@ -76,6 +76,13 @@ OpenIndex& Opened(Engine& engine, Relation index, IndexInfo* info) {
   return *static_cast<OpenIndex*>(info->ii_AmCache);
 }
 
+// A concurrent build inserts versions that have been replaced or deleted meanwhile. Their key may
+// be in use again, most often by their own successor.
+bool IsObsolete(Engine& engine, uint64_t segment, RowAddress at) {
+  RowState state = pg::Boundary([&] { return TableJudge(engine, segment).Judge(at); }).state;
+  return state == RowState::kGone || state == RowState::kNoMatter;
+}
+
 Uniqueness UniquenessOf(IndexUniqueCheck check) {
   switch (check) {
     case UNIQUE_CHECK_NO:
@@ -144,6 +151,11 @@ bool InsertIntoIndex(Relation index, Datum* values, bool* nulls, ItemPointer tid
       TableJudge judge(engine, segment);
       return opened.tree.Insert({KeyOf(key), AddressOf(tid), {}}, uniqueness, &judge);
     });
+    if (outcome.conflict == RowState::kLive && uniqueness == Uniqueness::kFull &&
+        IsObsolete(engine, segment, AddressOf(tid))) {
+      uniqueness = Uniqueness::kNone;
+      continue;
+    }
     if (outcome.conflict != RowState::kUndecided || uniqueness == Uniqueness::kPartial) {
       break;
     }

@@ -38,9 +38,8 @@ struct Asking {
 IndexBulkDeleteResult* BulkDelete(IndexVacuumInfo* info, IndexBulkDeleteResult* stats,
                                   IndexBulkDeleteCallback callback, void* state) {
   Engine& engine = Use();
-  // Who makes an index CONCURRENTLY asks for its rows here, and then compares them with those that
-  // the active snapshot sees (ValidateIndex). Numbered later, it would see rows whose entries were
-  // made in between.
+  // Who makes an index CONCURRENTLY asks for its rows here, and then compares them with those
+  // committed until now (ValidateIndex). Later rows may get their entries in between.
   if (!info->index->rd_index->indisvalid && ActiveSnapshotSet()) {
     SettleSnapshot(GetActiveSnapshot());
   }

@@ -9,6 +9,8 @@ const TableAmRoutine* FusionTableRoutine() {
     TableAmRoutine made = {};
     made.type = T_TableAmRoutine;
     FillScans(made);
+    FillFetches(made);
+    FillSizes(made);
     FillWrites(made);
     FillLocks(made);
     FillDdl(made);

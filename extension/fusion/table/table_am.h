@@ -76,6 +76,8 @@ inline void SetTid(ItemPointer tid, RowAddress at) {
 }
 
 uint64_t TableBytes(Relation rel);
+// At the start of ANALYZE, if it cannot sample the whole table (table_size.cpp).
+void WarnOfPartialSample(Relation rel);
 void CopyForCluster(Relation from, Relation to, Relation index, bool use_sort, TransactionId oldest,
                     TransactionId* freeze, MultiXactId* multi, double* copied, double* removed,
                     double* recent);  // table_copy.cpp
@@ -95,6 +97,8 @@ bool StopReadingAhead(PlanState* state, void* context);
 
 // ---- what fills the routine ---------------------------------------------------------------------
 void FillScans(TableAmRoutine& routine);    // table_scan.cpp
+void FillFetches(TableAmRoutine& routine);  // table_fetch.cpp
+void FillSizes(TableAmRoutine& routine);    // table_size.cpp
 void FillWrites(TableAmRoutine& routine);   // table_write.cpp
 void FillLocks(TableAmRoutine& routine);    // table_lock.cpp
 void FillDdl(TableAmRoutine& routine);      // table_ddl.cpp

@@ -1,8 +1,7 @@
-// Segments of tables, sizes, and what of DDL there is not.
-#include <algorithm>
-
+// Segments of tables, and what of DDL there is not.
 #include "extension/fusion/engine/segments.h"
 #include "extension/fusion/engine/statements.h"
+#include "extension/fusion/table/large_pointer.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -51,6 +50,7 @@ void SetNewFilenode(Relation rel, const RelFileNode* fresh, char persistence, Tr
 }
 
 void Truncate(Relation rel) {
+  InvalidateLargeValues(rel);
   EmptyTableSegment(SegmentOf(rel));
 }
 
@@ -58,37 +58,6 @@ void CopyData(Relation, const RelFileNode*) {
   ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                   errmsg("fusion tables cannot be moved to a tablespace"),
                   errhint("Their pages are in pgquorum.fusion_storage.")));
-}
-
-// ANALYZE reads ahead in a file of the server's own, which is empty here: that goes well up to the
-// end of its first segment. Samples of larger tables are taken from their first part.
-constexpr uint32_t kBlocksShown = RELSEG_SIZE;
-
-uint32_t BlocksOf(Relation rel) {
-  Engine& engine = Use();
-  uint64_t segment = SegmentOf(rel);
-  return pg::Boundary([&]() -> Result<uint32_t> {
-    Result<TableStore*> table = engine.Table(segment);
-    return table.ok() ? table.value()->space().Blocks() : table.status();
-  });
-}
-
-uint64 SizeShown(Relation rel, ForkNumber fork) {
-  return fork == MAIN_FORKNUM || fork == InvalidForkNumber
-             ? uint64{std::min(SegmentSpace::ShownIn(BlocksOf(rel)), kBlocksShown)} * kPageBytes
-             : 0;
-}
-
-void EstimateSize(Relation rel, int32* widths, BlockNumber* pages, double* tuples,
-                  double* all_visible) {
-  table_block_relation_estimate_size(rel, widths, pages, tuples, all_visible,
-                                     kVersionHeaderBytes + sizeof(uint32_t),
-                                     kPageBytes - kPageHeaderBytes);
-  uint32_t blocks = SegmentSpace::ShownIn(BlocksOf(rel));
-  if (blocks > kBlocksShown) {
-    *tuples *= static_cast<double>(blocks) / *pages;
-    *pages = blocks;
-  }
 }
 
 bool NeedsToastTable(Relation) {
@@ -101,17 +70,11 @@ Oid ToastAm(Relation rel) {
 
 }  // namespace
 
-uint64_t TableBytes(Relation rel) {
-  return uint64_t{BlocksOf(rel)} * kPageBytes;
-}
-
 void FillDdl(TableAmRoutine& routine) {
   routine.relation_set_new_filenode = SetNewFilenode;
   routine.relation_nontransactional_truncate = Truncate;
   routine.relation_copy_data = CopyData;
   routine.relation_copy_for_cluster = CopyForCluster;
-  routine.relation_size = SizeShown;
-  routine.relation_estimate_size = EstimateSize;
   routine.relation_needs_toast_table = NeedsToastTable;
   routine.relation_toast_am = ToastAm;
 }

@@ -42,7 +42,25 @@ struct Rows {
   IndexInfo* info;
   View view;
   bool progress;
+  Scn settled{};  // not 0: see StandingAtValidation()
 };
+
+// The last step of a concurrent build takes the versions that were committed up to `settled`, also
+// those deleted since the snapshot: a slightly younger snapshot, for which PostgreSQL does not
+// wait, may still see them.
+Result<Standing> StandingAtValidation(Engine& engine, const Rows& rows, std::string_view version) {
+  const VersionHeader header = HeaderOfVersion(version);
+  Result<Outcome> created = engine.transactions.Lookup(CreatorOf(header));
+  if (!created.ok()) {
+    return created.status();
+  }
+  if (created.value().state != TxState::kCommitted || created.value().scn > rows.settled) {
+    return Standing::kNone;
+  }
+  Result<bool> dead = engine.visibility.IsDead(header, rows.view.snapshot.scn);
+  return dead.ok() ? Result<Standing>(dead.value() ? Standing::kNone : Standing::kAlive)
+                   : dead.status();
+}
 
 // Calls visit(tid, values, nulls, alive) for rows that pass the index's predicate; how many rows
 // are alive.
@@ -77,7 +95,10 @@ double VisitRows(const Rows& rows, F visit) {
       if (version.empty()) {
         continue;
       }
-      Standing standing = pg::Boundary([&] { return StandingOf(engine, rows.view, version); });
+      Standing standing = pg::Boundary([&] {
+        return rows.settled == Scn() ? StandingOf(engine, rows.view, version)
+                                     : StandingAtValidation(engine, rows, version);
+      });
       if (standing == Standing::kNone) {
         continue;
       }
@@ -128,8 +149,8 @@ double BuildIndex(Relation table, Relation index, IndexInfo* info, bool, bool, b
   return alive;
 }
 
-// Puts in the rows that the snapshot sees and the index lacks; state->tuplesort has the addresses
-// that were in it after the snapshot got its number (BulkDelete).
+// Puts in the rows that the index lacks; state->tuplesort has the addresses that were in it after
+// SettleSnapshot() (BulkDelete).
 void ValidateIndex(Relation table, Relation index, IndexInfo* info, SnapshotData* snapshot,
                    ValidateIndexState* state) {
   int64 in_index = -1;
@@ -142,7 +163,7 @@ void ValidateIndex(Relation table, Relation index, IndexInfo* info, SnapshotData
   };
   next();
   state->htups +=
-      VisitRows({table, info, ViewOf(snapshot), true},
+      VisitRows({table, info, ViewOf(snapshot), true, Use().mine.settled},
                 [&](ItemPointer tid, Datum* values, bool* nulls, bool) {
                   int64 row = itemptr_encode(tid);
                   while (more && in_index < row) {

@@ -5,7 +5,9 @@
 // into chains of overflow pages, the longest values first. In the row stands a TOAST pointer of
 // PostgreSQL's instead, which names the chain by its first block, and the table in the place of a
 // TOAST table: so values are fetched when they are looked at, by FetchSlice. The table's number is
-// put in when a version is read (MakeTuple), since a rewrite gives a segment another table.
+// put in when a version is read (MakeTuple), since a rewrite gives a segment another table, and
+// the block is replaced by a value id (large_pointer.h).
+#include "extension/fusion/table/large_pointer.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -60,6 +62,16 @@ varatt_external PointerOf(Datum value) {
   return pointer;
 }
 
+// The pointer as it is stored.
+Datum StoredPointer(varatt_external pointer, uint32_t head) {
+  pointer.va_valueid = head;
+  pointer.va_toastrelid = InvalidOid;  // see MakeTuple
+  auto* stub = static_cast<varlena*>(palloc(TOAST_POINTER_SIZE));
+  SET_VARTAG_EXTERNAL(stub, VARTAG_ONDISK);
+  memcpy(VARDATA_EXTERNAL(stub), &pointer, sizeof(pointer));
+  return PointerGetDatum(stub);
+}
+
 // The version that is to be replaced, if some value of the new row may still be there.
 struct OldRow {
   HeapTupleData tuple;
@@ -90,7 +102,9 @@ void Borrow(LongRow& row, const OldRow& old) {
     if (!IsStoredElsewhere(row, i)) {
       continue;
     }
-    uint32_t head = PointerOf(row.toast.ttc_values[i]).va_valueid;
+    varatt_external pointer = PointerOf(row.toast.ttc_values[i]);
+    uint32_t head = HeadOfValue(row.rel, pointer.va_valueid);
+    row.toast.ttc_values[i] = StoredPointer(pointer, head);
     for (std::size_t k = 0; k < old.count; ++k) {
       if (old.chains[k].head == head) {
         row.chains[i] = {old.chains[k].serial, head, 0, kChainBorrowed};
@@ -180,12 +194,7 @@ void MoveOut(LongRow& row, int column, TxWord creator) {
                  : table.status();
     });
   }
-  pointer.va_valueid = writing.head;
-  pointer.va_toastrelid = InvalidOid;  // see MakeTuple
-  auto* stub = static_cast<varlena*>(palloc(TOAST_POINTER_SIZE));
-  SET_VARTAG_EXTERNAL(stub, VARTAG_ONDISK);
-  memcpy(VARDATA_EXTERNAL(stub), &pointer, sizeof(pointer));
-  row.toast.ttc_values[column] = PointerGetDatum(stub);
+  row.toast.ttc_values[column] = StoredPointer(pointer, writing.head);
   row.toast.ttc_attr[column].tai_colflags |= TOASTCOL_IGNORE;
   row.chains[column] = {writing.serial, writing.head, 0, 0};
   ++row.chain_count;
@@ -242,7 +251,7 @@ void FindPlaces(const LongRow& row, HeapTuple stored, RowBytes& bytes) {
 void FetchSlice(Relation rel, Oid value, int32 size, int32 offset, int32 length,
                 struct varlena* result) {
   ChainReading reading;
-  reading.head = value;
+  reading.head = HeadOfValue(rel, value);
   reading.total = static_cast<uint32_t>(size);
   uint64_t segment = SegmentOf(rel);
   for (bool done = false; !done;) {

@@ -6,6 +6,7 @@
 // which PostgreSQL concludes that the new one needs none: it gets one when it is made.
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/engine/statements.h"
+#include "extension/fusion/table/large_pointer.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -85,6 +86,7 @@ void TableMade(Oid table) {
   bool fusion = IsFusionTable(old);
   RelationClose(old);
   if (fusion) {
+    RefuseWhileLargeValuesAreHeld(replaces);
     CommandCounterIncrement();
     NewHeapCreateToastTable(table, Datum{0}, AccessExclusiveLock, InvalidOid);
   }

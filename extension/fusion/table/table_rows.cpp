@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 
+#include "extension/fusion/table/large_pointer.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -41,6 +42,11 @@ View ViewOf(SnapshotData* snapshot) {
     case SNAPSHOT_NON_VACUUMABLE:  // the planner looks for the ends of an index
       Use();
       return {snapshot->snapshot_type, {}};
+    case SNAPSHOT_DIRTY:  // logical replication seeks a row without a key, and waits to lock it
+      snapshot->xmin = InvalidTransactionId;
+      snapshot->xmax = InvalidTransactionId;
+      Use();
+      return {SNAPSHOT_SELF, {}};
     default:
       ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                       errmsg("fusion tables do not support snapshots of type %d",
@@ -81,8 +87,10 @@ std::size_t ShowChains(Relation rel, char* version, std::size_t length) {
     ChainLink link{};
     std::memcpy(&link, version + length + i * sizeof(link), sizeof(link));
     PGQUORUM_CHECK(std::size_t{link.place} + TOAST_POINTER_SIZE <= length);
-    std::memcpy(version + link.place + VARHDRSZ_EXTERNAL + offsetof(varatt_external, va_toastrelid),
-                &table, sizeof(table));
+    char* pointer = version + link.place + VARHDRSZ_EXTERNAL;
+    Oid value = ValueIdOf(rel, link.head);
+    std::memcpy(pointer + offsetof(varatt_external, va_valueid), &value, sizeof(value));
+    std::memcpy(pointer + offsetof(varatt_external, va_toastrelid), &table, sizeof(table));
   }
   return length;
 }

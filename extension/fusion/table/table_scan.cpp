@@ -1,4 +1,4 @@
-// Reading tables: sequential scans in both directions, bitmaps, samples, single rows by address.
+// Reading tables: sequential scans in both directions, bitmaps, samples.
 //
 // A scan copies a page, decides once which of its versions it shows, and hands them out from the
 // copy: no pin and no latch is held between two calls.
@@ -149,6 +149,9 @@ TableScanDesc Begin(Relation rel, SnapshotData* snapshot, int nkeys, ScanKeyData
   scan->view = snapshot == nullptr ? View{SNAPSHOT_ANY, {}} : ViewOf(snapshot);
   if ((flags & kWholeTable) != 0) {
     MarkTable(rel, snapshot);
+  }
+  if ((flags & SO_TYPE_ANALYZE) != 0) {
+    WarnOfPartialSample(rel);
   }
   Restart(*scan);
   RelationIncrementReferenceCount(rel);
@@ -384,23 +387,6 @@ bool BitmapNextTuple(TableScanDesc desc, TBMIterateResult*, TupleTableSlot* slot
 
 // ---- single rows --------------------------------------------------------------------------------
 
-bool FetchRow(Relation rel, ItemPointer tid, SnapshotData* snapshot, TupleTableSlot* slot) {
-  View view = ViewOf(snapshot);
-  Engine& engine = Use();
-  RowAddress at = AddressOf(tid);
-  if (!SegmentSpace::HoldsRows(at.block()) || !ReadScratch(engine, rel, at)) {
-    return false;
-  }
-  bool shows = pg::Boundary([&] { return Shows(engine, view, HeaderOfVersion(engine.scratch)); });
-  if (MarksReads(rel, snapshot)) {
-    ReadMarked(rel, snapshot, view, at, shows);
-  }
-  if (shows) {
-    StoreScratch(engine, rel, at, slot);
-  }
-  return shows;
-}
-
 bool TidIsValid(TableScanDesc desc, ItemPointer tid) {
   uint32_t blocks = Scan(desc)->blocks;
   return ItemPointerIsValid(tid) && ItemPointerGetBlockNumber(tid) < blocks &&
@@ -428,27 +414,11 @@ void GetLatestTid(TableScanDesc desc, ItemPointer tid) {
   }
 }
 
-bool SatisfiesSnapshot(Relation rel, TupleTableSlot* slot, SnapshotData* snapshot) {
-  View view = ViewOf(snapshot);
-  Engine& engine = Use();
-  RowAddress at = AddressOf(&slot->tts_tid);
-  if (!ReadScratch(engine, rel, at)) {
-    return false;
-  }
-  bool shows = pg::Boundary([&] { return Shows(engine, view, HeaderOfVersion(engine.scratch)); });
-  if (!shows && view.type == SNAPSHOT_MVCC) {
-    // ON CONFLICT DO NOTHING: a row of the same command is no change by somebody else.
-    ShowOwnCreation(engine, rel, at, slot);
-  }
-  return shows;
-}
-
 const TupleTableSlotOps* SlotCallbacks(Relation) {
   return &TTSOpsHeapTuple;
 }
 
-// PostgreSQL deals out the blocks. How many there are it asks a file of its own, where a large
-// table seems smaller (table_ddl.cpp).
+// PostgreSQL deals out the blocks. Its count leaves out those without rows; ours does not.
 Size InitializeParallel(Relation rel, ParallelTableScanDesc parallel) {
   Size size = table_block_parallelscan_initialize(rel, parallel);
   auto* shared = reinterpret_cast<ParallelBlockTableScanDesc>(parallel);
@@ -491,10 +461,8 @@ void FillScans(TableAmRoutine& routine) {
   routine.scan_bitmap_next_tuple = BitmapNextTuple;
   routine.scan_sample_next_block = SampleNextBlock;
   routine.scan_sample_next_tuple = SampleNextTuple;
-  routine.tuple_fetch_row_version = FetchRow;
   routine.tuple_tid_valid = TidIsValid;
   routine.tuple_get_latest_tid = GetLatestTid;
-  routine.tuple_satisfies_snapshot = SatisfiesSnapshot;
 }
 
 }  // namespace pgquorum::fusion::server
