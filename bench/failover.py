@@ -15,6 +15,8 @@ there, when two nodes acknowledged, or when a scenario did not come to its end.
 
 --only saturation runs something else: pgbench as fast as the machine can for that long (default ten minutes), during which
 nothing must fail over. It counts failovers, elections and lapses of the lease on all nodes.
+
+--only rewind compares the return of a diverged primary with and without 1 GB of retained WAL (rewind.py).
 """
 import argparse
 import os
@@ -28,6 +30,7 @@ import traceback
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
+import rewind  # noqa: E402
 import steps  # noqa: E402
 from pgquorum_tap import Cluster, Network  # noqa: E402
 from pgquorum_tap.cluster import bindir, run  # noqa: E402
@@ -232,6 +235,9 @@ def main():
         print("settings: " + "; ".join(settings(cluster)), flush=True)
         if options.only == "saturation":
             sys.exit(saturate(cluster, options.saturate))
+        if options.only == "rewind":
+            rewind.compare(cluster, options.runs)
+            return
         bench = Bench(cluster, network)
         print(f"\n| scenario, {options.runs} runs | median ms | range | to reach | reached |\n|---|---|---|---|---|",
               flush=True)
