@@ -30,6 +30,7 @@ struct SlotState {
   pid_t active_pid = 0;
   XLogRecPtr restart = InvalidXLogRecPtr;
   bool invalidated = false;
+  bool holds_rows = false;
 };
 
 // Caller holds ReplicationSlotControlLock, or the slot.
@@ -42,6 +43,8 @@ SlotState StateOf(ReplicationSlot* slot) {
   state.restart = slot->data.restart_lsn;
   state.invalidated = XLogRecPtrIsInvalid(slot->data.restart_lsn) &&
                       !XLogRecPtrIsInvalid(slot->data.invalidated_at);
+  state.holds_rows =
+      TransactionIdIsValid(slot->data.xmin) || TransactionIdIsValid(slot->data.catalog_xmin);
   SpinLockRelease(&slot->mutex);
   return state;
 }
@@ -178,6 +181,23 @@ Result<bool> AdvanceSlot(const std::string& name, Lsn to, Lsn limit) {
 
 namespace {
 
+// A former primary's slots keep the last hot standby feedback. This node would feed it back in
+// turn, and stop vacuum on the new primary for good.
+Status ForgetFeedback(const std::string& name) {
+  EnterProcArray();
+  return Guarded("could not reset the replication slot", [&] {
+    ReplicationSlotAcquire(name.c_str(), true);
+    ReplicationSlot* slot = MyReplicationSlot;
+    SpinLockAcquire(&slot->mutex);
+    slot->data.xmin = slot->effective_xmin = InvalidTransactionId;
+    slot->data.catalog_xmin = slot->effective_catalog_xmin = InvalidTransactionId;
+    SpinLockRelease(&slot->mutex);
+    ReplicationSlotMarkDirty();
+    ReplicationSlotsComputeRequiredXmin(false);
+    ReplicationSlotRelease();
+  });
+}
+
 Status ReconcileOne(const std::string& name, Lsn flushed, const SlotPlan& plan) {
   const SlotState state = Find(name);
   if (state.invalidated && state.active_pid == 0) {
@@ -189,6 +209,11 @@ Status ReconcileOne(const std::string& name, Lsn flushed, const SlotPlan& plan) 
   }
   if (Status status = EnsureSlot(name); !status.ok()) {
     return status;
+  }
+  if (state.holds_rows && state.active_pid == 0 && RecoveryInProgress()) {
+    if (Status status = ForgetFeedback(name); !status.ok()) {
+      return status;
+    }
   }
   const uint64_t end = plan.own_end.value();
   if (plan.retain_bytes_max != 0 && end > plan.retain_bytes_max) {
