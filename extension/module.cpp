@@ -57,5 +57,6 @@ void _PG_init(void) {
   hooks::InstallRewindSource();
   if (member) {
     hooks::InstallNameGuard();
+    hooks::InstallDecodingGate();
   }
 }

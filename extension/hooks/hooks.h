@@ -14,9 +14,10 @@ void InstallObjectAccess();    // object_access_hook
 void InstallAuthentication();  // ClientAuthentication_hook
 void InstallRewindSource();    // post_parse_analyze_hook
 
-void InstallListGuard();   // check hook of synchronous_standby_names; members only
-void InstallNameGuard();   // check hook of application_name; members only
-void InstallStartGuard();  // check hook of wal_consistency_checking; in every mode of the server
+void InstallDecodingGate();  // the decoders of RmgrTable; members only
+void InstallListGuard();     // check hook of synchronous_standby_names; members only
+void InstallNameGuard();     // check hook of application_name; members only
+void InstallStartGuard();    // check hook of wal_consistency_checking; in every mode of the server
 // Check hooks of the parameters that failover depends on; members only. After InstallListGuard(),
 // which is to judge the replaced value, and before the configuration is read again.
 void InstallSettingOverrides();
