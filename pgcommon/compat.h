@@ -4,6 +4,7 @@
 
 extern "C" {
 #include "miscadmin.h"
+#include "replication/slot.h"
 #include "replication/walsender_private.h"
 #include "storage/proc.h"
 #include "utils/guc.h"
@@ -115,6 +116,24 @@ inline config_generic** AllSettings(int* count) {
 #else
   *count = GetNumConfigOptions();
   return get_guc_variables();
+#endif
+}
+
+// Creates and acquires a slot of no database, which is dropped on release unless made persistent.
+inline void CreateEphemeralSlot(const char* name) {
+#if PG_VERSION_NUM >= 170000
+  ReplicationSlotCreate(name, false, RS_EPHEMERAL, false, false, false);
+#else
+  ReplicationSlotCreate(name, false, RS_EPHEMERAL, false);
+#endif
+}
+
+// Raises if the slot is in use.
+inline void AcquireSlot(const char* name) {
+#if PG_VERSION_NUM >= 180000
+  ReplicationSlotAcquire(name, true, false);
+#else
+  ReplicationSlotAcquire(name, true);
 #endif
 }
 

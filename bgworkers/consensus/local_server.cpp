@@ -14,6 +14,7 @@ extern "C" {
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "bgworkers/consensus/readiness.h"
 #include "cluster/policy/probe_policy.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/repair_failure.h"
@@ -155,6 +156,7 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   RefreshPromotion(pg);
   RefreshList(pg);
   RefreshHealth(pg, now);
+  facts_.warning = LacksStandbys(pg, list_.g) ? kCommitsWait : warning_;
   if (!repair_error_.empty()) {
     facts_.detail = repair_error_;
   }
@@ -181,6 +183,9 @@ void LocalServer::RefreshRole(const PostgresFacts& pg) {
   facts_.readiness.obstacle = unready && obstacle_.empty()
                                   ? "its recovery has not reached a state that can serve queries"
                                   : obstacle_;
+  if (facts_.readiness.obstacle.empty()) {
+    facts_.readiness.obstacle = failover_slots_.obstacle();
+  }
   facts_.history = pg.history;
   facts_.newest_timeline = pg.newest_known;
   facts_.wal_floor = pg.wal_floor;

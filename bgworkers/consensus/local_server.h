@@ -20,6 +20,7 @@
 #include "bgworkers/consensus/postgres/postgres_promote.h"
 #include "bgworkers/consensus/postgres/postgres_replay.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
+#include "bgworkers/consensus/slot_keeper.h"
 #include "cluster/policy/stream_policy.h"
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/facts.h"
@@ -50,7 +51,7 @@ class LocalServer {
   void SetUpstreamFloor(Lsn floor) { upstream_floor_ = floor; }
 
   // Something that people should see to, shown with the health; empty: nothing.
-  void SetWarning(std::string warning) { facts_.warning = std::move(warning); }
+  void SetWarning(std::string warning) { warning_ = std::move(warning); }
 
   // Why this server would be of no use as the primary; empty: nothing.
   void SetObstacle(std::string obstacle) { obstacle_ = std::move(obstacle); }
@@ -69,6 +70,8 @@ class LocalServer {
 
   // Slots for all members; called when the membership or the reported positions changed.
   void ReconcileSlots(const SlotPlan& plan);
+
+  SlotKeeper& failover_slots() { return failover_slots_; }
 
   // The administrator is stopping the server: others should take over at once.
   void WantStepDown() { step_down_ = true; }
@@ -165,11 +168,13 @@ class LocalServer {
   Lsn upstream_floor_;
 
   failover::LocalFacts facts_;
+  SlotKeeper failover_slots_{failover::NodeId(identity_.raft_node_id), facts_};
   failover::NodeId wanted_upstream_;
   failover::Timeline wanted_upstream_timeline_;
   ListChange list_;
   std::string list_text_;
   std::string obstacle_;
+  std::string warning_;
   std::string repair_error_;  // of a repair that failed at this start
   failover::OpenGate gate_;
   failover::TimeNs lease_deadline_ = 0;

@@ -83,7 +83,7 @@ std::string FindStaleSlot(const PostgresFacts& pg) {
   const uint64_t kept_anyway = static_cast<uint64_t>(std::max(max_wal_size_mb, wal_keep_size_mb))
                                << kBytesPerMbShift;
   for (const SlotFact& slot : slots.value()) {
-    if (!slot.physical && slot.restart &&
+    if (!slot.physical && !slot.name.starts_with(kOwnSlotPrefix) && slot.restart &&
         slot.restart.value() + kept_anyway < pg.replay.end.value()) {
       const uint64_t held = pg.replay.end.value() - slot.restart.value();
       return "logical replication slot \"" + slot.name + "\" holds back " +
@@ -91,6 +91,13 @@ std::string FindStaleSlot(const PostgresFacts& pg) {
     }
   }
   return "";
+}
+
+bool LacksStandbys(const PostgresFacts& pg, uint32_t needed) {
+  const auto counts = [](const WalSenderFact& sender) {
+    return sender.sync_priority > 0 && sender.state == WalSenderFact::State::kStreaming;
+  };
+  return !pg.in_recovery && std::ranges::count_if(pg.senders, counts) < needed;
 }
 
 }  // namespace pgquorum::consensus

@@ -16,4 +16,8 @@ std::string FindObstacle(const ConfigFiles& files, const PostgresFacts& pg,
 // A warning about a logical slot on a standby that retains WAL which would be removed otherwise.
 std::string FindStaleSlot(const PostgresFacts& pg);
 
+// Whether this is a primary from which fewer than `needed` synchronous standbys stream.
+bool LacksStandbys(const PostgresFacts& pg, uint32_t needed);
+inline constexpr char kCommitsWait[] = "too few standbys stream from it, so commits wait";
+
 }  // namespace pgquorum::consensus

@@ -11,6 +11,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "cluster/policy/failover_slots.h"
 #include "extension/api/worker_call.h"
 #include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
@@ -44,20 +45,55 @@ text* Send(const shared::RequestArguments& arguments) {
   return answer[0] == '\0' ? nullptr : cstring_to_text(answer);
 }
 
-// The users' logical slots of this server, separated by commas. Those of multi-master replication
-// are made again on the new primary.
-const char* LogicalSlotsLeftBehind() {
-  StringInfoData names;
-  initStringInfo(&names);
+// Whether system.failover_slots, whose `rows` begin with these two columns, has the slot as
+// synchronized.
+bool IsSynchronized(std::string_view rows, std::string_view slot) {
+  shared::RowReader reader(rows);
+  shared::Cell name;
+  shared::Cell cell;
+  while (!reader.AtEnd() && reader.Next(name) && reader.Next(cell)) {
+    if (name.text == slot) {
+      return cell.text == "t";
+    }
+    while (reader.Next(cell)) {
+    }
+  }
+  return false;
+}
+
+// Those of multi-master replication do not count: they are made again on a new primary.
+List* UsersLogicalSlots() {
+  List* names = NIL;
   LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
   for (int i = 0; i < max_replication_slots; ++i) {
     const ReplicationSlot* slot = &ReplicationSlotCtl->replication_slots[i];
     if (slot->in_use && SlotIsLogical(slot) && slot->data.persistency == RS_PERSISTENT &&
-        strcmp(NameStr(slot->data.plugin), "pgquorum_replication") != 0) {
-      appendStringInfo(&names, "%s%s", names.len == 0 ? "" : ", ", NameStr(slot->data.name));
+        strcmp(NameStr(slot->data.plugin), "pgquorum_replication") != 0 &&
+        strcmp(NameStr(slot->data.name), slots::kHolderSlot) != 0) {
+      names = lappend(names, pstrdup(NameStr(slot->data.name)));
     }
   }
   LWLockRelease(ReplicationSlotControlLock);
+  return names;
+}
+
+// The slots that a switchover leaves on this server, separated by commas.
+const char* LogicalSlotsLeftBehind() {
+  List* slots = UsersLogicalSlots();
+  if (slots == NIL) {
+    return "";
+  }
+  shared::RequestArguments view = Begin(shared::Verb::kView);
+  view.function.Set("failover_slots");
+  const std::string_view rows = shmem::FetchRows(view);
+  StringInfoData names;
+  initStringInfo(&names);
+  for (int i = 0; i < list_length(slots); ++i) {
+    const char* name = static_cast<const char*>(list_nth(slots, i));
+    if (!IsSynchronized(rows, name)) {
+      appendStringInfo(&names, "%s%s", names.len == 0 ? "" : ", ", name);
+    }
+  }
   return names.data;
 }
 
@@ -90,7 +126,8 @@ PGQUORUM_FUNCTION(pgquorum_failover) {
     ereport(WARNING,
             (errmsg("logical replication slots do not follow to the new primary: %s", slots),
              errhint("Create them on the new primary and synchronize their consumers again. Drop "
-                     "them on this node, where they hold WAL back.")));
+                     "them on this node, where they hold WAL back. Slots that are named in "
+                     "pgquorum.failover_slots follow.")));
   }
   PG_RETURN_TEXT_P(answer);
 }

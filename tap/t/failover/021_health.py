@@ -75,6 +75,18 @@ def what_is_in_the_way_shows(test, cluster):
         await_unfit(cluster, standby, "pg_hba.conf has no replication entry")
 
 
+def a_primary_whose_commits_wait_is_not_healthy(test, cluster):
+    primary, *_ = await_ready(cluster)
+    with edited(cluster.nodes[primary].data / "pg_hba.conf", lambda old: "host replication all all reject\n" + old):
+        cluster.sql("SELECT pg_reload_conf()")
+
+        def shown():
+            cluster.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication", node=primary)
+            return verdict(cluster, primary, primary)[:2] == ("degraded", "too few standbys stream from it, so commits wait")
+        wait_for(shown, "the primary says that commits wait", 30)
+    cluster.sql("SELECT pg_reload_conf()", node=primary)
+
+
 def a_rejected_receiver_does_not_stream(test, cluster):
     primary, standby, _ = await_ready(cluster)
     with edited(cluster.nodes[primary].data / "pg_hba.conf", lambda old: "host replication all all reject\n" + old):
@@ -160,6 +172,6 @@ def a_standby_that_cannot_open_is_not_promotable(test, cluster):
     await_ready(cluster)
 
 
-main(what_is_in_the_way_shows, a_rejected_receiver_does_not_stream, a_query_does_not_hold_up_a_failover,
-     a_node_on_another_port_is_passed_over, a_slot_that_holds_wal_back_shows,
+main(what_is_in_the_way_shows, a_primary_whose_commits_wait_is_not_healthy, a_rejected_receiver_does_not_stream,
+     a_query_does_not_hold_up_a_failover, a_node_on_another_port_is_passed_over, a_slot_that_holds_wal_back_shows,
      a_standby_that_cannot_open_is_not_promotable, shared=three_nodes)
