@@ -1,7 +1,7 @@
 # Multi-master in the server: a module of its own, so that neither every connection nor the consensus worker
 # loads libpq and the decoder.
 if(NOT PGQUORUM_PURE_ONLY)
-  file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp apply/*.cpp capture/*.cpp launcher/*.cpp metadata/*.cpp remote/*.cpp send/*.cpp)
+  file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp apply/*.cpp capture/*.cpp ddl/*.cpp launcher/*.cpp metadata/*.cpp remote/*.cpp send/*.cpp)
   pgquorum_pg_module(pgquorum_replication ${SOURCES}
                      LIBS pgquorum_pgcommon pgquorum_replication_change pgquorum_spool pgquorum_base pq)
 endif()

@@ -5,6 +5,7 @@ extern "C" {
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_index.h"
+#include "commands/extension.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
@@ -15,6 +16,8 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/hooks/ddl_scope.h"
+#include "extension/hooks/schema_change.h"
 #include "pgcommon/ask.h"
 
 namespace pgquorum::hooks::replicated_ddl {
@@ -24,7 +27,8 @@ namespace {
 constexpr char kGuardTrigger[] =
     "zz_pgquorum_guard";  // of every replicated table and its partitions
 
-// What each site decides for itself (storage, triggers, owners, partitions) stays there.
+// Outside of replicated schemas, what each site decides for itself (storage, triggers, owners,
+// partitions) stays there.
 bool Defines(const AlterTableStmt* statement) {
   ListCell* cell = nullptr;
   foreach (cell, statement->cmds) {
@@ -155,34 +159,25 @@ bool IsOn() {
   return value != nullptr && strcmp(value, "on") == 0;
 }
 
-char* TextOf(const PlannedStmt* statement, const char* query) {
-  int start = Max(statement->stmt_location, 0);
-  int length =
-      statement->stmt_len > 0 ? statement->stmt_len : static_cast<int>(strlen(query)) - start;
-  return pnstrdup(query + start, static_cast<Size>(length));
+[[noreturn]] void RefuseRename(Oid table) {
+  ereport(
+      ERROR,
+      (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+       errmsg("cannot rename replicated table \"%s\" or change its schema", get_rel_name(table)),
+       errhint("Take it out of the group with system.remove_replicated_table(), rename it at "
+               "every site and add it again.")));
+  pg_unreachable();
 }
 
-}  // namespace
-
-bool IsReplicated(Oid table) {
-  return OidIsValid(get_trigger_oid(table, kGuardTrigger, true)) && pg::IsInstalled();
-}
-
-const char* Before(const PlannedStmt* statement, const char* query, ProcessUtilityContext context) {
-  if (context == PROCESS_UTILITY_SUBCOMMAND || !IsOn()) {
-    return nullptr;
+// With the SQL functions of release 0.1.0, until ALTER EXTENSION UPDATE.
+void RunBeforeUpdate(const UtilityCall& call, Executor execute) {
+  if (Oid moved = Moved(call.statement->utilityStmt)) {
+    RefuseRename(moved);
   }
-  if (Oid moved = Moved(statement->utilityStmt)) {
-    ereport(
-        ERROR,
-        (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-         errmsg("cannot rename replicated table \"%s\" or change its schema", get_rel_name(moved)),
-         errhint("Take it out of the group with system.remove_replicated_table(), rename it at "
-                 "every site and add it again.")));
-  }
-  Oid table = Changed(statement->utilityStmt);
+  Oid table = Changed(call.statement->utilityStmt);
   if (!OidIsValid(table)) {
-    return nullptr;
+    execute(call);
+    return;
   }
   if (GetCurrentTransactionNestLevel() > 1) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -191,17 +186,50 @@ const char* Before(const PlannedStmt* statement, const char* query, ProcessUtili
                            get_rel_name(table)),
                     errhint("Run the statement in the top-level transaction.")));
   }
-  return pg::AskAsSuperuser(
-      psprintf("SELECT pgquorum_internal.begin_ddl(%u, %s, %s, %s)", table,
-               quote_literal_cstr(TextOf(statement, query)),
-               quote_literal_cstr(GetUserNameFromId(GetUserId(), false)),
-               quote_literal_cstr(GetConfigOption("search_path", false, false))));
-}
-
-void After(const char* begun) {
+  const char* begun = pg::AskAsSuperuser(psprintf(
+      "SELECT pgquorum_internal.begin_ddl(%u, %s, %s, %s)", table, quote_literal_cstr(TextOf(call)),
+      quote_literal_cstr(GetUserNameFromId(GetUserId(), false)),
+      quote_literal_cstr(GetConfigOption("search_path", false, false))));
+  execute(call);
   if (begun != nullptr) {
     CommandCounterIncrement();
     pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.end_ddl(%s)", quote_literal_cstr(begun)));
+  }
+}
+
+// Statements that take no snapshot, such as SET and LOCK, must not get one here.
+bool MayChangeSchema(Node* node) {
+  return IsA(node, TruncateStmt) || (!IsA(node, ExecuteStmt) && !IsA(node, PrepareStmt) &&
+                                     GetCommandLogLevel(node) == LOGSTMT_DDL);
+}
+
+}  // namespace
+
+bool IsReplicated(Oid table) {
+  return OidIsValid(get_trigger_oid(table, kGuardTrigger, true)) && pg::IsInstalled();
+}
+
+void Run(const UtilityCall& call, Executor execute) {
+  Node* node = call.statement->utilityStmt;
+  if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
+      !IsInGroup()) {
+    execute(call);
+  } else if (IsA(node, TruncateStmt)) {
+    execute(call);
+    NoteTruncate();
+  } else if (!IsOn()) {
+    RunLocally(call, execute);
+  } else if (!HasMigrationFunctions()) {
+    RunBeforeUpdate(call, execute);
+  } else if (Scope scope = ScopeOf(node); scope.shared) {
+    RunAtAllSites(call, execute, scope, ChangeKind::kObject);
+  } else if (Oid moved = Moved(node); OidIsValid(moved) && moved != scope.table) {
+    RefuseRename(moved);  // with its schema
+  } else if (OidIsValid(moved) || OidIsValid(Changed(node))) {
+    RunAtAllSites(call, execute, scope,
+                  OidIsValid(moved) ? ChangeKind::kObject : ChangeKind::kTable);
+  } else {
+    execute(call);
   }
 }
 

@@ -1,23 +1,17 @@
-// Definitions of replicated tables change at every site: a statement that does so is run at the
-// others first, in a transaction that ends as this one does
-// (bgworkers/replication/remote/site_branches.cpp).
+// Decides whether a utility statement runs at every site of a multi-master group.
 #pragma once
 
-#include "pgcommon/pg.h"
-
-extern "C" {
-#include "nodes/plannodes.h"
-#include "tcop/utility.h"
-}
+#include "extension/hooks/utility_call.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
 // Whether a table, or the one that it is a partition of, is in a multi-master group.
 bool IsReplicated(Oid table);
 
-// What Before() has begun; null for a statement of this site alone. May raise.
-const char* Before(const PlannedStmt* statement, const char* query, ProcessUtilityContext context);
-// Compares what all sites have made of it.
-void After(const char* begun);
+// Runs a statement at this site.
+using Executor = void (*)(UtilityCall);
+
+// Executes the statement here and, if it changes what the sites share, at the others.
+void Run(const UtilityCall& call, Executor execute);
 
 }  // namespace pgquorum::hooks::replicated_ddl

@@ -7,8 +7,10 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "tcop/utility.h"
+#include "utils/acl.h"
 }
 
 #include "extension/hooks/admission.h"
@@ -18,6 +20,7 @@ extern "C" {
 #include "extension/hooks/managed_settings.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/replicated_ddl.h"
+#include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::hooks {
@@ -47,16 +50,28 @@ bool Writes(Node* node) {
   return level == LOGSTMT_DDL || level == LOGSTMT_MOD;
 }
 
+// Any role can choose such a name, but only a site may keep its rows out of the stream with it.
+bool EndsBranchWithRows(const UtilityCall& c) {
+  return pg::IsBranchWithRows(castNode(TransactionStmt, c.statement->utilityStmt)->gid) &&
+         (superuser() || is_member_of_role(GetUserId(), get_role_oid("pgquorum_site", true)));
+}
+
 void EndPrepared(const UtilityCall& c) {
+  bool with_rows = EndsBranchWithRows(c);
   commit_gate::BeginCommit();
+  if (with_rows) {
+    pg::BeginSchemaChangeCommit();
+  }
   PG_TRY();
   { c.Run(); }
   PG_CATCH();
   {
+    pg::EndSchemaChangeCommit();
     commit_gate::AbortCommit();
     PG_RE_THROW();
   }
   PG_END_TRY();
+  pg::EndSchemaChangeCommit();
   commit_gate::EndCommit();
 }
 
@@ -67,7 +82,6 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
   UtilityCall call = {next,   statement,   query, read_only_tree, context,
                       params, environment, dest,  completion};
   Node* node = statement->utilityStmt;
-  const char* at_all_sites = nullptr;
   if (!IsTransactionControl(node)) {
     admission::CheckStatement();
     if (managed_settings::Handle(node, context == PROCESS_UTILITY_TOPLEVEL)) {
@@ -83,14 +97,12 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     if (IsA(node, CopyStmt)) {
       read_level::BeforeCopy(castNode(CopyStmt, node));
     }
-    at_all_sites = replicated_ddl::Before(statement, query, context);
   }
   if (EndsPrepared(node)) {
     EndPrepared(call);
   } else {
-    fusion_utility::Run(call);
+    replicated_ddl::Run(call, fusion_utility::Run);
   }
-  replicated_ddl::After(at_all_sites);
 }
 
 }  // namespace

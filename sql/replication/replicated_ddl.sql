@@ -1,8 +1,8 @@
 -- Multi-master: definitions change at all sites, or at none.
 --
--- The statement runs at every other site in a transaction of its own (a branch), then here. Branches are prepared before this
--- transaction commits and end as it does; until then they hold the lock that the statement has taken. So at each site rows in
--- the new form come after the change. Rows in the old form may still be under way: receivers know the names that columns had.
+-- A statement runs at every other site in a transaction of its own (a branch). Branches are prepared before this transaction
+-- commits and end as it does; until then they hold their locks. This file has the branches and the history. begin_ddl(), run_ddl()
+-- and end_ddl() serve groups with a site of release 0.1.0, and replicated_ddl_issuer.sql all others.
 
 CREATE TABLE pgquorum_internal.ddl_history (
   epoch bigint NOT NULL,        -- grows from change to change of the group
@@ -169,8 +169,8 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$ DELETE FROM pg
 CREATE FUNCTION pgquorum_internal.open_branches_once(g pgquorum_internal.replication_group) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+  LOCK TABLE pgquorum_internal.replication_site IN SHARE MODE;
   IF NOT pgquorum_internal.has_branches() THEN
-    LOCK TABLE pgquorum_internal.replication_site IN SHARE MODE;
     PERFORM pgquorum_internal.open_branches(coalesce(array_agg(conninfo ORDER BY site_id), '{}'), coalesce(array_agg(
       format('pgquorum branch %s %s %s %s timeline %s', g.site_id, pg_current_xact_id(), site_id, gen_random_uuid(),
              left(pg_walfile_name(pg_current_wal_lsn()), 8)) ORDER BY site_id), '{}'))
@@ -277,24 +277,8 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION system.replicate_ddl(statement text) RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE AS $$
-DECLARE
-  begun jsonb;
-  before text := pg_catalog.current_setting('pgquorum.replicate_ddl');
-BEGIN
-  PERFORM pgquorum_internal.require_superuser();
-  IF statement OPERATOR(pg_catalog.<>) pgquorum_internal.without_password(statement) THEN
-    PERFORM pgquorum_internal.hide_statement(), pg_catalog.set_config('log_error_verbosity', 'terse', true);
-  END IF;
-  begun := pgquorum_internal.begin_ddl(NULL, statement, current_user, pg_catalog.current_setting('search_path'));
-  PERFORM pg_catalog.set_config('pgquorum.replicate_ddl', 'off', true);
-  EXECUTE statement;
-  PERFORM pg_catalog.set_config('pgquorum.replicate_ddl', before, true);
-  IF begun IS NOT NULL THEN
-    PERFORM pgquorum_internal.end_ddl(begun);
-  END IF;
-END
-$$;
+CREATE FUNCTION system.replicate_ddl(statement text) RETURNS void
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_replicate_ddl';
 COMMENT ON FUNCTION system.replicate_ddl(text) IS
   'runs a statement at all sites of the group or, when it fails at one, at none: new tables, types, functions, rights';
 
@@ -350,12 +334,13 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
         WHERE p.database = current_database() AND p.gid ~ '^pgquorum branch ' AND p.prepared < clock_timestamp() - interval '2 seconds'
           AND pg_has_role(p.owner, 'pgquorum_site', 'MEMBER')  -- any role can choose such a name
         OFFSET 0) b,
-       LATERAL pgquorum_internal.outcome_of(m[1]::integer, m[2]::xid8, substring(gid FROM ' timeline ([0-9A-F]{8})$')) committed
+       LATERAL pgquorum_internal.outcome_of(m[1]::integer, m[2]::xid8, substring(gid FROM ' timeline ([0-9A-F]{8})')) committed
   WHERE committed IS NOT NULL
 $$;
 
 CREATE VIEW system.ddl_history AS
-SELECT epoch, site_id, table_name, statement, run_at FROM pgquorum_internal.ddl_history ORDER BY epoch, statement_number;
+SELECT epoch, site_id, table_name, statement, run_at FROM pgquorum_internal.ddl_history WHERE statement_number > 0
+ORDER BY epoch, statement_number;
 COMMENT ON VIEW system.ddl_history IS 'schema changes that were applied at all sites of the group';
 COMMENT ON COLUMN system.ddl_history.epoch IS 'increases with each transaction; the same at every site';
 COMMENT ON COLUMN system.ddl_history.site_id IS 'site at which the statement was issued';

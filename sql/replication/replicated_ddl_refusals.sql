@@ -16,6 +16,16 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   gone record;
 BEGIN
+  -- A statement that names an object of a replicated schema runs at all sites, unless the object is this site's own.
+  SELECT d.object_identity INTO gone FROM pg_event_trigger_dropped_objects() d
+  JOIN pgquorum_internal.replicated_schema s ON s.schema_name = d.schema_name
+  WHERE (d.normal OR d.original) AND d.object_type <> 'table' AND pgquorum_internal.sites_would_differ()
+    AND (TG_TAG = 'DROP OWNED' OR NOT EXISTS (SELECT FROM pg_event_trigger_dropped_objects() o
+                                              WHERE o.original AND (o.object_type = 'trigger' OR o.schema_name = d.schema_name)));
+  IF FOUND THEN
+    RAISE EXCEPTION 'cannot drop % at one site: it is in a replicated schema', gone.object_identity
+      USING ERRCODE = '2BP01', HINT = 'Drop it with a statement of its own first.';
+  END IF;
   -- ALTER TABLE drops its columns at all sites.
   FOR gone IN SELECT d.objid, d.objsubid, d.object_identity FROM pg_event_trigger_dropped_objects() d
                      JOIN pgquorum_internal.replicated_table r ON d.classid = 'pg_class'::regclass AND r.relation = d.objid

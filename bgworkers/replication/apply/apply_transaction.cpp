@@ -20,6 +20,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_references.h"
 #include "bgworkers/replication/apply/apply_row.h"
 #include "bgworkers/replication/apply/apply_turns.h"
+#include "bgworkers/replication/ddl/waits.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/settings.h"
 #include "pgcommon/boundary.h"
@@ -91,6 +92,9 @@ void TakeBegin() {
   replorigin_session_origin_timestamp = time;
   StartTransactionCommand();
   g->in_transaction = true;
+  if (g->careful_lsn == begin.commit_lsn) {
+    AwaitSchemaChange();
+  }
 }
 
 }  // namespace

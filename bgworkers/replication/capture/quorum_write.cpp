@@ -26,6 +26,7 @@ extern "C" {
 
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/capture/guard_kept.h"
+#include "bgworkers/replication/ddl/waits.h"
 #include "bgworkers/replication/send/peer_positions.h"
 #include "bgworkers/replication/launcher/promoted_standby.h"
 #include "bgworkers/replication/settings.h"
@@ -242,6 +243,7 @@ void OnRelease(ResourceReleasePhase phase, bool, bool is_top_level, void*) {
   if (g_write.committed) {
     g_write.committed = false;
     DelayWriter();
+    AwaitEndOfPause();
   }
 }
 

@@ -43,7 +43,7 @@ uint16_t SiteOfOrigin(RepOriginId origin) {
     uint16_t site;
   } cache[64];
   static int cached = 0;
-  if (origin == InvalidRepOriginId) {
+  if (origin == InvalidRepOriginId || origin == DoNotReplicateId) {
     return 0;
   }
   for (int i = 0; i < cached; ++i) {
@@ -285,7 +285,8 @@ RowStamp StampOf(TransactionId writer) {
     if (!stamp.own_transaction && TransactionIdGetCommitTsData(writer, &stamp.time, &origin)) {
       stamp.site = SiteOfOrigin(origin);
       stamp.site = stamp.site == 0 ? ForebearOf(writer) : stamp.site;
-      stamp.time = stamp.time <= kBeforeReplication ? 0 : stamp.time;
+      // Rows of a schema change are the same at all sites, and older than every later write.
+      stamp.time = stamp.time <= kBeforeReplication || origin == DoNotReplicateId ? 0 : stamp.time;
     }
   }
   return stamp;

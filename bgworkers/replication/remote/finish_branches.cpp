@@ -2,6 +2,8 @@
 #include "bgworkers/replication/spi_work.h"
 #include "bgworkers/replication/stopwatch.h"
 
+#include "pgcommon/branch_origin.h"
+#include "pgcommon/guard.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -52,7 +54,10 @@ void FinishBranches() {
   bool commit = false;
   while (g_since_asked.HasRun(kAskAgainMs) && FindBranch(name, &commit)) {
     StartTransactionCommand();
-    FinishPreparedTransaction(name, commit);
+    if (pg::IsBranchWithRows(name)) {
+      pg::BeginSchemaChangeCommit();
+    }
+    pg::Finally([&] { FinishPreparedTransaction(name, commit); }, pg::EndSchemaChangeCommit);
     CommitTransactionCommand();
     ereport(LOG,
             (errmsg("pgquorum: a transaction of another site that was left prepared here is %s",

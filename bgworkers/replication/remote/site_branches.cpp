@@ -29,6 +29,8 @@ extern "C" {
 #include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/stopwatch.h"
 #include "bgworkers/replication/table_owner.h"
+#include "pgcommon/ask.h"
+#include "pgcommon/branch_origin.h"
 
 namespace pgquorum::replication::server {
 
@@ -37,6 +39,7 @@ namespace {
 constexpr int kMaxBranches = 64;
 constexpr int kNameSize = 200;  // GIDSIZE, with the zero
 constexpr int kPatienceMs = 10'000;
+constexpr int kCancelAfterMs = 200;
 
 struct Branch {
   PGconn* link;
@@ -48,6 +51,11 @@ struct Branch {
 // Static: errors leave frames by a jump. Closed at the transaction's end.
 Branch g_branches[kMaxBranches];
 int g_branch_count = 0;
+// Nesting levels of this transaction: the one that owns the branches, and the deepest for which
+// they have a savepoint.
+int g_opened_level = 0;
+int g_saved_level = 0;
+bool g_changes_schema = false;
 
 void CloseBranches() {
   for (int i = 0; i < g_branch_count; ++i) {
@@ -56,11 +64,27 @@ void CloseBranches() {
   g_branch_count = 0;
 }
 
-void Send(const Branch& branch, const char* verb) {
-  if (PQsendQuery(branch.link, psprintf("%s '%s'", verb, branch.name)) == 0) {
-    ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
-                    errmsg("the connection to the other site was lost"),
-                    errdetail_internal("%s", pchomp(PQerrorMessage(branch.link)))));
+void Send(const Branch& branch, const char* statement) {
+  if (branch.link == nullptr || PQsendQuery(branch.link, statement) == 0) {
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("the connection to the other site was lost"),
+         branch.link == nullptr ? errdetail("The site did not roll back to a savepoint.")
+                                : errdetail_internal("%s", pchomp(PQerrorMessage(branch.link)))));
+  }
+}
+
+// Gives the branches a savepoint for each subtransaction that has begun since they were last used.
+// None is released: a later one of the same name hides it.
+void FollowSubtransactions() {
+  while (g_branch_count > 0 && g_saved_level < GetCurrentTransactionNestLevel()) {
+    const char* statement = psprintf("SAVEPOINT level_%d", ++g_saved_level);
+    for (int i = 0; i < g_branch_count; ++i) {
+      Send(g_branches[i], statement);
+    }
+    for (int i = 0; i < g_branch_count; ++i) {
+      AwaitCommand(g_branches[i].link);
+    }
   }
 }
 
@@ -83,7 +107,7 @@ void PrepareBranches() {
   ForceSyncCommit();  // they end as this transaction did, and a crash must not change that
   for (int i = 0; i < g_branch_count; ++i) {
     if (g_branches[i].holds) {
-      Send(g_branches[i], "PREPARE TRANSACTION");
+      Send(g_branches[i], psprintf("PREPARE TRANSACTION '%s'", g_branches[i].name));
     }
   }
   for (int i = 0; i < g_branch_count; ++i) {
@@ -96,8 +120,8 @@ void PrepareBranches() {
 
 // This transaction has ended: nothing may be raised any more, and who does not answer finds out by
 // itself.
-void AwaitQuietly(PGconn* link, Stopwatch waited) {
-  while (PQstatus(link) == CONNECTION_OK && PQisBusy(link) != 0 && !waited.HasRun(kPatienceMs)) {
+void AwaitQuietly(PGconn* link, Stopwatch waited, int timeout_ms = kPatienceMs) {
+  while (PQstatus(link) == CONNECTION_OK && PQisBusy(link) != 0 && !waited.HasRun(timeout_ms)) {
     int woken = WaitLatchOrSocket(
         MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_POSTMASTER_DEATH,
         PQsocket(link), 100, PG_WAIT_EXTENSION);
@@ -127,14 +151,95 @@ void EndBranches(const char* verb) {
   CloseBranches();
 }
 
+// Reads what is left of a statement's results. False: they did not all come in time.
+bool DiscardResults(PGconn* link, int timeout_ms) {
+  Stopwatch waited = Stopwatch::Started();
+  while (true) {
+    AwaitQuietly(link, waited, timeout_ms);
+    if (PQstatus(link) != CONNECTION_OK || PQisBusy(link) != 0) {
+      return false;
+    }
+    PGresult* result = PQgetResult(link);
+    if (result == nullptr) {
+      return true;
+    }
+    PQclear(result);
+  }
+}
+
+// Does not raise. A branch that fails is closed, and the transaction can then no longer commit.
+void RollBackTo(Branch& branch, int level) {
+  if (branch.link == nullptr) {
+    return;
+  }
+  char text[256];
+  if (!DiscardResults(branch.link, kCancelAfterMs)) {
+    PGcancel* cancel = PQgetCancel(branch.link);
+    PQcancel(cancel, text, sizeof(text));
+    PQfreeCancel(cancel);
+  }
+  snprintf(text, sizeof(text), "ROLLBACK TO level_%d", level);
+  if (!DiscardResults(branch.link, kPatienceMs) || PQsendQuery(branch.link, text) == 0 ||
+      !DiscardResults(branch.link, kPatienceMs) ||
+      PQtransactionStatus(branch.link) != PQTRANS_INTRANS) {
+    CloseLink(&branch.link);
+  }
+}
+
+void OnSubtransaction(SubXactEvent event, SubTransactionId, SubTransactionId, void*) {
+  int level = GetCurrentTransactionNestLevel();
+  if ((event != SUBXACT_EVENT_COMMIT_SUB && event != SUBXACT_EVENT_ABORT_SUB) ||
+      level > g_saved_level) {
+    return;
+  }
+  if (event == SUBXACT_EVENT_ABORT_SUB && level == g_opened_level) {
+    CloseBranches();
+  }
+  for (int i = 0; event == SUBXACT_EVENT_ABORT_SUB && i < g_branch_count; ++i) {
+    RollBackTo(g_branches[i], level);
+  }
+  g_saved_level = level - 1;
+  g_opened_level = Min(g_opened_level, g_saved_level);
+}
+
+// Sends the last rows. Returns whether the branches have any.
+bool FinishSchemaChange() {
+  if (!g_changes_schema ||
+      strcmp(pg::AskAsSuperuser("SELECT pgquorum_internal.finish_schema_change()"), "t") != 0) {
+    return false;
+  }
+  if (replorigin_session_origin != InvalidRepOriginId) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("a session with a replication origin cannot change rows and the "
+                           "replicated schema in one transaction"),
+                    errhint("Call pg_replication_origin_session_reset() first.")));
+  }
+  for (int i = 0; i < g_branch_count; ++i) {
+    strlcat(g_branches[i].name, pg::kBranchWithRows, kNameSize);
+  }
+  return true;
+}
+
+void BeforeCommit() {
+  AgreeOnRows();  // may open branches
+  bool with_rows = FinishSchemaChange();
+  PrepareBranches();
+  if (with_rows) {
+    pg::BeginSchemaChangeCommit();
+  }
+}
+
 void OnTransaction(XactEvent event, void*) {
+  if (g_changes_schema && (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)) {
+    g_changes_schema = false;
+    pg::EndSchemaChangeCommit();
+  }
   switch (event) {
     case XACT_EVENT_PRE_COMMIT:
-      AgreeOnRows();  // may open branches
-      PrepareBranches();
+      BeforeCommit();
       break;
     case XACT_EVENT_PRE_PREPARE:
-      if (g_branch_count > 0 || HasEagerRows()) {
+      if (g_branch_count > 0 || g_changes_schema || HasEagerRows()) {
         ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                         errmsg("a transaction that other sites take part in cannot be prepared")));
       }
@@ -156,6 +261,7 @@ void Open(const char* conninfo, const char* name) {
   branch = {};
   strlcpy(branch.name, name, sizeof(branch.name));
   ++g_branch_count;
+  g_opened_level = g_saved_level = GetCurrentTransactionNestLevel();
   OpenLink(&branch.link, conninfo, "pgquorum");
   PQclear(Ask(branch.link, "BEGIN", PGRES_COMMAND_OK));
 }
@@ -166,7 +272,20 @@ void RegisterBranches() {
   static bool registered = false;
   if (!registered) {
     RegisterXactCallback(OnTransaction, nullptr);  // lint: allow(xact_callback) another library
+    // lint: allow(xact_callback) another library
+    RegisterSubXactCallback(OnSubtransaction, nullptr);
     registered = true;
+  }
+}
+
+void RunInBranches(const char* statement) {
+  FollowSubtransactions();
+  for (int i = 0; i < g_branch_count; ++i) {
+    g_branches[i].holds = true;
+    Send(g_branches[i], statement);
+  }
+  for (int i = 0; i < g_branch_count; ++i) {
+    TextOfAnswer(g_branches[i].link);
   }
 }
 
@@ -194,6 +313,13 @@ PGQUORUM_FUNCTION(pgquorum_open_branches) {
   PG_RETURN_VOID();
 }
 
+// Has pgquorum_internal.finish_schema_change() called before this transaction commits.
+PGQUORUM_FUNCTION(pgquorum_note_schema_change) {
+  pgquorum::replication::server::RegisterBranches();
+  pgquorum::replication::server::g_changes_schema = true;
+  PG_RETURN_VOID();
+}
+
 // Whether this transaction has any.
 PGQUORUM_FUNCTION(pgquorum_has_branches) {
   PG_RETURN_BOOL(pgquorum::replication::server::g_branch_count > 0);
@@ -211,13 +337,10 @@ PGQUORUM_FUNCTION(pgquorum_run_in_branches) {
   int count = PG_ARGISNULL(1) ? g_branch_count : Min(PG_GETARG_INT32(1), g_branch_count);
   auto* answers = static_cast<Datum*>(palloc0(sizeof(Datum) * static_cast<Size>(Max(count, 1))));
   auto* nulls = static_cast<bool*>(palloc0(sizeof(bool) * static_cast<Size>(Max(count, 1))));
+  FollowSubtransactions();
   for (int i = 0; i < count; ++i) {
     g_branches[i].holds = g_branches[i].holds || !PG_GETARG_BOOL(2);
-    if (PQsendQuery(g_branches[i].link, statement) == 0) {
-      ereport(ERROR,
-              (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("could not send to the other site"),
-               errdetail_internal("%s", pchomp(PQerrorMessage(g_branches[i].link)))));
-    }
+    Send(g_branches[i], statement);
   }
   for (int i = 0; i < count; ++i) {
     char* answer = TextOfAnswer(g_branches[i].link);

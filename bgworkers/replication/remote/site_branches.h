@@ -7,4 +7,7 @@ namespace pgquorum::replication::server {
 // one commits. May be called again.
 void RegisterBranches();
 
+// Runs a query in all branches of this transaction. Raises what one of them raises.
+void RunInBranches(const char* statement);
+
 }  // namespace pgquorum::replication::server

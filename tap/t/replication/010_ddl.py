@@ -119,13 +119,20 @@ def rows_with_more_state_take_part(_test, sites):
                               " FROM system.row_versions('k') WHERE key ->> 'id' = '1' ORDER BY 1") == \
             [("node1", "5", True), ("node2", "5", True)], node
         assert sites.at(node, "SELECT * FROM system.replication_dead_letters") == [], node
+    for table, text in (("k", "several versions"), ("v", "displaced rows")):
+        sites.refused("node1", f"ALTER TABLE {table} ALTER COLUMN c TYPE bigint", "55000", text)
     sites.at("node2", "SELECT system.choose_row_version('k', '{\"id\": \"1\"}', 1); DELETE FROM v WHERE id = 1")
     for node in sites.names():
         sites.await_value(node, "SELECT string_agg(v::text, ' ') FROM v", "(0,same,5)")
         sites.await_value(node, "SELECT a || c FROM k WHERE id = 1", "node15")
-    for table in ("k", "v"):  # updates under way would be older than rows that they have to replace
-        sites.refused("node1", f"ALTER TABLE {table} ALTER COLUMN c TYPE bigint", "0A000", "would be rewritten")
+    sites.at("node1", "UPDATE k SET a = 'one version' WHERE id = 2")
+    for table in ("k", "v"):
+        sites.at("node1", f"ALTER TABLE {table} ALTER COLUMN c TYPE bigint")
+        assert "c bigint" in columns(sites, table)
+    sites.settle("k", "v")
     sites.refused("node1", "ALTER TABLE k ADD COLUMN m crdt.g_counter", "0A000", "cannot be added to or dropped")
+
+
 def rows_in_the_old_form_fit_the_new_one(_test, sites):
     """What arrives after the change was written before it, as when a row is under way at that moment."""
     sites.replicate("CREATE TABLE f (id int PRIMARY KEY, a text, b text, c text)", "f")
@@ -146,7 +153,9 @@ def partitioned_tables_change_as_a_whole(_test, sites):
                     " CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10); CREATE TABLE p2 PARTITION OF p DEFAULT", "p")
     sites.at("node1", "INSERT INTO p VALUES (1, 'low'), (11, 'high')")
     sites.at("node2", "ALTER TABLE p ADD COLUMN w int DEFAULT 3, DROP COLUMN v")
-    sites.refused("node2", "ALTER TABLE p ADD COLUMN x float DEFAULT random()", "0A000", "computed for each row")
+    sites.at("node2", "ALTER TABLE p ADD COLUMN x float DEFAULT random()")
+    sites.settle("p")
+    sites.at("node2", "ALTER TABLE p DROP COLUMN x")
     sites.at("node3", "INSERT INTO p VALUES (2, 2)")
     sites.settle("p")
     assert sites.contents("node1", "p") == [("(1,3)",), ("(11,3)",), ("(2,2)",)]
@@ -169,17 +178,26 @@ def with_rows_in_one_transaction(_test, sites):
     assert "a text" in columns(sites) and nothing_is_left(sites)
 
 
+def rewrites_renames_and_savepoints_work(_test, sites):
+    sites.replicate("CREATE TYPE state AS ENUM ('new'); CREATE TABLE r (id int PRIMARY KEY, s state DEFAULT 'new', a text)", "r")
+    sites.at("node2", "INSERT INTO r VALUES (1), (2)")
+    for statement in ("ALTER TABLE r ADD COLUMN clock timestamptz DEFAULT clock_timestamp()",
+                      "ALTER TABLE r ADD COLUMN at timestamptz DEFAULT now()", "ALTER TABLE r ADD COLUMN number serial",
+                      "DO $$ BEGIN ALTER TABLE r ADD x int; EXCEPTION WHEN division_by_zero THEN NULL; END $$",
+                      "BEGIN; ALTER TABLE r DROP a; ALTER TABLE r ADD a int; COMMIT", "ALTER TYPE state ADD VALUE 'sent'",
+                      "ALTER TYPE state RENAME VALUE 'new' TO 'open'", "ALTER TABLE r RENAME TO renamed"):
+        sites.at("node1", statement)
+    sites.at("node3", "INSERT INTO renamed VALUES (3, 'sent')")
+    sites.settle("renamed")
+    assert columns(sites, "renamed").startswith("a integer, at timestamp")
+    assert sites.at("node2", "SELECT s FROM renamed ORDER BY number") == [("open",), ("open",), ("sent",)]
+
+
 def what_cannot_be_is_refused_everywhere(_test, sites):
     before = columns(sites)
     for statement, state, text in (
-            ("ALTER TABLE t ADD COLUMN at timestamptz DEFAULT clock_timestamp()", "0A000", "computed for each row"),
-            ("ALTER TABLE t ADD COLUMN at timestamptz DEFAULT now()", "0A000", "differ between sites"),
-            ("ALTER TABLE t ADD COLUMN s serial", "0A000", "computed for each row"),
-            ("ALTER TABLE t RENAME TO u", "0A000", "cannot rename"),
-            ("ALTER TABLE t SET SCHEMA system", "0A000", "cannot rename"),
-            ("ALTER TABLE t DROP CONSTRAINT t_pkey", "55000", "no primary key"),
-            ("DO $$ BEGIN ALTER TABLE t ADD x int; EXCEPTION WHEN division_by_zero THEN NULL; END $$", "0A000", "savepoint"),
-            ("BEGIN; ALTER TABLE t DROP a; ALTER TABLE t ADD a int; COMMIT", "0A000", "in this transaction")):
+            ("ALTER TABLE t SET SCHEMA system", "55000", "belongs to the system"),
+            ("ALTER TABLE t DROP CONSTRAINT t_pkey", "55000", "no primary key")):
         sites.refused("node1", statement, state, text)
     sites.at("node3", "SET pgquorum.replicate_ddl = off; ALTER TABLE t ADD CONSTRAINT here CHECK (n < 1000000)")
     sites.refused("node1", "ALTER TABLE t ADD CONSTRAINT here CHECK (n < 1000000)", "42710")  # node3 has one
@@ -235,5 +253,5 @@ def what_a_crash_leaves_is_ended(_test, sites):
 
 
 main(changes_are_in_order_with_rows, rows_with_more_state_take_part, rows_in_the_old_form_fit_the_new_one,
-     partitioned_tables_change_as_a_whole, with_rows_in_one_transaction, what_cannot_be_is_refused_everywhere,
-     anything_at_all_sites, what_a_crash_leaves_is_ended, shared=three_sites)
+     partitioned_tables_change_as_a_whole, with_rows_in_one_transaction, rewrites_renames_and_savepoints_work,
+     what_cannot_be_is_refused_everywhere, anything_at_all_sites, what_a_crash_leaves_is_ended, shared=three_sites)

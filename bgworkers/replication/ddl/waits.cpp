@@ -1,0 +1,104 @@
+#include "bgworkers/replication/ddl/waits.h"
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "port/atomics.h"
+#include "storage/latch.h"
+#include "storage/lock.h"
+#include "storage/lwlock.h"
+#include "storage/shmem.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/wait_event.h"
+}
+
+#include <chrono>
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+constexpr long kPollMs = 5;
+constexpr int kMaxPauseMs = 5'000;
+
+// One for the server: a second database's pause ends the first, whose schema change tries again.
+// It ends by itself, so nothing has to clean up after an error or a lost connection.
+struct Pause {
+  pg_atomic_uint64 until_ms;
+  pg_atomic_uint32 database;
+};
+
+Pause& SharedPause() {
+  static Pause* pause = nullptr;
+  if (pause == nullptr) {
+    bool found = false;
+    LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
+    pause = static_cast<Pause*>(ShmemInitStruct("pgquorum writer pause", sizeof(Pause), &found));
+    if (!found) {
+      pg_atomic_init_u64(&pause->until_ms, 0);
+      pg_atomic_init_u32(&pause->database, InvalidOid);
+    }
+    LWLockRelease(AddinShmemInitLock);
+  }
+  return *pause;
+}
+
+uint64_t NowMs() {
+  auto now = std::chrono::steady_clock::now().time_since_epoch();
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+}
+
+// A prepared transaction holds its locks without a backend.
+bool IsLockedByPrepared(Oid table) {
+  LockData* locks = GetLockStatusData();
+  bool prepared = false;
+  for (int i = 0; i < locks->nelements; ++i) {
+    const LOCKTAG& tag = locks->locks[i].locktag;
+    prepared = prepared || (locks->locks[i].pid == 0 && tag.locktag_type == LOCKTAG_RELATION &&
+                            tag.locktag_field1 == MyDatabaseId && tag.locktag_field2 == table);
+  }
+  pfree(locks->locks);
+  pfree(locks);
+  return prepared;
+}
+
+}  // namespace
+
+void AwaitEndOfPause() {
+  Pause& pause = SharedPause();
+  while (pg_atomic_read_u32(&pause.database) == MyDatabaseId &&
+         NowMs() < pg_atomic_read_u64(&pause.until_ms) && !ProcDiePending && !QueryCancelPending) {
+    int woken = WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH, kPollMs,
+                          PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
+    if ((woken & WL_POSTMASTER_DEATH) != 0) {
+      return;
+    }
+  }
+}
+
+void AwaitSchemaChange() {
+  // Every branch of a schema change has written this table.
+  Oid history = get_relname_relid("ddl_history", get_namespace_oid("pgquorum_internal", false));
+  while (IsLockedByPrepared(history)) {
+    WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kPollMs, PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
+    CHECK_FOR_INTERRUPTS();
+  }
+  AcceptInvalidationMessages();
+}
+
+}  // namespace pgquorum::replication::server
+
+// pgquorum_internal.pause_writers(milliseconds integer); 0 ends the pause.
+PGQUORUM_FUNCTION(pgquorum_pause_writers) {
+  using namespace pgquorum::replication::server;
+  int length = Min(PG_GETARG_INT32(0), kMaxPauseMs);
+  Pause& pause = SharedPause();
+  pg_atomic_write_u64(&pause.until_ms, NowMs() + static_cast<uint64_t>(Max(length, 0)));
+  pg_atomic_write_u32(&pause.database, length > 0 ? MyDatabaseId : InvalidOid);
+  PG_RETURN_VOID();
+}

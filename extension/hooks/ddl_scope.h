@@ -1,0 +1,37 @@
+// Which objects a utility statement concerns, as far as multi-master replication cares.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "nodes/pg_list.h"
+#include "storage/lockdefs.h"
+}
+
+namespace pgquorum::hooks::replicated_ddl {
+
+struct Scope {
+  bool shared = false;  // it names an object that all sites have
+  bool local = false;   // or one of this site alone
+  bool drops = false;
+  // Replicated tables, never partitions. The first that it names:
+  Oid table = InvalidOid;
+  List* exclusive = NIL;  // those that it locks against readers
+  List* blocked = NIL;    // and against writers only
+  // It may lock the tables at the other end of their foreign keys.
+  bool locks_references = false;
+  // Pairs of catalog and object. It changes the tables that depend on these.
+  List* objects = NIL;
+  Oid attached = InvalidOid;  // a replicated table that becomes a partition
+};
+
+// Takes no lock on a relation. May raise what the statement itself would.
+Scope ScopeOf(Node* statement);
+
+// Whether this database is a site of a group.
+bool IsInGroup();
+// False until ALTER EXTENSION UPDATE from release 0.1.0.
+bool HasMigrationFunctions();
+bool IsReplicatedSchema(const char* name);
+
+}  // namespace pgquorum::hooks::replicated_ddl

@@ -1,0 +1,337 @@
+-- Multi-master: what every site does for a schema change, the issuing one included (docs/design/0033-migrations.md).
+
+CREATE FUNCTION pgquorum_internal.run_as_issuer(role name, statement text, settings text[], transaction_start timestamptz,
+  statement_start timestamptz) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_run_as_issuer';
+CREATE FUNCTION pgquorum_internal.pause_writers(milliseconds integer) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_pause_writers';
+CREATE FUNCTION pgquorum_internal.store_rows(target regclass, deleted boolean, count integer, names text[], "values" text[]) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_store_rows';
+CREATE FUNCTION pgquorum_internal.reset_rows(target regclass, keep boolean) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SET session_replication_role = replica AS '$libdir/pgquorum_replication', 'pgquorum_reset_rows';
+COMMENT ON FUNCTION pgquorum_internal.reset_rows(regclass, boolean) IS
+  'drops the row metadata of a table, and deletes its rows or makes them this transaction''s';
+
+-- The settings that decide what a statement means.
+CREATE FUNCTION pgquorum_internal.statement_settings() RETURNS text[] LANGUAGE sql IMMUTABLE AS $$
+  SELECT '{array_nulls, backslash_quote, bytea_output, check_function_bodies, datestyle, default_table_access_method,
+           default_text_search_config, default_toast_compression, extra_float_digits, intervalstyle, lock_timeout, search_path,
+           standard_conforming_strings, timezone, transform_null_equals, xmloption}'::pg_catalog.text[]
+$$;
+
+CREATE FUNCTION pgquorum_internal.in_replicated_schema(schema oid) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT EXISTS (SELECT FROM pgquorum_internal.replicated_schema JOIN pg_namespace n ON nspname = schema_name WHERE n.oid = schema) $$;
+
+-- Relations on which this transaction holds a lock of one of these modes.
+CREATE FUNCTION pgquorum_internal.locked_relations(VARIADIC modes text[]) RETURNS oid[]
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT ARRAY(SELECT relation FROM pg_locks WHERE locktype = 'relation' AND pid = pg_backend_pid() AND mode = ANY (modes)) $$;
+
+-- Replicated tables and their partitions, without locking them. `file` changes when one is rewritten or truncated, `writes` when this
+-- session writes a row.
+CREATE FUNCTION pgquorum_internal.part_states(OUT relation oid, OUT part oid, OUT file oid, OUT writes bigint) RETURNS SETOF record
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT r.relation, c.oid, c.relfilenode,
+         pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid)
+  FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid
+       JOIN pgquorum_internal.replicated_table r ON r.relation = coalesce(pg_partition_root(c.oid), c.oid)
+  WHERE t.tgname = 'zz_pgquorum_guard'
+$$;
+
+-- ---- locks and rows ------------------------------------------------------------------------------------------
+
+CREATE FUNCTION pgquorum_internal.lock_tables(exclusive text[], blocked text[], timeout text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET lock_timeout = 0 AS $$
+DECLARE
+  name text;
+BEGIN
+  PERFORM set_config('lock_timeout', timeout, true);
+  FOREACH name IN ARRAY exclusive || blocked LOOP
+    EXECUTE format('LOCK TABLE %s IN %s MODE', pgquorum_internal.check_site_access(name::regclass),
+                   CASE WHEN name = ANY (exclusive) THEN 'ACCESS EXCLUSIVE' ELSE 'SHARE ROW EXCLUSIVE' END);
+  END LOOP;
+END
+$$;
+
+-- A dead letter would later overwrite rows whose age is lost, or look for a name that is gone.
+CREATE FUNCTION pgquorum_internal.require_no_dead_letters(name text) RETURNS void
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF EXISTS (SELECT FROM pgquorum_internal.dead_letter WHERE table_name IN (name, array_to_string(parse_ident(name), '.'))) THEN
+    RAISE EXCEPTION 'table "%" has dead letters at site %', name, (SELECT site_id FROM pgquorum_internal.replication_group)
+      USING ERRCODE = '55000', DETAIL = 'They could not be applied after this schema change.',
+      HINT = 'Retry or discard them first; system.replication_dead_letters at that site lists them.';
+  END IF;
+END
+$$;
+
+CREATE FUNCTION pgquorum_internal.receive_rows(name text, deleted boolean, count integer, names text[], "values" text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET session_replication_role = replica AS $$
+DECLARE
+  target regclass := pgquorum_internal.replicated_named(name);
+BEGIN
+  PERFORM pgquorum_internal.require_no_dead_letters(name), pgquorum_internal.store_rows(target, deleted, count, names, "values");
+END
+$$;
+
+CREATE FUNCTION pgquorum_internal.replicated_named(name text) RETURNS regclass
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = name::regclass) THEN
+    RAISE EXCEPTION 'table "%" is not replicated at site %', name, (SELECT site_id FROM pgquorum_internal.replication_group)
+      USING ERRCODE = '55000', HINT = 'Remove the table from the group and add it again.';
+  END IF;
+  RETURN pgquorum_internal.check_site_access(name::regclass);
+END
+$$;
+
+-- Displaced rows whose keys have been written again.
+CREATE FUNCTION pgquorum_internal.forget_displaced(name text) RETURNS void
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  DELETE FROM pgquorum_internal.displaced_row d WHERE relation = name::regclass
+    AND NOT EXISTS (SELECT FROM pgquorum_internal.row_state s WHERE (s.relation, s.key) = (d.relation, d.key))
+$$;
+
+-- Makes all rows of a table this transaction's, or deletes them.
+CREATE FUNCTION pgquorum_internal.reset_table(name text, keep boolean) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  target regclass := pgquorum_internal.replicated_named(name);
+BEGIN
+  PERFORM pgquorum_internal.require_no_dead_letters(name);
+  IF EXISTS (SELECT FROM pgquorum_internal.displaced_row WHERE relation = target) THEN
+    RAISE EXCEPTION 'table "%" cannot be rewritten while it has displaced rows', target USING ERRCODE = '55000',
+      HINT = 'system.displaced_rows lists them. Remove what they conflict with, or insert and delete a row with the same key.';
+  END IF;
+  PERFORM pgquorum_internal.reset_rows(target, keep);
+END
+$$;
+
+-- Equal at two sites if their rows are.
+CREATE FUNCTION pgquorum_internal.table_digest(name text) RETURNS text
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO' SET intervalstyle = 'postgres'
+SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' AS $$
+  SELECT coalesce(sum(part::numeric), 0)::text
+  FROM pgquorum_internal.query_as_owner(pgquorum_internal.replicated_named(name),
+    format('SELECT sum(pg_catalog.hashtextextended(ROW(%s)::text COLLATE "C", 1)) FROM',
+           (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attname) FROM pg_attribute
+            WHERE attrelid = name::regclass AND attnum > 0 AND NOT attisdropped)), '') part
+$$;
+
+-- ---- before and after a statement ----------------------------------------------------------------------------
+
+-- Tables of replicated schemas that are not replicated themselves. Those of extensions stay so.
+CREATE FUNCTION pgquorum_internal.local_tables() RETURNS oid[]
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT ARRAY(SELECT c.oid FROM pgquorum_internal.replicated_schema s JOIN pg_namespace n ON n.nspname = s.schema_name
+                    JOIN pg_class c ON c.relnamespace = n.oid AND c.relkind IN ('r', 'p') AND NOT c.relispartition
+               WHERE c.oid NOT IN (SELECT relation FROM pgquorum_internal.replicated_table)
+                 AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
+               ORDER BY c.oid)
+$$;
+
+CREATE FUNCTION pgquorum_internal.key_attnums(target oid) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT coalesce((SELECT indkey::text FROM pg_index WHERE indrelid = target AND indisprimary), '') $$;
+
+-- A table that is attached becomes part of another, whose tombstones could be newer than its rows.
+CREATE FUNCTION pgquorum_internal.release_for_attach(part regclass, parent regclass) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET client_min_messages = warning AS $$
+BEGIN
+  PERFORM pgquorum_internal.require_no_dead_letters(part::text);
+  IF EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation IN (part, parent)) AND pgquorum_internal.has_rows(part) THEN
+    RAISE EXCEPTION 'table "%" has rows and cannot become a partition of table "%"', part, parent USING ERRCODE = '55000',
+      DETAIL = 'The metadata of the rows cannot be moved.', HINT = 'Attach it empty, and insert the rows.';
+  END IF;
+  DELETE FROM pgquorum_internal.tombstone WHERE relation = parent AND pgquorum_internal.has_rows(part);
+  PERFORM pgquorum_internal.forget_relation(part);
+  EXECUTE format('DROP TRIGGER zz_pgquorum_guard ON %1$s; DROP TRIGGER IF EXISTS zz_pgquorum_assign ON %1$s', part);
+END
+$$;
+
+-- Returns what after_statement() compares with.
+CREATE FUNCTION pgquorum_internal.before_statement(change jsonb) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  before jsonb := jsonb_build_object(
+    'local', pgquorum_internal.local_tables()::text,
+    'parts', (SELECT coalesce(jsonb_object_agg(part, jsonb_build_array(file, writes)), '{}') FROM pgquorum_internal.part_states()),
+    'tables', (SELECT coalesce(jsonb_object_agg(t::oid, jsonb_build_object(
+                 'name', t::text, 'columns', pgquorum_internal.columns_by_number(t) - '0', 'key', pgquorum_internal.key_attnums(t),
+                 'has_versions', CASE WHEN v.conflict_strategy IN ('multi_value', 'vector_clock')
+                                      THEN EXISTS (SELECT FROM system.row_versions(t)) END)), '{}')
+               FROM jsonb_array_elements_text(change -> 'tables') name, pgquorum_internal.replicated_named(name) t,
+                    LATERAL (SELECT coalesce(r.conflict_strategy, g.conflict_strategy) AS conflict_strategy
+                             FROM pgquorum_internal.replicated_table r, pgquorum_internal.replication_group g WHERE r.relation = t) v));
+BEGIN
+  IF change ->> 'attached' IS NOT NULL THEN
+    PERFORM pgquorum_internal.release_for_attach(pgquorum_internal.replicated_named(change ->> 'attached'),
+                                                 pgquorum_internal.replicated_named(change ->> 'table'));
+  END IF;
+  RETURN before;
+END
+$$;
+
+-- Adapts the metadata of a table that a statement may have changed. Returns whether its rows have to be reset.
+CREATE FUNCTION pgquorum_internal.adapt_table(target regclass, before jsonb, written boolean) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  columns jsonb := pgquorum_internal.columns_by_number(target) - '0';
+  needs_reset boolean := written OR pgquorum_internal.key_attnums(target) <> before ->> 'key' AND
+    (EXISTS (SELECT FROM pgquorum_internal.tombstone WHERE relation = target) OR
+     EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target));
+BEGIN
+  IF columns -> '-1' <> before #> '{columns,-1}' THEN
+    RAISE EXCEPTION 'the definition of replicated table "%" cannot be changed in this way', target USING ERRCODE = '0A000',
+      DETAIL = 'CRDT columns cannot be added to or dropped from a replicated table.',
+      HINT = 'Create a new table with the columns that you need, and copy the rows.';
+  ELSIF needs_reset AND (before ->> 'has_versions')::boolean THEN
+    RAISE EXCEPTION 'table "%" cannot be rewritten while rows have several versions', target USING ERRCODE = '55000',
+      HINT = 'system.row_versions() lists them. Choose one of each with system.choose_row_version().';
+  ELSIF target::text <> before ->> 'name' THEN
+    PERFORM pgquorum_internal.require_no_dead_letters(before ->> 'name');
+  END IF;
+  IF columns <> before -> 'columns' AND NOT needs_reset THEN
+    PERFORM pgquorum_internal.reshape_states(target) WHERE EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target);
+    INSERT INTO pgquorum_internal.former_column (relation, name, now_named)  -- for dead letters
+    SELECT target, b.value, columns ->> b.key FROM jsonb_each_text(before -> 'columns') b WHERE b.value IS DISTINCT FROM columns ->> b.key
+    ON CONFLICT DO NOTHING;
+  END IF;
+  PERFORM pgquorum_internal.check_references(target, '');
+  RETURN needs_reset;
+END
+$$;
+
+-- Shared sequences that this transaction has created or altered.
+CREATE FUNCTION pgquorum_internal.changed_sequences() RETURNS SETOF regclass
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT c.oid::regclass FROM unnest(pgquorum_internal.locked_relations('ShareRowExclusiveLock', 'AccessExclusiveLock')) locked
+       JOIN pg_class c ON c.oid = locked AND c.relkind = 'S'
+  WHERE pgquorum_internal.in_replicated_schema(c.relnamespace) OR c.oid IN (SELECT sequence FROM pgquorum_internal.replicated_sequence)
+  GROUP BY c.oid
+$$;
+
+CREATE FUNCTION pgquorum_internal.record_statement(change jsonb) RETURNS void
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  INSERT INTO pgquorum_internal.ddl_history (epoch, statement_number, site_id, transaction, table_name, statement)
+  VALUES ((change ->> 'epoch')::bigint, (change ->> 'number')::integer, (change ->> 'site')::integer,
+          (change ->> 'transaction')::xid8, change ->> 'table', pgquorum_internal.without_password(change ->> 'statement'))
+$$;
+
+-- For each table that the statement has concerned: its signature if that may have changed, the values that its rows have got
+-- for new columns, whether it is new, and whether its rows were written or rewritten here.
+CREATE FUNCTION pgquorum_internal.after_statement(change jsonb, before jsonb) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO' SET intervalstyle = 'postgres'
+SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' SET pgquorum.replicate_ddl = off AS $$
+DECLARE
+  created oid[] := ARRAY(SELECT t FROM unnest(pgquorum_internal.local_tables()) t WHERE t <> ALL ((before ->> 'local')::oid[]));
+  altered oid[] := created;
+  locked oid[];
+  written oid[];
+  target regclass;
+  was jsonb;
+  report jsonb := '{}';
+BEGIN
+  PERFORM pgquorum_internal.record_statement(change);
+  DELETE FROM pgquorum_internal.replicated_sequence WHERE NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = sequence);
+  PERFORM pgquorum_internal.enroll_table(t) FROM unnest(created) t;
+  IF change ->> 'table' IS NULL THEN
+    altered := altered || pgquorum_internal.locked_relations('ShareLock', 'AccessExclusiveLock');
+  END IF;
+  locked := pgquorum_internal.locked_relations('RowExclusiveLock', 'AccessExclusiveLock');
+  written := ARRAY(SELECT relation FROM pgquorum_internal.part_states() WHERE part = ANY (locked)
+                   AND coalesce(before -> 'parts' -> part::text <> jsonb_build_array(file, writes), writes > 0));
+  FOR target, was IN SELECT relation, before -> 'tables' -> relation::text FROM pgquorum_internal.replicated_table
+                     WHERE before -> 'tables' ? relation::text OR relation = ANY (created || written) LOOP
+    report := report || jsonb_build_object(target::text, jsonb_build_object(
+      'signature', CASE WHEN target::oid = ANY (altered) OR was ->> 'name' = change ->> 'table'
+                        THEN pgquorum_internal.table_signature(target) END,
+      'filled', (SELECT string_agg(DISTINCT format('%s = %s', a.attname, a.attmissingval::text), ', ')
+                 FROM pgquorum_internal.parts_of(target) p JOIN pg_attribute a ON a.attrelid = p AND a.atthasmissing
+                      JOIN pg_attribute own ON own.attrelid = target AND own.attname = a.attname
+                 WHERE NOT was -> 'columns' ? own.attnum::text),
+      'created', target = ANY (created),
+      'reset', CASE WHEN was IS NULL THEN target = ANY (written)
+                    ELSE pgquorum_internal.adapt_table(target, was, target = ANY (written)) END));
+    PERFORM pgquorum_internal.spread_sequence(s.sequence) FROM pgquorum_internal.sequences_of(target) s
+    WHERE s.sequence NOT IN (SELECT sequence FROM pgquorum_internal.replicated_sequence);
+  END LOOP;
+  PERFORM pgquorum_internal.spread_sequence(s) FROM pgquorum_internal.changed_sequences() s
+  WHERE s NOT IN (SELECT sequence FROM pgquorum_internal.replicated_sequence);
+  RETURN report;
+END
+$$;
+
+-- ---- what only the other sites do ----------------------------------------------------------------------------
+
+CREATE FUNCTION pgquorum_internal.issuer_here(change jsonb) RETURNS name
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF change ->> 'table' IS NULL AND pgquorum_internal.is_restricted_site()
+     AND pg_has_role(session_user, to_regrole(quote_ident(change ->> 'role')), 'MEMBER') IS NOT TRUE THEN
+    RAISE EXCEPTION 'role "%" cannot run statements as role "%"', session_user, change ->> 'role' USING ERRCODE = '42501',
+      HINT = format('SET ROLE to an owner that "%s" has been granted. Or SET pgquorum.replicate_ddl = off and run the statement '
+                    'at every site.', session_user);
+  END IF;
+  RETURN pgquorum_internal.role_for_ddl(change ->> 'role', (change ->> 'table')::regclass);
+END
+$$;
+
+CREATE FUNCTION pgquorum_internal.run_schema_change(change jsonb, statement text) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET track_counts = on AS $$
+DECLARE
+  role name := pgquorum_internal.issuer_here(change);
+  before jsonb := pgquorum_internal.before_statement(change);
+BEGIN
+  PERFORM pgquorum_internal.run_as_issuer(role, statement,
+    ARRAY(SELECT unnest(ARRAY[key, value]) FROM jsonb_each_text(change -> 'settings') WHERE key = ANY (pgquorum_internal.statement_settings())),
+    (change ->> 'transaction_start')::timestamptz, (change ->> 'statement_start')::timestamptz);
+  RETURN pgquorum_internal.after_statement(change, before);
+END
+$$;
+
+-- For a statement that cannot run in a transaction. The session ends after it. Returns the role to run as.
+CREATE FUNCTION pgquorum_internal.prepare_session(change jsonb) RETURNS name
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  role name := pgquorum_internal.issuer_here(change);
+BEGIN
+  PERFORM set_config('pgquorum.replicate_ddl', 'off', false);
+  PERFORM set_config(key, value, false) FROM jsonb_each_text(change -> 'settings')
+  WHERE key = ANY (pgquorum_internal.statement_settings()) ORDER BY key = 'search_path';
+  RETURN role;
+END
+$$;
+
+-- Makes sequences continue at or above the given values. Returns where they continue here.
+CREATE FUNCTION pgquorum_internal.raise_sequences(floors jsonb) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT jsonb_object_agg(s::text, pgquorum_internal.spread_sequence(s, (floors ->> s::text)::bigint))
+          FROM pgquorum_internal.changed_sequences() s);
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.run_as_issuer(name, text, text[], timestamptz, timestamptz),
+  pgquorum_internal.store_rows(regclass, boolean, integer, text[], text[]), pgquorum_internal.reset_rows(regclass, boolean),
+  pgquorum_internal.statement_settings(), pgquorum_internal.in_replicated_schema(oid), pgquorum_internal.locked_relations(text[]),
+  pgquorum_internal.part_states(), pgquorum_internal.require_no_dead_letters(text), pgquorum_internal.replicated_named(text),
+  pgquorum_internal.local_tables(), pgquorum_internal.key_attnums(oid), pgquorum_internal.release_for_attach(regclass, regclass),
+  pgquorum_internal.before_statement(jsonb), pgquorum_internal.adapt_table(regclass, jsonb, boolean),
+  pgquorum_internal.changed_sequences(), pgquorum_internal.after_statement(jsonb, jsonb), pgquorum_internal.issuer_here(jsonb) FROM PUBLIC;
+
+-- What sites call at each other, under the rules of site_role.sql.
+DO $$
+DECLARE
+  function pg_catalog.regprocedure;
+BEGIN
+  FOR function IN SELECT pg_catalog.format('pgquorum_internal.%s', name)::pg_catalog.regproc FROM pg_catalog.unnest('{
+    pause_writers, lock_tables, receive_rows, reset_table, table_digest, record_statement, run_schema_change, prepare_session,
+    forget_displaced, raise_sequences}'::pg_catalog.text[]) name LOOP
+    EXECUTE pg_catalog.format('ALTER FUNCTION %s SECURITY DEFINER SET search_path = pg_catalog, pg_temp', function);
+    EXECUTE pg_catalog.format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', function);
+    EXECUTE pg_catalog.format('GRANT EXECUTE ON FUNCTION %s TO pgquorum_site', function);
+  END LOOP;
+END
+$$;
