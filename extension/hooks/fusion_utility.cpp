@@ -1,6 +1,8 @@
 #include "extension/hooks/fusion_utility.h"
 
+#include "extension/fusion/engine/database_copy.h"
 #include "extension/fusion/engine/mixed.h"
+#include "extension/fusion/engine/publications.h"
 #include "extension/fusion/engine/statements.h"
 #include "extension/fusion/engine/transaction.h"
 #include "extension/fusion/index/index_am.h"
@@ -57,10 +59,17 @@ void Before(const UtilityCall& call) {
 
 void Run(UtilityCall call) {
   Node* node = call.statement->utilityStmt;
-  if (!IsA(node, TransactionStmt)) {
-    call.statement = fusion::server::PassingAsHeap(fusion::server::SayBtree(call.statement));
-    fusion::server::ShowIndexesAsBtree(node);
+  if (IsA(node, TransactionStmt)) {
+    call.Run();
+    return;
   }
+  if (IsA(node, CreatedbStmt)) {
+    fusion::server::NoteTemplate(castNode(CreatedbStmt, node));
+  } else if (IsA(node, RuleStmt)) {
+    fusion::server::RefuseConversionToView(castNode(RuleStmt, node));
+  }
+  call.statement = fusion::server::PassingAsHeap(fusion::server::SayBtree(call.statement));
+  fusion::server::ShowIndexesAsBtree(node);
   if (fusion::server::RebuildsIndexes(node)) {
     RebuildIndexes(call);
   } else if (fusion::server::RefreshesBesideReaders(node)) {
@@ -68,6 +77,7 @@ void Run(UtilityCall call) {
   } else {
     call.Run();
   }
+  fusion::server::RefusePublishedFusionTables(node);
   if (IsA(node, CopyStmt)) {
     // Nobody counts where there is no completion.
     fusion::server::NoteCopiedRows(castNode(CopyStmt, node),

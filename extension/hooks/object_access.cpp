@@ -1,5 +1,7 @@
-// Dispatcher of object_access_hook: relations that are made or altered, and what is dropped.
+// Dispatcher of object_access_hook: what is created, altered or dropped.
 #include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/database_copy.h"
+#include "extension/fusion/engine/publications.h"
 #include "extension/fusion/engine/segments.h"
 #include "extension/fusion/engine/statements.h"
 #include "pgcommon/pg.h"
@@ -8,6 +10,7 @@ extern "C" {
 #include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_inherits.h"
 }
 
 #include "extension/hooks/hooks.h"
@@ -28,6 +31,12 @@ void OnAccess(ObjectAccessType access, Oid catalog, Oid object, int part, void* 
   }
   if (access == OAT_POST_ALTER && catalog == RelationRelationId && part == 0) {
     fusion::server::TableAltered(object);
+  }
+  if (access == OAT_POST_ALTER && catalog == InheritsRelationId) {
+    fusion::server::NoteMaybePublished(object);
+  }
+  if (access == OAT_POST_CREATE && catalog == DatabaseRelationId) {
+    fusion::server::CopyTemplate(object);
   }
   if (access != OAT_DROP || part != 0) {
     return;

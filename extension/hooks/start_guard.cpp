@@ -13,6 +13,7 @@ extern "C" {
 
 #include "cluster/identity/start_guard.h"
 #include "extension/hooks/hooks.h"
+#include "extension/hooks/upgrade_guard.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::hooks {
@@ -55,6 +56,7 @@ void InstallStartGuard() {
   setting->check_hook = AcceptStartGuard;
   if (IsBinaryUpgrade) {
     LetPgUpgradeOpenStoppedPrimary();
+    InstallUpgradeGuard();
   }
 }
 

@@ -27,6 +27,9 @@ SET search_path = pg_catalog, pg_temp AS 'SELECT sum(system.fusion_table_size(in
 COMMENT ON FUNCTION system.fusion_indexes_size(regclass) IS 'bytes of all indexes of a fusion table; NULL when it has none';
 REVOKE ALL ON FUNCTION system.fusion_indexes_size(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.fusion_indexes_size(regclass) TO pgquorum_monitor;
+-- Like pg_relation_size, these need no privilege on the table.
+GRANT EXECUTE ON FUNCTION system.fusion_table_size(regclass) TO PUBLIC;
+GRANT EXECUTE ON FUNCTION system.fusion_indexes_size(regclass) TO PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.fusion_storage(
   OUT directory text, OUT state text, OUT reason text, OUT processes integer, OUT opened_at timestamptz,

@@ -135,8 +135,7 @@ Result<TableStore*> Engine::Table(uint64_t segment) {
         .WithDetail("Segment " + std::to_string(segment >> 32) + "/" +
                     std::to_string(segment & UINT32_MAX) + " is missing.")
         .WithHint(
-            "Tables do not come along with CREATE DATABASE … TEMPLATE or a physical backup of the "
-            "server.");
+            "Drop the table, or restore data directory and storage from system.fusion_backup().");
   }
   if (tables.size() >= kMaxTables) {
     tables.clear();  // only hints are lost

@@ -10,8 +10,11 @@ extern "C" {
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
+#include "storage/lockdefs.h"
 #include "tcop/tcopprot.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 }
 
@@ -58,9 +61,12 @@ void Tell(void*, const char*, const char* problem) {
                 database == nullptr ? 0 : errdetail("Database \"%s\".", database)));
 }
 
-// Nobody can make segments of a database that pg_database does not show.
+// Only CREATE DATABASE makes segments of a database that pg_database does not show: it is awaited.
 void RemoveOfDroppedDatabases() {
   Engine& engine = Use();
+  LockSegments(ExclusiveLock);
+  AcceptInvalidationMessages();
+  InvalidateCatalogSnapshot();
   for (uint64_t segment : AllSegments(engine)) {
     auto database = static_cast<Oid>(segment >> 32);
     if (!OidIsValid(database) || SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database))) {

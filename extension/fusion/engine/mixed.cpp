@@ -13,6 +13,7 @@ extern "C" {
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "nodes/execnodes.h"
+#include "replication/origin.h"
 #include "utils/lsyscache.h"
 }
 
@@ -103,6 +104,11 @@ void End(Changed& changed, int level, bool committed) {
 }  // namespace
 
 void NoteFusionRows(Relation rel) {
+  // A replication origin advances with PostgreSQL's commit record, which needs a transaction id.
+  // Without one, a subscriber would lose rows or apply them again after a crash.
+  if (replorigin_session_origin != InvalidRepOriginId) {
+    GetTopTransactionId();
+  }
   if (!IsNew(rel)) {
     Note(g_fusion, RelationGetRelid(rel));
     RefuseMixing();

@@ -6,12 +6,19 @@
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
+#include "access/htup_details.h"
+#include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/pg_database.h"
 #include "catalog/storage.h"
+#include "common/relpath.h"
 #include "miscadmin.h"
+#include "storage/fd.h"
 #include "storage/lock.h"
+#include "utils/lsyscache.h"
 #include "utils/relcache.h"
 #include "utils/relfilenodemap.h"
+#include "utils/syscache.h"
 }
 
 #include "extension/fusion/engine/owned.h"
@@ -88,12 +95,75 @@ bool GoesAlready(const Engine& engine, uint64_t segment) {
       [&](const OwnState::Segment& entry) { return entry.segment == segment && !entry.created; });
 }
 
+void LockSegmentsOf(Oid database, int mode) {
+  LOCKTAG tag;
+  SET_LOCKTAG_ADVISORY(tag, database, 0, 0, kSegmentsClass);
+  LockAcquire(&tag, mode, false, false);
+}
+
+char* DirectoryOfDatabase(Oid database) {
+  HeapTuple row = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(database));
+  if (!HeapTupleIsValid(row)) {
+    elog(ERROR, "cache lookup failed for database %u", database);
+  }
+  Oid tablespace = reinterpret_cast<Form_pg_database>(GETSTRUCT(row))->dattablespace;
+  ReleaseSysCache(row);
+  return GetDatabasePath(database, tablespace);
+}
+
+// A segment whose first page cannot be read counts: it must still be possible to drop it.
+bool MayExist(Engine& engine, uint64_t segment) {
+  return pg::Boundary([&]() -> Result<bool> {
+    Result<PageGuard> first = engine.storage.pages().Fetch({segment, 0}, LatchMode::kShared);
+    return !first.ok() || first.value().formatted();
+  });
+}
+
 }  // namespace
 
 void LockSegments(int mode) {
-  LOCKTAG tag;
-  SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, kSegmentsClass);
-  LockAcquire(&tag, mode, false, false);
+  LockSegmentsOf(MyDatabaseId, mode);
+}
+
+// The storage lists only segments that have been written. PostgreSQL has an empty file for each.
+List* SegmentNumbersOf(Oid database) {
+  Engine& engine = Use();
+  char* path = DirectoryOfDatabase(database);
+  DIR* directory = AllocateDir(path);
+  if (directory == nullptr && errno == ENOENT) {
+    return NIL;  // after an interrupted DROP DATABASE
+  }
+  List* numbers = NIL;
+  while (const dirent* entry = ReadDir(directory, path)) {
+    CHECK_FOR_INTERRUPTS();
+    char* end = nullptr;
+    auto number = static_cast<Oid>(strtoul(entry->d_name, &end, 10));
+    if (*end == '\0' && number >= FirstNormalObjectId &&
+        MayExist(engine, SegmentOf(database, number))) {
+      numbers = lappend_oid(numbers, number);
+    }
+  }
+  FreeDir(directory);
+  return numbers;
+}
+
+void RaiseTablespace(const char* relation) {
+  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                  errmsg("fusion tables and indexes cannot be in a tablespace of their own"),
+                  errdetail("The pages of \"%s\" belong in pgquorum.fusion_storage.", relation),
+                  errhint("Use the database's default tablespace, or access method heap for the "
+                          "table.")));
+  pg_unreachable();
+}
+
+void ReserveSegmentOfNewDatabase(uint64_t segment) {
+  Engine& engine = Use();
+  // The search for segments of dropped databases has no database, and does not see this one yet.
+  LockSegmentsOf(InvalidOid, ShareLock);
+  if (MayExist(engine, segment)) {
+    pg::Boundary([&]() -> Status { return engine.storage.RemoveSegment(segment); });
+  }
+  Note(engine, segment, true);
 }
 
 const std::vector<uint64_t>& AllSegments(Engine& engine) {
@@ -116,6 +186,9 @@ void MakeTableSegment(uint64_t segment) {
 }
 
 void ClearIndexSegment(uint64_t segment, Oid index) {
+  if (OidIsValid(get_rel_tablespace(index))) {
+    RaiseTablespace(get_rel_name(index));
+  }
   Engine& engine = Use();
   Clear(engine, segment, index);
   Note(engine, segment, true);
@@ -177,6 +250,10 @@ void DatabaseDropped(Oid database) {
   }
   Engine& engine = Use();
   pg::Boundary([&] { engine.mine.databases.push_back(database); });
+  ListCell* cell;
+  foreach (cell, SegmentNumbersOf(database)) {
+    RemoveAtCommit(SegmentOf(database, lfirst_oid(cell)));
+  }
 }
 
 void EndSegments(Engine& engine, bool committed) {

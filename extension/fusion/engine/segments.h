@@ -24,7 +24,13 @@ namespace pgquorum::fusion::server {
 void LockSegments(int mode);
 // Of all databases; in the current memory context.
 const std::vector<uint64_t>& AllSegments(Engine& engine);
+// The relation file numbers of a database that have a segment, even one that is only in the cache.
+List* SegmentNumbersOf(Oid database);
+// A segment is named by database and file number, which are unique within one tablespace only.
+[[noreturn]] void RaiseTablespace(const char* relation);
 void MakeTableSegment(uint64_t segment);
+// For CREATE DATABASE to fill: it is empty, and goes if the transaction aborts.
+void ReserveSegmentOfNewDatabase(uint64_t segment);
 // An index's, to be filled by its build: what lies there already is of an earlier build in this
 // transaction, or of a crash. `index`: the relation.
 void ClearIndexSegment(uint64_t segment, Oid index);

@@ -9,12 +9,18 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/nbtree.h"
 #include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/defrem.h"
+#include "commands/tablecmds.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/sinval.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -82,19 +88,79 @@ void ShowTableAsBtree(Oid table) {
   list_free(indexes);
 }
 
+bool IsFusionRelation(Oid relation) {
+  Relation rel = OidIsValid(relation) ? RelationIdGetRelation(relation) : nullptr;
+  if (!RelationIsValid(rel)) {
+    return false;
+  }
+  bool fusion = IsFusionTable(rel) || IsFusionIndex(rel);
+  RelationClose(rel);
+  return fusion;
+}
+
+// The relation itself, or one of its partitions.
+bool InvolvesFusion(Oid relation) {
+  ListCell* cell;
+  foreach (cell, OidIsValid(relation) ? find_all_inheritors(relation, NoLock, nullptr) : NIL) {
+    if (IsFusionRelation(lfirst_oid(cell))) {
+      return true;
+    }
+  }
+  return false;
+}
+
+// With its partitions unless `partitions` is NoLock. Nothing is locked for a statement that
+// PostgreSQL will refuse for its user or its transaction.
+void LockEarly(Oid relation, LOCKMODE mode, LOCKMODE partitions) {
+  if (!OidIsValid(relation) || XactReadOnly || !pg_class_ownercheck(relation, GetUserId())) {
+    return;
+  }
+  LockRelationOid(relation, mode);
+  if (partitions != NoLock && get_rel_relkind(relation) == RELKIND_PARTITIONED_TABLE) {
+    find_all_inheritors(relation, partitions, nullptr);
+  }
+}
+
+void ShowForAttach(const AlterTableStmt* stmt, Oid part) {
+  if (!InvolvesFusion(part)) {
+    return;
+  }
+  LockEarly(NumberOf(stmt->relation), AlterTableGetLockLevel(stmt->cmds), NoLock);
+  if (stmt->objtype == OBJECT_INDEX) {
+    LockEarly(IndexGetRelation(part, true), AccessShareLock, NoLock);
+    LockEarly(part, AccessExclusiveLock, NoLock);
+    ShowIndexAsBtree(part);
+  } else {
+    LockEarly(part, AccessExclusiveLock, AccessExclusiveLock);
+    ShowPartitionsAsBtree(part);
+  }
+}
+
+// Statements that take over existing indexes of a table or of its partitions.
+void ShowForNewIndex(const RangeVar* name, LOCKMODE mode) {
+  Oid table = NumberOf(name);
+  if (InvolvesFusion(table)) {
+    LockEarly(table, mode, name->inh ? ShareLock : NoLock);
+    ShowPartitionsAsBtree(table);
+  }
+}
+
+bool AddsKey(const AlterTableCmd* command) {
+  if (command->subtype != AT_AddConstraint) {
+    return false;
+  }
+  ConstrType type = castNode(Constraint, command->def)->contype;
+  return type == CONSTR_PRIMARY || type == CONSTR_UNIQUE;
+}
+
 void ShowForAlterTable(const AlterTableStmt* stmt) {
   ListCell* cell;
   foreach (cell, stmt->cmds) {
     auto* command = lfirst_node(AlterTableCmd, cell);
     if (command->subtype == AT_AttachPartition) {
-      Oid part = NumberOf(castNode(PartitionCmd, command->def)->name);
-      if (stmt->objtype == OBJECT_INDEX) {
-        ShowIndexAsBtree(part);
-      } else {
-        ShowPartitionsAsBtree(part);
-      }
-    } else if (command->subtype == AT_AddConstraint || command->subtype == AT_AddColumn) {
-      ShowPartitionsAsBtree(NumberOf(stmt->relation));
+      ShowForAttach(stmt, NumberOf(castNode(PartitionCmd, command->def)->name));
+    } else if (AddsKey(command)) {
+      ShowForNewIndex(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
     }
   }
 }
@@ -153,16 +219,26 @@ void ShowIndexesAsBtree(Node* statement) {
     AcceptInvalidationMessages();
     ShowForAlterTable(castNode(AlterTableStmt, statement));
   } else if (IsA(statement, IndexStmt)) {
-    Oid table = NumberOf(castNode(IndexStmt, statement)->relation);
-    if (OidIsValid(table) && get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE) {
-      ShowPartitionsAsBtree(table);
+    const RangeVar* name = castNode(IndexStmt, statement)->relation;
+    if (get_rel_relkind(NumberOf(name)) == RELKIND_PARTITIONED_TABLE) {
+      ShowForNewIndex(name, ShareLock);
     }
   } else if (RefreshesBesideReaders(statement)) {
     AcceptInvalidationMessages();
     Oid view = NumberOf(castNode(RefreshMatViewStmt, statement)->relation);
-    if (OidIsValid(view)) {
+    if (IsFusionRelation(view)) {
+      LockEarly(view, ExclusiveLock, NoLock);
       ShowTableAsBtree(view);
     }
+  }
+}
+
+void RefuseConversionToView(const RuleStmt* statement) {
+  Oid table = statement->event == CMD_SELECT ? NumberOf(statement->relation) : InvalidOid;
+  if (IsFusionRelation(table) && get_rel_relkind(table) == RELKIND_RELATION) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("cannot convert fusion table \"%s\" to a view", get_rel_name(table)),
+                    errhint("Drop the table and use CREATE VIEW.")));
   }
 }
 

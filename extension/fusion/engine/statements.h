@@ -7,6 +7,7 @@
 
 extern "C" {
 #include "access/htup.h"
+#include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 }
 
@@ -19,10 +20,14 @@ PlannedStmt* PassingAsHeap(PlannedStmt* statement);
 // Before the statement. PostgreSQL asks in some places whether an index is a btree, by the number
 // of its access method in the relation cache: constraints that take an index, indexes that are
 // attached to a partitioned one, REFRESH … CONCURRENTLY. For these statements our entries say yes,
-// until the next invalidation.
+// until the next invalidation. The statement's locks are taken first, since a wait for them brings
+// invalidations.
 void ShowIndexesAsBtree(Node* statement);
 void ShowIndexAsBtree(Oid index);
 void ShowPartitionsAsBtree(Oid table);
+
+// A rule ON SELECT turns an empty table into a view, without telling its access method. Raises.
+void RefuseConversionToView(const RuleStmt* statement);
 
 // REFRESH … CONCURRENTLY compares a view with a temporary table that it makes with the view's
 // access method: while one of a fusion view runs, that table becomes a heap table.

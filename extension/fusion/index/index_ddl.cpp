@@ -7,6 +7,7 @@
 // those of other extensions as well.
 #include "extension/fusion/index/index_am.h"
 
+#include "extension/fusion/engine/segments.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -14,6 +15,7 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
@@ -34,14 +36,25 @@ namespace {
 
 constexpr char kBtree[] = "btree";
 
-bool IsNewBtree(Oid relation) {
+// InvalidOid for other relations.
+Oid MethodOfNewIndex(Oid relation) {
   Relation rel = RelationIdGetRelation(relation);
   if (!RelationIsValid(rel)) {
-    return false;
+    return InvalidOid;
   }
-  bool btree = rel->rd_rel->relkind == RELKIND_INDEX && rel->rd_rel->relam == BTREE_AM_OID;
+  Oid method = rel->rd_rel->relkind == RELKIND_INDEX ? rel->rd_rel->relam : InvalidOid;
   RelationClose(rel);
-  return btree;
+  return method;
+}
+
+// An index depends on its access method through its operator classes, but ours are btree's. Without
+// this, DROP EXTENSION would remove the access method before the index. btree itself is pinned.
+void DependOnMethod(Oid index, Oid method) {
+  deleteDependencyRecordsForClass(RelationRelationId, index, AccessMethodRelationId,
+                                  DEPENDENCY_NORMAL);
+  ObjectAddress dependent = {RelationRelationId, index, 0};
+  ObjectAddress referenced = {AccessMethodRelationId, method, 0};
+  recordDependencyOn(&dependent, &referenced, DEPENDENCY_NORMAL);
 }
 
 // Of an index whose catalog rows this very command has written.
@@ -71,11 +84,26 @@ bool IsFusionTableNumber(Oid table) {
   return fusion;
 }
 
-// The entry is open, so the cache reads its catalog rows again but keeps the access method's
-// functions.
+// For an index that was built in this transaction, the relation cache reads the catalog rows again
+// but keeps the access method's functions. A rollback that keeps the entry would not undo this.
 void ChangeRoutine(Oid index, Oid handler) {
   Relation rel = RelationIdGetRelation(index);
-  IndexAmRoutine* routine = MakeFusionIndexRoutine();
+  SubTransactionId built = rel->rd_createSubid != InvalidSubTransactionId
+                               ? rel->rd_createSubid
+                               : rel->rd_firstRelfilenodeSubid;
+  if (built == InvalidSubTransactionId) {
+    RelationClose(rel);
+    return;
+  }
+  if (built != GetCurrentSubTransactionId()) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("cannot convert a table to or from fusion in this subtransaction"),
+                    errdetail("Index \"%s\" was built earlier in the same transaction.",
+                              RelationGetRelationName(rel)),
+                    errhint("Commit first, or convert the table outside the savepoint or exception "
+                            "block.")));
+  }
+  IndexAmRoutine* routine = GetIndexAmRoutine(handler);
   *rel->rd_indam = *routine;
   rel->rd_amhandler = handler;
   pfree(routine);
@@ -119,7 +147,8 @@ void RequireFusion(const RangeVar* name) {
   }
   ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                   errmsg("access method \"%s\" indexes fusion tables only", kIndexAmName),
-                  errdetail("\"%s\" is not a fusion table.", name->relname)));
+                  errdetail("\"%s\" is not a fusion table.", name->relname),
+                  errhint("Write USING btree, which suits every table.")));
 }
 
 }  // namespace
@@ -139,16 +168,30 @@ void ChangeIndexMethod(Oid index, Oid method) {
   CatalogTupleUpdate(catalog, &row->t_self, row);
   heap_freetuple(row);
   table_close(catalog, RowExclusiveLock);
+  DependOnMethod(index, method);
+  ChangeRoutine(index, HandlerOf(method));
 }
 
 void AdoptIndex(Oid index) {
-  if (Memory() == nullptr || !IsNewBtree(index) || !IsFusionTableNumber(TableOf(index))) {
+  Oid requested = Memory() != nullptr ? MethodOfNewIndex(index) : InvalidOid;
+  if (!OidIsValid(requested) || !IsFusionTableNumber(TableOf(index))) {
     return;
   }
   Oid method = get_index_am_oid(kIndexAmName, false);
   CommandCounterIncrement();
+  // The build refuses these too, but CONCURRENTLY has committed an invalid index by then.
+  if (requested != BTREE_AM_OID && requested != method) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("fusion tables cannot have indexes of other access methods"),
+                    errdetail("Index \"%s\" would be recovered from the write-ahead log, its table "
+                              "from the fusion redo.",
+                              get_rel_name(index)),
+                    errhint("Create a B-tree, or use access method heap for the table.")));
+  }
+  if (OidIsValid(get_rel_tablespace(index))) {
+    RaiseTablespace(get_rel_name(index));
+  }
   ChangeIndexMethod(index, method);
-  ChangeRoutine(index, HandlerOf(method));
 }
 
 PlannedStmt* SayBtree(PlannedStmt* statement) {
@@ -158,7 +201,9 @@ PlannedStmt* SayBtree(PlannedStmt* statement) {
     if (!IsOurName(stmt->accessMethod)) {
       return statement;
     }
-    RequireFusion(stmt->relation);
+    if (!stmt->transformed) {  // LIKE copies the name, also for a heap table
+      RequireFusion(stmt->relation);
+    }
   } else if (!IsA(node, AlterTableStmt) ||
              NextExclusion(castNode(AlterTableStmt, node)) == nullptr) {
     return statement;

@@ -10,6 +10,7 @@ extern "C" {
 #include "catalog/storage.h"
 #include "miscadmin.h"
 #include "storage/smgr.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 }
 
@@ -33,9 +34,14 @@ void SetNewFilenode(Relation rel, const RelFileNode* fresh, char persistence, Tr
                     errhint("Use the access method heap for such tables.")));
   }
   if (fresh->spcNode != MyDatabaseTableSpace) {
+    Oid rewritten = rel->rd_rel->relrewrite;
+    RaiseTablespace(OidIsValid(rewritten) ? get_rel_name(rewritten) : RelationGetRelationName(rel));
+  }
+  if (IsBinaryUpgrade) {  // the old server ran without pgquorum, so it has not refused
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("fusion tables cannot be in a tablespace of their own"),
-                    errhint("Their pages are in pgquorum.fusion_storage.")));
+                    errmsg("pg_upgrade cannot upgrade fusion tables"),
+                    errhint("Convert each one with ALTER TABLE ... SET ACCESS METHOD heap before "
+                            "the upgrade and back after it, or use pg_dump.")));
   }
   Use();
   // Rows carry no transaction ids of PostgreSQL: nothing has to be frozen.
@@ -54,10 +60,8 @@ void Truncate(Relation rel) {
   EmptyTableSegment(SegmentOf(rel));
 }
 
-void CopyData(Relation, const RelFileNode*) {
-  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                  errmsg("fusion tables cannot be moved to a tablespace"),
-                  errhint("Their pages are in pgquorum.fusion_storage.")));
+void CopyData(Relation rel, const RelFileNode*) {
+  RaiseTablespace(RelationGetRelationName(rel));
 }
 
 bool NeedsToastTable(Relation) {

@@ -5,6 +5,8 @@
 // change theirs when the files have been exchanged. And a fusion table has no TOAST table, from
 // which PostgreSQL concludes that the new one needs none: it gets one when it is made.
 #include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/publications.h"
+#include "extension/fusion/engine/segments.h"
 #include "extension/fusion/engine/statements.h"
 #include "extension/fusion/table/large_pointer.h"
 #include "extension/fusion/table/table_am.h"
@@ -30,20 +32,20 @@ namespace {
 
 constexpr char kTableAmName[] = "fusion";
 
-// As this very command has written it; InvalidOid when there is no such relation.
-Oid MethodNow(Oid table) {
-  Oid method = InvalidOid;
+// As this very command has written it; all zero when there is no such relation.
+FormData_pg_class ClassRowNow(Oid table) {
+  FormData_pg_class form = {};
   Relation catalog = table_open(RelationRelationId, AccessShareLock);
   ScanKeyData key;
   ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(table));
   SysScanDesc scan = systable_beginscan(catalog, ClassOidIndexId, true, SnapshotSelf, 1, &key);
   HeapTuple row = systable_getnext(scan);
   if (HeapTupleIsValid(row)) {
-    method = reinterpret_cast<Form_pg_class>(GETSTRUCT(row))->relam;
+    memcpy(&form, GETSTRUCT(row), CLASS_TUPLE_SIZE);
   }
   systable_endscan(scan);
   table_close(catalog, AccessShareLock);
-  return method;
+  return form;
 }
 
 bool HoldsRows(Relation rel) {
@@ -77,6 +79,9 @@ void TableMade(Oid table) {
   if (!RelationIsValid(rel)) {
     return;
   }
+  if (IsFusionTable(rel)) {
+    NoteMaybePublished(table);
+  }
   Oid replaces = HoldsRows(rel) && !IsFusionTable(rel) ? rel->rd_rel->relrewrite : InvalidOid;
   RelationClose(rel);
   Relation old = OidIsValid(replaces) ? RelationIdGetRelation(replaces) : nullptr;
@@ -100,9 +105,17 @@ void TableAltered(Oid table) {
   if (!RelationIsValid(rel)) {
     return;
   }
-  Oid method = HoldsRows(rel) ? MethodNow(table) : InvalidOid;
-  if (OidIsValid(method) && method != rel->rd_rel->relam) {
-    bool to_fusion = method == get_table_am_oid(kTableAmName, true);
+  FormData_pg_class now = ClassRowNow(table);
+  // PostgreSQL has copied the index's empty file, without asking the access method.
+  if (IsFusionIndex(rel) && now.reltablespace != rel->rd_rel->reltablespace) {
+    RaiseTablespace(RelationGetRelationName(rel));
+  }
+  bool converted = HoldsRows(rel) && OidIsValid(now.relam) && now.relam != rel->rd_rel->relam;
+  if (converted || now.relnamespace != rel->rd_rel->relnamespace) {
+    NoteMaybePublished(table);
+  }
+  if (converted) {
+    bool to_fusion = now.relam == get_table_am_oid(kTableAmName, true);
     if (to_fusion || IsFusionTable(rel)) {
       ChangeIndexes(rel, to_fusion);
     }

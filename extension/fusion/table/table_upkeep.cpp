@@ -13,6 +13,7 @@ extern "C" {
 #include "commands/vacuum.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "storage/procarray.h"
 #include "utils/backend_progress.h"
 #include "utils/rel.h"
 }
@@ -224,9 +225,13 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
   Report(PROGRESS_VACUUM_PHASE, PROGRESS_VACUUM_PHASE_FINAL_CLEANUP);
   NoteIndexes(indexes);
   vac_close_indexes(indexes.count, indexes.opened, NoLock);
+  // Rows hold no transaction ids, but a rewrite sets relfrozenxid all the same. Unless it advances,
+  // it holds back the database's, up to the stop before wraparound.
+  bool ages = TransactionIdIsValid(rel->rd_rel->relfrozenxid);
   vac_update_relstats(rel, SegmentSpace::ShownIn(blocks), static_cast<double>(counts.kept), 0,
-                      indexes.count > 0, InvalidTransactionId, InvalidMultiXactId, nullptr, nullptr,
-                      false);
+                      indexes.count > 0,
+                      ages ? GetOldestNonRemovableTransactionId(rel) : InvalidTransactionId,
+                      ages ? GetOldestMultiXactId() : InvalidMultiXactId, nullptr, nullptr, false);
   pgstat_report_vacuum(RelationGetRelid(rel), rel->rd_rel->relisshared,
                        static_cast<PgStat_Counter>(counts.kept), 0);
   pgstat_progress_end_command();

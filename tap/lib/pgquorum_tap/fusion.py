@@ -53,6 +53,14 @@ class FusionServer(StockCluster):
         wait_for(lambda: self.sql(checkpointer) not in ([], before), "the server is back", errors=(psycopg2.Error,))
 
 
+def connect_to(server, database, user=None):
+    """A connection in autocommit mode to one of node1's databases."""
+    node = server.nodes["node1"]
+    connection = psycopg2.connect(host=node.host, port=node.port, dbname=database, user=user or server.account)
+    connection.autocommit = True
+    return connection
+
+
 def _signal(pids, number):
     for pid in pids:
         with contextlib.suppress(ProcessLookupError):

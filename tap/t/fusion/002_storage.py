@@ -70,13 +70,10 @@ def segments_go_with_their_tables(test):
     server.sql("CREATE DATABASE copy TEMPLATE other")
     with psycopg2.connect(host="127.0.0.1", port=server.nodes["node1"].port, dbname="copy", user=server.account) as there:
         with there.cursor() as cursor:
-            try:
-                cursor.execute("SELECT count(*) FROM t")
-                raise AssertionError("a table without a segment was read")
-            except psycopg2.Error as error:
-                assert "does not hold this table" in str(error), error
+            cursor.execute("SELECT count(*) FROM t")
+            assert cursor.fetchall() == [(1000,)]
     there.close()
-    wait_for(lambda: len(segments(server)) == 1, "the other database's segment is written")
+    wait_for(lambda: len(segments(server)) == 2, "the segments of both databases are written")
     server.sql("DROP DATABASE copy")
     server.sql("DROP DATABASE other")
     wait_for(lambda: not segments(server), "a dropped database's segments are gone")

@@ -57,6 +57,8 @@ def redo_of_the_release_is_replayed(test):
         server.kill_all()
     assert_equal_tables(server)
     Checker(server, load).check()
+    server.sql("DROP EXTENSION pgquorum CASCADE")  # also with the indexes that the release made
+    assert server.value("SELECT to_regclass('fused')") is None
 
 
 main(redo_of_the_release_is_replayed)

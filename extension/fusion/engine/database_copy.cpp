@@ -1,0 +1,110 @@
+#include <array>
+#include <cstring>
+
+#include "cachefusion/index/index_page.h"
+#include "cachefusion/table/segment_space.h"
+
+#include "extension/fusion/engine/segments.h"
+
+#include "extension/fusion/engine/database_copy.h"
+
+extern "C" {
+#include "catalog/pg_database.h"
+#include "commands/dbcommands.h"
+#include "commands/defrem.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+}
+
+#include "pgcommon/boundary.h"
+
+namespace pgquorum::fusion::server {
+namespace {
+
+NameData g_template_name;
+
+// Tables and indexes both keep their length in block 0.
+Result<uint32_t> LengthOf(Storage& storage, uint64_t segment) {
+  {
+    Result<PageGuard> first = storage.pages().Fetch({segment, 0}, LatchMode::kShared);
+    if (!first.ok()) {
+      return first.status();
+    }
+    if (first.value().header().kind != PageKind::kSegmentHeader) {
+      return MetaOf(first.value().page()).blocks;
+    }
+  }
+  return SegmentSpace(storage, segment).Blocks();
+}
+
+// Through the redo, so that recovery and a running backup need no special case.
+Status CopyPage(Cache& cache, PageId from, PageId to, ScanFrames& frames) {
+  constexpr std::size_t kContent = offsetof(PageHeader, lower);
+  alignas(PageHeader) std::array<char, kPageBytes> page;
+  {
+    Result<PageGuard> source = cache.Fetch(from, LatchMode::kShared, &frames);
+    if (!source.ok() || !source.value().formatted()) {
+      return source.status();
+    }
+    std::memcpy(page.data(), source.value().page(), kPageBytes);
+  }
+  Result<PageGuard> target = cache.Fetch(to, LatchMode::kExclusive);
+  if (!target.ok()) {
+    return target.status();
+  }
+  Mutation mutation(cache, 0);
+  PageChange& change = mutation.Change(target.value());
+  change.Format(HeaderOf(page.data()).kind);
+  change.SetFlags(HeaderOf(page.data()).flags);
+  change.Write(kContent, {page.data() + kContent, kPageBytes - kContent});
+  return mutation.Commit().status();
+}
+
+// Transaction words and commit numbers in the pages hold for the whole storage.
+void CopySegment(Engine& engine, uint64_t from, uint64_t to) {
+  const uint32_t blocks = pg::Boundary([&] { return LengthOf(engine.storage, from); });
+  ReserveSegmentOfNewDatabase(to);
+  ScanFrames frames = {};
+  for (uint32_t block = 0; block < blocks; ++block) {
+    CHECK_FOR_INTERRUPTS();
+    pg::Boundary([&] {
+      return CopyPage(engine.storage.pages(), {from, block}, {to, block}, frames);
+    });
+  }
+}
+
+}  // namespace
+
+void NoteTemplate(const CreatedbStmt* statement) {
+  namestrcpy(&g_template_name, "template1");
+  ListCell* cell;
+  foreach (cell, statement->options) {
+    auto* option = lfirst_node(DefElem, cell);
+    if (strcmp(option->defname, "template") == 0 && option->arg != nullptr) {
+      namestrcpy(&g_template_name, defGetString(option));
+    }
+  }
+}
+
+void CopyTemplate(Oid database) {
+  const Oid source = get_database_oid(NameStr(g_template_name), false);
+  if (source == Template0DbOid && UseIfOpen() == nullptr) {
+    return;
+  }
+  const OpenState state = Memory()->state.load(std::memory_order_acquire);
+  if (state == OpenState::kFailed || state == OpenState::kBroken) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("cannot copy database \"%s\" while the fusion storage is not open",
+                           NameStr(g_template_name)),
+                    errdetail("The copy would lack the rows of any fusion tables."),
+                    errhint("Use TEMPLATE template0, or fix the problem that system.fusion_storage "
+                            "shows.")));
+  }
+  Engine& engine = Use();
+  ListCell* cell;
+  foreach (cell, SegmentNumbersOf(source)) {
+    CopySegment(engine, SegmentOf(source, lfirst_oid(cell)), SegmentOf(database, lfirst_oid(cell)));
+  }
+}
+
+}  // namespace pgquorum::fusion::server

@@ -1,0 +1,10 @@
+// pg_upgrade transfers PostgreSQL's relation files, which hold no rows of fusion tables.
+#pragma once
+
+namespace pgquorum::hooks {
+
+// For a server that pg_upgrade has started, in which no other hook is installed: queries fail in a
+// database that has fusion tables. pg_upgrade queries every database during its checks.
+void InstallUpgradeGuard();
+
+}  // namespace pgquorum::hooks
