@@ -1,11 +1,35 @@
 #include "cli/admission.h"
 
+#include "cluster/identity/member_keys.h"
 #include "transport/join.h"
 #include "transport/pki.h"
+#include "transport/public_key.h"
 
 namespace pgquorum::cli {
+namespace {
 
-Result<Admission> AskToJoin(const fs::path& pki, const std::string& token_text,
+// The signed list is also this node's introduction to members that are down now.
+Status WriteMemberKeys(const fs::path& state, const std::string& signed_list) {
+  const auto offer = identity::SignedMemberKeys::Parse(signed_list);
+  const Result<identity::MemberKeys> list =
+      offer.ok() ? identity::MemberKeys::Parse(offer.value().text) : offer.status();
+  if (!list.ok()) {
+    return list.status();
+  }
+  Status status = identity::Save(state / identity::kMemberKeysFile, list.value());
+  const std::string pki = state / identity::kPkiDirectory;
+  for (const identity::KeyedMember& member : list.value().members) {
+    if (status.ok() && !member.keys.empty()) {
+      status =
+          transport::WriteTrustAnchors(identity::TrustAnchorPath(pki, member.name), member.keys);
+    }
+  }
+  return status.ok() ? identity::Save(state / identity::kIntroductionFile, offer.value()) : status;
+}
+
+}  // namespace
+
+Result<Admission> AskToJoin(const fs::path& state, const std::string& token_text,
                             const identity::Endpoint& contact, const identity::NodeIdentity& node,
                             bool observer, bool insecure) {
   const Result<transport::JoinToken> token = transport::JoinToken::Parse(token_text);
@@ -34,8 +58,13 @@ Result<Admission> AskToJoin(const fs::path& pki, const std::string& token_text,
     return answer.status();
   }
   const transport::JoinResponse& response = answer.value();
-  if (Status s = transport::WriteJoinedPki(pki, key.value(), response); !s.ok()) {
-    return s;
+  Status written =
+      transport::WriteJoinedPki(state / identity::kPkiDirectory, key.value(), response);
+  if (written.ok() && !response.member_keys.empty()) {
+    written = WriteMemberKeys(state, response.member_keys);
+  }
+  if (!written.ok()) {
+    return written;
   }
   Admission admission;
   admission.cluster_name = response.cluster_name;

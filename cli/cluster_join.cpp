@@ -82,8 +82,8 @@ Status SetUpStandby(SetupPlan& plan, const identity::Peer& primary,
 Result<Admission> Ask(const JoinOptions& options, const std::string& token, const SetupPlan& plan) {
   const identity::Endpoint& contact = plan.node.join_addresses.front();
   Say("asking " + contact.Format() + " to admit node " + plan.node.node_name);
-  Result<Admission> admission = AskToJoin(plan.state / identity::kPkiDirectory, token, contact,
-                                          plan.node, options.observer, options.insecure);
+  Result<Admission> admission =
+      AskToJoin(plan.state, token, contact, plan.node, options.observer, options.insecure);
   if (admission.status().sqlstate() == kConnectionFailure && PostgresAnswersAt(contact)) {
     return InvalidArgument("--cluster-address " + contact.Format() +
                            " is a PostgreSQL port, not a Raft port")

@@ -10,6 +10,8 @@
 #include "cli/setup_directories.h"
 #include "cli/sql.h"
 #include "cluster/identity/files.h"
+#include "cluster/identity/member_host.h"
+#include "cluster/identity/member_keys.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -20,11 +22,23 @@ std::string Address(const identity::Endpoint& endpoint) {
   return "host=" + QuoteConninfo(endpoint.host) + " port=" + std::to_string(endpoint.port);
 }
 
+// A cluster that has not recorded the primary's key is verified by its authority alone.
+std::string VerifiedAddress(const fs::path& pki, const identity::Peer& primary) {
+  const std::string anchor = identity::TrustAnchorPath(pki.string(), primary.name);
+  if (!Exists(anchor)) {
+    return Address(primary.listen) + " sslrootcert=" + QuoteConninfo((pki / "ca.crt").string());
+  }
+  const identity::MemberHost target = identity::HostForMember(primary.name, primary.listen.host);
+  return Address({target.host, primary.listen.port}) +
+         " hostaddr=" + QuoteConninfo(target.hostaddr) +
+         " sslsni=1 sslrootcert=" + QuoteConninfo(anchor);
+}
+
 // Its options win over the server's configuration and over defaults of databases and roles.
 std::string Conninfo(const SetupPlan& plan, const identity::Peer& primary) {
   const fs::path pki = plan.state / identity::kPkiDirectory;
-  return Address(primary.listen) + " user=" + kReplicatorRole + " dbname=" + kServiceDatabase +
-         " sslmode=verify-ca sslrootcert=" + QuoteConninfo((pki / "ca.crt").string()) +
+  return VerifiedAddress(pki, primary) + " user=" + kReplicatorRole +
+         " dbname=" + kServiceDatabase + " sslmode=verify-ca gssencmode=disable" +
          " sslcert=" + QuoteConninfo((pki / "node.crt").string()) +
          " sslkey=" + QuoteConninfo((pki / "node.key").string()) +
          " connect_timeout=10 target_session_attrs=any client_encoding=SQL_ASCII" +

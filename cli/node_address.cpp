@@ -12,6 +12,7 @@
 #include "cluster/identity/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/peers.h"
+#include "transport/reissue.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -108,6 +109,15 @@ Status ConfigureListener(const ServerDirectory& directory, const Endpoint& from,
   return written.ok() && Exists(automatic) ? ReplaceListenSettings(automatic, "") : written;
 }
 
+// Only clients with sslmode=verify-full need it, so a failure is not an error.
+void CertifyHost(const fs::path& state, const NodeIdentity& node) {
+  const Status issued =
+      transport::ReissueForHost(state / identity::kPkiDirectory, node.cluster_id, node.listen.host);
+  if (!issued.ok()) {
+    Warn("the node's certificate does not name " + node.listen.host + ": " + issued.message());
+  }
+}
+
 // The identity is written last, so that an interrupted call can be repeated.
 Status SetAddress(const AddressOptions& options) {
   if (options.listen.empty() && options.raft.empty()) {
@@ -139,6 +149,9 @@ Status SetAddress(const AddressOptions& options) {
   status = status.ok() ? CheckUnused(node, state) : status;
   if (status.ok() && !options.listen.empty()) {
     status = ConfigureListener(directory.value(), before.value().listen, node.listen);
+  }
+  if (status.ok() && node.listen.host != before.value().listen.host) {
+    CertifyHost(state, node);
   }
   status = status.ok() ? identity::Save(state / identity::kIdentityFile, node) : status;
   if (status.ok()) {

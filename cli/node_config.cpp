@@ -120,6 +120,19 @@ class Planner {
     return own == own_.rend() ? configuration_.Value(name) : own->second;
   }
 
+  bool IsGiven(const std::string& name) const {
+    return std::any_of(own_.begin(), own_.end(),
+                       [&](const auto& own) { return own.first == name; });
+  }
+
+  // Whether its value comes from the managed block of the node that this one is a copy of.
+  bool IsManaged(const std::string& name) const {
+    const auto& lines = configuration_.assignments;
+    const auto last = std::find_if(lines.rbegin(), lines.rend(),
+                                   [&](const Assignment& one) { return one.line.name == name; });
+    return !IsGiven(name) && last != lines.rend() && last->line.in_block;
+  }
+
   std::string Now(const std::string& name) const {
     const auto* built_in = std::find_if(std::begin(kBuiltIn), std::end(kBuiltIn),
                                         [&](const auto& known) { return known.first == name; });
@@ -182,19 +195,73 @@ void PlanReplication(Planner& planner, const NodePlan& plan) {
               "an old primary is rewound with it");
 }
 
-// Not silenced by --quiet: clients may be locked out.
-void WarnOfReplacedCertificates(const Planner& planner, const NodePlan& plan) {
-  const std::string ssl = Lower(planner.Now("ssl"));
-  const bool on = ssl == "on" || ssl == "1" || ssl.starts_with('t') || ssl.starts_with('y');
-  if (!on || plan.carried) {
-    return;
+bool IsOn(const std::string& value) {
+  const std::string word = Lower(value);
+  return word == "on" || word == "1" || word.starts_with('t') || word.starts_with('y');
+}
+
+// Whether the server can go on with the user's files of these settings. `otherwise` completes a
+// warning, which --quiet does not silence: clients may be locked out.
+Result<bool> CanKeepFiles(const Planner& planner, const fs::path& data,
+                          std::initializer_list<const char*> names, const std::string& otherwise) {
+  for (const std::string name : names) {
+    const std::string file = planner.Now(name);
+    if (file.empty() || access((data / file).c_str(), R_OK) == 0) {
+      continue;
+    }
+    std::string problem = "the server's account cannot read " + name;
+    problem += " " + (data / file).string();
+    if (planner.IsGiven(name)) {
+      return InvalidArgument(problem);
+    }
+    Warn(otherwise + problem.insert(0, ": "));
+    return false;
   }
-  Warn("the server certificate " + planner.Now("ssl_cert_file") +
-       " is replaced by one of the cluster's own authority: clients that verify it (sslmode "
-       "verify-ca or verify-full) will fail");
-  if (!planner.Now("ssl_ca_file").empty()) {
-    Warn("client certificates of " + planner.Now("ssl_ca_file") + " will no longer be accepted");
+  return true;
+}
+
+// Members need none of the user's TLS settings (extension/hooks/member_tls.h). A server without a
+// certificate gets the node's.
+Status PlanTls(Planner& planner, const NodePlan& plan, const fs::path& data) {
+  const bool in_use = IsOn(planner.Now("ssl")) || planner.IsGiven("ssl_cert_file");
+  Result<bool> own_certificate =
+      in_use && !planner.IsManaged("ssl_cert_file") && !planner.IsManaged("ssl_key_file");
+  if (own_certificate.value()) {
+    own_certificate = CanKeepFiles(
+        planner, data, {"ssl_cert_file", "ssl_key_file"},
+        "the server certificate " + planner.Now("ssl_cert_file") + " is replaced by the node's");
   }
+  if (!own_certificate.ok()) {
+    return own_certificate.status();
+  }
+  Result<bool> own_authority = (in_use || planner.IsGiven("ssl_ca_file")) &&
+                               !planner.IsManaged("ssl_ca_file") &&
+                               (own_certificate.value() || !planner.Now("ssl_ca_file").empty());
+  if (own_authority.value()) {
+    own_authority = CanKeepFiles(planner, data, {"ssl_ca_file", "ssl_crl_file", "ssl_crl_dir"},
+                                 "this node will not accept your clients' certificates");
+  }
+  if (!own_authority.ok()) {
+    return own_authority.status();
+  }
+  const fs::path pki = plan.state / identity::kPkiDirectory;
+  planner.Set("ssl", "on", "nodes authenticate by certificate");
+  if (own_certificate.value()) {
+    Say("  clients get the server certificate " + planner.Now("ssl_cert_file") +
+        (plan.carried ? ": make sure that it names this host" : ""));
+  } else {
+    planner.Set("ssl_cert_file", pki / "node.crt", "certificate of this node");
+    planner.Set("ssl_key_file", pki / "node.key", "key of this node");
+  }
+  if (!own_authority.value()) {
+    planner.Set("ssl_ca_file", pki / "ca.crt", "certificates of this cluster");
+    for (const char* name : {"ssl_crl_file", "ssl_crl_dir"}) {
+      if (planner.Chosen(name)) {
+        planner.Set(name, "", "it has no list of the cluster's authority");
+      }
+    }
+  }
+  return Status::Ok();
 }
 
 void PlanSettings(Planner& planner, const NodePlan& plan) {
@@ -217,16 +284,6 @@ void PlanSettings(Planner& planner, const NodePlan& plan) {
     }
   } else {
     PlanReplication(planner, plan);
-  }
-  const fs::path pki = plan.state / identity::kPkiDirectory;
-  planner.Set("ssl", "on", "nodes authenticate by certificate");
-  planner.Set("ssl_ca_file", pki / "ca.crt", "certificates of this cluster");
-  planner.Set("ssl_cert_file", pki / "node.crt", "certificate of this node");
-  planner.Set("ssl_key_file", pki / "node.key", "key of this node");
-  for (const char* name : {"ssl_crl_file", "ssl_crl_dir"}) {
-    if (!planner.Now(name).empty()) {
-      planner.Set(name, "", "it has no list of the cluster's authority, so all nodes would fail");
-    }
   }
 }
 
@@ -369,11 +426,13 @@ Result<FileEdits> PlanConfiguration(const ServerDirectory& directory, const Node
   }
   Planner planner(configuration.value(), plan.settings);
   PlanSettings(planner, plan);
+  if (Status s = PlanTls(planner, plan, directory.data); !s.ok()) {
+    return s;
+  }
   Editor editor;
   RemoveConflicts(editor, directory, configuration.value(), planner);
   EditSettings(editor, directory, planner);
   EditAuthentication(editor, directory, planner, plan.hba_lines);
-  WarnOfReplacedCertificates(planner, plan);
   return std::move(editor).Finish();
 }
 

@@ -58,9 +58,9 @@ Status Adopt(const SetupPlan& plan, const Adoption& adoption, UndoLog& undo) {
 Status Build(SetupPlan& plan, const std::optional<Adoption>& adoption, UndoLog& undo) {
   Status status = CreateDirectories(plan, undo);
   if (status.ok()) {
-    status =
-        transport::CreateClusterPki(plan.state / identity::kPkiDirectory, plan.node.cluster_name,
-                                    plan.node.cluster_id, plan.node.node_name);
+    status = transport::CreateClusterPki(plan.state / identity::kPkiDirectory,
+                                         plan.node.cluster_name, plan.node.cluster_id,
+                                         plan.node.node_name, plan.node.listen.host);
   }
   if (status.ok()) {
     status = adoption ? Adopt(plan, *adoption, undo) : CreateServer(plan, {}, undo);

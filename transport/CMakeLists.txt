@@ -3,14 +3,14 @@
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET libssl libcrypto)
 # Certificates and tokens need no gRPC: `pgquorum node init` links this alone.
-pgquorum_pure_library(pgquorum_pki pki.cpp pki_files.cpp token.cpp LIBS pgquorum_base)
+pgquorum_pure_library(pgquorum_pki pki.cpp pki_files.cpp public_key.cpp reissue.cpp token.cpp LIBS pgquorum_base)
 target_link_libraries(pgquorum_pki PUBLIC PkgConfig::OPENSSL)
 
 # Connections until they are streams of frames.
 pgquorum_pure_library(pgquorum_door door.cpp frame_tls.cpp loop.cpp prober.cpp
                       LIBS pgquorum_pki pgquorum_raft_stream Threads::Threads)
 
-pgquorum_test(transport_pki_test test/pki_test.cpp test/token_test.cpp LIBS pgquorum_pki)
+pgquorum_test(transport_pki_test test/pki_test.cpp test/public_key_test.cpp test/token_test.cpp LIBS pgquorum_pki)
 pgquorum_test(transport_door_test test/door_test.cpp LIBS pgquorum_door)
 
 # gRPC is not built with sanitizers.
@@ -36,10 +36,11 @@ target_include_directories(pgquorum_wire SYSTEM PUBLIC ${WIRE})
 target_link_libraries(pgquorum_wire PUBLIC PkgConfig::GRPC)
 
 pgquorum_pure_library(pgquorum_transport client.cpp grpc_setup.cpp in_calls.cpp in_streams.cpp links.cpp
-                      out_calls.cpp outbox.cpp tls_peek.cpp transport.cpp wire.cpp LIBS pgquorum_door)
+                      out_calls.cpp outbox.cpp pinning.cpp tls_peek.cpp transport.cpp wire.cpp LIBS pgquorum_door)
 target_link_libraries(pgquorum_transport PRIVATE pgquorum_wire PUBLIC Threads::Threads)
 
 pgquorum_test(transport_mesh_test test/mesh_test.cpp LIBS pgquorum_transport)
+pgquorum_test(transport_pinning_test test/pinning_test.cpp LIBS pgquorum_transport)
 pgquorum_test(transport_wire_test test/wire_test.cpp test/release_formats_test.cpp LIBS pgquorum_transport pgquorum_wire)
 pgquorum_test(transport_process_test test/process_test.cpp LIBS pgquorum_transport)
 pgquorum_program(transport_idle_mesh bench/idle_mesh.cpp LIBS pgquorum_transport)

@@ -7,6 +7,7 @@
 #include "transport/join.h"
 #include "transport/pki.h"
 #include "transport/prober.h"
+#include "transport/public_key.h"
 #include "transport/tls_peek.h"
 #include "transport/wire.h"
 #include "transport/grpc_setup.h"
@@ -54,6 +55,7 @@ Result<JoinResponse> JoinAt(const std::string& host, uint16_t port, const JoinTo
                             const JoinRequest& request, bool insecure, int64_t deadline_ns) {
   std::string tls_name;
   std::shared_ptr<grpc::ChannelCredentials> credentials = MakeChannelCredentials(nullptr);
+  std::shared_ptr<grpc::CallCredentials> key_check;
   if (!insecure) {
     Result<PresentedCertificates> presented = PeekCertificates(host, port, LeftMs(deadline_ns));
     if (!presented.ok()) {
@@ -63,13 +65,24 @@ Result<JoinResponse> JoinAt(const std::string& host, uint16_t port, const JoinTo
     if (!peer.ok()) {
       return peer.status();
     }
-    // From here on gRPC verifies: that CA, and that node.
+    const Result<std::string> shown = PublicKeyOf(presented.value().leaf);
+    if (!shown.ok() || !token.Trusts(shown.value())) {
+      return Status::Error("RX004", "the join token does not know the key of the node at " +
+                                        HostPort(host, port))
+          .WithDetail("That node is no member, or has got its key since the token was created.")
+          .WithHint("Give the address of another member, or create a new token.");
+    }
+    // From here on gRPC verifies: that CA, that node, and its key.
+    key_check = RequireServerKey([token](const std::string& key) { return token.Trusts(key); });
     tls_name = peer.value().tls_name;
     credentials = MakeAnonymousCredentials(peer.value().ca_certificate);
   }
   Connection connection = Open(host, port, tls_name, credentials, deadline_ns);
   grpc::ClientContext context;
   SetDeadline(context, deadline_ns);
+  if (key_check) {
+    context.set_credentials(key_check);
+  }
   wire::JoinCall call;
   ToWire(request, call);
   wire::JoinReply reply;

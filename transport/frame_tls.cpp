@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "raftlog/runtime/frame_stream.h"
+#include "transport/public_key.h"
 
 #include "base/pure.h"
 
@@ -103,6 +104,10 @@ std::string PeerCommonName(const SSL* ssl) {
   std::string name = length < 0 ? "" : std::string(reinterpret_cast<char*>(text), length);
   OPENSSL_free(text);
   return name;
+}
+
+std::string PeerPublicKey(const SSL* ssl) {
+  return ssl == nullptr ? "" : PublicKeyOfX509(SSL_get0_peer_certificate(ssl));
 }
 
 }  // namespace pgquorum::transport

@@ -31,5 +31,7 @@ class FrameTls {
 bool SpeaksFrames(const SSL* ssl);
 // The one CN of the peer's certificate; empty when there is none, or several.
 std::string PeerCommonName(const SSL* ssl);
+// As in public_key.h; empty without TLS (null).
+std::string PeerPublicKey(const SSL* ssl);
 
 }  // namespace pgquorum::transport

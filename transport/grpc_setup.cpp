@@ -7,6 +7,7 @@
 
 #include <mutex>
 
+#include "transport/public_key.h"
 #include "transport/wire.h"
 
 namespace pgquorum::transport {
@@ -49,6 +50,23 @@ class ReloadingCredentials final : public grpc::ServerCredentials {
   }
 
   grpc_server_credentials* credentials_;
+};
+
+// gRPC asks it for metadata once it has chosen the call's connection.
+class ServerKeyCheck final : public grpc::MetadataCredentialsPlugin {
+ public:
+  explicit ServerKeyCheck(std::function<bool(const std::string&)> accepts)
+      : accepts_(std::move(accepts)) {}
+  bool IsBlocking() const override { return false; }
+  grpc::Status GetMetadata(grpc::string_ref, grpc::string_ref, const grpc::AuthContext& server,
+                           std::multimap<std::string, std::string>*) override {
+    return accepts_(PeerPublicKey(server))
+               ? grpc::Status::OK
+               : grpc::Status(grpc::StatusCode::UNAUTHENTICATED, "the server has another key");
+  }
+
+ private:
+  std::function<bool(const std::string&)> accepts_;
 };
 
 }  // namespace
@@ -167,6 +185,19 @@ std::string PeerCommonName(const grpc::ServerContext& context) {
   }
   std::vector<grpc::string_ref> names = auth->FindPropertyValues("x509_common_name");
   return names.size() == 1 ? std::string(names[0].data(), names[0].size()) : "";
+}
+
+std::string PeerPublicKey(const grpc::AuthContext& peer) {
+  const std::vector<grpc::string_ref> found =
+      peer.FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME);
+  const Result<std::string> key =
+      PublicKeyOf(found.size() == 1 ? std::string(found[0].data(), found[0].size()) : "");
+  return key.ok() ? key.value() : "";
+}
+
+std::shared_ptr<grpc::CallCredentials> RequireServerKey(
+    std::function<bool(const std::string&)> accepts) {
+  return grpc::MetadataCredentialsFromPlugin(std::make_unique<ServerKeyCheck>(std::move(accepts)));
 }
 
 std::string HostPort(const std::string& host, uint16_t port) {

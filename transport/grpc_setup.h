@@ -4,6 +4,7 @@
 
 #include <signal.h>
 
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -67,6 +68,11 @@ grpc::ChannelArguments MakeChannelArguments(const std::string& tls_name, int con
 
 // Empty without a certificate (or without TLS).
 std::string PeerCommonName(const grpc::ServerContext& context);
+std::string PeerPublicKey(const grpc::AuthContext& peer);
+
+// A call with these fails before it is sent, unless the server's public key is accepted.
+std::shared_ptr<grpc::CallCredentials> RequireServerKey(
+    std::function<bool(const std::string&)> accepts);
 
 // host:port for gRPC, IPv6 in brackets.
 std::string HostPort(const std::string& host, uint16_t port);

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -38,6 +39,8 @@ struct Completion {
 struct OutStream {
   wire::Packet in;  // of the stream's thread
   bool welcomed = false;
+  std::string key;        // of the peer's certificate
+  bool announce = false;  // the announcements have changed since the greeting
   // After the handshake. Last: its thread ends before what it uses.
   std::unique_ptr<raft::FrameStream> frames;
 };
@@ -66,6 +69,7 @@ struct Link {
 struct InStream {
   wire::Packet in;
   std::string common_name;
+  std::string key;
   wire::Hello hello;
   uint64_t from = 0;  // 0 until its hello was accepted
   int64_t heard_ns = 0;
@@ -96,6 +100,8 @@ class Transport::Impl : public std::enable_shared_from_this<Transport::Impl> {
   void ProbeTcp(const std::string& host, uint16_t port, int timeout_ms,
                 std::function<void(ProbeResult)> done);
   Counters counters() const;
+  // pinning.cpp
+  void PinKeys(std::vector<PinnedNode> nodes, std::vector<std::string> announcements);
   // out_calls.cpp
   std::shared_ptr<grpc::Channel> RequestChannel(Link& link);  // with mutex_ held
   void Forward(uint64_t to, std::string request, int timeout_ms,
@@ -154,6 +160,12 @@ class Transport::Impl : public std::enable_shared_from_this<Transport::Impl> {
   void ForgivePause(int64_t now);
   void Count(Refusal refusal);
 
+  // pinning.cpp, with mutex_ held
+  // Without an id, the name alone must fit the key.
+  bool IsPinned(std::optional<uint64_t> id, const std::string& name, const std::string& key) const;
+  void EnforcePins();
+  void FillAnnouncements(wire::Packet& packet) const;
+
   // in_calls.cpp
   void AcceptJoin();
   void AcceptStatus();
@@ -182,6 +194,8 @@ class Transport::Impl : public std::enable_shared_from_this<Transport::Impl> {
   bool stopping_ = false;
   Random random_;
   std::map<uint64_t, Link> links_;
+  std::optional<std::vector<PinnedNode>> pinned_;
+  std::vector<std::string> announcements_;
   std::shared_ptr<grpc::ChannelCredentials> channel_credentials_;
   std::set<std::shared_ptr<InStream>> in_streams_;
   // Their threads are joined by the loop, which waits for no lock that these want.

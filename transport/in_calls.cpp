@@ -31,7 +31,9 @@ template <typename Request, typename Reply>
 bool Transport::Impl::Admit(const std::shared_ptr<InCall<Request, Reply>>& call,
                             bool members_only) {
   grpc::Status refusal = grpc::Status::OK;
-  if (members_only && !options_.insecure && PeerCommonName(call->context).empty()) {
+  const std::string caller = PeerCommonName(call->context);
+  if (members_only && !options_.insecure &&
+      (caller.empty() || !IsPinned({}, caller, PeerPublicKey(*call->context.auth_context())))) {
     ++counters_.refused_certificate;
     refusal = {grpc::StatusCode::UNAUTHENTICATED, "a member's certificate is needed"};
   } else if (in_calls_.size() >= kMaxCalls) {

@@ -25,6 +25,7 @@ void Transport::Impl::Count(Refusal refusal) {
       ++counters_.refused_cluster;
       return;
     case Refusal::kIdentity:
+    case Refusal::kKey:
       ++counters_.refused_identity;
       return;
     case Refusal::kVersion:
@@ -39,6 +40,7 @@ void Transport::Impl::Count(Refusal refusal) {
 void Transport::Impl::StreamOpened(Opened opened) {
   auto stream = std::make_shared<InStream>();
   stream->common_name = std::move(opened.common_name);
+  stream->key = PeerPublicKey(opened.ssl.get());
   stream->heard_ns = BootTimeNs();
   stream->frames = std::make_unique<raft::FrameStream>(
       opened.fd.Release(), raft::SslHandle(opened.ssl.release()), kMaxQueuedBytes, kMaxPacketBytes);
@@ -64,6 +66,11 @@ void Transport::Impl::StreamOpened(Opened opened) {
 
 void Transport::Impl::ReadIn(InStream* stream, std::string_view frame) {
   bool good = stream->in.ParseFromArray(frame.data(), static_cast<int>(frame.size()));
+  for (int i = 0; good && i < std::min(stream->in.announcements_size(), kMaxAnnouncements); ++i) {
+    if (callbacks_.on_announcement && stream->in.announcements(i).size() <= kMaxAnnouncementBytes) {
+      callbacks_.on_announcement(stream->in.announcements(i));
+    }
+  }
   {
     std::lock_guard lock(mutex_);
     if (stopping_ || stream->finished) {
@@ -128,9 +135,10 @@ bool Transport::Impl::NameFits(uint64_t id, const std::string& name) const {
   if (id == options_.node_id || name == options_.node_name) {
     return false;
   }
-  return std::all_of(links_.begin(), links_.end(), [&](const auto& entry) {
-    return entry.second.learned || (entry.first == id) == (entry.second.peer.name == name);
-  });
+  // Pinned keys say the same, and may be newer than the list.
+  return pinned_ || std::all_of(links_.begin(), links_.end(), [&](const auto& entry) {
+           return entry.second.learned || (entry.first == id) == (entry.second.peer.name == name);
+         });
 }
 
 Refusal Transport::Impl::Welcome(InStream* stream) {
@@ -142,6 +150,9 @@ Refusal Transport::Impl::Welcome(InStream* stream) {
   bool spoofed = !options_.insecure && hello.name() != stream->common_name;
   if (spoofed || !NameFits(stream->in.from(), hello.name())) {
     return Refusal::kIdentity;
+  }
+  if (!IsPinned(stream->in.from(), hello.name(), stream->key)) {
+    return Refusal::kKey;
   }
   // A peer has one stream here. The newest is the one that it uses; an older one is what a restart
   // or a cut has left.

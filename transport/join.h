@@ -49,6 +49,7 @@ struct JoinResponse {
   std::string ca_certificate;    // PEM
   std::string ca_key;            // PEM; empty for a witness or an observer
   std::string node_certificate;  // PEM
+  std::string member_keys;       // opaque; empty if the cluster has recorded none
   // "Ask there": set by a member that cannot decide itself; everything above is then empty.
   std::string leader_raft_host;
   uint16_t leader_raft_port = 0;
@@ -67,10 +68,10 @@ class JoinClient {
   };
 
   // Asks the member at host:port (its raft address). The TLS peer must present the CA that the
-  // token names before a byte of the request is sent; a redirection to the leader is followed, with
-  // the same check.
+  // token names, and hold a key that it names, before a byte of the request is sent; a redirection
+  // to the leader is followed, with the same check.
   //
-  // Errors: 08006 (not reachable, or not in time), RX004 (another CA than the token's), 22023 (the
+  // Errors: 08006 (not reachable, or not in time), RX004 (not the token's CA or keys), 22023 (the
   // token), and what the cluster answered.
   static Result<JoinResponse> Join(const std::string& host, uint16_t port, const JoinToken& token,
                                    JoinRequest request, const Options& options);

@@ -190,6 +190,12 @@ void Transport::Impl::Dialed(uint64_t id, const std::shared_ptr<OutStream>& stre
     return;
   }
   Opened connection = std::move(opened).value();
+  stream->key = PeerPublicKey(connection.ssl.get());
+  if (!IsPinned(id, link->peer.name, stream->key)) {
+    Count(Refusal::kKey);
+    AttemptFailed(*link, PeerEventKind::kUnreachable, ToString(Refusal::kKey));
+    return;
+  }
   stream->frames = std::make_unique<raft::FrameStream>(connection.fd.Release(),
                                                        raft::SslHandle(connection.ssl.release()),
                                                        kMaxQueuedBytes, kMaxPacketBytes);
@@ -204,6 +210,7 @@ void Transport::Impl::Dialed(uint64_t id, const std::shared_ptr<OutStream>& stre
   wire::Packet packet;
   FillHeader(packet, id);
   FillHello(packet);
+  FillAnnouncements(packet);
   stream->frames->Send(packet.SerializeAsString());
 }
 
@@ -323,11 +330,14 @@ bool Transport::Impl::WritePacket(Link& link) {
       frames = outbox.Take(now);
     }
   }
-  if (frames.empty() && !ping) {
+  if (frames.empty() && !ping && !link.stream->announce) {
     return false;
   }
   wire::Packet packet;
   FillHeader(packet, link.peer.id);
+  if (std::exchange(link.stream->announce, false)) {
+    FillAnnouncements(packet);
+  }
   if (ping) {
     link.pinged_ns = now;
     // The time until it must be answered begins now, however long the peer had nothing to say.

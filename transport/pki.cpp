@@ -2,6 +2,8 @@
 
 #include <openssl/rand.h>
 
+#include <algorithm>
+#include <cctype>
 #include <cstdio>
 #include <ctime>
 
@@ -95,6 +97,20 @@ std::vector<std::string> DnsNames(X509* certificate) {
   return result;
 }
 
+// A joining node chooses its host: it must not add entries, a wildcard or another node's name.
+std::string HostEntry(std::string host) {
+  std::transform(host.begin(), host.end(), host.begin(),
+                 [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+  if (host.empty() || host.ends_with(".pgquorum") ||
+      host.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-:") != std::string::npos) {
+    return "";
+  }
+  ASN1_OCTET_STRING* address = a2i_IPADDRESS(host.c_str());
+  const bool numeric = address != nullptr;
+  ASN1_OCTET_STRING_free(address);
+  return (numeric ? ",IP:" : ",DNS:") + host;
+}
+
 Status NotACertificate() {
   return Status::Error("RX004", "the text is not a PEM certificate");
 }
@@ -162,7 +178,8 @@ Result<NodeKey> CreateNodeKey(const std::string& node_name) {
 }
 
 Result<std::string> SignNode(const Authority& authority, const std::string& signing_request,
-                             const std::string& node_name, uint64_t cluster_id, int days) {
+                             const std::string& node_name, uint64_t cluster_id, int days,
+                             const std::string& host) {
   X509Ptr issuer = ParseCertificate(authority.certificate);
   KeyPtr issuer_key = ParseKey(authority.key);
   if (!issuer || !issuer_key || X509_check_private_key(issuer.get(), issuer_key.get()) != 1) {
@@ -185,7 +202,7 @@ Result<std::string> SignNode(const Authority& authority, const std::string& sign
       {NID_ext_key_usage, "serverAuth,clientAuth"},
       {NID_subject_key_identifier, "hash"},
       {NID_authority_key_identifier, "keyid:always"},
-      {NID_subject_alt_name, "DNS:" + NodeDnsName(node_name, cluster_id)}};
+      {NID_subject_alt_name, "DNS:" + NodeDnsName(node_name, cluster_id) + HostEntry(host)}};
   for (const auto& [nid, value] : extensions) {
     if (status.ok()) {
       status = AddExtension(certificate.get(), issuer.get(), nid, value);

@@ -4,7 +4,8 @@
 // verify-ca).
 //
 // A node certificate has CN = node name, subjectAltName `<node>.<cluster id, 16 hex
-// digits>.pgquorum`, and is good for both ends of a connection.
+// digits>.pgquorum` and then the host that clients connect to, and is good for both ends of a
+// connection.
 //
 // Strings are PEM unless said otherwise. Errors: 58P01 (file does not exist), 58030 (cannot be read
 // or written), RX004 (wrong, foreign or expired certificate), 22023 (bad argument), XX000
@@ -68,10 +69,11 @@ std::string NodeDnsName(const std::string& node_name, uint64_t cluster_id);
 Result<Authority> CreateAuthority(const std::string& cluster_name, int days = kDefaultCaDays);
 Result<NodeKey> CreateNodeKey(const std::string& node_name);
 // Signs the request's public key under `node_name`, whatever name the request bears. A negative
-// `days` makes a certificate that has expired (for tests).
+// `days` makes a certificate that has expired (for tests). `host` is named too if it is an IP
+// address or a plain DNS name.
 Result<std::string> SignNode(const Authority& authority, const std::string& signing_request,
                              const std::string& node_name, uint64_t cluster_id,
-                             int days = kDefaultNodeDays);
+                             int days = kDefaultNodeDays, const std::string& host = "");
 
 Result<CertificateInfo> Inspect(const std::string& certificate);
 // SHA-256 of the certificate's DER, kFingerprintBytes raw bytes.
@@ -88,7 +90,8 @@ Status WritePemFile(const std::string& path, const std::string& content);
 // `node init`: a new CA and the first node's certificate, all four files in `directory` (made when
 // missing, mode 0700).
 Status CreateClusterPki(const std::string& directory, const std::string& cluster_name,
-                        uint64_t cluster_id, const std::string& node_name);
+                        uint64_t cluster_id, const std::string& node_name,
+                        const std::string& host = "");
 // `cluster join`: the four files of a node that was admitted.
 Status WriteJoinedPki(const std::string& directory, const NodeKey& key,
                       const JoinResponse& response);

@@ -147,7 +147,8 @@ Result<TlsIdentity> LoadIdentity(const std::string& directory, const std::string
 }
 
 Status CreateClusterPki(const std::string& directory, const std::string& cluster_name,
-                        uint64_t cluster_id, const std::string& node_name) {
+                        uint64_t cluster_id, const std::string& node_name,
+                        const std::string& host) {
   Result<Authority> authority = CreateAuthority(cluster_name);
   if (!authority.ok()) {
     return authority.status();
@@ -157,7 +158,8 @@ Status CreateClusterPki(const std::string& directory, const std::string& cluster
     return key.status();
   }
   Result<std::string> certificate =
-      SignNode(authority.value(), key.value().certificate_signing_request, node_name, cluster_id);
+      SignNode(authority.value(), key.value().certificate_signing_request, node_name, cluster_id,
+               kDefaultNodeDays, host);
   if (!certificate.ok()) {
     return certificate.status();
   }
@@ -198,7 +200,8 @@ Result<SignedNode> SignJoiner(const std::string& directory, const JoinRequest& r
   }
   Authority authority{certificate.value(), key.value()};
   Result<std::string> node_certificate =
-      SignNode(authority, request.certificate_signing_request, request.node_name, cluster_id);
+      SignNode(authority, request.certificate_signing_request, request.node_name, cluster_id,
+               kDefaultNodeDays, request.listen_host);
   if (!node_certificate.ok()) {
     return InDirectory(node_certificate.status(), directory);
   }

@@ -180,7 +180,7 @@ Result<CheckedPeer> CheckPresented(const PresentedCertificates& presented,
                            return fingerprint.ok() && fingerprint.value() == ca_fingerprint;
                          });
   Result<CertificateInfo> info = Inspect(presented.leaf);
-  if (ca == presented.chain.end() || !info.ok() || info.value().dns_names.size() != 1) {
+  if (ca == presented.chain.end() || !info.ok() || info.value().dns_names.empty()) {
     return Status::Error("RX004", "who answers there is not a member of the expected cluster")
         .WithHint("Check the address, and that nobody stands between the nodes.");
   }

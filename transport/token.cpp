@@ -3,12 +3,14 @@
 #include <openssl/rand.h>
 #include <openssl/sha.h>
 
+#include <algorithm>
 #include <fstream>
 #include <iterator>
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "transport/pki.h"
+#include "transport/public_key.h"
 
 namespace pgquorum::transport {
 
@@ -16,6 +18,9 @@ namespace {
 
 constexpr std::string_view kPrefix = "pgq1.";
 constexpr uint8_t kVersion = 1;
+constexpr std::string_view kPrefixWithKeys = "pgq2.";
+constexpr uint8_t kVersionWithKeys = 2;
+constexpr std::size_t kKeyBytes = 16;
 constexpr std::size_t kTokenBytes = 1 + kFingerprintBytes + kSecretBytes + 4;
 constexpr std::string_view kAlphabet =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -102,13 +107,27 @@ Result<JoinToken> JoinToken::Create(const std::string& ca_certificate_path) {
   return token;
 }
 
+void JoinToken::Trust(const std::string& public_key) {
+  key_fingerprints.push_back(KeyFingerprint(public_key).substr(0, kKeyBytes));
+}
+
+bool JoinToken::Trusts(const std::string& public_key) const {
+  return key_fingerprints.empty() ||
+         std::count(key_fingerprints.begin(), key_fingerprints.end(),
+                    KeyFingerprint(public_key).substr(0, kKeyBytes)) > 0;
+}
+
 std::string JoinToken::Format() const {
+  const bool with_keys = !key_fingerprints.empty();
   ByteWriter out;
-  out.U8(kVersion);
+  out.U8(with_keys ? kVersionWithKeys : kVersion);
   out.Raw(ca_fingerprint);
   out.Raw(secret);
+  for (const std::string& fingerprint : key_fingerprints) {
+    out.Raw(fingerprint);
+  }
   out.U32(Crc32c(out.data()));
-  return std::string(kPrefix) + EncodeBase64Url(out.data());
+  return std::string(with_keys ? kPrefixWithKeys : kPrefix) + EncodeBase64Url(out.data());
 }
 
 Result<JoinToken> JoinToken::Parse(std::string_view text) {
@@ -119,32 +138,39 @@ Result<JoinToken> JoinToken::Parse(std::string_view text) {
     return BadToken("is empty");
   }
   text = text.substr(begin, end - begin + 1);
-  if (text.substr(0, 3) == "pgq" && text.find('.') != std::string_view::npos &&
-      text.substr(0, kPrefix.size()) != kPrefix) {
-    return BadToken("was made by another version of pgquorum");
-  }
-  if (text.substr(0, kPrefix.size()) != kPrefix) {
-    return BadToken("does not begin with \"pgq1.\"");
+  const bool with_keys = text.starts_with(kPrefixWithKeys);
+  if (!with_keys && !text.starts_with(kPrefix)) {
+    return BadToken(text.starts_with("pgq") && text.find('.') != std::string_view::npos
+                        ? "was made by another version of pgquorum"
+                        : "does not begin with \"pgq1.\" or \"pgq2.\"");
   }
   std::string bytes = DecodeBase64Url(text.substr(kPrefix.size()));
   if (bytes.empty()) {
     return BadToken("has a character that no token has");
   }
-  if (bytes.size() != kTokenBytes) {
-    return BadToken(bytes.size() < kTokenBytes ? "is cut off" : "is too long");
+  if (bytes.size() < kTokenBytes || (with_keys && (bytes.size() - kTokenBytes) % kKeyBytes != 0)) {
+    return BadToken("is cut off");
   }
+  if (!with_keys && bytes.size() > kTokenBytes) {
+    return BadToken("is too long");
+  }
+  const std::size_t checked = bytes.size() - 4;
   ByteReader in(bytes);
   uint8_t version = in.U8();
   std::string_view body = std::string_view(bytes).substr(1, kFingerprintBytes + kSecretBytes);
-  ByteReader tail(std::string_view(bytes).substr(kTokenBytes - 4));
-  if (tail.U32() != Crc32c(std::string_view(bytes).substr(0, kTokenBytes - 4))) {
+  ByteReader tail(std::string_view(bytes).substr(checked));
+  if (tail.U32() != Crc32c(std::string_view(bytes).substr(0, checked))) {
     return BadToken("is mistyped: its check sum is wrong");
   }
-  if (version != kVersion) {
+  if (version != (with_keys ? kVersionWithKeys : kVersion)) {
     return BadToken("was made by another version of pgquorum");
   }
-  return JoinToken{std::string(body.substr(0, kFingerprintBytes)),
-                   std::string(body.substr(kFingerprintBytes))};
+  JoinToken token{std::string(body.substr(0, kFingerprintBytes)),
+                  std::string(body.substr(kFingerprintBytes))};
+  for (std::size_t at = 1 + body.size(); at < checked; at += kKeyBytes) {
+    token.key_fingerprints.push_back(bytes.substr(at, kKeyBytes));
+  }
+  return token;
 }
 
 }  // namespace pgquorum::transport

@@ -4,11 +4,15 @@
 // Text: "pgq1." and the base64url (RFC 4648 section 5, no padding) of version (1 byte), SHA-256 of
 // the CA certificate's DER (32), secret (16), CRC-32C of all before (4, little endian). When it
 // expires is known to the cluster, which stores SecretHash() only.
+//
+// Version 2 begins with "pgq2.", and has the first 16 bytes of each member's key fingerprint behind
+// the secret.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/status.h"
 
@@ -20,6 +24,13 @@ inline constexpr std::size_t kSecretBytes = 16;
 struct JoinToken {
   std::string ca_fingerprint;  // kFingerprintBytes raw bytes
   std::string secret;          // kSecretBytes raw bytes
+
+  // Empty while the cluster has recorded no keys: any node that the CA has certified is trusted.
+  std::vector<std::string> key_fingerprints = {};
+
+  // The joining node tells the secret only to the holder of such a key (public_key.h).
+  void Trust(const std::string& public_key);
+  bool Trusts(const std::string& public_key) const;
 
   // A new secret for the CA whose certificate is in the file. Errors: 58P01, 58030, RX004 (no
   // certificate).

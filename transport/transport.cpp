@@ -353,6 +353,9 @@ uint16_t Transport::port() const {
 void Transport::SetPeers(std::vector<Peer> peers) {
   impl_->SetPeers(std::move(peers));
 }
+void Transport::PinKeys(std::vector<PinnedNode> nodes, std::vector<std::string> announcements) {
+  impl_->PinKeys(std::move(nodes), std::move(announcements));
+}
 void Transport::Send(uint64_t to, Channel channel, std::string payload, Urgency urgency) {
   impl_->Send(to, channel, std::move(payload), urgency);
 }

@@ -32,6 +32,9 @@ enum class Urgency : uint8_t { kNow, kRoutine };
 // Longest payload of a frame and of a request. Longer ones are not sent, and counted.
 inline constexpr std::size_t kMaxPayloadBytes = std::size_t{4} << 20;
 inline constexpr std::size_t kMaxPeers = 64;
+// Of one packet, no more announcements are delivered, and no longer ones.
+inline constexpr int kMaxAnnouncements = 2;
+inline constexpr std::size_t kMaxAnnouncementBytes = std::size_t{64} << 10;
 
 struct Peer {
   uint64_t id = 0;   // raft node id
@@ -39,6 +42,13 @@ struct Peer {
   std::string host;  // of its transport; a name or an address, IPv6 without brackets
   uint16_t port = 0;
   bool operator==(const Peer&) const = default;
+};
+
+// A node that may connect, and that may be connected to.
+struct PinnedNode {
+  uint64_t id = 0;
+  std::string name;
+  std::vector<std::string> keys;  // see public_key.h; empty: any that the CA has certified
 };
 
 enum class PeerEventKind : uint8_t {
@@ -106,6 +116,8 @@ struct TransportCallbacks {
       on_frame;
   // Events of one peer come one after the other, in order.
   std::function<void(const PeerEvent& event)> on_peer_event;
+  // Not authentic: it may come from anybody with a certificate of the CA.
+  std::function<void(std::string announcement)> on_announcement;
   // A node without certificate asks to join; whether its secret is good is for the owner to decide.
   std::function<void(JoinRequest request, JoinAnswer answer)> on_join;
   using Answer = std::function<void(Result<std::string>)>;
@@ -168,6 +180,10 @@ class Transport {
   // end. A node that is not in the list but dials with a good certificate is answered, under the
   // address that it told, until the next call: this node's list may be the older one.
   void SetPeers(std::vector<Peer> peers);
+  // From now on, streams and requests need one of these nodes' keys; other streams end. Before the
+  // first call, a certificate of the CA is enough. The announcements reach every peer that this
+  // node dials, also one that refuses it: they tell a peer with an outdated list of newer keys.
+  void PinKeys(std::vector<PinnedNode> nodes, std::vector<std::string> announcements);
   // Never blocks; may drop.
   void Send(uint64_t to, Channel channel, std::string payload, Urgency urgency = Urgency::kNow);
   // A plain TCP connect, closed at once: is anybody listening? Answered exactly once, unless the

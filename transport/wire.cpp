@@ -68,6 +68,8 @@ std::string ToString(Refusal refusal) {
       return "its version is too far from this one";
     case Refusal::kMalformed:
       return "malformed message";
+    case Refusal::kKey:
+      return "its key is not recorded for a member of that name";
   }
   return "";
 }
@@ -162,6 +164,7 @@ void ToWire(const JoinResponse& response, wire::JoinReply& out) {
   out.set_ca_certificate(response.ca_certificate);
   out.set_ca_key(response.ca_key);
   out.set_node_certificate(response.node_certificate);
+  out.set_member_keys(response.member_keys);
   out.set_leader_raft_host(response.leader_raft_host);
   out.set_leader_raft_port(response.leader_raft_port);
 }
@@ -192,6 +195,7 @@ Result<JoinResponse> FromWire(const wire::JoinReply& reply) {
   response.ca_certificate = reply.ca_certificate();
   response.ca_key = reply.ca_key();
   response.node_certificate = reply.node_certificate();
+  response.member_keys = reply.member_keys();
   response.leader_raft_host = reply.leader_raft_host();
   response.leader_raft_port = static_cast<uint16_t>(reply.leader_raft_port());
   return response;

@@ -16,7 +16,7 @@ inline constexpr uint32_t kProtocolVersionMin = 1;
 inline constexpr std::size_t kMaxPacketBytes = kMaxPayloadBytes + (std::size_t{2} << 20);
 inline constexpr std::size_t kMaxHostLength = 255;
 
-enum class Refusal { kNone, kCluster, kIdentity, kVersion, kMalformed };
+enum class Refusal { kNone, kCluster, kIdentity, kVersion, kMalformed, kKey };
 
 // `from` and `to` as this side expects them; 0 for a sender that is not known yet.
 struct Expected {

@@ -12,6 +12,7 @@ extern "C" {
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "cluster/failover/key_records.h"
 #include "cluster/identity/repair_failure.h"
 #include "cluster/identity/start_guard.h"
 #include "pgcommon/shmem.h"
@@ -151,6 +152,7 @@ Result<Upstream> LocalServer::UpstreamTo(NodeId node, const std::string& applica
   upstream.application_name = application_name;
   upstream.tls = tls_;
   upstream.pki_directory = paths_.state_directory + "/pki";
+  upstream.pinned_member = failover::RecordedKeys(cluster, node).empty() ? "" : member->info.name;
   return upstream;
 }
 

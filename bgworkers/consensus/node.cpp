@@ -59,6 +59,7 @@ Node::Node(Options options)
       server_({options_.data_directory, options_.state_directory}, options_.identity, options_.tls,
               peers_),
       parameters_(options_.data_directory, options_.state_directory, self_),
+      keys_(options_.state_directory, options_.identity.cluster_id),
       agent_(self_),
       coordinator_(self_),
       lease_(self_),
@@ -130,6 +131,10 @@ Status Node::StartTransport() {
   callbacks.on_peer_event = [this](const transport::PeerEvent& event) {
     inbox_.Post(Inbox::Kind::kAnswer, [this, event] { OnPeerEvent(event); });
   };
+  callbacks.on_announcement = [this](std::string announcement) {
+    inbox_.Post(Inbox::Kind::kDroppable,
+                [this, announcement = std::move(announcement)] { OnAnnouncement(announcement); });
+  };
   callbacks.on_join = [this](transport::JoinRequest request, transport::JoinAnswer answer) {
     inbox_.Post(Inbox::Kind::kDroppable,
                 [this, request = std::move(request), answer] { OnJoin(request, answer); });
@@ -152,7 +157,7 @@ Status Node::StartTransport() {
   options.listen_host = me.raft.host;
   options.listen_port = me.raft.port;
   options.advertise_host = me.raft.host;
-  options.pki_directory = options_.state_directory + "/" + identity::kPkiDirectory;
+  options.pki_directory = PkiDirectory();
   options.insecure = !options_.tls;
   if (options_.tls) {
     certificates_.emplace(options.pki_directory, me.node_name);
@@ -164,7 +169,10 @@ Status Node::StartTransport() {
     peers_file_ = peers.value();
     transport_->SetPeers(PeersToDial(peers_file_));
   }
-  Status started = transport_->Start();
+  Status started = LoadKeys();
+  if (started.ok()) {
+    started = transport_->Start();
+  }
   if (started.ok()) {
     raft_transport_.SetReady();
   }
@@ -250,13 +258,16 @@ TimeNs Node::Turn() {
   StepCoordinator(now);
   RunLease(now);
   UpdatePeers();
+  FollowKeys();
   AnswerFinished();
   if (now >= slots_due_) {
     slots_due_ = now + kSlotsInterval;
     ReconcileSlots();
     WatchCertificates();
+    MaintainKeys();
+    PinUpstream();
     RecordNewAddresses();
-    if (const Status ended = removed_members_.Disconnect(*cluster_); !ended.ok()) {
+    if (const Status ended = removed_members_.Disconnect(*cluster_, keys_.list()); !ended.ok()) {
       ereport(LOG, (errmsg("pgquorum: %s", ended.message().c_str())));
     }
   }
@@ -314,8 +325,9 @@ void Node::InspectServer(TimeNs now) {
   inspection_due_ = now + kInspectionInterval;
   const ConfigFiles files = ReadConfigFiles();
   parameters_.Refresh(files);
-  server_.SetObstacle(
-      FindObstacle(files, server_.postgres(), options_.identity.listen, options_.tls));
+  const std::string obstacle =
+      FindObstacle(files, server_.postgres(), options_.identity.listen, options_.tls);
+  server_.SetObstacle(obstacle.empty() ? CertificateObstacle() : obstacle);
   server_.SetWarning(certificate_warning_.empty() ? FindStaleSlot(server_.postgres())
                                                   : certificate_warning_);
   if (current_ && !server_.stopping() &&
@@ -324,8 +336,6 @@ void Node::InspectServer(TimeNs now) {
   }
 }
 
-// New files are for the connections to come, here and, by a reload, in the server: nothing that
-// lives is ended.
 void Node::WatchCertificates() {
   if (!certificates_) {
     return;
@@ -341,15 +351,8 @@ void Node::WatchCertificates() {
       ereport(WARNING, (errmsg("pgquorum: %s", finding.warning.c_str())));
     }
   }
-  if (finding.replaced) {
-    Status reloaded = ReloadConfiguration();
-    if (!reloaded.ok()) {
-      ereport(LOG, (errmsg("pgquorum: %s", reloaded.message().c_str())));
-    }
-    reloaded = transport_->Reload();
-    ereport(reloaded.ok() ? LOG : WARNING,
-            (errmsg("pgquorum: the new certificate files are %s%s",
-                    reloaded.ok() ? "in use" : "not used: ", reloaded.message().c_str())));
+  if (finding.replaced || !finding.problem.empty()) {
+    NoteNewCertificate(finding.replaced);
   }
 }
 

@@ -22,6 +22,7 @@
 #include "bgworkers/consensus/certificates.h"
 #include "cluster/cluster_machine.h"
 #include "bgworkers/consensus/inbox.h"
+#include "bgworkers/consensus/key_directory.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/parameter_keeper.h"
 #include "bgworkers/consensus/postgres/postgres_removed.h"
@@ -126,6 +127,22 @@ class Node {
   failover::MemberInfo ReportedInfo(const failover::Member& member) const;
   void RecordNewAddresses();
 
+  // node_keys.cpp
+  std::string PkiDirectory() const;
+  Status LoadKeys();
+  void PinKeys();
+  void ReportKeyProblem(const Status& status);
+  void OnAnnouncement(const std::string& announcement);
+  void FollowKeys();
+  void MaintainKeys();
+  void ProposeKeyRecord();
+  void NoteNewCertificate(bool usable);
+  void UseNewCertificate();
+  void PinUpstream();
+  std::string CertificateObstacle() const;
+  void RecordJoinerKey(transport::JoinResponse response, const transport::JoinAnswer& answer,
+                       std::function<bool()> wanted);
+
   // node_force.cpp
   Result<std::optional<identity::ForceOrder>> ReadForceOrder() const;
   void Force(const identity::ForceOrder& order, raft::HostOptions& options) const;
@@ -195,6 +212,7 @@ class Node {
   failover::PeerViews peers_;
   LocalServer server_;
   ParameterKeeper parameters_;
+  KeyDirectory keys_;
   failover::Agent agent_;
   failover::Coordinator coordinator_;
   failover::LeaseHolder lease_;
@@ -241,6 +259,11 @@ class Node {
   bool bootstrap_proposed_ = false;
   std::optional<CertificateWatch> certificates_;  // none without TLS
   std::string certificate_warning_;
+  KeyPair own_key_;                 // in use; empty if its files are not usable
+  std::optional<KeyPair> new_key_;  // of new certificate files that are not in use yet
+  uint64_t keys_index_ = 0;         // the applied index that keys_ has seen
+  bool key_record_pending_ = false;
+  std::string key_problem_;  // the last one logged
   std::optional<Status> fatal_;
   bool forced_ = false;  // this start has carried out an order
 };

@@ -9,6 +9,7 @@
 #include "bgworkers/consensus/postgres/postgres_client.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/feature_level.h"
+#include "cluster/failover/key_records.h"
 #include "transport/pki.h"
 #include "transport/token.h"
 
@@ -222,6 +223,11 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
     shmem::Answer(slot, token.status());
     return;
   }
+  for (const auto& [id, member] : cluster_->members()) {
+    for (const std::string& key : failover::RecordedKeys(*cluster_, id)) {
+      token.value().Trust(key);
+    }
+  }
   failover::IssueToken issue;
   issue.now_us = UnixMicroseconds();
   issue.expires_us = issue.now_us + seconds * 1'000'000;
@@ -423,9 +429,12 @@ void Node::AnswerJoin(const transport::JoinRequest& request, const transport::Jo
                                 member.info.listen_port, member.info.raft_host,
                                 member.info.raft_port});
   }
-  std::string pki = options_.state_directory + "/" + identity::kPkiDirectory;
+  transport::JoinRequest certified = request;
+  if (!HasKeyRecords(*cluster_)) {
+    certified.listen_host.clear();  // the command line of 0.1.0 refuses a second DNS name
+  }
   Result<transport::SignedNode> signed_node =
-      transport::SignJoiner(pki, request, cluster_->cluster_id());
+      transport::SignJoiner(PkiDirectory(), certified, cluster_->cluster_id());
   if (!signed_node.ok()) {
     answer(signed_node.status());
     return;
@@ -435,7 +444,9 @@ void Node::AnswerJoin(const transport::JoinRequest& request, const transport::Jo
     response.ca_key = signed_node.value().ca_key;
   }
   response.node_certificate = signed_node.value().node_certificate;
-  answer(std::move(response));
+  const TimeNs until = static_cast<TimeNs>(shmem::BootTimeNs()) + kJoinPatience;
+  RecordJoinerKey(std::move(response), answer,
+                  [until] { return static_cast<TimeNs>(shmem::BootTimeNs()) < until; });
 }
 
 }  // namespace pgquorum::consensus

@@ -4,7 +4,7 @@ set(failover_core_sources
   agent.cpp agent_actions.cpp agent_report.cpp agent_rules.cpp cluster_members.cpp cluster_state.cpp commands.cpp
   coordinator.cpp coordinator_detect.cpp coordinator_recruit.cpp coordinator_requests.cpp
   coordinator_rules.cpp facts.cpp feature_level.cpp ids.cpp
-  lease.cpp records.cpp report.cpp setting_table.cpp settings.cpp state_codec.cpp)
+  key_records.cpp lease.cpp records.cpp report.cpp setting_table.cpp settings.cpp state_codec.cpp)
 pgquorum_pure_library(pgquorum_failover ${failover_core_sources} LIBS pgquorum_base)
 add_dependencies(pgquorum_failover pgquorum_generated)
 

@@ -15,6 +15,7 @@ extern "C" {
 }
 
 #include "extension/hooks/commit_gate.h"
+#include "extension/hooks/member_tls.h"
 #include "extension/hooks/node_certificate.h"
 #include "extension/hooks/timeline_guard.h"
 #include "pgcommon/shmem.h"
@@ -150,21 +151,30 @@ const shared::NodeView* ReadMembers(const shared::Root* root) {
 }
 
 // A node that has just been admitted by another member may arrive before this one has applied that.
-const shared::MemberView* AwaitMember(const shared::Root* root, const char* name) {
+template <typename Condition>
+bool AwaitApplied(Condition holds) {
   constexpr uint64_t kPatienceNs = 3'000'000'000;
   constexpr long kLookMs = 10;
   const uint64_t deadline = shmem::BootTimeNs() + kPatienceNs;
-  while (true) {
-    const shared::NodeView* view = ReadMembers(root);
-    const shared::MemberView* member =
-        view == nullptr ? nullptr : Find(*view, {false, name, strlen(name), 0});
-    if (member != nullptr || shmem::BootTimeNs() >= deadline) {
-      return member;
+  while (!holds()) {
+    if (shmem::BootTimeNs() >= deadline) {
+      return false;
     }
     CHECK_FOR_INTERRUPTS();
     WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kLookMs, PG_WAIT_EXTENSION);
     ResetLatch(MyLatch);
   }
+  return true;
+}
+
+const shared::MemberView* AwaitMember(const shared::Root* root, const char* name) {
+  const shared::MemberView* member = nullptr;
+  AwaitApplied([&] {
+    const shared::NodeView* view = ReadMembers(root);
+    member = view == nullptr ? nullptr : Find(*view, {false, name, strlen(name), 0});
+    return member != nullptr;
+  });
+  return member;
 }
 
 // Data goes to members only, and not to a witness: its machine may be trusted less.
@@ -192,6 +202,13 @@ void CheckNodeCertificate(const shared::Root* root, const Port& connection) {
                     errmsg("node \"%s\" is not a member of cluster \"%s\"", name,
                            root->boot.cluster_name.data),
                     errhint("A removed node comes back with pgquorum cluster join.")));
+  }
+  const char* state = root->boot.state_directory.data;
+  if (!AwaitApplied(
+          [&] { return node_certificate::HasMemberKey(connection, member->name.data, state); })) {
+    ereport(FATAL, (errcode(kNotTheirs),
+                    errmsg("the key of the certificate is not recorded for node \"%s\"", name),
+                    errhint("If the node has a new key, record it with system.set_member_key().")));
   }
   if (member->role == shared::MemberRole::kWitness) {
     ereport(FATAL, (errcode(kNotTheirs), errmsg("node \"%s\" is a witness", name),
@@ -237,6 +254,12 @@ void CheckLogin(const char* user) {
   shared::Root* root = shmem::Attach();
   if (root == nullptr || root->boot.mode == shared::Mode::kStandalone) {
     return;
+  }
+  // The cluster's authority must not vouch for the user's roles.
+  if (member_tls::InUse() && strcmp(user, kReplicator) != 0) {
+    ereport(FATAL, (errcode(kNotTheirs),
+                    errmsg("this host name is reserved for connections of %s", kReplicator),
+                    errhint("Connect by the server's address, or by its name in lower case.")));
   }
   if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user)) {
     Refuse(root, FATAL);

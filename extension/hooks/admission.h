@@ -12,7 +12,7 @@ void AwaitSettling();
 // In ClientAuthentication_hook, after a successful authentication of `user`. Raises FATAL 57P03
 // when only administrators are admitted and `user` is none. Replication connections of members
 // pass, as far as timeline_guard.h lets them. A certificate of pgquorum_replicator must be from the
-// cluster's authority and name a member that holds data.
+// cluster's authority, name a member that holds data, and be for that member's key.
 void CheckLogin(const char* user);
 
 // A replication connection under a name that counts for commits ("node2.t7", the form of the names

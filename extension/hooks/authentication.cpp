@@ -9,6 +9,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "extension/hooks/admission.h"
 #include "extension/hooks/hooks.h"
+#include "extension/hooks/member_tls.h"
 #include "extension/hooks/replication_login.h"
 #include "pgcommon/shmem.h"
 
@@ -37,6 +38,7 @@ void OnAuthentication(Port* port, int status) {
 void InstallAuthentication() {
   g_next = ClientAuthentication_hook;
   ClientAuthentication_hook = OnAuthentication;
+  member_tls::Install();
 }
 
 }  // namespace pgquorum::hooks

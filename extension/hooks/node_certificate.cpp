@@ -2,6 +2,11 @@
 
 #include "pgcommon/port.h"
 
+#include "cluster/identity/identity.h"
+#include "cluster/identity/member_keys.h"
+#include "extension/hooks/member_tls.h"
+#include "pgcommon/boundary.h"
+
 namespace pgquorum::node_certificate {
 
 #ifdef USE_OPENSSL
@@ -9,7 +14,7 @@ namespace pgquorum::node_certificate {
 // OpenSSL is the server's own: the library does not link it.
 bool IsFromClusterAuthority(const Port& connection, const char* state_directory) {
   const char* authority = psprintf("%s/pki/ca.crt", state_directory);
-  if (strcmp(ssl_ca_file, authority) == 0) {
+  if (member_tls::InUse() || strcmp(ssl_ca_file, authority) == 0) {
     return true;  // the handshake has checked the same
   }
   X509_STORE* store = X509_STORE_new();
@@ -25,9 +30,39 @@ bool IsFromClusterAuthority(const Port& connection, const char* state_directory)
   return verified;
 }
 
+namespace {
+
+// As transport/public_key.h writes it.
+std::string PublicKeyText(const X509* certificate) {
+  unsigned char* der = nullptr;
+  const int size = std::max(0, i2d_X509_PUBKEY(X509_get_X509_PUBKEY(certificate), &der));
+  std::string text(static_cast<std::size_t>(size) / 3 * 4 + 5, '\0');
+  text.resize(static_cast<std::size_t>(
+      EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()), der, size)));
+  OPENSSL_free(der);
+  return text;
+}
+
+}  // namespace
+
+bool HasMemberKey(const Port& connection, const char* member, const char* state_directory) {
+  return pg::Boundary([&]() -> Result<bool> {
+    const auto list = identity::LoadIfThere<identity::MemberKeys>(std::string(state_directory) +
+                                                                  "/" + identity::kMemberKeysFile);
+    if (!list.ok()) {
+      return list.status();
+    }
+    return !list.value() || list.value()->Accepts(member, PublicKeyText(connection.peer));
+  });
+}
+
 #else
 
 bool IsFromClusterAuthority(const Port&, const char*) {
+  return false;
+}
+
+bool HasMemberKey(const Port&, const char*, const char*) {
   return false;
 }
 

@@ -8,4 +8,8 @@ namespace pgquorum::node_certificate {
 // The server may trust other authorities too (ssl_ca_file), and a common name proves nothing then.
 bool IsFromClusterAuthority(const Port& connection, const char* state_directory);
 
+// Whether the client's key is recorded for the member, or the cluster knows none of it yet. Raises
+// an error if the list of keys cannot be read.
+bool HasMemberKey(const Port& connection, const char* member, const char* state_directory);
+
 }  // namespace pgquorum::node_certificate

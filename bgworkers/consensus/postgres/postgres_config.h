@@ -38,6 +38,8 @@ struct Upstream {
   std::string user = "pgquorum_replicator";
   bool tls = true;            // sslmode verify-ca with the node's own certificate; else disabled
   std::string pki_directory;  // `<state>/pki`: ca.crt, node.crt, node.key
+  // The member whose recorded key the server must have. Empty: any certificate of the authority.
+  std::string pinned_member;
   uint32_t connect_timeout_s = 2;
   uint32_t tcp_user_timeout_ms = 3000;
 };
@@ -52,6 +54,8 @@ inline constexpr std::size_t kMaxConninfoLength = 1023;
 
 // Value of primary_conninfo; every value quoted. Unix socket directories get no TLS.
 std::string BuildPrimaryConninfo(const Upstream& upstream);
+// Whether it was built with a pinned_member.
+bool IsPinnedConninfo(std::string_view conninfo);
 
 // `ANY g ("node2.t7","node3.t7")`; g = 0 or no names: empty. 22023 when g exceeds the names.
 Result<std::string> BuildSynchronousStandbyNames(uint32_t g, const std::vector<std::string>& names);

@@ -1,5 +1,6 @@
 #include "bgworkers/consensus/postgres/postgres_removed.h"
 
+#include <algorithm>
 #include <csignal>
 #include <cstring>
 
@@ -29,7 +30,21 @@ Status TerminateSessionsOf(const std::string& node) {
 
 }  // namespace
 
-Status RemovedMembers::Disconnect(const failover::ClusterState& cluster) {
+Status RemovedMembers::Disconnect(const failover::ClusterState& cluster,
+                                  const std::optional<identity::MemberKeys>& keys) {
+  if (keys) {
+    // A session does not show its key, so those with the member's new one end too.
+    for (const identity::KeyedMember& member : known_keys_) {
+      const auto valid = [&](const std::string& key) { return keys->Accepts(member.name, key); };
+      Status ended = std::all_of(member.keys.begin(), member.keys.end(), valid)
+                         ? Status::Ok()
+                         : TerminateSessionsOf(member.name);
+      if (!ended.ok()) {
+        return ended;
+      }
+    }
+    known_keys_ = keys->members;
+  }
   for (const std::string& name : known_) {
     Status ended = cluster.FindMember(name) == nullptr ? TerminateSessionsOf(name) : Status::Ok();
     if (!ended.ok()) {

@@ -2,6 +2,8 @@
 #include "bgworkers/consensus/postgres/postgres_config.h"
 
 #include "cluster/policy/parameter_policy.h"
+#include "cluster/identity/member_host.h"
+#include "cluster/identity/member_keys.h"
 #include "cluster/identity/start_guard.h"
 #include "sqlstates.h"
 
@@ -39,16 +41,22 @@ std::string StandbyName(std::string_view node, failover::Timeline timeline) {
 }
 
 std::string BuildPrimaryConninfo(const Upstream& upstream) {
+  const bool unix_socket =
+      !upstream.host.empty() && (upstream.host.front() == '/' || upstream.host.front() == '@');
+  const bool pinned = upstream.tls && !unix_socket && !upstream.pinned_member.empty();
+  const identity::MemberHost target =
+      pinned ? identity::HostForMember(upstream.pinned_member, upstream.host)
+             : identity::MemberHost{upstream.host, ""};
   std::string text;
-  AppendOption(&text, "host", upstream.host);
+  AppendOption(&text, "host", target.host);
   AppendOption(&text, "port", std::to_string(upstream.port));
   AppendOption(&text, "user", upstream.user);
   AppendOption(&text, "application_name", upstream.application_name);
-  const bool unix_socket =
-      !upstream.host.empty() && (upstream.host.front() == '/' || upstream.host.front() == '@');
   if (upstream.tls && !unix_socket) {
     AppendOption(&text, "sslmode", "verify-ca");
-    AppendOption(&text, "sslrootcert", upstream.pki_directory + "/ca.crt");
+    AppendOption(&text, "sslrootcert",
+                 pinned ? identity::TrustAnchorPath(upstream.pki_directory, upstream.pinned_member)
+                        : upstream.pki_directory + "/ca.crt");
     AppendOption(&text, "sslcert", upstream.pki_directory + "/node.crt");
     AppendOption(&text, "sslkey", upstream.pki_directory + "/node.key");
     AppendOption(&text, "gssencmode", "disable");
@@ -63,10 +71,17 @@ std::string BuildPrimaryConninfo(const Upstream& upstream) {
   AppendOption(&text, "keepalives_count", "3");
   AppendOption(&text, "tcp_user_timeout", std::to_string(upstream.tcp_user_timeout_ms));
   // Otherwise libpq takes these from the server's environment (PGHOSTADDR and so on).
-  AppendOption(&text, "hostaddr", "");
+  AppendOption(&text, "hostaddr", target.hostaddr);
   AppendOption(&text, "target_session_attrs", "any");
   AppendOption(&text, "channel_binding", "prefer");
+  if (pinned) {
+    AppendOption(&text, "sslsni", "1");
+  }
   return text;
+}
+
+bool IsPinnedConninfo(std::string_view conninfo) {
+  return conninfo.ends_with(" sslsni='1'");
 }
 
 Result<std::string> BuildSynchronousStandbyNames(uint32_t g,

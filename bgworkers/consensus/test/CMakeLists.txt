@@ -4,10 +4,11 @@ pgquorum_test(postgres_ops_test pledge_file_test.cpp postgres_settings_test.cpp 
               postgres_timeline_test.cpp postgres_wal_test.cpp ../pledge_file.cpp
               ../postgres/postgres_settings.cpp ../postgres/postgres_timeline.cpp ../postgres/postgres_wal.cpp LIBS pgquorum_identity)
 add_dependencies(postgres_ops_test pgquorum_generated)
+pgquorum_test(key_directory_test key_directory_test.cpp ../key_directory.cpp LIBS pgquorum_failover pgquorum_identity pgquorum_pki)
 
 option(PGQUORUM_DEV_TESTS "Build the test modules for development servers" OFF)
 if(PGQUORUM_DEV_TESTS AND NOT PGQUORUM_PURE_ONLY)
   file(GLOB OPERATIONS CONFIGURE_DEPENDS ../postgres/postgres_*.cpp)
   pgquorum_pg_module(pgquorum_ops_test ops_module.cpp ops_operations.cpp ${OPERATIONS} ../pledge_file.cpp
-                     LIBS pgquorum_shmem pgquorum_identity)
+                     LIBS pgquorum_shmem pgquorum_failover pgquorum_identity)
 endif()

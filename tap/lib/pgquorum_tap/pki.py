@@ -61,3 +61,34 @@ def self_made(pki, name):
         for file in ("ca.crt", "ca.key", "node.crt", "node.key"):
             with open(f"{work}/{file}", "rb") as made:
                 _put(pki / file, made.read())
+
+
+def new_key(pki):
+    """Another key, and a certificate for it with the same names, signed by the authority in `pki`."""
+    with tempfile.TemporaryDirectory() as work:
+        _openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", f"{work}/node.key")
+        _openssl("x509", "-in", pki / "node.crt", "-signkey", f"{work}/node.key", "-out", f"{work}/rekeyed")
+        _openssl("x509", "-x509toreq", "-in", f"{work}/rekeyed", "-signkey", f"{work}/node.key", "-copy_extensions", "copy",
+                 "-out", f"{work}/request")
+        _openssl("x509", "-req", "-in", f"{work}/request", "-CA", pki / "ca.crt", "-CAkey", pki / "ca.key",
+                 "-copy_extensions", "copy", "-days", "3650", "-out", f"{work}/node.crt")
+        for file in ("node.key", "node.crt"):
+            with open(f"{work}/{file}", "rb") as made:
+                _put(pki / file, made.read())
+
+
+def company(directory):
+    """A user's own authority (ca.crt), with NAME.crt and NAME.key for "server" (localhost, 127.0.0.1) and the clients
+    "alice" and "mallory". Its revocation list (ca.crl) holds mallory."""
+    request = ("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
+    authority = ("ca", "-batch", "-config", "ca.cnf", "-cert", "ca.crt", "-keyfile", "ca.key")
+    for name, content in (("index.txt", ""), ("serial", "01"), ("ca.cnf", CONFIG.format(work="."))):
+        (directory / name).write_text(content, encoding="ascii")
+    _openssl(*request, "-x509", "-subj", "/CN=company CA", "-keyout", "ca.key", "-out", "ca.crt", cwd=directory)
+    for name in ("server", "alice", "mallory"):
+        _openssl(*request, "-subj", f"/CN={name}", "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1",
+                 "-keyout", f"{name}.key", "-out", "request", cwd=directory)
+        _openssl(*authority, "-notext", "-days", "30", "-in", "request", "-out", f"{name}.crt", cwd=directory)
+    _openssl(*authority, "-revoke", "mallory.crt", cwd=directory)
+    _openssl(*authority, "-gencrl", "-crldays", "30", "-out", "ca.crl", cwd=directory)
+    return directory

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """pgquorum node set-address: the cluster learns where a node has moved, and the node can serve there."""
+import psycopg2
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, pgquorum
 from pgquorum_tap.ports import free_ports
@@ -25,6 +26,8 @@ def a_moved_node_rejoins_and_takes_over(test):
     pgquorum("node", "start", "--data", cluster.nodes[moved].data)
     test.on_end(pgquorum, "node", "stop", "--data", cluster.nodes[moved].data, "--mode", "immediate")
     cluster.await_healthy()
+    psycopg2.connect(cluster.node_url(moved), sslmode="verify-full",
+                     sslrootcert=str(cluster.nodes[primary].state / "pki" / "ca.crt")).close()
     entry = "SELECT host, port, raft_host, raft_port FROM system.cluster_members WHERE node_id = %s"
     wait_for(lambda: cluster.sql(entry, (moved,)) == [(host, port, host, port + 1)], "the entry is updated", 30, NOT_YET)
     wait_for(lambda: cluster.value("SELECT promotable FROM system.promotability WHERE node_id = %s", (moved,)),
