@@ -188,7 +188,7 @@ Status LocalServer::Do(const failover::SetSyncList& a, const ClusterState&) {
   return applied;
 }
 
-Status LocalServer::Do(const failover::Promote& a, const ClusterState&) {
+Status LocalServer::Do(const failover::Promote& a, const ClusterState& cluster) {
   if (promotion_.state() == Promotion::State::kRunning) {
     return Status::Ok();
   }
@@ -199,6 +199,7 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState&) {
     return recorded;
   }
   TakeTimelines(next);
+  failover_slots_.Restore(cluster);
   promotion_ = Promotion();
   Status begun = promotion_.Begin(facts_.history.timeline, a.timeline);
   WakeReplay();

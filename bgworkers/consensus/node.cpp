@@ -260,6 +260,7 @@ TimeNs Node::Turn() {
   UpdatePeers();
   FollowKeys();
   AnswerFinished();
+  KeepFailoverSlots(now);
   if (now >= slots_due_) {
     slots_due_ = now + kSlotsInterval;
     ReconcileSlots();
@@ -353,6 +354,15 @@ void Node::WatchCertificates() {
   }
   if (finding.replaced || !finding.problem.empty()) {
     NoteNewCertificate(finding.replaced);
+  }
+}
+
+void Node::KeepFailoverSlots(TimeNs now) {
+  SlotKeeper& keeper = server_.failover_slots();
+  if (const auto write = current_ ? keeper.Step(*cluster_, now) : std::nullopt) {
+    ProposeOnce(
+        *write, [] { return true; },
+        [&keeper](const Result<failover::ApplyResult>& done) { keeper.Written(done.status()); });
   }
 }
 

@@ -102,6 +102,7 @@ class Node {
   std::unique_ptr<raft::Host> MakeHost(const std::optional<identity::ForceOrder>& order);
   Status StartTransport();
   void Bootstrap();
+  void KeepFailoverSlots(failover::TimeNs now);
   void ReconcileSlots();
   void WatchCertificates();
   void InspectServer(failover::TimeNs now);
