@@ -106,8 +106,12 @@ void TakeOption(const DefElem* option) {
     g_stream.binary = IsOn(option);
   } else if (strcmp(name, "origin") == 0) {
     g_stream.only_local = pg_strcasecmp(strVal(option->arg), "none") == 0;
-  } else if (strcmp(name, "streaming") == 0 || strcmp(name, "two_phase") == 0 ||
-             strcmp(name, "messages") == 0) {
+  } else if (strcmp(name, "streaming") == 0) {
+    // It only allows transactions to be sent before they commit, which this plugin never does.
+    if (pg_strcasecmp(strVal(option->arg), "parallel") != 0) {
+      IsOn(option);
+    }
+  } else if (strcmp(name, "two_phase") == 0 || strcmp(name, "messages") == 0) {
     RefuseIfOn(option);
   } else {
     ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -366,7 +370,7 @@ void OnCommit(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, XLogRecPtr com
 }
 
 bool IsUnwanted(LogicalDecodingContext*, RepOriginId origin) {
-  return g_stream.only_local && origin != InvalidRepOriginId;
+  return g_stream.only_local && origin != InvalidRepOriginId && origin != DoNotReplicateId;
 }
 
 }  // namespace
