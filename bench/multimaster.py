@@ -15,6 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
 import agreement  # noqa: E402
+import applying  # noqa: E402
 import commits  # noqa: E402
 import comparison  # noqa: E402
 import rivals  # noqa: E402
@@ -22,6 +23,7 @@ import streams  # noqa: E402
 
 MEASURES = {"small": streams.small, "large": streams.large, "lag": streams.lag, "peers": streams.peers,
             "appliers": streams.appliers, "quorum": commits.quorum, "writer": commits.writer,
+            "foreign-keys": applying.foreign_keys, "large-value": applying.large_value,
             "verification": agreement.verification, "partition": agreement.partition}
 
 

@@ -31,10 +31,10 @@ pgquorum_test(replication_conflict_test
 set_tests_properties(replication_conflict_test PROPERTIES COST 1000)
 
 pgquorum_pure_library(pgquorum_replication_change change/batch.cpp change/columns.cpp change/dead_letter.cpp
-  change/record.cpp
+  change/large_record.cpp change/record.cpp
   LIBS pgquorum_replication_conflict lz4 zstd)
 pgquorum_test(replication_change_test test/batch_test.cpp test/by_stamp_test.cpp test/record_test.cpp
-  test/release_formats_test.cpp
+  test/large_record_test.cpp test/release_formats_test.cpp
   LIBS pgquorum_replication_change)
 pgquorum_fuzzer(change_record_fuzzer fuzz/record_fuzzer.cpp LIBS pgquorum_replication_change)
 

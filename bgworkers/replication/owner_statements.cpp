@@ -92,13 +92,14 @@ const char* OpenCursor(Relation target, const char* statement) {
   MemoryContext caller = MemoryContextSwitchTo(portal->portalContext);
   const char* source = pstrdup(statement);
   RawStmt* parsed = linitial_node(RawStmt, pg_parse_query(source));
-  SavedUser saved = SwitchToOwner(target);
+  SavedUser saved = SwitchToOwnerKeepingPath(target);
   Oid owner = InvalidOid;
   int context = 0;
   GetUserIdAndSecContext(&owner, &context);
   SetUserIdAndSecContext(saved.user, context);  // still exempt from forced row-level security
   List* queries = pg_analyze_and_rewrite_fixedparams(parsed, source, nullptr, 0, nullptr);
   SetUserIdAndSecContext(owner, context);
+  UseSearchPathOf(target);  // only now: the caller must not run the owner's operators
   List* plans = pg_plan_queries(queries, source, CURSOR_OPT_NO_SCROLL, nullptr);
   RestoreUser(saved);
   PortalDefineQuery(portal, nullptr, source, CMDTAG_SELECT, plans, nullptr);

@@ -9,7 +9,12 @@ struct PinnedSetting {
   const char* value;
 };
 
+// Tells the sender that this site takes a large batch in parts. To release 0.1.0 it is a
+// placeholder without meaning.
+inline constexpr char kBatchPartsSetting[] = "pgquorum_link.batch_parts";
+
 inline constexpr PinnedSetting kPinnedSettings[] = {
+    {kBatchPartsSetting, "on"},
     // Privileges and name resolution.
     {"role", "none"},
     {"row_security", "on"},

@@ -14,6 +14,8 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "bgworkers/replication/owner_search_path.h"
+
 namespace pgquorum::replication::server {
 
 namespace {
@@ -27,6 +29,14 @@ SavedUser Switch(Oid role, int flags) {
   SetUserIdAndSecContext(role, saved.security_context | flags);
   saved.guc_level = NewGUCNestLevel();
   return saved;
+}
+
+// Until RestoreUser().
+void SetSearchPath(const char* path) {
+  if (strcmp(namespace_search_path, path) != 0) {
+    set_config_option("search_path", path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+                      false);
+  }
 }
 
 // Partitions are not locked: only a member of both roles can attach one or change its owner.
@@ -53,15 +63,22 @@ SavedUser SwitchToRole(Oid role) {
 }
 
 SavedUser SwitchToOwner(Relation table) {
+  SavedUser saved = SwitchToOwnerKeepingPath(table);
+  UseSearchPathOf(table);
+  return saved;
+}
+
+SavedUser SwitchToOwnerKeepingPath(Relation table) {
   return Switch(table->rd_rel->relowner, SECURITY_NOFORCE_RLS);
+}
+
+void UseSearchPathOf(Relation table) {
+  SetSearchPath(SearchPathOf(table).path);
 }
 
 SavedUser SwitchToSuperuser() {
   SavedUser saved = Switch(BOOTSTRAP_SUPERUSERID, 0);
-  if (strcmp(namespace_search_path, kSafeSearchPath) != 0) {
-    set_config_option("search_path", kSafeSearchPath, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
-                      true, 0, false);
-  }
+  SetSearchPath(kSafeSearchPath);
   return saved;
 }
 

@@ -21,8 +21,12 @@ struct SavedUser {
 
 // Unless the role is a superuser, this begins a security-restricted operation.
 SavedUser SwitchToRole(Oid role);
-// The same for the table's owner, who sees all rows despite FORCE ROW LEVEL SECURITY.
+// The same for the table's owner, who sees all rows despite FORCE ROW LEVEL SECURITY. Also sets the
+// owner's search path (owner_search_path.h).
 SavedUser SwitchToOwner(Relation table);
+// Its two steps. Without the second, functions that name objects without a schema fail.
+SavedUser SwitchToOwnerKeepingPath(Relation table);
+void UseSearchPathOf(Relation table);
 // For a statement on pgquorum's own tables while running as an owner.
 SavedUser SwitchToSuperuser();
 // Also undoes all changes of settings since the switch.

@@ -12,6 +12,7 @@
 #include "multimaster/change/batch.h"
 #include "multimaster/change/columns.h"
 #include "multimaster/change/dead_letter.h"
+#include "multimaster/change/large_record.h"
 #include "multimaster/change/record.h"
 
 #include "base/pure.h"
@@ -48,6 +49,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
       bytes.U32(Crc32c(input));
     }
     Result<replication::Record> record = replication::DecodeRecord(bytes.data());
+    std::string buffer(bytes.data());
+    Result<replication::Record> last = replication::DecodeLastRecord(buffer, buffer.size());
+    PGQUORUM_CHECK(last.ok() == record.ok() && (!last.ok() || last.value() == record.value()));
     if (record.ok()) {
       std::string again;
       bool lone = bytes.data()[0] == replication::kLoneRecordVersion;

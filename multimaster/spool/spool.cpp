@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/large_buffer.h"
 #include "base/storage/errors.h"
 #include "multimaster/errors.h"
 
@@ -111,6 +112,7 @@ Status Spool::WriteOut(Writer& writer) {
   writer.written += writer.buffer.size();
   bytes_written_ += writer.buffer.size();
   writer.buffer.clear();
+  ReleaseIfLarge(writer.buffer);
   return status;
 }
 

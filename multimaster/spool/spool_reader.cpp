@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/large_buffer.h"
 #include "base/storage/errors.h"
 #include "multimaster/errors.h"
 
@@ -229,6 +230,9 @@ Result<std::vector<SpooledTransaction>> SpoolReader::Read(uint64_t durable, std:
       ++next_;
     }
     Skip(found.bytes);
+  }
+  if (ReleaseIfLarge(buffer_)) {
+    at_ = filled_ = 0;
   }
   return read;
 }

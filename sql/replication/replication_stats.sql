@@ -14,7 +14,9 @@ SELECT coalesce(m.node_id, r.application_name) AS node_id,
 FROM (SELECT * FROM pgquorum_internal.members() WHERE node_id IS NOT NULL AND role IN ('standby', 'observer')) m
      FULL JOIN pg_catalog.pg_stat_replication r ON r.application_name = m.application_name
 UNION ALL
-SELECT 'site ' || site_id, CASE WHEN parked THEN 'parked' WHEN sending THEN 'streaming' ELSE 'disconnected' END, NULL, NULL,
+SELECT 'site ' || site_id,
+       CASE WHEN parked THEN 'parked' WHEN NOT sending THEN 'disconnected'
+            WHEN pgquorum_internal.outbound_stall(site_id) IS NULL THEN 'streaming' ELSE 'stalled' END, NULL, NULL,
        sent_lsn, received_lsn, durable_lsn, acknowledged_lsn, unacknowledged_bytes, send_lag_ms, received_lag_ms, durable_lag_ms, send_lag_ms,
        NULL, NULL, site_id
 FROM system.replication_peers WHERE NOT pg_catalog.pg_is_in_recovery();

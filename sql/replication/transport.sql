@@ -14,16 +14,44 @@ CREATE FUNCTION pgquorum_internal.senders(OUT pid integer, OUT relation oid, OUT
   OUT durable bigint, OUT sent_bytes bigint, OUT received_us bigint, OUT durable_us bigint, OUT applied_us bigint) RETURNS SETOF record
 LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgquorum_senders';
 COMMENT ON FUNCTION pgquorum_internal.senders() IS 'status reported by the sender processes; a lag of -1 is unknown';
+
+CREATE FUNCTION pgquorum_internal.stream_stall(stage text, site_id integer) RETURNS text
+LANGUAGE c VOLATILE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_stream_stall';
+COMMENT ON FUNCTION pgquorum_internal.stream_stall(text, integer) IS 'why stage decode (site 0), send or apply stands still; NULL: it does not';
+
+CREATE FUNCTION pgquorum_internal.outbound_stall(site_id integer) RETURNS text
+LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$ SELECT coalesce(pgquorum_internal.stream_stall('decode', 0), pgquorum_internal.stream_stall('send', site_id)) $$;
+
+-- Who holds the locks that an apply worker or its parallel workers wait for, as the end of a sentence.
+CREATE FUNCTION pgquorum_internal.blockers_of(worker integer) RETURNS text
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT ': it waits for a lock of ' || string_agg(DISTINCT CASE b WHEN 0 THEN 'a prepared transaction' ELSE 'process ' || b END, ', ')
+  FROM pg_stat_activity a, unnest(pg_blocking_pids(a.pid)) b
+  WHERE a.pid = worker OR a.backend_type = 'pgquorum replication applier' AND a.datname = current_database()
+$$;
+
 -- A standby has none: an unlogged table cannot even be named there, but where the statement is planned when it runs.
 CREATE FUNCTION pgquorum_internal.reported_activity() RETURNS SETOF pgquorum_internal.replication_activity
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  a pgquorum_internal.replication_activity;
+  stall text;
 BEGIN
-  IF NOT pg_is_in_recovery() THEN
-    RETURN QUERY SELECT * FROM pgquorum_internal.replication_activity;
+  IF pg_is_in_recovery() THEN
+    RETURN;
   END IF;
+  FOR a IN SELECT * FROM pgquorum_internal.replication_activity LOOP
+    stall := pgquorum_internal.stream_stall('apply', a.site_id);
+    IF stall IS NOT NULL AND (a.state = 'streaming' OR a.state = 'connecting' AND a.last_error IS NULL) THEN
+      a.state := replace(a.state, 'streaming', 'stalled');
+      a.last_error := concat(stall, pgquorum_internal.blockers_of(a.pid));
+    END IF;
+    RETURN NEXT a;
+  END LOOP;
 END
 $$;
-COMMENT ON FUNCTION pgquorum_internal.reported_activity() IS 'last status reported by the apply workers';
+COMMENT ON FUNCTION pgquorum_internal.reported_activity() IS 'last status reported by the apply workers, unless they have stalled since';
 
 CREATE FUNCTION pgquorum_internal.spool_state(OUT decoded_lsn pg_lsn, OUT spooled_bytes bigint, OUT write_delay_ms integer)
 LANGUAGE c VOLATILE PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_spool_state';
@@ -41,6 +69,9 @@ GRANT SELECT ON system.replication_spool TO pgquorum_monitor;
 REVOKE ALL ON FUNCTION pgquorum_internal.peer_position(integer, boolean), pgquorum_internal.senders(), pgquorum_internal.reported_activity(),
   pgquorum_internal.spool_state() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.senders(), pgquorum_internal.reported_activity(), pgquorum_internal.spool_state() TO pgquorum_monitor;
+REVOKE ALL ON FUNCTION pgquorum_internal.stream_stall(text, integer), pgquorum_internal.outbound_stall(integer),
+  pgquorum_internal.blockers_of(integer) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.outbound_stall(integer) TO pgquorum_monitor;
 REVOKE ALL ON PROCEDURE pgquorum_internal.send_changes(integer, integer, integer, pg_lsn) FROM PUBLIC;
 
 -- The server shows origins to superusers only, also through a view.
@@ -72,7 +103,7 @@ FROM pgquorum_internal.replication_site s
      LEFT JOIN pgquorum_internal.senders() w ON w.pid = sl.active_pid;
 COMMENT ON VIEW system.replication_peers IS 'one row for each other site: replication status in both directions';
 COMMENT ON COLUMN system.replication_peers.state IS
-  'starting, connecting, streaming, copying (this site joins, or that one has failed over, and its rows are taken), parked (its clock is ahead of ours), clock ahead (by more than pgquorum.replication_clock_limit: its changes are not taken), retrying (a transaction failed), slot lost (it no longer keeps what this site lacks) or diverged (its new primary lacks what this site has); NULL on a standby';
+  'starting, connecting, streaming, stalled (no progress for 5 s, or a process has exited), copying (this site joins, or that one has failed over, and its rows are taken), parked (its clock is ahead of ours), clock ahead (by more than pgquorum.replication_clock_limit: its changes are not taken), retrying (a transaction failed), slot lost (it no longer keeps what this site lacks) or diverged (its new primary lacks what this site has); NULL on a standby';
 COMMENT ON COLUMN system.replication_peers.last_error IS 'why it is not streaming';
 COMMENT ON COLUMN system.replication_peers.transactions IS 'applied here since the worker started';
 COMMENT ON COLUMN system.replication_peers.row_changes IS 'in these transactions';

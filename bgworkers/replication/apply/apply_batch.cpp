@@ -1,5 +1,6 @@
 #include "bgworkers/replication/apply/apply_batch.h"
 
+#include "base/large_buffer.h"
 #include "multimaster/change/batch.h"
 
 #include "bgworkers/replication/apply/apply_state.h"
@@ -51,6 +52,26 @@ void EndBatch() {
   }
 }
 
+// Its size, then some of its bytes.
+void TakePart(std::string_view message) {
+  uint64_t size = 0;
+  memcpy(&size, message.data(), sizeof(size));
+  size = pg_ntoh64(size);
+  message.remove_prefix(sizeof(size));
+  if (size > kMaxBatchBytes || g->parts.size() + message.size() > size) {
+    ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
+                    errmsg("a part of a batch from site %u exceeds the batch", g->site)));
+  }
+  pg::Boundary([&] {
+    g->parts.reserve(size);
+    g->parts += message;
+  });
+  if (g->parts.size() == size) {
+    KeepReceived(g->parts);
+    std::string().swap(g->parts);
+  }
+}
+
 }  // namespace
 
 void GiveUpStream() {
@@ -60,12 +81,13 @@ void GiveUpStream() {
   }
 }
 
-bool TakeBatch(std::string_view bytes) {
+bool TakeBatch(std::string& bytes) {
   BatchHeader header = pg::Boundary([&] { return PeekBatch(bytes); });
   if (header.to <= g->taken && !g->in_transaction) {
     return true;
   }
   g->batch = pg::Boundary([&] { return g->codec.Decode(bytes, g->records); });
+  ReleaseIfLarge(bytes);
   BeginBatch();
   g->rest = g->records;
   return ContinueBatch();
@@ -90,6 +112,8 @@ bool ContinueBatch() {
 void TakeMessage(int length) {
   if (length > 0 && g->message[0] == 'b') {
     KeepReceived({g->message + 1, static_cast<std::size_t>(length - 1)});
+  } else if (length > 1 + static_cast<int>(sizeof(uint64_t)) && g->message[0] == 'p') {
+    TakePart({g->message + 1, static_cast<std::size_t>(length - 1)});
   } else if (length == 1 + 2 * sizeof(uint64_t) && g->message[0] == 'k') {
     uint64_t numbers[2] = {};
     memcpy(numbers, g->message + 1, sizeof(numbers));

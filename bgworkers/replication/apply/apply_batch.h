@@ -1,7 +1,7 @@
 // What a peer's sender says: batches of changes, and how far everybody is.
 #pragma once
 
-#include <string_view>
+#include <string>
 
 namespace pgquorum::replication::server {
 
@@ -10,7 +10,7 @@ void TakeMessage(int length);
 
 // Applies a batch that is due, unless it is in the tables already; in parts when others apply it.
 // False: there is more of it, once they have time.
-bool TakeBatch(std::string_view bytes);
+bool TakeBatch(std::string& bytes);
 bool ContinueBatch();
 
 // Nothing is left of the transaction that was being taken.

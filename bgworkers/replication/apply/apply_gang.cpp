@@ -336,6 +336,8 @@ void StartGang() {
 void GiveRecord(std::string_view record) {
   if (!g->in_transaction) {
     ChooseWhoApplies();
+  } else if (record.size() > kLargeBytes && !g->skipping && !g_gang->here && !g_gang->idle) {
+    ContinueHere();  // before it is copied
   }
   g_gang->here || g_gang->idle ? TakeRecord(record) : ReadRecord(record);
   if (std::holds_alternative<RelationRecord>(g->record)) {

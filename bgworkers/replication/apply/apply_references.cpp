@@ -5,7 +5,9 @@
 
 #include "bgworkers/replication/apply/apply_row.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
+#include "bgworkers/replication/apply/foreign_keys.h"
 #include "bgworkers/replication/metadata/table_rules.h"
+#include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 
 extern "C" {
@@ -51,12 +53,8 @@ bool HasSide(Relation relation, int side) {
   return false;
 }
 
-char* Json(TupleTableSlot* row) {
-  Datum json = DirectFunctionCall1(row_to_json, ExecFetchSlotHeapTupleDatum(row));
-  return text_to_cstring(DatumGetTextPP(json));
-}
-
 void Check(Oid table, bool is_gone, const char* row) {
+  NoteProgress();
   PushActiveSnapshot(GetTransactionSnapshot());
   if (SPI_connect() != SPI_OK_CONNECT) {
     elog(ERROR, "SPI_connect failed");
@@ -118,11 +116,13 @@ ReferenceChecks ChecksOf(Relation relation, Oid table, TupleTableSlot* before,
                          TupleTableSlot* after) {
   ReferenceChecks checks;
   checks.table = table;
-  if (after != nullptr && HasSide(relation, RI_TRIGGER_FK)) {
-    checks.written = Json(after);
+  if (after != nullptr && HasSide(relation, RI_TRIGGER_FK) &&
+      !ConfirmParents(relation, before, after)) {
+    checks.written = KeyColumnsAsJson(relation, after);
   }
-  if (before != nullptr && HasSide(relation, RI_TRIGGER_PK)) {
-    checks.gone = Json(before);
+  if (before != nullptr && HasSide(relation, RI_TRIGGER_PK) &&
+      !KeepsReferencedValues(relation, before, after)) {
+    checks.gone = KeyColumnsAsJson(relation, before);
   }
   return checks;
 }

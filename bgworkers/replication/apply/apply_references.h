@@ -21,6 +21,7 @@ struct ReferenceChecks {
   char* gone = nullptr;     // as it was, when others may refer to it
 };
 
+// Leaves out what foreign_keys.h confirms at once.
 ReferenceChecks ChecksOf(Relation relation, Oid table, TupleTableSlot* before,
                          TupleTableSlot* after);
 

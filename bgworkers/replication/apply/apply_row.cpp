@@ -15,6 +15,7 @@ extern "C" {
 #include "storage/sinval.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 }
@@ -23,11 +24,13 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_log.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/apply/large_values.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/marked_rows.h"
 #include "bgworkers/replication/apply/missing_rows.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
+#include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::replication::server {
@@ -38,11 +41,16 @@ constexpr uint32_t kRememberedNames = 61;
 
 // Partitions are addressed through the table that they are parts of, whatever they are elsewhere.
 Relation PartitionFor(const RelationRecord& remote, const RowRecord& row, Relation root) {
+  MemoryContext values =  // the partition gets its own copy of them
+      AllocSetContextCreate(CurrentMemoryContext, "pgquorum routing", ALLOCSET_DEFAULT_SIZES);
+  MemoryContext caller = MemoryContextSwitchTo(values);
   PushActiveSnapshot(GetTransactionSnapshot());
   Execution run = BeginExecution(root);
   FillSlot(remote, row.image, root, run.remote);
   Relation leaf = OpenPartition(root, run);
   PopActiveSnapshot();
+  MemoryContextSwitchTo(caller);
+  MemoryContextDelete(values);
   return leaf;
 }
 
@@ -97,11 +105,14 @@ TableAction ActionInOwnTransaction(Operation operation, bool live) {
   return live ? TableAction::kUpdate : TableAction::kInsert;
 }
 
-ReferenceChecks CarryOut(TableAction action, Relation relation, Oid root, Execution& run) {
+ReferenceChecks CarryOut(TableAction action, const Arrival& in, Execution& run) {
   bool writes = action == TableAction::kInsert || action == TableAction::kUpdate;
   bool takes = action == TableAction::kDelete || action == TableAction::kUpdate;
-  ReferenceChecks checks =
-      ChecksOf(relation, root, takes ? run.local : nullptr, writes ? run.remote : nullptr);
+  ReferenceChecks checks = ChecksOf(in.relation, in.rules.root, takes ? run.local : nullptr,
+                                    writes ? run.remote : nullptr);
+  if (in.context.disposable != nullptr) {
+    ShedCopies(*in.context.disposable, run.remote);
+  }
   Execute(action, run);
   return checks;
 }
@@ -117,6 +128,7 @@ bool IsDisplaced(const Arrival& in) {
 std::optional<RowOutcome> ApplyUnopposed(const Arrival& in, Execution& run) {
   const ApplyContext& context = in.context;
   if (in.row.operation != Operation::kUpdate || run.fires_triggers() ||
+      context.disposable != nullptr ||
       !FindByKey(in.relation, in.key, run.remote->tts_values, GetActiveSnapshot(), RowExclusiveLock,
                  run.local)) {
     return std::nullopt;
@@ -178,7 +190,7 @@ std::optional<RowOutcome> ApplyLocked(const Arrival& in, Execution& run) {
   if (verdict.keep_tombstone) {
     PutTombstone(rules.root, bytes, context.own_site, context.stamp);
   }
-  ReferenceChecks checks = CarryOut(verdict.action, relation, rules.root, run);
+  ReferenceChecks checks = CarryOut(verdict.action, in, run);
   if (!live && !StillAlone(alone)) {
     CheckNobodyElse(context, relation, key, bytes, verdict.action == TableAction::kInsert, run);
   }
@@ -207,6 +219,7 @@ std::optional<RowOutcome> ApplyByStamps(const Arrival& in, Execution& run) {
 
 RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
                     const RowRecord& row) {
+  NoteProgress();
   Relation relation = OpenTarget(remote, row);
   Key key = KeyOf(relation);
   const TableRules& rules = RulesOf(relation);

@@ -25,6 +25,8 @@ struct ApplyContext {
   bool retried = false;  // a dead letter: later statements of its transaction have failed as well
   Discord discord = Discord::kRaise;
   const char* reason = nullptr;  // for kYield
+  // The row, if it has a large value and the caller can do without its texts afterwards.
+  RowRecord* disposable = nullptr;
 };
 
 struct RowOutcome {

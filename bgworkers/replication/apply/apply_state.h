@@ -39,6 +39,7 @@ struct Worker {
 
   pg_conn* link = nullptr;
   char* message = nullptr;  // libpq's memory
+  std::string parts;        // of a large batch that is being received
   BatchCodec codec;
   BatchHeader batch;
   std::string records;    // of the batch that is being taken

@@ -4,6 +4,8 @@
 
 #include <string>
 
+#include "base/large_buffer.h"
+#include "multimaster/change/large_record.h"
 #include "multimaster/change/record.h"
 
 #include "bgworkers/replication/apply/apply_state.h"
@@ -21,7 +23,9 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_row.h"
 #include "bgworkers/replication/apply/apply_turns.h"
 #include "bgworkers/replication/ddl/waits.h"
+#include "bgworkers/replication/apply/large_values.h"
 #include "bgworkers/replication/metadata/row_facts.h"
+#include "bgworkers/replication/owner_search_path.h"
 #include "bgworkers/replication/settings.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
@@ -169,6 +173,14 @@ void Settle(const ApplyContext& context, const RelationRecord& relation, const R
   }
 }
 
+// An object may be undefined only because its schema is not searched.
+const char* DetailOf(const Status& status) {
+  const std::string& code = status.sqlstate();
+  const bool undefined = code == "42883" || code == "42P01" || code == "42704";
+  const char* explanation = undefined ? ExplainLastSearchPath() : nullptr;
+  return explanation != nullptr ? explanation : status.detail().c_str();
+}
+
 void ApplyCarefully(const ApplyContext& context, const RelationRecord& relation,
                     const RowRecord& row, bool last) {
   static Status status;  // outlives every jump
@@ -196,7 +208,7 @@ void ApplyCarefully(const ApplyContext& context, const RelationRecord& relation,
     pg::Raise(error);
   }
   LogDeadLetter(context, relation, row,
-                {status.sqlstate().c_str(), status.message().c_str(), status.detail().c_str()});
+                {status.sqlstate().c_str(), status.message().c_str(), DetailOf(status)});
 }
 
 }  // namespace
@@ -212,7 +224,7 @@ const RelationRecord& TableOf(const RowRecord& row) {
 
 namespace {
 
-void WriteRow(const RowRecord& row, bool last) {
+void WriteRow(RowRecord& row, bool last) {
   const RelationRecord& table = TableOf(row);
   ApplyContext context{g->own_site, g->begin.stamp};
   MemoryContext before = MemoryContextSwitchTo(TopTransactionContext);
@@ -222,6 +234,7 @@ void WriteRow(const RowRecord& row, bool last) {
   if (g->careful_lsn == g->begin.commit_lsn) {
     ApplyCarefully(context, table, row, last);
   } else {
+    context.disposable = HasLargeValue(row) ? &row : nullptr;
     ApplyOne(context, table, row);
   }
   MemoryContextSwitchTo(before);
@@ -243,7 +256,7 @@ void ForgetPostponed(const RowRecord& row) {
   });
 }
 
-void TakeRow(const RowRecord& row) {
+void TakeRow(RowRecord& row) {
   ++g->rows;
   if (!g->skipping) {
     if (!g->postponed.empty()) {
@@ -265,7 +278,7 @@ void FinishRows() {
     });
     bool last = g->postponed_before == count;  // nothing has changed since the last round
     g->postponed_before = count;
-    for (const RowRecord& row : again) {
+    for (RowRecord& row : again) {
       WriteRow(row, last);
     }
   }
@@ -299,7 +312,7 @@ void TakeCommit(const CommitRecord& commit) {
     g->activity_changed = true;
     if (!g->last_error.empty()) {
       g->last_error.clear();
-      g->state = "streaming";
+      g->state = g->link == nullptr ? "connecting" : "streaming";
     }
   }
   g->in_transaction = g->headless = false;
@@ -308,7 +321,10 @@ void TakeCommit(const CommitRecord& commit) {
 
 // What outlasts the record is kept.
 bool DecodeInto(std::string_view bytes, pg::ErrorText& error) {
-  Result<Record> decoded = DecodeRecord(bytes);
+  // A large row fills its batch, so it comes last.
+  const bool large = bytes.size() >= kLargeBufferBytes &&
+                     bytes.data() + bytes.size() == g->records.data() + g->records.size();
+  Result<Record> decoded = large ? DecodeLastRecord(g->records, bytes.size()) : DecodeRecord(bytes);
   if (!decoded.ok()) {
     pg::FillErrorText(error, decoded.status());
     return false;

@@ -44,6 +44,7 @@ extern "C" {
 #include "bgworkers/replication/apply/received.h"
 #include "bgworkers/replication/send/standbys.h"
 #include "bgworkers/replication/stopwatch.h"
+#include "bgworkers/replication/stream_status.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {
@@ -55,6 +56,11 @@ namespace {
 constexpr long kReportMs = 1'000;
 constexpr long kReconnectMs = 1'000;
 constexpr long kAcknowledgeMs = 5;  // while there is more to apply
+// A stream that fails within this time is not called streaming again until it has lasted as long.
+constexpr long kProbationMs = 1'500;
+
+Stopwatch g_stream_age;
+bool g_on_probation = false;
 
 void Report(bool now) {
   if (!g->activity_changed || g->in_transaction || g->until != 0 || g->applier ||
@@ -159,6 +165,9 @@ void Acknowledge(bool more) {
 
 void ReportWhenDue() {
   Report(false);
+  if (g->link != nullptr && g->since_told.HasRun(kReportMs)) {
+    Acknowledge(true);  // a batch of slow transactions is no stall
+  }
 }
 
 void PauseApplying(long ms) {
@@ -198,6 +207,25 @@ void CheckPeerIsHeard() {
   }
 }
 
+// Parallel apply workers make progress only when they commit.
+void NoteStreamStatus() {
+  static XLogRecPtr applied = 0;
+  if (std::exchange(applied, g->applied) != g->applied || !GangIsBusy()) {
+    NoteProgress();
+  }
+  if (g->link == nullptr) {
+    return;
+  }
+  const char* decoder = PQparameterStatus(g->link, kDecoderStallParameter);
+  if (MayReceive() && g->since_heard.HasRun(kStallMs)) {
+    NoteStall("no message comes from that site");
+  } else if (decoder != nullptr && decoder[0] != '\0') {
+    NoteStall(psprintf("at that site, %s", decoder));
+  } else {
+    ClearStall();
+  }
+}
+
 // For a session's stream: making it anew for each wait is ten system calls.
 WaitEventSet* WaitsOfStream() {
   static WaitEventSet* waits = nullptr;  // the one before is left behind by an error
@@ -230,10 +258,12 @@ void AwaitPeer(WaitEventSet* waits, bool more) {
 
 [[noreturn]] void Stream(MemoryContext memory) {
   WaitEventSet* waits = WaitsOfStream();
+  g_stream_age.Start();
   while (true) {
     MemoryContextSwitchTo(memory);  // the end of a transaction leaves another
     TakeWhatCame();
     CheckPeerIsHeard();
+    NoteStreamStatus();
     bool more = ApplyReceived();
     if (ConfigReloadPending) {
       ConfigReloadPending = false;
@@ -247,6 +277,10 @@ void AwaitPeer(WaitEventSet* waits, bool more) {
     KeepUpReceived();
     if (!g->in_transaction) {
       MemoryContextReset(memory);
+      if (g_on_probation && g_stream_age.HasRun(kProbationMs)) {
+        g_on_probation = false;
+        g->last_error.clear();
+      }
       if (g->last_error.empty()) {
         SetState("streaming");
       }
@@ -270,13 +304,16 @@ void Session() {
     Stream(memory);
   }
   Connect();
+  ClearStall();
   while (CopyIsPending()) {  // now that the slot there holds what is written from here on
     CloseLink(&g->link);
     CopyTables();
     MemoryContextSwitchTo(memory);
     Connect();
   }
-  if (strcmp(g->state, "retrying") != 0) {  // what is retried is told until it has succeeded
+  const bool retries = strcmp(g->state, "retrying") == 0;  // told until it has succeeded
+  g_on_probation = g_on_probation && !retries;
+  if (!retries && !g_on_probation) {
     g->last_error.clear();
   }
   Stream(memory);
@@ -296,6 +333,7 @@ void CleanUp(const Status& status) {
     g->message = nullptr;
   }
   CloseLink(&g->link);
+  std::string().swap(g->parts);
   g->relations.clear();
   g->activity.repeats += in_transaction ? 1 : 0;
   bool the_row = in_transaction && IsTheRowsFault(status.sqlstate());
@@ -311,7 +349,9 @@ void CleanUp(const Status& status) {
   static Status status;
   static std::string logged;
   while (true) {
+    g_stream_age = {};
     status = pg::Try([] { Session(); });
+    g_on_probation = !g_stream_age.HasRun(kProbationMs);
     CleanUp(status);
     if (g->last_error != logged) {  // not the same line every second
       logged = g->last_error;
@@ -347,6 +387,10 @@ void BeginApplying(uint16_t site) {
 void RunApplyWorker(uint16_t site) {
   BeginApplying(site);
   ReadConfiguration();
+  if (g->until == 0) {
+    BeginStreamStage(StreamStage::kApply, site);
+  }
+  Report(true);  // replaces the state of the worker before
   OpenReceived();
   StartGang();
   Loop();

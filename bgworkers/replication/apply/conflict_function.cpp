@@ -97,10 +97,11 @@ void Run(Call& call) {
     values[kRows + 2 * i] = Int32GetDatum(call.sites[i]);
     values[kRows + 2 * i + 1] = TimestampTzGetDatum(call.times[i]);
   }
+  SavedUser caller = SwitchToOwner(table);
   Oid user = InvalidOid;
   int context = 0;
   GetUserIdAndSecContext(&user, &context);
-  SetUserIdAndSecContext(table->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
+  SetUserIdAndSecContext(user, context | SECURITY_RESTRICTED_OPERATION);
   if (SPI_connect() != SPI_OK_CONNECT) {
     elog(ERROR, "SPI_connect failed");
   }
@@ -114,7 +115,7 @@ void Run(Call& call) {
     MemoryContextSwitchTo(spi);
   }
   SPI_finish();
-  SetUserIdAndSecContext(user, context);
+  RestoreUser(caller);
   table_close(table, NoLock);
 }
 

@@ -22,6 +22,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/former_columns.h"
+#include "bgworkers/replication/owner_search_path.h"
 
 namespace pgquorum::replication::server {
 
@@ -123,7 +124,11 @@ Execution Begin(Execution run) {
   if (run.fires_triggers()) {
     StopDeferringTriggers(run.target->ri_RelationDesc);
   }
-  run.caller = SwitchToOwner(run.target->ri_RelationDesc);
+  // Setting the path costs a fifth of applying a plain row.
+  Relation table = run.target->ri_RelationDesc;
+  run.caller = run.fires_triggers() || SearchPathOf(table).has_expressions
+                   ? SwitchToOwner(table)
+                   : SwitchToOwnerKeepingPath(table);
   run.state->es_output_cid = GetCurrentCommandId(true);
   AfterTriggerBeginQuery();
   return run;
@@ -186,13 +191,16 @@ AttrNumber LocalColumn(const RelationRecord& remote, std::size_t i, Relation rel
 
 Datum FromText(Relation relation, AttrNumber number, const char* text) {
   Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), number - 1);
+  // A copy, in case an input function writes to its argument, unless that is too costly.
+  char* argument = strnlen(text, kLargeBufferBytes) < kLargeBufferBytes ? pstrdup(text)
+                                                                        : const_cast<char*>(text);
   if (TypeInput* known = RememberedInput(column->atttypid)) {
-    return InputFunctionCall(&known->function, pstrdup(text), known->parameter, column->atttypmod);
+    return InputFunctionCall(&known->function, argument, known->parameter, column->atttypmod);
   }
   Oid input = InvalidOid;
   Oid parameter = InvalidOid;
   getTypeInputInfo(column->atttypid, &input, &parameter);
-  return OidInputFunctionCall(input, pstrdup(text), parameter, column->atttypmod);
+  return OidInputFunctionCall(input, argument, parameter, column->atttypmod);
 }
 
 namespace {

@@ -1,6 +1,7 @@
 // One row of another site on its way into a table: values, the executor, and the write itself.
 #pragma once
 
+#include "base/large_buffer.h"
 #include "multimaster/change/record.h"
 
 #include "bgworkers/replication/metadata/row_facts.h"

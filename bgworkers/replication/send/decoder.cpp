@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "base/large_buffer.h"
 #include "base/storage/file.h"
 #include "multimaster/change/batch.h"
 #include "multimaster/change/record.h"
@@ -50,6 +51,7 @@ extern "C" {
 #include "bgworkers/replication/send/spool_state.h"
 #include "bgworkers/replication/send/standbys.h"
 #include "bgworkers/replication/stopwatch.h"
+#include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::replication::server {
@@ -242,6 +244,7 @@ void CloseBatch(XLogRecPtr to, bool unfinished) {
   pg::Boundary([&] {
     g_decoder->codec.Encode(header, g_decoder->records, g_decoder->compression, g_decoder->batch);
   });
+  const Stopwatch waited = Stopwatch::Started();
   while (!pg::Boundary([&]() -> Result<bool> {
     Result<SpoolIndex::Appended> appended =
         g_decoder->spool->Append(g_decoder->own, g_decoder->sequence + 1, to, g_decoder->batch);
@@ -252,15 +255,21 @@ void CloseBatch(XLogRecPtr to, bool unfinished) {
     Status written = g_decoder->spool->Write();
     return written.ok() ? Result<bool>(true) : written;
   })) {
+    if (waited.HasRun(kStallMs)) {
+      NoteStall("the decoder waits for room in the spool (pgquorum.replication_spool_size)");
+    }
     KeepUp();
     Pause(kLookMs);
   }
   ++g_decoder->sequence;
   g_decoder->unsynced = true;
   g_decoder->records.clear();
+  ReleaseIfLarge(g_decoder->records);
+  ReleaseIfLarge(g_decoder->batch);
   g_decoder->continues = unfinished;
   if (!unfinished) {
     g_decoder->from = to;
+    ClearStall();
   }
   ForgetDescribedTables();
   WakeSenders();
@@ -307,12 +316,21 @@ long Settle() {
 int ReadPage(XLogReaderState* reader, XLogRecPtr page, int length, XLogRecPtr target,
              char* buffer) {
   XLogRecPtr until = page + static_cast<XLogRecPtr>(length);
+  Stopwatch waited = Stopwatch::Started();  // for standbys
   while (g_decoder->flushed < until) {
     g_decoder->flushed = SurvivingEnd();
     if (g_decoder->flushed < until) {
+      if (GetFlushRecPtr(nullptr) < until) {
+        waited.Start();
+        NoteProgress();
+        ClearStall();
+      } else if (waited.HasRun(kStallMs)) {
+        NoteStall("the decoder waits for the standbys in synchronous_standby_names");
+      }
       Pause(Settle());
     }
   }
+  NoteProgress();
   int there = read_local_xlog_page(reader, page, length, target, buffer);
   return static_cast<int>(Min(static_cast<XLogRecPtr>(there), g_decoder->flushed - page));
 }
@@ -432,6 +450,7 @@ void RunDecoder() {
     proc_exit(0);  // the group is gone
   }
   g_decoder->own = {SiteId(static_cast<uint16_t>(site)), 1};
+  BeginStreamStage(StreamStage::kDecode, 0);
   Begin();
   Decode();
 }

@@ -28,6 +28,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "pgcommon/boundary.h"
 #include "bgworkers/replication/signed_message.h"
+#include "bgworkers/replication/stream_status.h"
 
 namespace pgquorum::replication::server {
 
@@ -336,6 +337,7 @@ void SendChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation rel
 
 void OnChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relation,
               ReorderBufferChange* change) {
+  NoteProgress();
   switch (change->action) {
     case REORDER_BUFFER_CHANGE_INSERT:
     case REORDER_BUFFER_CHANGE_UPDATE:

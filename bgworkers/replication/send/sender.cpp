@@ -4,6 +4,7 @@
 // uses. So peers are ordinary clients, with whatever TLS and authentication the server asks for.
 //
 //   to the peer     'b' batch (core/change/batch.h)
+//                   'p' size of a large batch, and its next part; if the peer has asked for parts
 //                   'k' position that all peers have applied, and the time here; once a second
 //   from the peer   'r' received, durable, applied: positions up to which it has everything, on
 //                       disk, in its tables; and how much of its own log the last relies on
@@ -12,6 +13,7 @@
 // of another one that is lost.
 #include <algorithm>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -47,9 +49,11 @@ extern "C" {
 }
 
 #include "bgworkers/replication/send/peer_positions.h"
+#include "bgworkers/replication/pinned_settings.h"
 #include "bgworkers/replication/shown_numbers.h"
 #include "bgworkers/replication/send/spool_place.h"
 #include "bgworkers/replication/stopwatch.h"
+#include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 
@@ -58,6 +62,8 @@ namespace pgquorum::replication::server {
 namespace {
 
 constexpr std::size_t kReadBytes = std::size_t{1} << 20;  // as much as is read at once
+// libpq keeps a buffer as large as the largest message that it has received.
+constexpr std::size_t kPartBytes = std::size_t{1} << 20;
 constexpr int64_t kSenderMark = 0x70677365;
 constexpr int kSenderNumbers = 7;
 constexpr long kLookMs = 1'000;  // for a spool that begins anew, and to say that we are here
@@ -97,6 +103,9 @@ struct Sender {
   std::unique_ptr<SpoolReader> reader;
   std::vector<SpooledTransaction> batches;  // read, and sent up to `next`
   std::size_t next = 0;
+  std::size_t offset = 0;  // in that batch
+  bool in_parts = false;
+  std::string decoder_stall;  // as the peer was told
   bool located = false;
   XLogRecPtr start = 0;     // the peer has everything up to here
   XLogRecPtr sent = 0;      // it was sent what ends before it, or a part of that
@@ -167,6 +176,7 @@ bool TakeMessages() {
       return false;
     }
     g_sender->since_heard.Start();
+    NoteProgress();
     TakeAcknowledgement(&message);
   }
 }
@@ -209,26 +219,39 @@ void ReadMore() {
   });
 }
 
-void SendBatch(const SpooledTransaction& batch) {
+// False: a part was sent, and more are left.
+bool SendBatch(const SpooledTransaction& batch) {
   BatchHeader header = pg::Boundary([&] { return PeekBatch(batch.bytes); });
   if (header.to <= g_sender->start) {
-    return;  // it has that
+    return true;  // it has that
   }
   if (header.from > Max(g_sender->sent, g_sender->start)) {
     RaiseLost();
   }
   StringInfoData out;
   initStringInfo(&out);
-  pq_sendbyte(&out, 'b');
-  appendBinaryStringInfo(&out, batch.bytes.data(), static_cast<int>(batch.bytes.size()));
+  std::string_view bytes = batch.bytes;
+  if (g_sender->in_parts && bytes.size() > kPartBytes) {
+    pq_sendbyte(&out, 'p');
+    pq_sendint64(&out, bytes.size());
+    bytes = bytes.substr(g_sender->offset, kPartBytes);
+  } else {
+    pq_sendbyte(&out, 'b');
+  }
+  appendBinaryStringInfo(&out, bytes.data(), static_cast<int>(bytes.size()));
   pq_putmessage_noblock('d', out.data, static_cast<size_t>(out.len));
   pfree(out.data);
-  g_sender->bytes += batch.bytes.size();
+  g_sender->bytes += bytes.size();
+  g_sender->offset = (g_sender->offset + bytes.size()) % batch.bytes.size();
+  if (g_sender->offset != 0) {
+    return false;
+  }
   g_sender->sent = Max(g_sender->sent, header.to);
   g_sender->complete = header.unfinished ? g_sender->complete : Max(g_sender->complete, header.to);
   for (StageLag* lag : {&g_sender->to_received, &g_sender->to_durable, &g_sender->to_applied}) {
     lag->NoteSent(header.to);
   }
+  return true;
 }
 
 // 0 when nobody knows: of a site that is lost.
@@ -252,6 +275,22 @@ void SayHowFarAllAre() {
   pfree(out.data);
 }
 
+// The peer could not tell a stalled decoder from a site without writes.
+void SendDecoderStall() {
+  const char* reason = StallOf(StreamStage::kDecode, 0);
+  reason = reason == nullptr ? "" : reason;
+  if (g_sender->decoder_stall == reason) {
+    return;
+  }
+  pg::Boundary([&] { g_sender->decoder_stall = reason; });
+  StringInfoData out;
+  initStringInfo(&out);
+  pq_sendstring(&out, kDecoderStallParameter);
+  pq_sendstring(&out, reason);
+  pq_putmessage_noblock('S', out.data, static_cast<size_t>(out.len));
+  pfree(out.data);
+}
+
 void FlushWhatFits() {
   if (pq_flush_if_writable() != 0) {
     EndSession();
@@ -265,7 +304,9 @@ bool SendMore() {
     ReadMore();
   }
   while (g_sender->next < g_sender->batches.size() && !pq_is_send_pending()) {
-    SendBatch(g_sender->batches[g_sender->next++]);
+    if (SendBatch(g_sender->batches[g_sender->next])) {
+      ++g_sender->next;
+    }
     FlushWhatFits();
   }
   // Whatever is written after this read wakes the process.
@@ -281,6 +322,8 @@ void CheckPeerIsThere() {
   }
   if (!pq_is_send_pending() && g_sender->since_said.Lap(kLookMs)) {
     SayHowFarAllAre();
+    SendDecoderStall();
+    NoteStall("");  // the sender before this one may have exited late
   }
 }
 
@@ -378,6 +421,8 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
     char name[NAMEDATALEN];
     PeerSlotName(static_cast<uint16_t>(PG_GETARG_INT32(2)), name);
     ReplicationSlotAcquire(name, true);
+    BeginStreamStage(StreamStage::kSend, static_cast<uint16_t>(PG_GETARG_INT32(2)));
+    ClearStall();
   }
   static char directory[MAXPGPATH];
   SpoolDirectory(forwards ? site : kOwnChanges, directory);
@@ -388,8 +433,10 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
                                                      SpoolIdentityOf(origin), origin, 1);
   });
   g_sender->start = start;
+  g_sender->in_parts = GetConfigOption(kBatchPartsSetting, true, false) != nullptr;
   g_sender->since_heard = g_sender->since_said = Stopwatch::Started();
   BeginCopy();
+  SendDecoderStall();
   Stream();
   EndCopy();
   if (!forwards) {

@@ -37,7 +37,8 @@ def each_row_came_once(sites):
 
 
 def each_stage_shows_its_lag(_test, sites):
-    stats = "SET ROLE pgquorum_monitor; SELECT {} FROM system.replication_stats WHERE site_id = 2 AND state = 'streaming'"
+    stats = ("SET ROLE pgquorum_monitor; SELECT {} FROM system.replication_stats"
+             " WHERE site_id = 2 AND state IN ('streaming', 'stalled')")
     alerts = "SET ROLE pgquorum_monitor; SELECT count(*) FROM system.replication_alerts WHERE alert = 'lag'"
     sites.replicate("CREATE TABLE slow (id int PRIMARY KEY)", "slow")
     # Nothing arrives.
