@@ -49,6 +49,9 @@ void _PG_init(void) {
   hooks::InstallTransaction();
   hooks::InstallExecutor();
   hooks::InstallUtility();
+  hooks::InstallQueryPlanner();
+  hooks::InstallPermissions();
+  hooks::InstallErrorContext();
   if (fusion::server::Configured()) {
     hooks::InstallPlanner();
     hooks::InstallObjectAccess();

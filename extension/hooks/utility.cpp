@@ -14,6 +14,7 @@ extern "C" {
 }
 
 #include "extension/hooks/admission.h"
+#include "extension/hooks/capture_trigger.h"
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/fusion_utility.h"
 #include "extension/hooks/hooks.h"
@@ -93,6 +94,10 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     if (Writes(node)) {
       commit_gate::RefuseWrites();
     }
+    if (capture_trigger::SkipsStatement(node, context)) {
+      return;
+    }
+    call.statement = capture_trigger::Protect(statement);
     fusion_utility::Before(call);
     if (IsA(node, CopyStmt)) {
       read_level::BeforeCopy(castNode(CopyStmt, node));

@@ -1,5 +1,63 @@
 -- Multi-master: what needs somebody's attention, and what was done, in one place each.
 
+-- ---- what does not reach the other sites ---------------------------------------------------------------------
+
+-- Tables from which a statement has taken a capture trigger (extension/hooks/capture_trigger.cpp).
+CREATE TABLE pgquorum_internal.capture_gap (
+  relation oid PRIMARY KEY REFERENCES pgquorum_internal.replicated_table ON DELETE CASCADE,
+  noted_at timestamptz NOT NULL
+);
+
+CREATE FUNCTION pgquorum_internal.note_capture_gap(part oid) RETURNS void
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  INSERT INTO pgquorum_internal.capture_gap
+  SELECT relation, clock_timestamp() FROM pgquorum_internal.replicated_table WHERE relation = coalesce(pg_partition_root(part), part)
+  ON CONFLICT (relation) DO UPDATE SET noted_at = EXCLUDED.noted_at
+$$;
+
+-- Once all tables were found equal, and the triggers are back.
+CREATE FUNCTION pgquorum_internal.close_capture_gaps() RETURNS trigger
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  DELETE FROM pgquorum_internal.capture_gap g
+  WHERE g.noted_at < NEW.started_at AND NEW.tables = (SELECT count(*) FROM pgquorum_internal.replicated_table)
+    AND NOT EXISTS (SELECT FROM pgquorum_internal.parts_of(g.relation) p
+                    WHERE 2 > (SELECT count(*) FROM pg_trigger WHERE tgrelid = p AND tgname ~ '^zz_pgquorum_guard' AND tgenabled <> 'D'));
+  RETURN NULL;
+END
+$$;
+CREATE TRIGGER closes_gaps AFTER INSERT ON pgquorum_internal.replication_verification
+FOR EACH ROW WHEN (NEW.complete AND NEW.differing_rows = 0) EXECUTE FUNCTION pgquorum_internal.close_capture_gaps();
+
+-- Columns that refer to large objects: those of type lo, and those of type oid once the database has such objects.
+CREATE VIEW pgquorum_internal.large_object_columns AS
+SELECT a.attrelid AS relation, a.attname AS column_name
+FROM pgquorum_internal.replicated_table r JOIN pg_catalog.pg_attribute a ON a.attrelid = r.relation AND a.attnum > 0
+     JOIN pg_catalog.pg_type t ON t.oid = a.atttypid
+WHERE 'pg_catalog.oid'::pg_catalog.regtype IN (t.oid, t.typbasetype, t.typelem)
+  AND (t.typname = 'lo' OR EXISTS (SELECT FROM pg_catalog.pg_largeobject_metadata));
+
+CREATE FUNCTION pgquorum_internal.warn_of_large_objects() RETURNS trigger
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  referring name := (SELECT min(column_name) FROM pgquorum_internal.large_object_columns WHERE relation = NEW.relation);
+BEGIN
+  IF referring IS NOT NULL THEN
+    RAISE WARNING 'column "%" of table "%" refers to large objects, which are not replicated', referring, NEW.relation::regclass
+      USING ERRCODE = '01000', DETAIL = 'Other sites get only their OIDs. system.replication_alerts shows this while the column exists.',
+        HINT = 'Store the data in a column of type bytea.';
+  END IF;
+  RETURN NULL;
+END
+$$;
+CREATE TRIGGER warns_of_large_objects AFTER INSERT ON pgquorum_internal.replicated_table
+FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.warn_of_large_objects();
+
+REVOKE ALL ON FUNCTION pgquorum_internal.note_capture_gap(oid), pgquorum_internal.close_capture_gaps(),
+  pgquorum_internal.warn_of_large_objects() FROM PUBLIC;
+
+-- ---- alerts and totals ---------------------------------------------------------------------------------------
+
 CREATE VIEW system.replication_alerts AS
 SELECT a.severity, a.alert, a.site_id, a.table_name, a.message
 FROM (
@@ -30,6 +88,26 @@ FROM (
   SELECT 'critical', 'not captured', NULL, t.table_name, 'writes of the table stay at this site: its trigger is disabled or gone'
   FROM system.replicated_tables t WHERE NOT t.captured AND NOT EXISTS (SELECT FROM system.replication_peers WHERE state = 'copying')
   UNION ALL
+  SELECT 'critical', 'not captured', NULL, g.relation::pg_catalog.regclass::text,
+         'a capture trigger of the table was disabled or dropped: restore it, then run system.verify_convergence() at this site'
+  FROM pgquorum_internal.capture_gap g
+  WHERE NOT EXISTS (SELECT FROM system.replicated_tables t WHERE NOT t.captured AND t.table_name = g.relation::pg_catalog.regclass::text)
+  UNION ALL
+  SELECT 'warning', 'not captured', NULL, r.relation::pg_catalog.regclass::text, 'rows that a subscription writes to the table stay at this site'
+  FROM pgquorum_internal.replicated_table r WHERE r.relation IN (SELECT srrelid FROM pg_catalog.pg_subscription_rel)
+  UNION ALL
+  SELECT 'critical', 'large objects', NULL, c.relation::pg_catalog.regclass::text,
+         pg_catalog.format('column "%s" refers to large objects, which are not replicated: store the data as bytea', c.column_name COLLATE "default")
+  FROM pgquorum_internal.large_object_columns c
+  UNION ALL
+  SELECT 'warning', 'large objects', NULL, NULL, 'this database has large objects, which are not replicated'
+  FROM pgquorum_internal.replication_group
+  WHERE EXISTS (SELECT FROM pg_catalog.pg_largeobject_metadata) AND NOT EXISTS (SELECT FROM pgquorum_internal.large_object_columns)
+  UNION ALL
+  SELECT 'critical', 'sequence', NULL, s::text,
+         pg_catalog.format('the sequence gives values of another site: run SELECT setval(%L, last_value) FROM %s', s, s)
+  FROM pgquorum_internal.misaligned_sequences() s
+  UNION ALL
   SELECT 'critical', 'rows differ', NULL, (d.difference).table_name,
          pg_catalog.format('%s rows are not the same at all sites: system.replication_differences', count(DISTINCT (d.difference).key))
   FROM pgquorum_internal.replication_difference d
@@ -45,6 +123,9 @@ FROM (
   SELECT 'warning', 'nothing goes', p.site_id, NULL, 'that site is not connected, and its changes are kept here'
   FROM system.replication_peers p WHERE NOT p.sending AND NOT p.parked AND NOT pg_catalog.pg_is_in_recovery()
   UNION ALL
+  SELECT 'warning', 'nothing goes', p.site_id, NULL, 'changes are not sent to that site: ' || stall
+  FROM system.replication_peers p, pgquorum_internal.outbound_stall(p.site_id) stall WHERE p.sending AND stall IS NOT NULL
+  UNION ALL
   SELECT 'warning', 'lag', p.site_id, NULL, pg_catalog.format('that site applies changes %s ms after they are committed here', p.send_lag_ms)
   FROM system.replication_peers p
   WHERE p.sending AND p.send_lag_ms > (SELECT s.setting::integer FROM pg_catalog.pg_settings s WHERE s.name = 'pgquorum.replication_lag_limit')
@@ -58,7 +139,7 @@ ORDER BY a.severity, a.alert, a.site_id, a.table_name;
 COMMENT ON VIEW system.replication_alerts IS 'what is wrong with this site''s part of its multi-master group, as far as it knows; no row: nothing';
 COMMENT ON COLUMN system.replication_alerts.severity IS 'critical: rows differ or will; warning: it may pass by itself';
 COMMENT ON COLUMN system.replication_alerts.alert IS
-  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, rows differ, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
+  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, rows differ, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
 COMMENT ON COLUMN system.replication_alerts.site_id IS 'the other site that it is about';
 
 CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint

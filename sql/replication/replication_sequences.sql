@@ -258,6 +258,14 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
                    WHERE r.sequence = seq AND value BETWEEN q.seqmin AND q.seqmax), value)
 $$;
 
+CREATE FUNCTION pgquorum_internal.setval(regclass, bigint) RETURNS bigint
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_setval';
+COMMENT ON FUNCTION pgquorum_internal.setval(regclass, bigint) IS 'takes the place of pg_catalog.setval() in plans';
+CREATE FUNCTION pgquorum_internal.setval(regclass, bigint, boolean) RETURNS bigint
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_setval';
+COMMENT ON FUNCTION pgquorum_internal.setval(regclass, bigint, boolean) IS 'takes the place of pg_catalog.setval() in plans';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.setval(regclass, bigint), pgquorum_internal.setval(regclass, bigint, boolean) TO PUBLIC;
+
 -- Those that were moved in a way that nothing intercepts. Monitoring does not wait for a lock.
 CREATE FUNCTION pgquorum_internal.misaligned_sequences() RETURNS SETOF regclass
 LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$

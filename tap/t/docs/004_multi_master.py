@@ -69,6 +69,8 @@ def sites_differ(_test, sites):
     sites.at("node1", all_of_them)
     sites.await_value("node2", "SELECT string_agg(v, ',' ORDER BY id) FROM orders WHERE id > 16", "only here,first,first,first")
     assert sites.at("node1", verify) == [] and sites.alerts("node1") == set()
+    assert sites.alerts("node2") == {"not captured"}
+    assert sites.at("node2", verify) == [] and sites.alerts("node2") == set()
 
 
 def a_site_is_replaced(_test, sites):

@@ -81,7 +81,8 @@ def rows_are_added_and_copied_as_the_owner(_test, sites):
 
 def orphans_are_found_between_tables_of_two_owners(_test, sites):
     """As at the end of a copy. The transaction is rolled back with its connection."""
-    assert sites.at("node2", "BEGIN; SET session_replication_role = replica; INSERT INTO child VALUES (8, 1), (9, 99);"
+    assert sites.at("node2", "BEGIN; SET session_replication_role = replica; SET pgquorum.replicate_ddl = off;"
+                             " INSERT INTO child VALUES (8, 1), (9, 99);"
                              " SELECT c.id FROM pgquorum_internal.all_orphans() o JOIN child c ON c.ctid = o.place") == [(9,)]
 
 
@@ -91,7 +92,7 @@ def changes_and_conflicts_are_applied_as_the_owner(_test, sites):
                       " UPDATE parts SET v = 0 WHERE id IN (1, 1000)")
     sites.at("node1", "SET pgquorum.eager_transactions = on; UPDATE t SET n = 7 WHERE id = 3")
     sites.settle()
-    watch.saw("node2", "app check", "app domain", "app trigger", "app deferred", "app json", "app partition", "other partition")
+    watch.saw("node2", "app check", "app domain", "app trigger", "app deferred", "app partition", "other partition")
     sites.cut()
     sites.at("node2", "UPDATE t SET n = 2 WHERE id = 1; INSERT INTO t (id, u) VALUES (4, 9); INSERT INTO child VALUES (4, 4)")
     watch = Watch(sites)

@@ -44,6 +44,32 @@ def a_restart_stays_on_the_sites_values(_test, sites):
         sites.refused("node1", f"{APP} ALTER SEQUENCE item_id_seq {change}", "0A000", "cannot cycle or descend")
 
 
+def setval_stays_on_the_sites_values(_test, sites):
+    sites.replicate(f"{APP} CREATE TABLE loaded (id serial PRIMARY KEY)", "loaded")
+    sites.at("node2", "INSERT INTO loaded VALUES (1602)")
+    sites.settle()
+    for statement in ("SELECT setval('loaded_id_seq', max(id)) FROM loaded",
+                      "SELECT pg_catalog.setval(pg_get_serial_sequence('loaded', 'id'), 1603, false)",
+                      "DO $$DECLARE n bigint; BEGIN n := setval('loaded_id_seq', 1602); END$$",
+                      "CREATE TEMP VIEW v AS SELECT setval('loaded_id_seq', 1602); SELECT * FROM v"):
+        value = sites.value(f"{APP} {statement}; SELECT nextval('loaded_id_seq')", node="node1")
+        assert value > 1602 and value % 16 == 1, (statement, value)
+    assert sites.value(f"{APP} CREATE TEMP SEQUENCE mine; SELECT setval('mine', 2)", node="node1") == 2
+    sites.refused("node1", f"{APP} SELECT setval('loaded_id_seq', 0)", "22003")
+    sites.refused("node1", "SET ROLE pgquorum_monitor; SELECT setval('loaded_id_seq', 5)", "42501")
+
+
+def an_alert_names_a_sequence_on_another_sites_values(_test, sites):
+    """The planner inlines this function after it has looked for calls of setval()."""
+    sites.at("node1", "CREATE FUNCTION move() RETURNS bigint LANGUAGE sql AS $$SELECT setval('loaded_id_seq', 2)$$")
+    sites.at("node1", "SELECT move()")
+    alerts = "SET ROLE pgquorum_monitor; SELECT alert, message FROM system.replication_alerts"
+    (alert, message), = sites.at("node1", alerts)
+    assert alert == "sequence"
+    sites.at("node1", message.split("run ")[1])
+    assert sites.at("node1", alerts) == []
+
+
 def a_removed_table_continues_above_all_rows(_test, sites):
     sites.replicate(f"{APP} CREATE TABLE removed (id serial PRIMARY KEY)", "removed")
     sites.at("node1", "INSERT INTO removed SELECT FROM generate_series(1, 3)")
@@ -52,4 +78,5 @@ def a_removed_table_continues_above_all_rows(_test, sites):
         assert sites.at(node, "INSERT INTO removed SELECT FROM generate_series(1, 2) RETURNING id") == [(34,), (35,)]
 
 
-main(blocks_do_not_overlap, a_restart_stays_on_the_sites_values, a_removed_table_continues_above_all_rows, shared=two_sites)
+main(blocks_do_not_overlap, a_restart_stays_on_the_sites_values, setval_stays_on_the_sites_values,
+     an_alert_names_a_sequence_on_another_sites_values, a_removed_table_continues_above_all_rows, shared=two_sites)

@@ -1,0 +1,82 @@
+// Dispatcher of emit_log_hook: removes pgquorum's own PL/pgSQL functions and their statements from
+// the CONTEXT of an error, before the server log and the client get it. Internal errors keep them,
+// and so does every error under log_error_verbosity = verbose.
+#include <string_view>
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "utils/elog.h"
+}
+
+#include "extension/hooks/hooks.h"
+
+namespace pgquorum::hooks {
+
+namespace {
+
+constexpr std::size_t kNowhere = std::string_view::npos;
+
+emit_log_hook_type g_next_log = nullptr;
+
+// The offset after the line that contains `offset`.
+std::size_t EndOfLine(std::string_view text, std::size_t offset) {
+  const std::size_t end = text.find('\n', offset);
+  return end == kNowhere ? text.size() : end + 1;
+}
+
+// What to keep of the frames up to and including a PL/pgSQL function's line, or of those after the
+// last such line. It is always an end of `frames`. Only names are matched: the words are
+// translated.
+std::string_view UsersPart(std::string_view frames) {
+  const std::size_t function = frames.find("PL/pgSQL");
+  for (const char* schema : {" pgquorum_internal.", " system.", " crdt."}) {
+    if (function != kNowhere && frames.find(schema, function) != kNowhere) {
+      return {};
+    }
+  }
+  // A statement that a hook has run.
+  const std::size_t call = frames.find("SELECT pgquorum_internal.");
+  if (call == kNowhere) {
+    return frames;
+  }
+  const std::size_t end = frames.find(")\"\n", call);
+  return frames.substr(EndOfLine(frames, end == kNowhere ? frames.size() : end));
+}
+
+void RemoveInternalFrames(ErrorData& error) {
+  char* kept = error.context;
+  for (std::string_view rest = error.context; !rest.empty();) {
+    const std::size_t size = EndOfLine(rest, rest.find("PL/pgSQL"));
+    const std::string_view part = UsersPart(rest.substr(0, size));
+    rest.remove_prefix(size);
+    if (!part.empty()) {
+      memmove(kept, part.data(), part.size());
+      kept += part.size();
+    }
+  }
+  if (kept == error.context) {
+    error.context = nullptr;
+  } else {
+    *(kept[-1] == '\n' ? kept - 1 : kept) = '\0';
+  }
+}
+
+void OnLog(ErrorData* error) {
+  if (error->context != nullptr && Log_error_verbosity < PGERROR_VERBOSE &&
+      ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_INTERNAL_ERROR) {
+    RemoveInternalFrames(*error);
+  }
+  if (g_next_log != nullptr) {
+    g_next_log(error);
+  }
+}
+
+}  // namespace
+
+void InstallErrorContext() {
+  g_next_log = emit_log_hook;
+  emit_log_hook = OnLog;
+}
+
+}  // namespace pgquorum::hooks

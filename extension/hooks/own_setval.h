@@ -1,0 +1,16 @@
+// setval() must not put a replicated sequence on another site's values. PostgreSQL has no hook in
+// it, so queries call pgquorum_internal.setval() instead, which rounds the value up first.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "nodes/parsenodes.h"
+}
+
+namespace pgquorum::hooks::own_setval {
+
+// Before the query is planned.
+void ReplaceCalls(Query* query);
+
+}  // namespace pgquorum::hooks::own_setval
