@@ -35,7 +35,8 @@ Status CheckSize(const NewRow& row) {
   }
   return Status::Error("54000", "row is too big for a fusion table")
       .WithDetail("It has " + std::to_string(row_bytes) + " bytes, the maximum is " +
-                  std::to_string(kMaxVersionBytes - kVersionHeaderBytes) + ".");
+                  std::to_string(kMaxVersionBytes - kVersionHeaderBytes) + ".")
+      .WithHint("Use a column storage other than PLAIN, or access method heap for the table.");
 }
 
 bool Borrows(std::span<const ChainLink> chains, const ChainLink& wanted) {
