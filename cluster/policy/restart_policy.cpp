@@ -16,9 +16,13 @@ namespace {
 Health HealthOf(const RestartInputs& in, NodeId node) {
   const auto view = in.peers.find(node);
   const auto primary = in.peers.find(in.cluster.appointment().node);
-  return JudgeHealth({in.cluster, node, view == in.peers.end() ? nullptr : &view->second,
-                      primary == in.peers.end() ? nullptr : &primary->second, in.now})
-      .health;
+  const HealthVerdict verdict =
+      JudgeHealth({in.cluster, node, view == in.peers.end() ? nullptr : &view->second,
+                   primary == in.peers.end() ? nullptr : &primary->second, in.now});
+  // A node with nothing but a warning acknowledges commits like any other.
+  const bool warns = verdict.health == Health::kDegraded && !verdict.reason.empty() &&
+                     verdict.reason == view->second.report->warning;
+  return warns ? Health::kHealthy : verdict.health;
 }
 
 bool MajorityWithout(const RestartInputs& in, const std::vector<NodeId>& voters, NodeId node) {

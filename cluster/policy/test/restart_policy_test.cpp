@@ -49,6 +49,14 @@ TEST(RestartPolicy, CommitsNeedAnotherStandby) {
   EXPECT_EQ(WhyNot(bench, kB), "");
 }
 
+TEST(RestartPolicy, AStandbyWithAWarningStillAcknowledges) {
+  Bench bench;
+  failover::NodeReport warning = bench.Normal(kC);
+  warning.warning = "its certificate expires";
+  bench.Report(warning);
+  EXPECT_EQ(WhyNot(bench, kB), "");
+}
+
 TEST(RestartPolicy, NobodyWhileThePrimaryChanges) {
   Bench bench;
   bench.log.RevokeIt();
