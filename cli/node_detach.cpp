@@ -85,6 +85,26 @@ Status DetachConfiguration(const fs::path& data, const std::string& state) {
                    "include_if_exists 'pgquorum.parameters.conf'\n");
 }
 
+// A file system copy has the member's slots, which nobody would advance. Those of multi-master
+// replication go on with a digit, and stay.
+Status RemoveSlots(const fs::path& data) {
+  constexpr std::string_view kPrefix = "pgquorum_";
+  std::error_code error;
+  std::vector<fs::path> slots;
+  for (const auto& entry : fs::directory_iterator(data / "pg_replslot", error)) {
+    const std::string name = entry.path().filename();
+    if (name.starts_with(kPrefix) && name.find_first_of("0123456789") != kPrefix.size()) {
+      slots.push_back(entry.path());
+    }
+  }
+  for (const fs::path& slot : slots) {
+    if (fs::remove_all(slot, error); error) {
+      return WrongState("could not remove " + slot.string() + ": " + error.message());
+    }
+  }
+  return Status::Ok();
+}
+
 Status RemoveMembership(const fs::path& data) {
   std::vector<std::string> names = {"postmaster.pid", identity::kStartsFile};
   if (boot::HasOwnStandbySignal(data)) {
@@ -118,6 +138,9 @@ Status NodeDetach(const DetachOptions& options) {
   Status status = options.force ? Status::Ok() : CheckIsCopy(data, state);
   if (status.ok()) {
     status = DetachConfiguration(data, state);
+  }
+  if (status.ok()) {
+    status = RemoveSlots(data);
   }
   if (status.ok()) {
     status = RemoveMembership(data);
