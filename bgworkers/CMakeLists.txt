@@ -1,3 +1,4 @@
 # Worker mains, a folder each.
+add_subdirectory(archive)
 add_subdirectory(consensus)
 add_subdirectory(replication)

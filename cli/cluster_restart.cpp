@@ -10,6 +10,7 @@
 #include "cli/console.h"
 #include "cli/rows_json.h"
 #include "cli/sql.h"
+#include "cluster/archive/task.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -86,7 +87,8 @@ Result<Members> Look(const RestartOptions& options) {
 std::string Complaint(const Members& members) {
   bool primary = false;
   for (const Member& member : members) {
-    if (member.status != "healthy") {
+    // A restart does not harm the archive, and is the only way to change archive_mode.
+    if (member.status != "healthy" && !member.reason.starts_with(archive::kWarningPrefix)) {
       return member.name + " is " + member.status +
              (member.reason.empty() ? "" : ": " + member.reason);
     }

@@ -1,6 +1,7 @@
 # Cluster state, failover policy and identity, without PostgreSQL.
 add_subdirectory(identity)
 add_subdirectory(failover)
+add_subdirectory(archive)
 
 pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_base)
 pgquorum_pure_library(pgquorum_cluster_machine cluster_machine.cpp raft_options.cpp

@@ -1,7 +1,7 @@
 # install, uninstall and installcheck by PostgreSQL's PGXS. The Makefile runs this in a folder of links to what CMake
 # has built, because PGXS has its own idea of `all`, `check` and `clean`.
 EXTENSION = pgquorum
-MODULES = pgquorum pgquorum_worker pgquorum_replication pgquorum_publication
+MODULES = pgquorum pgquorum_worker pgquorum_archive pgquorum_replication pgquorum_publication
 DATA = $(wildcard pgquorum--*.sql)
 SCRIPTS = pgquorum
 

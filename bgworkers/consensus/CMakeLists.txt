@@ -3,7 +3,7 @@ if(NOT PGQUORUM_PURE_ONLY)
   file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp commands/*.cpp postgres/*.cpp views/*.cpp)
   pgquorum_pg_module(pgquorum_worker ${SOURCES}
                      LIBS pgquorum_cluster_machine pgquorum_raft_runtime pgquorum_transport pgquorum_health pgquorum_failover
-                          pgquorum_shmem pgquorum_parameters pgquorum_identity pgquorum_base)
+                          pgquorum_archive_policy pgquorum_shmem pgquorum_parameters pgquorum_identity pgquorum_base)
 endif()
 pgquorum_test(certificates_test test/certificates_test.cpp certificates.cpp LIBS pgquorum_pki)
 

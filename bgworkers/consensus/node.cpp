@@ -261,6 +261,7 @@ TimeNs Node::Turn() {
   FollowKeys();
   AnswerFinished();
   KeepFailoverSlots(now);
+  KeepArchive(now);
   if (now >= slots_due_) {
     slots_due_ = now + kSlotsInterval;
     ReconcileSlots();
@@ -331,6 +332,9 @@ void Node::InspectServer(TimeNs now) {
   server_.SetObstacle(obstacle.empty() ? CertificateObstacle() : obstacle);
   server_.SetWarning(certificate_warning_.empty() ? FindStaleSlot(server_.postgres())
                                                   : certificate_warning_);
+  if (server_.facts().warning.empty()) {
+    server_.SetWarning(archive_.warning());
+  }
   if (current_ && !server_.stopping() &&
       parameters_.FollowPrimary(*cluster_, peers_, server_.postgres(), now)) {
     ObeyRestart("pgquorum, to adopt the primary's higher limits");

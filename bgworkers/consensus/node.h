@@ -19,6 +19,7 @@
 
 #include "base/random.h"
 #include "base/status.h"
+#include "bgworkers/consensus/archive_keeper.h"
 #include "bgworkers/consensus/certificates.h"
 #include "cluster/cluster_machine.h"
 #include "bgworkers/consensus/inbox.h"
@@ -144,6 +145,9 @@ class Node {
   void RecordJoinerKey(transport::JoinResponse response, const transport::JoinAnswer& answer,
                        std::function<bool()> wanted);
 
+  // node_archive.cpp
+  void KeepArchive(failover::TimeNs now);
+
   // node_force.cpp
   Result<std::optional<identity::ForceOrder>> ReadForceOrder() const;
   void Force(const identity::ForceOrder& order, raft::HostOptions& options) const;
@@ -214,6 +218,7 @@ class Node {
   LocalServer server_;
   ParameterKeeper parameters_;
   KeyDirectory keys_;
+  ArchiveKeeper archive_;
   failover::Agent agent_;
   failover::Coordinator coordinator_;
   failover::LeaseHolder lease_;

@@ -15,6 +15,7 @@ extern "C" {
 #include <string>
 
 #include "pgcommon/guc.h"
+#include "extension/boot/archive_module.h"
 #include "extension/boot/last_life.h"
 #include "cluster/identity/member.h"
 #include "extension/boot/reexec.h"
@@ -411,6 +412,9 @@ void InitializeSharedMemory() {
   if (!standalone) {
     SetDemotionBoot(root->boot.boot_id);
     EndServiceNotifications();
+  }
+  if (!standalone && !g_membership->identity.witness) {
+    InstallArchiveModule();
   }
 }
 

@@ -7,6 +7,7 @@ extern "C" {
 #include "storage/ipc.h"
 }
 
+#include "extension/boot/archive_module.h"
 #include "extension/boot/boot.h"
 #include "extension/hooks/hooks.h"
 #include "extension/resources.h"
@@ -23,6 +24,7 @@ void OnRequest() {
     g_next_request();
   }
   resources::RequestSharedMemory();
+  boot::RequestArchiveMemory();
 }
 
 void OnStartup() {

@@ -1,0 +1,15 @@
+// What the archiver process must attend to while the module keeps it from its main loop.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+namespace pgquorum::archiver {
+
+// Waits a moment, or until the latch is set or `socket` is readable. Handles reloads. Ends the
+// process when the consensus worker is gone, which is how a shutdown shows: the next primary goes
+// on, and the postmaster starts a new archiver if it needs one.
+void Wait(pgsocket socket = PGINVALID_SOCKET);
+
+void WakeWorker();
+
+}  // namespace pgquorum::archiver

@@ -1,0 +1,29 @@
+// What the consensus worker reads and changes in the server for WAL archiving.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "base/status.h"
+#include "cluster/archive/policy.h"
+
+namespace pgquorum::consensus {
+
+enum class ArchiveMode : uint8_t { kOff, kOn, kAlways };
+ArchiveMode ArchiveModeInForce();
+
+Result<archive::Listing> ListWalDirectory();
+
+// Lets checkpoints remove a file that is marked as ready. Not durable.
+void MarkArchived(const std::string& file);
+
+// Keeps the WAL from `from` on by a slot, which may move backwards. Zero drops the slot.
+Status HoldWalForArchive(failover::Lsn from);
+
+// On a primary: how far the standbys that a commit would wait for have flushed.
+failover::Lsn QuorumFlush(failover::Lsn own_flush);
+
+// Has the WAL writer flush up to `end` soon. Does not wait.
+void RequestWalFlush(failover::Lsn end);
+
+}  // namespace pgquorum::consensus

@@ -1,0 +1,60 @@
+// Shared memory between PostgreSQL's archiver process and the consensus worker. The archiver posts
+// a request and waits; the worker answers it with one task. Either may restart in between.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "storage/lwlock.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
+}
+
+#include <cstring>
+
+#include "cluster/archive/task.h"
+#include "pgcommon/shared_state.h"
+
+namespace pgquorum::shared {
+
+inline constexpr char kArchiveModule[] = "pgquorum_archive";
+// A rendezvous variable: the archive_library of the server's command line, if any.
+inline constexpr char kCommandLineArchiveLibrary[] = "pgquorum command line archive_library";
+
+struct ArchiveTask {
+  uint64_t request;  // that it answers
+  archive::TaskKind kind;
+  Name file;
+  Name source;  // kFetch: the member, and how to connect to it
+  Text<2048> conninfo;
+};
+
+struct ArchiveRequest {
+  uint64_t id;  // rises with each request
+  int32_t procno;
+  Name offered;  // empty: the archiver has ended
+  // The task before this request; kWait if there was none.
+  archive::TaskKind finished;
+  Name file;
+  archive::Outcome outcome;
+  Reason error;
+};
+
+struct ArchiveMailbox {
+  SeqLocked<ArchiveRequest> request;
+  SeqLocked<ArchiveTask> task;
+};
+
+// Whoever comes first creates it. Raises if shared memory is short.
+inline ArchiveMailbox* AttachArchiveMailbox() {
+  bool found = false;
+  LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
+  void* memory = ShmemInitStruct("pgquorum archive", sizeof(ArchiveMailbox), &found);
+  if (!found) {
+    std::memset(memory, 0, sizeof(ArchiveMailbox));
+  }
+  LWLockRelease(AddinShmemInitLock);
+  return static_cast<ArchiveMailbox*>(memory);
+}
+
+}  // namespace pgquorum::shared
