@@ -9,6 +9,7 @@
 #include "cli/node_address.h"
 #include "cli/node_detach.h"
 #include "cli/sandbox.h"
+#include "cli/site_init.h"
 #include "pgcommon/version.h"
 #include "transport/token.h"
 
@@ -251,6 +252,7 @@ int Main(int argc, char** argv) {
   Action action;
   AddNodeVerbs(app, action);
   AddClusterVerbs(app, action);
+  AddSiteVerbs(app, action);
   AddSandboxVerbs(app, action);
   try {
     app.parse(argc, argv);
