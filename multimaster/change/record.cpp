@@ -214,14 +214,12 @@ RelationRecord GetRelation(ByteReader& in) {
   relation.name = in.Bytes(kMaxName);
   std::size_t count = in.Count(kMaxColumns, 5);
   relation.columns.reserve(count);
-  bool key = false;
   for (std::size_t i = 0; i < count && in.ok(); ++i) {
     RelationRecord::Column& column = relation.columns.emplace_back();
     column.name = in.Bytes(kMaxName);
     column.key = in.Bool();
-    key = key || column.key;
   }
-  if (!key || relation.schema.empty() || relation.name.empty()) {
+  if (count == 0 || relation.schema.empty() || relation.name.empty()) {
     in.Fail();
   }
   return relation;

@@ -6,6 +6,7 @@
 // bytes.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -49,8 +50,11 @@ struct RelationRecord {
   uint32_t id = 0;  // at the sender; names the table in the rows that follow
   std::string schema;
   std::string name;
-  std::vector<Column> columns;  // at least one, and at least one of them key
+  std::vector<Column> columns;  // at least one
   bool operator==(const RelationRecord&) const = default;
+
+  // False for an insert-only table.
+  bool HasKey() const { return std::ranges::any_of(columns, &Column::key); }
 };
 
 // What the writer of a row knew, as far as others cannot infer it.

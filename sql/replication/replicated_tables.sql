@@ -28,14 +28,17 @@ BEGIN
   ELSIF pkey IS NULL AND (SELECT requires_key FROM pgquorum_internal.replicated_table r WHERE r.relation = check_part.relation) THEN
     problem := 'It has no primary key, so that its rows cannot be told apart at other sites.';
     advice := format('ALTER TABLE %s ADD PRIMARY KEY (…);', relation);
+  ELSIF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped AND attgenerated = '')
+        AND pgquorum_internal.has_rows(relation) THEN
+    problem := 'It has rows, but no column whose values could be sent.';
+  ELSIF pkey IS NULL AND EXISTS (SELECT FROM pg_class WHERE oid = pg_partition_root(relation) AND NOT pg_has_role(c.relowner, relowner, 'USAGE')) THEN
+    problem := 'It is a partition without a primary key, and has another owner than the partitioned table.';
+    advice := 'Add a primary key, or give the table and its partitions one owner.';
   ELSIF NOT pkey.indimmediate THEN
     problem := 'Its primary key is deferrable.';
   ELSIF EXISTS (SELECT FROM pg_index WHERE indrelid = relation AND (indisexclusion OR indisunique AND NOT indimmediate)) THEN
     problem := 'It has an exclusion constraint or a deferrable unique one.';
     advice := 'Use a unique constraint that is not deferrable.';
-  ELSIF c.relispartition AND EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND conrelid = relation AND conparentid = 0) THEN
-    problem := 'It is a partition with a foreign key of its own.';
-    advice := 'Declare the foreign key for the partitioned table.';
   ELSIF EXISTS (SELECT FROM pg_attribute WHERE attrelid = relation AND attgenerated <> ''
                 AND attnum = ANY ((pkey.indkey::smallint[])[0:pkey.indnkeyatts - 1])) THEN
     problem := 'A column of its primary key is generated.';
@@ -50,9 +53,10 @@ BEGIN
                 LEFT JOIN pg_amproc p ON p.amprocfamily = o.opcfamily AND p.amproclefttype = o.opcintype
                   AND p.amprocrighttype = o.opcintype AND p.amprocnum = 4
                 LEFT JOIN pg_collation l ON l.oid = k.coll
-                WHERE p.oid IS NULL OR NOT coalesce(l.collisdeterministic, true)) THEN
-    problem := 'Equal values of its key can be written differently (numeric, floating point, case-insensitive text).';
-    advice := 'Use a key of integers, text, uuid, dates or times.';
+                WHERE p.oid IS NULL AND (o.opcname, o.opcdefault) NOT IN (('numeric_ops', true), ('citext_ops', true))
+                   OR NOT coalesce(l.collisdeterministic, true)) THEN
+    problem := 'The type or collation of its key does not guarantee that equal values have equal bytes, by which row metadata is found.';
+    advice := 'Use a key of integers, numeric, text, citext, uuid, enums, dates or times, and a unique constraint for the present one.';
   ELSIF late IS NOT NULL THEN
     problem := format('Its trigger "%s" could change or skip a row after the capture trigger has recorded it: triggers '
                       'fire in name order.', late);
@@ -77,7 +81,7 @@ $$;
 
 -- What makes a table fit, or why it does not; the answer is what must be the same at every site. How it is partitioned need not be.
 CREATE FUNCTION pgquorum_internal.table_signature(relation regclass) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = off AS $$
 BEGIN
   IF (SELECT relispartition FROM pg_class WHERE oid = relation) THEN
     RAISE EXCEPTION 'table "%" cannot be replicated', relation
@@ -95,7 +99,15 @@ BEGIN
                       FROM (SELECT 'UNIQUE ' || regexp_replace(pg_get_indexdef(indexrelid), '^.*? USING \w+ ', '') AS d
                             FROM pg_index WHERE indrelid = relation AND indisunique AND NOT indisprimary
                             UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint
-                                      WHERE conrelid = relation AND contype = 'f' AND conparentid = 0) c), '');
+                                      WHERE conrelid = relation AND contype = 'f' AND conparentid = 0
+                            UNION ALL SELECT format('%s OF PARTITION %s', pg_get_constraintdef(oid), relid)
+                                      FROM pg_partition_tree(relation) JOIN pg_constraint ON conrelid = relid
+                                      WHERE level > 0 AND contype = 'f' AND conparentid = 0
+                            -- citext folds case by the database's locale.
+                            UNION ALL SELECT DISTINCT format('LOCALE %s', coalesce(to_jsonb(b) ->> 'daticulocale', b.datctype))
+                                  FROM pg_index x JOIN pg_opclass o ON o.oid = ANY (x.indclass::oid[]) AND o.opcname = 'citext_ops'
+                                       JOIN pg_database b ON b.datname = current_database()
+                                  WHERE x.indrelid = relation AND x.indisprimary) c), '');
 END
 $$;
 
@@ -212,7 +224,7 @@ BEGIN
 END
 $$;
 
--- At a peer, before anything is done.
+-- A site with the functions of release 0.1.0 calls this and register_table() when it adds a table.
 CREATE FUNCTION pgquorum_internal.check_table(group_name text, schema_name text, table_name text, signature text,
   conflict_function text) RETURNS text LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -232,14 +244,13 @@ BEGIN
 END
 $$;
 
--- Its guard, and whatever else it needs here.
+-- Its guard, and whatever else it needs here. The application's event triggers do not fire.
 CREATE FUNCTION pgquorum_internal.equip_table(target regclass, rules pgquorum_internal.table_rules, floors jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET session_replication_role = replica AS $$
 DECLARE
   arguments text := pgquorum_internal.guard_arguments(target, rules);
 BEGIN
   PERFORM pgquorum_internal.drop_guard(target); -- of the site whose dump made the table
-  PERFORM pgquorum_internal.check_references(target, arguments);
   PERFORM pgquorum_internal.prepare_part(p) FROM pgquorum_internal.parts_of(target) p;
   PERFORM pgquorum_internal.put_row_guard(target, arguments);
   IF pgquorum_internal.has_merging_columns(target) THEN
@@ -267,57 +278,11 @@ BEGIN
       (SELECT g.site_id FROM pgquorum_internal.replication_group g)
       USING ERRCODE = '55000', HINT = 'Only the site at which the table is added may have rows; they are sent to the others.';
   END IF;
+  PERFORM pgquorum_internal.check_references(target, pgquorum_internal.guard_arguments(target, rules));
   PERFORM pgquorum_internal.equip_table(target, rules, floors);
   RETURN 'registered';
 END
 $$;
-
-CREATE FUNCTION system.add_replicated_table(group_name text, table_name regclass, conflict_strategy text DEFAULT NULL,
-  column_level boolean DEFAULT false, primary_site integer DEFAULT NULL, conflict_function regproc DEFAULT NULL,
-  key_updates boolean DEFAULT false, deletions text DEFAULT NULL, inserts text DEFAULT NULL)
-RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
-DECLARE
-  declared pgquorum_internal.table_rules := pgquorum_internal.declared_rules(conflict_strategy, primary_site, column_level,
-                                                                             conflict_function, key_updates, inserts, deletions);
-  rules pgquorum_internal.table_rules;
-  schema_name text;
-  name text;
-  signature text;
-  floors jsonb;
-BEGIN
-  PERFORM pgquorum_internal.own_group(group_name), pgquorum_internal.check_replication_server();
-  rules := pgquorum_internal.effective_rules(declared);
-  PERFORM pgquorum_internal.check_strategy(rules, pgquorum_internal.has_merging_columns(table_name));
-  SELECT n.nspname, c.relname INTO schema_name, name
-  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = table_name;
-  signature := pgquorum_internal.table_signature(table_name);
-  IF NOT pgquorum_internal.has_key(table_name) THEN
-    RAISE EXCEPTION 'table "%" cannot be replicated', table_name USING ERRCODE = '55000', DETAIL = 'It has no primary key.',
-      HINT = format('ALTER TABLE %s ADD PRIMARY KEY (…);', table_name);
-  END IF;
-  PERFORM pgquorum_internal.check_references(table_name, pgquorum_internal.guard_arguments(table_name, rules));
-  IF rules.conflict_function IS NOT NULL THEN
-    PERFORM pgquorum_internal.check_conflict_function(table_name, rules.conflict_function);
-  END IF;
-  IF EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = table_name) THEN
-    RAISE EXCEPTION 'table "%" is already replicated', table_name USING ERRCODE = '42710';
-  END IF;
-  -- Before this transaction has an id: the slots of peers wait for transactions that have one.
-  PERFORM pgquorum_internal.await_peers();
-  PERFORM pgquorum_internal.ask_others(
-    format('SELECT pgquorum_internal.check_table(%L, %L, %L, %L, %L)', group_name, schema_name, name, signature, rules.conflict_function));
-  -- From here on nobody takes a value of them until this ends: the others start above what has been given.
-  PERFORM pgquorum_internal.spread_sequences(table_name, '{}');
-  floors := pgquorum_internal.sequence_floors(table_name);
-  PERFORM pgquorum_internal.ask_others(
-    format('SELECT pgquorum_internal.register_table(%L, %L, %L, true, %L)', schema_name, name, declared, floors));
-  PERFORM pgquorum_internal.register_table(schema_name, name, declared, false);
-  -- Rows that are here already become changes, and reach the others as such.
-  PERFORM pgquorum_internal.touch_rows(table_name, 'true');
-END
-$$;
-COMMENT ON FUNCTION system.add_replicated_table(text, regclass, text, boolean, integer, regproc, boolean, text, text) IS
-  'makes a table of the same definition replicated at every site; rows that this site has are sent to the others, where it must be empty';
 
 -- ---- what can be seen ------------------------------------------------------------------------------------
 
@@ -350,7 +315,8 @@ SELECT t.relation::regclass::text AS table_name, coalesce(t.conflict_strategy, g
        + (SELECT count(*) FROM pgquorum_internal.row_state s WHERE s.relation = t.relation AND s.writer = '0') AS tombstones,
        t.added_at, coalesce(t.conflict_function, CASE WHEN t.conflict_strategy IS NULL THEN g.conflict_function END) AS conflict_function,
        t.key_updates, coalesce(t.deletions, CASE WHEN t.conflict_strategy IS NULL THEN g.deletions END) AS deletions,
-       coalesce(t.inserts, CASE WHEN t.conflict_strategy IS NULL THEN g.inserts END) AS inserts
+       coalesce(t.inserts, CASE WHEN t.conflict_strategy IS NULL THEN g.inserts END) AS inserts,
+       NOT EXISTS (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = t.relation AND i.indisprimary) AS insert_only
 FROM pgquorum_internal.replicated_table t CROSS JOIN pgquorum_internal.replication_group g;
 COMMENT ON VIEW system.replicated_tables IS 'tables that this site exchanges with the others';
 COMMENT ON COLUMN system.replicated_tables.column_level IS 'columns that were changed at different sites are merged into one row';
@@ -360,6 +326,7 @@ COMMENT ON COLUMN system.replicated_tables.key_updates IS 'the key of a row may 
 COMMENT ON COLUMN system.replicated_tables.deletions IS 'strategy for deletions against concurrent writes; NULL: conflict_strategy';
 COMMENT ON COLUMN system.replicated_tables.inserts IS 'strategy for rows of one key that were inserted separately; NULL: conflict_strategy';
 COMMENT ON COLUMN system.replicated_tables.captured IS 'false when somebody has removed or disabled the trigger: writes at this site then stay here';
+COMMENT ON COLUMN system.replicated_tables.insert_only IS 'it has no primary key, so its rows cannot be updated or deleted';
 COMMENT ON COLUMN system.replicated_tables.tombstones IS 'number of tombstones';
 
 CREATE VIEW system.replication_conflicts AS
@@ -425,8 +392,8 @@ $$;
 COMMENT ON FUNCTION system.discard_dead_letter(bigint) IS
   'removes a dead letter whose row was repaired manually or is no longer needed';
 
-REVOKE ALL ON FUNCTION system.create_replication_group(text, text, integer, integer, integer, regproc, text, text), system.join_replication_group(text, text, text),
-  system.add_replicated_table(text, regclass, text, boolean, integer, regproc, boolean, text, text), system.discard_dead_letter(bigint) FROM PUBLIC;
+REVOKE ALL ON FUNCTION system.create_replication_group(text, text, integer, integer, integer, regproc, text, text), system.join_replication_group(text, text, text, boolean),
+  system.discard_dead_letter(bigint) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.discard_dead_letter(bigint) TO pgquorum_admin;
 REVOKE ALL ON system.replication_groups, system.replicated_tables,
   system.replication_conflicts, system.replication_dead_letters FROM PUBLIC;

@@ -212,6 +212,7 @@ CREATE FUNCTION pgquorum_internal.add_site(group_name text, id integer, site_con
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.own_group(group_name);
+  PERFORM pgquorum_internal.forget_earlier_join(site_conninfo);
   INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (id, site_conninfo);
   RETURN 'added';
 END
@@ -245,11 +246,11 @@ BEGIN
     RAISE EXCEPTION 'the new site is not reachable at the address that the other sites would use'
       USING ERRCODE = '22023', HINT = 'Give system.join_replication_group() own_conninfo: how others reach the new site.';
   END IF;
+  PERFORM pgquorum_internal.forget_earlier_join(site_conninfo);
   id := pgquorum_internal.next_site_id();
   INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (id, site_conninfo);
   RETURN json_build_object('site_id', id, 'conflict_strategy', g.conflict_strategy, 'primary_site', g.primary_site,
     'conflict_function', g.conflict_function, 'inserts', g.inserts, 'deletions', g.deletions, 'write_quorum', g.write_quorum, 'through', g.site_id, 'tables', tables,
-    'schemas', ARRAY(SELECT schema_name FROM pgquorum_internal.replicated_schema),
     'rules', pgquorum_internal.group_rules(), 'line', g.deletions_forgotten_before, 'writers', g.writers_before::text,
     'departed', (SELECT coalesce(json_agg(d.site_id), '[]'::json) FROM pgquorum_internal.departed_site d), 'sites',
     (SELECT coalesce(json_agg(json_build_object('site_id', s.site_id, 'conninfo', s.conninfo)), '[]'::json)
@@ -266,9 +267,11 @@ REVOKE ALL ON FUNCTION pgquorum_internal.quote_conninfo(text) FROM PUBLIC;
 CREATE FUNCTION pgquorum_internal.site_conninfo(conninfo text) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF conninfo IS NULL OR conninfo ~ '^postgres(ql)?://' THEN
-    RAISE EXCEPTION 'the connection string must consist of keywords and values' USING ERRCODE = '22023',
+  IF conninfo IS NULL THEN
+    RAISE EXCEPTION 'the connection string must not be null' USING ERRCODE = '22023',
       HINT = 'For example: host=site2 port=5432 user=postgres dbname=app';
+  ELSIF conninfo ~ '^postgres(ql)?://' THEN
+    conninfo := pgquorum_internal.uri_as_keywords(conninfo);
   END IF;
   RETURN format('dbname=%s ', pgquorum_internal.quote_conninfo(current_database())) || conninfo;
 END
@@ -295,7 +298,7 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION system.join_replication_group(name text, conninfo text, own_conninfo text DEFAULT NULL)
+CREATE FUNCTION system.join_replication_group(name text, conninfo text, own_conninfo text DEFAULT NULL, copy_schema boolean DEFAULT false)
 RETURNS integer LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   member text;
@@ -303,11 +306,15 @@ DECLARE
   answer json;
   other record;
   told text[] := '{}';
-  place text;
+  contents jsonb;
 BEGIN
   PERFORM pgquorum_internal.hide_statement();
   PERFORM pgquorum_internal.check_replication_server();
+  LOCK TABLE pgquorum_internal.replication_group IN SHARE ROW EXCLUSIVE MODE;  -- tells join_has_failed() that it goes on
   PERFORM pgquorum_internal.check_group_free();
+  IF copy_schema THEN
+    PERFORM pgquorum_internal.require_empty_database();
+  END IF;
   member := pgquorum_internal.site_conninfo(conninfo);
   own := pgquorum_internal.own_conninfo(member, own_conninfo);
   IF pgquorum_internal.ask_site(member, 'SELECT pgquorum_internal.database_identity()')
@@ -324,8 +331,12 @@ BEGIN
       told := told || other.conninfo;
       INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (other.site_id, other.conninfo);
     END LOOP;
+    contents := pgquorum_internal.contents_of_group(name, member, answer::jsonb);
+    IF copy_schema THEN
+      PERFORM pgquorum_internal.copy_schema(member);
+    END IF;
     INSERT INTO pgquorum_internal.replication_site (site_id, conninfo, copy_pending)
-    VALUES ((answer ->> 'through')::integer, member, json_array_length(answer -> 'tables') > 0);
+    VALUES ((answer ->> 'through')::integer, member, contents -> 'tables' <> '[]');
     INSERT INTO pgquorum_internal.departed_site (site_id) SELECT d::integer FROM json_array_elements_text(answer -> 'departed') d;
     INSERT INTO pgquorum_internal.replication_group (name, deletions_forgotten_before, writers_before, conflict_strategy, primary_site,
                                                      write_quorum, site_id, conflict_function, inserts, deletions)
@@ -335,17 +346,13 @@ BEGIN
     PERFORM pgquorum_internal.take_site_id((answer ->> 'site_id')::integer);
     PERFORM pgquorum_internal.check_former_folding((answer #> '{rules,folding}')::jsonb);
     PERFORM pgquorum_internal.take_group_rules($1, (answer ->> 'site_id')::integer, (answer -> 'rules')::jsonb);
-    INSERT INTO pgquorum_internal.replicated_schema SELECT json_array_elements_text(answer -> 'schemas');
-    PERFORM pgquorum_internal.register_joining(t.schema, t.name, t.rules::pgquorum_internal.table_rules, t.signature, t.floors)
-    FROM json_to_recordset(answer -> 'tables') AS t(schema text, name text, rules text, signature text, floors jsonb);
-  EXCEPTION WHEN OTHERS THEN
-    FOREACH place IN ARRAY told LOOP
-      PERFORM pgquorum_internal.ask_site(place, format('SELECT pgquorum_internal.forget_site(%s)', answer ->> 'site_id'));
-    END LOOP;
+    PERFORM pgquorum_internal.take_contents(contents);
+  EXCEPTION WHEN OTHERS OR query_canceled THEN
+    PERFORM pgquorum_internal.withdraw_join(place, (answer ->> 'site_id')::integer) FROM unnest(told) place;
     RAISE;
   END;
   RETURN (answer ->> 'site_id')::integer;
 END
 $$;
-COMMENT ON FUNCTION system.join_replication_group(text, text, text) IS
-  'makes this database a site of the group that another one is in, and tells all sites; returns its site id';
+COMMENT ON FUNCTION system.join_replication_group(text, text, text, boolean) IS
+  'makes this database a site of the group that another one is in, and tells all sites; returns its site id. copy_schema: first creates the objects of that database in this empty one';

@@ -36,36 +36,18 @@ BEGIN
       USING ERRCODE = '55000', DETAIL = 'A joining site would not be given them.',
       HINT = 'system.replication_dead_letters shows them. Join through a site that has none.';
   END IF;
-  RETURN (SELECT coalesce(json_agg(json_build_object('schema', n.nspname, 'name', c.relname, 'rules', pgquorum_internal.rules_of(r)::text,
-                                                     'signature', pgquorum_internal.table_signature(c.oid),
-                                                     'floors', pgquorum_internal.sequence_floors(c.oid))), '[]'::json)
-          FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation
-               JOIN pg_namespace n ON n.oid = c.relnamespace);
+  RETURN (SELECT coalesce(json_agg(pgquorum_internal.describe_table(r) ORDER BY r.added_at, r.relation), '[]'::json)
+          FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation);
 END
 $$;
 
 -- At the new site.
-CREATE FUNCTION pgquorum_internal.register_joining(schema_name text, table_name text, rules pgquorum_internal.table_rules,
-  signature text, floors jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
+CREATE FUNCTION pgquorum_internal.register_joining(described jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET session_replication_role = replica AS $$
 DECLARE
-  target regclass := pgquorum_internal.find_table(schema_name, table_name);
-  mine text := pgquorum_internal.table_signature(target);
+  target regclass := pgquorum_internal.enroll_described(described);
   part regclass;
 BEGIN
-  IF mine <> signature THEN
-    RAISE EXCEPTION 'table "%" is defined differently at this site', target
-      USING ERRCODE = '42P16', DETAIL = format('There: %s. Here: %s.', signature, mine);
-  END IF;
-  EXECUTE format('LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE', target);
-  IF pgquorum_internal.has_rows(target) THEN
-    RAISE EXCEPTION 'table "%" is not empty at the joining site', target
-      USING ERRCODE = '55000', HINT = 'It is given the rows of the others.';
-  END IF;
-  IF (pgquorum_internal.effective_rules(rules)).strategy = 'custom' THEN
-    PERFORM pgquorum_internal.check_conflict_function(target, (pgquorum_internal.effective_rules(rules)).conflict_function);
-  END IF;
-  PERFORM pgquorum_internal.equip_table(target, rules, floors);
   EXECUTE format('ALTER TABLE %s DISABLE TRIGGER zz_pgquorum_guard', target);
   FOR part IN SELECT p FROM pgquorum_internal.parts_of(target) p LOOP
     EXECUTE format('CREATE TRIGGER zz_pgquorum_joining BEFORE INSERT OR UPDATE OR DELETE ON %s'
@@ -80,6 +62,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.rep
 DECLARE
   target regclass;
 BEGIN
+  PERFORM pgquorum_internal.finish_added_tables(id);
   LOCK TABLE pgquorum_internal.replication_site IN SHARE ROW EXCLUSIVE MODE;
   UPDATE pgquorum_internal.replication_site SET copy_pending = false WHERE site_id = id;
   IF EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) THEN
@@ -93,4 +76,4 @@ END
 $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.refuse_while_joining(), pgquorum_internal.tables_for_joiner(),
-  pgquorum_internal.register_joining(text, text, pgquorum_internal.table_rules, text, jsonb), pgquorum_internal.finish_copy(integer) FROM PUBLIC;
+  pgquorum_internal.register_joining(jsonb), pgquorum_internal.finish_copy(integer) FROM PUBLIC;

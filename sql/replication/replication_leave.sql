@@ -77,6 +77,8 @@ $$;
 CREATE FUNCTION pgquorum_internal.forget_relation(target oid) RETURNS void
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
+  DELETE FROM pgquorum_internal.pending_copy WHERE relation = target;
+  DELETE FROM pgquorum_internal.copied_transaction WHERE relation = target;
   DELETE FROM pgquorum_internal.tombstone WHERE relation = target;
   DELETE FROM pgquorum_internal.row_state WHERE relation = target;
   DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
@@ -197,6 +199,8 @@ BEGIN
     PERFORM pgquorum_internal.drop_guard(target), pgquorum_internal.restore_sequences(target);
   END LOOP;
   DELETE FROM pgquorum_internal.replicated_schema;
+  DELETE FROM pgquorum_internal.pending_copy;
+  DELETE FROM pgquorum_internal.copied_transaction;
   DELETE FROM pgquorum_internal.tombstone;
   DELETE FROM pgquorum_internal.row_state;
   DELETE FROM pgquorum_internal.displaced_row;

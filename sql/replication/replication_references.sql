@@ -5,12 +5,20 @@
 -- that they refer to. What is known of them stays in row_state, for no row, and they return when the reason has gone
 -- (multimaster/conflict/constraints.h).
 
+-- Two expressions compared by an operator of a foreign key. That of an extension's type is not on the search path.
+CREATE FUNCTION pgquorum_internal.comparison(one text, operator oid, other text) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT CASE WHEN oprnamespace = 'pg_catalog'::regnamespace THEN format('%s %s %s', one, oprname, other)
+              ELSE format('%s::%s OPERATOR(%s.%s) %s::%s', one, oprleft::regtype, oprnamespace::regnamespace, oprname, other, oprright::regtype) END
+  FROM pg_operator WHERE oid = operator
+$$;
+
 -- The values of some columns as conditions, or NULL when one of them is null: such a row refers to nothing.
-CREATE FUNCTION pgquorum_internal.reference_condition(target oid, columns smallint[], source oid, source_columns smallint[], r json)
+CREATE FUNCTION pgquorum_internal.reference_condition(target oid, columns smallint[], operators oid[], source oid, source_columns smallint[], r json)
 RETURNS text LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT CASE WHEN bool_or(r ->> s.attname IS NULL) THEN NULL
-              ELSE string_agg(format('t.%I = %L', a.attname, r ->> s.attname), ' AND ') END
-  FROM unnest(columns, source_columns) AS c(a, s)
+              ELSE string_agg(pgquorum_internal.comparison(format('t.%I', a.attname), c.o, quote_literal(r ->> s.attname)), ' AND ') END
+  FROM unnest(columns, operators, source_columns) AS c(a, o, s)
        JOIN pg_attribute a ON a.attrelid = target AND a.attnum = c.a
        JOIN pg_attribute s ON s.attrelid = source AND s.attnum = c.s
 $$;
@@ -21,12 +29,16 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c pg_constraint;
   condition text;
+  parts oid[] := ARRAY(SELECT pgquorum_internal.parts_of(child));
 BEGIN
-  FOR c IN SELECT * FROM pg_constraint WHERE conrelid = child AND contype = 'f' AND conparentid = 0 LOOP
-    condition := pgquorum_internal.reference_condition(c.confrelid, c.confkey, child, c.conkey, r);
+  FOR c IN SELECT * FROM pg_constraint WHERE conrelid = ANY (parts) AND contype = 'f' AND conparentid = 0 LOOP
+    condition := pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.conrelid, c.conkey, r);
     CONTINUE WHEN condition IS NULL;
     PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', format('t WHERE %s FOR KEY SHARE', condition));
-    IF NOT FOUND THEN
+    CONTINUE WHEN FOUND;
+    -- A partition's own foreign key concerns only the rows in it.
+    IF c.conrelid = child OR EXISTS (SELECT FROM pgquorum_internal.query_as_owner(c.conrelid, 'SELECT 1 FROM',
+         format('t WHERE %s LIMIT 1', pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.conrelid, c.conkey, r)))) THEN
       RAISE EXCEPTION 'a row of table "%" violates foreign key constraint "%" at this site', child::regclass, c.conname
         USING ERRCODE = '23503', DETAIL = format('Table %s has no row with %s.', c.confrelid::regclass, replace(condition, 't.', ''));
     END IF;
@@ -48,13 +60,14 @@ DECLARE
   c pg_constraint;
   here text;
   there text;
+  parts oid[] := ARRAY(SELECT pgquorum_internal.parts_of(parent));
 BEGIN
-  FOR c IN SELECT * FROM pg_constraint WHERE confrelid = parent AND contype = 'f' AND conparentid = 0 LOOP
-    here := pgquorum_internal.reference_condition(parent, c.confkey, parent, c.confkey, orphans_of.r);
-    there := pgquorum_internal.reference_condition(c.conrelid, c.conkey, parent, c.confkey, orphans_of.r);
+  FOR c IN SELECT * FROM pg_constraint WHERE confrelid = ANY (parts) AND contype = 'f' AND conparentid = 0 LOOP
+    here := pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.confrelid, c.confkey, orphans_of.r);
+    there := pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.confrelid, c.confkey, orphans_of.r);
     CONTINUE WHEN here IS NULL;
     -- Most updates leave the values: the table that refers to them may have no index to look them up.
-    PERFORM FROM pgquorum_internal.query_as_owner(parent, 'SELECT 1 FROM', 't WHERE ' || here);
+    PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', 't WHERE ' || here);
     CONTINUE WHEN FOUND;
     RETURN QUERY
       SELECT l.*, format('foreign key constraint "%s": table %s has no row with %s', c.conname, parent::regclass, replace(here, 't.', ''))
@@ -76,21 +89,25 @@ BEGIN
 END
 $$;
 
--- Rows of all replicated tables that refer to one which is not there.
+-- Rows that refer to one which is not there: of the added tables that were just copied, or else of all that can displace rows.
 CREATE FUNCTION pgquorum_internal.all_orphans(OUT child oid, OUT place tid, OUT reason text) RETURNS SETOF record
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   c record;
   reference json;
 BEGIN
-  FOR c IN SELECT k.conname, k.conrelid, k.confrelid, k.conkey, k.confkey, string_agg(format('t.%I', s.attname), ', ') AS columns,
-                  string_agg(format('p.%I = t.%I', a.attname, s.attname), ' AND ') AS refers,
+  FOR c IN SELECT k.conname, k.conrelid, k.confrelid, k.conkey, k.confkey, k.conppeqop, k.conffeqop, string_agg(format('t.%I', s.attname), ', ') AS columns,
+                  string_agg(pgquorum_internal.comparison(format('p.%I', a.attname), n.o, format('t.%I', s.attname)), ' AND ') AS refers,
                   string_agg(format('t.%I IS NOT NULL', s.attname), ' AND ') AS full_reference
-           FROM pg_constraint k JOIN pgquorum_internal.replicated_table r ON r.relation = k.conrelid
-                CROSS JOIN unnest(k.conkey, k.confkey) AS n(s, a)
+           FROM pg_constraint k JOIN pgquorum_internal.replicated_table r ON r.relation = coalesce(pg_partition_root(k.conrelid), k.conrelid)
+                CROSS JOIN unnest(k.conkey, k.confkey, k.conpfeqop) AS n(s, a, o)
                 JOIN pg_attribute s ON s.attrelid = k.conrelid AND s.attnum = n.s
                 JOIN pg_attribute a ON a.attrelid = k.confrelid AND a.attnum = n.a
-           WHERE k.contype = 'f' AND k.conparentid = 0 GROUP BY k.oid, k.conname, k.conrelid, k.confrelid, k.conkey, k.confkey LOOP
+           WHERE k.contype = 'f' AND k.conparentid = 0 AND pgquorum_internal.has_key(r.relation)
+             AND k.convalidated  -- else the other sites may have such rows too
+             AND (r.relation IN (SELECT relation FROM pgquorum_internal.pending_copy) OR NOT EXISTS (SELECT FROM pgquorum_internal.pending_copy)
+                  OR EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending))
+           GROUP BY k.oid, k.conname, k.conrelid, k.confrelid, k.conkey, k.confkey, k.conppeqop, k.conffeqop LOOP
     reason := format('foreign key constraint "%s"', c.conname);
     IF (SELECT count(DISTINCT relowner) = 1 FROM pg_class
         WHERE oid IN (SELECT pgquorum_internal.parts_of(c.conrelid) UNION SELECT pgquorum_internal.parts_of(c.confrelid))) THEN
@@ -102,10 +119,10 @@ BEGIN
     FOR reference IN SELECT DISTINCT v FROM pgquorum_internal.query_as_owner(c.conrelid,
                        format('SELECT to_json(d.*) FROM (SELECT DISTINCT %s FROM', c.columns), format('t WHERE %s) d', c.full_reference)) v LOOP
       PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM',
-        't WHERE ' || pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conrelid, c.conkey, reference));
+        't WHERE ' || pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.conrelid, c.conkey, reference));
       CONTINUE WHEN FOUND;
       RETURN QUERY SELECT l.*, reason FROM pgquorum_internal.locate_rows(c.conrelid,
-        'WHERE ' || pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conrelid, c.conkey, reference)) l;
+        'WHERE ' || pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.conrelid, c.conkey, reference)) l;
     END LOOP;
   END LOOP;
 END
@@ -116,23 +133,37 @@ CREATE FUNCTION pgquorum_internal.waits_for_others(sqlstate text) RETURNS boolea
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT sqlstate IN ('23503', '23505') $$;
 
--- What a table with constraints between rows must be like, when it is added.
+-- A table that this one, or one of its partitions, refers to and that is not replicated.
+CREATE FUNCTION pgquorum_internal.local_parent_of(target regclass) RETURNS regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT parent FROM pgquorum_internal.parts_of(target) p JOIN pg_constraint c ON c.conrelid = p AND c.contype = 'f' AND c.conparentid = 0,
+                     LATERAL (SELECT coalesce(pg_partition_root(c.confrelid), c.confrelid)) r(parent)
+  WHERE parent <> target AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = parent) LIMIT 1
+$$;
+
+-- What a table with constraints between rows must be like, once all tables that are added with it are there.
 CREATE FUNCTION pgquorum_internal.check_references(target regclass, arguments text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  parent regclass := (SELECT c.confrelid FROM pg_constraint c
-                      WHERE c.conrelid = target AND c.contype = 'f' AND c.conparentid = 0 AND c.confrelid <> target
-                        AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table r WHERE r.relation = c.confrelid) LIMIT 1);
+  parent regclass := pgquorum_internal.local_parent_of(target);
 BEGIN
   IF parent IS NOT NULL THEN
     RAISE EXCEPTION 'table "%" refers to table "%", which is not replicated', target, parent USING ERRCODE = '55000',
-      DETAIL = 'Rows that other sites insert would refer to nothing here.', HINT = format('Add table %s first.', parent);
+      DETAIL = 'Rows that other sites insert would refer to nothing here.', HINT = format('Add table %s first, or in the same transaction.', parent);
   END IF;
+  PERFORM pgquorum_internal.check_constraint_rules(target, arguments);
+END
+$$;
+
+-- `arguments`: of its capture trigger.
+CREATE FUNCTION pgquorum_internal.check_constraint_rules(target regclass, arguments text) RETURNS void
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
   IF arguments ~ 'key_updates' AND (SELECT relkind = 'p' FROM pg_class WHERE oid = target) THEN
     RAISE EXCEPTION 'keys of rows of partitioned table "%" cannot be changed', target USING ERRCODE = '0A000',
       HINT = 'Add it without key_updates.';
   END IF;
-  IF arguments ~ '=(error|skip)' AND (EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND target IN (conrelid, confrelid))
+  IF arguments ~ '=(error|skip)' AND (EXISTS (SELECT FROM pg_constraint, pgquorum_internal.parts_of(target) p WHERE contype = 'f' AND p IN (conrelid, confrelid))
                                               OR EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisunique AND NOT indisprimary)) THEN
     RAISE EXCEPTION 'table "%" cannot be replicated in this way', target USING ERRCODE = '0A000',
       DETAIL = 'Strategies error and skip leave sites different: unique keys beside the primary key and foreign keys could not be kept alike.',
@@ -141,7 +172,8 @@ BEGIN
 END
 $$;
 
-REVOKE ALL ON FUNCTION pgquorum_internal.reference_condition(oid, smallint[], oid, smallint[], json),
+REVOKE ALL ON FUNCTION pgquorum_internal.reference_condition(oid, smallint[], oid[], oid, smallint[], json), pgquorum_internal.comparison(text, oid, text),
+  pgquorum_internal.local_parent_of(regclass), pgquorum_internal.check_constraint_rules(regclass, text),
   pgquorum_internal.check_parents(oid, json), pgquorum_internal.orphans_of(oid, json), pgquorum_internal.check_children(oid, json), pgquorum_internal.all_orphans(),
   pgquorum_internal.waits_for_others(text), pgquorum_internal.check_references(regclass, text) FROM PUBLIC;
 REVOKE ALL ON FUNCTION pgquorum_internal.locate_rows(oid, text) FROM PUBLIC;

@@ -57,6 +57,10 @@ BEGIN
   IF relation IS NULL THEN
     RAISE EXCEPTION 'table "%" is not replicated', coalesce(table_name::text, 'NULL') USING ERRCODE = '42704';
   END IF;
+  IF NOT pgquorum_internal.has_key(table_name) THEN
+    RAISE EXCEPTION 'rows of insert-only table "%" cannot be repaired', table_name USING ERRCODE = '0A000',
+      HINT = 'Remove the table from the group, empty it at all sites but one, and add it again there.';
+  END IF;
   IF source_site_id IS NULL OR source_site_id <> ALL (sites) THEN
     RAISE EXCEPTION 'there is no site %', coalesce(source_site_id::text, 'NULL') USING ERRCODE = '42704';
   END IF;

@@ -17,7 +17,7 @@ CREATE FUNCTION pgquorum_internal.site_is_lost(group_name text, asker integer, i
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   last uuid := (SELECT (primaries -> -1 ->> 'id')::uuid FROM pgquorum_internal.replication_site WHERE site_id = id);
-  copying boolean := EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending);
+  copying boolean := EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) OR EXISTS (SELECT FROM pgquorum_internal.pending_copy);
 BEGIN
   PERFORM pgquorum_internal.site_has_left(group_name, asker, id);
   UPDATE pgquorum_internal.departed_site SET awaited_site_ids = pgquorum_internal.all_sites(), followed = coalesce(last, followed),

@@ -77,6 +77,7 @@ BEGIN
       AND NOT EXISTS (SELECT FROM pgquorum_internal.dead_letter d WHERE to_regclass(d.table_name) = t.relation)
     FOR UPDATE SKIP LOCKED);
   GET DIAGNOSTICS rows = ROW_COUNT;
+  DELETE FROM pgquorum_internal.copied_transaction WHERE commit_time < extract(epoch FROM line - '2000-01-01 00:00:00+00') * 1000000;
   UPDATE pgquorum_internal.replication_group SET deletions_forgotten_before = line,
     writers_before = pgquorum_internal.all_sites() || ARRAY(SELECT site_id FROM pgquorum_internal.departed_site);
   RETURN rows + CASE WHEN earlier IS NULL THEN 0 ELSE pgquorum_internal.forget_states(earlier) END;

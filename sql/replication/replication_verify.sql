@@ -131,10 +131,12 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT n.nspname || '.' || c.name, k.list, k.texts, h.expression
   FROM (SELECT quote_ident(relname) AS name, relnamespace FROM pg_class WHERE oid = relation) c
        JOIN (SELECT oid, quote_ident(nspname) AS nspname FROM pg_namespace) n ON n.oid = c.relnamespace,
-       LATERAL (SELECT string_agg(quote_ident(kc.name), ', ' ORDER BY kc.n) AS list,
+       LATERAL (SELECT string_agg(quote_ident(kc.name) || CASE t.typname WHEN 'citext' THEN '::text' ELSE '' END, ', ' ORDER BY kc.n) AS list,
                        format('ARRAY[%s]', string_agg(quote_ident(kc.name) || '::text', ', ' ORDER BY kc.n)) AS texts
-                FROM pgquorum_internal.key_columns(relation) kc) k,
-       LATERAL (SELECT format('hashint4extended(0, %s)', string_agg(a.hash, ' # ')) AS expression
+                -- citext is compared as text without its operators on the search path, so it must be sorted so too.
+                FROM pgquorum_internal.key_columns(relation) kc JOIN pg_attribute ON attrelid = relation AND attname = kc.name
+                     JOIN pg_type t ON t.oid = pgquorum_internal.base_type(atttypid)) k,
+       LATERAL (SELECT format('hashint4extended(0, %s)', coalesce(string_agg(a.hash, ' # '), '0')) AS expression
                 FROM (SELECT pgquorum_internal.value_hash(attname, atttypid, row_number() OVER (ORDER BY attname)) AS hash
                       FROM pg_attribute WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped) a) h
 $$;
@@ -342,7 +344,9 @@ BEGIN
     RAISE EXCEPTION 'table "%" is not replicated', verify_convergence.table_name USING ERRCODE = '42704';
   END IF;
   FOR i IN 1 .. cardinality(targets) LOOP
-    verdict := pgquorum_internal.verify_table(targets[i], i, cardinality(targets), max_differences, patience);
+    verdict := CASE WHEN pgquorum_internal.has_key(targets[i])
+                    THEN pgquorum_internal.verify_table(targets[i], i, cardinality(targets), max_differences, patience)
+                    ELSE pgquorum_internal.verify_insert_only(targets[i], patience) END;
     found := found || verdict.found;
     rows := rows + verdict.row_count;
     complete := complete AND verdict.complete;

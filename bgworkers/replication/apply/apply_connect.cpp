@@ -60,11 +60,25 @@ XLogRecPtr PlaceAtPeer() {
   return DatumGetLSN(DirectFunctionCall1(pg_lsn_in, CStringGetDatum(place)));
 }
 
+// A joining site is announced before its own transaction commits.
+void ForgetIfJoinFailed() {
+  MemoryContext memory = CurrentMemoryContext;
+  BeginOwnWork();
+  if (Holds("pg_catalog.to_regproc('pgquorum_internal.forget_failed_join') IS NOT NULL")) {
+    SPI_execute(psprintf("SELECT pgquorum_internal.forget_failed_join(%u)", g->site), false, 0);
+  }
+  EndWork();
+  MemoryContextSwitchTo(memory);
+}
+
 void CheckPeer() {
   char* text =
       AskForText(g->link, psprintf("SELECT site_id::text FROM pgquorum_internal.replication_group"
                                    " WHERE name = %s",
                                    quote_literal_cstr(g->group)));
+  if (text == nullptr && !g->has_slot) {
+    ForgetIfJoinFailed();
+  }
   if (text == nullptr || pg_strtoint32(text) != g->site) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("the server at the address of site %u is another site", g->site),

@@ -8,7 +8,8 @@ extern "C" {
 
 namespace pgquorum::replication::server {
 
-// Whether this site has joined through the worker's peer and lacks the rows that were there before.
+// Whether this site lacks rows of the worker's peer that no stream brings: it has joined through
+// it, one of them has failed over, or the peer has added tables that had rows.
 bool CopyIsPending();
 
 // Takes them from the peer: every row and every tombstone with its stamp, as if its own transaction

@@ -209,6 +209,9 @@ void LogDeadLetter(const ApplyContext& context, const RelationRecord& remote, co
 
 void DropEarlierLetters(const ApplyContext& context, const RelationRecord& remote,
                         const RowRecord& row, int64_t before) {
+  if (!remote.HasKey()) {
+    return;  // no row replaces another
+  }
   PushActiveSnapshot(GetTransactionSnapshot());
   Arguments arguments;
   arguments.AddText(TableName(remote));

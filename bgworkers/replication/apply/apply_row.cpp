@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_log.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/apply/insert_only.h"
 #include "bgworkers/replication/apply/large_values.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/marked_rows.h"
@@ -224,7 +225,9 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
   Key key = KeyOf(relation);
   const TableRules& rules = RulesOf(relation);
   std::optional<RowOutcome> outcome;
-  if (MayDoWithStamps(context, rules, relation, row.operation)) {
+  if (key.count == 0) {
+    outcome = ApplyInsertOnly(context, relation, remote, row);
+  } else if (MayDoWithStamps(context, rules, relation, row.operation)) {
     PushActiveSnapshot(GetTransactionSnapshot());
     Execution run = BeginExecution(relation);
     FillSlot(remote, row.image, relation, run.remote);

@@ -248,7 +248,7 @@ void ForgetPostponed(const RowRecord& row) {
       return false;
     }
     const std::vector<RelationRecord::Column>& columns = g->relations.at(row.relation).columns;
-    bool same = true;
+    bool same = g->relations.at(row.relation).HasKey();
     for (std::size_t i = 0; same && i < columns.size(); ++i) {
       same = !columns[i].key || earlier.image[i] == row.image[i];
     }

@@ -150,6 +150,12 @@ const char* MakeRoom(const ApplyContext& context, Relation relation, const Stamp
 void Displace(const ApplyContext& context, Relation relation, ItemPointer place,
               const char* reason) {
   static std::string bytes;
+  if (KeyOf(relation).count == 0) {
+    ereport(ERROR, (errcode(ERRCODE_FOREIGN_KEY_VIOLATION),
+                    errmsg("rows of insert-only table \"%s\" reference a row that would be removed",
+                           RelationGetRelationName(relation)),
+                    errdetail_internal("%s", reason)));
+  }
   Execution run = BeginExecution(relation);
   Local local = LoadLocal(context, relation, place, run.local);
   Oid table = RulesOf(relation).root;

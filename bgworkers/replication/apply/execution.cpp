@@ -28,6 +28,8 @@ namespace pgquorum::replication::server {
 
 namespace {
 
+bool g_initial_copy = false;
+
 // Every replicated table has triggers, the guard at least. The executor would lock and copy each
 // row for them before it finds that they do not fire for what is applied.
 bool NoneFires(const TriggerDesc* triggers) {
@@ -36,7 +38,7 @@ bool NoneFires(const TriggerDesc* triggers) {
     char enabled = triggers->triggers[i].tgenabled;
     none = enabled == TRIGGER_FIRES_ON_ORIGIN || enabled == TRIGGER_DISABLED;
   }
-  return none;
+  return none || g_initial_copy;
 }
 
 struct TypeInput {
@@ -120,6 +122,24 @@ void Renew(Spare& spare, Relation relation) {
   MemoryContextSwitchTo(before);
 }
 
+// ExecConstraints() compiles all of them unless this is done; a null expression holds.
+void CompileValidChecks(const Execution& run) {
+  const TupleConstr* constraints = RelationGetDescr(run.target->ri_RelationDesc)->constr;
+  if (constraints == nullptr || run.target->ri_ConstraintExprs != nullptr) {
+    return;
+  }
+  MemoryContext before = MemoryContextSwitchTo(run.state->es_query_cxt);
+  auto** checks = static_cast<ExprState**>(palloc0(sizeof(void*) * constraints->num_check));
+  for (int i = 0; i < constraints->num_check; ++i) {
+    if (constraints->check[i].ccvalid) {
+      auto* expression = static_cast<Expr*>(stringToNode(constraints->check[i].ccbin));
+      checks[i] = ExecPrepareExpr(expression, run.state);
+    }
+  }
+  run.target->ri_ConstraintExprs = checks;
+  MemoryContextSwitchTo(before);
+}
+
 Execution Begin(Execution run) {
   if (run.fires_triggers()) {
     StopDeferringTriggers(run.target->ri_RelationDesc);
@@ -129,12 +149,20 @@ Execution Begin(Execution run) {
   run.caller = run.fires_triggers() || SearchPathOf(table).has_expressions
                    ? SwitchToOwner(table)
                    : SwitchToOwnerKeepingPath(table);
+  if (g_initial_copy) {
+    CompileValidChecks(run);
+  }
   run.state->es_output_cid = GetCurrentCommandId(true);
   AfterTriggerBeginQuery();
   return run;
 }
 
 }  // namespace
+
+void SetInitialCopy(bool on) {
+  g_initial_copy = on;
+  ForgetSpares(0, InvalidOid);
+}
 
 Execution BeginExecution(Relation relation) {
   Spare& spare = SpareOf(relation);

@@ -27,6 +27,10 @@ struct Execution {
   bool fires_triggers() const { return target->ri_TrigDesc != nullptr; }
 };
 
+// While it is on, rows are taken as they are: not even ENABLE ALWAYS triggers fire, and CHECK
+// constraints that are NOT VALID are not checked.
+void SetInitialCopy(bool on);
+
 // Everything between the two calls runs as the table's owner.
 Execution BeginExecution(Relation relation);
 void EndExecution(Execution& run);

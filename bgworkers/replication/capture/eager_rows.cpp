@@ -22,6 +22,7 @@ extern "C" {
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/remote/site_branches.h"
 #include "bgworkers/replication/table_owner.h"
+#include "bgworkers/replication/metadata/key_values.h"
 #include "pgcommon/ask.h"
 
 namespace pgquorum::replication::server {
@@ -47,7 +48,8 @@ void AppendKey(StringInfo out, Relation relation, const Key& key, HeapTuple row)
                       &output, &varlena);
     Datum value = heap_getattr(row, key.columns[i], RelationGetDescr(relation), &is_null);
     appendStringInfoString(out, i == 0 ? "" : ",");
-    escape_json(out, OidOutputFunctionCall(output, value));
+    Oid type = TupleDescAttr(RelationGetDescr(relation), key.columns[i] - 1)->atttypid;
+    escape_json(out, OidOutputFunctionCall(output, CanonicalKeyValue(type, value)));
   }
   appendStringInfoChar(out, ']');
 }
@@ -166,6 +168,10 @@ void NoteEagerRow(const TriggerData* data, const TableRules& rules, bool first) 
   if (g_rows.list == nullptr) {
     RegisterBranches();
     g_rows.list = makeStringInfo();
+  }
+  if (key.count == 0) {  // it conflicts with no row, but the commit waits for all sites
+    MemoryContextSwitchTo(before);
+    return;
   }
   appendStringInfo(g_rows.list, "%s{\"table\":", g_rows.count++ == 0 ? "" : ",");
   escape_json(g_rows.list,

@@ -8,6 +8,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
+#include "utils/datum.h"
 #include "utils/guc.h"
 #include "utils/rel.h"
 #include "utils/timestamp.h"
@@ -135,10 +136,32 @@ bool ChangesKey(const TriggerData* data) {
     slot_getsomeattrs(data->tg_trigslot, key.columns[i]);
     slot_getsomeattrs(data->tg_newslot, key.columns[i]);
     if (!SameValue(data->tg_trigslot, data->tg_newslot, static_cast<Size>(key.columns[i] - 1))) {
-      return true;
+      // 1.0 and 1.00 are one key.
+      bytea* after = KeyBytes(data->tg_relation, key, data->tg_newtuple);
+      return !datum_image_eq(PointerGetDatum(KeyOfRow(data)), PointerGetDatum(after), false, -1);
     }
   }
   return false;
+}
+
+// Other sites could not tell which row an update or a delete means.
+void RequireInsert(const TriggerData* data) {
+  if (!TRIGGER_FIRED_BY_INSERT(data->tg_event)) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("cannot update or delete rows of insert-only table \"%s\"",
+                           RelationGetRelationName(data->tg_relation)),
+                    errdetail("It is replicated and has no primary key."),
+                    errhint("Add a primary key to the table.")));
+  }
+  TupleDesc columns = RelationGetDescr(data->tg_relation);
+  for (int i = 0; i < columns->natts; ++i) {
+    if (Travels(TupleDescAttr(columns, i))) {
+      return;
+    }
+  }
+  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                  errmsg("replicated table \"%s\" has no column whose values could be sent",
+                         RelationGetRelationName(data->tg_relation))));
 }
 
 }  // namespace
@@ -159,6 +182,10 @@ HeapTuple GuardRow(TriggerData* data) {
   }
   bool first = NoteReplicatedWrite();
   NoteEagerRow(data, *rules, first);
+  if (KeyOf(relation).count == 0) {
+    RequireInsert(data);
+    return row;
+  }
   if (rules->keeps_state) {
     bytea* bytes = KeyOfRow(data);
     bool marked = rules->allows_marks && TRIGGER_FIRED_BY_UPDATE(data->tg_event);

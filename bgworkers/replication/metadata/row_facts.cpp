@@ -28,6 +28,7 @@ extern "C" {
 #include <utility>
 
 #include "bgworkers/replication/metadata/catalogue.h"
+#include "bgworkers/replication/metadata/key_values.h"
 
 namespace pgquorum::replication::server {
 
@@ -91,6 +92,7 @@ std::string_view BytesOfValue(Form_pg_attribute column, Datum value, uint64_t& w
     return {reinterpret_cast<const char*>(&word), sizeof(word)};
   }
   if (column->attlen == -1) {
+    value = CanonicalKeyValue(column->atttypid, value);
     auto* data = reinterpret_cast<varlena*>(PG_DETOAST_DATUM_PACKED(value));
     return {VARDATA_ANY(data), VARSIZE_ANY_EXHDR(data)};
   }
@@ -120,9 +122,7 @@ Key KeyOf(Relation relation) {
   Key key = {};
   key.index = RelationGetPrimaryKeyIndex(relation);
   if (!OidIsValid(key.index)) {
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("replicated table \"%s\" has no primary key any more",
-                           RelationGetRelationName(relation))));
+    return key;
   }
   // An index keeps its columns, and its oid is not another's before a catalogue has changed.
   static Key last = {};
@@ -145,7 +145,7 @@ Key KeyOf(Relation relation) {
   return key;
 }
 
-// Only types whose equal values have equal bytes are admitted as keys (add_replicated_table).
+// Only types whose equal values have equal bytes, or a canonical form, are admitted as keys.
 bytea* KeyBytes(Relation relation, const Key& key, const Datum* values) {
   auto* bytes = static_cast<bytea*>(palloc(kUsualKeyBytes));
   Size size = VARHDRSZ;
@@ -349,6 +349,28 @@ bool ClockIsPast(TimestampTz time) {
   return GetCurrentTimestamp() > time;
 }
 
+namespace {
+
+// Of the function's argument, which is often that of its last call.
+const RowStamp& CachedStamp(FunctionCallInfo fcinfo) {
+  struct Cached {
+    TransactionId writer;
+    RowStamp stamp;
+  };
+  if (fcinfo->flinfo->fn_extra == nullptr) {
+    fcinfo->flinfo->fn_extra = MemoryContextAllocZero(fcinfo->flinfo->fn_mcxt, sizeof(Cached));
+  }
+  auto* cached = static_cast<Cached*>(fcinfo->flinfo->fn_extra);
+  TransactionId writer = PG_GETARG_TRANSACTIONID(0);
+  if (cached->writer != writer) {
+    *cached = {writer, StampOf(writer)};
+    cached->stamp.site = cached->stamp.site == 0 ? FactsOfGroup().own_site : cached->stamp.site;
+  }
+  return cached->stamp;
+}
+
+}  // namespace
+
 }  // namespace pgquorum::replication::server
 
 // StampOf() for SQL, with this site's number in place of zero.
@@ -361,4 +383,13 @@ PGQUORUM_FUNCTION(pgquorum_stamp_of) {
   TupleDesc descriptor = nullptr;
   get_call_result_type(fcinfo, nullptr, &descriptor);
   return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls));
+}
+
+// The same in two parts, for a query over many rows.
+PGQUORUM_FUNCTION(pgquorum_commit_time_of) {
+  PG_RETURN_INT64(pgquorum::replication::server::CachedStamp(fcinfo).time);
+}
+
+PGQUORUM_FUNCTION(pgquorum_commit_site_of) {
+  PG_RETURN_INT32(pgquorum::replication::server::CachedStamp(fcinfo).site);
 }

@@ -44,7 +44,7 @@ struct RowStamp {
 bool IsReplicated(Relation relation);
 // In the catalogue. With its guard disabled, this site sends nothing of it and takes what comes.
 bool IsRegistered(Oid relation);
-// The primary key; raises when there is none.
+// The primary key. That of an insert-only table has no index and no columns.
 Key KeyOf(Relation relation);
 bytea* KeyBytes(Relation relation, const Key& key, const Datum* values);
 bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple);

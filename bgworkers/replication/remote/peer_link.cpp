@@ -2,6 +2,8 @@
 
 #include <libpq-fe.h>
 
+#include <algorithm>
+
 extern "C" {
 #include "catalog/pg_type.h"
 #include "lib/stringinfo.h"
@@ -17,6 +19,7 @@ extern "C" {
 
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/pinned_settings.h"
+#include "bgworkers/replication/remote/conninfo.h"
 #include "bgworkers/replication/stopwatch.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
@@ -25,23 +28,27 @@ namespace pgquorum::replication::server {
 
 namespace {
 
-constexpr long kConnectMs = 15'000;
 constexpr long kWakeMs = 1'000;
 
-// Waits on the socket, and obeys interrupts.
-void WaitForSocket(PGconn* link, uint32_t events, long timeout_ms) {
-  WaitLatchOrSocket(MyLatch,
-                    static_cast<int>(events | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH),
-                    PQsocket(link), timeout_ms, PG_WAIT_EXTENSION);
+// Waits on the socket, and obeys interrupts. Returns whether it is ready.
+bool WaitForSocket(PGconn* link, uint32_t events, long timeout_ms) {
+  int woken = WaitLatchOrSocket(
+      MyLatch, static_cast<int>(events | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH),
+      PQsocket(link), timeout_ms, PG_WAIT_EXTENSION);
   ResetLatch(MyLatch);
   CHECK_FOR_INTERRUPTS();
+  return (static_cast<uint32_t>(woken) & events) != 0;
 }
 
-void RaiseLinkError(PGconn* link, const char* what) {
-  char* text = pchomp(PQerrorMessage(link));
+void RaiseFailure(const char* what, const char* detail) {
+  char* text = pchomp(detail);
   ereport(ERROR,
           (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("%s", what), errdetail_internal("%s", text),
            errhint("Try the same connection string with psql on this server.")));
+}
+
+void RaiseLinkError(PGconn* link, const char* what) {
+  RaiseFailure(what, PQerrorMessage(link));
 }
 
 void RaiseResultError(PGconn* link, PGresult* result) {
@@ -63,6 +70,8 @@ void RaiseResultError(PGconn* link, PGresult* result) {
                   texts[2] == nullptr ? 0 : errhint("%s", texts[2])));
 }
 
+}  // namespace
+
 // Not default_transaction_read_only: target_session_attrs finds the primary by it.
 const char* PinnedOptions() {
   static const char* options = nullptr;
@@ -80,6 +89,8 @@ const char* PinnedOptions() {
   return options;
 }
 
+namespace {
+
 // libpq's message quotes the word that it cannot parse, which may be part of a password.
 void CheckSyntax(const char* conninfo) {
   PQconninfoOption* parsed = PQconninfoParse(conninfo, nullptr);
@@ -93,10 +104,9 @@ void CheckSyntax(const char* conninfo) {
   }
 }
 
-}  // namespace
-
-void OpenLink(PGconn** link, const char* conninfo, const char* application_name) {
-  CheckSyntax(conninfo);
+// libpq applies connect_timeout only where it waits itself.
+bool TryHost(PGconn** link, const char* conninfo, const char* application_name, long timeout_ms,
+             StringInfo failures) {
   const char* names[] = {"dbname", "application_name", "client_encoding", "options", nullptr};
   const char* values[] = {conninfo, application_name, GetDatabaseEncodingName(), PinnedOptions(),
                           nullptr};
@@ -107,16 +117,39 @@ void OpenLink(PGconn** link, const char* conninfo, const char* application_name)
   Stopwatch waited = Stopwatch::Started();
   PostgresPollingStatusType state = PGRES_POLLING_WRITING;
   while (PQstatus(*link) != CONNECTION_BAD && state != PGRES_POLLING_OK) {
-    if (state == PGRES_POLLING_FAILED || waited.HasRun(kConnectMs)) {
+    if (state == PGRES_POLLING_FAILED || waited.HasRun(timeout_ms)) {
       break;
     }
-    WaitForSocket(*link, state == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,
-                  kWakeMs);
-    state = PQconnectPoll(*link);
+    if (WaitForSocket(*link,
+                      state == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,
+                      std::clamp(waited.LeftOf(timeout_ms), 1L, kWakeMs))) {
+      state = PQconnectPoll(*link);
+    }
   }
   if (PQstatus(*link) != CONNECTION_OK) {
-    RaiseLinkError(*link, "could not connect to the other site");
+    appendStringInfo(failures, "%s%s", PQerrorMessage(*link),
+                     PQstatus(*link) == CONNECTION_BAD ? "" : "timeout expired\n");
   }
+  return PQstatus(*link) == CONNECTION_OK;
+}
+
+}  // namespace
+
+void OpenLink(PGconn** link, const char* conninfo, const char* application_name) {
+  CheckSyntax(conninfo);
+  StringInfoData failures;
+  initStringInfo(&failures);
+  const HostList hosts = HostsOf(conninfo);
+  bool connected = false;
+  for (int i = 0; !connected && i < list_length(hosts.conninfos); ++i) {
+    CloseLink(link);
+    connected = TryHost(link, static_cast<const char*>(list_nth(hosts.conninfos, i)),
+                        application_name, hosts.timeout_ms, &failures);
+  }
+  if (!connected) {
+    RaiseFailure("could not connect to the other site", failures.data);
+  }
+  pfree(failures.data);
   const char* read_only = PQparameterStatus(*link, "default_transaction_read_only");
   if (read_only != nullptr && strcmp(read_only, "on") == 0) {
     PQclear(Ask(*link, "SET default_transaction_read_only = off", PGRES_COMMAND_OK));
@@ -159,10 +192,18 @@ PGresult* AwaitAnswer(PGconn* link, int wanted) {
 
 }  // namespace
 
-PGresult* Ask(PGconn* link, const char* statement, int wanted) {
+void SendStatement(PGconn* link, const char* statement) {
   if (PQsendQuery(link, statement) == 0) {
     RaiseLinkError(link, "could not send to the other site");
   }
+}
+
+PGresult* AwaitRows(PGconn* link) {
+  return AwaitAnswer(link, PGRES_TUPLES_OK);
+}
+
+PGresult* Ask(PGconn* link, const char* statement, int wanted) {
+  SendStatement(link, statement);
   return AwaitAnswer(link, wanted);
 }
 
@@ -171,9 +212,7 @@ void AwaitCommand(PGconn* link) {
 }
 
 char* AskForText(PGconn* link, const char* statement) {
-  if (PQsendQuery(link, statement) == 0) {
-    RaiseLinkError(link, "could not send to the other site");
-  }
+  SendStatement(link, statement);
   return TextOfAnswer(link);
 }
 

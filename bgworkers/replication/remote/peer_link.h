@@ -10,13 +10,21 @@ struct pg_result;
 namespace pgquorum::replication::server {
 
 // Values come as text in the forms that change records have. Raises 08006 with libpq's words.
-// `*link` is set as soon as there is something to close.
+// Each host of a list gets its own connect_timeout. `*link` is set as soon as there is something to
+// close.
 void OpenLink(pg_conn** link, const char* conninfo, const char* application_name);
 void CloseLink(pg_conn** link);
+
+// The connection option that sets pinned_settings.h.
+const char* PinnedOptions();
 
 // Waits for one statement. `wanted` is a status of libpq's; anything else raises the other site's
 // error with its SQLSTATE, detail and hint. PQclear() the result.
 pg_result* Ask(pg_conn* link, const char* statement, int wanted);
+
+// The same in two steps, for a query.
+void SendStatement(pg_conn* link, const char* statement);
+pg_result* AwaitRows(pg_conn* link);
 
 // The first column of the first row, in the caller's memory; null for SQL null and for no row.
 char* AskForText(pg_conn* link, const char* statement);

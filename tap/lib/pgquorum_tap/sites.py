@@ -135,6 +135,7 @@ class Sites(StockCluster):
     """`nodes` servers node1 …, with the extension and no group. All of them are primaries."""
 
     extension = "pgquorum"  # benchmarks compare with others
+    outside = frozenset()  # servers that have not joined yet, which names() leaves out
 
     def __init__(self, nodes=2, settings=None, **arguments):
         super().__init__(nodes=nodes, settings={**SETTINGS, **(settings or {})}, **arguments)
@@ -177,7 +178,7 @@ class Sites(StockCluster):
             self.await_value(name, "SHOW ssl", "on")
 
     def names(self):
-        return [name for name in self.nodes if name != "standby"]
+        return [name for name in self.nodes if name != "standby" and name not in self.outside]
 
     def copy(self, source, prepare=lambda data: None):
         """The server "standby" follows `source`, a name or any Node, from now on."""

@@ -34,14 +34,15 @@ def four_servers(test):
 
 
 def setting_up(_test, sites):
-    extension, create, join, add = sites.page("multi-master.md", "Setting up")[:4]
+    extension, create, add, join = sites.page("multi-master.md", "Setting up")[:4]
     assert "CREATE EXTENSION" in extension
-    for node in sites.names():
+    for node in ("node1", "node4"):
         sites.at(node, "CREATE TABLE orders (id int PRIMARY KEY, v text)")
     sites.at("node1", create)
+    sites.at("node1", add)
     for node in ("node2", "node3"):
         sites.at(node, join)
-    sites.at("node3", add)
+        sites.await_value(node, "SELECT captured FROM system.replicated_tables", True)
     sites.at("node2", "INSERT INTO orders SELECT i, 'first' FROM generate_series(1, 20) i")
     sites.await_value("node1", "SELECT count(*) FROM orders", 20)
     sites.all_stream("node1", "node2", "node3")

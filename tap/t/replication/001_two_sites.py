@@ -38,7 +38,7 @@ def changes_flow_both_ways_and_end(_test, sites):
         assert sites.at(node, "SELECT id FROM system.replication_conflicts") == [], node
     sites.at("node1", "UPDATE orders SET amount = 4 WHERE id = 4")
     sites.settle("orders")
-    changes = {"node1": 5, "node2": 53}
+    changes = {"node1": 5, "node2": 3}  # the rows from before the table was added were copied
     wait_for(lambda: all(sites.value("SELECT row_changes FROM system.replication_peers", node=n) == changes[n]
                          for n in sites.names()), "each site counts the other's changes")
 
@@ -341,7 +341,7 @@ def what_is_not_there_is_refused(_test, sites):
     sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'orders')", "42710")
     sites.refused("node1", "SELECT system.add_replicated_table('nobody', 'orders')", "42704")
     sites.at("node1", "CREATE TABLE keyless (i int); CREATE TABLE twice (i int PRIMARY KEY, j int UNIQUE DEFERRABLE);"
-                      "CREATE TABLE amounts (n numeric PRIMARY KEY); CREATE TABLE here (i int PRIMARY KEY);"
+                      "CREATE TABLE amounts (n float PRIMARY KEY); CREATE TABLE here (i int PRIMARY KEY);"
                       "CREATE TABLE child (i int PRIMARY KEY, o int REFERENCES here);"
                       "CREATE TABLE full_there (i int PRIMARY KEY); CREATE TABLE differs (i int PRIMARY KEY, a text);"
                       "CREATE TABLE elsewhere (i int PRIMARY KEY)")
@@ -352,7 +352,7 @@ def what_is_not_there_is_refused(_test, sites):
     sites.refused("node1", add % "child", "55000", "Add table public.here first")
     sites.refused("node1", add % "here', 'error", "0A000", "could not be kept alike")
     sites.refused("node1", add % "twice", "55000", "deferrable")
-    sites.refused("node1", add % "amounts", "55000", "written differently")
+    sites.refused("node1", add % "amounts", "55000", "equal bytes")
     sites.refused("node1", add % "here", "42P01", "every site")
     sites.refused("node1", add % "full_there", "55000", "not empty at site 2")
     sites.refused("node1", add % "differs", "42P16", "varying")

@@ -30,7 +30,7 @@ def a_join_that_fails_leaves_no_trace(test):
     sites.refused("node3", (join % sites.address("node3")).replace(f"'{GROUP}'", "'other'"), "42704", "other site says")
     sites.refused("node3", f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node3')}',"
                             f" '{sites.address('node3')}')", "22023", "this database itself")
-    sites.refused("node3", f"SELECT system.join_replication_group('{GROUP}', 'postgresql://a/b')", "22023", "keywords")
+    sites.refused("node3", f"SELECT system.join_replication_group('{GROUP}', 'postgresql://%/b')", "22023", "URI")
     # One of the members is away: the others forget what they were told.
     sites.doors["node2"].shut()
     sites.refused("node3", join % sites.address("node3"), "08006", "could not connect")

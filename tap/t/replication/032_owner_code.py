@@ -51,6 +51,7 @@ class Watch:
         runs = set(re.findall(r"LOG:  probe ([a-z ]+) runs as (\w+)", self.sites.log_since(node, self.since[node])))
         assert not [run for run in runs if run[0].split()[0] != run[1]], runs
         assert set(expected) <= {probe for probe, _ in runs}, runs
+        return {probe for probe, _ in runs}
 
 
 def first_site(test):
@@ -68,13 +69,13 @@ def rows_are_added_and_copied_as_the_owner(_test, sites):
     watch = Watch(sites)
     for table in TABLES:
         sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', '{table}')")
-    watch.saw("node1", "app trigger", "app deferred", "app planner", "other partition planner")
+    assert "app trigger" not in watch.saw("node1", "app planner")
     watch = Watch(sites)
     sites.at("node2", f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node1')}', '{sites.address('node2')}')")
     sites.await_value("node2", "SELECT count(*) FROM pg_trigger WHERE tgname = 'zz_pgquorum_joining'", 0)
     watch.saw("node1", "app planner", "app partition planner")
-    watch.saw("node2", "app check", "app domain", "app generated", "app index", "app trigger", "app deferred", "other partition",
-              "other planner")
+    probes = watch.saw("node2", "app check", "app domain", "app generated", "app index", "other partition", "other planner")
+    assert not probes & {"app trigger", "app deferred"}, probes
     sites.settle(*TABLES)
     assert sites.value("SELECT count(*) FROM t", node="node2") == 2, "row-level security hides nothing"
 

@@ -1,0 +1,63 @@
+"""How long a site takes to join with a copy of the schema and all rows, beside pg_dump | psql of the same database."""
+import time
+
+import psycopg2
+from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.sites import GROUP, Sites
+from pgquorum_tap.waiting import wait_for
+from rivals import BODY, SETTINGS
+
+ORDERS = 300_000  # and ten times as many; a tenth as many customers
+SCHEMA = f"""
+CREATE SCHEMA shop;
+CREATE TABLE shop.customers AS SELECT i::bigint AS id, {BODY} AS name FROM generate_series(1, %(rows)s / 10) i;
+CREATE TABLE shop.orders AS SELECT i::bigint AS id, 1 + (random() * (%(rows)s / 10 - 1))::bigint AS customer,
+  (random() * 1000)::numeric(8, 2) AS amount, now() AS placed, {BODY} AS note FROM generate_series(1, %(rows)s) i;
+ALTER TABLE shop.customers ADD PRIMARY KEY (id);
+ALTER TABLE shop.orders ADD PRIMARY KEY (id), ADD FOREIGN KEY (customer) REFERENCES shop.customers;
+CREATE INDEX ON shop.orders (customer)"""
+
+
+def _timed(sites, work):
+    sites.at("node2", "DROP SCHEMA IF EXISTS shop CASCADE")
+    sites.at("node2", "CHECKPOINT")
+    began = time.monotonic()
+    work()
+    return time.monotonic() - began
+
+
+def _dump(sites):
+    source, target = (f"-h 127.0.0.1 -p {sites.nodes[node].port} -U postgres postgres" for node in sites.names())
+    dump = f"{bindir()}/pg_dump -n shop {source} | grep -v zz_pgquorum_guard"
+    run("bash", "-o", "pipefail", "-c", f"{dump} | {bindir()}/psql -q -v ON_ERROR_STOP=1 {target}", timeout=1800)
+
+
+def _join(sites):
+    place = f"host=127.0.0.1 port={sites.nodes['node1'].port} user=postgres"
+    wait_for(lambda: sites.at("node2", "SELECT system.join_replication_group(%s, %s, copy_schema => true)", (GROUP, place)),
+             "its former group is gone", errors=psycopg2.errors.ObjectNotInPrerequisiteState)
+    sites.await_value("node2", "SELECT count(*) FROM pg_trigger WHERE tgname = 'zz_pgquorum_joining'", 0, timeout=1800)
+
+
+def _measure(rows, rounds):
+    """Seconds of each round: joining, and dumping."""
+    joins, dumps = [], []
+    with Sites(settings=SETTINGS | {"max_parallel_maintenance_workers": 0}) as sites:
+        sites.at("node1", SCHEMA, {"rows": rows})
+        sites.at("node1", "VACUUM ANALYZE")
+        sites.at("node1", f"SELECT system.create_replication_group('{GROUP}'), system.add_replicated_schema('{GROUP}', 'shop')")
+        for _ in range(rounds):
+            dumps.append(_timed(sites, lambda: _dump(sites)))
+            joins.append(_timed(sites, lambda: _join(sites)))
+            assert sites.value("SELECT count(*) FROM shop.orders", node="node2") == rows
+            sites.at("node2", f"SELECT system.leave_replication_group('{GROUP}')")
+    return joins, dumps
+
+
+def initial_copy(_servers, table, rounds):
+    joins = {}
+    for rows in (ORDERS, 10 * ORDERS):
+        joins[rows], dumps = _measure(rows, rounds)
+        table.row(f"initial copy of {rows} orders: seconds", ("pgquorum", joins[rows]), ("pg_dump, psql", dumps), "≤2")
+    table.row("initial copy: µs a row", *((f"{rows} orders", [1e6 * took / rows for took in joins[rows]])
+                                          for rows in (10 * ORDERS, ORDERS)), "≤1.3")

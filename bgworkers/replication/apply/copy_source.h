@@ -1,0 +1,30 @@
+// Reading rows from the site that is being copied, in the transaction that is open on its link.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+struct pg_conn;
+struct pg_result;
+
+namespace pgquorum::replication::server {
+
+// Every result begins with a row's commit timestamp and site.
+inline constexpr int kStampColumns = 2;
+using TakeResult = void (*)(pg_result* rows, Oid table);
+
+// Finds out what the other site's release can do. Call it before the others.
+void BeginReadingSource(pg_conn* link);
+
+// Each passes the rows to `take` in batches. `from` names one of pgquorum's tables as t.
+void ReadCatalogRows(const char* columns, const char* from, Oid table, TakeResult take);
+// Of a user's table, planned as its owner. `by_stamp`: a transaction's rows come together.
+void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid table,
+                   TakeResult take);
+
+// A cell that holds bytes, in the current memory context.
+bytea* BytesAt(pg_result* rows, int row, int column);
+
+// Keys in row metadata hold enum values by OID. Replaces the other site's with this one's.
+void TranslateKey(Oid table, char* key, std::size_t size);
+
+}  // namespace pgquorum::replication::server

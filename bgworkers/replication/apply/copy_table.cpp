@@ -1,0 +1,395 @@
+#include "bgworkers/replication/apply/copy_table.h"
+
+#include <libpq-fe.h>
+
+#include <set>
+#include <utility>
+
+#include "base/bytes.h"
+
+extern "C" {
+#include "access/table.h"
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "replication/origin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+#include "utils/timestamp.h"
+}
+
+#include "bgworkers/replication/apply/apply_copy.h"
+#include "bgworkers/replication/apply/apply_kept.h"
+#include "bgworkers/replication/apply/apply_state.h"
+#include "bgworkers/replication/apply/apply_transaction.h"
+#include "bgworkers/replication/apply/bulk_insert.h"
+#include "bgworkers/replication/apply/copy_source.h"
+#include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/apply/insert_only.h"
+#include "bgworkers/replication/metadata/catalogue.h"
+#include "bgworkers/replication/metadata/table_rules.h"
+#include "bgworkers/replication/spi_work.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/guard.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+constexpr int kLeastBulkRows = 4;
+
+using CommitStamp = std::pair<TimestampTz, uint16_t>;
+
+// Static: an error jumps over frames.
+struct TableCopy {
+  RelationRecord relation;
+  RowRecord row;
+  bool initial = false;
+  bool insert_only = false;
+  bool had_rows = false;
+  TimestampTz watermark = 0;  // every site has applied what is older
+  // Rows older than the watermark meet only newer changes, so they can share one transaction with
+  // the oldest stamp, as frozen rows do. Not if they may meet an old tombstone or displaced row.
+  bool merge_old_rows = false;
+  std::set<CommitStamp> present;  // insert-only: transactions whose rows are here
+  bool open = false;              // a transaction is, with `stamp`
+  CommitStamp stamp;
+};
+TableCopy g_table;
+
+void CommitStamped() {
+  if (std::exchange(g_table.open, false)) {
+    CommitTransactionCommand();
+    g->local_end = Max(g->local_end, XactLastCommitEnd);
+    replorigin_session_origin = InvalidRepOriginId;
+  }
+}
+
+// Rows of one transaction come one after the other as a rule, and share one here. Returns whether
+// it began one.
+bool OpenStamped(const CommitStamp& stamp) {
+  if (g_table.open && g_table.stamp == stamp) {
+    return false;
+  }
+  CommitStamped();
+  AwaitClock(stamp.first);
+  replorigin_session_origin = OriginOf(stamp.second);
+  replorigin_session_origin_timestamp = stamp.first;
+  replorigin_session_origin_lsn = InvalidXLogRecPtr;  // no position is moved
+  StartTransactionCommand();
+  g_table.open = true;
+  g_table.stamp = stamp;
+  return true;
+}
+
+CommitStamp StampAt(PGresult* rows, int i) {
+  return {strtoll(PQgetvalue(rows, i, 0), nullptr, 10), pg_strtoint32(PQgetvalue(rows, i, 1))};
+}
+
+ApplyContext CopyContext() {
+  const auto& [time, site] = g_table.stamp;
+  ApplyContext context{g->own_site, {Hlc(static_cast<uint64_t>(time)), {SiteId(site), 1}}, true};
+  context.discord = Discord::kSettle;
+  return context;
+}
+
+template <typename F>
+void InOwnMemory(F work) {
+  MemoryContext memory =
+      AllocSetContextCreate(TopTransactionContext, "pgquorum row", ALLOCSET_DEFAULT_SIZES);
+  MemoryContext before = MemoryContextSwitchTo(memory);
+  work();
+  MemoryContextSwitchTo(before);
+  MemoryContextDelete(memory);
+  CHECK_FOR_INTERRUPTS();
+}
+
+void ApplyCopiedRow() {
+  ApplyRow(CopyContext(), g_table.relation, g_table.row);
+  SettleReferences(CopyContext());
+}
+
+// A row without a key cannot be displaced by one that has its unique value.
+void ApplyOrMakeDeadLetter() {
+  static Status status;
+  MemoryContext memory = CurrentMemoryContext;
+  ResourceOwner owner = CurrentResourceOwner;
+  BeginInternalSubTransaction(nullptr);
+  status = pg::Try([] {
+    ApplyCopiedRow();
+    ReleaseCurrentSubTransaction();
+  });
+  if (!status.ok()) {
+    RollbackAndReleaseCurrentSubTransaction();
+  }
+  MemoryContextSwitchTo(memory);
+  CurrentResourceOwner = owner;
+  if (status.sqlstate() == "23505") {
+    LogDeadLetter(CopyContext(), g_table.relation, g_table.row,
+                  {status.sqlstate().c_str(), status.message().c_str(), status.detail().c_str()});
+  } else if (!status.ok()) {
+    pg::Boundary([] { return status; });
+  }
+}
+
+// ---- rows --------------------------------------------------------------------------------------
+
+void ApplyRowAt(PGresult* rows, int i) {
+  pg::Boundary([&] {
+    g_table.row.operation = Operation::kInsert;
+    g_table.row.image.clear();
+    for (int c = kStampColumns; c < PQnfields(rows); ++c) {
+      g_table.row.image.push_back(PQgetisnull(rows, i, c) != 0 ? Value{Value::Kind::kNull, {}}
+                                                               : Value::Of(PQgetvalue(rows, i, c)));
+    }
+  });
+  InOwnMemory(g_table.insert_only ? ApplyOrMakeDeadLetter : ApplyCopiedRow);
+}
+
+CommitStamp RowStampAt(PGresult* rows, int i) {
+  CommitStamp stamp = StampAt(rows, i);
+  bool old = stamp.first <= kBeforeReplication ||
+             (g_table.merge_old_rows && stamp.first < g_table.watermark);
+  return old ? CommitStamp{kBeforeReplication, g->site} : stamp;
+}
+
+bool HasTransaction(const CommitStamp& stamp) {
+  bool old = stamp.first < g_table.watermark || stamp.first == kBeforeReplication;
+  return (!g_table.initial && (old || stamp.second == g->own_site)) ||
+         g_table.present.contains(stamp);
+}
+
+void TakeTransaction(PGresult* rows, int first, int end, Oid table) {
+  CommitStamp stamp = RowStampAt(rows, first);
+  if (g_table.insert_only && HasTransaction(stamp)) {
+    return;
+  }
+  if (OpenStamped(stamp) && g_table.insert_only && stamp.first >= g_table.watermark) {
+    RecordCopiedTransaction(table, stamp.first, stamp.second);
+  }
+  if (!g_table.initial || end - first < kLeastBulkRows) {
+    for (int i = first; i < end; ++i) {
+      ApplyRowAt(rows, i);
+    }
+    return;
+  }
+  InOwnMemory([&] {
+    List* rejected = InsertInBulk(table, {&g_table.relation, rows, first, end}, g_table.had_rows);
+    for (int i = 0; i < list_length(rejected); ++i) {
+      ApplyRowAt(rows, list_nth_int(rejected, i));
+    }
+  });
+}
+
+void TakeTableRows(PGresult* rows, Oid table) {
+  pg::Boundary([&] {
+    g_table.relation.columns.clear();
+    for (int c = kStampColumns; c < PQnfields(rows); ++c) {
+      g_table.relation.columns.push_back({PQfname(rows, c), false});
+    }
+  });
+  for (int first = 0, end = 0; first < PQntuples(rows); first = end) {
+    const CommitStamp stamp = RowStampAt(rows, first);
+    for (++end; end < PQntuples(rows) && RowStampAt(rows, end) == stamp; ++end) {
+    }
+    TakeTransaction(rows, first, end, table);
+  }
+}
+
+// ---- row metadata ------------------------------------------------------------------------------
+
+void MakeDeletion(Oid table, const bytea* bytes) {
+  Relation relation = table_open(table, AccessShareLock);
+  TupleDesc descriptor = RelationGetDescr(relation);
+  Key key = KeyOf(relation);
+  auto* values = static_cast<Datum*>(palloc0(sizeof(Datum) * static_cast<Size>(descriptor->natts)));
+  KeyValues(relation, key, bytes, values);
+  g_table.relation.columns.clear();
+  g_table.row.operation = Operation::kDelete;
+  g_table.row.image.clear();
+  for (int i = 0; i < key.count; ++i) {
+    Form_pg_attribute column = TupleDescAttr(descriptor, key.columns[i] - 1);
+    Oid function = InvalidOid;
+    bool is_varlena = false;
+    getTypeOutputInfo(column->atttypid, &function, &is_varlena);
+    const char* text = OidOutputFunctionCall(function, values[key.columns[i] - 1]);
+    pg::Boundary([&] {
+      g_table.relation.columns.push_back({NameStr(column->attname), false});
+      g_table.row.image.push_back(Value::Of(text));
+    });
+  }
+  table_close(relation, NoLock);
+}
+
+void TakeTombstoneRows(PGresult* rows, Oid table) {
+  for (int i = 0; i < PQntuples(rows); ++i) {
+    OpenStamped(StampAt(rows, i));
+    g_table.merge_old_rows = g_table.merge_old_rows && g_table.stamp.first >= g_table.watermark;
+    InOwnMemory([&] {
+      bytea* key = BytesAt(rows, i, kStampColumns);
+      TranslateKey(table, VARDATA(key), VARSIZE(key) - VARHDRSZ);
+      MakeDeletion(table, key);
+      ApplyCopiedRow();
+    });
+  }
+}
+
+// Rows whose state is more than two stamps: all that the other site knows of each.
+void TakeKnowledgeRows(PGresult* rows, Oid table) {
+  for (int i = 0; i < PQntuples(rows); ++i) {
+    OpenStamped(StampAt(rows, i));
+    g_table.merge_old_rows = false;
+    InOwnMemory([&] {
+      ApplyContext context = CopyContext();
+      if (PQgetisnull(rows, i, kStampColumns + 1) == 0) {
+        context.discord = Discord::kYield;
+        context.reason = PQgetvalue(rows, i, kStampColumns + 1);
+      }
+      bytea* bytes = BytesAt(rows, i, kStampColumns);
+      const std::size_t size = VARSIZE(bytes) - VARHDRSZ;
+      // The key comes first, after its length (knowledge.cpp).
+      const uint32_t key_size = ByteReader({VARDATA(bytes), size}).U32();
+      if (sizeof(key_size) + key_size <= size) {
+        TranslateKey(table, VARDATA(bytes) + sizeof(key_size), key_size);
+      }
+      ApplyKnowledge(context, table, VARDATA(bytes), size);
+      SettleReferences(context);
+    });
+  }
+}
+
+// ---- a table -----------------------------------------------------------------------------------
+
+struct TableNames {
+  const char* table;    // qualified and quoted
+  const char* literal;  // the same as a string constant
+  const char* columns;  // that are sent, of the alias t
+};
+
+void ReadPresentTransactions(Oid table) {
+  SPI_execute(psprintf("SELECT * FROM pgquorum_internal.present_transactions(%u, " INT64_FORMAT ")",
+                       table, g_table.initial ? 0 : g_table.watermark),
+              false, 0);
+  for (uint64_t i = 0; i < SPI_processed; ++i) {
+    bool is_null = false;
+    HeapTuple row = SPI_tuptable->vals[i];
+    TimestampTz time = DatumGetInt64(SPI_getbinval(row, SPI_tuptable->tupdesc, 1, &is_null));
+    int site = DatumGetInt32(SPI_getbinval(row, SPI_tuptable->tupdesc, 2, &is_null));
+    pg::Boundary([&] {
+      g_table.present.insert(time <= kBeforeReplication ? CommitStamp{kBeforeReplication, g->site}
+                                                        : CommitStamp{time, site});
+    });
+  }
+}
+
+// In a transaction of the worker's own. Returns whether the table keeps row metadata.
+bool PrepareTable(Oid table, MemoryContext memory, TableNames& names) {
+  Relation relation = table_open(table, AccessShareLock);
+  const char* schema = get_namespace_name(RelationGetNamespace(relation));
+  const TableRules& rules = RulesOf(relation);
+  const bool keeps_state = rules.keeps_state;
+  g_table.merge_old_rows = g_table.initial && !rules.LeavesConflicts();
+  g_table.insert_only = KeyOf(relation).count == 0;
+  g_table.watermark = FactsOfGroup().stable_line;
+  pg::Boundary([&] {
+    g_table.relation = RelationRecord{1, schema, RelationGetRelationName(relation), {}};
+    g_table.row = RowRecord{};
+    g_table.row.relation = g_table.relation.id;
+    g_table.present.clear();
+  });
+  MemoryContext before = MemoryContextSwitchTo(memory);
+  names.table = quote_qualified_identifier(schema, RelationGetRelationName(relation));
+  names.literal = quote_literal_cstr(names.table);
+  StringInfo columns = makeStringInfo();
+  for (int i = 0; i < RelationGetDescr(relation)->natts; ++i) {
+    if (Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), i); Travels(column)) {
+      appendStringInfo(columns, "%st.%s", columns->len == 0 ? "" : ", ",
+                       quote_identifier(NameStr(column->attname)));
+    }
+  }
+  names.columns = columns->data;
+  MemoryContextSwitchTo(before);
+  table_close(relation, NoLock);
+  if (g_table.insert_only) {
+    g_table.merge_old_rows = false;
+    BeginInsertOnlyCopy(table);
+    ReadPresentTransactions(table);
+  }
+  // Without the bulk path the answer does not matter, and release 0.1.0 has no such function.
+  g_table.had_rows = !Holds("pg_catalog.to_regproc('pgquorum_internal.has_rows') IS NOT NULL") ||
+                     Holds(psprintf("pgquorum_internal.has_rows(%u)", table));
+  return keeps_state;
+}
+
+void CopyRowsAndMetadata(Oid table) {
+  static MemoryContext memory =
+      AllocSetContextCreate(TopMemoryContext, "pgquorum copy", ALLOCSET_DEFAULT_SIZES);
+  MemoryContextReset(memory);
+  TableNames names = {};
+  BeginOwnWork();
+  const bool keeps_state = PrepareTable(table, memory, names);
+  EndWork();
+  if (*names.columns == '\0') {
+    return;  // such a table has no rows
+  }
+  auto read = [&](auto step) {
+    MemoryContextSwitchTo(memory);
+    step();
+    CommitStamped();
+  };
+  if (!g_table.insert_only) {
+    read([&] {  // rows that are not in the table: deleted and displaced ones
+      ReadCatalogRows(
+          "k.bytes, d.reason",
+          psprintf("pgquorum_internal.row_state t"
+                   " LEFT JOIN pgquorum_internal.displaced_row d USING (relation, key) CROSS JOIN"
+                   " LATERAL (SELECT pgquorum_internal.kept_knowledge(t.relation, t.key)) k(bytes)"
+                   " WHERE t.relation = %s::regclass AND t.writer = '0' AND k.bytes IS NOT NULL",
+                   names.literal),
+          table, TakeKnowledgeRows);
+    });
+  }
+  if (keeps_state && !g_table.insert_only) {
+    read([&] {
+      ReadTableRows("pgquorum_internal.row_knowledge(t.tableoid, t.ctid), NULL", names.table, false,
+                    table, TakeKnowledgeRows);
+    });
+    return;
+  }
+  if (!g_table.insert_only) {
+    read([&] {
+      ReadCatalogRows(
+          "t.key",
+          psprintf("pgquorum_internal.tombstone t WHERE t.relation = %s::regclass", names.literal),
+          table, TakeTombstoneRows);
+    });
+  }
+  read([&] {
+    ReadTableRows(names.columns, names.table, g_table.insert_only, table, TakeTableRows);
+  });
+}
+
+}  // namespace
+
+void CopyTable(Oid table, bool initial) {
+  g_table.open = false;
+  g_table.initial = initial;
+  SetInitialCopy(initial);
+  pg::Finally([&] { CopyRowsAndMetadata(table); },
+              [&] {
+                SetInitialCopy(false);
+                EndInsertOnlyCopy(table);
+              });
+  MemoryContextSwitchTo(TopMemoryContext);
+}
+
+void DisplaceCopiedOrphans() {
+  g_table.open = false;
+  OpenStamped({GetCurrentTimestamp(), g->site});
+  DisplaceOrphans(CopyContext());
+  CommitStamped();
+}
+
+}  // namespace pgquorum::replication::server

@@ -1,0 +1,107 @@
+#include "bgworkers/replication/apply/insert_only.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "storage/proc.h"
+#include "utils/snapmgr.h"
+}
+
+#include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/metadata/table_rules.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+// A lock on the table as an object, not as a relation: users' statements do not take it.
+LOCKTAG CopyLockOf(Oid table) {
+  LOCKTAG tag;
+  SET_LOCKTAG_OBJECT(tag, MyDatabaseId, RelationRelationId, table, 0);
+  return tag;
+}
+
+// Returns the number of rows. The table, time and site are $1 to $3.
+uint64_t RunForTransaction(const char* statement, Oid table, TimestampTz time, uint16_t site) {
+  Oid types[] = {OIDOID, INT8OID, INT4OID};
+  Datum values[] = {ObjectIdGetDatum(table), Int64GetDatum(time), Int32GetDatum(site)};
+  PushActiveSnapshot(GetTransactionSnapshot());
+  if (SPI_connect() != SPI_OK_CONNECT) {
+    elog(ERROR, "SPI_connect failed");
+  }
+  SPI_execute_with_args(statement, lengthof(types), types, values, nullptr, false, 0);
+  uint64_t rows = SPI_processed;
+  SPI_finish();
+  PopActiveSnapshot();
+  return rows;
+}
+
+// The answer holds while the lock does, which a subtransaction's rollback may end.
+bool CameByCopy(Oid table, const Stamp& stamp) {
+  static struct {
+    Oid table;
+    LocalTransactionId transaction;
+    bool copied;
+  } answers[31];
+  auto& answer = answers[table % lengthof(answers)];
+  LOCKTAG tag = CopyLockOf(table);
+  if (LockAcquire(&tag, RowExclusiveLock, false, false) == LOCKACQUIRE_OK ||
+      answer.table != table || answer.transaction != MyProc->lxid) {
+    uint64_t rows = RunForTransaction(
+        "SELECT FROM pgquorum_internal.copied_transaction"
+        " WHERE relation = $1 AND commit_time = $2 AND site_id = $3",
+        table, static_cast<TimestampTz>(stamp.hlc.value()), stamp.origin.site.value());
+    answer = {table, MyProc->lxid, rows > 0};
+  }
+  return answer.copied;
+}
+
+}  // namespace
+
+RowOutcome ApplyInsertOnly(const ApplyContext& context, Relation leaf, const RelationRecord& remote,
+                           const RowRecord& row) {
+  if (row.operation != Operation::kInsert) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("cannot update or delete a row of insert-only table \"%s\"",
+                           RelationGetRelationName(leaf)),
+                    errdetail("The table has no primary key at this site.")));
+  }
+  if (context.discord == Discord::kYield) {  // a row without a key cannot be displaced
+    ereport(ERROR, (errcode(ERRCODE_FOREIGN_KEY_VIOLATION), errmsg("%s", context.reason)));
+  }
+  Oid table = RulesOf(leaf).root;
+  if (!context.copied && !context.retried && CameByCopy(table, context.stamp)) {
+    return {};
+  }
+  PushActiveSnapshot(GetTransactionSnapshot());
+  Execution run = BeginExecution(leaf);
+  FillSlot(remote, row.image, leaf, run.remote);
+  RowOutcome outcome{false, ChecksOf(leaf, table, nullptr, run.remote)};
+  Execute(TableAction::kInsert, run);
+  EndExecution(run);
+  PopActiveSnapshot();
+  return outcome;
+}
+
+void BeginInsertOnlyCopy(Oid table) {
+  LOCKTAG tag = CopyLockOf(table);
+  LockAcquire(&tag, ExclusiveLock, true, false);
+}
+
+void EndInsertOnlyCopy(Oid table) {
+  LOCKTAG tag = CopyLockOf(table);
+  if (LockHeldByMe(&tag, ExclusiveLock)) {
+    LockRelease(&tag, ExclusiveLock, true);
+  }
+}
+
+void RecordCopiedTransaction(Oid table, TimestampTz time, uint16_t site) {
+  RunForTransaction(
+      "INSERT INTO pgquorum_internal.copied_transaction VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
+      table, time, site);
+}
+
+}  // namespace pgquorum::replication::server

@@ -1,0 +1,27 @@
+// Connection strings of other sites, taken apart by libpq. Results are in the current memory
+// context.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "nodes/pg_list.h"
+}
+
+namespace pgquorum::replication::server {
+
+// The options that the string or URI sets, as DefElem nodes with a string; NIL if it is invalid.
+List* ParseConninfo(const char* conninfo);
+// Null if it is not set.
+const char* ConninfoValue(List* options, const char* keyword);
+// In keyword form.
+char* FormatConninfo(List* options);
+
+struct HostList {
+  List* conninfos;  // one for each host, in order
+  long timeout_ms;  // for each
+};
+// A string that libpq would refuse is returned whole, so that libpq says why.
+HostList HostsOf(const char* conninfo);
+
+}  // namespace pgquorum::replication::server
