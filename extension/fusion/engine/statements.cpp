@@ -153,6 +153,39 @@ bool AddsKey(const AlterTableCmd* command) {
   return type == CONSTR_PRIMARY || type == CONSTR_UNIQUE;
 }
 
+bool IndexesColumn(Oid index, AttrNumber column) {
+  Relation rel = RelationIdGetRelation(index);
+  const int2vector& columns = rel->rd_index->indkey;
+  bool found = false;
+  for (int i = 0; i < columns.dim1; ++i) {
+    found = found || columns.values[i] == column;
+  }
+  RelationClose(rel);
+  return found;
+}
+
+// A new type replaces the index, and nothing can show the new one as a btree in time.
+void RefuseRetypedKey(const AlterTableStmt* stmt, const char* index_name) {
+  Oid table = NumberOf(stmt->relation);
+  Oid index =
+      index_name != nullptr ? get_relname_relid(index_name, get_rel_namespace(table)) : InvalidOid;
+  if (!IsFusionRelation(index) || IndexGetRelation(index, true) != table) {
+    return;
+  }
+  ListCell* cell;
+  foreach (cell, stmt->cmds) {
+    auto* command = lfirst_node(AlterTableCmd, cell);
+    if (command->subtype == AT_AlterColumnType &&
+        IndexesColumn(index, get_attnum(table, command->name))) {
+      ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                      errmsg("cannot change a column of fusion index \"%s\" and use the index for "
+                             "a constraint in one statement",
+                             index_name),
+                      errhint("Use two ALTER TABLE statements.")));
+    }
+  }
+}
+
 void ShowForAlterTable(const AlterTableStmt* stmt) {
   ListCell* cell;
   foreach (cell, stmt->cmds) {
@@ -161,6 +194,7 @@ void ShowForAlterTable(const AlterTableStmt* stmt) {
       ShowForAttach(stmt, NumberOf(castNode(PartitionCmd, command->def)->name));
     } else if (AddsKey(command)) {
       ShowForNewIndex(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
+      RefuseRetypedKey(stmt, castNode(Constraint, command->def)->indexname);
     }
   }
 }
