@@ -4,6 +4,7 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
 #include "commands/extension.h"
 #include "commands/trigger.h"
@@ -197,6 +198,29 @@ void RunBeforeUpdate(const UtilityCall& call, Executor execute) {
   }
 }
 
+// A migration that adds a table beside replicated ones probably expects it to be replicated too.
+void NoticeLocalTable(const Node* node) {
+  const RangeVar* name = nullptr;
+  if (IsA(node, CreateStmt) && reinterpret_cast<const CreateStmt*>(node)->partbound == nullptr) {
+    name = reinterpret_cast<const CreateStmt*>(node)->relation;
+  } else if (IsA(node, CreateTableAsStmt)) {
+    name = reinterpret_cast<const CreateTableAsStmt*>(node)->into->rel;
+  }
+  if (name == nullptr || name->relpersistence != RELPERSISTENCE_PERMANENT) {
+    return;
+  }
+  Oid schema = RangeVarGetCreationNamespace(name);
+  if (!OidIsValid(get_relname_relid(name->relname, schema)) &&
+      pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.replicated_in(%u)", schema))) {
+    ereport(
+        NOTICE,
+        (errmsg("\"%s\" is created at this site only", name->relname),
+         errdetail("Schema \"%s\" has replicated tables, but is not replicated itself.",
+                   get_namespace_name(schema)),
+         errhint("After system.add_replicated_schema(), new tables are created at all sites.")));
+  }
+}
+
 // Statements that take no snapshot, such as SET and LOCK, must not get one here.
 bool MayChangeSchema(Node* node) {
   return IsA(node, TruncateStmt) || (!IsA(node, ExecuteStmt) && !IsA(node, PrepareStmt) &&
@@ -229,6 +253,7 @@ void Run(const UtilityCall& call, Executor execute) {
     RunAtAllSites(call, execute, scope,
                   OidIsValid(moved) ? ChangeKind::kObject : ChangeKind::kTable);
   } else {
+    NoticeLocalTable(node);
     execute(call);
   }
 }

@@ -80,7 +80,7 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = name::regclass) THEN
     RAISE EXCEPTION 'table "%" is not replicated at site %', name, (SELECT site_id FROM pgquorum_internal.replication_group)
-      USING ERRCODE = '55000', HINT = 'Remove the table from the group and add it again.';
+      USING ERRCODE = '55000', HINT = 'If this transaction has added the table, commit before changing it.';
   END IF;
   RETURN pgquorum_internal.check_site_access(name::regclass);
 END
@@ -244,7 +244,7 @@ BEGIN
                    AND coalesce(before -> 'parts' -> part::text <> jsonb_build_array(file, writes), writes > 0));
   FOR target, was IN SELECT relation, before -> 'tables' -> relation::text FROM pgquorum_internal.replicated_table
                      WHERE before -> 'tables' ? relation::text OR relation = ANY (created || written) LOOP
-    report := report || jsonb_build_object(target::text, jsonb_build_object(
+    SELECT report || jsonb_build_object(target::text, jsonb_build_object(
       'signature', CASE WHEN target::oid = ANY (altered) OR was ->> 'name' = change ->> 'table'
                         THEN pgquorum_internal.table_signature(target) END,
       'filled', (SELECT string_agg(DISTINCT format('%s = %s', a.attname, a.attmissingval::text), ', ')
@@ -253,7 +253,7 @@ BEGIN
                  WHERE NOT was -> 'columns' ? own.attnum::text),
       'created', target = ANY (created),
       'reset', CASE WHEN was IS NULL THEN target = ANY (written)
-                    ELSE pgquorum_internal.adapt_table(target, was, target = ANY (written)) END));
+                    ELSE pgquorum_internal.adapt_table(target, was, target = ANY (written)) END)) INTO report;
     PERFORM pgquorum_internal.spread_sequence(s.sequence) FROM pgquorum_internal.sequences_of(target) s
     WHERE s.sequence NOT IN (SELECT sequence FROM pgquorum_internal.replicated_sequence);
   END LOOP;

@@ -302,10 +302,6 @@ DECLARE
   raise_to constant text := 'SELECT pgquorum_internal.raise_sequences(%L)';
   with_rows boolean;
 BEGIN
-  IF NOT EXISTS (SELECT FROM (SELECT * FROM pgquorum_internal.ddl_history WHERE statement_number > 0 ORDER BY epoch DESC LIMIT 1) h
-                      JOIN pgquorum_internal.replication_group USING (site_id) WHERE transaction = pg_current_xact_id()) THEN
-    RETURN false;  -- rolled back to a savepoint
-  END IF;
   PERFORM pgquorum_internal.quiesce_tables('{}', '{}'), pgquorum_internal.send_pending_rows(true);
   -- The transaction may have called setval() here, or filled a new column from the sequence.
   IF EXISTS (SELECT FROM pgquorum_internal.changed_sequences()) THEN

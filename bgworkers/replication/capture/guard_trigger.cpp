@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/marked_rows.h"
 #include "bgworkers/replication/capture/quorum_write.h"
 #include "bgworkers/replication/metadata/row_facts.h"
+#include "bgworkers/replication/remote/site_branches.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 
@@ -144,6 +145,13 @@ bool ChangesKey(const TriggerData* data) {
   return false;
 }
 
+// After a schema change, rows go through the transaction's branches, with or without a key. CRDT
+// values still need their checks.
+bool NeedsNoCapture(Relation relation) {
+  const TableRules* rules = HasChangedSchema() ? FindRules(relation) : nullptr;
+  return rules != nullptr && rules->merging == nullptr;
+}
+
 // Other sites could not tell which row an update or a delete means.
 void RequireInsert(const TriggerData* data) {
   if (!TRIGGER_FIRED_BY_INSERT(data->tg_event)) {
@@ -172,10 +180,14 @@ HeapTuple GuardRow(TriggerData* data) {
   if (relation->rd_rel->relreplident != REPLICA_IDENTITY_FULL) {
     RefuseIdentity(relation);
   }
+  HeapTuple row = TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newtuple : data->tg_trigtuple;
+  if (NeedsNoCapture(relation)) {
+    NoteReplicatedWrite();
+    return row;
+  }
   if (TRIGGER_FIRED_BY_UPDATE(data->tg_event) && ChangesKey(data)) {
     return GuardKeyUpdate(*data);
   }
-  HeapTuple row = TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newtuple : data->tg_trigtuple;
   const TableRules* rules = FindRules(relation);
   if (rules == nullptr) {
     return row;  // disabled while the statement runs

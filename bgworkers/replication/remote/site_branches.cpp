@@ -55,7 +55,7 @@ int g_branch_count = 0;
 // they have a savepoint.
 int g_opened_level = 0;
 int g_saved_level = 0;
-bool g_changes_schema = false;
+int g_schema_change_level = 0;  // the one that has changed the schema; 0: none
 
 void CloseBranches() {
   for (int i = 0; i < g_branch_count; ++i) {
@@ -188,8 +188,13 @@ void RollBackTo(Branch& branch, int level) {
 
 void OnSubtransaction(SubXactEvent event, SubTransactionId, SubTransactionId, void*) {
   int level = GetCurrentTransactionNestLevel();
-  if ((event != SUBXACT_EVENT_COMMIT_SUB && event != SUBXACT_EVENT_ABORT_SUB) ||
-      level > g_saved_level) {
+  if (event != SUBXACT_EVENT_COMMIT_SUB && event != SUBXACT_EVENT_ABORT_SUB) {
+    return;
+  }
+  if (level == g_schema_change_level) {
+    g_schema_change_level = event == SUBXACT_EVENT_COMMIT_SUB ? level - 1 : 0;
+  }
+  if (level > g_saved_level) {
     return;
   }
   if (event == SUBXACT_EVENT_ABORT_SUB && level == g_opened_level) {
@@ -204,7 +209,7 @@ void OnSubtransaction(SubXactEvent event, SubTransactionId, SubTransactionId, vo
 
 // Sends the last rows. Returns whether the branches have any.
 bool FinishSchemaChange() {
-  if (!g_changes_schema ||
+  if (!HasChangedSchema() ||
       strcmp(pg::AskAsSuperuser("SELECT pgquorum_internal.finish_schema_change()"), "t") != 0) {
     return false;
   }
@@ -230,8 +235,8 @@ void BeforeCommit() {
 }
 
 void OnTransaction(XactEvent event, void*) {
-  if (g_changes_schema && (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)) {
-    g_changes_schema = false;
+  if (HasChangedSchema() && (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)) {
+    g_schema_change_level = 0;
     pg::EndSchemaChangeCommit();
   }
   switch (event) {
@@ -239,7 +244,7 @@ void OnTransaction(XactEvent event, void*) {
       BeforeCommit();
       break;
     case XACT_EVENT_PRE_PREPARE:
-      if (g_branch_count > 0 || g_changes_schema || HasEagerRows()) {
+      if (g_branch_count > 0 || HasChangedSchema() || HasEagerRows()) {
         ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                         errmsg("a transaction that other sites take part in cannot be prepared")));
       }
@@ -276,6 +281,10 @@ void RegisterBranches() {
     RegisterSubXactCallback(OnSubtransaction, nullptr);
     registered = true;
   }
+}
+
+bool HasChangedSchema() {
+  return g_schema_change_level > 0;
 }
 
 void RunInBranches(const char* statement) {
@@ -315,8 +324,11 @@ PGQUORUM_FUNCTION(pgquorum_open_branches) {
 
 // Has pgquorum_internal.finish_schema_change() called before this transaction commits.
 PGQUORUM_FUNCTION(pgquorum_note_schema_change) {
-  pgquorum::replication::server::RegisterBranches();
-  pgquorum::replication::server::g_changes_schema = true;
+  using namespace pgquorum::replication::server;
+  RegisterBranches();
+  if (!HasChangedSchema()) {
+    g_schema_change_level = GetCurrentTransactionNestLevel();
+  }
   PG_RETURN_VOID();
 }
 

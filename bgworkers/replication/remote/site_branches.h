@@ -7,6 +7,9 @@ namespace pgquorum::replication::server {
 // one commits. May be called again.
 void RegisterBranches();
 
+// Whether this transaction has, so that its rows go through its branches instead of the stream.
+bool HasChangedSchema();
+
 // Runs a query in all branches of this transaction. Raises what one of them raises.
 void RunInBranches(const char* statement);
 

@@ -54,7 +54,11 @@ class OwnedSchema(Sites):
     def migration_fails(self, node, statement, state, text=""):
         """And changes nothing anywhere."""
         before = self.same_catalog()
-        self.refused(node, f"SET ROLE app; {statement}", state, text)
+        try:
+            self.at(node, f"SET ROLE app; {statement}")
+            raise AssertionError(f"not refused: {statement}")
+        except psycopg2.Error as error:
+            assert error.pgcode == state and text in str(error) and not error.diag.context, (statement, error.pgcode, str(error))
         assert self.same_catalog() == before, statement
 
     def same_catalog(self):

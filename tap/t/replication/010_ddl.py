@@ -180,6 +180,7 @@ def with_rows_in_one_transaction(_test, sites):
 
 def rewrites_renames_and_savepoints_work(_test, sites):
     sites.replicate("CREATE TYPE state AS ENUM ('new'); CREATE TABLE r (id int PRIMARY KEY, s state DEFAULT 'new', a text)", "r")
+    assert "created at this site only" in sites.notices("node1", "CREATE TABLE beside ()")
     sites.at("node2", "INSERT INTO r VALUES (1), (2)")
     for statement in ("ALTER TABLE r ADD COLUMN clock timestamptz DEFAULT clock_timestamp()",
                       "ALTER TABLE r ADD COLUMN at timestamptz DEFAULT now()", "ALTER TABLE r ADD COLUMN number serial",
@@ -213,6 +214,11 @@ def anything_at_all_sites(_test, sites):
     sites.at("node2", "SELECT system.replicate_ddl('CREATE TYPE mood AS ENUM (''good'', ''bad'');"
                       " CREATE TABLE u (id int PRIMARY KEY, m mood)')")
     sites.at("node3", f"SELECT system.add_replicated_table('{GROUP}', 'u')")
+    create = ("SELECT system.replicate_ddl('CREATE TABLE w (id int PRIMARY KEY)');"
+              f" SELECT system.add_replicated_table('{GROUP}', 'w'); INSERT INTO w VALUES (1)")
+    sites.refused("node1", create + "; ALTER TABLE w ADD n int", "55000", "commit before")
+    sites.at("node1", create)
+    sites.settle("w")
     sites.at("node1", "INSERT INTO u VALUES (1, 'good')")
     sites.settle("u")
     sites.at("node1", "CREATE ROLE clerk; SET pgquorum.replicate_ddl = off; ALTER TABLE u OWNER TO clerk")

@@ -140,6 +140,35 @@ def new_tables_bring_their_rows(_test, sites):
     assert sites.everywhere("SELECT (SELECT count(*) FROM low), array_agg(v ORDER BY id) FROM log") == [(2, ["high!", None])]
 
 
+def a_migration_may_change_keys_and_keyless_rows(_test, sites):
+    sites.migrate("node1", "CREATE TABLE version (number text PRIMARY KEY)", "CREATE TABLE heap (n int)",
+                  "INSERT INTO version VALUES ('a')", "INSERT INTO heap VALUES (1), (1), (2)")
+    sites.migrate("node2", "BEGIN", "ALTER TABLE heap ADD id uuid", "DELETE FROM heap WHERE n = 2",
+                  "UPDATE heap SET id = gen_random_uuid()", "ALTER TABLE heap ADD PRIMARY KEY (id)",
+                  "UPDATE version SET number = 'b'", "COMMIT")
+    assert len(sites.everywhere("SELECT * FROM heap, version WHERE number = 'b' ORDER BY id")) == 2
+    sites.migration_fails("node1", "BEGIN; SAVEPOINT s; COMMENT ON TABLE selected IS 'c'; ROLLBACK TO s; DELETE FROM selected",
+                          "0A000", "insert-only")
+    sites.assert_equal()
+
+
+def rows_that_ddl_causes_are_equal(_test, sites):
+    """A query creates tables while it inserts rows, and an event trigger writes a row at every site."""
+    sites.migrate("node1", "CREATE TABLE tenant (id int PRIMARY KEY)", "CREATE TABLE audit (at timestamptz PRIMARY KEY)",
+                  "CREATE FUNCTION open(i int) RETURNS int LANGUAGE plpgsql"
+                  " AS $$ BEGIN EXECUTE format('CREATE TABLE tenant_%s ()', i); RETURN i; END $$",
+                  "CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql"
+                  " AS 'BEGIN INSERT INTO public.audit VALUES (clock_timestamp()); END'",
+                  "INSERT INTO tenant SELECT open(i) FROM generate_series(1, 3) i")
+    assert sites.everywhere("SELECT count(*) FROM tenant WHERE to_regclass('tenant_' || id) IS NOT NULL") == [(3,)]
+    for node in sites.names():
+        sites.at(node, "CREATE EVENT TRIGGER audit ON ddl_command_end WHEN TAG IN ('COMMENT') EXECUTE FUNCTION audit()")
+    sites.migrate("node2", "COMMENT ON TABLE tenant IS 'audited'")
+    assert len(sites.everywhere("SELECT * FROM audit")) == 1
+    for node in sites.names():
+        sites.at(node, "DROP EVENT TRIGGER audit")
+
+
 def indexes_are_built_concurrently(_test, sites):
     valid = "SELECT indexrelid::regclass::text FROM pg_index WHERE indrelid = 'indexed'::regclass AND indisvalid ORDER BY 1"
     sites.migrate("node1", "CREATE TABLE indexed (id int PRIMARY KEY, v text)",
@@ -199,5 +228,6 @@ def an_owner_may_be_granted_replicate_ddl(_test, sites):
 
 
 main(objects_replicate, rows_and_schema_change_in_one_transaction, a_site_that_fails_after_a_savepoint_rolls_back_to_it,
-     rewrites_leave_equal_rows, new_tables_bring_their_rows, indexes_are_built_concurrently, what_cannot_work_is_refused,
+     rewrites_leave_equal_rows, new_tables_bring_their_rows, a_migration_may_change_keys_and_keyless_rows,
+     rows_that_ddl_causes_are_equal, indexes_are_built_concurrently, what_cannot_work_is_refused,
      an_owner_may_be_granted_replicate_ddl, shared=two_sites)
