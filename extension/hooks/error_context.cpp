@@ -25,11 +25,20 @@ std::size_t EndOfLine(std::string_view text, std::size_t offset) {
   return end == kNowhere ? text.size() : end + 1;
 }
 
+// The next frame of a PL/pgSQL function. The frame of an assignment begins alike.
+std::size_t FindFunction(std::string_view frames) {
+  std::size_t offset = frames.find("PL/pgSQL");
+  while (offset != kNowhere && frames.substr(offset).starts_with("PL/pgSQL assignment")) {
+    offset = frames.find("PL/pgSQL", offset + 1);
+  }
+  return offset;
+}
+
 // What to keep of the frames up to and including a PL/pgSQL function's line, or of those after the
 // last such line. It is always an end of `frames`. Only names are matched: the words are
 // translated.
 std::string_view UsersPart(std::string_view frames) {
-  const std::size_t function = frames.find("PL/pgSQL");
+  const std::size_t function = FindFunction(frames);
   for (const char* schema : {" pgquorum_internal.", " system.", " crdt."}) {
     if (function != kNowhere && frames.find(schema, function) != kNowhere) {
       return {};
@@ -47,7 +56,7 @@ std::string_view UsersPart(std::string_view frames) {
 void RemoveInternalFrames(ErrorData& error) {
   char* kept = error.context;
   for (std::string_view rest = error.context; !rest.empty();) {
-    const std::size_t size = EndOfLine(rest, rest.find("PL/pgSQL"));
+    const std::size_t size = EndOfLine(rest, FindFunction(rest));
     const std::string_view part = UsersPart(rest.substr(0, size));
     rest.remove_prefix(size);
     if (!part.empty()) {

@@ -113,6 +113,9 @@ def errors_show_only_the_users_context(_test, sites):
         f'SQL statement "SELECT {add}"\nPL/pgSQL function inline_code_block line 1 at PERFORM'
     assert context("DO $$BEGIN ALTER TABLE item ADD CHECK (false); END$$") == \
         'SQL statement "ALTER TABLE item ADD CHECK (false)"\nPL/pgSQL function inline_code_block line 1 at SQL statement'
+    assign = ("BEGIN; CREATE FUNCTION pgquorum_internal.assign() RETURNS int LANGUAGE plpgsql AS"
+              " $$DECLARE n int; BEGIN n := 1 / 0; END$$; SELECT pgquorum_internal.assign()")
+    assert context(assign) is None
     assert "system.add_replicated_table" in context(f"SET log_error_verbosity = verbose; SELECT {add}")
 
 
