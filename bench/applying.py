@@ -75,7 +75,7 @@ def foreign_keys(servers: rivals.Rivals, table: comparison.Comparison, rounds: i
 
 def _peak_megabytes(pair: SmallBuffers, column: str, value: str) -> float:
     """By how much the resident memory of the apply worker grows."""
-    process = pathlib.Path("/proc", str(pair.processes("node2", pair.receiving)[0]))
+    process = pathlib.Path("/proc", str(pair.server_processes("node2", "pgquorum replication from")[0]))
 
     def megabytes(field: str) -> float:
         return int(re.findall(rf"{field}:\s+(\d+)", (process / "status").read_text())[0]) / 1024

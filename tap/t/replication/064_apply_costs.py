@@ -60,7 +60,8 @@ def a_parent_that_is_being_deleted_is_waited_for(_test, sites):
     with contextlib.closing(sites.connect("node2")) as deleter:
         deleter.cursor().execute("BEGIN; DELETE FROM plain WHERE id = 3")
         sites.at("node1", "INSERT INTO child (id, plain) VALUES (7, 3)")
-        sites.await_value("node2", f"SELECT pg_blocking_pids(({WORKER}))", [deleter.get_backend_pid()])
+        sites.await_value("node2", "SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ '^pgquorum replication'"
+                                   f" AND {deleter.get_backend_pid()} = ANY (pg_blocking_pids(pid))", 1)
         deleter.cursor().execute("COMMIT")
     sites.settle(*TABLES)
     assert sites.at("node2", "SELECT id FROM child WHERE id = 7") == []
@@ -76,10 +77,10 @@ def a_large_value_needs_less_than_four_times_its_size(_test, sites):
         return int(re.search(rf"{field}:\s+(\d+)", process.read_text())[1]) / 1024
     before = megabytes("VmRSS")
     sites.at("node1", f"INSERT INTO blob SELECT 1, pg_read_binary_file('/dev/urandom', 0, {VALUE_MB << 20})")
+    sites.at("node1", "UPDATE blob SET note = 'changed'")
     sites.settle()
     assert megabytes("VmHWM") - before < 4 * VALUE_MB and megabytes("VmRSS") - before < VALUE_MB, process.read_text()
     sites.at("node1", "UPDATE blob SET body = substr(body, 1, 5000000)")
-    sites.at("node1", "UPDATE blob SET note = 'changed'")
     sites.settle()
     digest = "SELECT md5(body), note FROM blob"
     assert sites.at("node1", digest) == sites.at("node2", digest)
