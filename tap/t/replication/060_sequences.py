@@ -29,6 +29,21 @@ def blocks_do_not_overlap(_test, sites):
     assert {value % 50 for value in take(sites, "blocks", 50, given)} == {1}
 
 
+def a_sequence_without_a_column_is_spread_with_its_schemas_tables(_test, sites):
+    for node in sites.names():
+        sites.at(node, f"{APP} CREATE SEQUENCE loose INCREMENT 50; CREATE SEQUENCE wheel MAXVALUE 7 CYCLE")
+    given = sites.value("SELECT max(nextval('loose')) FROM generate_series(1, 30)", node="node1")
+    sites.replicate(f"{APP} CREATE TABLE entity (id bigint PRIMARY KEY)", "entity")
+    take(sites, "loose", 50, given)
+    assert sites.at("node2", "SELECT nextval('wheel') FROM generate_series(1, 2)") == [(1,), (2,)]
+
+
+def a_new_increment_starts_above_the_values_of_all_sites(_test, sites):
+    given = sites.value("SELECT max(nextval('loose')) FROM generate_series(1, 30)", node="node2")
+    sites.at("node1", f"{APP} ALTER SEQUENCE loose INCREMENT 20")
+    take(sites, "loose", 20, given + 30)  # the last block of 50 ends at given + 49
+
+
 def a_restart_stays_on_the_sites_values(_test, sites):
     sites.replicate(f"{APP} CREATE TABLE item (id serial PRIMARY KEY, n int GENERATED ALWAYS AS IDENTITY)", "item")
     for statement, sequence, lowest in (("ALTER SEQUENCE item_id_seq RESTART WITH 1602", "item_id_seq", 1602),
@@ -78,5 +93,6 @@ def a_removed_table_continues_above_all_rows(_test, sites):
         assert sites.at(node, "INSERT INTO removed SELECT FROM generate_series(1, 2) RETURNING id") == [(34,), (35,)]
 
 
-main(blocks_do_not_overlap, a_restart_stays_on_the_sites_values, setval_stays_on_the_sites_values,
+main(blocks_do_not_overlap, a_sequence_without_a_column_is_spread_with_its_schemas_tables,
+     a_new_increment_starts_above_the_values_of_all_sites, a_restart_stays_on_the_sites_values, setval_stays_on_the_sites_values,
      an_alert_names_a_sequence_on_another_sites_values, a_removed_table_continues_above_all_rows, shared=two_sites)
