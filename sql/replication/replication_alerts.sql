@@ -52,6 +52,7 @@ END
 $$;
 CREATE TRIGGER warns_of_large_objects AFTER INSERT ON pgquorum_internal.replicated_table
 FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.warn_of_large_objects();
+ALTER TABLE pgquorum_internal.replicated_table ENABLE ALWAYS TRIGGER warns_of_large_objects;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.note_capture_gap(oid), pgquorum_internal.close_capture_gaps(),
   pgquorum_internal.warn_of_large_objects() FROM PUBLIC;

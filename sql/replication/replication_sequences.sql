@@ -75,9 +75,9 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   FROM pg_sequence, pgquorum_internal.sequence_position(layout.sequence, 0) last WHERE seqrelid = layout.sequence
 $$;
 
--- Makes the sequence follow the layout from `floor` on, unless it does. It never moves back.
+-- Makes the sequence follow the layout from `floor` on, unless it does. It never moves back. The application's event triggers do not fire.
 CREATE FUNCTION pgquorum_internal.align_sequence(layout pgquorum_internal.replicated_sequence, floor numeric) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET session_replication_role = replica AS $$
 DECLARE
   seq regclass := layout.sequence;
   step numeric := layout.block::numeric * pgquorum_internal.sequence_step();

@@ -105,6 +105,7 @@ def a_restored_dump_is_an_ordinary_database(_test, sites):
 def errors_show_only_the_users_context(_test, sites):
     def context(statement):
         return error_of(lambda: sites.at("node1", statement)).diag.context
+    sites.at("node1", "INSERT INTO item VALUES (-1)")
     add = f"system.add_replicated_table('{GROUP}', 'item')"
     for statement in (f"SELECT {add}", "SELECT system.leave_replication_group('none')", f"{APP} DROP TABLE item",
                       f"{APP} ALTER TABLE item ADD CHECK (\nfalse)"):
