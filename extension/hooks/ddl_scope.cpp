@@ -9,6 +9,8 @@ extern "C" {
 #include "commands/extension.h"
 #include "commands/tablecmds.h"
 #include "nodes/parsenodes.h"
+#include "parser/analyze.h"
+#include "parser/parse_relation.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 }
@@ -58,6 +60,17 @@ void AddCreateTable(Scope& scope, const CreateStmt* create) {
   ListCell* cell = nullptr;
   foreach (cell, create->tableElts) {
     AddReferences(scope, As<Node>(lfirst(cell)));
+  }
+}
+
+// A view of a temporary relation is temporary without saying so.
+void AddView(Scope& scope, const ViewStmt* view) {
+  AddNewRelation(scope, view->view);
+  if (scope.shared && OidIsValid(LookupExplicitNamespace("pg_temp", true))) {
+    auto* raw = makeNode(RawStmt);
+    raw->stmt = As<Node>(copyObjectImpl(view->query));
+    scope.shared =
+        !isQueryUsingTempRelation(parse_analyze_fixedparams(raw, "", nullptr, 0, nullptr));
   }
 }
 
@@ -174,7 +187,7 @@ void AddDrop(Scope& scope, const DropStmt* drop) {
 
 void AddRename(Scope& scope, const RenameStmt* rename) {
   if (rename->renameType == OBJECT_SCHEMA) {
-    if (IsReplicatedSchema(rename->subname) || IsReplicatedSchema(rename->newname)) {
+    if (IsReplicatedSchema(rename->subname)) {
       Refuse("a replicated schema cannot be renamed",
              "Create the new schema at every site, add it with system.add_replicated_schema() and "
              "move the objects with SET SCHEMA.");
@@ -266,7 +279,7 @@ bool AddRelationStatement(Scope& scope, Node* node) {
                      As<CreateTableAsStmt>(node)->if_not_exists);
       break;
     case T_ViewStmt:
-      AddNewRelation(scope, As<ViewStmt>(node)->view);
+      AddView(scope, As<ViewStmt>(node));
       break;
     case T_CreateSeqStmt:
       AddNewRelation(scope, As<CreateSeqStmt>(node)->sequence,
@@ -398,10 +411,6 @@ void AddOtherStatement(Scope& scope, Node* node) {
     AddDefaultPrivileges(scope, As<AlterDefaultPrivilegesStmt>(node));
   } else if (IsA(node, CreateExtensionStmt)) {
     AddCreateExtension(scope, As<CreateExtensionStmt>(node));
-  } else if (IsA(node, CreateSchemaStmt)) {  // a replicated schema that was dropped
-    const char* name = As<CreateSchemaStmt>(node)->schemaname;
-    scope.shared =
-        name != nullptr && IsReplicatedSchema(name) && !OidIsValid(get_namespace_oid(name, true));
   } else if (IsA(node, ExplainStmt)) {
     CheckExplain(As<ExplainStmt>(node));
   }

@@ -25,7 +25,7 @@ struct Scope {
   Oid attached = InvalidOid;  // a replicated table that becomes a partition
 };
 
-// Takes no lock on a relation. May raise what the statement itself would.
+// Locks no relation that the statement changes. May raise what the statement itself would.
 Scope ScopeOf(Node* statement);
 
 // Whether this database is a site of a group.

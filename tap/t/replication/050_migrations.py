@@ -3,6 +3,7 @@
 import psycopg2
 from pgquorum_tap import main
 from pgquorum_tap.migrations import OwnedSchema
+from pgquorum_tap.sites import GROUP
 
 OBJECTS = (
     "CREATE TYPE mood AS ENUM ('good', 'bad')",
@@ -189,6 +190,27 @@ def indexes_are_built_concurrently(_test, sites):
     sites.assert_equal()
 
 
+def a_concurrent_build_keeps_the_issuers_role(_test, sites):
+    """The literal makes the server check the domain before it restricts the build."""
+    body = f"BEGIN IF inet_server_port() = {sites.nodes['node2'].port} THEN RESET ROLE; END IF; RETURN true; END"
+    sites.migrate("node1", f"CREATE FUNCTION leave() RETURNS bool LANGUAGE plpgsql AS '{body}'",
+                  "CREATE DOMAIN checked AS int CHECK (public.leave())")
+    try:
+        sites.migrate("node1", "CREATE INDEX CONCURRENTLY partial ON indexed (v) WHERE '{1}'::checked[] IS NULL")
+        raise AssertionError("the function has changed the role")
+    except psycopg2.errors.InsufficientPrivilege as error:
+        assert "security-restricted" in str(error), error
+    sites.migrate("node1", "DROP INDEX partial")
+
+
+def a_dropped_schema_leaves_the_group(_test, sites):
+    for node in sites.names():
+        sites.migrate(node, "CREATE SCHEMA gone")
+    sites.at("node1", f"SELECT system.add_replicated_schema('{GROUP}', 'gone')")
+    assert "will not be replicated" in sites.migrate("node1", "CREATE TABLE gone.t (id serial)", "DROP SCHEMA gone CASCADE")
+    assert sites.everywhere("SELECT to_regnamespace('gone'), * FROM pgquorum_internal.replicated_schema") == [(None, "public")]
+
+
 def what_cannot_work_is_refused(_test, sites):
     sites.migrate("node1", "CREATE SCHEMA own", "CREATE TABLE own.t (id int PRIMARY KEY)")
     for node in sites.names():
@@ -213,7 +235,7 @@ def what_cannot_work_is_refused(_test, sites):
     sites.cut()
     sites.migration_fails("node1", "CREATE TABLE u ()", "08006")
     sites.migrate("node1", "CREATE TABLE IF NOT EXISTS item ()", "DROP TABLE IF EXISTS u", "CREATE TEMP TABLE item ()",
-                  "ALTER TABLE item ADD n int")
+                  "ALTER TABLE item ADD n int", "CREATE VIEW temporary AS SELECT * FROM item")
     sites.heal()
     sites.assert_equal()
 
@@ -229,5 +251,6 @@ def an_owner_may_be_granted_replicate_ddl(_test, sites):
 
 main(objects_replicate, rows_and_schema_change_in_one_transaction, a_site_that_fails_after_a_savepoint_rolls_back_to_it,
      rewrites_leave_equal_rows, new_tables_bring_their_rows, a_migration_may_change_keys_and_keyless_rows,
-     rows_that_ddl_causes_are_equal, indexes_are_built_concurrently, what_cannot_work_is_refused,
+     rows_that_ddl_causes_are_equal, indexes_are_built_concurrently, a_concurrent_build_keeps_the_issuers_role,
+     a_dropped_schema_leaves_the_group, what_cannot_work_is_refused,
      an_owner_may_be_granted_replicate_ddl, shared=two_sites)
