@@ -23,7 +23,7 @@ BEGIN
   ELSIF c.relnamespace::regnamespace::text IN ('pg_catalog', 'information_schema', 'system', 'pgquorum_internal') THEN
     problem := 'It belongs to the system.';
   ELSIF c.relam = (SELECT oid FROM pg_am WHERE amname = 'fusion') THEN
-    problem := 'It is a fusion table. Its changes are not in WAL, so they would not reach the other sites.';
+    problem := 'It is a fusion table. Its changes are not in WAL, so they would not reach the other sites. A new table needs USING heap.';
     advice := format('ALTER TABLE %s SET ACCESS METHOD heap;', relation);
   ELSIF pkey IS NULL AND (SELECT requires_key FROM pgquorum_internal.replicated_table r WHERE r.relation = check_part.relation) THEN
     problem := 'It has no primary key, so that its rows cannot be told apart at other sites.';
