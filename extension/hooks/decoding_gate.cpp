@@ -8,8 +8,8 @@
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "miscadmin.h"
 #include "replication/decode.h"
-#include "replication/syncrep.h"
 #include "storage/latch.h"
 #include "utils/wait_event.h"
 }
@@ -19,7 +19,7 @@ extern "C" {
 
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/hooks.h"
-#include "pgcommon/compat.h"
+#include "pgcommon/quorum_flush.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::hooks {
@@ -32,20 +32,10 @@ constexpr int64_t kLongestPollMs = 16;
 std::array<decltype(RmgrData::rm_decode), RM_MAX_ID + 1> g_decoders;
 XLogRecPtr g_confirmed = InvalidXLogRecPtr;
 
-// The WAL that commits are acknowledged for.
-XLogRecPtr QuorumFlushLsn() {
-  const XLogRecPtr flushed = GetFlushRecPtr(nullptr);
-  LWLockAcquire(SyncRepLock, LW_SHARED);
-  const XLogRecPtr confirmed =
-      compat::SyncStandbysDefined() ? WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH] : flushed;
-  LWLockRelease(SyncRepLock);
-  return confirmed;
-}
-
 void AwaitQuorum(XLogRecPtr lsn) {
   uint64_t open_at = shmem::BootTimeNs();
   for (int64_t poll_ms = 1;; poll_ms = std::min(2 * poll_ms, kLongestPollMs)) {
-    const XLogRecPtr confirmed = QuorumFlushLsn();
+    const XLogRecPtr confirmed = pg::QuorumFlushLsn(GetFlushRecPtr(nullptr));
     if (commit_gate::IsOpen()) {
       g_confirmed = confirmed;
       if (lsn <= confirmed) {

@@ -6,13 +6,12 @@
 
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
+#include "pgcommon/quorum_flush.h"
 #include "sqlstates.h"
 
 extern "C" {
 #include "access/xlog.h"
 #include "replication/slot.h"
-#include "replication/syncrep.h"
-#include "replication/walsender_private.h"
 #include "storage/lwlock.h"
 #include "storage/spin.h"
 }
@@ -100,13 +99,7 @@ Status HoldWalForArchive(failover::Lsn from) {
 }
 
 failover::Lsn QuorumFlush(failover::Lsn own_flush) {
-  if (SyncRepStandbyNames == nullptr || SyncRepStandbyNames[0] == '\0') {
-    return own_flush;
-  }
-  LWLockAcquire(SyncRepLock, LW_SHARED);
-  const failover::Lsn flushed(WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH]);
-  LWLockRelease(SyncRepLock);
-  return std::min(own_flush, flushed);
+  return failover::Lsn(pg::QuorumFlushLsn(own_flush.value()));
 }
 
 void RequestWalFlush(failover::Lsn end) {
