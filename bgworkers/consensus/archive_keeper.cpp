@@ -36,7 +36,7 @@ std::string FetchConninfo(const ArchiveKeeper::Inputs& in, const failover::Membe
   Upstream upstream;
   upstream.host = source.info.listen_host;
   upstream.port = source.info.listen_port;
-  upstream.application_name = "pgquorum archiver";
+  upstream.application_name = archive::kFetchApplication;
   upstream.tls = in.tls;
   upstream.pki_directory = in.state_directory + "/" + identity::kPkiDirectory;
   if (!failover::RecordedKeys(in.state.cluster, source.id).empty()) {

@@ -11,6 +11,8 @@ extern "C" {
 
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
+#include "bgworkers/consensus/postgres/postgres_archive.h"
+#include "cluster/archive/handover.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "cluster/failover/key_records.h"
 #include "cluster/identity/repair_failure.h"
@@ -31,6 +33,8 @@ namespace {
 constexpr uint32_t kRetrieveRetryMs = 100;
 // Each attempt at a new copy costs the primary a checkpoint.
 constexpr uint64_t kRecloneAgainAfterS = 30;
+// How long after its start a node puts off a new base backup for the WAL archive.
+constexpr uint64_t kHandoverTimeoutS = 600;
 // Between attempts the node runs, votes, and reports why the last one failed.
 constexpr uint64_t kTransientRetryAfterS = 3;
 
@@ -309,6 +313,13 @@ Status LocalServer::Do(const failover::Rewind& a, const ClusterState& cluster) {
 }
 
 Status LocalServer::Do(const failover::Reclone& a, const ClusterState& cluster) {
+  // The primary copies such segments from this node, which it can while this server runs.
+  if (facts_.uptime_s < kHandoverTimeoutS && ArchiveModeInForce() != ArchiveMode::kOff &&
+      archive::HasOnlyCopy(cluster, peers_, failover::NodeId(identity_.raft_node_id),
+                           facts_.wal_floor)) {
+    facts_.detail = "it first hands over WAL that is not archived yet";
+    return Status::Ok();
+  }
   return Repair(identity::Intent::Kind::kReclone, a.source, a.epoch, cluster);
 }
 

@@ -175,6 +175,14 @@ Lsn Policy::EndOfLoss(const Facts& facts, Lsn position) const {
   return end;
 }
 
+Lsn Policy::EndOfMissing(const Facts& facts, Lsn position) const {
+  Lsn end = surveyed_end_;
+  while (end > position && present_.contains(end - facts.segment_size)) {
+    end = end - facts.segment_size;
+  }
+  return end > position ? end : Lsn();
+}
+
 void Policy::Advance(const Facts& facts, Progress& progress) const {
   const Timeline pending = PendingTimeline(facts.history, progress);
   if (pending && history_top_ == pending &&
@@ -234,6 +242,7 @@ std::optional<Progress> Policy::Update(const Facts& facts) {
   Progress next = facts.progress ? *facts.progress : Begin(facts);
   next.Follow(facts.history, facts.segment_size);
   Advance(facts, next);
+  next.fetch_until = EndOfMissing(facts, next.position());
   problem_ = FindProblem(facts, &next);
   next.problem = problem_.substr(0, Progress::kMaxProblemBytes);
   return next == facts.progress ? std::nullopt : std::optional(std::move(next));

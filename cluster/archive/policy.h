@@ -98,6 +98,7 @@ class Policy {
   Progress Begin(const Facts& facts) const;
   void Advance(const Facts& facts, Progress& progress) const;
   Lsn EndOfLoss(const Facts& facts, Lsn position) const;
+  Lsn EndOfMissing(const Facts& facts, Lsn position) const;
   std::string FindProblem(const Facts& facts, const Progress* progress);
   std::optional<Task> RecordedTask(const Facts& facts, bool offered_is_due);
   std::optional<Task> FetchTask(const Facts& facts) const;

@@ -93,6 +93,7 @@ std::string Encode(const Progress& progress) {
     out.I64(gap.recorded_us);
   }
   out.U64(progress.gap_serial);
+  out.U64(progress.fetch_until.value());
   return std::move(out).Take();
 }
 
@@ -120,6 +121,7 @@ std::optional<Progress> DecodeProgress(std::string_view bytes) {
     gap = ReadGap(in);
   }
   progress.gap_serial = in.U64();
+  progress.fetch_until = Lsn(in.U64());
   // A later release may append fields.
   return in.ok() ? std::optional(std::move(progress)) : std::nullopt;
 }

@@ -43,6 +43,7 @@ struct Progress {
   std::string problem;    // empty: none
   std::vector<Gap> gaps;  // oldest first
   uint64_t gap_serial = 0;
+  Lsn fetch_until;  // the end of the last unarchived segment that the primary lacks; zero: none
 
   bool operator==(const Progress&) const = default;
   Lsn position() const { return history.end; }

@@ -8,6 +8,9 @@ namespace pgquorum::archive {
 // Begins each warning about the archive in a node's health.
 inline constexpr char kWarningPrefix[] = "WAL archive: ";
 
+// The application_name of a primary that copies segments from another member.
+inline constexpr char kFetchApplication[] = "pgquorum archiver";
+
 enum class TaskKind : uint8_t {
   kWait = 0,
   kRelease,    // the offered file is dealt with

@@ -14,6 +14,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include "cluster/archive/task.h"
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/member_tls.h"
 #include "extension/hooks/node_certificate.h"
@@ -292,6 +293,12 @@ namespace {
 
 bool g_marked = false;
 
+// A node that waits for its repair still hands over the WAL that is not archived yet.
+bool FetchesForArchive() {
+  return strcmp(MyProcPort->user_name, kReplicator) == 0 &&
+         strcmp(application_name, archive::kFetchApplication) == 0;
+}
+
 // Of the weakest source: what the session or its role asks for itself counts more.
 void SetReadOnly(const char* value) {
   SetConfigOption("default_transaction_read_only", value, PGC_USERSET, PGC_S_DYNAMIC_DEFAULT);
@@ -316,7 +323,7 @@ void CheckStatement() {
     SetReadOnly("off");
   }
   if (AdministratorsOnly(root) && IsTransactionState() && MyProcPort != nullptr && !am_walsender &&
-      !commit_gate::IsAdministrator()) {
+      !FetchesForArchive() && !commit_gate::IsAdministrator()) {
     Refuse(root, ERROR);
   }
 }

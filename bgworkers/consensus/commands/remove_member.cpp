@@ -1,5 +1,7 @@
 // system.remove_member(node, timeout): marks a member as leaving and waits until it is gone.
+#include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "bgworkers/consensus/registry.h"
+#include "cluster/archive/handover.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -14,6 +16,14 @@ Result<CommandPlan> RemoveMember(const FunctionCall& call, const NodeState& stat
   if (member == nullptr) {
     return Status::Error("22023", "there is no such member")
         .WithHint("system.cluster_health lists the members.");
+  }
+  const failover::NodeReport* report = state.FreshReport(member->id);
+  if (report != nullptr && ArchiveModeInForce() != ArchiveMode::kOff &&
+      archive::HasOnlyCopy(state.cluster, state.peers, member->id, report->wal_floor)) {
+    return Status::Error("55000", "only node \"" + name + "\" has WAL that is not archived yet")
+        .WithHint(
+            "Try again when it is archived (system.wal_archive), or when another node is the "
+            "primary and has copied it. To accept a gap in the archive, stop the node first.");
   }
   const auto gone = [id = member->id](const NodeState& now) {
     return now.cluster.FindMember(id) == nullptr ? Outcome(std::string()) : std::nullopt;

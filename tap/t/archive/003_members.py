@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """Archiving on an adopted server, on a primary that lacks the backlog, and on standbys."""
+import psycopg2
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.archive import Archive, as_server, await_progress, write_segment
 from pgquorum_tap.by_hand import ByHand
@@ -36,6 +38,15 @@ class Adopted(ByHand):
                  == len(self.members()) - 1, "every standby could take over")
 
 
+def removal_is_refused(cluster, node):
+    try:
+        cluster.sql("SELECT system.remove_member(%s)", (node,))
+    except psycopg2.errors.ObjectNotInPrerequisiteState as error:
+        assert "has WAL that is not archived yet" in str(error), error
+    else:
+        raise AssertionError(f"{node} was removed with the only copy of the backlog")
+
+
 def a_new_member_fetches_the_backlog_of_an_adopted_server(test):
     archive = Archive(test)
     cluster = test.cluster(Adopted, archive=archive, nodes=2)
@@ -44,6 +55,7 @@ def a_new_member_fetches_the_backlog_of_an_adopted_server(test):
     cluster.await_healthy()
     wal = cluster.nodes["node2"].data / "pg_wal"
     assert not any((wal / name).exists() for name in cluster.backlog)
+    removal_is_refused(cluster, "node1")
     cluster.sql("ALTER ROLE pgquorum_replicator SET default_transaction_isolation = serializable")
     pgquorum("cluster", "failover", "--to", "node2", "--url", cluster.url("any"))
     wait_for(lambda: all((wal / name).exists() for name in cluster.backlog), "the backlog is fetched while the archive is down")
@@ -54,6 +66,24 @@ def a_new_member_fetches_the_backlog_of_an_adopted_server(test):
     await_progress(cluster, f"last_archived_wal = '{last}'")
     archive.assert_one_history()
     assert archive.attempts().count(cluster.archived) == 1
+    assert cluster.sql("SELECT * FROM system.wal_archive_gaps") == []
+
+
+def a_node_hands_over_the_backlog_before_it_is_cloned(test):
+    archive = Archive(test)
+    cluster = test.cluster(Adopted, archive=archive, nodes=3)
+    for node in ("node2", "node3"):
+        cluster.join(node)
+    cluster.await_healthy()
+    cluster.sql("ALTER SYSTEM SET pgquorum.rewind_attempts = 0")
+    cluster.write_without_standbys("node1", "CREATE TABLE diverging ()")
+    cluster.kill("node1")
+    cluster.await_primary(other_than="node1")
+    since = cluster.log_size("node1")
+    cluster.start("node1")
+    cluster.await_log("node1", "taking a new base backup", since)
+    archive.mend()
+    archive.await_files(*cluster.backlog)
     assert cluster.sql("SELECT * FROM system.wal_archive_gaps") == []
 
 
@@ -79,4 +109,5 @@ def with_archive_mode_always_each_node_has_the_whole_history(test):
         archive.assert_one_history(node)
 
 
-main(a_new_member_fetches_the_backlog_of_an_adopted_server, with_archive_mode_always_each_node_has_the_whole_history)
+main(a_new_member_fetches_the_backlog_of_an_adopted_server, a_node_hands_over_the_backlog_before_it_is_cloned,
+     with_archive_mode_always_each_node_has_the_whole_history)
