@@ -330,11 +330,9 @@ void Node::InspectServer(TimeNs now) {
   const std::string obstacle =
       FindObstacle(files, server_.postgres(), options_.identity.listen, options_.tls);
   server_.SetObstacle(obstacle.empty() ? CertificateObstacle() : obstacle);
-  server_.SetWarning(certificate_warning_.empty() ? FindStaleSlot(server_.postgres())
-                                                  : certificate_warning_);
-  if (server_.facts().warning.empty()) {
-    server_.SetWarning(archive_.warning());
-  }
+  const std::string warning =
+      certificate_warning_.empty() ? FindStaleSlot(server_.postgres()) : certificate_warning_;
+  server_.SetWarning(warning.empty() ? archive_.warning() : warning);
   if (current_ && !server_.stopping() &&
       parameters_.FollowPrimary(*cluster_, peers_, server_.postgres(), now)) {
     ObeyRestart("pgquorum, to adopt the primary's higher limits");
