@@ -19,6 +19,7 @@ REFUSAL = re.compile("ERROR: +(" + "|".join((
     "cannot PREPARE a transaction that has changed fusion tables",
     "cannot change rows of fusion tables and of ordinary tables",
     "cannot use system column .* of fusion table")) + ")")
+IGNORED_PARAMETER = re.compile(r"^.*WARNING: +storage parameter .* has no effect on fusion table .*\n(HINT: .*\n?)?", re.M)
 KINDS = ("refused", "plan", "order", "listed")
 COLUMNS = ("file", "fusion", "steps", "lost", *KINDS)
 KEY_LENGTH = 110
@@ -62,7 +63,9 @@ class Result:
 
 
 def comparable(output: str) -> list[str]:
-    """Without the name of our index access method, and so without the widths of the lines that hold it."""
+    """Without the name of our index access method, and so without the widths of the lines that hold it.
+    Also without the warning about storage parameters that have no effect."""
+    output = IGNORED_PARAMETER.sub("", output)
     return [re.sub(r"-{2,}", "--", "".join(line.split())) for line in output.replace("fusion_btree", "btree").splitlines()]
 
 

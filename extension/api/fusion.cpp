@@ -19,7 +19,6 @@ namespace pgquorum::api {
 namespace {
 
 using fusion::server::Engine;
-using fusion::server::Memory;
 using fusion::server::OpenState;
 
 const char* NameOf(OpenState state) {
@@ -53,10 +52,10 @@ const char* NameOf(fusion::RecoveryPhase phase) {
 }
 
 void PutRecoveryProgress(ReturnSetInfo* rows) {
-  if (Memory() == nullptr) {
+  if (fusion::server::Memory() == nullptr) {
     return;
   }
-  const fusion::RecoveryCounters& counters = Memory()->recovery;
+  const fusion::RecoveryCounters& counters = fusion::server::Memory()->recovery;
   fusion::RecoveryPhase phase = counters.phase.load();
   if (phase == fusion::RecoveryPhase::kNone) {
     return;
@@ -70,10 +69,10 @@ void PutRecoveryProgress(ReturnSetInfo* rows) {
 }
 
 void PutStorage(ReturnSetInfo* rows) {
-  if (Memory() == nullptr) {
+  if (fusion::server::Memory() == nullptr) {
     return;
   }
-  const fusion::server::SharedMemory& memory = *Memory();
+  const fusion::server::SharedMemory& memory = *fusion::server::Memory();
   OpenState state = memory.state.load(std::memory_order_acquire);
   bool failed = state == OpenState::kFailed || state == OpenState::kBroken;
   Row row;
@@ -128,7 +127,7 @@ void PutCheckpoint(ReturnSetInfo* rows, Engine& engine) {
   row.Long(checkpoint);
   row.Long(end > checkpoint ? end - checkpoint : 0);
   row.Long(shared.checkpoints.load());
-  row.Time(Memory()->checkpoint_at.load());
+  row.Time(fusion::server::Memory()->checkpoint_at.load());
   row.PutInto(rows);
 }
 
@@ -180,21 +179,4 @@ PGQUORUM_FUNCTION(pgquorum_fusion_checkpoint) {
 
 PGQUORUM_FUNCTION(pgquorum_fusion_transactions) {
   return pgquorum::api::OneRow(fcinfo, pgquorum::api::PutTransactions);
-}
-
-// fusion_table_size(regclass): bytes; NULL for a relation that has no pages of fusion.
-PGQUORUM_FUNCTION(pgquorum_fusion_table_size) {
-  using namespace pgquorum::fusion::server;  // NOLINT: one function
-  Relation rel = try_relation_open(PG_GETARG_OID(0), AccessShareLock);
-  if (rel == nullptr) {
-    PG_RETURN_NULL();
-  }
-  bool table = IsFusionTable(rel);
-  bool index = IsFusionIndex(rel);
-  uint64 size = table ? TableBytes(rel) : index ? IndexBytes(rel) : 0;
-  relation_close(rel, AccessShareLock);
-  if (!table && !index) {
-    PG_RETURN_NULL();
-  }
-  PG_RETURN_INT64(static_cast<int64>(size));
 }

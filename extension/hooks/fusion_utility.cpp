@@ -4,6 +4,7 @@
 #include "extension/fusion/engine/mixed.h"
 #include "extension/fusion/engine/publications.h"
 #include "extension/fusion/engine/statements.h"
+#include "extension/fusion/engine/storage_parameters.h"
 #include "extension/fusion/engine/transaction.h"
 #include "extension/fusion/index/index_am.h"
 
@@ -78,6 +79,7 @@ void Run(UtilityCall call) {
     call.Run();
   }
   fusion::server::RefusePublishedFusionTables(node);
+  fusion::server::WarnOfIgnoredParameters(node);
   if (IsA(node, CopyStmt)) {
     // Nobody counts where there is no completion.
     fusion::server::NoteCopiedRows(castNode(CopyStmt, node),

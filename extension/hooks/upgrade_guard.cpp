@@ -15,6 +15,8 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
+#include <string_view>
+
 namespace pgquorum::hooks {
 namespace {
 
@@ -59,6 +61,14 @@ void OnQueryInUpgrade(QueryDesc* query, int flags) {
 }
 
 }  // namespace
+
+void RefuseLiveUpgradeCheck(const char* query) {
+  // pg_upgrade sets no application_name. This is how its list of a database's relations begins.
+  constexpr std::string_view kRelationList = "WITH regular_heap (reloid, indtable, toastheap) AS";
+  if (query != nullptr && strncmp(query, kRelationList.data(), kRelationList.size()) == 0) {
+    RefuseFusionTables();
+  }
+}
 
 void InstallUpgradeGuard() {
   g_next_in_upgrade = ExecutorStart_hook;

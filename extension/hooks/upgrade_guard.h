@@ -7,4 +7,7 @@ namespace pgquorum::hooks {
 // database that has fusion tables. pg_upgrade queries every database during its checks.
 void InstallUpgradeGuard();
 
+// The same for `pg_upgrade --check` against a running server, before a query with this text starts.
+void RefuseLiveUpgradeCheck(const char* query);
+
 }  // namespace pgquorum::hooks

@@ -41,7 +41,9 @@ WHERE relnamespace = 'system'::regnamespace AND relkind = 'v' AND relname <> 're
   AND (has_table_privilege('public', c.oid, 'SELECT') OR NOT has_table_privilege('pgquorum_monitor', c.oid, 'SELECT'));
 SELECT p.oid::regprocedure FROM pg_proc p
 WHERE pronamespace IN ('system'::regnamespace, 'pgquorum_internal'::regnamespace)
-  AND proname NOT IN ('version', 'row_versions', 'choose_row_version', 'replication_guard') AND has_function_privilege('public', p.oid, 'EXECUTE');
+  AND proname NOT IN ('version', 'row_versions', 'choose_row_version', 'replication_guard', 'setval', 'fusion_table_size',
+    'fusion_indexes_size', 'pg_relation_size', 'pg_table_size', 'pg_indexes_size', 'pg_total_relation_size')
+  AND has_function_privilege('public', p.oid, 'EXECUTE');
 CREATE ROLE regress_monitor IN ROLE pgquorum_monitor;
 CREATE ROLE regress_admin IN ROLE pgquorum_admin;
 SET ROLE regress_monitor;

@@ -17,8 +17,7 @@ COMMENT ON ACCESS METHOD fusion_btree IS 'indexes of fusion tables';
 CREATE FUNCTION system.fusion_table_size(regclass) RETURNS bigint
 LANGUAGE c STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_table_size';
 COMMENT ON FUNCTION system.fusion_table_size(regclass) IS
-  'size in bytes of a fusion table with its large values, or of one of its indexes; NULL for other relations. pg_relation_size '
-  'does not count these';
+  'size in bytes of a fusion table with its large values, or of one of its indexes; NULL for other relations';
 REVOKE ALL ON FUNCTION system.fusion_table_size(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.fusion_table_size(regclass) TO pgquorum_monitor;
 

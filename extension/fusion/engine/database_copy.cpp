@@ -4,6 +4,7 @@
 #include "cachefusion/index/index_page.h"
 #include "cachefusion/table/segment_space.h"
 
+#include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/segments.h"
 
 #include "extension/fusion/engine/database_copy.h"
@@ -73,6 +74,19 @@ void CopySegment(Engine& engine, uint64_t from, uint64_t to) {
   }
 }
 
+// The template's catalogs cannot be read from here, so the marker decides.
+void RefuseWithoutStorage() {
+  if (HasHadStorage()) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("cannot copy database \"%s\" while pgquorum.fusion_storage is not set",
+                           NameStr(g_template_name)),
+                    errdetail("The copy would lack the rows of any fusion tables."),
+                    errhint("Use TEMPLATE template0, or set the parameter again. If no fusion "
+                            "tables remain, remove the file %s from the data directory.",
+                            kMarker)));
+  }
+}
+
 }  // namespace
 
 void NoteTemplate(const CreatedbStmt* statement) {
@@ -89,6 +103,10 @@ void NoteTemplate(const CreatedbStmt* statement) {
 void CopyTemplate(Oid database) {
   const Oid source = get_database_oid(NameStr(g_template_name), false);
   if (source == Template0DbOid && UseIfOpen() == nullptr) {
+    return;
+  }
+  if (Memory() == nullptr) {
+    RefuseWithoutStorage();
     return;
   }
   const OpenState state = Memory()->state.load(std::memory_order_acquire);

@@ -1,5 +1,7 @@
 #include "extension/fusion/engine/open_storage.h"
 
+#include <unistd.h>
+
 #include <cinttypes>
 #include <cstdio>
 #include <cstdlib>
@@ -263,6 +265,10 @@ Status OpenStorage(Engine& engine) {
     engine.storage.shared().redo.broken.store(1);
   }
   return status;
+}
+
+bool HasHadStorage() {
+  return access(JoinPath(DataDir, kMarker).c_str(), F_OK) == 0;
 }
 
 Result<uint64_t> DrawStorageId() {

@@ -23,6 +23,8 @@ struct Marker {
   Incarnation before;
   Incarnation begun;  // 0: not known
 };
+// Whether the marker exists: the catalogs may hold fusion tables even if no storage is set.
+bool HasHadStorage();
 Result<uint64_t> DrawStorageId();
 Status WriteMarker(const std::string& data_directory, const Marker& marker);
 

@@ -98,7 +98,7 @@ void TableMade(Oid table) {
 }
 
 void TableAltered(Oid table) {
-  if (Memory() == nullptr || table < FirstNormalObjectId) {
+  if (table < FirstNormalObjectId) {
     return;
   }
   Relation rel = RelationIdGetRelation(table);

@@ -104,6 +104,28 @@ def no_copy_is_made_without_the_storage(_, server):
     restart(server)
 
 
+def nothing_is_copied_or_moved_while_the_storage_is_unset(_, server):
+    make_database(server, "unset")
+    content = sql(server, "unset", CONTENT)
+    server.sql("ALTER SYSTEM SET pgquorum.fusion_storage = ''")
+    restart(server)
+    try:
+        error = error_of(server, "postgres", "CREATE DATABASE rowless TEMPLATE unset")
+        assert error.pgcode == "55000" and "template0" in error.diag.message_hint, error
+        server.sql("CREATE DATABASE rowless TEMPLATE template0")
+        for move in ("t_pkey", "ALL IN TABLESPACE pg_default"):
+            assert error_of(server, "unset", f"ALTER INDEX {move} SET TABLESPACE other").pgcode == "0A000"
+        assert sql(server, "unset", "SELECT pg_table_size('t'), pg_table_size('pg_class') > 0") == [(None, True)]
+        marker = server.nodes["node1"].data / "pgquorum_fusion"
+        marker.rename(server.directory / "marker")
+        server.sql("CREATE DATABASE plain")
+        (server.directory / "marker").rename(marker)
+    finally:
+        server.sql("ALTER SYSTEM RESET pgquorum.fusion_storage")
+        restart(server)
+    assert sql(server, "unset", CONTENT) == content and sql(server, "unset", CHECK) == []
+
+
 def a_database_moves_to_another_tablespace(_, server):
     make_database(server, "moving")
     content = sql(server, "moving", CONTENT)
@@ -179,8 +201,15 @@ def a_converted_server_is_upgraded_and_adopted(test, _):
     done = upgrade("--check")
     assert done.returncode != 0 and "fusion table public.t" in done.stdout and "SET ACCESS METHOD heap" in done.stdout, done
     assert "fusion storage cannot become a member" in adopt().stderr
+    with open(data / "postgresql.auto.conf", "a", encoding="utf-8") as conf:
+        conf.write(f"unix_socket_directories = '{old.directory}'\n")  # pg_upgrade does not use TCP
     old.start("node1")
+    live = ("--check", "-p", str(old.nodes["node1"].port))
+    done = upgrade(*live)
+    assert done.returncode != 0 and "Live" in done.stdout and "fusion table public.t" in done.stdout, done
     old.sql("ALTER TABLE t SET ACCESS METHOD heap")
+    done = upgrade(*live)
+    assert done.returncode == 0, done.stdout
     old.sql("ALTER SYSTEM SET pgquorum.fusion_storage = ''")
     old.stop("node1")
     assert "the file pgquorum_fusion" in adopt().stderr  # the setting alone does not say that the tables are gone
@@ -194,5 +223,6 @@ def a_converted_server_is_upgraded_and_adopted(test, _):
 
 
 main(a_template_is_copied_with_its_rows, no_segment_outlives_its_database, no_copy_is_made_without_the_storage,
+     nothing_is_copied_or_moved_while_the_storage_is_unset,
      a_database_moves_to_another_tablespace, the_extension_is_dropped, an_owner_asks_for_sizes,
      ddl_that_waits_for_analyze_finds_its_index, a_converted_server_is_upgraded_and_adopted, shared=one_server)
