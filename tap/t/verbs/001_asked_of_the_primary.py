@@ -46,8 +46,8 @@ def a_logical_slot_that_stays_behind_is_named(test, cluster):
     done = pgquorum("cluster", "switchover", target, "--data", cluster.nodes[old].data, "-q")
     assert done.stdout.startswith(f"{target} is the primary"), done
     assert "slots do not follow to the new primary: cdc" in done.stderr, done
-    cluster.sql("SELECT pg_drop_replication_slot('cdc')", node=old)
     cluster.await_healthy()
+    cluster.sql("SELECT pg_drop_replication_slot('cdc')", node=old)
 
 
 def the_command_line_tells_the_outcome(test, cluster):
