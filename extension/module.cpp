@@ -1,4 +1,5 @@
 // Entry point of the preloaded library.
+#include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
 #include "pgcommon/pg.h"
 
@@ -11,9 +12,11 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "extension/boot/boot.h"
 #include "extension/boot/reexec.h"
+#include "extension/hooks/function_calls.h"
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/parameter_boot.h"
 #include "extension/hooks/raft_settings.h"
+#include "extension/hooks/slot_warning.h"
 #include "extension/resources.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
@@ -49,12 +52,18 @@ void _PG_init(void) {
   hooks::InstallTransaction();
   hooks::InstallExecutor();
   hooks::InstallUtility();
-  hooks::InstallQueryPlanner();
+  // Without the setting, the catalogs may still hold fusion tables, which need their guards.
+  const bool fusion_tables = fusion::server::Configured() || fusion::server::HasHadStorage();
+  hooks::InstallQueryPlanner(fusion_tables);
   hooks::InstallPermissions();
   hooks::InstallErrorContext();
-  if (fusion::server::Configured()) {
+  if (fusion_tables) {
     hooks::InstallPlanner();
     hooks::InstallObjectAccess();
+    hooks::InstallFunctionCalls();
+  }
+  if (fusion::server::Configured()) {
+    hooks::InstallSlotWarning();
   }
   hooks::InstallAuthentication();
   hooks::InstallRewindSource();

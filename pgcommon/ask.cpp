@@ -42,4 +42,16 @@ char* AskAsSuperuser(const char* statement) {
   return answer;
 }
 
+void RunSchemaChange(const char* statement) {
+  if (SPI_connect() != SPI_OK_CONNECT) {
+    elog(ERROR, "SPI_connect failed");
+  }
+  if (int result = SPI_execute(statement, false, 0); result < 0) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("the statement cannot run at all sites"),
+                    errdetail_internal("%s", SPI_result_code_string(result))));
+  }
+  SPI_finish();
+}
+
 }  // namespace pgquorum::pg

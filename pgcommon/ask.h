@@ -14,4 +14,7 @@ bool IsInstalled();
 // may raise; it does without the extension.
 char* AskAsSuperuser(const char* statement);
 
+// Runs a user's statement of a replicated schema change, as the current role. May raise.
+void RunSchemaChange(const char* statement);
+
 }  // namespace pgquorum::pg

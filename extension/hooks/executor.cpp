@@ -7,7 +7,6 @@
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/engine/memory.h"
 #include "extension/fusion/engine/mixed.h"
-#include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/table/table_am.h"
 #include "extension/fusion/engine/transaction.h"
 #include "extension/fusion/engine/settings.h"
@@ -20,10 +19,8 @@ extern "C" {
 
 #include "extension/hooks/admission.h"
 #include "extension/hooks/commit_gate.h"
-#include "extension/hooks/function_calls.h"
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/read_level.h"
-#include "extension/hooks/slot_warning.h"
 #include "extension/hooks/upgrade_guard.h"
 
 namespace pgquorum::hooks {
@@ -108,13 +105,6 @@ void InstallExecutor() {
     ExecutorFinish_hook = OnFinish;
     g_next_run = ExecutorRun_hook;
     ExecutorRun_hook = OnRun;
-    InstallFunctionCalls();
-    InstallSlotWarning();
-  } else if (fusion::server::HasHadStorage()) {
-    // The catalogs may still hold fusion tables, which need their guards.
-    InstallFunctionCalls();
-    InstallPlanner();
-    InstallObjectAccess();
   }
 }
 

@@ -13,9 +13,10 @@ void InstallPlanner();         // get_relation_info_hook
 void InstallObjectAccess();    // object_access_hook
 void InstallAuthentication();  // ClientAuthentication_hook
 void InstallRewindSource();    // post_parse_analyze_hook
-void InstallQueryPlanner();    // planner_hook
 void InstallPermissions();     // ExecutorCheckPerms_hook
 void InstallErrorContext();    // emit_log_hook
+
+void InstallQueryPlanner(bool fusion_tables);  // planner_hook
 
 void InstallDecodingGate();  // the decoders of RmgrTable; members only
 void InstallListGuard();     // check hook of synchronous_standby_names; members only

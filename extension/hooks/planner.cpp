@@ -1,5 +1,4 @@
-// The planner on servers with fusion storage: get_relation_info_hook, and a planner_hook that makes
-// the size functions count that storage.
+// Dispatcher of get_relation_info_hook, on servers with fusion storage.
 //
 // A query of a transaction that has changed fusion tables gets no parallel plan: a worker does not
 // know the transaction's words (executor.cpp sees to plans that were made before). And the planner
@@ -14,19 +13,16 @@ extern "C" {
 #include "nodes/pathnodes.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/plancat.h"
-#include "optimizer/planner.h"
 #include "utils/relcache.h"
 }
 
 #include "extension/hooks/hooks.h"
-#include "extension/hooks/relation_sizes.h"
 
 namespace pgquorum::hooks {
 
 namespace {
 
 get_relation_info_hook_type g_next = nullptr;
-planner_hook_type g_after_sizes = nullptr;
 
 // Optimistic locking and incremental exports compare xmin, which is the same in all fusion rows.
 // They would lose updates without an error.
@@ -71,18 +67,9 @@ void OnRelation(PlannerInfo* root, Oid relation, bool inherits, RelOptInfo* info
   RelationClose(rel);
 }
 
-PlannedStmt* PlanWithFusionSizes(Query* query, const char* text, int options,
-                                 ParamListInfo parameters) {
-  relation_sizes::ReplaceCalls(query);
-  auto* next = g_after_sizes != nullptr ? g_after_sizes : standard_planner;
-  return next(query, text, options, parameters);
-}
-
 }  // namespace
 
 void InstallPlanner() {
-  g_after_sizes = planner_hook;
-  planner_hook = PlanWithFusionSizes;
   g_next = get_relation_info_hook;
   get_relation_info_hook = OnRelation;
 }

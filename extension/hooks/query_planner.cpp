@@ -1,5 +1,5 @@
-// Dispatcher of planner_hook, on servers with multi-master sites: setval(), then the hook that was
-// there before.
+// Dispatcher of planner_hook: setval() on servers with multi-master sites, the size functions on
+// servers with fusion tables, then the hook that was there before.
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -8,6 +8,7 @@ extern "C" {
 
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/own_setval.h"
+#include "extension/hooks/relation_sizes.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::hooks {
@@ -15,17 +16,26 @@ namespace pgquorum::hooks {
 namespace {
 
 planner_hook_type g_next_planner = nullptr;
+bool g_has_sites = false;
+bool g_has_fusion_tables = false;
 
 PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo parameters) {
-  own_setval::ReplaceCalls(query);
+  if (g_has_sites) {
+    own_setval::ReplaceCalls(query);
+  }
+  if (g_has_fusion_tables) {
+    relation_sizes::ReplaceCalls(query);
+  }
   auto* next = g_next_planner != nullptr ? g_next_planner : standard_planner;
   return next(query, text, options, parameters);
 }
 
 }  // namespace
 
-void InstallQueryPlanner() {
-  if (guc::replication_databases[0] != '\0') {
+void InstallQueryPlanner(bool fusion_tables) {
+  g_has_sites = guc::replication_databases[0] != '\0';
+  g_has_fusion_tables = fusion_tables;
+  if (g_has_sites || g_has_fusion_tables) {
     g_next_planner = planner_hook;
     planner_hook = OnPlan;
   }

@@ -7,7 +7,6 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "catalog/pg_index.h"
 #include "commands/tablecmds.h"
-#include "executor/spi.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "parser/parse_utilcmd.h"
@@ -247,15 +246,7 @@ PGQUORUM_FUNCTION(pgquorum_replicate_ddl) {
   const char* statement = text_to_cstring(PG_GETARG_TEXT_PP(0));
   const char* begun = IsInGroup() ? Begin(statement, {}, ChangeKind::kAny) : nullptr;
   int level = BeginLocalPart();
-  if (SPI_connect() != SPI_OK_CONNECT) {
-    elog(ERROR, "SPI_connect failed");
-  }
-  if (int result = SPI_execute(statement, false, 0); result < 0) {
-    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("the statement cannot run at all sites"),
-                    errdetail_internal("%s", SPI_result_code_string(result))));
-  }
-  SPI_finish();
+  pgquorum::pg::RunSchemaChange(statement);
   AtEOXact_GUC(true, level);
   if (begun != nullptr) {
     End(begun, nullptr);

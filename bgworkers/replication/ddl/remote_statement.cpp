@@ -7,7 +7,6 @@ extern "C" {
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/array.h"
@@ -18,6 +17,7 @@ extern "C" {
 
 #include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/table_owner.h"
+#include "pgcommon/ask.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {
@@ -57,15 +57,7 @@ PGQUORUM_FUNCTION(pgquorum_run_as_issuer) {
   SavedUser caller = SwitchToRole(get_role_oid(NameStr(*PG_GETARG_NAME(0)), false));
   TakeSettings(PG_GETARG_ARRAYTYPE_P(2));
   SetStartTimes(PG_GETARG_TIMESTAMPTZ(3), PG_GETARG_TIMESTAMPTZ(4));  // for DEFAULT now()
-  if (SPI_connect() != SPI_OK_CONNECT) {
-    elog(ERROR, "SPI_connect failed");
-  }
-  if (int result = SPI_execute(statement, false, 0); result < 0) {
-    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("the statement cannot run at all sites"),
-                    errdetail_internal("%s", SPI_result_code_string(result))));
-  }
-  SPI_finish();
+  pgquorum::pg::RunSchemaChange(statement);
   SetStartTimes(own_transaction, own_statement);
   RestoreUser(caller);
   PG_RETURN_VOID();
