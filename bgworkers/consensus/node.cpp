@@ -262,6 +262,9 @@ TimeNs Node::Turn() {
   AnswerFinished();
   KeepFailoverSlots(now);
   KeepArchive(now);
+  if (const Status ended = removed_members_.Disconnect(*cluster_, keys_.list()); !ended.ok()) {
+    ereport(LOG, (errmsg("pgquorum: %s", ended.message().c_str())));
+  }
   if (now >= slots_due_) {
     slots_due_ = now + kSlotsInterval;
     ReconcileSlots();
@@ -269,9 +272,6 @@ TimeNs Node::Turn() {
     MaintainKeys();
     PinUpstream();
     RecordNewAddresses();
-    if (const Status ended = removed_members_.Disconnect(*cluster_, keys_.list()); !ended.ok()) {
-      ereport(LOG, (errmsg("pgquorum: %s", ended.message().c_str())));
-    }
   }
   if (report_now_ || now >= report_due_) {
     SendReport(now);

@@ -32,29 +32,30 @@ Status TerminateSessionsOf(const std::string& node) {
 
 Status RemovedMembers::Disconnect(const failover::ClusterState& cluster,
                                   const std::optional<identity::MemberKeys>& keys) {
-  if (keys) {
+  const std::pair version(cluster.applied_index(), keys ? keys->index : 0);
+  if (version == seen_) {
+    return Status::Ok();
+  }
+  for (const auto& [id, known] : known_) {
+    const auto valid = [&, &name = known.name](const std::string& key) {
+      return !keys || keys->Accepts(name, key);
+    };
     // A session does not show its key, so those with the member's new one end too.
-    for (const identity::KeyedMember& member : known_keys_) {
-      const auto valid = [&](const std::string& key) { return keys->Accepts(member.name, key); };
-      Status ended = std::all_of(member.keys.begin(), member.keys.end(), valid)
-                         ? Status::Ok()
-                         : TerminateSessionsOf(member.name);
-      if (!ended.ok()) {
+    if (cluster.FindMember(id) == nullptr || !std::ranges::all_of(known.keys, valid)) {
+      if (Status ended = TerminateSessionsOf(known.name); !ended.ok()) {
         return ended;
       }
-    }
-    known_keys_ = keys->members;
-  }
-  for (const std::string& name : known_) {
-    Status ended = cluster.FindMember(name) == nullptr ? TerminateSessionsOf(name) : Status::Ok();
-    if (!ended.ok()) {
-      return ended;
     }
   }
   known_.clear();
   for (const auto& [id, member] : cluster.members()) {
-    known_.insert(member.info.name);
+    // The list may still have a removed member of the same name.
+    const identity::KeyedMember* listed = keys ? keys->Find(member.info.name) : nullptr;
+    known_[id] =
+        listed != nullptr && listed->raft_node_id == id.value() ? *listed : identity::KeyedMember();
+    known_[id].name = member.info.name;
   }
+  seen_ = version;
   return Status::Ok();
 }
 

@@ -2,10 +2,10 @@
 // or one of its keys is. New ones are refused at login (extension/hooks/admission.h).
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <optional>
-#include <set>
-#include <string>
-#include <vector>
+#include <utility>
 
 #include "base/status.h"
 #include "cluster/failover/cluster_state.h"
@@ -15,13 +15,14 @@ namespace pgquorum::consensus {
 
 class RemovedMembers {
  public:
-  // Acts on the members and keys that have gone since the last successful call.
+  // Acts on the members and keys that have gone since the last successful call. Call it at every
+  // turn: a successor under the same name must not have connected yet.
   Status Disconnect(const failover::ClusterState& cluster,
                     const std::optional<identity::MemberKeys>& keys);
 
  private:
-  std::set<std::string> known_;
-  std::vector<identity::KeyedMember> known_keys_;
+  std::map<failover::NodeId, identity::KeyedMember> known_;
+  std::pair<uint64_t, uint64_t> seen_;  // Raft indexes of the cluster state and of the key list
 };
 
 }  // namespace pgquorum::consensus
