@@ -217,6 +217,15 @@ bool CopyIsPending() {
   return pending;
 }
 
+bool FullCopyIsPending() {
+  MemoryContext memory = CurrentMemoryContext;
+  BeginOwnWork();
+  const bool pending = EverythingIsPending();
+  EndWork();
+  MemoryContextSwitchTo(memory);
+  return pending;
+}
+
 void CopyTables() {
   SetState("copying");
   pg::Finally([] { CopyAll(); }, [] { CloseLink(&g_copy.link); });

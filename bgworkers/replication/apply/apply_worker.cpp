@@ -256,6 +256,15 @@ void AwaitPeer(WaitEventSet* waits, bool more) {
   }
 }
 
+// The manager restarts this worker for a copy, but misses one that is asked for within a second of
+// the last.
+void EndIfCopyIsWanted() {
+  static Stopwatch since_look;
+  if (g->until == 0 && since_look.Lap(kReportMs) && FullCopyIsPending()) {
+    proc_exit(0);
+  }
+}
+
 [[noreturn]] void Stream(MemoryContext memory) {
   WaitEventSet* waits = WaitsOfStream();
   g_stream_age.Start();
@@ -286,6 +295,7 @@ void AwaitPeer(WaitEventSet* waits, bool more) {
       }
       Report(false);
       RetryDeadLetters();
+      EndIfCopyIsWanted();
     }
     if (g->until != 0 && g->applied >= g->until) {
       FinishLost();

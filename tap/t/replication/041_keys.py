@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """Primary keys of numeric, citext and enums, and tables without a primary key."""
+import signal
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sites import GROUP, Sites
 
@@ -105,6 +107,19 @@ def a_second_copy_brings_only_what_is_missing(_test, sites):
     assert sites.value("SELECT count(*) FROM pgquorum_internal.copied_transaction", node="node3") == 0
 
 
+def a_copy_that_the_manager_misses_is_made(_test, sites):
+    worker = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'pgquorum replication'"
+    sites.await_value("node2", "SELECT bool_and(state = 'streaming') FROM system.replication_peers", True)
+    streams = sites.value(worker, node="node2")
+    sites.signal_processes("node2", "replication manager", signal.SIGSTOP)
+    try:
+        sites.at("node2", "UPDATE pgquorum_internal.replication_site SET copy_pending = true WHERE site_id = 1")
+        sites.await_value("node2", worker, streams - 1)
+    finally:
+        sites.signal_processes("node2", "replication manager", signal.SIGCONT)
+    sites.await_value("node2", "SELECT bool_or(copy_pending) FROM pgquorum_internal.replication_site", False)
+
+
 def it_gets_a_key_later(_test, sites):
     for node in sites.names():
         sites.at(node, "CREATE TABLE later ()")
@@ -120,5 +135,5 @@ def it_gets_a_key_later(_test, sites):
 
 
 main(equal_values_are_one_key, a_table_without_a_key_takes_only_inserts, equal_rows_that_fail_are_dead_letters_each,
-     a_copy_and_the_streams_bring_each_row_once, a_second_copy_brings_only_what_is_missing, it_gets_a_key_later,
-     shared=two_of_three_sites)
+     a_copy_and_the_streams_bring_each_row_once, a_second_copy_brings_only_what_is_missing,
+     a_copy_that_the_manager_misses_is_made, it_gets_a_key_later, shared=two_of_three_sites)
