@@ -81,9 +81,9 @@ class Archive:
     def await_files(self, *names, folder="files"):
         wait_for(lambda: set(names) <= set(self.order(folder)), f"the archive has {names}")
 
-    def assert_one_history(self, folder="files"):
-        """One file for each segment number, without holes."""
+    def assert_one_history(self, folder="files", by_release=()):
+        """One file for each segment number, without holes. `by_release`: what 0.1.0 archived, which includes partial files."""
         names = self.order(folder)
         numbers = sorted(int(name[8:16], 16) * 256 + int(name[16:], 16) for name in names if re.fullmatch("[0-9A-F]{24}", name))
         assert numbers == list(range(numbers[0], numbers[-1] + 1)), names
-        assert not [name for name in names if name.endswith(".partial")], names
+        assert not [name for name in names if name.endswith(".partial") and name not in by_release], names

@@ -19,6 +19,7 @@ def either_version_archives_and_the_upgraded_cluster_hands_over(test):
     cluster.upgrade(first)
     cluster.await_healthy()
     archive.await_files(write_segment(cluster))
+    by_release = archive.order()
 
     switch_over(cluster, first)
     segment = write_segment(cluster)
@@ -35,7 +36,7 @@ def either_version_archives_and_the_upgraded_cluster_hands_over(test):
     switch_over(cluster, last)
     archive.mend()
     archive.await_files(*backlog, write_segment(cluster))
-    archive.assert_one_history()
+    archive.assert_one_history(by_release=by_release)
     assert archive.attempts().count(segment) == 1
 
 
