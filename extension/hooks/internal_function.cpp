@@ -6,6 +6,8 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "utils/catcache.h"
 #include "utils/syscache.h"
+#include "nodes/nodeFuncs.h"
+#include "utils/builtins.h"
 }
 
 #include "pgcommon/ask.h"
@@ -22,6 +24,41 @@ Oid FindInternalFunction(const char* name, int arguments) {
   }
   ReleaseSysCacheList(candidates);
   return OidIsValid(found) && pg::IsInstalled() ? found : InvalidOid;
+}
+
+namespace {
+
+void RedirectCall(FuncExpr& call, const char* name) {
+  const Oid replacement = FindInternalFunction(name, list_length(call.args));
+  if (OidIsValid(replacement) &&
+      DatumGetBool(DirectFunctionCall2(has_function_privilege_id, ObjectIdGetDatum(call.funcid),
+                                       CStringGetTextDatum("EXECUTE")))) {
+    call.funcid = replacement;
+  }
+}
+
+bool RedirectCalls(Node* node, void* replacements) {
+  if (node == nullptr) {
+    return false;
+  }
+  auto* walker = reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(RedirectCalls));
+  if (IsA(node, Query)) {
+    return query_tree_walker(castNode(Query, node), walker, replacements, 0);
+  }
+  if (IsA(node, FuncExpr)) {
+    for (const Replacement& function : *static_cast<std::span<const Replacement>*>(replacements)) {
+      if (castNode(FuncExpr, node)->funcid == function.oid) {
+        RedirectCall(*castNode(FuncExpr, node), function.name);
+      }
+    }
+  }
+  return expression_tree_walker(node, walker, replacements);
+}
+
+}  // namespace
+
+void CallInternalFunctions(Query* query, std::span<const Replacement> replacements) {
+  RedirectCalls(reinterpret_cast<Node*>(query), &replacements);
 }
 
 }  // namespace pgquorum::hooks

@@ -1,10 +1,11 @@
 #include "extension/hooks/own_setval.h"
 
 extern "C" {
-#include "nodes/nodeFuncs.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 }
+
+#include <array>
 
 #include "extension/hooks/internal_function.h"
 #include "pgcommon/ask.h"
@@ -13,37 +14,13 @@ namespace pgquorum::hooks::own_setval {
 
 namespace {
 
-// A call that the user may not make stays, and fails.
-void ReplaceCall(FuncExpr& call) {
-  const Oid replacement = FindInternalFunction("setval", list_length(call.args));
-  if (OidIsValid(replacement) &&
-      DatumGetBool(DirectFunctionCall2(has_function_privilege_id, ObjectIdGetDatum(call.funcid),
-                                       CStringGetTextDatum("EXECUTE")))) {
-    call.funcid = replacement;
-  }
-}
-
-bool FindCalls(Node* node, void* context) {
-  if (node == nullptr) {
-    return false;
-  }
-  auto* walker = reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(FindCalls));
-  if (IsA(node, Query)) {
-    return query_tree_walker(castNode(Query, node), walker, context, 0);
-  }
-  if (IsA(node, FuncExpr)) {
-    auto* call = castNode(FuncExpr, node);
-    if (call->funcid == F_SETVAL_REGCLASS_INT8 || call->funcid == F_SETVAL_REGCLASS_INT8_BOOL) {
-      ReplaceCall(*call);
-    }
-  }
-  return expression_tree_walker(node, walker, context);
-}
+constexpr std::array<Replacement, 2> kSetval = {
+    {{F_SETVAL_REGCLASS_INT8, "setval"}, {F_SETVAL_REGCLASS_INT8_BOOL, "setval"}}};
 
 }  // namespace
 
 void ReplaceCalls(Query* query) {
-  FindCalls(reinterpret_cast<Node*>(query), nullptr);
+  CallInternalFunctions(query, kSetval);
 }
 
 }  // namespace pgquorum::hooks::own_setval
