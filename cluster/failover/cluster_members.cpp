@@ -200,6 +200,25 @@ ApplyResult ClusterState::Do(const SetMemberState& c) {
   return {};
 }
 
+ApplyResult ClusterState::Do(const SetVoting& c) {
+  const Member* member = FindMember(c.node);
+  if (member == nullptr || !member->data() || member->state == MemberState::kLeaving) {
+    return Refused("only a data node that is not leaving can change its role");
+  }
+  if (recruiting_ || !appointment_.settled) {
+    return Refused("a failover is under way");
+  }
+  if (!c.voting && c.node == rule().primary) {
+    return Refused("the primary cannot become an observer");
+  }
+  MemberInfo& info = members_[c.node].info;
+  if (info.voting != c.voting) {
+    info.voting = c.voting;
+    info.priority = c.voting ? MemberInfo().priority : 0;
+  }
+  return {};
+}
+
 ApplyResult ClusterState::Do(const ForgetMember& c) {
   if (FindMember(c.node) == nullptr) {
     return {Status::Error("42704", "no such member"), NodeId(), Timeline()};

@@ -50,9 +50,10 @@ bool ClusterState::MustPledge(NodeId node) const {
     return false;
   }
   const Member* member = FindMember(node);
-  return member != nullptr && member->data() && member->info.voting &&
-         (recruiting_->accept_loss || member->state == MemberState::kActive ||
-          IsVoterOfAnyRule(node));
+  return member != nullptr && member->data() &&
+         (IsVoterOfAnyRule(node) ||
+          (member->info.voting &&
+           (recruiting_->accept_loss || member->state == MemberState::kActive)));
 }
 
 bool ClusterState::IsAssigned(Timeline timeline) const {
@@ -275,6 +276,10 @@ ApplyResult ClusterState::Do(const Settle& c) {
   if (member.state == MemberState::kLeaving) {
     member.state = MemberState::kActive;
   }
+  if (!member.info.voting) {
+    member.info.voting = true;
+    member.info.priority = MemberInfo().priority;
+  }
   longest_lease_ = settings_.lease_duration;
   rules_.erase(rules_.begin(), rules_.end() - 1);
   if (!history_.empty() && history_.back().outcome == RequestOutcome::kPending) {
@@ -316,7 +321,7 @@ ApplyResult ClusterState::Do(const ChangeRule& c) {
   }
   for (NodeId voter : c.voters) {
     const Member* member = FindMember(voter);
-    if (member == nullptr || !member->data() || !member->info.voting) {
+    if (member == nullptr || !member->data() || !(member->info.voting || old.IsVoter(voter))) {
       return Refused("node " + NameOf(voter) + " cannot be a voter");
     }
   }

@@ -189,7 +189,9 @@ class ClusterState {
   const std::deque<HistoryEntry>& history() const { return history_; }
   const std::map<std::string, Token>& tokens() const { return tokens_; }
   const RecordStore& records() const { return records_; }
+  const std::deque<AuditEvent>& audit_log() const { return audit_log_; }  // oldest first
 
+  static constexpr std::size_t kMaxAuditEvents = 1000;
   static constexpr std::size_t kMaxHistory = 256;
   static constexpr std::size_t kMaxRequests = 32;
   static constexpr std::size_t kMaxTokens = 64;
@@ -219,6 +221,8 @@ class ClusterState {
   ApplyResult Do(const ForceQuorum& c);
   ApplyResult Do(const AllowRepair& c);
   ApplyResult Do(const PutRecord& c);
+  ApplyResult Do(const SetVoting& c);
+  ApplyResult Do(const Audited& c);
 
   Status CheckInfo(const MemberInfo& info, NodeId self) const;
   Timeline AssignTimeline(Timeline floor, Timeline parent);
@@ -246,6 +250,7 @@ class ClusterState {
   std::vector<FailoverRequest> requests_;
   std::deque<HistoryEntry> history_;
   RecordStore records_;
+  std::deque<AuditEvent> audit_log_;
 };
 
 }  // namespace pgquorum::failover

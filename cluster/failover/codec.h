@@ -117,6 +117,15 @@ auto Tie(Is<AllowRepair> auto& v) {
 auto Tie(Is<PutRecord> auto& v) {
   return std::tie(v.space, v.key, v.value, v.expected_version, v.epoch);
 }
+auto Tie(Is<Change> auto& v) {
+  return std::tie(v.object, v.old_value, v.new_value);
+}
+auto Tie(Is<AuditEvent> auto& v) {
+  return std::tie(v.index, v.time_us, v.user, v.client, v.node, v.action, v.arguments, v.change);
+}
+auto Tie(Is<SetVoting> auto& v) {
+  return std::tie(v.node, v.voting);
+}
 auto Tie(Is<Record> auto& v) {
   return std::tie(v.value, v.version);
 }
@@ -143,7 +152,7 @@ auto Tie(Is<HistoryEntry> auto& v) {
                   v.appointed_us, v.finished_us, v.outcome, v.detail);
 }
 auto Tie(Is<Readiness> auto& v) {
-  return std::tie(v.receiver_connecting, v.replay_paused, v.obstacle, v.port);
+  return std::tie(v.receiver_connecting, v.replay_paused, v.obstacle, v.port, v.replay_delayed);
 }
 auto Tie(Is<ParameterState> auto& v) {
   return std::tie(v.name, v.setting, v.configured, v.problem, v.pending_restart);
@@ -327,6 +336,17 @@ void Read(ByteReader& in, std::map<K, V>& values) {
 template <Tied T>
 void Read(ByteReader& in, T& v) {
   std::apply([&in](auto&... field) { (Read(in, field), ...); }, Tie(v));
+}
+
+// The command inside may be longer than a text.
+inline constexpr std::size_t kMaxAuditedBytes = 16384;
+inline void Write(ByteWriter& out, const Audited& v) {
+  Write(out, v.event);
+  out.Bytes(v.command);
+}
+inline void Read(ByteReader& in, Audited& v) {
+  Read(in, v.event);
+  v.command = in.Bytes(kMaxAuditedBytes);
 }
 
 }  // namespace pgquorum::failover::codec

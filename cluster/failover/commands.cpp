@@ -72,6 +72,12 @@ constexpr uint8_t Tag(std::type_identity<AllowRepair>) {
 constexpr uint8_t Tag(std::type_identity<PutRecord>) {
   return 18;
 }
+constexpr uint8_t Tag(std::type_identity<Audited>) {
+  return 19;
+}
+constexpr uint8_t Tag(std::type_identity<SetVoting>) {
+  return 20;
+}
 
 // The tag of each alternative of Command, by its index.
 constexpr auto kTags = []<typename... T>(std::type_identity<std::variant<T...>>) {
@@ -147,6 +153,10 @@ struct CommandPrinter {
   std::string operator()(const FinishRequest& c) const { return "finish request: " + c.detail; }
   std::string operator()(const SetSetting& c) const { return "set " + c.key + " = " + c.value; }
   std::string operator()(const PutRecord& c) const { return "put " + c.space + " " + c.key; }
+  std::string operator()(const Audited& c) const { return "audited " + c.event.action; }
+  std::string operator()(const SetVoting& c) const {
+    return "make " + IdText(c.node) + (c.voting ? " a follower" : " an observer");
+  }
   std::string operator()(const AllowRepair& c) const {
     return "allow repair in place of " + IdText(c.node);
   }

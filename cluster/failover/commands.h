@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "cluster/failover/audit.h"
 #include "cluster/failover/ids.h"
 
 namespace pgquorum::failover {
@@ -218,10 +219,25 @@ struct PutRecord {
   bool operator==(const PutRecord&) const = default;
 };
 
-using Command =
-    std::variant<CreateCluster, IssueToken, AddMember, UpdateMember, SetMemberState, ForgetMember,
-                 Revoke, FetchTail, Appoint, Resume, Settle, ChangeRule, RequestFailover,
-                 BeginDrain, FinishRequest, SetSetting, ForceQuorum, AllowRepair, PutRecord>;
+// A command and its entry in the audit log: both take effect, or neither.
+struct Audited {
+  AuditEvent event;
+  std::string command;  // encoded; empty for an event alone
+  bool operator==(const Audited&) const = default;
+};
+
+// Makes a data member a follower or an observer. An observer that is still in V pledges and
+// acknowledges until the coordinator has taken it out of S and V; then it becomes a Raft learner.
+struct SetVoting {
+  NodeId node;
+  bool voting = true;
+  bool operator==(const SetVoting&) const = default;
+};
+
+using Command = std::variant<CreateCluster, IssueToken, AddMember, UpdateMember, SetMemberState,
+                             ForgetMember, Revoke, FetchTail, Appoint, Resume, Settle, ChangeRule,
+                             RequestFailover, BeginDrain, FinishRequest, SetSetting, ForceQuorum,
+                             AllowRepair, PutRecord, SetVoting, Audited>;
 
 std::string Encode(const Command& command);
 // 22P03 for bytes that are no command, 0A000 for a command or version that this build does not

@@ -70,6 +70,7 @@ struct LocalFacts {
   // received; zero until then.
   Lsn boot_end;
   uint32_t replay_lag_ms = 0;
+  uint32_t apply_delay_ms = 0;  // as configured; it survives a restart
 
   // Primary. list_* name the newest SetSyncList that the checkpointer and every walsender show;
   // before the promotion (no checkpointer effect yet) that the configuration in force shows.

@@ -16,7 +16,10 @@ bool HasExtendedName(const MemberInfo& info) {
 
 uint32_t LevelOf(const Command& command) {
   const auto* add = std::get_if<AddMember>(&command);
-  return std::holds_alternative<PutRecord>(command) || (add && HasExtendedName(add->info)) ? 1 : 0;
+  const bool is_new = std::holds_alternative<PutRecord>(command) ||
+                      std::holds_alternative<SetVoting>(command) ||
+                      std::holds_alternative<Audited>(command);
+  return is_new || (add && HasExtendedName(add->info)) ? 1 : 0;
 }
 
 }  // namespace
@@ -24,8 +27,8 @@ uint32_t LevelOf(const Command& command) {
 uint32_t RequiredFeatureLevel(const ClusterState& cluster) {
   const auto extended = [](const auto& member) { return HasExtendedName(member.second.info); };
   const auto& members = cluster.members();
-  return !cluster.records().empty() || std::any_of(members.begin(), members.end(), extended) ? 1
-                                                                                             : 0;
+  const bool has_new = !cluster.records().empty() || !cluster.audit_log().empty();
+  return has_new || std::any_of(members.begin(), members.end(), extended) ? 1 : 0;
 }
 
 Status CheckMembersSupport(const Command& command, const ClusterState& cluster,

@@ -11,8 +11,8 @@
 
 namespace pgquorum::failover {
 
-// Release 0.1.0 reports none, which reads as 0. Level 1 has PutRecord, and node names with
-// capitals and hyphens.
+// Release 0.1.0 reports none, which reads as 0. Level 1 has PutRecord, Audited, and node
+// names with capitals and hyphens.
 inline constexpr uint32_t kFeatureLevel = 1;
 
 // The lowest level at which a node can hold this state.

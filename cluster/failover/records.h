@@ -29,13 +29,12 @@ class RecordStore {
 
   const Record* Find(const std::string& space, const std::string& key) const;
   const Space& InSpace(const std::string& space) const;
+  std::size_t Count() const;
   bool empty() const { return spaces_.empty(); }
   bool operator==(const RecordStore&) const = default;
 
  private:
   friend struct StateCodec;
-
-  std::size_t Count() const;
 
   std::map<std::string, Space> spaces_;  // none is empty
 };

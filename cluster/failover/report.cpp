@@ -36,6 +36,9 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
     codec::Read(in, report.parameters);
     codec::Read(in, report.addresses);
   }
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.gossip);
+  }
 }
 
 template <typename T>
@@ -78,6 +81,9 @@ std::string Encode(const NodeReport& report) {
     codec::Write(appended, report.readiness);
     codec::Write(appended, report.parameters);
     codec::Write(appended, report.addresses);
+    if (!report.gossip.empty()) {
+      codec::Write(appended, report.gossip);
+    }
   }
   return EncodeMessage(report) + std::move(appended).Take();
 }

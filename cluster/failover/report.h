@@ -39,8 +39,9 @@ const char* ToString(Repair repair);
 struct Readiness {
   bool receiver_connecting = false;  // a WAL receiver runs, but no upstream sends to it
   bool replay_paused = false;
-  std::string obstacle;  // why it would be of no use as the primary; empty: nothing
-  uint16_t port = 0;     // that it listens on, which may differ from its member entry
+  std::string obstacle;         // why it would be of no use as the primary; empty: nothing
+  uint16_t port = 0;            // that it listens on, which may differ from its member entry
+  bool replay_delayed = false;  // replay waits for the apply delay; no receiver starts meanwhile
   bool operator==(const Readiness&) const = default;
 };
 
@@ -136,6 +137,7 @@ struct NodeReport {
   Readiness readiness;
   ParameterReport parameters;
   Addresses addresses;
+  std::map<std::string, std::string> gossip;  // by topic; no policy of failover reads it
 
   bool operator==(const NodeReport&) const = default;
 };

@@ -12,6 +12,14 @@ struct StateCodec {
   static constexpr uint8_t kStateVersion = 1;
   // Written only when there are records, so that release 0.1.0 reads the rest during an upgrade.
   static constexpr uint8_t kStateWithRecords = 2;
+  static constexpr uint8_t kStateWithAuditLog = 3;
+
+  static uint8_t VersionOf(const ClusterState& s) {
+    if (!s.audit_log_.empty()) {
+      return kStateWithAuditLog;
+    }
+    return s.records_.empty() ? kStateVersion : kStateWithRecords;
+  }
 
   static auto& Records(auto& s) { return s.records_.spaces_; }
 
@@ -43,11 +51,15 @@ struct StateCodec {
 
 std::string ClusterState::Snapshot() const {
   ByteWriter out;
-  out.U8(records_.empty() ? StateCodec::kStateVersion : StateCodec::kStateWithRecords);
+  const uint8_t version = StateCodec::VersionOf(*this);
+  out.U8(version);
   std::apply([&out](const auto&... field) { (codec::Write(out, field), ...); },
              StateCodec::Fields(*this));
-  if (!records_.empty()) {
+  if (version >= StateCodec::kStateWithRecords) {
     codec::Write(out, StateCodec::Records(*this));
+  }
+  if (version >= StateCodec::kStateWithAuditLog) {
+    codec::Write(out, audit_log_);
   }
   return std::move(out).Take();
 }
@@ -55,14 +67,18 @@ std::string ClusterState::Snapshot() const {
 Result<ClusterState> ClusterState::Restore(std::string_view bytes) {
   ByteReader in(bytes);
   uint8_t version = in.U8();
-  if (in.ok() && version != StateCodec::kStateVersion && version != StateCodec::kStateWithRecords) {
+  if (in.ok() &&
+      (version < StateCodec::kStateVersion || version > StateCodec::kStateWithAuditLog)) {
     return Status::Error("0A000", "snapshot has an unknown version")
         .WithDetail("version " + std::to_string(version));
   }
   ClusterState state;
   std::apply([&in](auto&... field) { (codec::Read(in, field), ...); }, StateCodec::Fields(state));
-  if (version == StateCodec::kStateWithRecords) {
+  if (version >= StateCodec::kStateWithRecords) {
     codec::Read(in, StateCodec::Records(state));
+  }
+  if (version >= StateCodec::kStateWithAuditLog) {
+    codec::Read(in, state.audit_log_);
   }
   if (!in.Finished() || !StateCodec::Sane(state)) {
     return Status::Error("XX001", "snapshot of the cluster state is damaged");

@@ -14,7 +14,8 @@ TEST(CommandTags, NeverChange) {
       {4, SetMemberState{}},   {5, ForgetMember{}}, {6, Revoke{}},         {7, FetchTail{}},
       {8, Appoint{}},          {9, Resume{}},       {10, Settle{}},        {11, ChangeRule{}},
       {12, RequestFailover{}}, {13, BeginDrain{}},  {14, FinishRequest{}}, {15, SetSetting{}},
-      {16, ForceQuorum{}},     {17, AllowRepair{}}, {18, PutRecord{}},
+      {16, ForceQuorum{}},     {17, AllowRepair{}}, {18, PutRecord{}},     {19, Audited{}},
+      {20, SetVoting{}},
   };
   EXPECT_EQ(pinned.size(), std::variant_size_v<Command>) << "pin the tag of the new command";
   for (const auto& [tag, command] : pinned) {
