@@ -33,7 +33,7 @@ namespace pgquorum::shared {
 
 inline constexpr uint32_t kMagic = 0x5047514d;  // "PGQM"
 // Raised with every change of the layout: the two libraries of a half-done upgrade must not mix.
-inline constexpr uint32_t kLayout = 8;
+inline constexpr uint32_t kLayout = 9;
 
 inline constexpr std::size_t kMaxMembers = 16;
 inline constexpr std::size_t kRequestSlots = 32;
@@ -110,12 +110,16 @@ struct Boot {
 // Whom authentication admits. Members' own replication connections always pass.
 enum class Admit : uint32_t { kAdministrators = 0, kClients = 1 };
 
+// Why a node that could serve clients does not. Bits of Gate::refusals.
+enum class Refusal : uint32_t { kFenced = 1, kDrained = 2, kNoFollowerReads = 4 };
+
 // Every field is read without a lock by each committing backend. Order of the writer:
 //   open:  lease_deadline_ns, required_acks, rule_version, then open = 1 (release)
 //   close: open = 0 first
 struct Gate {
   std::atomic<uint32_t> open;               // 1: commits may start in the epoch below
   std::atomic<uint32_t> admit;              // Admit
+  std::atomic<uint32_t> refusals;           // Refusal bits
   std::atomic<uint32_t> retryable;          // closed for a moment (switchover): 40001, not 25006
   std::atomic<uint64_t> lease_deadline_ns;  // CLOCK_BOOTTIME; commits may start before it
   std::atomic<uint64_t> epoch_generation;
@@ -164,6 +168,7 @@ enum class MemberStatus : uint32_t {
   kDegraded = 2,  // serves, but late, rewinding, re-cloning or without its quorum
   kFailed = 3,    // known to be down
   kFenced = 4,    // up, but may not serve as what it was
+  kDrained = 5,
 };
 
 enum class EpochPhase : uint32_t {
@@ -201,6 +206,7 @@ struct MemberView {
   uint8_t streaming;    // its receiver runs (reported by the member itself)
   uint8_t connected;    // this node has a live connection to it (1 for itself)
   uint8_t is_self;
+  uint8_t listener_failed;  // 1: its postmaster does not answer connections
   PendingRestart pending_restart;
   Admission admission;
   uint32_t timeline;
@@ -214,6 +220,7 @@ struct MemberView {
   int64_t started_us;    // of the server, for the uptime
   int64_t last_seen_us;  // last report
   uint64_t round_trip_us;
+  uint64_t upstream_id;   // Raft id of the node that it streams from
   Name application_name;  // as it appears in synchronous_standby_names
   Reason reason;          // why the status is not healthy, or why it cannot be promoted
 };
@@ -234,6 +241,7 @@ struct NodeView {
   Host primary_host;
   uint32_t primary_port;
   uint32_t failover_paused;
+  uint32_t has_quorum;  // this node hears from a majority of Raft's voters
   // The lease of this node; 0 when it holds none.
   uint64_t lease_started_ns;
   uint64_t lease_deadline_ns;
@@ -265,8 +273,9 @@ struct Counters {
 // What one process has in force. Written by the assign hook of pgquorum.sync_generation, which runs
 // after synchronous_standby_names of the same file has been assigned.
 struct ProcessSlot {
-  std::atomic<int32_t> pid;        // 0: never used, or its process is gone
-  std::atomic<int32_t> named_pid;  // the process that wrote named_member
+  std::atomic<int32_t> pid;         // 0: never used, or its process is gone
+  std::atomic<int32_t> named_pid;   // the process that wrote named_member
+  std::atomic<int32_t> client_pid;  // the process, if a Refusal would keep its session out
   std::atomic<uint64_t> sync_generation;
   // Raft id of the member whose name that counts for commits this walsender carries; 0: of none.
   std::atomic<uint64_t> named_member;
@@ -292,7 +301,8 @@ struct RequestArguments {
   uint32_t timeout_ms;   // of the caller; the worker need not answer later
   int64_t number;
   Name node;
-  Name user;  // who asked: session user, for the audit in the log and the history
+  Name user;         // who asked: session user, for the audit in the log and the history
+  Text<128> client;  // and from where
   Text<512> text;
   Name function;
   uint32_t values_size;

@@ -477,7 +477,7 @@ void LocalServer::UpdateGate(TimeNs lease_deadline, const ClusterState& cluster)
   }
 }
 
-void LocalServer::ReconcileSlots(const SlotPlan& plan) {
+void LocalServer::ReconcileSlots(SlotPlan plan, const ClusterState& /*cluster*/) {
   if (facts_.witness) {
     return;
   }

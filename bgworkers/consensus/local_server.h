@@ -69,7 +69,7 @@ class LocalServer {
   void UpdateGate(failover::TimeNs lease_deadline, const failover::ClusterState& cluster);
 
   // Slots for all members; called when the membership or the reported positions changed.
-  void ReconcileSlots(const SlotPlan& plan);
+  void ReconcileSlots(SlotPlan plan, const failover::ClusterState& cluster);
 
   SlotKeeper& failover_slots() { return failover_slots_; }
 

@@ -146,7 +146,8 @@ Status Node::StartTransport() {
                                 transport::TransportCallbacks::Answer answer) {
     inbox_.Post(Inbox::Kind::kDroppable,
                 [this, caller, request = std::move(request), answer = std::move(answer)] {
-                  OnRestart(caller, request, answer);
+                  const Outcome outcome = tasks_.Answer(State(), caller, request);
+                  outcome ? answer(*outcome) : OnRestart(caller, request, answer);
                 });
   };
   const identity::NodeIdentity& me = options_.identity;
@@ -251,6 +252,7 @@ TimeNs Node::Turn() {
   CatchUp(now);
   ProposeAgain(now);
   TakeRequests();
+  ConfirmLeaderReads();
   InspectServer(now);
   for (int step = 0; step < kMaxSteps && StepAgent(now); ++step) {
     now = static_cast<TimeNs>(shmem::BootTimeNs());
@@ -262,6 +264,7 @@ TimeNs Node::Turn() {
   AnswerFinished();
   KeepFailoverSlots(now);
   KeepArchive(now);
+  const TimeNs tasks_due = tasks_.Run(State(), *this);
   if (const Status ended = removed_members_.Disconnect(*cluster_, keys_.list()); !ended.ok()) {
     ereport(LOG, (errmsg("pgquorum: %s", ended.message().c_str())));
   }
@@ -281,14 +284,16 @@ TimeNs Node::Turn() {
     publish_due_ = now + kCalmInterval;
     Publish(now);
   }
-  turn_due_ = std::min({now + LookInterval(now), report_due_, agent_due_, coordinator_due_,
-                        publish_due_, lease_.wanted() ? lease_.next_poll() : failover::kNever});
+  turn_due_ =
+      std::min({now + LookInterval(now), report_due_, agent_due_, coordinator_due_, publish_due_,
+                tasks_due, lease_.wanted() ? lease_.next_poll() : failover::kNever});
   return turn_due_;
 }
 
 // Until the next look at the facts.
 TimeNs Node::LookInterval(TimeNs now) {
-  if (IsCalm(agent_.state()) && Settled()) {
+  // A delayed standby may wait for its replay for hours.
+  if ((IsCalm(agent_.state()) || server_.facts().apply_delay_ms != 0) && Settled()) {
     busy_since_ = 0;
     return kCalmInterval;
   }
@@ -386,7 +391,7 @@ void Node::ReconcileSlots() {
         known ? std::max(peer->second.report->receive_lsn, peer->second.report->replay_lsn)
               : failover::Lsn();
   }
-  server_.ReconcileSlots(plan);
+  server_.ReconcileSlots(std::move(plan), *cluster_);
 }
 
 }  // namespace pgquorum::consensus

@@ -28,6 +28,7 @@
 #include "bgworkers/consensus/parameter_keeper.h"
 #include "bgworkers/consensus/postgres/postgres_removed.h"
 #include "bgworkers/consensus/registry.h"
+#include "bgworkers/consensus/task.h"
 #include "cluster/policy/stall_meter.h"
 #include "cluster/failover/agent.h"
 #include "cluster/failover/coordinator.h"
@@ -63,7 +64,7 @@ class RaftTransport : public raft::Transport {
   std::atomic<bool> ready_{false};
 };
 
-class Node {
+class Node final : private TaskHost {
  public:
   struct Options {
     std::string data_directory;
@@ -173,25 +174,53 @@ class Node {
     Completion completion = {};        // answered when this has an outcome
     failover::NodeId restarting = {};  // answered when this one has another boot id than this
     failover::BootId boot = {};
+    std::function<bool(const NodeState&)> ends_session = {};
   };
   void TakeRequests();
   void HandleRequest(shared::RequestSlot* slot);
-  NodeState State() const { return {*cluster_, peers_, self_}; }
   void RunCommand(shared::RequestSlot* slot);
   void ServeView(shared::RequestSlot* slot);
-  void RequestFailover(shared::RequestSlot* slot, failover::RequestKind kind);
-  void CreateJoinToken(shared::RequestSlot* slot);
+  // What applying the command would answer now; changes nothing.
+  Status Rehearse(const failover::Command& command) const;
   void SetPriority(shared::RequestSlot* slot);
-  void ChangeSetting(shared::RequestSlot* slot);
   // Proposes in this worker's session: carried out once, and repeated until it is answered or not
   // `wanted` any more.
   void ProposeOnce(const failover::Command& command, std::function<bool()> wanted,
                    std::function<void(const Result<failover::ApplyResult>&)> done);
   void ProposeFor(shared::RequestSlot* slot, const failover::Command& command,
-                  std::function<void(const failover::ApplyResult&)> applied);
+                  std::function<void(const failover::ApplyResult&)> applied,
+                  const failover::Change& change = {});
+  failover::Command WithAudit(failover::AuditEvent event,
+                              const std::optional<failover::Command>& command) const;
+  // For a request that is carried out without a Raft entry; does not wait for a quorum.
+  void Audit(const shared::RequestSlot* slot, const failover::Change& change);
   void ProposeAgain(failover::TimeNs now);
   void AnswerFinished();
   bool AnswerIfFinished(const Waiting& waiting);
+
+  // node_failover.cpp
+  void RequestFailover(shared::RequestSlot* slot, failover::RequestKind kind);
+  bool AnswerIfFailedOver(const Waiting& waiting);
+
+  // node_settings.cpp
+  void ChangeSetting(shared::RequestSlot* slot);
+  void ConfirmLeaderReads();
+
+  // node_tasks.cpp
+  NodeState State() const;
+  void Propose(const failover::Command& command, Done done) override;
+  void ProposeAudited(const std::string& action, const failover::Change& change,
+                      const failover::Command& command, Done done) override;
+  void Gossip(const std::string& topic, std::string value) override;
+  void RefuseClients(shared::Refusal reason, bool refuse) override;
+  LocalServer& server() override { return server_; }
+  transport::Transport& peer_transport() override { return *transport_; }
+  raft::Host& raft_host() override { return *host_; }
+  const identity::NodeIdentity& node_identity() const override { return options_.identity; }
+  const std::string& state_directory() const override { return options_.state_directory; }
+
+  // node_join.cpp
+  void CreateJoinToken(shared::RequestSlot* slot);
   void OnJoin(transport::JoinRequest request, transport::JoinAnswer answer);
   void SendJoinerOn(const transport::JoinAnswer& answer);
   void AnswerJoin(const transport::JoinRequest& request, const transport::JoinAnswer& answer,
@@ -202,7 +231,7 @@ class Node {
   void RestartAnswered(shared::RequestSlot* slot, failover::BootId boot, const Status& status);
   void OnRestart(const std::string& caller, const std::string& request,
                  const transport::TransportCallbacks::Answer& answer);
-  void ObeyRestart(const std::string& by);
+  void ObeyRestart(const std::string& by) override;
 
   // node_publish.cpp
   void Publish(failover::TimeNs now);
@@ -259,10 +288,13 @@ class Node {
   failover::TimeNs busy_since_ = 0;      // 0: calm
   failover::TimeNs settling_until_ = 0;  // 0: not about to become the primary
   std::vector<Waiting> waiting_;
+  TaskRunner tasks_;
+  std::map<std::string, std::string> gossip_;
   RemovedMembers removed_members_;
   raft::SessionClient session_;
   failover::TimeNs repeat_due_ = 0;
   bool bootstrap_proposed_ = false;
+  bool confirming_reads_ = false;
   std::optional<CertificateWatch> certificates_;  // none without TLS
   std::string certificate_warning_;
   KeyPair own_key_;                 // in use; empty if its files are not usable

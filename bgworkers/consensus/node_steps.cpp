@@ -107,6 +107,7 @@ bool Node::StepAgent(TimeNs now) {
   self.report = agent_out_.report;
   self.report->sequence = ++report_sequence_;
   self.report->worker = worker_id_;
+  self.report->gossip = gossip_;
   self.report->feature_level = failover::kFeatureLevel;
   const identity::NodeIdentity& me = options_.identity;
   self.report->addresses = {me.listen.host, me.listen.port, me.raft.host, me.raft.port};

@@ -1,8 +1,10 @@
 #include "bgworkers/consensus/registry.h"
 
+#include <algorithm>
 #include <charconv>
 
 #include "cluster/policy/health_policy.h"
+#include "raftlog/runtime/host.h"
 
 namespace pgquorum::consensus {
 
@@ -21,6 +23,48 @@ const failover::NodeReport* NodeState::FreshReport(failover::NodeId node) const 
   const bool fresh = peer != nullptr && peer->report && peer->reset_at == 0 &&
                      peer->Age(Now()) <= kStaleHeartbeats * cluster.settings().heartbeat_interval;
   return fresh ? &*peer->report : nullptr;
+}
+
+bool NodeState::IsLeader() const {
+  return raft->role == raft::Role::kLeader;
+}
+
+bool NodeState::HasQuorum() const {
+  const auto has_majority = [this](const std::vector<failover::NodeId>& voters) {
+    const auto heard = std::ranges::count_if(
+        voters, [this](failover::NodeId node) { return FreshReport(node) != nullptr; });
+    return 2 * static_cast<std::size_t>(heard) > voters.size();
+  };
+  return has_majority(raft_voters.current) &&
+         (raft_voters.outgoing.empty() || has_majority(raft_voters.outgoing));
+}
+
+std::string_view NodeState::Gossip(failover::NodeId node, const std::string& topic) const {
+  const failover::NodeReport* report = FreshReport(node);
+  if (report == nullptr) {
+    return {};
+  }
+  const auto found = report->gossip.find(topic);
+  return found == report->gossip.end() ? std::string_view() : found->second;
+}
+
+Result<const failover::Member*> NodeState::NamedMember(const FunctionCall& call,
+                                                       const std::string& argument) const {
+  const std::string name = call.Text(argument).value_or("");
+  if (name.empty()) {
+    return Status::Error("22004", "a node must be named")
+        .WithHint("system.cluster_members lists the nodes.");
+  }
+  const failover::Member* member = cluster.FindMember(name);
+  if (member == nullptr) {
+    return Status::Error("22023", "there is no member \"" + name + "\"")
+        .WithHint("system.cluster_health lists the members.");
+  }
+  return member;
+}
+
+FunctionCall CallOf(const shared::RequestArguments& request) {
+  return {request.user.view(), {request.values, request.values_size}};
 }
 
 FunctionCall::FunctionCall(std::string_view user, std::string_view encoded_arguments)

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,20 +15,46 @@
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/coordinator.h"
 #include "pgcommon/row_codec.h"
+#include "pgcommon/shared_state.h"
+
+namespace pgquorum::raft {
+class Host;
+struct HostStatus;
+}  // namespace pgquorum::raft
+namespace pgquorum::transport {
+class Transport;
+}
 
 namespace pgquorum::consensus {
+
+class FunctionCall;
 
 // What this node knows now. Valid only during the call that receives it.
 struct NodeState {
   const failover::ClusterState& cluster;
   const failover::PeerViews& peers;
   failover::NodeId self;
+  // Since this worker started, `cluster` has reached what a leader had committed. Before that it
+  // may be arbitrarily old.
+  bool current = false;
+  std::shared_ptr<const raft::HostStatus> raft;
+  failover::Voters raft_voters;
+  const transport::Transport* transport = nullptr;
+
+  bool IsLeader() const;
+  // This node hears from a majority of Raft's voters, itself included.
+  bool HasQuorum() const;
 
   // The time of this node's own report, which every turn of the main loop renews.
   failover::TimeNs Now() const;
   const failover::PeerView* FindPeer(failover::NodeId node) const;
   // Null unless the node answers.
   const failover::NodeReport* FreshReport(failover::NodeId node) const;
+  // What the node says on a topic (TaskHost::Gossip); empty unless the node answers.
+  std::string_view Gossip(failover::NodeId node, const std::string& topic) const;
+  // The member that an argument names: 22004 without a name, 22023 for an unknown one.
+  Result<const failover::Member*> NamedMember(const FunctionCall& call,
+                                              const std::string& argument) const;
 };
 
 // One call of an SQL function. An argument that is NULL or not declared is nullopt.
@@ -40,11 +67,14 @@ class FunctionCall {
   std::optional<bool> Bool(const std::string& name) const;
   // Also intervals (milliseconds) and timestamps (microseconds since 1970).
   std::optional<int64_t> Integer(const std::string& name) const;
+  const std::map<std::string, std::string>& arguments() const { return arguments_; }
 
  private:
   std::string user_;
   std::map<std::string, std::string> arguments_;
 };
+
+FunctionCall CallOf(const shared::RequestArguments& request);
 
 // The function's result as text (empty: NULL or void), its error, or nullopt to keep waiting.
 using Outcome = std::optional<Result<std::string>>;
@@ -55,6 +85,13 @@ struct CommandPlan {
   std::optional<failover::Command> entry;
   // Polled after `entry` is applied, until it has an outcome or the caller stops waiting.
   Completion completion = [](const NodeState&) { return Outcome(std::string()); };
+  // What the call would do: its result with dry_run, which checks `entry` and changes nothing.
+  std::string summary = {};
+  // For the audit log, which cannot read the values of records.
+  failover::Change change = {};
+  // Whether this server is about to stop when `completion` has its outcome: the caller then gets
+  // the answer first.
+  std::function<bool(const NodeState&)> ends_session = {};
 };
 
 using CommandHandler = Result<CommandPlan>(const FunctionCall&, const NodeState&);

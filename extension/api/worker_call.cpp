@@ -12,6 +12,7 @@ extern "C" {
 #include "extension/api/cluster.h"
 #include "extension/api/rows.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/port.h"
 #include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
 
@@ -84,6 +85,9 @@ shared::RequestArguments BuildRequest(shared::Verb verb, const char* function,
     if (types[i] == INTERVALOID && strcmp(names[i], "timeout") == 0) {
       SetTimeout(request, fcinfo, index);
     }
+    if (strcmp(names[i], "dry_run") == 0 && PG_ARGISNULL(index)) {
+      ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("dry_run must not be null")));
+    }
     const char* value = ArgumentText(fcinfo, index++, types[i], names[i]);
     pg::Boundary([&] { return AppendArgument(request, names[i], value); });
   }
@@ -139,8 +143,9 @@ Datum CallView(const char* name, FunctionCallInfo fcinfo) {
 
 }  // namespace
 
-Datum CallCommand(const char* name, FunctionCallInfo fcinfo) {
-  const shared::RequestArguments request = BuildRequest(shared::Verb::kCommand, name, fcinfo);
+Datum CallCommand(const char* name, FunctionCallInfo fcinfo, uint32_t extra_wait_ms) {
+  shared::RequestArguments request = BuildRequest(shared::Verb::kCommand, name, fcinfo);
+  request.timeout_ms += extra_wait_ms;
   char answer[sizeof(shared::RequestAnswer::text)];
   pg::ErrorText error = {};
   if (!shmem::Call(request, answer, sizeof(answer), &error)) {
@@ -161,6 +166,9 @@ shared::RequestArguments Begin(shared::Verb verb) {
   arguments.verb = verb;
   arguments.timeout_ms = 10'000;
   arguments.user.Set(GetUserNameFromId(GetSessionUserId(), false));
+  if (MyProcPort != nullptr && MyProcPort->remote_host != nullptr) {
+    arguments.client.Set(MyProcPort->remote_host);
+  }
   return arguments;
 }
 

@@ -6,8 +6,9 @@
 
 namespace pgquorum::api {
 
-// Sends the call's arguments to the worker's command `name` and returns its result.
-Datum CallCommand(const char* name, FunctionCallInfo fcinfo);
+// Sends the call's arguments to the worker's command `name` and returns its result. It waits
+// `extra_wait_ms` longer than the argument `timeout` says.
+Datum CallCommand(const char* name, FunctionCallInfo fcinfo, uint32_t extra_wait_ms = 0);
 
 // A request of the session user, with the default timeout.
 shared::RequestArguments Begin(shared::Verb verb);

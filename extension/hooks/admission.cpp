@@ -34,12 +34,34 @@ bool AdministratorsOnly(const shared::Root* root) {
              static_cast<uint32_t>(shared::Admit::kAdministrators);
 }
 
+bool HasRole(Oid user, const char* name) {
+  const Oid role = get_role_oid(name, true);
+  return OidIsValid(user) && OidIsValid(role) && has_privs_of_role(user, role);
+}
+
 bool IsPrivileged(const char* user) {
   Oid role = get_role_oid(user, true);
-  Oid administrators = get_role_oid("pgquorum_admin", true);
   return OidIsValid(role) &&
-         (superuser_arg(role) || strcmp(user, kReplicator) == 0 ||
-          (OidIsValid(administrators) && has_privs_of_role(role, administrators)));
+         (superuser_arg(role) || strcmp(user, kReplicator) == 0 || HasRole(role, "pgquorum_admin"));
+}
+
+// Operators and monitoring still get in: they have to see the node, and to end the refusal.
+void RefuseIfOutOfService(shared::Root* root, const char* user) {
+  const uint32_t refusals = root->gate.refusals.load(std::memory_order_acquire);
+  if (refusals == 0 || IsPrivileged(user) ||
+      HasRole(get_role_oid(user, true), "pgquorum_monitor")) {
+    return;
+  }
+  const char* detail = "It is a standby, and read_from_followers is off.";
+  if ((refusals & static_cast<uint32_t>(shared::Refusal::kFenced)) != 0) {
+    detail = "It is fenced.";
+  } else if ((refusals & static_cast<uint32_t>(shared::Refusal::kDrained)) != 0) {
+    detail = "It is drained for maintenance.";
+  }
+  root->counters.connections_refused.fetch_add(1, std::memory_order_relaxed);
+  ereport(FATAL,
+          (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("this node does not serve clients now"),
+           errdetail_internal("%s", detail), errhint("Connect to another node.")));
 }
 
 void Refuse(shared::Root* root, int level) {
@@ -261,6 +283,9 @@ void CheckLogin(const char* user) {
     ereport(FATAL, (errcode(kNotTheirs),
                     errmsg("this host name is reserved for connections of %s", kReplicator),
                     errhint("Connect by the server's address, or by its name in lower case.")));
+  }
+  if (!am_walsender) {
+    RefuseIfOutOfService(root, user);
   }
   if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user)) {
     Refuse(root, FATAL);

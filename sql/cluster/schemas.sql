@@ -18,4 +18,11 @@ BEGIN
   END IF;
 END
 $$;
+DO $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = 'pgquorum_operator') THEN
+    CREATE ROLE pgquorum_operator NOLOGIN IN ROLE pgquorum_monitor ROLE pgquorum_admin;
+  END IF;
+END
+$$;
 GRANT USAGE ON SCHEMA system TO PUBLIC;

@@ -1,0 +1,204 @@
+// Join tokens, and nodes that want to join (through the transport).
+#include "pgcommon/pg.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/wall_clock.h"
+#include "cluster/failover/feature_level.h"
+#include "cluster/failover/key_records.h"
+#include "transport/pki.h"
+#include "transport/token.h"
+
+namespace pgquorum::consensus {
+
+using failover::TimeNs;
+
+namespace {
+
+static_assert(transport::kJoinFeatureLevel == failover::kFeatureLevel);
+
+constexpr int64_t kMaxTokenSeconds = 7 * 24 * 3600;
+
+// How long a joining node's request is repeated: about as long as it waits for the answer.
+constexpr TimeNs kJoinPatience = 10'000 * failover::kMs;
+
+bool HoldsAuthorityKey(const failover::Member& member) {
+  return member.data() && member.info.voting;
+}
+
+// That of the first use if none is known: this node may not have applied the token yet.
+std::string UnusedTokenHash(const failover::ClusterState& cluster, const std::string& secret) {
+  for (int use = 0; use < transport::kMaxTokenUses; ++use) {
+    if (std::string hash = transport::HashOfUse(secret, use); cluster.tokens().contains(hash)) {
+      return hash;
+    }
+  }
+  return transport::HashOfUse(secret, 0);
+}
+
+Status CheckTokenRequest(int64_t seconds, int64_t uses, const failover::ClusterState& cluster) {
+  if (seconds <= 0 || seconds > kMaxTokenSeconds) {
+    return Status::Error("22023", "a join token is valid for 1 second to 7 days");
+  }
+  if (uses < 1 || uses > transport::kMaxTokenUses) {
+    return Status::Error(
+        "22023", "a join token admits 1 to " + std::to_string(transport::kMaxTokenUses) + " nodes");
+  }
+  const auto valid = std::count_if(
+      cluster.tokens().begin(), cluster.tokens().end(),
+      [now = UnixMicroseconds()](const auto& token) { return token.second.expires_us >= now; });
+  if (static_cast<std::size_t>(valid + uses) > failover::ClusterState::kMaxTokens) {
+    return Status::Error("53400", "too many join tokens are outstanding")
+        .WithHint("Use an existing token, or wait until one expires.");
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+void Node::CreateJoinToken(shared::RequestSlot* slot) {
+  int64_t seconds = slot->arguments.number;
+  const int64_t uses = CallOf(slot->arguments).Integer("uses").value_or(1);
+  if (const Status valid = CheckTokenRequest(seconds, uses, *cluster_); !valid.ok()) {
+    shmem::Answer(slot, valid);
+    return;
+  }
+  Result<transport::JoinToken> token = transport::JoinToken::Create(
+      options_.state_directory + "/" + identity::kPkiDirectory + "/ca.crt");
+  if (!token.ok()) {
+    shmem::Answer(slot, token.status());
+    return;
+  }
+  for (const auto& [id, member] : cluster_->members()) {
+    for (const std::string& key : failover::RecordedKeys(*cluster_, id)) {
+      token.value().Trust(key);
+    }
+  }
+  failover::IssueToken issue;
+  issue.now_us = UnixMicroseconds();
+  issue.expires_us = issue.now_us + seconds * 1'000'000;
+  // The slot is answered once, after the last entry.
+  struct Progress {
+    int64_t pending;
+    Status status;
+  };
+  const auto progress = std::make_shared<Progress>(Progress{uses, Status::Ok()});
+  for (int use = 0; use < uses; ++use) {
+    issue.token_hash = transport::HashOfUse(token.value().secret, use);
+    ProposeOnce(
+        issue, [slot] { return !shmem::IsAbandoned(slot); },
+        [slot, progress, text = token.value().Format()](const Result<failover::ApplyResult>& done) {
+          if (!done.ok()) {
+            progress->status = done.status();
+          }
+          if (--progress->pending == 0) {
+            shmem::Answer(slot, progress->status, progress->status.ok() ? text : "");
+          }
+        });
+  }
+}
+
+// A node with a token asks to become a member. Runs on any member: the proposal finds the
+// leader, and the answer is signed with the cluster's key, which every voting data member holds. A
+// witness or an observer sends to one that does.
+void Node::OnJoin(transport::JoinRequest request, transport::JoinAnswer answer) {
+  const failover::Member* self = cluster_->FindMember(self_);
+  if (options_.identity.witness || (self != nullptr && !HoldsAuthorityKey(*self))) {
+    return SendJoinerOn(answer);
+  }
+  if (request.feature_level < failover::RequiredFeatureLevel(*cluster_)) {
+    return answer(Status::Error("0A000", "the joining node's version cannot join this cluster")
+                      .WithHint("Install the version of pgquorum that the cluster runs."));
+  }
+  failover::AddMember add;
+  add.token_hash = UnusedTokenHash(*cluster_, request.secret);
+  add.system_identifier = request.system_identifier;
+  add.info.name = request.node_name;
+  add.info.listen_host = request.listen_host;
+  add.info.listen_port = request.listen_port;
+  add.info.raft_host = request.raft_host;
+  add.info.raft_port = request.raft_port;
+  if (request.witness) {
+    add.info.kind = failover::MemberKind::kWitness;
+    add.info.priority = 0;
+  } else if (request.observer) {
+    add.info.voting = false;
+    add.info.priority = 0;
+  }
+  add.now_us = UnixMicroseconds();
+  TimeNs until = static_cast<TimeNs>(shmem::BootTimeNs()) + kJoinPatience;
+  ProposeOnce(
+      add, [until] { return static_cast<TimeNs>(shmem::BootTimeNs()) < until; },
+      [this, request, answer,
+       tried = add.token_hash](const Result<failover::ApplyResult>& applied) {
+        // Another node may have taken this use of the token first.
+        const std::string next = UnusedTokenHash(*cluster_, request.secret);
+        if (applied.status().sqlstate() == "42501" && next != tried &&
+            cluster_->tokens().contains(next)) {
+          return OnJoin(request, answer);
+        }
+        AnswerJoin(request, answer, applied);
+      });
+}
+
+void Node::SendJoinerOn(const transport::JoinAnswer& answer) {
+  const failover::Member* best = nullptr;
+  for (const auto& [id, member] : cluster_->members()) {
+    auto peer = peers_.find(id);
+    bool connected = peer != peers_.end() && peer->second.connected;
+    if (HoldsAuthorityKey(member) && connected &&
+        (best == nullptr || id == cluster_->appointment().node)) {
+      best = &member;
+    }
+  }
+  if (best == nullptr) {
+    answer(Status::Error("55000", "this node admits nobody, and reaches no voting data node now")
+               .WithHint("Give the address of another member."));
+    return;
+  }
+  transport::JoinResponse there;
+  there.leader_raft_host = best->info.raft_host;
+  there.leader_raft_port = best->info.raft_port;
+  answer(std::move(there));
+}
+
+void Node::AnswerJoin(const transport::JoinRequest& request, const transport::JoinAnswer& answer,
+                      const Result<failover::ApplyResult>& applied) {
+  if (!applied.ok()) {
+    answer(applied.status());
+    return;
+  }
+  transport::JoinResponse response;
+  response.cluster_name = cluster_->name();
+  response.cluster_id = cluster_->cluster_id();
+  response.raft_node_id = applied.value().node.value();
+  response.system_identifier = cluster_->system_identifier();
+  response.primary_node_id = cluster_->appointment().node.value();
+  for (const auto& [id, member] : cluster_->members()) {
+    response.members.push_back({id.value(), member.info.name, member.info.listen_host,
+                                member.info.listen_port, member.info.raft_host,
+                                member.info.raft_port});
+  }
+  transport::JoinRequest certified = request;
+  if (!HasKeyRecords(*cluster_)) {
+    certified.listen_host.clear();  // the command line of 0.1.0 refuses a second DNS name
+  }
+  Result<transport::SignedNode> signed_node =
+      transport::SignJoiner(PkiDirectory(), certified, cluster_->cluster_id());
+  if (!signed_node.ok()) {
+    answer(signed_node.status());
+    return;
+  }
+  response.ca_certificate = signed_node.value().ca_certificate;
+  if (!request.witness && !request.observer) {
+    response.ca_key = signed_node.value().ca_key;
+  }
+  response.node_certificate = signed_node.value().node_certificate;
+  const TimeNs until = static_cast<TimeNs>(shmem::BootTimeNs()) + kJoinPatience;
+  RecordJoinerKey(std::move(response), answer,
+                  [until] { return static_cast<TimeNs>(shmem::BootTimeNs()) < until; });
+}
+
+}  // namespace pgquorum::consensus

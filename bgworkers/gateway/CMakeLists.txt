@@ -1,0 +1,1 @@
+# The gateway worker: HTTP.
