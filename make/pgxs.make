@@ -2,6 +2,7 @@
 # has built, because PGXS has its own idea of `all`, `check` and `clean`.
 EXTENSION = pgquorum
 MODULES = pgquorum pgquorum_worker pgquorum_archive pgquorum_replication pgquorum_publication
+MODULES += $(basename $(wildcard pgquorum_gateway.so pgquorum_monitor.so))
 DATA = $(wildcard pgquorum--*.sql)
 SCRIPTS = pgquorum
 
