@@ -3,7 +3,9 @@
 
 #include "cluster/failover/bug.h"
 #include "cluster/failover/coordinator.h"
+#include "cluster/failover/coordinator_exclusions.h"
 #include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/node_records.h"
 
 #include "base/pure.h"
 
@@ -64,7 +66,8 @@ std::vector<NodeId> AwaitingASource(const CoordinatorInputs& in) {
   std::vector<NodeId> nodes;
   for (const auto& [id, member] : in.cluster.members()) {
     const NodeReport* report = FreshReport(in, id);
-    if (in.cluster.MustPledge(id) && report != nullptr && !report->whole &&
+    if (in.cluster.MustPledge(id) && !IsFenced(in.cluster, id) && report != nullptr &&
+        !report->whole &&
         (report->repair == Repair::kNeedsRewind || report->repair == Repair::kNeedsReclone)) {
       nodes.push_back(id);
     }
@@ -105,7 +108,7 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   }
   const Recruit* wanted = Prefer(in, recruits);
   if (wanted == nullptr) {
-    out.waiting_for = "a recruited node that is fit to be the primary";
+    out.waiting_for = "a recruited node that is fit to be the primary" + Exclusions(in.cluster);
     return;
   }
   if (Obstructed(*wanted->report) && wanted->node != target && AwaitsOthers(in, recruits, out)) {
@@ -118,6 +121,9 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
     AppointOne(in, recruits, PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? *best : *wanted, out);
     return;
   }
+  if (!MayBeChosen(in.cluster, best->node) && fetch_tried_.erase(wanted->node) != 0) {
+    fetch_node_ = NodeId();  // the source cannot lead instead, so the fetch is repeated
+  }
   if (FetchFirst(in, *wanted, *best, out)) {
     return;
   }
@@ -125,7 +131,8 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   const Recruit* other = nullptr;
   for (const Recruit& r : recruits) {
     if (r.alive && r.position == best->position && r.report->wal_writable &&
-        CanLead(in, *r.report) && CanBegin(*r.report, HighestReportedTimeline(in)) &&
+        MayBeChosen(in.cluster, r.node) && CanLead(in, *r.report) &&
+        CanBegin(*r.report, HighestReportedTimeline(in)) &&
         (other == nullptr || !Obstructed(*r.report))) {
       other = &r;
     }
@@ -133,7 +140,8 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   if (other != nullptr) {
     AppointOne(in, recruits, *other, out);
   } else {
-    out.waiting_for = "the most advanced node, " + in.cluster.NameOf(best->node) + ", to answer";
+    out.waiting_for = "the most advanced node, " + in.cluster.NameOf(best->node) + ", to answer" +
+                      Exclusions(in.cluster);
   }
 }
 
@@ -224,8 +232,9 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
     uint32_t priority = member.info.priority;
     bool stays = member.state != MemberState::kLeaving;
     bool assigned = in.cluster.IsAssigned(r.report->history.timeline);
-    return std::make_tuple(r.node == target, assigned, !Obstructed(*r.report), stays, priority > 0,
-                           !avoided, priority, r.position,
+    bool included = WhyExcluded(in.cluster, r.node).empty();
+    return std::make_tuple(r.node == target, included, assigned, !Obstructed(*r.report), stays,
+                           priority > 0, !avoided, priority, r.position,
                            // The lowest id at last, so that every leader chooses the same.
                            ~r.node.value());
   };
@@ -233,7 +242,8 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
   const Recruit* best = nullptr;
   for (const Recruit& r : recruits) {
     bool fit = r.alive && r.report->repair == Repair::kNone && CanBegin(*r.report, floor) &&
-               CanLead(in, *r.report) && (r.report->wal_writable || r.node == target);
+               MayBeChosen(in.cluster, r.node) && CanLead(in, *r.report) &&
+               (r.report->wal_writable || r.node == target);
     if (fit && (best == nullptr || rank(r) > rank(*best))) {
       best = &r;
     }
@@ -313,7 +323,8 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   std::vector<NodeId> voters = {winner.node};
   std::vector<NodeId> to_repair = AwaitingASource(in);  // the last choice first
   for (const Recruit& r : recruits) {
-    if (r.node == winner.node || !r.alive || r.report->repair != Repair::kNone) {
+    if (r.node == winner.node || !r.alive || r.report->repair != Repair::kNone ||
+        IsFenced(cluster, r.node)) {
       continue;
     }
     const History& theirs = r.report->history;
@@ -344,6 +355,9 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   if (settings.async() && !forced && old != nullptr &&
       old->history.end.value() > winner.position.lsn.value() + settings.max_failover_lag) {
     out.waiting_for = cluster.NameOf(winner.node) + " lags too far for an automatic failover";
+    return;
+  }
+  if (AwaitsOldPrimary(in, epoch_since_, out)) {
     return;
   }
   Appoint appoint;

@@ -1,0 +1,50 @@
+#include "cluster/failover/coordinator_exclusions.h"
+
+#include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/fence_records.h"
+#include "cluster/failover/node_records.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::failover {
+
+bool MayBeChosen(const ClusterState& cluster, NodeId node) {
+  const bool exempt = node == cluster.OrderedTarget() || node == cluster.recruiting()->from;
+  return WhyBarred(cluster, node).empty() &&
+         (exempt || WhyExcluded(cluster, node).empty());
+}
+
+std::string Exclusions(const ClusterState& cluster) {
+  std::string text;
+  for (const auto& [id, member] : cluster.members()) {
+    if (cluster.MustPledge(id) && !MayBeChosen(cluster, id)) {
+      const std::string barred = WhyBarred(cluster, id);
+      text +=
+          "; not " + member.info.name + ": " + (barred.empty() ? WhyExcluded(cluster, id) : barred);
+    }
+  }
+  return text;
+}
+
+bool AwaitsOldPrimary(const CoordinatorInputs& in, TimeNs revoked_at, CoordinatorOutput& out) {
+  const NodeId old = in.cluster.recruiting()->from;
+  if (OldPrimaryStopped(in.cluster, in.peers)) {
+    return false;
+  }
+  if (FencesByPower(in.cluster.settings())) {
+    const std::string failure = FenceFailure(in.cluster, old);
+    out.waiting_for = failure.empty() ? in.cluster.NameOf(old) + " to be powered off"
+                                      : "system.confirm_fence(): the fence of " +
+                                            in.cluster.NameOf(old) + " failed: " + failure;
+    return true;
+  }
+  const TimeNs reset_at = revoked_at + WatchdogWait(in.cluster, old);
+  if (in.now >= reset_at) {
+    return false;
+  }
+  WakeAt(out, in.now, reset_at);
+  out.waiting_for = "the watchdog of " + in.cluster.NameOf(old) + " to expire";
+  return true;
+}
+
+}  // namespace pgquorum::failover

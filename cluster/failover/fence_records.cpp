@@ -1,0 +1,151 @@
+#include "cluster/failover/fence_records.h"
+
+#include <utility>
+
+#include "base/bytes.h"
+#include "cluster/failover/node_records.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::failover {
+namespace {
+
+constexpr uint8_t kFenceRecordVersion = 1;
+constexpr TimeNs kWatchdogUnit = 1000 * kMs;
+
+}  // namespace
+
+std::string Encode(const Fence& fence) {
+  ByteWriter out;
+  out.U8(kFenceRecordVersion);
+  out.Bool(fence.power);
+  out.Bytes(fence.by);
+  out.Bytes(fence.reason);
+  out.I64(fence.at_us);
+  out.I64(fence.verified_us);
+  out.Bytes(fence.verified_by);
+  out.Bool(fence.by_hand);
+  out.U32(fence.attempts);
+  out.U64(fence.runner.value());
+  out.Bool(fence.failed);
+  out.Bytes(fence.error);
+  return std::move(out).Take();
+}
+
+std::optional<Fence> DecodeFence(std::string_view bytes) {
+  ByteReader in(bytes);
+  const uint8_t version = in.U8();
+  Fence fence;
+  fence.power = in.Bool();
+  fence.by = in.Bytes(kMaxFenceText);
+  fence.reason = in.Bytes(kMaxFenceText);
+  fence.at_us = in.I64();
+  fence.verified_us = in.I64();
+  fence.verified_by = in.Bytes(kMaxFenceText);
+  fence.by_hand = in.Bool();
+  fence.attempts = in.U32();
+  fence.runner = NodeId(in.U64());
+  fence.failed = in.Bool();
+  fence.error = in.Bytes(kMaxFenceText);
+  return in.ok() && version == kFenceRecordVersion ? std::optional(fence) : std::nullopt;
+}
+
+std::string Encode(const WatchdogRecord& watchdog) {
+  ByteWriter out;
+  out.U8(kFenceRecordVersion);
+  out.U32(watchdog.timeout_s);
+  out.Bytes(std::string_view(watchdog.problem).substr(0, kMaxFenceText));
+  return std::move(out).Take();
+}
+
+std::optional<WatchdogRecord> DecodeWatchdog(std::string_view bytes) {
+  ByteReader in(bytes);
+  const uint8_t version = in.U8();
+  WatchdogRecord watchdog;
+  watchdog.timeout_s = in.U32();
+  watchdog.problem = in.Bytes(kMaxFenceText);
+  return in.ok() && version == kFenceRecordVersion ? std::optional(watchdog) : std::nullopt;
+}
+
+std::optional<Fence> FindFence(const ClusterState& cluster, NodeId node) {
+  const Record* record = cluster.records().Find(kFenceSpace, NodeKey(node));
+  if (record == nullptr) {
+    return std::nullopt;
+  }
+  return DecodeFence(record->value).value_or(Fence());  // what cannot be read still isolates
+}
+
+std::optional<WatchdogRecord> FindWatchdog(const ClusterState& cluster, NodeId node) {
+  const Record* record = cluster.records().Find(kWatchdogSpace, NodeKey(node));
+  return record == nullptr ? std::nullopt : DecodeWatchdog(record->value);
+}
+
+std::string FenceFailure(const ClusterState& cluster, NodeId node) {
+  const std::optional<Fence> fence = FindFence(cluster, node);
+  return fence && fence->failed ? fence->error : "";
+}
+
+std::string WatchdogProblem(const ClusterState& cluster, NodeId node) {
+  if (cluster.settings().watchdog_mode == Settings::WatchdogMode::kOff) {
+    return "";
+  }
+  return FindWatchdog(cluster, node).value_or(WatchdogRecord()).problem;
+}
+
+std::string WhyBarred(const ClusterState& cluster, NodeId node) {
+  if (IsFenced(cluster, node)) {
+    return "it is fenced";
+  }
+  if (cluster.settings().watchdog_mode != Settings::WatchdogMode::kRequired) {
+    return "";
+  }
+  const std::string problem = WatchdogProblem(cluster, node);
+  return problem.empty() ? "" : "its required watchdog is not usable: " + problem;
+}
+
+bool FencesByPower(const Settings& settings) {
+  return settings.fencing_mode == Settings::FencingMode::kAutomatic &&
+         settings.fencing_method == Settings::FencingMethod::kPowerManagement;
+}
+
+bool OldPrimaryStopped(const ClusterState& cluster, const PeerViews& peers) {
+  const Recruiting& recruiting = *cluster.recruiting();
+  // Who forces a quorum confirms that the nodes left out are off.
+  if (recruiting.reason == Reason::kSwitchover || recruiting.reason == Reason::kStepDown ||
+      cluster.FindMember(recruiting.from) == nullptr) {
+    return true;
+  }
+  if (const auto fence = FindFence(cluster, recruiting.from);
+      fence && fence->power && fence->verified()) {
+    return true;
+  }
+  const auto peer = peers.find(recruiting.from);
+  if (peer == peers.end() || !peer->second.report) {
+    return false;
+  }
+  // A standby that has applied the revoke cannot be promoted by an older entry any more.
+  const NodeReport& report = *peer->second.report;
+  return report.known_epoch > cluster.rule().epoch &&
+         (report.pg == PgState::kStandby || report.pg == PgState::kStarting);
+}
+
+TimeNs WatchdogWait(const ClusterState& cluster, NodeId node) {
+  const Settings& settings = cluster.settings();
+  if (settings.watchdog_mode == Settings::WatchdogMode::kOff) {
+    return 0;
+  }
+  const std::optional<WatchdogRecord> watchdog = FindWatchdog(cluster, node);
+  const uint32_t timeout_s = watchdog ? watchdog->timeout_s : WatchdogSeconds(settings);
+  if (timeout_s == 0) {
+    return 0;
+  }
+  // The last keepalive was sent under a lease.
+  return cluster.longest_lease() + settings.clock_drift_margin + timeout_s * kWatchdogUnit +
+         settings.watchdog_safety_margin;
+}
+
+uint32_t WatchdogSeconds(const Settings& settings) {
+  return static_cast<uint32_t>((settings.watchdog_timeout + kWatchdogUnit - 1) / kWatchdogUnit);
+}
+
+}  // namespace pgquorum::failover
