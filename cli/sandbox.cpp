@@ -95,6 +95,7 @@ Status Sandbox::Save() const {
                                  {"host", node.host},
                                  {"port", node.port},
                                  {"raft_port", node.raft_port},
+                                 {"http_port", node.http_port},
                                  {"namespace", node.network_namespace},
                                  {"witness", node.witness},
                                  {"data", Data(node).string()},
@@ -129,7 +130,8 @@ Result<Sandbox> Sandbox::Load(const std::string& dir_option) {
       sandbox.nodes.push_back(
           {node.at("id").get<std::string>(), node.at("host").get<std::string>(),
            node.at("port").get<uint16_t>(), node.at("raft_port").get<uint16_t>(),
-           node.at("namespace").get<std::string>(), node.at("witness").get<bool>()});
+           node.at("namespace").get<std::string>(), node.at("witness").get<bool>(),
+           node.value("http_port", uint16_t{0})});
     }
   } catch (const Json::exception& error) {
     return SystemError(file.string() + " is damaged").WithDetail(error.what());

@@ -30,6 +30,7 @@ struct SandboxNode {
   uint16_t raft_port = 0;
   std::string network_namespace;  // empty: the caller's
   bool witness = false;
+  uint16_t http_port = 0;  // 0: none
 };
 
 struct Sandbox {

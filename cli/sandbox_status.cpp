@@ -70,6 +70,7 @@ void PrintJson(const Sandbox& sandbox, std::map<std::string, View>& views, bool 
                                  {"host", node.host},
                                  {"port", node.port},
                                  {"raft_port", node.raft_port},
+                                 {"http_port", node.http_port == 0 ? Json() : Json(node.http_port)},
                                  {"processes", view.processes},
                                  {"postmaster_pid", view.server},
                                  {"role", view.role},
@@ -109,9 +110,11 @@ Status SandboxStatus(const SandboxStatusOptions& options, bool* healthy) {
                     {view.processes, view.processes == "running" ? Tone::kGood : Tone::kBad},
                     {view.server == 0 ? "-" : std::to_string(view.server)},
                     {view.role},
-                    {view.status, view.status == "healthy" ? Tone::kGood : Tone::kBad}});
+                    {view.status, view.status == "healthy" ? Tone::kGood : Tone::kBad},
+                    {node.http_port == 0 ? "-" : std::to_string(node.http_port)}});
   }
-  PrintTable({"node_id", "address", "processes", "postmaster", "role", "status"}, rows);
+  PrintTable({"node_id", "address", "processes", "postmaster", "role", "status", "http_port"},
+             rows);
   std::printf("\n%s\n", sandbox.Url().c_str());
   return Status::Ok();
 }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cli/await.h"
+#include "cli/config_file.h"
 #include "cli/console.h"
 #include "cli/sandbox.h"
 #include "cli/sql.h"
@@ -67,6 +68,43 @@ Status CheckPortFree(const std::string& host, uint16_t port) {
   close(fd);
   freeaddrinfo(list);
   return taken;
+}
+
+// The value of the last --set NAME=VALUE.
+std::optional<std::string> GivenSetting(const SandboxUpOptions& options, const std::string& name) {
+  std::optional<std::string> value;
+  for (const std::string& setting : options.settings) {
+    if (Lower(setting).starts_with(name + "=")) {
+      value = setting.substr(name.size() + 1);
+    }
+  }
+  return value;
+}
+
+// The ports after the Raft ports. A taken one is skipped, so that 2 x NODES free ports are enough.
+Status AssignHttpPorts(Sandbox& sandbox, const SandboxUpOptions& options) {
+  if (const std::optional<std::string> given = GivenSetting(options, "pgquorum.http_port")) {
+    const auto port = static_cast<uint16_t>(std::strtoul(given->c_str(), nullptr, 0));
+    if (port != 0 && options.nodes > 1 && options.hosts.empty()) {
+      return InvalidArgument("the nodes cannot share one pgquorum.http_port")
+          .WithHint(
+              "Leave the setting out, set it to 0, or give each node an address with --hosts.");
+    }
+    for (SandboxNode& node : sandbox.nodes) {
+      node.http_port = port;
+    }
+    return Status::Ok();
+  }
+  int port = options.port + 2 * options.nodes;
+  for (SandboxNode& node : sandbox.nodes) {
+    for (; node.http_port == 0 && port <= UINT16_MAX; ++port) {
+      const auto candidate = static_cast<uint16_t>(port);
+      if (!node.network_namespace.empty() || CheckPortFree(node.host, candidate).ok()) {
+        node.http_port = candidate;
+      }
+    }
+  }
+  return Status::Ok();
 }
 
 Status MakeDirectories(Sandbox& sandbox, const Account& account) {
@@ -252,6 +290,10 @@ class Builder {
   Status RunVerb(const SandboxNode& node, std::vector<std::string> words, const std::string& what) {
     const std::vector<std::string> rest = NodeArguments(sandbox_, node);
     words.insert(words.end(), rest.begin(), rest.end());
+    words.insert(words.end(), {"--set", "pgquorum.http_port=" + std::to_string(node.http_port)});
+    if (!GivenSetting(options_, "pgquorum.http_listen_address")) {
+      words.insert(words.end(), {"--set", "pgquorum.http_listen_address=" + node.host});
+    }
     return RunOrFail(OwnVerb(node, std::move(words)), what).status();
   }
 
@@ -306,6 +348,9 @@ Status SandboxUp(const SandboxUpOptions& options) {
     }
     sandbox.nodes.push_back(node);
   }
+  if (Status s = AssignHttpPorts(sandbox, options); !s.ok()) {
+    return s;
+  }
   const Result<Account> account = ServerAccount(sandbox.dir);
   if (!account.ok()) {
     return account.status();
@@ -322,6 +367,10 @@ Status SandboxUp(const SandboxUpOptions& options) {
     return Status::Error(built.sqlstate(), built.message())
         .WithDetail(built.detail())
         .WithHint("Remove the sandbox with: pgquorum sandbox down --dir " + sandbox.dir.string());
+  }
+  if (const SandboxNode& first = sandbox.nodes.front(); first.http_port != 0) {
+    Say("status page: http://" + identity::Endpoint{first.host, first.http_port}.Format() +
+        "/status");
   }
   Say("ready: " + sandbox.Url());
   return Status::Ok();

@@ -25,6 +25,8 @@ namespace {
 constexpr Worker kWorkers[] = {
     {"pgquorum consensus", "pgquorum consensus", "pgquorum_worker", "pgquorum_consensus_main",
      Needs::kMember, When::kStart},
+    {"pgquorum gateway", "pgquorum gateway", "pgquorum_gateway", "pgquorum_gateway_main",
+     Needs::kHttpPort, When::kStart},
     {"pgquorum fusion", "pgquorum fusion", "pgquorum", "pgquorum_fusion_main", Needs::kFusion,
      When::kPrimary},
     {"pgquorum fusion vote", "pgquorum fusion vote", "pgquorum", "pgquorum_fusion_vote_main",
@@ -37,6 +39,8 @@ bool Wanted(const Worker& worker, bool member) {
       return member;
     case Needs::kFusion:
       return fusion::server::Configured();
+    case Needs::kHttpPort:
+      return guc::http_port != 0;
     default:
       return true;
   }

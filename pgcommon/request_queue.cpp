@@ -13,7 +13,9 @@ extern "C" {
 }
 
 #include <span>
+#include <utility>
 
+#include "pgcommon/async_rows.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/raise.h"
@@ -280,6 +282,66 @@ std::string_view FetchRows(shared::RequestArguments arguments) {
     segment = dsm_create(arguments.segment_size, 0);
     arguments.segment = dsm_segment_handle(segment);
   }
+}
+
+AsyncRows::~AsyncRows() {
+  if (slot_ != nullptr) {
+    GiveBack(slot_);
+  }
+  if (segment_ != nullptr) {
+    dsm_detach(segment_);
+  }
+}
+
+bool AsyncRows::Start() {
+  slot_ = Claim(Attach(), shared::Verb::kView);
+  if (slot_ != nullptr) {
+    Send();
+  }
+  return slot_ != nullptr;
+}
+
+void AsyncRows::Send() {
+  shared::RequestArguments arguments = {};
+  arguments.verb = shared::Verb::kView;
+  arguments.function.Set(view_);
+  arguments.segment = segment_ == nullptr ? 0 : dsm_segment_handle(segment_);
+  arguments.segment_size = segment_size_;
+  Submit(Attach(), slot_, arguments);
+}
+
+Status AsyncRows::GrowSegment(std::size_t size) {
+  segment_size_ = 0;
+  return pg::Try([&] {
+    if (segment_ != nullptr) {
+      dsm_detach(std::exchange(segment_, nullptr));
+    }
+    segment_ = dsm_create(size, 0);
+    dsm_pin_mapping(segment_);
+    segment_size_ = size;
+  });
+}
+
+std::optional<Result<std::string>> AsyncRows::Poll() {
+  if (StateOf(slot_) != SlotState::kAnswered) {
+    return std::nullopt;
+  }
+  const shared::RequestAnswer& answer = slot_->answer;
+  const auto size = static_cast<std::size_t>(answer.number);
+  Status status;
+  std::string rows;
+  if (strncmp(answer.sqlstate, "00000", 5) != 0) {
+    status = Status::Error({answer.sqlstate, 5}, answer.message.data);
+  } else if (size <= kInlineRowBytes) {
+    rows.assign(answer.text.data, size);
+  } else if (size <= segment_size_) {
+    rows.assign(static_cast<const char*>(dsm_segment_address(segment_)), size);
+  } else if (status = GrowSegment(size + size / 4); status.ok()) {
+    Send();
+    return std::nullopt;
+  }
+  GiveBack(std::exchange(slot_, nullptr));
+  return status.ok() ? Result<std::string>(std::move(rows)) : std::move(status);
 }
 
 void ForgetPredecessorsRequests() {

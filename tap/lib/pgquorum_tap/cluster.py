@@ -15,7 +15,7 @@ import psycopg2
 from .ports import free_ports
 from .waiting import TimedOut, wait_for
 
-Node = collections.namedtuple("Node", "id host port data state log namespace")
+Node = collections.namedtuple("Node", "id host port data state log namespace http_port", defaults=(None,))
 
 _numbers = itertools.count(1)
 
@@ -90,7 +90,7 @@ class Cluster:
     # ---- life --------------------------------------------------------------------------------------------------
 
     def up(self):
-        port = self._port or free_ports(2 * self.size)
+        port = self._port or free_ports(3 * self.size)
         words = ["sandbox", "up", "--dir", self.directory, "--nodes", self.size, "--port", port,
                  "--timeout", self._timeout]
         if self.network:
@@ -109,7 +109,8 @@ class Cluster:
         document = json.loads((self.directory / "sandbox.json").read_text())
         self.account = document["account"]
         self.nodes = {n["id"]: Node(n["id"], n["host"], n["port"], pathlib.Path(n["data"]), pathlib.Path(n["state"]),
-                                    pathlib.Path(n["log"]), n["namespace"]) for n in document["nodes"]}
+                                    pathlib.Path(n["log"]), n["namespace"], n.get("http_port"))
+                      for n in document["nodes"]}
         return self
 
     def down(self):
