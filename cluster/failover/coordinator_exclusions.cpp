@@ -10,8 +10,7 @@ namespace pgquorum::failover {
 
 bool MayBeChosen(const ClusterState& cluster, NodeId node) {
   const bool exempt = node == cluster.OrderedTarget() || node == cluster.recruiting()->from;
-  return WhyBarred(cluster, node).empty() &&
-         (exempt || WhyExcluded(cluster, node).empty());
+  return WhyBarred(cluster, node).empty() && (exempt || WhyExcluded(cluster, node).empty());
 }
 
 std::string Exclusions(const ClusterState& cluster) {
