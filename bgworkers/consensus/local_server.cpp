@@ -75,6 +75,8 @@ Status LocalServer::Open() {
   settings_.synchronous_standby_names = SettingInForce("synchronous_standby_names");
   list_text_ = settings_.synchronous_standby_names;
   settings_.lift_replay_delay = true;
+  // The start has kept it, and only a current cluster state may change it.
+  facts_.apply_delay_ms = settings_.apply_delay_ms = ApplyDelayInForceMs();
   Status applied = ApplySettings();
   if (!applied.ok()) {
     return applied;
@@ -89,6 +91,7 @@ Status LocalServer::Open() {
   if (boot.intent_outcome == shared::IntentOutcome::kFailed) {
     Result<identity::Intent> failed =
         identity::Load<identity::Intent>(paths_.state_directory + "/" + identity::kIntentFile);
+    facts_.repair_failed = true;
     repair_error_ = failed.ok() ? failed.value().last_error : "";
     if (boot::IsTransientFailure(repair_error_)) {
       facts_.repair_attempts = 0;  // no reason for a full copy
@@ -149,6 +152,7 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   const PostgresFacts& pg = gatherer_.Gather();
   RefreshRole(pg);
   RefreshReplay(pg);
+  RefreshDelay(now);
   ResolveConflicts(now);
   RefreshMark(pg, now);
   RestartLostReplay(pg);
@@ -280,7 +284,7 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
 // for a query it does not even read that it was told so.
 void LocalServer::ResolveConflicts(TimeNs now) {
   const int32_t startup = gatherer_.startup_pid();
-  if (wanted_upstream_ || !ReplayAwaitsQuery(startup)) {
+  if (wanted_upstream_ || facts_.apply_delay_ms != 0 || !ReplayAwaitsQuery(startup)) {
     conflict_since_ = 0;
     return;
   }
@@ -474,21 +478,6 @@ void LocalServer::UpdateGate(TimeNs lease_deadline, const ClusterState& cluster)
   if (!PutGate(cluster.rule()).ok()) {
     // A later epoch is in the log than the one this gate was opened for.
     shmem::CloseGate();
-  }
-}
-
-void LocalServer::ReconcileSlots(SlotPlan plan, const ClusterState& /*cluster*/) {
-  if (facts_.witness) {
-    return;
-  }
-  const PostgresFacts& pg = gatherer_.last();
-  Status retained = rewind_retention_.Update(pg.control.checkpoint_redo, pg.history.end);
-  if (!retained.ok() && retained.sqlstate() != "57P03") {
-    ereport(LOG, (errmsg("pgquorum: retaining WAL for a rewind: %s", retained.message().c_str())));
-  }
-  Status status = consensus::ReconcileSlots(plan);
-  if (!status.ok() && status.sqlstate() != "57P03") {
-    ereport(LOG, (errmsg("pgquorum: replication slots: %s", status.message().c_str())));
   }
 }
 

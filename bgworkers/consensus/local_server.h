@@ -106,6 +106,7 @@ class LocalServer {
   void RefreshRole(const PostgresFacts& pg);
   void RestartLostReplay(const PostgresFacts& pg);
   void RefreshReplay(const PostgresFacts& pg);
+  void RefreshDelay(failover::TimeNs now);
   void ResolveConflicts(failover::TimeNs now);
   void RefreshMark(const PostgresFacts& pg, failover::TimeNs now);
   void RefreshStreaming(const PostgresFacts& pg);
@@ -123,6 +124,7 @@ class LocalServer {
   Status Do(const failover::SettleReplay& a, const failover::ClusterState& cluster);
   Status Do(const failover::WritePledge& a, const failover::ClusterState& cluster);
   Status Do(const failover::SetUpstream& a, const failover::ClusterState& cluster);
+  Status Do(const failover::SetApplyDelay& a, const failover::ClusterState& cluster);
   Status Do(const failover::SetSyncList& a, const failover::ClusterState& cluster);
   Status Do(const failover::Promote& a, const failover::ClusterState& cluster);
   Status Do(const failover::WriteMarker& a, const failover::ClusterState& cluster);
@@ -186,6 +188,7 @@ class LocalServer {
   failover::TimeNs settle_asked_ = 0;    // 0: replay is settled, or nobody asked
   failover::TimeNs conflict_since_ = 0;  // 0: replay does not wait for a query
   failover::TimeNs cancel_due_ = 0;
+  failover::TimeNs delayed_until_ = 0;
   failover::TimeNs stop_began_ = 0;
 };
 

@@ -4,10 +4,15 @@
 #include <algorithm>
 #include <memory>
 
+#include "bgworkers/consensus/authority_key.h"
+#include "bgworkers/consensus/join_token.h"
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/feature_level.h"
 #include "cluster/failover/key_records.h"
+#include "cluster/failover/node_role.h"
+#include "cluster/failover/topology.h"
+#include "cluster/identity/files.h"
 #include "transport/pki.h"
 #include "transport/token.h"
 
@@ -19,14 +24,8 @@ namespace {
 
 static_assert(transport::kJoinFeatureLevel == failover::kFeatureLevel);
 
-constexpr int64_t kMaxTokenSeconds = 7 * 24 * 3600;
-
 // How long a joining node's request is repeated: about as long as it waits for the answer.
 constexpr TimeNs kJoinPatience = 10'000 * failover::kMs;
-
-bool HoldsAuthorityKey(const failover::Member& member) {
-  return member.data() && member.info.voting;
-}
 
 // That of the first use if none is known: this node may not have applied the token yet.
 std::string UnusedTokenHash(const failover::ClusterState& cluster, const std::string& secret) {
@@ -39,8 +38,8 @@ std::string UnusedTokenHash(const failover::ClusterState& cluster, const std::st
 }
 
 Status CheckTokenRequest(int64_t seconds, int64_t uses, const failover::ClusterState& cluster) {
-  if (seconds <= 0 || seconds > kMaxTokenSeconds) {
-    return Status::Error("22023", "a join token is valid for 1 second to 7 days");
+  if (Status valid = CheckTokenLifetime(seconds); !valid.ok()) {
+    return valid;
   }
   if (uses < 1 || uses > transport::kMaxTokenUses) {
     return Status::Error(
@@ -65,16 +64,10 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
     shmem::Answer(slot, valid);
     return;
   }
-  Result<transport::JoinToken> token = transport::JoinToken::Create(
-      options_.state_directory + "/" + identity::kPkiDirectory + "/ca.crt");
+  const Result<transport::JoinToken> token = NewJoinToken(*cluster_);
   if (!token.ok()) {
     shmem::Answer(slot, token.status());
     return;
-  }
-  for (const auto& [id, member] : cluster_->members()) {
-    for (const std::string& key : failover::RecordedKeys(*cluster_, id)) {
-      token.value().Trust(key);
-    }
   }
   failover::IssueToken issue;
   issue.now_us = UnixMicroseconds();
@@ -105,7 +98,8 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
 // witness or an observer sends to one that does.
 void Node::OnJoin(transport::JoinRequest request, transport::JoinAnswer answer) {
   const failover::Member* self = cluster_->FindMember(self_);
-  if (options_.identity.witness || (self != nullptr && !HoldsAuthorityKey(*self))) {
+  if ((self != nullptr && RoleOf(self->info) != failover::NodeRole::kFollower) ||
+      !identity::FileExists(PkiDirectory() + "/" + transport::kCaKeyFile)) {
     return SendJoinerOn(answer);
   }
   if (request.feature_level < failover::RequiredFeatureLevel(*cluster_)) {
@@ -144,12 +138,17 @@ void Node::OnJoin(transport::JoinRequest request, transport::JoinAnswer answer) 
 }
 
 void Node::SendJoinerOn(const transport::JoinAnswer& answer) {
+  // Release 0.1.0 does not report whether it has the key.
+  const auto rank = [state = State()](const failover::Member& member) {
+    return std::pair(HoldsAuthorityKey(state, member),
+                     member.id == state.cluster.appointment().node);
+  };
   const failover::Member* best = nullptr;
   for (const auto& [id, member] : cluster_->members()) {
     auto peer = peers_.find(id);
-    bool connected = peer != peers_.end() && peer->second.connected;
-    if (HoldsAuthorityKey(member) && connected &&
-        (best == nullptr || id == cluster_->appointment().node)) {
+    bool connected = id != self_ && peer != peers_.end() && peer->second.connected;
+    if (RoleOf(member.info) == failover::NodeRole::kFollower && connected &&
+        (best == nullptr || rank(member) > rank(*best))) {
       best = &member;
     }
   }
@@ -175,7 +174,11 @@ void Node::AnswerJoin(const transport::JoinRequest& request, const transport::Jo
   response.cluster_id = cluster_->cluster_id();
   response.raft_node_id = applied.value().node.value();
   response.system_identifier = cluster_->system_identifier();
-  response.primary_node_id = cluster_->appointment().node.value();
+  // The joining node copies the data of whomever this names. An adopted standby copies nothing.
+  const failover::NodeId source = request.system_identifier == 0
+                                      ? CloneSource(*cluster_, peers_, State().Now())
+                                      : failover::NodeId();
+  response.primary_node_id = (source ? source : cluster_->appointment().node).value();
   for (const auto& [id, member] : cluster_->members()) {
     response.members.push_back({id.value(), member.info.name, member.info.listen_host,
                                 member.info.listen_port, member.info.raft_host,

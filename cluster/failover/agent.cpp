@@ -103,6 +103,8 @@ AgentOutput Agent::Step(const AgentInputs& in) {
     c.primary = promoted ? appointed : nullptr;
     c.fits_early = appointed != nullptr && FitsBeforePromotion(in, *appointed);
     c.fit = Compare(in.facts, c.primary);
+    c.source = source_chooser_.Choose(in, self_,
+                                      state_ == AgentState::kFollowing ? follow_source_ : NodeId());
     c.position = EffectivePosition(in.cluster, in.facts);
     const FailoverRequest* request = in.cluster.PendingRequest();
     if (c.mine && request != nullptr && request->draining && !request->epoch) {
@@ -147,6 +149,7 @@ void Agent::Enter(AgentState next, const Context& c) {
   if (next == AgentState::kFollowing) {
     follow_node_ = c.app.node;
     follow_timeline_ = c.app.timeline;
+    follow_source_ = c.source;
   }
   if (next == AgentState::kRepairing && state_ == AgentState::kFollowing) {
     reclone_for_ = follow_timeline_;

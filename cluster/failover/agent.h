@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/failover/agent_source.h"
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/facts.h"
 #include "cluster/failover/report.h"
@@ -96,6 +97,7 @@ class Agent {
   void Enter(AgentState next, const Context& c);
   void Act(const Context& c, std::vector<Action>& out);
   void ActStandby(const Context& c, std::vector<Action>& out);
+  void ActFollowing(const Context& c, std::vector<Action>& out);
   void ActPrimary(const Context& c, std::vector<Action>& out);
   void ActLeaving(const Context& c, std::vector<Action>& out);
   void ActRepair(const Context& c, std::vector<Action>& out);
@@ -116,6 +118,8 @@ class Agent {
   // The appointment that kFollowing was entered for.
   NodeId follow_node_;
   Timeline follow_timeline_;
+  NodeId follow_source_;  // follow_node_, or the standby that passes its WAL on
+  SourceChooser source_chooser_;
   // A re-clone that the streaming error asked for stays needed for that appointment.
   Timeline reclone_for_;
   bool recycled_ = false;  // because the WAL is gone there, not because of its content

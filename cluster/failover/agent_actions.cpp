@@ -4,6 +4,7 @@
 
 #include "cluster/failover/agent.h"
 #include "cluster/failover/agent_context.h"
+#include "cluster/failover/topology.h"
 
 #include "base/pure.h"
 
@@ -38,6 +39,15 @@ void WantStopped(const LocalFacts& facts, Out& out) {
   }
 }
 
+// A delayed standby takes its time: nobody waits for its position, and its pause is the
+// administrator's, who may be rescuing rows.
+void WantSettled(const LocalFacts& facts, Out& out) {
+  const bool delayed = facts.apply_delay_ms != 0;
+  if (!facts.upstream && !facts.receiver_running && !facts.replay_settled && !delayed) {
+    out.push_back(SettleReplay{});
+  }
+}
+
 SetSyncList ListOf(const ClusterState& cluster, Timeline timeline) {
   const Rule& rule = cluster.rule();
   SetSyncList list{rule.epoch, rule.version, rule.g, {}};
@@ -53,6 +63,14 @@ SetSyncList ListOf(const ClusterState& cluster, Timeline timeline) {
 }  // namespace
 
 void Agent::Act(const Context& c, Out& out) {
+  // Never from an old view: a delay that is lifted for a moment is lost.
+  if (c.current && c.member) {
+    const bool lifted = PGQUORUM_FAILOVER_BUG(kDelayLifted) && state_ == AgentState::kWaiting;
+    if (const uint32_t ms = lifted ? 0 : ApplyDelayMs(c.cluster, self_);
+        ms != c.facts.apply_delay_ms) {
+      out.push_back(SetApplyDelay{ms});
+    }
+  }
   switch (state_) {
     case AgentState::kStarting:
       if (!c.LeaseValid()) {
@@ -96,27 +114,39 @@ void Agent::Act(const Context& c, Out& out) {
   }
 }
 
+void Agent::ActFollowing(const Context& c, Out& out) {
+  if (!c.Following(follow_source_, follow_timeline_)) {
+    const bool counts =
+        follow_source_ == follow_node_ && !PGQUORUM_FAILOVER_BUG(kNamesWithoutTimeline);
+    const Timeline tag = counts ? follow_timeline_ : Timeline();
+    out.push_back(
+        SetUpstream{follow_source_, follow_timeline_, StandbyName(c.cluster.NameOf(self_), tag)});
+  }
+  bool confirmed = c.app.settled && c.app.timeline == follow_timeline_ &&
+                   c.facts.receive_timeline == follow_timeline_ &&
+                   c.facts.receive_lsn >= c.facts.boot_end && c.facts.boot_end;
+  if (confirmed) {
+    admitted_boot_ = c.facts.boot;
+  }
+  if (admitted_boot_ == c.facts.boot) {
+    WantAdmission(c.facts, Admission::kClients, out);
+  }
+}
+
 void Agent::ActStandby(const Context& c, Out& out) {
   WantClosed(c.facts, out);
   if (c.facts.pg != PgState::kStandby) {
     return;
   }
   if (state_ == AgentState::kFollowing) {
-    if (!c.Following(follow_node_, follow_timeline_)) {
-      Timeline tag = PGQUORUM_FAILOVER_BUG(kNamesWithoutTimeline) ? Timeline(0) : follow_timeline_;
-      out.push_back(
-          SetUpstream{follow_node_, follow_timeline_, StandbyName(c.cluster.NameOf(self_), tag)});
-    }
-    bool confirmed = c.app.settled && c.app.timeline == follow_timeline_ &&
-                     c.facts.receive_timeline == follow_timeline_ &&
-                     c.facts.receive_lsn >= c.facts.boot_end && c.facts.boot_end;
-    if (confirmed) {
-      admitted_boot_ = c.facts.boot;
-    }
-    if (admitted_boot_ == c.facts.boot) {
-      WantAdmission(c.facts, Admission::kClients, out);
-    }
-    return;
+    return ActFollowing(c, out);
+  }
+  // After a restart it does not stream for as long as its delay. What it has replayed is enough.
+  if (c.facts.apply_delay_ms != 0 && c.app.settled && c.primary != nullptr &&
+      !c.facts.foreign_timeline && c.primary->history.Compatible(c.facts.history) &&
+      c.primary->history.Contains(c.facts.position())) {
+    admitted_boot_ = c.facts.boot;
+    WantAdmission(c.facts, Admission::kClients, out);
   }
   if (state_ == AgentState::kFetching) {
     NodeId source = c.recruiting->fetch->source;
@@ -130,9 +160,7 @@ void Agent::ActStandby(const Context& c, Out& out) {
     return;
   }
   WantStopped(c.facts, out);
-  if (c.Stopped() && !c.facts.replay_settled) {
-    out.push_back(SettleReplay{});
-  }
+  WantSettled(c.facts, out);
   if (state_ == AgentState::kRecruitPledge && c.recruiting && !PGQUORUM_FAILOVER_BUG(kNoPledge) &&
       c.facts.pledge_epoch < c.recruiting->epoch) {
     out.push_back(WritePledge{c.recruiting->epoch});
@@ -215,7 +243,7 @@ bool Agent::AwaitsFirstWal(const Context& c) const {
       return false;
     }
     const NodeReport& report = *view.report;
-    return report.pg == PgState::kStandby && report.receiver_running && report.upstream == self_ &&
+    return report.pg == PgState::kStandby && report.receiver_running &&
            report.upstream_timeline == c.app.timeline && report.receive_timeline != c.app.timeline;
   });
 }
@@ -287,8 +315,8 @@ void Agent::ActRepair(const Context& c, Out& out) {
     return;
   }
   WantStopped(c.facts, out);
-  if (c.Stopped() && !c.facts.replay_settled && c.facts.pg == PgState::kStandby) {
-    out.push_back(SettleReplay{});
+  if (c.facts.pg == PgState::kStandby) {
+    WantSettled(c.facts, out);
   }
   // A voter's restored directory lacks what it acknowledged: only a new copy makes up for that,
   // unless that loss was accepted and whoever answers is taken as it is.
@@ -307,7 +335,10 @@ void Agent::ActRepair(const Context& c, Out& out) {
     return;
   }
   if (NeedsReclone(c)) {
-    out.push_back(Reclone{c.app.node, c.app.epoch});
+    // A voter must get back all that it has acknowledged, which only the primary is sure to have.
+    const bool primary_only = c.cluster.IsVoterOfAnyRule(self_) || c.facts.repair_failed;
+    const NodeId other = primary_only ? NodeId() : CloneSource(c.cluster, c.peers, c.now);
+    out.push_back(Reclone{other && other != self_ ? other : c.app.node, c.app.epoch});
     return;
   }
   if (c.fit == Fit::kUnknown && !c.Broken()) {

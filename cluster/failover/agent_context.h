@@ -47,6 +47,7 @@ struct Agent::Context {
   Fit fit = Fit::kUnknown;
   bool fits_early = false;  // can stream from the appointed node while that is being promoted
   const FailoverRequest* draining = nullptr;  // switchover away from this node
+  NodeId source;  // whom to stream from as a follower
   Position position;                          // what counts of the local history
 
   bool Following(NodeId node, Timeline timeline) const {

@@ -98,6 +98,7 @@ struct AgentRules {
   static bool TargetChanged(const A& a, const C& c) {
     return !c.recruiting && (c.app.node != a.follow_node_ || c.app.timeline != a.follow_timeline_);
   }
+  static bool SourceChanged(const A& a, const C& c) { return c.source != a.follow_source_; }
   static bool StreamBroken(const A& a, const C& c) {
     return c.facts.stream_error != StreamError::kNone &&
            c.Following(a.follow_node_, a.follow_timeline_);
@@ -209,6 +210,8 @@ const std::vector<AgentRules::Row>& AgentRules::Rows() {
 
       {{S::kFollowing, "another appointment", S::kWaiting, "stop, settle, compare anew"},
        R::TargetChanged},
+      {{S::kFollowing, "another source", S::kWaiting, "cascading begins or ends: compare anew"},
+       R::SourceChanged},
       {{S::kFollowing, "WAL recycled or diverged, says the sender", S::kRepairing, ""},
        R::StreamBroken},
 

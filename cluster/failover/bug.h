@@ -21,6 +21,10 @@ enum class Bug {
   kServeBeforeSettled,
   kIgnoreLease,           // leaves the gate open without a lease
   kNamesWithoutTimeline,  // uses the same name on every timeline
+  kCascadeAsVoter,        // goes on streaming from another standby when commits wait for it
+  kCascadeCycle,          // follows replicatefrom tags that form a cycle
+  kNoSourceFallback,      // stays with a source that sends nothing
+  kDelayLifted,           // a delayed standby replays everything before it follows a new primary
   // The coordinator's.
   kLongestWalWins,           // ignores timelines when it compares positions
   kRecruitOffByOne,          // one recruit fewer than |V| - n
@@ -29,11 +33,15 @@ enum class Bug {
   kOnlyLastRule,             // recruits for the latest rule alone
   kRuleWithoutConfirmation,  // raises n, shrinks V before the list is in force
   kObstructedIgnored,        // never waits for the WAL of an obstructed recruit
+  kFencedInQuorum,           // keeps a fenced node in V
+  kPreferenceSticks,         // commits wait for a preferred standby that does not work
+  kReserveUnused,            // commits wait for a lost voter rather than for a node with nosync
   // The lease's and the state machine's.
   kLeaseFromReply,    // counts from the answer
   kGrantAfterRevoke,  // grants whatever the log holds
   kForeignTailHides,  // nothing counts above a tail that was begun by hand
   kForcedAfterLease,  // a forced membership does not end the leases of before
+  kObserverDropped,   // a new observer leaves V before it has left the list
   kLocalTimelines,    // every candidate takes the next timeline that it would take by itself
 };
 

@@ -1,8 +1,12 @@
 // Members, join tokens, requests and settings.
 #include <algorithm>
 
+#include "cluster/failover/bug.h"
 #include "cluster/failover/cluster_state.h"
+#include "cluster/failover/expected_nodes.h"
 #include "cluster/failover/node_name.h"
+#include "cluster/failover/node_records.h"
+#include "cluster/failover/node_tags.h"
 #include "cluster/failover/state_helpers.h"
 
 #include "base/pure.h"
@@ -27,6 +31,12 @@ bool ValidHost(const std::string& host) {
 
 Status Duplicate(const std::string& what) {
   return Status::Error("42710", what + " is already used by another member");
+}
+
+void RemoveTags(const ClusterState& cluster, NodeId node, RecordStore& records) {
+  for (const auto& [name, value] : TagsOf(cluster, node)) {
+    PGQUORUM_CHECK(records.Put(PutTag(node, {name, ""}), 0).ok());
+  }
 }
 
 }  // namespace
@@ -143,11 +153,17 @@ ApplyResult ClusterState::Do(const IssueToken& c) {
 ApplyResult ClusterState::Do(const AddMember& c) {
   auto token = tokens_.find(c.token_hash);
   // A token for a witness admits nothing that holds data; one for data admits a witness too.
-  if (token == tokens_.end() || token->second.expires_us < c.now_us ||
-      (token->second.kind == MemberKind::kWitness && c.info.kind != MemberKind::kWitness)) {
+  const bool admits =
+      token != tokens_.end() && token->second.expires_us >= c.now_us &&
+      (token->second.kind != MemberKind::kWitness || c.info.kind == MemberKind::kWitness);
+  // Only the holder of a token learns what is reserved.
+  if (!admits && !IsReservedToken(*this, c)) {
     return {Status::Error("42501", "the join token is not valid")
                 .WithHint("It has been used up or has expired; ask a member for a new one."),
             NodeId(), Timeline()};
+  }
+  if (Status matches = CheckReservations(*this, c); !matches.ok()) {
+    return {matches, NodeId(), Timeline()};
   }
   if (c.system_identifier != 0 && c.system_identifier != system_identifier_) {
     return {Status::Error("RX004", "the data directory belongs to another database system"),
@@ -160,7 +176,12 @@ ApplyResult ClusterState::Do(const AddMember& c) {
   if (!status.ok()) {
     return {status, NodeId(), Timeline()};
   }
-  tokens_.erase(token);
+  tokens_.erase(c.token_hash);
+  for (const ExpectedNode& expected : ExpectedNodes(*this)) {
+    if (expected.token_hash == c.token_hash || expected.Expired(c.now_us)) {
+      PGQUORUM_CHECK(records_.Put(CancelReservation(*this, expected.name), 0).ok());
+    }
+  }
   NodeId node(++last_node_);
   members_[node] = Member{node, c.info, MemberState::kJoining};
   return {Status::Ok(), node, Timeline()};
@@ -211,6 +232,9 @@ ApplyResult ClusterState::Do(const SetVoting& c) {
   if (!c.voting && c.node == rule().primary) {
     return Refused("the primary cannot become an observer");
   }
+  if (!c.voting && PGQUORUM_FAILOVER_BUG(kObserverDropped)) {
+    std::erase(rules_.back().voters, c.node);
+  }
   MemberInfo& info = members_[c.node].info;
   if (info.voting != c.voting) {
     info.voting = c.voting;
@@ -226,6 +250,7 @@ ApplyResult ClusterState::Do(const ForgetMember& c) {
   if (IsVoterOfAnyRule(c.node) || rule().primary == c.node || appointment_.node == c.node) {
     return Refused("the node must leave the voters first");
   }
+  RemoveTags(*this, c.node, records_);
   members_.erase(c.node);
   return {};
 }
@@ -379,6 +404,11 @@ ApplyResult ClusterState::Do(const ForceQuorum& c) {
   for (NodeId node : c.survivors) {
     if (FindMember(node) == nullptr) {
       return {Status::Error("42704", "a survivor is no member"), NodeId(), Timeline()};
+    }
+  }
+  for (const auto& [id, member] : members_) {
+    if (!Contains(c.survivors, id)) {
+      RemoveTags(*this, id, records_);
     }
   }
   std::erase_if(members_, [&c](const auto& m) { return !Contains(c.survivors, m.first); });

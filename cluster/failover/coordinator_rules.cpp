@@ -2,8 +2,11 @@
 #include <algorithm>
 
 #include "cluster/failover/bug.h"
+#include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/node_records.h"
+#include "cluster/failover/topology.h"
 
 #include "base/pure.h"
 
@@ -19,42 +22,26 @@ uint64_t Lag(const NodeReport& primary, const NodeReport& standby) {
   return end > received ? end - received : 0;
 }
 
-}  // namespace
-
-std::optional<ChangeRule> NextRule(const Rule& rule, std::vector<NodeId> voters, uint32_t n,
-                                   bool confirmed) {
-  std::sort(voters.begin(), voters.end());
-  ChangeRule change;
-  change.epoch = rule.epoch;
-  change.version = rule.version;
-  change.g = n;
-  if (n > 0) {
-    std::copy_if(voters.begin(), voters.end(), std::back_inserter(change.sync),
-                 [&rule](NodeId node) { return node != rule.primary; });
-  }
-  // First: V only grows, n only falls, the list becomes what it shall be.
-  change.n = std::min(n, rule.n);
-  std::set_union(rule.voters.begin(), rule.voters.end(), voters.begin(), voters.end(),
-                 std::back_inserter(change.voters));
-  bool list_right = change.sync == rule.sync && change.g == rule.g;
-  if (change.n != rule.n || change.voters != rule.voters || !list_right) {
-    return change;
-  }
-  // Then, with the list in force: V shrinks, n rises.
-  if (!confirmed || (voters == rule.voters && n == rule.n)) {
-    return std::nullopt;
-  }
-  change.voters = std::move(voters);
-  change.n = n;
-  change.confirmed = true;
-  return change;
+bool Fenced(const CoordinatorInputs& in, NodeId node) {
+  return IsFenced(in.cluster, node) && !PGQUORUM_FAILOVER_BUG(kFencedInQuorum);
 }
+
+// A new observer leaves S and V first. And it keeps its vote while the majority depends on it.
+bool MayLoseVote(const CoordinatorInputs& in, NodeId node) {
+  const std::vector<NodeId>& voters = in.raft.voters.current;
+  const auto answering = std::ranges::count_if(
+      voters, [&](NodeId voter) { return voter != node && FreshReport(in, voter) != nullptr; });
+  return !in.cluster.recruiting() && !in.cluster.IsVoterOfAnyRule(node) &&
+         2 * static_cast<std::size_t>(answering) > voters.size() - 1;
+}
+
+}  // namespace
 
 bool Coordinator::StaysVoter(const In& in, const Member& member, Out& out) {
   const NodeReport* report = FreshReport(in, member.id);
   const NodeReport* primary = FreshReport(in, in.cluster.rule().primary);
   const Settings& settings = in.cluster.settings();
-  if (member.state == MemberState::kLeaving || !member.info.voting) {
+  if (member.state == MemberState::kLeaving || !member.info.voting || Fenced(in, member.id)) {
     return false;
   }
   if (report != nullptr && report->repair != Repair::kNone) {
@@ -89,7 +76,9 @@ bool Coordinator::MayBecomeVoter(const In& in, const Member& member) const {
   const NodeReport* report = FreshReport(in, member.id);
   const NodeReport* primary = FreshReport(in, in.cluster.rule().primary);
   return member.data() && member.info.voting && member.state == MemberState::kActive &&
-         report != nullptr && primary != nullptr && Streams(in, *report) && Healthy(*report) &&
+         report != nullptr && primary != nullptr && !Fenced(in, member.id) && Healthy(*report) &&
+         (IsReserve(in.cluster, member.id) ? ReceivesWal(in.cluster, *report)
+                                           : Streams(in, *report)) &&
          report->known_epoch == in.cluster.highest_epoch() &&
          Lag(*primary, *report) <= in.cluster.settings().max_join_lag &&
          !StillTakesNothing(*primary, *report) && Contains(in.raft.voters.current, member.id);
@@ -131,39 +120,26 @@ void Coordinator::Maintain(const In& in, Out& out) {
       primary->pg != PgState::kPrimary || (request != nullptr && request->draining)) {
     return;
   }
-  std::vector<NodeId> voters = {rule.primary};
-  std::vector<NodeId> lost;
+  std::vector<QuorumCandidate> candidates;
   for (const auto& [id, member] : cluster.members()) {
-    if (id == rule.primary) {
+    if (id == rule.primary || !(rule.IsVoter(id) || MayBecomeVoter(in, member))) {
       continue;
     }
     if (!rule.IsVoter(id)) {
-      if (MayBecomeVoter(in, member)) {
-        bad_since_.erase(id);
-        voters.push_back(id);
-      }
-    } else if (StaysVoter(in, member, out)) {
-      voters.push_back(id);
-    } else {
-      lost.push_back(id);
+      bad_since_.erase(id);
     }
-  }
-  // Below the floor lost voters stay: then commits wait for them rather than for nobody.
-  uint32_t floor = cluster.settings().async() ? 0 : std::min(cluster.MinAcks(), rule.n);
-  while (voters.size() - 1 < floor && !lost.empty()) {
-    voters.push_back(lost.back());
-    lost.pop_back();
-  }
-  uint32_t n = cluster.WantedAcks(voters.size());
-  if (!cluster.settings().async()) {
-    uint32_t most = static_cast<uint32_t>(voters.size() - 1);
-    n = std::max(n, std::min(cluster.MinAcks(), most));
+    const bool lost = rule.IsVoter(id) && !StaysVoter(in, member, out);
+    const NodeReport* report = FreshReport(in, id);
+    const auto bad = bad_since_.find(id);
+    const bool stuck =
+        bad != bad_since_.end() && in.now >= bad->second + cluster.settings().failure_timeout;
+    candidates.push_back({id, lost, report != nullptr && Streams(in, *report) && !stuck});
   }
   RepairInPlace(in, out);
   bool confirmed = primary->list_epoch == rule.epoch && primary->list_version == rule.version &&
                    primary->list_confirmed;
   std::optional<ChangeRule> change = NextRule(
-      rule, std::move(voters), n, confirmed || PGQUORUM_FAILOVER_BUG(kRuleWithoutConfirmation));
+      rule, ChooseQuorum(cluster, std::move(candidates)), confirmed || PGQUORUM_FAILOVER_BUG(kRuleWithoutConfirmation));
   if (change) {
     Propose(in, out, *change);
   } else if (!confirmed) {
@@ -197,6 +173,8 @@ void Coordinator::HandleMembership(const In& in, Out& out) {
     if (voter) {
       if (member.state == MemberState::kJoining) {
         Propose(in, out, SetMemberState{id, MemberState::kActive});
+      } else if (!member.info.voting && MayLoseVote(in, id)) {
+        change(RaftChange::Kind::kAddLearner, id);
       }
       continue;
     }

@@ -20,6 +20,9 @@ struct ActionPrinter {
   std::string operator()(const SetUpstream& a) const {
     return "follow " + IdText(a.node) + " as " + a.name;
   }
+  std::string operator()(const SetApplyDelay& a) const {
+    return "delay replay by " + std::to_string(a.ms) + " ms";
+  }
   std::string operator()(const SetSyncList& a) const {
     std::string text = "list " + ToString(a.epoch) + "." + std::to_string(a.version) + " ANY " +
                        std::to_string(a.g) + " (";

@@ -85,6 +85,7 @@ struct LocalFacts {
   // Rewind and re-clone, from the intent file.
   bool repair_running = false;
   bool repair_interrupted = false;  // half-rewound or half-cloned: must never serve
+  bool repair_failed = false;       // at this start, for whatever reason
   uint32_t repair_attempts = 0;     // failed rewinds in a row since the last success
   // From this timeline on the WAL was begun here without an appointment (promoted by hand). Judged
   // at each boot (cluster/identity/timelines.h); cleared by a rewind or re-clone, and by Promote:
@@ -138,7 +139,7 @@ struct ClearUpstream {
 struct StopReceiver {
   bool operator==(const StopReceiver&) const = default;
 };
-// Lifts pause and delay, cancels queries that conflict with replay. Fact: replay_settled.
+// Lifts a pause, cancels queries that conflict with replay. Fact: replay_settled.
 struct SettleReplay {
   bool operator==(const SettleReplay&) const = default;
 };
@@ -151,8 +152,13 @@ struct WritePledge {
 struct SetUpstream {
   NodeId node;
   Timeline timeline;
-  std::string name;  // "node2.t7"
+  std::string name;  // "node2.t7"; "node2.t0", which no list names, towards another standby
   bool operator==(const SetUpstream&) const = default;
+};
+// recovery_min_apply_delay, which the next start keeps. Fact: apply_delay_ms.
+struct SetApplyDelay {
+  uint32_t ms = 0;
+  bool operator==(const SetApplyDelay&) const = default;
 };
 // synchronous_standby_names and the generation, then reload. g = 0: the empty list. `names` is
 // never empty when g > 0. Facts: list_*.
@@ -209,7 +215,7 @@ struct AcceptDataDirectory {
 
 using Action =
     std::variant<CloseGate, OpenGate, Admit, ClearUpstream, StopReceiver, SettleReplay, WritePledge,
-                 SetUpstream, SetSyncList, Promote, WriteMarker, NudgeStandbys, Checkpoint,
+                 SetUpstream, SetApplyDelay, SetSyncList, Promote, WriteMarker, NudgeStandbys, Checkpoint,
                  DemoteRestart, Rewind, Reclone, AcceptDataDirectory>;
 std::string ToString(const Action& action);
 

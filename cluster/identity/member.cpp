@@ -200,6 +200,16 @@ Status RestoreNodeFiles(const std::string& data_directory, const std::string& st
   return CopyNodeFiles(state_directory + "/" + identity::kConfDirectory, data_directory);
 }
 
+std::string BootConfiguration(const std::string& data_directory) {
+  const Result<std::string> present =
+      identity::ReadFile(data_directory + "/" + identity::kNodeConfigFile);
+  const std::string text = present.ok() ? present.value() : "";
+  const std::size_t before = text.find("\nrecovery_min_apply_delay = ");
+  const std::size_t end = before == std::string::npos ? before : text.find('\n', before + 1);
+  return BootConfiguration() +
+         (end == std::string::npos ? "" : text.substr(before + 1, end - before));
+}
+
 std::string BootConfiguration() {
   return "# Written by pgquorum; changes are lost. This is the configuration of a start: follow\n"
          "# nobody. The consensus worker replaces it by what the cluster decided.\n"

@@ -48,6 +48,9 @@ std::optional<std::string> FindUnfinishedRepair(const std::string& data_director
 // not overridden.
 inline constexpr int kBootSyncGeneration = 1;
 std::string BootConfiguration();
+// The same with the apply delay of the present file. Without it, a delayed standby would replay all
+// its WAL before its worker knows the cluster.
+std::string BootConfiguration(const std::string& data_directory);
 
 // Removes the empty .history files above the newest real one: leftovers of a promotion that did not
 // happen would be followed, or end the start. Returns how many.

@@ -32,6 +32,7 @@ struct Override {
   const char* name;
   const char* value;                 // null: what pgquorum.conf says, if anything
   const char* instead_of = nullptr;  // null: of every other value
+  bool unless_ours = false;          // pgquorum.conf may name another value
 };
 
 constexpr std::array kOverrides = {
@@ -45,7 +46,7 @@ constexpr std::array kOverrides = {
     Override{"hot_standby", "on"},
     Override{"promote_trigger_file", ""},
     Override{"recovery_end_command", ""},
-    Override{"recovery_min_apply_delay", "0"},
+    Override{"recovery_min_apply_delay", "0", nullptr, true},
     Override{"recovery_target", ""},
     Override{"recovery_target_lsn", ""},
     Override{"recovery_target_name", ""},
@@ -75,13 +76,13 @@ const char* NodeConfigPath() {
 // Null: any value will do. Allocates in the memory context of the reload.
 const char* RequiredValue(std::size_t index, GucSource source) {
   const Override& rule = kOverrides[index];
-  if (rule.value != nullptr || source != PGC_S_FILE) {
+  if ((rule.value != nullptr && !rule.unless_ours) || source != PGC_S_FILE) {
     return rule.value;
   }
   ConfigVariable* head = nullptr;
   ConfigVariable* tail = nullptr;
   ParseConfigFile(NodeConfigPath(), false, nullptr, 0, 0, DEBUG2, &head, &tail);
-  const char* value = nullptr;
+  const char* value = rule.value;
   for (const ConfigVariable* line = head; line != nullptr; line = line->next) {
     if (line->name != nullptr && strcmp(line->name, rule.name) == 0) {
       value = line->value;

@@ -82,11 +82,11 @@ Status SettingsFile::CheckInForce() const {
   if (status.ok()) {
     status = check("pgquorum.sync_generation", std::to_string(written_.sync_generation));
   }
+  if (status.ok() && (written_.lift_replay_delay || written_.apply_delay_ms != 0)) {
+    status = check("recovery_min_apply_delay", std::to_string(written_.apply_delay_ms));
+  }
   if (status.ok() && written_.lift_replay_delay) {
-    status = check("recovery_min_apply_delay", "0");
-    if (status.ok()) {
-      status = check("restore_command", "");
-    }
+    status = check("restore_command", "");
   }
   return status;
 }

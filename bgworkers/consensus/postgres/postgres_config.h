@@ -22,10 +22,11 @@ struct PostgresSettings {
   std::string synchronous_standby_names;
   uint64_t sync_generation =
       0;  // pgquorum.sync_generation: proves which list a process has in force
-  // While recruited: recovery_min_apply_delay = 0 and restore_command = ''.
+  // While recruited: restore_command = '', and no recovery_min_apply_delay but the one below.
   bool lift_replay_delay = false;
   // Milliseconds; how soon a standby looks for a new upstream. 0 leaves the server's own setting.
   uint32_t wal_retrieve_retry_interval_ms = 0;
+  uint32_t apply_delay_ms = 0;  // of a delayed standby
 
   bool operator==(const PostgresSettings&) const = default;
 };

@@ -183,6 +183,14 @@ bool ReplayAwaitsWal(int32_t startup_pid) {
          event == WAIT_EVENT_RECOVERY_WAL_STREAM;
 }
 
+uint32_t ApplyDelayInForceMs() {
+  return static_cast<uint32_t>(recovery_min_apply_delay);
+}
+
+bool ReplayAwaitsDelay(int32_t startup_pid) {
+  return StartupWaitEvent(startup_pid) == WAIT_EVENT_RECOVERY_APPLY_DELAY;
+}
+
 bool ReplayAwaitsQuery(int32_t startup_pid) {
   constexpr uint32_t kClassMask = 0xFF000000;
   const uint32_t event = StartupWaitEvent(startup_pid);

@@ -58,6 +58,10 @@ Result<bool> WalRecordFollows(const failover::History& history, Lsn from);
 // `terminate` ends their sessions: one that is blocked in sending to its client obeys nothing less.
 Result<int> CancelReplayConflicts(bool terminate = false);
 
+// recovery_min_apply_delay in this process, and whether the startup process waits for it.
+uint32_t ApplyDelayInForceMs();
+bool ReplayAwaitsDelay(int32_t startup_pid);
+
 // The startup process waits for a query. It reads no new configuration meanwhile.
 bool ReplayAwaitsQuery(int32_t startup_pid);
 

@@ -130,8 +130,10 @@ std::string FormatSettings(const PostgresSettings& settings) {
   AppendLine(&text, "primary_slot_name", settings.primary_slot_name);
   AppendLine(&text, "synchronous_standby_names", settings.synchronous_standby_names);
   AppendLine(&text, "pgquorum.sync_generation", std::to_string(settings.sync_generation));
+  if (settings.lift_replay_delay || settings.apply_delay_ms != 0) {
+    AppendLine(&text, "recovery_min_apply_delay", std::to_string(settings.apply_delay_ms));
+  }
   if (settings.lift_replay_delay) {
-    AppendLine(&text, "recovery_min_apply_delay", "0");
     AppendLine(&text, "restore_command", "");
   }
   if (settings.wal_retrieve_retry_interval_ms != 0) {

@@ -182,7 +182,8 @@ Result<bool> AdvanceSlot(const std::string& name, Lsn to, Lsn limit) {
 namespace {
 
 // A former primary's slots keep the last hot standby feedback. This node would feed it back in
-// turn, and stop vacuum on the new primary for good.
+// turn, and stop vacuum on the new primary for good. So would the primary's own slot of a standby
+// that has begun to cascade.
 Status ForgetFeedback(const std::string& name) {
   EnterProcArray();
   return Guarded("could not reset the replication slot", [&] {
@@ -198,7 +199,8 @@ Status ForgetFeedback(const std::string& name) {
   });
 }
 
-Status ReconcileOne(const std::string& name, Lsn flushed, const SlotPlan& plan) {
+Status ReconcileOne(const std::string& node, Lsn flushed, const SlotPlan& plan) {
+  const std::string name = SlotName(node);
   const SlotState state = Find(name);
   if (state.invalidated && state.active_pid == 0) {
     // Keeps nothing and never will: the member must be cloned again, and needs a fresh slot for
@@ -210,7 +212,8 @@ Status ReconcileOne(const std::string& name, Lsn flushed, const SlotPlan& plan) 
   if (Status status = EnsureSlot(name); !status.ok()) {
     return status;
   }
-  if (state.holds_rows && state.active_pid == 0 && RecoveryInProgress()) {
+  if (state.holds_rows && state.active_pid == 0 &&
+      (RecoveryInProgress() || plan.streaming_elsewhere.contains(node))) {
     if (Status status = ForgetFeedback(name); !status.ok()) {
       return status;
     }
@@ -247,7 +250,7 @@ Status ReconcileSlots(const SlotPlan& plan) {
   }
   for (const auto& [node, flushed] : plan.members) {
     if (node != plan.self) {
-      Remember(&first, ReconcileOne(SlotName(node), flushed, plan));
+      Remember(&first, ReconcileOne(node, flushed, plan));
     }
   }
   return first;

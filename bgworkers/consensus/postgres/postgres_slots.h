@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -56,6 +57,7 @@ struct SlotPlan {
   std::string self;
   // node name -> flushed end it reported; zero: not known, the slot stays where it is.
   std::map<std::string, failover::Lsn> members;
+  std::set<std::string> streaming_elsewhere;  // members whose upstream is another node
   failover::Lsn own_end;  // end of the own WAL: no slot goes beyond it
   // How much WAL an unused slot may hold back, bytes; a member that stays away longer needs a
   // re-clone. 0: only the server's max_slot_wal_keep_size bounds it.

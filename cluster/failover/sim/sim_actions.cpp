@@ -74,6 +74,10 @@ void World::Do(Node& node, const SetUpstream& a) {
   Soon(node, 5000, 40'000, [this, &node] { PgConnect(node); });
 }
 
+void World::Do(Node& node, const SetApplyDelay& a) {
+  node.apply_delay_ms = a.ms;
+}
+
 void World::Do(Node& node, const SetSyncList& a) {
   Soon(node, 2000, 15'000, [this, &node, a] {
     if (a.epoch == node.pg.list.epoch && a.version < node.pg.list.version) {

@@ -135,6 +135,7 @@ struct Node {
   TimeNs clock_offset = 0;
   // Durable files.
   Epoch pledge;
+  uint32_t apply_delay_ms = 0;
   uint32_t repair_attempts = 0;
   bool repair_interrupted = false;
   bool repair_running = false;
@@ -263,6 +264,7 @@ class World {
   void Do(Node& node, const SettleReplay& a);
   void Do(Node& node, const WritePledge& a);
   void Do(Node& node, const SetUpstream& a);
+  void Do(Node& node, const SetApplyDelay& a);
   void Do(Node& node, const SetSyncList& a);
   void Do(Node& node, const Promote& a);
   void Do(Node& node, const WriteMarker& a);

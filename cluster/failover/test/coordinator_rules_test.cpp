@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/test/coordinator_fixture.h"
 
 namespace pgquorum::failover {
@@ -116,20 +117,21 @@ TEST(NextRule, GrowsThenConfirmsThenRaises) {
   Rule rule;
   rule.primary = kA;
   rule.voters = {kA};
-  std::optional<ChangeRule> first = NextRule(rule, {kB, kA}, 1, false);
+  const QuorumTarget target{{kA, kB}, 1, {kB}};
+  std::optional<ChangeRule> first = NextRule(rule, target, false);
   ASSERT_TRUE(first);
   EXPECT_EQ(first->n, 0u);
   EXPECT_EQ(first->g, 1u);
   rule.voters = first->voters;
   rule.sync = first->sync;
   rule.g = first->g;
-  EXPECT_FALSE(NextRule(rule, {kA, kB}, 1, false));
-  std::optional<ChangeRule> second = NextRule(rule, {kA, kB}, 1, true);
+  EXPECT_FALSE(NextRule(rule, target, false));
+  std::optional<ChangeRule> second = NextRule(rule, target, true);
   ASSERT_TRUE(second);
   EXPECT_EQ(second->n, 1u);
   EXPECT_TRUE(second->confirmed);
   rule.n = 1;
-  EXPECT_FALSE(NextRule(rule, {kA, kB}, 1, true));
+  EXPECT_FALSE(NextRule(rule, target, true));
 }
 
 TEST(Coordinator, MembersJoinAndLeaveRaftInOrder) {

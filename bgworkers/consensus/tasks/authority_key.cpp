@@ -1,0 +1,147 @@
+// The authority's key follows the role: a new follower fetches it from another, and a new observer
+// deletes its copy.
+#include "bgworkers/consensus/authority_key.h"
+
+#include <algorithm>
+#include <chrono>
+#include <future>
+#include <memory>
+#include <vector>
+
+#include "bgworkers/consensus/postgres/postgres_config.h"
+#include "bgworkers/consensus/task.h"
+#include "cluster/failover/node_role.h"
+#include "cluster/failover/state_helpers.h"
+#include "cluster/identity/files.h"
+#include "pgcommon/pg.h"
+#include "transport/pki.h"
+#include "transport/transport.h"
+
+namespace pgquorum::consensus {
+namespace {
+
+// The gossip topic of a node that has the key, and the request for it.
+constexpr char kAuthorityKeyTopic[] = "ca_key";
+constexpr failover::TimeNs kAuthorityKeyInterval = 1000 * failover::kMs;
+constexpr int kAuthorityKeyTimeoutMs = 2000;
+
+// The answering node is known by its certificate alone, so the key must prove itself.
+Status CheckAuthorityKey(const std::string& pki, const std::string& key, uint64_t cluster_id) {
+  constexpr char kName[] = "probe";
+  const Result<std::string> authority =
+      identity::ReadFile(pki + "/" + transport::kCaCertificateFile);
+  const Result<transport::NodeKey> probe =
+      authority.ok() ? transport::CreateNodeKey(kName) : authority.status();
+  const Result<std::string> certificate =
+      probe.ok() ? transport::SignNode({authority.value(), key},
+                                       probe.value().certificate_signing_request, kName, cluster_id)
+                 : probe.status();
+  const Result<transport::CertificateInfo> info =
+      certificate.ok() ? transport::Inspect(certificate.value()) : certificate.status();
+  return info.ok()
+             ? transport::VerifyIdentity(
+                   {authority.value(), certificate.value(), probe.value().key, info.value()}, kName)
+             : info.status();
+}
+
+class AuthorityKeyTask final : public Task {
+ public:
+  failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
+    pki_ = host.state_directory() + "/" + identity::kPkiDirectory;
+    StoreFetched(state);
+    const bool held = identity::FileExists(KeyFile());
+    host.Gossip(kAuthorityKeyTopic, held ? "1" : "");
+    const failover::Member* self = state.cluster.FindMember(state.self);
+    if (!state.current || self == nullptr || !self->data() || held == self->info.voting) {
+      return state.Now() + kAuthorityKeyInterval;
+    }
+    // Neither happens without another holder: the last copy stays.
+    if (const failover::NodeId holder = NextHolder(state); holder && !held) {
+      Fetch(holder, host);
+    } else if (holder && !failover::Contains(state.raft_voters.current, state.self) &&
+               !state.cluster.IsVoterOfAnyRule(state.self)) {
+      Report("deleted", identity::RemoveFileDurably(KeyFile()));
+    }
+    return state.Now() + kAuthorityKeyInterval;
+  }
+
+  Outcome Answer(const NodeState& state, const std::string& caller,
+                 const std::string& request) override {
+    if (request != kAuthorityKeyTopic) {
+      return std::nullopt;
+    }
+    // The transport has verified the caller's recorded key. Without TLS there is no caller.
+    const failover::Member* member = state.cluster.FindMember(caller);
+    if (!state.current || member == nullptr || member->state == failover::MemberState::kLeaving ||
+        RoleOf(member->info) != failover::NodeRole::kFollower) {
+      return Status::Error("42501", "only a follower gets the key");
+    }
+    return identity::ReadFile(KeyFile());
+  }
+
+ private:
+  std::string KeyFile() const { return pki_ + "/" + transport::kCaKeyFile; }
+
+  // Each in turn; zero if there is none.
+  failover::NodeId NextHolder(const NodeState& state) {
+    std::vector<failover::NodeId> holders;
+    for (const auto& [id, member] : state.cluster.members()) {
+      if (id != state.self && HoldsAuthorityKey(state, member)) {
+        holders.push_back(id);
+      }
+    }
+    return holders.empty() ? failover::NodeId() : holders[++turn_ % holders.size()];
+  }
+
+  void Fetch(failover::NodeId holder, TaskHost& host) {
+    if (fetched_.valid() || SettingInForce("pgquorum.tls") == "off") {
+      return;
+    }
+    const auto answer = std::make_shared<std::promise<Result<std::string>>>();
+    fetched_ = answer->get_future().share();
+    pending_ = answer;
+    host.peer_transport().Forward(
+        holder.value(), kAuthorityKeyTopic, kAuthorityKeyTimeoutMs,
+        [answer](Result<std::string> key) { answer->set_value(std::move(key)); });
+  }
+
+  void StoreFetched(const NodeState& state) {
+    if (!fetched_.valid() ||
+        fetched_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+      return;
+    }
+    const Result<std::string> key = std::exchange(fetched_, {}).get();
+    pending_.reset();
+    const Status valid =
+        key.ok() ? CheckAuthorityKey(pki_, key.value(), state.cluster.cluster_id()) : key.status();
+    Report("fetched", valid.ok() ? transport::WritePemFile(KeyFile(), key.value()) : valid);
+  }
+
+  void Report(const char* what, const Status& status) {
+    if (status.ok()) {
+      ereport(LOG, (errmsg("pgquorum: the key of the certificate authority was %s", what)));
+    } else if (status.message() != last_error_) {
+      ereport(LOG, (errmsg("pgquorum: the key of the certificate authority could not be %s: %s",
+                           what, status.message().c_str())));
+    }
+    last_error_ = status.message();
+  }
+
+  std::string pki_;
+  std::size_t turn_ = 0;
+  // Kept, because a promise that is dropped unanswered makes its future throw.
+  std::shared_ptr<std::promise<Result<std::string>>> pending_;
+  std::shared_future<Result<std::string>> fetched_;
+  std::string last_error_;
+};
+
+const RegisteredTask<AuthorityKeyTask> kAuthorityKeyTask;
+
+}  // namespace
+
+bool HoldsAuthorityKey(const NodeState& state, const failover::Member& member) {
+  return RoleOf(member.info) == failover::NodeRole::kFollower &&
+         !state.Gossip(member.id, kAuthorityKeyTopic).empty();
+}
+
+}  // namespace pgquorum::consensus

@@ -1,0 +1,131 @@
+#include "cluster/failover/commit_quorum.h"
+
+#include <algorithm>
+#include <string>
+#include <tuple>
+
+#include "cluster/failover/bug.h"
+#include "cluster/failover/node_name.h"
+#include "cluster/failover/node_records.h"
+#include "cluster/failover/topology.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::failover {
+namespace {
+
+using Candidates = std::vector<QuorumCandidate>;
+
+// The standbys of V.
+Candidates ChooseStandbys(const ClusterState& cluster, Candidates candidates) {
+  const Rule& rule = cluster.rule();
+  const auto rank = [&](const QuorumCandidate& c) {
+    return std::make_tuple(c.lost, IsReserve(cluster, c.node) && !c.lost, IsFenced(cluster, c.node),
+                           !c.responsive, !rule.IsVoter(c.node), ~c.node.value());
+  };
+  std::ranges::sort(candidates, {}, rank);
+  const uint32_t min_acks = cluster.settings().async() ? 0 : cluster.MinAcks();
+  Candidates chosen;
+  uint32_t working = 0;
+  for (const QuorumCandidate& c : candidates) {
+    if (c.lost) {
+      // Below the floor lost voters stay: then commits wait for them rather than for nobody.
+      if (chosen.size() < std::min(min_acks, rule.n)) {
+        chosen.push_back(c);
+      }
+    } else if (!IsReserve(cluster, c.node)) {
+      chosen.push_back(c);
+      working += c.responsive ? 1 : 0;
+    } else if (working < min_acks && !PGQUORUM_FAILOVER_BUG(kReserveUnused)) {
+      chosen.push_back(c);
+      ++working;  // a cascading standby connects to the primary once it is in V
+    }
+  }
+  return chosen;
+}
+
+// Any n of the preferred standbys. Fewer than n are joined by as many others as are missing, so
+// that a commit needs them all. Empty if the preference cannot be met now.
+std::vector<NodeId> PreferredSyncSet(const ClusterState& cluster, Candidates standbys, uint32_t n) {
+  std::erase_if(standbys, [](const QuorumCandidate& c) {
+    return (c.lost || !c.responsive) && !PGQUORUM_FAILOVER_BUG(kPreferenceSticks);
+  });
+  const auto preferred = [&](const QuorumCandidate& c) { return IsPreferred(cluster, c.node); };
+  if (standbys.size() < n || std::ranges::none_of(standbys, preferred)) {
+    return {};
+  }
+  std::ranges::sort(standbys, {}, [&](const QuorumCandidate& c) {
+    return std::make_tuple(!preferred(c), !cluster.rule().IsSync(c.node), c.node);
+  });
+  std::vector<NodeId> sync;
+  for (const QuorumCandidate& c : standbys) {
+    if (preferred(c) || sync.size() < n) {
+      sync.push_back(c.node);
+    }
+  }
+  return sync;
+}
+
+}  // namespace
+
+bool IsReserve(const ClusterState& cluster, NodeId node) {
+  return CascadeSource(cluster, node) ||
+         (HasTag(cluster, node, kNoSyncTag) && !cluster.settings().async());
+}
+
+bool IsPreferred(const ClusterState& cluster, NodeId node) {
+  if (cluster.settings().preferred_standbys.empty()) {
+    return false;
+  }
+  std::string list = "," + NormalizedName(cluster.settings().preferred_standbys) + ",";
+  std::erase(list, ' ');
+  return list.find("," + NormalizedName(cluster.NameOf(node)) + ",") != std::string::npos;
+}
+
+QuorumTarget ChooseQuorum(const ClusterState& cluster, std::vector<QuorumCandidate> candidates) {
+  const Candidates standbys = ChooseStandbys(cluster, std::move(candidates));
+  QuorumTarget target;
+  for (const QuorumCandidate& c : standbys) {
+    target.voters.push_back(c.node);
+  }
+  target.n = cluster.WantedAcks(standbys.size() + 1);
+  if (!cluster.settings().async()) {
+    target.n =
+        std::max(target.n, std::min(cluster.MinAcks(), static_cast<uint32_t>(standbys.size())));
+  }
+  if (target.n > 0) {
+    target.sync = PreferredSyncSet(cluster, standbys, target.n);
+    if (target.sync.empty()) {
+      target.sync = target.voters;
+    }
+  }
+  target.voters.push_back(cluster.rule().primary);
+  std::ranges::sort(target.voters);
+  std::ranges::sort(target.sync);
+  return target;
+}
+
+std::optional<ChangeRule> NextRule(const Rule& rule, const QuorumTarget& target, bool confirmed) {
+  ChangeRule change;
+  change.epoch = rule.epoch;
+  change.version = rule.version;
+  // First: V only grows, n only falls, the list becomes what it shall be.
+  change.sync = target.sync;
+  change.g = target.n;
+  change.n = std::min(target.n, rule.n);
+  std::ranges::set_union(rule.voters, target.voters, std::back_inserter(change.voters));
+  const bool list_right = change.sync == rule.sync && change.g == rule.g;
+  if (change.n != rule.n || change.voters != rule.voters || !list_right) {
+    return change;
+  }
+  // Then, with the list in force: V shrinks, n rises.
+  if (!confirmed || (target.voters == rule.voters && target.n == rule.n)) {
+    return std::nullopt;
+  }
+  change.voters = target.voters;
+  change.n = target.n;
+  change.confirmed = true;
+  return change;
+}
+
+}  // namespace pgquorum::failover
