@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -70,6 +71,13 @@ class LocalServer {
 
   // Slots for all members; called when the membership or the reported positions changed.
   void ReconcileSlots(SlotPlan plan, const failover::ClusterState& cluster);
+
+  // 0 without a lease.
+  failover::TimeNs lease_deadline() const { return lease_deadline_; }
+
+  // Asked before every promotion, which an error prevents.
+  using PromotionCheck = std::function<Status(const failover::ClusterState&)>;
+  void SetPromotionCheck(PromotionCheck check) { promotion_check_ = std::move(check); }
 
   SlotKeeper& failover_slots() { return failover_slots_; }
 
@@ -156,6 +164,7 @@ class LocalServer {
   identity::Timelines timelines_;
   SurvivingPosition surviving_;
   Promotion promotion_;
+  PromotionCheck promotion_check_;
   ReplayEndDetector replay_end_;
   RewindRetention rewind_retention_;
   ListenerProbe probe_;

@@ -196,6 +196,9 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState& cluster) 
   if (promotion_.state() == Promotion::State::kRunning) {
     return Status::Ok();
   }
+  if (Status allowed = promotion_check_ ? promotion_check_(cluster) : Status::Ok(); !allowed.ok()) {
+    return allowed;
+  }
   // Durable before the promotion: what began this timeline was an order, not somebody's hand.
   identity::Timelines next = timelines_;
   next.Order(a.timeline.value());

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "cluster/failover/agent_context.h"
+#include "cluster/failover/node_records.h"
+#include "cluster/failover/orders.h"
 
 #include "base/pure.h"
 
@@ -84,32 +86,38 @@ Position EffectivePosition(const ClusterState& cluster, const LocalFacts& facts)
   return cluster.Effective(history);
 }
 
+void Agent::Interpret(const AgentInputs& in, Context& c) {
+  bool usable = !c.recruiting && in.facts.boot && c.app.epoch >= in.facts.pledge_epoch;
+  bool this_start =
+      c.app.boot == in.facts.boot ||
+      (PGQUORUM_FAILOVER_BUG(kObeyStaleAppointment) && !c.app.settled && c.app.boot) ||
+      (PGQUORUM_FAILOVER_BUG(kResumeWithoutBoot) && c.app.settled && c.app.boot);
+  c.mine = usable && c.app.node == self_ && this_start;
+  c.resumable = usable && !c.mine && in.cluster.rule().primary == self_;
+  c.member = in.cluster.FindMember(self_) != nullptr;
+  c.must_pledge = in.cluster.MustPledge(self_);
+  c.fenced = IsFenced(in.cluster, self_);
+  c.reinitialize = in.current && MustReinitialize(in.cluster, self_, in.facts.boot);
+  const bool may_follow = c.app.epoch >= in.facts.pledge_epoch && !c.recruiting && !c.fenced;
+  const NodeReport* appointed = may_follow ? FindAppointed(in, self_) : nullptr;
+  bool promoted = appointed != nullptr && appointed->pg == PgState::kPrimary &&
+                  appointed->history.timeline == c.app.timeline;
+  c.primary = promoted ? appointed : nullptr;
+  c.fits_early = appointed != nullptr && FitsBeforePromotion(in, *appointed);
+  c.fit = Compare(in.facts, c.primary);
+  c.source = source_chooser_.Choose(in, self_,
+                                    state_ == AgentState::kFollowing ? follow_source_ : NodeId());
+  c.position = EffectivePosition(in.cluster, in.facts);
+  const FailoverRequest* request = in.cluster.PendingRequest();
+  if (c.mine && request != nullptr && request->draining && !request->epoch) {
+    c.draining = request;
+  }
+}
+
 AgentOutput Agent::Step(const AgentInputs& in) {
   Context c(in);
   if (in.cluster.created() && !in.facts.witness) {
-    bool usable = !c.recruiting && in.facts.boot && c.app.epoch >= in.facts.pledge_epoch;
-    bool this_start =
-        c.app.boot == in.facts.boot ||
-        (PGQUORUM_FAILOVER_BUG(kObeyStaleAppointment) && !c.app.settled && c.app.boot) ||
-        (PGQUORUM_FAILOVER_BUG(kResumeWithoutBoot) && c.app.settled && c.app.boot);
-    c.mine = usable && c.app.node == self_ && this_start;
-    c.resumable = usable && !c.mine && in.cluster.rule().primary == self_;
-    c.member = in.cluster.FindMember(self_) != nullptr;
-    c.must_pledge = in.cluster.MustPledge(self_);
-    const NodeReport* appointed =
-        c.app.epoch >= in.facts.pledge_epoch && !c.recruiting ? FindAppointed(in, self_) : nullptr;
-    bool promoted = appointed != nullptr && appointed->pg == PgState::kPrimary &&
-                    appointed->history.timeline == c.app.timeline;
-    c.primary = promoted ? appointed : nullptr;
-    c.fits_early = appointed != nullptr && FitsBeforePromotion(in, *appointed);
-    c.fit = Compare(in.facts, c.primary);
-    c.source = source_chooser_.Choose(in, self_,
-                                      state_ == AgentState::kFollowing ? follow_source_ : NodeId());
-    c.position = EffectivePosition(in.cluster, in.facts);
-    const FailoverRequest* request = in.cluster.PendingRequest();
-    if (c.mine && request != nullptr && request->draining && !request->epoch) {
-      c.draining = request;
-    }
+    Interpret(in, c);
   }
   if (c.recruiting && recruiting_seen_ != c.recruiting->epoch) {
     recruiting_seen_ = c.recruiting->epoch;

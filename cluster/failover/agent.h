@@ -93,9 +93,11 @@ class Agent {
   friend struct AgentRules;
   struct Context;
 
+  void Interpret(const AgentInputs& in, Context& c);
   void Run(const Context& c);
   void Enter(AgentState next, const Context& c);
   void Act(const Context& c, std::vector<Action>& out);
+  void ActDelay(const Context& c, std::vector<Action>& out) const;
   void ActStandby(const Context& c, std::vector<Action>& out);
   void ActFollowing(const Context& c, std::vector<Action>& out);
   void ActPrimary(const Context& c, std::vector<Action>& out);

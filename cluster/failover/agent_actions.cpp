@@ -62,15 +62,20 @@ SetSyncList ListOf(const ClusterState& cluster, Timeline timeline) {
 
 }  // namespace
 
-void Agent::Act(const Context& c, Out& out) {
-  // Never from an old view: a delay that is lifted for a moment is lost.
-  if (c.current && c.member) {
-    const bool lifted = PGQUORUM_FAILOVER_BUG(kDelayLifted) && state_ == AgentState::kWaiting;
-    if (const uint32_t ms = lifted ? 0 : ApplyDelayMs(c.cluster, self_);
-        ms != c.facts.apply_delay_ms) {
-      out.push_back(SetApplyDelay{ms});
-    }
+// Never from an old view: a delay that is lifted for a moment is lost.
+void Agent::ActDelay(const Context& c, Out& out) const {
+  if (!c.member || !(c.current || PGQUORUM_FAILOVER_BUG(kDelayFromOldView))) {
+    return;
   }
+  const bool lifted = PGQUORUM_FAILOVER_BUG(kDelayLifted) && state_ == AgentState::kWaiting;
+  if (const uint32_t ms = lifted ? 0 : ApplyDelayMs(c.cluster, self_);
+      ms != c.facts.apply_delay_ms) {
+    out.push_back(SetApplyDelay{ms});
+  }
+}
+
+void Agent::Act(const Context& c, Out& out) {
+  ActDelay(c, out);
   switch (state_) {
     case AgentState::kStarting:
       if (!c.LeaseValid()) {
@@ -84,6 +89,12 @@ void Agent::Act(const Context& c, Out& out) {
       WantAdmission(c.facts, Admission::kAdministrators, out);
       WantStopped(c.facts, out);
       detail_ = c.facts.quarantine;
+      if (c.reinitialize && !c.facts.repair_running && c.primary != nullptr && MayRepair(c)) {
+        // A lost pledge was for a committed epoch, so for none above what a current node knows.
+        out.push_back(c.facts.pledge_epoch < c.app.epoch
+                          ? Action(WritePledge{c.app.epoch})
+                          : Action(Reclone{c.app.node, c.app.epoch}));
+      }
       break;
     case AgentState::kWaiting:
     case AgentState::kFollowing:
@@ -300,7 +311,7 @@ bool Agent::MayRepair(const Context& c) const {
 // ids lie.
 bool Agent::NeedsReclone(const Context& c) const {
   bool streaming_failed = reclone_for_ && reclone_for_ == c.app.timeline;
-  return c.facts.restored || c.fit == Fit::kIncompatible ||
+  return c.reinitialize || c.facts.restored || c.fit == Fit::kIncompatible ||
          (streaming_failed && (recycled_ || c.fit == Fit::kContained)) ||
          c.facts.repair_attempts >= c.settings.rewind_attempts;
 }

@@ -41,13 +41,15 @@ struct Agent::Context {
   // This node is the primary of the rule, restarted: it may ask for resume.
   bool resumable = false;
   bool must_pledge = false;
-  bool member = false;  // of the applied state
+  bool fenced = false;        // it takes no WAL
+  bool reinitialize = false;  // an administrator wants this node's data replaced
+  bool member = false;        // of the applied state
   // The appointed primary (another node), promoted on the assigned timeline by the named start.
   const NodeReport* primary = nullptr;
   Fit fit = Fit::kUnknown;
   bool fits_early = false;  // can stream from the appointed node while that is being promoted
   const FailoverRequest* draining = nullptr;  // switchover away from this node
-  NodeId source;  // whom to stream from as a follower
+  NodeId source;                              // whom to stream from as a follower
   Position position;                          // what counts of the local history
 
   bool Following(NodeId node, Timeline timeline) const {

@@ -93,10 +93,13 @@ struct AgentRules {
            a.reclone_for_ != c.app.timeline;
   }
   static bool RecloneKnown(const A& a, const C& c) {
-    return a.reclone_for_ && a.reclone_for_ == c.app.timeline && !c.mine && !c.resumable;
+    return c.reinitialize ||
+           (a.reclone_for_ && a.reclone_for_ == c.app.timeline && !c.mine && !c.resumable);
   }
   static bool TargetChanged(const A& a, const C& c) {
-    return !c.recruiting && (c.app.node != a.follow_node_ || c.app.timeline != a.follow_timeline_);
+    return c.fenced || c.reinitialize ||
+           (!c.recruiting &&
+            (c.app.node != a.follow_node_ || c.app.timeline != a.follow_timeline_));
   }
   static bool SourceChanged(const A& a, const C& c) { return c.source != a.follow_source_; }
   static bool StreamBroken(const A& a, const C& c) {

@@ -25,6 +25,7 @@ enum class Bug {
   kCascadeCycle,          // follows replicatefrom tags that form a cycle
   kNoSourceFallback,      // stays with a source that sends nothing
   kDelayLifted,           // a delayed standby replays everything before it follows a new primary
+  kDelayFromOldView,      // lifts the delay when it has not applied the tag's entry again yet
   // The coordinator's.
   kLongestWalWins,           // ignores timelines when it compares positions
   kRecruitOffByOne,          // one recruit fewer than |V| - n
@@ -33,6 +34,7 @@ enum class Bug {
   kOnlyLastRule,             // recruits for the latest rule alone
   kRuleWithoutConfirmation,  // raises n, shrinks V before the list is in force
   kObstructedIgnored,        // never waits for the WAL of an obstructed recruit
+  kExclusionIgnored,         // appoints a node that is fenced, drained or tagged nofailover
   kFencedInQuorum,           // keeps a fenced node in V
   kPreferenceSticks,         // commits wait for a preferred standby that does not work
   kReserveUnused,            // commits wait for a lost voter rather than for a node with nosync

@@ -138,8 +138,9 @@ void Coordinator::Maintain(const In& in, Out& out) {
   RepairInPlace(in, out);
   bool confirmed = primary->list_epoch == rule.epoch && primary->list_version == rule.version &&
                    primary->list_confirmed;
-  std::optional<ChangeRule> change = NextRule(
-      rule, ChooseQuorum(cluster, std::move(candidates)), confirmed || PGQUORUM_FAILOVER_BUG(kRuleWithoutConfirmation));
+  std::optional<ChangeRule> change =
+      NextRule(rule, ChooseQuorum(cluster, std::move(candidates)),
+               confirmed || PGQUORUM_FAILOVER_BUG(kRuleWithoutConfirmation));
   if (change) {
     Propose(in, out, *change);
   } else if (!confirmed) {

@@ -215,8 +215,8 @@ struct AcceptDataDirectory {
 
 using Action =
     std::variant<CloseGate, OpenGate, Admit, ClearUpstream, StopReceiver, SettleReplay, WritePledge,
-                 SetUpstream, SetApplyDelay, SetSyncList, Promote, WriteMarker, NudgeStandbys, Checkpoint,
-                 DemoteRestart, Rewind, Reclone, AcceptDataDirectory>;
+                 SetUpstream, SetApplyDelay, SetSyncList, Promote, WriteMarker, NudgeStandbys,
+                 Checkpoint, DemoteRestart, Rewind, Reclone, AcceptDataDirectory>;
 std::string ToString(const Action& action);
 
 // The application_name of a standby: "node2.t7". It takes this name only when its position lies in

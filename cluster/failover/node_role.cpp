@@ -15,8 +15,8 @@ namespace {
 
 Status RoleRefused(const Member& member, NodeRole role, std::string detail) {
   const char* article = role == NodeRole::kObserver ? "an " : "a ";
-  return Status::Error("55000", "node \"" + member.info.name + "\" cannot become " + article +
-                                    ToString(role))
+  return Status::Error(
+             "55000", "node \"" + member.info.name + "\" cannot become " + article + ToString(role))
       .WithDetail(std::move(detail));
 }
 

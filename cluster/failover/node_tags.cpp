@@ -146,8 +146,8 @@ Status CheckQuorumRemains(const ClusterState& cluster, const Member& member, con
   const uint32_t needed = std::max(1U, cluster.MinAcks());
   const uint32_t left = CountRegularStandbys(after);
   if (left < needed && left < CountRegularStandbys(cluster)) {
-    return Status::Error("55000", "the commit quorum cannot do without node \"" +
-                                      member.info.name + "\"")
+    return Status::Error("55000",
+                         "the commit quorum cannot do without node \"" + member.info.name + "\"")
         .WithDetail("It needs " + std::to_string(needed) +
                     " standbys without the tags nosync and replicatefrom, and would have " +
                     std::to_string(left) + ".")

@@ -72,18 +72,16 @@ Result<ExpectedNode> ReadExpectedNode(const FunctionCall& call, int64_t now_us) 
   if (Status valid = role.ok() ? CheckTokenLifetime(ttl_s) : role.status(); !valid.ok()) {
     return valid;
   }
-  return ExpectedNode{call.Text("node").value_or(""),
-                      address.value().host,
-                      address.value().port,
-                      role.value(),
-                      "",
-                      now_us + ttl_s * 1'000'000};
+  return ExpectedNode{
+      call.Text("node").value_or(""), address.value().host, address.value().port, role.value(), "",
+      now_us + ttl_s * 1'000'000};
 }
 
 Result<CommandPlan> AddNode(const FunctionCall& call, const NodeState& state) {
   const int64_t now_us = UnixMicroseconds();
   Result<ExpectedNode> read = ReadExpectedNode(call, now_us);
-  const Result<transport::JoinToken> token = read.ok() ? NewJoinToken(state.cluster) : read.status();
+  const Result<transport::JoinToken> token =
+      read.ok() ? NewJoinToken(state.cluster) : read.status();
   if (!token.ok()) {
     return token.status();
   }
@@ -100,10 +98,9 @@ Result<CommandPlan> AddNode(const FunctionCall& call, const NodeState& state) {
   const std::string place =
       ToString(node.role) + (" at " + identity::Endpoint{node.host, node.port}.Format());
   CommandPlan plan{put.value()};
-  plan.completion = [command = JoinCommand(state.cluster, primary->info, node,
-                                           token.value().Format())](const NodeState&) {
-    return Outcome(command);
-  };
+  plan.completion = [command =
+                         JoinCommand(state.cluster, primary->info, node, token.value().Format())](
+                        const NodeState&) { return Outcome(command); };
   plan.summary = "node " + node.name + " would be expected as " + place;
   plan.change = {"expected node " + node.name, "", place};
   return plan;

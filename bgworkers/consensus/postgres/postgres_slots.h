@@ -58,7 +58,7 @@ struct SlotPlan {
   // node name -> flushed end it reported; zero: not known, the slot stays where it is.
   std::map<std::string, failover::Lsn> members;
   std::set<std::string> streaming_elsewhere;  // members whose upstream is another node
-  failover::Lsn own_end;  // end of the own WAL: no slot goes beyond it
+  failover::Lsn own_end;                      // end of the own WAL: no slot goes beyond it
   // How much WAL an unused slot may hold back, bytes; a member that stays away longer needs a
   // re-clone. 0: only the server's max_slot_wal_keep_size bounds it.
   uint64_t retain_bytes_max = 0;
