@@ -40,8 +40,13 @@ def cluster_setting(s):
 
     allowed = ", ".join(s.get("values", [])) or {"bool": "on, off", "string": "any text"}.get(s["type"]) or \
         f"{shown(s['min'])} to {shown(s['max'])}"
-    aliases = "".join(f" Alias: `{alias}`." for alias in s.get("aliases", []))
-    return f"`{s['name']}`", cell(shown(s["default"])) or "empty", allowed, cell(f"{s['short']} {s.get('long', '')}{aliases}")
+    allowed += "".join(f"; {word} means {value}" for word, value in s.get("synonyms", {}).items())
+    notes = [s["short"], s.get("long", "")]
+    notes += [f"Alias: `{alias.removeprefix('pgquorum.')}`." for alias in s.get("aliases", [])]
+    notes += [note for key, note in (("superuser", "Only superusers can change it."), ("secret", "Its value is never shown."))
+              if s.get(key)]
+    default = f"by `{s['fallback']}`" if "fallback" in s else cell(shown(s["default"])) or "empty"
+    return f"`{s['name']}`", default, allowed, cell(" ".join(notes))
 
 
 def settings_page(settings):

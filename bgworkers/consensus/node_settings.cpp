@@ -2,15 +2,17 @@
 #include "pgcommon/pg.h"
 
 #include "bgworkers/consensus/node.h"
+#include "cluster/failover/setting_table.h"
 
 namespace pgquorum::consensus {
 
 // Only the proposer refuses unknown names: the state machine may apply entries of a newer version.
 void Node::ChangeSetting(shared::RequestSlot* slot) {
   failover::SetSetting set;
-  set.key = failover::Settings::CanonicalName(slot->arguments.node.view());
+  const failover::SettingInfo* info = failover::Settings::Find(slot->arguments.node.view());
+  set.key = info == nullptr ? slot->arguments.node.view() : info->name;
   set.value = std::string(slot->arguments.text.view());
-  if (!failover::Settings::IsKnown(set.key)) {
+  if (info == nullptr) {
     shmem::Answer(slot,
                   Status::Error("42704", "unrecognized configuration parameter \"" + set.key + "\"")
                       .WithHint("system.cluster_settings lists the cluster's settings."));
@@ -25,7 +27,8 @@ void Node::ChangeSetting(shared::RequestSlot* slot) {
     return;
   }
   ereport(LOG, (errmsg("pgquorum: \"%s\" sets %s to %s", slot->arguments.user.data, set.key.c_str(),
-                       set.value.empty() ? "its default" : set.value.c_str())));
+                       set.value.empty() ? "its default"
+                                         : failover::Settings::Shown(set.key, set.value).c_str())));
   ProposeFor(slot, set,
              [slot](const failover::ApplyResult&) { shmem::Answer(slot, Status::Ok()); });
 }

@@ -16,12 +16,15 @@ std::optional<int64_t> Factor(SettingUnit unit, std::string_view text) {
   using Pair = std::pair<std::string_view, int64_t>;
   static constexpr Pair kTimes[] = {{"", 1},         {"ms", 1},        {"s", 1000},
                                     {"min", 60'000}, {"h", 3'600'000}, {"d", 86'400'000}};
+  static constexpr Pair kSeconds[] = {{"", 1}, {"s", 1}, {"min", 60}, {"h", 3600}, {"d", 86'400}};
   static constexpr Pair kSizes[] = {{"", 1},         {"B", 1},        {"kB", 1 << 10},
                                     {"MB", 1 << 20}, {"GB", 1 << 30}, {"TB", int64_t{1} << 40}};
   static constexpr Pair kPlain[] = {{"", 1}};
   std::span<const Pair> pairs = kPlain;
   if (unit == SettingUnit::kMilliseconds) {
     pairs = kTimes;
+  } else if (unit == SettingUnit::kSeconds) {
+    pairs = kSeconds;
   } else if (unit == SettingUnit::kBytes) {
     pairs = kSizes;
   }
@@ -52,6 +55,14 @@ std::optional<int64_t> ParseNumber(SettingUnit unit, std::string_view text) {
   return product;
 }
 
+// What a member holds for one `unit`.
+int64_t Scale(SettingUnit unit) {
+  if (unit == SettingUnit::kSeconds) {
+    return 1000 * kMs;
+  }
+  return unit == SettingUnit::kMilliseconds ? kMs : 1;
+}
+
 }  // namespace
 
 std::optional<bool> BoolSetting::Parse(std::string_view text) {
@@ -63,22 +74,21 @@ std::optional<int64_t> IntSetting::Parse(std::string_view text) const {
   if (!number || *number < min || *number > max) {
     return std::nullopt;
   }
-  return unit == SettingUnit::kMilliseconds ? *number * kMs : *number;
+  return *number * Scale(unit);
 }
 
 std::string IntSetting::Format(int64_t value) const {
-  return std::to_string(unit == SettingUnit::kMilliseconds ? value / kMs : value);
+  return std::to_string(value / Scale(unit));
 }
 
 std::string IntSetting::Allowed() const {
-  const char* suffix = unit == SettingUnit::kMilliseconds ? " ms"
-                       : unit == SettingUnit::kBytes      ? " bytes"
-                                                          : "";
-  return std::to_string(min) + " to " + std::to_string(max) + suffix;
+  const std::string suffix(unit == SettingUnit::kBytes ? "bytes" : UnitName());
+  return std::to_string(min) + " to " + std::to_string(max) + (suffix.empty() ? "" : " " + suffix);
 }
 
 std::string_view IntSetting::UnitName() const {
-  return unit == SettingUnit::kMilliseconds ? "ms" : unit == SettingUnit::kBytes ? "B" : "";
+  static constexpr std::array<std::string_view, 4> kNames = {"", "ms", "s", "B"};
+  return kNames[static_cast<std::size_t>(unit)];
 }
 
 std::optional<double> RealSetting::Parse(std::string_view text) const {

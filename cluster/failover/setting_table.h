@@ -8,12 +8,13 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 namespace pgquorum::failover {
 
-enum class SettingUnit { kNone, kMilliseconds, kBytes };
+enum class SettingUnit { kNone, kMilliseconds, kSeconds, kBytes };
 
 // Each type parses a value (nullopt: not allowed), formats one, and describes what it allows.
 struct BoolSetting {
@@ -23,7 +24,7 @@ struct BoolSetting {
   static std::string Allowed() { return "on, off"; }
 };
 
-// The text of a time is in milliseconds, its value in nanoseconds.
+// The text of a time is in its unit, its value in nanoseconds.
 struct IntSetting {
   using Value = int64_t;
   int64_t min;
@@ -60,36 +61,59 @@ struct EnumSetting {
   std::string Allowed() const;
 };
 
-template <typename Struct>
-struct SettingDefinition {
+using WordPairs = std::vector<std::pair<std::string_view, std::string_view>>;
+
+struct SettingInfo {
   std::string_view name;
   std::vector<std::string_view> aliases;
-  std::string_view unit;
-  std::string allowed;
+  std::string_view description;
+  std::string_view
+      fallback;  // the setting that decides while this one, which has no default, is unset
+  bool superuser = false;  // nobody else may change it
+  bool secret = false;     // its value is never shown
+  WordPairs synonyms;      // another spelling, and the value that it stands for
+  WordPairs planned;       // a value that is not supported yet, and the capability that it needs
+  // From the type.
+  std::string_view unit = {};
+  std::string allowed = {};
+  bool is_bool = false;
+  bool is_enum = false;
+};
+
+template <typename Struct>
+struct SettingDefinition : SettingInfo {
   // Returns false, and changes nothing, for a value that is not allowed.
   std::function<bool(Struct&, std::string_view)> set;
+  // Empty for a setting without a default that is not set.
   std::function<std::string(const Struct&)> get;
 };
 
 template <typename Struct, typename Member, typename Type>
-SettingDefinition<Struct> DefineSetting(std::string_view name,
-                                        std::vector<std::string_view> aliases,
-                                        Member Struct::*member, const Type& type) {
+SettingDefinition<Struct> DefineSetting(SettingInfo info, Member Struct::*member,
+                                        const Type& type) {
   auto set = [member, type](Struct& values, std::string_view text) {
     const auto value = type.Parse(text);
-    if (value) {
+    if (!value) {
+      return false;
+    }
+    if constexpr (requires(Member m) { m.has_value(); }) {
+      values.*member = static_cast<typename Member::value_type>(*value);
+    } else {
       values.*member = static_cast<Member>(*value);
     }
-    return value.has_value();
+    return true;
   };
   auto get = [member, type](const Struct& values) {
-    return type.Format(static_cast<typename Type::Value>(values.*member));
+    const std::optional value = values.*member;
+    return value ? type.Format(static_cast<typename Type::Value>(*value)) : std::string();
   };
-  std::string_view unit;
   if constexpr (requires { type.UnitName(); }) {
-    unit = type.UnitName();
+    info.unit = type.UnitName();
   }
-  return {name, std::move(aliases), unit, type.Allowed(), set, get};
+  info.allowed = type.Allowed();
+  info.is_bool = std::is_same_v<Type, BoolSetting>;
+  info.is_enum = std::is_same_v<Type, EnumSetting>;
+  return {std::move(info), set, get};
 }
 
 template <typename Struct>

@@ -29,6 +29,11 @@ Settings Settings::From(const std::map<std::string, std::string>& values) {
       setting->set(settings, value);
     }
   }
+  // Semi-synchronous mode is quorum mode with other defaults.
+  if (settings.replication_mode == ReplicationMode::kSemiSync) {
+    settings.wanted_acks = std::max(settings.wanted_acks, 1U);
+    settings.min_acks = std::max(settings.min_acks, 0);
+  }
   return settings;
 }
 
@@ -41,21 +46,33 @@ Status Settings::Validate(std::string_view name, std::string_view value) {
   return Status::Ok();
 }
 
-bool Settings::IsKnown(std::string_view name) {
-  return FindSetting(Definitions(), name) != nullptr;
+const SettingInfo* Settings::Find(std::string_view name) {
+  return FindSetting(Definitions(), name);
 }
 
-std::string Settings::CanonicalName(std::string_view name) {
-  const auto* setting = FindSetting(Definitions(), name);
-  return std::string(setting == nullptr ? name : setting->name);
+const std::vector<const SettingInfo*>& Settings::All() {
+  static const std::vector<const SettingInfo*> kAll = [] {
+    std::vector<const SettingInfo*> all;
+    for (const SettingInfo& setting : Definitions()) {
+      all.push_back(&setting);
+    }
+    return all;
+  }();
+  return kAll;
+}
+
+std::string Settings::Shown(std::string_view name, std::string_view value) {
+  const SettingInfo* setting = Find(name);
+  return std::string(setting != nullptr && setting->secret && !value.empty() ? kHiddenValue
+                                                                             : value);
 }
 
 std::vector<SettingText> Settings::List() const {
   const Settings defaults;
   std::vector<SettingText> list;
   for (const auto& setting : Definitions()) {
-    list.push_back({std::string(setting.name), setting.get(*this), setting.get(defaults),
-                    std::string(setting.unit), setting.allowed});
+    list.push_back({std::string(setting.name), Shown(setting.name, setting.get(*this)),
+                    setting.get(defaults), std::string(setting.unit), setting.allowed});
   }
   return list;
 }

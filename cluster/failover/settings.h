@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,12 +14,17 @@
 
 namespace pgquorum::failover {
 
-// One setting for people.
+struct SettingInfo;
+
+// Stands for the value of a secret setting wherever people could read it.
+inline constexpr char kHiddenValue[] = "********";
+
+// One setting for people. A secret value is hidden.
 struct SettingText {
   std::string name;
   std::string value;
   std::string default_value;
-  std::string unit;     // ms, B or empty
+  std::string unit;     // ms, s, B or empty
   std::string allowed;  // in words
 };
 
@@ -29,12 +35,18 @@ struct Settings {
     return replication_mode == ReplicationMode::kAsync;
   }
 
+  bool FollowersServeReads() const {
+    return read_from_followers.value_or(ha_mode == HaMode::kActiveActive);
+  }
+
   bool operator==(const Settings&) const = default;
 
-  static bool IsKnown(std::string_view name);
-  // Resolves an alias; returns any other name unchanged.
-  static std::string CanonicalName(std::string_view name);
-  // All of them, by name.
+  // By its name or an alias, with the prefix; null if there is none.
+  static const SettingInfo* Find(std::string_view name);
+  static const std::vector<const SettingInfo*>& All();
+  // `value` for logs and views: kHiddenValue if the setting is secret and the value not empty.
+  static std::string Shown(std::string_view name, std::string_view value);
+  // In the order of All().
   std::vector<SettingText> List() const;
 
   // From cluster settings. Times are in ms and sizes in bytes, or have a unit as in "2s", "16MB".

@@ -1,5 +1,7 @@
 #include "extension/hooks/managed_settings.h"
 
+#include "cluster/failover/setting_table.h"
+#include "cluster/failover/settings.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -128,6 +130,11 @@ void SetForCluster(const char* name, const char* value, bool top_level) {
   if (strlen(full) >= sizeof(arguments.node.data) || strlen(value) >= sizeof(arguments.text.data)) {
     ereport(ERROR,
             (errcode(ERRCODE_NAME_TOO_LONG), errmsg("name or value of a setting is too long")));
+  }
+  const failover::SettingInfo* info = failover::Settings::Find(full);
+  if (info != nullptr && info->superuser && !superuser()) {
+    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                    errmsg("permission denied to set parameter \"%s\"", name)));
   }
   arguments.node.Set(full);
   arguments.text.Set(value);

@@ -362,14 +362,16 @@ TEST(ClusterState, SettingsAreListedWithTheirDefaults) {
   log.Apply(SetSetting{"pgquorum.lease_duration", "3s"});
   std::vector<SettingText> list = log.state.settings().List();
   for (const SettingText& setting : list) {
-    EXPECT_TRUE(Settings::IsKnown(setting.name));
+    EXPECT_NE(Settings::Find(setting.name), nullptr);
     // What is shown can be set.
-    EXPECT_TRUE(Settings::Validate(setting.name, setting.default_value).ok()) << setting.name;
+    EXPECT_TRUE(setting.default_value.empty() ||
+                Settings::Validate(setting.name, setting.default_value).ok())
+        << setting.name;
     bool changed = setting.name == "pgquorum.lease_duration";
     EXPECT_EQ(setting.value == setting.default_value, !changed) << setting.name;
   }
   EXPECT_GE(list.size(), 18u);
-  EXPECT_FALSE(Settings::IsKnown("pgquorum.election_timeout"));
+  EXPECT_EQ(Settings::Find("pgquorum.tls"), nullptr);
 }
 
 TEST(ClusterState, ForceQuorumStartsAGeneration) {

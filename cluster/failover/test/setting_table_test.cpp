@@ -27,6 +27,7 @@ TEST(SettingTable, ShowsDefaultsAndAllowedValues) {
   EXPECT_EQ(describe("delay"), "250|ms|10 to 60000 ms");
   EXPECT_EQ(describe("enabled"), "off||on, off");
   EXPECT_EQ(describe("label"), "a \"b\"||any text");
+  EXPECT_EQ(describe("period"), "|s|0 to 3600 s");
   EXPECT_EQ(describe("policy"), "round_robin||nearest, round_robin, weighted");
   EXPECT_EQ(describe("ratio"), "0.5||0 to 1");
 }
@@ -36,9 +37,11 @@ TEST(SettingTable, SetsMembersOfEveryType) {
   EXPECT_TRUE(Find("delay")->set(settings, "2 s"));
   EXPECT_TRUE(Find("enabled")->set(settings, "on"));
   EXPECT_TRUE(Find("label")->set(settings, "east"));
+  EXPECT_TRUE(Find("period")->set(settings, "2min"));
   EXPECT_TRUE(Find("policy")->set(settings, "weighted"));
   EXPECT_TRUE(Find("ratio")->set(settings, "1e-1"));
-  EXPECT_EQ(settings, (Settings{2000 * kMs, true, "east", Settings::Policy::kWeighted, 0.1}));
+  EXPECT_EQ(settings,
+            (Settings{2000 * kMs, true, "east", 120'000 * kMs, Settings::Policy::kWeighted, 0.1}));
 }
 
 TEST(SettingTable, ABadValueChangesNothing) {
@@ -51,6 +54,11 @@ TEST(SettingTable, ABadValueChangesNothing) {
     EXPECT_FALSE(Find(name)->set(settings, value)) << name << " = " << value;
     EXPECT_EQ(settings, Settings());
   }
+}
+
+TEST(SettingTable, KnowsWhatIsRestricted) {
+  EXPECT_TRUE(Find("label")->superuser && Find("label")->secret);
+  EXPECT_FALSE(Find("delay")->superuser || Find("delay")->secret);
 }
 
 TEST(SettingTable, ResolvesAliases) {
