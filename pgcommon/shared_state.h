@@ -207,6 +207,7 @@ struct MemberView {
   uint8_t connected;    // this node has a live connection to it (1 for itself)
   uint8_t is_self;
   uint8_t listener_failed;  // 1: its postmaster does not answer connections
+  uint8_t fenced;           // 1: the cluster has a fence for it
   PendingRestart pending_restart;
   Admission admission;
   uint32_t timeline;

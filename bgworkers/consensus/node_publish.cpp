@@ -7,9 +7,12 @@ extern "C" {
 
 #include <algorithm>
 
+#include "cluster/failover/fence_records.h"
+#include "cluster/failover/node_records.h"
 #include "cluster/policy/health_policy.h"
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/raft_metrics.h"
+#include "pgcommon/stats_memory.h"
 
 namespace pgquorum::consensus {
 
@@ -34,10 +37,42 @@ shared::MemberStatus StatusOf(Health health) {
       return shared::MemberStatus::kFailed;
     case Health::kFenced:
       return shared::MemberStatus::kFenced;
+    case Health::kDrained:
+      return shared::MemberStatus::kDrained;
     case Health::kUnknown:
       break;
   }
   return shared::MemberStatus::kUnknown;
+}
+
+bool IsRecovering(const failover::NodeReport& report) {
+  return report.pg == failover::PgState::kStarting ||
+         (report.repair != failover::Repair::kNone &&
+          report.repair != failover::Repair::kQuarantined);
+}
+
+void PublishStats(const HealthInputs& in, const HealthVerdict& verdict) {
+  const auto& members = in.cluster.members();
+  const auto index =
+      static_cast<std::size_t>(std::distance(members.begin(), members.find(in.node)));
+  shared::MemberStats out;
+  out.raft_node_id = in.node.value();
+  out.recovering = in.view != nullptr && in.view->report && IsRecovering(*in.view->report);
+  out.fence_failed = !failover::FenceFailure(in.cluster, in.node).empty();
+  out.score = verdict.score;
+  out.parts = verdict.parts;
+  out.staleness_ms = verdict.staleness_ms;
+  out.apply_delay_ms = verdict.apply_delay_ms;
+  if (verdict.stats) {
+    out.measured = *verdict.stats;
+  }
+  if (verdict.staleness_ms >= 0 && in.node != in.cluster.appointment().node &&
+      in.primary != nullptr && in.primary->report) {
+    const failover::Lsn replayed = in.view->report->replay_lsn;
+    out.replay_lag_bytes =
+        static_cast<int64_t>(std::max(in.primary->report->history.end, replayed) - replayed);
+  }
+  shmem::AttachStats()->members[index].Publish(out);
 }
 
 }  // namespace
@@ -48,8 +83,10 @@ void Node::FillMember(shared::MemberView& out, const failover::Member& member, T
   auto found = peers_.find(member.id);
   const PeerView* view = found == peers_.end() ? nullptr : &found->second;
   auto primary = peers_.find(appointment.node);
-  HealthVerdict verdict = JudgeHealth(
-      {*cluster_, member.id, view, primary == peers_.end() ? nullptr : &primary->second, now});
+  const HealthInputs inputs{*cluster_, member.id, view,
+                            primary == peers_.end() ? nullptr : &primary->second, now};
+  const HealthVerdict verdict = JudgeHealth(inputs);
+  PublishStats(inputs, verdict);
   out.raft_node_id = member.id.value();
   out.name.Set(member.info.name);
   out.host.Set(member.info.listen_host);
@@ -59,6 +96,7 @@ void Node::FillMember(shared::MemberView& out, const failover::Member& member, T
   out.priority = static_cast<int32_t>(member.info.priority);
   out.data_voter = rule.IsVoter(member.id) ? 1 : 0;
   out.synchronous = rule.IsSync(member.id) ? 1 : 0;
+  out.fenced = failover::IsFenced(*cluster_, member.id) ? 1 : 0;
   out.is_self = member.id == self_ ? 1 : 0;
   out.connected = out.is_self != 0 || (view != nullptr && view->connected) ? 1 : 0;
   out.status = StatusOf(verdict.health);
@@ -89,6 +127,8 @@ void Node::FillMember(shared::MemberView& out, const failover::Member& member, T
     out.pending_restart =
         *report.pending_restart ? shared::PendingRestart::kYes : shared::PendingRestart::kNo;
   }
+  out.listener_failed = report.listener_ok ? 0 : 1;
+  out.upstream_id = report.upstream.value();
   out.timeline = report.history.timeline.value();
   out.boot_id = report.boot.value();
   bool primary_now = report.pg == failover::PgState::kPrimary;
@@ -118,6 +158,7 @@ void Node::Publish(TimeNs now) {
     view.phase = cluster_->recruiting() ? shared::EpochPhase::kRevoked
                  : appointment.settled  ? shared::EpochPhase::kSettled
                                         : shared::EpochPhase::kAppointed;
+    view.has_quorum = State().HasQuorum() ? 1 : 0;
     view.timeline = appointment.timeline.value();
     view.epoch_generation = cluster_->highest_epoch().generation;
     view.epoch_number = cluster_->highest_epoch().number;

@@ -3,14 +3,17 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/report.h"
+#include "cluster/stats/health_score.h"
 
 namespace pgquorum::consensus {
 
-enum class Health : uint8_t { kUnknown, kHealthy, kDegraded, kFailed, kFenced };
+enum class Health : uint8_t { kUnknown, kHealthy, kDegraded, kFailed, kFenced, kDrained };
+const char* NameOf(Health health);
 
 struct HealthInputs {
   const failover::ClusterState& cluster;
@@ -22,10 +25,17 @@ struct HealthInputs {
 
 struct HealthVerdict {
   Health health = Health::kUnknown;
-  int32_t score = -1;      // 0 to 100; -1: unknown
   int64_t lag_bytes = -1;  // WAL that the primary has flushed and this node has not; -1: unknown
   int64_t lag_ms = -1;     // age of the oldest commit not replayed; -1: unknown
   std::string reason;      // why it is not healthy
+  // How old the node's data is. Unlike lag_ms it also counts WAL that does not arrive. -1: unknown.
+  int64_t staleness_ms = -1;
+  int64_t apply_delay_ms = 0;  // so much of the lag is wanted
+
+  // The load changes the score, never `health`.
+  int32_t score = -1;  // 0 to 100; -1: unknown
+  stats::HealthParts parts;
+  std::optional<stats::NodeStats> stats;  // none unless the node answers and has measured
 };
 
 // A standby further behind than this is not healthy.
@@ -35,6 +45,8 @@ inline constexpr int64_t kHealthyLagBytes = int64_t{16} << 20;
 inline constexpr int64_t kStaleHeartbeats = 20;
 
 HealthVerdict JudgeHealth(const HealthInputs& in);
+// Whether the node does its work, whatever it warns of and whatever an administrator has ordered.
+Health JudgeWorkOnly(const HealthInputs& in);
 
 // Why the node could not become the primary now; empty: it could.
 std::string WhyNotPromotable(const HealthInputs& in);

@@ -16,13 +16,9 @@ namespace {
 Health HealthOf(const RestartInputs& in, NodeId node) {
   const auto view = in.peers.find(node);
   const auto primary = in.peers.find(in.cluster.appointment().node);
-  const HealthVerdict verdict =
-      JudgeHealth({in.cluster, node, view == in.peers.end() ? nullptr : &view->second,
-                   primary == in.peers.end() ? nullptr : &primary->second, in.now});
-  // A node with nothing but a warning acknowledges commits like any other.
-  const bool warns = verdict.health == Health::kDegraded && !verdict.reason.empty() &&
-                     verdict.reason == view->second.report->warning;
-  return warns ? Health::kHealthy : verdict.health;
+  // A node that warns, or is drained, acknowledges commits like any other.
+  return JudgeWorkOnly({in.cluster, node, view == in.peers.end() ? nullptr : &view->second,
+                        primary == in.peers.end() ? nullptr : &primary->second, in.now});
 }
 
 bool MajorityWithout(const RestartInputs& in, const std::vector<NodeId>& voters, NodeId node) {

@@ -8,6 +8,7 @@ extern "C" {
 }
 
 #include "extension/api/rows.h"
+#include "pgcommon/cluster_summary.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::api {
@@ -46,16 +47,6 @@ const char* NameOf(shared::RaftRole role) {
   constexpr const char* kNames[] = {"",       "follower", "pre-candidate", "candidate",
                                     "leader", "learner",  "witness"};
   return kNames[static_cast<uint32_t>(role)];
-}
-
-const char* NameOf(shared::MemberRole role) {
-  constexpr const char* kNames[] = {"", "primary", "standby", "witness", "observer"};
-  return kNames[static_cast<uint32_t>(role)];
-}
-
-const char* NameOf(shared::MemberStatus status) {
-  constexpr const char* kNames[] = {"unknown", "healthy", "degraded", "failed", "fenced"};
-  return kNames[static_cast<uint32_t>(status)];
 }
 
 const char* NameOf(shared::EpochPhase phase) {

@@ -20,6 +20,7 @@ extern "C" {
 #include "extension/hooks/admission.h"
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/hooks.h"
+#include "extension/hooks/query_latency.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/upgrade_guard.h"
 
@@ -83,7 +84,7 @@ void OnFinish(QueryDesc* query) {
 // A parallel worker does not know which changes are this transaction's own. A query that is
 // executed again is run without workers: which of the two says so depends on the minor version.
 void OnRun(QueryDesc* query, ScanDirection direction, uint64 count, bool once) {
-  if (query->plannedstmt->parallelModeNeeded && fusion::server::HasChanges()) {
+  if (g_fusion && query->plannedstmt->parallelModeNeeded && fusion::server::HasChanges()) {
     once = false;
     query->already_executed = true;
   }
@@ -92,6 +93,7 @@ void OnRun(QueryDesc* query, ScanDirection direction, uint64 count, bool once) {
   } else {
     standard_ExecutorRun(query, direction, count, once);
   }
+  query_latency::NoteWork();
 }
 
 }  // namespace
@@ -99,12 +101,12 @@ void OnRun(QueryDesc* query, ScanDirection direction, uint64 count, bool once) {
 void InstallExecutor() {
   g_next = ExecutorStart_hook;
   ExecutorStart_hook = OnStart;
+  g_next_run = ExecutorRun_hook;
+  ExecutorRun_hook = OnRun;
   g_fusion = fusion::server::Configured();
   if (g_fusion) {
     g_next_finish = ExecutorFinish_hook;
     ExecutorFinish_hook = OnFinish;
-    g_next_run = ExecutorRun_hook;
-    ExecutorRun_hook = OnRun;
   }
 }
 

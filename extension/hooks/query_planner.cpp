@@ -1,5 +1,5 @@
 // Dispatcher of planner_hook: setval() on servers with multi-master sites, the size functions on
-// servers with fusion tables, then the hook that was there before.
+// servers with fusion tables, the name 'leader', then the hook that was there before.
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -7,6 +7,7 @@ extern "C" {
 }
 
 #include "extension/hooks/hooks.h"
+#include "extension/hooks/leader_alias.h"
 #include "extension/hooks/own_setval.h"
 #include "extension/hooks/relation_sizes.h"
 #include "pgcommon/guc.h"
@@ -26,6 +27,7 @@ PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo p
   if (g_has_fusion_tables) {
     relation_sizes::ReplaceCalls(query);
   }
+  leader_alias::Resolve(query);
   auto* next = g_next_planner != nullptr ? g_next_planner : standard_planner;
   return next(query, text, options, parameters);
 }
@@ -35,10 +37,8 @@ PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo p
 void InstallQueryPlanner(bool fusion_tables) {
   g_has_sites = guc::replication_databases[0] != '\0';
   g_has_fusion_tables = fusion_tables;
-  if (g_has_sites || g_has_fusion_tables) {
-    g_next_planner = planner_hook;
-    planner_hook = OnPlan;
-  }
+  g_next_planner = planner_hook;
+  planner_hook = OnPlan;
 }
 
 }  // namespace pgquorum::hooks

@@ -14,6 +14,7 @@ extern "C" {
 
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/hooks.h"
+#include "extension/hooks/query_latency.h"
 
 namespace pgquorum::hooks {
 
@@ -34,10 +35,12 @@ void OnTransaction(XactEvent event, void*) {
     case XACT_EVENT_PREPARE:
       fusion::server::AfterCommit();
       commit_gate::EndCommit();
+      query_latency::EndTransaction(true);
       break;
     case XACT_EVENT_ABORT:
       fusion::server::AfterAbort();
       commit_gate::AbortCommit();
+      query_latency::EndTransaction(false);
       break;
     // A parallel worker never commits by itself, but it has announced what it reads.
     case XACT_EVENT_PARALLEL_COMMIT:

@@ -12,6 +12,23 @@ CREATE FUNCTION pgquorum_internal.members(
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_members';
 COMMENT ON FUNCTION pgquorum_internal.members() IS 'members of the cluster as this node sees them; one row for a server without a cluster';
 
+CREATE FUNCTION pgquorum_internal.node_stats(
+  OUT node_id text, OUT role text, OUT status text, OUT is_leader boolean, OUT is_self boolean,
+  OUT health_score bigint, OUT cpu_health bigint, OUT memory_health bigint, OUT disk_health bigint,
+  OUT network_health bigint, OUT replication_health bigint,
+  OUT cpu_permille bigint, OUT memory_used_bytes bigint, OUT memory_limit_bytes bigint,
+  OUT disk_used_bytes bigint, OUT disk_total_bytes bigint, OUT disk_read_bytes_per_second bigint,
+  OUT disk_written_bytes_per_second bigint, OUT network_received_bytes_per_second bigint,
+  OUT network_sent_bytes_per_second bigint,
+  OUT queries_per_minute bigint, OUT query_p50_us bigint, OUT query_p95_us bigint, OUT query_p99_us bigint,
+  OUT connections bigint, OUT max_connections bigint,
+  OUT wal_bytes_per_second bigint, OUT replay_bytes_per_second bigint, OUT staleness_ms bigint,
+  OUT apply_delay_ms bigint, OUT replay_lag_bytes bigint)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_node_stats';
+COMMENT ON FUNCTION pgquorum_internal.node_stats() IS 'what each member has measured, and the parts of its health score';
+REVOKE ALL ON FUNCTION pgquorum_internal.node_stats() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.node_stats() TO pgquorum_monitor;
+
 CREATE FUNCTION pgquorum_internal.raft(
   OUT node_id text, OUT role text, OUT term bigint, OUT leader text, OUT leader_id bigint, OUT voted_for bigint,
   OUT commit_index bigint, OUT applied_index bigint, OUT first_index bigint, OUT last_index bigint,
@@ -58,8 +75,8 @@ FROM pgquorum_internal.members();
 COMMENT ON VIEW system.cluster_health IS 'one row for each node: its role, and whether it can do its work';
 COMMENT ON COLUMN system.cluster_health.node_id IS 'name of the node; NULL on a server that is no member of a cluster';
 COMMENT ON COLUMN system.cluster_health.role IS 'primary, standby, witness or observer';
-COMMENT ON COLUMN system.cluster_health.health_score IS '0 to 100';
-COMMENT ON COLUMN system.cluster_health.status IS 'healthy, degraded, failed, unknown or fenced; a healthy standby streams on the current timeline, is at most two seconds behind, and has no setting that would block its promotion';
+COMMENT ON COLUMN system.cluster_health.health_score IS '0 to 100, from CPU, memory, disk, network and replication; system.node_stats shows the parts';
+COMMENT ON COLUMN system.cluster_health.status IS 'healthy, degraded, failed, unknown, fenced or drained; a healthy standby streams on the current timeline, is at most two seconds behind, and has no setting that would block its promotion';
 COMMENT ON COLUMN system.cluster_health.uptime IS 'since the start of the server';
 COMMENT ON COLUMN system.cluster_health.timeline IS 'timeline that the node is on';
 COMMENT ON COLUMN system.cluster_health.lsn IS 'end of the WAL that the node wrote (primary) or replayed (standby)';
@@ -94,13 +111,23 @@ COMMENT ON VIEW system.node_status IS 'identity of this node and what its failov
 CREATE VIEW system.failover_history AS
 SELECT epoch, kind, outcome, old_primary, new_primary, timeline, detected_at, started_at, appointed_at,
        finished_at, round(extract(epoch FROM finished_at - coalesce(detected_at, started_at)) * 1000) AS duration_ms,
-       reason, generation
+       reason, generation,
+       CASE outcome WHEN 'succeeded' THEN true WHEN 'abandoned' THEN false END AS success,
+       CASE kind WHEN 'failover' THEN 'automatic' WHEN 'switchover' THEN 'manual' WHEN 'forced failover' THEN 'manual' END AS triggered_by,
+       round(extract(epoch FROM started_at - detected_at) * 1000) AS detection_ms,
+       round(extract(epoch FROM appointed_at - started_at) * 1000) AS election_ms,
+       round(extract(epoch FROM finished_at - appointed_at) * 1000) AS promotion_ms
 FROM pgquorum_internal.history();
 COMMENT ON VIEW system.failover_history IS 'changes of the primary, newest first; the same on every node';
 COMMENT ON COLUMN system.failover_history.detected_at IS 'estimate of when the old primary was last known to work';
 COMMENT ON COLUMN system.failover_history.started_at IS 'the old primary was revoked';
 COMMENT ON COLUMN system.failover_history.finished_at IS 'the new primary had its barrier behind it, or a later epoch superseded it';
 COMMENT ON COLUMN system.failover_history.duration_ms IS 'from detected_at, or started_at where that is not known, to finished_at';
+COMMENT ON COLUMN system.failover_history.success IS 'NULL while it runs';
+COMMENT ON COLUMN system.failover_history.triggered_by IS 'automatic or manual; NULL if the primary stayed the same';
+COMMENT ON COLUMN system.failover_history.detection_ms IS 'how long the old primary was unreachable, or closed for a switchover, before it was revoked';
+COMMENT ON COLUMN system.failover_history.election_ms IS 'from the revocation to the appointment of the new primary';
+COMMENT ON COLUMN system.failover_history.promotion_ms IS 'from the appointment until the new primary served';
 
 CREATE FUNCTION pgquorum_internal.promotability(OUT node_id text, OUT promotable boolean, OUT reason text, OUT priority integer)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';

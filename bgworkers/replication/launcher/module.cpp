@@ -26,6 +26,7 @@ extern "C" {
 #include "bgworkers/replication/launcher/housekeeper.h"
 #include "bgworkers/replication/launcher/manager_release.h"
 #include "bgworkers/replication/launcher/promoted_standby.h"
+#include "bgworkers/replication/launcher/site_metrics.h"
 #include "bgworkers/replication/spi_work.h"
 #include "bgworkers/replication/send/spool_state.h"
 #include "pgcommon/guard.h"
@@ -210,6 +211,7 @@ void pgquorum_replication_manager_main(Datum) {
     }
     Look();
     Release();
+    PublishSiteMetrics();
     pgstat_report_activity(STATE_IDLE, nullptr);
     WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kLookMs, PG_WAIT_EXTENSION);
     ResetLatch(MyLatch);

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "cluster/failover/node_records.h"
+
 #include "base/pure.h"
 
 namespace pgquorum::consensus {
@@ -80,6 +82,16 @@ class HealthPolicy : public ::testing::Test {
   HealthVerdict Judge(uint64_t node) {
     return JudgeHealth(
         {cluster_, NodeId(node), node == 1 ? &primary_ : &standby_, &primary_, kNow});
+  }
+  void Record(const char* space, const std::string& key, const char* value) {
+    failover::PutRecord put;
+    put.space = space;
+    put.key = key;
+    put.value = value;
+    Must(put);
+  }
+  void StandbyMeasures(const stats::NodeStats& measured) {
+    standby_.report->gossip[stats::kGossipTopic] = stats::Encode(measured);
   }
 
   ClusterState cluster_;
@@ -193,6 +205,75 @@ TEST_F(HealthPolicy, AWarningDegradesWhatIsHealthyOtherwise) {
   EXPECT_EQ(Judge(1).reason, "the node's certificate expires tomorrow");
   standby_.report->receiver_running = false;
   EXPECT_EQ(Judge(2).reason, "it does not stream from the primary");
+}
+
+TEST_F(HealthPolicy, LoadLowersTheScoreAndLeavesTheStatus) {
+  stats::NodeStats measured;
+  measured.cpu_permille = 1000;
+  measured.memory_used_bytes = measured.memory_limit_bytes = 1000;
+  measured.disk_used_bytes = 1;
+  measured.disk_total_bytes = 1000;
+  StandbyMeasures(measured);
+  EXPECT_EQ(Judge(2).parts, (stats::HealthParts{0, 0, 100, 100, 100}));
+  EXPECT_EQ(Judge(2).score, 50);
+  EXPECT_EQ(Judge(2).health, Health::kHealthy);
+  standby_.report->wal_writable = false;
+  EXPECT_EQ(Judge(2).parts, (stats::HealthParts{0, 0, 0, 100, 0}));
+  standby_.report->pg = PgState::kDown;
+  EXPECT_EQ(Judge(2).score, 0);
+  EXPECT_FALSE(Judge(2).stats);
+}
+
+TEST_F(HealthPolicy, StalenessCountsWalThatDoesNotArrive) {
+  stats::NodeStats measured;
+  measured.receive_lag_ms = 5500;
+  StandbyMeasures(measured);
+  EXPECT_EQ(Judge(2).staleness_ms, 5500);
+  EXPECT_EQ(Judge(2).parts.replication, 50);
+  standby_.report->receiver_running = false;
+  EXPECT_EQ(Judge(2).staleness_ms, 5500);
+  EXPECT_EQ(Judge(2).parts.replication, 0);
+}
+
+TEST_F(HealthPolicy, AWantedDelayIsNoBadHealth) {
+  standby_.report->replay_lag_ms = 61'000;
+  EXPECT_EQ(Judge(2).health, Health::kDegraded);
+  failover::MemberInfo observer = Info("node2", 2);
+  observer.voting = false;
+  Must(failover::UpdateMember{NodeId(2), observer});
+  Record(failover::kTagSpace, failover::NodeKey(NodeId(2), "apply_delay"), "60s");
+  EXPECT_EQ(Judge(2).health, Health::kHealthy);
+  EXPECT_EQ(Judge(2).score, 100);
+  EXPECT_EQ(Judge(2).staleness_ms, 61'000);
+  standby_.report->replay_lag_ms = 110'000;
+  EXPECT_EQ(Judge(2).health, Health::kDegraded);
+  standby_.report->readiness.replay_delayed = true;
+  standby_.report->receiver_running = false;
+  EXPECT_EQ(Judge(2).health, Health::kHealthy);
+}
+
+TEST_F(HealthPolicy, AStandbyMayStreamFromAnother) {
+  standby_.report->upstream = NodeId(3);
+  EXPECT_EQ(Judge(2).health, Health::kDegraded);
+  standby_.report->upstream_timeline = timeline_;
+  EXPECT_EQ(Judge(2).health, Health::kHealthy);
+}
+
+TEST_F(HealthPolicy, DrainedMeansHealthyOtherwise) {
+  Record(failover::kDrainSpace, failover::NodeKey(NodeId(2)), "x");
+  EXPECT_EQ(Judge(2).health, Health::kDrained);
+  EXPECT_EQ(WhyNotPromotable({cluster_, NodeId(2), &standby_, &primary_, kNow}), "it is drained");
+  standby_.report->receiver_running = false;
+  EXPECT_EQ(Judge(2).health, Health::kDegraded);
+}
+
+TEST_F(HealthPolicy, AFenceShowsWhetherOrNotTheNodeAnswers) {
+  Record(failover::kFenceSpace, failover::NodeKey(NodeId(2)), "x");
+  for (const failover::TimeNs received_at : {kNow, kNow - 3000 * kMs}) {
+    standby_.received_at = received_at;
+    EXPECT_EQ(Judge(2).health, Health::kFenced);
+    EXPECT_EQ(Judge(2).score, 0);
+  }
 }
 
 TEST_F(HealthPolicy, QuarantinedNodeIsFencedWithItsReason) {

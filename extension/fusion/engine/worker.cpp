@@ -2,6 +2,7 @@
 // writes behind, takes checkpoints, and closes the storage when the last user has gone.
 #include "extension/fusion/engine/leaks.h"
 #include "extension/fusion/engine/open_storage.h"
+#include "extension/fusion/engine/metrics.h"
 #include "extension/fusion/engine/serializable.h"
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/engine/storage_lock.h"
@@ -182,6 +183,7 @@ void AtExit(int, Datum) {
       ReleaseSerialCommits(*worker.engine);
       ContinueLeakSearch(*worker.engine);
     }
+    PublishMetrics(*worker.engine);
     Sleep(Now() == OpenState::kFailed ? kRetryMs : kTurnMs);
   }
   if (Now() == OpenState::kOpen) {

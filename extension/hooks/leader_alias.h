@@ -1,0 +1,17 @@
+// Makes `node_id = 'leader'` select the Raft leader in system.node_stats, network_latency and
+// memory_usage. An extra row of that name would count twice in every sum.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "nodes/parsenodes.h"
+}
+
+namespace pgquorum::hooks::leader_alias {
+
+// Where the column is compared with a constant or parameter by =, <> or IN, wraps that value in
+// pgquorum_internal.resolve_node().
+void Resolve(Query* query);
+
+}  // namespace pgquorum::hooks::leader_alias
