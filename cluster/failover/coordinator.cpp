@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/failover_attempts.h"
 
 #include "base/pure.h"
 
@@ -100,10 +101,12 @@ bool Coordinator::BeginGeneration(const In& in, Out& out) {
 bool Coordinator::AnotherCanTakeOver(const In& in) const {
   const std::vector<NodeId>& voters = in.cluster.rule().voters;
   return in.cluster.appointment().settled && in.cluster.settings().automatic_failover &&
+         CountFailoverAttempts(in.cluster, in.wall_us).blocked_until_us == 0 &&
          EnoughAnswer(in, /*without_primary=*/true) &&
          std::any_of(voters.begin(), voters.end(), [&in](NodeId voter) {
            const NodeReport* report = FreshReport(in, voter);
-           return report != nullptr && Healthy(*report) && !Obstructed(*report);
+           return report != nullptr && Healthy(*report) && !Obstructed(*report) &&
+                  WhyNotTarget(in.cluster, voter).empty();
          });
 }
 

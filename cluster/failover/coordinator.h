@@ -52,7 +52,7 @@ struct CoordinatorInputs {
   const PeerViews& peers;  // with this node's own report under its own id
   const RaftView& raft;
   TimeNs now = 0;
-  int64_t wall_us = 0;  // for the record only
+  int64_t wall_us = 0;  // for the record, and for the limit of failover attempts
 };
 
 struct CoordinatorOutput {
@@ -74,6 +74,17 @@ class Coordinator {
   CoordinatorOutput Step(const CoordinatorInputs& in);
   // This node is no longer leader (or leads a new term): forget timers.
   void Reset();
+
+  // Checks that any node can make: they read nothing of `in.raft`.
+
+  // Would the nodes that answer now be a full recruit and a group that may acknowledge?
+  static bool EnoughAnswer(const CoordinatorInputs& in, bool without_primary,
+                           bool with_diverged = false);
+  // Why no request may name this target, forced or not; empty if it may, or if there is none.
+  static std::string WhyNotTarget(const ClusterState& cluster, NodeId target);
+  static std::string WhyNotSwitchover(const CoordinatorInputs& in, NodeId target,
+                                      bool may_lag = false);
+  static NodeId ChooseTarget(const CoordinatorInputs& in);
 
  private:
   struct Evidence {
@@ -97,7 +108,7 @@ class Coordinator {
   void Detect(const In& in, Out& out);
   Evidence Judge(const In& in, Out& out);
   bool CounterEvidence(const In& in, NodeId primary) const;
-  bool EnoughAnswer(const In& in, bool without_primary, bool with_diverged = false) const;
+  static bool MayAttemptFailover(const In& in, Out& out);
   // coordinator_recruit.cpp
   void DoRecruit(const In& in, Out& out);
   bool Complete(const In& in, const std::vector<Recruit>& recruits, Out& out);
@@ -123,8 +134,6 @@ class Coordinator {
   // coordinator_requests.cpp
   void HandleRequest(const In& in, Out& out);
   void Switchover(const In& in, const FailoverRequest& request, Out& out);
-  std::string WhyNotSwitchover(const In& in, NodeId target) const;
-  NodeId ChooseTarget(const In& in) const;
 
   void Propose(const In& in, Out& out, Command command);
 
@@ -147,12 +156,6 @@ class Coordinator {
   std::map<NodeId, TimeNs> bad_since_;  // voters that do not stream
   std::map<NodeId, Lsn> progress_;      // what each voter had received at the last look
 };
-
-// The next safe step from `rule` towards voters `voters` and n, or nothing when it is there or the
-// list must be confirmed first. The order is the point: V grows and n falls in the entry that
-// changes the list; V shrinks and n rises only after the list is in force everywhere.
-std::optional<ChangeRule> NextRule(const Rule& rule, std::vector<NodeId> voters, uint32_t n,
-                                   bool confirmed);
 
 }  // namespace pgquorum::failover
 

@@ -3,6 +3,8 @@
 
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/failover_attempts.h"
+#include "cluster/failover/node_records.h"
 
 #include "base/pure.h"
 
@@ -82,14 +84,14 @@ Coordinator::Evidence Coordinator::Judge(const In& in, Out& out) {
   return {Reason::kPostmasterGone, not_serving_since_};
 }
 
-// Would the nodes that answer now be a full recruit and a group that may acknowledge?
-bool Coordinator::EnoughAnswer(const In& in, bool without_primary, bool with_diverged) const {
+bool Coordinator::EnoughAnswer(const In& in, bool without_primary, bool with_diverged) {
   std::set<NodeId> answering;
   std::size_t candidates = 0;
   for (const auto& [id, member] : in.cluster.members()) {
     const NodeReport* report = FreshReport(in, id);
-    if (report == nullptr || !member.data() || !member.info.voting ||
-        (member.state != MemberState::kActive && !in.cluster.IsVoterOfAnyRule(id)) ||
+    if (report == nullptr || !member.data() ||
+        ((!member.info.voting || member.state != MemberState::kActive) &&
+         !in.cluster.IsVoterOfAnyRule(id)) ||
         !(report->repair == Repair::kNone || (with_diverged && report->whole))) {
       continue;
     }
@@ -103,11 +105,27 @@ bool Coordinator::EnoughAnswer(const In& in, bool without_primary, bool with_div
       continue;
     }
     answering.insert(id);
-    candidates += 1;
+    // A stuck appointment may be made anew for the same node, which then needs only standbys.
+    const bool reappoints = with_diverged && !without_primary;
+    candidates += reappoints || WhyNotTarget(in.cluster, id).empty() ? 1 : 0;
   }
-  std::size_t acks = answering.empty() ? 0 : answering.size() - 1;
+  // A fenced node can pledge, but gets no WAL to acknowledge.
+  const auto unfenced = static_cast<std::size_t>(
+      std::ranges::count_if(answering, [&in](NodeId node) { return !IsFenced(in.cluster, node); }));
+  std::size_t acks = unfenced == 0 ? 0 : unfenced - 1;
   bool allowed = in.cluster.settings().async() || acks >= in.cluster.MinAcks();
   return candidates > 0 && allowed && in.cluster.RecruitedForAllRules(answering);
+}
+
+bool Coordinator::MayAttemptFailover(const In& in, Out& out) {
+  const int64_t blocked_until_us = CountFailoverAttempts(in.cluster, in.wall_us).blocked_until_us;
+  if (blocked_until_us != 0) {
+    WakeAt(out, in.now, in.now + (blocked_until_us - in.wall_us) * 1000);
+    out.waiting_for =
+        "a failover is needed, but max_failover_attempts is reached; "
+        "see system.failover_attempts";
+  }
+  return blocked_until_us == 0;
 }
 
 void Coordinator::Detect(const In& in, Out& out) {
@@ -124,7 +142,10 @@ void Coordinator::Detect(const In& in, Out& out) {
       evidence.reason == Reason::kHeartbeatsMissed || evidence.reason == Reason::kPostmasterGone;
   if (!EnoughAnswer(in, silent)) {
     out.waiting_for = std::string("primary lost (") + ToString(evidence.reason) +
-                      "), but too few voters answer for a failover";
+                      "), but too few voters answer for a failover, or none may be promoted";
+    return;
+  }
+  if (!MayAttemptFailover(in, out)) {
     return;
   }
   Revoke revoke;

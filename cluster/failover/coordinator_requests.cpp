@@ -3,6 +3,8 @@
 
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/fence_records.h"
+#include "cluster/failover/node_records.h"
 
 #include "base/pure.h"
 
@@ -25,6 +27,10 @@ void Coordinator::HandleRequest(const In& in, Out& out) {
   }
   if (request->epoch) {
     return;  // the appointment that follows ends it
+  }
+  if (std::string why_not = WhyNotTarget(in.cluster, request->verb.target); !why_not.empty()) {
+    Propose(in, out, FinishRequest{request->verb.id, RequestOutcome::kRefused, std::move(why_not)});
+    return;
   }
   if (request->verb.kind == RequestKind::kSwitchover) {
     Switchover(in, *request, out);
@@ -96,7 +102,18 @@ void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& 
   }
 }
 
-std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target) const {
+std::string Coordinator::WhyNotTarget(const ClusterState& cluster, NodeId target) {
+  if (!target) {
+    return "";
+  }
+  const std::string barred = WhyBarred(cluster, target);
+  const std::string excluded = barred.empty() ? WhyExcluded(cluster, target) : barred;
+  return excluded.empty()
+             ? ""
+             : "node " + cluster.NameOf(target) + " cannot be the primary: " + excluded;
+}
+
+std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_lag) {
   const ClusterState& cluster = in.cluster;
   if (!target) {
     return "no standby is fit to become the primary";
@@ -107,6 +124,9 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target) const {
   if (cluster.recruiting() || !cluster.appointment().settled || primary == nullptr ||
       primary->boot != cluster.appointment().boot || primary->pg != PgState::kPrimary) {
     return "there is no settled primary to switch over from";
+  }
+  if (std::string why_not = WhyNotTarget(cluster, target); !why_not.empty()) {
+    return why_not;
   }
   if (!cluster.rule().IsVoter(target)) {
     return name + " is not a voter";
@@ -131,7 +151,7 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target) const {
   }
   uint64_t end = primary->history.end.value();
   uint64_t received = report->receive_lsn.value();
-  if (end > received && end - received > cluster.settings().max_switchover_lag) {
+  if (!may_lag && end > received && end - received > cluster.settings().max_switchover_lag) {
     return name + " lags by " + std::to_string(end - received) + " bytes, more than " +
            std::to_string(cluster.settings().max_switchover_lag);
   }
@@ -141,7 +161,7 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target) const {
   return "";
 }
 
-NodeId Coordinator::ChooseTarget(const In& in) const {
+NodeId Coordinator::ChooseTarget(const In& in) {
   NodeId best;
   auto rank = [&in](NodeId node) {
     return std::make_pair(in.cluster.FindMember(node)->info.priority,
