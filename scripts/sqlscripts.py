@@ -50,6 +50,7 @@ def all_scripts(root: pathlib.Path, version: str) -> dict[str, str]:
         released = scripts[f"pgquorum--{start.name.split('--')[0]}.sql"]
         derived = [f"{statement};\n" for statement in changed_statements(released, current)]
         guard = GUARD.format("ALTER EXTENSION pgquorum UPDATE")
-        by_hand = [path.read_text() for path in sorted(start.glob("*.sql"))]
-        scripts[f"pgquorum--{start.name}.sql"] = "\n".join([guard, *by_hand, *derived])
+        by_hand = [path.read_text() for path in sorted(start.glob("*.sql")) if not path.name.startswith("end_")]
+        end = [path.read_text() for path in sorted(start.glob("end_*.sql"))]
+        scripts[f"pgquorum--{start.name}.sql"] = "\n".join([guard, *by_hand, *derived, *end])
     return scripts

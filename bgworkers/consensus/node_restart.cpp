@@ -3,8 +3,8 @@
 #include "pgcommon/pg.h"
 
 #include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/restart_order.h"
-#include "cluster/policy/restart_policy.h"
 
 namespace pgquorum::consensus {
 
@@ -23,21 +23,11 @@ void Node::RestartNode(shared::RequestSlot* slot) {
                             .WithHint("system.cluster_health lists the members."));
     return;
   }
-  const failover::Voters voters = machine_.voters();
-  const failover::TimeNs now = static_cast<failover::TimeNs>(shmem::BootTimeNs());
-  const std::string why_not = WhyNotRestart({*cluster_, peers_, voters, now}, member->id);
-  const auto peer = peers_.find(member->id);
-  if (!why_not.empty() || peer == peers_.end() || !peer->second.report) {
-    const std::string detail = why_not.empty() ? "it has not been heard of" : why_not;
-    shmem::Answer(
-        slot,
-        Status::Error("55000", "node \"" + member->info.name + "\" is not restarted: " + detail)
-            .WithHint(
-                cluster_->appointment().node == member->id
-                    ? "system.failover() makes another node the primary, and restarts this one."
-                    : "system.cluster_health shows what is wrong."));
+  if (const Status possible = CheckRestart(State(), member->id); !possible.ok()) {
+    shmem::Answer(slot, possible);
     return;
   }
+  const auto peer = peers_.find(member->id);
   const RestartOrder order{peer->second.report->boot, std::string(slot->arguments.user.view()) +
                                                           " on " + options_.identity.node_name};
   Waiting waiting{slot, failover::RequestId()};

@@ -21,6 +21,7 @@ extern "C" {
 #include "extension/boot/reexec.h"
 #include "extension/boot/repair.h"
 #include "extension/boot/service_manager.h"
+#include "extension/boot/stop_callback.h"
 #include "extension/hooks/hooks.h"
 #include "cluster/identity/copy_check.h"
 #include "cluster/identity/files.h"
@@ -186,7 +187,7 @@ Status PrepareRecovery() {
 // The configuration of a start. Follows nobody, whatever the last life of this node was told.
 Status ApplyBootConfiguration() {
   Status status = identity::WriteFileDurably(std::string(DataDir) + "/" + identity::kNodeConfigFile,
-                                             BootConfiguration());
+                                             BootConfiguration(DataDir));
   // It is included, and every process would log its absence at every reload.
   const std::string parameters = std::string(DataDir) + "/pgquorum.parameters.conf";
   if (status.ok() && !identity::FileExists(parameters)) {
@@ -320,6 +321,7 @@ void PrepareMember() {
     Close(status.message());
     return;
   }
+  ArmStopCallback(state, g_membership->identity);
   ArmDemotion(state);
   RecoverQuickly();
 }

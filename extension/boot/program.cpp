@@ -6,6 +6,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <chrono>
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
@@ -47,6 +49,12 @@ constexpr char kSessionOptions[] =
 
 std::vector<std::string> ProgramEnvironment(const ProgramOptions& options) {
   std::vector<std::string> result;
+  if (options.own_environment) {
+    for (char** entry = environ; *entry != nullptr; ++entry) {
+      result.emplace_back(*entry);
+    }
+    return result;
+  }
   for (char** entry = environ; *entry != nullptr; ++entry) {
     // libpq settings of the service's environment must not redirect the program.
     bool of_libpq = std::strncmp(*entry, "PG", 2) == 0;
@@ -99,6 +107,27 @@ class LineSplitter {
   std::string line_;
 };
 
+// Reads until the program ends, whatever it does with its output. False: it was killed instead.
+bool CollectInTime(int fd, pid_t child, int timeout_ms, ProgramResult& result) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
+  pollfd wait{fd, POLLIN, 0};
+  char buffer[4096];
+  while (std::chrono::steady_clock::now() < deadline) {
+    siginfo_t ended = {};
+    waitid(P_PID, static_cast<id_t>(child), &ended, WEXITED | WNOHANG | WNOWAIT);
+    if (poll(&wait, 1, 10) > 0) {
+      const ssize_t got = read(fd, buffer, sizeof(buffer));
+      wait.fd = got > 0 ? fd : -1;
+      result.output.append(buffer, static_cast<std::size_t>(std::max<ssize_t>(got, 0)));
+      result.output.erase(0, result.output.size() - std::min(result.output.size(), kMaxOutput));
+    } else if (ended.si_pid != 0) {
+      return true;
+    }
+  }
+  kill(-child, SIGKILL);
+  return false;
+}
+
 void Collect(int fd, pid_t child, const OnLine& on_line, ProgramResult& result) {
   LineSplitter lines(on_line);
   char buffer[4096];
@@ -141,6 +170,9 @@ ProgramResult RunProgram(const std::vector<std::string>& argv, const OnLine& on_
   }
   pid_t parent = getpid();
   pid_t child = fork();
+  if (child >= 0 && options.timeout_ms > 0) {
+    setpgid(child, child);  // in both processes
+  }
   if (child == 0) {
     BecomeProgram(argument_pointers.data(), environment_pointers.data(), ends[1], parent);
   }
@@ -158,7 +190,13 @@ ProgramResult RunProgram(const std::vector<std::string>& argv, const OnLine& on_
       on_line(line);
     }
   };
-  Collect(ends[0], child, watch, result);
+  if (options.timeout_ms == 0) {
+    Collect(ends[0], child, watch, result);
+  } else if (!CollectInTime(ends[0], child, options.timeout_ms, result)) {
+    close(ends[0]);
+    result.ending = "timed out after " + std::to_string(options.timeout_ms) + " ms";
+    return result;  // not waited for: it may have become another user's
+  }
   close(ends[0]);
   int status = 0;
   while (waitpid(child, &status, 0) < 0 && errno == EINTR) {

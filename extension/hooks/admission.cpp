@@ -19,6 +19,7 @@ extern "C" {
 #include "extension/hooks/member_tls.h"
 #include "extension/hooks/node_certificate.h"
 #include "extension/hooks/timeline_guard.h"
+#include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::admission {
@@ -47,9 +48,13 @@ bool IsPrivileged(const char* user) {
 
 // Operators and monitoring still get in: they have to see the node, and to end the refusal.
 void RefuseIfOutOfService(shared::Root* root, const char* user) {
-  const uint32_t refusals = root->gate.refusals.load(std::memory_order_acquire);
-  if (refusals == 0 || IsPrivileged(user) ||
-      HasRole(get_role_oid(user, true), "pgquorum_monitor")) {
+  const bool exempt = IsPrivileged(user) || HasRole(get_role_oid(user, true), "pgquorum_monitor");
+  // Announced before the refusals are read: whoever sets one then finds this session.
+  root->processes()[compat::MyProcNumber()].client_pid.store(exempt || am_walsender ? 0
+                                                                                    : MyProcPid);
+  const uint32_t refusals = root->gate.refusals.load() &
+                            (am_walsender ? static_cast<uint32_t>(shared::Refusal::kFenced) : ~0U);
+  if (refusals == 0 || exempt) {
     return;
   }
   const char* detail = "It is a standby, and read_from_followers is off.";
@@ -284,9 +289,7 @@ void CheckLogin(const char* user) {
                     errmsg("this host name is reserved for connections of %s", kReplicator),
                     errhint("Connect by the server's address, or by its name in lower case.")));
   }
-  if (!am_walsender) {
-    RefuseIfOutOfService(root, user);
-  }
+  RefuseIfOutOfService(root, user);
   if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user)) {
     Refuse(root, FATAL);
   }

@@ -28,7 +28,8 @@ Result<CommandPlan> RemoveMember(const FunctionCall& call, const NodeState& stat
   const auto gone = [id = member->id](const NodeState& now) {
     return now.cluster.FindMember(id) == nullptr ? Outcome(std::string()) : std::nullopt;
   };
-  return CommandPlan{failover::SetMemberState{member->id, failover::MemberState::kLeaving}, gone};
+  return CommandPlan{failover::SetMemberState{member->id, failover::MemberState::kLeaving}, gone,
+                     "would remove " + name + " from the cluster for good"};
 }
 
 const RegisteredCommand kRemoveMember("remove_member", RemoveMember);

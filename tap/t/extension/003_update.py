@@ -1,9 +1,11 @@
 """ALTER EXTENSION UPDATE from release 0.1.0, and the search_path of the extension's functions."""
 import contextlib
+import re
 
 import psycopg2
 
 from pgquorum_tap import main
+from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.stock import StockCluster
 
 # One row for each fact about an object of the extension, without OIDs.
@@ -107,6 +109,25 @@ def the_update_keeps_the_administrators_grants(test, cluster):
         assert query(cluster, "granted", f"SELECT has_function_privilege('{role}', '{function}', 'EXECUTE')") == [(expected,)]
 
 
+def commands_that_got_dry_run_keep_their_grants(test, cluster):
+    install(cluster, "commands", "0.1.0")
+    query(cluster, "commands", """GRANT EXECUTE ON FUNCTION system.failover, system.pause_failover TO app WITH GRANT OPTION;
+                                  GRANT EXECUTE ON FUNCTION system.remove_member TO PUBLIC;
+                                  REVOKE EXECUTE ON FUNCTION system.restart_node FROM pgquorum_admin;
+                                  CREATE FUNCTION switch() RETURNS text RETURN system.failover()""")
+    query(cluster, "commands", "ALTER EXTENSION pgquorum UPDATE")
+    for role, function, privilege, expected in (
+            ("app", "system.failover(text, interval, boolean)", "EXECUTE WITH GRANT OPTION", True),
+            ("app", "system.pause_failover()", "EXECUTE", True),
+            ("app", "system.remove_member(text, interval, boolean)", "EXECUTE", True),
+            ("app", "system.force_failover(text, boolean, interval, boolean)", "EXECUTE", False),
+            ("app", "pgquorum_internal.failover(text, interval)", "EXECUTE", False),
+            ("pgquorum_admin", "system.restart_node(text, interval, boolean)", "EXECUTE", False)):
+        assert query(cluster, "commands", f"SELECT has_function_privilege('{role}', '{function}', '{privilege}')") == [(expected,)]
+    dump = run(bindir() / "pg_dump", "--schema-only", cluster.node_url("node1").replace("/postgres?", "/commands?")).stdout
+    assert len(re.findall(r"GRANT ALL ON FUNCTION system\.(failover|pause_failover)\(.* TO app WITH", dump)) == 2, dump
+
+
 def every_search_path_ends_with_pg_temp(test, cluster):
     install(cluster, "paths")
     assert query(cluster, "paths", UNSAFE_FUNCTIONS) == []
@@ -120,5 +141,6 @@ def the_update_stops_temporary_objects_from_running_as_superuser(test, cluster):
     assert query(cluster, "shadowed", SHADOW_A_CATALOG, user="app") == [(None,)]
 
 
-main(updated_and_fresh_catalogs_are_equal, the_update_keeps_the_administrators_grants, every_search_path_ends_with_pg_temp,
+main(updated_and_fresh_catalogs_are_equal, the_update_keeps_the_administrators_grants,
+     commands_that_got_dry_run_keep_their_grants, every_search_path_ends_with_pg_temp,
      the_update_stops_temporary_objects_from_running_as_superuser, shared=server)

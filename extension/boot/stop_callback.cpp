@@ -1,0 +1,54 @@
+#include "extension/boot/stop_callback.h"
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "miscadmin.h"
+#include "storage/ipc.h"
+}
+
+#include <unistd.h>
+
+#include "cluster/identity/callback_state.h"
+#include "extension/boot/program.h"
+#include "pgcommon/guc.h"
+
+namespace pgquorum::boot {
+namespace {
+
+struct StopCallback {
+  std::string state_file;
+  std::string cluster;
+  std::string role;  // unless the worker has told the callbacks another one
+};
+
+// Leaked on purpose: used while the process exits.
+const StopCallback* g_stop_callback = nullptr;
+
+void RunStopCallback(int /*code*/, Datum /*argument*/) {
+  if (getpid() != PostmasterPid || guc::on_stop == nullptr || *guc::on_stop == '\0') {
+    return;
+  }
+  const auto told = identity::Load<identity::CallbackState>(g_stop_callback->state_file);
+  const std::string role = told.ok() ? told.value().role : g_stop_callback->role;
+  ProgramOptions options;
+  options.timeout_ms = guc::callback_timeout;
+  options.own_environment = true;
+  const ProgramResult result = RunProgram({"/bin/sh", "-c", identity::CallbackScript(guc::on_stop),
+                                           "sh", "on_stop", role, g_stop_callback->cluster},
+                                          nullptr, options);
+  const std::string said = result.output.substr(0, result.output.find_last_not_of('\n') + 1);
+  ereport(LOG, (errmsg_internal("pgquorum: callback on_stop (%s) %s: %s%s%.200s", role.c_str(),
+                                result.success ? "succeeded" : "failed", result.ending.c_str(),
+                                said.empty() ? "" : ": ", said.c_str() + (said.rfind('\n') + 1))));
+}
+
+}  // namespace
+
+void ArmStopCallback(const std::string& state_directory, const identity::NodeIdentity& node) {
+  g_stop_callback = new StopCallback{state_directory + "/" + identity::kCallbacksFile,
+                                     node.cluster_name, node.witness ? "witness" : "replica"};
+  on_proc_exit(RunStopCallback, 0);
+}
+
+}  // namespace pgquorum::boot
