@@ -1,7 +1,11 @@
 # The command line. It links the identity files and the client half of the transport; no server code.
-pgquorum_pure_library(pgquorum_cli_text config_text.cpp config_file.cpp config_carry.cpp LIBS pgquorum_base)
-pgquorum_test(cli_text_test test/config_text_test.cpp test/config_file_test.cpp LIBS pgquorum_cli_text)
+pgquorum_pure_library(pgquorum_cli_text config_text.cpp config_file.cpp config_carry.cpp text/completion.cpp
+                      text/display.cpp text/manual.cpp text/script.cpp doctor/cluster_rules.cpp doctor/server_rules.cpp
+                      LIBS pgquorum_base)
+pgquorum_test(cli_text_test test/config_text_test.cpp test/config_file_test.cpp test/doctor_test.cpp test/text_test.cpp
+              LIBS pgquorum_cli_text)
 pgquorum_fuzzer(config_fuzzer fuzz/config_fuzzer.cpp LIBS pgquorum_cli_text)
+pgquorum_fuzzer(script_fuzzer fuzz/script_fuzzer.cpp LIBS pgquorum_cli_text)
 pgquorum_pure_library(pgquorum_cli_force force_plan.cpp LIBS pgquorum_identity pgquorum_raftlog)
 pgquorum_test(cli_force_test test/force_plan_test.cpp LIBS pgquorum_cli_force)
 pgquorum_pure_library(pgquorum_cli_move state_mover.cpp files.cpp console.cpp

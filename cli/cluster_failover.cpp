@@ -52,7 +52,7 @@ std::optional<Json> AwaitOutcome(const FailoverOptions& options, const std::stri
   std::optional<Json> outcome;
   const char* kind = options.immediate ? "forced failover" : "switchover";
   AwaitUntil(deadline, kInterval, [&] {
-    Result<Connection> connection = ConnectTo(options.url, options.data);
+    Result<Connection> connection = ConnectTo(options.target);
     if (!connection.ok()) {
       return false;  // the old primary restarts
     }
@@ -91,7 +91,7 @@ void Print(const FailoverOptions& options, const Json& outcome) {
 // The row of the history that it made, whoever is the primary now.
 Result<Json> CarryOut(const FailoverOptions& options) {
   const SteadyTime deadline = After(std::chrono::seconds(options.timeout_s));
-  Result<Connection> connection = ConnectTo(options.url, options.data);
+  Result<Connection> connection = ConnectTo(options.target);
   if (!connection.ok()) {
     return connection.status();
   }

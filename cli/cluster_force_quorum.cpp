@@ -290,8 +290,13 @@ void PrintOrder(const ForceQuorumOptions& options, const identity::ForceOrder& o
     document["survivors"] = Names(order.survivors);
     document["shut_out"] = Names(order.lost);
     document["requested_by"] = order.requested_by;
-    document["order"] = file.string();
+    document["order"] = options.dry_run ? Json() : Json(file.string());
     std::printf("%s\n", document.dump(2).c_str());
+    return;
+  }
+  if (options.dry_run) {
+    std::printf("the cluster would go on with %s, and shut out %s for good\n",
+                identity::NamesOf(order.survivors).c_str(), identity::NamesOf(order.lost).c_str());
     return;
   }
   std::printf("ordered: the cluster goes on with %s; shut out for good: %s\n",
@@ -303,7 +308,7 @@ void PrintOrder(const ForceQuorumOptions& options, const identity::ForceOrder& o
 }  // namespace
 
 Status ClusterForceQuorum(const ForceQuorumOptions& options) {
-  if (!options.confirm_data_loss) {
+  if (!options.confirm_data_loss && !options.dry_run) {
     return InvalidArgument("a quorum is forced only with --confirm-data-loss")
         .WithDetail(
             "Acknowledged commits that exist only on the excluded nodes are lost. If one of those "
@@ -344,7 +349,7 @@ Status ClusterForceQuorum(const ForceQuorumOptions& options) {
     return s;
   }
   const fs::path file = node.state / identity::kForceOrderFile;
-  if (Status s = identity::Save(file, order.value()); !s.ok()) {
+  if (Status s = options.dry_run ? Status::Ok() : identity::Save(file, order.value()); !s.ok()) {
     return s;
   }
   PrintOrder(options, order.value(), file);

@@ -62,7 +62,7 @@ const Member* Find(const Members& members, const std::string& name) {
 
 Result<Rows> Ask(const RestartOptions& options, const char* query,
                  const std::vector<std::string>& parameters = {}) {
-  Result<Connection> connection = ConnectTo(options.url, options.data);
+  Result<Connection> connection = ConnectTo(options.target);
   if (!connection.ok()) {
     return connection.status();
   }
@@ -88,7 +88,8 @@ std::string Complaint(const Members& members) {
   bool primary = false;
   for (const Member& member : members) {
     // A restart does not harm the archive, and is the only way to change archive_mode.
-    if (member.status != "healthy" && !member.reason.starts_with(archive::kWarningPrefix)) {
+    if (member.status != "healthy" && member.status != "drained" &&
+        !member.reason.starts_with(archive::kWarningPrefix)) {
       return member.name + " is " + member.status +
              (member.reason.empty() ? "" : ": " + member.reason);
     }
@@ -143,6 +144,9 @@ class RollingRestart {
   }
 
   Status Run() {
+    if (options_.dry_run) {
+      return Status::Ok();
+    }
     const auto began = std::chrono::steady_clock::now();
     if (Status s = RestartLeft(); !s.ok()) {
       return std::move(s).WithHint("To go on later: pgquorum cluster restart " + List(left_, " "));
@@ -159,6 +163,9 @@ class RollingRestart {
                           {"primary", primary_},
                           {"duration_ms", total_ms_}};
       std::printf("%s\n", document.dump(2).c_str());
+    } else if (options_.dry_run && !left_.empty()) {
+      std::printf("would restart %s%s\n", List(left_, ", ").c_str(),
+                  left_.back() == primary_ ? "; the last by a switchover" : "");
     } else if (restarted_.empty()) {
       std::printf("no node waits for a restart\n");
     } else {
@@ -271,15 +278,14 @@ class RollingRestart {
   Status HandOver(const std::string& successor) const {
     Say("Making another node the primary, which restarts this one");
     FailoverOptions failover;
-    failover.data = options_.data;
-    failover.url = options_.url;
+    failover.target = options_.target;
     failover.to = successor;
     failover.timeout_s = options_.timeout_s;
     return SwitchOver(failover).status();
   }
 
   Status Order(const std::string& node) const {
-    Result<Connection> connection = ConnectTo(options_.url, options_.data);
+    Result<Connection> connection = ConnectTo(options_.target);
     if (!connection.ok()) {
       return connection.status();
     }
@@ -323,6 +329,12 @@ class RollingRestart {
 };
 
 }  // namespace
+
+Status RestartQuietly(const RestartOptions& options) {
+  RollingRestart restart(options);
+  const Status planned = restart.Plan();
+  return planned.ok() ? restart.Run() : planned;
+}
 
 Status ClusterRestart(const RestartOptions& options) {
   RollingRestart restart(options);

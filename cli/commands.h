@@ -8,6 +8,7 @@
 
 #include "base/status.h"
 #include "cli/setup_options.h"
+#include "cli/sql.h"
 
 namespace pgquorum::cli {
 
@@ -20,6 +21,7 @@ Status NodeStart(const StartOptions& options);
 struct StopOptions : NodeOptions {
   std::string mode = "fast";
   int timeout_s = 60;
+  bool dry_run = false;
 };
 Status NodeStop(const StopOptions& options);
 
@@ -30,25 +32,16 @@ struct MoveStateOptions {
 };
 Status NodeMoveState(const MoveStateOptions& options);
 
-struct TokenOptions : NodeOptions {
-  std::string url;
+struct TokenOptions {
+  ConnectionTarget target;
   int lifetime_s = 3600;
   int uses = 1;
   int timeout_s = 30;  // for a node that is starting
 };
-Status ClusterToken(const TokenOptions& options);
-
-struct StatusOptions {
-  std::string data;
-  std::string url;
-  bool json = false;
-};
-// Sets *healthy.
-Status ClusterStatus(const StatusOptions& options, bool* healthy);
+Result<std::string> CreateToken(const TokenOptions& options);
 
 struct FailoverOptions {
-  std::string data;
-  std::string url;
+  ConnectionTarget target;
   std::string to;            // empty: the cluster chooses
   bool immediate = false;    // without the checks of health and lag
   bool accept_loss = false;  // also without a full quorum; only with `immediate`
@@ -60,32 +53,32 @@ Status ClusterFailover(const FailoverOptions& options);
 Result<std::string> SwitchOver(const FailoverOptions& options);
 
 struct RestartOptions {
-  std::string data;
-  std::string url;
+  ConnectionTarget target;
   std::vector<std::string> nodes;  // empty: all
   bool pending = false;            // of these, only who waits for a restart
   int timeout_s = 120;             // for each node
   bool json = false;
+  bool dry_run = false;
 };
 Status ClusterRestart(const RestartOptions& options);
+// The same as a step of another verb: prints no result.
+Status RestartQuietly(const RestartOptions& options);
 
-struct MemberOptions {
-  std::string data;
-  std::string url;
+struct DrainOptions {
+  ConnectionTarget target;
   std::string node;
   int timeout_s = 60;
-};
-Status ClusterRemove(const MemberOptions& options);
-
-struct DrainOptions : MemberOptions {
   bool end = false;  // the maintenance is over
+  bool dry_run = false;
 };
+// By the node's priority, which works in a cluster of any version. Prints no result.
 Status ClusterDrain(const DrainOptions& options);
 
 struct ForceQuorumOptions {
   std::string data;
   std::vector<std::string> nodes;  // the survivors, this one among them
   bool confirm_data_loss = false;
+  bool dry_run = false;
   bool json = false;
 };
 Status ClusterForceQuorum(const ForceQuorumOptions& options);

@@ -12,27 +12,8 @@ namespace pgquorum::cli {
 namespace {
 
 bool quiet = false;
-
-// Bytes of UTF-8 that begin a character.
-std::size_t Width(std::string_view text) {
-  return static_cast<std::size_t>(std::count_if(text.begin(), text.end(), [](char c) {
-    return (static_cast<unsigned char>(c) & 0xC0) != 0x80;
-  }));
-}
-
-const char* Colour(Tone tone) {
-  switch (tone) {
-    case Tone::kGood:
-      return "\033[32m";
-    case Tone::kBad:
-      return "\033[31m";
-    case Tone::kDim:
-      return "\033[2m";
-    case Tone::kPlain:
-      break;
-  }
-  return "";
-}
+bool stdout_reserved = false;
+std::vector<std::string> said_so_far;
 
 }  // namespace
 
@@ -50,28 +31,52 @@ Status SystemErrorErrno(std::string message) {
 }
 
 int ReportError(const Status& status) {
-  std::fprintf(stderr, "pgquorum: %s\n", status.message().c_str());
+  std::fprintf(stderr, "pgquorum: %s\n", Printable(status.message()).c_str());
   if (!status.detail().empty()) {
-    std::fprintf(stderr, "  detail: %s\n", status.detail().c_str());
+    std::fprintf(stderr, "  detail: %s\n", Printable(status.detail()).c_str());
   }
   if (!status.hint().empty()) {
-    std::fprintf(stderr, "  hint: %s\n", status.hint().c_str());
+    std::fprintf(stderr, "  hint: %s\n", Printable(status.hint()).c_str());
+  }
+  const auto general = {kInvalidArgument, kSystemError, kWrongState, kConnectionFailure};
+  if (std::find(general.begin(), general.end(), status.sqlstate()) == general.end()) {
+    std::fprintf(stderr, "  SQLSTATE: %s\n", status.sqlstate().c_str());
   }
   return status.sqlstate() == kInvalidArgument ? kExitUsage : kExitFailed;
 }
 
 void Say(const std::string& text) {
+  said_so_far.push_back(text);
   if (!quiet) {
-    std::fprintf(stderr, "%s\n", text.c_str());
+    std::fprintf(stderr, "%s\n", Printable(text).c_str());
   }
 }
 
 void Warn(const std::string& text) {
-  std::fprintf(stderr, "pgquorum: warning: %s\n", text.c_str());
+  std::fprintf(stderr, "pgquorum: warning: %s\n", Printable(text).c_str());
 }
 
 void SetQuiet(bool value) {
   quiet = value;
+}
+
+void Conclude(const std::string& text) {
+  said_so_far.push_back(text);
+  if (!stdout_reserved) {
+    std::printf("%s\n", Printable(text).c_str());
+  }
+}
+
+void ReserveStdoutForJson() {
+  stdout_reserved = true;
+}
+
+bool IsQuiet() {
+  return quiet;
+}
+
+const std::vector<std::string>& SaidSoFar() {
+  return said_so_far;
 }
 
 bool StdoutIsTerminal() {
@@ -81,54 +86,16 @@ bool StderrIsTerminal() {
   return isatty(STDERR_FILENO) == 1;
 }
 
-void PrintTable(const std::vector<std::string>& header,
-                const std::vector<std::vector<Cell>>& rows) {
-  std::vector<std::size_t> widths;
-  for (const std::string& title : header) {
-    widths.push_back(Width(title));
-  }
-  for (const auto& row : rows) {
-    for (std::size_t i = 0; i < row.size() && i < widths.size(); ++i) {
-      widths[i] = std::max(widths[i], Width(row[i].text));
-    }
-  }
-  const bool colours = StdoutIsTerminal() && std::getenv("NO_COLOR") == nullptr;
-  auto print = [&](const std::vector<Cell>& row) {
-    std::string line;
-    for (std::size_t i = 0; i < row.size() && i < widths.size(); ++i) {
-      const bool coloured = colours && row[i].tone != Tone::kPlain;
-      line += coloured ? Colour(row[i].tone) : "";
-      line += row[i].text;
-      line += coloured ? "\033[0m" : "";
-      if (i + 1 < row.size()) {
-        line.append(widths[i] - Width(row[i].text) + 2, ' ');
-      }
-    }
-    std::printf("%s\n", line.c_str());
-  };
-  std::vector<Cell> titles;
-  for (const std::string& title : header) {
-    titles.push_back({title, Tone::kDim});
-  }
-  print(titles);
-  for (const auto& row : rows) {
-    print(row);
-  }
+bool UseColor() {
+  const char* off = std::getenv("NO_COLOR");
+  const char* terminal = std::getenv("TERM");
+  return StdoutIsTerminal() && (off == nullptr || *off == '\0') &&
+         (terminal == nullptr || std::strcmp(terminal, "dumb") != 0);
 }
 
-std::string OneLine(std::string_view text) {
-  std::string line(text);
-  while (!line.empty() && (line.back() == '\n' || line.back() == ' ')) {
-    line.pop_back();
-  }
-  for (char& c : line) {
-    if (c == '\n' || c == '\t') {
-      c = ' ';
-    } else if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) {
-      c = '?';
-    }
-  }
-  return line;
+void PrintTable(const std::vector<std::string>& header,
+                const std::vector<std::vector<Cell>>& rows) {
+  std::fputs(FormatTable(header, rows, UseColor()).c_str(), stdout);
 }
 
 }  // namespace pgquorum::cli

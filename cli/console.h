@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "cli/text/display.h"
 
 namespace pgquorum::cli {
 
@@ -14,8 +15,7 @@ namespace pgquorum::cli {
 inline constexpr int kExitOk = 0;
 inline constexpr int kExitFailed = 1;  // tried and failed; standard error says what, why and a hint
 inline constexpr int kExitUsage = 2;   // wrong arguments; nothing was touched
-inline constexpr int kExitUnhealthy =
-    3;  // `cluster status`, `sandbox status`: it is not all healthy
+inline constexpr int kExitUnhealthy = 3;  // a status or `doctor` shows a problem
 
 // SQLSTATEs of the CLI's own errors: InvalidArgument becomes kExitUsage, all others kExitFailed.
 inline constexpr char kInvalidArgument[] = "22023";
@@ -37,21 +37,20 @@ void Say(const std::string& text);
 // What the user must not miss, on standard error; also with --quiet.
 void Warn(const std::string& text);
 void SetQuiet(bool quiet);
+bool IsQuiet();
+// A result of one line, on standard output unless that is reserved for JSON.
+void Conclude(const std::string& text);
+void ReserveStdoutForJson();
+// All that Say() and Conclude() were given, for the JSON form of commands that have no other
+// result.
+const std::vector<std::string>& SaidSoFar();
 
 bool StdoutIsTerminal();
 bool StderrIsTerminal();
 
-enum class Tone { kPlain, kGood, kBad, kDim };
+// On a terminal that has them, unless NO_COLOR is set.
+bool UseColor();
 
-struct Cell {
-  std::string text;
-  Tone tone = Tone::kPlain;
-};
-
-// Columns padded to their widest cell; colours on a terminal only (and not with NO_COLOR).
 void PrintTable(const std::vector<std::string>& header, const std::vector<std::vector<Cell>>& rows);
-
-// Text for one line: control characters that another program sent are shown as '?'.
-std::string OneLine(std::string_view text);
 
 }  // namespace pgquorum::cli

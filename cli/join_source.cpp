@@ -6,6 +6,7 @@
 #include "cli/config_text.h"
 #include "cli/configuration.h"
 #include "cli/console.h"
+#include "cli/copy_progress.h"
 #include "cli/setup_checks.h"
 #include "cli/setup_directories.h"
 #include "cli/sql.h"
@@ -189,9 +190,10 @@ Status CopyData(const SetupPlan& plan, const identity::Peer& primary) {
   Command command;
   command.argv = {plan.installation.Program("pg_basebackup"), "--dbname=" + Conninfo(plan, primary),
                   "--wal-method=stream", "--checkpoint=fast", "--no-password"};
-  if (StderrIsTerminal()) {
-    command.argv.emplace_back("--progress");
-    command.show_output = true;
+  CopyProgress progress(plan.node.node_name + ".join");
+  if (CopyProgress::Wanted()) {
+    progress.AddSource(Connection::Open(Conninfo(plan, primary)));
+    command.while_waiting = [&progress] { progress.Update(); };
   }
   return FillDataDirectory(plan, command, "copy the data of " + primary.name);
 }

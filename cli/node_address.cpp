@@ -155,8 +155,8 @@ Status SetAddress(const AddressOptions& options) {
   }
   status = status.ok() ? identity::Save(state / identity::kIdentityFile, node) : status;
   if (status.ok()) {
-    std::printf("%s listens on %s, Raft on %s; the cluster learns it at the next start\n",
-                node.node_name.c_str(), node.listen.Format().c_str(), node.raft.Format().c_str());
+    Conclude(node.node_name + " listens on " + node.listen.Format() + ", Raft on " +
+             node.raft.Format() + "; the cluster learns it at the next start");
   }
   return status;
 }

@@ -134,6 +134,9 @@ Status NodeStop(const StopOptions& options) {
   if (!FindRunningServer(node.value().directory.data)) {
     return WrongState("no server runs in " + node.value().directory.data.string());
   }
+  if (options.dry_run) {
+    return Status::Ok();
+  }
   Command command = PgCtl(node.value(), "stop", options.timeout_s);
   command.argv.insert(command.argv.end(), {"-m", options.mode});
   if (Status s = RunOrFail(command, "stop the server").status(); !s.ok()) {

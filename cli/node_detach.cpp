@@ -15,6 +15,7 @@ namespace {
 struct DetachOptions {
   std::string data;
   bool force = false;
+  bool dry_run = false;
 };
 
 // A file system copy of a running server has the original's postmaster.pid.
@@ -136,6 +137,10 @@ Status NodeDetach(const DetachOptions& options) {
   const auto marker = identity::Load<identity::Marker>(data / identity::kMarkerFile);
   const std::string state = marker.ok() ? marker.value().state_directory : "";
   Status status = options.force ? Status::Ok() : CheckIsCopy(data, state);
+  if (status.ok() && options.dry_run) {
+    Say("would detach " + data.string());
+    return status;
+  }
   if (status.ok()) {
     status = DetachConfiguration(data, state);
   }
@@ -162,6 +167,7 @@ void AddDetachVerb(CLI::App* node, Action& action) {
   // Not from PGDATA, which on a member's machine names the member.
   verb->add_option("--data", options->data, "Data directory of the copy")->required();
   verb->add_flag("--force", options->force, "Also if it is, or may be, the member's own directory");
+  verb->add_flag("--dry-run", options->dry_run, "Check without changing anything");
   verb->callback(
       [&action, options] { action = [options] { return Finish(NodeDetach(*options)); }; });
 }

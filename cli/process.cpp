@@ -143,15 +143,20 @@ Status SwitchAccount(const Account& account, bool keep_root) {
 }
 
 // Feeds the input and collects both outputs until the child has closed them.
-void Exchange(std::string_view input, Pipe& in, Pipe& out, Pipe& err, Outcome& outcome) {
+void Exchange(const Command& command, Pipe& in, Pipe& out, Pipe& err, Outcome& outcome) {
+  std::string_view input = command.input;
   std::array<pollfd, 3> fds{};
   while (out.read >= 0 || err.read >= 0) {
     if (input.empty()) {
       in.CloseEnd(in.write);
     }
     fds = {pollfd{out.read, POLLIN, 0}, pollfd{err.read, POLLIN, 0}, pollfd{in.write, POLLOUT, 0}};
-    if (poll(fds.data(), fds.size(), -1) < 0 && errno != EINTR) {
+    const int ready = poll(fds.data(), fds.size(), command.while_waiting ? 200 : -1);
+    if (ready < 0 && errno != EINTR) {
       return;
+    }
+    if (ready == 0) {
+      command.while_waiting();
     }
     for (std::size_t i = 0; i < 2; ++i) {
       if (fds[i].fd < 0 || fds[i].revents == 0) {
@@ -259,7 +264,7 @@ Result<Outcome> Run(const Command& command) {
   out.CloseEnd(out.write);
   err.CloseEnd(err.write);
   Outcome outcome;
-  Exchange(command.input, in, out, err, outcome);
+  Exchange(command, in, out, err, outcome);
   int status = 0;
   while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
   }

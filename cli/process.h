@@ -1,6 +1,7 @@
 // Child programs, and the account that servers run as.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -55,6 +56,7 @@ struct Command {
   bool show_output = false;        // the child writes to our standard error; nothing is captured
   std::string network_namespace;   // as in /run/netns; empty: ours. Needs root
   std::optional<Account> account;  // runs as this account; needs root
+  std::function<void()> while_waiting;  // called five times a second while the child is silent
 };
 
 struct Outcome {

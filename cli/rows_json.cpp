@@ -1,5 +1,6 @@
 #include "cli/rows_json.h"
 
+#include <cstdio>
 #include <utility>
 
 namespace pgquorum::cli {
@@ -18,24 +19,24 @@ Json ToJson(const std::optional<std::string>& value, Oid type) {
   if (!value) {
     return nullptr;
   }
-  switch (type) {
-    case kBool:
-      return *value == "t";
-    case kInt2:
-    case kInt4:
-    case kInt8:
-    case kFloat4:
-    case kFloat8:
-    case kNumeric: {
-      const Json number = Json::parse(*value, nullptr, false);  // NaN and Infinity are no JSON
-      return number.is_number() ? number : Json(*value);
-    }
-    default:
-      return *value;
+  if (type == kBool) {
+    return *value == "t";
   }
+  // NaN and Infinity are no JSON.
+  const Json number = IsNumberType(type) ? Json::parse(*value, nullptr, false) : Json();
+  return number.is_number() ? number : Json(*value);
 }
 
 }  // namespace
+
+bool IsNumberType(Oid type) {
+  return type == kInt2 || type == kInt4 || type == kInt8 || type == kFloat4 || type == kFloat8 ||
+         type == kNumeric;
+}
+
+void PrintJsonDocument(const Json& document, int indent) {
+  std::puts(document.dump(indent, ' ', true, Json::error_handler_t::replace).c_str());
+}
 
 Json ToJson(const Rows& rows) {
   Json list = Json::array();

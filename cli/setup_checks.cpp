@@ -116,7 +116,8 @@ Status CheckConfiguration(const Installation& installation, const ServerDirector
   const Result<Outcome> outcome = RunOrFail(ShowDataDirectory(installation, directory.config),
                                             "read the configuration of " + directory.data.string());
   std::error_code error;
-  if (outcome.ok() && !fs::equivalent(OneLine(outcome.value().out), directory.data, error)) {
+  const std::string shown = outcome.ok() ? outcome.value().out : "";
+  if (outcome.ok() && !fs::equivalent(shown.substr(0, shown.rfind('\n')), directory.data, error)) {
     return WrongState("data_directory in the configuration of " + directory.data.string() +
                       " names another directory")
         .WithDetail("It is " + OneLine(outcome.value().out) + ".")

@@ -1,6 +1,11 @@
 #include "cli/sql.h"
 
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
 #include <string_view>
+
+#include <poll.h>
 
 #include "cli/config_text.h"
 #include "cli/console.h"
@@ -31,7 +36,61 @@ Status ErrorOf(const PGresult* result, PGconn* conn) {
   return status;
 }
 
+void PrintNotice(void* /*context*/, const char* message) {
+  std::fputs(Printable(message).c_str(), stderr);
+}
+
+// Takes the options, and returns them as a connection string to which more can be appended.
+std::string Keywords(PQconninfoOption* options) {
+  std::string conninfo;
+  for (const PQconninfoOption* option = options; option != nullptr && option->keyword != nullptr;
+       ++option) {
+    if (option->val != nullptr) {
+      conninfo.append(option->keyword).append("=").append(QuoteConninfo(option->val)).append(" ");
+    }
+  }
+  PQconninfoFree(options);
+  return conninfo;
+}
+
+using ResultPointer = std::unique_ptr<PGresult, decltype(&PQclear)>;
+
+// The last result of the statement that was sent, or its first error.
+ResultPointer AwaitResult(PGconn* conn, const std::function<void()>& while_waiting) {
+  constexpr int kTickMs = 200;
+  while (while_waiting && PQconsumeInput(conn) == 1 && PQisBusy(conn) == 1) {
+    pollfd socket{PQsocket(conn), POLLIN, 0};
+    if (poll(&socket, 1, kTickMs) == 0) {
+      while_waiting();
+    }
+  }
+  ResultPointer last(nullptr, &PQclear);
+  while (ResultPointer next{PQgetResult(conn), &PQclear}) {
+    if (PQresultStatus(next.get()) == PGRES_COPY_IN) {
+      PQputCopyEnd(conn, "pgquorum sends no COPY data; use psql");
+    } else if (PQresultStatus(next.get()) == PGRES_COPY_OUT) {
+      return next;  // an error to the caller, who does not use the connection again
+    } else if (!last || PQresultStatus(last.get()) != PGRES_FATAL_ERROR) {
+      last = std::move(next);
+    }
+    if (PQstatus(conn) == CONNECTION_BAD) {
+      break;
+    }
+  }
+  return last;
+}
+
 }  // namespace
+
+std::size_t Rows::ColumnIndex(const std::string& name) const {
+  return static_cast<std::size_t>(std::find(columns.begin(), columns.end(), name) -
+                                  columns.begin());
+}
+
+std::string Rows::Text(std::size_t row, const std::string& column) const {
+  const std::size_t at = ColumnIndex(column);
+  return row < values.size() && at < columns.size() ? values[row][at].value_or("") : "";
+}
 
 Result<Connection> Connection::Open(const std::string& conninfo) {
   // Later values win: defaults first, then what the string says, which expand_dbname splits up.
@@ -43,23 +102,56 @@ Result<Connection> Connection::Open(const std::string& conninfo) {
     return Status::Error(kConnectionFailure, "could not connect to the server")
         .WithDetail(OneLine(PQerrorMessage(connection.conn_.get())));
   }
+  PQsetNoticeProcessor(connection.conn_.get(), PrintNotice, nullptr);
   return connection;
 }
 
-Result<Rows> Connection::Query(const std::string& sql, const std::vector<std::string>& parameters) {
+Result<Connection> Connection::OpenElsewhere(const std::string& host,
+                                             const std::string& port) const {
+  return Open(Keywords(PQconninfo(conn_.get())) + "hostaddr='' target_session_attrs=any host=" +
+              QuoteConninfo(host) + " port=" + QuoteConninfo(port));
+}
+
+std::string Connection::ServerSetting(const char* name) const {
+  const char* value = PQparameterStatus(conn_.get(), name);
+  return value == nullptr ? "" : value;
+}
+
+bool Connection::InTransaction() const {
+  return PQtransactionStatus(conn_.get()) == PQTRANS_INTRANS;
+}
+
+bool Connection::HasSeveralHosts() const {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfo(conn_.get()), &PQconninfoFree);
+  for (const PQconninfoOption* option = options.get();
+       option != nullptr && option->keyword != nullptr; ++option) {
+    if (std::string_view(option->keyword).starts_with("host") && option->val != nullptr &&
+        std::string_view(option->val).find(',') != std::string_view::npos) {
+      return true;
+    }
+  }
+  return false;
+}
+
+Result<Rows> Connection::Query(const std::string& sql, const std::vector<std::string>& parameters,
+                               const std::function<void()>& while_waiting) {
   std::vector<const char*> values;
   for (const std::string& parameter : parameters) {
     values.push_back(parameter.c_str());
   }
-  const std::unique_ptr<PGresult, decltype(&PQclear)> result(
-      PQexecParams(conn_.get(), sql.c_str(), static_cast<int>(values.size()), nullptr,
-                   values.data(), nullptr, nullptr, 0),
-      &PQclear);
+  PQsendQueryParams(conn_.get(), sql.c_str(), static_cast<int>(values.size()), nullptr,
+                    values.data(), nullptr, nullptr, 0);
+  const ResultPointer result = AwaitResult(conn_.get(), while_waiting);
   const ExecStatusType status = PQresultStatus(result.get());
+  if (status == PGRES_COPY_OUT) {
+    return Status::Error("0A000", "pgquorum reads no COPY data").WithHint("Use psql.");
+  }
   if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK) {
     return ErrorOf(result.get(), conn_.get());
   }
   Rows rows;
+  rows.command = PQcmdStatus(result.get());
   const int columns = PQnfields(result.get());
   for (int c = 0; c < columns; ++c) {
     rows.columns.emplace_back(PQfname(result.get(), c));
@@ -83,10 +175,7 @@ bool SessionEnded(const Status& status) {
 
 namespace {
 
-Result<std::string> ConninfoOf(const std::string& url, const std::string& data) {
-  if (!url.empty() || data.empty()) {
-    return url;
-  }
+Result<std::string> LocalConninfo(const std::string& data) {
   const fs::path directory = Absolute(data);
   const Result<Account> account = ServerAccount(directory);
   if (!account.ok()) {
@@ -103,18 +192,47 @@ Result<std::string> ConninfoOf(const std::string& url, const std::string& data) 
   const std::string host =
       server->socket_directory.empty() ? server->listen_host : server->socket_directory;
   return "host=" + QuoteConninfo(host) + " port=" + std::to_string(server->port) +
-         " dbname=" + kServiceDatabase;
+         " dbname=" + kServiceDatabase + " ";
+}
+
+Result<std::string> BaseConninfo(const ConnectionTarget& target) {
+  if (!target.url.empty()) {
+    PQconninfoOption* options = PQconninfoParse(target.url.c_str(), nullptr);
+    return options != nullptr ? Result<std::string>(Keywords(options))
+                              : InvalidArgument("--url is not a valid connection string");
+  }
+  if (!target.data.empty()) {
+    return (target.host + target.port).empty()
+               ? LocalConninfo(target.data)
+               : InvalidArgument("--data cannot be combined with --host or --port");
+  }
+  const bool chosen = std::getenv("PGDATABASE") != nullptr || std::getenv("PGSERVICE") != nullptr;
+  return chosen ? std::string() : std::string("dbname=") + kServiceDatabase + " ";
+}
+
+Result<std::string> ConninfoOf(const ConnectionTarget& target) {
+  std::string overrides = target.host.empty() ? "" : "hostaddr='' ";
+  for (const auto& [keyword, value] :
+       {std::pair("host", target.host), std::pair("port", target.port),
+        std::pair("user", target.user), std::pair("dbname", target.dbname)}) {
+    overrides += value.empty() ? "" : keyword + ("=" + QuoteConninfo(value)) + " ";
+  }
+  if (!target.url.empty() && overrides.empty()) {
+    return target.url;
+  }
+  const Result<std::string> base = BaseConninfo(target);
+  return base.ok() ? Result<std::string>(base.value() + overrides) : base;
 }
 
 }  // namespace
 
-Result<Connection> ConnectTo(const std::string& url, const std::string& data) {
-  const Result<std::string> conninfo = ConninfoOf(url, data);
+Result<Connection> ConnectTo(const ConnectionTarget& target) {
+  const Result<std::string> conninfo = ConninfoOf(target);
   return conninfo.ok() ? Connection::Open(conninfo.value()) : conninfo.status();
 }
 
-bool ServerIsStarting(const std::string& url, const std::string& data) {
-  const Result<std::string> conninfo = ConninfoOf(url, data);
+bool ServerIsStarting(const ConnectionTarget& target) {
+  const Result<std::string> conninfo = ConninfoOf(target);
   if (!conninfo.ok()) {
     return false;
   }

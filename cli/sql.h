@@ -1,6 +1,7 @@
 // SQL over libpq.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +17,12 @@ struct Rows {
   std::vector<std::string> columns;
   std::vector<Oid> types;
   std::vector<std::vector<std::optional<std::string>>> values;
+  std::string command;  // the command tag, as "INSERT 0 1"
+
+  // columns.size() if there is none of that name.
+  std::size_t ColumnIndex(const std::string& name) const;
+  // Empty for NULL, and for a row or column that is not there.
+  std::string Text(std::size_t row, const std::string& column) const;
 };
 
 class Connection {
@@ -23,8 +30,17 @@ class Connection {
   // `conninfo`: a libpq string or URI. connect_timeout is 5 s unless it sets another.
   static Result<Connection> Open(const std::string& conninfo);
 
-  // Errors carry the server's SQLSTATE, detail and hint.
-  Result<Rows> Query(const std::string& sql, const std::vector<std::string>& parameters = {});
+  // To another server, with this connection's role, database and credentials.
+  Result<Connection> OpenElsewhere(const std::string& host, const std::string& port) const;
+
+  // Errors carry the server's SQLSTATE, detail and hint. `while_waiting` runs five times a second.
+  Result<Rows> Query(const std::string& sql, const std::vector<std::string>& parameters = {},
+                     const std::function<void()>& while_waiting = {});
+
+  // Of the settings that the server reports by itself.
+  std::string ServerSetting(const char* name) const;
+  bool InTransaction() const;
+  bool HasSeveralHosts() const;
 
  private:
   explicit Connection(PGconn* conn) : conn_(conn, &PQfinish) {}
@@ -34,11 +50,20 @@ class Connection {
 // The session ended: with its server (57P01 to 57P03), or nobody knows why.
 bool SessionEnded(const Status& status);
 
-// How the command line reaches a server: by `url`; or the server that runs in `data`, through its
-// Unix socket as its own account (root becomes that account); or, with neither, by libpq's
-// environment.
-Result<Connection> ConnectTo(const std::string& url, const std::string& data);
+// How the command line reaches a server: by `url` or `host`; or the server that runs in `data`,
+// through its Unix socket as its own account (root becomes that account); or by libpq's
+// environment. The last four override what `url` or `data` says.
+struct ConnectionTarget {
+  std::string url;
+  std::string data;
+  std::string host;
+  std::string port;
+  std::string user;
+  std::string dbname;
+};
+
+Result<Connection> ConnectTo(const ConnectionTarget& target);
 // It runs, but accepts no connections now.
-bool ServerIsStarting(const std::string& url, const std::string& data);
+bool ServerIsStarting(const ConnectionTarget& target);
 
 }  // namespace pgquorum::cli

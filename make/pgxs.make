@@ -17,3 +17,23 @@ MAKEFLAGS += --no-builtin-rules
 VPATH = .
 PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
+
+# The manual page and the completion scripts, which the program prints. They go where man and the shells look: /usr/share
+# for Debian's layout, otherwise beside the server's bin directory.
+HELP_ROOT ?= $(if $(filter /usr/lib/%,$(bindir)),/usr/share,$(dir $(bindir))share)
+ZSH_FUNCTIONS = $(if $(filter /usr/share,$(HELP_ROOT)),vendor-completions,site-functions)
+# Each is the program's arguments, joined by commas, then a colon and the path.
+HELP_FILES = man:man/man1/pgquorum.1 completion,bash:bash-completion/completions/pgquorum \
+	completion,zsh:zsh/$(ZSH_FUNCTIONS)/_pgquorum completion,fish:fish/vendor_completions.d/pgquorum.fish
+
+.PHONY: install-help uninstall-help
+install: install-help
+install-help:
+	for entry in $(HELP_FILES); do \
+		file='$(DESTDIR)$(HELP_ROOT)'/$${entry#*:} && $(MKDIR_P) "$${file%/*}" && \
+		./pgquorum $$(echo "$${entry%%:*}" | tr , ' ') >"$$file" && chmod 644 "$$file" || exit; \
+	done
+
+uninstall: uninstall-help
+uninstall-help:
+	for entry in $(HELP_FILES); do rm -f '$(DESTDIR)$(HELP_ROOT)'/$${entry#*:}; done
