@@ -10,6 +10,7 @@ import psycopg2
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, run
+from pgquorum_tap.runbook import Runbook
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[3] / "deploy" / "systemd"
 
@@ -115,6 +116,39 @@ def two_primaries_are_suspected(test, made):
     assert cluster.value("SELECT count(*) FROM seen WHERE id = -1", node=old) == 0
 
 
+def the_recipes_run_as_written(test, made):
+    cluster, _ = made
+    primary = cluster.await_primary()
+    with Runbook("troubleshooting.md", cluster) as book:
+        shown = book.run("The Raft leader changes often", primary)
+        assert "latency_ms" in shown and len(shown.partition("health_score")[2].splitlines()) == 2, shown
+        book.run("The Raft leader changes often", primary)
+        wait_for(lambda: cluster.value("SELECT election_timeout_ms FROM system.raft_status") == 10000, "the timeout applies")
+        assert book.run("Replication lag is high or growing", primary).count("streaming") == 2
+        book.run("Replication lag is high or growing", primary)
+        wait_for(lambda: cluster.value("SHOW wal_compression") != "off", "the WAL is compressed")
+        assert "used_percent" in book.run("Memory keeps growing", primary)
+        assert book.run("Two nodes look like primaries", primary).count("primary") == 2
+    for name in ("election_timeout_ms", "wal_sender_buffer_size"):
+        cluster.sql(f"ALTER SYSTEM RESET {name}")
+    cluster.await_healthy()
+
+
+def health_routing_and_metrics_are_checked(test, made):
+    cluster, _ = made
+    primary = cluster.await_primary()
+    http = {name: f"{node.host}:{node.http_port}" for name, node in cluster.nodes.items()}
+    words = {f"10.0.0.{number}:8008": address for number, address in enumerate(http.values(), 11)}
+    words |= {"10.0.0.10": cluster.nodes[primary].host, "6432": cluster.nodes[primary].port}
+    with Runbook("runbooks/check-health.md", cluster, replace=words) as book:
+        assert "Leader" in book.run("A routine look", primary)
+        answers = book.run("Clients reach the wrong node", primary).splitlines()
+        assert [line for line in answers if line.endswith("primary 200")] == [f"{http[primary]} primary 200"], answers
+        assert sum(line.endswith("replica 200") for line in answers) == 2, answers
+        assert book.run("A connection pool misbehaves", primary).splitlines()[1].split() == [primary, "primary"]
+        assert "breaker" in book.run("Metrics are missing", primary)
+
+
 def service_files_are_valid(test, _):
     """As the service manager reads them: the unit of one node, and Debian's own unit with the drop-in."""
     if shutil.which("systemd-analyze") is None:
@@ -130,4 +164,4 @@ def service_files_are_valid(test, _):
 
 
 main(replay_is_behind, a_standby_takes_nothing, failover_does_not_happen, two_primaries_are_suspected,
-     service_files_are_valid, shared=three_nodes)
+     health_routing_and_metrics_are_checked, the_recipes_run_as_written, service_files_are_valid, shared=three_nodes)
