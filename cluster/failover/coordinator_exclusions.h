@@ -2,6 +2,7 @@
 // cluster.recruiting().
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "cluster/failover/coordinator.h"
@@ -18,6 +19,11 @@ std::string Exclusions(const ClusterState& cluster);
 // With power fencing or a watchdog, nobody is appointed while the old primary may still run.
 // `revoked_at` is when this leader saw the revoke committed.
 bool AwaitsOldPrimary(const CoordinatorInputs& in, TimeNs revoked_at, CoordinatorOutput& out);
+
+// While AwaitsOldPrimary(): the entry that has it powered off, once that is due. The successor is
+// ready by then, so no machine loses power for a failover that cannot happen.
+std::optional<PutRecord> AutomaticFence(const CoordinatorInputs& in, TimeNs revoked_at,
+                                        CoordinatorOutput& out);
 
 }  // namespace pgquorum::failover
 

@@ -358,6 +358,9 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
     return;
   }
   if (AwaitsOldPrimary(in, epoch_since_, out)) {
+    if (const std::optional<PutRecord> fence = AutomaticFence(in, epoch_since_, out)) {
+      Propose(in, out, *fence);
+    }
     return;
   }
   Appoint appoint;

@@ -26,7 +26,7 @@ std::string Encode(const Fence& fence) {
   out.Bytes(fence.verified_by);
   out.Bool(fence.by_hand);
   out.U32(fence.attempts);
-  out.U64(fence.runner.value());
+  out.U64(fence.claim_term);
   out.Bool(fence.failed);
   out.Bytes(fence.error);
   return std::move(out).Take();
@@ -44,7 +44,7 @@ std::optional<Fence> DecodeFence(std::string_view bytes) {
   fence.verified_by = in.Bytes(kMaxFenceText);
   fence.by_hand = in.Bool();
   fence.attempts = in.U32();
-  fence.runner = NodeId(in.U64());
+  fence.claim_term = in.U64();
   fence.failed = in.Bool();
   fence.error = in.Bytes(kMaxFenceText);
   return in.ok() && version == kFenceRecordVersion ? std::optional(fence) : std::nullopt;
@@ -78,6 +78,12 @@ std::optional<Fence> FindFence(const ClusterState& cluster, NodeId node) {
 std::optional<WatchdogRecord> FindWatchdog(const ClusterState& cluster, NodeId node) {
   const Record* record = cluster.records().Find(kWatchdogSpace, NodeKey(node));
   return record == nullptr ? std::nullopt : DecodeWatchdog(record->value);
+}
+
+PutRecord PutFence(const ClusterState& cluster, NodeId node, const std::optional<Fence>& fence) {
+  const Record* record = cluster.records().Find(kFenceSpace, NodeKey(node));
+  return {kFenceSpace, NodeKey(node), fence ? Encode(*fence) : "",
+          record == nullptr ? 0 : record->version, std::nullopt};
 }
 
 std::string FenceFailure(const ClusterState& cluster, NodeId node) {

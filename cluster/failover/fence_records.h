@@ -27,10 +27,10 @@ struct Fence {
   int64_t verified_us = 0;  // 0: nobody has confirmed it yet
   std::string verified_by;  // a node, or the role that confirmed it by hand
   bool by_hand = false;
-  uint32_t attempts = 0;  // to power it off, the running one included
-  NodeId runner;          // the Raft leader that claimed the running attempt
-  bool failed = false;    // no attempt follows
-  std::string error;      // of the last attempt
+  uint32_t attempts = 0;    // to power it off, the running one included
+  uint64_t claim_term = 0;  // Raft term whose leader runs an attempt; 0: none runs
+  bool failed = false;      // no attempt follows
+  std::string error;        // of the last attempt
 
   bool verified() const { return verified_us != 0; }
   bool operator==(const Fence&) const = default;
@@ -52,6 +52,9 @@ std::optional<WatchdogRecord> DecodeWatchdog(std::string_view bytes);
 // Has a value exactly when IsFenced().
 std::optional<Fence> FindFence(const ClusterState& cluster, NodeId node);
 std::optional<WatchdogRecord> FindWatchdog(const ClusterState& cluster, NodeId node);
+
+// Writes the node's fence, or lifts it. Fails if the record has changed since `cluster`.
+PutRecord PutFence(const ClusterState& cluster, NodeId node, const std::optional<Fence>& fence);
 
 // Why the node could not be powered off; empty unless its fence has failed.
 std::string FenceFailure(const ClusterState& cluster, NodeId node);

@@ -1,0 +1,201 @@
+#include "cluster/fencing/fence_agent.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/bytes.h"
+#include "cluster/failover/node_records.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::fencing {
+namespace {
+
+constexpr uint8_t kAgentVersion = 1;
+constexpr std::size_t kMaxAgentBytes = failover::kMaxTextLength;
+constexpr std::string_view kMask = "********";
+// "option" is the agents' old name for "action".
+constexpr std::array<std::string_view, 3> kReservedNames = {"action", "nodename", "option"};
+constexpr std::array<std::string_view, 5> kSecretEndings = {"passwd", "password", "secret",
+                                                            "secret_key", "token"};
+
+// A one-dimensional array as array_out() writes it.
+std::optional<std::vector<std::string>> SplitArray(std::string_view text) {
+  if (text.size() < 2 || text.front() != '{' || text.back() != '}') {
+    return std::nullopt;
+  }
+  text = text.substr(1, text.size() - 2);
+  std::vector<std::string> elements(text.empty() ? 0 : 1);
+  bool quoted = false;
+  bool escaped = false;
+  for (const char c : text) {
+    if (!escaped && c == '"') {
+      quoted = !quoted;
+    } else if (!quoted && c == ',') {
+      elements.emplace_back();
+    } else if (escaped || c != '\\') {
+      elements.back() += c;
+    }
+    escaped = !escaped && c == '\\';
+  }
+  return quoted || escaped ? std::nullopt : std::optional(elements);
+}
+
+std::string_view OptionName(std::string_view option) {
+  return option.substr(0, option.find('='));
+}
+
+bool IsWellFormed(std::string_view option) {
+  const std::string_view name = OptionName(option);
+  const auto in_name = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
+           c == '-';
+  };
+  const auto control = [](char c) { return static_cast<unsigned char>(c) < ' '; };
+  return !name.empty() && name.size() < option.size() && std::ranges::all_of(name, in_name) &&
+         std::ranges::none_of(option, control);
+}
+
+bool LooksSecret(std::string name) {
+  std::ranges::replace(name, '-', '_');
+  return std::ranges::any_of(kSecretEndings,
+                             [&](std::string_view ending) { return name.ends_with(ending); });
+}
+
+Result<std::vector<std::string>> ParseOptions(std::string_view literal, const std::string& list) {
+  const auto options = SplitArray(literal);
+  if (!options || !std::ranges::all_of(*options, IsWellFormed)) {
+    return Status::Error("22023", "every element of \"" + list + "\" must be name=value")
+        .WithDetail("A name has letters, digits, hyphens and underscores; a value is one line.")
+        .WithHint("Write, for example, ARRAY['ip=10.0.0.11', 'username=admin'].");
+  }
+  for (const std::string& option : *options) {
+    const std::string name(OptionName(option));
+    if (std::ranges::find(kReservedNames, name) != kReservedNames.end()) {
+      return Status::Error("22023", "option \"" + name + "\" is set by pgquorum")
+          .WithHint("Leave it out.");
+    }
+  }
+  return *options;
+}
+
+}  // namespace
+
+const char* ToString(AgentAction action) {
+  constexpr std::array kNames = {"off", "on", "status"};
+  return kNames.at(static_cast<std::size_t>(action));
+}
+
+Result<FenceAgent> MakeAgent(std::string_view command, std::string_view options,
+                             std::string_view secrets) {
+  if (command.find_first_not_of(" \t\r\n") == std::string_view::npos) {
+    return Status::Error("22023", "the command of a fence agent must not be empty")
+        .WithHint("system.drop_fence_agent() removes an agent.");
+  }
+  const auto shown = ParseOptions(options, "options");
+  const auto hidden = ParseOptions(secrets, "secret");
+  if (!shown.ok() || !hidden.ok()) {
+    return shown.ok() ? hidden.status() : shown.status();
+  }
+  for (const std::string& option : shown.value()) {
+    if (const std::string name(OptionName(option)); LooksSecret(name)) {
+      return Status::Error("22023", "option \"" + name + "\" would be shown in views")
+          .WithHint("Pass it in the argument \"secret\".");
+    }
+  }
+  FenceAgent agent{std::string(command), shown.value(), hidden.value()};
+  if (Encode(agent).size() > kMaxAgentBytes) {
+    return Status::Error("54000", "the fence agent's command and options are too long")
+        .WithDetail("Together they may take " + std::to_string(kMaxAgentBytes) + " bytes.")
+        .WithHint("Move them into a script.");
+  }
+  return agent;
+}
+
+std::string Encode(const FenceAgent& agent) {
+  ByteWriter out;
+  out.U8(kAgentVersion);
+  out.Bytes(agent.command);
+  for (const std::vector<std::string>* list : {&agent.options, &agent.secrets}) {
+    out.U32(static_cast<uint32_t>(list->size()));
+    for (const std::string& option : *list) {
+      out.Bytes(option);
+    }
+  }
+  return std::move(out).Take();
+}
+
+std::optional<FenceAgent> DecodeAgent(std::string_view bytes) {
+  ByteReader in(bytes);
+  const uint8_t version = in.U8();
+  FenceAgent agent;
+  agent.command = in.Bytes(kMaxAgentBytes);
+  for (std::vector<std::string>* list : {&agent.options, &agent.secrets}) {
+    list->resize(in.Count(kMaxAgentBytes, sizeof(uint32_t)));
+    for (std::string& option : *list) {
+      option = in.Bytes(kMaxAgentBytes);
+    }
+  }
+  return in.ok() && version == kAgentVersion ? std::optional(agent) : std::nullopt;
+}
+
+std::optional<FenceAgent> FindAgent(const failover::ClusterState& cluster, failover::NodeId node) {
+  const failover::Record* record = cluster.records().Find(kAgentSpace, failover::NodeKey(node));
+  return record == nullptr ? std::nullopt : DecodeAgent(record->value);
+}
+
+std::string AgentInput(const FenceAgent& agent, AgentAction action, std::string_view node_name) {
+  std::string input = std::string("action=") + ToString(action) + "\nnodename=";
+  input.append(node_name).append("\n");
+  for (const std::vector<std::string>* list : {&agent.options, &agent.secrets}) {
+    for (const std::string& option : *list) {
+      input.append(option).append("\n");
+    }
+  }
+  return input;
+}
+
+std::string WithoutSecrets(const FenceAgent& agent, std::string_view output) {
+  // All are marked before any is replaced: one secret may contain another.
+  std::vector<bool> hidden(output.size());
+  for (const std::string& secret : agent.secrets) {
+    const std::string value = secret.substr(secret.find('=') + 1);
+    for (std::size_t at = output.find(value); !value.empty() && at != std::string::npos;
+         at = output.find(value, at + 1)) {
+      std::fill_n(hidden.begin() + static_cast<std::ptrdiff_t>(at), value.size(), true);
+    }
+  }
+  std::string shown;
+  for (std::size_t i = 0; i < output.size(); ++i) {
+    if (!hidden[i]) {
+      shown += output[i];
+    } else if (i == 0 || !hidden[i - 1]) {
+      shown += kMask;
+    }
+  }
+  return shown;
+}
+
+std::vector<std::string> SecretNames(const FenceAgent& agent) {
+  std::vector<std::string> names;
+  names.reserve(agent.secrets.size());
+  for (const std::string& secret : agent.secrets) {
+    names.emplace_back(OptionName(secret));
+  }
+  return names;
+}
+
+std::string ArrayLiteral(const std::vector<std::string>& elements) {
+  std::string text = "{";
+  for (const std::string& element : elements) {
+    text += text.size() == 1 ? "\"" : ",\"";
+    for (const char c : element) {
+      text.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
+    }
+    text += '"';
+  }
+  return text + "}";
+}
+
+}  // namespace pgquorum::fencing
