@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "cluster/failover/bug.h"
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/feature_level.h"
 #include "cluster/failover/fence_records.h"
@@ -12,6 +13,9 @@
 namespace pgquorum::failover {
 
 bool MayBeChosen(const ClusterState& cluster, NodeId node) {
+  if (PGQUORUM_FAILOVER_BUG(kExclusionIgnored)) {
+    return true;
+  }
   const bool exempt = node == cluster.OrderedTarget() || node == cluster.recruiting()->from;
   return WhyBarred(cluster, node).empty() && (exempt || WhyExcluded(cluster, node).empty());
 }

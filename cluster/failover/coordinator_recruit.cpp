@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "cluster/failover/bug.h"
+#include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_exclusions.h"
 #include "cluster/failover/coordinator_views.h"
@@ -232,7 +233,8 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
     uint32_t priority = member.info.priority;
     bool stays = member.state != MemberState::kLeaving;
     bool assigned = in.cluster.IsAssigned(r.report->history.timeline);
-    bool included = WhyExcluded(in.cluster, r.node).empty();
+    bool included =
+        WhyExcluded(in.cluster, r.node).empty() || PGQUORUM_FAILOVER_BUG(kExclusionIgnored);
     return std::make_tuple(r.node == target, included, assigned, !Obstructed(*r.report), stays,
                            priority > 0, !avoided, priority, r.position,
                            // The lowest id at last, so that every leader chooses the same.
@@ -321,6 +323,7 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   const Settings& settings = cluster.settings();
   History reach = winner.report->history;
   std::vector<NodeId> voters = {winner.node};
+  std::vector<NodeId> reserves;
   std::vector<NodeId> to_repair = AwaitingASource(in);  // the last choice first
   for (const Recruit& r : recruits) {
     if (r.node == winner.node || !r.alive || r.report->repair != Repair::kNone ||
@@ -329,17 +332,22 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
     }
     const History& theirs = r.report->history;
     bool fits = reach.Compatible(theirs) && reach.Contains({theirs.timeline, theirs.end});
-    (fits ? voters : to_repair).push_back(r.node);
+    bool reserve = IsReserve(cluster, r.node) || !cluster.FindMember(r.node)->info.voting;
+    std::vector<NodeId>& able = reserve ? reserves : voters;
+    (fits ? able : to_repair).push_back(r.node);
   }
-  // Who must be repaired before it can acknowledge is taken only when nobody else is there.
   uint32_t floor = cluster.recruiting()->accept_loss ? 0 : cluster.MinAcks();
+  const auto fill_from = [&](std::vector<NodeId>& nodes) {
+    for (; voters.size() - 1 < floor && !nodes.empty(); nodes.pop_back()) {
+      voters.push_back(nodes.back());
+    }
+  };
+  fill_from(reserves);
+  // Who must be repaired before it can acknowledge is taken only when nobody else is there.
   if (voters.size() - 1 < floor && !to_repair.empty() && AwaitsOthers(in, recruits, out)) {
     return;
   }
-  while (voters.size() - 1 < floor && !to_repair.empty()) {
-    voters.push_back(to_repair.back());
-    to_repair.pop_back();
-  }
+  fill_from(to_repair);
   std::sort(voters.begin(), voters.end());
   uint32_t n = cluster.WantedAcks(voters.size());
   if (!settings.async()) {
