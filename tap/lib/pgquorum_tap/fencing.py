@@ -1,0 +1,117 @@
+"""Stand-ins for the hardware that fencing needs: a power switch made of files, and a watchdog made of a FIFO."""
+import os
+import select
+import shutil
+import threading
+import time
+
+import psycopg2
+
+from .cluster import NOT_YET
+from .waiting import wait_for
+
+# It only asks: the test cuts the "power", by killing the node's processes, and then creates NODE.off.
+AGENT = """#!/bin/sh
+cd "$(dirname "$0")" || exit 1
+input=$(cat)
+action=$(echo "$input" | sed -n 's/^action=//p')
+node=$(echo "$input" | sed -n 's/^nodename=//p')
+echo "$input" >"$node.input"
+echo "$action" >>"$node.calls"
+case "$action $(cat behaviour)" in
+  *" fails") echo "login refused:" $input; exit 3 ;;
+  "off lies") ;;
+  "off works") until [ -e "$node.off" ]; do sleep 0.05; done ;;
+  "on "*) rm -f "$node.off" ;;
+  "status "*) [ ! -e "$node.off" ] || exit 2 ;;
+esac
+"""
+
+
+def configure(cluster, node=None, **settings):
+    for name, value in settings.items():
+        cluster.sql(f"ALTER SYSTEM SET pgquorum.{name} = %s", (value,), node)
+
+
+def refused(cluster, query, state, text="", node=None):
+    """Asserts that the statement fails with that SQLSTATE and says so; returns the message."""
+    try:
+        cluster.sql(query, node=node)
+    except psycopg2.Error as error:
+        assert error.pgcode == state and text in str(error), (query, error.pgcode, str(error))
+        return str(error)
+    raise AssertionError(f"not refused: {query}")
+
+
+def await_fence(cluster, node, seen_from, **columns):
+    """Until the node's row of system.fences has these values."""
+    query = f"SELECT {', '.join(columns)} FROM system.fences WHERE node_id = %s"
+    wait_for(lambda: cluster.sql(query, (node,), seen_from) == [tuple(columns.values())],
+             f"the fence of {node} has {columns}", errors=NOT_YET)
+
+
+def leader(cluster, seen_from):
+    return wait_for(lambda: cluster.value("SELECT leader FROM system.raft_status", node=seen_from), "a leader",
+                    errors=NOT_YET)
+
+
+class PowerSwitch:
+    """The fence agent of all nodes."""
+    PASSWORD = "s3cret, with \"quotes"
+
+    def __init__(self, test, cluster):
+        self._cluster = cluster
+        self.directory = test.directory()
+        shutil.chown(self.directory, cluster.account)
+        agent = self.directory / "agent"
+        agent.write_text(AGENT)
+        agent.chmod(0o755)
+        self.behave("works")
+        for node in cluster.members():
+            cluster.sql("SELECT system.set_fence_agent(%s, %s, %s, secret => %s)",
+                        (node, str(agent), [f"plug={node}"], [f"password={self.PASSWORD}"]))
+
+    def behave(self, how):
+        (self.directory / "behaviour").write_text(how)
+
+    def calls(self, node):
+        path = self.directory / f"{node}.calls"
+        return path.read_text().split() if path.exists() else []
+
+    def await_off_calls(self, node, count):
+        wait_for(lambda: self.calls(node).count("off") >= count, f"{count} calls to power {node} off")
+
+    def cut(self, node):
+        self._cluster.kill(node)
+        (self.directory / f"{node}.off").touch()
+
+
+class FakeWatchdog:
+    """Follows what a node writes to its device, and resets nothing."""
+
+    def __init__(self, path):
+        self.path = path
+        os.mkfifo(path)
+        path.chmod(0o666)
+        self.written = ""
+        self.fed_at = 0.0
+        self._fd = os.open(path, os.O_RDWR | os.O_NONBLOCK)
+        self._closing = threading.Event()
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def _read(self):
+        while not self._closing.is_set():
+            if select.select([self._fd], [], [], 0.1)[0]:
+                self.written += os.read(self._fd, 4096).decode()
+                self.fed_at = time.monotonic()
+
+    def armed(self):
+        return self.written != "" and not self.written.endswith("V")
+
+    def close(self):
+        """From now on the device exists, but cannot be opened."""
+        if not self._closing.is_set():
+            self._closing.set()
+            self._reader.join()
+            os.close(self._fd)

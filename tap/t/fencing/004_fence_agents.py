@@ -1,0 +1,32 @@
+#!/usr/bin/python3
+"""Debian's fence-agents, by its fence_dummy, which keeps the "power" in a file."""
+import shutil
+
+from pgquorum_tap import main
+from pgquorum_tap.fencing import await_fence, configure, refused
+
+
+def fence_dummy_powers_the_old_primary_off_and_on(test):
+    cluster = test.cluster()
+    cluster.await_healthy()
+    directory = test.directory()
+    shutil.chown(directory, cluster.account)
+    for node in cluster.members():
+        (directory / node).write_text("on")
+        shutil.chown(directory / node, cluster.account)
+        cluster.sql("SELECT system.set_fence_agent(%s, 'fence_dummy', %s)", (node, [f"status_file={directory / node}"]))
+    configure(cluster, fencing_method="power_management", fencing_delay=0)
+    old = cluster.await_primary()
+    assert cluster.value("SELECT system.check_fence_agent(%s)", (old,)) == "on"
+    cluster.kill(old)
+    new = cluster.await_primary(other_than=old, timeout=120)
+    assert (directory / old).read_text() == "off"
+    await_fence(cluster, old, new, state="fenced", verified=True)
+    assert cluster.value("SELECT system.check_fence_agent(%s)", (old,)) == "off"
+    cluster.sql("SELECT system.unfence_node(%s)", (old,))
+    assert (directory / old).read_text() == "on"
+    cluster.sql("SELECT system.drop_fence_agent(%s)", (old,))
+    refused(cluster, f"SELECT system.check_fence_agent('{old}')", "42704")
+
+
+main(fence_dummy_powers_the_old_primary_off_and_on)
