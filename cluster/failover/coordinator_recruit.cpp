@@ -439,7 +439,7 @@ void Coordinator::DoSettle(const In& in, Out& out) {
                             : "the marker's flush on " + std::to_string(rule.n) +
                                   " standbys, so far on " + std::to_string(flushed);
   WakeAt(out, in.now, appointed_since_ + in.cluster.settings().appointment_timeout);
-  if (Stuck(in)) {
+  if (Stuck(in) && MayAttemptFailover(in, out)) {
     Revoke revoke;
     revoke.current = in.cluster.highest_epoch();
     revoke.reason = Reason::kAppointmentStuck;
