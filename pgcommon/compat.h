@@ -3,6 +3,7 @@
 #pragma once
 
 extern "C" {
+#include "catalog/index.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
 #include "replication/walsender_private.h"
@@ -45,6 +46,16 @@ inline constexpr IndexAttrBitmapKind kIndexedColumns = INDEX_ATTR_BITMAP_HOT_BLO
 #else
 inline constexpr IndexAttrBitmapKind kIndexedColumns = INDEX_ATTR_BITMAP_ALL;
 #endif
+
+// Rebuilds the index of a permanent table.
+inline void Reindex(Oid index) {
+  ReindexParams parameters = {};
+#if PG_VERSION_NUM >= 170000
+  reindex_index(nullptr, index, false, RELPERSISTENCE_PERMANENT, &parameters);
+#else
+  reindex_index(index, false, RELPERSISTENCE_PERMANENT, &parameters);
+#endif
+}
 
 inline Latch* CheckpointerLatch() {
 #if PG_VERSION_NUM >= 170000

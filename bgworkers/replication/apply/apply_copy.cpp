@@ -187,7 +187,8 @@ void CopyAll() {
   RememberCopied();
   BeginReadingSource(g_copy.link);
   for (const PlannedTable& table : g_copy.tables) {
-    CopyTable(table.id, joins || table.added);
+    const CopyKind kind = table.added ? CopyKind::kAddedTable : CopyKind::kMissedChanges;
+    CopyTable(table.id, joins ? CopyKind::kJoin : kind);
     if (table.added) {
       RunOwnStatement(psprintf(
           "UPDATE pgquorum_internal.pending_copy SET copied = true WHERE relation = %u", table.id));

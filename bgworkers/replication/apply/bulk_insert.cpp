@@ -13,6 +13,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/apply/deferred_indexes.h"
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/stream_status.h"
@@ -106,6 +107,9 @@ class LeafWriter {
         key_(KeyOf(leaf)),
         rejected_(rejected) {
     ExecOpenIndices(target_.run.target, false);
+    if (rows.may_defer_indexes) {
+      DeferIndexesIfWorthwhile(target_.run.target);
+    }
   }
 
   // False: the row belongs to another partition.

@@ -19,6 +19,7 @@ struct CopiedRows {
   const pg_result* result;
   int first;
   int end;
+  bool may_defer_indexes;  // see deferred_indexes.h
 };
 
 // Inserts the rows as the table's owner, without triggers and foreign key checks. Returns the

@@ -26,6 +26,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_transaction.h"
 #include "bgworkers/replication/apply/bulk_insert.h"
 #include "bgworkers/replication/apply/copy_source.h"
+#include "bgworkers/replication/apply/deferred_indexes.h"
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/apply/insert_only.h"
 #include "bgworkers/replication/metadata/catalogue.h"
@@ -47,6 +48,7 @@ struct TableCopy {
   RelationRecord relation;
   RowRecord row;
   bool initial = false;
+  bool joining = false;
   bool insert_only = false;
   bool had_rows = false;
   TimestampTz watermark = 0;  // every site has applied what is older
@@ -61,6 +63,7 @@ TableCopy g_table;
 
 void CommitStamped() {
   if (std::exchange(g_table.open, false)) {
+    BuildDeferredIndexes();
     CommitTransactionCommand();
     g->local_end = Max(g->local_end, XactLastCommitEnd);
     replorigin_session_origin = InvalidRepOriginId;
@@ -79,6 +82,7 @@ bool OpenStamped(const CommitStamp& stamp) {
   replorigin_session_origin_timestamp = stamp.first;
   replorigin_session_origin_lsn = InvalidXLogRecPtr;  // no position is moved
   StartTransactionCommand();
+  ForgetDeferredIndexes();
   g_table.open = true;
   g_table.stamp = stamp;
   return true;
@@ -137,6 +141,7 @@ void ApplyOrMakeDeadLetter() {
 // ---- rows --------------------------------------------------------------------------------------
 
 void ApplyRowAt(PGresult* rows, int i) {
+  BuildDeferredIndexes();
   pg::Boundary([&] {
     g_table.row.operation = Operation::kInsert;
     g_table.row.image.clear();
@@ -176,7 +181,8 @@ void TakeTransaction(PGresult* rows, int first, int end, Oid table) {
     return;
   }
   InOwnMemory([&] {
-    List* rejected = InsertInBulk(table, {&g_table.relation, rows, first, end}, g_table.had_rows);
+    List* rejected = InsertInBulk(table, {&g_table.relation, rows, first, end, g_table.joining},
+                                  g_table.had_rows);
     for (int i = 0; i < list_length(rejected); ++i) {
       ApplyRowAt(rows, list_nth_int(rejected, i));
     }
@@ -373,7 +379,9 @@ void CopyRowsAndMetadata(Oid table) {
 
 }  // namespace
 
-void CopyTable(Oid table, bool initial) {
+void CopyTable(Oid table, CopyKind kind) {
+  const bool initial = kind != CopyKind::kMissedChanges;
+  g_table.joining = kind == CopyKind::kJoin;
   g_table.open = false;
   g_table.initial = initial;
   SetInitialCopy(initial);

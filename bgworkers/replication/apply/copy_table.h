@@ -5,9 +5,12 @@
 
 namespace pgquorum::replication::server {
 
-// Reads through copy_source.h, outside of a transaction. An `initial` copy brings the rows from
-// before this site had the table, and fires no trigger. Any other brings missed changes.
-void CopyTable(Oid table, bool initial);
+// The first two are initial copies: they bring the rows from before this site had the table, and
+// fire no trigger.
+enum class CopyKind : uint8_t { kJoin, kAddedTable, kMissedChanges };
+
+// Reads through copy_source.h, outside of a transaction.
+void CopyTable(Oid table, CopyKind kind);
 
 // After all tables: their rows did not come in the order in which they were written.
 void DisplaceCopiedOrphans();
