@@ -25,13 +25,18 @@ std::string ActionOf(const shared::RequestArguments& request) {
   }
 }
 
+// A URL may hold a password, or be one.
+bool IsSecret(const std::string& argument) {
+  return argument == "secret" || argument == "password" || argument == "url" || argument == "proxy";
+}
+
 std::string ArgumentsOf(const shared::RequestArguments& request) {
   std::string text = request.accept_loss != 0 ? "accept_loss=t" : "";
   const FunctionCall call = CallOf(request);
   for (const auto& [name, value] : call.arguments()) {
     if (name != "timeout" && name != "dry_run") {
       text.append(text.empty() ? "" : ", ").append(name).append("=");
-      text.append(name == "secret" || name == "password" ? "(hidden)" : value);
+      text.append(IsSecret(name) ? "(hidden)" : value);
     }
   }
   return text;

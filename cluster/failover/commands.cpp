@@ -151,7 +151,9 @@ struct CommandPrinter {
   }
   std::string operator()(const BeginDrain& c) const { return "drain for " + IdText(c.target); }
   std::string operator()(const FinishRequest& c) const { return "finish request: " + c.detail; }
-  std::string operator()(const SetSetting& c) const { return "set " + c.key + " = " + c.value; }
+  std::string operator()(const SetSetting& c) const {
+    return "set " + c.key + " = " + Settings::Shown(c.key, c.value);
+  }
   std::string operator()(const PutRecord& c) const { return "put " + c.space + " " + c.key; }
   std::string operator()(const Audited& c) const { return "audited " + c.event.action; }
   std::string operator()(const SetVoting& c) const {
