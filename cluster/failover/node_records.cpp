@@ -1,5 +1,7 @@
 #include "cluster/failover/node_records.h"
 
+#include "cluster/failover/fence_records.h"
+
 #include "base/pure.h"
 
 namespace pgquorum::failover {
@@ -40,8 +42,8 @@ std::string WhyExcluded(const ClusterState& cluster, NodeId node) {
   if (const Member* member = cluster.FindMember(node); member != nullptr && !member->info.voting) {
     return "it is an observer";
   }
-  if (IsFenced(cluster, node)) {
-    return "it is fenced";
+  if (std::string barred = WhyBarred(cluster, node); !barred.empty()) {
+    return barred;
   }
   if (IsDrained(cluster, node)) {
     return "it is drained";
