@@ -13,7 +13,7 @@ endif()
 file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp api/*.cpp boot/*.cpp crdt/*.cpp fusion/*/*.cpp hooks/*.cpp)
 list(REMOVE_ITEM SOURCES ${BOOT_SOURCES})
 pgquorum_pg_module(pgquorum ${SOURCES}
-                   LIBS pgquorum_guc pgquorum_fusion_table pgquorum_fusion_index pgquorum_failover pgquorum_crdt pgquorum_shmem
+                   LIBS pgquorum_statements pgquorum_guc pgquorum_fusion_table pgquorum_fusion_index pgquorum_failover pgquorum_crdt pgquorum_shmem
                         pgquorum_boot pgquorum_raft_settings pgquorum_identity pgquorum_base)
 
 # Loaded by tap/t/extension in place of the worker; never installed.

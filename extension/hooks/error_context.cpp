@@ -1,15 +1,20 @@
 // Dispatcher of emit_log_hook: removes pgquorum's own PL/pgSQL functions and their statements from
 // the CONTEXT of an error, before the server log and the client get it. Internal errors keep them,
-// and so does every error under log_error_verbosity = verbose.
+// and so does every error under log_error_verbosity = verbose. Also tells who sends an
+// administration statement directly about system.execute().
 #include <string_view>
 
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "mb/pg_wchar.h"
+#include "tcop/tcopprot.h"
 #include "utils/elog.h"
 }
 
+#include "cluster/statements/parser.h"
 #include "extension/hooks/hooks.h"
+#include "pgcommon/boundary.h"
 
 namespace pgquorum::hooks {
 
@@ -71,7 +76,25 @@ void RemoveInternalFrames(ErrorData& error) {
   }
 }
 
+void HintAtExecute(ErrorData& error) {
+  const std::string_view script = debug_query_string;
+  const auto offset = static_cast<std::size_t>(
+      pg_mbcharcliplen(debug_query_string, static_cast<int>(script.size()), error.cursorpos - 1));
+  bool ours = false;
+  pg::ErrorText ignored;
+  pg::Attempt([&] { ours = statements::IsAdministrationStatement(script, offset); }, ignored);
+  if (ours) {
+    error.hint = pstrdup(
+        "PostgreSQL cannot parse pgquorum's statements. Use SELECT system.execute($$ statement "
+        "$$).");
+  }
+}
+
 void OnLog(ErrorData* error) {
+  if (error->sqlerrcode == ERRCODE_SYNTAX_ERROR && error->hint == nullptr && error->cursorpos > 0 &&
+      debug_query_string != nullptr) {
+    HintAtExecute(*error);
+  }
   if (error->context != nullptr && Log_error_verbosity < PGERROR_VERBOSE &&
       ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_INTERNAL_ERROR) {
     RemoveInternalFrames(*error);

@@ -1,0 +1,57 @@
+-- Administration statements, and the functions of those whose capability does not exist yet.
+
+-- Anybody may call it: the function that a statement stands for checks the caller's rights.
+CREATE FUNCTION system.execute(statement text)
+RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_execute';
+COMMENT ON FUNCTION system.execute(text) IS
+  'runs an administration statement that PostgreSQL cannot parse, with the caller''s rights; returns the result of its function';
+REVOKE ALL ON FUNCTION system.execute(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.execute(text) TO PUBLIC;
+
+CREATE FUNCTION system.remove_node(node text, timeout interval DEFAULT '60 seconds', dry_run boolean DEFAULT false)
+RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM system.remove_member(node, timeout, dry_run);
+END
+$$;
+COMMENT ON FUNCTION system.remove_node(text, interval, boolean) IS 'another name of system.remove_member()';
+
+CREATE FUNCTION system.set_node_weight(node text, weight integer)
+RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RAISE feature_not_supported USING MESSAGE = 'node weights are not supported yet', DETAIL = 'pgquorum does not route connections.',
+    HINT = 'Set the weights in the load balancer.';
+END
+$$;
+COMMENT ON FUNCTION system.set_node_weight(text, integer) IS 'not supported yet: fails with SQLSTATE 0A000';
+
+CREATE FUNCTION system.create_workload_policy(name text, workload_type text, nodes text[])
+RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RAISE feature_not_supported USING MESSAGE = 'workload policies are not supported yet', DETAIL = 'pgquorum does not route connections.',
+    HINT = 'Tag the nodes with system.set_node_tag(), and let the load balancer check /replica?tag_NAME=VALUE.';
+END
+$$;
+COMMENT ON FUNCTION system.create_workload_policy(text, text, text[]) IS 'not supported yet: fails with SQLSTATE 0A000';
+
+CREATE FUNCTION system.add_region(name text, nodes text[])
+RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RAISE feature_not_supported USING MESSAGE = 'regions are not supported yet', HINT = 'Make distant nodes observers with system.set_node_role().';
+END
+$$;
+COMMENT ON FUNCTION system.add_region(text, text[]) IS 'not supported yet: fails with SQLSTATE 0A000';
+
+CREATE FUNCTION system.rebalance_data(from_nodes text[], to_node text, strategy text DEFAULT 'gradual')
+RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RAISE feature_not_supported USING MESSAGE = 'rebalancing is not supported yet',
+    DETAIL = 'There are no distributed tables: every data node has all rows.';
+END
+$$;
+COMMENT ON FUNCTION system.rebalance_data(text[], text, text) IS 'not supported yet: fails with SQLSTATE 0A000';
+
+REVOKE ALL ON FUNCTION system.remove_node(text, interval, boolean), system.set_node_weight(text, integer),
+  system.create_workload_policy(text, text, text[]), system.add_region(text, text[]), system.rebalance_data(text[], text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.remove_node(text, interval, boolean), system.set_node_weight(text, integer),
+  system.create_workload_policy(text, text, text[]), system.add_region(text, text[]), system.rebalance_data(text[], text, text) TO pgquorum_admin;
