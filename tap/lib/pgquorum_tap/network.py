@@ -52,6 +52,10 @@ class Network:
             _ip("netns", "delete", namespace, check=False)
         _ip("link", "delete", self._bridge, check=False)
 
+    def add_client_address(self, address):
+        """A further address of our own end."""
+        _ip("address", "add", f"{address}/24", "dev", self._bridge)
+
     def __enter__(self):
         return self.up()
 
