@@ -9,3 +9,7 @@ bench-failover: temp-install
 .PHONY: bench-throughput
 bench-throughput: temp-install
 	@/usr/bin/python3 bench/throughput.py $(BUILD) --rounds $(RUNS)
+
+.PHONY: bench-cluster
+bench-cluster: temp-install
+	@/usr/bin/python3 bench/cluster.py $(BUILD) --runs $(RUNS)
