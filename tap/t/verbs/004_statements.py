@@ -123,7 +123,7 @@ def an_emergency_failover_as_documented(_test, cluster):
     cluster.sql("CREATE TABLE kept AS SELECT 42 AS i")
     assert execute(cluster, "ALTER SYSTEM FORCE FAILOVER TO 'node2';") == "node2"
     cluster.await_healthy()
-    stray = cluster.nodes["node1"].data / "stray"
+    stray = cluster.nodes["node1"].data / "base" / "stray"
     stray.touch()
     execute(cluster, "ALTER SYSTEM REINITIALIZE NODE 'node1';")
     cluster.await_healthy()
