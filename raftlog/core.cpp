@@ -98,6 +98,19 @@ void Core::NoteStall(uint64_t ticks) {
   }
 }
 
+void Core::Retune(const Options& options) {
+  const bool promise_ended = lease_elapsed_ >= options_.election_ticks;
+  snapshot_age_ticks_ = snapshot_age_ticks_ * options_.tick_ns / options.tick_ns;
+  snapshot_wait_ticks_ = 0;
+  options_.Retune(options);
+  PGQUORUM_CHECK(options_.Validate().ok());
+  if (promise_ended) {
+    lease_elapsed_ = options_.election_ticks;
+  }
+  // Silence under the old heartbeat says nothing under the new timeout.
+  ResetElectionTimer();
+}
+
 void Core::Step(Message m) {
   if (!fatal_.ok() || m.to != options_.id || m.from == options_.id || !m.from) {
     return;

@@ -64,6 +64,10 @@ class Core {
   // False: whoever acts on this node's leadership does not answer. It gives the leadership up and
   // does not ask for it; it goes on following and voting.
   void SetFitToLead(bool fit) { fit_ = fit; }
+  // Goes on with what Options::Retune takes of `options`, which must be valid. Elections, commits
+  // and quorum reads stay safe. Never use lease reads where a node is retuned: they need one
+  // election timeout on all nodes at all times.
+  void Retune(const Options& options);
 
   // --- network ---
   // A decoded message, authentic by the transport. Messages not meant for this node are dropped.
@@ -283,7 +287,7 @@ class Core {
   void CheckRefilled();
   void ClipOutstanding(Index to);
 
-  const Options options_;
+  Options options_;
   Random random_;
   Log log_;
   Status fatal_;

@@ -9,6 +9,17 @@
 
 namespace pgquorum::raft {
 
+void Options::Retune(const Options& from) {
+  tick_ns = from.tick_ns;
+  election_ticks = from.election_ticks;
+  election_ticks_max = from.election_ticks_max;
+  heartbeat_ticks = from.heartbeat_ticks;
+  max_entries_per_append = from.max_entries_per_append;
+  snapshot_entries = from.snapshot_entries;
+  snapshot_interval_ticks = from.snapshot_interval_ticks;
+  retain_entries = from.retain_entries;
+}
+
 Status Options::Validate() const {
   struct Rule {
     bool holds;

@@ -1,4 +1,5 @@
-// What is fixed for the life of one Core. All times are ticks of the runtime's timer.
+// The options of one Core, fixed but for those of Retune(). All times are ticks of the runtime's
+// timer.
 #pragma once
 
 #include <cstdint>
@@ -80,6 +81,10 @@ struct Options {
   uint32_t election_ticks_end() const {
     return election_ticks_max == 0 ? 2 * election_ticks : election_ticks_max;
   }
+
+  // Takes the options that may change while a core runs: tick_ns, the election and heartbeat ticks,
+  // max_entries_per_append, snapshot_entries, snapshot_interval_ticks and retain_entries.
+  void Retune(const Options& from);
 
   // kErrBadOption with the broken rule as its detail.
   Status Validate() const;

@@ -95,6 +95,10 @@ void Host::Campaign() {
   });
 }
 
+void Host::Retune(const Options& options) {
+  impl_->Post([impl = impl_.get(), options] { impl->Retune(options); });
+}
+
 void Host::TakeSnapshot() {
   impl_->Post([impl = impl_.get()] { impl->TakeSnapshot(); });
 }

@@ -205,6 +205,7 @@ class Host {
   // `done` tells whether the transfer was begun (leader only).
   void TransferLeadership(NodeId target, std::function<void(Status)> done);
   void Campaign();
+  void Retune(const Options& options);  // see Core::Retune
   // A snapshot now, whatever the limits say.
   void TakeSnapshot();
   // Runs on the core's thread, between inputs.

@@ -52,6 +52,7 @@ class Host::Impl {
 
   // In a turn.
   void TakeSnapshot();
+  void Retune(const Options& options);
   Core* core() { return fatal_.ok() ? core_.get() : nullptr; }
 
  private:

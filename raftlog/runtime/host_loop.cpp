@@ -33,10 +33,9 @@ Status Unknown(std::string detail) {
 }  // namespace
 
 void Host::Impl::Loop() {
-  const auto tick = std::chrono::nanoseconds(options_.raft.tick_ns);
   {
     std::lock_guard turn(turn_);
-    next_tick_ = Clock::now() + tick;
+    next_tick_ = Clock::now() + std::chrono::nanoseconds(options_.raft.tick_ns);
     last_boottime_ns_ = BootTimeNs();
   }
   while (!inbox_.closed()) {
@@ -183,6 +182,15 @@ void Host::Impl::AwaitApplied(Waiter waiter) {
     --place;
   }
   waiters_.insert(place, std::move(waiter));
+}
+
+void Host::Impl::Retune(const Options& options) {
+  if (fatal_.ok()) {
+    options_.raft.Retune(options);
+    core_->Retune(options);
+    last_boottime_ns_ = BootTimeNs();  // the rest of a long tick is no stall of short ones
+    PublishStatus();
+  }
 }
 
 // Late ticks are not made up for: timers that run a little slow are safe, a burst of ticks would

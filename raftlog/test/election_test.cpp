@@ -359,5 +359,42 @@ TEST(Election, TwoLeadersInOneTermStopTheNodeThatSeesThem) {
   EXPECT_TRUE(cluster[3].TakeOutput().empty());
 }
 
+TEST(Retune, AFollowerWaitsForTheNewTimeout) {
+  for (const uint32_t ticks : {6U, 200U}) {
+    Cluster cluster(3);
+    cluster.Elect(1);
+    Options options = cluster[2].options();
+    options.election_ticks = ticks;
+    options.election_ticks_max = ticks + 1;
+    cluster[2].Retune(options);
+    cluster.Isolate(2);
+    cluster.Tick(2, ticks - 1);
+    EXPECT_EQ(cluster[2].role(), Role::kFollower);
+    cluster.Tick(2);
+    EXPECT_EQ(cluster[2].role(), Role::kPreCandidate);
+  }
+}
+
+TEST(Retune, TheLeaderStaysThroughAMuchShorterTimeout) {
+  Cluster cluster(3, 0, [](Options& options) {
+    options.election_ticks = 200;
+    options.heartbeat_ticks = 40;
+  });
+  cluster.Elect(1);
+  const Term term = cluster[1].term();
+  for (int tick = 0; tick < 300; ++tick) {
+    for (uint64_t id = 1; tick == 215 && id <= 3; ++id) {
+      Options options = cluster[id].options();
+      options.election_ticks = 8;
+      options.heartbeat_ticks = 4;
+      cluster[id].Retune(options);
+    }
+    cluster.TickAll(1);
+    cluster.Deliver();
+  }
+  EXPECT_EQ(cluster[1].role(), Role::kLeader);
+  EXPECT_EQ(cluster[1].term(), term);
+}
+
 }  // namespace
 }  // namespace pgquorum::raft::test
