@@ -14,6 +14,11 @@ struct Values {
   int election_timeout_max_ms = -1;  // the longest; -1: twice the shortest
   int heartbeat_ms = 100;
   int max_entries_per_append = 100;
+  int snapshot_interval_s = 3600;  // 0: not by time
+  int snapshot_entries = 10'000;   // 0: not by number
+  int log_retention = 10'000;      // entries
+
+  bool operator==(const Values&) const = default;
 
   int longest_ms() const {
     return election_timeout_max_ms == -1 ? 2 * election_timeout_ms : election_timeout_max_ms;

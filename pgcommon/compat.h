@@ -104,6 +104,15 @@ inline config_string* FindStringSetting(const char* name) {
 #endif
 }
 
+// Frees the extra data that a check hook has returned.
+inline void FreeSettingExtra(void* extra) {
+#if PG_VERSION_NUM >= 160000
+  guc_free(extra);
+#else
+  free(extra);
+#endif
+}
+
 // In a check hook: replaces the proposed text by a copy of `text`, unless memory is short.
 inline void ReplaceSettingText(char** value, const char* text) {
 #if PG_VERSION_NUM >= 160000

@@ -5,6 +5,7 @@ extern "C" {
 }
 
 #include "pgcommon/guc.h"
+#include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::guc {
@@ -15,6 +16,10 @@ namespace {
 
 void AssignSyncGeneration(int value, void*) {
   shmem::NoteSyncGeneration(static_cast<uint64_t>(value));
+}
+
+void AssignSendBufferSize(int value, void*) {
+  send_buffer::Apply(value);
 }
 
 }  // namespace

@@ -1,38 +1,40 @@
-// ALTER SYSTEM for the cluster's settings.
-#include "pgcommon/pg.h"
+// Confirms to sessions with read_from_leader that this node is still the primary.
+#include "pgcommon/settings_memory.h"
+
+#include <memory>
 
 #include "bgworkers/consensus/node.h"
-#include "cluster/failover/setting_table.h"
 
 namespace pgquorum::consensus {
 
-// Only the proposer refuses unknown names: the state machine may apply entries of a newer version.
 void Node::ChangeSetting(shared::RequestSlot* slot) {
-  failover::SetSetting set;
-  const failover::SettingInfo* info = failover::Settings::Find(slot->arguments.node.view());
-  set.key = info == nullptr ? slot->arguments.node.view() : info->name;
-  set.value = std::string(slot->arguments.text.view());
-  if (info == nullptr) {
-    shmem::Answer(slot,
-                  Status::Error("42704", "unrecognized configuration parameter \"" + set.key + "\"")
-                      .WithHint("system.cluster_settings lists the cluster's settings."));
-    return;
-  }
-  // A node of an older version stores any value of a setting that it does not know, so an invalid
-  // one must not reach the Raft log.
-  const Status valid =
-      set.value.empty() ? Status::Ok() : failover::Settings::Validate(set.key, set.value);
-  if (!valid.ok()) {
-    shmem::Answer(slot, valid);
-    return;
-  }
-  ereport(LOG, (errmsg("pgquorum: \"%s\" sets %s to %s", slot->arguments.user.data, set.key.c_str(),
-                       set.value.empty() ? "its default"
-                                         : failover::Settings::Shown(set.key, set.value).c_str())));
-  ProposeFor(slot, set,
-             [slot](const failover::ApplyResult&) { shmem::Answer(slot, Status::Ok()); });
+  shmem::Answer(slot, Status::Error("0A000", "this version of pgquorum does not know the request"));
 }
 
-void Node::ConfirmLeaderReads() {}
+// A later primary acknowledges nothing before its appointment is committed. So if the state after
+// a read index still names this node, no other one had acknowledged a commit when the tickets were
+// drawn. Unlike the lease, this rests on no clock.
+void Node::ConfirmLeaderReads() {
+  shared::LeaderReads& reads = shmem::SettingsMemory().reads;
+  const uint64_t ticket = reads.asked.load();
+  if (confirming_reads_ || ticket == reads.answered.load()) {
+    return;
+  }
+  confirming_reads_ = true;
+  const auto answer = [this, &reads, ticket](bool state_is_current) {
+    const std::shared_ptr<const failover::ClusterState> state = machine_.published();
+    const failover::Appointment& appointment = state->appointment();
+    if (state_is_current && appointment.node == self_ && appointment.settled &&
+        appointment.boot == server_.facts().boot) {
+      reads.confirmed.store(ticket);
+    }
+    reads.answered.store(ticket);
+    confirming_reads_ = false;
+    ConditionVariableBroadcast(&reads.changed);
+  };
+  host_->ReadIndex(raft::ReadMode::kQuorum, [this, answer](const Status& status, raft::Index) {
+    inbox_.Post(Inbox::Kind::kAnswer, [answer, ok = status.ok()] { answer(ok); });
+  });
+}
 
 }  // namespace pgquorum::consensus

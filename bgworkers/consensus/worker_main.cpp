@@ -23,6 +23,7 @@ extern "C" {
 
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "bgworkers/consensus/setting_values.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -47,11 +48,6 @@ void StopOnBrokenInvariant(const char* file, int line, const char* condition) {
   std::abort();
 }
 
-// In the setting's own unit.
-int Number(const char* setting) {
-  return static_cast<int>(std::strtol(SettingInForce(setting).c_str(), nullptr, 10));
-}
-
 Result<Node::Options> ReadOptions() {
   Node::Options options;
   const shared::Root* root = shmem::Attach();
@@ -68,13 +64,10 @@ Result<Node::Options> ReadOptions() {
   options.identity = std::move(identity).value();
   // The variables are the other library's; by name they are everybody's.
   options.tls = SettingInForce("pgquorum.tls") != "off";
-  for (const raft_settings::Timing& timing : raft_settings::kTimings) {
-    options.raft.*timing.field = Number(timing.name);
-  }
-  options.raft.max_entries_per_append = Number("pgquorum.max_entries_per_append");
-  options.snapshot_interval_ms = static_cast<uint64_t>(Number("pgquorum.snapshot_interval")) * 1000;
-  options.snapshot_entries = static_cast<uint64_t>(Number("pgquorum.snapshot_entries"));
-  options.log_retention = static_cast<uint64_t>(Number("pgquorum.log_retention"));
+  options.raft = OwnRaftSettings();
+  options.snapshot_interval_ms = static_cast<uint64_t>(options.raft.snapshot_interval_s) * 1000;
+  options.snapshot_entries = static_cast<uint64_t>(options.raft.snapshot_entries);
+  options.log_retention = static_cast<uint64_t>(options.raft.log_retention);
   return options;
 }
 

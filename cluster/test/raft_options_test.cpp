@@ -74,5 +74,49 @@ TEST(RaftOptions, WhatDoesNotFitIsRefusedWithWhatWould) {
             "to at least 1002 ms.");
 }
 
+Values InForce(const std::map<std::string, std::string>& cluster, const Values& own = {}) {
+  return RaftSettingsInForce(own, failover::Settings::From(cluster));
+}
+
+TEST(RaftOptions, TimingsThatTheClusterDoesNotSetGiveWay) {
+  EXPECT_EQ(InForce({}, {1500, 1600, 250, 7}), (Values{1500, 1600, 250, 7}));
+  EXPECT_EQ(InForce({{"pgquorum.election_timeout_ms", "10000"}}, {1500, 1600, 250}),
+            (Values{10'000, -1, 250}));
+  EXPECT_EQ(InForce({{"pgquorum.election_timeout_ms", "150"}}), (Values{150, -1, 50}));
+  EXPECT_EQ(InForce({{"pgquorum.election_timeout_max_ms", "300"}}), (Values{150, 300, 50}));
+  EXPECT_EQ(InForce({{"pgquorum.heartbeat_interval_ms", "1s"}}), (Values{2000, -1, 1000}));
+}
+
+// Two administrators at once can store what neither could alone.
+TEST(RaftOptions, EveryCombinationOfClusterSettingsMakesValidOptions) {
+  for (const char* shortest : {"", "100", "1000", "60000"}) {
+    for (const char* longest : {"", "200", "1000", "120000"}) {
+      for (const char* heartbeat : {"", "10", "501", "30000"}) {
+        for (const Values& own : {Values{}, Values{100, 101, 10}, Values{60'000, -1, 30'000}}) {
+          OptionsOf(InForce({{"pgquorum.election_timeout_ms", shortest},
+                             {"pgquorum.election_timeout_max_ms", longest},
+                             {"pgquorum.heartbeat_interval_ms", heartbeat}},
+                            own));
+        }
+      }
+    }
+  }
+}
+
+TEST(RaftOptions, ALeaderlessNodeFallsBackToItsOwnLongerTimeout) {
+  const auto settings = failover::Settings::From({{"pgquorum.election_timeout_ms", "100"}});
+  RaftTuner tuner;
+  const auto timeout_at = [&](int second, bool has_leader) {
+    return tuner.Step({}, settings, has_leader, failover::kMs * 1000 * second).election_timeout_ms;
+  };
+  EXPECT_EQ(timeout_at(1, false), 100);
+  EXPECT_EQ(timeout_at(9, true), 100);
+  EXPECT_EQ(timeout_at(10, false), 100);
+  EXPECT_EQ(timeout_at(19, false), 100);
+  EXPECT_EQ(timeout_at(20, false), 1000);
+  EXPECT_EQ(timeout_at(79, true), 1000);
+  EXPECT_EQ(timeout_at(80, true), 100);
+}
+
 }  // namespace
 }  // namespace pgquorum::consensus

@@ -11,6 +11,7 @@ extern "C" {
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/member_tls.h"
 #include "extension/hooks/replication_login.h"
+#include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::hooks {
@@ -30,6 +31,7 @@ void OnAuthentication(Port* port, int status) {
     admission::CheckLogin(port->user_name);
     admission::MarkSession();
     replication_login::Prepare(*port);
+    send_buffer::Apply(guc::wal_sender_buffer_size);
   }
 }
 

@@ -1,32 +1,23 @@
 #include "extension/hooks/managed_settings.h"
 
-#include "cluster/failover/setting_table.h"
-#include "cluster/failover/settings.h"
+#include "extension/hooks/setting_names.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
-#include "access/xact.h"
 #include "access/xlog.h"
-#include "miscadmin.h"
 #include "nodes/parsenodes.h"
-#include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/formatting.h"
 #include "utils/guc.h"
 #include "utils/varlena.h"
 }
 
-#include "extension/hooks/commit_gate.h"
+#include "extension/hooks/cluster_settings.h"
 #include "extension/hooks/raft_settings.h"
-#include "pgcommon/raise.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::managed_settings {
 
 namespace {
-
-constexpr char kPrefix[] = "pgquorum.";
-constexpr uint32_t kTimeoutMs = 10'000;
 
 // Written by the worker, or in the way of what it writes.
 constexpr const char* kManaged[] = {
@@ -46,7 +37,6 @@ constexpr const char* kManaged[] = {
     "recovery_target_timeline",
     "recovery_target_xid",
     "restore_command",
-    "synchronous_standby_names",
     "wal_consistency_checking",
     "wal_retrieve_retry_interval",
 };
@@ -103,46 +93,28 @@ void RefuseDanger(const char* name, const char* value) {
   }
 }
 
-// A name without a dot that the server does not know, or one with our prefix.
-bool MayBeTheClusters(const char* name) {
-  bool ours = pg_strncasecmp(name, kPrefix, sizeof(kPrefix) - 1) == 0;
-  if (!ours && strchr(name, '.') != nullptr) {
-    return false;
-  }
-  const char* known = nullptr;
-  return GetConfigOptionByName(name, &known, true) == nullptr;
+bool OnMember() {
+  const shared::Root* root = shmem::Attach();
+  return root != nullptr && root->boot.mode != shared::Mode::kStandalone;
 }
 
-void SetForCluster(const char* name, const char* value, bool top_level) {
-  if (!commit_gate::IsAdministrator()) {
-    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("permission denied to set parameter \"%s\"", name),
-                    errdetail("Settings of the cluster are for members of pgquorum_admin.")));
+// For a parameter of the server, on a member. True: the cluster has carried the statement out.
+bool HandleParameter(AlterSystemStmt* statement, bool top_level) {
+  VariableSetStmt* set = statement->setstmt;
+  if (pg_strcasecmp(set->name, "synchronous_standby_names") == 0) {
+    hooks::cluster_settings::AlterPreferredStandbys(statement, top_level);
+    return true;
   }
-  PreventInTransactionBlock(top_level, "ALTER SYSTEM");
-  shared::RequestArguments arguments = {};
-  arguments.verb = shared::Verb::kSetSetting;
-  arguments.timeout_ms = kTimeoutMs;
-  arguments.user.Set(GetUserNameFromId(GetSessionUserId(), false));
-  char* lower = asc_tolower(name, strlen(name));
-  bool prefixed = strncmp(lower, kPrefix, sizeof(kPrefix) - 1) == 0;
-  char* full = prefixed ? lower : psprintf("%s%s", kPrefix, lower);
-  if (strlen(full) >= sizeof(arguments.node.data) || strlen(value) >= sizeof(arguments.text.data)) {
-    ereport(ERROR,
-            (errcode(ERRCODE_NAME_TOO_LONG), errmsg("name or value of a setting is too long")));
+  if (hooks::cluster_settings::IsSharedParameter(set->name)) {
+    return hooks::cluster_settings::AlterSharedParameter(statement, top_level);
   }
-  const failover::SettingInfo* info = failover::Settings::Find(full);
-  if (info != nullptr && info->superuser && !superuser()) {
-    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                    errmsg("permission denied to set parameter \"%s\"", name)));
+  const char* value = set->kind == VAR_SET_VALUE ? ExtractSetVariableArgs(set) : nullptr;
+  if (value != nullptr) {
+    RefuseManaged(set->name);
+    RefuseDanger(set->name, value);
   }
-  arguments.node.Set(full);
-  arguments.text.Set(value);
-  char answer[8];
-  pg::ErrorText error = {};
-  if (!shmem::Call(arguments, answer, sizeof(answer), &error)) {
-    pg::Raise(error);
-  }
+  hooks::CheckRaftSettingsWith(set->name, value);
+  return false;
 }
 
 }  // namespace
@@ -164,22 +136,39 @@ bool Handle(Node* statement, bool top_level) {
   if (!IsA(statement, AlterSystemStmt)) {
     return false;
   }
-  VariableSetStmt* set = castNode(AlterSystemStmt, statement)->setstmt;
-  shared::Root* root = shmem::Attach();
-  if (root == nullptr || root->boot.mode == shared::Mode::kStandalone || set->name == nullptr) {
+  auto* alter = castNode(AlterSystemStmt, statement);
+  const char* name = alter->setstmt->name;
+  if (name == nullptr) {
     return false;
   }
-  const char* value = set->kind == VAR_SET_VALUE ? ExtractSetVariableArgs(set) : nullptr;
-  if (MayBeTheClusters(set->name)) {
-    SetForCluster(set->name, value == nullptr ? "" : value, top_level);
-    return true;
+  const hooks::setting_names::Target target = hooks::setting_names::Resolve(name);
+  if (target.parameter != nullptr) {
+    return OnMember() && HandleParameter(alter, top_level);
   }
-  if (value != nullptr) {
-    RefuseManaged(set->name);
-    RefuseDanger(set->name, value);
+  if (target.cluster_setting != nullptr) {
+    hooks::cluster_settings::AlterSetting(alter, target.cluster_setting, top_level);
+  } else if (target.documented != nullptr) {
+    hooks::setting_names::CheckDocumented(*target.documented, alter->setstmt);
+  } else if (OnMember()) {
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
+                    errmsg("unrecognized configuration parameter \"%s\"", name)));
+  } else {
+    return false;
   }
-  hooks::CheckRaftSettingsWith(set->name, value);
-  return false;
+  return true;
+}
+
+void AfterStatement(Node* statement) {
+  if (!IsA(statement, AlterSystemStmt) || !OnMember()) {
+    return;
+  }
+  auto* alter = castNode(AlterSystemStmt, statement);
+  hooks::cluster_settings::AuditLocalChange(alter);
+  if (alter->setstmt->kind == VAR_RESET_ALL) {
+    ereport(NOTICE, (errmsg("only the settings of this node were reset"),
+                     errhint("Reset those of the cluster by name. They have the source \"cluster\" "
+                             "in system.settings.")));
+  }
 }
 
 }  // namespace pgquorum::managed_settings

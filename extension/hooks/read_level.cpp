@@ -12,6 +12,7 @@ extern "C" {
 }
 
 #include "pgcommon/guc.h"
+#include "extension/hooks/leader_reads.h"
 #include "extension/hooks/replicated_ddl.h"
 #include "pgcommon/ask.h"
 
@@ -73,6 +74,7 @@ void TakeNewSnapshot(QueryDesc* query) {
 }  // namespace
 
 void BeforeQuery(QueryDesc* query) {
+  leader_reads::Confirm();
   if (!IsToBeReached() || !ReadsReplicated(query->plannedstmt)) {
     return;
   }
@@ -83,6 +85,7 @@ void BeforeQuery(QueryDesc* query) {
 }
 
 void BeforeCopy(const CopyStmt* statement) {
+  leader_reads::Confirm();
   if (statement->is_from || statement->relation == nullptr || !IsToBeReached()) {
     return;
   }

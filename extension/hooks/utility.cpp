@@ -1,9 +1,10 @@
 // Dispatcher of ProcessUtility_hook.
 //
-// Order: admission, ALTER SYSTEM of a member, fence, the snapshot's fusion commit number, the
-// access method of fusion indexes, the hook that was there before, rows that COPY brought. COMMIT
-// PREPARED and ROLLBACK PREPARED have no transaction id of their own, so no transaction callback
-// sees them: they are fenced here.
+// Order: the names of settings, admission, ALTER SYSTEM of a member, fence, the snapshot's fusion
+// commit number, the access method of fusion indexes, the hook that was there before, rows that
+// COPY brought. COMMIT PREPARED and ROLLBACK PREPARED have no transaction id of their own, so no
+// transaction callback sees them: they are fenced here.
+#include "extension/hooks/setting_names.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -79,6 +80,7 @@ void EndPrepared(const UtilityCall& c) {
 void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
                ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
                DestReceiver* dest, QueryCompletion* completion) {
+  statement = setting_names::Translate(statement);
   auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
   UtilityCall call = {next,   statement,   query, read_only_tree, context,
                       params, environment, dest,  completion};
@@ -108,6 +110,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
   } else {
     replicated_ddl::Run(call, fusion_utility::Run);
   }
+  managed_settings::AfterStatement(node);
 }
 
 }  // namespace

@@ -59,3 +59,54 @@ REVOKE ALL ON FUNCTION pgquorum_internal.parameters() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.parameters() TO pgquorum_monitor;
 REVOKE ALL ON system.cluster_parameters FROM PUBLIC;
 GRANT SELECT ON system.cluster_parameters TO pgquorum_monitor;
+
+-- Every setting of pgquorum, as it is in force on this node.
+
+CREATE FUNCTION pgquorum_internal.settings_in_effect(
+  OUT name text, OUT setting text, OUT unit text, OUT source text, OUT default_value text, OUT allowed text,
+  OUT aliases text[], OUT description text)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
+COMMENT ON FUNCTION pgquorum_internal.settings_in_effect() IS 'settings of the cluster, with this node''s values for those that are not set';
+
+CREATE VIEW system.settings AS
+SELECT name, setting, unit, 'cluster' AS scope, source, false AS pending_restart, default_value, allowed, aliases, description
+FROM pgquorum_internal.settings_in_effect()
+UNION ALL
+SELECT s.name, s.setting, s.unit,
+       CASE WHEN s.name IN ('pgquorum.wal_sender_buffer_size', 'wal_compression') THEN 'cluster'
+            WHEN s.context IN ('user', 'superuser') THEN 'session' ELSE 'node' END AS scope,
+       CASE WHEN s.source = 'configuration file' AND p.name IS NOT NULL THEN 'cluster' ELSE s.source END AS source,
+       s.pending_restart, s.boot_val,
+       coalesce(array_to_string(s.enumvals, ', '), s.min_val || ' to ' || s.max_val,
+                CASE s.vartype WHEN 'bool' THEN 'on, off' ELSE 'any text' END) AS allowed,
+       '{}'::text[] AS aliases, s.short_desc
+FROM pg_catalog.pg_settings s
+LEFT JOIN pgquorum_internal.parameters() p
+  ON p.name = s.name AND p.node_id = current_setting('node_id', true) AND p.cluster_value IS NOT NULL AND p.problem IS NULL
+WHERE s.name LIKE 'pgquorum.%' OR s.name = 'wal_compression';
+COMMENT ON VIEW system.settings IS 'every setting of pgquorum as it is in force on this node, and where its value comes from';
+COMMENT ON COLUMN system.settings.setting IS 'in the unit of the next column; ******** for a secret';
+COMMENT ON COLUMN system.settings.scope IS 'what ALTER SYSTEM or SET changes: cluster, node or session';
+COMMENT ON COLUMN system.settings.source IS 'cluster, default, the setting that decides while this one is not set, or a source of pg_settings';
+COMMENT ON COLUMN system.settings.pending_restart IS 'this node has read another value, which needs a restart';
+COMMENT ON COLUMN system.settings.aliases IS 'other names of a cluster setting';
+
+REVOKE ALL ON FUNCTION pgquorum_internal.settings_in_effect() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.settings_in_effect() TO pgquorum_monitor;
+REVOKE ALL ON system.settings FROM PUBLIC;
+GRANT SELECT ON system.settings TO pgquorum_monitor;
+
+CREATE FUNCTION pgquorum_internal.send_buffers(OUT pid integer, OUT buffer_bytes bigint)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_send_buffers';
+COMMENT ON FUNCTION pgquorum_internal.send_buffers() IS 'send buffer sizes that the WAL senders of this node have set';
+
+CREATE VIEW system.wal_sender_buffers AS
+SELECT r.pid, r.application_name, b.buffer_bytes
+FROM pg_catalog.pg_stat_replication r LEFT JOIN pgquorum_internal.send_buffers() b USING (pid);
+COMMENT ON VIEW system.wal_sender_buffers IS 'the effect of wal_sender_buffer_size on each WAL sender of this node';
+COMMENT ON COLUMN system.wal_sender_buffers.buffer_bytes IS 'size of the socket''s send buffer; NULL while the kernel tunes it';
+
+REVOKE ALL ON FUNCTION pgquorum_internal.send_buffers() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.send_buffers() TO pgquorum_monitor;
+REVOKE ALL ON system.wal_sender_buffers FROM PUBLIC;
+GRANT SELECT ON system.wal_sender_buffers TO pgquorum_monitor;

@@ -1,0 +1,184 @@
+#include "bgworkers/consensus/setting_values.h"
+
+#include <array>
+#include <cstdlib>
+#include <memory>
+#include <span>
+#include <utility>
+
+#include "cluster/failover/setting_names.h"
+#include "cluster/raft_options.h"
+
+#include "bgworkers/consensus/postgres/postgres_config.h"
+#include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "pgcommon/settings_memory.h"
+
+namespace pgquorum::consensus {
+namespace {
+
+using failover::kSettingPrefix;
+
+// In the setting's own unit. The variables are the other library's; by name they are everybody's.
+int OwnNumber(const char* setting) {
+  return static_cast<int>(std::strtol(SettingInForce(setting).c_str(), nullptr, 10));
+}
+
+failover::Settings WithFallbacks(failover::Settings settings) {
+  const raft_settings::Values raft = RaftSettingsInForce(OwnRaftSettings(), settings);
+  settings.election_timeout_ms = raft.election_timeout_ms * failover::kMs;
+  settings.election_timeout_max_ms = raft.longest_ms() * failover::kMs;
+  settings.heartbeat_interval_ms = raft.heartbeat_ms * failover::kMs;
+  settings.append_batch_size = raft.max_entries_per_append;
+  settings.snapshot_interval_s = failover::kMs * 1000 * raft.snapshot_interval_s;
+  settings.snapshot_threshold = raft.snapshot_entries;
+  settings.retention_logs = raft.log_retention;
+  settings.read_from_followers = settings.FollowersServeReads();
+  return settings;
+}
+
+SettingInEffect MinQuorumSize(const failover::ClusterState& cluster) {
+  const auto nodes = static_cast<uint32_t>(cluster.DataMembers());
+  const bool is_set = cluster.setting_values().contains("pgquorum.minimum_acks");
+  SettingInEffect size;
+  size.name = std::string(kSettingPrefix).append(failover::kMinQuorumSize);
+  size.value = std::to_string(cluster.MinAcks() + 1);
+  size.allowed = "1 to " + std::to_string(nodes);
+  size.source = is_set ? "cluster" : "default";
+  return size;
+}
+
+// In the largest unit that keeps the number whole, as PostgreSQL shows its own.
+std::string WithLargestUnit(const std::string& value, std::string_view unit) {
+  using Step = std::pair<std::string_view, int64_t>;  // a unit, and how many make the next
+  static constexpr std::array<Step, 10> kSteps = {{{"ms", 1000},
+                                                   {"s", 60},
+                                                   {"min", 60},
+                                                   {"h", 24},
+                                                   {"d", 0},
+                                                   {"B", 1024},
+                                                   {"kB", 1024},
+                                                   {"MB", 1024},
+                                                   {"GB", 1024},
+                                                   {"TB", 0}}};
+  const auto* step = std::ranges::find(kSteps, unit, &Step::first);
+  int64_t number = std::strtoll(value.c_str(), nullptr, 10);
+  if (step == kSteps.end() || number <= 0) {
+    return value;
+  }
+  for (; step->second != 0 && number % step->second == 0; ++step) {
+    number /= step->second;
+  }
+  return std::to_string(number).append(step->first);
+}
+
+// What SHOW gives for one of the setting's names.
+std::string ShownAs(std::string_view name, const SettingInEffect& setting) {
+  if (name == "pgquorum.failover_mode") {
+    return setting.value == "on" ? "automatic" : "manual";
+  }
+  const bool name_has_unit = name.ends_with("_ms") || name.ends_with("_s");
+  return name_has_unit ? setting.value : WithLargestUnit(setting.value, setting.unit);
+}
+
+class ShownSettingsWriter {
+ public:
+  // An entry that does not fit is left out.
+  void Add(std::string_view name, std::string_view value) {
+    if (text_.size() + name.size() + value.size() + 2 < sizeof(shared::ShownSettings)) {
+      text_.append(name).append(1, '\0').append(value).append(1, '\0');
+    }
+  }
+  const std::string& text() const { return text_; }
+
+ private:
+  std::string text_;
+};
+
+void AddMemberFacts(const NodeState& state, ShownSettingsWriter& shown) {
+  const auto address = [](const std::string& host, uint16_t port) {
+    return (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":" +
+           std::to_string(port);
+  };
+  std::string peers;
+  std::string standbys;
+  for (const auto& [id, member] : state.cluster.members()) {
+    const failover::MemberInfo& info = member.info;
+    if (id == state.self) {
+      shown.Add("node_id", info.name);
+      shown.Add("node_address", address(info.listen_host, info.listen_port));
+      shown.Add("raft_address", address(info.raft_host, info.raft_port));
+      shown.Add("raft_port", std::to_string(info.raft_port));
+    } else {
+      peers += (peers.empty() ? "" : ",") + address(info.raft_host, info.raft_port);
+    }
+    if (id == state.cluster.appointment().node) {
+      shown.Add("primary_host", info.listen_host);
+      shown.Add("primary_port", std::to_string(info.listen_port));
+    } else if (member.data()) {
+      standbys += (standbys.empty() ? "" : ",") + address(info.listen_host, info.listen_port);
+    }
+  }
+  shown.Add("peers", peers);
+  shown.Add("standby_nodes", standbys);
+  shown.Add("replication_user", "pgquorum_replicator");
+}
+
+}  // namespace
+
+const raft_settings::Values& OwnRaftSettings() {
+  static const raft_settings::Values kValues = [] {
+    raft_settings::Values values;
+    for (const raft_settings::Timing& timing : raft_settings::kTimings) {
+      values.*timing.field = OwnNumber(timing.name);
+    }
+    values.max_entries_per_append = OwnNumber("pgquorum.max_entries_per_append");
+    values.snapshot_interval_s = OwnNumber("pgquorum.snapshot_interval");
+    values.snapshot_entries = OwnNumber("pgquorum.snapshot_entries");
+    values.log_retention = OwnNumber("pgquorum.log_retention");
+    return values;
+  }();
+  return kValues;
+}
+
+std::vector<SettingInEffect> SettingsInEffect(const failover::ClusterState& cluster) {
+  std::vector<SettingInEffect> settings;
+  for (failover::SettingText& text : WithFallbacks(cluster.settings()).List()) {
+    const failover::SettingInfo* info = failover::Settings::All()[settings.size()];
+    std::string source(info->fallback.empty() ? "default" : info->fallback);
+    if (cluster.setting_values().contains(text.name)) {
+      source = "cluster";
+    } else if (info->fallback.empty() && text.value != text.default_value) {
+      source = "pgquorum.replication_mode";  // semi_sync has other defaults
+    }
+    settings.push_back({std::move(text), info, std::move(source)});
+  }
+  settings.push_back(MinQuorumSize(cluster));
+  return settings;
+}
+
+void PublishSettings(const NodeState& state) {
+  static uint64_t published_index = 0;
+  if (std::exchange(published_index, state.cluster.applied_index()) ==
+      state.cluster.applied_index()) {
+    return;
+  }
+  ShownSettingsWriter shown;
+  for (const SettingInEffect& setting : SettingsInEffect(state.cluster)) {
+    shown.Add(setting.name.substr(kSettingPrefix.size()), ShownAs(setting.name, setting));
+    for (const std::string_view alias :
+         setting.info == nullptr ? std::span<const std::string_view>() : setting.info->aliases) {
+      shown.Add(alias.substr(kSettingPrefix.size()), ShownAs(alias, setting));
+    }
+  }
+  for (const failover::DocumentedName& name : failover::DocumentedNames()) {
+    if (name.kind == failover::DocumentedName::Kind::kAlwaysOn) {
+      shown.Add(name.name, "on");
+    }
+  }
+  AddMemberFacts(state, shown);
+  const auto padded = std::make_unique<shared::ShownSettings>();
+  shown.text().copy(padded->data(), padded->size());
+  shmem::SettingsMemory().shown.Publish(*padded);
+}
+
+}  // namespace pgquorum::consensus

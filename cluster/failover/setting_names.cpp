@@ -1,0 +1,128 @@
+#include "cluster/failover/setting_names.h"
+
+#include <algorithm>
+#include <array>
+#include <string>
+
+#include "cluster/failover/setting_table.h"
+#include "cluster/failover/settings.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::failover {
+namespace {
+
+using NameKind = DocumentedName::Kind;
+
+constexpr std::string_view kReplicationPassword = "replication_password";
+constexpr std::string_view kRouter = "the router";
+constexpr std::string_view kRegions = "standby clusters in other regions";
+constexpr std::string_view kDistributedTables = "distributed tables";
+constexpr std::string_view kNewAddress =
+    "Give the address to \"pgquorum node init\" or \"pgquorum cluster join\".";
+constexpr std::string_view kNewMembers =
+    "Add a node with \"pgquorum cluster join\", remove one with system.remove_member().";
+constexpr std::string_view kNewPrimary = "Choose another primary with system.failover().";
+constexpr std::string_view kByCertificate =
+    "Members connect as pgquorum_replicator, authenticated by their certificates.";
+constexpr std::string_view kPkiFiles =
+    "A node uses pki/node.crt, pki/node.key and pki/ca.crt in pgquorum.state_directory.";
+
+constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
+    {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
+    {"parallel_workers", NameKind::kParameter, "max_parallel_workers_per_gather"},
+    {"read_from_leader", NameKind::kParameter, "pgquorum.read_from_leader"},
+    {"wal_sender_buffer_size", NameKind::kParameter, "pgquorum.wal_sender_buffer_size"},
+
+    {"enable_batching", NameKind::kAlwaysOn, "Raft sends the entries that wait in one message."},
+    {"heartbeat_enabled", NameKind::kAlwaysOn, "Failure detection needs the heartbeats."},
+    {"log_all_failovers", NameKind::kAlwaysOn, "system.failover_history records every failover."},
+    {"log_replication_events", NameKind::kAlwaysOn,
+     "The server log records every change of a node's state and of the commit quorum."},
+    {"log_topology_changes", NameKind::kAlwaysOn, "The audit log records every change."},
+    {"raft_enabled", NameKind::kAlwaysOn, "Every member takes part in Raft."},
+    {"require_client_cert", NameKind::kAlwaysOn, "TLS between members is always mutual."},
+    {"wal_receiver_enabled", NameKind::kAlwaysOn, "Every standby streams WAL."},
+    {"wal_sender_enabled", NameKind::kAlwaysOn, "Every primary streams WAL."},
+
+    {"node_address", NameKind::kShown, kNewAddress},
+    {"node_id", NameKind::kShown, "A node keeps the name that it joined with (--node-id)."},
+    {"peers", NameKind::kShown, kNewMembers},
+    {"primary_host", NameKind::kShown, kNewPrimary},
+    {"primary_port", NameKind::kShown, kNewPrimary},
+    {"raft_address", NameKind::kShown, kNewAddress},
+    {"raft_port", NameKind::kShown, kNewAddress},
+    {"replication_user", NameKind::kShown, kByCertificate},
+    {"standby_nodes", NameKind::kShown, kNewMembers},
+
+    {"ca_cert_path", NameKind::kElsewhere, kPkiFiles},
+    {"encryption_algorithm", NameKind::kElsewhere, "Members negotiate a cipher of TLS 1.3."},
+    {kReplicationPassword, NameKind::kElsewhere, kByCertificate},
+    {"tls_cert_path", NameKind::kElsewhere, kPkiFiles},
+    {"tls_key_path", NameKind::kElsewhere, kPkiFiles},
+    {"virtual_ip", NameKind::kElsewhere, "Let keepalived hold the address, by the check /primary."},
+    {"wal_directory", NameKind::kElsewhere,
+     "Give --waldir to \"pgquorum node init\" or \"pgquorum cluster join\"."},
+
+    {"distributed_query", NameKind::kPlanned, kDistributedTables},
+    {"distributed_query_threshold", NameKind::kPlanned, kDistributedTables},
+    {"geo_replication", NameKind::kPlanned, kRegions},
+    {"inter_region_replication", NameKind::kPlanned, kRegions},
+    {"lb_min_health_score", NameKind::kPlanned, kRouter},
+    {"load_balance_mode", NameKind::kPlanned, kRouter},
+    {"min_health_score", NameKind::kPlanned, kRouter},
+    {"query_routing", NameKind::kPlanned, kRouter},
+    {"region_failover_priority", NameKind::kPlanned, kRegions},
+    {"replication_factor", NameKind::kPlanned, kDistributedTables},
+});
+
+// The offset behind the first `word` at or after `from`, in any letter case; else the text's size.
+std::size_t EndOfWord(std::string_view text, std::size_t from, std::string_view word) {
+  const auto same = [](char given, char lower) {
+    return given == lower || (given >= 'A' && given <= 'Z' && given - 'A' + 'a' == lower);
+  };
+  const auto found = std::ranges::search(text.substr(from), word, same);
+  return found.empty() ? text.size() : static_cast<std::size_t>(found.end() - text.begin());
+}
+
+}  // namespace
+
+std::span<const DocumentedName> DocumentedNames() {
+  return kDocumentedNames;
+}
+
+const DocumentedName* FindDocumentedName(std::string_view name) {
+  const auto* found = std::ranges::find(kDocumentedNames, name, &DocumentedName::name);
+  return found == kDocumentedNames.end() ? nullptr : found;
+}
+
+Status CheckDocumentedName(const DocumentedName& name, bool stays_on) {
+  const std::string parameter = "parameter \"" + std::string(name.name) + "\"";
+  const std::string text(name.text);
+  if (name.kind == NameKind::kPlanned) {
+    return Status::Error("0A000", parameter + " is not supported yet")
+        .WithDetail("It needs " + text + ", which this version of pgquorum does not have.");
+  }
+  if (name.kind != NameKind::kAlwaysOn) {
+    return Status::Error("55P02", parameter + " cannot be changed").WithHint(text);
+  }
+  return stays_on ? Status::Ok()
+                  : Status::Error("55P02", parameter + " is always on").WithDetail(text);
+}
+
+std::size_t LoggableLength(std::string_view text) {
+  const std::size_t statement = EndOfWord(text, 0, "alter");
+  std::size_t length = EndOfWord(text, statement, kReplicationPassword);
+  const auto stop_at = [&](std::string_view name) {
+    length = std::min(length, EndOfWord(text, statement, name.substr(kSettingPrefix.size())));
+  };
+  for (const SettingInfo* setting : Settings::All()) {
+    if (setting->secret) {
+      stop_at(setting->name);
+      std::ranges::for_each(setting->aliases, stop_at);
+    }
+  }
+  return length;
+}
+
+}  // namespace pgquorum::failover

@@ -1,0 +1,232 @@
+#!/usr/bin/python3
+"""Every documented setting under its documented name: ALTER SYSTEM, SET, SHOW, errors, privileges and system.settings."""
+import contextlib
+import re
+
+import psycopg2
+
+from pgquorum_tap import main
+from pgquorum_tap.waiting import wait_for
+
+# As the manual for administrators spells them, with what SHOW gives afterwards, or with the SQLSTATE.
+MANUAL = (
+    ("ALTER SYSTEM SET ha_mode = 'active_passive';", "active_passive"),
+    ("ALTER SYSTEM SET synchronous_standby_names = 'standby1';", "standby1"),
+    ("ALTER SYSTEM SET failover_mode = 'automatic';", "automatic"),
+    ("ALTER SYSTEM SET ha_mode = 'active_active';", "active_active"),
+    ("ALTER SYSTEM SET min_quorum_size = 2;  -- (N/2 + 1)", "2"),
+    ("ALTER SYSTEM SET read_from_followers = true;", "on"),
+    ("ALTER SYSTEM SET ha_mode = 'multi_region';", "0A000"),
+    ("ALTER SYSTEM SET inter_region_replication = 'async';", "0A000"),
+    ("ALTER SYSTEM SET region_failover_priority = 'us-west,us-east';", "0A000"),
+    ("ALTER SYSTEM SET load_balance_mode = 'round_robin';", "0A000"),
+    ("ALTER SYSTEM SET load_balance_mode = 'least_connections';", "0A000"),
+    ("ALTER SYSTEM SET load_balance_mode = 'weighted';", "0A000"),
+    ("ALTER SYSTEM SET load_balance_mode = 'health_based';", "0A000"),
+    ("ALTER SYSTEM SET lb_min_health_score = 80;", "0A000"),
+    ("ALTER SYSTEM SET query_routing = 'read_write_split';", "0A000"),
+    ("SET SESSION read_from_leader = true;", "on"),
+    ("ALTER SYSTEM SET distributed_query = true;", "0A000"),
+    ("SET SESSION parallel_workers = 4;", "4"),
+    ("ALTER SYSTEM SET distributed_query_threshold = 1000; -- rows", "0A000"),
+    ("ALTER SYSTEM SET election_timeout_ms = 10000;", "10000"),
+    ("ALTER SYSTEM SET wal_sender_buffer_size = '128MB';", "128MB"),
+    ("ALTER SYSTEM SET wal_compression = true;", "pglz"),
+)
+CHANGED = "SELECT name FROM system.settings WHERE source = 'cluster'"
+
+
+def three_nodes(test):
+    return test.cluster()
+
+
+class Session(contextlib.closing):
+    def __init__(self, cluster, node=None):
+        self.connection = cluster.connect(node)
+        super().__init__(self.connection)
+
+    def __enter__(self):
+        return self
+
+    def run(self, statement):
+        with self.connection.cursor() as cursor:
+            cursor.execute(statement)
+            return cursor.fetchall() if cursor.description else None
+
+    def show(self, name):
+        return self.run(f"SHOW {name}")[0][0]
+
+    def error(self, statement):
+        try:
+            self.run(statement)
+        except psycopg2.Error as error:
+            return error.diag
+        raise AssertionError(f"no error from {statement}")
+
+
+def auto_conf(cluster):
+    lines = [line for node in cluster.nodes.values() for line in (node.data / "postgresql.auto.conf").read_text().splitlines()]
+    return [line for line in lines if not line.startswith("#")]
+
+
+def every_statement_of_the_manual(test, cluster):
+    before = auto_conf(cluster)
+    for node in (cluster.await_primary(), cluster.standbys()[0]):
+        for statement, expected in MANUAL:
+            name = re.search(r"(\w+) =", statement).group(1)
+            with Session(cluster, node) as session:
+                if expected == "0A000":
+                    assert session.error(statement).sqlstate == expected, statement
+                    continue
+                shown = "preferred_standbys" if name == "synchronous_standby_names" else name
+                original = session.show(shown)
+                session.run(statement)
+                wait_for(lambda: session.show(shown) == expected, f"{shown} is {expected} on {node}")
+                assert auto_conf(cluster) == before, statement
+                session.run(f"RESET {name}" if statement.startswith("SET") else f"ALTER SYSTEM RESET {name}")
+                wait_for(lambda: session.show(shown) == original, f"{shown} is {original} again on {node}")
+    assert cluster.sql(CHANGED) == []
+
+
+def keys_of_the_configuration_files(test, cluster):
+    with Session(cluster, cluster.standbys()[0]) as session, Session(cluster) as primary:
+        for key, value, setting, shown in (
+                ("failover_mode", "'Manual'", "automatic_failover", "off"),
+                ("auto_failover", "true", "failover_mode", "automatic"),
+                ("auto_failover_enabled", "false", "failover_mode", "manual"),
+                ("promote_to_primary_on_failure", "true", "automatic_failover", "on"),
+                ("failover_timeout", "5000", "failure_timeout", "5s"),
+                ("heartbeat_interval", "200", "pgquorum.heartbeat_interval", "200ms"),
+                ("failover_timeout_ms", "30000", "failure_timeout", "30s"),
+                ("leader_election_timeout", "'10s'", "appointment_timeout", "10s"),
+                ("replication_mode", "'asynchronous'", "replication_mode", "async"),
+                ("replication_mode", "'SemiSync'", "replication_mode", "semi_sync"),
+                ("replication_mode", "'synchronous'", "replication_mode", "quorum")):
+            session.run(f"ALTER SYSTEM SET {key} = {value}")
+            assert session.show(setting) == shown, key
+            wait_for(lambda: primary.run(f"SELECT current_setting('{setting}')") == [(shown,)], f"{key} on the primary")
+        for name in ("heartbeat_interval", "auto_failover", "failover_timeout", "leader_election_timeout", "replication_mode"):
+            session.run(f"ALTER SYSTEM RESET {name}")
+        assert session.run(CHANGED) == []
+
+
+def names_that_cannot_be_changed(test, cluster):
+    primary, standby = cluster.nodes[cluster.await_primary()], cluster.nodes[cluster.standbys()[0]]
+    with Session(cluster, standby.id) as session:
+        for name in ("raft_enabled", "heartbeat_enabled", "enable_batching", "require_client_cert", "wal_sender_enabled",
+                     "wal_receiver_enabled", "log_all_failovers", "log_topology_changes", "log_replication_events"):
+            session.run(f"ALTER SYSTEM SET {name} = true")
+            assert session.error(f"ALTER SYSTEM SET {name} = false").sqlstate == "55P02", name
+            assert session.show(name) == "on", name
+        raft = dict(session.run("SELECT node_id, raft_host || ':' || raft_port FROM system.cluster_members"))
+        facts = {"node_id": standby.id, "node_address": f"{standby.host}:{standby.port}", "raft_address": raft[standby.id],
+                 "raft_port": raft[standby.id].split(":")[1], "primary_host": primary.host, "primary_port": str(primary.port),
+                 "peers": ",".join(raft[node] for node in sorted(raft) if node != standby.id),
+                 "standby_nodes": ",".join(f"{n.host}:{n.port}" for n in cluster.nodes.values() if n != primary),
+                 "replication_user": "pgquorum_replicator"}
+        assert {name: session.show(name) for name in facts} == facts
+        for name in (*facts, "wal_directory", "virtual_ip", "tls_cert_path", "tls_key_path", "ca_cert_path",
+                     "encryption_algorithm", "replication_password"):
+            error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
+            assert error.sqlstate == "55P02" and error.message_hint, name
+        for statement in ("ALTER SYSTEM SET ha_mode = rac", "ALTER SYSTEM SET replication_factor = 3", "SET query_routing = x",
+                          "ALTER SYSTEM SET geo_replication = true", "ALTER SYSTEM RESET min_health_score"):
+            assert session.error(statement).sqlstate == "0A000", statement
+        assert "ALTER SYSTEM" in session.error("SET ha_mode = active_passive").message_hint
+
+
+def mistakes_are_explained(test, cluster):
+    with Session(cluster) as session:
+        for statement, name, meant in (
+                ("ALTER SYSTEM SET ha_mod = 'active_passive'", "ha_mod", "ha_mode"),
+                ("ALTER SYSTEM RESET pgquorum.lease_duraton", "pgquorum.lease_duraton", "lease_duration"),
+                ("ALTER SYSTEM SET wrok_mem = '4MB'", "wrok_mem", "work_mem"),
+                ("SET read_from_leeder = on", "read_from_leeder", "read_from_leader"),
+                ('SHOW "Min_Quorum_Sise"', "Min_Quorum_Sise", "min_quorum_size"),
+                ("ALTER SYSTEM SET nothing_like_it = 1", "nothing_like_it", None)):
+            error = session.error(statement)
+            assert (error.sqlstate, error.message_primary) == ("42704", f'unrecognized configuration parameter "{name}"')
+            assert error.message_hint == (meant and f'Perhaps you meant "{meant}".'), error.message_hint
+        for clause in ("ha_mode = 'passive'", "read_from_followers = maybe", "min_quorum_size = 4", "min_quorum_size = 0",
+                       "election_timeout_ms = 5", "heartbeat_interval = 1000", "wal_compression = 'zip'",
+                       "wal_sender_buffer_size = '2GB'", "replication_mode = standby", f"preferred_standbys = '{'a' * 5000}'",
+                       "synchronous_standby_names = 'ANY 1 (node2'", "synchronous_standby_names = 'FIRST 2 (node2)'",
+                       "synchronous_standby_names = '\"a,b\"'", "synchronous_standby_names = '0 (node2)'"):
+            assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == "22023", clause
+        assert "active_passive" in session.error("ALTER SYSTEM SET ha_mode = 'passive'").message_hint
+        assert session.run(CHANGED) == []
+
+
+def a_password_stays_out_of_the_server_log(test, cluster):
+    node = cluster.await_primary()
+    since = cluster.log_size(node)
+    with Session(cluster, node) as session:
+        session.run("SET log_statement = 'all'")
+        session.error("alter system\nset REPLICATION_PASSWORD = 'hunter2'")
+    log = cluster.log_since(node, since)
+    assert "set REPLICATION_PASSWORD" in log and "hunter2" not in log, log
+
+
+def session_settings(test, cluster):
+    with Session(cluster) as session:
+        session.run("CREATE TABLE wide WITH (parallel_workers = 8) AS SELECT 1 AS k; CREATE ROLE analyst LOGIN")
+        session.run("SET parallel_setup_cost = 0; SET parallel_tuple_cost = 0")
+        session.run("INSERT INTO wide SELECT generate_series(1, 20000); ANALYZE wide; SET SESSION parallel_workers = 4")
+        assert "Workers Planned: 4" in str(session.run("EXPLAIN SELECT count(*) FROM wide"))
+        with session.connection.cursor() as cursor:
+            cursor.execute("BEGIN; SET LOCAL parallel_workers = 1; SHOW parallel_workers")
+            assert (cursor.description[0].name, cursor.fetchall()) == ("parallel_workers", [("1",)])
+        session.run("COMMIT")
+        assert session.show("parallel_workers") == "4"
+        session.run("ALTER ROLE analyst SET read_from_leader = on")
+        assert session.run("SELECT rolconfig FROM pg_roles WHERE rolname = 'analyst'") == [(["pgquorum.read_from_leader=on"],)]
+
+
+def who_may_change_what(test, cluster):
+    cluster.sql("CREATE ROLE somebody; CREATE ROLE dba IN ROLE pgquorum_admin; CREATE ROLE watcher IN ROLE pgquorum_monitor")
+    with Session(cluster) as session:
+        for role in ("somebody", "watcher", "dba"):
+            session.run(f"SET ROLE {role}")
+            for name, value in (("ha_mode", "active_active"), ("synchronous_standby_names", "node2"), ("wal_compression", "on")):
+                if role == "dba":
+                    session.run(f"ALTER SYSTEM SET {name} = {value}")
+                    session.run(f"ALTER SYSTEM RESET {name}")
+                else:
+                    assert session.error(f"ALTER SYSTEM SET {name} = {value}").sqlstate == "42501", (role, name)
+            assert session.error("ALTER SYSTEM SET enable_tls = off").sqlstate == "42501", role
+            assert session.show("ha_mode") == "active_active"
+            assert session.run("SELECT count(*) > 300 FROM pg_settings") == [(True,)]
+        session.run("SET ROLE watcher")
+        assert session.run(CHANGED) == []
+        session.run("SET ROLE somebody")
+        assert session.error(CHANGED).sqlstate == "42501"
+
+
+def the_view_shows_source_and_pending_restart(test, cluster):
+    with Session(cluster, cluster.standbys()[0]) as session:
+        def row(name):
+            columns = "setting, unit, scope, source, pending_restart"
+            return session.run(f"SELECT {columns} FROM system.settings WHERE name = '{name}'")[0]
+
+        assert row("pgquorum.ha_mode") == ("active_active", None, "cluster", "default", False)
+        assert row("pgquorum.election_timeout_ms") == ("1000", "ms", "cluster", "pgquorum.election_timeout", False)
+        assert row("pgquorum.read_from_leader") == ("off", None, "session", "default", False)
+        session.run("ALTER SYSTEM SET lease_duration = '3s'")
+        session.run("ALTER SYSTEM SET wal_compression = on")
+        assert row("pgquorum.lease_duration") == ("3000", "ms", "cluster", "cluster", False)
+        wait_for(lambda: row("wal_compression") == ("pglz", None, "cluster", "cluster", False), "the cluster's parameter")
+        # Settings of one node reach its file under their full names.
+        session.run("ALTER SYSTEM SET enable_tls = off")
+        session.run("ALTER SYSTEM SET crdt_max_bytes = '2MB'")
+        assert {"pgquorum.tls = 'off'", "pgquorum.crdt_max_bytes = '2MB'"} <= set(auto_conf(cluster))
+        session.run("SELECT pg_reload_conf()")
+        wait_for(lambda: row("pgquorum.tls") == ("on", None, "node", "default", True), "a restart is pending")
+        session.run("ALTER SYSTEM RESET ALL")
+        assert "only the settings of this node were reset" in session.connection.notices[-1]
+        assert not [line for line in auto_conf(cluster) if "pgquorum" in line]
+        assert session.show("lease_duration") == "3s"
+
+
+main(every_statement_of_the_manual, keys_of_the_configuration_files, names_that_cannot_be_changed, mistakes_are_explained,
+     a_password_stays_out_of_the_server_log, session_settings, who_may_change_what, the_view_shows_source_and_pending_restart,
+     shared=three_nodes)
