@@ -32,6 +32,7 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
     {"parallel_workers", NameKind::kParameter, "max_parallel_workers_per_gather"},
     {"read_from_leader", NameKind::kParameter, "pgquorum.read_from_leader"},
+    {"trigger_file", NameKind::kParameter, "pgquorum.trigger_file"},
     {"wal_sender_buffer_size", NameKind::kParameter, "pgquorum.wal_sender_buffer_size"},
 
     {"enable_batching", NameKind::kAlwaysOn, "Raft sends the entries that wait in one message."},

@@ -20,6 +20,7 @@ extern "C" {
 #include "extension/hooks/fusion_utility.h"
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/managed_settings.h"
+#include "extension/hooks/query_latency.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/replicated_ddl.h"
 #include "pgcommon/branch_origin.h"
@@ -111,6 +112,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     replicated_ddl::Run(call, fusion_utility::Run);
   }
   managed_settings::AfterStatement(node);
+  query_latency::NoteWork();
 }
 
 }  // namespace

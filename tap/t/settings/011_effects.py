@@ -110,6 +110,7 @@ def synchronous_standby_names_is_a_preference(test, cluster):
         assert alter(cluster, f"SET synchronous_standby_names = '{value}'", node=second) == ""
         assert cluster.value("SHOW preferred_standbys", node=second) == preferred
         await_acks(cluster, acks)
+    wait_for(lambda: re.findall(r"node\d", cluster.value("SHOW synchronous_standby_names")) == [first], f"only {first} counts")
     assert '"standby1" is not a voting data node' in alter(cluster, "SET synchronous_standby_names = 'standby1'")
     cluster.sql("INSERT INTO t VALUES (0)")
     alter(cluster, "RESET synchronous_standby_names", "RESET synchronous_acks")
