@@ -229,7 +229,10 @@ void FactGatherer::GatherReplay() {
   fact.paused = GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
   fact.delay_ms = recovery_min_apply_delay;
   const bool caught_up = !facts_.receiver.flushed_moved || facts_.receiver.flushed <= fact.end;
-  fact.lag_ms = caught_up ? 0 : std::max<int64_t>(0, AgeMs(GetLatestXTime()));
+  // Before the first replayed commit there is no age; the caller then counts the time behind.
+  const TimestampTz last_commit = GetLatestXTime();
+  const int64_t age_ms = last_commit == 0 ? INT32_MAX : std::max<int64_t>(0, AgeMs(last_commit));
+  fact.lag_ms = caught_up ? 0 : age_ms;
 }
 
 void FactGatherer::GatherHistory() {
