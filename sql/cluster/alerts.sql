@@ -7,12 +7,11 @@ RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum
 COMMENT ON FUNCTION pgquorum_internal.create_alert(text, text, text[], text, interval, interval, text, boolean) IS
   'stores an alert rule; returns a warning for the caller, if there is one';
 REVOKE ALL ON FUNCTION pgquorum_internal.create_alert(text, text, text[], text, interval, interval, text, boolean) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.create_alert(text, text, text[], text, interval, interval, text, boolean) TO pgquorum_admin;
 
 CREATE FUNCTION system.create_alert(
   name text, condition text, notify text[] DEFAULT '{}', severity text DEFAULT NULL, pending_for interval DEFAULT '0',
   resolve_after interval DEFAULT '2 seconds', message text DEFAULT NULL, or_replace boolean DEFAULT false)
-RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   problem text;
 BEGIN

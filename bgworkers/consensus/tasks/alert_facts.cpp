@@ -39,13 +39,16 @@ const char* RoleSubject(const failover::ClusterState& cluster, const failover::M
 HealthVerdict VerdictForAlerts(const NodeState& state, const failover::Member& member,
                                bool judge_unheard) {
   const failover::PeerView* view = state.FindPeer(member.id);
-  HealthVerdict verdict =
-      JudgeHealth({state.cluster, member.id, view, state.FindPeer(state.cluster.appointment().node),
-                   state.Now()});
-  // A machine without power refuses no connection: silence must raise the alert too.
+  const HealthInputs inputs = {state.cluster, member.id, view,
+                               state.FindPeer(state.cluster.appointment().node), state.Now()};
+  HealthVerdict verdict = JudgeHealth(inputs);
+  // A machine without power refuses no connection, and the failover may have fenced it since.
+  // Neither must hide that it is down.
+  const Health work = JudgeWorkOnly(inputs);
   const bool heard = view != nullptr && view->report;
-  if (verdict.health == Health::kUnknown && member.state == failover::MemberState::kActive &&
-      (heard || judge_unheard)) {
+  const bool silent = work == Health::kUnknown && (heard || judge_unheard) &&
+                      member.state == failover::MemberState::kActive;
+  if (silent || work == Health::kFailed) {
     verdict.health = Health::kFailed;
     verdict.score = 0;
   }

@@ -236,7 +236,7 @@ void AlertStatusRows(const FunctionCall& /*call*/, const NodeState& state,
   std::string problem = task.problem();
   if (engine->catalog().in_use() && !(beacon && beacon->able)) {
     problem = beacon
-                  ? "the sender's monitor worker does not run; max_worker_processes may be too low"
+                  ? "the sender's monitor worker does not run; see max_worker_processes and its log"
                   : "there is no sender";
   }
   rows.TextOrNull(beacon ? state.cluster.NameOf(engine->sender()) : "");

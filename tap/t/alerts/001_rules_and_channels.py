@@ -201,10 +201,16 @@ def the_subjects_have_values(_test, alerts):
     unknown = """SELECT DISTINCT s.name FROM system.alert_subjects s LEFT JOIN system.alert_values v USING (name)
                  WHERE v.value IS NULL AND s.name !~ '^(archive|failover|multimaster)'"""
     alerts.await_rows(unknown, [])
-    alerts.rule("memory", "memory.used_percent >= 80")
-    alerts.rule("some_memory", "memory.used_percent >= 0 AND node.disk_used_percent > 0 AND node.role = 'primary'")
-    assert alerts.await_hook("some_memory", "firing")["subject"] == alerts.cluster.primary()
-    assert alerts.states("memory") == []
+    alerts.rule("disk", "node.disk_used_percent > 0 AND node.role = 'primary'")
+    assert alerts.await_hook("disk", "firing")["subject"] == alerts.cluster.primary()
+    alerts.drop_rules()
+
+
+def a_bound_that_is_nearly_reached_raises_an_alert(_test, alerts):
+    """55 of the 64 join tokens that a cluster holds."""
+    alerts.rule("memory", "memory.used_percent >= 80 AND node.name = 'node1'")
+    alerts.cluster.sql("SELECT system.create_join_token() FROM generate_series(1, 55)")
+    assert float(alerts.await_hook("memory", "firing")["value"].split()[2].rstrip(",")) >= 80
     alerts.drop_rules()
 
 
@@ -255,5 +261,5 @@ main(only_the_monitor_worker_loads_libcurl, an_alert_is_pending_fires_and_is_res
      every_service_gets_the_beginning_and_the_end, secrets_are_shown_nowhere, tls_is_verified_and_never_given_up,
      odd_answers_and_proxies, a_broken_channel_trips_its_breaker_and_delays_no_other, a_silence_holds_notifications_back,
      a_rule_without_a_channel_warns_and_waits, a_message_is_sent_by_hand, the_subjects_have_values,
-     bad_input_changes_nothing, each_role_may_do_its_part, the_monitor_worker_ends_with_the_last_channel,
-     shared=three_nodes)
+     a_bound_that_is_nearly_reached_raises_an_alert, bad_input_changes_nothing, each_role_may_do_its_part,
+     the_monitor_worker_ends_with_the_last_channel, shared=three_nodes)

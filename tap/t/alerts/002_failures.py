@@ -41,10 +41,12 @@ def await_slack(alerts, node, states):
 def a_lagging_standby_pages(_test, alerts):
     cluster = alerts.cluster
     standby = cluster.standbys()[0]
+    alerts.rule("worse_lag", "replication.lag_ms > 10000", severity="critical", message="Replication lag exceeds 10s")
     cluster.sql("SELECT pg_wal_replay_pause()", node=standby)
     cluster.sql("CREATE TABLE lagging ()")
     page = alerts.http.await_request("/pagerduty", event_action="trigger").body
     assert page["payload"]["source"] == standby and page["payload"]["class"] == "high_replication_lag"
+    alerts.await_hook("worse_lag", "firing", subject=standby, severity="critical", message="Replication lag exceeds 10s")
     cluster.sql("SELECT pg_wal_replay_resume()", node=standby)
     alerts.http.await_request("/pagerduty", event_action="resolve", dedup_key=page["dedup_key"])
 
