@@ -19,8 +19,8 @@ extern "C" {
 
 #include <algorithm>
 #include <array>
-#include <span>
 
+#include "pgcommon/cluster_summary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
 #include "pgcommon/version.h"
@@ -157,12 +157,12 @@ void ReadCluster(const shared::Root& root, http::Node& node) {
   node.primary = view.primary_name.view();
   node.required_acks = view.required_acks;
   node.coordinator_state = view.coordinator_state.view();
-  node.has_quorum = node.worker_alive && view.has_quorum != 0;
+  const shared::ClusterSummary summary = shared::Summarize(view, node.worker_alive);
+  node.cluster_status = summary.state;
+  node.has_quorum = summary.has_quorum;
   node.term = raft.numbers.term;
   node.raft_leader = node.worker_alive ? MemberName(view, raft.state.leader_id) : "";
-  for (const shared::MemberView& member :
-       std::span(view.members)
-           .first(std::min<std::size_t>(view.member_count, shared::kMaxMembers))) {
+  for (const shared::MemberView& member : shared::MembersOf(view)) {
     node.members.push_back(ReadMember(view, member, node.worker_alive));
     if (member.is_self != 0) {
       node.listener_failed = member.listener_failed != 0;
@@ -189,6 +189,7 @@ void DescribeStandalone(http::Node& node) {
   self.replay_lsn = node.replay_lsn;
   const bool well = !node.in_recovery || node.streaming;
   self.health = well ? http::Health::kHealthy : http::Health::kDegraded;
+  node.cluster_status = well ? "healthy" : "degraded";
   self.reason = well ? "" : "it does not stream from a primary";
 }
 

@@ -16,13 +16,15 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// Columns of kHistoryView and kAlertsView.
+// The first columns of the views.
 // clang-format off
 enum HistoryColumn : std::size_t {
   kEpoch, kGeneration, kKind, kOutcome, kOldPrimary, kNewPrimary, kTimeline,
   kDetectedAt, kStartedAt, kAppointedAt, kFinishedAt, kReason
 };
-enum AlertColumn : std::size_t { kName, kSubject, kState, kSeverity, kSince, kValue };
+enum AlertColumn : std::size_t { kName, kSubject, kState, kSeverity, kSince, kValue, kSilenced };
+enum ChannelColumn : std::size_t { kChannel, kEndpoint, kBreaker, kQueued };
+enum ScheduleColumn : std::size_t { kDueAt, kTarget, kOrderState };
 // clang-format on
 
 constexpr std::size_t kShownChanges = 20;
@@ -206,7 +208,7 @@ Json MemberJson(const Node& node, const Member& member) {
   return json;
 }
 
-Json ClusterJson(const Node& node, const ViewCache& /*views*/) {
+Json ClusterJson(const Node& node, const ViewCache& views) {
   Json json = {{"members", Json::array()}};
   for (const Member& member : node.members) {
     json["members"].push_back(MemberJson(node, member));
@@ -214,7 +216,15 @@ Json ClusterJson(const Node& node, const ViewCache& /*views*/) {
   if (node.failover_paused) {
     json["pause"] = true;
   }
+  const Rows* schedule = views.Find(kScheduleView);
+  if (schedule != nullptr && !schedule->empty() &&
+      TextAt(schedule->front(), kOrderState) == "pending") {
+    json["scheduled_switchover"] = {{"at", Timestamp(NumberAt(schedule->front(), kDueAt), 'T')},
+                                    {"from", node.primary},
+                                    {"to", TextOrNull(TextAt(schedule->front(), kTarget))}};
+  }
   json["scope"] = node.cluster;
+  json["cluster_status"] = node.cluster_status;
   return json;
 }
 
@@ -245,7 +255,8 @@ Json FiringJson(const Rows& alerts) {
                       {"subject", TextOrNull(TextAt(row, kSubject))},
                       {"severity", TextAt(row, kSeverity)},
                       {"since_us", NumberOrNull(NumberAt(row, kSince))},
-                      {"value", TextOrNull(TextAt(row, kValue))}});
+                      {"value", TextOrNull(TextAt(row, kValue))},
+                      {"silenced", TextAt(row, kSilenced) == "t"}});
     }
   }
   return json;
@@ -347,6 +358,15 @@ std::string ObservabilityDocument(const ViewCache& views, const Counters& counte
                         {"view_failures", views.counters().failures}};
   json["circuit_breaker"] = {{"state", views.breaker_open() ? "open" : "closed"},
                              {"trips", views.counters().timeouts}};
+  // Without their endpoints, which are none of an anonymous client's business.
+  json["alert_channels"] = Json::array();
+  if (const Rows* channels = views.Find(kChannelsView)) {
+    for (const Row& row : *channels) {
+      json["alert_channels"].push_back({{"channel", TextAt(row, kChannel)},
+                                        {"circuit_breaker", TextAt(row, kBreaker)},
+                                        {"queued", NumberAt(row, kQueued)}});
+    }
+  }
   json["http"] = {{"requests", requests},
                   {"connections_open", counters.connections_open},
                   {"connections_max", kMaxConnections},

@@ -12,6 +12,8 @@ namespace pgquorum::http {
 
 inline constexpr char kHistoryView[] = "history";
 inline constexpr char kAlertsView[] = "alerts";
+inline constexpr char kChannelsView[] = "alert_channels";
+inline constexpr char kScheduleView[] = "scheduled_switchover";
 // A row for each timeline of the cluster's history: its id, its parent, and where it began.
 inline constexpr char kTimelinesView[] = "gateway_timelines";
 

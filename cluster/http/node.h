@@ -80,6 +80,7 @@ struct Node {
   bool worker_hangs = false;  // silent for longer than a restart takes
   bool listener_failed = false;
   bool failover_paused = false;
+  std::string cluster_status;  // as in system.cluster_status
   bool has_quorum = false;
   std::string raft_leader;
   uint64_t term = 0;

@@ -3,13 +3,12 @@
 #include <algorithm>
 
 #include "cluster/http/documents.h"
+#include "cluster/http/page/assets.h"
 
 #include "base/pure.h"
 
 namespace pgquorum::http {
 namespace {
-
-#include "status_page.inc"
 
 enum class Body {
   kNode,
@@ -156,12 +155,13 @@ std::vector<std::string> ViewsFor(std::string_view path) {
   const Route* route = FindRoute(path);
   switch (route == nullptr ? Body::kNode : route->body) {
     case Body::kCluster:
-    case Body::kObservability:  // so that the state of the breaker is current
-      return {kMembersView};
+      return {kMembersView, kScheduleView};
+    case Body::kObservability:
+      return {kChannelsView};
     case Body::kHistory:
       return {kHistoryView, kTimelinesView};
     case Body::kStatus:
-      return {kMembersView, kHistoryView, kAlertsView};
+      return {kMembersView, kScheduleView, kHistoryView, kAlertsView};
     default:
       return {};
   }

@@ -56,9 +56,7 @@ function verdict(status) {
   if (status.standalone) return [TONES[status.status] ?? "bad", status.status];
   if (status.components.consensus === "down") return ["bad", "consensus worker down"];
   if (status.components.consensus !== "up") return ["bad", "no quorum"];
-  const primary = primaryOf(status);
-  if (!primary || !["healthy", "degraded", "drained"].includes(primary.status)) return ["bad", "no primary"];
-  return status.members.every((member) => member.status === "healthy") ? ["good", "healthy"] : ["warn", "degraded"];
+  return status.cluster_status === "down" ? ["bad", "no primary"] : [TONES[status.cluster_status], status.cluster_status];
 }
 
 function showSummary(status) {
@@ -79,6 +77,10 @@ function showSummary(status) {
       status.required_acks > 0
         ? tile("Commits wait for", "", plural(status.required_acks, "standby"), `of ${synchronous} synchronous`)
         : tile("Commits wait for", "", "no standby", "asynchronous replication"));
+  }
+  const planned = status.scheduled_switchover;
+  if (planned) {
+    tiles.push(tile("Scheduled switchover", "", `to ${planned.to ?? "any standby"}`, new Date(planned.at).toLocaleString()));
   }
   show("summary", ...tiles);
 }
@@ -123,11 +125,11 @@ function memberCard(member) {
   return card;
 }
 
-// The primary on top, and every standby one tier below its upstream.
+// The primary and the witnesses on top, and every standby one tier below its upstream.
 function tiersOf(members) {
   const named = new Map(members.map((member) => [member.name, member]));
   const depth = (member, limit) => {
-    if (member.role === "leader") return 0;
+    if (member.role === "leader" || member.role === "witness") return 0;
     const upstream = named.get(member.upstream);
     return upstream && limit > 0 ? depth(upstream, limit - 1) + 1 : 1;
   };
@@ -152,8 +154,15 @@ function drawLinks(members) {
   }));
 }
 
+// A spacer opposite each witness keeps the primary in the middle.
+function tierRow(tier) {
+  const witnesses = tier.filter((member) => member.role === "witness");
+  const others = tier.filter((member) => member.role !== "witness");
+  return element("div", "tier", ...witnesses.map(() => element("div", "spacer")), ...[...others, ...witnesses].map(memberCard));
+}
+
 function showTopology(status) {
-  const tiers = tiersOf(status.members).map((tier) => element("div", "tier", ...tier.map(memberCard)));
+  const tiers = tiersOf(status.members).map(tierRow);
   show("members", ...(tiers.length ? tiers : [empty(status.reason ?? "The members are not known yet.")]));
   drawLinks(status.members);
 }
@@ -165,7 +174,8 @@ function showAlerts(status) {
   }
   show("alerts", ...status.alerts.map((alert) => {
     const tone = {critical: "bad", info: "idle"}[alert.severity] ?? "warn";
-    const details = [alert.subject, alert.value && `value ${alert.value}`, alert.since_us && `for ${age(status, alert.since_us)}`];
+    const details = [alert.subject, alert.value && `value ${alert.value}`, alert.since_us && `for ${age(status, alert.since_us)}`,
+                     alert.silenced && "silenced"];
     return element("article", `alert ${tone}`, element("div", "row", element("h3", "", alert.name), pill(tone, alert.severity)),
                    element("p", "muted", details.filter(Boolean).join(" · ")));
   }));

@@ -77,6 +77,21 @@ TEST_F(RoutesTest, TagsMayHoldAnyBytes) {
   EXPECT_TRUE(BodyHas("/cluster", "\"tags\":{\"a\\\"b\":\"\\n\xef\xbf\xbd\",\"nosync\":true}"));
 }
 
+TEST_F(RoutesTest, OnlyAPendingSwitchoverIsScheduled) {
+  worker_.views[kScheduleView] = {{"86400000000", "two", "pending"}};
+  EXPECT_TRUE(
+      BodyHas("/cluster", R"({"at":"1970-01-02T00:00:00.000000+00:00","from":"one","to":"two"})"));
+  worker_.views[kScheduleView] = {{"86400000000", "two", "succeeded"}};
+  views_ = ViewCache(&worker_);
+  EXPECT_FALSE(BodyHas("/cluster", "scheduled_switchover"));
+}
+
+TEST_F(RoutesTest, AlertChannelsAreShownWithoutTheirEndpoints) {
+  worker_.views[kChannelsView] = {{"slack", "https://chat.invalid/secret", "open", "3"}};
+  EXPECT_TRUE(BodyHas("/metrics/observability",
+                      R"([{"channel":"slack","circuit_breaker":"open","queued":3}])"));
+}
+
 TEST_F(RoutesTest, HistoryHasPatronisShape) {
   EXPECT_EQ(Ask({"GET", "/history"}).code, 503);
   const std::nullopt_t null = std::nullopt;
