@@ -6,7 +6,7 @@ import socket
 import ssl
 
 from pgquorum_tap import main, pki
-from pgquorum_tap.cluster import bindir
+from pgquorum_tap.cluster import bindir, pgquorum
 from pgquorum_tap.ports import free_ports
 from pgquorum_tap.stock import StockCluster, answers
 from pgquorum_tap.waiting import wait_for
@@ -195,7 +195,17 @@ def without_a_port_there_is_no_worker(test, servers):
     assert not servers.server_processes("node2", "pgquorum gateway") and servers.server_processes("node1", "pgquorum gateway")
 
 
+def a_sandbox_skips_a_taken_port(test, _):
+    port = free_ports(4)
+    with socket.create_server(("127.0.0.1", port + 2)):
+        node = test.cluster(nodes=1, port=port).nodes["node1"]
+    assert node.http_port == port + 3 and request(node, "/primary").status == 200
+    shared = pgquorum("sandbox", "up", "--dir", test.directory(), "--port", free_ports(6), "--set",
+                      f"pgquorum.http_port={port + 2}", check=False)
+    assert shared.returncode == 2 and "cannot share" in shared.stderr, shared
+
+
 main(a_standalone_server_has_a_role, only_this_machine_connects_by_default, clients_of_every_age_are_served,
      bad_requests_are_refused, stalled_clients_lock_nobody_out, tls_follows_reloads,
      a_server_that_is_starting_or_stopping_says_so, a_taken_port_is_reported_and_tried_again, without_a_port_there_is_no_worker,
-     shared=lambda test: test.cluster(Standalone, nodes=2))
+     a_sandbox_skips_a_taken_port, shared=lambda test: test.cluster(Standalone, nodes=2))
