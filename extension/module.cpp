@@ -1,6 +1,7 @@
 // Entry point of the preloaded library.
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
+#include "extension/hooks/setting_names.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -47,6 +48,7 @@ void _PG_init(void) {
   hooks::CheckRaftSettings();
   bool member = boot::PrepareStart();
   hooks::PrepareParameters();
+  hooks::setting_names::DefineMirrors(member);
   resources::RegisterWorkers(member);
   hooks::InstallMemory();
   hooks::InstallTransaction();

@@ -16,6 +16,7 @@ extern "C" {
 #include "extension/crdt/values.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/settings_memory.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::resources {
@@ -134,6 +135,7 @@ void RegisterWorkers(bool member) {
 
 void RequestSharedMemory() {
   RequestAddinShmemSpace(shmem::Size(compat::ProcessSlots()));
+  RequestAddinShmemSpace(shmem::SettingsMemorySize());
   RequestAddinShmemSpace(crdt_types::SharedMemorySize());
   RequestAddinShmemSpace(fusion::server::MemoryBytes());
   RequestAddinShmemSpace(replication::server::kSharedBytes);

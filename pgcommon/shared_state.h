@@ -290,7 +290,6 @@ enum class Verb : uint32_t {
   kForceFailover = 2,    // node, accept_loss
   kCreateJoinToken = 3,  // number = time to live in seconds; answer text = the token
   kSetPriority = 5,      // node, number = 0 to 100
-  kSetSetting = 7,       // node = name with its prefix, text = value or empty for the default
   kRestartNode = 8,      // node
   kCommand = 9,          // function, values: a file of bgworkers/consensus/commands
   kView = 10,            // function, values, segment: a file of bgworkers/consensus/views

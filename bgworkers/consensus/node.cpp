@@ -11,6 +11,7 @@ extern "C" {
 
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/readiness.h"
+#include "cluster/failover/node_records.h"
 #include "cluster/raft_options.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "transport/pki.h"
@@ -206,9 +207,6 @@ std::unique_ptr<raft::Host> Node::MakeHost(const std::optional<identity::ForceOr
   options.raft.id = raft::NodeId(self_.value());
   options.raft.seed = random_.Next();
   Apply(options_.raft, options.raft);
-  options.raft.snapshot_interval_ticks = options_.snapshot_interval_ms * kMs / options.raft.tick_ns;
-  options.raft.snapshot_entries = options_.snapshot_entries;
-  options.raft.retain_entries = options_.log_retention;
   options.directory = options_.state_directory + "/" + identity::kRaftDirectory;
   options.cluster_id = options_.identity.cluster_id;
   options.log.segment_bytes = kSegmentBytes;
@@ -292,8 +290,9 @@ TimeNs Node::Turn() {
 
 // Until the next look at the facts.
 TimeNs Node::LookInterval(TimeNs now) {
-  // A delayed standby may wait for its replay for hours.
-  if ((IsCalm(agent_.state()) || server_.facts().apply_delay_ms != 0) && Settled()) {
+  // A delayed or fenced standby may wait for hours.
+  const bool held = server_.facts().apply_delay_ms != 0 || failover::IsFenced(*cluster_, self_);
+  if ((IsCalm(agent_.state()) || held) && Settled()) {
     busy_since_ = 0;
     return kCalmInterval;
   }

@@ -72,9 +72,6 @@ class Node final : private TaskHost {
     identity::NodeIdentity identity;
     bool tls = true;
     raft_settings::Values raft;
-    uint64_t snapshot_interval_ms = 3'600'000;  // 0: not by time
-    uint64_t snapshot_entries = 10'000;         // 0: not by number
-    uint64_t log_retention = 10'000;            // entries
   };
 
   // Opens the state directory and starts the threads (all signals blocked in them). A Status means
@@ -203,7 +200,6 @@ class Node final : private TaskHost {
   bool AnswerIfFailedOver(const Waiting& waiting);
 
   // node_settings.cpp
-  void ChangeSetting(shared::RequestSlot* slot);
   void ConfirmLeaderReads();
 
   // node_tasks.cpp

@@ -58,8 +58,6 @@ void Node::HandleRequest(shared::RequestSlot* slot) {
       return SetPriority(slot);
     case shared::Verb::kView:
       return ServeView(slot);
-    case shared::Verb::kSetSetting:
-      return ChangeSetting(slot);
     case shared::Verb::kRestartNode:
       return RestartNode(slot);
     case shared::Verb::kNone:

@@ -7,10 +7,6 @@
 
 namespace pgquorum::consensus {
 
-void Node::ChangeSetting(shared::RequestSlot* slot) {
-  shmem::Answer(slot, Status::Error("0A000", "this version of pgquorum does not know the request"));
-}
-
 // A later primary acknowledges nothing before its appointment is committed. So if the state after
 // a read index still names this node, no other one had acknowledged a commit when the tickets were
 // drawn. Unlike the lease, this rests on no clock.

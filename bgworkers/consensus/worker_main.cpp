@@ -65,9 +65,6 @@ Result<Node::Options> ReadOptions() {
   // The variables are the other library's; by name they are everybody's.
   options.tls = SettingInForce("pgquorum.tls") != "off";
   options.raft = OwnRaftSettings();
-  options.snapshot_interval_ms = static_cast<uint64_t>(options.raft.snapshot_interval_s) * 1000;
-  options.snapshot_entries = static_cast<uint64_t>(options.raft.snapshot_entries);
-  options.log_retention = static_cast<uint64_t>(options.raft.log_retention);
   return options;
 }
 

@@ -9,6 +9,7 @@ list(FILTER failover_tests EXCLUDE REGEX "/(sim|sim_bugs|setting_table)_test")
 pgquorum_test(failover_test ${failover_tests} LIBS pgquorum_failover)
 pgquorum_test(setting_table_test test/setting_table_test.cpp LIBS pgquorum_failover)
 pgquorum_fuzzer(order_fuzzer fuzz/order_fuzzer.cpp LIBS pgquorum_failover)
+pgquorum_fuzzer(setting_fuzzer fuzz/setting_fuzzer.cpp LIBS pgquorum_failover)
 pgquorum_fuzzer(topology_fuzzer fuzz/topology_fuzzer.cpp LIBS pgquorum_failover)
 
 add_subdirectory(sim)

@@ -4,6 +4,7 @@
 // administration statement directly about system.execute().
 #include <string_view>
 
+#include "extension/hooks/setting_names.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -99,6 +100,7 @@ void OnLog(ErrorData* error) {
       ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_INTERNAL_ERROR) {
     RemoveInternalFrames(*error);
   }
+  setting_names::AmendReport(error);
   if (g_next_log != nullptr) {
     g_next_log(error);
   }
