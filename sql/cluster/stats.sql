@@ -75,11 +75,11 @@ COMMENT ON COLUMN system.cluster_status.leader IS 'the Raft leader';
 COMMENT ON COLUMN system.cluster_status.elections IS 'changes of the Raft leader since this node''s consensus worker started';
 
 -- The planner hook calls it for what node_id is compared with (extension/hooks/leader_alias.h). The body is parsed
--- here, because callers may not look into the schema.
+-- here, because callers may not look into the schema. It spells = as texteq(), or the hook would make it call itself.
 CREATE FUNCTION pgquorum_internal.resolve_node(name text) RETURNS text
 LANGUAGE sql STABLE STRICT PARALLEL RESTRICTED SET search_path = pg_catalog, pg_temp
 RETURN coalesce((SELECT node_id FROM pgquorum_internal.node_stats()
-                 WHERE name = 'leader' AND (is_leader OR node_id = name) ORDER BY node_id = name DESC LIMIT 1), name);
+                 WHERE name = 'leader' AND (is_leader OR texteq(node_id, name)) ORDER BY texteq(node_id, name) DESC LIMIT 1), name);
 COMMENT ON FUNCTION pgquorum_internal.resolve_node(text) IS 'the Raft leader''s name for ''leader'', unless a member is called so; any other name as it is';
 
 REVOKE ALL ON FUNCTION pgquorum_internal.network_latency(), pgquorum_internal.memory_usage(), pgquorum_internal.cluster_status(),

@@ -78,7 +78,7 @@ stats::MemoryUsage MeasureMemory(const NodeState& state, const HostReading& host
 // Only what ended since the server's start is counted, or replaying the Raft log would look like a
 // series of failovers.
 void CountFailovers(const NodeState& state, shared::WorkerStats& out) {
-  const int64_t started_us = timestamptz_to_time_t(PgStartTime) * USECS_PER_SEC;
+  const int64_t started_us = timestamptz_to_time_t(shmem::Attach()->boot.started_us) * USECS_PER_SEC;
   for (const failover::HistoryEntry& entry : state.cluster.history()) {
     if (entry.outcome != failover::RequestOutcome::kDone || !entry.from || entry.from == entry.to) {
       continue;
@@ -128,10 +128,13 @@ class StatsTask : public Task {
     MeasureQueries(now, measured);
     MeasureReplication(state, host.server().postgres(), measured);
     MeasureLinks(state, measured, counted);
-    CountFailovers(state, counted);
-    MeasureArchive(state, counted);
     host.Gossip(stats::kGossipTopic, stats::Encode(measured));
-    shmem::AttachStats()->worker.Publish(counted);
+    // While a restarted worker replays the Raft log, its predecessor's numbers stay.
+    if (state.current) {
+      CountFailovers(state, counted);
+      MeasureArchive(state, counted);
+      shmem::AttachStats()->worker.Publish(counted);
+    }
     due_ = now + stats::kSecondNs;
     return due_;
   }
