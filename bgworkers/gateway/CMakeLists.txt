@@ -12,8 +12,5 @@ endif()
 
 file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp)
 list(REMOVE_ITEM SOURCES ${SERVER_SOURCES})
-if("metrics.cpp" IN_LIST SOURCES)
-  list(REMOVE_ITEM SOURCES scrape.cpp)
-endif()
 pgquorum_pg_module(pgquorum_gateway ${SOURCES}
                    LIBS pgquorum_http_server $<TARGET_NAME_IF_EXISTS:pgquorum_stats> pgquorum_shmem pgquorum_base)
