@@ -172,7 +172,8 @@ def the_primary_path_closes_with_the_gate(test, cluster):
     timeline = request(cluster.nodes[new], "/patroni").json()["timeline"]
     ended, lsn, _ = cluster.value("SELECT pg_read_file(%s)", (f"pg_wal/{timeline:08X}.history",)).split("\n")[-2].split("\t")
     for seen_from in (new, "node4"):
-        entry = wait_for(lambda: request(cluster.nodes[seen_from], "/history").json(), "the history has an entry")[-1]
+        wait_for(lambda: f'"{new}"]]' in request(cluster.nodes[seen_from], "/history").text, "the failover is the last entry")
+        entry = request(cluster.nodes[seen_from], "/history").json()[-1]
         assert entry[:2] == [int(ended), cluster.value("SELECT %s::pg_lsn - '0/0'", (lsn,))], entry
         assert entry[2].startswith("failover") and datetime.datetime.fromisoformat(entry[3]) and entry[4] == new, entry
     cluster.await_healthy()
