@@ -377,13 +377,13 @@ TEST(Retune, AFollowerWaitsForTheNewTimeout) {
 
 TEST(Retune, TheLeaderStaysThroughAMuchShorterTimeout) {
   Cluster cluster(3, 0, [](Options& options) {
-    options.election_ticks = 200;
+    options.election_ticks = 80;
     options.heartbeat_ticks = 40;
   });
   cluster.Elect(1);
   const Term term = cluster[1].term();
   for (int tick = 0; tick < 300; ++tick) {
-    for (uint64_t id = 1; tick == 215 && id <= 3; ++id) {
+    for (uint64_t id = 1; tick == 135 && id <= 3; ++id) {
       Options options = cluster[id].options();
       options.election_ticks = 8;
       options.heartbeat_ticks = 4;
