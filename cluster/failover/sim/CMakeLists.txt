@@ -1,13 +1,14 @@
 set(failover_sim_sources
   bugs.cpp coverage.cpp sim_actions.cpp sim_chaos.cpp sim_checks.cpp sim_clients.cpp sim_figures.cpp
   sim_force_quorum.cpp sim_pg.cpp
-  sim_raft.cpp sim_scenarios.cpp sim_worker.cpp world.cpp)
+  sim_raft.cpp sim_scenarios.cpp sim_topology.cpp sim_worker.cpp world.cpp)
 
 # The simulator over the policies, the state machine and the Raft core as they are shipped.
 pgquorum_pure_library(pgquorum_failover_sim ${failover_sim_sources}
                       LIBS pgquorum_cluster_machine raftlog_testkit)
 pgquorum_program(failover_sim main.cpp LIBS pgquorum_failover_sim)
 pgquorum_test(failover_sim_test ../test/sim_test.cpp LIBS pgquorum_failover_sim)
+pgquorum_fuzzer(topology_fuzzer ../fuzz/topology_fuzzer.cpp LIBS pgquorum_failover)
 
 # The same sources with the switches of ../bug.h compiled in. Sanitizers look at what is shipped.
 if(PGQUORUM_SANITIZE)

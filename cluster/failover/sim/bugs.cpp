@@ -46,6 +46,16 @@ constexpr CoreDefect kCore[] = {
     {"grant-after-revoke", Bug::kGrantAfterRevoke},
     {"foreign-tail-hides", Bug::kForeignTailHides},
     {"forced-after-lease", Bug::kForcedAfterLease},
+    {"cascade-as-voter", Bug::kCascadeAsVoter},
+    {"cascade-cycle", Bug::kCascadeCycle},
+    {"no-source-fallback", Bug::kNoSourceFallback},
+    {"delay-lifted", Bug::kDelayLifted},
+    {"delay-from-old-view", Bug::kDelayFromOldView},
+    {"exclusion-ignored", Bug::kExclusionIgnored},
+    {"fenced-in-quorum", Bug::kFencedInQuorum},
+    {"preference-sticks", Bug::kPreferenceSticks},
+    {"reserve-unused", Bug::kReserveUnused},
+    {"observer-dropped", Bug::kObserverDropped},
     {"local-timelines", Bug::kLocalTimelines},
 };
 #else

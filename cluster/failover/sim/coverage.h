@@ -50,6 +50,13 @@ enum class Point : std::size_t {
   kFigureKilled,
   kFigureCutOff,
   kFigureStopped,
+  kMadeObserver,
+  kMadeFollower,
+  kCascaded,
+  kReplayDelayed,
+  kPreferenceChanged,
+  kNodeExcluded,
+  kStandbyLost,
   // Faults.
   kKillNode,
   kKillAll,

@@ -2,7 +2,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/failover/node_records.h"
 #include "cluster/failover/sim/world.h"
+#include "cluster/failover/topology.h"
 
 namespace pgquorum::failover::sim {
 
@@ -46,11 +48,11 @@ void World::Do(Node& node, const StopReceiver&) {
   Soon(node, 1000, 30'000, [this, &node] { PgDisconnect(node); });
 }
 
-// Lifts pause and delay; sometimes a query does not give way at once.
+// Lifts a pause; sometimes a query does not give way at once.
 void World::Do(Node& node, const SettleReplay&) {
   Soon(node, 500, chaos_ && rng_.Chance(1, 20) ? 900'000 : 5000, [&node] {
     node.pg.replay_held_until = 0;
-    node.pg.replayed = node.pg.wal.size();
+    node.pg.replayed = node.apply_delay_ms == 0 ? node.pg.wal.size() : node.pg.replayed;
   });
 }
 
@@ -67,6 +69,9 @@ void World::Do(Node& node, const SetUpstream& a) {
     return;
   }
   PgDisconnect(node);
+  if (a.timeline && a.node != node.cluster->appointment().node) {
+    coverage_.Hit(Point::kCascaded);
+  }
   node.pg.upstream = a.node;
   node.pg.upstream_timeline = a.timeline;
   node.pg.name = a.name;
@@ -76,6 +81,12 @@ void World::Do(Node& node, const SetUpstream& a) {
 
 void World::Do(Node& node, const SetApplyDelay& a) {
   node.apply_delay_ms = a.ms;
+  if (a.ms != 0) {
+    node.ever_delayed = true;
+    node.delay_tag_version =
+        node.cluster->records().Find(kTagSpace, NodeKey(node.id, kApplyDelayTag))->version;
+  }
+  ReplayOnSchedule(node);
 }
 
 void World::Do(Node& node, const SetSyncList& a) {

@@ -111,6 +111,9 @@ void World::PlanChaos() {
       Carry(Fault{Point::kObstructed, 0, &World::FaultObstructed});
     });
   }
+  if (reshaped_) {
+    PlanTopology();
+  }
   if (rng_.Chance(1, 4)) {
     SetForAll("pgquorum.demote_timeout", "1500");
   }
@@ -350,6 +353,9 @@ bool World::FaultForced(Node&, Node&) {
 void World::Heal() {
   Trace("heal");
   chaos_ = false;
+  if (reshaped_) {
+    LiftExclusions();
+  }
   cuts_.clear();
   slow_.clear();
   raft_port_cut_.clear();

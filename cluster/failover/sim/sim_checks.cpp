@@ -120,6 +120,7 @@ void World::CheckCommitStart(const Node& node) {
 
 void World::CheckAcknowledged(const Node& node, uint64_t row) {
   coverage_.Hit(Point::kCommitAcknowledged);
+  acknowledged_at_ = now_;
   bool loss_allowed = LossAllowed();
   if (!loss_allowed) {
     CheckQuorum(node, row);

@@ -9,13 +9,17 @@ namespace {
 
 constexpr TimeNs kAfterKill = 1000 * kMs;
 constexpr TimeNs kAfterSilence = 3000 * kMs;
+// The figures hold with any value of it.
+constexpr char kPreference[] = "pgquorum.preferred_standbys";
 
 }  // namespace
 
 // Chaos may have changed them; an empty value is the default.
 void World::DefaultSettings() {
   for (const auto& [key, value] : std::map<std::string, std::string>(global_.setting_values())) {
-    SetForAll(key, "");
+    if (key != kPreference) {
+      SetForAll(key, "");
+    }
   }
 }
 
@@ -39,9 +43,10 @@ bool World::Calm() {
 void World::CheckFigures() {
   bool calm = bugs_.figures && Calm();
   Node* primary = SettledPrimary();
-  bool can_fail_over = calm && primary != nullptr && global_.rule().voters.size() >= 2 &&
-                       primary->raft.machine->voters().current.size() >= 3 &&
-                       global_.setting_values().empty();
+  bool can_fail_over =
+      calm && primary != nullptr && global_.rule().voters.size() >= 2 &&
+      primary->raft.machine->voters().current.size() >= 3 &&
+      global_.setting_values().size() == global_.setting_values().count(kPreference);
   if (!violation_.empty() || !can_fail_over) {
     return;
   }

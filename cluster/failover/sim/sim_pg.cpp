@@ -60,6 +60,7 @@ void World::PgStop(Node& node) {
   }
   pg.commits.clear();
   pg.wal.resize(pg.durable);
+  pg.replayed_before = pg.replayed != 0 ? pg.replayed : pg.replayed_before;
   pg.state = PgState::kDown;
   pg.gate = false;
   pg.deadline = 0;
@@ -110,10 +111,10 @@ void World::PgStart(Node& node, TimeNs delay) {
   After(delay, node, Domain::kPg, [this, &node] {
     Pg& pg = node.pg;
     pg.state = PgState::kStandby;
-    pg.replayed = pg.wal.size();
+    pg.replayed = std::min(pg.wal.size(), node.apply_delay_ms != 0 ? pg.replayed_before : SIZE_MAX);
     pg.boot_end = PgEnd(node);
     node.mark_compared = false;
-    if (node.restored && pg.replayed > 1) {
+    if (node.restored && pg.replayed > 1 && node.apply_delay_ms == 0) {
       // A standby runs before replay has ended, and what it is shows only then.
       --pg.replayed;
       After(static_cast<TimeNs>(rng_.Between(10, 500)) * kMs, node, Domain::kPg, [this, &node] {
@@ -179,8 +180,12 @@ void World::PgConnect(Node& node) {
   }
   Node& upstream = At(pg.upstream);
   bool serves = upstream.pg.state == PgState::kPrimary || upstream.pg.state == PgState::kStandby;
-  if (!serves || upstream.obstructed || !PgGivesData(upstream) || !Reaches(node, upstream) ||
-      !Reaches(upstream, node) || upstream.pg_paused_until > now_ ||
+  // No receiver starts before the local WAL is replayed, and no sender ahead of its own WAL.
+  const bool early =
+      (node.apply_delay_ms != 0 && pg.replayed < pg.wal.size()) ||
+      (reshaped_ && upstream.pg.state == PgState::kStandby && upstream.pg.durable < pg.wal.size());
+  if (!serves || early || upstream.obstructed || !PgGivesData(upstream) ||
+      !Reaches(node, upstream) || !Reaches(upstream, node) || upstream.pg_paused_until > now_ ||
       pg.stream_error != StreamError::kNone) {
     After(200 * kMs, node, Domain::kPg, [this, &node] { PgConnect(node); });
     return;
@@ -265,7 +270,7 @@ void World::PgReceive(Node& node, uint64_t connection, const std::vector<Record>
     pg.received_at = now_;
   }
   std::size_t upto = pg.wal.size();
-  if (pg.replay_held_until <= now_) {
+  if (pg.replay_held_until <= now_ && node.apply_delay_ms == 0) {
     TimeNs time =
         node.delayed ? Ms(500, 3000) : static_cast<TimeNs>(rng_.Between(200, 5000)) * 1000;
     After(time, node, Domain::kPg, [&node, upto] {
@@ -301,6 +306,7 @@ void World::PgWrite(Node& node, uint64_t row) {
   record.end += 10 + rng_.Below(90);
   record.uid = ++unique_;
   record.row = row;
+  record.written_at = now_;
   pg.wal.push_back(record);
 }
 
@@ -460,6 +466,8 @@ void World::PgRepairEnd(Node& node, NodeId source_id, bool rewind) {
     node.repair_interrupted = false;
     node.repair_attempts = 0;
     node.timelines = {};
+    node.apply_delay_ms = 0;  // a repair replays up to the present
+    node.delay_tag_version = 0;
     node.restored = false;
   }
   node.repair_running = false;

@@ -89,6 +89,7 @@ void World::SwitchOff(Node& node) {
 }
 
 void World::Heartbeat(Node& node) {
+  ReplayOnSchedule(node);
   Pump(node);
   SendReport(node);
   After(100 * kMs, node, Domain::kWorker, [this, &node] { Heartbeat(node); });
@@ -130,6 +131,9 @@ LocalFacts World::Facts(Node& node) {
   f.replay_settled = pg.state == PgState::kStandby && !pg.upstream && pg.connection == 0 &&
                      pg.replayed == pg.wal.size();
   f.boot_end = Lsn(pg.boot_end);
+  f.apply_delay_ms = node.apply_delay_ms;
+  f.readiness.replay_delayed = node.apply_delay_ms != 0 && pg.replayed < pg.wal.size();
+  f.repair_failed = node.repair_attempts > 0;
   f.list_epoch = pg.list.epoch;
   f.list_version = pg.list.version;
   std::size_t confirmed = 0;
@@ -226,6 +230,9 @@ TimeNs World::StepCoordinator(Node& node, TimeNs clock) {
     Trace("  " + std::to_string(node.id.value()) + " coordinator waits for " + out.waiting_for);
   }
   for (const Command& command : out.proposals) {
+    if (const auto* appoint = std::get_if<Appoint>(&command)) {
+      CheckAppointment(*node.cluster, *appoint);
+    }
     RaftPropose(node, command);
   }
   for (const RaftChange& change : out.raft_changes) {

@@ -149,14 +149,14 @@ bool World::AllJoined() {
     }
     bool streams =
         node.id == primary->id ||
-        (node.pg.connection != 0 && node.pg.upstream == primary->id &&
+        (node.pg.connection != 0 && (node.pg.upstream == primary->id || reshaped_) &&
          node.pg.durable + 3 >= primary->pg.durable && node.pg.admission == Admission::kClients);
-    if (rule.IsVoter(node.id) == node.delayed || !streams) {
+    if ((rule.IsVoter(node.id) == node.delayed && !reshaped_) || !streams) {
       return false;
     }
   }
   return rule.n == global_.WantedAcks(rule.voters.size()) && rule.g == rule.n &&
-         primary->pg.list.version == rule.version;
+         primary->pg.list.version == rule.version && (!reshaped_ || HasExpectedShape(*primary));
 }
 
 // One member creates the cluster, the others join it with tokens, as on real servers.
@@ -197,6 +197,9 @@ void World::RunCalm() {
   RunUntil(now_ + 500 * kMs);
   // A verb may have arrived late.
   RunUntil(now_ + kPatience, joined);
+  if (reshaped_) {
+    CheckStandbyLoss();
+  }
   CheckFigures();
   if (violation_.empty()) {
     violation_ = CheckEnd();

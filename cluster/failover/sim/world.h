@@ -47,6 +47,7 @@ struct Record {
   uint64_t end = 0;
   uint64_t uid = 0;
   uint64_t row = 0;
+  TimeNs written_at = 0;
 };
 
 struct Commit {
@@ -68,8 +69,9 @@ struct Pg {
   uint64_t life = 0;  // grows at every stop: events of an older life are dropped
   BootId boot;
   std::vector<Record> wal;
-  std::size_t durable = 0;   // records
-  std::size_t replayed = 0;  // records; a primary has all of them
+  std::size_t durable = 0;          // records
+  std::size_t replayed = 0;         // records; a primary has all of them
+  std::size_t replayed_before = 0;  // at the last stop: a start replays that far without delay
   uint64_t boot_end = 0;
   Timeline wrote_on;  // what the control file says from a promotion to the next start
   // Standby.
@@ -123,7 +125,7 @@ struct Node {
   uint64_t worker_id = 0;
   Pg pg;
   RaftNode raft;
-  bool delayed = false;      // a standby that applies late on purpose, never a voter
+  bool delayed = false;      // it joins as an observer, and is slow to replay
   TimeNs promotes_from = 0;  // until then a promotion does not begin
   bool obstructed = false;   // it listens on an address where nobody looks for it
   bool left = false;         // the cluster has forgotten it
@@ -136,6 +138,8 @@ struct Node {
   // Durable files.
   Epoch pledge;
   uint32_t apply_delay_ms = 0;
+  bool ever_delayed = false;
+  uint64_t delay_tag_version = 0;  // of the record that it last obeyed
   uint32_t repair_attempts = 0;
   bool repair_interrupted = false;
   bool repair_running = false;
@@ -358,6 +362,19 @@ class World {
   identity::ForceOrder OrderFor(const Node& heir);
   void ForgetLost(const raft::test::ModelDisk& disk);
 
+  // sim_topology.cpp
+  void PlanTopology();
+  void Reshape(Node& asked);
+  void ChangeRole(Node& asked, NodeId node, bool voting);
+  void ChangeTag(Node& asked, NodeId node, const std::string& name, const std::string& value);
+  void Delay(Node& asked, Node& node);
+  void Reinitialize(Node& asked, Node& node);
+  void CheckAppointment(const ClusterState& cluster, const Appoint& appoint);
+  void LiftExclusions();
+  bool HasExpectedShape(const Node& primary);
+  void ReplayOnSchedule(Node& node);
+  void CheckStandbyLoss();
+
   // sim_figures.cpp
   void CheckFigures();
   bool Calm();
@@ -390,6 +407,9 @@ class World {
   std::string violation_;
   bool chaos_ = false;
   bool clients_ = false;
+  bool reshaped_ = seed_ % 10 == 2 || seed_ % 10 == 6;  // the run has sim_topology.cpp's changes
+  bool keep_exclusions_ = false;
+  TimeNs acknowledged_at_ = 0;
 
   // What was committed, and the checks' view of it.
   std::vector<raft::Entry> committed_;
