@@ -17,6 +17,15 @@ Status CheckTokenLifetime(int64_t seconds) {
              : Status::Ok();
 }
 
+Status CheckMemberLimit(std::size_t members_before) {
+  if (members_before < shared::kMaxMembers) {
+    return Status::Ok();
+  }
+  return Status::Error("53400", "a cluster can have at most " +
+                                    std::to_string(shared::kMaxMembers) + " members")
+      .WithHint("Remove a member, or cancel a node of system.expected_nodes.");
+}
+
 Result<transport::JoinToken> NewJoinToken(const failover::ClusterState& cluster) {
   const std::string state_directory(shmem::Attach()->boot.state_directory.view());
   Result<transport::JoinToken> token = transport::JoinToken::Create(

@@ -106,6 +106,9 @@ void Node::OnJoin(transport::JoinRequest request, transport::JoinAnswer answer) 
     return answer(Status::Error("0A000", "the joining node's version cannot join this cluster")
                       .WithHint("Install the version of pgquorum that the cluster runs."));
   }
+  if (Status room = CheckMemberLimit(cluster_->members().size()); !room.ok()) {
+    return answer(room);
+  }
   failover::AddMember add;
   add.token_hash = UnusedTokenHash(*cluster_, request.secret);
   add.system_identifier = request.system_identifier;

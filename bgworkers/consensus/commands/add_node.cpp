@@ -85,6 +85,12 @@ Result<CommandPlan> AddNode(const FunctionCall& call, const NodeState& state) {
   if (!token.ok()) {
     return token.status();
   }
+  const auto expected = static_cast<std::size_t>(std::ranges::count_if(
+      ExpectedNodes(state.cluster),
+      [now_us](const ExpectedNode& other) { return !other.Expired(now_us); }));
+  if (Status room = CheckMemberLimit(state.cluster.members().size() + expected); !room.ok()) {
+    return room;
+  }
   ExpectedNode& node = read.value();
   node.token_hash = token.value().SecretHash();
   const Result<failover::PutRecord> put = Reserve(state.cluster, node, now_us);

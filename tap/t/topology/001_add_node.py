@@ -56,6 +56,12 @@ def bad_input_reserves_nothing(test, cluster):
     assert expected(cluster) == []
 
 
+def the_seventeenth_member_is_refused(test, cluster):
+    cluster.sql("SELECT system.add_node('n' || i, 'n' || i || '.invalid:5432') FROM generate_series(2, 16) i")
+    refused(cluster, "53400", ADD, ("n17", "n17.invalid:5432", "observer"))
+    cluster.sql("SELECT system.cancel_add_node(node_id) FROM system.expected_nodes")
+
+
 def a_reservation_is_cancelled_or_expires(test, cluster):
     command = expect(cluster, "node2")
     assert expected(cluster) == [("node2", address(cluster, "node2"), "follower", False)]
@@ -85,7 +91,9 @@ def a_follower_joins_with_the_returned_command(test, cluster):
     join(cluster, "node2", command)
     assert cluster.health("node1")["node2"] == ("standby", "healthy")
     assert expected(cluster) == []
-    assert "token is not valid" in shell(cluster, "node3", command.replace("node2", "node3"), check=False).stderr
+    other = expect(cluster, "node3")
+    assert "token is not valid" in shell(cluster, "node3", other.replace(other.split()[-1], token), check=False).stderr
+    cluster.sql("SELECT system.cancel_add_node('node3')")
     assert all(token not in cluster.log_since(node) for node in cluster.members())
 
 
@@ -120,6 +128,6 @@ def only_administrators_change_the_topology(test, cluster):
              30, NOT_YET)
 
 
-main(bad_input_reserves_nothing, a_reservation_is_cancelled_or_expires, a_follower_joins_with_the_returned_command,
-     a_witness_joins, an_observer_is_copied_from_a_standby_with_clonefrom, only_administrators_change_the_topology,
-     shared=one_node)
+main(bad_input_reserves_nothing, the_seventeenth_member_is_refused, a_reservation_is_cancelled_or_expires,
+     a_follower_joins_with_the_returned_command, a_witness_joins, an_observer_is_copied_from_a_standby_with_clonefrom,
+     only_administrators_change_the_topology, shared=one_node)
