@@ -82,8 +82,7 @@ void QuorumWatch::Step(TimeNs now, bool has_leader, bool hears_majority, const B
                                 [](const auto& peer) { return peer.second.has_leader; });
   const bool was_ready = ready_;
   ready_ = up_.Elapsed(true, now) >= kStartGrace || ready_ || has_leader;
-  const bool minority =
-      without_leader_.Elapsed(!has_leader && !paused, now) >= kMinorityTime && !hears_majority;
+  const bool minority = in_minority_.Elapsed(!hears_majority && !paused, now) >= kMinorityTime;
   const bool leaderless =
       all_without_leader_.Elapsed(!anyone_has_leader && !paused, now) >= kLeaderlessTime;
   const bool was_lost = lost_;

@@ -81,7 +81,7 @@ class QuorumWatch {
   std::optional<TimeNs> stepped_at_;
   TimeNs settled_at_ = 0;
   Timer up_;
-  Timer without_leader_;
+  Timer in_minority_;
   Timer all_without_leader_;
   bool lost_ = false;
   bool ready_ = false;

@@ -38,19 +38,14 @@ def one_of_two_survivors_reports_silent_nodes(test):
 
 
 def a_node_without_a_worker_slot_warns_and_does_not_send(test):
-    cluster = test.cluster(nodes=1)
+    # For the consensus worker, the gateway and PostgreSQL's logical replication launcher.
+    cluster = test.cluster(nodes=1, settings={"max_worker_processes": 3})
     node = "node1"
-    workers = len(cluster.server_processes(node, "pgquorum "))
-    cluster.sql(f"ALTER SYSTEM SET max_worker_processes = {workers}")
-    cluster.sql("ALTER SYSTEM SET max_logical_replication_workers = 0")
-    cluster.stop(node)
-    cluster.start(node)
-    cluster.await_healthy()
     alerts = Alerting(test, cluster)
     alerts.rule("always", "cluster.has_quorum")
     cluster.await_log(node, "could not start the monitor worker")
     alerts.await_rows("SELECT queued, problem ~ 'max_worker_processes' FROM system.alert_status", [(1, True)])
-    cluster.sql("ALTER SYSTEM RESET max_worker_processes")
+    cluster.sql("ALTER SYSTEM SET max_worker_processes = 8")
     cluster.stop(node)
     cluster.start(node)
     alerts.await_hook("always", "firing")
