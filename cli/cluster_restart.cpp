@@ -331,6 +331,11 @@ class RollingRestart {
 }  // namespace
 
 Status RestartQuietly(const RestartOptions& options) {
+  // The step before may have restarted a node. Plan() reports one that stays unhealthy.
+  AwaitUntil(After(std::chrono::seconds(std::min(options.timeout_s, 30))), kInterval, [&] {
+    const Result<Members> members = Look(options);
+    return members.ok() && Complaint(members.value()).empty();
+  });
   RollingRestart restart(options);
   const Status planned = restart.Plan();
   return planned.ok() ? restart.Run() : planned;

@@ -20,6 +20,7 @@ namespace {
 constexpr char kServerSettings[] =
     "SELECT name, setting FROM pg_catalog.pg_settings "
     "UNION ALL SELECT 'version', system.version() "
+    "UNION ALL SELECT 'election_timeout_ms', election_timeout_ms::text FROM system.raft_status "
     "UNION ALL SELECT 'extension_version', extversion FROM pg_catalog.pg_extension "
     "WHERE extname = 'pgquorum' "
     "UNION ALL SELECT 'client_connections', count(*)::text FROM pg_catalog.pg_stat_activity "

@@ -9,6 +9,7 @@
 #include "cli/node_rejoin.h"
 #include "cli/nodes.h"
 #include "cli/server.h"
+#include "cluster/archive/task.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -131,7 +132,8 @@ Result<Output> StartNode(const Arguments& arguments) {
   }
   // Clients may return only when it has caught up.
   status = AwaitNode(arguments, name, DeadlineOf(arguments), "healthy", [](const NodeInfo& now) {
-    return now.status == "healthy" || now.status == "drained";
+    return now.status == "healthy" || now.status == "drained" ||
+           now.reason.starts_with(archive::kWarningPrefix);
   });
   return status.ok() ? EndDrain(arguments, name) : status;
 }

@@ -37,7 +37,8 @@ struct Server {
   std::string name;
   bool witness = false;
   // pg_settings, and: "version" of the library, "extension_version", "client_connections",
-  // "fusion_storage_problem" and, for a superuser, "trusted_networks".
+  // "election_timeout_ms" in force, "fusion_storage_problem" and, for a superuser,
+  // "trusted_networks".
   Result<Settings> settings = NotGathered();
 };
 

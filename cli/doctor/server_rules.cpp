@@ -137,12 +137,12 @@ Finding Timeouts(const Facts& facts) {
   }
   const double needed_ms = facts.round_trip_ms.value() * kRoundTripsPerElection;
   const auto fault = [needed_ms](const Server&, const Settings& settings) {
-    const double timeout_ms = NumberOf(settings, "pgquorum.election_timeout");
+    const double timeout_ms = NumberOf(settings, "election_timeout_ms");
     return timeout_ms < needed_ms ? "the election timeout is " + Rounded(timeout_ms) + " ms" : "";
   };
   return OnEveryServer(facts, fault, Level::kWarning,
                        "the election timeout is at least ten round trips",
-                       "Raise pgquorum.election_timeout above " + Rounded(needed_ms) + " ms.");
+                       "Raise pgquorum.election_timeout_ms above " + Rounded(needed_ms) + " ms.");
 }
 
 Finding Http(const Facts& facts) {

@@ -14,7 +14,7 @@ Facts Exemplary() {
                              {"version", "0.2.0"},
                              {"extension_version", "0.2.0"},
                              {"trusted_networks", ""},
-                             {"pgquorum.election_timeout", "1000"},
+                             {"election_timeout_ms", "1000"},
                              {"pgquorum.http_port", "8008"},
                              {"max_connections", "100"},
                              {"client_connections", "30"}};
@@ -116,7 +116,7 @@ std::vector<Flaw> ServerFlaws() {
       {"versions", kWarning, OnLastServer("version", "0.1.0")},
       {"versions", kWarning, OnLastServer("extension_version", "0.1.0")},
       {"pending-restart", kWarning, [](Facts& f) { f.members[2].pending_restart = true; }},
-      {"timeouts", kWarning, OnLastServer("pgquorum.election_timeout", "4")},
+      {"timeouts", kWarning, OnLastServer("election_timeout_ms", "4")},
       {"http", kWarning, OnLastServer("pgquorum.http_port", "0")},
       {"capacity", kWarning, OnLastServer("max_connections", "80")},
       {"wal-limit", kWarning, OnLastServer("max_slot_wal_keep_size", "-1")},

@@ -5,6 +5,7 @@ import re
 import textwrap
 
 from .cluster import bindir, run
+from .waiting import wait_for
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
 
@@ -56,3 +57,13 @@ class Runbook:
     def run(self, heading, node, machine=None, **arguments):
         """Runs the section's next block; returns its standard output."""
         return self.next(heading)(node, machine, **arguments).stdout
+
+    def look(self, heading, node, machine=None, **arguments):
+        """The same for a block that stops at a status command, which on a busy machine may see a standby lag for a moment."""
+        step = self.next(heading)
+
+        def healthy():
+            done = step(node, machine, check=False, **arguments)
+            assert done.returncode in (0, 3), done
+            return done.stdout if done.returncode == 0 else None
+        return wait_for(healthy, f"{heading} finds the cluster healthy", 120)

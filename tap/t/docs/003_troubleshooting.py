@@ -128,7 +128,7 @@ def the_recipes_run_as_written(test, made):
         book.run("Replication lag is high or growing", primary)
         wait_for(lambda: cluster.value("SHOW wal_compression") != "off", "the WAL is compressed")
         assert "used_percent" in book.run("Memory keeps growing", primary)
-        assert book.run("Two nodes look like primaries", primary).count("primary") == 2
+        assert book.look("Two nodes look like primaries", primary).count("primary") == 2
     for name in ("election_timeout_ms", "wal_sender_buffer_size"):
         cluster.sql(f"ALTER SYSTEM RESET {name}")
     cluster.await_healthy()
@@ -138,7 +138,7 @@ def health_routing_and_metrics_are_checked(test, made):
     cluster, _ = made
     primary = cluster.await_primary()
     http = {name: f"{node.host}:{node.http_port}" for name, node in cluster.nodes.items()}
-    words = {f"10.0.0.{number}:8008": address for number, address in enumerate(http.values(), 11)}
+    words = {f"10.0.0.{number}:8080": address for number, address in enumerate(http.values(), 11)}
     words |= {"10.0.0.10": cluster.nodes[primary].host, "6432": cluster.nodes[primary].port}
     with Runbook("runbooks/check-health.md", cluster, replace=words) as book:
         assert "Leader" in book.run("A routine look", primary)

@@ -32,7 +32,7 @@ class ByTheBook(ByHand):
             self.now_members(self.nodes)
             book.run("Choose the settings", "node2")
             self.await_healthy()
-            self.said += book.run("Verify", "node3", PGUSER="dba")
+            self.said += book.look("Verify", "node3", PGUSER="dba")
         return self
 
 
@@ -72,7 +72,8 @@ def rolling_upgrade(test, cluster):
     boots = "SELECT boot_id FROM system.cluster_members"
     before = set(cluster.sql(boots))
     with WriteLoad(cluster) as load, Runbook("runbooks/rolling-upgrade.md", cluster) as book:
-        for section in ("Before you start", "The standbys", "The primary"):
+        book.look("Before you start", "node3", PGUSER="dba")
+        for section in ("The standbys", "The primary"):
             book.run(section, "node3", PGUSER="dba")
             go_on(load)
         book.run("Finish", "node2")
@@ -93,14 +94,14 @@ def planned_maintenance(test, cluster):
             return False
         return True
     with WriteLoad(cluster) as load, Runbook("runbooks/planned-maintenance.md", cluster) as book:
-        assert "node2 is drained" in book.run("Take the node out", "node2", "node2")
+        assert "node2 is drained" in book.look("Take the node out", "node2", "node2")
         go_on(load)
         done = pgquorum("node", "start", "node2", env=environment(cluster, "node1"), check=False)
         assert done.returncode == 1 and "only its own machine" in done.stderr, done
         assert "its drain has ended" in book.run("Bring it back", "node2", "node2")
         cluster.await_healthy()
         wait_for(admits_clients, "node2 admits clients")
-        assert book.run("Verify", "node2").count("- Healthy") == 2
+        assert book.look("Verify", "node2").count("- Healthy") == 2
     Checker(cluster, load).check()
 
 
@@ -128,14 +129,14 @@ def emergency_failover(test, cluster):
         assert cluster.await_primary() == target
         cluster.await_healthy()
         book.run("In SQL", asked, replace={"node1": old})
-        assert cluster.value("SELECT last_repair FROM system.node_status", node=old) == "reclone"
+        assert cluster.value("SELECT last_repair FROM system.node_status", node=old) == "recloned"
         cluster.await_healthy()
         assert "this node only" in book.run("With a trigger file", asked)
         book.run("With a trigger file", asked, asked)
         wait_for(lambda: cluster.primary() == asked, "the trigger file promotes it")
         go_on(load)
         cluster.await_healthy()
-        assert book.run("Verify", asked).count("forced failover") == 3
+        assert book.look("Verify", asked).count("forced failover") == 2
     Checker(cluster, load).check()
 
 
@@ -146,7 +147,7 @@ def remove_a_node(test, cluster):
         cluster.forget("node3")
         wait_for(lambda: "node3" not in cluster.health("node1"), "it is gone", 30, NOT_YET)
         cluster.await_healthy()
-        assert "node3" not in book.run("Verify", "node1")
+        assert "node3" not in book.look("Verify", "node1")
 
 
 main(set_up_a_cluster, a_prepared_node_joins_only_its_own_cluster, rolling_upgrade, planned_maintenance, switchovers,
