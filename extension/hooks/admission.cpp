@@ -157,6 +157,9 @@ Refusal JudgeTwins(const shared::MemberView& member) {
 }
 
 Refusal JudgeMember(const CountedName& name, const shared::MemberView* member) {
+  if (member != nullptr && member->fenced != 0) {
+    return Refusal().Because(kNotNow, "%s", "The node is fenced.");
+  }
   Refusal refusal = JudgeTimeline(name);
   if (refusal.sqlstate != 0 || member == nullptr) {
     return refusal;
@@ -237,6 +240,9 @@ void CheckNodeCertificate(const shared::Root* root, const Port& connection) {
     ereport(FATAL, (errcode(kNotTheirs),
                     errmsg("the key of the certificate is not recorded for node \"%s\"", name),
                     errhint("If the node has a new key, record it with system.set_member_key().")));
+  }
+  if (member->fenced != 0) {
+    ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("node \"%s\" is fenced", name)));
   }
   if (member->role == shared::MemberRole::kWitness) {
     ereport(FATAL, (errcode(kNotTheirs), errmsg("node \"%s\" is a witness", name),
