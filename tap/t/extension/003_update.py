@@ -123,7 +123,8 @@ def commands_that_got_dry_run_keep_their_grants(test, cluster):
             ("app", "system.force_failover(text, boolean, interval, boolean)", "EXECUTE", False),
             ("app", "pgquorum_internal.failover(text, interval)", "EXECUTE", False),
             ("pgquorum_admin", "system.restart_node(text, interval, boolean)", "EXECUTE", False)):
-        assert query(cluster, "commands", f"SELECT has_function_privilege('{role}', '{function}', '{privilege}')") == [(expected,)]
+        check = f"SELECT has_function_privilege('{role}', '{function}', '{privilege}')"
+        assert query(cluster, "commands", check) == [(expected,)], check
     dump = run(bindir() / "pg_dump", "--schema-only", cluster.node_url("node1").replace("/postgres?", "/commands?")).stdout
     assert len(re.findall(r"GRANT ALL ON FUNCTION system\.(failover|pause_failover)\(.* TO app WITH", dump)) == 2, dump
 

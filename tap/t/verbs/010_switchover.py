@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Dry runs, prepared and scheduled switchovers, the trigger file and callbacks."""
 import os
+import time
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.operating import await_promotable, await_rows, call, configure, refused, server_directory, staffed
@@ -30,7 +31,8 @@ def dry_runs_check_and_change_nothing(test, cluster):
         assert says in call(cluster, user, other, function + "dry_run => true)", one), function
         refused("22023", "there is no", cluster, user, other, function + "dry_run => true)", "nobody")
         refused("22004", "dry_run", cluster, user, other, function + "dry_run => NULL)", one)
-        refused("42501", "permission denied", cluster, "app" if user == "ops" else "ops", other, function + "dry_run => true)", one)
+        refused("42501", "permission denied", cluster, "app" if user == "ops" else "ops", other,
+                function + "dry_run => true)", one)
     for function, sqlstate in (("failover", "RX100"), ("force_failover", "RX100"), ("prepare_failover", "RX100"),
                                ("restart_node", "55000"), ("remove_member", "55000"), ("stop_node", "55000"),
                                ("reinitialize_node", "55000")):
@@ -80,9 +82,10 @@ def a_trigger_file_promotes_and_callbacks_tell(test, cluster):
 
     def await_calls(node, *calls):
         told = directory / node
-        wait_for(lambda: told.exists() and told.read_text() == "".join(f"{c} {name}\n" for c in calls), f"{node} was told {calls}")
+        wait_for(lambda: told.exists() and told.read_text() == "".join(f"{c} {name}\n" for c in calls),
+                 f"{node} was told {calls}")
     trigger.touch()
-    os.utime(trigger, (0, 0))
+    os.utime(trigger, (time.time() - 3600,) * 2)
     for node in (old, target):
         program = f"'{script}' {directory / node}"
         configure(cluster, node, on_start=program, on_stop=program, on_role_change=program)
@@ -95,7 +98,8 @@ def a_trigger_file_promotes_and_callbacks_tell(test, cluster):
     assert cluster.await_primary(other_than=old) == target and not trigger.exists()
     await_calls(target, "on_role_change primary")
     await_calls(old, "on_start replica", "on_role_change replica")
-    await_rows(cluster, "SELECT action, role, state, exit_code FROM system.callbacks", [("on_role_change", "primary", "succeeded", 0)])
+    await_rows(cluster, "SELECT action, role, state, exit_code FROM system.callbacks",
+               [("on_role_change", "primary", "succeeded", 0)])
     await_promotable(cluster)
     trigger.touch()
     cluster.await_log(target, f"trigger file: refused: node {target} is the primary")

@@ -76,7 +76,8 @@ def a_forced_failover_and_a_new_base_backup(test, cluster):
     (cluster.nodes[old].data / cluster.value("SELECT pg_relation_filepath('t')")).write_bytes(b"")
     assert call(cluster, admin, asked, "reinitialize_node(%s)", old) == f"{old} is reinitialized"
     assert cluster.value("SELECT count(*) FROM t", node=old) == 1000
-    assert cluster.sql("SELECT node_id, state, requested_by FROM system.reinitializations", node=asked) == [(old, "succeeded", admin)]
+    assert cluster.sql("SELECT node_id, state, requested_by FROM system.reinitializations", node=asked) == \
+        [(old, "succeeded", admin)]
     await_promotable(cluster)
 
 

@@ -38,7 +38,8 @@ def a_schedule_that_was_missed_is_dropped(test, cluster):
     configure(cluster, primary, scheduled_switchover_window="1s")
     cluster.stop(target)
     call(cluster, "ops", primary, "schedule_switchover(clock_timestamp() + '2 s', %s)", target)
-    await_rows(cluster, "SELECT state, detail ~ '^dropped .* does not answer' FROM system.scheduled_switchover", [("missed", True)])
+    await_rows(cluster, "SELECT state, detail ~ '^dropped .* does not answer' FROM system.scheduled_switchover",
+               [("missed", True)])
     cluster.await_log(primary, ": missed: dropped")
     cluster.start(target)
     await_promotable(cluster)
