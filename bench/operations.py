@@ -18,6 +18,7 @@ import os
 import pathlib
 import re
 import select
+import signal
 import socket
 import statistics
 import subprocess
@@ -193,6 +194,7 @@ def main() -> int:
         parser.error("--runs and --seconds must be at least 1")
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():
         os.environ.setdefault(*line.split("=", 1))
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the cluster is taken down
     described = machine()
     with Cluster() as cluster:
         cluster.up()
