@@ -32,7 +32,7 @@ GRANT EXECUTE ON FUNCTION system.fence_node(text, text, text, interval, boolean,
 -- Granted to no role: the servers run the command.
 
 CREATE FUNCTION system.set_fence_agent(node text, command text, options text[] DEFAULT '{}', secret text[] DEFAULT '{}')
-RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
+RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_secret_command';
 COMMENT ON FUNCTION system.set_fence_agent(text, text, text[], text[]) IS
   'sets the shell command that switches a node''s power, and the name=value options that it reads; for superusers';
 

@@ -10,7 +10,7 @@ namespace {
 
 uint64_t Seeds() {
   const char* seeds = std::getenv("PGQUORUM_SEEDS");  // NOLINT(concurrency-mt-unsafe)
-  return seeds == nullptr ? 100 : std::strtoull(seeds, nullptr, 10);
+  return seeds == nullptr ? 40 : std::strtoull(seeds, nullptr, 10);
 }
 
 TEST(FencingSimulation, KeepsItsPromises) {

@@ -115,3 +115,34 @@ class FakeWatchdog:
             self._closing.set()
             self._reader.join()
             os.close(self._fd)
+
+
+def with_devices(test):
+    """Three nodes with required watchdogs, and {node: FakeWatchdog}."""
+    directory = test.directory()
+    devices = {node: FakeWatchdog(directory / node) for node in ("node1", "node2", "node3")}
+    for device in devices.values():
+        test.on_end(device.close)
+    cluster = test.cluster()
+    cluster.await_healthy()
+    for node, device in devices.items():
+        use_device(cluster, node, device.path)
+    configure(cluster, watchdog_timeout="60s", watchdog_mode="required")
+    await_armed(cluster, devices)
+    return cluster, devices
+
+
+def use_device(cluster, node, path):
+    cluster.sql("ALTER SYSTEM SET pgquorum.watchdog_device = %s", (str(path),), node)
+    cluster.sql("SELECT pg_reload_conf()", node=node)
+
+
+def await_watchdog(cluster, node, condition):
+    wait_for(lambda: cluster.value(f"SELECT {condition} FROM system.watchdogs WHERE node_id = %s", (node,)),
+             f"the watchdog of {node}: {condition}", errors=NOT_YET)
+
+
+def await_armed(cluster, devices):
+    """Until the primary's device is armed, and no other."""
+    wait_for(lambda: [node for node, device in devices.items() if device.armed()] == [cluster.primary()],
+             "only the primary's watchdog is armed")

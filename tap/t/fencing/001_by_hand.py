@@ -1,5 +1,8 @@
 #!/usr/bin/python3
 """Network isolation with system.fence_node()."""
+import os
+import signal
+
 import psycopg2
 
 from pgquorum_tap import main, wait_for
@@ -10,7 +13,7 @@ from pgquorum_tap.scenarios import write_through
 
 def three_nodes(test):
     cluster = test.cluster()
-    cluster.sql("CREATE ROLE app LOGIN; CREATE ROLE keeper LOGIN IN ROLE pgquorum_admin; "
+    cluster.sql("CREATE ROLE app LOGIN REPLICATION; CREATE ROLE keeper LOGIN IN ROLE pgquorum_admin; "
                 "CREATE ROLE runner LOGIN IN ROLE pgquorum_operator; CREATE TABLE t (i int)")
     cluster.await_healthy()
     cluster.await_caught_up()
@@ -23,9 +26,9 @@ def login(cluster, node, user="app"):
     return connection
 
 
-def refusal(cluster, node):
+def refusal(cluster, node, **options):
     try:
-        login(cluster, node).close()
+        psycopg2.connect(cluster.node_url(node), user="app", **options).close()
     except psycopg2.OperationalError as error:
         return str(error)
     return ""
@@ -73,6 +76,7 @@ def a_fenced_standby_serves_nobody_and_gets_no_wal(_test, cluster):
         assert cursor.fetchall() == [(f'node "{node}" is isolated',)]
     assert ended(session)
     assert "It is fenced" in refusal(cluster, node)
+    assert "It is fenced" in refusal(cluster, node, replication="database")
     await_fence(cluster, node, other, method="network_isolation", state="fenced", verified=True, fenced_by="keeper",
                 reason="bad disk", verified_by=node)
     wait_for(lambda: cluster.health(other)[node][1] == "fenced", "its status is fenced")
@@ -94,17 +98,20 @@ def a_fenced_standby_serves_nobody_and_gets_no_wal(_test, cluster):
 def a_node_that_does_not_answer_is_cut_off_and_learns_late(_test, cluster):
     node, other = cluster.standbys()
     session = login(cluster, node)
-    cluster.pause(node)
+    primary = cluster.await_primary()
+    since = cluster.log_size(primary)
+    worker, = cluster.signal_processes(node, "pgquorum consensus", signal.SIGSTOP)  # its WAL receiver goes on
     try:
         wait_for(lambda: leader(cluster, other) != node, "another node leads")
         assert "does not answer" in cluster.value("SELECT system.fence_node(%s)", (node,), other)
         await_fence(cluster, node, other, state="fenced", verified=False)
-        cluster.await_primary()
+        cluster.await_log(primary, f'node "{node}" is fenced', since)
+        assert not ended(session)
     finally:
-        cluster.resume(node)
+        os.kill(worker, signal.SIGCONT)
     await_fence(cluster, node, other, verified=True)
     assert ended(session)
-    assert not streams_to(cluster, node)
+    wait_for(lambda: not streams_to(cluster, node), "it gets no WAL")
     unfence(cluster, node)
 
 

@@ -29,7 +29,7 @@ def a_failed_fence_is_an_error_and_shows_no_secret(test, cluster):
     assert cluster.value("SELECT system.check_fence_agent(%s)", (node,)) == "on"
     lines = (switch.directory / f"{node}.input").read_text().splitlines()
     assert lines == ["action=status", f"nodename={node}", f"plug={node}", f"password={switch.PASSWORD}"], lines
-    refused(cluster, f"SELECT system.set_fence_agent('{node}', 'true', '{{password=x}}')", "22023", "secret")
+    refused(cluster, f"SELECT system.set_fence_agent('{node}', 'true', '{{password=s3cret}}')", "22023", "secret")
 
     switch.behave("fails")
     shown = refused(cluster, f"SELECT system.fence_node('{node}')", "58000", "exit status 3: login refused")

@@ -6,37 +6,7 @@ import psycopg2
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET
-from pgquorum_tap.fencing import FakeWatchdog, configure, refused
-
-
-def with_devices(test):
-    directory = test.directory()
-    devices = {node: FakeWatchdog(directory / node) for node in ("node1", "node2", "node3")}
-    for device in devices.values():
-        test.on_end(device.close)
-    cluster = test.cluster()
-    cluster.await_healthy()
-    for node, device in devices.items():
-        use_device(cluster, node, device.path)
-    configure(cluster, watchdog_timeout="60s", watchdog_mode="required")
-    await_armed(cluster, devices)
-    return cluster, devices
-
-
-def use_device(cluster, node, path):
-    cluster.sql("ALTER SYSTEM SET pgquorum.watchdog_device = %s", (str(path),), node)
-    cluster.sql("SELECT pg_reload_conf()", node=node)
-
-
-def await_column(cluster, node, condition):
-    wait_for(lambda: cluster.value(f"SELECT {condition} FROM system.watchdogs WHERE node_id = %s", (node,)),
-             f"the watchdog of {node}: {condition}", errors=NOT_YET)
-
-
-def await_armed(cluster, devices):
-    """Until the primary's device is armed, and no other."""
-    wait_for(lambda: [node for node, device in devices.items() if device.armed()] == [cluster.primary()],
-             "only the primary's watchdog is armed")
+from pgquorum_tap.fencing import await_armed, await_watchdog, configure, refused, use_device, with_devices
 
 
 def it_follows_the_primary_and_is_disarmed_by_a_stop(_test, shared):
@@ -44,7 +14,7 @@ def it_follows_the_primary_and_is_disarmed_by_a_stop(_test, shared):
     old = cluster.await_primary()
     assert devices[old].written.startswith("timeout=60\n."), devices[old].written
     wait_for(lambda: devices[old].written.endswith("..."), "it is fed")
-    await_column(cluster, old, "armed AND usable AND timeout_ms = 60000")
+    await_watchdog(cluster, old, "armed AND usable AND timeout_ms = 60000")
     target = cluster.standbys()[0]
     since = cluster.log_size(target)
     cluster.sql("SELECT system.failover(%s)", (target,), target)
@@ -84,7 +54,7 @@ def a_failover_from_a_hung_primary_waits_for_its_expiry(_test, shared):
     old = cluster.await_primary()
     others = cluster.standbys()
     configure(cluster, watchdog_timeout="4s")
-    await_column(cluster, old, "timeout_ms = 4000")
+    await_watchdog(cluster, old, "timeout_ms = 4000")
     cluster.pause(old)
     wait_for(lambda: any(not cluster.value("SELECT pg_is_in_recovery()", node=node) for node in others), "a promotion",
              errors=NOT_YET)
@@ -101,7 +71,7 @@ def a_node_without_its_required_watchdog_is_not_promoted(_test, shared):
     primary = cluster.await_primary()
     missing, busy = cluster.standbys()
     use_device(cluster, missing, devices[missing].path.with_name("absent"))
-    await_column(cluster, missing, "NOT usable AND problem LIKE '%%No such file%%'")
+    await_watchdog(cluster, missing, "NOT usable AND problem LIKE '%%No such file%%'")
     refused(cluster, f"SELECT system.failover('{missing}')", "RX100", "watchdog is not usable")
 
     devices[busy].close()  # only opening it shows that
@@ -114,7 +84,7 @@ def a_node_without_its_required_watchdog_is_not_promoted(_test, shared):
     configure(cluster, watchdog_mode="automatic")
     wait_for(lambda: cluster.sql("SELECT system.failover(%s)", (missing,), missing), "the switchover", errors=(psycopg2.Error,))
     configure(cluster, missing, watchdog_mode="off")
-    await_column(cluster, missing, "usable IS NULL")
+    await_watchdog(cluster, missing, "usable IS NULL")
 
 
 main(it_follows_the_primary_and_is_disarmed_by_a_stop, a_crash_leaves_it_armed_until_the_server_is_a_standby,
