@@ -7,8 +7,10 @@ import time
 
 import psycopg2
 
-from .cluster import NOT_YET
 from .waiting import wait_for
+
+# A node that restarts refuses connections, and then has no consensus worker for a moment.
+RESTARTING = (psycopg2.Error,)
 
 # It only asks: the test cuts the "power", by killing the node's processes, and then creates NODE.off.
 AGENT = """#!/bin/sh
@@ -47,12 +49,12 @@ def await_fence(cluster, node, seen_from, **columns):
     """Until the node's row of system.fences has these values."""
     query = f"SELECT {', '.join(columns)} FROM system.fences WHERE node_id = %s"
     wait_for(lambda: cluster.sql(query, (node,), seen_from) == [tuple(columns.values())],
-             f"the fence of {node} has {columns}", errors=NOT_YET)
+             f"the fence of {node} has {columns}", errors=RESTARTING)
 
 
 def leader(cluster, seen_from):
     return wait_for(lambda: cluster.value("SELECT leader FROM system.raft_status", node=seen_from), "a leader",
-                    errors=NOT_YET)
+                    errors=RESTARTING)
 
 
 class PowerSwitch:
@@ -139,7 +141,7 @@ def use_device(cluster, node, path):
 
 def await_watchdog(cluster, node, condition):
     wait_for(lambda: cluster.value(f"SELECT {condition} FROM system.watchdogs WHERE node_id = %s", (node,)),
-             f"the watchdog of {node}: {condition}", errors=NOT_YET)
+             f"the watchdog of {node}: {condition}", errors=RESTARTING)
 
 
 def await_armed(cluster, devices):

@@ -6,7 +6,6 @@ import signal
 import psycopg2
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.fencing import await_fence, leader, refused
 from pgquorum_tap.scenarios import write_through
 
@@ -138,8 +137,8 @@ def who_insists_stops_the_writes_and_can_undo_it(_test, cluster):
     refused(cluster, f"SELECT system.fence_node('{primary}')", "55000", "would stop all writes", last)
     cluster.sql("SELECT system.fence_node(%s, force => true)", (primary,), last)
     assert cluster.primary() is None
-    wait_for(lambda: cluster.sql("SELECT system.unfence_node(%s)", (primary,), primary), "a fenced node unfences itself",
-             errors=NOT_YET)
+    await_fence(cluster, primary, primary, verified=True)
+    cluster.sql("SELECT system.unfence_node(%s)", (primary,), primary)
     cluster.await_primary()
     unfence(cluster, fenced)
 
