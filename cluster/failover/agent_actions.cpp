@@ -64,7 +64,7 @@ SetSyncList ListOf(const ClusterState& cluster, Timeline timeline) {
 
 // Never from an old view: a delay that is lifted for a moment is lost.
 void Agent::ActDelay(const Context& c, Out& out) const {
-  if (!c.member || !(c.current || PGQUORUM_FAILOVER_BUG(kDelayFromOldView))) {
+  if (!c.member || !c.current) {
     return;
   }
   const bool lifted = PGQUORUM_FAILOVER_BUG(kDelayLifted) && state_ == AgentState::kWaiting;

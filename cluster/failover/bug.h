@@ -25,7 +25,6 @@ enum class Bug {
   kCascadeCycle,          // follows replicatefrom tags that form a cycle
   kNoSourceFallback,      // stays with a source that sends nothing
   kDelayLifted,           // a delayed standby replays everything before it follows a new primary
-  kDelayFromOldView,      // lifts the delay when it has not applied the tag's entry again yet
   // The coordinator's.
   kLongestWalWins,           // ignores timelines when it compares positions
   kRecruitOffByOne,          // one recruit fewer than |V| - n

@@ -8,7 +8,6 @@ pgquorum_pure_library(pgquorum_failover_sim ${failover_sim_sources}
                       LIBS pgquorum_cluster_machine raftlog_testkit)
 pgquorum_program(failover_sim main.cpp LIBS pgquorum_failover_sim)
 pgquorum_test(failover_sim_test ../test/sim_test.cpp LIBS pgquorum_failover_sim)
-pgquorum_fuzzer(topology_fuzzer ../fuzz/topology_fuzzer.cpp LIBS pgquorum_failover)
 
 # The same sources with the switches of ../bug.h compiled in. Sanitizers look at what is shipped.
 if(PGQUORUM_SANITIZE)

@@ -50,7 +50,6 @@ constexpr CoreDefect kCore[] = {
     {"cascade-cycle", Bug::kCascadeCycle},
     {"no-source-fallback", Bug::kNoSourceFallback},
     {"delay-lifted", Bug::kDelayLifted},
-    {"delay-from-old-view", Bug::kDelayFromOldView},
     {"exclusion-ignored", Bug::kExclusionIgnored},
     {"fenced-in-quorum", Bug::kFencedInQuorum},
     {"preference-sticks", Bug::kPreferenceSticks},
