@@ -236,20 +236,25 @@ TEST_F(HealthPolicy, StalenessCountsWalThatDoesNotArrive) {
 }
 
 TEST_F(HealthPolicy, AWantedDelayIsNoBadHealth) {
+  const failover::IssueToken token{std::string(32, 'o'), 1'000'000, failover::MemberKind::kData, 1};
+  Must(token);
+  failover::AddMember add;
+  add.token_hash = token.token_hash;
+  add.info = Info("delayed", 3);
+  add.info.voting = false;
+  add.now_us = 2;
+  Must(add);
   standby_.report->replay_lag_ms = 61'000;
-  EXPECT_EQ(Judge(2).health, Health::kDegraded);
-  failover::MemberInfo observer = Info("node2", 2);
-  observer.voting = false;
-  Must(failover::UpdateMember{NodeId(2), observer});
-  Record(failover::kTagSpace, failover::NodeKey(NodeId(2), "apply_delay"), "60s");
-  EXPECT_EQ(Judge(2).health, Health::kHealthy);
-  EXPECT_EQ(Judge(2).score, 100);
-  EXPECT_EQ(Judge(2).staleness_ms, 61'000);
+  EXPECT_EQ(Judge(3).health, Health::kDegraded);
+  Record(failover::kTagSpace, failover::NodeKey(NodeId(3), "apply_delay"), "60s");
+  EXPECT_EQ(Judge(3).health, Health::kHealthy);
+  EXPECT_EQ(Judge(3).score, 100);
+  EXPECT_EQ(Judge(3).staleness_ms, 61'000);
   standby_.report->replay_lag_ms = 110'000;
-  EXPECT_EQ(Judge(2).health, Health::kDegraded);
+  EXPECT_EQ(Judge(3).health, Health::kDegraded);
   standby_.report->readiness.replay_delayed = true;
   standby_.report->receiver_running = false;
-  EXPECT_EQ(Judge(2).health, Health::kHealthy);
+  EXPECT_EQ(Judge(3).health, Health::kHealthy);
 }
 
 TEST_F(HealthPolicy, AStandbyMayStreamFromAnother) {
