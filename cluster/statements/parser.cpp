@@ -46,6 +46,7 @@ constexpr Form kForms[] = {
      kAlertOptions},
     {"create_alert", "ALTER SYSTEM CREATE ALERT :name WHEN ?condition", kAlertOptions},
     {"drop_alert", "ALTER SYSTEM DROP ALERT :name", "if_exists"},
+    {"grant_replication", "GRANT REPLICATION TO :grantee", ""},
     {"add_region", "ALTER SYSTEM ADD REGION :name WITH NODES (nodes", ""},
     {"create_workload_policy",
      "CREATE WORKLOAD POLICY :name FOR WORKLOAD_TYPE = :workload_type ROUTE TO NODES (nodes", ""},

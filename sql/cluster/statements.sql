@@ -16,6 +16,16 @@ END
 $$;
 COMMENT ON FUNCTION system.remove_node(text, interval, boolean) IS 'another name of system.remove_member()';
 
+CREATE FUNCTION system.grant_replication(grantee name)
+RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  EXECUTE format('ALTER ROLE %I REPLICATION', grantee);
+END
+$$;
+COMMENT ON FUNCTION system.grant_replication(name) IS 'gives a role the attribute REPLICATION, with the caller''s rights';
+REVOKE ALL ON FUNCTION system.grant_replication(name) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.grant_replication(name) TO pgquorum_admin;
+
 CREATE FUNCTION system.set_node_weight(node text, weight integer)
 RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

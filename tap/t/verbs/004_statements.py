@@ -51,7 +51,7 @@ def errors_point_into_the_statement(_test, cluster):
                                ("DROP TABLE t", "DROP"),
                                ("ALTER SYSTEM CREATE ALERT a WHEN /* \u00e4 */ node.sttus = 'failed'", "node.sttus")):
         error = error_of(execute, cluster, statement)
-        assert (error.internal_query, error.internal_position) == (statement, str(statement.index(culprit) + 1)), error.message_primary
+        assert (error.internal_query, error.internal_position) == (statement, str(statement.index(culprit) + 1)), statement
     assert error_of(execute, cluster, "(" * 10_000_000).sqlstate == "54000"
     assert error_of(execute, cluster, None).sqlstate == "22004"
     assert error_of(execute, cluster, "SET work_mem = '1MB'; DROP TABLE t").sqlstate == "0A000"
@@ -81,6 +81,9 @@ def each_role_has_its_rights(_test, cluster):
         assert error_of(ask, cluster, query, user=ranks[ranks.index(lowest) - 1]).sqlstate == "42501", query
         ask(cluster, query, user=lowest)
     assert error_of(execute, cluster, "ALTER SYSTEM SET work_mem = '1MB'").sqlstate == "42501"
+    assert error_of(execute, cluster, "GRANT REPLICATION TO app;", node="node1").sqlstate == "42501"
+    execute(cluster, "GRANT REPLICATION TO app;", node="node1", user=cluster.account)
+    assert cluster.value("SELECT rolreplication FROM pg_roles WHERE rolname = 'app'")
     assert cluster.await_primary() == "node1" and cluster.value("SELECT count(*) FROM system.cluster_members") == 3
 
 
