@@ -78,7 +78,8 @@ stats::MemoryUsage MeasureMemory(const NodeState& state, const HostReading& host
 // Only what ended since the server's start is counted, or replaying the Raft log would look like a
 // series of failovers.
 void CountFailovers(const NodeState& state, shared::WorkerStats& out) {
-  const int64_t started_us = timestamptz_to_time_t(shmem::Attach()->boot.started_us) * USECS_PER_SEC;
+  const int64_t started_us =
+      timestamptz_to_time_t(shmem::Attach()->boot.started_us) * USECS_PER_SEC;
   for (const failover::HistoryEntry& entry : state.cluster.history()) {
     if (entry.outcome != failover::RequestOutcome::kDone || !entry.from || entry.from == entry.to) {
       continue;

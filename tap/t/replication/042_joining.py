@@ -29,8 +29,10 @@ CREATE VIEW shop.names AS SELECT name FROM shop.artist; COMMENT ON VIEW shop.nam
 GRANT SELECT ON shop.names TO reader; GRANT REFERENCES ON shop.artist TO "o'ther";
 ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reader;
 INSERT INTO shop.artist (name) VALUES ('Ann'); INSERT INTO shop.album VALUES (1, 1);
-CREATE TABLE shop.track AS SELECT i AS id, i % 997 AS album, ARRAY[i % 13] AS tags, md5(i::text) AS title FROM generate_series(1, 40000) i;
-ALTER TABLE shop.track ADD PRIMARY KEY (id); CREATE INDEX by_album ON shop.track (album); CREATE INDEX by_tag ON shop.track USING gin (tags);
+CREATE TABLE shop.track AS SELECT i AS id, i % 997 AS album, ARRAY[i % 13] AS tags, md5(i::text) AS title
+  FROM generate_series(1, 40000) i;
+ALTER TABLE shop.track ADD PRIMARY KEY (id); CREATE INDEX by_album ON shop.track (album);
+CREATE INDEX by_tag ON shop.track USING gin (tags);
 SET ROLE "o'ther";
 CREATE TABLE "a; b".note (artist int REFERENCES shop.artist)"""
 
@@ -127,4 +129,5 @@ def a_silent_host_costs_one_timeout(_test, sites):
 
 
 main(a_join_that_does_not_commit_leaves_no_site, the_schema_is_copied_as_its_owners,
-     indexes_that_the_copy_builds_afterwards_are_whole, a_connection_string_is_changed, a_silent_host_costs_one_timeout, shared=first_site)
+     indexes_that_the_copy_builds_afterwards_are_whole, a_connection_string_is_changed,
+     a_silent_host_costs_one_timeout, shared=first_site)
