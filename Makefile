@@ -69,20 +69,25 @@ temp-install: product
 	@scripts/temp-install "$(PG_CONFIG)" "$(BUILD)"
 
 # ---- checks ---------------------------------------------------------------------------------------
-.PHONY: check check-quick check-long check-unit check-regress check-tap check-tap-long check-asan lint format docs
+.PHONY: check check-quick check-long check-libraries check-unit check-regress check-tap check-tap-long check-asan lint format docs
 # One part after the other: a compiler beside the servers would disturb their timing.
 check: deps
-	@scripts/run-parts $(BUILD) lint temp-install check-others check-asan check-regress check-tap
+	@scripts/run-parts $(BUILD) lint temp-install check-libraries check-regress check-tap
 
 # The unit tests that were rebuilt since they last passed, and the TAP files of the areas that differ from BASE (default: the
 # upstream branch, or else the last commit).
 check-quick: deps
 	@areas=$$(scripts/changed-areas $(BASE)) && \
 	ONLY_REBUILT=yes TAP_AREAS=$$areas \
-		scripts/run-parts $(BUILD) lint temp-install check-others check-asan check-regress $${areas:+check-tap}
+		scripts/run-parts $(BUILD) lint temp-install check-libraries check-regress $${areas:+check-tap}
 
 # Fragments add to it.
-check-long: check check-tap-long check-unit
+check-long: check check-asan check-tap-long check-unit
+
+# The unit tests, linked with the libraries of the product, which are then compiled only once.
+check-libraries: check-exports
+	cmake --build $(BUILD) --parallel $(JOBS) --target pgquorum_tests
+	@scripts/run-ctest $(BUILD) unit . _bugs_test
 
 # Without sanitizers and batches, so that a missing include shows; with the simulators' deliberate bugs.
 check-unit: deps
@@ -90,11 +95,8 @@ check-unit: deps
 	cmake --build $(BUILD)-unit --parallel $(JOBS)
 	@scripts/run-ctest $(BUILD)-unit unit
 
-.PHONY: asan-tree
-asan-tree: deps
+check-asan: deps
 	@cmake -S . -B $(BUILD)-asan $(CMAKE_FLAGS) -DPGQUORUM_PURE_ONLY=ON -DPGQUORUM_SANITIZE=address,undefined >/dev/null
-
-check-asan: asan-tree
 	cmake --build $(BUILD)-asan --parallel $(JOBS) --target pgquorum_tests
 	@scripts/run-ctest $(BUILD)-asan asan
 

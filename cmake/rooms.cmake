@@ -17,9 +17,7 @@ function(pgquorum_precompile target level)
   target_precompile_headers(${target} PRIVATE ${CMAKE_SOURCE_DIR}/cmake/precompiled.h)
 endfunction()
 pgquorum_precompile(pgquorum_precompiled -O1)
-if(PGQUORUM_SANITIZE)
-  pgquorum_precompile(pgquorum_precompiled_tests -O0)
-endif()
+pgquorum_precompile(pgquorum_precompiled_tests -O0)
 
 # Code that only tests run: what it costs is compiling, more than running. The ordinary build of what ships goes
 # without a precompiled header, so a file that lacks an include does not compile there. In such a header the standard
@@ -88,25 +86,22 @@ function(pgquorum_defective_twin target macro)
   pgquorum_compile_quickly(${target})
 endfunction()
 
-# The test programs, without simulators' and benchmarks' own.
+# The test programs, without simulators' and benchmarks' own, and without those that need a defective twin.
 add_custom_target(pgquorum_tests)
 
-# A GoogleTest program, run by `make check-unit` (and under sanitizers by `make check-asan`).
+# A GoogleTest program, run by `make check-libraries` (and under sanitizers by `make check-asan`).
 function(pgquorum_test target)
   cmake_parse_arguments(ARG "" "TIMEOUT" "LIBS" ${ARGN})
   add_executable(${target} ${ARG_UNPARSED_ARGUMENTS})
   pgquorum_common(${target})
-  if(PGQUORUM_SANITIZE)
-    # Optimizing what a sanitizer has put in costs as much as all the rest of compiling a test, and what takes time when it
-    # runs is the libraries.
-    target_compile_options(${target} PRIVATE -O0)
-    target_precompile_headers(${target} REUSE_FROM pgquorum_precompiled_tests)
-  else()
-    pgquorum_compile_quickly(${target})
-  endif()
+  # Optimizing a test costs as much as all the rest of compiling it, and what takes time when it runs is the libraries.
+  target_compile_options(${target} PRIVATE -O0)
+  target_precompile_headers(${target} REUSE_FROM pgquorum_precompiled_tests)
   target_compile_definitions(${target} PRIVATE PGQUORUM_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
   target_link_libraries(${target} PRIVATE ${ARG_LIBS} GTest::gtest GTest::gtest_main Threads::Threads)
-  add_dependencies(pgquorum_tests ${target})
+  if(NOT target MATCHES "_bugs_test$")
+    add_dependencies(pgquorum_tests ${target})
+  endif()
   add_test(NAME ${target} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   if(NOT ARG_TIMEOUT)
     set(ARG_TIMEOUT 1500)
@@ -129,6 +124,8 @@ function(pgquorum_fuzzer target)
   if(NOT PGQUORUM_FUZZ)
     add_executable(${target}_sample ${ARG_UNPARSED_ARGUMENTS} ${CMAKE_SOURCE_DIR}/cmake/fuzz_sample.cpp)
     pgquorum_common(${target}_sample)
+    target_compile_options(${target}_sample PRIVATE -O0)
+    target_precompile_headers(${target}_sample REUSE_FROM pgquorum_precompiled_tests)
     target_link_libraries(${target}_sample PRIVATE ${ARG_LIBS})
     add_dependencies(pgquorum_tests ${target}_sample)
     add_test(NAME ${target}_sample COMMAND ${target}_sample)
