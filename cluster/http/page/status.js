@@ -174,7 +174,7 @@ function showAlerts(status) {
   }
   show("alerts", ...status.alerts.map((alert) => {
     const tone = {critical: "bad", info: "idle"}[alert.severity] ?? "warn";
-    const details = [alert.subject, alert.value && `value ${alert.value}`, alert.since_us && `for ${age(status, alert.since_us)}`,
+    const details = [alert.subject, alert.value, alert.since_us && `for ${age(status, alert.since_us)}`,
                      alert.silenced && "silenced"];
     return element("article", `alert ${tone}`, element("div", "row", element("h3", "", alert.name), pill(tone, alert.severity)),
                    element("p", "muted", details.filter(Boolean).join(" · ")));
