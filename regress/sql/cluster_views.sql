@@ -37,11 +37,11 @@ WHERE relnamespace = 'system'::regnamespace AND relkind = 'v' AND obj_descriptio
 -- Reading is for pgquorum_monitor, acting for pgquorum_admin, nothing for everybody. What shows users' rows is for
 -- pgquorum_admin as well, or follows the rights on the table.
 SELECT c.relname FROM pg_class c
-WHERE relnamespace = 'system'::regnamespace AND relkind = 'v' AND relname <> 'replication_differences'
+WHERE relnamespace = 'system'::regnamespace AND relkind = 'v' AND relname NOT IN ('replication_differences', 'fence_agents')
   AND (has_table_privilege('public', c.oid, 'SELECT') OR NOT has_table_privilege('pgquorum_monitor', c.oid, 'SELECT'));
 SELECT p.oid::regprocedure FROM pg_proc p
 WHERE pronamespace IN ('system'::regnamespace, 'pgquorum_internal'::regnamespace)
-  AND proname NOT IN ('version', 'row_versions', 'choose_row_version', 'replication_guard', 'setval', 'fusion_table_size',
+  AND proname NOT IN ('version', 'execute', 'row_versions', 'choose_row_version', 'replication_guard', 'setval', 'fusion_table_size',
     'fusion_indexes_size', 'pg_relation_size', 'pg_table_size', 'pg_indexes_size', 'pg_total_relation_size')
   AND has_function_privilege('public', p.oid, 'EXECUTE');
 CREATE ROLE regress_monitor IN ROLE pgquorum_monitor;
