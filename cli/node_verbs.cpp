@@ -19,6 +19,8 @@ using NamedArguments = std::vector<std::pair<std::string, std::string>>;
 constexpr std::chrono::milliseconds kAskAgainAfter{200};
 // A node that has found no Raft leader by then is taken for the first of a cluster to start.
 constexpr std::chrono::seconds kLeaderWait{10};
+// Beyond a drain's timeout, which is for the sessions: a primary has to restart as well.
+constexpr std::chrono::seconds kHandOverWait{60};
 
 NamedArguments NodeCall(const Arguments& arguments, const std::string& node) {
   return {{"node", node},
@@ -328,7 +330,7 @@ Result<Output> UpgradeNode(const Arguments& arguments) {
 }  // namespace
 
 Result<Output> DrainNode(const Arguments& arguments, const std::string& node) {
-  const SteadyTime deadline = DeadlineOf(arguments);
+  const SteadyTime deadline = DeadlineOf(arguments) + kHandOverWait;
   std::optional<NodeInfo> before;
   const auto drain = [&]() -> Result<Output> {
     Result<Connection> connection = arguments.Connect();
@@ -342,11 +344,16 @@ Result<Output> DrainNode(const Arguments& arguments, const std::string& node) {
   };
   // A primary restarts when it hands over, and ends the call early. The drain itself goes on.
   Result<Output> drained = drain();
-  const auto unfinished = [&] {
+  const auto ended_early = [&] {
     return before && !arguments["dry_run"].flag &&
-           (SessionEnded(drained.status()) || drained.status().sqlstate() == "RX000" ||
-            drained.status().sqlstate() == "RX007" ||
+           (SessionEnded(drained.status()) ||
             (drained.ok() && before->is_self && before->role == "primary"));
+  };
+  const bool under_way = ended_early();
+  const auto unfinished = [&] {
+    const std::string state = drained.status().sqlstate();
+    // RX100: still the primary, and busy with this very switchover. The others: not ready yet.
+    return under_way && (ended_early() || state == "RX100" || state == "RX000" || state == "RX007");
   };
   while (unfinished() && After({}) < deadline) {
     Pause(kAskAgainAfter);
