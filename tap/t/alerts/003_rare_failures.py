@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Alerts that need a cluster of their own: silent nodes, no worker slot, the archive, multi-master, failed failovers."""
 import signal
+import threading
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.alerting import Alerting, refused
@@ -37,17 +38,20 @@ def one_of_two_survivors_reports_silent_nodes(test):
     assert alerts.states("quorum_loss") == alerts.states("no_primary") == ["firing", "resolved"]
 
 
-def a_node_without_a_worker_slot_warns_and_does_not_send(test):
-    # For the consensus worker, the gateway and PostgreSQL's logical replication launcher.
-    cluster = test.cluster(nodes=1, settings={"max_worker_processes": 3})
-    node = "node1"
+def a_node_without_a_worker_slot_warns_and_sends_later(test):
+    cluster = test.cluster(nodes=1)
+    cluster.sql("CREATE TABLE pages WITH (fillfactor = 10, parallel_workers = 64) AS SELECT generate_series(1, 10000) i")
+    hog = """SET max_parallel_workers = 64; SET max_parallel_workers_per_gather = 64; SET parallel_setup_cost = 0;
+             SELECT count(*) FROM pages WHERE pg_sleep(600 + i) IS NULL"""
+    connection = cluster.connect()
+    threading.Thread(target=refused, args=("57014", connection.cursor().execute, hog), daemon=True).start()
+    asleep = "SELECT bool_or(wait_event = 'PgSleep') FROM pg_stat_activity WHERE pid = %s"
+    wait_for(lambda: cluster.value(asleep, (connection.info.backend_pid,)), "a parallel query has taken every slot")
     alerts = Alerting(test, cluster)
     alerts.rule("always", "cluster.has_quorum")
-    cluster.await_log(node, "could not start the monitor worker")
+    cluster.await_log("node1", "could not start the monitor worker")
     alerts.await_rows("SELECT queued, problem ~ 'max_worker_processes' FROM system.alert_status", [(1, True)])
-    cluster.sql("ALTER SYSTEM SET max_worker_processes = 8")
-    cluster.stop(node)
-    cluster.start(node)
+    connection.cancel()
     alerts.await_hook("always", "firing")
 
 
@@ -116,6 +120,6 @@ def another_site_goes_away(test):
     wait_for(lambda: alerts.states("sites") == ["firing", "resolved"], "the alert is resolved", 180)
 
 
-main(one_of_two_survivors_reports_silent_nodes, a_node_without_a_worker_slot_warns_and_does_not_send,
+main(one_of_two_survivors_reports_silent_nodes, a_node_without_a_worker_slot_warns_and_sends_later,
      a_node_that_starts_alone_reports_it, the_archive_fails_and_a_switchover_is_rolled_back, a_fence_fails,
      another_site_goes_away)
