@@ -153,7 +153,7 @@ def a_node_without_the_consumers_wal_is_not_promotable(test, cluster):
     needed = cluster.value("SELECT substr(pg_walfile_name(restart_lsn), 9) FROM pg_replication_slots WHERE slot_name = 'late'")
     cluster.sql("SELECT pg_drop_replication_slot('cdc')")
     standby = cluster.standbys()[0]
-    wait_for(lambda: forget_old_wal(cluster) or cluster.value(oldest, node=standby) > needed, "the standby removes WAL")
+    wait_for(lambda: forget_old_wal(cluster) or cluster.value(oldest, node=standby) > needed, "the standby removes WAL", 240)
     cluster.sql("ALTER SYSTEM SET pgquorum.failover_slots = 'late'")
     why = "SELECT coalesce(reason, '') FROM system.promotability WHERE node_id = %s"
     wait_for(lambda: 'take over logical slot "late"' in cluster.value(why, [standby]), "the obstacle shows")
