@@ -1,4 +1,4 @@
-"""Runs clang-tidy on a list of files: in batches, as the build compiles them, and only on batches that have changed."""
+"""Runs clang-tidy on a list of files: in batches, and only on batches that have changed."""
 
 import functools
 import hashlib
@@ -13,11 +13,13 @@ import lintlib
 SCRIPTS = pathlib.Path(__file__).resolve().parent
 CONFIG = SCRIPTS.parent / ".clang-tidy"
 PROGRAM = "clang-tidy-14"
+BATCH_SIZE = 40
 WORK = lintlib.ROOT / os.environ.get("BUILD", "build") / "clang-tidy"
 
 
 def output_of(*command: object) -> str:
-    return subprocess.run([str(word) for word in command], cwd=lintlib.ROOT, check=True, capture_output=True, text=True).stdout
+    return subprocess.run([str(word) for word in command], cwd=lintlib.ROOT, check=True, capture_output=True, text=True,
+                          env=os.environ | {"BATCH_SIZE": str(BATCH_SIZE)}).stdout
 
 
 def compiler_flags() -> list[str]:
@@ -32,12 +34,21 @@ def compiler_flags() -> list[str]:
     return ["-std=c++20", "-w", "-D_GNU_SOURCE", '-DPGQUORUM_SOURCE_DIR="."', "-I.", *(f"-isystem{path}" for path in system)]
 
 
+def group_of(name: str) -> str:
+    """Files of one group may share a batch. Most of the time goes into the standard headers, once for each batch."""
+    parts = name.split("/")
+    if "fuzz" in parts:
+        return name  # all define the same function
+    module = "/".join(parts[:2]) if parts[0] == "bgworkers" else parts[0]
+    return f"{module} tests" if "test" in parts or "sim" in parts else module
+
+
 def batches(names: list[str]) -> list[list[str]]:
     found: dict[tuple[str, str], list[str]] = {}
-    for folder in sorted({os.path.dirname(name) for name in names}):
-        files = [name for name in names if os.path.dirname(name) == folder]
+    for group in sorted({group_of(name) for name in names}):
+        files = [name for name in names if group_of(name) == group]
         for name, number in zip(files, output_of(SCRIPTS / "unity-batches", lintlib.ROOT, *files).split(";")):
-            found.setdefault((folder, number), []).append(name)
+            found.setdefault((group, number), []).append(name)
     return list(found.values())
 
 
