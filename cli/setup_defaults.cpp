@@ -32,7 +32,7 @@ Status CheckCanPrepare(const InitOptions& options) {
   without_addresses.listen = "localhost:1";
   without_addresses.raft = "localhost:2";
   const Result<SetupPlan> plan = PlanSetup(without_addresses);
-  const Status usable = plan.ok() ? CheckDirectories(plan.value()) : plan.status();
+  Status usable = plan.ok() ? CheckDirectories(plan.value()) : plan.status();
   if (usable.ok() && plan.value().adopting) {
     return InvalidArgument("data directory " + plan.value().data.string() + " is not empty")
         .WithHint("Give --listen and --raft to make it the first node of a cluster.");
@@ -89,7 +89,9 @@ Result<std::string> OwnAddressToward(const identity::Endpoint& peer) {
   addrinfo wanted{};
   wanted.ai_socktype = SOCK_DGRAM;
   addrinfo* found = nullptr;
-  getaddrinfo(peer.host.c_str(), std::to_string(peer.port).c_str(), &wanted, &found);
+  if (getaddrinfo(peer.host.c_str(), std::to_string(peer.port).c_str(), &wanted, &found) != 0) {
+    found = nullptr;
+  }
   const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owner(found, &freeaddrinfo);
   for (const addrinfo* to = found; to != nullptr; to = to->ai_next) {
     sockaddr_storage own{};

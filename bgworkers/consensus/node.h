@@ -217,7 +217,7 @@ class Node final : private TaskHost {
 
   // node_join.cpp
   void CreateJoinToken(shared::RequestSlot* slot);
-  void OnJoin(transport::JoinRequest request, transport::JoinAnswer answer);
+  void OnJoin(const transport::JoinRequest& request, const transport::JoinAnswer& answer);
   void SendJoinerOn(const transport::JoinAnswer& answer);
   void AnswerJoin(const transport::JoinRequest& request, const transport::JoinAnswer& answer,
                   const Result<failover::ApplyResult>& applied);

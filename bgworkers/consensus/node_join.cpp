@@ -96,7 +96,7 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
 // A node with a token asks to become a member. Runs on any member: the proposal finds the
 // leader, and the answer is signed with the cluster's key, which every voting data member holds. A
 // witness or an observer sends to one that does.
-void Node::OnJoin(transport::JoinRequest request, transport::JoinAnswer answer) {
+void Node::OnJoin(const transport::JoinRequest& request, const transport::JoinAnswer& answer) {
   const failover::Member* self = cluster_->FindMember(self_);
   if ((self != nullptr && RoleOf(self->info) != failover::NodeRole::kFollower) ||
       !identity::FileExists(PkiDirectory() + "/" + transport::kCaKeyFile)) {

@@ -24,8 +24,8 @@ TEST(Script, SemicolonsInQuotesCommentsAndParenthesesEndNothing) {
         "SELECT $$;$$, $a$ $$; $a$", "SELECT /* ; /* ; */ ; */ 1", "SELECT -- ;\n1", "SELECT $1",
         "SELECT a$b$", R"(SELECT date'\')",
         "CREATE RULE r AS ON INSERT TO t DO (SELECT 1; SELECT 2)",
-        "create or replace function f(begin int) returns int begin atomic select case when true "
-        "then 1 end; select 2; end",
+        ("create or replace function f(begin int) returns int begin atomic select case when true "
+         "then 1 end; select 2; end"),
         "CREATE FUNCTION begin() RETURNS int RETURN CASE WHEN true THEN 1 END", "BEGIN"}) {
     EXPECT_EQ(Statements(first + " ;SELECT 2"), (Texts{first, "SELECT 2"}));
   }

@@ -82,8 +82,8 @@ std::size_t EndOfWord(std::string_view text, std::size_t from, std::string_view 
   const auto same = [](char given, char lower) {
     return given == lower || (given >= 'A' && given <= 'Z' && given - 'A' + 'a' == lower);
   };
-  const auto found = std::ranges::search(text.substr(from), word, same);
-  return found.empty() ? text.size() : static_cast<std::size_t>(found.end() - text.begin());
+  const auto* found = std::search(text.begin() + from, text.end(), word.begin(), word.end(), same);
+  return std::min(text.size(), static_cast<std::size_t>(found - text.begin()) + word.size());
 }
 
 }  // namespace
