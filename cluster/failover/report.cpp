@@ -81,9 +81,7 @@ std::string Encode(const NodeReport& report) {
     codec::Write(appended, report.readiness);
     codec::Write(appended, report.parameters);
     codec::Write(appended, report.addresses);
-    if (!report.gossip.empty()) {
-      codec::Write(appended, report.gossip);
-    }
+    codec::Write(appended, report.gossip);
   }
   return EncodeMessage(report) + std::move(appended).Take();
 }
