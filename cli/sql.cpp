@@ -228,7 +228,17 @@ Result<std::string> ConninfoOf(const ConnectionTarget& target) {
 
 Result<Connection> ConnectTo(const ConnectionTarget& target) {
   const Result<std::string> conninfo = ConninfoOf(target);
-  return conninfo.ok() ? Connection::Open(conninfo.value()) : conninfo.status();
+  Result<Connection> connection =
+      conninfo.ok() ? Connection::Open(conninfo.value()) : conninfo.status();
+  // Without any option, release 0.1.0 took libpq's default database, which has the role's name.
+  if (!connection.ok() &&
+      (target.url + target.data + target.host + target.port + target.user + target.dbname)
+          .empty()) {
+    if (Result<Connection> other = Connection::Open(""); other.ok()) {
+      return other;
+    }
+  }
+  return connection;
 }
 
 bool ServerIsStarting(const ConnectionTarget& target) {

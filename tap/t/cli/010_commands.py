@@ -75,6 +75,17 @@ def status_in_every_spelling(test, cluster):
         assert "Quorum: 2/3" in run(cluster.directory / old_name, "cluster-status", env=shell.environment).stdout
 
 
+def a_role_that_reaches_only_its_own_database(test, cluster):
+    cluster.sql("CREATE ROLE lodger LOGIN IN ROLE pgquorum_monitor")
+    cluster.sql("CREATE DATABASE lodger")
+    node = cluster.nodes[cluster.await_primary()]
+    run(bindir() / "psql", cluster.node_url(node.id).replace("/postgres?", "/lodger?"), "-c", "CREATE EXTENSION pgquorum")
+    cluster.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
+    test.on_end(cluster.sql, "GRANT CONNECT ON DATABASE postgres TO PUBLIC")
+    shown = pgquorum("cluster", "status", check=False, env={"PGHOST": node.host, "PGPORT": str(node.port), "PGUSER": "lodger"})
+    assert node.id in shown.stdout, shown
+
+
 def grammar(*words):
     """Every command, as the completion offers them."""
     below = [line.split("\t") for line in pgquorum("__complete", *words, "").stdout.splitlines()]
@@ -252,4 +263,5 @@ def help_comes_from_the_grammar(test, cluster):
 main(sql_on_standard_input, status_in_every_spelling, every_report_works_for_a_monitoring_role,
      later_capabilities_are_refused, no_option_is_accepted_and_ignored, dry_runs_change_nothing,
      a_saved_configuration_can_be_restored, doctor_says_what_to_change, the_extension_of_the_last_release_still_serves,
-     a_terminal_gets_color_and_nothing_else, help_comes_from_the_grammar, a_fence_is_set_and_lifted, shared=three_nodes)
+     a_terminal_gets_color_and_nothing_else, help_comes_from_the_grammar, a_fence_is_set_and_lifted,
+     a_role_that_reaches_only_its_own_database, shared=three_nodes)
