@@ -57,9 +57,14 @@ def status_in_every_spelling(test, cluster):
     shell = Shell(cluster, standbys[0])
     raft = dict(cluster.sql("SELECT node_id, raft_host || ':' || raft_port FROM system.cluster_members"))
     name = cluster.value("SELECT cluster_name FROM system.node_status")
-    assert shell("cluster-status").stdout.splitlines() == [
-        f"Cluster: {name}", f"Leader: {primary} ({raft[primary]})", "Followers:",
-        *(f"  - {node} ({raft[node]}) - Healthy" for node in standbys), "Quorum: 2/3 nodes"]
+    settled = [f"Cluster: {name}", f"Leader: {primary} ({raft[primary]})", "Followers:",
+               *(f"  - {node} ({raft[node]}) - Healthy" for node in standbys), "Quorum: 2/3 nodes"]
+
+    def shows_settled():  # roles and votes of a new cluster take a moment
+        shown = shell("cluster-status").stdout
+        assert shown.splitlines() == settled, shown
+        return True
+    wait_for(shows_settled, "the status is that of a settled cluster", errors=AssertionError)
     wait_for(lambda: re.fullmatch(rf"Connected to primary {primary}, lag 0\.\d+ seconds\n", shell("replication-status").stdout),
              "the lag is below a second")
     assert len(shell.json("replication-status --node", primary)["standbys"]) == 2
