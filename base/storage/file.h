@@ -38,6 +38,12 @@ class File {
   // A hint: Sync() will come, and the disk may begin. Nothing is promised.
   virtual void BeginSync() {}
   virtual Result<uint64_t> Size() = 0;
+  // Makes it so long, durably after Sync(). By default an error.
+  virtual Status Truncate(uint64_t /*size*/) {
+    return Status::Error("0A000", "this kind of file cannot be truncated");
+  }
+  // The bytes before `offset` are never read again. Where that frees their space they become zeros.
+  virtual Status DiscardBefore(uint64_t /*offset*/) { return Status::Ok(); }
   // Writes go past the operating system's cache.
   virtual bool direct() const { return false; }
 };
@@ -56,6 +62,7 @@ enum class OpenMode : uint8_t {
   // WriteDurably(): each write goes past the operating system's cache and is durable when it
   // returns. Where the file system cannot do that: as kReadWrite.
   kDirect = 3,
+  kOpenOrCreate = 4,  // read-write; an existing file keeps its content
 };
 
 // Safe for use by several threads on different files.

@@ -53,6 +53,13 @@ class MemoryFile : public File {
     std::lock_guard lock(fs_.mutex_);
     return fs_.Sync(*inode_, generation_, path_);
   }
+  Status Truncate(uint64_t size) override {
+    std::lock_guard lock(fs_.mutex_);
+    return fs_.WriteTo(*inode_, generation_, size, {}, path_, true);
+  }
+  Status DiscardBefore(uint64_t offset) override {
+    return Write(0, std::string(std::min(offset, Size().value()), '\0'));
+  }
   Result<uint64_t> Size() override {
     std::lock_guard lock(fs_.mutex_);
     return uint64_t{inode_->content.size()};
@@ -83,7 +90,7 @@ class MemoryLock : public FileLock {
 };
 
 void MemoryFileSystem::Apply(const Write& write, std::string& to) {
-  if (to.size() < write.offset + write.data.size()) {
+  if (write.cuts || to.size() < write.offset + write.data.size()) {
     to.resize(write.offset + write.data.size(), '\0');
   }
   to.replace(write.offset, write.data.size(), write.data);
@@ -111,7 +118,7 @@ Result<std::optional<MemoryFault>> MemoryFileSystem::Count(const std::string& pa
 }
 
 Status MemoryFileSystem::WriteTo(Inode& inode, uint64_t generation, uint64_t offset,
-                                 std::string_view data, const std::string& path) {
+                                 std::string_view data, const std::string& path, bool cuts) {
   if (generation != generation_) {
     return IoError(path);
   }
@@ -134,7 +141,7 @@ Status MemoryFileSystem::WriteTo(Inode& inode, uint64_t generation, uint64_t off
         break;
     }
   }
-  Write write{offset, std::string(data)};
+  Write write{offset, std::string(data), cuts};
   Apply(write, inode.content);
   inode.unsynced.push_back(std::move(write));
   return half || crashed_ ? IoError(path) : Status::Ok();
@@ -170,7 +177,7 @@ Result<std::unique_ptr<File>> MemoryFileSystem::Open(const std::string& path, Op
     return IoError(path);
   }
   auto found = names_.find(path);
-  if (mode == OpenMode::kCreate) {
+  if (mode == OpenMode::kCreate || (mode == OpenMode::kOpenOrCreate && found == names_.end())) {
     Result<std::optional<MemoryFault>> fault = Count(path);
     if (!fault.ok() || fault.value()) {
       return IoError(path);
@@ -329,6 +336,9 @@ void MemoryFileSystem::PowerCycle(Random& random, MemoryLoss loss) {
       survivor = std::make_shared<Inode>();
       survivor->durable = inode->durable;
       for (const Write& write : inode->unsynced) {
+        if (write.cuts && loss == MemoryLoss::kRandom && random.Chance(1, 2)) {
+          Apply(write, survivor->durable);
+        }
         for (uint64_t at = write.offset; at < write.offset + write.data.size();) {
           uint64_t sector_end =
               std::min((at / kSectorBytes + 1) * kSectorBytes, write.offset + write.data.size());

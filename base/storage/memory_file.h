@@ -72,6 +72,7 @@ class MemoryFileSystem : public FileSystem {
   struct Write {
     uint64_t offset;
     std::string data;
+    bool cuts = false;  // the file ends at the offset
   };
   struct Inode {
     std::string content;
@@ -95,7 +96,7 @@ class MemoryFileSystem : public FileSystem {
   static void Apply(const NameChange& change, Names& names);
   void Change(NameChange change, const std::string& path);
   Status WriteTo(Inode& inode, uint64_t generation, uint64_t offset, std::string_view data,
-                 const std::string& path);
+                 const std::string& path, bool cuts = false);
   Status Sync(Inode& inode, uint64_t generation, const std::string& path);
 
   mutable std::mutex mutex_;

@@ -111,6 +111,20 @@ class PosixFile : public File {
     return ::fdatasync(fd_.get()) == 0 ? Status::Ok() : ErrnoStatus("fdatasync", path_, errno);
   }
 
+  Status Truncate(uint64_t size) override {
+    return ::ftruncate(fd_.get(), static_cast<off_t>(size)) == 0
+               ? Status::Ok()
+               : ErrnoStatus("truncate", path_, errno);
+  }
+
+  Status DiscardBefore(uint64_t offset) override {
+    const bool done = offset == 0 ||
+                      ::fallocate(fd_.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0,
+                                  static_cast<off_t>(offset)) == 0 ||
+                      errno == EOPNOTSUPP;
+    return done ? Status::Ok() : ErrnoStatus("fallocate", path_, errno);
+  }
+
   // An error comes again, from Sync().
   void BeginSync() override { ::sync_file_range(fd_.get(), 0, 0, SYNC_FILE_RANGE_WRITE); }
 
@@ -187,6 +201,8 @@ int FlagsOf(OpenMode mode) {
       return O_RDONLY;
     case OpenMode::kReadWrite:
       return O_RDWR;
+    case OpenMode::kOpenOrCreate:
+      return O_RDWR | O_CREAT;
     case OpenMode::kCreate:
       return O_RDWR | O_CREAT | O_TRUNC;
     case OpenMode::kDirect:

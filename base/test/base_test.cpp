@@ -79,6 +79,16 @@ TEST(Bytes, HostileLengthsAreRefused) {
   EXPECT_FALSE(flag.ok());
 }
 
+TEST(Crc32c, StripesGiveWhatSingleBytesDo) {
+  std::string text;
+  uint32_t bytewise = 7;
+  for (uint32_t size = 1; size < 2500; ++size) {
+    text.push_back(static_cast<char>(size * size >> 3));
+    bytewise = Crc32c({&text.back(), 1}, bytewise);
+    ASSERT_EQ(Crc32c(text, 7), bytewise) << size;
+  }
+}
+
 TEST(Crc32c, KnownVectorsAndChaining) {
   EXPECT_EQ(Crc32c("123456789"), 0xE3069283U);  // RFC 3720, appendix B.4
   EXPECT_EQ(Crc32c(std::string(32, '\0')), 0x8A9136AAU);
