@@ -35,6 +35,16 @@ enum class Bug {
   kVictimAfterOneSample,    // deadlock victims are chosen from a single sample, as it is
   kCancelForgotten,         // a cancelled wait is not answered
   kDuplicateDelivered,      // the session hands a repeated message up
+  // For instances_sim_bugs (cachefusion/service/sim).
+  kEchoNotAwaited,            // a commit is published before all instances have its number
+  kScnBeforePage,             // the number is drawn before the transaction table's page is held
+  kDecidingNotAwaited,        // a snapshot takes a deciding transaction for active
+  kResolutionRenumbers,       // recovery gives a deciding transaction a new number
+  kRemovedRedoReplayed,       // redo from before the removal of its segment is replayed
+  kStaleImageRestored,        // a double-write image replaces a page that is whole
+  kAnnouncementNotAwaited,    // a catalog change commits before all instances expect it
+  kOutcomeBeforePublication,  // its outcome is announced before its rows are visible
+  kAdmissionNotReplayed,      // a joiner does not replay up to its admission
 };
 
 #ifdef PGQUORUM_FUSION_BUGS

@@ -20,6 +20,7 @@ Instance::Instance(InstanceId self, Incarnation life, const InstanceOptions& opt
       affinity_(options.affinity),
       recovery_(out_, map_) {
   out_.self = self;
+  SetOptions(options);
 }
 
 std::vector<Action> Instance::Take() {
@@ -32,6 +33,21 @@ std::vector<Action> Instance::Take() {
   std::vector<Action> actions = std::move(out_.actions);
   out_.actions.clear();
   return actions;
+}
+
+std::optional<Message> Instance::TakeOwnMessage() {
+  if (out_.loopback.empty()) {
+    return std::nullopt;
+  }
+  Message message = std::move(out_.loopback.front());
+  out_.loopback.pop_front();
+  return message;
+}
+
+void Instance::ForgetSegment(uint64_t segment) {
+  PGQUORUM_CHECK(out_.loopback.empty());
+  blocks_.Forget(segment);
+  block_master_.Forget(segment);
 }
 
 void Instance::Deliver(const Message& message) {
@@ -197,6 +213,11 @@ void Instance::DispatchLock(const Message& message) {
     default:
       PGQUORUM_CHECK(message.type == MessageType::kVictim);
       locks_.OnVictim(message);
+      for (const WaitEdge& edge : local_edges_) {
+        if (edge.waiter == message.lock.owner && edge.wait == message.lock.wait) {
+          out_.Add(ActionType::kVictim).id = edge.wait.value();
+        }
+      }
   }
 }
 
@@ -246,7 +267,7 @@ void Instance::Tick() {
     block_master_.StopDraining(hand_over_->bucket);
     hand_over_.reset();
   }
-  if (now_ % options_.affinity_interval_ticks == 0) {
+  if (options_.affinity_interval_ticks != 0 && now_ % options_.affinity_interval_ticks == 0) {
     StartHandOver();
   }
   TryHandOver();

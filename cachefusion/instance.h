@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "cachefusion/gcs/block_holder.h"
@@ -27,9 +28,10 @@ namespace pgquorum::fusion {
 struct InstanceOptions {
   std::size_t directory_entries = 1'000'000;  // up to 10,000,000
   AffinityOptions affinity;
-  uint64_t affinity_interval_ticks = 600;
-  uint64_t drain_cap_ticks = 2;  // a bucket that can not be drained so fast stays
+  uint64_t affinity_interval_ticks = 600;  // 0: buckets never move
+  uint64_t drain_cap_ticks = 2;            // a bucket that can not be drained so fast stays
   uint64_t deadlock_interval_ticks = 10;
+  std::size_t replays_at_once = 4;
 };
 
 class Instance {
@@ -43,16 +45,29 @@ class Instance {
   void NewMembership(const Membership& membership);
   void Deliver(const Message& message);
   void Tick();
+  // The size of the directory stays.
+  void SetOptions(const InstanceOptions& options) {
+    options_ = options;
+    affinity_.Set(options.affinity);
+    recovery_.SetParallelism(options.replays_at_once);
+  }
+  Affinity& affinity() { return affinity_; }
   BlockHolder& blocks() { return blocks_; }
   LockClient& locks() { return locks_; }
   void VersionRead(PageId page, uint64_t id, Psn psn);
   void Replayed(PageId page, uint64_t id, Psn psn, Psn on_disk);
   void RedoScanned(Incarnation thread, uint64_t id, const std::vector<PageMark>& marks);
+  // Drops all that is known of a segment's pages (service/removals.h).
+  void ForgetSegment(uint64_t segment);
   // Waits outside of the lock service (the server's own lock manager): taken into every sample.
   void SetLocalEdges(std::vector<WaitEdge> edges) { local_edges_ = std::move(edges); }
 
   // --- output ---
   std::vector<Action> Take();
+  // Take() in steps, for a runtime that must see every message before it is delivered: the actions
+  // so far, and the next message of this instance to itself.
+  std::vector<Action> TakeActions() { return std::exchange(out_.actions, {}); }
+  std::optional<Message> TakeOwnMessage();
 
   // --- state, for views and checkers ---
   InstanceId self() const { return out_.self; }

@@ -75,6 +75,11 @@ constexpr uint64_t AgeOf(LockOwner owner) {
 
 // One request's stay in the lock service; never used twice.
 using WaitId = StrongId<struct WaitTag>;
+// Of a wait that may be part of a deadlock, but cannot be ended to break it.
+inline constexpr uint64_t kPassiveWait = uint64_t{1} << 63;
+constexpr WaitId PassiveWait(uint64_t number) {
+  return WaitId(number | kPassiveWait);
+}
 
 // The six modes of the VMS lock manager and its descendants.
 enum class LockMode : uint8_t { kNl = 0, kCr = 1, kCw = 2, kPr = 3, kPw = 4, kEx = 5 };

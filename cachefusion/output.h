@@ -34,6 +34,7 @@ enum class ActionType : uint8_t {
   kUnfrozen,     // grants are given again
   kRecovered,    // all dead redo of this epoch is applied
   kFenced,       // this instance is no member: stop, touch nothing
+  kVictim,       // wait `id` of Instance::SetLocalEdges() must end: it is part of a deadlock
 };
 
 enum class LockResult : uint8_t {

@@ -1,10 +1,11 @@
 # The simulators. `make sim SEEDS=100000` runs that many seeds of each; `make sim SIM=fusion SEED=17`
-# replays one with a trace (SIM is raft, failover, fusion or multimaster).
+# replays one with a trace (SIM is raft, failover, fusion or multimaster; or instances, whose seeds take far longer).
 SIM ?= raft failover fusion multimaster
 SIM_PROGRAM_raft = $(BUILD)-sim/raftlog/sim/raft_sim
 SIM_PROGRAM_failover = $(BUILD)-sim/cluster/failover/sim/failover_sim
 SIM_PROGRAM_multimaster = $(BUILD)-sim/multimaster/sim/multimaster_sim
 SIM_PROGRAM_fusion = $(BUILD)-sim/cachefusion/sim/fusion_sim
+SIM_PROGRAM_instances = $(BUILD)-sim/cachefusion/service/sim/instances_sim
 
 .PHONY: sim
 sim: deps
@@ -16,5 +17,6 @@ sim: deps
 .PHONY: check-sim
 check-sim:
 	@$(MAKE) --no-print-directory sim SEEDS=100000
+	@$(MAKE) --no-print-directory sim SIM=instances SEEDS=20000
 
 check-long: check-sim

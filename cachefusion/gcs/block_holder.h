@@ -117,6 +117,15 @@ class BlockHolder {
   // Redo below it is not needed for any page that this instance answers for; 0: no own redo is.
   RedoAddress CheckpointAddress() const;
 
+  // --- an engine that uses, and writes, granted pages without telling (service/page_service.h) ---
+  // What has become of the page since it was granted. Its redo is durable; `redo` is the first own
+  // change that the disk lacks, and 0 if the page is clean.
+  void Sync(PageId page, Psn psn, RedoAddress redo);
+  // Asks the page's owner to write, so that the past image can go.
+  void RequestWrite(PageId page);
+  // The segment is being removed: its frames go without any action.
+  void Forget(uint64_t segment);
+
   // --- messages ---
   void OnDemand(const Message& message);  // kShip, kInvalidate, kRecall, kWrite
   void OnPage(const Message& message);

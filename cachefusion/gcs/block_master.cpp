@@ -147,6 +147,18 @@ void BlockMaster::Finish(Entry& entry) {
   }
 }
 
+void BlockMaster::Forget(uint64_t segment) {
+  std::erase_if(no_room_, [segment](const auto& entry) { return entry.first.segment == segment; });
+  for (PageId page : directory_.PagesOfSegment(segment)) {
+    const Entry& entry = *directory_.Find(page);
+    if (entry.work && entry.work->active && --active_.at(BucketOf(page)) == 0) {
+      active_.erase(BucketOf(page));
+    }
+    directory_.Erase(page);
+  }
+  Admit();
+}
+
 bool BlockMaster::EraseIfEmpty(Entry& entry) {
   if (frozen_ || !entry.empty()) {
     return false;

@@ -66,6 +66,9 @@ class BlockMaster {
   void Unfreeze();
   bool frozen() const { return frozen_; }
 
+  // The segment is being removed, and no message about it will be delivered any more.
+  void Forget(uint64_t segment);
+
   // --- remastering ---
   // No conversion of the bucket begins from now on.
   void Drain(Bucket bucket) { draining_.insert(bucket); }

@@ -69,7 +69,32 @@ void BlockHolder::Write(PageId page) {
   if (frame.dirty) {
     frame.write_asked = true;
     TryWrite(page, frame);
-  } else if (frame.past && !frame.write_requested && !frozen_) {
+  } else {
+    RequestWrite(page);
+  }
+}
+
+void BlockHolder::Sync(PageId page, Psn psn, RedoAddress redo) {
+  Frame& frame = frames_.at(page);
+  PGQUORUM_CHECK(frame.mode != BlockMode::kNull && frame.pins() == 0 && !frame.writing);
+  frame.psn = psn;
+  if (frame.mode != BlockMode::kExclusive && !frame.dirty) {
+    return;  // a copy of another's page
+  }
+  frame.dirty = frame.unsaved = static_cast<bool>(redo);
+  frame.redo = redo;
+  if (!redo && frame.past) {
+    DropPast(page, frame);
+  }
+}
+
+void BlockHolder::Forget(uint64_t segment) {
+  std::erase_if(frames_, [segment](const auto& entry) { return entry.first.segment == segment; });
+}
+
+void BlockHolder::RequestWrite(PageId page) {
+  Frame& frame = frames_.at(page);
+  if (frame.past && !frame.write_requested && !frozen_) {
     frame.write_requested = true;
     Message request;
     request.type = MessageType::kWriteRequest;

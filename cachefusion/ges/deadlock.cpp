@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
+#include <tuple>
 #include <utility>
 
 #include "cachefusion/bug.h"
@@ -111,10 +112,14 @@ std::vector<DeadlockVictim> DeadlockDetector::AddEdges(InstanceId from, uint64_t
 std::vector<DeadlockVictim> DeadlockDetector::Victims(std::set<WaitEdge> edges) const {
   std::vector<DeadlockVictim> victims;
   for (std::vector<WaitEdge> cycle = FindCycle(edges); !cycle.empty(); cycle = FindCycle(edges)) {
-    WaitEdge youngest =
-        *std::max_element(cycle.begin(), cycle.end(), [](const WaitEdge& a, const WaitEdge& b) {
-          return std::pair(AgeOf(a.waiter), a.waiter) < std::pair(AgeOf(b.waiter), b.waiter);
-        });
+    WaitEdge youngest = std::ranges::max(cycle, {}, [](const WaitEdge& edge) {
+      return std::tuple(edge.wait.value() < kPassiveWait, AgeOf(edge.waiter), edge.waiter);
+    });
+    // A cycle of passive waits lies within one server, which breaks it.
+    if (youngest.wait.value() >= kPassiveWait) {
+      edges.erase(youngest);
+      continue;
+    }
     victims.push_back({youngest.waiter, youngest.wait});
     std::erase_if(edges, [&](const WaitEdge& e) { return e.waiter == youngest.waiter; });
   }

@@ -6,7 +6,7 @@
 // the first answer of the second all those waits lasted, and an owner that waits can not take a
 // lock, nor begin to give one up. It may have begun before: so the members also say whose holds and
 // waits are ending, or have ended since their last answer, and such edges do not count. The cycle
-// was real at that time. The victim is the youngest owner.
+// was real at that time. The victim is the youngest owner whose wait is not passive.
 #pragma once
 
 #include <cstdint>

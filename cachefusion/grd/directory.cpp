@@ -84,6 +84,16 @@ std::vector<PageId> Directory::Pages() const {
   return pages;
 }
 
+std::vector<PageId> Directory::PagesOfSegment(uint64_t segment) const {
+  std::vector<PageId> pages;
+  for (const auto& [page, entry] : entries_) {
+    if (page.segment == segment) {
+      pages.push_back(page);
+    }
+  }
+  return pages;
+}
+
 std::vector<PageId> Directory::PagesOf(Bucket bucket) const {
   std::vector<PageId> pages;
   auto found = buckets_.find(bucket);

@@ -85,6 +85,8 @@ class Directory {
   // In the order of the pages, so that what depends on it is the same everywhere.
   std::vector<PageId> Pages() const;
   std::vector<PageId> PagesOf(Bucket bucket) const;
+  // In no order.
+  std::vector<PageId> PagesOfSegment(uint64_t segment) const;
 
  private:
   void Unlink(Entry& entry);

@@ -1,6 +1,6 @@
 #include "cachefusion/page/page.h"
 
-#include <algorithm>
+#include <cstring>
 #include <string_view>
 
 #include "base/crc32c.h"
@@ -23,7 +23,7 @@ void SealPage(char* page) {
 PageCheck CheckPage(const char* page, PageId id) {
   const PageHeader& header = HeaderOf(page);
   if (header.version == 0) {
-    bool zero = std::all_of(page, page + kPageBytes, [](char c) { return c == 0; });
+    bool zero = page[0] == 0 && std::memcmp(page, page + 1, kPageBytes - 1) == 0;
     return zero ? PageCheck::kEmpty : PageCheck::kDamaged;
   }
   bool right = header.version >= kOldestPageFormatVersion && header.version <= kPageFormatVersion &&

@@ -30,6 +30,7 @@ enum class PageKind : uint8_t {
   kTransactions = 4,
   kOverflow = 5,
   kBtree = 6,
+  kReleased = 7,  // behind the end of a table that has shrunk
 };
 
 struct PageHeader {

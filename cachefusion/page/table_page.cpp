@@ -12,12 +12,15 @@ namespace pgquorum::fusion {
 namespace {
 
 struct Slot {
-  uint16_t offset;  // 0: unused
-  uint16_t length;
+  uint16_t offset;  // 0: no version
+  uint16_t length;  // without a version: 0 if unused, kDeadSlot, or the slot that it redirects to
+
+  bool unused() const { return offset == 0 && length == 0; }
 };
 static_assert(sizeof(Slot) == 4);
 
 constexpr std::size_t kAlignment = 8;
+constexpr uint16_t kDeadSlot = UINT16_MAX;
 
 std::size_t Aligned(std::size_t length) {
   return (length + kAlignment - 1) / kAlignment * kAlignment;
@@ -53,7 +56,7 @@ bool ChainListFits(std::string_view version) {
 SlotNumber FirstUnused(const char* page) {
   SlotNumber count = SlotCount(page);
   for (SlotNumber i = 0; i < count; ++i) {
-    if (Slots(page)[i].offset == 0) {
+    if (Slots(page)[i].unused()) {
       return static_cast<SlotNumber>(i + 1);
     }
   }
@@ -83,6 +86,22 @@ std::string_view VersionAt(const char* page, SlotNumber slot) {
   const Slot& found = Slots(page)[slot - 1];
   return found.offset == 0 ? std::string_view()
                            : std::string_view(page + found.offset, found.length);
+}
+
+SlotState StateOfSlot(const char* page, SlotNumber slot) {
+  if (slot == 0 || slot > SlotCount(page) || Slots(page)[slot - 1].unused()) {
+    return SlotState::kUnused;
+  }
+  const Slot& found = Slots(page)[slot - 1];
+  if (found.offset != 0) {
+    return SlotState::kVersion;
+  }
+  return found.length <= kMaxSlots ? SlotState::kRedirect : SlotState::kDead;
+}
+
+SlotNumber RedirectOf(const char* page, SlotNumber slot) {
+  return StateOfSlot(page, slot) == SlotState::kRedirect ? Slots(page)[slot - 1].length
+                                                         : SlotNumber{0};
 }
 
 VersionHeader HeaderOfVersion(std::string_view version) {
@@ -132,7 +151,7 @@ void SetChainFlags(PageChange& change, SlotNumber slot, std::size_t index, uint1
 bool HoldsNoVersion(const char* page) {
   const Slot* slots = Slots(page);
   return std::all_of(slots, slots + SlotCount(page),
-                     [](const Slot& slot) { return slot.offset == 0; });
+                     [](const Slot& slot) { return slot.unused(); });
 }
 
 std::size_t RoomFor(const char* page) {
@@ -164,7 +183,7 @@ SlotNumber InsertVersion(PageChange& change, std::string_view version) {
 }
 
 std::size_t AppendVersions(PageChange& change, uint32_t block,
-                           std::span<const std::string> versions) {
+                           std::span<const std::string> versions, std::size_t reserve) {
   const PageHeader& header = change.header();
   const SlotNumber before = SlotCount(change.page());
   const std::size_t upper = header.upper;
@@ -172,7 +191,7 @@ std::size_t AppendVersions(PageChange& change, uint32_t block,
   std::size_t count = 0;
   std::size_t bytes = 0;
   while (count < versions.size() && before + count < kMaxSlots &&
-         bytes + Aligned(versions[count].size()) + (count + 1) * sizeof(Slot) <= room) {
+         bytes + Aligned(versions[count].size()) + (count + 1) * sizeof(Slot) + reserve <= room) {
     bytes += Aligned(versions[count++].size());
   }
   if (count == 0) {
@@ -208,7 +227,7 @@ void SetRemover(PageChange& change, SlotNumber slot, uint64_t remover, uint32_t 
     uint32_t command;
     uint32_t marks;
     RowAddress next;
-  } tail{command, (marks & ~kVersionHasChains) | (kept & kVersionHasChains), next};
+  } tail{command, (marks & ~kLastingMarks) | (kept & kLastingMarks), next};
   change.Write(at + offsetof(VersionHeader, remover_command),
                std::string_view(reinterpret_cast<const char*>(&tail), 8 + sizeof(RowAddress)));
 }
@@ -227,33 +246,55 @@ void SetNext(PageChange& change, SlotNumber slot, RowAddress next) {
 
 void RemoveVersions(PageChange& change, std::span<const SlotNumber> slots) {
   for (SlotNumber slot : slots) {
-    PGQUORUM_CHECK(SlotAt(change.page(), slot).offset != 0);
+    PGQUORUM_CHECK(!SlotAt(change.page(), slot).unused());
     change.Put(SlotOffset(slot), Slot{0, 0});
   }
 }
 
+void Redirect(PageChange& change, SlotNumber slot, SlotNumber target) {
+  PGQUORUM_CHECK(!SlotAt(change.page(), slot).unused());
+  change.Put(SlotOffset(slot), Slot{0, target != 0 ? target : kDeadSlot});
+}
+
 void Compact(PageChange& change) {
   const char* page = change.page();
-  std::array<SlotNumber, kMaxSlots> used{};
-  std::size_t count = 0;
-  for (SlotNumber i = 1; i <= SlotCount(page); ++i) {
-    if (Slots(page)[i - 1].offset != 0) {
-      used[count++] = i;
-    }
+  const SlotNumber count = SlotCount(page);
+  std::array<Slot, kMaxSlots> slots{};
+  std::copy_n(Slots(page), count, slots.begin());
+  // By offset, which is a multiple of kAlignment: a sort without comparisons.
+  std::array<uint8_t, kPageBytes / kAlignment> slot_at{};
+  for (SlotNumber i = 0; i < count; ++i) {
+    slot_at[slots[i].offset / kAlignment] = static_cast<uint8_t>(i + 1);
   }
   // From the page's end downwards, so that no move runs over a version that has not moved yet.
-  std::sort(used.begin(), used.begin() + static_cast<std::ptrdiff_t>(count),
-            [&](SlotNumber a, SlotNumber b) {
-              return Slots(page)[a - 1].offset > Slots(page)[b - 1].offset;
-            });
+  // Neighbours move together: the `run` bytes that will begin at `end` move up by `shift`.
   std::size_t end = HeaderOf(page).special;
-  for (std::size_t i = 0; i < count; ++i) {
-    Slot slot = Slots(page)[used[i] - 1];
-    end -= Aligned(slot.length);
-    if (end != slot.offset) {
-      change.Move(end, slot.offset, slot.length);
-      change.Put(SlotOffset(used[i]), Slot{static_cast<uint16_t>(end), slot.length});
+  std::size_t run = 0;
+  std::size_t shift = 0;
+  const auto move_run = [&] {
+    if (shift != 0) {
+      change.Move(end, end - shift, run);
     }
+    run = 0;
+  };
+  for (std::size_t place = slot_at.size() - 1; place > 0; --place) {
+    if (slot_at[place] == 0) {
+      continue;
+    }
+    Slot& slot = slots[slot_at[place] - 1U];
+    const std::size_t length = Aligned(slot.length);
+    if (end - length - slot.offset != shift) {
+      move_run();
+      shift = end - length - slot.offset;
+    }
+    end -= length;
+    run += length;
+    slot.offset = static_cast<uint16_t>(end);
+  }
+  move_run();
+  if (shift != 0) {
+    change.Write(SlotOffset(1),
+                 {reinterpret_cast<const char*>(slots.data()), count * sizeof(Slot)});
   }
   change.SetUpper(end);
 }

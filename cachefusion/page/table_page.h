@@ -54,6 +54,11 @@ static_assert(sizeof(RowAddress) == 6);
 // VersionHeader::marks: the version ends with a list of chains. Said when it is inserted, and kept
 // by all that changes marks.
 inline constexpr uint32_t kVersionHasChains = uint32_t{1} << 31;
+// No index entry names it (hot_chain.h). Said and kept likewise.
+inline constexpr uint32_t kVersionHeapOnly = uint32_t{1} << 30;
+inline constexpr uint32_t kLastingMarks = kVersionHasChains | kVersionHeapOnly;
+// `next` is a heap-only version. Part of what its remover has done.
+inline constexpr uint32_t kVersionHotUpdated = uint32_t{1} << 29;
 
 // A value of the row that lies in a chain of overflow pages (table/overflow_store.h). The list is
 // the version's end: links of 16 bytes, then their number in two. So who removes a version need
@@ -77,7 +82,17 @@ inline constexpr std::size_t kChainCountBytes = sizeof(uint16_t);
 inline constexpr std::size_t kMaxVersionBytes = kPageBytes - kPageHeaderBytes - 8;
 inline constexpr SlotNumber kMaxSlots = 255;
 
-// Bytes of a version, or an empty view for an unused slot or one beyond the page's.
+enum class SlotState : uint8_t {
+  kUnused,  // or beyond the page's
+  kVersion,
+  kRedirect,  // the root of a HOT chain whose first version is gone
+  kDead,      // all versions are gone, but index entries may still name it
+};
+SlotState StateOfSlot(const char* page, SlotNumber slot);
+// 0 unless it is kRedirect.
+SlotNumber RedirectOf(const char* page, SlotNumber slot);
+
+// Bytes of a version, or an empty view for a slot without one.
 std::string_view VersionAt(const char* page, SlotNumber slot);
 // A copy: the structure is longer than a version need be.
 VersionHeader HeaderOfVersion(std::string_view version);
@@ -98,8 +113,9 @@ SlotNumber InsertVersion(PageChange& change, std::string_view version);
 // Stores as many versions from the first on as fit into new slots, at least one when the first is
 // at most RoomFor() long and no slot is unused; their `next` becomes their own address. Their
 // number; they have the slots behind those that there were. The redo holds little but the versions.
+// `reserve` bytes stay free.
 std::size_t AppendVersions(PageChange& change, uint32_t block,
-                           std::span<const std::string> versions);
+                           std::span<const std::string> versions, std::size_t reserve = 0);
 // `index`: in the version's list of chains.
 void SetChainFlags(PageChange& change, SlotNumber slot, std::size_t index, uint16_t flags);
 // Nothing but slots that are not used.
@@ -111,6 +127,8 @@ void SetCreator(PageChange& change, SlotNumber slot, uint64_t creator);
 void SetNext(PageChange& change, SlotNumber slot, RowAddress next);
 // The slots may be used again. The bytes stay until Compact.
 void RemoveVersions(PageChange& change, std::span<const SlotNumber> slots);
+// The slot loses its version, if it has one, and leads to `target`; with 0 it is dead.
+void Redirect(PageChange& change, SlotNumber slot, SlotNumber target);
 // Gathers the free bytes; slot numbers stay. The redo holds moves, not bytes.
 void Compact(PageChange& change);
 

@@ -93,7 +93,7 @@ void Recovery::Unfrozen() {
 }
 
 void Recovery::Next() {
-  std::size_t at_once = phase_ == Phase::kReplaying ? kReplaysAtOnce : kWritesAtOnce;
+  std::size_t at_once = phase_ == Phase::kReplaying ? replays_at_once_ : kWritesAtOnce;
   while (!todo_.empty() && underway_.size() < at_once) {
     auto [page, psn] = *todo_.begin();
     todo_.erase(todo_.begin());

@@ -22,14 +22,14 @@ namespace pgquorum::fusion {
 
 class Recovery {
  public:
-  static constexpr std::size_t kReplaysAtOnce = 4;
-  static constexpr std::size_t kWritesAtOnce = 16;
+  static constexpr std::size_t kWritesAtOnce = 256;  // a batch costs two syncs
   static constexpr std::size_t kMarksPerMessage = 4096;
 
   enum class Phase : uint8_t { kIdle, kScanning, kRebuilding, kReplaying, kRetiring };
 
   Recovery(Outbox& out, const BucketMap& map) : out_(out), map_(map) {}
 
+  void SetParallelism(std::size_t pages) { replays_at_once_ = pages; }
   // A new epoch; the former one's work is void.
   void Begin(const Membership& membership);
   void Scanned(Incarnation thread, uint64_t id, const std::vector<PageMark>& marks);
@@ -52,6 +52,7 @@ class Recovery {
 
   Outbox& out_;
   const BucketMap& map_;
+  std::size_t replays_at_once_ = 1;
   Membership membership_;
   Phase phase_ = Phase::kIdle;
   std::set<Incarnation> to_scan_;

@@ -29,7 +29,7 @@ void Session::Send(std::string payload, std::vector<Datagram>& out) {
   ++next_sequence_;
 }
 
-void Session::Receive(const Datagram& datagram, std::vector<std::string>& delivered) {
+void Session::Receive(Datagram datagram, std::vector<std::string>& delivered) {
   bool mine = datagram.to == self_ && datagram.from == peer_ && datagram.to_life == life_;
   if (!mine || datagram.from_life < peer_life_) {
     return;
@@ -51,12 +51,19 @@ void Session::Receive(const Datagram& datagram, std::vector<std::string>& delive
   if (datagram.sequence > received_ + options_.window) {
     return;
   }
-  early_.try_emplace(datagram.sequence, datagram.payload);
+  early_.try_emplace(datagram.sequence, std::move(datagram.payload));
   for (auto next = early_.find(received_ + 1); next != early_.end();
        next = early_.find(received_ + 1)) {
     delivered.push_back(std::move(next->second));
     early_.erase(next);
     ++received_;
+  }
+}
+
+void Session::Resend(std::vector<Datagram>& out) {
+  for (Sent& sent : sent_) {
+    sent.last_sent = now_;
+    out.push_back(Make(sent.sequence, sent.payload));
   }
 }
 

@@ -46,7 +46,9 @@ class Session {
   void PeerIsGone() { sent_.clear(); }
   void Send(std::string payload, std::vector<Datagram>& out);
   // What has become deliverable goes to `delivered`, in order.
-  void Receive(const Datagram& datagram, std::vector<std::string>& delivered);
+  void Receive(Datagram datagram, std::vector<std::string>& delivered);
+  // A new connection: repeats all that is not acknowledged.
+  void Resend(std::vector<Datagram>& out);
   // Repeats what is overdue, and acknowledges what nothing else has acknowledged.
   void Tick(std::vector<Datagram>& out);
 

@@ -14,17 +14,9 @@
 namespace pgquorum::fusion {
 namespace {
 
-constexpr std::size_t kPagesAStep = 128;
+constexpr std::size_t kBufferBytes = std::size_t{1} << 20;
 constexpr uint64_t kRedoAStep = uint64_t{4} << 20;
 constexpr int kRecordsAStep = 20000;
-
-Status Damaged(PageId id) {
-  return Status::Error(kErrDamaged, "page " + std::to_string(id.block) + " of fusion segment " +
-                                        std::to_string(id.segment >> 32) + "/" +
-                                        std::to_string(id.segment & UINT32_MAX) +
-                                        " does not verify")
-      .WithHint("system.fusion_check() says which table it belongs to.");
-}
 
 }  // namespace
 
@@ -38,7 +30,8 @@ StorageBackup::StorageBackup(FileSystem& fs, Storage& storage, std::string from,
       instance_(instance),
       redo_file_bytes_(redo_file_bytes),
       counters_(counters),
-      buffer_(kPagesAStep * kPageBytes) {}
+      pages_({fs, from_}, {fs, to_}, storage.latches(), counters),
+      buffer_(kBufferBytes) {}
 
 void StorageBackup::Release() {
   if (holds_redo_) {
@@ -47,7 +40,7 @@ void StorageBackup::Release() {
   }
 }
 
-Status StorageBackup::Begin(uint64_t storage_id) {
+Result<bool> StorageBackup::Begin(uint64_t storage_id) {
   Result<ControlState> control = storage_.HoldRedo();
   if (!control.ok()) {
     return control.status();
@@ -56,26 +49,8 @@ Status StorageBackup::Begin(uint64_t storage_id) {
   storage_id_ = storage_id;
   begin_ = control.value();
   redo_copied_ = begin_.checkpoint.value();
-  Result<std::vector<std::string>> names = fs_.List(from_);
-  if (!names.ok()) {
-    return names.status();
-  }
-  for (const std::string& name : names.value()) {
-    std::optional<SegmentFileId> id = ParseSegmentFileName(name);
-    if (!id) {
-      continue;
-    }
-    Result<std::unique_ptr<File>> file = fs_.Open(JoinPath(from_, name), OpenMode::kRead);
-    Result<uint64_t> size = file.ok() ? file.value()->Size() : file.status();
-    if (size.ok()) {
-      counters_.total_bytes.fetch_add(size.value());
-      parts_.push_back(*id);
-    } else if (size.status().sqlstate() != kErrFileMissing) {
-      return size.status();
-    }
-  }
-  std::reverse(parts_.begin(), parts_.end());
-  return Status::Ok();
+  Status listed = pages_.Begin();
+  return listed.ok() ? Result<bool>(true) : listed;
 }
 
 Result<bool> StorageBackup::Step() {
@@ -85,83 +60,20 @@ Result<bool> StorageBackup::Step() {
     return copied;
   }
   if (end_ == 0) {
-    Result<bool> more = CopyPages();
+    Result<bool> more = pages_.Step();
     return more.ok() ? Result<bool>(more.value() || there > redo_copied_ + kRedoAStep) : more;
   }
   return redo_copied_ < end_ ? Result<bool>(true) : ReadRedoBack();
 }
 
-// False: the segment was removed meanwhile.
-Result<bool> StorageBackup::OpenPart() {
-  std::string name = SegmentFileName(parts_.back().segment, parts_.back().part);
-  Result<std::unique_ptr<File>> source = fs_.Open(JoinPath(from_, name), OpenMode::kRead);
-  if (!source.ok()) {
-    return source.status().sqlstate() == kErrFileMissing ? Result<bool>(false) : source.status();
+Result<bool> StorageBackup::Cut(const std::function<void()>& note) {
+  {
+    LatchHold hold(storage_.latches(), kCommitLatch, LatchMode::kExclusive);
+    end_ = storage_.redo().end().value();
+    note();
   }
-  Result<std::unique_ptr<File>> target = fs_.Open(JoinPath(to_, name), OpenMode::kCreate);
-  if (!target.ok()) {
-    return target.status();
-  }
-  source_ = std::move(source).value();
-  target_ = std::move(target).value();
-  offset_ = 0;
-  return true;
-}
-
-Result<bool> StorageBackup::CopyPages() {
-  if (parts_.empty()) {
-    return false;
-  }
-  if (source_ == nullptr) {
-    Result<bool> there = OpenPart();
-    if (!there.ok() || !there.value()) {
-      parts_.pop_back();
-      return there.ok() ? Result<bool>(true) : there;
-    }
-  }
-  Result<std::size_t> got = source_->Read(offset_, buffer_.data(), buffer_.size());
-  if (!got.ok()) {
-    return got.status();
-  }
-  if (got.value() == 0) {
-    Status synced = target_->Sync();
-    source_.reset();
-    target_.reset();
-    parts_.pop_back();
-    return synced.ok() ? Result<bool>(true) : synced;
-  }
-  // A file that is growing may end within a page: that one does not verify, and is read again.
-  std::size_t pages = (got.value() + kPageBytes - 1) / kPageBytes;
-  std::memset(buffer_.data() + got.value(), 0, pages * kPageBytes - got.value());
-  auto first = static_cast<uint32_t>(uint64_t{parts_.back().part} * kSegmentPartBlocks +
-                                     offset_ / kPageBytes);
-  for (std::size_t i = 0; i < pages; ++i) {
-    Status verified = Verify({parts_.back().segment, first + static_cast<uint32_t>(i)},
-                             offset_ + i * kPageBytes, buffer_.data() + i * kPageBytes);
-    if (!verified.ok()) {
-      return verified;
-    }
-  }
-  Status written = target_->Write(offset_, {buffer_.data(), pages * kPageBytes});
-  offset_ += pages * kPageBytes;
-  counters_.pages.fetch_add(pages);
-  counters_.bytes.fetch_add(pages * kPageBytes);
-  return written.ok() ? Result<bool>(true) : written;
-}
-
-Status StorageBackup::Verify(PageId id, uint64_t offset, char* page) {
-  if (CheckPage(page, id) != PageCheck::kDamaged) {
-    return Status::Ok();
-  }
-  counters_.read_again.fetch_add(1);
-  // Whoever writes pages holds this latch.
-  LatchHold hold(storage_.latches(), kDoubleWriteLatch, LatchMode::kShared);
-  Result<std::size_t> got = source_->Read(offset, page, kPageBytes);
-  if (!got.ok()) {
-    return got.status();
-  }
-  std::memset(page + got.value(), 0, kPageBytes - got.value());
-  return CheckPage(page, id) == PageCheck::kDamaged ? Damaged(id) : Status::Ok();
+  Status flushed = storage_.FlushRedo(RedoAddress(end_));
+  return flushed.ok() ? Result<bool>(true) : flushed;
 }
 
 Status StorageBackup::OpenRedo(uint64_t number) {

@@ -14,6 +14,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -22,54 +23,47 @@
 #include "base/status.h"
 #include "base/storage/file.h"
 #include "cachefusion/storage/redo_log.h"
+#include "cachefusion/storage/segment_copy.h"
 #include "cachefusion/storage/storage.h"
 
 namespace pgquorum::fusion {
 
-// In shared memory or not; all only grow.
-struct BackupCounters {
-  std::atomic<uint64_t> total_bytes;  // of the files with pages, when the copy began
-  std::atomic<uint64_t> bytes;        // of pages, copied
-  std::atomic<uint64_t> pages;        // verified
-  std::atomic<uint64_t> read_again;   // pages that were being written when they were read
-  std::atomic<uint64_t> redo_bytes;
+// Of a standalone server's storage, or of a cluster's (service/cluster_backup.h).
+class OnlineBackup {
+ public:
+  virtual ~OnlineBackup() = default;
+
+  // `storage_id`: of the copy. False, here and in Cut(): not now, try again.
+  virtual Result<bool> Begin(uint64_t storage_id) = 0;
+  // A few MiB. False: there is nothing more to do before the next call of another kind.
+  virtual Result<bool> Step() = 0;
+  // `note()` runs at the moment that the copy will show: while it runs, no transaction commits and
+  // none is prepared (tx/transactions.h).
+  virtual Result<bool> Cut(const std::function<void()>& note) = 0;
+  // Durable when it returns. `identity` has the storage_id that Begin() got.
+  virtual Status Finish(const StorageIdentity& identity) = 0;
+  // The storage need not keep its redo for this any longer. Finish() and the end do it.
+  virtual void Release() = 0;
 };
 
-class StorageBackup {
+class StorageBackup final : public OnlineBackup {
  public:
   // `from`: the directory of `storage`; `to`: an empty one. All references outlive this.
   StorageBackup(FileSystem& fs, Storage& storage, std::string from, std::string to,
                 InstanceId instance, std::size_t redo_file_bytes, BackupCounters& counters);
-  ~StorageBackup() { Release(); }
+  ~StorageBackup() override { Release(); }
   StorageBackup(const StorageBackup&) = delete;
   StorageBackup& operator=(const StorageBackup&) = delete;
 
-  // `storage_id`: of the copy. kErrInUse while another backup of the storage is made.
-  Status Begin(uint64_t storage_id);
-  // About a MiB of pages and four of redo. False: there is nothing more to do before the next call
-  // of another kind.
-  Result<bool> Step();
-  // `note()` runs at the moment that the copy will show: while it runs, no transaction commits and
-  // none is prepared (tx/transactions.h).
-  template <typename F>
-  Status Cut(F note) {
-    {
-      LatchHold hold(storage_.latches(), kCommitLatch, LatchMode::kExclusive);
-      end_ = storage_.redo().end().value();
-      note();
-    }
-    return storage_.FlushRedo(RedoAddress(end_));
-  }
-  // Durable when it returns. `identity` has the storage_id that Begin() got.
-  Status Finish(const StorageIdentity& identity);
-  // The storage need not keep its redo for this any longer. Finish() and the end do it.
-  void Release();
+  // kErrInUse while another backup of the storage is made.
+  Result<bool> Begin(uint64_t storage_id) override;
+  Result<bool> Step() override;
+  Result<bool> Cut(const std::function<void()>& note) override;
+  Status Finish(const StorageIdentity& identity) override;
+  void Release() override;
 
  private:
   uint64_t payload() const { return redo_file_bytes_ - kRedoFileHeaderBytes; }
-  Result<bool> CopyPages();
-  Result<bool> OpenPart();
-  Status Verify(PageId id, uint64_t offset, char* page);
   Status CopyRedo(uint64_t to);
   Status OpenRedo(uint64_t number);
   Status CloseRedo();
@@ -86,10 +80,7 @@ class StorageBackup {
   bool holds_redo_ = false;
   uint64_t storage_id_ = 0;
   ControlState begin_;
-  std::vector<SegmentFileId> parts_;  // to be copied, the last first
-  std::unique_ptr<File> source_;
-  std::unique_ptr<File> target_;
-  uint64_t offset_ = 0;
+  SegmentCopy pages_;
   std::vector<char> buffer_;
 
   uint64_t redo_copied_ = 0;

@@ -1,6 +1,7 @@
 #include "cachefusion/storage/cache.h"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 #include <memory>
 #include <vector>
@@ -13,7 +14,8 @@
 
 namespace pgquorum::fusion {
 
-using namespace frame_state;  // lint: allow(using) the bits of Frame::state, used on every line
+using namespace frame_state;  // lint: allow(using) the bits of CacheFrame::state, used on every
+                              // line
 
 Cache::Cache(CacheMemory memory, SegmentStore& segments, DoubleWrite& double_write, RedoLog& redo,
              RedoShared& redo_shared, Latches& latches)
@@ -47,7 +49,7 @@ uint32_t Cache::FindAndPin(PageId id, uint32_t usage) {
   if (found == kNoFrame) {
     return kNoFrame;
   }
-  Frame& frame = memory_.frames[found];
+  CacheFrame& frame = memory_.frames[found];
   uint32_t state = frame.state.load(std::memory_order_relaxed);
   uint32_t next;
   do {
@@ -71,10 +73,13 @@ void Cache::Unlink(uint32_t frame) {
 void Cache::Unpin(uint32_t frame) {
   uint32_t before = memory_.frames[frame].state.fetch_sub(kOnePin, std::memory_order_acq_rel);
   PGQUORUM_CHECK(PinsOf(before) > 0);
+  if ((before & kDemanded) != 0) {
+    interconnect_->WakeService();
+  }
 }
 
 bool Cache::Evict(uint32_t frame) {
-  Frame& f = memory_.frames[frame];
+  CacheFrame& f = memory_.frames[frame];
   uint32_t state = f.state.load(std::memory_order_acquire);
   if (!Idle(state) || !f.state.compare_exchange_strong(state, state + kOnePin)) {
     return false;
@@ -105,7 +110,7 @@ Result<uint32_t> Cache::TakeFrame() {
   for (uint64_t i = 0; i < tries; ++i) {
     auto at = static_cast<uint32_t>(memory_.shared->hand.fetch_add(1, std::memory_order_relaxed) %
                                     memory_.frame_count);
-    Frame& frame = memory_.frames[at];
+    CacheFrame& frame = memory_.frames[at];
     uint32_t state = frame.state.load(std::memory_order_acquire);
     if ((state & kWriting) != 0) {
       writing = true;
@@ -167,7 +172,7 @@ Result<uint32_t> Cache::PinPage(PageId id, ScanFrames* scan, uint32_t usage) {
   if (!taken.ok()) {
     return taken;
   }
-  Frame& frame = memory_.frames[taken.value()];
+  CacheFrame& frame = memory_.frames[taken.value()];
   LatchHold hold(latches_, partition, LatchMode::kExclusive);
   uint32_t found = FindAndPin(id, usage);
   if (found != kNoFrame) {
@@ -183,7 +188,7 @@ Result<uint32_t> Cache::PinPage(PageId id, ScanFrames* scan, uint32_t usage) {
 }
 
 Status Cache::Grant(uint32_t frame) {
-  Frame& f = memory_.frames[frame];
+  CacheFrame& f = memory_.frames[frame];
   if (f.mode.load() == 0) {
     GateGrant grant = memory_.shared->gate.Ask(BlockMode::kExclusive);
     if (grant.answer != GateAnswer::kGranted) {
@@ -197,7 +202,7 @@ Status Cache::Grant(uint32_t frame) {
 }
 
 Status Cache::Load(uint32_t frame) {
-  Frame& f = memory_.frames[frame];
+  CacheFrame& f = memory_.frames[frame];
   Status granted = Grant(frame);
   if (!granted.ok()) {
     return granted;
@@ -241,12 +246,50 @@ Status Cache::LatchPage(uint32_t frame, LatchMode mode) {
   return Status::Ok();
 }
 
+// The block service lowers a frame's mode only under its latch, and not before its grantees have
+// had their turn. A page that was granted from disk is read by its first user.
+Status Cache::LatchGranted(uint32_t frame, LatchMode mode) {
+  CacheFrame& f = memory_.frames[frame];
+  const LatchId latch = kFrameLatches + frame;
+  const BlockMode wanted = mode == LatchMode::kShared ? BlockMode::kShared : BlockMode::kExclusive;
+  for (bool grantee = false;;) {
+    latches_.Acquire(latch, mode);
+    const bool usable = f.mode.load() >= static_cast<uint32_t>(wanted) &&
+                        (grantee || (f.state.load() & kDemanded) == 0);
+    if (usable && (f.state.load() & kValid) != 0) {
+      if (grantee) {
+        f.grantees.fetch_sub(1);
+      }
+      return Status::Ok();
+    }
+    latches_.Release(latch);
+    Status status = Status::Ok();
+    if (usable) {
+      LatchHold hold(latches_, latch, LatchMode::kExclusive);
+      if (f.mode.load() != 0 && (f.state.load() & kValid) == 0) {
+        status = Load(frame);
+      }
+    }
+    if (grantee && (!usable || !status.ok())) {
+      f.grantees.fetch_sub(1);
+    }
+    if (!usable) {
+      status = interconnect_->RequestPage(IdOf(frame), wanted);
+      grantee = true;
+    }
+    if (!status.ok()) {
+      return status;
+    }
+  }
+}
+
 Result<PageGuard> Cache::Fetch(PageId id, LatchMode mode, ScanFrames* scan) {
   Result<uint32_t> frame = PinPage(id, scan, scan == nullptr ? kOneUsage : 0);
   if (!frame.ok()) {
     return frame.status();
   }
-  Status latched = LatchPage(frame.value(), mode);
+  Status latched =
+      interconnect_ == nullptr ? LatchPage(frame.value(), mode) : LatchGranted(frame.value(), mode);
   if (!latched.ok()) {
     Unpin(frame.value());
     return latched;
@@ -280,6 +323,34 @@ uint32_t Cache::TakeEmpty(PageId id, ScanFrames* scan) {
   return kNoFrame;
 }
 
+uint32_t Cache::PagesAhead(PageId first, const ForwardScan& forward) const {
+  uint32_t left = forward.end > first.block ? forward.end - first.block : 0;
+  return std::min({left, memory_.frame_count / 16, kReadAhead});
+}
+
+bool Cache::HasGranted(PageId id) {
+  LatchHold hold(latches_, PartitionOf(id), LatchMode::kShared);
+  const uint32_t frame = Find(id);
+  return frame != kNoFrame && memory_.frames[frame].mode.load() != 0;
+}
+
+void Cache::RequestAhead(PageId first, ForwardScan& forward, ScanFrames* scan) {
+  std::array<uint32_t, kReadAhead> frames;
+  uint32_t count = 0;
+  for (PageId id = first; count < PagesAhead(first, forward) && !HasGranted(id); ++id.block) {
+    const Result<uint32_t> frame = PinPage(id, scan, 0);
+    if (!frame.ok()) {
+      break;
+    }
+    frames[count++] = frame.value();
+  }
+  if (count > 1 && interconnect_->RequestRun(first, count).ok()) {
+    memory_.shared->read_ahead.fetch_add(count, std::memory_order_relaxed);
+  }
+  forward.ahead_to = first.block + std::max(count, 1U);
+  std::for_each_n(frames.begin(), count, [this](uint32_t frame) { Unpin(frame); });
+}
+
 // The frames are latched before the disk is read: a page that somebody changes, writes and gives up
 // meanwhile would come back as it was.
 void Cache::ReadAhead(PageId first, ForwardScan& forward, ScanFrames* scan) {
@@ -288,11 +359,13 @@ void Cache::ReadAhead(PageId first, ForwardScan& forward, ScanFrames* scan) {
   }
   forward.ahead_from = first.block;
   forward.ahead_to = first.block + 1;
+  if (interconnect_ != nullptr) {
+    return RequestAhead(first, forward, scan);  // the disk may be behind another instance's cache
+  }
   if (Has(first)) {
     return;  // most scans find most pages: nothing is allocated for them
   }
-  uint32_t left = forward.end > first.block ? forward.end - first.block : 0;
-  uint32_t count = std::min({left, memory_.frame_count / 16, kReadAhead});
+  uint32_t count = PagesAhead(first, forward);
   auto pages = std::make_unique_for_overwrite<PageRoom[]>(count);
   std::vector<uint32_t> frames;
   frames.reserve(count);
@@ -331,7 +404,7 @@ void Cache::NoticeRemovals() {
 
 void Cache::Forget(uint64_t segment) {
   for (uint32_t i = 0; i < memory_.frame_count;) {
-    Frame& frame = memory_.frames[i];
+    CacheFrame& frame = memory_.frames[i];
     bool again = false;
     if ((frame.state.load(std::memory_order_acquire) & kLinked) != 0 && frame.segment == segment) {
       PageId id = IdOf(i);
@@ -348,7 +421,7 @@ void Cache::Forget(uint64_t segment) {
         frame.state.store(0, std::memory_order_release);
       }
     }
-    if (again) {
+    if (again && redo_shared_.broken.load() == 0) {
       // Somebody writes it out; a write lasts as long as this latch is held.
       LatchHold wait(latches_, kDoubleWriteLatch, LatchMode::kExclusive);
     } else {
@@ -356,6 +429,26 @@ void Cache::Forget(uint64_t segment) {
     }
   }
   memory_.shared->removals.fetch_add(1, std::memory_order_release);
+}
+
+void Cache::Blank(uint64_t segment, uint32_t first) {
+  for (uint32_t i = 0; i < memory_.frame_count; ++i) {
+    const bool linked = (memory_.frames[i].state.load(std::memory_order_acquire) & kLinked) != 0;
+    const PageId id = IdOf(i);
+    if (!linked || id.segment != segment || id.block < first) {
+      continue;
+    }
+    uint32_t frame = kNoFrame;
+    {
+      LatchHold hold(latches_, PartitionOf(id), LatchMode::kShared);
+      frame = FindAndPin(id, 0);
+    }
+    if (frame != kNoFrame) {
+      latches_.Acquire(kFrameLatches + frame, LatchMode::kExclusive);
+      const PageGuard guard(this, frame, LatchMode::kExclusive);
+      std::memset(PageOf(frame), 0, kPageBytes);
+    }
+  }
 }
 
 Cache::Usage Cache::Count() const {

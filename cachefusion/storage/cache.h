@@ -21,23 +21,26 @@
 #include "cachefusion/page/page.h"
 #include "cachefusion/page/page_change.h"
 #include "cachefusion/storage/double_write.h"
+#include "cachefusion/storage/interconnect.h"
 #include "cachefusion/storage/latches.h"
 #include "cachefusion/storage/redo_log.h"
 #include "cachefusion/storage/segment_store.h"
 
 namespace pgquorum::fusion {
 
-struct alignas(64) Frame {      // a cache line of its own: busy pages are often loaded together
-  std::atomic<uint32_t> state;  // pins, usage, flags: cache.cpp
-  uint32_t next;                // in the hash chain; the partition's latch
-  uint64_t segment;             // changes only while the frame is unlinked
+struct alignas(64) CacheFrame {  // a cache line of its own: busy pages are often loaded together
+  std::atomic<uint32_t> state;   // pins, usage, flags: cache.cpp
+  uint32_t next;                 // in the hash chain; the partition's latch
+  uint64_t segment;              // changes only while the frame is unlinked
   uint32_t block;
   std::atomic<uint32_t> mode;   // BlockMode granted, 0: none
   std::atomic<uint64_t> epoch;  // of the grant
   std::atomic<uint64_t> dirty_from;
   std::atomic<uint64_t> dirty_again_from;  // changed while it was being written
+  std::atomic<uint32_t>
+      grantees;  // users that the block service has served and that hold no latch yet
 };
-static_assert(sizeof(Frame) == 64);
+static_assert(sizeof(CacheFrame) == 64);
 
 struct CacheShared {
   LocalGate gate;
@@ -55,7 +58,7 @@ struct CacheShared {
 // Pointers into shared memory; see StorageMemory.
 struct CacheMemory {
   CacheShared* shared = nullptr;
-  Frame* frames = nullptr;
+  CacheFrame* frames = nullptr;
   uint32_t* heads = nullptr;  // hash chains, `frame_count` of them
   char* pages = nullptr;
   uint32_t frame_count = 0;
@@ -118,6 +121,9 @@ class Cache {
   Cache(CacheMemory memory, SegmentStore& segments, DoubleWrite& double_write, RedoLog& redo,
         RedoShared& redo_shared, Latches& latches);
 
+  // From now on pages are granted by the block service, not by the gate.
+  void Connect(Interconnect& interconnect) { interconnect_ = &interconnect; }
+
   // kErrStorageClosed when the gate grants nothing, kErrDamaged, kErrIo, and 53200 when every frame
   // is in use.
   // With `scan` the page does not stay for its sake.
@@ -136,8 +142,13 @@ class Cache {
   // The redo from here on is needed to rebuild what the disk does not have; `end` when all is
   // clean.
   RedoAddress OldestDirty(RedoAddress end) const;
-  // Throws a segment's pages away, dirty or not. Nobody uses the segment any more.
+  // Throws a segment's pages away, dirty or not. Nobody uses the segment any more. Pages whose
+  // write has failed stay, and then the storage is broken.
   void Forget(uint64_t segment);
+  // The frames of its pages from `first` on, which are clean, show unwritten pages afterwards.
+  void Blank(uint64_t segment, uint32_t first);
+  // Before this process reads segment files: closes those that may have been removed.
+  void NoticeRemovals();
 
   struct Usage {
     uint32_t frames = 0;
@@ -153,6 +164,7 @@ class Cache {
  private:
   friend class PageGuard;
   friend class Mutation;
+  friend class FrameAccess;
 
   struct Copy {
     uint32_t frame;
@@ -182,7 +194,11 @@ class Cache {
   // `usage`: as for FindAndPin.
   Result<uint32_t> PinPage(PageId id, ScanFrames* scan, uint32_t usage);
   bool Has(PageId id);
+  bool HasGranted(PageId id);
+  uint32_t PagesAhead(PageId first, const ForwardScan& forward) const;
+  void RequestAhead(PageId first, ForwardScan& forward, ScanFrames* scan);
   Status LatchPage(uint32_t frame, LatchMode mode);
+  Status LatchGranted(uint32_t frame, LatchMode mode);
   Status Load(uint32_t frame);
   Status Grant(uint32_t frame);
   // Exclusively latched, pinned and without content: to be filled and given back by the caller.
@@ -199,6 +215,7 @@ class Cache {
   CopyResult CopyForWrite(uint32_t frame, bool wait, RedoAddress before, char* to);
   // At most `wanted` pages: a writer marks only a part of the frames, so that others find some.
   std::size_t BatchPages(std::size_t wanted) const;
+  PageRoom* RoomForBatch(std::size_t pages);
   Status WriteCopies(const std::vector<Copy>& copies, PageRoom* pages);
   void FinishWrite(uint32_t frame);
   // One batch of at most `batch` pages from frame `first` on; looks at up to `frames`.
@@ -207,7 +224,6 @@ class Cache {
     std::size_t pages = 0;
   };
   Result<Written> WriteNext(uint32_t first, uint32_t frames, std::size_t batch);
-  void NoticeRemovals();
 
   CacheMemory memory_;
   SegmentStore& segments_;
@@ -215,6 +231,9 @@ class Cache {
   RedoLog& redo_;
   RedoShared& redo_shared_;
   Latches& latches_;
+  Interconnect* interconnect_ = nullptr;
+  std::unique_ptr<PageRoom[]> batch_room_;
+  std::size_t batch_room_pages_ = 0;
   uint64_t removals_seen_ = 0;
   uint32_t hits_ = 0;       // not in CacheShared yet
   uint64_t hand_seen_ = 0;  // by WriteAhead

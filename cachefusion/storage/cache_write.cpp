@@ -15,7 +15,8 @@
 
 namespace pgquorum::fusion {
 
-using namespace frame_state;  // lint: allow(using) the bits of Frame::state, used on every line
+using namespace frame_state;  // lint: allow(using) the bits of CacheFrame::state, used on every
+                              // line
 
 namespace {
 
@@ -23,14 +24,10 @@ namespace {
 constexpr std::size_t kWriterPages = 1024;
 static_assert(kWriterPages <= kLongBatchPages);
 
-std::unique_ptr<PageRoom[]> PagesFor(std::size_t count) {
-  return std::make_unique_for_overwrite<PageRoom[]>(count);
-}
-
 }  // namespace
 
 void Cache::MarkDirty(uint32_t frame) {
-  Frame& f = memory_.frames[frame];
+  CacheFrame& f = memory_.frames[frame];
   // Before the record exists, so at most its address; we hold the page exclusively.
   uint64_t from = redo_.end().value();
   uint32_t state = f.state.load(std::memory_order_acquire);
@@ -52,7 +49,7 @@ void Cache::MarkDirty(uint32_t frame) {
 }
 
 void Cache::FinishWrite(uint32_t frame) {
-  Frame& f = memory_.frames[frame];
+  CacheFrame& f = memory_.frames[frame];
   uint32_t state = f.state.load(std::memory_order_acquire);
   for (;;) {
     uint32_t next = state & ~kWriting;
@@ -73,8 +70,17 @@ std::size_t Cache::BatchPages(std::size_t wanted) const {
   return std::min<std::size_t>(wanted, memory_.frame_count / 8);
 }
 
+// It is kept: fresh memory costs the kernel more than the copies do.
+PageRoom* Cache::RoomForBatch(std::size_t pages) {
+  if (batch_room_pages_ < pages) {
+    batch_room_ = std::make_unique_for_overwrite<PageRoom[]>(pages);
+    batch_room_pages_ = pages;
+  }
+  return batch_room_.get();
+}
+
 Cache::CopyResult Cache::CopyForWrite(uint32_t frame, bool wait, RedoAddress before, char* to) {
-  Frame& f = memory_.frames[frame];
+  CacheFrame& f = memory_.frames[frame];
   uint32_t state = f.state.load(std::memory_order_acquire);
   auto wanted = [&] {
     return (state & kDirty) != 0 && (state & kWriting) == 0 &&
@@ -124,7 +130,12 @@ Status Cache::WriteCopies(const std::vector<Copy>& copies, PageRoom* pages) {
   if (status.ok()) {
     NoticeRemovals();
     LatchHold hold(latches_, kDoubleWriteLatch, LatchMode::kExclusive);
-    status = double_write_.WriteBatch(segments_, images);
+    // After a failed batch its images may be the only whole copies.
+    status = redo_shared_.broken.load() == 0 ? double_write_.WriteBatch(segments_, images)
+                                             : BrokenStorage();
+    if (!status.ok()) {
+      redo_shared_.broken.store(1);  // before the next writer has the latch
+    }
   }
   if (!status.ok()) {
     // What is on disk is not known: nothing may be written or acknowledged any more, and the frames
@@ -147,7 +158,7 @@ Status Cache::WriteCopies(const std::vector<Copy>& copies, PageRoom* pages) {
 Result<Cache::Written> Cache::WriteNext(uint32_t first, uint32_t frames, std::size_t batch) {
   std::vector<Copy> copies;
   batch = BatchPages(batch);
-  std::unique_ptr<PageRoom[]> pages = PagesFor(batch);
+  PageRoom* pages = RoomForBatch(batch);
   Written written;
   for (; written.looked_at < frames && copies.size() < batch; ++written.looked_at) {
     uint32_t frame = (first + written.looked_at) % memory_.frame_count;
@@ -159,7 +170,7 @@ Result<Cache::Written> Cache::WriteNext(uint32_t first, uint32_t frames, std::si
     }
   }
   written.pages = copies.size();
-  Status status = copies.empty() ? Status::Ok() : WriteCopies(copies, pages.get());
+  Status status = copies.empty() ? Status::Ok() : WriteCopies(copies, pages);
   return status.ok() ? Result<Written>(written) : status;
 }
 
@@ -183,12 +194,12 @@ Result<std::size_t> Cache::WriteAhead() {
 Result<std::size_t> Cache::WriteOlderThan(RedoAddress before, std::size_t max_pages) {
   std::vector<Copy> copies;
   std::size_t batch = BatchPages(std::min(max_pages, kWriterPages));
-  std::unique_ptr<PageRoom[]> pages = PagesFor(batch);
+  PageRoom* pages = RoomForBatch(batch);
   std::size_t written = 0;
   Status status = Status::Ok();
   auto write = [&] {
     if (!copies.empty()) {
-      status = WriteCopies(copies, pages.get());
+      status = WriteCopies(copies, pages);
       written += copies.size();
       copies.clear();
     }
@@ -218,7 +229,7 @@ Result<std::size_t> Cache::WriteOlderThan(RedoAddress before, std::size_t max_pa
 RedoAddress Cache::OldestDirty(RedoAddress end) const {
   uint64_t oldest = end.value();
   for (uint32_t i = 0; i < memory_.frame_count; ++i) {
-    const Frame& frame = memory_.frames[i];
+    const CacheFrame& frame = memory_.frames[i];
     if ((frame.state.load(std::memory_order_acquire) & kDirty) != 0) {
       oldest = std::min(oldest, frame.dirty_from.load(std::memory_order_relaxed));
     }
@@ -238,6 +249,9 @@ PageChange& Mutation::Change(PageGuard& guard) {
     }
   }
   PGQUORUM_CHECK(parts_.size() < kMaxRedoPages);
+  if (parts_.empty() && cache_.interconnect_ != nullptr) {
+    cache_.interconnect_->AwaitResume();
+  }
   cache_.MarkDirty(guard.frame_);
   parts_.push_back(
       std::make_unique<Part>(Part{guard.frame_, PageChange(cache_.PageOf(guard.frame_))}));

@@ -177,6 +177,13 @@ Status DoubleWrite::BeginBatch(SegmentStore& segments, const std::vector<PageIma
   return status;
 }
 
+Status DoubleWrite::Clear() {
+  Result<File*> file = Open();
+  Status status =
+      file.ok() ? file.value()->Write(0, std::string(kDoubleWriteFirstPage, '\0')) : file.status();
+  return status.ok() ? file.value()->Sync() : status;
+}
+
 Result<std::vector<uint32_t>> DoubleWrite::ReadList(File& file) {
   PageRoom head = {};
   Result<std::size_t> got = file.Read(0, head.bytes, kDoubleWriteFirstPage);
@@ -217,7 +224,7 @@ Result<std::vector<uint32_t>> DoubleWrite::ReadList(File& file) {
   return in.U32() == Crc32c(list.data()) ? checksums : std::vector<uint32_t>();
 }
 
-Result<int> DoubleWrite::Repair(SegmentStore& segments) {
+Status DoubleWrite::VisitImages(const std::function<Status(const std::vector<PageImage>&)>& visit) {
   Result<File*> file = Open();
   if (!file.ok()) {
     return file.status();
@@ -226,21 +233,28 @@ Result<int> DoubleWrite::Repair(SegmentStore& segments) {
   if (!checksums.ok()) {
     return checksums.status();
   }
+  return ReadImages(*file.value(), checksums.value().size(),
+                    [&](std::size_t first, std::span<PageRoom> images) {
+                      std::vector<PageImage> whole;
+                      for (std::size_t i = 0; i < images.size(); ++i) {
+                        const PageHeader& header = HeaderOf(std::as_const(images[i]).bytes);
+                        PageId id{header.segment, header.block};
+                        // Otherwise the batch's first write was not complete, so its second had not
+                        // begun.
+                        if (checksums.value()[first + i] == header.crc &&
+                            CheckPage(images[i].bytes, id) == PageCheck::kValid) {
+                          whole.push_back({id, images[i].bytes});
+                        }
+                      }
+                      return visit(whole);
+                    });
+}
+
+Result<int> DoubleWrite::Repair(SegmentStore& segments) {
   int repaired = 0;
-  Status status = ReadImages(
-      *file.value(), checksums.value().size(), [&](std::size_t first, std::span<PageRoom> images) {
-        std::vector<PageImage> whole;
-        for (std::size_t i = 0; i < images.size(); ++i) {
-          const PageHeader& header = HeaderOf(std::as_const(images[i]).bytes);
-          PageId id{header.segment, header.block};
-          // Otherwise the batch's first write was not complete, so its second had not begun.
-          if (checksums.value()[first + i] == header.crc &&
-              CheckPage(images[i].bytes, id) == PageCheck::kValid) {
-            whole.push_back({id, images[i].bytes});
-          }
-        }
-        return RepairPlaces(segments, whole, repaired);
-      });
+  Status status = VisitImages([&](const std::vector<PageImage>& images) {
+    return RepairPlaces(segments, images, repaired);
+  });
   if (status.ok()) {
     status = segments.SyncWrites();
   }

@@ -6,6 +6,7 @@
 // earlier batches that still lie behind are never looked at.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -36,9 +37,14 @@ class DoubleWrite {
   // The same, but the pages are durable in their places only after segments.SyncWrites(), which
   // must come before the next batch: that one writes over the images.
   Status BeginBatch(SegmentStore& segments, const std::vector<PageImage>& pages);
+  // Durably forgets the last batch, which is in its places.
+  Status Clear();
+
   // Recovery, before anything is read: puts the last batch's images into places that are damaged.
   // Returns how many there were.
   Result<int> Repair(SegmentStore& segments);
+  // The last batch's whole images, some at a time: the only pages that can be torn.
+  Status VisitImages(const std::function<Status(const std::vector<PageImage>&)>& visit);
 
  private:
   Result<File*> Open();

@@ -12,6 +12,8 @@
 namespace pgquorum::fusion {
 namespace {
 
+constexpr std::string_view kRemovalPrefix = "removing-";
+
 template <typename... Numbers>
 std::string Format(const char* pattern, Numbers... numbers) {
   char text[64];
@@ -65,12 +67,17 @@ Result<std::string> DecodeSector(SectorKind kind, std::string_view sector) {
   if (crc.U32() != Crc32c(sector.substr(0, kSectorBytes - sizeof(uint32_t)))) {
     return Status::Error(kErrDamaged, "checksum of a sector does not fit");
   }
-  uint32_t newest = kind == SectorKind::kDoubleWrite ? kLongBatchSectorVersion : kSectorVersion;
+  const auto is = [&](SectorKind other) { return found_kind == static_cast<uint32_t>(other); };
+  uint32_t newest = is(SectorKind::kDoubleWrite) ? kLongBatchSectorVersion : kSectorVersion;
+  if ((is(SectorKind::kStorage) && version == kClusterSectorVersion) ||
+      (is(SectorKind::kControl) && version == kHotSectorVersion)) {
+    newest = version;
+  }
   if (version < kOldestSectorVersion || version > newest) {
     return Status::Error(kErrUnknownFormat,
                          "sector of the unknown version " + std::to_string(version));
   }
-  if (found_kind != static_cast<uint32_t>(kind)) {
+  if (!is(kind)) {
     return Status::Error(kErrDamaged, "sector of another kind than expected");
   }
   return std::string(payload);
@@ -82,7 +89,12 @@ std::string EncodeIdentity(const StorageIdentity& identity) {
   out.U64(identity.system_identifier);
   out.U64(identity.catalog_position);
   out.U32(identity.catalog_timeline);
-  return EncodeSector(SectorKind::kStorage, out.data());
+  if (identity.cluster_id == 0) {
+    return EncodeSector(SectorKind::kStorage, out.data());
+  }
+  out.U64(identity.cluster_id);
+  out.U64(identity.generation);
+  return EncodeSector(SectorKind::kStorage, out.data(), kClusterSectorVersion);
 }
 
 Result<StorageIdentity> DecodeIdentity(std::string_view sector) {
@@ -96,6 +108,10 @@ Result<StorageIdentity> DecodeIdentity(std::string_view sector) {
   identity.system_identifier = in.U64();
   identity.catalog_position = in.U64();
   identity.catalog_timeline = in.U32();
+  if (in.remaining() != 0) {
+    identity.cluster_id = in.U64();
+    identity.generation = in.U64();
+  }
   return in.Finished() ? Result<StorageIdentity>(identity) : Malformed("identity");
 }
 
@@ -109,7 +125,7 @@ std::string EncodeControl(const ControlState& state) {
   out.U64(state.next_transaction);
   out.U64(state.next_scn);
   out.U64(state.oldest_unresolved);
-  return EncodeSector(SectorKind::kControl, out.data());
+  return EncodeSector(SectorKind::kControl, out.data(), kHotSectorVersion);
 }
 
 Result<ControlState> DecodeControl(std::string_view sector) {
@@ -130,6 +146,22 @@ Result<ControlState> DecodeControl(std::string_view sector) {
   return in.Finished() ? Result<ControlState>(state) : Malformed("control");
 }
 
+std::string EncodeTruncation(uint32_t pages) {
+  ByteWriter out;
+  out.U32(pages);
+  return EncodeSector(SectorKind::kTruncation, out.data());
+}
+
+Result<uint32_t> DecodeTruncation(std::string_view sector) {
+  const Result<std::string> payload = DecodeSector(SectorKind::kTruncation, sector);
+  if (!payload.ok()) {
+    return payload.status();
+  }
+  ByteReader in(payload.value());
+  const uint32_t pages = in.U32();
+  return in.Finished() ? Result<uint32_t>(pages) : Malformed("truncation");
+}
+
 std::string EncodeRedoFileHeader(uint64_t storage_id, Incarnation incarnation, uint64_t number) {
   ByteWriter out;
   out.U64(storage_id);
@@ -140,6 +172,10 @@ std::string EncodeRedoFileHeader(uint64_t storage_id, Incarnation incarnation, u
 
 std::string ControlName(InstanceId instance) {
   return Format("control-%02llu", instance.value());
+}
+
+std::string TruncationName(InstanceId instance) {
+  return Format("truncated-%02llu", instance.value());
 }
 
 std::string DoubleWriteName(InstanceId instance) {
@@ -164,6 +200,17 @@ std::optional<RedoFileId> ParseRedoFileName(std::string_view name) {
 
 std::string SegmentFileName(uint64_t segment, uint32_t part) {
   return Format("segment-%016llx-%04llx", segment, part);
+}
+
+std::string RemovalName(uint64_t segment) {
+  return std::string(kRemovalPrefix) + SegmentFileName(segment, 0);
+}
+
+std::optional<uint64_t> ParseRemovalName(std::string_view name) {
+  std::optional<SegmentFileId> id = name.starts_with(kRemovalPrefix)
+                                        ? ParseSegmentFileName(name.substr(kRemovalPrefix.size()))
+                                        : std::nullopt;
+  return id ? std::optional(id->segment) : std::nullopt;
 }
 
 std::optional<SegmentFileId> ParseSegmentFileName(std::string_view name) {

@@ -22,11 +22,12 @@ inline constexpr std::size_t kSectorBytes = 512;
 
 // ---- sectors: registry and control ----------------------------------------------------------
 enum class SectorKind : uint32_t {
-  kStorage = 1,     // identity of the storage: first sector of the registry
-  kInstance = 2,    // who uses the storage as that instance (votes.h)
-  kControl = 3,     // where recovery begins: two slots, written in turn
-  kRedoFile = 4,    // first sector of a redo file
-  kDoubleWrite = 5  // first sector of the double-write file
+  kStorage = 1,      // identity of the storage: first sector of the registry
+  kInstance = 2,     // who uses the storage as that instance (votes.h)
+  kControl = 3,      // where recovery begins: two slots, written in turn
+  kRedoFile = 4,     // first sector of a redo file
+  kDoubleWrite = 5,  // first sector of the double-write file
+  kTruncation = 6    // how many pages at the beginning of a transaction table are gone
 };
 inline constexpr uint64_t kSectorMagic = 0x6F69737546517067;  // "gpQFusio"
 // What is written. Version 2 says that pages may hold chains of overflow pages; the sectors
@@ -36,6 +37,12 @@ inline constexpr uint32_t kOldestSectorVersion = 1;
 // Of a double-write sector alone, when its batch is longer than its list: whoever knows only
 // shorter ones must not take it for an empty one.
 inline constexpr uint32_t kLongBatchSectorVersion = 3;
+// Of the registry alone, once a cluster has the storage: a server that knows one instance only
+// would take the others' redo for garbage.
+inline constexpr uint32_t kClusterSectorVersion = 4;
+// Of a control sector alone: table pages may hold HOT chains, whose rows a server that does not
+// know them would not find through an index.
+inline constexpr uint32_t kHotSectorVersion = 5;
 inline constexpr std::size_t kSectorPayloadMax = kSectorBytes - 24;
 
 // A sector of 512 bytes: magic, version, kind, payload length, payload, zeros, checksum in the last
@@ -50,6 +57,8 @@ struct StorageIdentity {
   uint64_t system_identifier = 0;  // of the PostgreSQL cluster whose catalogs describe the tables
   uint64_t catalog_position = 0;   // a write-ahead log position that the catalogs have reached
   uint32_t catalog_timeline = 0;
+  uint64_t cluster_id = 0;  // 0: of a standalone server
+  uint64_t generation = 0;  // of the cluster, which a forced quorum raises
 };
 std::string EncodeIdentity(const StorageIdentity& identity);
 Result<StorageIdentity> DecodeIdentity(std::string_view sector);
@@ -68,6 +77,9 @@ struct ControlState {
 std::string EncodeControl(const ControlState& state);
 Result<ControlState> DecodeControl(std::string_view sector);
 inline constexpr std::size_t kControlSlotBytes = 4096;
+
+std::string EncodeTruncation(uint32_t pages);
+Result<uint32_t> DecodeTruncation(std::string_view sector);
 
 // ---- redo -------------------------------------------------------------------------------------
 // The first byte of a thread's stream of records.
@@ -90,8 +102,14 @@ inline constexpr std::string_view kRegistryName = "registry";
 inline constexpr std::string_view kLockName = "lock";
 inline constexpr uint32_t kSegmentPartBlocks = 131072;  // 1 GiB a file
 
+// The number of such a segment is that of its instance.
+inline bool HoldsTransactions(uint64_t segment) {
+  return segment <= kMaxInstances;
+}
+
 std::string ControlName(InstanceId instance);
 std::string DoubleWriteName(InstanceId instance);
+std::string TruncationName(InstanceId instance);
 std::string RedoFileName(Incarnation incarnation, uint64_t number);
 struct RedoFileId {
   Incarnation incarnation;
@@ -99,6 +117,9 @@ struct RedoFileId {
 };
 std::optional<RedoFileId> ParseRedoFileName(std::string_view name);
 std::string SegmentFileName(uint64_t segment, uint32_t part);
+// An empty file that says: the segment is being removed, and all redo about it is void.
+std::string RemovalName(uint64_t segment);
+std::optional<uint64_t> ParseRemovalName(std::string_view name);
 struct SegmentFileId {
   uint64_t segment = 0;
   uint32_t part = 0;

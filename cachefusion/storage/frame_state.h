@@ -1,4 +1,4 @@
-// The bits of Frame::state: pins, usage count, flags.
+// The bits of CacheFrame::state: pins, usage count, flags.
 #pragma once
 
 #include <cstdint>
@@ -16,6 +16,7 @@ inline constexpr uint32_t kValid = 1U << 25;      // the page's bytes are there
 inline constexpr uint32_t kDirty = 1U << 26;      // changed since it was last written
 inline constexpr uint32_t kWriting = 1U << 27;    // a copy is on its way to the disk
 inline constexpr uint32_t kRedirtied = 1U << 28;  // changed after that copy was taken
+inline constexpr uint32_t kDemanded = 1U << 29;   // another instance waits: no new use begins
 
 constexpr uint32_t PinsOf(uint32_t state) {
   return state & kPinMask;

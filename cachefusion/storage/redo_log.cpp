@@ -54,8 +54,8 @@ Result<RedoRange> RedoLog::Append(std::string& bytes) {
   PGQUORUM_CHECK(bytes.size() <= ring_bytes_ / 2);
   for (;;) {
     if (shared_.broken.load(std::memory_order_acquire) != 0) {
-      return Status::Error(kErrStorageClosed, "fusion storage is broken by an earlier error")
-          .WithHint("Look for the error in the server's log, mend it and restart the server.");
+      return BrokenStorage().WithHint(
+          "Look for the error in the server's log, mend it and restart the server.");
     }
     uint64_t begin;
     bool fits;
@@ -92,7 +92,7 @@ Status RedoLog::Flush(RedoAddress to) {
     }
     Status status = Status::Ok();
     if (shared_.broken.load(std::memory_order_acquire) != 0) {
-      status = Status::Error(kErrStorageClosed, "fusion storage is broken by an earlier error");
+      status = BrokenStorage();
     } else if (durable() < to) {
       uint64_t last = end().value();
       status = WriteOut(durable().value(), last);
@@ -180,7 +180,7 @@ Result<File*> RedoLog::FileFor(uint64_t position) {
   return file_.get();
 }
 
-Status RedoLog::RemoveBefore(RedoAddress checkpoint) {
+Status RedoLog::RemoveBefore(RedoAddress checkpoint, bool earlier_threads) {
   uint64_t keep = checkpoint.value() / payload();
   Result<std::vector<std::string>> names = fs_.List(directory_);
   if (!names.ok()) {
@@ -193,7 +193,7 @@ Status RedoLog::RemoveBefore(RedoAddress checkpoint) {
       whole.remove_suffix(kPartial.size());
     }
     std::optional<RedoFileId> id = ParseRedoFileName(whole);
-    if (id && (id->incarnation < incarnation() ||
+    if (id && ((earlier_threads && id->incarnation < incarnation()) ||
                (id->incarnation == incarnation() && id->number < keep))) {
       Status removed = fs_.Remove(JoinPath(directory_, name));
       if (!removed.ok()) {

@@ -38,6 +38,11 @@ struct RedoRange {
   RedoAddress end;
 };
 
+// The error once RedoShared::broken is set.
+inline Status BrokenStorage() {
+  return Status::Error(kErrStorageClosed, "fusion storage is broken by an earlier error");
+}
+
 class RedoLog {
  public:
   // `ring_bytes` is at least four times kMaxRedoRecordBytes; `file_bytes` includes the header.
@@ -52,8 +57,9 @@ class RedoLog {
   Result<RedoRange> Append(std::string& bytes);
   // Everything before `to` is durable.
   Status Flush(RedoAddress to);
-  // Removes the files that lie wholly before `checkpoint`, of this thread, and all of earlier ones.
-  Status RemoveBefore(RedoAddress checkpoint);
+  // Removes the files that lie wholly before `checkpoint`, of this thread, and with
+  // `earlier_threads` all of earlier ones.
+  Status RemoveBefore(RedoAddress checkpoint, bool earlier_threads = true);
 
   RedoAddress end() const { return RedoAddress(shared_.insert.load(std::memory_order_acquire)); }
   RedoAddress durable() const {

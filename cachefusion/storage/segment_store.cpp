@@ -35,7 +35,8 @@ Result<File*> SegmentStore::Open(uint64_t segment, uint32_t part) {
 }
 
 Result<File*> SegmentStore::Create(uint64_t segment, uint32_t part) {
-  Result<std::unique_ptr<File>> file = fs_.Open(Path(segment, part), OpenMode::kCreate);
+  // Another instance may be making it too.
+  Result<std::unique_ptr<File>> file = fs_.Open(Path(segment, part), OpenMode::kOpenOrCreate);
   if (!file.ok()) {
     return file.status();
   }
@@ -128,6 +129,40 @@ Status SegmentStore::Remove(uint64_t segment) {
   return removed ? fs_.SyncDirectory(directory_) : Status::Ok();
 }
 
+Status SegmentStore::Cut(uint64_t segment, uint32_t blocks) {
+  uint64_t bytes = uint64_t{blocks % kSegmentPartBlocks} * kPageBytes;
+  for (uint32_t part = blocks / kSegmentPartBlocks;; ++part, bytes = 0) {
+    Result<File*> file = Open(segment, part);
+    if (!file.ok() || file.value() == nullptr) {
+      return file.status();
+    }
+    Status status = file.value()->Truncate(bytes);
+    if (status.ok()) {
+      status = file.value()->Sync();
+    }
+    if (!status.ok()) {
+      return status;
+    }
+  }
+}
+
+Status SegmentStore::Discard(uint64_t segment, uint32_t blocks) {
+  const uint32_t last = blocks / kSegmentPartBlocks;
+  const uint64_t bytes = uint64_t{blocks % kSegmentPartBlocks} * kPageBytes;
+  for (uint32_t part = 0; part <= last; ++part) {
+    const Result<File*> file = Open(segment, part);
+    Status status = file.status();
+    if (file.ok() && file.value() != nullptr) {
+      status = part < last ? file.value()->Truncate(0) : file.value()->DiscardBefore(bytes);
+      status = status.ok() ? file.value()->Sync() : status;
+    }
+    if (!status.ok()) {
+      return status;
+    }
+  }
+  return Status::Ok();
+}
+
 Result<std::vector<uint64_t>> SegmentStore::List() {
   Result<std::vector<std::string>> names = fs_.List(directory_);
   if (!names.ok()) {
@@ -157,12 +192,23 @@ Result<uint32_t> SegmentStore::Blocks(uint64_t segment) {
     if (!size.ok()) {
       return size.status();
     }
-    blocks = uint64_t{part} * kSegmentPartBlocks + (size.value() + kPageBytes - 1) / kPageBytes;
+    if (size.value() != 0) {
+      blocks = uint64_t{part} * kSegmentPartBlocks + (size.value() + kPageBytes - 1) / kPageBytes;
+    }
   }
 }
 
 void SegmentStore::CloseFiles() {
   std::erase_if(files_, [&](const auto& entry) { return !written_.contains(entry.first); });
+}
+
+Result<uint32_t> ReadTruncation(FileSystem& fs, const std::string& directory, InstanceId instance) {
+  const Result<std::string> sector =
+      ReadWhole(fs, JoinPath(directory, TruncationName(instance)), kSectorBytes);
+  if (!sector.ok()) {
+    return sector.status().sqlstate() == kErrFileMissing ? Result<uint32_t>(0) : sector.status();
+  }
+  return DecodeTruncation(sector.value());
 }
 
 }  // namespace pgquorum::fusion

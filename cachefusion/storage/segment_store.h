@@ -43,6 +43,11 @@ class SegmentStore {
   void BeginSync();
   // Removes the files of a segment, durably. No error when there are none.
   Status Remove(uint64_t segment);
+  // Durably takes the pages from `blocks` on out of the files. These stay: others have them open.
+  Status Cut(uint64_t segment, uint32_t blocks);
+  // The pages before `blocks` are never read again. They take no space if the file system has
+  // holes, and else when their whole part is among them.
+  Status Discard(uint64_t segment, uint32_t blocks);
   // Segments that have a file, in order.
   Result<std::vector<uint64_t>> List();
   // Blocks that the segment's files have room for.
@@ -66,6 +71,9 @@ class SegmentStore {
   std::set<Key> written_;  // never closed before they are synced
   bool created_ = false;
 };
+
+// How many pages at the beginning of the instance's transaction table have been discarded.
+Result<uint32_t> ReadTruncation(FileSystem& fs, const std::string& directory, InstanceId instance);
 
 }  // namespace pgquorum::fusion
 

@@ -21,7 +21,7 @@ std::size_t FramesOffset() {
   return Lines(sizeof(StorageShared));
 }
 std::size_t HeadsOffset(const StorageSizes& sizes) {
-  return FramesOffset() + Lines(sizeof(Frame) * sizes.frames);
+  return FramesOffset() + Lines(sizeof(CacheFrame) * sizes.frames);
 }
 std::size_t RingOffset(const StorageSizes& sizes) {
   return HeadsOffset(sizes) + Lines(sizeof(uint32_t) * sizes.frames);
@@ -44,7 +44,7 @@ CacheMemory Storage::Lay(const StorageSizes& sizes, void* memory, StorageShared&
   char* base = static_cast<char*>(memory);
   CacheMemory lay;
   lay.shared = &shared.cache;
-  lay.frames = reinterpret_cast<Frame*>(base + FramesOffset());
+  lay.frames = reinterpret_cast<CacheFrame*>(base + FramesOffset());
   lay.heads = reinterpret_cast<uint32_t*>(base + HeadsOffset(sizes));
   lay.pages = base + PagesOffset(sizes);
   lay.frame_count = sizes.frames;
@@ -76,6 +76,10 @@ Status Storage::Open(const ControlState& control) {
   Status status = redo_.Start(control.storage_id, control.incarnation);
   if (status.ok()) {
     status = WriteControl(RedoAddress(kFirstRedoAddress), control.oldest_unresolved, false);
+  }
+  if (status.ok() && interconnect_ != nullptr) {
+    shared_.cache.gate.OpenConnected(Epoch(control.incarnation.value()));
+    return status;
   }
   if (status.ok()) {
     status = redo_.RemoveBefore(RedoAddress(kFirstRedoAddress));
@@ -115,14 +119,26 @@ Status Storage::Checkpoint(uint64_t oldest_unresolved) {
     return written.status();
   }
   RedoAddress checkpoint = cache_.OldestDirty(begin);
-  // The control file must never name a place that the thread has not reached.
-  Status status = redo_.Flush(checkpoint);
+  // After the frames: a page that leaves dirty counts here before its frame is clean.
+  if (uint64_t past = shared_.past_images_from.load(); past != 0) {
+    checkpoint = std::min(checkpoint, RedoAddress(past));
+  }
+  // The control file must never name a place, or outcomes, that the thread has not reached.
+  Status status = redo_.Flush(begin);
   if (status.ok()) {
     status = WriteControl(checkpoint, oldest_unresolved, false);
   }
   uint64_t held = shared_.redo_held.load();
   RedoAddress needed = held == 0 ? checkpoint : std::min(checkpoint, RedoAddress(held));
-  return status.ok() ? redo_.RemoveBefore(needed) : status;
+  return status.ok() ? redo_.RemoveBefore(needed, interconnect_ == nullptr) : status;
+}
+
+Status Storage::SaveCounters(uint64_t oldest_unresolved) {
+  LatchHold hold(latches_, kCheckpointLatch, LatchMode::kExclusive);
+  Status flushed = redo_.Flush(redo_.end());
+  return flushed.ok()
+             ? WriteControl(RedoAddress(shared_.checkpoint.load()), oldest_unresolved, false)
+             : flushed;
 }
 
 Result<ControlState> Storage::HoldRedo() {
@@ -164,21 +180,112 @@ Status Storage::Close(uint64_t oldest_unresolved) {
   return WriteControl(cache_.OldestDirty(end), oldest_unresolved, clean);
 }
 
-Status Storage::RemoveSegment(uint64_t segment) {
+// Under the double-write latch. After a failed batch its images may be the only whole copies.
+Status Storage::ClearDoubleWrite() {
+  return broken() ? BrokenStorage() : double_write_.Clear();
+}
+
+Status Storage::ForgetSegment(uint64_t segment) {
   RedoRecord record;
   record.type = RedoType::kRemoveSegment;
   record.segment = segment;
   std::string bytes = EncodeRecord(record);
+  cache_.Forget(segment);
+  if (interconnect_ != nullptr) {
+    // An old image here would pass for a later version than another instance's of the new page.
+    const LatchHold hold(latches_, kDoubleWriteLatch, LatchMode::kExclusive);
+    if (Status cleared = ClearDoubleWrite(); !cleared.ok()) {
+      return cleared;
+    }
+  }
+  Result<RedoRange> range = redo_.Append(bytes);
+  // Before the files go: a recovery that finds pages missing must know why.
+  return range.ok() ? redo_.Flush(range.value().end) : range.status();
+}
+
+Status Storage::RemoveSegment(uint64_t segment) {
+  const LatchHold removing(latches_, kRemovalLatch, LatchMode::kShared);
+  if (interconnect_ != nullptr) {
+    return RemoveEverywhere(segment);
+  }
   // No checkpoint may pass the record before the files are gone: recovery would not finish it.
   LatchHold hold(latches_, kCheckpointLatch, LatchMode::kShared);
-  cache_.Forget(segment);
-  Result<RedoRange> range = redo_.Append(bytes);
-  if (!range.ok()) {
-    return range.status();
-  }
-  // Before the files go: a recovery that finds pages missing must know why.
-  Status status = redo_.Flush(range.value().end);
+  Status status = ForgetSegment(segment);
   return status.ok() ? segments_.Remove(segment) : status;
+}
+
+// The instances cannot log the removal at once, and the redo of some of them alone has gaps. So a
+// file voids all of it until each has its own record.
+Status Storage::RemoveEverywhere(uint64_t segment) {
+  const std::string path = JoinPath(directory_, RemovalName(segment));
+  Status status = fs_.Open(path, OpenMode::kOpenOrCreate).status();
+  if (status.ok()) {
+    status = fs_.SyncDirectory(directory_);
+  }
+  if (status.ok()) {
+    status = interconnect_->ForgetSegment(segment);
+  }
+  if (status.ok()) {
+    status = segments_.Remove(segment);
+  }
+  if (status.ok()) {
+    status = fs_.Remove(path);
+  }
+  return status.ok() ? fs_.SyncDirectory(directory_) : status;
+}
+
+Status Storage::CutSegment(uint64_t segment, uint32_t blocks) {
+  Status status;
+  {
+    // An image of such a page would pass for a later version than its next ones.
+    LatchHold hold(latches_, kDoubleWriteLatch, LatchMode::kExclusive);
+    status = ClearDoubleWrite();
+    if (status.ok()) {
+      status = segments_.Cut(segment, blocks);
+    }
+  }
+  if (status.ok()) {
+    cache_.Blank(segment, blocks);
+  } else {
+    shared_.redo.broken.store(1);  // the cache may differ from what the disk has
+  }
+  return status;
+}
+
+// The limit comes first: a backup and a late reader must not take what is gone for damage or for a
+// running transaction.
+Status Storage::TruncateTransactions(InstanceId instance, uint32_t pages) {
+  const Result<uint32_t> before = TruncatedTransactionPages(instance);
+  if (!before.ok() || before.value() >= pages) {
+    return before.status();
+  }
+  const Status noted =
+      WriteAtomically(fs_, directory_, TruncationName(instance), EncodeTruncation(pages));
+  return noted.ok() ? segments_.Discard(instance.value(), pages) : noted;
+}
+
+Result<uint32_t> Storage::TruncatedTransactionPages(InstanceId instance) {
+  return ReadTruncation(fs_, directory_, instance);
+}
+
+Result<bool> Storage::IsBeingRemoved(uint64_t segment) {
+  const Status found =
+      fs_.Open(JoinPath(directory_, RemovalName(segment)), OpenMode::kRead).status();
+  return found.ok() || found.sqlstate() == kErrFileMissing ? Result<bool>(found.ok()) : found;
+}
+
+Result<std::vector<uint64_t>> Storage::UnfinishedRemovals() {
+  Result<std::vector<std::string>> names = fs_.List(directory_);
+  if (!names.ok()) {
+    return names.status();
+  }
+  std::vector<uint64_t> segments;
+  for (const std::string& name : names.value()) {
+    if (std::optional<uint64_t> segment = ParseRemovalName(name)) {
+      segments.push_back(*segment);
+    }
+  }
+  return segments;
 }
 
 Status WriteControlSlot(FileSystem& fs, const std::string& directory, InstanceId instance,

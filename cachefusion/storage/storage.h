@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "base/status.h"
 #include "base/storage/file.h"
@@ -39,9 +40,10 @@ struct StorageShared {
   std::atomic<uint64_t> checkpoint;  // where a recovery would begin now
   std::atomic<uint64_t> checkpoints;
   std::atomic<uint64_t> next_transaction;
-  std::atomic<uint64_t> scn;           // the latest commit number that snapshots see
-  std::atomic<uint64_t> redo_held;     // a backup needs the redo from here on; 0: there is none
-  std::atomic<uint64_t> lazy_commits;  // where the redo of commits that nobody waited for ends
+  std::atomic<uint64_t> scn;               // the latest commit number that snapshots see
+  std::atomic<uint64_t> redo_held;         // a backup needs the redo from here on; 0: there is none
+  std::atomic<uint64_t> past_images_from;  // they need the redo from here on; 0: there are none
+  std::atomic<uint64_t> lazy_commits;      // where the redo of commits that nobody waited for ends
 };
 
 class Storage {
@@ -53,6 +55,14 @@ class Storage {
   Storage(const Storage&) = delete;
   Storage& operator=(const Storage&) = delete;
 
+  // Before anything else, if the storage is shared with other instances.
+  void Connect(Interconnect& interconnect) {
+    interconnect_ = &interconnect;
+    cache_.Connect(interconnect);
+  }
+  // Null on a standalone server.
+  Interconnect* interconnect() const { return interconnect_; }
+
   // After recovery: begins the thread of `control.incarnation`, makes `control` durable, opens the
   // gate. `control` is what Recover() returned.
   Status Open(const ControlState& control);
@@ -61,12 +71,26 @@ class Storage {
   Status Close(uint64_t oldest_unresolved);
   // Writes what is dirty and moves the place where a recovery would begin.
   Status Checkpoint(uint64_t oldest_unresolved);
+  // Makes the counters in the control file current, without a checkpoint.
+  Status SaveCounters(uint64_t oldest_unresolved);
   // Trims the redo that a recovery would replay to about `max_redo_bytes`, a bounded step at a
   // time. Returns the number of pages written; 0: nothing to do.
   Result<std::size_t> WriteBehind(uint64_t max_redo_bytes, std::size_t max_pages);
 
   // The segment's pages and files are gone, durably and for every later recovery.
   Status RemoveSegment(uint64_t segment);
+  // This instance's part of that: its pages are gone, and its redo about them is void.
+  Status ForgetSegment(uint64_t segment);
+  // The pages from `blocks` on become unwritten ones. They are clean, nobody changes them
+  // meanwhile, and no redo that is still needed names them.
+  Status CutSegment(uint64_t segment, uint32_t blocks);
+  // The first `pages` of the instance's transaction table take no space any more. No row names
+  // their entries, and no redo that is still needed names the pages.
+  Status TruncateTransactions(InstanceId instance, uint32_t pages);
+  Result<uint32_t> TruncatedTransactionPages(InstanceId instance);
+  // Segments whose removal began among several instances and has not ended. They must not be used.
+  Result<std::vector<uint64_t>> UnfinishedRemovals();
+  Result<bool> IsBeingRemoved(uint64_t segment);
 
   // For a backup: the redo from the last checkpoint on is kept, whatever later ones say. Returns
   // where a recovery would begin now. kErrInUse: another backup does so.
@@ -85,6 +109,8 @@ class Storage {
 
  private:
   Status WriteControl(RedoAddress checkpoint, uint64_t oldest_unresolved, bool clean);
+  Status ClearDoubleWrite();
+  Status RemoveEverywhere(uint64_t segment);
   static CacheMemory Lay(const StorageSizes& sizes, void* memory, StorageShared& shared);
 
   FileSystem& fs_;
@@ -96,6 +122,7 @@ class Storage {
   DoubleWrite double_write_;
   RedoLog redo_;
   Cache cache_;
+  Interconnect* interconnect_ = nullptr;
 };
 
 // The control file. The slot that is not the latest is written, so an interrupted write leaves the

@@ -16,6 +16,7 @@ namespace {
 constexpr std::size_t kEmptyRoom = (kPageBytes - kPageHeaderBytes - sizeof(uint32_t)) / 8 * 8;
 
 constexpr std::size_t kAllPages = SIZE_MAX;
+constexpr uint64_t kSpread = 0x9E3779B97F4A7C15;  // sends neighbouring numbers far apart
 
 // Where the page begins that holds the last of the first `bytes` of a value.
 std::size_t StartOfLastPage(std::size_t bytes) {
@@ -46,7 +47,8 @@ Result<PageGuard> OverflowStore::TakeEmptyPage() {
       if (rows && HoldsNoVersion(guard.value().page())) {
         return guard;
       }
-      room = rows ? RoomFor(guard.value().page()) : 0;
+      // A page with nothing but a dead slot has as much room as an empty one.
+      room = rows ? std::min(RoomFor(guard.value().page()), kEmptyRoom - kRoomUnit) : 0;
     }
     // The map was wrong. It is right before it is asked again, so this comes to an end.
     Status noted = space_.Note(block.value(), room);
@@ -69,8 +71,9 @@ Status OverflowStore::WritePage(const OverflowHeader& header, std::string_view d
     mine.length = static_cast<uint32_t>(data.size());
     if (mine.head == 0) {
       mine.head = block;
-      // The psn grows with every use of the page, and starts again in a copy for another database.
-      mine.serial = guard.value().header().psn + (segment_ >> 32 << 32);
+      // The psn grows with every use of the page, but starts again in a copy for another database
+      // and after the file was cut. No transaction spans either.
+      mine.serial = guard.value().header().psn + header.creator * kSpread;
     }
     Mutation mutation(storage_.pages(), header.creator);
     FormatOverflow(mutation.Change(guard.value()), mine, data);

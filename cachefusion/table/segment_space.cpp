@@ -113,12 +113,24 @@ Status SegmentSpace::Note(uint32_t block, std::size_t room) {
     }
   }
   Result<PageGuard> guard = storage_.pages().Fetch(map, LatchMode::kExclusive);
-  if (!guard.ok()) {
+  if (!guard.ok() || guard.value().header().kind != PageKind::kFreeSpace) {
     return guard.status();
   }
   Mutation mutation(storage_.pages(), 0);
   mutation.Change(guard.value()).Put(EntryOffset(block), units);
   return mutation.Commit().status();
+}
+
+Result<std::vector<PageGuard>> SegmentSpace::FetchWithMap(uint32_t first, uint32_t end) {
+  std::vector<PageGuard> guards;  // the map first: ascending, as the latch order demands
+  for (uint32_t block = MapOf(first); block < end; block = block < first ? first : block + 1) {
+    Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kExclusive);
+    if (!guard.ok()) {
+      return guard.status();
+    }
+    guards.push_back(std::move(guard).value());
+  }
+  return guards;
 }
 
 Result<uint32_t> SegmentSpace::Extend() {
@@ -137,18 +149,14 @@ Result<uint32_t> SegmentSpace::Extend() {
   // Not beyond the map that the first of them belongs to: all are new in one record.
   uint32_t add = std::clamp<uint32_t>(blocks / 8, 1, kMaxBlocksAdded);
   add = std::min(add, MapOf(first) + kMapEntries + 1 - first);
-  std::vector<PageGuard> guards;  // the map first: ascending, as the latch order demands
-  for (uint32_t block = MapOf(first); guards.size() <= add;
-       block = block < first ? first : block + 1) {
-    Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kExclusive);
-    if (!guard.ok()) {
-      return guard.status();
-    }
-    guards.push_back(std::move(guard).value());
+  Result<std::vector<PageGuard>> fetched = FetchWithMap(first, first + add);
+  if (!fetched.ok()) {
+    return fetched.status();
   }
+  std::vector<PageGuard>& guards = fetched.value();
   Mutation mutation(storage_.pages(), 0);
   PageChange& map = mutation.Change(guards[0]);
-  if (!guards[0].formatted()) {
+  if (guards[0].header().kind != PageKind::kFreeSpace) {
     map.Format(PageKind::kFreeSpace);
   }
   for (std::size_t i = 1; i < guards.size(); ++i) {
@@ -161,6 +169,65 @@ Result<uint32_t> SegmentSpace::Extend() {
   mutation.Change(header.value()).Put(kBlocksOffset, first + add);
   Status status = mutation.Commit().status();
   return status.ok() ? Result<uint32_t>(first) : status;
+}
+
+Result<bool> SegmentSpace::Shrink() {
+  Result<PageGuard> header = storage_.pages().Fetch({segment_, 0}, LatchMode::kExclusive);
+  if (!header.ok() || BlocksOn(header.value()) <= 2) {
+    return header.ok() ? Result<bool>(false) : header.status();
+  }
+  const uint32_t before = BlocksOn(header.value());
+  const uint32_t map = MapOf(before - 1);
+  Result<std::vector<PageGuard>> fetched =
+      FetchWithMap(before - std::min(kMaxBlocksAdded, before - map - 1), before);
+  if (!fetched.ok()) {
+    return fetched.status();
+  }
+  std::vector<PageGuard>& guards = fetched.value();
+  Mutation mutation(storage_.pages(), 0);
+  uint32_t blocks = before;
+  for (std::size_t i = guards.size() - 1;
+       i > 0 && guards[i].header().kind == PageKind::kTable && HoldsNoVersion(guards[i].page());
+       --i) {
+    mutation.Change(guards[i]).Format(PageKind::kReleased);
+    mutation.Change(guards[0]).Put(EntryOffset(--blocks), uint8_t{0});
+  }
+  if (blocks == before) {
+    return false;
+  }
+  if (blocks == map + 1 && map != 1) {
+    mutation.Change(guards[0]).Format(PageKind::kReleased);
+    --blocks;
+  }
+  mutation.Change(header.value()).Put(kBlocksOffset, blocks);
+  Status status = mutation.Commit().status();
+  return status.ok() ? Result<bool>(true) : status;
+}
+
+// A page that is cut off begins again with version 0, so no recovery may meet its older redo. The
+// header's last change is not older than that of any page behind the end.
+Status SegmentSpace::CutFiles(uint32_t least, uint64_t oldest_unresolved) {
+  storage_.pages().NoticeRemovals();
+  Result<uint32_t> blocks = Blocks();
+  Result<uint32_t> stored = blocks.ok() ? storage_.segments().Blocks(segment_) : blocks;
+  if (!stored.ok() || stored.value() < uint64_t{blocks.value()} + least ||
+      storage_.interconnect() != nullptr) {
+    return stored.status();
+  }
+  if (Status written = storage_.Checkpoint(oldest_unresolved); !written.ok()) {
+    return written;
+  }
+  LatchHold no_backup_begins(storage_.latches(), kCheckpointLatch, LatchMode::kShared);
+  Result<PageGuard> header = storage_.pages().Fetch({segment_, 0}, LatchMode::kShared);
+  if (!header.ok()) {
+    return header.status();
+  }
+  const PageHeader& last = header.value().header();
+  const bool needs_redo = last.redo_incarnation == storage_.redo().incarnation().value() &&
+                          last.redo_address > storage_.shared().checkpoint.load();
+  return needs_redo || storage_.shared().redo_held.load() != 0
+             ? Status::Ok()
+             : storage_.CutSegment(segment_, BlocksOn(header.value()));
 }
 
 }  // namespace pgquorum::fusion

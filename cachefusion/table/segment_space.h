@@ -54,8 +54,16 @@ class SegmentSpace {
   // Adds empty blocks, more the larger the segment is; the first of them. The caller holds no
   // latch.
   Result<uint32_t> Extend();
+  // Takes some empty blocks off the end; false when there are none. Whoever still has their numbers
+  // finds pages without rows, so nobody has to be locked out. The caller holds no latch.
+  Result<bool> Shrink();
+  // Cuts the files behind the last block if they are longer by `least` blocks. It may take a
+  // checkpoint. It does nothing among several instances, or during a backup.
+  Status CutFiles(uint32_t least, uint64_t oldest_unresolved);
 
  private:
+  // Exclusively: their one map, and the blocks from `first` to before `end`.
+  Result<std::vector<PageGuard>> FetchWithMap(uint32_t first, uint32_t end);
   Result<std::optional<uint32_t>> FindInMap(std::size_t bytes, uint32_t near);
 
   Storage& storage_;

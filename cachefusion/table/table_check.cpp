@@ -66,18 +66,22 @@ Status TableCheck::WalkChain(const ChainLink& link, RowAddress row, bool must) {
 }
 
 Status TableCheck::CheckRows(const char* page, Visibility& visibility, Scn horizon) {
+  const RootMap roots = RootsOf(page);
   for (SlotNumber slot = 1; slot <= SlotCount(page); ++slot) {
     std::string_view version = VersionAt(page, slot);
     if (version.empty()) {
       continue;
     }
     std::vector<ChainLink> chains = ChainsOf(version);
-    if (chains.empty()) {
+    if (chains.empty() && roots[slot] != 0) {
       continue;
     }
     Result<bool> dead = visibility.IsDead(HeaderOfVersion(version), horizon);
     if (!dead.ok()) {
       return dead.status();
+    }
+    if (roots[slot] == 0 && !dead.value()) {
+      Tell("page " + std::to_string(block_) + ": no index can lead to a heap-only version");
     }
     for (const ChainLink& chain : chains) {
       ++chains_;
@@ -154,6 +158,7 @@ Result<bool> TableCheck::Step(Visibility& visibility, Scn horizon) {
   PageKind kind = HeaderOf(page.data()).kind;
   if (kind == PageKind::kTable && !second_pass_) {
     std::string_view fault = FindTablePageFault(page.data());
+    fault = fault.empty() ? FindHotChainFault(page.data()) : fault;
     if (fault.empty()) {
       status = CheckRows(page.data(), visibility, horizon);
     } else {

@@ -81,10 +81,10 @@ RowAddress Store(PageChange& change, uint32_t block, std::string_view version) {
   return at;
 }
 
-void BeginWith(std::string& version, const Visibility::Hold& hold) {
+void BeginWith(std::string& version, const Visibility::Hold& hold, bool hot) {
   VersionHeader header = HeaderOfVersion(version);
   header.remover = hold.word.bits();
-  header.marks = (header.marks & kVersionHasChains) | hold.marks;
+  header.marks = (header.marks & kVersionHasChains) | hold.marks | (hot ? kVersionHeapOnly : 0);
   std::memcpy(version.data(), &header, kVersionHeaderBytes);
 }
 
@@ -134,12 +134,13 @@ Result<uint32_t> TableStore::Place(std::size_t bytes, uint32_t avoid) {
   return added;
 }
 
-Result<RowAddress> TableStore::Insert(const NewRow& row, const Writer& writer) {
+Result<RowAddress> TableStore::Insert(const NewRow& row, const Writer& writer,
+                                      std::size_t reserve) {
   Status size = CheckSize(row);
   if (!size.ok()) {
     return size;
   }
-  return Put(NewVersion(row, writer), writer);
+  return Put(NewVersion(row, writer), writer, reserve);
 }
 
 Result<RowAddress> TableStore::InsertCopy(const NewRow& row, const VersionHeader& of,
@@ -150,10 +151,10 @@ Result<RowAddress> TableStore::InsertCopy(const NewRow& row, const VersionHeader
   }
   std::string version = NewVersion(row, writer);
   VersionHeader header = of;
-  header.marks =
-      (of.marks & ~kVersionHasChains) | (HeaderOfVersion(version).marks & kVersionHasChains);
+  header.marks = (of.marks & ~(kVersionHasChains | kVersionHeapOnly | kVersionHotUpdated)) |
+                 (HeaderOfVersion(version).marks & kVersionHasChains);
   std::memcpy(version.data(), &header, kVersionHeaderBytes);
-  return Put(version, writer);
+  return Put(version, writer, 0);
 }
 
 Status TableStore::Link(RowAddress address, RowAddress next) {
@@ -167,7 +168,8 @@ Status TableStore::Link(RowAddress address, RowAddress next) {
   return mutation.Commit().status();
 }
 
-Result<PageGuard> TableStore::FetchWithRoom(std::size_t bytes) {
+Result<PageGuard> TableStore::FetchWithRoom(std::size_t bytes, std::size_t reserve) {
+  bytes = std::max(bytes, std::min(bytes + reserve, kMaxVersionBytes));
   uint32_t avoid = 0;
   for (;;) {
     Result<uint32_t> place = Place(bytes, avoid);
@@ -187,8 +189,9 @@ Result<PageGuard> TableStore::FetchWithRoom(std::size_t bytes) {
   }
 }
 
-Result<RowAddress> TableStore::Put(std::string_view version, const Writer& writer) {
-  Result<PageGuard> guard = FetchWithRoom(version.size());
+Result<RowAddress> TableStore::Put(std::string_view version, const Writer& writer,
+                                   std::size_t reserve) {
+  Result<PageGuard> guard = FetchWithRoom(version.size(), reserve);
   if (!guard.ok()) {
     return guard.status();
   }
@@ -198,7 +201,8 @@ Result<RowAddress> TableStore::Put(std::string_view version, const Writer& write
   return status.ok() ? Result<RowAddress>(at) : status;
 }
 
-Status TableStore::InsertMany(std::span<const NewRow> rows, const Writer& writer, RowAddress* at) {
+Status TableStore::InsertMany(std::span<const NewRow> rows, const Writer& writer, RowAddress* at,
+                              std::size_t reserve) {
   std::vector<std::string> versions;
   versions.reserve(rows.size());
   for (const NewRow& row : rows) {
@@ -209,7 +213,7 @@ Status TableStore::InsertMany(std::span<const NewRow> rows, const Writer& writer
     versions.push_back(NewVersion(row, writer));
   }
   for (std::size_t done = 0; done < versions.size();) {
-    Result<PageGuard> guard = FetchWithRoom(versions[done].size());
+    Result<PageGuard> guard = FetchWithRoom(versions[done].size(), reserve);
     if (!guard.ok()) {
       return guard.status();
     }
@@ -217,8 +221,8 @@ Status TableStore::InsertMany(std::span<const NewRow> rows, const Writer& writer
     SlotNumber before = SlotCount(guard.value().page());
     Mutation mutation(storage_.pages(), writer.word.bits());
     PageChange& change = mutation.Change(guard.value());
-    std::size_t count =
-        AppendVersions(change, block, std::span<const std::string>(versions).subspan(done));
+    std::size_t count = AppendVersions(
+        change, block, std::span<const std::string>(versions).subspan(done), reserve);
     for (std::size_t i = 0; i < count; ++i) {
       at[done + i] = RowAddress::Of(block, static_cast<SlotNumber>(before + i + 1));
     }
@@ -242,6 +246,19 @@ Result<Touch> TableStore::Look(const PageGuard& guard, RowAddress address, RowLo
                        : visibility.MayTouch(HeaderOfVersion(bytes), address, lock, writer.command);
 }
 
+// Both pages at once, in the order of their blocks, so that a change of them is one record.
+Status TableStore::FetchBoth(uint32_t one, uint32_t other, std::span<PageGuard, 2> guards) {
+  for (uint32_t i = 0; i < (one != other ? 2U : 1U); ++i) {
+    uint32_t block = i == 1 ? std::max(one, other) : std::min(one, other);
+    Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kExclusive);
+    if (!guard.ok()) {
+      return guard.status();
+    }
+    guards[i] = std::move(guard).value();
+  }
+  return Status::Ok();
+}
+
 Result<Replaced> TableStore::Replace(RowAddress address, const NewRow& row, RowLock lock,
                                      const Writer& writer, Visibility& visibility) {
   Status size = CheckSize(row);
@@ -254,17 +271,12 @@ Result<Replaced> TableStore::Replace(RowAddress address, const NewRow& row, RowL
   uint32_t home = address.block();
   uint32_t other = home;  // where the new version goes
   uint32_t avoid = 0;
+  std::size_t pruned = 0;
   for (;;) {
-    // Both pages at once, in the order of their blocks, so that the change is one record.
     PageGuard guards[2];
     bool two = other != home;
-    for (uint32_t i = 0; i < (two ? 2U : 1U); ++i) {
-      uint32_t block = two && i == 1 ? std::max(home, other) : std::min(home, other);
-      Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kExclusive);
-      if (!guard.ok()) {
-        return guard.status();
-      }
-      guards[i] = std::move(guard).value();
+    if (Status fetched = FetchBoth(home, other, guards); !fetched.ok()) {
+      return fetched;
     }
     PageGuard& old_page = guards[two && home > other ? 1 : 0];
     PageGuard& new_page = guards[two && home < other ? 1 : 0];
@@ -279,6 +291,13 @@ Result<Replaced> TableStore::Replace(RowAddress address, const NewRow& row, RowL
     if (!borrowed.ok()) {
       return borrowed;
     }
+    if (avoid == 0 && RoomFor(old_page.page()) < version.size()) {
+      Result<std::size_t> removed = PruneForUpdate(old_page, visibility);
+      if (!removed.ok()) {
+        return removed.status();
+      }
+      pruned = removed.value();
+    }
     if (new_page.header().kind == PageKind::kTable && RoomFor(new_page.page()) >= version.size()) {
       const VersionHeader old = HeaderOfVersion(VersionAt(old_page.page(), address.slot));
       Result<Visibility::Hold> hold = visibility.HoldWith(old, {writer.word, lock, true});
@@ -286,17 +305,18 @@ Result<Replaced> TableStore::Replace(RowAddress address, const NewRow& row, RowL
       if (!hold.ok() || !others.ok()) {
         return hold.ok() ? others.status() : hold.status();
       }
-      BeginWith(version, others.value());
+      const bool hot = row.same_keys && !two;
+      BeginWith(version, others.value(), hot);
       Mutation mutation(storage_.pages(), writer.word.bits());
       RowAddress at = Store(mutation.Change(new_page), new_page.id().block, version);
       SetRemover(mutation.Change(old_page), address.slot, hold.value().word.bits(), writer.command,
-                 hold.value().marks | key, at);
+                 hold.value().marks | key | (hot ? kVersionHotUpdated : 0), at);
       PassChainsOn(mutation.Change(old_page), address.slot, row.chains);
       Status status = mutation.Commit().status();
       if (two) {
         target_ = other;
       }
-      return status.ok() ? Result<Replaced>(Replaced{touch.value(), at}) : status;
+      return status.ok() ? Result<Replaced>(Replaced{touch.value(), at, hot, pruned}) : status;
     }
     guards[1].Release();
     guards[0].Release();
@@ -450,6 +470,15 @@ Result<std::string> TableStore::ReadVersion(RowAddress address, std::string memo
   }
   memory.assign(VersionOn(guard.value(), address.slot));
   return memory;
+}
+
+Status TableStore::ReadHotChain(RowAddress root, HotChainCopy& copy) {
+  Result<PageGuard> guard = storage_.pages().Fetch({segment_, root.block()}, LatchMode::kShared);
+  if (guard.ok()) {
+    const bool rows = guard.value().header().kind == PageKind::kTable;
+    copy.Assign(rows ? guard.value().page() : nullptr, root.slot);
+  }
+  return guard.status();
 }
 
 }  // namespace pgquorum::fusion

@@ -12,6 +12,8 @@
 // that were written before it, and ones that the version which it replaces has as well. A version
 // that nobody sees takes along those that no other version has.
 //
+// Space. An update that finds no room on its row's page prunes that first (page_pruning.h).
+//
 // Latches: rows' pages in the order of their blocks, then pages of the transaction table, one each.
 #pragma once
 
@@ -23,6 +25,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "cachefusion/page/hot_chain.h"
 #include "cachefusion/page/table_page.h"
 #include "cachefusion/table/overflow_store.h"
 #include "cachefusion/table/segment_space.h"
@@ -46,11 +49,19 @@ struct NewRow {
 
   std::string_view bytes;
   std::span<const ChainLink> chains;
+  bool same_keys = false;  // of a replacement: no indexed column changes
 };
 
 struct Replaced {
-  Touch touch;    // anything but kOk: nothing was done
-  RowAddress at;  // of the new version
+  Touch touch;             // anything but kOk: nothing was done
+  RowAddress at;           // of the new version
+  bool hot = false;        // it needs no index entries
+  std::size_t pruned = 0;  // dead versions that made room
+};
+
+struct PageCounts {
+  std::size_t removed = 0;  // versions
+  std::size_t kept = 0;
 };
 
 class TableStore {
@@ -64,10 +75,12 @@ class TableStore {
   SegmentSpace& space() { return space_; }
   OverflowStore& overflow() { return overflow_; }
 
-  Result<RowAddress> Insert(const NewRow& row, const Writer& writer);
+  // `reserve` bytes of a page stay free for updates.
+  Result<RowAddress> Insert(const NewRow& row, const Writer& writer, std::size_t reserve = 0);
   // The same for many: a page's in one record. `at` has room for an address each. After an error
   // some may have been inserted.
-  Status InsertMany(std::span<const NewRow> rows, const Writer& writer, RowAddress* at);
+  Status InsertMany(std::span<const NewRow> rows, const Writer& writer, RowAddress* at,
+                    std::size_t reserve = 0);
   // A version of another segment, which keeps all that its header says but the next version: Link.
   Result<RowAddress> InsertCopy(const NewRow& row, const VersionHeader& of, const Writer& writer);
   Status Link(RowAddress address, RowAddress next);
@@ -90,21 +103,25 @@ class TableStore {
   // The version at an address; empty when there is none. `memory` is used again for it.
   Result<std::string> ReadVersion(RowAddress address, std::string memory = {});
 
-  // First half of a vacuum, page by page: stamps what is decided, and adds versions that nobody
-  // will see to `dead`. They stay in their places until RemoveDead, so that indexes can let go of
-  // them in between. An overflow page whose creator aborted is empty afterwards.
-  Status CollectDead(uint32_t block, Scn horizon, Visibility& visibility,
-                     std::vector<RowAddress>& dead);
-  // Adds the chains that go with such versions; they are freed before RemoveDead, which forgets
-  // them. After a crash in between, this finds them again.
-  Status ChainsToFree(uint32_t block, std::span<const SlotNumber> slots, Visibility& visibility,
+  // The versions that an index entry with this address stands for.
+  Status ReadHotChain(RowAddress root, HotChainCopy& copy);
+
+  // A vacuum takes three steps for each page. First the caller frees the large values that this
+  // adds: those of dead versions. After a crash it finds them again.
+  Status ChainsToFree(uint32_t block, Scn horizon, Visibility& visibility,
                       std::vector<ChainLink>& chains);
+  // Then this prunes the page, stamps what is decided, and adds the dead slots to `dead`. An
+  // overflow page whose creator aborted is empty afterwards.
+  Result<PageCounts> CollectDead(uint32_t block, Scn horizon, Visibility& visibility,
+                                 std::span<const ChainLink> freed, std::vector<RowAddress>& dead);
+  // Last, when no index names those slots any more.
   Status RemoveDead(uint32_t block, const std::vector<SlotNumber>& slots);
 
  private:
-  Result<RowAddress> Put(std::string_view version, const Writer& writer);
+  Result<RowAddress> Put(std::string_view version, const Writer& writer, std::size_t reserve);
   // A page with room for a version of `bytes`, held exclusively.
-  Result<PageGuard> FetchWithRoom(std::size_t bytes);
+  Result<PageGuard> FetchWithRoom(std::size_t bytes, std::size_t reserve);
+  Status FetchBoth(uint32_t one, uint32_t other, std::span<PageGuard, 2> guards);
   // Looks at the version at `address` on a page that is held.
   Result<Touch> Look(const PageGuard& guard, RowAddress address, RowLock lock, const Writer& writer,
                      Visibility& visibility);
@@ -115,6 +132,8 @@ class TableStore {
   // A page with room for `bytes`, not held; `avoid` is known to have none.
   Result<uint32_t> Place(std::size_t bytes, uint32_t avoid);
   Status Full(uint32_t block);
+  // Returns how many versions it has removed.
+  Result<std::size_t> PruneForUpdate(PageGuard& guard, Visibility& visibility);
   Status CollectOverflow(PageGuard guard, Visibility& visibility);
 
   Storage& storage_;

@@ -6,6 +6,7 @@
 #include "cachefusion/grd/affinity.h"
 #include "cachefusion/grd/directory.h"
 #include "cachefusion/grd/ring.h"
+#include "cachefusion/reconfig/recovery.h"
 #include "cachefusion/reconfig/redo_merge.h"
 #include "cachefusion/session/session.h"
 
@@ -70,6 +71,65 @@ TEST(Affinity, MovesAboveAHundredRemoteAccessesWithATwofoldLead) {
     affinity.Interval(InstanceId(2));
   }
   EXPECT_EQ(affinity.buckets(), 0U);  // forgotten by decay
+}
+
+// Instance 1 masters two buckets that 1, 2 and 3 use alike.
+std::vector<BucketMove> MovesBeside(MasterLoad second, MasterLoad third, double imbalance = 0.2) {
+  Affinity affinity{AffinityOptions{.imbalance = imbalance}};
+  for (int i = 0; i < 900; ++i) {
+    affinity.Count(Bucket(i < 600 ? 5 : 6), InstanceId(static_cast<uint8_t>(1 + i % 3)));
+  }
+  for (const auto& [id, load] : {std::pair(InstanceId(2), second), {InstanceId(3), third}}) {
+    affinity.Hear(id, {7000, load.capacity});
+    affinity.Hear(id, {7000 + load.requests, load.capacity});
+  }
+  return affinity.Interval(InstanceId(1));
+}
+
+TEST(Affinity, AnOverloadedMasterGivesABucketAway) {
+  const auto is = [](const std::vector<BucketMove>& moves, uint16_t bucket, uint8_t to) {
+    return moves.size() == 1 && moves[0].bucket == Bucket(bucket) && moves[0].to == InstanceId(to);
+  };
+  EXPECT_TRUE(is(MovesBeside({200, 1}, {100, 1}), 5, 3));
+  EXPECT_TRUE(is(MovesBeside({400, 1}, {500, 1}), 6, 2));  // 5 would overload its new master
+  EXPECT_TRUE(is(MovesBeside({900, 1}, {900, 4}), 5, 3));
+  EXPECT_TRUE(MovesBeside({550, 1}, {900, 1}).empty());  // 15 % above its share
+  EXPECT_TRUE(is(MovesBeside({550, 1}, {900, 1}, 0.1), 6, 2));
+  EXPECT_TRUE(MovesBeside({0, 1}, {0, 1}, 0).empty());
+}
+
+TEST(Affinity, AnOverloadedMasterKeepsWhatItUsesAlone) {
+  Affinity affinity{AffinityOptions()};
+  for (int i = 0; i < 900; ++i) {
+    affinity.Count(Bucket(static_cast<uint16_t>(i % 3)), InstanceId(1));
+  }
+  affinity.Hear(InstanceId(2), {0, 1});
+  EXPECT_TRUE(affinity.Interval(InstanceId(1)).empty());
+}
+
+TEST(Recovery, ReplaysAsManyPagesAtOnceAsItIsTold) {
+  Outbox out;
+  out.self = InstanceId(1);
+  const Membership membership = {
+      Epoch(1), InstanceSet(InstanceSet::Bit(out.self)), {}, {Incarnation(9)}};
+  BucketMap map;
+  map.Reset(membership.members);
+  Recovery recovery(out, map);
+  recovery.SetParallelism(7);
+  recovery.Begin(membership);
+  std::vector<PageMark> marks;
+  for (uint32_t block = 0; block < 20; ++block) {
+    marks.push_back({{1, block}, Psn(1)});
+  }
+  recovery.Scanned(Incarnation(9), 1, marks);
+  Message ready;
+  ready.from = out.self;
+  recovery.OnReady(ready);
+  out.loopback.clear();
+  recovery.Unfrozen();
+  EXPECT_EQ(out.loopback.size(), 7U);
+  recovery.PageDone({1, 0});
+  EXPECT_EQ(out.loopback.size(), 8U);
 }
 
 TEST(Directory, OldestIdleEntryByUse) {

@@ -17,6 +17,8 @@ constexpr int kChangesAt = 58;
 constexpr int kInstanceAt = 51;
 static_assert(kLockAt + 2 == TxEntry::kValueBits);
 
+constexpr uint32_t kChangeMarks = kMarkKeyChanged | kMarkMoved | kVersionHotUpdated;
+
 }  // namespace
 
 bool Conflict(RowLock a, RowLock b) {
@@ -155,7 +157,7 @@ Result<Visibility::Hold> Visibility::HoldOf(const VersionHeader& version,
   for (const RowHolder& holder : holders) {
     strongest = std::max(strongest, holder.lock);
     if (holder.changes) {
-      hold.marks = version.marks & (kMarkKeyChanged | kMarkMoved);
+      hold.marks = version.marks & kChangeMarks;
     }
   }
   hold.marks |= static_cast<uint32_t>(strongest);
@@ -204,7 +206,7 @@ Result<Visibility::Hold> Visibility::HoldWith(const VersionHeader& version, cons
   holders.push_back(joined);
   Result<Hold> hold = HoldOf(version, holders);
   if (hold.ok() && mine.changes) {
-    hold.value().marks &= ~(kMarkKeyChanged | kMarkMoved);  // of a change that was rolled back
+    hold.value().marks &= ~kChangeMarks;  // of a change that was rolled back
   }
   return hold;
 }

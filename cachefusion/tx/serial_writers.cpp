@@ -19,6 +19,10 @@ void SerialWriters::Commit(Scn scn, SerialTransaction transaction, HighestEnded 
   }
   memory_.commits[count % SerialMemory::kCommits] = {scn.value(), transaction, ended};
   memory_.count.store(count + 1);
+  HoldFrom(scn);
+}
+
+void SerialWriters::HoldFrom(Scn scn) {
   if (memory_.held.load() == 0) {
     memory_.held.store(scn.value());
   }

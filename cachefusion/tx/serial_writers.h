@@ -68,6 +68,8 @@ class SerialWriters {
   // Under the commit latch, before anybody sees the commit. `ended` is read after PostgreSQL's part
   // of the commit.
   void Commit(Scn scn, SerialTransaction transaction, HighestEnded ended);
+  // Under the commit latch, before a commit with at least this number.
+  void HoldFrom(Scn scn);
 
   // Who stands behind a word that has not ended, or a commit. Nothing: that has been forgotten.
   std::optional<SerialTransaction> BehindWord(TxWord word) const;

@@ -30,7 +30,17 @@ TxEntry TransactionTable::EntryOn(const PageGuard& guard, uint64_t number) {
 Result<TxEntry> TransactionTable::Read(uint64_t number) {
   Result<PageGuard> guard =
       storage_.pages().Fetch({segment(), BlockOf(number)}, LatchMode::kShared);
-  return guard.ok() ? Result<TxEntry>(EntryOn(guard.value(), number)) : guard.status();
+  if (!guard.ok()) {
+    return guard.status();
+  }
+  TxEntry entry = EntryOn(guard.value(), number);
+  entry.unwritten = !guard.value().formatted();
+  return entry;
+}
+
+Result<bool> TransactionTable::IsTruncated(uint64_t number) {
+  const Result<uint32_t> gone = storage_.TruncatedTransactionPages(instance_);
+  return gone.ok() ? Result<bool>(BlockOf(number) < gone.value()) : gone.status();
 }
 
 Result<PageGuard> TransactionTable::Hold(uint64_t number) {

@@ -17,7 +17,8 @@ namespace pgquorum::fusion {
 enum class TxState : uint8_t {
   kActive = 0,     // or never used; none after a recovery. Value: see NoteParent(), or 0
   kPrepared = 1,   // PostgreSQL decides; value: its full transaction id
-  kDeciding = 2,   // committed as soon as this entry is durable; seen by nobody yet
+  kDeciding = 2,   // committed as soon as this entry is durable; seen by nobody yet. Value: in a
+                   // cluster its commit number (cluster_commit.h), else 0
   kCommitted = 3,  // value: the commit number
   kAborted = 4,
   kChild = 5,  // shares the fate of another; value: its number
@@ -29,6 +30,7 @@ enum class TxState : uint8_t {
 struct TxEntry {
   TxState state = TxState::kActive;
   uint64_t value = 0;
+  bool unwritten = false;  // as Read() found its page
 
   static constexpr int kValueBits = 61;
   uint64_t bits() const { return uint64_t(state) << kValueBits | value; }
@@ -47,6 +49,7 @@ class TransactionTable {
 
   // As stored: a child is not followed to its parent.
   Result<TxEntry> Read(uint64_t number);
+  Result<bool> IsTruncated(uint64_t number);
   // One record for each page that is touched; `numbers` ascend. Returns the end of the last record.
   Result<RedoAddress> Write(std::span<const uint64_t> numbers, TxEntry entry);
   // A list of at most kLongestList values in the entries from `first` on, which are nobody else's.

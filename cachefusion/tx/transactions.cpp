@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "base/atomics.h"
 #include "base/check.h"
 #include "base/storage/errors.h"
+#include "cachefusion/bug.h"
 
 #include "base/pure.h"
 
@@ -17,6 +19,14 @@ std::vector<uint64_t> NumbersOf(std::span<const TxWord> words) {
   }
   PGQUORUM_CHECK(std::is_sorted(numbers.begin(), numbers.end()));
   return numbers;
+}
+
+Result<Outcome> RunningUnlessTruncated(TransactionTable& table, uint64_t number) {
+  const Result<bool> gone = table.IsTruncated(number);
+  if (gone.ok() && gone.value()) {
+    return Status::Error(kErrDamaged, "a row names a truncated part of the transaction table");
+  }
+  return gone.ok() ? Result<Outcome>(Outcome{}) : gone.status();
 }
 
 }  // namespace
@@ -37,13 +47,14 @@ Status Transactions::NoteParent(TxWord child, TxWord parent) {
 }
 
 Result<TxWord> Transactions::ParentOf(TxWord word) {
-  Result<TxEntry> entry = table_.Read(word.number());
+  Result<TxEntry> entry = TransactionTable(storage_, word.instance()).Read(word.number());
   if (!entry.ok()) {
     return entry.status();
   }
-  auto [state, parent] = entry.value();
+  const TxState state = entry.value().state;
+  const uint64_t parent = entry.value().value;
   bool nested = (state == TxState::kActive || state == TxState::kChild) && parent != 0;
-  return nested && parent < word.number() ? TxWord::Of(instance_, parent) : TxWord();
+  return nested && parent < word.number() ? TxWord::Of(word.instance(), parent) : TxWord();
 }
 
 Scn Transactions::TakeSnapshot() {
@@ -72,6 +83,11 @@ void Transactions::Finished() {
 }
 
 Scn Transactions::Horizon() const {
+  const Interconnect* others = storage_.interconnect();
+  return others == nullptr ? LocalHorizon() : std::min(LocalHorizon(), Scn(others->Horizon()));
+}
+
+Scn Transactions::LocalHorizon() const {
   uint64_t horizon = storage_.shared().scn.load();
   if (history_ != nullptr) {
     // Before the slots: a snapshot that this misses has been numbered, and is in its slot.
@@ -100,6 +116,18 @@ uint64_t Transactions::OldestUnresolved() const {
   return oldest;
 }
 
+uint64_t Transactions::OldestRunning(InstanceId instance) const {
+  const Interconnect* others = storage_.interconnect();
+  if (instance == instance_) {
+    return OldestUnresolved();
+  }
+  return others == nullptr ? UINT64_MAX : others->OldestTransaction(instance);
+}
+
+void Transactions::NoteLazyCommit(RedoAddress end) {
+  RaiseTo(storage_.shared().lazy_commits, end.value());
+}
+
 Status Transactions::MarkChildren(TxWord transaction, std::span<const TxWord> children) {
   if (children.empty()) {
     return Status::Ok();
@@ -114,10 +142,7 @@ Status Transactions::SetAndFlush(TxWord transaction, TxEntry entry, bool flush) 
     return end.status();
   }
   if (!flush) {
-    std::atomic<uint64_t>& lazy = storage_.shared().lazy_commits;
-    uint64_t known = lazy.load();
-    while (known < end.value().value() && !lazy.compare_exchange_weak(known, end.value().value())) {
-    }
+    NoteLazyCommit(end.value());
     return Status::Ok();
   }
   return storage_.FlushRedo(end.value());
@@ -200,10 +225,7 @@ Result<TxWord> Transactions::WriteGroup(std::span<const uint64_t> members) {
 }
 
 Result<std::vector<uint64_t>> Transactions::ReadGroup(TxWord group) {
-  if (group.instance() != instance_) {
-    return Status::Error(kErrStorageClosed, "a row was locked by an instance that is not known");
-  }
-  return table_.ReadList(group.number());
+  return TransactionTable(storage_, group.instance()).ReadList(group.number());
 }
 
 Result<Outcome> Transactions::Lookup(TxWord word) {
@@ -212,23 +234,41 @@ Result<Outcome> Transactions::Lookup(TxWord word) {
                         : Outcome{TxState::kCommitted, word.scn()};
   }
   PGQUORUM_CHECK(!word.none() && !word.group());
-  if (word.instance() != instance_) {
-    return Status::Error(kErrStorageClosed, "a row was written by an instance that is not known");
-  }
   Known& known = known_[word.number() % known_.size()];
-  if (known.number == word.number()) {
+  if (known.word == word) {
     return known.outcome;
   }
-  Result<Outcome> outcome = ReadOutcome(word.number());
+  Result<Outcome> outcome = ReadOutcome(word);
+  if (outcome.ok() && outcome.value().state == TxState::kActive && word.instance() != instance_ &&
+      storage_.interconnect() == nullptr) {
+    return Status::Error(kErrStorageClosed, "a row was written by an instance that is not known");
+  }
   if (outcome.ok() && outcome.value().state != TxState::kActive) {
-    known = {word.number(), outcome.value()};
+    known = {word, outcome.value()};
   }
   return outcome;
 }
 
-Result<Outcome> Transactions::ReadOutcome(uint64_t number) {
-  for (;;) {
-    Result<TxEntry> entry = table_.Read(number);
+Result<Outcome> Transactions::LookupFor(TxWord word, Scn snapshot) {
+  Result<Outcome> outcome = Lookup(word);
+  auto undecided = [&] {
+    return outcome.ok() && outcome.value().state == TxState::kActive && outcome.value().scn &&
+           outcome.value().scn <= snapshot;
+  };
+  if (!undecided() || PGQUORUM_FUSION_BUG(kDecidingNotAwaited)) {
+    return outcome;
+  }
+  Status waited = storage_.interconnect()->AwaitOutcome([&] {
+    outcome = Lookup(word);
+    return !undecided();
+  });
+  return waited.ok() ? outcome : waited;
+}
+
+Result<Outcome> Transactions::ReadOutcome(TxWord word) {
+  TransactionTable table(storage_, word.instance());
+  for (uint64_t number = word.number();;) {
+    Result<TxEntry> entry = table.Read(number);
     if (!entry.ok()) {
       return entry.status();
     }
@@ -237,6 +277,8 @@ Result<Outcome> Transactions::ReadOutcome(uint64_t number) {
         return Outcome{TxState::kCommitted, Scn(entry.value().value)};
       case TxState::kAborted:
         return Outcome{TxState::kAborted, Scn()};
+      case TxState::kDeciding:
+        return Outcome{TxState::kActive, Scn(entry.value().value)};
       case TxState::kChild:
         if (entry.value().value >= number) {
           return Status::Error(kErrDamaged, "transaction table names a parent after its child");
@@ -244,7 +286,9 @@ Result<Outcome> Transactions::ReadOutcome(uint64_t number) {
         number = entry.value().value;
         break;
       default:
-        return Outcome{};
+        return entry.value().unwritten && number < OldestRunning(word.instance())
+                   ? RunningUnlessTruncated(table, number)
+                   : Outcome{};
     }
   }
 }
@@ -306,7 +350,12 @@ Status Transactions::ResolvePage(uint64_t begin, uint64_t end,
 
 Result<Transactions::Resolution> Transactions::Resolve(
     uint64_t oldest_unresolved, const std::function<Result<bool>(uint64_t id)>& decided) {
-  uint64_t end = storage_.shared().next_transaction.load();
+  return Resolve(oldest_unresolved, storage_.shared().next_transaction.load(), decided);
+}
+
+Result<Transactions::Resolution> Transactions::Resolve(
+    uint64_t oldest_unresolved, uint64_t end,
+    const std::function<Result<bool>(uint64_t id)>& decided) {
   // New commit numbers must lie above all that are on the disk, which the control file may not
   // know.
   Result<uint64_t> largest = LargestScn(oldest_unresolved, end);

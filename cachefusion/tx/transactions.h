@@ -44,7 +44,7 @@ struct TxSlot {
 
 struct Outcome {
   TxState state = TxState::kActive;  // kActive, kCommitted, kAborted
-  Scn scn;                           // kCommitted
+  Scn scn;                           // kCommitted, or kActive if it is deciding (cluster_commit.h)
 };
 
 class Transactions {
@@ -95,6 +95,8 @@ class Transactions {
   // Of any word that is neither 0 nor one of this process's own. Never kDeciding, kPrepared or
   // kChild: those are kActive for everybody else, or what their parent is.
   Result<Outcome> Lookup(TxWord word);
+  // The same for a snapshot: waits for a transaction that is deciding under a number that it sees.
+  Result<Outcome> LookupFor(TxWord word, Scn snapshot);
 
   // A list of holders (row_holders.h) as one word, for as long as the table exists.
   Result<TxWord> WriteGroup(std::span<const uint64_t> members);
@@ -102,8 +104,13 @@ class Transactions {
 
   // Versions that were removed by a commit with at most this number are seen by no snapshot.
   Scn Horizon() const;
+  // The same for the snapshots of this instance.
+  Scn LocalHorizon() const;
   // For the control file: all transactions with smaller numbers have their final entry.
   uint64_t OldestUnresolved() const;
+  // No transaction of the instance with a smaller number is running.
+  uint64_t OldestRunning(InstanceId instance) const;
+  InstanceId instance() const { return instance_; }
 
   // After a recovery, before anybody else uses the storage: finishes all transactions from
   // `oldest_unresolved` on. `decided(id)`: has PostgreSQL's transaction committed.
@@ -114,9 +121,15 @@ class Transactions {
   };
   Result<Resolution> Resolve(uint64_t oldest_unresolved,
                              const std::function<Result<bool>(uint64_t id)>& decided);
+  // The same up to before `end`: for the table of another instance, in the backup of a cluster.
+  Result<Resolution> Resolve(uint64_t oldest_unresolved, uint64_t end,
+                             const std::function<Result<bool>(uint64_t id)>& decided);
 
  private:
-  Result<Outcome> ReadOutcome(uint64_t number);
+  friend class ClusterCommit;
+
+  Result<Outcome> ReadOutcome(TxWord word);
+  void NoteLazyCommit(RedoAddress end);
   TxSlot& slot() { return slots_[mine_]; }
   Status MarkChildren(TxWord transaction, std::span<const TxWord> children);
   Status SetAndFlush(TxWord transaction, TxEntry entry, bool flush);
@@ -128,7 +141,7 @@ class Transactions {
   // An outcome that is final, as Lookup found it. Rows that lie together were often written
   // together.
   struct Known {
-    uint64_t number = 0;
+    TxWord word;
     Outcome outcome;
   };
 
@@ -137,7 +150,7 @@ class Transactions {
   TransactionTable table_;
   std::span<TxSlot> slots_;
   std::size_t mine_;
-  std::array<Known, 64> known_;
+  std::array<Known, 512> known_;
   SerialWriters* serial_;
   CommitHistory* history_;
 };

@@ -14,7 +14,7 @@ Result<bool> Visibility::IsVisible(const VersionHeader& version, const Snapshot&
       return false;
     }
   } else {
-    Result<Outcome> outcome = transactions_.Lookup(creator);
+    Result<Outcome> outcome = transactions_.LookupFor(creator, snapshot.scn);
     if (!outcome.ok()) {
       return outcome.status();
     }
@@ -36,7 +36,7 @@ Result<bool> Visibility::IsVisible(const VersionHeader& version, const Snapshot&
   if (own_.Has(remover)) {
     return version.remover_command >= snapshot.command;
   }
-  Result<Outcome> outcome = transactions_.Lookup(remover);
+  Result<Outcome> outcome = transactions_.LookupFor(remover, snapshot.scn);
   if (!outcome.ok()) {
     return outcome.status();
   }

@@ -101,12 +101,14 @@ class Visibility {
   // For checks of uniqueness and the like, which look at what is, not at a snapshot. Own changes
   // count as committed. `other` is the word that decides in kNotYet and kRemoving.
   Result<VersionState> StateOf(const VersionHeader& version, TxWord& other);
+  Scn Horizon() const { return transactions_.Horizon(); }
   // Nobody will ever see the version: it may be thrown away.
   Result<bool> IsDead(const VersionHeader& version, Scn horizon);
   // Whether a large value that the aborted `creator` wrote may still be read: a rolled-back
   // subtransaction can leave a pointer to it with its parent.
   bool MayStillBeRead(TxWord creator) const {
-    return !creator.stamped() && creator.number() >= transactions_.OldestUnresolved();
+    return !creator.stamped() &&
+           creator.number() >= transactions_.OldestRunning(creator.instance());
   }
   // Whether `next` really is what replaced `version`, and has not been rolled back: the slot may
   // have been used again.

@@ -72,6 +72,8 @@ std::string_view Checked(std::string_view bytes) {
   return tail.U32() == Crc32c(body) ? body : std::string_view();
 }
 
+constexpr std::size_t kHeaderRoom = 64;  // with the checksum
+
 std::string Seal(ByteWriter&& out) {
   uint32_t crc = Crc32c(out.data());
   out.U32(crc);
@@ -111,6 +113,7 @@ std::string EncodeMessage(const Message& m) {
   PGQUORUM_CHECK(m.data.size() <= kMaxPageBytes);
   uint16_t parts = PartsOf(m);
   ByteWriter out;
+  out.Reserve(m.data.size() + kHeaderRoom);
   out.U8(kWireVersion);
   out.U8(static_cast<uint8_t>(m.type));
   out.U8(m.from.value());
@@ -183,6 +186,7 @@ Result<Message> DecodeMessage(std::string_view bytes) {
 std::string EncodeDatagram(const Datagram& datagram) {
   PGQUORUM_CHECK(datagram.payload.size() <= kMaxPayloadBytes);
   ByteWriter out;
+  out.Reserve(datagram.payload.size() + kHeaderRoom);
   out.U8(kWireVersion);
   out.U8(datagram.from.value());
   out.U8(datagram.to.value());

@@ -80,7 +80,7 @@ StorageIdentity CopyIdentity() {
 // `between` runs between any two steps.
 template <typename F, typename G>
 Status Make(StorageBackup& backup, F between, G at_cut) {
-  Status status = backup.Begin(kCopyId);
+  Status status = backup.Begin(kCopyId).status();
   for (int half = 0; half < 2 && status.ok(); ++half) {
     for (bool more = true; more && status.ok();) {
       between();
@@ -90,7 +90,7 @@ Status Make(StorageBackup& backup, F between, G at_cut) {
     }
     if (half == 0 && status.ok()) {
       between();
-      status = backup.Cut(at_cut);
+      status = backup.Cut(at_cut).status();
     }
   }
   return status.ok() ? backup.Finish(CopyIdentity()) : status;
@@ -152,7 +152,7 @@ TEST(Backup, KeepsTheRedoThatItNeedsAndNoMore) {
     StorageBackup backup = Backup(world);
     ASSERT_TRUE(backup.Begin(kCopyId).ok());
     StorageBackup second = Backup(world);
-    EXPECT_EQ(second.Begin(kCopyId).sqlstate(), kErrInUse);
+    EXPECT_EQ(second.Begin(kCopyId).status().sqlstate(), kErrInUse);
     write();
     EXPECT_GT(files(), 2u);  // held
     ASSERT_TRUE(backup.Step().ok());

@@ -171,6 +171,17 @@ TEST(Cache, DamageIsReportedNotServed) {
   EXPECT_TRUE(life.storage.pages().Fetch({kSegment, 2}, LatchMode::kShared).ok());
 }
 
+TEST(Cache, ARemovalAfterAFailedWriteIsAnErrorNotAHang) {
+  MemoryFileSystem fs;
+  ASSERT_TRUE(MakeStorage(fs).ok());
+  Life life(fs);
+  ASSERT_TRUE(Fill(life.storage, {kSegment, 0}, 'a').ok());
+  ASSERT_TRUE(life.storage.FlushRedo(life.storage.redo().end()).ok());
+  fs.FailAt(fs.operations() + 1, MemoryFault::kNoSpace);
+  ASSERT_FALSE(life.storage.Checkpoint(1).ok());
+  EXPECT_EQ(life.storage.RemoveSegment(kSegment).sqlstate(), kErrStorageClosed);
+}
+
 TEST(Cache, RemovedSegmentsAreEmptyAtOnceAndForEver) {
   MemoryFileSystem fs;
   ASSERT_TRUE(MakeStorage(fs).ok());

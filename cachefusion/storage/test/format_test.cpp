@@ -59,7 +59,6 @@ RedoRecord SampleRecord() {
 TEST(Format, GoldenBytes) {
   StorageIdentity identity{0x1122334455667788, 7000000000000000001, 0x16B3740, 2};
   EXPECT_EQ(Hex(EncodeIdentity(identity)), Golden("identity.hex"));
-  EXPECT_EQ(Hex(EncodeControl(SampleControl())), Golden("control.hex"));
   EXPECT_EQ(Hex(EncodeRedoFileHeader(0x1122334455667788, Incarnation(3), 9)),
             Golden("redo_file.hex"));
   std::string record = EncodeRecord(SampleRecord());
@@ -124,6 +123,13 @@ TEST(Format, ReadsVersionOne) {
   Result<ControlState> control = DecodeControl(OfVersion(EncodeControl(SampleControl()), 1));
   ASSERT_TRUE(control.ok()) << control.status().ToString();
   EXPECT_EQ(EncodeControl(control.value()), EncodeControl(SampleControl()));
+}
+
+TEST(Format, ControlSectorsDifferInTheirVersionAlone) {
+  const std::string written = EncodeControl(SampleControl());
+  EXPECT_EQ(written, OfVersion(written, 5));
+  EXPECT_EQ(Hex(OfVersion(written, 2)), Golden("control.hex"));
+  EXPECT_TRUE(DecodeControl(OfVersion(written, 2)).ok());
 }
 
 TEST(Format, RefusesLaterVersionsByName) {

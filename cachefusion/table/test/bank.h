@@ -82,7 +82,10 @@ inline Result<bool> Transfer(TableSession& session, Random& random, uint64_t num
     Account account = Parse(row.row);
     account.balance += id >= kRows ? 0 : id == from ? -amount : amount;
     account.last = number;
-    Result<Replaced> replaced = session.table.Replace(row.at, Bytes(account), RowLock::kNoKeyUpdate,
+    const std::string bytes = Bytes(account);
+    NewRow fresh(bytes);
+    fresh.same_keys = number % 3 != 0;
+    Result<Replaced> replaced = session.table.Replace(row.at, fresh, RowLock::kNoKeyUpdate,
                                                       session.AsWriter(), session.visibility);
     if (!replaced.ok()) {
       return replaced.status();

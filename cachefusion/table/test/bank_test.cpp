@@ -31,7 +31,7 @@ TEST(Bank, TheSumIsTheSameForEverybody) {
         TableSession session(mine, slots, t);
         Random random(t + 1);
         for (int i = 0; i < 250; ++i) {
-          Result<bool> moved = Transfer(session, random, 1, t);
+          Result<bool> moved = Transfer(session, random, static_cast<uint64_t>(i), t);
           Status status = moved.status();
           done += moved.ok() && moved.value() ? 1 : 0;
           if (status.ok() && t == 0 && i % 25 == 0) {

@@ -112,20 +112,21 @@ class TableSession {
       if (!SegmentSpace::HoldsRows(block)) {
         continue;
       }
-      std::vector<RowAddress> dead;
-      Status status = table.CollectDead(block, transactions.Horizon(), visibility, dead);
-      std::vector<SlotNumber> slots;
-      for (RowAddress at : dead) {
-        slots.push_back(at.slot);
-      }
       std::vector<ChainLink> chains;
-      if (status.ok() && !slots.empty()) {
-        status = table.ChainsToFree(block, slots, visibility, chains);
-      }
+      Status status = table.ChainsToFree(block, transactions.Horizon(), visibility, chains);
       for (const ChainLink& chain : chains) {
         if (status.ok()) {
           status = table.overflow().Free(chain);
         }
+      }
+      std::vector<RowAddress> dead;
+      if (status.ok()) {
+        status =
+            table.CollectDead(block, transactions.Horizon(), visibility, chains, dead).status();
+      }
+      std::vector<SlotNumber> slots;
+      for (RowAddress at : dead) {
+        slots.push_back(at.slot);
       }
       if (status.ok() && !slots.empty()) {
         status = table.RemoveDead(block, slots);

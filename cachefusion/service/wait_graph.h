@@ -1,0 +1,56 @@
+// The waits of an instance's processes, as edges for the deadlock detector. Its nodes are
+// processes, and transactions, which wait for their own process.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "cachefusion/message.h"
+#include "cachefusion/service/shared.h"
+#include "cachefusion/tx/word.h"
+
+namespace pgquorum::fusion {
+
+// A wait in the server's own lock manager, between slots.
+struct LocalWait {
+  uint32_t waiter = 0;
+  uint32_t holder = 0;
+  uint64_t since = 0;  // tells it from the waiter's other waits
+};
+
+inline LockOwner ProcessOwner(InstanceId instance, std::size_t slot) {
+  constexpr uint64_t kProcess = uint64_t{1} << 55;  // above all numbers of transactions
+  return MakeOwner(instance, kProcess | slot);
+}
+
+// Only a wait for another instance can be ended from outside; the others are passive.
+inline std::vector<WaitEdge> WaitEdges(InstanceId self, std::span<const ServiceSlot> slots,
+                                       std::span<const LocalWait> local) {
+  std::vector<WaitEdge> edges;
+  for (std::size_t i = 0; i < slots.size(); ++i) {
+    const LockOwner process = ProcessOwner(self, i);
+    if (const TxWord own(slots[i].transaction.load()); !own.none()) {
+      edges.push_back({MakeOwner(self, own.number()), PassiveWait(own.number()), process, {}});
+    }
+    const uint64_t wait = slots[i].wait.load();
+    const TxWord holder(slots[i].holder.load());
+    if (wait != 0 && slots[i].wait.load() == wait) {
+      edges.push_back({process,
+                       holder.instance() == self ? PassiveWait(wait) : WaitId(wait),
+                       MakeOwner(holder.instance(), holder.number()),
+                       {}});
+    }
+  }
+  for (const LocalWait& wait : local) {
+    edges.push_back({ProcessOwner(self, wait.waiter),
+                     PassiveWait(wait.since),
+                     ProcessOwner(self, wait.holder),
+                     {}});
+  }
+  return edges;
+}
+
+}  // namespace pgquorum::fusion
+
+#include "base/pure.h"
