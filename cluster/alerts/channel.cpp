@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "base/bytes.h"
+#include "base/text.h"
 #include "cluster/alerts/text.h"
 
 #include "base/pure.h"
@@ -32,7 +33,7 @@ UrlParts SplitUrl(std::string_view url) {
     return {};
   }
   const std::string_view rest = url.substr(separator + 3);
-  return {Lower(url.substr(0, separator)), rest.substr(0, rest.find_first_of("/?#"))};
+  return {AsciiLower(url.substr(0, separator)), rest.substr(0, rest.find_first_of("/?#"))};
 }
 
 bool IsHostAndPort(std::string_view authority) {
@@ -143,7 +144,7 @@ std::string_view AddressOf(std::string_view target) {
 
 std::string NormalizedChannelName(std::string_view name) {
   const std::string_view service = name.substr(0, name.find(':'));
-  return Lower(service).append(name.substr(service.size()));
+  return AsciiLower(service).append(name.substr(service.size()));
 }
 
 Result<std::string> ParseTarget(std::string_view text) {

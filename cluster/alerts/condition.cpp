@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "base/text.h"
 #include "cluster/alerts/text.h"
 
 #include "base/pure.h"
@@ -16,7 +17,7 @@ Truth TruthOf(bool holds) {
 
 Value Folded(const Value& value) {
   const auto* text = std::get_if<std::string>(&value);
-  return text == nullptr ? value : Value(Lower(*text));
+  return text == nullptr ? value : Value(AsciiLower(*text));
 }
 
 }  // namespace

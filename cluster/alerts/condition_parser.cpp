@@ -4,6 +4,7 @@
 #include <charconv>
 #include <utility>
 
+#include "base/text.h"
 #include "cluster/alerts/condition.h"
 #include "cluster/alerts/text.h"
 
@@ -115,7 +116,7 @@ class ConditionParser {
     }
   }
 
-  bool Is(std::string_view token) const { return Lower(Spelling()) == Lower(token); }
+  bool Is(std::string_view token) const { return AsciiLower(Spelling()) == AsciiLower(token); }
 
   // Adds `canonical` to the condition's text in place of the current token.
   void Consume(std::string_view canonical) {
@@ -176,7 +177,7 @@ class ConditionParser {
       Expected("a subject, such as node.status");
       return nullptr;
     }
-    const Subject* subject = FindSubject(Lower(Spelling()));
+    const Subject* subject = FindSubject(AsciiLower(Spelling()));
     if (subject == nullptr) {
       Fail("42703", "unknown alert subject \"" + Printable(Spelling(), 64) + "\"",
            "system.alert_subjects lists the subjects.");
@@ -271,7 +272,7 @@ class ConditionParser {
 
   // A value that the subject never has is refused: the rule would stay silent for ever.
   Value ReadString(const Subject& subject) {
-    const std::string text = Lower(Spelling().substr(1, Spelling().size() - 2));
+    const std::string text = AsciiLower(Spelling().substr(1, Spelling().size() - 2));
     const std::string choices(subject.choices);
     const bool listed = (", " + choices + ",").find(", " + text + ",") != std::string::npos;
     if (!IsWord(text, "_-") || (!choices.empty() && !listed)) {

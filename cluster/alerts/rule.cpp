@@ -3,6 +3,7 @@
 #include <array>
 
 #include "base/bytes.h"
+#include "base/text.h"
 #include "cluster/alerts/channel.h"
 #include "cluster/alerts/text.h"
 
@@ -23,7 +24,7 @@ const char* ToString(Severity severity) {
 
 Result<Severity> ParseSeverity(std::string_view text) {
   for (std::size_t i = 0; i < kSeverityNames.size(); ++i) {
-    if (Lower(text) == kSeverityNames.at(i)) {
+    if (AsciiLower(text) == kSeverityNames.at(i)) {
       return static_cast<Severity>(i);
     }
   }
@@ -36,7 +37,7 @@ Result<std::string> ParseRuleName(std::string_view text) {
     return Status::Error("42602", "invalid alert name \"" + Printable(text, kMaxNameBytes) + "\"")
         .WithHint("A name has 1 to 63 letters, digits, \"_\" and \"-\".");
   }
-  return Lower(text);
+  return AsciiLower(text);
 }
 
 Status CheckMessage(const std::string& argument, std::string_view text) {

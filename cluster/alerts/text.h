@@ -26,14 +26,6 @@ inline bool IsWord(std::string_view text, std::string_view others) {
   });
 }
 
-inline std::string Lower(std::string_view text) {
-  std::string lower(text);
-  for (char& c : lower) {
-    c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  }
-  return lower;
-}
-
 // At most `limit` bytes, with '?' for all but printable ASCII: safe in a header, in a log line and
 // in any database encoding.
 inline std::string Printable(std::string_view text, std::size_t limit) {

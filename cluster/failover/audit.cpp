@@ -2,6 +2,7 @@
 #include "cluster/failover/audit.h"
 
 #include "cluster/failover/cluster_state.h"
+#include "cluster/failover/node_role.h"
 
 #include "base/pure.h"
 
@@ -22,13 +23,6 @@ void ShortenText(std::string& text) {
   text += "...";
 }
 
-std::string RoleOf(const MemberInfo& info) {
-  if (info.kind == MemberKind::kWitness) {
-    return "witness";
-  }
-  return info.voting ? "follower" : "observer";
-}
-
 // What a command changes in the state to which it is about to be applied.
 struct ChangeDescriber {
   const ClusterState& state;
@@ -40,11 +34,14 @@ struct ChangeDescriber {
 
   Change operator()(const SetSetting& c) const {
     const auto old = state.setting_values().find(c.key);
-    return {c.key, old == state.setting_values().end() ? "" : old->second, c.value};
+    const std::string before = old == state.setting_values().end() ? "" : old->second;
+    return {c.key, Settings::Shown(c.key, before), Settings::Shown(c.key, c.value)};
   }
-  Change operator()(const AddMember& c) const { return {c.info.name, "", RoleOf(c.info)}; }
+  Change operator()(const AddMember& c) const {
+    return {c.info.name, "", ToString(RoleOf(c.info))};
+  }
   Change operator()(const SetMemberState& c) const {
-    return {state.NameOf(c.node), RoleOf(InfoOf(c.node)), ""};
+    return {state.NameOf(c.node), ToString(RoleOf(InfoOf(c.node))), ""};
   }
   Change operator()(const UpdateMember& c) const {
     return {c.info.name, "priority " + std::to_string(InfoOf(c.node).priority),

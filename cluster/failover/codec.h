@@ -115,7 +115,7 @@ auto Tie(Is<AllowRepair> auto& v) {
   return std::tie(v.epoch, v.node);
 }
 auto Tie(Is<PutRecord> auto& v) {
-  return std::tie(v.space, v.key, v.value, v.expected_version, v.epoch);
+  return std::tie(v.space, v.key, v.value, v.expected_version, v.epoch, v.space_version);
 }
 auto Tie(Is<Change> auto& v) {
   return std::tie(v.object, v.old_value, v.new_value);

@@ -216,6 +216,8 @@ struct PutRecord {
   std::string value;
   std::optional<uint64_t> expected_version;  // 0: the record must not exist
   std::optional<Epoch> epoch;                // refused unless it is still the highest
+  // Refused if any record of the space was written after this Raft index.
+  std::optional<uint64_t> space_version = std::nullopt;
   bool operator==(const PutRecord&) const = default;
 };
 

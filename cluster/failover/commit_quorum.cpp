@@ -38,7 +38,8 @@ Candidates ChooseStandbys(const ClusterState& cluster, Candidates candidates) {
       working += c.responsive ? 1 : 0;
     } else if (working < min_acks && !PGQUORUM_FAILOVER_BUG(kReserveUnused)) {
       chosen.push_back(c);
-      ++working;  // a cascading standby connects to the primary once it is in V
+      // A cascading standby connects to the primary once it is in V.
+      working += c.stalled ? 0 : 1;
     }
   }
   return chosen;

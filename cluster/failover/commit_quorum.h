@@ -14,6 +14,7 @@ struct QuorumCandidate {
   NodeId node;
   bool lost = false;        // it is in V, and should leave
   bool responsive = false;  // it streams from the primary now, and takes what is sent
+  bool stalled = false;     // it is silent, or has had its time to become responsive
 };
 
 // V, n and S as they should be; g is n.

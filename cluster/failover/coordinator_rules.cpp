@@ -133,7 +133,8 @@ void Coordinator::Maintain(const In& in, Out& out) {
     const auto bad = bad_since_.find(id);
     const bool stuck =
         bad != bad_since_.end() && in.now >= bad->second + cluster.settings().failure_timeout;
-    candidates.push_back({id, lost, report != nullptr && Streams(in, *report) && !stuck});
+    const bool stalled = report == nullptr || stuck;
+    candidates.push_back({id, lost, !stalled && Streams(in, *report), stalled});
   }
   RepairInPlace(in, out);
   bool confirmed = primary->list_epoch == rule.epoch && primary->list_version == rule.version &&

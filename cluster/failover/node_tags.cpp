@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/topology.h"
@@ -23,14 +24,6 @@ constexpr ForeignTag kForeignTags[] = {
     {"failover_priority", "Use system.set_priority()."},
     {"sync_priority", "Set pgquorum.preferred_standbys."},
     {"nostream", "Members always stream. The tag replicatefrom takes the load off the primary."}};
-
-std::string LowerCase(std::string_view text) {
-  std::string lower(text);
-  for (char& c : lower) {
-    c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  }
-  return lower;
-}
 
 bool IsSeparator(char c) {
   return c == '_' || c == '-' || c == '.';
@@ -67,7 +60,7 @@ Status CheckTagName(const std::string& name) {
 }
 
 Result<std::string> BooleanValue(const NodeTag& tag) {
-  const std::string word = LowerCase(tag.value);
+  const std::string word = AsciiLower(tag.value);
   if (word == "true" || word == "on" || word == "yes" || word == "1") {
     return std::string("true");
   }
@@ -160,7 +153,7 @@ Status CheckQuorumRemains(const ClusterState& cluster, const Member& member, con
 
 Result<NodeTag> CheckTag(const ClusterState& cluster, const Member& member, std::string_view name,
                          std::string_view value) {
-  NodeTag tag{LowerCase(name), std::string(value)};
+  NodeTag tag{AsciiLower(name), std::string(value)};
   if (Status named = CheckTagName(tag.name); !named.ok()) {
     return named;
   }

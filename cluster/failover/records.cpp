@@ -1,5 +1,7 @@
 #include "cluster/failover/records.h"
 
+#include <algorithm>
+
 #include "base/pure.h"
 
 namespace pgquorum::failover {
@@ -7,6 +9,14 @@ namespace {
 
 bool IsRecordName(const std::string& name) {
   return !name.empty() && name.size() <= RecordStore::kMaxNameBytes;
+}
+
+uint64_t LastWrite(const RecordStore::Space& space) {
+  uint64_t index = 0;
+  for (const auto& [key, record] : space) {
+    index = std::max(index, record.version);
+  }
+  return index;
 }
 
 }  // namespace
@@ -20,6 +30,10 @@ Status RecordStore::Put(const PutRecord& put, uint64_t index) {
   const Record* current = Find(put.space, put.key);
   if (put.expected_version && *put.expected_version != (current ? current->version : 0)) {
     return Status::Error("40001", put.space + " \"" + put.key + "\" was changed concurrently")
+        .WithHint("Try again.");
+  }
+  if (put.space_version && LastWrite(InSpace(put.space)) > *put.space_version) {
+    return Status::Error("40001", "another " + put.space + " was changed concurrently")
         .WithHint("Try again.");
   }
   if (put.value.empty()) {

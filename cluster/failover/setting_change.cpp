@@ -151,8 +151,9 @@ Status CheckCombination(const Settings& before, const Settings& after) {
         .WithDetail("A healthy primary would count as failed between two of its reports.")
         .WithHint("Raise failure_timeout before heartbeat_interval, and lower it afterwards.");
   }
-  if (after.ha_mode == Settings::HaMode::kActivePassive && after.async()) {
-    return Status::Error("22023", "ha_mode \"active_passive\" needs synchronous replication")
+  if (after.ha_mode != Settings::HaMode::kActiveActive && after.async()) {
+    const std::string mode = after.ha_mode == Settings::HaMode::kRac ? "rac" : "active_passive";
+    return Status::Error("22023", "ha_mode \"" + mode + "\" needs synchronous replication")
         .WithHint("Set replication_mode to quorum, or ha_mode to active_active.");
   }
   return CheckRaftTimings(after);

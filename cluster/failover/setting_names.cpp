@@ -38,8 +38,6 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"enable_batching", NameKind::kAlwaysOn, "Raft sends the entries that wait in one message."},
     {"heartbeat_enabled", NameKind::kAlwaysOn, "Failure detection needs the heartbeats."},
     {"log_all_failovers", NameKind::kAlwaysOn, "system.failover_history records every failover."},
-    {"log_replication_events", NameKind::kAlwaysOn,
-     "The server log records every change of a node's state and of the commit quorum."},
     {"log_topology_changes", NameKind::kAlwaysOn, "The audit log records every change."},
     {"raft_enabled", NameKind::kAlwaysOn, "Every member takes part in Raft."},
     {"require_client_cert", NameKind::kAlwaysOn, "TLS between members is always mutual."},
@@ -57,7 +55,8 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"standby_nodes", NameKind::kShown, kNewMembers},
 
     {"ca_cert_path", NameKind::kElsewhere, kPkiFiles},
-    {"encryption_algorithm", NameKind::kElsewhere, "Members negotiate a cipher of TLS 1.3."},
+    {"encryption_algorithm", NameKind::kElsewhere,
+     "Choose the cipher in OpenSSL's configuration; see deploy/openssl."},
     {kReplicationPassword, NameKind::kElsewhere, kByCertificate},
     {"tls_cert_path", NameKind::kElsewhere, kPkiFiles},
     {"tls_key_path", NameKind::kElsewhere, kPkiFiles},

@@ -36,7 +36,7 @@ struct Settings {
   }
 
   bool FollowersServeReads() const {
-    return read_from_followers.value_or(ha_mode == HaMode::kActiveActive);
+    return read_from_followers.value_or(ha_mode != HaMode::kActivePassive);
   }
 
   bool operator==(const Settings&) const = default;

@@ -186,16 +186,4 @@ std::vector<std::string> SecretNames(const FenceAgent& agent) {
   return names;
 }
 
-std::string ArrayLiteral(const std::vector<std::string>& elements) {
-  std::string text = "{";
-  for (const std::string& element : elements) {
-    text += text.size() == 1 ? "\"" : ",\"";
-    for (const char c : element) {
-      text.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
-    }
-    text += '"';
-  }
-  return text + "}";
-}
-
 }  // namespace pgquorum::fencing

@@ -50,8 +50,6 @@ std::string AgentInput(const FenceAgent& agent, AgentAction action, std::string_
 std::string WithoutSecrets(const FenceAgent& agent, std::string_view output);
 
 std::vector<std::string> SecretNames(const FenceAgent& agent);
-// In the input syntax of text[].
-std::string ArrayLiteral(const std::vector<std::string>& elements);
 
 }  // namespace pgquorum::fencing
 

@@ -247,6 +247,25 @@ Json ChangesJson(const Rows& history) {
   return json;
 }
 
+Json FusionJson(const FusionInstance& fusion) {
+  return {{"open", fusion.open},
+          {"members", fusion.members},
+          {"evicted", fusion.evicted},
+          {"recovering", fusion.recovering},
+          {"hits", fusion.hits},
+          {"misses", fusion.misses},
+          {"pages_received", fusion.pages_received},
+          {"pages_sent", fusion.pages_sent},
+          {"transfer_us", fusion.transfer_us},
+          {"past_images", fusion.past_images},
+          {"remastered", fusion.remastered},
+          {"global_locks", fusion.global_locks},
+          {"lock_waits", fusion.lock_waits},
+          {"deadlocks", fusion.deadlocks},
+          {"messages_sent", fusion.messages_sent},
+          {"unacknowledged", fusion.unacknowledged}};
+}
+
 Json FiringJson(const Rows& alerts) {
   Json json = Json::array();
   for (const Row& row : alerts) {
@@ -341,6 +360,7 @@ std::string StatusDocument(const Node& node, const ViewCache& views) {
   const Rows* history = views.FindLast(kHistoryView);
   const Rows* alerts = views.Find(kAlertsView);
   json["history"] = history == nullptr ? Json() : ChangesJson(*history);
+  json["fusion"] = node.fusion ? FusionJson(*node.fusion) : Json();
   json["alerts"] = alerts == nullptr ? Json() : FiringJson(*alerts);
   return Dump(json);
 }

@@ -44,6 +44,26 @@ struct Member {
   std::map<std::string, std::string> tags;
 };
 
+// Of a node that is an instance of Cache Fusion. Counts are since its start.
+struct FusionInstance {
+  bool open = false;
+  int64_t members = 0;
+  int64_t evicted = 0;
+  int64_t recovering = 0;
+  int64_t hits = 0;
+  int64_t misses = 0;
+  int64_t pages_received = 0;
+  int64_t pages_sent = 0;
+  int64_t transfer_us = 0;  // of all that were received
+  int64_t past_images = 0;
+  int64_t remastered = 0;
+  int64_t deadlocks = 0;
+  int64_t messages_sent = 0;
+  int64_t unacknowledged = 0;
+  int64_t global_locks = 0;
+  int64_t lock_waits = 0;
+};
+
 struct Node {
   std::string name;
   std::string cluster;
@@ -88,6 +108,8 @@ struct Node {
   std::string primary;  // empty during a failover
   std::string coordinator_state;
   std::vector<Member> members;
+
+  std::optional<FusionInstance> fusion;
 
   const Member* FindMember(std::string_view member_name) const;
   // Everything is unknown until the worker has published this node.

@@ -30,8 +30,6 @@ struct Token {
 // The last token is kEnd.
 std::vector<Token> Tokenize(std::string_view text);
 
-std::string LowerCase(std::string_view text);
-
 }  // namespace pgquorum::statements
 
 #include "base/pure.h"

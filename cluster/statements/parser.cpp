@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "base/text.h"
 #include "cluster/statements/lexer.h"
 
 #include "base/pure.h"
@@ -122,7 +123,7 @@ class FormMatcher {
       return Fail("a value");
     }
     const bool fold = std::ranges::count(kCaseInsensitive, argument.name) != 0;
-    argument.values.push_back(fold ? LowerCase(Next().text) : Next().text);
+    argument.values.push_back(fold ? AsciiLower(Next().text) : Next().text);
     ++next_;
     return true;
   }
@@ -222,8 +223,13 @@ std::string Describe(const std::vector<std::string_view>& alternatives) {
 }
 
 Status SyntaxError(std::string_view text, const Token& token, const Expectation& expected) {
+  constexpr std::string_view kNoBreakSpace = "\xC2\xA0";
   if (token.kind == TokenKind::kInvalid) {
     return Status::Error("42601", "unterminated " + token.text);
+  }
+  if (token.kind == TokenKind::kWord && token.text.find(kNoBreakSpace) != std::string::npos) {
+    return Status::Error("42601", "syntax error at a no-break space (U+00A0)")
+        .WithHint("Replace it with an ordinary space. Text copied from a web page often has them.");
   }
   const std::string place =
       token.kind == TokenKind::kEnd

@@ -45,8 +45,9 @@ constexpr const char* kPolicies[] = {
     "primary=2",
     "t a b u n:pn_counter strategy=custom inserts=last_writer_wins deletions=win",
 };
+// Not orphan=revive, which no server offers: it does not converge (../README.md, rule 14).
 constexpr const char* kChildren[] = {"c p ref=p:p orphan=null", "c p ref=p:p orphan=cascade",
-                                     "c p ref=p:p orphan=revive"};
+                                     "c p ref=p:p orphan=cascade"};
 
 }  // namespace
 

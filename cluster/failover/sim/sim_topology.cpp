@@ -279,8 +279,9 @@ void World::CheckStandbyLoss() {
   coverage_.Hit(Point::kStandbyLost);
   Trace((keep_exclusions_ ? "standby fenced " : "standby lost ") + IdText(victim.id));
   const auto recovered = [&] {
+    // A failover that was ordered during the chaos may commit only now.
     const auto starves = [&](const Node* node) {
-      return node != &victim && node->apply_delay_ms == 0 &&
+      return node != &victim && node != SettledPrimary() && node->apply_delay_ms == 0 &&
              node->pg.received_at < began + 500 * kMs;
     };
     return acknowledged_at_ > began + 500 * kMs && std::ranges::none_of(standbys, starves) &&

@@ -31,6 +31,20 @@ TEST(Records, AreComparedAndSet) {
   EXPECT_TRUE(log.state.records().empty());
 }
 
+TEST(Records, OfTwoWritesThatReadTheSameSpaceOneIsRefused) {
+  Log log;
+  log.Create();
+  PutRecord first = PutWeight("1");
+  first.space_version = log.state.applied_index();
+  PutRecord second = first;
+  second.key = "node2";
+  EXPECT_EQ(log.Sqlstate(PutRecord{"other", "node1", "1", {}, {}}), "");
+  EXPECT_EQ(log.Sqlstate(first), "");
+  EXPECT_EQ(log.Sqlstate(second), "40001");
+  second.space_version = log.state.applied_index();
+  EXPECT_EQ(log.Sqlstate(second), "");
+}
+
 TEST(Records, AWriteOfAnOldEpochIsRefused) {
   Log log;
   log.Create();

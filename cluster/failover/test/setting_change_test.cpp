@@ -44,7 +44,7 @@ TEST_F(SettingChanges, EntriesHoldWhatEveryReleaseReads) {
 
 TEST_F(SettingChanges, BadInputIsRefused) {
   EXPECT_EQ(Alter("no_such", "1"), "42704");
-  EXPECT_EQ(Alter("ha_mode", "RAC"), "0A000");
+  EXPECT_EQ(Alter("ha_mode", "MULTI_REGION"), "0A000");
   EXPECT_EQ(Alter("ha_mode", "true"), "22023");
   EXPECT_EQ(Alter("min_quorum_size", "4"), "22023");
   for (const char* list : {",", "node2,", " ", "a b", "a\nb", "node2.t7"}) {
@@ -56,6 +56,7 @@ TEST_F(SettingChanges, BadInputIsRefused) {
 TEST_F(SettingChanges, ContradictionsAreRefusedInEitherOrder) {
   const std::vector<std::array<std::string, 4>> pairs = {
       {"ha_mode", "active_passive", "replication_mode", "async"},
+      {"ha_mode", "rac", "replication_mode", "async"},
       {"election_timeout_ms", "300", "election_timeout_max_ms", "300"},
       {"election_timeout_ms", "1999", "heartbeat_interval_ms", "1000"},
       {"election_timeout_max_ms", "2000", "heartbeat_interval_ms", "1000"},

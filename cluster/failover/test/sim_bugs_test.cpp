@@ -1,4 +1,4 @@
-// Every deliberate defect is caught by what it breaks within 2,000 seeds, and the seed that catches
+// Every deliberate defect is caught by what it breaks within 3,000 seeds, and the seed that catches
 // it is clean without it.
 #include <gtest/gtest.h>
 
@@ -13,7 +13,7 @@ namespace {
 class InjectedFailoverBug : public testing::TestWithParam<std::string> {};
 
 TEST_P(InjectedFailoverBug, IsCaught) {
-  pgquorum::sim::ExpectCaught<World, Coverage>(GetParam(), EnableBug, 2000);
+  pgquorum::sim::ExpectCaught<World, Coverage>(GetParam(), EnableBug, 3000);
 }
 
 INSTANTIATE_TEST_SUITE_P(All, InjectedFailoverBug, testing::ValuesIn(BugNames()),

@@ -148,6 +148,23 @@ TEST(CommitQuorum, OthersFillUpWhenFewerThanNArePreferred) {
   EXPECT_EQ(target.sync, (NodeIds{kC, e}));
 }
 
+TEST(CommitQuorum, ACascadingStandbyStandsInForADeadOneOfTheReserve) {
+  Log log;
+  log.Group();
+  const NodeId source = log.Join("node4", 5004);
+  log.Apply(SetVoting{source, false});
+  for (const NodeId node : {kB, kC}) {
+    log.Apply(PutRecord{kTagSpace, NodeKey(node, kReplicateFromTag), "node4", {}, {}});
+  }
+  const auto sync = [&](QuorumCandidate b, QuorumCandidate c) {
+    return ChooseQuorum(log.state, {b, c}).sync;
+  };
+  const QuorumCandidate dead{.node = kC, .stalled = true};
+  EXPECT_EQ(sync({.node = kB}, {.node = kC}), NodeIds{kC}) << "it may be about to connect";
+  EXPECT_EQ(sync({.node = kB}, dead), (NodeIds{kB, kC}));
+  EXPECT_EQ(sync({.node = kB, .responsive = true}, dead), NodeIds{kB});
+}
+
 TEST(CommitQuorum, AFencedNodeLeavesAtOnceUnlessNobodyElseIsLeft) {
   Bench b;
   for (const NodeId node : {kC, kB}) {

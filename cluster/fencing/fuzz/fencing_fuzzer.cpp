@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/check.h"
+#include "base/text.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/fencing/fence_agent.h"
 
@@ -19,7 +20,7 @@ void CheckOptions(const std::string& literal) {
   }
   const FenceAgent& agent = made.value();
   PGQUORUM_CHECK(DecodeAgent(Encode(agent)) == agent);
-  PGQUORUM_CHECK(MakeAgent("agent", "{}", ArrayLiteral(agent.secrets)).value() == agent);
+  PGQUORUM_CHECK(MakeAgent("agent", "{}", TextArrayLiteral(agent.secrets)).value() == agent);
   const std::string input = AgentInput(agent, AgentAction::kOff, "node1");
   const auto lines = static_cast<std::size_t>(std::ranges::count(input, '\n'));
   PGQUORUM_CHECK(lines == agent.secrets.size() + 2);
@@ -43,9 +44,10 @@ void CheckRecords(const std::string& bytes) {
 }  // namespace pgquorum::fencing
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
-  using pgquorum::fencing::ArrayLiteral;
+  using pgquorum::TextArrayLiteral;
   const std::string input(bytes, bytes + size);
-  for (const std::string& literal : {input, "{a=" + input + "}", ArrayLiteral({"a=" + input})}) {
+  for (const std::string& literal :
+       {input, "{a=" + input + "}", TextArrayLiteral({"a=" + input})}) {
     pgquorum::fencing::CheckOptions(literal);
   }
   pgquorum::fencing::CheckRecords("\1" + input);

@@ -181,6 +181,28 @@ function showAlerts(status) {
   }));
 }
 
+function showFusion({fusion}) {
+  byId("fusion-section").hidden = !fusion;
+  if (!fusion) return;
+  const requests = fusion.hits + fusion.misses;
+  const facts = [
+    ["Storage", fusion.open ? "open" : "not open", fusion.open ? "" : "bad"],
+    ["Instances", fusion.members],
+    ["Not fenced yet", fusion.evicted, fusion.evicted ? "bad" : ""],
+    ["Being recovered", fusion.recovering, fusion.recovering ? "warn" : ""],
+    ["Hit rate", requests > 0 ? `${(100 * fusion.hits / requests).toFixed(1)} %` : "–"],
+    ["Pages in / out", `${fusion.pages_received} / ${fusion.pages_sent}`],
+    ["Mean transfer", fusion.pages_received ? `${(fusion.transfer_us / fusion.pages_received / 1000).toFixed(2)} ms` : "–"],
+    ["Past images", fusion.past_images],
+    ["Buckets remastered", fusion.remastered],
+    ["Global locks", fusion.global_locks],
+    ["Lock waits", fusion.lock_waits],
+    ["Deadlocks", fusion.deadlocks],
+    ["Messages sent / unacknowledged", `${fusion.messages_sent} / ${fusion.unacknowledged}`],
+  ];
+  show("fusion", ...facts.map(([name, value, tone]) => element("div", "", element("dt", "", name), element("dd", tone, String(value)))));
+}
+
 // The times come from the clocks of different nodes, so a step may seem to end before it begins.
 function stepsOf(change) {
   return STEPS.filter(([, from, to]) => change[from] && change[to])
@@ -228,6 +250,7 @@ function render(status) {
   showSummary(status);
   showTopology(status);
   showAlerts(status);
+  showFusion(status);
   showHistory(status);
 }
 

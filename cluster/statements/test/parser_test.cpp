@@ -55,6 +55,8 @@ TEST(Statements, QuotedTextStaysText) {
 TEST(Statements, ErrorsNameThePlaceAndWhatCouldStandThere) {
   EXPECT_EQ(Outcome("ALTER SYSTEM FAILOVER ON 'a'"),
             "syntax error at or near \"ON\" @22 Expected TO, WITH or the end of the statement.");
+  EXPECT_TRUE(
+      Outcome("ALTER SYSTEM\u00A0FAILOVER").starts_with("syntax error at a no-break space"));
   EXPECT_EQ(Outcome("ALTER SYSTEM FAILOVER TO"),
             "syntax error at end of input @24 Expected a value.");
   EXPECT_EQ(Outcome("ALTER SYSTEM FAILOVER WITH dry_run = on, dry_run = off"),
