@@ -73,4 +73,7 @@ void _PG_init(void) {
     hooks::InstallNameGuard();
     hooks::InstallDecodingGate();
   }
+  if (member && fusion::server::Configured()) {
+    hooks::InstallAccessMode();
+  }
 }

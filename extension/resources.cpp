@@ -28,18 +28,24 @@ constexpr Worker kWorkers[] = {
      Needs::kMember, When::kStart},
     {"pgquorum gateway", "pgquorum gateway", "pgquorum_gateway", "pgquorum_gateway_main",
      Needs::kHttpPort, When::kStart},
-    {"pgquorum fusion", "pgquorum fusion", "pgquorum", "pgquorum_fusion_main", Needs::kFusion,
+    {"pgquorum fusion", "pgquorum fusion", "pgquorum", "pgquorum_fusion_main", Needs::kFusionAlone,
      When::kPrimary},
     {"pgquorum fusion vote", "pgquorum fusion vote", "pgquorum", "pgquorum_fusion_vote_main",
-     Needs::kFusion, When::kPrimary},
+     Needs::kFusionAlone, When::kPrimary},
+    {"pgquorum fusion", "pgquorum fusion", "pgquorum", "pgquorum_fusion_main",
+     Needs::kFusionInCluster, When::kStart},
+    {"pgquorum fusion service", "pgquorum fusion service", "pgquorum",
+     "pgquorum_fusion_service_main", Needs::kFusionInCluster, When::kStart},
 };
 
 bool Wanted(const Worker& worker, bool member) {
   switch (worker.needs) {
     case Needs::kMember:
       return member;
-    case Needs::kFusion:
-      return fusion::server::Configured();
+    case Needs::kFusionAlone:
+      return fusion::server::Configured() && !member;
+    case Needs::kFusionInCluster:
+      return fusion::server::Configured() && member;
     case Needs::kHttpPort:
       return guc::http_port != 0;
     default:

@@ -7,7 +7,7 @@
 namespace pgquorum::resources {
 
 // Whom a worker is started for.
-enum class Needs { kMember, kEveryServer, kFusion, kHttpPort };
+enum class Needs { kMember, kEveryServer, kFusionAlone, kFusionInCluster, kHttpPort };
 
 // From when on, and whether it may connect to a database.
 enum class When {

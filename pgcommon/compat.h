@@ -4,7 +4,9 @@
 
 extern "C" {
 #include "catalog/index.h"
+#include "executor/executor.h"
 #include "miscadmin.h"
+#include "parser/parse_node.h"
 #include "replication/slot.h"
 #include "replication/walsender_private.h"
 #include "storage/proc.h"
@@ -40,6 +42,23 @@ inline bool CountsAsInTransaction(uint32_t process) {
 #endif
 }
 
+inline uint64_t VirtualTransactionNumber(const VirtualTransactionId& id) {
+#if PG_VERSION_NUM >= 170000
+  return static_cast<uint64_t>(id.procNumber) << 32 | id.localTransactionId;
+#else
+  return static_cast<uint64_t>(id.backendId) << 32 | id.localTransactionId;
+#endif
+}
+
+// In just this mode.
+inline bool HoldsLock(const LOCKTAG& tag, LOCKMODE mode) {
+#if PG_VERSION_NUM >= 170000
+  return LockHeldByMe(&tag, mode, false);
+#else
+  return LockHeldByMe(&tag, mode);
+#endif
+}
+
 // The columns of a table that stand in any of its indexes.
 #if PG_VERSION_NUM >= 160000
 inline constexpr IndexAttrBitmapKind kIndexedColumns = INDEX_ATTR_BITMAP_HOT_BLOCKING;
@@ -54,6 +73,73 @@ inline void Reindex(Oid index) {
   reindex_index(nullptr, index, false, RELPERSISTENCE_PERMANENT, &parameters);
 #else
   reindex_index(index, false, RELPERSISTENCE_PERMANENT, &parameters);
+#endif
+}
+
+inline MinimalTuple FormMinimalTuple(TupleDesc columns, Datum* values, bool* nulls) {
+#if PG_VERSION_NUM >= 180000
+  return heap_form_minimal_tuple(columns, values, nulls, 0);
+#else
+  return heap_form_minimal_tuple(columns, values, nulls);
+#endif
+}
+
+// A walker or mutator of trees, which PostgreSQL 15 declares without parameters.
+template <typename Result, typename Tree>
+auto Walker(Result (*function)(Tree*, void*)) {
+#if PG_VERSION_NUM >= 160000
+  return function;
+#else
+  return reinterpret_cast<Result (*)()>(reinterpret_cast<void (*)()>(function));
+#endif
+}
+
+// The executor's look for a row that conflicts with the slot's in an arbiter index.
+inline bool HasNoConflict(ResultRelInfo* target, TupleTableSlot* slot, EState* state,
+                          ItemPointer conflict) {
+#if PG_VERSION_NUM >= 180000
+  ItemPointerData none;
+  ItemPointerSetInvalid(&none);
+  return ExecCheckIndexConstraints(target, slot, state, conflict, &none,
+                                   target->ri_onConflictArbiterIndexes);
+#else
+  return ExecCheckIndexConstraints(target, slot, state, conflict,
+                                   target->ri_onConflictArbiterIndexes);
+#endif
+}
+
+// Of a speculative insertion. False: an arbiter index has a conflicting row.
+inline bool InsertArbiterEntries(ResultRelInfo* target, TupleTableSlot* slot, EState* state) {
+  bool conflict = false;
+  List* arbiters = target->ri_onConflictArbiterIndexes;
+#if PG_VERSION_NUM >= 160000
+  list_free(ExecInsertIndexTuples(target, slot, state, false, true, &conflict, arbiters, false));
+#else
+  list_free(ExecInsertIndexTuples(target, slot, state, false, true, &conflict, arbiters));
+#endif
+  return !conflict;
+}
+
+// Raises unless the user may insert into these columns of the statement's only table.
+inline void RequireInsertPrivilege(ParseState* parse, ParseNamespaceItem* table,
+                                   Bitmapset* columns) {
+#if PG_VERSION_NUM >= 160000
+  table->p_perminfo->requiredPerms = ACL_INSERT;
+  table->p_perminfo->insertedCols = columns;
+  ExecCheckPermissions(parse->p_rtable, parse->p_rteperminfos, true);
+#else
+  table->p_rte->requiredPerms = ACL_INSERT;
+  table->p_rte->insertedCols = columns;
+  ExecCheckRTPerms(parse->p_rtable, true);
+#endif
+}
+
+// Where COPY FROM keeps the expression of the default that `map` has at `i`.
+inline int CopyDefaultIndex([[maybe_unused]] const int* map, int i) {
+#if PG_VERSION_NUM >= 160000
+  return map[i];
+#else
+  return i;
 #endif
 }
 

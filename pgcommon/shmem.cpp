@@ -20,6 +20,8 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
 
+#include "pgcommon/fusion_register.h"
+
 namespace pgquorum::shmem {
 
 namespace {
@@ -122,6 +124,11 @@ shared::Root* Attach() {
 
 shared::Root* Created() {
   return g_root;
+}
+
+shared::RosterRegister* FusionRegister() {
+  return static_cast<shared::RosterRegister*>(
+      *find_rendezvous_variable(shared::kRosterRegisterName));
 }
 
 uint64_t BootTimeNs() {

@@ -16,6 +16,9 @@
 namespace pgquorum::pg {
 struct ErrorText;
 }
+namespace pgquorum::shared {
+struct RosterRegister;
+}
 
 namespace pgquorum::shmem {
 
@@ -33,6 +36,9 @@ shared::Root* Attach();
 
 // The memory if this process has it already; never attaches, so it is safe anywhere.
 shared::Root* Created();
+
+// Null on a server without fusion storage.
+shared::RosterRegister* FusionRegister();
 
 // CLOCK_BOOTTIME in nanoseconds: goes on while the machine sleeps, never set back.
 uint64_t BootTimeNs();

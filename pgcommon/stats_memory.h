@@ -79,6 +79,23 @@ struct FusionStats {
   int64_t redo_records = -1;
   int64_t redo_flushes = -1;
   int64_t checkpoints = -1;
+  int64_t freeze_age = -1;
+  // Of an instance of a cluster.
+  int64_t instances = -1;
+  int64_t evicted = -1;
+  int64_t recovering = -1;
+  int64_t pages_received = -1;
+  int64_t transfer_us = -1;         // for all of them
+  int64_t recent_transfer_us = -1;  // for one, since the last measurement
+  int64_t pages_sent = -1;
+  int64_t past_images = -1;
+  int64_t remastered = -1;
+  int64_t deadlocks = -1;
+  int64_t global_locks = -1;
+  int64_t lock_waits = -1;
+  int64_t recovery_overdue = -1;
+  int64_t messages_sent = -1;
+  int64_t unacknowledged = -1;
 };
 
 // Another site of a multi-master group; see system.replication_peers.

@@ -18,6 +18,7 @@ extern "C" {
 #include "cluster/policy/probe_policy.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/repair_failure.h"
+#include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -30,7 +31,6 @@ using failover::TimeNs;
 
 namespace {
 
-constexpr TimeNs kProbeTimeout = 3000 * failover::kMs;
 // How long replay may take to its end before the queries that could hold it up are cancelled.
 constexpr TimeNs kReplayPatience = 100 * failover::kMs;
 // While replay is seen to wait for queries: how often they are cancelled, and when terminated.
@@ -194,7 +194,9 @@ void LocalServer::RefreshRole(const PostgresFacts& pg) {
   facts_.newest_timeline = pg.newest_known;
   facts_.wal_floor = pg.wal_floor;
   facts_.checkpointed = pg.control.checkpoint_timeline;
+  const shared::RosterRegister* fusion = shmem::FusionRegister();
   if (!pg.in_recovery && checkpoint_tag_asked_ != facts_.checkpoint_tag &&
+      (fusion == nullptr || fusion->checkpoint_done == fusion->checkpoint_wanted) &&
       pg.control.checkpoint_redo >= checkpoint_from_) {
     facts_.checkpoint_tag = checkpoint_tag_asked_;
   }
@@ -425,29 +427,26 @@ void LocalServer::RefreshList(const PostgresFacts& pg) {
 }
 
 void LocalServer::RefreshHealth(const PostgresFacts& pg, TimeNs now) {
-  ListenerProbe::Result found = probe_.Poll(now, kProbeTimeout);
+  const ListenerProbe::Result found = probe_.Poll(now, health_checks_.timeout());
+  if (health_checks_.waiting() && found != ListenerProbe::Result::kPending) {
+    // A server that does not accept sessions yet refuses by protocol, which counts as alive.
+    const bool answered = found == ListenerProbe::Result::kAlive;
+    if (!answered && facts_.listener_ok) {
+      ereport(LOG, (errmsg("pgquorum: a health check failed: %s", probe_.error().c_str())));
+    }
+    health_checks_.End(now, answered);
+    facts_.listener_ok = health_checks_.healthy();
+  }
+  if (found == ListenerProbe::Result::kDead && !facts_.listener_ok) {
+    facts_.detail = probe_.error();
+  }
   if (now >= process_look_at_) {
     process_look_at_ = now + kProcessLookInterval;
     postmaster_stopped_ = PostmasterIsStopped();
   }
-  // An exchange that waits is not begun anew, or its time would never be over.
-  if (found != ListenerProbe::Result::kPending &&
-      (probed_at_ == 0 ||
-       now - probed_at_ >= ProbeInterval(facts_.listener_ok, postmaster_stopped_))) {
-    probed_at_ = now;
+  if (health_checks_.Due(now, postmaster_stopped_)) {
+    health_checks_.Begin(now);
     probe_.Start(now);
-  }
-  switch (found) {
-    case ListenerProbe::Result::kAlive:
-      facts_.listener_ok = true;
-      break;
-    case ListenerProbe::Result::kDead:
-      // A server that does not accept sessions yet refuses by protocol, which counts as alive.
-      facts_.listener_ok = false;
-      facts_.detail = probe_.error();
-      break;
-    default:
-      break;
   }
   RefreshDisk(pg, now);
   facts_.wants_step_down = step_down_;

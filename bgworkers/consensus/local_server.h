@@ -22,6 +22,7 @@
 #include "bgworkers/consensus/postgres/postgres_replay.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
 #include "bgworkers/consensus/slot_keeper.h"
+#include "cluster/policy/health_checks.h"
 #include "cluster/policy/stream_policy.h"
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/facts.h"
@@ -59,6 +60,7 @@ class LocalServer {
 
   // How long its disk may leave a server without an answer. Before Refresh().
   void SetDiskTimeout(failover::TimeNs timeout) { disk_timeout_ = timeout; }
+  void SetHealthCheckFailures(int64_t limit) { health_checks_.SetLimit(limit); }
 
   // For this node's report.
   void SetStalled(uint32_t stalled_ms) { facts_.stalled_ms = stalled_ms; }
@@ -171,7 +173,7 @@ class LocalServer {
   DiskProbe disk_probe_;
   failover::TimeNs disk_timeout_ = failover::kNever;
   bool disk_hangs_ = false;
-  failover::TimeNs probed_at_ = 0;
+  HealthChecks health_checks_;
   failover::TimeNs process_look_at_ = 0;
   bool postmaster_stopped_ = false;
 

@@ -17,6 +17,7 @@ extern "C" {
 #include "cluster/failover/key_records.h"
 #include "cluster/identity/repair_failure.h"
 #include "cluster/identity/start_guard.h"
+#include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
 #include "pgcommon/standby_limits.h"
 
@@ -234,6 +235,12 @@ Status LocalServer::Do(const failover::NudgeStandbys&, const ClusterState&) {
 }
 
 Status LocalServer::Do(const failover::Checkpoint& a, const ClusterState&) {
+  // Not for the first one after a promotion: the fusion worker has the old primary to recover.
+  shared::RosterRegister* fusion = shmem::FusionRegister();
+  if (fusion != nullptr && a.tag != checkpoint_tag_asked_ &&
+      gatherer_.last().checkpointed_timeline) {
+    ++fusion->checkpoint_wanted;
+  }
   checkpoint_tag_asked_ = a.tag;
   checkpoint_from_ = gatherer_.last().insert;
   gatherer_.Invalidate();

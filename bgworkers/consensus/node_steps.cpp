@@ -64,6 +64,7 @@ bool Node::StepAgent(TimeNs now) {
   AnswerFinished();  // first: a switchover's caller needs its answer before this server stops
   server_.SetUpstreamFloor(UpstreamFloor());
   server_.SetDiskTimeout(cluster_->settings().disk_timeout);
+  server_.SetHealthCheckFailures(cluster_->settings().health_check_failures);
   const failover::LocalFacts& facts = server_.Refresh(now);
   TimeNs deadline = lease_.wanted() ? lease_.Deadline(cluster_->settings(), machine_.voters()) : 0;
   if (deadline > lease_deadline_) {

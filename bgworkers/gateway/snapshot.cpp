@@ -20,9 +20,11 @@ extern "C" {
 #include <algorithm>
 #include <array>
 
+#include "cluster/policy/probe_policy.h"
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
+#include "pgcommon/stats_memory.h"
 #include "pgcommon/version.h"
 
 namespace pgquorum::gateway {
@@ -40,18 +42,26 @@ int64_t UnixTime(TimestampTz time) {
   return time == 0 ? 0 : time + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
 }
 
-// In a smart shutdown the server refuses connections but leaves its workers alone. Only the
-// postmaster's lock file tells.
-bool PostmasterIsStopping() {
-  const int fd = open("postmaster.pid", O_RDONLY | O_CLOEXEC);
+// The first 4 kB; empty after an error.
+std::string ReadSmallFile(const std::string& path) {
+  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) {
-    return false;
+    return "";
   }
   std::array<char, 4096> text;
   const ssize_t size = std::max<ssize_t>(0, read(fd, text.data(), text.size()));
   close(fd);
-  return std::string_view(text.data(), static_cast<std::size_t>(size))
-      .ends_with("\n" PM_STATUS_STOPPING "\n");
+  return {text.data(), static_cast<std::size_t>(size)};
+}
+
+// In a smart shutdown the server refuses connections but leaves its workers alone. Only the
+// postmaster's lock file tells.
+bool PostmasterIsStopping() {
+  return ReadSmallFile("postmaster.pid").ends_with("\n" PM_STATUS_STOPPING "\n");
+}
+
+bool PostmasterIsFrozen() {
+  return consensus::IsStopped(ReadSmallFile("/proc/" + std::to_string(PostmasterPid) + "/stat"));
 }
 
 void ReadServer(http::Node& node) {
@@ -78,6 +88,17 @@ void ReadServer(http::Node& node) {
 }
 
 // The conditions of the commit hook (extension/hooks/commit_gate.cpp) and of the login hook.
+void ReadFusion(http::Node& node) {
+  shared::FusionStats stats;
+  if (shmem::AttachStats()->fusion.Read(stats) && stats.instances > 0 && stats.open >= 0) {
+    node.fusion = {
+        stats.open == 1,     stats.instances,      stats.evicted,        stats.recovering,
+        stats.hits,          stats.misses,         stats.pages_received, stats.pages_sent,
+        stats.transfer_us,   stats.past_images,    stats.remastered,     stats.deadlocks,
+        stats.messages_sent, stats.unacknowledged, stats.global_locks,   stats.lock_waits};
+  }
+}
+
 void ReadGate(const shared::Gate& gate, http::Node& node) {
   node.gate_open = gate.open.load() != 0 && shmem::BootTimeNs() < gate.lease_deadline_ns.load() &&
                    (gate.required_acks.load() == 0 || compat::SyncStandbysDefined());
@@ -191,6 +212,13 @@ void DescribeStandalone(http::Node& node) {
   self.health = well ? http::Health::kHealthy : http::Health::kDegraded;
   node.cluster_status = well ? "healthy" : "degraded";
   self.reason = well ? "" : "it does not stream from a primary";
+  // No consensus worker checks the listener here.
+  node.listener_failed = PostmasterIsFrozen();
+  if (node.listener_failed) {
+    self.health = http::Health::kFailed;
+    node.cluster_status = "down";
+    self.reason = "its listener does not answer";
+  }
 }
 
 }  // namespace
@@ -212,6 +240,7 @@ http::Node ReadNode() {
   ReadGate(root.gate, node);
   ReadWorker(root, node);
   ReadCluster(root, node);
+  ReadFusion(node);
   return node;
 }
 

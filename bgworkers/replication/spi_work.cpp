@@ -4,8 +4,11 @@
 
 extern "C" {
 #include "access/xact.h"
+#include "catalog/pg_extension.h"
+#include "commands/extension.h"
 #include "executor/spi.h"
 #include "replication/origin.h"
+#include "storage/lmgr.h"
 #include "utils/snapmgr.h"
 }
 
@@ -24,6 +27,14 @@ void BeginWork() {
 void BeginOwnWork() {
   replorigin_session_origin = InvalidRepOriginId;
   BeginWork();
+}
+
+void BeginWorkOnExtension() {
+  BeginWork();
+  const Oid extension = get_extension_oid("pgquorum", true);
+  if (OidIsValid(extension)) {
+    LockDatabaseObject(ExtensionRelationId, extension, 0, AccessShareLock);
+  }
 }
 
 void EndWork() {

@@ -7,6 +7,10 @@ namespace pgquorum::replication::server {
 void BeginWork();
 // The same for a worker that also applies a peer's changes: what follows is not one of them.
 void BeginOwnWork();
+// The same for a worker that looks at the extension's tables uninvited. DROP EXTENSION locks them
+// in another order, so each waits for the other before its first table. The extension may be
+// missing.
+void BeginWorkOnExtension();
 // Commits it.
 void EndWork();
 

@@ -104,13 +104,13 @@ void SetSynchronousCommit(int level) {
 }
 
 // Below "on" an answer is not backed by what the rule counts: a standby's disk.
-void RaiseSynchronousCommit(shared::Root& root) {
+void RaiseSynchronousCommit(shared::Root& root, bool needs_quorum) {
   g_commit.raised = false;
   g_commit.asked_synchronous_commit = synchronous_commit;
   if (synchronous_commit >= SYNCHRONOUS_COMMIT_REMOTE_FLUSH) {
     return;
   }
-  if (IsAdministrator()) {
+  if (!needs_quorum && IsAdministrator()) {
     root.counters.synchronous_commit_lowered.fetch_add(1, std::memory_order_relaxed);
     return;
   }
@@ -158,7 +158,7 @@ void DropUnanswered(shared::Root& root) {
 
 }  // namespace
 
-void BeginCommit() {
+void BeginCommit(bool needs_quorum) {
   shared::Root* root = shmem::Attach();
   if (root == nullptr || root->boot.mode == shared::Mode::kStandalone || g_commit.active) {
     return;
@@ -169,7 +169,7 @@ void BeginCommit() {
     root->counters.commits_refused.fetch_add(1, std::memory_order_relaxed);
     Refuse(*root, verdict);
   }
-  RaiseSynchronousCommit(*root);
+  RaiseSynchronousCommit(*root, needs_quorum);
   HoldSignals();
   g_commit.active = true;
   g_commit.lease_deadline_ns = root->gate.lease_deadline_ns.load();

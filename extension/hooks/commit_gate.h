@@ -15,7 +15,8 @@ namespace pgquorum::commit_gate {
 // PRE_COMMIT, PRE_PREPARE, and around COMMIT PREPARED and ROLLBACK PREPARED. Raises 25006 (or 40001
 // while a switchover is under way) when this node may not commit. On success SIGINT and SIGTERM are
 // held back until EndCommit() or AbortCommit(), and synchronous_commit is what the rule demands.
-void BeginCommit();
+// `needs_quorum`: an administrator's too, for the commit has effects that no failover takes back.
+void BeginCommit(bool needs_quorum = false);
 // After the wait for the quorum. Where no quorum backs the answer, checks once more and drops the
 // connection unanswered when the lease ran out in between.
 void EndCommit();

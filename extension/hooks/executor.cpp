@@ -8,11 +8,15 @@
 #include "extension/fusion/engine/memory.h"
 #include "extension/fusion/engine/mixed.h"
 #include "extension/fusion/table/table_am.h"
+#include "extension/fusion/engine/snapshots.h"
 #include "extension/fusion/engine/transaction.h"
 #include "extension/fusion/engine/settings.h"
+#include "extension/fusion/standby/standby_writes.h"
+#include "extension/fusion/standby/upserts.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "executor/executor.h"
 #include "nodes/plannodes.h"
 }
@@ -23,6 +27,7 @@ extern "C" {
 #include "extension/hooks/query_latency.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/upgrade_guard.h"
+#include "pgcommon/guard.h"
 
 namespace pgquorum::hooks {
 
@@ -43,11 +48,23 @@ bool Inserts(const QueryDesc* query) {
   return query->operation == CMD_INSERT || query->plannedstmt->hasModifyingCTE;
 }
 
+void StartExecutor(QueryDesc* query, int flags) {
+  (g_next != nullptr ? g_next : standard_ExecutorStart)(query, flags);
+}
+
+void StartOnStandby(QueryDesc* query, int flags) {
+  const bool before = XactReadOnly;
+  XactReadOnly = !fusion::server::MayRunOnStandby(query->plannedstmt);
+  pg::Finally([&] { StartExecutor(query, flags); }, [&] { XactReadOnly = before; });
+  fusion::server::NoteStandbyStatement(query);
+}
+
 void OnStart(QueryDesc* query, int flags) {
   admission::CheckStatement();
   RefuseLiveUpgradeCheck(query->sourceText);
   const bool runs = (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0;
-  if (runs && Writes(query)) {
+  const bool on_standby = runs && Writes(query) && fusion::server::WritesOnStandby();
+  if (runs && Writes(query) && !on_standby) {
     commit_gate::RefuseWrites();
   }
   if (runs) {
@@ -59,11 +76,7 @@ void OnStart(QueryDesc* query, int flags) {
     }
     fusion::server::ShowComparedIndexes(query->plannedstmt);
   }
-  if (g_next != nullptr) {
-    g_next(query, flags);
-  } else {
-    standard_ExecutorStart(query, flags);
-  }
+  on_standby ? StartOnStandby(query, flags) : StartExecutor(query, flags);
   if (runs && g_fusion && fusion::server::Memory() != nullptr) {
     fusion::server::StopReadingAhead(query->planstate, nullptr);
     if (Inserts(query)) {
@@ -81,10 +94,19 @@ void OnFinish(QueryDesc* query) {
   }
 }
 
+// An instance numbers no snapshot while it joins, or a catalog change is committing. Each parallel
+// worker would then take a number of its own.
+bool LacksCommitNumber(const QueryDesc* query) {
+  return fusion::server::IsInstance() && query->snapshot->lsn == InvalidXLogRecPtr &&
+         fusion::server::MayUseHere() &&
+         fusion::server::Memory()->state.load() <= fusion::server::OpenState::kOpen;
+}
+
 // A parallel worker does not know which changes are this transaction's own. A query that is
 // executed again is run without workers: which of the two says so depends on the minor version.
 void OnRun(QueryDesc* query, ScanDirection direction, uint64 count, bool once) {
-  if (g_fusion && query->plannedstmt->parallelModeNeeded && fusion::server::HasChanges()) {
+  if (g_fusion && query->plannedstmt->parallelModeNeeded &&
+      (fusion::server::HasChanges() || LacksCommitNumber(query))) {
     once = false;
     query->already_executed = true;
   }

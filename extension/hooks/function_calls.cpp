@@ -6,6 +6,8 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/fusion/instance/advisory_locks.h"
+#include "extension/fusion/standby/standby_plans.h"
 #include "extension/hooks/relation_files.h"
 #include "extension/hooks/relation_sizes.h"
 
@@ -29,7 +31,9 @@ bool FunctionIs(Oid function, bool (*predicate)(HeapTuple)) {
 bool NeedsHook(Oid function) {
   return (g_next_needs != nullptr && g_next_needs(function)) ||
          FunctionIs(function, relation_files::IsReader) ||
-         FunctionIs(function, relation_sizes::MayCall);
+         FunctionIs(function, relation_sizes::MayCall) ||
+         FunctionIs(function, fusion::server::MustNotBeInlined) ||
+         FunctionIs(function, fusion::server::MayTakeAdvisoryLock);
 }
 
 Datum CallReader(FunctionCallInfo fcinfo) {

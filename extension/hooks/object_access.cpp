@@ -4,6 +4,7 @@
 #include "extension/fusion/engine/publications.h"
 #include "extension/fusion/engine/segments.h"
 #include "extension/fusion/engine/statements.h"
+#include "extension/fusion/instance/advisory_locks.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -24,6 +25,9 @@ object_access_hook_type g_next = nullptr;
 void OnAccess(ObjectAccessType access, Oid catalog, Oid object, int part, void* argument) {
   if (g_next != nullptr) {
     g_next(access, catalog, object, part, argument);
+  }
+  if (access == OAT_FUNCTION_EXECUTE) {
+    fusion::server::RefuseLocalAdvisoryLock(object);
   }
   if (access == OAT_POST_CREATE && catalog == RelationRelationId && part == 0) {
     fusion::server::AdoptIndex(object);

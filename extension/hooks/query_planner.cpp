@@ -1,11 +1,17 @@
-// Dispatcher of planner_hook: setval() on servers with multi-master sites, the size functions on
-// servers with fusion tables, the name 'leader', then the hook that was there before.
+// Dispatcher of planner_hook: plans of standby instances, setval() on servers with multi-master
+// sites, the size functions on servers with fusion tables, the name 'leader', then the hook that
+// was there before, under a PARALLEL hint if there is one.
+#include "extension/fusion/instance/member.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
 #include "optimizer/planner.h"
 }
 
+#include "extension/fusion/instance/advisory_locks.h"
+#include "extension/fusion/parallel/parallel_hint.h"
+#include "extension/fusion/standby/standby_plans.h"
+#include "extension/fusion/standby/standby_writes.h"
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/leader_alias.h"
 #include "extension/hooks/own_setval.h"
@@ -21,6 +27,13 @@ bool g_has_sites = false;
 bool g_has_fusion_tables = false;
 
 PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo parameters) {
+  if (fusion::server::WritesOnStandby()) {
+    fusion::server::RefuseFunctionsOfPrimary(query);
+  }
+  if (fusion::server::IsStandbyTransaction()) {
+    query = fusion::server::RewriteForStandby(query);
+  }
+  fusion::server::RedirectAdvisoryLocks(query);
   if (g_has_sites) {
     own_setval::ReplaceCalls(query);
   }
@@ -29,7 +42,9 @@ PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo p
   }
   leader_alias::Resolve(query);
   auto* next = g_next_planner != nullptr ? g_next_planner : standard_planner;
-  return next(query, text, options, parameters);
+  return g_has_fusion_tables
+             ? fusion::server::PlanWithParallelHint(next, query, text, options, parameters)
+             : next(query, text, options, parameters);
 }
 
 }  // namespace

@@ -5,6 +5,8 @@
 // commit fusion comes before the fence, which looks at the lease once more before it lets the
 // answer go.
 #include "extension/fusion/engine/transaction.h"
+#include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/standby/standby_writes.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -20,14 +22,23 @@ namespace pgquorum::hooks {
 
 namespace {
 
+void PassGate(bool commits) {
+  fusion::server::RefusePartialCommit();
+  const bool announced = commits && fusion::server::AnnounceCatalogChange();
+  const bool has_id = TransactionIdIsValid(GetTopTransactionIdIfAny());
+  const bool fusion = fusion::server::HasChanges();
+  // Without an id nothing of it will be seen by anybody, but for rows of fusion tables. Those of a
+  // standby instance depend on nothing of this server's WAL.
+  if (has_id || (fusion && !fusion::server::IsStandbyTransaction())) {
+    commit_gate::BeginCommit(announced || (has_id && fusion));
+  }
+}
+
 void OnTransaction(XactEvent event, void*) {
   switch (event) {
     case XACT_EVENT_PRE_COMMIT:
     case XACT_EVENT_PRE_PREPARE:
-      // Without an id nothing of it will be seen by anybody.
-      if (TransactionIdIsValid(GetTopTransactionIdIfAny()) || fusion::server::HasChanges()) {
-        commit_gate::BeginCommit();
-      }
+      PassGate(event == XACT_EVENT_PRE_COMMIT);
       event == XACT_EVENT_PRE_COMMIT ? fusion::server::BeforeCommit()
                                      : fusion::server::BeforePrepare();
       break;

@@ -14,6 +14,7 @@ extern "C" {
 #include "utils/acl.h"
 }
 
+#include "extension/fusion/standby/standby_writes.h"
 #include "extension/hooks/admission.h"
 #include "extension/hooks/capture_trigger.h"
 #include "extension/hooks/commit_gate.h"
@@ -94,7 +95,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
       }
       return;
     }
-    if (Writes(node)) {
+    if (Writes(node) && !fusion::server::WritesOnStandby()) {
       commit_gate::RefuseWrites();
     }
     if (capture_trigger::SkipsStatement(node, context)) {

@@ -28,15 +28,15 @@ CREATE FUNCTION system.reset_parameter(name text)
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_reset_parameter';
 COMMENT ON FUNCTION system.reset_parameter(text) IS 'removes a value of system.set_parameter(), so that each node''s own configuration applies';
 
-CREATE FUNCTION pgquorum_internal.allow_lower_limits(node text)
+CREATE FUNCTION system.allow_lower_limits(node text)
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
-COMMENT ON FUNCTION pgquorum_internal.allow_lower_limits(text) IS
+COMMENT ON FUNCTION system.allow_lower_limits(text) IS
   'lets the next start of a standby use max_connections and its like below the primary''s values, for a switchover to it';
 
 REVOKE ALL ON FUNCTION system.set_parameter(text, text), system.reset_parameter(text),
-  pgquorum_internal.allow_lower_limits(text) FROM PUBLIC;
+  system.allow_lower_limits(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.set_parameter(text, text), system.reset_parameter(text),
-  pgquorum_internal.allow_lower_limits(text) TO pgquorum_admin;
+  system.allow_lower_limits(text) TO pgquorum_admin;
 
 CREATE FUNCTION pgquorum_internal.parameters(
   OUT node_id text, OUT name text, OUT cluster_value text, OUT configured_value text, OUT setting text,

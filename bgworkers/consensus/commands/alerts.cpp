@@ -1,4 +1,5 @@
 // Alert rules, silences, channels, and notifications by hand.
+#include "base/text.h"
 #include "bgworkers/consensus/tasks/alert_task.h"
 
 #include "bgworkers/consensus/wall_clock.h"
@@ -142,7 +143,7 @@ Result<CommandPlan> DropAlert(const FunctionCall& call, const NodeState& state) 
 }
 
 alerts::Silence SilenceOf(const FunctionCall& call) {
-  return {alerts::Lower(call.Text("name").value_or("")), call.Text("node").value_or("")};
+  return {AsciiLower(call.Text("name").value_or("")), call.Text("node").value_or("")};
 }
 
 Result<CommandPlan> SilenceAlert(const FunctionCall& call, const NodeState& state) {

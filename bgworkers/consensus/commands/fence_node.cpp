@@ -103,7 +103,8 @@ Result<CommandPlan> FenceNode(const FunctionCall& call, const NodeState& state) 
   const std::string name = QuotedNode(state, node);
   const std::string harm =
       WhyFenceStopsWrites(FencingView(state), state.raft_voters, node, fence.power);
-  if (!harm.empty() && !call.Bool("force").value_or(false)) {
+  const bool force = call.Bool("force").value_or(false);
+  if (!harm.empty() && !force) {
     return Status::Error("55000", "fencing " + name + " would stop all writes")
         .WithDetail(harm)
         .WithHint("Repair the other nodes first, or insist with force => true.");
@@ -120,7 +121,12 @@ Result<CommandPlan> FenceNode(const FunctionCall& call, const NodeState& state) 
   const bool on_again =
       fence.power && before && before->verified() && FencingView(state).Answering(node) != nullptr;
   if (!before || before->failed || on_again || (fence.power && !before->power)) {
-    plan.entry = PutFence(state.cluster, node, fence);
+    failover::PutRecord put = PutFence(state.cluster, node, fence);
+    if (!force) {
+      // Two fences that are each harmless can stop all writes together.
+      put.space_version = state.cluster.applied_index();
+    }
+    plan.entry = put;
   } else {
     plan.summary = name + " is fenced already";
   }

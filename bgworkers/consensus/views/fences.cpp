@@ -1,4 +1,5 @@
 // system.fences, system.fence_agents and system.watchdogs.
+#include "base/text.h"
 #include "bgworkers/consensus/registry.h"
 #include "bgworkers/consensus/watchdog_file.h"
 #include "cluster/failover/fence_records.h"
@@ -35,8 +36,8 @@ void FenceAgentRows(const FunctionCall& /*call*/, const NodeState& state, shared
     rows.Text(member.info.name);
     if (const std::optional<fencing::FenceAgent> agent = fencing::FindAgent(state.cluster, id)) {
       rows.Text(agent->command);
-      rows.Text(fencing::ArrayLiteral(agent->options));
-      rows.Text(fencing::ArrayLiteral(SecretNames(*agent)));
+      rows.Text(TextArrayLiteral(agent->options));
+      rows.Text(TextArrayLiteral(SecretNames(*agent)));
     }
     rows.EndRow();
   }

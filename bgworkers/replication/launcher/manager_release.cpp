@@ -26,7 +26,7 @@ constexpr int kMaxDeparted = 256;
 
 // Without the extension nobody is in a group, and nobody will come back for a slot.
 void ReleaseSlots() {
-  BeginWork();
+  BeginWorkOnExtension();
   const char* sites = "pg_catalog.to_regclass('pgquorum_internal.replication_site') IS NOT NULL";
   bool installed = Holds(sites);
   const char* owned =

@@ -136,7 +136,7 @@ void StopOthers(const Wanted* wanted, int count) {
 
 // The group's tables are the extension's, and the extension may come later than this worker.
 void Look() {
-  BeginWork();
+  BeginWorkOnExtension();
   Wanted wanted[kMaxChildren];
   int count = 0;
   if (Holds("pg_catalog.to_regclass('pgquorum_internal.replication_site') IS NOT NULL")) {

@@ -6,9 +6,11 @@
 #include <system_error>
 
 #include "base/storage/errors.h"
+#include "cachefusion/service/cluster_backup.h"
 #include "extension/fusion/engine/data_copy.h"
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
+#include "extension/fusion/instance/catalog_changes.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -17,15 +19,18 @@ extern "C" {
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "replication/message.h"
+#include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/pg_lsn.h"
 #include "utils/timestamp.h"
+#include "utils/wait_event.h"
 }
 
 #include "extension/fusion/engine/owned.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/guc.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -48,19 +53,17 @@ bool Within(const std::string& path, const std::string& directory) {
 
 // What a backup holds on to until it has ended, well or not.
 struct Backup {
-  Backup(Engine& engine, const char* directory)
+  explicit Backup(const char* directory)
       : target(files::path(directory).lexically_normal().string()),
         partial(target + ".partial"),
-        data(Memory()->backup.data),
-        storage(PosixFileSystem(), engine.storage, Directory(), JoinPath(partial, "storage"),
-                kThisInstance, Sizes().redo_file_bytes, Memory()->backup.storage) {}
+        data(Memory()->backup.data) {}
 
   // Also when the session's transaction fails or the session ends: the memory context calls it.
   ~Backup() {
     if (starts) {
       do_pg_abort_backup(0, BoolGetDatum(false));  // nothing, when it has been stopped
     }
-    storage.Release();
+    storage.reset();
     if (made) {
       std::error_code ignored;  // what is left is called partial
       files::remove_all(partial, ignored);
@@ -75,7 +78,7 @@ struct Backup {
   std::string target;
   std::string partial;
   DataCopy data;
-  StorageBackup storage;
+  std::unique_ptr<OnlineBackup> storage;
   StorageIdentity identity;
   // Not when the session has a backup of its own under way, which starting ours will refuse.
   bool starts = get_backup_status() == SESSION_BACKUP_NONE;
@@ -178,6 +181,39 @@ void Repeat(F step) {
   }
 }
 
+// Until it says that it has succeeded.
+template <typename F>
+void Retry(F attempt) {
+  constexpr int kPauseMs = 10;
+  for (int waited = 0; !pg::Boundary([&]() -> Result<bool> { return attempt(); });
+       waited += kPauseMs) {
+    if (waited > guc::fusion_transfer_timeout) {
+      ereport(ERROR, (errcode(MAKE_SQLSTATE('R', 'X', '3', '0', '3')),
+                      errmsg("timed out waiting for a moment in which no fusion table is dropped"),
+                      errhint("system.fusion_check(true) finishes an interrupted drop.")));
+    }
+    WaitLatch(MyLatch, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kPauseMs, PG_WAIT_EXTENSION);
+    CHECK_FOR_INTERRUPTS();
+  }
+}
+
+Status MakeStorageBackup(Backup& backup, Storage& storage) {
+  BackupCounters& counters = Memory()->backup.storage;
+  if (!IsInstance()) {
+    backup.storage = std::make_unique<StorageBackup>(PosixFileSystem(), storage, Directory(),
+                                                     backup.In("storage"), kThisInstance,
+                                                     Sizes().redo_file_bytes, counters);
+    return Status::Ok();
+  }
+  Result<Roster> roster = AppliedRoster();
+  if (roster.ok()) {
+    backup.storage = std::make_unique<ClusterBackup>(
+        ClusterBackup::Instance{storage, Files(), SegmentFiles(), Client(), ServerWaits()},
+        roster.value(), backup.In("storage"), counters);
+  }
+  return roster.status();
+}
+
 // Its writers hold this lock, so it is never half of one and half of another.
 void CopyControlFile(Backup& backup) {
   LWLockAcquire(ControlFileLock, LW_SHARED);
@@ -217,15 +253,16 @@ XLogRecPtr CopyStorage(Backup& backup) {
       return id.status();
     }
     backup.identity.storage_id = id.value();
-    return backup.storage.Begin(id.value());
+    return MakeStorageBackup(backup, Attached()->storage);
   });
-  Repeat([&] { return backup.storage.Step(); });
+  Retry([&] { return backup.storage->Begin(backup.identity.storage_id); });
+  Repeat([&] { return backup.storage->Step(); });
   Memory()->backup.phase.store(BackupPhase::kRedo);
   XLogRecPtr cut = InvalidXLogRecPtr;
-  pg::Boundary([&] { return backup.storage.Cut([&] { cut = GetXLogInsertRecPtr(); }); });
+  Retry([&] { return backup.storage->Cut([&] { cut = GetXLogInsertRecPtr(); }); });
   // Everything before the cut is durable when this record, behind it, is.
   XLogFlush(LogLogicalMessage("pgquorum", "", 0, false));
-  Repeat([&] { return backup.storage.Step(); });
+  Repeat([&] { return backup.storage->Step(); });
   return cut;
 }
 
@@ -258,11 +295,13 @@ void Finish(Backup& backup, XLogRecPtr cut, TimeLineID timeline) {
   backup.identity.catalog_position = cut;
   backup.identity.catalog_timeline = timeline;
   pg::Boundary([&]() -> Status {
-    Status status = backup.storage.Finish(backup.identity);
-    if (status.ok()) {
-      status = WriteMarker(backup.In("data"), {backup.identity.storage_id, Incarnation(),
-                                               Attached()->storage.redo().incarnation()});
-    }
+    Status status = backup.storage->Finish(backup.identity);
+    Result<ControlState> control =
+        status.ok() ? ReadControl(PosixFileSystem(), backup.In("storage"), kThisInstance) : status;
+    status = control.ok()
+                 ? WriteMarker(backup.In("data"), {backup.identity.storage_id, Incarnation(),
+                                                   control.value().incarnation})
+                 : control.status();
     if (status.ok()) {
       status = backup.data.SyncDirectories();
     }
@@ -283,8 +322,9 @@ void Finish(Backup& backup, XLogRecPtr cut, TimeLineID timeline) {
 }  // namespace
 
 BackupResult MakeBackup(const char* directory) {
-  Engine& engine = Use();
-  auto* backup = NewIn<Backup>(CurrentMemoryContext, engine, directory);
+  Use();
+  OwnCatalogs();
+  auto* backup = NewIn<Backup>(CurrentMemoryContext, directory);
   pg::Boundary([&] { return Claim(*backup); });
   pg::Boundary([&] { return MakeDirectories(*backup); });
   char* slot = HoldLog();

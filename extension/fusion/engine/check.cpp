@@ -10,6 +10,7 @@
 
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/engine/segments.h"
+#include "extension/fusion/instance/catalog_changes.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -111,18 +112,19 @@ void CheckRow(Relation index, ItemPointer tid, Datum* values, bool* nulls, bool,
   }
 }
 
-// An entry must lead to a version, dead or alive: vacuum removes entries first.
+// An entry must name the root of a HOT chain, dead or alive: vacuum removes entries first.
 void CheckEntries(IndexCheck& check) {
   uint64_t segment = SegmentOf(check.table);
   for (const auto& entry : check.entries->found) {
     CHECK_FOR_INTERRUPTS();
     bool there = pg::Boundary([&]() -> Result<bool> {
-      Result<TableStore*> table = check.engine->Table(segment);
-      if (!table.ok()) {
-        return table.status();
+      Result<PageGuard> guard =
+          check.engine->storage.pages().Fetch({segment, entry.first.block()}, LatchMode::kShared);
+      if (!guard.ok()) {
+        return guard.status();
       }
-      Result<std::string> version = table.value()->ReadVersion(entry.first);
-      return version.ok() ? Result<bool>(!version.value().empty()) : version.status();
+      return guard.value().header().kind == PageKind::kTable &&
+             IsRoot(guard.value().page(), entry.first.slot);
     });
     if (!there) {
       TellRow(check, "an entry for a row that is not there", entry.first);
@@ -194,12 +196,14 @@ List* FusionTables() {
 }  // namespace
 
 void CheckTables(const Problems& problems) {
+  OwnCatalogs();
   ListCell* cell;
   foreach (cell, FusionTables()) {
     Relation table = try_table_open(lfirst_oid(cell), ShareLock);
     if (table == nullptr) {
       continue;
     }
+    FenceLockedTables();
     bool whole = CheckPages(table, problems);
     ListCell* other;
     foreach (other, RelationGetIndexList(table)) {

@@ -3,6 +3,7 @@
 
 #include "cachefusion/index/index_page.h"
 #include "cachefusion/table/segment_space.h"
+#include "cachefusion/table/stamping.h"
 
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/segments.h"
@@ -39,7 +40,8 @@ Result<uint32_t> LengthOf(Storage& storage, uint64_t segment) {
 }
 
 // Through the redo, so that recovery and a running backup need no special case.
-Status CopyPage(Cache& cache, PageId from, PageId to, ScanFrames& frames) {
+Status CopyPage(Engine& engine, PageId from, PageId to, ScanFrames& frames) {
+  Cache& cache = engine.storage.pages();
   constexpr std::size_t kContent = offsetof(PageHeader, lower);
   alignas(PageHeader) std::array<char, kPageBytes> page;
   {
@@ -58,7 +60,9 @@ Status CopyPage(Cache& cache, PageId from, PageId to, ScanFrames& frames) {
   change.Format(HeaderOf(page.data()).kind);
   change.SetFlags(HeaderOf(page.data()).flags);
   change.Write(kContent, {page.data() + kContent, kPageBytes - kContent});
-  return mutation.Commit().status();
+  const Status copied = mutation.Commit().status();
+  // A freeze that has begun does not know the new segment.
+  return copied.ok() ? StampPage(cache, target.value(), engine.visibility) : copied;
 }
 
 // Transaction words and commit numbers in the pages hold for the whole storage.
@@ -68,9 +72,7 @@ void CopySegment(Engine& engine, uint64_t from, uint64_t to) {
   ScanFrames frames = {};
   for (uint32_t block = 0; block < blocks; ++block) {
     CHECK_FOR_INTERRUPTS();
-    pg::Boundary([&] {
-      return CopyPage(engine.storage.pages(), {from, block}, {to, block}, frames);
-    });
+    pg::Boundary([&] { return CopyPage(engine, {from, block}, {to, block}, frames); });
   }
 }
 
@@ -119,8 +121,17 @@ void CopyTemplate(Oid database) {
                             "shows.")));
   }
   Engine& engine = Use();
+  List* numbers = SegmentNumbersOf(source);
+  // PostgreSQL keeps the sessions of this server alone out of the template.
+  if (numbers != NIL && IsInstance() && Member().service.clock_everywhere.load() != UINT64_MAX) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("cannot copy database \"%s\" while other instances can change its "
+                           "fusion tables",
+                           NameStr(g_template_name)),
+                    errhint("Use pg_dump.")));
+  }
   ListCell* cell;
-  foreach (cell, SegmentNumbersOf(source)) {
+  foreach (cell, numbers) {
     CopySegment(engine, SegmentOf(source, lfirst_oid(cell)), SegmentOf(database, lfirst_oid(cell)));
   }
 }

@@ -6,8 +6,10 @@
 #include "base/storage/file.h"
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/engine/storage_lock.h"
+#include "extension/fusion/instance/catalog_changes.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -18,6 +20,7 @@ extern "C" {
 
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/guc.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -57,22 +60,44 @@ void OnExit(int, Datum) {
 }
 
 void RefuseStandby() {
-  if (RecoveryInProgress()) {
-    ereport(
-        ERROR,
-        (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-         errmsg("fusion tables cannot be used on a standby"),
-         errhint(
-             "Use the primary; only the server that has the fusion storage open can read it.")));
+  if (!MayUseHere()) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("fusion tables cannot be used on a standby"),
+                    IsInstance() ? errhint("%s Or set ha_mode to rac.", PrimaryHint())
+                                 : errhint("Use the primary; only the server that has the fusion "
+                                           "storage open can read it.")));
   }
+}
+
+// Of the auxiliary processes, only the startup process takes such locks.
+bool ReplayWaitsForLock() {
+  const std::span<const PGPROC> processes(ProcGlobal->allProcs, compat::ProcessSlots());
+  return std::ranges::any_of(processes.last(NUM_AUXILIARY_PROCS),
+                             [](const PGPROC& process) { return process.waitLock != nullptr; });
 }
 
 // Until the worker has opened the storage, or said why not.
 void AwaitOpen() {
+  constexpr int kSliceMs = 100;
   SharedMemory& memory = *Memory();
   ConditionVariablePrepareToSleep(&memory.changed);
-  while (memory.state.load(std::memory_order_acquire) == OpenState::kStarting) {
-    ConditionVariableSleep(&memory.changed, PG_WAIT_EXTENSION);
+  for (int waited = 0; memory.state.load(std::memory_order_acquire) == OpenState::kStarting;) {
+    if (!ConditionVariableTimedSleep(&memory.changed, IsInstance() ? kSliceMs : -1,
+                                     PG_WAIT_EXTENSION)) {
+      continue;
+    }
+    // A joiner must replay a schema change, and this transaction may have locked the table.
+    if (ReplayWaitsForLock()) {
+      ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                      errmsg("this node must replay a schema change to become a fusion instance"),
+                      errhint("The transaction might succeed if retried.")));
+    }
+    if (waited += kSliceMs; waited >= guc::fusion_transfer_timeout) {
+      ereport(ERROR, (errcode(MAKE_SQLSTATE('R', 'X', '3', '0', '3')),
+                      errmsg("timed out waiting for this node to become a fusion instance"),
+                      errhint("system.fusion_members shows whether another one is evicted or being "
+                              "recovered.")));
+    }
   }
   ConditionVariableCancelSleep();
   if (memory.state.load(std::memory_order_acquire) != OpenState::kOpen) {
@@ -81,7 +106,8 @@ void AwaitOpen() {
 }
 
 Status LockOnce() {
-  Status locked = LockAsUser(Directory());
+  Status locked =
+      IsInstance() ? LockAsUserOfLife(Directory(), Member().self.boot) : LockAsUser(Directory());
   if (locked.ok() && !PostmasterIsAlive()) {
     return Status::Error("57P01", "the server is going down");
   }
@@ -95,6 +121,10 @@ void MakeEngine() {
     Slots()[static_cast<std::size_t>(compat::MyProcNumber())].oldest_transaction.store(0);
     Slots()[static_cast<std::size_t>(compat::MyProcNumber())].serial_commit.store(0);
   }
+}
+
+InstanceId ThisInstance() {
+  return IsInstance() ? Member().self.instance : kThisInstance;
 }
 
 void Attach() {
@@ -113,12 +143,16 @@ void Attach() {
 }  // namespace
 
 Engine::Engine()
-    : storage(PosixFileSystem(), Directory(), kThisInstance, Sizes(), EngineMemory(), latches,
+    : storage(PosixFileSystem(), Directory(), ThisInstance(), Sizes(), EngineMemory(), latches,
               &SegmentFiles()),
       serial(*Serial(), latches),
-      transactions(storage, kThisInstance, Slots(),
+      transactions(storage, ThisInstance(), Slots(),
                    static_cast<std::size_t>(compat::MyProcNumber()), &serial, &history),
-      visibility(transactions, own) {}
+      visibility(transactions, own) {
+  if (IsInstance()) {
+    storage.Connect(Client());
+  }
+}
 
 Result<TableStore*> Engine::Table(uint64_t segment) {
   auto found = tables.find(segment);
@@ -143,6 +177,13 @@ Result<TableStore*> Engine::Table(uint64_t segment) {
   return (tables[segment] = std::move(store)).get();
 }
 
+bool MayUseHere() {
+  // Before it knows the cluster's settings, a member's standby waits like one that is joining.
+  return (IsInstance() &&
+          (Member().roster.standbys_join.load() || Member().roster.applied.sequence() == 0)) ||
+         !RecoveryInProgress();
+}
+
 Engine& Use() {
   if (g_engine != nullptr && g_engine->comparing) {
     RaiseComparing();
@@ -157,6 +198,12 @@ Engine& Use() {
     if (!g_attached) {
       Attach();
     }
+  }
+  if (memory->clustered && TransactionStartedDuringRecovery()) {
+    RefuseStandby();
+  }
+  if (memory->clustered && CatalogCommitIsUndecided()) {
+    AwaitCatalogOutcomes();
   }
   return *g_engine;
 }

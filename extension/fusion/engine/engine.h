@@ -73,6 +73,7 @@ struct Engine {
   std::map<uint64_t, std::unique_ptr<TableStore>> tables;
   std::string scratch;  // a version read for a caller that copies it outside of C++ frames
   std::vector<ChainLink> chains;  // the same for chains
+  HotChainCopy hot;               // the same for the versions behind an index entry
   // This process has made or dropped an index: files that a commit removes may stand for segments.
   // Not of one transaction: DROP INDEX CONCURRENTLY needs several.
   bool index_files = false;
@@ -80,10 +81,13 @@ struct Engine {
 };
 
 // The engine, attached on first use. Waits for the recovery; raises when fusion is not configured,
-// the server is a standby, or the storage is not open. Every operation begins with it.
+// the server is a standby and no instance, or the storage is not open. Every operation begins with
+// it.
 Engine& Use();
 // The same for who only wants to know: null instead of waiting or raising.
 Engine* UseIfOpen();
+// Whether the server's role lets it use fusion tables.
+bool MayUseHere();
 // The process has attached before; never raises.
 Engine* Attached();
 

@@ -1,13 +1,17 @@
 #include "extension/fusion/engine/memory.h"
 
+#include <sys/eventfd.h>
+
 #include "extension/fusion/engine/settings.h"
 
 extern "C" {
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "storage/shmem.h"
 }
 
 #include "pgcommon/compat.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -21,6 +25,7 @@ SharedMemory* g_memory = nullptr;
 struct Layout {
   std::size_t latches;
   std::size_t slots;
+  std::size_t service_slots;
   std::size_t serial;
   std::size_t history;
   std::size_t engine;
@@ -31,7 +36,9 @@ Layout LayoutOf(const StorageSizes& sizes) {
   Layout layout;
   layout.latches = CACHELINEALIGN(sizeof(SharedMemory));
   layout.slots = CACHELINEALIGN(layout.latches + sizeof(PaddedLatch) * sizes.LatchCount());
-  layout.serial = CACHELINEALIGN(layout.slots + sizeof(TxSlot) * compat::ProcessSlots());
+  layout.service_slots = CACHELINEALIGN(layout.slots + sizeof(TxSlot) * compat::ProcessSlots());
+  layout.serial =
+      CACHELINEALIGN(layout.service_slots + sizeof(ServiceSlot) * compat::ProcessSlots());
   layout.history = CACHELINEALIGN(layout.serial + sizeof(SerialMemory));
   layout.engine = CACHELINEALIGN(layout.history + sizeof(HistoryMemory));
   layout.end = layout.engine + kPageBytes + sizes.MemoryBytes();
@@ -40,6 +47,15 @@ Layout LayoutOf(const StorageSizes& sizes) {
 
 char* At(std::size_t offset) {
   return reinterpret_cast<char*>(g_memory) + offset;
+}
+
+// Every process inherits it, across restarts after a crash too.
+int ServiceWakeFd() {
+  static const int fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+  if (fd < 0) {
+    ereport(FATAL, (errmsg("could not create an event file for the fusion service: %m")));
+  }
+  return fd;
 }
 
 }  // namespace
@@ -60,6 +76,12 @@ void CreateMemory() {
   LWLockRelease(AddinShmemInitLock);
   if (found) {
     ereport(FATAL, (errmsg("shared memory of fusion exists already")));
+  }
+  g_memory->clustered = shmem::Created()->boot.mode != shared::Mode::kStandalone;
+  if (g_memory->clustered) {
+    g_memory->member.roster.wake_fd = ServiceWakeFd();
+    on_shmem_exit([](int, Datum) { CloseVoteOfEndedLife(); }, 0);
+    *find_rendezvous_variable(shared::kRosterRegisterName) = &g_memory->member.roster;
   }
   ConditionVariableInit(&g_memory->changed);
   g_memory->latch_tranche = LWLockNewTrancheId();
@@ -82,6 +104,11 @@ std::span<TxSlot> Slots() {
   return {reinterpret_cast<TxSlot*>(At(LayoutOf(Sizes()).slots)), g_memory->slot_count};
 }
 
+std::span<ServiceSlot> ServiceSlots() {
+  return {reinterpret_cast<ServiceSlot*>(At(LayoutOf(Sizes()).service_slots)),
+          g_memory->slot_count};
+}
+
 SerialMemory* Serial() {
   return reinterpret_cast<SerialMemory*>(At(LayoutOf(Sizes()).serial));
 }
@@ -97,6 +124,20 @@ void* EngineMemory() {
 void ChangeState(OpenState state) {
   g_memory->state.store(state, std::memory_order_release);
   ConditionVariableBroadcast(&g_memory->changed);
+}
+
+void ReportState(OpenState state, const pg::ErrorText& reason) {
+  if (g_memory->state.load() != state || strcmp(g_memory->reason.message, reason.message) != 0) {
+    pg::Report(LOG, reason);
+    g_memory->reason = reason;
+  }
+  ChangeState(state);
+}
+
+void ReportState(OpenState state, const Status& reason) {
+  pg::ErrorText text = {};
+  pg::FillErrorText(text, reason);
+  ReportState(state, text);
 }
 
 }  // namespace pgquorum::fusion::server

@@ -14,6 +14,7 @@
 #include "cachefusion/tx/transactions.h"
 
 #include "extension/fusion/engine/data_copy.h"
+#include "extension/fusion/instance/member.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -67,13 +68,17 @@ struct SharedMemory {
   uint64_t recovery_committed;
   uint64_t recovery_aborted;
   int32_t recovery_torn_pages;
-  std::atomic<int64_t> checkpoint_at;  // TimestampTz of the last one that ended
-  std::atomic<bool> worker;            // there is one that has the storage open, or tries to
-  std::atomic<uint64_t> vote;          // the life that votes for this server (votes.h); 0: none
-  std::atomic<bool> vote_ends;         // the storage is closed: one last renewal says so
-  std::atomic<bool> vote_lost;         // another server has taken the storage
-  RecoveryCounters recovery;           // the phase is kNone when none runs
+  std::atomic<int64_t> checkpoint_at;       // TimestampTz of the last one that ended
+  std::atomic<uint64_t> checkpoint_wanted;  // a redo address that a checkpoint is to pass
+  std::atomic<uint64_t> freeze_age;         // as of the last checkpoint
+  std::atomic<bool> worker;                 // there is one that has the storage open, or tries to
+  std::atomic<uint64_t> vote;   // the life that votes for this server (votes.h); 0: none
+  std::atomic<bool> vote_ends;  // the storage is closed: one last renewal says so
+  std::atomic<bool> vote_lost;  // another server has taken the storage
+  RecoveryCounters recovery;    // the phase is kNone when none runs
   BackupProgress backup;
+  bool clustered;  // the server is a member of a cluster
+  MemberMemory member;
 };
 
 // Zero when fusion is not configured.
@@ -89,10 +94,14 @@ struct alignas(64) PaddedLatch {
 };
 PaddedLatch* LatchArray();
 std::span<TxSlot> Slots();
+std::span<ServiceSlot> ServiceSlots();
 SerialMemory* Serial();
 HistoryMemory* History();
 void* EngineMemory();
 
 void ChangeState(OpenState state);
+// The same with a reason, which is logged if it is a new one.
+void ReportState(OpenState state, const pg::ErrorText& reason);
+void ReportState(OpenState state, const Status& reason);
 
 }  // namespace pgquorum::fusion::server

@@ -6,6 +6,7 @@
 namespace pgquorum::fusion::server {
 
 // In each turn of the worker; does its work about once a second.
-void PublishMetrics(Engine& engine);
+// `engine` may be null while the storage is not open.
+void PublishMetrics(Engine* engine);
 
 }  // namespace pgquorum::fusion::server

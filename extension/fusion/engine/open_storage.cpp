@@ -13,6 +13,7 @@
 #include "extension/fusion/engine/vote.h"
 
 extern "C" {
+#include "access/timeline.h"
 #include "access/transam.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
@@ -21,7 +22,6 @@ extern "C" {
 }
 
 #include "pgcommon/guard.h"
-#include "pgcommon/shmem.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -67,14 +67,25 @@ Status CheckIdentity(const StorageIdentity& identity) {
     return Foreign("It was made by a server with another system identifier.",
                    "Set pgquorum.fusion_storage to this server's own directory.");
   }
+  if (IsInstance()) {
+    // Becoming a member has begun a timeline.
+    Result<bool> known = HistoryIncludes(identity.catalog_timeline, identity.catalog_position);
+    return !known.ok() || known.value()
+               ? known.status()
+               : Foreign("The storage has seen system catalogs that this server lacks.",
+                         "Make the server that used it last the first node of the cluster.");
+  }
+  if (identity.cluster_id != 0) {
+    return Foreign("It belongs to a cluster, and this server is no member.",
+                   "Read its tables through a member of that cluster, or restore a backup of it.");
+  }
   Position now = Now();
   // On another timeline numbers of transactions may have been given out a second time, so the
   // commit log could not say what became of those that the storage prepared with it.
   if (identity.catalog_timeline != now.timeline) {
     return Foreign("It was used last on timeline " + std::to_string(identity.catalog_timeline) +
                        ", this server is on " + std::to_string(now.timeline) + ".",
-                   "A promoted or recovered server cannot take a fusion storage over yet; open it "
-                   "on the server "
+                   "Only members of a cluster take a fusion storage over; open it on the server "
                    "that used it last.");
   }
   if (now.lsn < identity.catalog_position) {
@@ -174,24 +185,25 @@ Status NoteOpening(const Marker& marker, Incarnation begun) {
              : control.status();
 }
 
-// What PostgreSQL's commit log says about a transaction that was prepared with it.
-Result<bool> Decided(uint64_t external) {
-  FullTransactionId id = FullTransactionIdFromU64(external);
-  FullTransactionId next = ReadNextFullTransactionId();
-  TransactionId xid = XidFromFullTransactionId(id);
-  if (!FullTransactionIdPrecedes(id, next) ||
-      U64FromFullTransactionId(next) - external > UINT32_MAX / 2 ||
-      TransactionIdPrecedes(xid, ShmemVariableCache->oldestClogXid)) {
-    return Status::Error(kErrForeignStorage,
-                         "could not determine the outcome of a fusion transaction")
-        .WithDetail("The server's commit log does not reach transaction " +
-                    std::to_string(external) + ".")
-        .WithHint(
-            "The server's data directory is not the one that the storage was used with last.");
+// The backup of a cluster has transactions of all its instances. Their control files stay as they
+// are, for a later cluster to go on with their numbers.
+Result<Transactions::Resolution> ResolveAll(Engine& engine, uint64_t oldest_unresolved) {
+  Result<Transactions::Resolution> own = engine.transactions.Resolve(oldest_unresolved, Decided);
+  Result<std::map<InstanceId, ControlState>> controls =
+      own.ok() ? ReadControls(Files()) : own.status();
+  if (!controls.ok()) {
+    return controls.status();
   }
-  bool committed = false;
-  Status status = pg::Try([&] { committed = TransactionIdDidCommit(xid); });
-  return status.ok() ? Result<bool>(committed) : status;
+  controls.value().erase(kThisInstance);
+  for (const auto& [instance, control] : controls.value()) {
+    Transactions theirs(engine.storage, instance, {}, 0);
+    Status status =
+        theirs.Resolve(control.oldest_unresolved, control.next_transaction, Decided).status();
+    if (!status.ok()) {
+      return status;
+    }
+  }
+  return own;
 }
 
 void Report(const RecoveryReport& report, const Transactions::Resolution& resolution,
@@ -209,11 +221,45 @@ void Report(const RecoveryReport& report, const Transactions::Resolution& resolu
 
 }  // namespace
 
-Status OpenStorage(Engine& engine) {
-  if (shmem::Attach()->boot.mode != shared::Mode::kStandalone) {
-    return Status::Error("0A000", "a member of a cluster cannot use a fusion storage yet")
-        .WithHint("Unset pgquorum.fusion_storage.");
+Result<bool> Decided(uint64_t external) {
+  FullTransactionId id = FullTransactionIdFromU64(external);
+  FullTransactionId next = ReadNextFullTransactionId();
+  TransactionId xid = XidFromFullTransactionId(id);
+  if (IsInstance() && !FullTransactionIdPrecedes(id, next)) {
+    return false;  // a failover without a quorum has lost the whole transaction
   }
+  if (!FullTransactionIdPrecedes(id, next) ||
+      U64FromFullTransactionId(next) - external > UINT32_MAX / 2 ||
+      TransactionIdPrecedes(xid, ShmemVariableCache->oldestClogXid)) {
+    return Status::Error(kErrForeignStorage,
+                         "could not determine the outcome of a fusion transaction")
+        .WithDetail("The server's commit log does not reach transaction " +
+                    std::to_string(external) + ".")
+        .WithHint(
+            "The server's data directory is not the one that the storage was used with last.");
+  }
+  bool committed = false;
+  Status status = pg::Try([&] { committed = TransactionIdDidCommit(xid); });
+  return status.ok() ? Result<bool>(committed) : status;
+}
+
+Result<bool> HistoryIncludes(uint32_t timeline, uint64_t lsn) {
+  const Position now = Now();
+  bool includes = timeline == now.timeline && lsn <= now.lsn;
+  Status read = timeline >= now.timeline ? Status::Ok() : pg::Try([&] {
+    List* history = readTimeLineHistory(now.timeline);
+    includes = tliInHistory(timeline, history) && lsn <= tliSwitchPoint(timeline, history, nullptr);
+    list_free_deep(history);
+  });
+  return read.ok() ? Result<bool>(includes) : read;
+}
+
+Result<StorageIdentity> IdentifyStorage() {
+  Result<Marker> marker = Identify();
+  return marker.ok() ? ReadIdentity(PosixFileSystem(), Directory()) : marker.status();
+}
+
+Status OpenStorage(Engine& engine) {
   Status status = LockAsServer(Directory(), false);
   if (!status.ok()) {
     return status;
@@ -251,7 +297,7 @@ Status OpenStorage(Engine& engine) {
   }
   // The gate is open, but nobody passes before the state says so.
   Result<Transactions::Resolution> resolution =
-      engine.transactions.Resolve(report.value().control.oldest_unresolved, Decided);
+      ResolveAll(engine, report.value().control.oldest_unresolved);
   if (!resolution.ok()) {
     engine.storage.shared().redo.broken.store(1);
     return resolution.status();
@@ -288,14 +334,17 @@ Status WriteMarker(const std::string& data_directory, const Marker& marker) {
   return WriteAtomically(PosixFileSystem(), data_directory, kMarker, text);
 }
 
-Status NoteCatalogPosition() {
+Status NoteCatalogPosition(uint64_t lsn) {
   Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
   if (!identity.ok()) {
     return identity.status();
   }
   StorageIdentity noted = identity.value();
   Position now = Now();
-  noted.catalog_position = now.lsn;
+  if (lsn != 0 && noted.catalog_timeline == now.timeline && noted.catalog_position >= lsn) {
+    return Status::Ok();
+  }
+  noted.catalog_position = lsn != 0 ? lsn : now.lsn;
   noted.catalog_timeline = now.timeline;
   return WriteIdentity(PosixFileSystem(), Directory(), noted);
 }

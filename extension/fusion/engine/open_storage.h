@@ -11,6 +11,12 @@ namespace pgquorum::fusion::server {
 // Opens the storage for all processes. RX300 when it is not this server's, 55006 when it is in use.
 // Repeatable until it succeeds.
 Status OpenStorage(Engine& engine);
+// For the first instance of a cluster: the same checks, which make a storage in an empty directory.
+Result<StorageIdentity> IdentifyStorage();
+// On a primary: whether its WAL contains that position.
+Result<bool> HistoryIncludes(uint32_t timeline, uint64_t lsn);
+// What PostgreSQL's commit log says about a transaction that was prepared with it.
+Result<bool> Decided(uint64_t external);
 
 // The server's data directory and the storage name each other, so that neither can be put back to
 // an earlier state, or exchanged, without the other: the marker holds the storage's id and its
@@ -30,6 +36,7 @@ Status WriteMarker(const std::string& data_directory, const Marker& marker);
 
 // Writes down how far the catalogs have come. A server whose own are behind that is a restored
 // backup, a standby left behind or a rewound node: its catalogs name other segments.
-Status NoteCatalogPosition();
+// `lsn`: on the current timeline; 0 is all that is flushed.
+Status NoteCatalogPosition(uint64_t lsn = 0);
 
 }  // namespace pgquorum::fusion::server

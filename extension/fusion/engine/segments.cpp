@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "extension/fusion/index/index_am.h"
+#include "extension/fusion/instance/catalog_changes.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -76,9 +77,20 @@ bool Exists(Engine& engine, uint64_t segment) {
   });
 }
 
+// Its pages must not be touched.
+bool IsBeingRemoved(Engine& engine, uint64_t segment) {
+  OwnCatalogs();
+  return IsInstance() && pg::Boundary([&]() -> Result<bool> {
+           Result<std::vector<uint64_t>> all = engine.storage.UnfinishedRemovals();
+           return all.ok() ? Result<bool>(
+                                 std::count(all.value().begin(), all.value().end(), segment) > 0)
+                           : all.status();
+         });
+}
+
 // A segment that exists where a new one is to be made.
 void Clear(Engine& engine, uint64_t segment, Oid own) {
-  if (!Exists(engine, segment)) {
+  if (!IsBeingRemoved(engine, segment) && !Exists(engine, segment)) {
     return;
   }
   Oid owner = RelidByRelfilenode(MyDatabaseTableSpace, static_cast<Oid>(segment));
@@ -96,6 +108,7 @@ bool GoesAlready(const Engine& engine, uint64_t segment) {
 }
 
 void LockSegmentsOf(Oid database, int mode) {
+  OwnCatalogs();
   LOCKTAG tag;
   SET_LOCKTAG_ADVISORY(tag, database, 0, 0, kSegmentsClass);
   LockAcquire(&tag, mode, false, false);
@@ -160,7 +173,7 @@ void ReserveSegmentOfNewDatabase(uint64_t segment) {
   Engine& engine = Use();
   // The search for segments of dropped databases has no database, and does not see this one yet.
   LockSegmentsOf(InvalidOid, ShareLock);
-  if (MayExist(engine, segment)) {
+  if (IsBeingRemoved(engine, segment) || MayExist(engine, segment)) {
     pg::Boundary([&]() -> Status { return engine.storage.RemoveSegment(segment); });
   }
   Note(engine, segment, true);
@@ -249,6 +262,7 @@ void DatabaseDropped(Oid database) {
     return;
   }
   Engine& engine = Use();
+  OwnCatalogs();
   pg::Boundary([&] { engine.mine.databases.push_back(database); });
   ListCell* cell;
   foreach (cell, SegmentNumbersOf(database)) {

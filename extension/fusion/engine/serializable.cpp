@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "extension/fusion/engine/snapshots.h"
+#include "extension/fusion/instance/catalog_changes.h"
+
 extern "C" {
 #include "access/transam.h"
 #include "storage/lmgr.h"
@@ -31,28 +34,15 @@ bool OpenIn(const SnapshotData* snapshot, TransactionId id) {
              snapshot->xip + snapshot->xcnt;
 }
 
-[[noreturn]] void RaiseSeveral() {
-  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                  errmsg("fusion tables do not support SERIALIZABLE transactions while several "
-                         "servers have their storage open"),
-                  errhint("Use REPEATABLE READ.")));
-  pg_unreachable();
-}
-
-// Other servers' readers and writers are not known to this one's predicate locks.
-void RefuseSeveral(Engine& engine) {
-  if (engine.storage.pages().shared().gate.state() == GateState::kConnected) {
-    RaiseSeveral();
-  }
-}
-
 // The transaction of PostgreSQL's behind a change, 0: none that counts.
 Result<TransactionId> Behind(Engine& engine, const VersionHeader& version, const Snapshot& seen) {
   Result<Unseen> unseen = engine.visibility.UnseenChange(version, seen);
   if (!unseen.ok()) {
     return unseen.status();
   }
-  if (unseen.value().word.none()) {
+  // Only the primary has serializable transactions.
+  if (unseen.value().word.none() ||
+      (!unseen.value().scn && unseen.value().word.instance() != engine.transactions.instance())) {
     return InvalidTransactionId;
   }
   std::optional<SerialTransaction> found = unseen.value().scn.value() == 0
@@ -74,13 +64,16 @@ void BeginSerialWord(Engine& engine, TxWord word) {
   if (!IsolationIsSerializable()) {
     return;
   }
-  RefuseSeveral(engine);
   engine.serial.Begin(word, GetTopTransactionId());
 }
 
 bool SerialNumberOf(Engine& engine, SnapshotData* snapshot, bool must) {
-  if (must) {
-    RefuseSeveral(engine);
+  // The serializable commits of the last primary are in every snapshot of this one.
+  if (IsInstance() && !Member().service.catalog.owned.load()) {
+    if (!must) {
+      return false;
+    }
+    AwaitTakeover();
   }
   // Whose commit the snapshot knows, but not yet the storage: its end is at hand.
   for (TxSlot& slot : Slots()) {

@@ -8,7 +8,7 @@
 
 namespace pgquorum::fusion::server {
 
-// A server's own instance. Storages with several instances give others other numbers.
+// Of a standalone server. In a cluster the roster gives the numbers.
 inline constexpr InstanceId kThisInstance{1};
 inline constexpr std::size_t kRedoRingBytes = std::size_t{16} << 20;
 

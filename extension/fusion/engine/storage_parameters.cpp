@@ -17,14 +17,11 @@ extern "C" {
 namespace pgquorum::fusion::server {
 namespace {
 
-// Pages are filled completely, never cut off the end, never frozen and never decoded.
-constexpr std::array<std::string_view, 7> kIgnored = {"fillfactor",
-                                                      "vacuum_truncate",
-                                                      "autovacuum_freeze_min_age",
-                                                      "autovacuum_freeze_table_age",
-                                                      "autovacuum_multixact_freeze_min_age",
-                                                      "autovacuum_multixact_freeze_table_age",
-                                                      "user_catalog_table"};
+// Pages are never frozen and never decoded.
+constexpr std::array<std::string_view, 5> kIgnored = {
+    "autovacuum_freeze_min_age", "autovacuum_freeze_table_age",
+    "autovacuum_multixact_freeze_min_age", "autovacuum_multixact_freeze_table_age",
+    "user_catalog_table"};
 
 // The only namespace is "toast", and a fusion table has no TOAST table.
 void WarnIfIgnored(const char* table, const DefElem* parameter) {

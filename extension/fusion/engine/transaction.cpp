@@ -2,26 +2,31 @@
 
 #include <algorithm>
 
+#include "cachefusion/tx/cluster_commit.h"
 #include "extension/fusion/engine/mixed.h"
 #include "extension/fusion/engine/segments.h"
 #include "extension/fusion/engine/serializable.h"
+#include "extension/fusion/engine/snapshots.h"
+#include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/remote_waits.h"
+#include "extension/fusion/standby/standby_writes.h"
+#include "extension/fusion/standby/upserts.h"
 
 extern "C" {
 #include "access/parallel.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
+#include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "replication/message.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 }
 
+#include "extension/fusion/instance/advisory_locks.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 
@@ -31,8 +36,6 @@ namespace {
 // Beside the two classes of PostgreSQL's advisory locks, so pg_locks and the deadlock detector know
 // them.
 constexpr uint16_t kTransactionClass = 17;
-
-bool g_imported_snapshot = false;  // of this transaction
 
 LOCKTAG TagOf(TxWord word) {
   LOCKTAG tag;
@@ -89,78 +92,6 @@ void RefuseToWrite() {
   }
 }
 
-void NumberPlainly(Engine& engine, SnapshotData* snapshot, bool must) {
-  Scn moment;
-  if (FindMoment(engine, snapshot, must, moment)) {
-    engine.transactions.TakeSnapshot(moment);
-    snapshot->lsn = moment.value();
-  }
-}
-
-// The commit number of the snapshot that a REPEATABLE READ transaction keeps. It is taken once; who
-// comes later with a snapshot without a number has one that is younger (a check of a foreign key).
-void NumberTransactionSnapshot(Engine& engine, SnapshotData* snapshot) {
-  if (!IsolationUsesXactSnapshot() || !FirstSnapshotSet) {
-    return;
-  }
-  SnapshotData* first = GetTransactionSnapshot();
-  if (first->lsn != InvalidXLogRecPtr) {
-    return;
-  }
-  NumberPlainly(engine, first, false);
-  // Copies that were made before it had its number.
-  for (SnapshotData* copy : {snapshot, ActiveSnapshotSet() ? GetActiveSnapshot() : snapshot}) {
-    if (copy->lsn == InvalidXLogRecPtr && EndedIn(copy) == EndedIn(first)) {
-      copy->lsn = first->lsn;
-    }
-  }
-}
-
-// A parallel worker gets its leader's number with the query's snapshot, but not with the
-// transaction's, which volatile functions read with.
-void InheritTransactionNumber(const SnapshotData* snapshot) {
-  if (IsParallelWorker() && IsolationUsesXactSnapshot() && FirstSnapshotSet &&
-      GetTransactionSnapshot()->lsn == InvalidXLogRecPtr) {
-    GetTransactionSnapshot()->lsn = snapshot->lsn;
-  }
-}
-
-// `must`: otherwise it may be that there is no such number, which matters to a reader of fusion
-// tables only.
-void NumberSerially(Engine& engine, SnapshotData* snapshot, bool must) {
-  SnapshotData* first = FirstSnapshotSet ? GetTransactionSnapshot() : snapshot;
-  if (first->lsn == InvalidXLogRecPtr) {
-    if (!SerialNumberOf(engine, first, must)) {
-      return;
-    }
-    // The first statement has a copy that was made before this.
-    if (snapshot->xmin == first->xmin && snapshot->xmax == first->xmax &&
-        snapshot->xcnt == first->xcnt) {
-      snapshot->lsn = first->lsn;
-      return;
-    }
-  }
-  SerialNumberOf(engine, snapshot, must);
-}
-
-// SnapshotData::lsn belongs to old_snapshot_threshold; without that, nobody uses it, it is copied
-// with the snapshot, and every new snapshot begins with none.
-void Number(Engine& engine, SnapshotData* snapshot, bool must) {
-  if (snapshot->lsn != InvalidXLogRecPtr) {
-    InheritTransactionNumber(snapshot);
-    return;
-  }
-  Announce(engine);
-  if (IsolationIsSerializable()) {
-    NumberSerially(engine, snapshot, must);
-    return;
-  }
-  NumberTransactionSnapshot(engine, snapshot);
-  if (snapshot->lsn == InvalidXLogRecPtr) {
-    NumberPlainly(engine, snapshot, must);
-  }
-}
-
 // Something that must not fail has: half a transaction would be visible, or nobody could tell its
 // outcome. The server starts again and the recovery decides.
 [[noreturn]] void Panic(const char* what, const pg::ErrorText& error) {
@@ -183,15 +114,6 @@ Status PrepareWords(Engine& engine, uint64_t external) {
   return prepared;
 }
 
-// The end of the last WAL record. The insert position lies beyond it after a full page.
-XLogRecPtr EndOfWal() {
-  XLogRecPtr next = GetXLogInsertRecPtr();
-  if (next % static_cast<uint64_t>(wal_segment_size) == SizeOfXLogLongPHD) {
-    return next - SizeOfXLogLongPHD;
-  }
-  return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
-}
-
 // Between PostgreSQL's commit and the publication, a serializable reader must wait
 // (serializable.h).
 std::atomic<SerialTransaction>& SerialCommit() {
@@ -200,16 +122,22 @@ std::atomic<SerialTransaction>& SerialCommit() {
 
 Status CommitWords(Engine& engine, bool flush, EndedCount ended) {
   TxWord top = engine.mine.words[0];
+  const SerialPart serial = {SerialCommit().load(),
+                             XidFromFullTransactionId(ShmemVariableCache->latestCompletedXid)};
+  if (IsInstance()) {
+    // Until a prepared entry is durably deciding, other instances take it for active.
+    const bool prepared = engine.mine.prepared;
+    return ClusterCommit(engine.transactions)
+        .Commit(top, prepared ? std::span<const TxWord>() : Children(engine.mine),
+                flush || prepared, serial);
+  }
   if (!engine.mine.prepared) {
     Status decided = engine.transactions.Decide(top, Children(engine.mine), flush);
     if (!decided.ok()) {
       return decided;
     }
   }
-  return engine.transactions.Publish(
-      top,
-      {SerialCommit().load(), XidFromFullTransactionId(ShmemVariableCache->latestCompletedXid)},
-      ended);
+  return engine.transactions.Publish(top, serial, ended);
 }
 
 // Aborts the words of the innermost `count` levels, with their committed subtransactions, and
@@ -236,7 +164,10 @@ void AbortLevels(Engine& engine, std::size_t count) {
     }
     return status;
   };
-  if (!pg::Attempt(abort, error)) {
+  WaitWithoutLimit(true);
+  const bool marked = pg::Attempt(abort, error);
+  WaitWithoutLimit(false);
+  if (!marked) {
     engine.storage.shared().redo.broken.store(1);
     ereport(LOG, (errmsg("could not abort a fusion transaction: %s", error.message)));
   }
@@ -246,6 +177,7 @@ void AbortLevels(Engine& engine, std::size_t count) {
 }
 
 void Finish(Engine& engine) {
+  ShowTransaction({});
   engine.mine.words.clear();
   engine.mine.levels.clear();
   engine.mine.truncations.clear();
@@ -256,6 +188,34 @@ void Finish(Engine& engine) {
   engine.transactions.Finished();
   engine.transactions.EndSnapshots();
   engine.mine.snapshots = false;
+}
+
+bool AwaitLocalEnd(Engine& engine, TxWord word, Patience patience) {
+  // A subtransaction without its lock has been rolled back, or has become part of its parent.
+  while (!word.none()) {
+    LOCKTAG tag = TagOf(word);
+    if (LockAcquire(&tag, ShareLock, false, patience == Patience::kNone) == LOCKACQUIRE_NOT_AVAIL) {
+      return false;
+    }
+    LockRelease(&tag, ShareLock, false);
+    word = pg::Boundary([&] { return engine.transactions.ParentOf(word); });
+  }
+  return true;
+}
+
+void Publish(Engine& engine) {
+  // The commit gate, which raises the setting for ordinary roles, is the primary's.
+  bool flush = synchronous_commit > SYNCHRONOUS_COMMIT_OFF || IsStandbyTransaction();
+  // Other instances' commits have no such count.
+  EndedCount ended = IsInstance() ? 0 : EndedAtCommit();
+  pg::ErrorText error = {};
+  if (!pg::Attempt([&]() -> Status { return CommitWords(engine, flush, ended); }, error)) {
+    Panic("could not finish the commit of a fusion transaction", error);
+  }
+  if (IsStandbyTransaction()) {
+    // A conflict with recovery that came too late would report a committed transaction as failed.
+    QueryCancelPending = false;
+  }
 }
 
 bool Concerned(const Engine* engine) {
@@ -272,6 +232,7 @@ Writer CurrentWriter(uint32_t command) {
     RefuseToWrite();
     if (levels.empty()) {
       BeginWord(engine, 1, TopTransactionResourceOwner);
+      ShowTransaction(levels.back().word);
     }
     if (level > 1) {
       BeginWord(engine, level, CurTransactionResourceOwner);
@@ -280,55 +241,15 @@ Writer CurrentWriter(uint32_t command) {
   return {levels.back().word, command};
 }
 
-Snapshot SeenBy(SnapshotData* snapshot) {
-  Engine& engine = Use();
-  if (old_snapshot_threshold >= 0) {
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("fusion tables cannot be read while old_snapshot_threshold is set"),
-                    errhint("Set old_snapshot_threshold to -1 and restart the server.")));
-  }
-  if (g_imported_snapshot) {
-    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("fusion tables cannot be read with an imported snapshot"),
-                    errhint("Run pg_dump without --jobs.")));
-  }
-  Number(engine, snapshot, true);
-  return {Scn(snapshot->lsn), snapshot->curcid};
-}
-
-void Announce(Engine& engine) {
-  if (!engine.mine.snapshots) {
-    engine.mine.snapshots = true;
-    // Low enough for every snapshot of this transaction, also those without a number yet.
-    Scn latest(engine.storage.shared().scn.load());
-    engine.transactions.TakeSnapshot(engine.history.NumberOf(latest, OldestEndedHere()).scn);
-  }
-}
-
-bool FindMoment(Engine& engine, SnapshotData* snapshot, bool must, Scn& moment) {
-  Scn latest(engine.storage.shared().scn.load());
-  CommitHistory::Number number = engine.history.NumberOf(latest, EndedIn(snapshot));
-  if (number.forgotten && must) {
-    ereport(ERROR,
-            (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-             errmsg("snapshot is too old to read fusion tables"),
-             errdetail("Too many transactions committed before the snapshot was first used."),
-             errhint("The transaction might succeed if retried.")));
-  }
-  moment = number.scn;
-  return !number.forgotten;
-}
-
 bool AwaitEnd(TxWord word, Patience patience) {
   Engine& engine = Use();
-  // A subtransaction without its lock has been rolled back, or has become part of its parent.
-  while (!word.none()) {
-    LOCKTAG tag = TagOf(word);
-    if (LockAcquire(&tag, ShareLock, false, patience == Patience::kNone) == LOCKACQUIRE_NOT_AVAIL) {
-      return false;
-    }
-    LockRelease(&tag, ShareLock, false);
-    word = pg::Boundary([&] { return engine.transactions.ParentOf(word); });
+  BeginRowWait(engine, word);
+  const bool ended = word.instance() == engine.transactions.instance()
+                         ? AwaitLocalEnd(engine, word, patience)
+                         : AwaitRemoteEnd(engine, word, patience == Patience::kWait);
+  EndRowWait();
+  if (!ended) {
+    return false;
   }
   if (engine.storage.broken()) {
     // Its owner may have ended without being able to say how.
@@ -339,38 +260,6 @@ bool AwaitEnd(TxWord word, Patience patience) {
   return true;
 }
 
-void SettleSnapshot(SnapshotData* snapshot) {
-  SeenBy(snapshot);
-  std::span<TxSlot> slots = Slots();
-  for (uint32_t process = 0; process < slots.size(); ++process) {
-    // In this order: who is in a transaction again has finished the one before. A commit takes one
-    // flush of the redo and wakes nobody, so it is looked at again and again.
-    while (!compat::CountsAsInTransaction(process) &&
-           slots[process].oldest_transaction.load() != 0) {
-      CHECK_FOR_INTERRUPTS();
-      WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1, PG_WAIT_EXTENSION);
-      ResetLatch(MyLatch);
-    }
-  }
-  Engine& engine = Use();
-  engine.mine.settled = Scn(engine.storage.shared().scn.load());
-}
-
-void NoteSnapshot(SnapshotData* snapshot) {
-  if (snapshot == nullptr || snapshot->snapshot_type != SNAPSHOT_MVCC ||
-      old_snapshot_threshold >= 0) {
-    return;
-  }
-  Engine* engine = UseIfOpen();
-  if (engine != nullptr) {
-    Number(*engine, snapshot, false);
-  }
-}
-
-void NoteImportedSnapshot() {
-  g_imported_snapshot = true;
-}
-
 bool HasChanges() {
   const Engine* engine = Attached();
   return engine != nullptr && (!engine->mine.words.empty() || !engine->mine.segments.empty() ||
@@ -378,6 +267,7 @@ bool HasChanges() {
 }
 
 void BeforePrepare() {
+  RefuseToPrepareAdvisoryLocks();
   if (HasChanges()) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                     errmsg("cannot PREPARE a transaction that has changed fusion tables"),
@@ -392,15 +282,15 @@ void BeforeCommit() {
     return;
   }
   Engine& engine = *Attached();
-  if (!engine.mine.words.empty()) {
+  if (!engine.mine.words.empty() && !IsInstance()) {
     PrepareEndedAtCommit();
   }
   FullTransactionId external = GetTopFullTransactionIdIfAny();
   if (!FullTransactionIdIsValid(external)) {
-    if (!engine.mine.words.empty()) {
+    if (!engine.mine.words.empty() && !IsStandbyTransaction()) {
       // The rows may depend on WAL that others have not flushed, such as the record that reserved
       // a sequence value. Redo can reach the disk at any time, so this goes for lazy commits too.
-      XLogFlush(EndOfWal());
+      AwaitQuorum(FlushAllWal());
     }
     return;
   }
@@ -416,7 +306,9 @@ void BeforeCommit() {
   }
   // The recovery asks for the outcome by this number. It must not be given out again after a crash
   // that loses the commit record: a record that carries it is durable first.
-  XLogFlush(LogLogicalMessage("pgquorum", "", 0, false));
+  const XLogRecPtr marker = LogLogicalMessage("pgquorum", "", 0, false);
+  XLogFlush(marker);
+  AwaitQuorum(marker);
   pg::Boundary(
       [&]() -> Status { return PrepareWords(engine, U64FromFullTransactionId(external)); });
   // What is published after the commit record must not outlive it.
@@ -424,39 +316,47 @@ void BeforeCommit() {
 }
 
 void AfterCommit() {
-  g_imported_snapshot = false;
+  ExitIfOrphaned();
+  ForgetImportedSnapshot();
   EndMixed();
   Engine* engine = Attached();
-  if (!Concerned(engine)) {
-    return;
+  WaitWithoutLimit(true);
+  NoteCatalogCommit();
+  if (engine != nullptr && !engine->mine.words.empty()) {
+    Publish(*engine);
   }
-  if (!engine->mine.words.empty()) {
-    bool flush = synchronous_commit > SYNCHRONOUS_COMMIT_OFF;
-    EndedCount ended = EndedAtCommit();
-    pg::ErrorText error = {};
-    if (!pg::Attempt([&]() -> Status { return CommitWords(*engine, flush, ended); }, error)) {
-      Panic("could not finish the commit of a fusion transaction", error);
-    }
+  AwaitCatalogReplay();
+  WaitWithoutLimit(false);
+  if (Concerned(engine)) {
+    EndSegments(*engine, true);
+    Finish(*engine);
   }
-  EndSegments(*engine, true);
-  Finish(*engine);
+  EndCatalogChange();
+  EndStandbyTransaction();
 }
 
 void AfterAbort() {
-  g_imported_snapshot = false;
+  ForgetImportedSnapshot();
   EndMixed();
-  Engine* engine = Attached();
-  if (engine == nullptr) {
-    return;
+  EndRowWait();
+  ForgetArbitration();
+  if (Engine* engine = Attached()) {
+    AbortLevels(*engine, engine->mine.levels.size());
+    EndSegments(*engine, false);
+    Finish(*engine);
   }
-  AbortLevels(*engine, engine->mine.levels.size());
-  EndSegments(*engine, false);
-  Finish(*engine);
+  EndCatalogChange();
+  EndStandbyTransaction();
 }
 
 void EndSubtransaction(bool committed) {
   int level = GetCurrentTransactionNestLevel();
   EndMixedOfSubtransaction(level, committed);
+  if (!committed) {
+    EndRowWait();
+    ForgetArbitration();
+    ForgetFences();
+  }
   Engine* engine = Attached();
   if (engine == nullptr || !HasChanges()) {
     return;

@@ -27,15 +27,6 @@ namespace {
 
 VoteWatch g_watch;  // the fusion worker's
 
-// Differs between two kernels that run, and between two starts of one.
-Result<std::string> Boot() {
-  Result<std::string> id = ReadWhole(PosixFileSystem(), "/proc/sys/kernel/random/boot_id", 64);
-  if (id.ok()) {
-    std::erase(id.value(), '\n');
-  }
-  return id;
-}
-
 Result<Vote> NewVote(std::string boot) {
   Result<uint64_t> life = DrawStorageId();
   if (!life.ok()) {
@@ -117,9 +108,17 @@ Status MayBeInUse(const Vote& last, std::string hint) {
 
 }  // namespace
 
+Result<std::string> KernelId() {
+  Result<std::string> id = ReadWhole(PosixFileSystem(), "/proc/sys/kernel/random/boot_id", 64);
+  if (id.ok()) {
+    std::erase(id.value(), '\n');
+  }
+  return id;
+}
+
 Status TakePlace() {
   SharedMemory& memory = *Memory();
-  Result<std::string> boot = Boot();
+  Result<std::string> boot = KernelId();
   if (!boot.ok()) {
     return boot.status();
   }

@@ -9,6 +9,9 @@
 
 namespace pgquorum::fusion::server {
 
+// Differs between two kernels that run, and between two starts of one.
+Result<std::string> KernelId();
+
 // 55006 while the vote of a server on another host may still count: to be tried again.
 Status TakePlace();
 // After the last write of this server.

@@ -1,5 +1,6 @@
 // The background worker of fusion: opens the storage when PostgreSQL's own recovery has finished,
 // writes behind, takes checkpoints, and closes the storage when the last user has gone.
+#include "extension/fusion/engine/freeze.h"
 #include "extension/fusion/engine/leaks.h"
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/metrics.h"
@@ -7,6 +8,7 @@
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/engine/storage_lock.h"
 #include "extension/fusion/engine/vote.h"
+#include "extension/fusion/instance/duties.h"
 #include "pgcommon/guc.h"
 
 extern "C" {
@@ -26,6 +28,7 @@ namespace pgquorum::fusion::server {
 namespace {
 
 constexpr long kTurnMs = 200;     // redo of commits that did not wait is durable after this
+constexpr long kDutyMs = 5;       // while an instance waits for the others
 constexpr long kRetryMs = 2000;   // after a failed attempt to open
 constexpr long kFarewellMs = 50;  // how often the users are counted at the end
 constexpr int kFarewellTurns = 1200;
@@ -33,7 +36,9 @@ constexpr std::size_t kPagesATurn = 256;
 
 struct Worker {
   Engine* engine;
+  InstanceDuties* duties;  // of a cluster's member
   int64_t checkpoint_begun;
+  uint64_t checkpoint_wanted;  // RosterRegister's, as of this turn
 };
 
 void Sleep(long ms) {
@@ -44,15 +49,6 @@ void Sleep(long ms) {
     ConfigReloadPending = false;
     ProcessConfigFile(PGC_SIGHUP);
   }
-}
-
-void Fail(OpenState state, const pg::ErrorText& error) {
-  SharedMemory& memory = *Memory();
-  if (memory.state.load() != state || strcmp(memory.reason.message, error.message) != 0) {
-    pg::Report(LOG, error);
-    memory.reason = error;
-  }
-  ChangeState(state);
 }
 
 OpenState Now() {
@@ -79,15 +75,24 @@ void Open(Worker& worker) {
   }
   // A storage that was opened half-way has used this memory up.
   if (worker.engine->storage.broken()) {
-    Fail(OpenState::kBroken, error);
+    ReportState(OpenState::kBroken, error);
   } else {
     UnlockAsServer();
-    Fail(OpenState::kFailed, error);
+    ReportState(OpenState::kFailed, error);
   }
 }
 
 uint64_t RedoBehindCheckpoint(Storage& storage) {
   return storage.redo().end().value() - storage.shared().checkpoint.load();
+}
+
+Status Checkpoint(Worker& worker) {
+  if (worker.duties != nullptr) {
+    worker.duties->ReleasePastImages();
+  }
+  Status status = worker.engine->storage.Checkpoint(worker.engine->transactions.OldestUnresolved());
+  // In a cluster, what this server has flushed may be lost in a failover.
+  return status.ok() && worker.duties == nullptr ? NoteCatalogPosition() : status;
 }
 
 Status Tick(Worker& worker) {
@@ -111,14 +116,14 @@ Status Tick(Worker& worker) {
   bool full = RedoBehindCheckpoint(storage) > MaxRedoBytes();
   int64_t begun = GetCurrentTimestamp();
   bool due = begun - worker.checkpoint_begun >= int64_t{guc::fusion_checkpoint_timeout} * 1000000;
-  if (!full && !due) {
+  const bool asked =
+      storage.shared().checkpoint.load() < Memory()->checkpoint_wanted.load() ||
+      (worker.duties != nullptr && worker.checkpoint_wanted != Member().roster.checkpoint_done);
+  if (!full && !due && !asked) {
     return Status::Ok();
   }
   worker.checkpoint_begun = begun;
-  status = storage.Checkpoint(worker.engine->transactions.OldestUnresolved());
-  if (status.ok()) {
-    status = NoteCatalogPosition();
-  }
+  status = Checkpoint(worker);
   Memory()->checkpoint_at.store(GetCurrentTimestamp());
   return status;
 }
@@ -129,7 +134,7 @@ void Work(Worker& worker) {
     worker.engine->storage.shared().redo.broken.store(1);
     strlcpy(error.hint, "Fix the problem reported in the server log and restart the server.",
             sizeof(error.hint));
-    Fail(OpenState::kBroken, error);
+    ReportState(OpenState::kBroken, error);
   }
 }
 
@@ -142,9 +147,12 @@ void Close(Worker& worker) {
     ereport(LOG, (errmsg("fusion storage is left as it is, for it is still in use")));
     return;
   }
-  ChangeState(OpenState::kClosed);
   pg::ErrorText error = {};
   auto close = [&]() -> Status {
+    if (worker.duties != nullptr) {
+      return Checkpoint(worker);  // the others then have nothing to replay
+    }
+    ChangeState(OpenState::kClosed);
     Status status = worker.engine->storage.Close(worker.engine->transactions.OldestUnresolved());
     return status.ok() ? NoteCatalogPosition() : status;
   };
@@ -161,6 +169,62 @@ void AtExit(int, Datum) {
   Memory()->worker.store(false);
 }
 
+// True: it waits for the other instances.
+bool DoDuties(Worker& worker) {
+  pg::ErrorText error = {};
+  bool waits = false;
+  auto step = [&]() -> Status {
+    Result<bool> result = worker.duties->Step();
+    waits = result.ok() && result.value();
+    return result.status();
+  };
+  static pg::ErrorText logged = {};
+  if (pg::Attempt(step, error)) {
+    logged = {};
+  } else if (Now() < OpenState::kBroken &&
+             (Now() != OpenState::kOpen || error.sqlstate == kErrForeignStorage)) {
+    ReportState(OpenState::kFailed, error);
+  } else if (Now() == OpenState::kOpen && strcmp(logged.message, error.message) != 0) {
+    logged = error;
+    pg::Report(LOG, error);
+  }
+  return waits;
+}
+
+// The service joins, and ends when this worker has closed the storage.
+void ServeInstance(Worker& worker) {
+  Member().worker_latch.store(MyLatch);
+  while (!Member().joined.load()) {
+    if (ShutdownRequestPending != 0) {
+      return;
+    }
+    Member().roster.checkpoint_done.store(Member().roster.checkpoint_wanted);
+    PublishMetrics(nullptr);
+    Sleep(kTurnMs);
+  }
+  pg::Boundary([&]() -> Status {
+    worker.engine = new Engine();
+    worker.duties = new InstanceDuties(*worker.engine);
+    return LockAsUserOfLife(Directory(), Member().self.boot);
+  });
+  while (ShutdownRequestPending == 0) {
+    worker.checkpoint_wanted = Member().roster.checkpoint_wanted;
+    bool waits = Now() < OpenState::kBroken && DoDuties(worker);
+    if (Now() == OpenState::kOpen) {
+      Work(worker);
+      ReleaseSerialCommits(*worker.engine);
+      ContinueLeakSearch(*worker.engine);
+      FreezeIfDue(*worker.engine);
+    }
+    Member().roster.checkpoint_done.store(worker.checkpoint_wanted);
+    PublishMetrics(worker.engine);
+    Sleep(waits ? kDutyMs : kTurnMs);
+  }
+  if (Now() == OpenState::kOpen) {
+    Close(worker);
+  }
+}
+
 [[noreturn]] void Main() {
   pqsignal(SIGHUP, SignalHandlerForConfigReload);
   pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
@@ -168,8 +232,16 @@ void AtExit(int, Datum) {
   before_shmem_exit(AtExit, 0);
   BackgroundWorkerUnblockSignals();
   Worker worker = {};
-  pg::Boundary([&] { worker.engine = new Engine(); });
   worker.checkpoint_begun = GetCurrentTimestamp();
+  if (IsInstance()) {
+    ServeInstance(worker);
+    if (Now() != OpenState::kOpen || Memory()->users.load() == 0) {
+      ChangeState(OpenState::kClosed);
+      ServerWaits().WakeService();
+    }
+    proc_exit(0);
+  }
+  pg::Boundary([&] { worker.engine = new Engine(); });
   if (Now() == OpenState::kOpen) {
     // A successor of a worker that ended by itself: the storage is open all the same.
     pg::Boundary([&]() -> Status { return LockAsServer(Directory(), true); });
@@ -182,8 +254,9 @@ void AtExit(int, Datum) {
       Work(worker);
       ReleaseSerialCommits(*worker.engine);
       ContinueLeakSearch(*worker.engine);
+      FreezeIfDue(*worker.engine);
     }
-    PublishMetrics(*worker.engine);
+    PublishMetrics(worker.engine);
     Sleep(Now() == OpenState::kFailed ? kRetryMs : kTurnMs);
   }
   if (Now() == OpenState::kOpen) {

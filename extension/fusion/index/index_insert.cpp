@@ -26,38 +26,25 @@ class TableJudge : public RowJudge {
     if (!table.ok()) {
       return table.status();
     }
-    Result<std::string> version = table.value()->ReadVersion(at);
-    if (!version.ok()) {
-      return version.status();
+    if (Status read = table.value()->ReadHotChain(at, engine_.hot); !read.ok()) {
+      return read;
     }
-    if (version.value().empty()) {
-      return RowVerdict{RowState::kGone, 0};
-    }
-    VersionHeader header = HeaderOfVersion(version.value());
-    if (header.remover == header.creator && !OnlyLocked(header)) {
-      // Made and removed by one (sub)transaction: whatever becomes of that, nobody else sees it.
-      return RowVerdict{RowState::kNoMatter, 0};
-    }
-    TxWord other;
-    Result<VersionState> state = engine_.visibility.StateOf(header, other);
-    if (!state.ok()) {
-      return state.status();
-    }
-    return VerdictOf(header, state.value(), other);
+    Result<ChainState> found = StateOfChain(engine_, engine_.hot);
+    return found.ok() ? VerdictOf(found.value()) : found.status();
   }
 
  private:
-  Result<RowVerdict> VerdictOf(const VersionHeader& header, VersionState state, TxWord other) {
-    switch (state) {
+  Result<RowVerdict> VerdictOf(const ChainState& found) {
+    switch (found.state) {
       case VersionState::kLive:
         return RowVerdict{RowState::kLive, 0};
       case VersionState::kNotYet:
       case VersionState::kRemoving:
-        return RowVerdict{RowState::kUndecided, other.bits()};
+        return RowVerdict{RowState::kUndecided, found.other.bits()};
       default:
         break;
     }
-    Result<bool> dead = engine_.visibility.IsDead(header, engine_.transactions.Horizon());
+    Result<bool> dead = IsDeadChain(engine_, engine_.hot);
     if (!dead.ok()) {
       return dead.status();
     }
@@ -144,12 +131,16 @@ bool InsertIntoIndex(Relation index, Datum* values, bool* nulls, ItemPointer tid
     }
     uniqueness = Uniqueness::kNone;
   }
+  // A speculative row that meets another is taken back, so it gets no entry. Whoever met that would
+  // wait for this whole transaction, which is about to wait for the other row.
+  const bool speculative = uniqueness == Uniqueness::kPartial && index->rd_index->indimmediate;
   uint64_t segment = SegmentOf(table);
   InsertOutcome outcome;
   for (;;) {
     outcome = pg::Boundary([&] {
       TableJudge judge(engine, segment);
-      return opened.tree.Insert({KeyOf(key), AddressOf(tid), {}}, uniqueness, &judge);
+      return opened.tree.Insert({KeyOf(key), AddressOf(tid), {}},
+                                speculative ? Uniqueness::kFull : uniqueness, &judge);
     });
     if (outcome.conflict == RowState::kLive && uniqueness == Uniqueness::kFull &&
         IsObsolete(engine, segment, AddressOf(tid))) {

@@ -7,6 +7,7 @@
 
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/table/table_am.h"
+#include "extension/fusion/standby/upserts.h"
 
 extern "C" {
 #include "access/nbtree.h"
@@ -273,6 +274,12 @@ bool NextEntry(IndexScanDesc scan, ScanDirection direction) {
 }
 
 bool GetTuple(IndexScanDesc scan, ScanDirection direction) {
+  if (const ItemPointerData* conflict = KnownConflict(scan->heapRelation);
+      conflict != nullptr && scan->xs_snapshot->snapshot_type == SNAPSHOT_DIRTY) {
+    scan->xs_heaptid = *conflict;
+    scan->xs_recheck = false;
+    return true;
+  }
   scan->xs_recheck = NeedsRecheck(scan);
   bool found = NextEntry(scan, direction);
   if (scan->xs_heapfetch != nullptr) {

@@ -1,5 +1,7 @@
 #include "extension/fusion/index/leaf_marks.h"
 
+#include "extension/fusion/instance/member.h"
+
 extern "C" {
 #include "access/xact.h"
 #include "miscadmin.h"
@@ -16,7 +18,11 @@ Status LeafMarks::Read(uint32_t leaf) {
   }
   // An error would let interrupts in, while lightweight locks hold them back.
   uint32 held_back = InterruptHoldoffCount;
-  Status marked = pg::Try([&] { PredicateLockPage(index_, leaf, snapshot_); });
+  // A leaf that another instance splits would not pass its marks on.
+  Status marked = pg::Try([&] {
+    IsInstance() ? PredicateLockRelation(index_, snapshot_)
+                 : PredicateLockPage(index_, leaf, snapshot_);
+  });
   if (!marked.ok()) {
     InterruptHoldoffCount = held_back;
   }

@@ -41,7 +41,7 @@ uint64_t BytesOfIndexes(Relation table) {
 }
 
 bool StorageIsUsable() {
-  if (Memory() == nullptr || RecoveryInProgress()) {
+  if (Memory() == nullptr || !MayUseHere()) {
     return false;
   }
   const OpenState state = Memory()->state.load(std::memory_order_acquire);

@@ -15,6 +15,7 @@ const TableAmRoutine* FusionTableRoutine() {
     FillLocks(made);
     FillDdl(made);
     FillIndexed(made);
+    FillIndexFetches(made);
     FillUpkeep(made);
     FillLarge(made);
     return made;

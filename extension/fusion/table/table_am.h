@@ -4,6 +4,7 @@
 #pragma once
 
 #include "extension/fusion/engine/engine.h"
+#include "extension/fusion/engine/snapshots.h"
 #include "extension/fusion/engine/transaction.h"
 
 extern "C" {
@@ -41,6 +42,9 @@ void StoreScratch(Engine& engine, Relation rel, RowAddress at, TupleTableSlot* s
 void ShowOwnCreation(Engine& engine, Relation rel, RowAddress at, TupleTableSlot* slot);
 // Reads into Engine::scratch; false: there is no version. Raises.
 bool ReadScratch(Engine& engine, Relation rel, RowAddress at);
+// Reads into Engine::hot. Raises.
+void ReadHotChain(Engine& engine, Relation rel, RowAddress root);
+
 // What the engine stores of a row: compressed where it is long, and with what does not fit on a
 // page in chains, which are written here. In the current memory context.
 struct RowBytes {
@@ -87,23 +91,39 @@ struct IndexFetch {
   IndexFetchTableData base;
   IndexScanDescData* scan;  // null: there is nothing to ask
 };
+// What the row behind an index entry is now, for a check of uniqueness. Own changes count as
+// committed.
+struct ChainState {
+  VersionState state = VersionState::kNever;
+  TxWord other = {};       // who decides, if that is open
+  std::size_t member = 0;  // the version that says so
+};
+Result<ChainState> StateOfChain(Engine& engine, const HotChainCopy& chain);
+// No snapshot will see any of its versions.
+Result<bool> IsDeadChain(Engine& engine, const HotChainCopy& chain);
+
 // What a version means for indexes and copies of its table. Older snapshots may use them as well,
 // so versions that are removed but not for everybody are in there. With a snapshot: what it sees.
 enum class Standing : uint8_t { kNone, kDead, kAlive };
 Result<Standing> StandingOf(Engine& engine, const View& view, std::string_view version);
+// A sequential scan shows only the rows in a set of the table's `count` shares. These are runs of
+// blocks in turn, whose pages have one master each.
+void SetScanShares(TableScanDesc desc, uint32_t count, uint32_t set);
+
 // Bitmap scans would read ahead in a file of the server's own, which is empty: it cannot be done
 // behind the end of its first segment, so they do not read ahead.
 bool StopReadingAhead(PlanState* state, void* context);
 
 // ---- what fills the routine ---------------------------------------------------------------------
-void FillScans(TableAmRoutine& routine);    // table_scan.cpp
-void FillFetches(TableAmRoutine& routine);  // table_fetch.cpp
-void FillSizes(TableAmRoutine& routine);    // table_size.cpp
-void FillWrites(TableAmRoutine& routine);   // table_write.cpp
-void FillLocks(TableAmRoutine& routine);    // table_lock.cpp
-void FillDdl(TableAmRoutine& routine);      // table_ddl.cpp
-void FillIndexed(TableAmRoutine& routine);  // table_indexed.cpp
-void FillUpkeep(TableAmRoutine& routine);   // table_upkeep.cpp
-void FillLarge(TableAmRoutine& routine);    // table_large.cpp
+void FillScans(TableAmRoutine& routine);         // table_scan.cpp
+void FillFetches(TableAmRoutine& routine);       // table_fetch.cpp
+void FillSizes(TableAmRoutine& routine);         // table_size.cpp
+void FillWrites(TableAmRoutine& routine);        // table_write.cpp
+void FillLocks(TableAmRoutine& routine);         // table_lock.cpp
+void FillDdl(TableAmRoutine& routine);           // table_ddl.cpp
+void FillIndexed(TableAmRoutine& routine);       // table_indexed.cpp
+void FillIndexFetches(TableAmRoutine& routine);  // table_index_fetch.cpp
+void FillUpkeep(TableAmRoutine& routine);        // table_upkeep.cpp
+void FillLarge(TableAmRoutine& routine);         // table_large.cpp
 
 }  // namespace pgquorum::fusion::server

@@ -8,7 +8,9 @@
 
 #include "cachefusion/index/key_order.h"
 
+#include "cachefusion/table/stamping.h"
 #include "extension/fusion/table/table_am.h"
+#include "extension/fusion/instance/catalog_changes.h"
 
 extern "C" {
 #include "access/genam.h"
@@ -109,14 +111,16 @@ void CopyVersion(Copying& copying, RowAddress at, std::string_view stored) {
   MakeTuple(copying.from, bytes, length, at, &tuple);
   RowBytes row = BytesOf(copying.to, Reformed(copying, &tuple), copying.writer.word, nullptr);
   uint64_t segment = SegmentOf(copying.to);
+  // A freeze that has begun does not know the new segment.
+  const VersionHeader stamped = pg::Boundary([&] { return Stamped(version, engine.visibility); });
   auto made = pg::Boundary([&]() -> Result<RowAddress> {
     Result<TableStore*> table = engine.Table(segment);
-    return table.ok() ? table.value()->InsertCopy(AsNewRow(row), version, copying.writer)
+    return table.ok() ? table.value()->InsertCopy(AsNewRow(row), stamped, copying.writer)
                       : table.status();
   });
   MemoryContextSwitchTo(caller);
   MemoryContextReset(copying.row);
-  if (version.next != at) {
+  if (version.next != at && stamped.remover != 0) {
     Add(copying.links, made, version.next);
   }
   if (MayBeNext(engine, version)) {
@@ -137,8 +141,10 @@ void CopyInOrder(Copying& copying, Relation index) {
   while (ItemPointer tid = index_getnext_tid(scan, ForwardScanDirection)) {
     CHECK_FOR_INTERRUPTS();
     RowAddress at = AddressOf(tid);
-    if (ReadScratch(Use(), copying.from, at)) {
-      CopyVersion(copying, at, Use().scratch);
+    Engine& engine = Use();
+    ReadHotChain(engine, copying.from, at);
+    for (std::size_t i = 0; i < engine.hot.size(); ++i) {
+      CopyVersion(copying, RowAddress::Of(at.block(), engine.hot.slot(i)), engine.hot.version(i));
     }
   }
   index_endscan(scan);
@@ -198,6 +204,7 @@ void LinkVersions(Copying& copying) {
 void CopyForCluster(Relation from, Relation to, Relation index, bool, TransactionId,
                     TransactionId* freeze, MultiXactId* multi, double* copied, double* removed,
                     double* recent) {
+  FenceLockedTables();
   Copying copying = {};
   copying.from = from;
   copying.to = to;

@@ -64,6 +64,9 @@ bool SatisfiesSnapshot(Relation rel, TupleTableSlot* slot, SnapshotData* snapsho
   }
   if (!shows && view.type == SNAPSHOT_MVCC) {
     // ON CONFLICT DO NOTHING: a row of the same command is no change by somebody else.
+    if (IsStandbyTransaction()) {
+      return engine.own.Has(CreatorOf(HeaderOfVersion(engine.scratch)));
+    }
     ShowOwnCreation(engine, rel, at, slot);
   }
   return shows;

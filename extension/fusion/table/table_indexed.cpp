@@ -1,6 +1,7 @@
-// What a table does for its indexes: rows for a build, and the row that an entry leads to.
+// The rows of a table for the build of an index.
 #include "extension/fusion/index/index_am.h"
-#include "extension/fusion/engine/serializable.h"
+#include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/remote_waits.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -34,8 +35,6 @@ namespace {
   pg_unreachable();
 }
 
-// ---- rows for a build ---------------------------------------------------------------------------
-
 // The rows of a table in the order of their addresses, with what an index would hold of them.
 struct Rows {
   Relation table;
@@ -60,6 +59,43 @@ Result<Standing> StandingAtValidation(Engine& engine, const Rows& rows, std::str
   Result<bool> dead = engine.visibility.IsDead(header, rows.view.snapshot.scn);
   return dead.ok() ? Result<Standing>(dead.value() ? Standing::kNone : Standing::kAlive)
                    : dead.status();
+}
+
+struct Indexed {
+  SlotNumber slot = 0;  // 0: none
+  Standing standing = Standing::kNone;
+  bool older = false;  // snapshots may see an older member, whose key may be another
+};
+
+// The member of a HOT chain whose values go into the index: the newest that counts.
+Result<Indexed> ChooseMember(Engine& engine, const Rows& rows, const char* page, SlotNumber root) {
+  Indexed chosen;
+  const HotChain chain(page, root);
+  for (SlotNumber slot : chain.members()) {
+    std::string_view version = VersionAt(page, slot);
+    Result<Standing> standing = rows.settled == Scn() ? StandingOf(engine, rows.view, version)
+                                                      : StandingAtValidation(engine, rows, version);
+    if (!standing.ok()) {
+      return standing.status();
+    }
+    if (standing.value() != Standing::kNone) {
+      chosen = {slot, standing.value(), chosen.slot != 0};
+    }
+  }
+  return chosen;
+}
+
+// `chosen` is indexed by slot.
+Status ChooseMembers(Engine& engine, const Rows& rows, const char* page,
+                     std::span<Indexed> chosen) {
+  for (SlotNumber root = 1; root < chosen.size(); ++root) {
+    Result<Indexed> member = ChooseMember(engine, rows, page, root);
+    if (!member.ok()) {
+      return member.status();
+    }
+    chosen[root] = member.value();
+  }
+  return Status::Ok();
 }
 
 // Calls visit(tid, values, nulls, alive) for rows that pass the index's predicate; how many rows
@@ -90,18 +126,17 @@ double VisitRows(const Rows& rows, F visit) {
           return table.ok() ? table.value()->ReadPage(block, page, scan, &forward) : table.status();
         });
     SlotNumber slots = there ? SlotCount(page) : SlotNumber{0};
+    // All before the first tuple is made, which overwrites the marks of its version.
+    Indexed chosen[kMaxSlots + 1];
+    pg::Boundary([&] { return ChooseMembers(engine, rows, page, {chosen, slots + 1U}); });
     for (SlotNumber number = 1; number <= slots; ++number) {
-      std::string_view version = VersionAt(page, number);
-      if (version.empty()) {
-        continue;
-      }
-      Standing standing = pg::Boundary([&] {
-        return rows.settled == Scn() ? StandingOf(engine, rows.view, version)
-                                     : StandingAtValidation(engine, rows, version);
-      });
+      const Standing standing = chosen[number].standing;
       if (standing == Standing::kNone) {
         continue;
       }
+      // PostgreSQL then keeps older snapshots away from the index.
+      rows.info->ii_BrokenHotChain |= chosen[number].older && rows.view.type != SNAPSHOT_MVCC;
+      std::string_view version = VersionAt(page, chosen[number].slot);
       alive += standing == Standing::kAlive ? 1 : 0;
       HeapTupleData tuple;
       MakeTuple(rows.table, page + (version.data() - page), version.size(),
@@ -135,10 +170,17 @@ double BuildIndex(Relation table, Relation index, IndexInfo* info, bool, bool, b
   if (!IsFusionIndex(index)) {
     RefuseIndex(index);
   }
+  FenceLockedTables();
   // CONCURRENTLY, while others write: what a snapshot sees now, the rest comes by ValidateIndex.
   SnapshotData* snapshot =
       info->ii_Concurrent ? RegisterSnapshot(GetTransactionSnapshot()) : nullptr;
-  View view = snapshot != nullptr ? ViewOf(snapshot) : View{SNAPSHOT_ANY, {}};
+  View view = {SNAPSHOT_ANY, {}};
+  if (snapshot != nullptr) {
+    // Whoever did not know the index may have changed its key without a new entry.
+    SettleSnapshot(snapshot);
+    view = ViewOf(snapshot);
+    view.snapshot.scn = Use().mine.settled;
+  }
   double alive = VisitRows({table, info, view, progress},
                            [&](ItemPointer tid, Datum* values, bool* nulls, bool is_alive) {
                              callback(index, tid, values, nulls, is_alive, state);
@@ -180,95 +222,8 @@ void ValidateIndex(Relation table, Relation index, IndexInfo* info, SnapshotData
   // not wait for our redo: a crash could keep the word and lose the entries.
   Engine& engine = Use();
   pg::Boundary([&] { return engine.storage.FlushRedo(engine.storage.redo().end()); });
-}
-
-// ---- the row behind an entry --------------------------------------------------------------------
-
-IndexFetchTableData* BeginFetch(Relation table) {
-  auto* fetch = static_cast<IndexFetch*>(palloc0(sizeof(IndexFetch)));
-  fetch->base.rel = table;
-  return &fetch->base;
-}
-
-void ResetFetch(IndexFetchTableData*) {}
-
-void EndFetch(IndexFetchTableData* fetch) {
-  pfree(fetch);
-}
-
-// What is, not what a snapshot sees: for exclusion constraints and the first look of ON CONFLICT.
-// PostgreSQL would wait for the transaction that decides by its id, which ours need not have: so
-// the wait is here, where nothing is latched.
-bool IsThere(Engine& engine, Relation table, RowAddress at) {
-  struct Found {
-    VersionState state;
-    TxWord other;
-  };
-  for (;;) {
-    CHECK_FOR_INTERRUPTS();
-    if (!ReadScratch(engine, table, at)) {
-      return false;
-    }
-    VersionHeader header = HeaderOfVersion(engine.scratch);
-    if (header.remover == header.creator && !OnlyLocked(header)) {
-      return false;
-    }
-    Found found = pg::Boundary([&]() -> Result<Found> {
-      TxWord other;
-      Result<VersionState> state = engine.visibility.StateOf(header, other);
-      return state.ok() ? Result<Found>(Found{state.value(), other}) : state.status();
-    });
-    if (found.state != VersionState::kNotYet && found.state != VersionState::kRemoving) {
-      return found.state == VersionState::kLive;
-    }
-    AwaitEnd(found.other, Patience::kWait);
-  }
-}
-
-bool FetchTuple(IndexFetchTableData* fetch, ItemPointer tid, SnapshotData* snapshot,
-                TupleTableSlot* slot, bool* call_again, bool* all_dead) {
-  Relation table = fetch->rel;
-  RowAddress at = AddressOf(tid);
-  *call_again = false;  // each version has entries of its own
-  if (all_dead != nullptr) {
-    *all_dead = false;
-  }
-  if (snapshot->snapshot_type == SNAPSHOT_DIRTY) {
-    snapshot->xmin = InvalidTransactionId;
-    snapshot->xmax = InvalidTransactionId;
-    snapshot->speculativeToken = 0;
-    Engine& engine = Use();
-    bool there = IsThere(engine, table, at);
-    if (there) {
-      StoreScratch(engine, table, at, slot);
-    }
-    IndexScanDesc scan = reinterpret_cast<IndexFetch*>(fetch)->scan;
-    return there && (scan == nullptr || EntryIsStillThere(scan));
-  }
-  View view = ViewOf(snapshot);
-  Engine& engine = Use();
-  if (!ReadScratch(engine, table, at)) {
-    return false;
-  }
-  VersionHeader header = HeaderOfVersion(engine.scratch);
-  bool shows = pg::Boundary([&] { return Shows(engine, view, header); });
-  if (MarksReads(table, snapshot)) {
-    ReadMarked(table, snapshot, view, at, shows);
-  }
-  if (shows) {
-    StoreScratch(engine, table, at, slot);
-    return true;
-  }
-  if (all_dead != nullptr) {
-    *all_dead = pg::Boundary(
-        [&] { return engine.visibility.IsDead(header, engine.transactions.Horizon()); });
-  }
-  return false;
-}
-
-TransactionId DeleteTuples(Relation, TM_IndexDeleteOp*) {
-  elog(ERROR, "fusion tables do not support index tuple deletion checks");
-  pg_unreachable();
+  // The index lacks rows that older snapshots see; PostgreSQL waits for this server's only.
+  AwaitRemoteSnapshots(SeenBy(snapshot).scn);
 }
 
 }  // namespace
@@ -279,6 +234,10 @@ Result<Standing> StandingOf(Engine& engine, const View& view, std::string_view v
     Result<bool> shows = engine.visibility.IsVisible(header, view.snapshot);
     return shows.ok() ? Result<Standing>(shows.value() ? Standing::kAlive : Standing::kNone)
                       : shows.status();
+  }
+  if (header.remover == header.creator && header.remover_command == header.creator_command &&
+      !OnlyLocked(header)) {
+    return Standing::kNone;  // taken back by ON CONFLICT
   }
   TxWord other;
   Result<VersionState> state = engine.visibility.StateOf(header, other);
@@ -299,11 +258,6 @@ Result<Standing> StandingOf(Engine& engine, const View& view, std::string_view v
 void FillIndexed(TableAmRoutine& routine) {
   routine.index_build_range_scan = BuildIndex;
   routine.index_validate_scan = ValidateIndex;
-  routine.index_fetch_begin = BeginFetch;
-  routine.index_fetch_reset = ResetFetch;
-  routine.index_fetch_end = EndFetch;
-  routine.index_fetch_tuple = FetchTuple;
-  routine.index_delete_tuples = DeleteTuples;
 }
 
 }  // namespace pgquorum::fusion::server

@@ -1,6 +1,8 @@
 // Row locks: FOR UPDATE and its weaker forms, and the following of a row to its latest version.
 #include "extension/fusion/table/row_locks.h"
 #include "extension/fusion/table/table_am.h"
+#include "extension/fusion/instance/remote_waits.h"
+#include "extension/fusion/standby/upserts.h"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -172,11 +174,18 @@ TM_Result Lock(Relation rel, ItemPointer tid, SnapshotData*, TupleTableSlot* slo
 }  // namespace
 
 bool RowWait::Wait(const Touch& touch, Patience patience) {
+  Engine& engine = Use();
+  // A wait in this server's line could not be ended to break a deadlock with another instance.
+  if (touch.holder.instance() != engine.transactions.instance()) {
+    Done();
+    return AwaitEnd(touch.holder, patience);
+  }
   // Who has a weaker lock already does not stand in line: the first in it may wait for him.
   if (!in_line_ && !touch.held) {
     ItemPointerData tid;
     SetTid(&tid, at_);
     if (patience == Patience::kWait) {
+      BeginRowWait(engine, touch.holder);
       LockTuple(rel_, &tid, HeavyMode(lock_));
     } else if (!ConditionalLockTuple(rel_, &tid, HeavyMode(lock_))) {
       return false;
@@ -206,7 +215,11 @@ TM_Result FailAs(Engine& engine, Relation rel, RowAddress at, const Touch& touch
     case TouchResult::kOwnCommand:
       failure->cmax = touch.command;
       // MERGE asks by it whether it was this transaction: the user's mistake.
-      failure->xmax = GetCurrentTransactionId();
+      if (IsStandbyTransaction()) {
+        RefuseSecondMerge(touch.command);
+      } else {
+        failure->xmax = GetCurrentTransactionId();
+      }
       result = TM_SelfModified;
       break;
     case TouchResult::kRemoved:

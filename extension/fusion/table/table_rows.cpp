@@ -126,6 +126,14 @@ bool ReadScratch(Engine& engine, Relation rel, RowAddress at) {
   });
 }
 
+void ReadHotChain(Engine& engine, Relation rel, RowAddress root) {
+  uint64_t segment = SegmentOf(rel);
+  pg::Boundary([&]() -> Status {
+    Result<TableStore*> table = engine.Table(segment);
+    return table.ok() ? table.value()->ReadHotChain(root, engine.hot) : table.status();
+  });
+}
+
 void StoreScratch(Engine& engine, Relation rel, RowAddress at, TupleTableSlot* slot) {
   // The tuple's data begins at a multiple of 8 behind the structure; the version's head is not
   // kept.
@@ -141,7 +149,7 @@ void StoreScratch(Engine& engine, Relation rel, RowAddress at, TupleTableSlot* s
 }
 
 void ShowOwnCreation(Engine& engine, Relation rel, RowAddress at, TupleTableSlot* slot) {
-  if (!engine.own.Has(CreatorOf(HeaderOfVersion(engine.scratch)))) {
+  if (IsStandbyTransaction() || !engine.own.Has(CreatorOf(HeaderOfVersion(engine.scratch)))) {
     return;
   }
   TransactionId own = GetCurrentTransactionId();

@@ -4,6 +4,7 @@
 // copy: no pin and no latch is held between two calls.
 #include <algorithm>
 
+#include "cachefusion/grd/ring.h"
 #include "extension/fusion/engine/serializable.h"
 #include "extension/fusion/table/table_am.h"
 
@@ -45,6 +46,8 @@ struct TableScan {
   ForwardScan forward;
   // In a parallel scan: which blocks are this process's.
   ParallelBlockTableScanWorkerData mine;
+  uint32_t shares;  // not 0: see SetScanShares()
+  uint32_t share_set;
 };
 
 // Scans that may look at every row. Serializable transactions mark the whole table for them.
@@ -95,6 +98,10 @@ void Load(TableScan& scan) {
   CHECK_FOR_INTERRUPTS();
   Engine& engine = Use();
   scan.count = 0;
+  if (scan.shares != 0 &&
+      (scan.share_set >> scan.block / kBlocksPerBucketRun % scan.shares & 1) == 0) {
+    return;
+  }
   scan.count = pg::Boundary([&] { return LoadPage(engine, scan); });
   SnapshotData* snapshot = scan.base.rs_snapshot;
   if ((scan.base.rs_flags & kWholeTable) != 0 && scan.rows &&
@@ -128,7 +135,7 @@ void Restart(TableScan& scan) {
       Shared(scan) != nullptr ? Shared(scan)->phs_nblocks : BlocksOf(engine, scan.segment);
   scan.first = 0;
   scan.floods = (scan.base.rs_flags & (SO_ALLOW_STRAT | SO_TYPE_ANALYZE)) != 0 &&
-                engine.storage.pages().WouldFlood(scan.blocks);
+                engine.storage.pages().WouldFlood(scan.blocks / std::max(scan.shares, 1U));
   scan.begun = false;
   scan.forward = {};
 }
@@ -338,18 +345,33 @@ bool SampleNextTuple(TableScanDesc desc, SampleScanState* state, TupleTableSlot*
 
 // ---- bitmaps ------------------------------------------------------------------------------------
 
-// Those rows of a page that the bitmap names and the snapshot shows.
-void LoadWanted(TableScan& scan, const TBMIterateResult& wanted) {
-  Load(scan);
-  if (wanted.ntuples >= 0) {
-    const OffsetNumber* first = &wanted.offsets[0];
-    const OffsetNumber* end = first + wanted.ntuples;
-    scan.count = static_cast<int>(
-        std::remove_if(
-            scan.shown, scan.shown + scan.count,
-            [&](SlotNumber slot) { return !std::binary_search(first, end, OffsetNumber{slot}); }) -
-        scan.shown);
+// The slots of the versions that the bitmap's entries stand for, ascending; returns how many.
+int MembersOf(const char* page, const TBMIterateResult& wanted, OffsetNumber* slots) {
+  const RootMap roots = RootsOf(page);
+  const OffsetNumber* first = &wanted.offsets[0];
+  int count = 0;
+  for (SlotNumber slot = 1; slot <= SlotCount(page); ++slot) {
+    if (std::binary_search(first, first + wanted.ntuples, OffsetNumber{roots[slot]})) {
+      slots[count++] = slot;
+    }
   }
+  return count;
+}
+
+// Those rows of a page that the bitmap names and the snapshot shows. Returns as MembersOf().
+int LoadWanted(TableScan& scan, const TBMIterateResult& wanted, OffsetNumber* slots) {
+  Load(scan);
+  if (wanted.ntuples < 0 || !scan.rows) {
+    return 0;
+  }
+  const int count = MembersOf(scan.page, wanted, slots);
+  scan.count =
+      static_cast<int>(std::remove_if(scan.shown, scan.shown + scan.count,
+                                      [&](SlotNumber slot) {
+                                        return !std::binary_search(slots, slots + count, slot);
+                                      }) -
+                       scan.shown);
+  return count;
 }
 
 // A bitmap says which rows of a page to look at, or that it has forgotten which (lossy): then all.
@@ -362,14 +384,15 @@ bool BitmapNextBlock(TableScanDesc desc, TBMIterateResult* wanted) {
   if (scan.block >= scan.blocks) {
     return false;
   }
-  LoadWanted(scan, *wanted);
+  OffsetNumber slots[kMaxSlots];
+  LoadWanted(scan, *wanted, slots);
   if (scan.rows && MarksReads(desc->rs_rd, desc->rs_snapshot)) {
     for (int i = 0; i < scan.count; ++i) {
       MarkRow(desc->rs_rd, desc->rs_snapshot, RowAddress::Of(scan.block, scan.shown[i]));
     }
-    LoadWanted(scan, *wanted);
+    const int count = LoadWanted(scan, *wanted, slots);
     TellUnseen(desc->rs_rd, desc->rs_snapshot, scan.view, scan.page,
-               wanted->ntuples < 0 ? nullptr : &wanted->offsets[0], wanted->ntuples);
+               wanted->ntuples < 0 ? nullptr : slots, count);
   }
   return scan.count > 0;
 }
@@ -428,6 +451,12 @@ Size InitializeParallel(Relation rel, ParallelTableScanDesc parallel) {
 }
 
 }  // namespace
+
+void SetScanShares(TableScanDesc desc, uint32_t count, uint32_t set) {
+  Scan(desc)->shares = count;
+  Scan(desc)->share_set = set;
+  Restart(*Scan(desc));
+}
 
 bool StopReadingAhead(PlanState* state, void* context) {
   if (state == nullptr) {

@@ -13,6 +13,7 @@ extern "C" {
 #include "commands/vacuum.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "postmaster/autovacuum.h"
 #include "storage/procarray.h"
 #include "utils/backend_progress.h"
 #include "utils/rel.h"
@@ -23,10 +24,9 @@ extern "C" {
 namespace pgquorum::fusion::server {
 namespace {
 
-struct Counts {
-  uint64_t kept = 0;
-  uint64_t removed = 0;
-};
+// Cutting a file takes a checkpoint, which autovacuum should seldom cause.
+constexpr uint32_t kLeastCutBlocks = 128;
+constexpr uint32_t kLeastAutomaticCutBlocks = 4096;
 
 // Rows that nobody sees and that indexes may still lead to. In PostgreSQL's memory, ascending.
 struct DeadList {
@@ -44,31 +44,34 @@ bool IsInList(ItemPointer tid, void* list) {
   return std::binary_search(dead.rows, dead.rows + dead.count, AddressOf(tid), Before);
 }
 
-// How many versions the page has; the dead ones are added to the list, which has room for them.
-Result<uint64_t> CollectPage(Engine& engine, uint64_t segment, uint32_t block, DeadList& list) {
+// Into Engine::chains.
+Status FindChains(Engine& engine, uint64_t segment, uint32_t block) {
+  engine.chains.clear();
   Result<TableStore*> table = engine.Table(segment);
-  if (!table.ok()) {
-    return table.status();
+  return table.ok() ? table.value()->ChainsToFree(block, engine.transactions.Horizon(),
+                                                  engine.visibility, engine.chains)
+                    : table.status();
+}
+
+// The page's dead slots are added to the list, which has room for them.
+PageCounts CollectPage(Engine& engine, uint64_t segment, uint32_t block, DeadList& list) {
+  pg::Boundary([&] { return FindChains(engine, segment, block); });
+  for (const ChainLink& chain : engine.chains) {
+    FreeChain(segment, chain);
   }
-  std::vector<RowAddress> dead;
-  Status status =
-      table.value()->CollectDead(block, engine.transactions.Horizon(), engine.visibility, dead);
-  if (!status.ok()) {
-    return status;
-  }
-  for (RowAddress at : dead) {
-    list.rows[list.count++] = at;
-  }
-  std::vector<char> page(kPageBytes);
-  Result<bool> there = table.value()->ReadPage(block, page.data());
-  if (!there.ok()) {
-    return there.status();
-  }
-  uint64_t versions = 0;
-  for (SlotNumber slot = 1; there.value() && slot <= SlotCount(page.data()); ++slot) {
-    versions += VersionAt(page.data(), slot).empty() ? 0 : 1;
-  }
-  return versions;
+  return pg::Boundary([&]() -> Result<PageCounts> {
+    Result<TableStore*> table = engine.Table(segment);
+    if (!table.ok()) {
+      return table.status();
+    }
+    std::vector<RowAddress> dead;
+    Result<PageCounts> counts = table.value()->CollectDead(block, engine.transactions.Horizon(),
+                                                           engine.visibility, engine.chains, dead);
+    for (RowAddress at : dead) {
+      list.rows[list.count++] = at;
+    }
+    return counts;
+  });
 }
 
 // The rows of a page that go: those of the list from `first` on; behind the last.
@@ -78,19 +81,6 @@ std::size_t OnePage(const DeadList& list, std::size_t first, std::vector<SlotNum
     slots.push_back(list.rows[first].slot);
   }
   return first;
-}
-
-// Their large values, into Engine::chains.
-Status FindChains(Engine& engine, uint64_t segment, const DeadList& list, std::size_t first) {
-  engine.chains.clear();
-  Result<TableStore*> table = engine.Table(segment);
-  if (!table.ok()) {
-    return table.status();
-  }
-  std::vector<SlotNumber> slots;
-  OnePage(list, first, slots);
-  return table.value()->ChainsToFree(list.rows[first].block(), slots, engine.visibility,
-                                     engine.chains);
 }
 
 // Takes the rows of the list's first page out of it; the next page's first.
@@ -157,10 +147,6 @@ void RemoveListed(Relation rel, DeadList& list, Indexes& indexes, BufferAccessSt
   for (std::size_t first = 0; first < list.count;) {
     Pace(VacuumCostPageDirty);
     Report(PROGRESS_VACUUM_HEAP_BLKS_VACUUMED, list.rows[first].block());
-    pg::Boundary([&]() -> Status { return FindChains(engine, segment, list, first); });
-    for (std::size_t i = 0; i < engine.chains.size(); ++i) {
-      FreeChain(segment, engine.chains[i]);
-    }
     first = pg::Boundary([&] { return RemovePage(engine, segment, list, first); });
   }
   list.count = 0;
@@ -178,6 +164,20 @@ void NoteIndexes(const Indexes& indexes) {
   }
 }
 
+// Gives the empty blocks at the end back; returns how many blocks are left.
+uint32_t Truncate(Engine& engine, uint64_t segment) {
+  Report(PROGRESS_VACUUM_PHASE, PROGRESS_VACUUM_PHASE_TRUNCATE);
+  while (pg::Boundary([&] { return SegmentSpace(engine.storage, segment).Shrink(); })) {
+    Pace(VacuumCostPageDirty);
+  }
+  const uint32_t least = IsAutoVacuumWorkerProcess() ? kLeastAutomaticCutBlocks : kLeastCutBlocks;
+  return pg::Boundary([&]() -> Result<uint32_t> {
+    SegmentSpace space(engine.storage, segment);
+    Status cut = space.CutFiles(least, engine.transactions.OldestUnresolved());
+    return cut.ok() ? space.Blocks() : cut;
+  });
+}
+
 void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
   Engine& engine = Use();
   uint64_t segment = SegmentOf(rel);
@@ -189,7 +189,7 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
   vac_open_indexes(rel, RowExclusiveLock, &indexes.count, &indexes.opened);
   indexes.stats = static_cast<IndexBulkDeleteResult**>(
       palloc0(sizeof(IndexBulkDeleteResult*) * static_cast<Size>(indexes.count + 1)));
-  // Without their indexes' entries going first, rows must stay where they are.
+  // Without their indexes' entries going first, dead slots must stay.
   bool removes = indexes.count == 0 || params->index_cleanup != VACOPTVALUE_DISABLED;
   DeadList list = {};
   list.room = std::max<std::size_t>(
@@ -198,7 +198,7 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
   list.rows = static_cast<RowAddress*>(
       MemoryContextAllocHuge(CurrentMemoryContext, list.room * sizeof(RowAddress)));
   BeginReport(rel, blocks, list);
-  Counts counts;
+  PageCounts counts;
   for (uint32_t block = 0; block < blocks; ++block) {
     Report(PROGRESS_VACUUM_HEAP_BLKS_SCANNED, block);
     if (!SegmentSpace::HoldsRows(block)) {
@@ -206,13 +206,13 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
     }
     Pace(VacuumCostPageHit);
     std::size_t before = list.count;
-    counts.kept += pg::Boundary([&] { return CollectPage(engine, segment, block, list); });
+    const PageCounts page = CollectPage(engine, segment, block, list);
+    counts.kept += page.kept;
+    counts.removed += page.removed;
     if (!removes) {
       list.count = before;
       continue;
     }
-    counts.kept -= list.count - before;
-    counts.removed += list.count - before;
     if (list.room - list.count < kMaxSlots || (indexes.count == 0 && list.count > 0)) {
       RemoveListed(rel, list, indexes, strategy);
     }
@@ -222,6 +222,9 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
     RemoveListed(rel, list, indexes, strategy);
   }
   pfree(list.rows);
+  if (params->truncate != VACOPTVALUE_DISABLED) {
+    blocks = Truncate(engine, segment);
+  }
   Report(PROGRESS_VACUUM_PHASE, PROGRESS_VACUUM_PHASE_FINAL_CLEANUP);
   NoteIndexes(indexes);
   vac_close_indexes(indexes.count, indexes.opened, NoLock);

@@ -5,6 +5,7 @@
 #include "extension/fusion/engine/mixed.h"
 #include "extension/fusion/table/row_locks.h"
 #include "extension/fusion/engine/serializable.h"
+#include "extension/fusion/standby/upserts.h"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -33,12 +34,19 @@ RowBytes NewRowOf(Relation rel, TupleTableSlot* slot, const Writer& writer) {
   return row;
 }
 
+std::size_t ReserveOf(Relation rel) {
+  return static_cast<std::size_t>(RelationGetTargetPageFreeSpace(rel, HEAP_DEFAULT_FILLFACTOR));
+}
+
 void NoteInserted(Relation rel, TupleTableSlot* slot, RowAddress at) {
   SetTid(&slot->tts_tid, at);
   slot->tts_tableOid = RelationGetRelid(rel);
 }
 
 void Insert(Relation rel, TupleTableSlot* slot, CommandId command, int, BulkInsertStateData*) {
+  if (TakeStoredRow(rel)) {
+    return;
+  }
   NoteFusionRows(rel);
   Writer writer = CurrentWriter(command);
   RowBytes row = NewRowOf(rel, slot, writer);
@@ -46,7 +54,8 @@ void Insert(Relation rel, TupleTableSlot* slot, CommandId command, int, BulkInse
   uint64_t segment = SegmentOf(rel);
   auto at = pg::Boundary([&]() -> Result<RowAddress> {
     Result<TableStore*> table = engine.Table(segment);
-    return table.ok() ? table.value()->Insert(AsNewRow(row), writer) : table.status();
+    return table.ok() ? table.value()->Insert(AsNewRow(row), writer, ReserveOf(rel))
+                      : table.status();
   });
   Release(rel, row, true);
   AskReaders(rel, nullptr);
@@ -78,7 +87,7 @@ void MultiInsert(Relation rel, TupleTableSlot** slots, int count, CommandId comm
     for (int i = 0; i < count; ++i) {
       fresh.push_back(AsNewRow(rows[i]));
     }
-    return table.value()->InsertMany(fresh, writer, places);
+    return table.value()->InsertMany(fresh, writer, places, ReserveOf(rel));
   });
   AskReaders(rel, nullptr);
   NoteSameKeys(rel, {});
@@ -131,7 +140,7 @@ struct Change {
   bool removal;
   bool moved;
   RowBytes row;
-  bool was_held;  // this transaction had locked the row before
+  bool same_keys;  // no indexed column changes
 };
 
 // What a change came to; `at`: of the new version.
@@ -143,16 +152,17 @@ Replaced Carry(Engine& engine, const Change& change, const Writer& writer) {
       return table.status();
     }
     if (!change.removal) {
-      return table.value()->Replace(change.at, AsNewRow(change.row), change.lock, writer,
-                                    engine.visibility);
+      NewRow row = AsNewRow(change.row);
+      row.same_keys = change.same_keys;
+      return table.value()->Replace(change.at, row, change.lock, writer, engine.visibility);
     }
     Result<Touch> touch = table.value()->Remove(change.at, writer, engine.visibility, change.moved);
     return touch.ok() ? Result<Replaced>(Replaced{touch.value(), change.at}) : touch.status();
   });
 }
 
-TM_Result Apply(Change& change, CommandId command, SnapshotData* crosscheck, bool wait,
-                TM_FailureData* failure, RowAddress& made) {
+TM_Result Apply(const Change& change, CommandId command, SnapshotData* crosscheck, bool wait,
+                TM_FailureData* failure, Replaced& done) {
   NoteFusionRows(change.rel);
   Writer writer = CurrentWriter(command);
   Engine& engine = Use();
@@ -161,14 +171,12 @@ TM_Result Apply(Change& change, CommandId command, SnapshotData* crosscheck, boo
   }
   RowWait waiting(change.rel, change.at, change.lock);
   for (;;) {
-    Replaced done = Carry(engine, change, writer);
+    done = Carry(engine, change, writer);
     if (done.touch.result == TouchResult::kWait && wait) {
       waiting.Wait(done.touch, Patience::kWait);
       continue;
     }
     waiting.Done();
-    made = done.at;
-    change.was_held = done.touch.held;
     switch (done.touch.result) {
       case TouchResult::kOk:
         return TM_Ok;
@@ -183,7 +191,7 @@ TM_Result Apply(Change& change, CommandId command, SnapshotData* crosscheck, boo
 TM_Result Delete(Relation rel, ItemPointer tid, CommandId command, SnapshotData*,
                  SnapshotData* crosscheck, bool wait, TM_FailureData* failure, bool moves) {
   Change change{rel, AddressOf(tid), RowLock::kUpdate, true, moves, {}, false};
-  RowAddress made;
+  Replaced made = {};
   TM_Result result = Apply(change, command, crosscheck, wait, failure, made);
   if (result == TM_Ok) {
     AskReaders(rel, &change.at);
@@ -234,28 +242,28 @@ TM_Result Update(Relation rel, ItemPointer tid, TupleTableSlot* slot, CommandId 
   RowAddress at = AddressOf(tid);
   RowBytes row = BytesOf(rel, tuple, CurrentWriter(command).word, &at);
   Change change{rel, at, RowLock::kNoKeyUpdate, false, false, row, false};
-  if (KeyChanges(Use(), rel, change.at, tuple, INDEX_ATTR_BITMAP_KEY)) {
+  change.same_keys = !KeyChanges(Use(), rel, change.at, tuple, compat::kIndexedColumns);
+  if (!change.same_keys && KeyChanges(Use(), rel, change.at, tuple, INDEX_ATTR_BITMAP_KEY)) {
     change.lock = RowLock::kUpdate;
   }
-  bool same_keys = IsolationIsSerializable() &&
-                   !KeyChanges(Use(), rel, change.at, tuple, compat::kIndexedColumns);
   *mode = change.lock == RowLock::kUpdate ? LockTupleExclusive : LockTupleNoKeyExclusive;
-  RowAddress made;
+  Replaced made = {};
   TM_Result result = Apply(change, command, crosscheck, wait, failure, made);
   Release(rel, change.row, result == TM_Ok);
   // As of ordinary tables: by RETURNING xmax = 0 INSERT … ON CONFLICT tells which rows are new.
   HeapTupleHeaderSetXmax(tuple->t_data,
-                         change.was_held ? FrozenTransactionId : InvalidTransactionId);
+                         made.touch.held ? FrozenTransactionId : InvalidTransactionId);
   if (owned) {
     pfree(tuple);
   }
-  *update_indexes = result == TM_Ok;  // the new version has an address of its own
+  *update_indexes = result == TM_Ok && !made.hot;
   if (result == TM_Ok) {
     AskReaders(rel, &at);
-    NoteSameKeys(rel, same_keys ? made : RowAddress{});
-    SetTid(&slot->tts_tid, made);
+    NoteSameKeys(rel, change.same_keys ? made.at : RowAddress{});
+    SetTid(&slot->tts_tid, made.at);
     slot->tts_tableOid = RelationGetRelid(rel);
-    pgstat_count_heap_update(rel, false);
+    pgstat_count_heap_update(rel, made.hot);
+    pgstat_update_heap_dead_tuples(rel, static_cast<int>(made.pruned));
   }
   return result;
 }

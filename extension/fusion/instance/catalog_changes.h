@@ -1,0 +1,61 @@
+// Makes the primary's catalog changes safe beside the other instances (docs/design/0045).
+//
+//   fence     A fusion table that the transaction has locked against writers is locked on every
+//             standby too, through the WAL, before it is read and before the commit.
+//   announce  A standby may replay the commit before its rows are published, or before it has the
+//             quorum. So fusion tables wait there from just before the commit to its outcome.
+//   replay    The commit is answered, and dropped segments go, when every instance has replayed it.
+//
+// Unless said otherwise, each function raises, and does nothing on a standalone server.
+#pragma once
+
+#include <cstdint>
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/xlogdefs.h"
+#include "nodes/nodes.h"
+}
+
+namespace pgquorum::fusion::server {
+
+// Whether the utility statement must run between the next two calls.
+bool MayChangeCatalogs(Node* statement);
+// Before it: REINDEX logs the lock of an index first, which would deadlock with a standby's
+// writers.
+void FenceBeforeReindex(Node* statement);
+void EnterCatalogStatement();
+void LeaveCatalogStatement();  // also after an error; raises nothing
+
+// Before segments are made or removed: waits until this instance has taken the catalogs over.
+void OwnCatalogs();
+// After a wait for the quorum, which PostgreSQL gives up without an error when the postmaster dies.
+// The storage must then learn nothing of the commit: the next primary decides it.
+void ExitIfOrphaned();
+// Until this primary has ended the transactions of the last one.
+void AwaitTakeover();
+bool NeedsFence(Oid relation);
+void FenceLockedTables();
+// Before a snapshot gets its number.
+void FenceInCatalogStatement();
+
+// At pre-commit. True: the commit must wait for the quorum.
+bool AnnounceCatalogChange();
+// These raise nothing. After the commit, in this order, with the publication after the first and
+// the removal of segments after the second. After an abort, only the last.
+void NoteCatalogCommit();
+void AwaitCatalogReplay();
+void EndCatalogChange();
+void ForgetFences();  // after the abort of a subtransaction
+
+// On any other instance: waits for the outcomes of announced commits.
+bool CatalogCommitIsUndecided();
+void AwaitCatalogOutcomes();
+
+// Flushes all WAL that exists, and returns its end.
+XLogRecPtr FlushAllWal();
+// Waits until no failover can lose the WAL up to `lsn`, as far as synchronous_commit asks.
+void AwaitQuorum(XLogRecPtr lsn);
+
+}  // namespace pgquorum::fusion::server

@@ -1,0 +1,142 @@
+#include "extension/fusion/table/table_am.h"
+
+#include "extension/fusion/standby/standby_writes.h"
+
+#include <optional>
+
+#include "extension/fusion/engine/transaction.h"
+
+extern "C" {
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
+#include "nodes/nodeFuncs.h"
+#include "tcop/utility.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+}
+
+#include "pgcommon/compat.h"
+
+namespace pgquorum::fusion::server {
+namespace {
+
+std::optional<bool> g_asked_read_only;  // by BEGIN or SET
+bool g_refused = false;
+
+void RequireFusion(Oid relation, LOCKMODE mode) {
+  ListCell* cell = nullptr;
+  foreach (cell, has_subclass(relation) ? find_all_inheritors(relation, mode, nullptr)
+                                        : list_make1_oid(relation)) {
+    Relation rel = table_open(lfirst_oid(cell), NoLock);
+    const char kind = rel->rd_rel->relkind;
+    // What the triggers of a view write is checked in its turn.
+    if (kind != RELKIND_PARTITIONED_TABLE && kind != RELKIND_VIEW && !IsFusionTable(rel)) {
+      RaiseNeedsPrimary(
+          psprintf("change or lock rows of ordinary table \"%s\"", RelationGetRelationName(rel)));
+    }
+    table_close(rel, NoLock);
+  }
+}
+
+bool NeedsPrimary(Oid function) {
+  return function == F_PG_NOTIFY || function == F_SETVAL_REGCLASS_INT8 ||
+         function == F_SETVAL_REGCLASS_INT8_BOOL;
+}
+
+bool RefuseCalls(Node* node, void* context) {
+  if (node == nullptr) {
+    return false;
+  }
+  if (IsA(node, Query)) {
+    return query_tree_walker(castNode(Query, node), compat::Walker(RefuseCalls), context, 0);
+  }
+  if (IsA(node, FuncExpr) && NeedsPrimary(castNode(FuncExpr, node)->funcid)) {
+    RaiseNeedsPrimary(psprintf("call %s()", get_func_name(castNode(FuncExpr, node)->funcid)));
+  }
+  return expression_tree_walker(node, compat::Walker(RefuseCalls), context);
+}
+
+}  // namespace
+
+void RaiseNeedsPrimary(const char* action) {
+  g_refused = true;
+  ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+                  errmsg("cannot %s on a standby instance", action), errhint("%s", PrimaryHint())));
+  pg_unreachable();
+}
+
+bool WritesOnStandby() {
+  return IsInstance() && IsTransactionState() && TransactionStartedDuringRecovery() &&
+         Member().roster.standbys_join.load();
+}
+
+bool UserMayWrite() {
+  return !g_asked_read_only.value_or(DefaultXactReadOnly);
+}
+
+bool MayRunOnStandby(const PlannedStmt* plan) {
+  bool writes = false;
+  ListCell* cell = nullptr;
+  foreach (cell, UserMayWrite() ? plan->rtable : NIL) {
+    const auto* entry = lfirst_node(RangeTblEntry, cell);
+    if (entry->rtekind == RTE_RELATION && entry->rellockmode != AccessShareLock) {
+      RequireFusion(entry->relid, entry->rellockmode);
+      writes = true;
+    }
+  }
+  return writes;
+}
+
+bool MayRunUtilityOnStandby(Node* statement) {
+  if (!UserMayWrite() || IsA(statement, AlterSystemStmt)) {
+    return false;
+  }
+  if (IsA(statement, CopyStmt) && castNode(CopyStmt, statement)->is_from) {
+    RequireFusion(
+        RangeVarGetRelid(castNode(CopyStmt, statement)->relation, RowExclusiveLock, false),
+        RowExclusiveLock);
+    return true;
+  }
+  const bool strong_lock =
+      IsA(statement, LockStmt) && castNode(LockStmt, statement)->mode > RowExclusiveLock;
+  if (GetCommandLogLevel(statement) == LOGSTMT_DDL || strong_lock || IsA(statement, TruncateStmt) ||
+      IsA(statement, VacuumStmt) || IsA(statement, ReindexStmt) || IsA(statement, NotifyStmt) ||
+      IsA(statement, ListenStmt)) {
+    RaiseNeedsPrimary(psprintf("execute %s", CreateCommandName(statement)));
+  }
+  return false;
+}
+
+void RefuseFunctionsOfPrimary(Query* query) {
+  RefuseCalls(reinterpret_cast<Node*>(query), nullptr);
+}
+
+bool NoteAccessMode(bool read_only) {
+  if (!read_only && !UserMayWrite() && (IsSubTransaction() || FirstSnapshotSet)) {
+    GUC_check_errcode(ERRCODE_ACTIVE_SQL_TRANSACTION);
+    GUC_check_errmsg("transaction read-write mode must be set before any query");
+    return false;
+  }
+  g_asked_read_only = read_only;
+  return true;
+}
+
+void RefusePartialCommit() {
+  if (g_refused && HasChanges()) {
+    ereport(ERROR,
+            (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+             errmsg("cannot commit a transaction of which a standby instance has refused a part"),
+             errhint("%s", PrimaryHint())));
+  }
+}
+
+void EndStandbyTransaction() {
+  g_asked_read_only.reset();
+  g_refused = false;
+}
+
+}  // namespace pgquorum::fusion::server

@@ -1,0 +1,156 @@
+// The row behind an index entry: the member of its HOT chain that a snapshot shows.
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/engine/serializable.h"
+#include "extension/fusion/standby/upserts.h"
+#include "extension/fusion/table/table_am.h"
+
+extern "C" {
+#include "access/genam.h"
+#include "miscadmin.h"
+#include "utils/snapmgr.h"
+}
+
+#include "pgcommon/boundary.h"
+
+namespace pgquorum::fusion::server {
+namespace {
+
+IndexFetchTableData* BeginFetch(Relation table) {
+  auto* fetch = static_cast<IndexFetch*>(palloc0(sizeof(IndexFetch)));
+  fetch->base.rel = table;
+  return &fetch->base;
+}
+
+void ResetFetch(IndexFetchTableData* /*fetch*/) {}
+
+void EndFetch(IndexFetchTableData* fetch) {
+  pfree(fetch);
+}
+
+// Puts a member of Engine::hot into Engine::scratch, and returns its address.
+RowAddress TakeMember(Engine& engine, RowAddress root, std::size_t member) {
+  pg::Boundary([&] { engine.scratch.assign(engine.hot.version(member)); });
+  return RowAddress::Of(root.block(), engine.hot.slot(member));
+}
+
+// The newest member that the view shows, or the chain's size.
+Result<std::size_t> FindShown(Engine& engine, const View& view) {
+  for (std::size_t member = engine.hot.size(); member-- > 0;) {
+    const Result<bool> shows = Shows(engine, view, engine.hot.header(member));
+    if (!shows.ok() || shows.value()) {
+      return shows.ok() ? Result<std::size_t>(member) : shows.status();
+    }
+  }
+  return engine.hot.size();
+}
+
+// What is, not what a snapshot sees: for exclusion constraints and the first look of ON CONFLICT.
+// PostgreSQL would wait for the transaction that decides by its id, which ours need not have: so
+// the wait is here, where nothing is latched.
+bool FetchCurrent(IndexFetch& fetch, ItemPointer tid, TupleTableSlot* slot) {
+  Relation table = fetch.base.rel;
+  Engine& engine = Use();
+  const RowAddress root = AddressOf(tid);
+  if (KnownConflict(table) != nullptr) {
+    ForgetArbitration();
+    if (!ReadScratch(engine, table, root)) {
+      elog(ERROR, "a conflicting row of a fusion table is gone");
+    }
+    StoreScratch(engine, table, root, slot);
+    return true;
+  }
+  for (;;) {
+    CHECK_FOR_INTERRUPTS();
+    ReadHotChain(engine, table, root);
+    const ChainState found = pg::Boundary([&] { return StateOfChain(engine, engine.hot); });
+    if (found.state == VersionState::kLive) {
+      StoreScratch(engine, table, TakeMember(engine, root, found.member), slot);
+      *tid = slot->tts_tid;
+      return fetch.scan == nullptr || EntryIsStillThere(fetch.scan);
+    }
+    if (found.state != VersionState::kNotYet && found.state != VersionState::kRemoving) {
+      return false;
+    }
+    AwaitEnd(found.other, Patience::kWait);
+  }
+}
+
+// Of several members that a snapshot of another kind than MVCC shows, the newest alone is given.
+bool FetchTuple(IndexFetchTableData* fetch, ItemPointer tid, SnapshotData* snapshot,
+                TupleTableSlot* slot, bool* call_again, bool* all_dead) {
+  *call_again = false;
+  if (all_dead != nullptr) {
+    *all_dead = false;
+  }
+  if (snapshot->snapshot_type == SNAPSHOT_DIRTY) {
+    snapshot->xmin = InvalidTransactionId;
+    snapshot->xmax = InvalidTransactionId;
+    snapshot->speculativeToken = 0;
+    return FetchCurrent(*reinterpret_cast<IndexFetch*>(fetch), tid, slot);
+  }
+  Relation table = fetch->rel;
+  const View view = ViewOf(snapshot);
+  Engine& engine = Use();
+  const RowAddress root = AddressOf(tid);
+  ReadHotChain(engine, table, root);
+  const std::size_t shown = pg::Boundary([&] { return FindShown(engine, view); });
+  const bool marks = MarksReads(table, snapshot);
+  if (shown < engine.hot.size()) {
+    const RowAddress found = TakeMember(engine, root, shown);
+    if (marks) {
+      ReadMarked(table, snapshot, view, found, true);
+    }
+    StoreScratch(engine, table, found, slot);
+    *tid = slot->tts_tid;
+    return true;
+  }
+  for (std::size_t member = 0; marks && member < engine.hot.size(); ++member) {
+    ReadMarked(table, snapshot, view, TakeMember(engine, root, member), false);
+  }
+  if (all_dead != nullptr) {
+    *all_dead = pg::Boundary([&] { return IsDeadChain(engine, engine.hot); });
+  }
+  return false;
+}
+
+TransactionId DeleteTuples(Relation /*table*/, TM_IndexDeleteOp* /*operation*/) {
+  elog(ERROR, "fusion tables do not support index tuple deletion checks");
+  pg_unreachable();
+}
+
+}  // namespace
+
+Result<ChainState> StateOfChain(Engine& engine, const HotChainCopy& chain) {
+  for (std::size_t member = chain.size(); member-- > 0;) {
+    const VersionHeader header = chain.header(member);
+    // Made and removed by one (sub)transaction: whatever becomes of that, nobody else sees it.
+    if (header.remover == header.creator && !OnlyLocked(header)) {
+      continue;
+    }
+    TxWord other;
+    const Result<VersionState> state = engine.visibility.StateOf(header, other);
+    if (!state.ok() || state.value() != VersionState::kNever) {
+      return state.ok() ? Result<ChainState>({state.value(), other, member}) : state.status();
+    }
+  }
+  return ChainState();
+}
+
+Result<bool> IsDeadChain(Engine& engine, const HotChainCopy& chain) {
+  const Scn horizon = engine.transactions.Horizon();
+  Result<bool> dead = true;
+  for (std::size_t member = chain.size(); member-- > 0 && dead.ok() && dead.value();) {
+    dead = engine.visibility.IsDead(chain.header(member), horizon);
+  }
+  return dead;
+}
+
+void FillIndexFetches(TableAmRoutine& routine) {
+  routine.index_fetch_begin = BeginFetch;
+  routine.index_fetch_reset = ResetFetch;
+  routine.index_fetch_end = EndFetch;
+  routine.index_fetch_tuple = FetchTuple;
+  routine.index_delete_tuples = DeleteTuples;
+}
+
+}  // namespace pgquorum::fusion::server

@@ -1,0 +1,89 @@
+-- The planner of a standby instance calls these in place of PostgreSQL's. They check privileges as those do.
+CREATE FUNCTION pgquorum_internal.fusion_nextval(regclass) RETURNS bigint
+LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_nextval';
+COMMENT ON FUNCTION pgquorum_internal.fusion_nextval(regclass) IS 'nextval() on a standby instance';
+CREATE FUNCTION pgquorum_internal.fusion_currval(regclass) RETURNS bigint
+LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_currval';
+COMMENT ON FUNCTION pgquorum_internal.fusion_currval(regclass) IS 'currval() on a standby instance';
+CREATE FUNCTION pgquorum_internal.fusion_lastval() RETURNS bigint
+LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_lastval';
+COMMENT ON FUNCTION pgquorum_internal.fusion_lastval() IS 'lastval() on a standby instance';
+CREATE FUNCTION pgquorum_internal.fusion_next_identity(internal) RETURNS bigint
+LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_next_identity';
+COMMENT ON FUNCTION pgquorum_internal.fusion_next_identity(internal) IS 'the value of an identity column on a standby instance';
+CREATE FUNCTION pgquorum_internal.fusion_arbitrate(internal) RETURNS boolean
+LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_arbitrate';
+COMMENT ON FUNCTION pgquorum_internal.fusion_arbitrate(internal) IS 'decides ON CONFLICT for one row on a standby instance';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_nextval(regclass) TO PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_currval(regclass) TO PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_lastval() TO PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_next_identity(internal) TO PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_arbitrate(internal) TO PUBLIC;
+
+-- The planner of every instance calls these in place of PostgreSQL's, which is the first argument.
+CREATE FUNCTION pgquorum_internal.fusion_advisory_void(internal) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_fusion_advisory';
+COMMENT ON FUNCTION pgquorum_internal.fusion_advisory_void(internal) IS 'an advisory lock function on an instance';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_advisory_void(internal) TO PUBLIC;
+CREATE FUNCTION pgquorum_internal.fusion_advisory_void(internal, bigint) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_fusion_advisory';
+COMMENT ON FUNCTION pgquorum_internal.fusion_advisory_void(internal, bigint) IS 'an advisory lock function on an instance';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_advisory_void(internal, bigint) TO PUBLIC;
+CREATE FUNCTION pgquorum_internal.fusion_advisory_void(internal, integer, integer) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_fusion_advisory';
+COMMENT ON FUNCTION pgquorum_internal.fusion_advisory_void(internal, integer, integer) IS 'an advisory lock function on an instance';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_advisory_void(internal, integer, integer) TO PUBLIC;
+CREATE FUNCTION pgquorum_internal.fusion_advisory_bool(internal, bigint) RETURNS boolean
+LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_fusion_advisory';
+COMMENT ON FUNCTION pgquorum_internal.fusion_advisory_bool(internal, bigint) IS 'an advisory lock function on an instance';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_advisory_bool(internal, bigint) TO PUBLIC;
+CREATE FUNCTION pgquorum_internal.fusion_advisory_bool(internal, integer, integer) RETURNS boolean
+LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_fusion_advisory';
+COMMENT ON FUNCTION pgquorum_internal.fusion_advisory_bool(internal, integer, integer) IS 'an advisory lock function on an instance';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_advisory_bool(internal, integer, integer) TO PUBLIC;
+
+CREATE FUNCTION pgquorum_internal.fusion_members(
+  OUT instance integer, OUT node_name text, OUT incarnation bigint, OUT state text, OUT owns_catalogs boolean, OUT port integer,
+  OUT this_server boolean)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_members';
+COMMENT ON FUNCTION pgquorum_internal.fusion_members() IS 'rows of system.fusion_members';
+REVOKE ALL ON FUNCTION pgquorum_internal.fusion_members() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_members() TO pgquorum_monitor;
+CREATE VIEW system.fusion_members AS SELECT * FROM pgquorum_internal.fusion_members();
+COMMENT ON VIEW system.fusion_members IS 'the instances that share the fusion storage, and dead ones that are being recovered';
+REVOKE ALL ON system.fusion_members FROM PUBLIC;
+GRANT SELECT ON system.fusion_members TO pgquorum_monitor;
+
+CREATE FUNCTION pgquorum_internal.fusion_transfers(OUT kind text, OUT pages bigint, OUT total_us bigint, OUT p99_below_us bigint)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_transfers';
+COMMENT ON FUNCTION pgquorum_internal.fusion_transfers() IS 'rows of system.fusion_transfers';
+REVOKE ALL ON FUNCTION pgquorum_internal.fusion_transfers() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_transfers() TO pgquorum_monitor;
+CREATE VIEW system.fusion_transfers AS SELECT * FROM pgquorum_internal.fusion_transfers();
+COMMENT ON VIEW system.fusion_transfers IS 'how this instance has got the pages that it asked for, and how long that took';
+REVOKE ALL ON system.fusion_transfers FROM PUBLIC;
+GRANT SELECT ON system.fusion_transfers TO pgquorum_monitor;
+
+CREATE FUNCTION pgquorum_internal.fusion_service(
+  OUT epoch bigint, OUT frozen boolean, OUT pages_sent bigint, OUT flushes_for_pages bigint, OUT past_images bigint,
+  OUT directory_entries bigint, OUT buckets_remastered bigint, OUT deadlocks bigint, OUT messages_sent bigint, OUT bytes_sent bigint,
+  OUT messages_unacknowledged bigint, OUT pages_to_recover bigint, OUT pages_recovered bigint, OUT query_workers bigint,
+  OUT global_locks bigint, OUT lock_waits bigint, OUT recovery_overdue boolean)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_service';
+COMMENT ON FUNCTION pgquorum_internal.fusion_service() IS 'row of system.fusion_service';
+REVOKE ALL ON FUNCTION pgquorum_internal.fusion_service() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_service() TO pgquorum_monitor;
+CREATE VIEW system.fusion_service AS SELECT * FROM pgquorum_internal.fusion_service();
+COMMENT ON VIEW system.fusion_service IS 'the block service, interconnect and recovery work of this instance; no row unless it has joined';
+REVOKE ALL ON system.fusion_service FROM PUBLIC;
+GRANT SELECT ON system.fusion_service TO pgquorum_monitor;
+
+CREATE FUNCTION pgquorum_internal.fusion_lock_waits(OUT pid integer, OUT kind text, OUT holder_instance integer)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_lock_waits';
+COMMENT ON FUNCTION pgquorum_internal.fusion_lock_waits() IS 'rows of system.fusion_lock_waits';
+REVOKE ALL ON FUNCTION pgquorum_internal.fusion_lock_waits() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_lock_waits() TO pgquorum_monitor;
+CREATE VIEW system.fusion_lock_waits AS SELECT * FROM pgquorum_internal.fusion_lock_waits();
+COMMENT ON VIEW system.fusion_lock_waits IS 'sessions of this instance that wait for a row or an advisory lock of another';
+REVOKE ALL ON system.fusion_lock_waits FROM PUBLIC;
+GRANT SELECT ON system.fusion_lock_waits TO pgquorum_monitor;
