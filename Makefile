@@ -113,7 +113,7 @@ check-tap: $(TEMP_INSTALL)
 
 check-tap-long: $(TEMP_INSTALL)
 	@scripts/install-deps long
-	@scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt)
+	@scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt | cut -d: -f1)
 
 lint: deps
 	@BUILD=$(BUILD) PG_CONFIG=$(PG_CONFIG) scripts/lint

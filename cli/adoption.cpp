@@ -111,15 +111,6 @@ Result<ExistingServer> OpenExistingServer(const Installation& installation, cons
   if (!configuration.ok()) {
     return configuration.status();
   }
-  // The file outlives the setting, as the tables do.
-  if (!configuration.value().Value("pgquorum.fusion_storage").value_or("").empty() ||
-      Exists(data / "pgquorum_fusion")) {
-    return WrongState("a server with a fusion storage cannot become a member")
-        .WithDetail("A member could neither read nor dump its fusion tables.")
-        .WithHint(
-            "Convert them with ALTER TABLE ... SET ACCESS METHOD heap. Then remove the setting "
-            "pgquorum.fusion_storage and the file pgquorum_fusion in the data directory.");
-  }
   if (access(directory.config.c_str(), W_OK) != 0) {
     return SystemErrorErrno("could not change the files in " + directory.config.string())
         .WithHint("Let the server's account write there while the command runs.");

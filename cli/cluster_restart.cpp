@@ -250,8 +250,7 @@ class RollingRestart {
         return s;
       }
     }
-    const Result<Rows> allowed =
-        Ask(options_, "SELECT pgquorum_internal.allow_lower_limits($1)", {target});
+    const Result<Rows> allowed = Ask(options_, "SELECT system.allow_lower_limits($1)", {target});
     if (!allowed.ok()) {
       return allowed.status();
     }

@@ -27,7 +27,8 @@ constexpr char kServerSettings[] =
     "WHERE backend_type = 'client backend' "
     "UNION ALL SELECT 'fusion_storage_problem', concat_ws(': ', 'fusion storage is ' || state, "
     "reason) "
-    "FROM system.fusion_storage WHERE state <> 'open' AND NOT pg_catalog.pg_is_in_recovery()";
+    "FROM system.fusion_storage WHERE state <> 'open' "
+    "AND (state <> 'starting' OR NOT pg_catalog.pg_is_in_recovery())";
 
 constexpr char kTrustedNetworks[] =
     "SELECT 'trusted_networks', string_agg(DISTINCT address, ', ') FROM "

@@ -112,6 +112,7 @@ void AddSandboxUp(CLI::App* sandbox, Action& action) {
       ->delimiter(',');
   up->add_option("--set", options->settings, "NAME=VALUE for postgresql.conf; may be repeated");
   up->add_flag("--supervise", options->supervise, "Restart a dead server after 100 ms");
+  up->add_flag("--fusion", options->fusion, "All data nodes read and write fusion tables");
   up->add_flag("--witness", options->witness, "The last node votes and holds no data");
   up->add_option("--timeout", options->timeout_s, "Seconds to wait")->check(CLI::Range(1, 86400));
   up->add_option("--bindir", options->bindir, "Directory of the server's programs");

@@ -198,8 +198,6 @@ std::vector<Verb> VerbsOfLaterVersions() {
   const Handler backups = NotBuilt("backups by pgquorum are",
                                    "Use pg_basebackup or pgBackRest. A new standby copies the data "
                                    "itself: pgquorum cluster join");
-  const Handler instances = NotBuilt("several instances on shared storage are",
-                                     "system.fusion_storage shows the storage of one server.");
   const Handler regions =
       NotBuilt("standby clusters in other regions are",
                "An observer keeps a distant copy: pgquorum cluster join --observer");
@@ -207,20 +205,14 @@ std::vector<Verb> VerbsOfLaterVersions() {
   const auto later_flag = [](const char* names) {
     return FlagParameter(names, "Not supported yet");
   };
-  return {
-      ActionVerb("backup", "Not supported yet: take a backup",
-                 {later("type"), later("--output"), later_flag("--include-wal")}, backups),
-      ActionVerb("restore", "Not supported yet: restore a backup",
-                 {later("--input"), later("--target")}, backups),
-      ActionVerb("rac-status", "Not supported yet: show the Cache Fusion instances", {}, instances),
-      ActionVerb("init-rac", "Not supported yet: prepare shared storage; also as --init-rac",
-                 {later("--shared-storage")}, instances),
-      ActionVerb("stats grd", "Not supported yet: show the global resource directory",
-                 {later_flag("--detail")}, instances),
-      ActionVerb("geo-replication-status", "Not supported yet: show the other regions", {},
-                 regions),
-      ActionVerb("promote-to-primary", "Not supported yet: promote a standby region",
-                 {later_flag("--force")}, regions)};
+  return {ActionVerb("backup", "Not supported yet: take a backup",
+                     {later("type"), later("--output"), later_flag("--include-wal")}, backups),
+          ActionVerb("restore", "Not supported yet: restore a backup",
+                     {later("--input"), later("--target")}, backups),
+          ActionVerb("geo-replication-status", "Not supported yet: show the other regions", {},
+                     regions),
+          ActionVerb("promote-to-primary", "Not supported yet: promote a standby region",
+                     {later_flag("--force")}, regions)};
 }
 
 }  // namespace

@@ -218,6 +218,9 @@ Status SandboxDown(const std::string& dir) {
     RemoveQuietly(sandbox.value().Home(node), true);
   }
   RemoveQuietly(sandbox.value().sockets, true);
+  if (Exists(sandbox.value().FusionStorage() / "registry")) {
+    RemoveQuietly(sandbox.value().FusionStorage(), true);
+  }
   RemoveQuietly(sandbox.value().dir / kFile, true);
   std::error_code error;
   fs::remove(sandbox.value().dir, error);  // fails, as it should, when it is not empty

@@ -42,6 +42,7 @@ struct Sandbox {
   std::vector<SandboxNode> nodes;
 
   fs::path Home(const SandboxNode& node) const { return dir / node.id; }
+  fs::path FusionStorage() const { return dir / "fusion-storage"; }
   fs::path Data(const SandboxNode& node) const { return Home(node) / "data"; }
   fs::path State(const SandboxNode& node) const { return Home(node) / "state"; }
   fs::path Log(const SandboxNode& node) const { return Home(node) / "server.log"; }
@@ -64,6 +65,7 @@ struct SandboxUpOptions {
   std::vector<std::string> settings;    // NAME=VALUE for postgresql.conf
   bool supervise = false;
   bool witness = false;  // the last node is one
+  bool fusion = false;   // all data nodes share a fusion storage
   int timeout_s = 120;
 };
 Status SandboxUp(const SandboxUpOptions& options);

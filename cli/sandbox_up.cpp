@@ -107,7 +107,7 @@ Status AssignHttpPorts(Sandbox& sandbox, const SandboxUpOptions& options) {
   return Status::Ok();
 }
 
-Status MakeDirectories(Sandbox& sandbox, const Account& account) {
+Status MakeDirectories(Sandbox& sandbox, const Account& account, bool fusion) {
   if (Exists(sandbox.dir / "sandbox.json")) {
     return WrongState("there is a sandbox in " + sandbox.dir.string() + " already")
         .WithHint("Remove it with: pgquorum sandbox down --dir " + sandbox.dir.string());
@@ -148,7 +148,8 @@ Status MakeDirectories(Sandbox& sandbox, const Account& account) {
     }
     chmod(directory.c_str(), 0755);  // clients of any account come through the sockets
   }
-  return Status::Ok();
+  return fusion ? EnsurePrivateDirectory(sandbox.FusionStorage(), account.uid, account.gid)
+                : Status::Ok();
 }
 
 Command OwnVerb(const SandboxNode& node, std::vector<std::string> words) {
@@ -229,6 +230,10 @@ class Builder {
     for (const std::string& setting : options_.settings) {
       words.insert(words.end(), {"--set", setting});
     }
+    if (options_.fusion) {
+      words.insert(words.end(),
+                   {"--set", "pgquorum.fusion_storage=" + sandbox_.FusionStorage().string()});
+    }
     if (Status s = RunVerb(node, std::move(words), "create node " + node.id); !s.ok()) {
       return s;
     }
@@ -276,6 +281,23 @@ class Builder {
     return Status::Ok();
   }
 
+  Status AllInstances() {
+    Say("waiting until all data nodes have opened the fusion storage");
+    Result<Connection> first = Connection::Open(sandbox_.NodeConninfo(sandbox_.nodes.front()));
+    Status status = first.ok()
+                        ? first.value().Query("ALTER SYSTEM SET pgquorum.ha_mode = 'rac'").status()
+                        : first.status();
+    for (const SandboxNode& node : sandbox_.nodes) {
+      if (status.ok() && !node.witness) {
+        status = Await(sandbox_, node, node.id + " did not become an instance", deadline_, [&] {
+          return QueryIsTrue(sandbox_.NodeConninfo(node),
+                             "SELECT state = 'open' FROM system.fusion_storage");
+        });
+      }
+    }
+    return status;
+  }
+
  private:
   // Until `node` sees so many healthy nodes, one of them primary.
   Status AwaitHealthy(const SandboxNode& node, std::size_t count, const std::string& otherwise) {
@@ -312,7 +334,8 @@ Status Build(Sandbox& sandbox, const SandboxUpOptions& options) {
       return s;
     }
   }
-  return builder.AllHealthy();
+  const Status healthy = builder.AllHealthy();
+  return healthy.ok() && options.fusion ? builder.AllInstances() : healthy;
 }
 
 }  // namespace
@@ -356,7 +379,7 @@ Status SandboxUp(const SandboxUpOptions& options) {
     return account.status();
   }
   sandbox.account = account.value().name;
-  if (Status s = MakeDirectories(sandbox, account.value()); !s.ok()) {
+  if (Status s = MakeDirectories(sandbox, account.value(), options.fusion); !s.ok()) {
     return s;
   }
   if (Status s = sandbox.Save(); !s.ok()) {

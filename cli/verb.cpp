@@ -2,22 +2,11 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "cli/nodes.h"
 
 namespace pgquorum::cli {
 namespace {
-
-std::string ArrayLiteral(const std::vector<std::string>& elements) {
-  std::vector<std::string> quoted;
-  for (const std::string& element : elements) {
-    std::string text = "\"";
-    for (const char c : element) {
-      text.append(c == '"' || c == '\\' ? 1 : 0, '\\').append(1, c);
-    }
-    quoted.push_back(text + "\"");
-  }
-  return "{" + JoinWords(quoted, ",") + "}";
-}
 
 // In the input syntax of the SQL type.
 std::string SqlValue(const Parameter& parameter, const Arguments::Value& value) {
@@ -25,7 +14,7 @@ std::string SqlValue(const Parameter& parameter, const Arguments::Value& value) 
     case Parameter::Type::kFlag:
       return value.flag ? "on" : "off";
     case Parameter::Type::kList:
-      return ArrayLiteral(value.list);
+      return TextArrayLiteral(value.list);
     case Parameter::Type::kNumber:
       return std::to_string(value.number);
     case Parameter::Type::kSeconds:

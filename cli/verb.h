@@ -69,6 +69,7 @@ struct Arguments {
 
 // A result in both forms, so that every command has --json.
 struct Output {
+  // NOLINTNEXTLINE(bugprone-exception-escape): Json() throws only for a type that is not null
   Output() = default;  // the command has printed its result itself
   Output(std::string for_people, Json for_programs, int code = kExitOk)
       : text(std::move(for_people)), json(std::move(for_programs)), exit_code(code) {}
@@ -138,6 +139,7 @@ std::vector<Verb> NodeVerbs();
 std::vector<Verb> ReportVerbs();
 std::vector<Verb> ConfigVerbs();
 std::vector<Verb> AlertVerbs();
+std::vector<Verb> RacVerbs();
 std::vector<Verb> OtherSpellings();
 Verb DoctorVerb();
 Verb ScriptVerb();

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/sql_comments.h"
+
 namespace pgquorum::cli {
 namespace {
 
@@ -35,36 +37,8 @@ bool NeedsExecute(std::vector<std::string> head) {
 
 }  // namespace
 
-void ScriptReader::SkipBlanksAndComments() {
-  for (;;) {
-    at_ = std::min(script_.find_first_not_of(" \t\n\r\f\v", at_), script_.size());
-    if (At("--")) {
-      at_ = std::min(script_.find_first_of("\n\r", at_), script_.size());
-      continue;
-    }
-    const std::size_t comment = at_;
-    if (!At("/*") || !SkipBlockComment()) {
-      at_ = comment;  // an unterminated comment is a token, so that it does not hide the rest
-      return;
-    }
-  }
-}
-
-bool ScriptReader::SkipBlockComment() {
-  std::size_t depth = 0;
-  while (at_ < script_.size()) {
-    const bool opens = At("/*");
-    if (!opens && !At("*/")) {
-      ++at_;
-      continue;
-    }
-    at_ += 2;
-    depth = opens ? depth + 1 : depth - 1;
-    if (depth == 0) {
-      return true;
-    }
-  }
-  return false;
+void ScriptReader::SkipBlanks() {
+  at_ = SkipBlanksAndComments(script_, at_);
 }
 
 void ScriptReader::SkipQuoted(char quote, bool backslash_escapes) {
@@ -101,7 +75,7 @@ std::string ScriptReader::ReadToken(bool standard_strings) {
     return "";
   }
   if (At("/*")) {
-    SkipBlockComment();
+    at_ = script_.size();  // it is not closed
     return "";
   }
   if (first == '$' && SkipDollarQuoted()) {
@@ -122,7 +96,7 @@ std::string ScriptReader::ReadToken(bool standard_strings) {
 }
 
 std::optional<ScriptStatement> ScriptReader::Next(bool standard_strings) {
-  for (SkipBlanksAndComments(); At(";"); SkipBlanksAndComments()) {
+  for (SkipBlanks(); At(";"); SkipBlanks()) {
     ++at_;
   }
   if (at_ == script_.size()) {
@@ -149,7 +123,7 @@ std::optional<ScriptStatement> ScriptReader::Next(bool standard_strings) {
     }
     previous = std::move(token);
     end = at_;
-    SkipBlanksAndComments();
+    SkipBlanks();
   }
   const std::string_view skipped = script_.substr(counted_to_, begin - counted_to_);
   line_ += static_cast<std::size_t>(std::count(skipped.begin(), skipped.end(), '\n'));

@@ -25,8 +25,7 @@ class ScriptReader {
 
  private:
   bool At(std::string_view text) const { return script_.substr(at_).starts_with(text); }
-  void SkipBlanksAndComments();
-  bool SkipBlockComment();
+  void SkipBlanks();  // and comments
   void SkipQuoted(char quote, bool backslash_escapes);
   bool SkipDollarQuoted();
   // Moves over one token. Returns it in lower case if it is a word or a single character.
