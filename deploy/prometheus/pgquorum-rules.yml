@@ -187,6 +187,30 @@ groups:
           summary: "The fusion storage of {{ $labels.instance }} is not open"
           description: "system.fusion_storage gives the reason."
 
+      - alert: CacheFusionLatency
+        expr: pgquorum_cache_fusion_latency_ms > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} waits more than 10 ms for pages of other instances"
+          description: "system.fusion_transfers shows which kind is slow."
+
+      - alert: FusionInstanceNotFenced
+        expr: pgquorum_cache_fusion_evicted_instances > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Commits of fusion tables on {{ $labels.instance }} wait for an evicted instance"
+          description: "Stop the server that system.fusion_members names."
+
+      - alert: FusionRecoveryOverdue
+        expr: pgquorum_cache_fusion_recovery_overdue == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} still waits for the recovery of a dead instance"
+          description: "The log of the first member in system.fusion_members gives the reason."
+
   - name: pgquorum_multimaster
     interval: 30s
     rules:

@@ -358,6 +358,51 @@ tests:
               summary: "The fusion storage of n1 is not open"
               description: "system.fusion_storage gives the reason."
 
+  - name: CacheFusionLatency
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_cache_fusion_latency_ms{cluster="a",instance="n1"}', values: 11+0x8}
+      - {series: 'pgquorum_cache_fusion_latency_ms{cluster="a",instance="n2"}', values: 10+0x8}
+    alert_rule_test:
+      - {eval_time: 270s, alertname: CacheFusionLatency, exp_alerts: []}
+      - eval_time: 5m
+        alertname: CacheFusionLatency
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, instance: n1}
+            exp_annotations:
+              summary: "n1 waits more than 10 ms for pages of other instances"
+              description: "system.fusion_transfers shows which kind is slow."
+
+  - name: FusionInstanceNotFenced
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_cache_fusion_evicted_instances{cluster="a",instance="n1"}', values: 1+0x3}
+      - {series: 'pgquorum_cache_fusion_evicted_instances{cluster="a",instance="n2"}', values: 0+0x3}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: FusionInstanceNotFenced, exp_alerts: []}
+      - eval_time: 1m
+        alertname: FusionInstanceNotFenced
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: a, instance: n1}
+            exp_annotations:
+              summary: "Commits of fusion tables on n1 wait for an evicted instance"
+              description: "Stop the server that system.fusion_members names."
+
+  - name: FusionRecoveryOverdue
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_cache_fusion_recovery_overdue{cluster="a",instance="n1"}', values: 1+0x3}
+      - {series: 'pgquorum_cache_fusion_recovery_overdue{cluster="a",instance="n2"}', values: 0+0x3}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: FusionRecoveryOverdue, exp_alerts: []}
+      - eval_time: 1m
+        alertname: FusionRecoveryOverdue
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: a, instance: n1}
+            exp_annotations:
+              summary: "n1 still waits for the recovery of a dead instance"
+              description: "The log of the first member in system.fusion_members gives the reason."
+
   - name: SiteDisconnected
     interval: 1m
     input_series:
