@@ -31,8 +31,9 @@ LOADS = ("read-only", "TPC-B")  # of pgbench
 SETTINGS = {"pgquorum.fusion_max_redo": "4096", "pgquorum.fusion_checkpoint_timeout": "1d", "max_wal_size": "4GB",
             "checkpoint_timeout": "30min", "autovacuum": "off", "maintenance_work_mem": "256MB"}
 # What is reached, by measure; recovery in seconds.
-GOALS = {"read-only": 0.7, "TPC-B": 0.6, "COPY": 0.5, "index build": 0.5, "sequential scan": 0.5}
+GOALS = {"read-only": 0.95, "TPC-B": 0.9, "COPY": 0.8, "index build": 0.8, "sequential scan": 0.5}
 RECOVERY_GOAL_SECONDS = 1.0
+SIZE_GOAL = 1.5
 
 
 class Speed(NamedTuple):
@@ -133,6 +134,17 @@ class Bench:
               + "\n".join(line.rstrip(" -") for line in report.splitlines() if line and not line.startswith("#")))
         return rate
 
+    def steady_size(self, side):
+        """Bytes of a table of 10,000 rows and its index after 200,000 updates, without VACUUM."""
+        self.sql(side, "CREATE TABLE steady (id int PRIMARY KEY, n int, pad char(84));"
+                       "INSERT INTO steady SELECT generate_series(1, 10000), 0, ''")
+        script = self._options.directory / "steady.sql"
+        script.write_text("\\set id random(1, 10000)\nUPDATE steady SET n = n + 1 WHERE id = :id;\n")
+        self.sql(side, f"ALTER DATABASE {side} SET synchronous_commit = off")
+        self.pgbench(side, "-n", "-c", CLIENTS, "-j", THREADS, "-M", "prepared", "-t", 200_000 // CLIENTS, "-f", script)
+        self.sql(side, f"ALTER DATABASE {side} RESET synchronous_commit")
+        return int(self.sql(side, "SELECT pg_total_relation_size('steady')"))
+
     def recovery_seconds(self):
         """From the start of the recovery to its end, for at least 64 MB of redo, and how many bytes there were."""
         self._server.stop("node1")
@@ -165,7 +177,7 @@ def main():
     parser.add_argument("--cache", default="256MB", help="of each side")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=10, help="of a slice of pgbench")
-    parser.add_argument("--only", action="append", choices=[*GOALS, "recovery"])
+    parser.add_argument("--only", action="append", choices=[*GOALS, "size", "recovery"])
     parser.add_argument("--profile", action="store_true")
     options = parser.parse_args()
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():
@@ -180,10 +192,14 @@ def main():
         print("settings: " + "; ".join(f"{key} = {value}" for key, value in settings.items()))
         print(f"scale {options.scale}, {CLIENTS} clients, pairs: {options.rounds}, load {os.getloadavg()[0]:.1f}\n\n"
               "| | fusion | heap | ratio (range) | to reach | processor time, ratio |\n|---|---|---|---|---|---|", flush=True)
-        only = options.only or [*GOALS, "recovery"]
+        only = options.only or [*GOALS, "size", "recovery"]
         for name in GOALS:
             if name in only:
                 report(name, bench.pairs(name))
+        if "size" in only:
+            fusion, heap = (bench.steady_size(side) >> 10 for side in SIDES)
+            print(f"| size under steady updates | {fusion} kB | {heap} kB | {fusion / heap:.2f} | ≤ {SIZE_GOAL} | – |",
+                  flush=True)
         if "recovery" in only:
             seconds, size = bench.recovery_seconds()
             print(f"| recovery of {size / (1 << 20):.0f} MB of redo | {seconds:.2f} s | – | –"

@@ -2,6 +2,19 @@
 # time goes (perf).
 SCALE ?= 10
 
-.PHONY: bench-fusion
+.PHONY: bench-fusion bench-instances
 bench-fusion: temp-install
 	@/usr/bin/python3 bench/fusion.py $(BUILD) --scale $(SCALE) --rounds $(RUNS) $(if $(PROFILE),--profile)
+	@$(MAKE) --no-print-directory bench-instances
+
+# Two instances beside one, and one beside a standalone server.
+bench-instances: temp-install
+	@/usr/bin/python3 bench/instances.py $(BUILD) --rounds $(RUNS)
+	@cmake --build $(BUILD) --parallel $(JOBS) --target fusion_block_rate >/dev/null
+	@$(BUILD)/cachefusion/service/fusion_block_rate $(RUNS)
+
+.PHONY: demo-fusion
+demo-fusion:
+	@scripts/install-deps demo
+	@$(MAKE) --no-print-directory temp-install
+	@scripts/demo-fusion $(BUILD)

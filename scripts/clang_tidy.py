@@ -14,6 +14,7 @@ SCRIPTS = pathlib.Path(__file__).resolve().parent
 CONFIG = SCRIPTS.parent / ".clang-tidy"
 PROGRAM = "clang-tidy-14"
 BATCH_SIZE = 40
+FUZZER = "LLVMFuzzerTestOneInput"
 WORK = lintlib.ROOT / os.environ.get("BUILD", "build") / "clang-tidy"
 
 
@@ -37,10 +38,8 @@ def compiler_flags() -> list[str]:
 def group_of(name: str) -> str:
     """Files of one group may share a batch. Most of the time goes into the standard headers, once for each batch."""
     parts = name.split("/")
-    if "fuzz" in parts:
-        return name  # all define the same function
     module = "/".join(parts[:2]) if parts[0] == "bgworkers" else parts[0]
-    return f"{module} tests" if "test" in parts or "sim" in parts else module
+    return f"{module} tests" if {"test", "sim", "fuzz"} & set(parts) else module
 
 
 def batches(names: list[str]) -> list[list[str]]:
@@ -58,22 +57,38 @@ def included(path: pathlib.Path) -> list[pathlib.Path]:
     return [folder / header for header in headers for folder in (lintlib.ROOT, WORK) if (folder / header).exists()]
 
 
-def fingerprint(batch: list[str], flags: list[str]) -> str:
-    """Of everything of ours that the verdict depends on."""
-    inputs = [CONFIG, *(lintlib.ROOT / name for name in batch)]
-    for path in inputs:
-        inputs += [header for header in included(path) if header not in inputs]
-    return hashlib.sha256(b"\0".join([repr((PROGRAM, batch, flags)).encode(), *(p.read_bytes() for p in inputs)])).hexdigest()
+def with_includes(names: list[str]) -> list[pathlib.Path]:
+    paths = [lintlib.ROOT / name for name in names]
+    for path in paths:
+        paths += [header for header in included(path) if header not in paths]
+    return paths
 
 
-def check_batch(batch: list[str], flags: list[str]) -> subprocess.CompletedProcess[str] | None:
-    unit = WORK / f"{fingerprint(batch, flags)}.cpp"
+def roots(names: list[str]) -> list[str]:
+    """A header is checked with the source files that include it, and by itself only if there is none."""
+    sources = [name for name in names if name.endswith(".cpp")]
+    covered = set(with_includes(sources))
+    return sources + [name for name in names if lintlib.ROOT / name not in covered]
+
+
+def unit_text(batch: list[str]) -> str:
+    # The guard comes first, since the files of a batch are in no order that it would accept.
+    names = [*lintlib.files(under="base/pure.h"), *batch]
+    # All fuzzers define the same function.
+    return "".join(f'#undef {FUZZER}\n#define {FUZZER} Fuzzer{number}\n#include "{name}"\n' for number, name in enumerate(names))
+
+
+def check_batch(batch: list[str], names: list[str], flags: list[str]) -> subprocess.CompletedProcess[str] | None:
+    inputs = with_includes(batch)
+    checked = [name for name in names if lintlib.ROOT / name in inputs]
+    verdict_depends_on = [repr((PROGRAM, batch, checked, flags)).encode(), *(path.read_bytes() for path in (CONFIG, *inputs))]
+    fingerprint = hashlib.sha256(b"\0".join(verdict_depends_on)).hexdigest()
+    unit = WORK / f"{fingerprint}.cpp"
     passed = unit.with_suffix(".passed")
     if passed.exists():
         return None
-    # The guard comes first, since the files of a batch are in no order that it would accept.
-    unit.write_text("".join(f'#include "{name}"\n' for name in [*lintlib.files(under="base/pure.h"), *batch]))
-    ours = "|".join(map(re.escape, batch))
+    unit.write_text(unit_text(batch))
+    ours = "|".join(map(re.escape, checked))
     command = [PROGRAM, "--quiet", f"--config-file={CONFIG}", f"--header-filter=(^|/)({ours})$", str(unit), "--", *flags]
     result = subprocess.run(command, cwd=lintlib.ROOT, capture_output=True, text=True)
     if result.returncode == 0:
@@ -86,4 +101,4 @@ def run(names: list[str]) -> list[subprocess.CompletedProcess[str]]:
     WORK.mkdir(parents=True, exist_ok=True)
     flags = compiler_flags()
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        return [result for result in pool.map(lambda batch: check_batch(batch, flags), batches(names)) if result]
+        return [result for result in pool.map(lambda batch: check_batch(batch, names, flags), batches(roots(names))) if result]

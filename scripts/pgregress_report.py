@@ -18,6 +18,7 @@ REFUSAL = re.compile("ERROR: +(" + "|".join((
     "cannot convert fusion table .* to a view",
     "cannot PREPARE a transaction that has changed fusion tables",
     "cannot change rows of fusion tables and of ordinary tables",
+    "cannot change or lock rows of ordinary table .* on a standby instance",
     "cannot use system column .* of fusion table")) + ")")
 IGNORED_PARAMETER = re.compile(r"^.*WARNING: +storage parameter .* has no effect on fusion table .*\n(HINT: .*\n?)?", re.M)
 KINDS = ("refused", "plan", "order", "listed")

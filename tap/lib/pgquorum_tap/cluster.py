@@ -69,12 +69,21 @@ def children(pid):
     return found
 
 
+def is_stopped(pid):
+    """By a signal, or for good."""
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(") ")[2][0] in "TZ"
+    except OSError:
+        return True
+
+
 class Cluster:
     """`nodes` members. With a Network each lives in its own namespace. `supervise` restarts a dead server after
-    100 ms. `settings` go to postgresql.conf of all nodes. `witness`: the last node is one."""
+    100 ms. `settings` go to postgresql.conf of all nodes. `witness`: the last node is one. `fusion`: all data nodes
+    read and write fusion tables."""
 
     def __init__(self, nodes=3, network=None, supervise=False, settings=None, directory=None, port=None, timeout=120,
-                 witness=False):
+                 witness=False, fusion=False):
         self.name = f"cluster{next(_numbers)}"
         self.directory = pathlib.Path(directory or f"/tmp/pgquorum-tap-{os.getpid()}-{self.name}")
         self.network = network
@@ -83,6 +92,7 @@ class Cluster:
         self._supervise = supervise
         self._settings = settings or {}
         self._timeout = timeout
+        self._fusion = fusion
         self.nodes = {}
         self.witnesses = {f"node{nodes}"} if witness else set()
         self.account = None
@@ -99,6 +109,8 @@ class Cluster:
             words.append("--supervise")
         if self.witnesses:
             words.append("--witness")
+        if self._fusion:
+            words.append("--fusion")
         for name, value in self._settings.items():
             words += ["--set", f"{name}={value}"]
         pgquorum(*words, timeout=self._timeout + 60)
@@ -139,14 +151,14 @@ class Cluster:
         n = self.nodes[node]
         return f"postgresql://{self.account}@{n.host}:{n.port}/postgres?connect_timeout=2"
 
-    def connect(self, node=None):
-        connection = psycopg2.connect(self.node_url(node) if node else self.url())
+    def connect(self, node=None, **options):
+        connection = psycopg2.connect(self.node_url(node) if node else self.url(), **options)
         connection.autocommit = True
         return connection
 
     def sql(self, query, parameters=None, node=None):
         """Rows of a query on a node, or on the primary."""
-        connection = self.connect(node)
+        connection = self.connect(node, sslmode="allow")  # the TLS handshake would cost more than most queries
         try:
             with connection.cursor() as cursor:
                 cursor.execute(query, parameters)
@@ -170,7 +182,7 @@ class Cluster:
     def primary(self):
         """Node id of the server that takes writes now, or None."""
         try:
-            connection = self.connect()
+            connection = self.connect(sslmode="allow")
         except psycopg2.OperationalError:
             return None
         try:
@@ -283,10 +295,25 @@ class Cluster:
                 os.kill(pid, number)
         return found
 
+    def freeze_walsenders(self, node, title="walsender"):
+        """Stops them while they sleep, and returns their process ids. One that was stopped at work could hold a lock
+        that the consensus worker needs, and so cause a failover."""
+        asleep = "SELECT count(*) FROM pg_stat_activity WHERE pid = ANY (%s) AND wait_event_type IN ('Activity', 'Client')"
+
+        def frozen_asleep():
+            pids = self.signal_processes(node, title, signal.SIGSTOP)
+            wait_for(lambda: all(map(is_stopped, pids)), "the WAL senders stop")
+            with contextlib.suppress(psycopg2.OperationalError):
+                if self.value(asleep, (pids,), node) == len(pids):
+                    return pids
+            self.signal_processes(node, title, signal.SIGCONT)
+            return None
+        return wait_for(frozen_asleep, f"the WAL senders of {node} are frozen in their sleep")
+
     def write_without_standbys(self, node, statement):
         """A statement that is committed on this node alone: its walsenders are frozen before, so that nobody receives
         it, and stay so. What follows is the node's death."""
-        self.signal_processes(node, "walsender", signal.SIGSTOP)
+        self.freeze_walsenders(node)
         self.sql(f"SET synchronous_commit = local; {statement}", node=node)
 
     # ---- logs --------------------------------------------------------------------------------------------------

@@ -61,6 +61,18 @@ def connect_to(server, database, user=None):
     return connection
 
 
+def await_truncation(server, *nodes):
+    """Commits on each node until a freeze has passed all that was before. Needs a low pgquorum.fusion_freeze_age."""
+    server.sql("CREATE TABLE IF NOT EXISTS burn (n int) USING fusion")
+    for node in nodes:
+        server.sql("DO $$BEGIN FOR i IN 1..2100 LOOP INSERT INTO burn VALUES (i); COMMIT; END LOOP; END$$", node=node)
+
+    def holes():
+        tables = [server.storage / f"segment-{note.name[-2:]:0>16}-0000" for note in server.storage.glob("truncated-0?")]
+        return sum(table.stat().st_blocks * 512 < table.stat().st_size for table in tables)
+    wait_for(lambda: holes() >= len(nodes), "the transaction tables have holes")
+
+
 def _signal(pids, number):
     for pid in pids:
         with contextlib.suppress(ProcessLookupError):

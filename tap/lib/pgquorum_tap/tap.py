@@ -146,13 +146,17 @@ def _run_one(number, function, shared):
     return result
 
 
+def _label():
+    path = pathlib.Path(sys.argv[0]).resolve()
+    return f"{path.parent.name}/{path.stem}"
+
+
 def _record(results, names):
     """For scripts/run-tap: this file, passed, failed, names of the skipped tests."""
     counts = os.environ.get("PGQUORUM_TAP_COUNTS")
     if not counts:
         return
-    path = pathlib.Path(sys.argv[0]).resolve()
-    label = f"{path.parent.name}/{path.stem}"
+    label = _label()
     skipped = [f"{label}:{name}" for name, result in zip(names, results) if "# SKIP" in result]
     failed = sum(result.startswith("not") for result in results)
     with open(counts, "a", encoding="utf-8") as out:
@@ -162,7 +166,8 @@ def _record(results, names):
 def main(*functions, shared=None):
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     wanted = sys.argv[1:]
-    chosen = [f for f in functions if not wanted or f.__name__ in wanted]
+    left_out = os.environ.get("PGQUORUM_TAP_LEFT_OUT", "").split()
+    chosen = [f for f in functions if (not wanted or f.__name__ in wanted) and f"{_label()}:{f.__name__}" not in left_out]
     print(f"1..{len(chosen)}", flush=True)
     common = _Shared(shared) if shared else None
     results = [_run_one(number, function, common) for number, function in enumerate(chosen, 1)]

@@ -1,7 +1,11 @@
 """Conditions that are awaited, each with a deadline."""
+import os
 import time
 
 POLL_S = 0.02
+# Most conditions open a session, which takes CPU time from the servers. So tests poll less often the longer they have
+# waited (scripts/run-tap); benchmarks keep the short interval.
+MAX_POLL_S = float(os.environ.get("PGQUORUM_MAX_POLL_S", POLL_S))
 
 
 class TimedOut(AssertionError):
@@ -11,7 +15,7 @@ class TimedOut(AssertionError):
 def wait_for(condition, what, timeout=60, errors=()):
     """Calls `condition` until it returns something true, and returns that. Exceptions in `errors` count as "not
     yet"; the last one is part of the message when time runs out."""
-    deadline = time.monotonic() + timeout
+    began = time.monotonic()
     last = None
     while True:
         try:
@@ -21,6 +25,7 @@ def wait_for(condition, what, timeout=60, errors=()):
             last = value
         except errors as error:
             last = error
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - began
+        if waited > timeout:
             raise TimedOut(f"after {timeout} s still not: {what} (last: {last!r})")
-        time.sleep(POLL_S)
+        time.sleep(min(max(POLL_S, waited / 8), MAX_POLL_S))

@@ -2,7 +2,7 @@
 """SIGSTOP of a node or of its worker: the others go on, and what wakes up again does no harm."""
 import signal
 
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.scenarios import write_through
 
 
@@ -38,6 +38,9 @@ def the_leaders_worker_is_frozen(test, cluster):
         cluster.signal_processes(leader, "pgquorum consensus", signal.SIGSTOP)
         token = cluster.value("SELECT system.create_join_token()", node=asked)
         assert token, "no token"
+        if leader == old:  # the rows after the fault could all fit into the rest of the lease
+            wait_for(lambda: any(cluster.value("SELECT NOT pg_is_in_recovery()", node=node) for node in cluster.nodes
+                                 if node != old), "another node is promoted")
     result = write_through(cluster, fault, recover=lambda _: cluster.signal_processes(leader, "pgquorum consensus",
                                                                                       signal.SIGCONT))
     assert not result.problems, result.problems

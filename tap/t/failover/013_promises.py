@@ -2,7 +2,6 @@
 """What else was promised to clients: prepared transactions, sequences, the wait for the quorum; and who may end that wait."""
 import os
 import shutil
-import signal
 import subprocess
 import tempfile
 import threading
@@ -107,7 +106,7 @@ def a_row_that_waits_is_neither_acknowledged_nor_shown_after_a_crash(test, clust
     """13, 14: no standby acknowledges; cancel and terminate do not end the wait, a crash drops it unanswered."""
     cluster.sql("CREATE TABLE waits (i int)")
     primary = cluster.await_primary()
-    frozen = cluster.signal_processes(primary, "walsender", signal.SIGSTOP)
+    frozen = cluster.freeze_walsenders(primary)
     connection, outcome = cluster.connect(primary), []
     thread = threading.Thread(target=insert, args=(connection, "waits", outcome), daemon=True)
     thread.start()

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """Logical slots named in pgquorum.failover_slots follow the primary; their consumers neither miss changes nor run ahead."""
 import re
-import signal
 
 import psycopg2
 from psycopg2.extras import LogicalReplicationConnection
@@ -110,7 +109,7 @@ def a_consumer_gets_nothing_that_a_failover_discards(test, cluster):
         return numbers(received)
     cluster.sql("INSERT INTO t VALUES (1)")
     wait_for(read, "the first row arrives")
-    cluster.signal_processes(old, "walsender pgquorum_replicator", signal.SIGSTOP)
+    cluster.freeze_walsenders(old, "walsender pgquorum_replicator")
     cluster.sql("SET synchronous_commit = local; INSERT INTO t VALUES (2)", node=old)
     wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_activity WHERE backend_type = 'walsender' AND wait_event = 'Extension'",
                                  node=old), "decoding waits for the quorum")

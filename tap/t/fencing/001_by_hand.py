@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Network isolation with system.fence_node()."""
+import concurrent.futures
 import os
 import signal
 
@@ -130,6 +131,25 @@ def a_fenced_primary_fails_over_first(_test, cluster):
     assert not result.problems, result.problems
 
 
+def of_two_fences_at_once_the_harmful_one_is_refused(_test, cluster):
+    standbys = cluster.standbys()
+    sessions = [login(cluster, cluster.await_primary(), "keeper") for _ in standbys]
+
+    def fence(session, node):
+        try:
+            session.cursor().execute("SELECT system.fence_node(%s)", (node,))
+        except psycopg2.Error as error:
+            return error.pgcode
+        finally:
+            session.close()
+        return "fenced"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        outcomes = list(pool.map(fence, sessions, standbys))
+    assert sorted(outcomes) in (["40001", "fenced"], ["55000", "fenced"]), outcomes
+    cluster.sql("INSERT INTO t VALUES (0)")
+    unfence(cluster, standbys[outcomes.index("fenced")])
+
+
 def who_insists_stops_the_writes_and_can_undo_it(_test, cluster):
     primary = cluster.await_primary()
     fenced, last = cluster.standbys()
@@ -145,4 +165,4 @@ def who_insists_stops_the_writes_and_can_undo_it(_test, cluster):
 
 main(bad_calls_change_nothing, a_fenced_standby_serves_nobody_and_gets_no_wal,
      a_node_that_does_not_answer_is_cut_off_and_learns_late, a_fenced_primary_fails_over_first,
-     who_insists_stops_the_writes_and_can_undo_it, shared=three_nodes)
+     of_two_fences_at_once_the_harmful_one_is_refused, who_insists_stops_the_writes_and_can_undo_it, shared=three_nodes)

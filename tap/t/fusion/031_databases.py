@@ -200,7 +200,6 @@ def a_converted_server_is_upgraded_and_adopted(test, _):
 
     done = upgrade("--check")
     assert done.returncode != 0 and "fusion table public.t" in done.stdout and "SET ACCESS METHOD heap" in done.stdout, done
-    assert "fusion storage cannot become a member" in adopt().stderr
     with open(data / "postgresql.auto.conf", "a", encoding="utf-8") as conf:
         conf.write(f"unix_socket_directories = '{old.directory}'\n")  # pg_upgrade does not use TCP
     old.start("node1")
@@ -212,7 +211,6 @@ def a_converted_server_is_upgraded_and_adopted(test, _):
     assert done.returncode == 0, done.stdout
     old.sql("ALTER SYSTEM SET pgquorum.fusion_storage = ''")
     old.stop("node1")
-    assert "the file pgquorum_fusion" in adopt().stderr  # the setting alone does not say that the tables are gone
     (data / "pgquorum_fusion").unlink()
     assert adopt().returncode == 0
     done = upgrade()

@@ -82,15 +82,16 @@ def sizes_count_the_storage(_, server):
 
 
 def parameters_without_effect_draw_a_warning(_, server):
-    cases = (("CREATE TABLE a (v text) USING fusion WITH (fillfactor = 70, autovacuum_enabled = off)", ["fillfactor"]),
-             ("ALTER TABLE a SET (toast.autovacuum_enabled = off, vacuum_truncate = on, parallel_workers = 2)",
-              ["toast.autovacuum_enabled", "vacuum_truncate"]),
-             ("ALTER TABLE a RESET (vacuum_truncate), ADD n int", []),
-             ("ALTER TABLE a SET ACCESS METHOD heap, SET (fillfactor = 60)", []),
-             ("ALTER TABLE a SET ACCESS METHOD fusion", ["fillfactor"]),
-             ("CREATE MATERIALIZED VIEW b USING fusion WITH (fillfactor = 70) AS TABLE a", ["fillfactor"]),
+    age = "autovacuum_freeze_min_age"
+    cases = ((f"CREATE TABLE a (v text) USING fusion WITH ({age} = 70, fillfactor = 70)", [age]),
+             ("ALTER TABLE a SET (toast.autovacuum_enabled = off, user_catalog_table = off, vacuum_truncate = on)",
+              ["toast.autovacuum_enabled", "user_catalog_table"]),
+             ("ALTER TABLE a RESET (user_catalog_table), ADD n int", []),
+             (f"ALTER TABLE a SET ACCESS METHOD heap, SET ({age} = 60)", []),
+             ("ALTER TABLE a SET ACCESS METHOD fusion", [age]),
+             (f"CREATE MATERIALIZED VIEW b USING fusion WITH ({age} = 70) AS TABLE a", [age]),
              # As pg_dump writes it.
-             ("SET default_table_access_method = fusion; CREATE TABLE public.c (n int) WITH (fillfactor='70')", ["fillfactor"]))
+             (f"SET default_table_access_method = fusion; CREATE TABLE public.c (n int) WITH ({age}='70')", [age]))
     with contextlib.closing(connect_to(server, "postgres", "alice")) as connection:
         for statement, parameters in cases:
             assert [warning.split('"')[1] for warning in warnings_of(connection, statement)] == parameters, statement

@@ -1,7 +1,9 @@
 """Limits, TLS and the life of the HTTP port, on a standalone server and its standby."""
 import contextlib
 import http.client
+import os
 import shutil
+import signal
 import socket
 import ssl
 
@@ -65,6 +67,18 @@ def a_standalone_server_has_a_role(test, servers):
     assert [m["role"] for m in request(primary, "/cluster").json()["members"]] == ["leader"]
     assert request(primary, "/history").json() == []
     assert {request(primary, path).status for path in ("/metrics", "/status", "/status.json", "/liveness")} == {200}
+
+
+def a_frozen_postmaster_fails_the_checks(test, servers):
+    node = servers.nodes["node1"]
+    postmaster = servers.postmaster(node.id)
+    os.kill(postmaster, signal.SIGSTOP)
+    try:
+        for path in ("/primary", "/health"):
+            await_status(node, path, 503)
+    finally:
+        os.kill(postmaster, signal.SIGCONT)
+    await_status(node, "/primary", 200)
 
 
 def only_this_machine_connects_by_default(test, servers):
@@ -205,7 +219,7 @@ def a_sandbox_skips_a_taken_port(test, _):
     assert shared.returncode == 2 and "cannot share" in shared.stderr, shared
 
 
-main(a_standalone_server_has_a_role, only_this_machine_connects_by_default, clients_of_every_age_are_served,
-     bad_requests_are_refused, stalled_clients_lock_nobody_out, tls_follows_reloads,
+main(a_standalone_server_has_a_role, a_frozen_postmaster_fails_the_checks, only_this_machine_connects_by_default,
+     clients_of_every_age_are_served, bad_requests_are_refused, stalled_clients_lock_nobody_out, tls_follows_reloads,
      a_server_that_is_starting_or_stopping_says_so, a_taken_port_is_reported_and_tried_again, without_a_port_there_is_no_worker,
      a_sandbox_skips_a_taken_port, shared=lambda test: test.cluster(Standalone, nodes=2))

@@ -8,7 +8,7 @@ from pgquorum_tap.cluster import NOT_YET, pgquorum
 
 def three_nodes(test):
     cluster = test.cluster()
-    cluster.sql("CREATE ROLE operator IN ROLE pgquorum_admin")
+    cluster.sql("CREATE ROLE operator LOGIN IN ROLE pgquorum_admin")
     cluster.await_caught_up()
     return cluster
 
@@ -79,7 +79,7 @@ def limits_are_lowered_and_raised_by_a_rolling_restart(test, cluster):
     assert set_parameter(cluster, "max_connections", "50") is None
     assert set_parameter(cluster, "max_prepared_transactions", "5") is None
     assert reported(cluster, "max_connections") == [("100", True)] * 3
-    restart(cluster, "--pending")
+    restart(cluster, "--pending", "--user", "operator")
     assert reported(cluster, "max_connections") == [("50", False)] * 3
     assert reported(cluster, "max_prepared_transactions") == [("5", False)] * 3
 

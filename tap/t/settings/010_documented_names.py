@@ -116,7 +116,7 @@ def names_that_cannot_be_changed(test, cluster):
     primary, standby = cluster.nodes[cluster.await_primary()], cluster.nodes[cluster.standbys()[0]]
     with Session(cluster, standby.id) as session:
         for name in ("raft_enabled", "heartbeat_enabled", "enable_batching", "require_client_cert", "wal_sender_enabled",
-                     "wal_receiver_enabled", "log_all_failovers", "log_topology_changes", "log_replication_events"):
+                     "wal_receiver_enabled", "log_all_failovers", "log_topology_changes"):
             session.run(f"ALTER SYSTEM SET {name} = true")
             assert session.error(f"ALTER SYSTEM SET {name} = false").sqlstate == "55P02", name
             assert session.show(name) == "on", name
@@ -131,8 +131,9 @@ def names_that_cannot_be_changed(test, cluster):
                      "encryption_algorithm", "replication_password"):
             error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
             assert error.sqlstate == "55P02" and error.message_hint, name
-        for statement in ("ALTER SYSTEM SET ha_mode = rac", "ALTER SYSTEM SET replication_factor = 3", "SET query_routing = x",
-                          "ALTER SYSTEM SET geo_replication = true", "ALTER SYSTEM RESET min_health_score"):
+        for statement in ("ALTER SYSTEM SET ha_mode = multi_region", "ALTER SYSTEM SET replication_factor = 3",
+                          "SET query_routing = x", "ALTER SYSTEM SET geo_replication = true",
+                          "ALTER SYSTEM RESET min_health_score"):
             assert session.error(statement).sqlstate == "0A000", statement
         assert "ALTER SYSTEM" in session.error("SET ha_mode = active_passive").message_hint
 

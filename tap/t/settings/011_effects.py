@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import io
+import os
 import re
 import signal
 
@@ -197,7 +198,37 @@ def read_from_leader_never_reads_stale_rows(test, cluster):
         cluster.signal_processes(old, "pgquorum consensus", signal.SIGCONT)
 
 
+def the_third_failed_health_check_causes_a_failover(test, cluster):
+    """Without its socket file, the server's check of itself fails at once."""
+    cluster.await_healthy()
+    old = cluster.await_primary()
+    directory = cluster.value("SHOW unix_socket_directories", node=old)
+    path = f"{directory}/.s.PGSQL.{cluster.nodes[old].port}"
+    since = cluster.log_size(old)
+    os.unlink(path)
+    cluster.await_primary(other_than=old)
+    assert cluster.log_since(old, since).count("a health check failed") == 3
+    cluster.await_healthy()
+
+
+def streams_are_audited_on_request(test, cluster):
+    def await_last(node, *expected):
+        last = "SELECT action, old_value, new_value FROM system.audit_log WHERE object = %s ORDER BY id DESC NULLS LAST LIMIT 1"
+        wait_for(lambda: cluster.sql(last, (node,)) == [expected], f"the audit log has {expected}")
+    cluster.await_healthy()
+    primary, standby = cluster.await_primary(), cluster.standbys()[0]
+    assert cluster.sql("SELECT * FROM system.audit_log WHERE action LIKE 'replication_st%'") == []
+    alter(cluster, "SET log_replication_events = true")
+    await_last(standby, "replication_started", None, primary)
+    cluster.stop(standby)
+    await_last(standby, "replication_stopped", primary, None)
+    cluster.start(standby)
+    await_last(standby, "replication_started", None, primary)
+    alter(cluster, "RESET log_replication_events")
+
+
 main(ha_mode_decides_whether_standbys_serve, raft_follows_its_settings_without_a_restart,
      min_quorum_size_counts_the_copies_of_a_commit, synchronous_standby_names_is_a_preference,
      semi_sync_commits_alone_when_no_standby_works, wal_settings_reach_the_primary_from_a_standby,
-     read_from_leader_never_reads_stale_rows, shared=three_nodes)
+     read_from_leader_never_reads_stale_rows, the_third_failed_health_check_causes_a_failover, streams_are_audited_on_request,
+     shared=three_nodes)

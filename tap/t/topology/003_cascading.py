@@ -63,7 +63,7 @@ def it_follows_a_failover_through_its_source(test, cluster):
 
 
 def it_leaves_a_source_that_hangs(test, cluster):
-    cluster.signal_processes(SOURCE, "walsender", signal.SIGSTOP)
+    cluster.freeze_walsenders(SOURCE)
     write_through(cluster, 4)
     cluster.signal_processes(SOURCE, "walsender", signal.SIGCONT)
 

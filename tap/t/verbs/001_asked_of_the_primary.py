@@ -47,7 +47,8 @@ def a_logical_slot_that_stays_behind_is_named(test, cluster):
     assert done.stdout.startswith(f"{target} is the primary"), done
     assert "slots do not follow to the new primary: cdc" in done.stderr, done
     cluster.await_healthy()
-    cluster.sql("SELECT pg_drop_replication_slot('cdc')", node=old)
+    # A rewind of the old primary's last WAL has removed the slot already.
+    cluster.sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'cdc'", node=old)
 
 
 def the_command_line_tells_the_outcome(test, cluster):
