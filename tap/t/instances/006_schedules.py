@@ -216,5 +216,6 @@ main(a_constraint_awaits_the_commit_of_a_dead_writer, no_error_and_no_reader_ove
      a_writer_awaits_the_outcome_of_a_truncation_that_is_lost, a_joiner_leaves_the_segment_of_an_open_transaction_alone,
      a_new_primary_makes_no_segment_before_the_old_one_is_fenced, no_sequence_value_comes_twice,
      concurrent_index_commands_await_users_elsewhere, nothing_is_published_that_the_quorum_lacks,
-     a_joiner_has_replayed_the_schema_before_its_first_row, a_restored_base_backup_does_not_open_the_storage,
-     a_commit_that_outlives_its_postmaster_is_left_to_the_next_primary, shared=three_instances)
+     a_joiner_has_replayed_the_schema_before_its_first_row, a_commit_that_outlives_its_postmaster_is_left_to_the_next_primary,
+     a_restored_base_backup_does_not_open_the_storage,  # last: it stops the cluster
+     shared=three_instances)

@@ -87,7 +87,8 @@ def alerts_follow_a_failover_and_the_loss_of_the_quorum(test):
     cluster.await_healthy()
     for alert in ("InstanceDown", "NoMaster", "QuorumLost", "ReplicaOffline"):
         prometheus.await_alert(alert, 0)
-    assert not prometheus.query('count_over_time(ALERTS{alertname="SplitBrain"}[1h])')
+    # It may be pending once: a failover is shorter than the time between the scrapes of two nodes.
+    assert not prometheus.query('count_over_time(ALERTS{alertname="SplitBrain",alertstate="firing"}[1h])')
 
 
 main(promtool_accepts_the_configuration_and_the_rules, alerts_follow_a_failover_and_the_loss_of_the_quorum)
