@@ -179,8 +179,8 @@ Result<uint32_t> Cache::PinPage(PageId id, ScanFrames* scan, uint32_t usage) {
     frame.state.store(0, std::memory_order_release);
     return found;
   }
-  frame.segment = id.segment;
-  frame.block = id.block;
+  frame.segment.store(id.segment, std::memory_order_relaxed);
+  frame.block.store(id.block, std::memory_order_relaxed);
   frame.next = HeadOf(id);
   HeadOf(id) = taken.value() + 1;
   frame.state.store(kLinked | kOnePin | usage, std::memory_order_release);

@@ -31,8 +31,10 @@ namespace pgquorum::fusion {
 struct alignas(64) CacheFrame {  // a cache line of its own: busy pages are often loaded together
   std::atomic<uint32_t> state;   // pins, usage, flags: cache.cpp
   uint32_t next;                 // in the hash chain; the partition's latch
-  uint64_t segment;              // changes only while the frame is unlinked
-  uint32_t block;
+  // These two change only while the frame is unlinked. A sweep reads them without a pin, and again
+  // under the partition's latch.
+  std::atomic<uint64_t> segment;
+  std::atomic<uint32_t> block;
   std::atomic<uint32_t> mode;   // BlockMode granted, 0: none
   std::atomic<uint64_t> epoch;  // of the grant
   std::atomic<uint64_t> dirty_from;
