@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """WAL archiving while a cluster runs both versions, and afterwards."""
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.archive import Archive, await_progress, write_segment
 from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.upgrade import UpgradableCluster
@@ -30,6 +30,10 @@ def either_version_archives_and_the_upgraded_cluster_hands_over(test):
     for node in (second, last):
         cluster.upgrade(node)
         cluster.await_healthy()
+    # The standbys reconnect once the keys are recorded, which would call a switchover off.
+    for node in (second, last):
+        wait_for(lambda n=node: cluster.sql("SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming' "
+                                            "AND sender_host LIKE '%.member.pgquorum'", node=n), "the primary's key is pinned")
     await_progress(cluster, "status = 'archiving'")
     archive.hang()
     backlog = [write_segment(cluster) for _ in range(2)]
