@@ -2,8 +2,10 @@
 #include "pgcommon/port.h"
 
 extern "C" {
+#include "catalog/pg_authid.h"
 #include "libpq/auth.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 }
 
 #include "pgcommon/guc.h"
@@ -20,6 +22,13 @@ namespace {
 
 ClientAuthentication_hook_type g_next = nullptr;
 
+// The server caches the memberships of the role that it was last asked about. Before the database
+// is chosen they lack pg_database_owner, and the owner would have no rights in the schema public.
+void EvictCachedMemberships() {
+  has_privs_of_role(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
+  is_member_of_role_nosuper(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
+}
+
 void OnAuthentication(Port* port, int status) {
   if (g_next != nullptr) {
     g_next(port, status);
@@ -33,6 +42,7 @@ void OnAuthentication(Port* port, int status) {
     replication_login::Prepare(*port);
     send_buffer::Apply(guc::wal_sender_buffer_size);
   }
+  EvictCachedMemberships();
 }
 
 }  // namespace

@@ -205,6 +205,14 @@ def who_may_change_what(test, cluster):
         assert session.error(CHANGED).sqlstate == "42501"
 
 
+def the_owner_of_a_database_has_its_rights(_, cluster):
+    cluster.sql("CREATE USER proprietor")
+    cluster.sql("CREATE DATABASE owned OWNER proprietor")
+    connection = cluster.connect(user="proprietor", dbname="owned")
+    connection.cursor().execute("CREATE TABLE public.first ()")
+    connection.close()
+
+
 def the_view_shows_source_and_pending_restart(test, cluster):
     with Session(cluster, cluster.standbys()[0]) as session:
         def row(name):
@@ -232,4 +240,4 @@ def the_view_shows_source_and_pending_restart(test, cluster):
 
 main(every_statement_of_the_manual, keys_of_the_configuration_files, names_that_cannot_be_changed, mistakes_are_explained,
      a_password_stays_out_of_the_server_log, session_settings, who_may_change_what, the_view_shows_source_and_pending_restart,
-     shared=three_nodes)
+     the_owner_of_a_database_has_its_rights, shared=three_nodes)
