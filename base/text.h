@@ -15,6 +15,15 @@ inline std::string AsciiLower(std::string_view text) {
   return lower;
 }
 
+// Every other byte becomes a question mark.
+inline std::string PrintableAscii(std::string_view text) {
+  std::string printable(text);
+  for (char& c : printable) {
+    c = c >= ' ' && c <= '~' ? c : '?';
+  }
+  return printable;
+}
+
 // In the input syntax of text[].
 inline std::string TextArrayLiteral(const std::vector<std::string>& elements) {
   std::string text = "{";

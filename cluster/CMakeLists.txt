@@ -7,6 +7,7 @@ add_subdirectory(fencing)
 add_subdirectory(alerts)
 add_subdirectory(http)
 add_subdirectory(statements)
+add_subdirectory(router)
 
 pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_base)
 pgquorum_pure_library(pgquorum_cluster_machine cluster_machine.cpp raft_options.cpp
