@@ -10,7 +10,8 @@ if(PGQUORUM_PURE_ONLY)
   return()
 endif()
 
-file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp api/*.cpp boot/*.cpp crdt/*.cpp fusion/*/*.cpp hooks/*.cpp)
+file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp api/*.cpp boot/*.cpp crdt/*.cpp fusion/*/*.cpp hooks/*.cpp
+     router/*.cpp)
 list(REMOVE_ITEM SOURCES ${BOOT_SOURCES})
 pgquorum_pg_module(pgquorum ${SOURCES}
                    LIBS pgquorum_statements pgquorum_guc pgquorum_fusion_table pgquorum_fusion_index pgquorum_fusion_service

@@ -59,9 +59,11 @@ void _PG_init(void) {
   hooks::InstallQueryPlanner(fusion_tables);
   hooks::InstallPermissions();
   hooks::InstallErrorContext();
+  if (fusion_tables || member) {
+    hooks::InstallObjectAccess(fusion_tables);
+  }
   if (fusion_tables) {
     hooks::InstallPlanner();
-    hooks::InstallObjectAccess();
     hooks::InstallFunctionCalls();
   }
   if (fusion::server::Configured()) {

@@ -1,5 +1,6 @@
 #include "extension/resources.h"
 
+#include "cluster/router/control.h"
 #include "pgcommon/memory_policy.h"
 
 #include "extension/fusion/engine/memory.h"
@@ -16,6 +17,7 @@ extern "C" {
 #include "extension/crdt/values.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/router_memory.h"
 #include "pgcommon/settings_memory.h"
 #include "pgcommon/shmem.h"
 
@@ -142,6 +144,7 @@ void RegisterWorkers(bool member) {
 void RequestSharedMemory() {
   RequestAddinShmemSpace(shmem::Size(compat::ProcessSlots()));
   RequestAddinShmemSpace(shmem::SettingsMemorySize());
+  RequestAddinShmemSpace(shmem::RouterMemorySize());
   RequestAddinShmemSpace(crdt_types::SharedMemorySize());
   RequestAddinShmemSpace(fusion::server::MemoryBytes());
   RequestAddinShmemSpace(replication::server::kSharedBytes);

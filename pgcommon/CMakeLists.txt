@@ -6,6 +6,7 @@ endif()
 
 pgquorum_pg_library(pgquorum_pgcommon ask.cpp folds.cpp guard.cpp raise.cpp standby_limits.cpp wal_files.cpp
                     LIBS pgquorum_crdt pgquorum_parameters pgquorum_base)
-pgquorum_pg_library(pgquorum_shmem request_queue.cpp send_buffer.cpp settings_memory.cpp shmem.cpp LIBS pgquorum_pgcommon)
+pgquorum_pg_library(pgquorum_shmem request_queue.cpp router_memory.cpp send_buffer.cpp settings_memory.cpp shmem.cpp
+                    LIBS pgquorum_pgcommon)
 # The settings' variables exist once, in the preloaded module.
 pgquorum_pg_library(pgquorum_guc guc.cpp LIBS pgquorum_shmem)

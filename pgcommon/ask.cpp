@@ -15,12 +15,20 @@ bool IsInstalled() {
   return OidIsValid(get_extension_oid("pgquorum", true));
 }
 
-char* AskAsSuperuser(const char* statement) {
+void RequireInstalled() {
   if (!IsInstalled()) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("extension pgquorum is not installed in this database"),
                     errhint("CREATE EXTENSION pgquorum;")));
   }
+}
+
+char* AskAsSuperuser(const char* statement) {
+  RequireInstalled();
+  return QueryAsSuperuser(statement);
+}
+
+char* QueryAsSuperuser(const char* statement) {
   MemoryContext caller = CurrentMemoryContext;
   Oid user = InvalidOid;
   int security = 0;

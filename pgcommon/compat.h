@@ -4,12 +4,15 @@
 
 extern "C" {
 #include "catalog/index.h"
+#include "catalog/pg_database.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "parser/parse_node.h"
+#include "postmaster/postmaster.h"
 #include "replication/slot.h"
 #include "replication/walsender_private.h"
 #include "storage/proc.h"
+#include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/relcache.h"
@@ -56,6 +59,37 @@ inline bool HoldsLock(const LOCKTAG& tag, LOCKMODE mode) {
   return LockHeldByMe(&tag, mode, false);
 #else
   return LockHeldByMe(&tag, mode);
+#endif
+}
+
+// Between transactions these are the session's advisory locks.
+inline bool HoldsSharedLockTableEntry() {
+  for (auto& partition : MyProc->myProcLocks) {
+#if PG_VERSION_NUM >= 160000
+    if (!dlist_is_empty(&partition)) {
+#else
+    if (!SHMQueueEmpty(&partition)) {
+#endif
+      return true;
+    }
+  }
+  return false;
+}
+
+inline bool MayConnect(Oid database, Oid role) {
+#if PG_VERSION_NUM >= 160000
+  return object_aclcheck(DatabaseRelationId, database, role, ACL_CONNECT) == ACLCHECK_OK;
+#else
+  return pg_database_aclcheck(database, role, ACL_CONNECT) == ACLCHECK_OK;
+#endif
+}
+
+// Of max_connections, those that any role may use.
+inline int UnreservedConnections() {
+#if PG_VERSION_NUM >= 160000
+  return MaxConnections - SuperuserReservedConnections - ReservedConnections;
+#else
+  return MaxConnections - ReservedBackends;
 #endif
 }
 

@@ -1,12 +1,6 @@
 #include "pgcommon/settings_memory.h"
 
-extern "C" {
-#include "storage/lwlock.h"
-#include "storage/shmem.h"
-}
-
-#include <new>
-
+#include "pgcommon/attach.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::shmem {
@@ -18,16 +12,9 @@ std::size_t SettingsMemorySize() {
 shared::SettingsMemory& SettingsMemory() {
   static shared::SettingsMemory* memory = nullptr;
   if (memory == nullptr) {
-    bool found = false;
-    LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-    void* bytes = ShmemInitStruct("pgquorum settings", SettingsMemorySize(), &found);
-    memory = static_cast<shared::SettingsMemory*>(bytes);
-    if (!found) {
-      memset(bytes, 0, SettingsMemorySize());
-      new (bytes) shared::SettingsMemory;
-      ConditionVariableInit(&memory->reads.changed);
-    }
-    LWLockRelease(AddinShmemInitLock);
+    memory = AttachOrCreate<shared::SettingsMemory>(
+        "pgquorum settings", SettingsMemorySize(),
+        [](shared::SettingsMemory& created) { ConditionVariableInit(&created.reads.changed); });
   }
   return *memory;
 }

@@ -62,6 +62,8 @@ class LocalServer {
   void SetDiskTimeout(failover::TimeNs timeout) { disk_timeout_ = timeout; }
   void SetHealthCheckFailures(int64_t limit) { health_checks_.SetLimit(limit); }
 
+  void SetRoutersBusy(bool busy) { facts_.routers_busy = busy; }
+
   // For this node's report.
   void SetStalled(uint32_t stalled_ms) { facts_.stalled_ms = stalled_ms; }
 

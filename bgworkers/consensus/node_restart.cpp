@@ -5,6 +5,7 @@
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/restart_order.h"
+#include "bgworkers/consensus/tasks/router_pause.h"
 
 namespace pgquorum::consensus {
 
@@ -85,10 +86,12 @@ void Node::OnRestart(const std::string& caller, const std::string& request,
 // A Raft leader hands over first: that is quicker than an election.
 void Node::ObeyRestart(const std::string& by) {
   const auto restart = [this, by] {
-    const Status restarted = server_.RestartOrderly("asked for by " + by);
-    if (!restarted.ok()) {
-      ereport(LOG, (errmsg("pgquorum: could not restart: %s", restarted.message().c_str())));
-    }
+    RestartAfterRouters([this, by] {
+      const Status restarted = server_.RestartOrderly("asked for by " + by);
+      if (!restarted.ok()) {
+        ereport(LOG, (errmsg("pgquorum: could not restart: %s", restarted.message().c_str())));
+      }
+    });
   };
   if (host_->status()->role != raft::Role::kLeader) {
     restart();

@@ -234,7 +234,7 @@ void Agent::ActPrimary(const Context& c, Out& out) {
     case AgentState::kDraining:
       if (c.facts.checkpoint_tag != c.draining->verb.id.value()) {
         out.push_back(Checkpoint{c.draining->verb.id.value()});
-      } else {
+      } else if (!c.facts.routers_busy) {
         WantClosed(c.facts, out, /*retryable=*/true);
       }
       break;

@@ -15,7 +15,6 @@ namespace {
 using NameKind = DocumentedName::Kind;
 
 constexpr std::string_view kReplicationPassword = "replication_password";
-constexpr std::string_view kRouter = "the router";
 constexpr std::string_view kRegions = "standby clusters in other regions";
 constexpr std::string_view kDistributedTables = "distributed tables";
 constexpr std::string_view kNewAddress =
@@ -32,6 +31,7 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
     {"parallel_workers", NameKind::kParameter, "max_parallel_workers_per_gather"},
     {"read_from_leader", NameKind::kParameter, "pgquorum.read_from_leader"},
+    {"read_your_writes", NameKind::kParameter, "pgquorum.read_your_writes"},
     {"trigger_file", NameKind::kParameter, "pgquorum.trigger_file"},
     {"wal_sender_buffer_size", NameKind::kParameter, "pgquorum.wal_sender_buffer_size"},
 
@@ -68,10 +68,6 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"distributed_query_threshold", NameKind::kPlanned, kDistributedTables},
     {"geo_replication", NameKind::kPlanned, kRegions},
     {"inter_region_replication", NameKind::kPlanned, kRegions},
-    {"lb_min_health_score", NameKind::kPlanned, kRouter},
-    {"load_balance_mode", NameKind::kPlanned, kRouter},
-    {"min_health_score", NameKind::kPlanned, kRouter},
-    {"query_routing", NameKind::kPlanned, kRouter},
     {"region_failover_priority", NameKind::kPlanned, kRegions},
     {"replication_factor", NameKind::kPlanned, kDistributedTables},
 });

@@ -51,6 +51,7 @@ constexpr Form kForms[] = {
     {"add_region", "ALTER SYSTEM ADD REGION :name WITH NODES (nodes", ""},
     {"create_workload_policy",
      "CREATE WORKLOAD POLICY :name FOR WORKLOAD_TYPE = :workload_type ROUTE TO NODES (nodes", ""},
+    {"drop_workload_policy", "DROP WORKLOAD POLICY :name", ""},
     {"rebalance_data", "ALTER SYSTEM REBALANCE DATA FROM NODES (from_nodes TO NODE :to_node",
      "strategy"},
 };
@@ -277,7 +278,8 @@ bool IsAdministrationStatement(std::string_view script, std::size_t offset) {
     }
   }
   return (BeginsWith(statement, "ALTER SYSTEM") && !IsSettingStatement(statement)) ||
-         BeginsWith(statement, "ALTER NODE") || BeginsWith(statement, "CREATE WORKLOAD");
+         BeginsWith(statement, "ALTER NODE") || BeginsWith(statement, "CREATE WORKLOAD") ||
+         BeginsWith(statement, "DROP WORKLOAD");
 }
 
 }  // namespace pgquorum::statements

@@ -209,10 +209,10 @@ const shared::MemberView* AwaitMember(const shared::Root* root, const char* name
 }
 
 // Data goes to members only, and not to a witness: its machine may be trusted less.
-void CheckNodeCertificate(const shared::Root* root, const Port& connection) {
+const shared::MemberView* CheckNodeCertificate(const shared::Root* root, const Port& connection) {
   const char* name = connection.peer_cn;
   if (name == nullptr) {
-    return;  // the administrator has chosen another method in pg_hba.conf
+    return nullptr;  // the administrator has chosen another method in pg_hba.conf
   }
   if (root->boot.mode == shared::Mode::kClosed) {
     ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("this node is closed"),
@@ -248,6 +248,7 @@ void CheckNodeCertificate(const shared::Root* root, const Port& connection) {
     ereport(FATAL, (errcode(kNotTheirs), errmsg("node \"%s\" is a witness", name),
                     errdetail("It gets no data: it neither copies nor streams.")));
   }
+  return member;
 }
 
 Refusal Judge(const shared::Root* root, const CountedName& name, const Port& connection) {
@@ -284,6 +285,25 @@ void AwaitSettling() {
   }
 }
 
+void CheckService(const char* user) {
+  shared::Root* root = shmem::Attach();
+  RefuseIfOutOfService(root, user);
+  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user)) {
+    Refuse(root, FATAL);
+  }
+}
+
+void CheckRouterCertificate(const Port& connection) {
+  const shared::MemberView* member =
+      member_tls::InUse() ? CheckNodeCertificate(shmem::Attach(), connection) : nullptr;
+  if (member == nullptr || member->role == shared::MemberRole::kObserver ||
+      !node_certificate::HasRecordedKey(member->name.data,
+                                        shmem::Attach()->boot.state_directory.data)) {
+    ereport(FATAL, (errcode(kNotTheirs),
+                    errmsg("a router needs the recorded key of a voting member that holds data")));
+  }
+}
+
 void CheckLogin(const char* user) {
   shared::Root* root = shmem::Attach();
   if (root == nullptr || root->boot.mode == shared::Mode::kStandalone) {
@@ -295,10 +315,7 @@ void CheckLogin(const char* user) {
                     errmsg("this host name is reserved for connections of %s", kReplicator),
                     errhint("Connect by the server's address, or by its name in lower case.")));
   }
-  RefuseIfOutOfService(root, user);
-  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user)) {
-    Refuse(root, FATAL);
-  }
+  CheckService(user);
   if (strcmp(user, kReplicator) == 0 && MyProcPort != nullptr) {
     CheckNodeCertificate(root, *MyProcPort);
     timeline_guard::GuardConnection();

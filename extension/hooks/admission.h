@@ -1,6 +1,8 @@
 // Who may use this node now: at login and, for sessions that were there before, at each statement.
 #pragma once
 
+struct Port;
+
 namespace pgquorum::admission {
 
 // In ClientAuthentication_hook, after a successful authentication, before the others. A node that
@@ -14,6 +16,11 @@ void AwaitSettling();
 // pass, as far as timeline_guard.h lets them. A certificate of pgquorum_replicator must be from the
 // cluster's authority, name a member that holds data, and be for that member's key.
 void CheckLogin(const char* user);
+
+// For a router's login, on a member: the part of CheckLogin() that is about the role, and the one
+// that is about the peer. Both raise FATAL.
+void CheckService(const char* user);
+void CheckRouterCertificate(const Port& connection);
 
 // A replication connection under a name that counts for commits ("node2.t7", the form of the names
 // in synchronous_standby_names) is the standby's word that it follows the appointment of timeline 7

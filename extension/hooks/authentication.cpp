@@ -1,4 +1,5 @@
 // Dispatcher of ClientAuthentication_hook.
+#include "extension/router/proxy_login.h"
 #include "pgcommon/port.h"
 
 extern "C" {
@@ -30,12 +31,13 @@ void EvictCachedMemberships() {
 }
 
 void OnAuthentication(Port* port, int status) {
+  const bool routed = status == STATUS_OK && router::server::AcceptProxyLogin(*port);
   if (g_next != nullptr) {
     g_next(port, status);
   }
   // A new process has the setting from the postmaster, without its assign hook having run here.
   shmem::NoteSyncGeneration(static_cast<uint64_t>(guc::sync_generation));
-  if (status == STATUS_OK) {
+  if (status == STATUS_OK && !routed) {
     admission::AwaitSettling();
     admission::CheckLogin(port->user_name);
     admission::MarkSession();

@@ -1,9 +1,9 @@
 // Dispatchers of ExecutorStart_hook, ExecutorRun_hook and ExecutorFinish_hook.
 //
-// Order at the start: admission, fence, the wait for other sites, the snapshot's fusion commit
-// number, the hook that was there before, bitmap scans of and ON CONFLICT on fusion tables. Before
-// the finish, which runs AFTER triggers: whether rows of fusion tables and others may meet in a
-// transaction.
+// Order at the start: admission, router, fence, the wait for other sites, the snapshot's fusion
+// commit number, the hook that was there before, bitmap scans of and ON CONFLICT on fusion tables.
+// Before the finish, which runs AFTER triggers: whether rows of fusion tables and others may meet
+// in a transaction.
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/engine/memory.h"
 #include "extension/fusion/engine/mixed.h"
@@ -27,6 +27,7 @@ extern "C" {
 #include "extension/hooks/query_latency.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/upgrade_guard.h"
+#include "extension/router/pooled_session.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::hooks {
@@ -63,6 +64,7 @@ void OnStart(QueryDesc* query, int flags) {
   admission::CheckStatement();
   RefuseLiveUpgradeCheck(query->sourceText);
   const bool runs = (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0;
+  router::server::BeforeQuery(query, runs && Writes(query));
   const bool on_standby = runs && Writes(query) && fusion::server::WritesOnStandby();
   if (runs && Writes(query) && !on_standby) {
     commit_gate::RefuseWrites();

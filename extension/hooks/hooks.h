@@ -10,13 +10,13 @@ void InstallTransaction();     // transaction callbacks
 void InstallExecutor();        // ExecutorStart_hook, ExecutorRun_hook, ExecutorFinish_hook
 void InstallUtility();         // ProcessUtility_hook
 void InstallPlanner();         // get_relation_info_hook
-void InstallObjectAccess();    // object_access_hook
 void InstallAuthentication();  // ClientAuthentication_hook
 void InstallRewindSource();    // post_parse_analyze_hook
 void InstallPermissions();     // ExecutorCheckPerms_hook
 void InstallErrorContext();    // emit_log_hook
 
 void InstallQueryPlanner(bool fusion_tables);  // planner_hook
+void InstallObjectAccess(bool fusion_tables);  // object_access_hook
 
 void InstallDecodingGate();  // the decoders of RmgrTable; members only
 void InstallListGuard();     // check hook of synchronous_standby_names; members only

@@ -9,6 +9,26 @@
 
 namespace pgquorum::node_certificate {
 
+namespace {
+
+auto LoadMemberKeys(const char* state_directory) {
+  return identity::LoadIfThere<identity::MemberKeys>(std::string(state_directory) + "/" +
+                                                     identity::kMemberKeysFile);
+}
+
+}  // namespace
+
+bool HasRecordedKey(const char* member, const char* state_directory) {
+  return pg::Boundary([&]() -> Result<bool> {
+    const auto list = LoadMemberKeys(state_directory);
+    if (!list.ok()) {
+      return list.status();
+    }
+    const identity::KeyedMember* listed = list.value() ? list.value()->Find(member) : nullptr;
+    return listed != nullptr && !listed->keys.empty();
+  });
+}
+
 #ifdef USE_OPENSSL
 
 // OpenSSL is the server's own: the library does not link it.
@@ -47,8 +67,7 @@ std::string PublicKeyText(const X509* certificate) {
 
 bool HasMemberKey(const Port& connection, const char* member, const char* state_directory) {
   return pg::Boundary([&]() -> Result<bool> {
-    const auto list = identity::LoadIfThere<identity::MemberKeys>(std::string(state_directory) +
-                                                                  "/" + identity::kMemberKeysFile);
+    const auto list = LoadMemberKeys(state_directory);
     if (!list.ok()) {
       return list.status();
     }

@@ -12,4 +12,7 @@ bool IsFromClusterAuthority(const Port& connection, const char* state_directory)
 // an error if the list of keys cannot be read.
 bool HasMemberKey(const Port& connection, const char* member, const char* state_directory);
 
+// Until then, a member is known by its name alone.
+bool HasRecordedKey(const char* member, const char* state_directory);
+
 }  // namespace pgquorum::node_certificate

@@ -15,16 +15,24 @@ extern "C" {
 }
 
 #include "extension/hooks/hooks.h"
+#include "extension/router/pooled_session.h"
 
 namespace pgquorum::hooks {
 
 namespace {
 
 object_access_hook_type g_next = nullptr;
+bool g_guards_fusion = false;
 
 void OnAccess(ObjectAccessType access, Oid catalog, Oid object, int part, void* argument) {
   if (g_next != nullptr) {
     g_next(access, catalog, object, part, argument);
+  }
+  if (access == OAT_FUNCTION_EXECUTE) {
+    router::server::BeforeFunction(object);
+  }
+  if (!g_guards_fusion) {
+    return;
   }
   if (access == OAT_FUNCTION_EXECUTE) {
     fusion::server::RefuseLocalAdvisoryLock(object);
@@ -54,7 +62,8 @@ void OnAccess(ObjectAccessType access, Oid catalog, Oid object, int part, void* 
 
 }  // namespace
 
-void InstallObjectAccess() {
+void InstallObjectAccess(bool fusion_tables) {
+  g_guards_fusion = fusion_tables;
   g_next = object_access_hook;
   object_access_hook = OnAccess;
 }

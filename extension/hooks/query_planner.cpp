@@ -16,6 +16,7 @@ extern "C" {
 #include "extension/hooks/leader_alias.h"
 #include "extension/hooks/own_setval.h"
 #include "extension/hooks/relation_sizes.h"
+#include "extension/router/pooled_session.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::hooks {
@@ -27,6 +28,7 @@ bool g_has_sites = false;
 bool g_has_fusion_tables = false;
 
 PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo parameters) {
+  router::server::BeforePlan(text);
   if (fusion::server::WritesOnStandby()) {
     fusion::server::RefuseFunctionsOfPrimary(query);
   }

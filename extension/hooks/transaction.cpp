@@ -17,12 +17,15 @@ extern "C" {
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/hooks.h"
 #include "extension/hooks/query_latency.h"
+#include "extension/router/pooled_session.h"
 
 namespace pgquorum::hooks {
 
 namespace {
 
 void PassGate(bool commits) {
+  router::server::BeforeCommit(TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
+                               fusion::server::HasChanges());
   fusion::server::RefusePartialCommit();
   const bool announced = commits && fusion::server::AnnounceCatalogChange();
   const bool has_id = TransactionIdIsValid(GetTopTransactionIdIfAny());
@@ -51,6 +54,7 @@ void OnTransaction(XactEvent event, void*) {
     case XACT_EVENT_ABORT:
       fusion::server::AfterAbort();
       commit_gate::AbortCommit();
+      router::server::AfterAbort();
       query_latency::EndTransaction(false);
       break;
     // A parallel worker never commits by itself, but it has announced what it reads.

@@ -1,9 +1,9 @@
 // Dispatcher of ProcessUtility_hook.
 //
-// Order: the names of settings, admission, ALTER SYSTEM of a member, fence, the snapshot's fusion
-// commit number, the access method of fusion indexes, the hook that was there before, rows that
-// COPY brought. COMMIT PREPARED and ROLLBACK PREPARED have no transaction id of their own, so no
-// transaction callback sees them: they are fenced here.
+// Order: router, the names of settings, admission, ALTER SYSTEM of a member, fence, the snapshot's
+// fusion commit number, the access method of fusion indexes, the hook that was there before, rows
+// that COPY brought. COMMIT PREPARED and ROLLBACK PREPARED have no transaction id of their own, so
+// no transaction callback sees them: they are fenced here.
 #include "extension/hooks/setting_names.h"
 #include "pgcommon/pg.h"
 
@@ -24,6 +24,7 @@ extern "C" {
 #include "extension/hooks/query_latency.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/replicated_ddl.h"
+#include "extension/router/pooled_session.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"
 
@@ -82,6 +83,9 @@ void EndPrepared(const UtilityCall& c) {
 void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
                ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
                DestReceiver* dest, QueryCompletion* completion) {
+  if (router::server::BeforeUtility(statement->utilityStmt)) {
+    return;
+  }
   statement = setting_names::Translate(statement);
   auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
   UtilityCall call = {next,   statement,   query, read_only_tree, context,
@@ -113,6 +117,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     replicated_ddl::Run(call, fusion_utility::Run);
   }
   managed_settings::AfterStatement(node);
+  router::server::AfterUtility(node);
   query_latency::NoteWork();
 }
 

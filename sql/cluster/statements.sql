@@ -26,24 +26,6 @@ COMMENT ON FUNCTION system.grant_replication(name) IS 'gives a role the attribut
 REVOKE ALL ON FUNCTION system.grant_replication(name) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.grant_replication(name) TO pgquorum_admin;
 
-CREATE FUNCTION system.set_node_weight(node text, weight integer)
-RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RAISE feature_not_supported USING MESSAGE = 'node weights are not supported yet', DETAIL = 'pgquorum does not route connections.',
-    HINT = 'Set the weights in the load balancer.';
-END
-$$;
-COMMENT ON FUNCTION system.set_node_weight(text, integer) IS 'not supported yet: fails with SQLSTATE 0A000';
-
-CREATE FUNCTION system.create_workload_policy(name text, workload_type text, nodes text[])
-RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RAISE feature_not_supported USING MESSAGE = 'workload policies are not supported yet', DETAIL = 'pgquorum does not route connections.',
-    HINT = 'Tag the nodes with system.set_node_tag(), and let the load balancer check /replica?tag_NAME=VALUE.';
-END
-$$;
-COMMENT ON FUNCTION system.create_workload_policy(text, text, text[]) IS 'not supported yet: fails with SQLSTATE 0A000';
-
 CREATE FUNCTION system.add_region(name text, nodes text[])
 RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -61,7 +43,7 @@ END
 $$;
 COMMENT ON FUNCTION system.rebalance_data(text[], text, text) IS 'not supported yet: fails with SQLSTATE 0A000';
 
-REVOKE ALL ON FUNCTION system.remove_node(text, interval, boolean), system.set_node_weight(text, integer),
-  system.create_workload_policy(text, text, text[]), system.add_region(text, text[]), system.rebalance_data(text[], text, text) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION system.remove_node(text, interval, boolean), system.set_node_weight(text, integer),
-  system.create_workload_policy(text, text, text[]), system.add_region(text, text[]), system.rebalance_data(text[], text, text) TO pgquorum_admin;
+REVOKE ALL ON FUNCTION system.remove_node(text, interval, boolean), system.add_region(text, text[]),
+  system.rebalance_data(text[], text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.remove_node(text, interval, boolean), system.add_region(text, text[]),
+  system.rebalance_data(text[], text, text) TO pgquorum_admin;

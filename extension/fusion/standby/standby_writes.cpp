@@ -19,6 +19,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "extension/router/pooled_session.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::fusion::server {
@@ -63,6 +64,7 @@ bool RefuseCalls(Node* node, void* context) {
 }  // namespace
 
 void RaiseNeedsPrimary(const char* action) {
+  router::server::BeforeRefusalOfInstance();
   g_refused = true;
   ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
                   errmsg("cannot %s on a standby instance", action), errhint("%s", PrimaryHint())));

@@ -1,0 +1,227 @@
+#include "extension/router/control_session.h"
+
+#include "base/text.h"
+#include "extension/fusion/engine/memory.h"
+#include "extension/fusion/instance/member.h"
+#include "extension/router/login_judge.h"
+#include "pgcommon/router_memory.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/interrupt.h"
+#include "postmaster/postmaster.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/sinval.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/pidfile.h"
+#include "utils/timeout.h"
+}
+
+#include <algorithm>
+#include <fstream>
+#include <utility>
+
+#include "extension/hooks/commit_gate.h"
+#include "extension/router/session_report.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/guc.h"
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+constexpr int kMaxRequestBytes = 1 << 20;
+// While this node is about to become writable, which nothing announces.
+constexpr long kPromotionPollMs = 2;
+constexpr uint64_t kHeartbeatNs = kHeartbeatMs * 900'000;
+constexpr uint64_t kShutdownCheckNs = 1'000'000'000;
+
+bool g_own_router = false;
+// It holds the rules of pg_hba.conf, and a backend deletes it after its login.
+MemoryContext g_postmaster_context = nullptr;
+
+std::string ServerSetting(const char* name) {
+  return GetConfigOption(name, false, false);
+}
+
+std::string FileSetting(const char* name) {
+  const std::string path = ServerSetting(name);
+  return path.empty() || path[0] == '/' ? path : std::string(DataDir) + "/" + path;
+}
+
+LocalConfig ReadLocalConfig() {
+  return {ListenAddresses,
+          static_cast<uint16_t>(guc::router_port),
+          static_cast<uint16_t>(guc::router_read_port),
+          int64_t{AuthenticationTimeout} * 1000,
+          {EnableSSL, FileSetting("ssl_cert_file"), FileSetting("ssl_key_file"),
+           FileSetting("ssl_ca_file"), FileSetting("ssl_crl_file"), FileSetting("ssl_crl_dir"),
+           ServerSetting("ssl_ciphers"), ServerSetting("ssl_ecdh_curve"),
+           ServerSetting("ssl_min_protocol_version"), ServerSetting("ssl_max_protocol_version"),
+           ServerSetting("ssl_prefer_server_ciphers") == "on"}};
+}
+
+NodeStatus ReadNodeStatus() {
+  const shared::Root& root = *shmem::Attach();
+  const shared::RouterMemory& memory = shmem::RouterMemory();
+  NodeStatus status;
+  status.boot_id = root.boot.boot_id;
+  status.standby = RecoveryInProgress();
+  status.admits_clients = root.gate.refusals.load() == 0 &&
+                          root.gate.admit.load() == static_cast<uint32_t>(shared::Admit::kClients);
+  status.writable = !status.standby && commit_gate::IsOpen();
+  status.epoch = {root.gate.epoch_generation.load(), root.gate.epoch_number.load()};
+  status.paused = memory.paused.load();
+  status.connection_slots = static_cast<uint32_t>(compat::UnreservedConnections());
+  status.vacate = memory.vacate.load();
+  status.instance = fusion::server::IsInstance() &&
+                    fusion::server::Memory()->state.load() == fusion::server::OpenState::kOpen;
+  return status;
+}
+
+// A smart shutdown signals no backend, and would wait for this one for ever.
+bool PostmasterIsStopping() {
+  std::ifstream file("postmaster.pid");
+  std::string line;
+  for (int number = 0; number < LOCK_FILE_LINE_PM_STATUS && std::getline(file, line); ++number) {
+  }
+  return line == PM_STATUS_STOPPING;
+}
+
+class ControlSession {
+ public:
+  void Turn() {
+    if (ConfigReloadPending) {
+      ConfigReloadPending = false;
+      ProcessConfigFile(PGC_SIGHUP);
+      load_hba();
+      load_ident();
+      config_due_ = true;
+    }
+    if (catchupInterruptPending) {
+      ProcessCatchupInterrupt();
+    }
+    while (ServeRequest()) {
+    }
+    const long timeout_ms = SendChanges();
+    if (pq_flush() != 0) {
+      proc_exit(0);
+    }
+    WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+                      MyProcPort->sock, timeout_ms, PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
+    CHECK_FOR_INTERRUPTS();
+  }
+
+ private:
+  template <typename Request, typename Answer>
+  static void Judge(Topic topic, std::string_view payload, Answer (*judge)(const Request&)) {
+    const std::optional<Request> request = Decode<Request>(payload);
+    if (!request) {
+      ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid request of a router")));
+      return;
+    }
+    SetCurrentStatementStartTimestamp();
+    StartTransactionCommand();
+    SendToRouter(ControlBody(topic, judge(*request)));
+    CommitTransactionCommand();
+  }
+
+  bool ServeRequest() {
+    unsigned char type = 0;
+    pq_startmsgread();
+    const int available = pq_getbyte_if_available(&type);
+    if (available == 0) {
+      pq_endmsgread();
+      return false;
+    }
+    if (available < 0 || type != kControlMessage ||
+        pq_getmessage(&request_, kMaxRequestBytes) != 0 || request_.len == 0) {
+      proc_exit(0);
+    }
+    const auto topic = static_cast<Topic>(request_.data[0]);
+    const std::string_view payload(request_.data + 1, static_cast<std::size_t>(request_.len - 1));
+    if (topic == Topic::kRole) {
+      Judge(topic, payload, JudgeRole);
+    } else if (topic == Topic::kRule) {
+      Judge(topic, payload, JudgeRule);
+    } else if (topic == Topic::kCounters && g_own_router) {
+      shmem::RouterMemory().counters.Publish(payload);
+    } else if (topic == Topic::kLog) {
+      const std::string line = PrintableAscii(Decode<std::string>(payload).value_or(""));
+      ereport(LOG_SERVER_ONLY, (errmsg_internal("pgquorum: router: %s", line.c_str())));
+    }
+    return true;
+  }
+
+  // Returns how long to wait.
+  long SendChanges() {
+    if (std::exchange(config_due_, false) && g_own_router) {
+      SendToRouter(ControlBody(Topic::kLocalConfig, ReadLocalConfig()));
+    }
+    const shared::EncodedCell& cell = shmem::RouterMemory().topology;
+    if (const uint64_t sequence = cell.sequence(); sequence != topology_sequence_) {
+      if (const std::string topology = cell.Read(); !topology.empty()) {
+        SendToRouter(static_cast<char>(Topic::kTopology) + topology);
+        topology_sequence_ = sequence;
+      }
+    }
+    const uint64_t now = shmem::BootTimeNs();
+    NodeStatus status = ReadNodeStatus();
+    const std::string without_position = Encode(status);
+    if (std::exchange(status_, without_position) != without_position || now >= heartbeat_ns_) {
+      heartbeat_ns_ = now + kHeartbeatNs;
+      status.position = CurrentPosition();
+      SendToRouter(ControlBody(Topic::kNodeStatus, status));
+    }
+    if (now >= shutdown_check_ns_) {
+      shutdown_check_ns_ = now + kShutdownCheckNs;
+      if (PostmasterIsStopping()) {
+        proc_exit(0);
+      }
+    }
+    const bool promoted = status.standby ? shmem::Attach()->gate.next_timeline.load() != 0
+                                         : !status.writable || !status.admits_clients;
+    return promoted ? kPromotionPollMs : static_cast<long>((heartbeat_ns_ - now) / 1'000'000 + 1);
+  }
+
+  StringInfoData request_ = *makeStringInfo();
+  std::string status_;
+  uint64_t topology_sequence_ = 0;
+  uint64_t heartbeat_ns_ = 0;
+  uint64_t shutdown_check_ns_ = 0;
+  bool config_due_ = true;
+};
+
+}  // namespace
+
+void PrepareControlSession(bool own) {
+  g_own_router = own;
+  g_postmaster_context = std::exchange(PostmasterContext, nullptr);
+  SetConfigOption("application_name", "pgquorum router", PGC_USERSET, PGC_S_CLIENT);
+  SetConfigOption("default_transaction_isolation", "read committed", PGC_USERSET, PGC_S_CLIENT);
+}
+
+void RunControlSession() {
+  // Every error ends the process, so none crosses a destructor.
+  ExitOnAnyError = true;
+  disable_all_timeouts(false);
+  PostmasterContext = g_postmaster_context;
+  MemoryContextSwitchTo(TopMemoryContext);
+  shmem::TakeRouterSlot(g_own_router ? shared::RouterSession::kOwnControl
+                                     : shared::RouterSession::kControl);
+  pg::Boundary([] {
+    for (ControlSession session;;) {
+      session.Turn();
+    }
+  });
+  proc_exit(1);
+}
+
+}  // namespace pgquorum::router::server

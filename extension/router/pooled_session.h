@@ -1,0 +1,32 @@
+// What the hooks do for routers. In any other session each returns at once, but for
+// BeforeUtility().
+#pragma once
+
+#include <string_view>
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "executor/execdesc.h"
+}
+
+namespace pgquorum::router::server {
+
+void BeforePlan(const char* sql);
+void BeforeQuery(const QueryDesc* query, bool writes);
+void BeforeFunction(Oid function);
+// True: it has carried the statement out.
+bool BeforeUtility(Node* statement);
+void AfterUtility(Node* statement);
+void BeforeCommit(bool has_changes);
+void AfterAbort();
+
+// A standby instance is about to refuse something. Raises if the primary can take the request over.
+void BeforeRefusalOfInstance();
+// With the body of an ErrorResponse, and before each ReadyForQuery.
+void BeforeError(std::string_view error);
+void EndRequest();
+// By a commit.
+bool RequestEndedTransaction();
+
+}  // namespace pgquorum::router::server

@@ -1,0 +1,23 @@
+// A router's login: it proves that it is a member, and the session then belongs to the role that it
+// names.
+#pragma once
+
+#include <optional>
+
+#include "cluster/router/control.h"
+
+struct Port;
+
+namespace pgquorum::router::server {
+
+// In ClientAuthentication_hook, after a successful authentication. False for any other login.
+// Raises FATAL for a router that is refused, and does not return for Purpose::kAuthenticate.
+bool AcceptProxyLogin(Port& port);
+
+// Once the session has its role and database. Raises FATAL if they are not the ones asked for.
+void CheckProxyIdentity();
+
+// Empty in every session but a router's.
+extern std::optional<Purpose> g_purpose;
+
+}  // namespace pgquorum::router::server

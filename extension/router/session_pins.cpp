@@ -1,0 +1,86 @@
+#include "extension/router/session_pins.h"
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "commands/sequence.h"
+#include "utils/memutils.h"
+}
+
+#include "pgcommon/ask.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/guard.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+// The temporary schema outlives its objects. Everything is qualified: search_path is the client's.
+constexpr char kFindObjects[] = R"(
+SELECT CASE
+  WHEN EXISTS (SELECT FROM pg_catalog.pg_listening_channels()) THEN 'LISTEN'
+  WHEN EXISTS (SELECT FROM pg_catalog.pg_prepared_statement() WHERE from_sql) THEN 'PREPARE'
+  WHEN EXISTS (SELECT FROM pg_catalog.pg_cursor()) THEN 'a cursor WITH HOLD'
+  WHEN EXISTS (SELECT FROM pg_catalog.pg_depend
+               WHERE refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_namespace'::pg_catalog.regclass
+                 AND refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema()) THEN 'a temporary object'
+END)";
+
+const char* g_lasting_pin = nullptr;
+char g_object_pin[64] = "";
+bool g_recheck = false;
+bool g_used_sequences = false;
+
+void FindObjects() {
+  StartTransactionCommand();
+  XactIsoLevel = XACT_READ_COMMITTED;
+  const char* found = pg::QueryAsSuperuser(kFindObjects);
+  strlcpy(g_object_pin, found == nullptr ? "" : found, sizeof g_object_pin);
+  CommitTransactionCommand();
+}
+
+}  // namespace
+
+const char* PinReason() {
+  if (g_recheck) {
+    MemoryContext caller = CurrentMemoryContext;
+    pg::ErrorText ignored;
+    g_recheck = !pg::Attempt([] { return pg::Try(FindObjects); }, ignored);
+    if (g_recheck) {
+      AbortCurrentTransaction();
+      strlcpy(g_object_pin, "state that could not be checked", sizeof g_object_pin);
+    }
+    MemoryContextSwitchTo(caller);
+  }
+  if (g_lasting_pin != nullptr) {
+    return g_lasting_pin;
+  }
+  if (g_object_pin[0] != '\0') {
+    return g_object_pin;
+  }
+  return compat::HoldsSharedLockTableEntry() ? "an advisory lock" : nullptr;
+}
+
+void PinForGood(const char* reason) {
+  g_lasting_pin = reason;
+}
+
+void RecheckPins() {
+  g_recheck = true;
+}
+
+bool UsedSequences() {
+  return g_used_sequences;
+}
+
+void NoteSequenceUse() {
+  g_used_sequences = true;
+}
+
+void ForgetSequences() {
+  ResetSequenceCaches();
+  g_used_sequences = false;
+}
+
+}  // namespace pgquorum::router::server

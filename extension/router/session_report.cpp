@@ -1,0 +1,123 @@
+#include "extension/router/session_report.h"
+
+#include "extension/router/proxy_login.h"
+#include "extension/router/session_settings.h"
+#include "pgcommon/port.h"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlogrecovery.h"
+#include "storage/ipc.h"
+#include "storage/proc.h"
+#include "tcop/tcopprot.h"
+#include "utils/timeout.h"
+}
+
+#include <utility>
+
+#include "extension/router/control_session.h"
+#include "extension/router/pooled_session.h"
+#include "extension/router/session_pins.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/guc.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+const PQcommMethods* g_socket_methods = nullptr;
+PQcommMethods g_watched_methods;
+
+void ReportCommit() {
+  static XLogRecPtr reported = InvalidXLogRecPtr;
+  if (std::exchange(reported, XactLastCommitEnd) != XactLastCommitEnd && !RecoveryInProgress()) {
+    const WalPosition position{GetWALInsertionTimeLine(), XactLastCommitEnd};
+    pg::Boundary([&] { SendToRouter(ControlBody(Topic::kCommit, position)); });
+  }
+}
+
+void ReportState(const char* pin) {
+  pg::Boundary([pin] {
+    static std::optional<SessionState> reported;
+    static SessionState state;
+    const char* setting_pin = CollectSettings(state.settings);
+    state.pin = pin != nullptr ? pin : setting_pin;
+    state.pin_is_setting = pin == nullptr && !state.pin.empty();
+    state.used_sequences = UsedSequences();
+    state.read_from_leader = guc::read_from_leader;
+    state.read_your_writes = static_cast<ReadYourWrites>(guc::read_your_writes);
+    state.workload = static_cast<Workload>(guc::workload);
+    state.splitting = static_cast<Splitting>(guc::read_write_split);
+    state.idle_timeout_ms = IdleSessionTimeout;
+    if (reported != state) {
+      reported = state;
+      SendToRouter(ControlBody(Topic::kSessionState, state));
+    }
+  });
+}
+
+void BeforeReady(char transaction_status) {
+  static bool started = false;
+  if (!std::exchange(started, true)) {
+    if (g_purpose == Purpose::kControl) {
+      RunControlSession();
+    }
+    CheckProxyIdentity();
+    NoteLoginSettings();
+  }
+  ReportCommit();
+  if (transaction_status == 'I') {
+    // The router applies it to its client; an idle pooled backend must stay.
+    if (IdleSessionTimeout > 0) {
+      disable_timeout(IDLE_SESSION_TIMEOUT, false);
+    }
+    ReportState(PinReason());
+  } else if (RequestEndedTransaction()) {
+    // The router has not seen the session between the two, and could not restore it.
+    ReportState("a chained transaction");
+  }
+}
+
+int PutWatchedMessage(char type, const char* body, size_t size) {
+  if (type == 'Z') {
+    BeforeReady(body[0]);
+    EndRequest();
+  } else if (type == 'E') {
+    BeforeError({body, size});
+  } else if (type == 't') {
+    pg::Boundary([] {
+      std::string settings;
+      CollectSettings(settings);
+      SendToRouter(ControlBody(Topic::kParseContext, uint64_t{std::hash<std::string>()(settings)}));
+    });
+  }
+  const int result = g_socket_methods->putmessage(type, body, size);
+  // The next client's request is on its way, and must not run with the last one's settings.
+  if (type == 'E' && !proc_exit_inprogress && IsRestoreStatement(debug_query_string)) {
+    pq_flush();
+    whereToSendOutput = DestNone;
+    proc_exit(1);
+  }
+  return result;
+}
+
+}  // namespace
+
+void WatchMessages() {
+  g_socket_methods = PqCommMethods;
+  g_watched_methods = *g_socket_methods;
+  g_watched_methods.putmessage = PutWatchedMessage;
+  PqCommMethods = &g_watched_methods;
+}
+
+void SendToRouter(std::string_view body) {
+  g_socket_methods->putmessage(kControlMessage, body.data(), body.size());
+}
+
+WalPosition CurrentPosition() {
+  WalPosition position;
+  position.lsn = RecoveryInProgress() ? GetXLogReplayRecPtr(&position.timeline)
+                                      : GetFlushRecPtr(&position.timeline);
+  return position;
+}
+
+}  // namespace pgquorum::router::server

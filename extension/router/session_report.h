@@ -1,0 +1,20 @@
+// A pooled backend tells its router what it would take to move the session, by messages that it
+// adds to its answers.
+#pragma once
+
+#include <string_view>
+
+#include "cluster/router/control.h"
+
+namespace pgquorum::router::server {
+
+// Puts this module between the backend and its socket.
+void WatchMessages();
+
+// `body` begins with a Topic.
+void SendToRouter(std::string_view body);
+
+// What a standby has replayed, or a primary has flushed.
+WalPosition CurrentPosition();
+
+}  // namespace pgquorum::router::server
