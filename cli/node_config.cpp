@@ -12,6 +12,7 @@
 #include "cli/config_text.h"
 #include "cli/configuration.h"
 #include "cli/console.h"
+#include "cluster/router/control.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -405,15 +406,18 @@ void EditBlock(Editor& editor, const fs::path& file, const std::vector<std::stri
 void EditAuthentication(Editor& editor, const ServerDirectory& directory, const Planner& planner,
                         const std::vector<std::string>& hba_lines) {
   const std::string role = kReplicatorRole;
+  const std::string router = router::kRouterUser;
   EditBlock(
       editor, directory.config / planner.Chosen("hba_file").value_or("pg_hba.conf"),
       {"hostssl replication " + role + " all cert map=pgquorum",
        "hostssl " + std::string(kServiceDatabase) + " " + role + " all cert map=pgquorum",
-       "host all,replication " + role + " all reject", "local all,replication " + role + " reject"},
+       "host all,replication " + role + " all reject", "local all,replication " + role + " reject",
+       "hostssl all " + router + " all cert map=pgquorum_router",
+       "local all " + router + " peer map=pgquorum_router"},
       "nodes come in as pgquorum_replicator, with their certificate and in no other way",
       hba_lines);
   EditBlock(editor, directory.config / planner.Chosen("ident_file").value_or("pg_ident.conf"),
-            {"pgquorum /^[A-Za-z][A-Za-z0-9_-]*$ " + role},
+            {"pgquorum /^[A-Za-z][A-Za-z0-9_-]*$ " + role, "pgquorum_router /. " + router},
             "names of node certificates map to pgquorum_replicator", {});
 }
 

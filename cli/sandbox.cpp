@@ -96,6 +96,8 @@ Status Sandbox::Save() const {
                                  {"port", node.port},
                                  {"raft_port", node.raft_port},
                                  {"http_port", node.http_port},
+                                 {"router_port", node.router_port},
+                                 {"router_read_port", node.router_read_port},
                                  {"namespace", node.network_namespace},
                                  {"witness", node.witness},
                                  {"data", Data(node).string()},
@@ -131,7 +133,8 @@ Result<Sandbox> Sandbox::Load(const std::string& dir_option) {
           {node.at("id").get<std::string>(), node.at("host").get<std::string>(),
            node.at("port").get<uint16_t>(), node.at("raft_port").get<uint16_t>(),
            node.at("namespace").get<std::string>(), node.at("witness").get<bool>(),
-           node.value("http_port", uint16_t{0})});
+           node.value("http_port", uint16_t{0}), node.value("router_port", uint16_t{0}),
+           node.value("router_read_port", uint16_t{0})});
     }
   } catch (const Json::exception& error) {
     return SystemError(file.string() + " is damaged").WithDetail(error.what());

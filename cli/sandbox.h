@@ -30,7 +30,10 @@ struct SandboxNode {
   uint16_t raft_port = 0;
   std::string network_namespace;  // empty: the caller's
   bool witness = false;
-  uint16_t http_port = 0;  // 0: none
+  // 0: none.
+  uint16_t http_port = 0;
+  uint16_t router_port = 0;
+  uint16_t router_read_port = 0;
 };
 
 struct Sandbox {

@@ -63,6 +63,7 @@ void AskCluster(const Sandbox& sandbox, std::map<std::string, View>& views) {
 }
 
 void PrintJson(const Sandbox& sandbox, std::map<std::string, View>& views, bool healthy) {
+  const auto port = [](uint16_t number) { return number == 0 ? Json() : Json(number); };
   Json document = {{"healthy", healthy}, {"url", sandbox.Url()}, {"nodes", Json::array()}};
   for (const SandboxNode& node : sandbox.nodes) {
     const View& view = views[node.id];
@@ -70,7 +71,9 @@ void PrintJson(const Sandbox& sandbox, std::map<std::string, View>& views, bool 
                                  {"host", node.host},
                                  {"port", node.port},
                                  {"raft_port", node.raft_port},
-                                 {"http_port", node.http_port == 0 ? Json() : Json(node.http_port)},
+                                 {"http_port", port(node.http_port)},
+                                 {"router_port", port(node.router_port)},
+                                 {"router_read_port", port(node.router_read_port)},
                                  {"processes", view.processes},
                                  {"postmaster_pid", view.server},
                                  {"role", view.role},

@@ -81,26 +81,38 @@ std::optional<std::string> GivenSetting(const SandboxUpOptions& options, const s
   return value;
 }
 
+struct ServicePort {
+  const char* setting;
+  uint16_t SandboxNode::*port;
+  bool on_witness;
+};
+constexpr ServicePort kServicePorts[] = {
+    {"pgquorum.http_port", &SandboxNode::http_port, true},
+    {"pgquorum.router_port", &SandboxNode::router_port, false},
+    {"pgquorum.router_read_port", &SandboxNode::router_read_port, false},
+};
+
 // The ports after the Raft ports. A taken one is skipped, so that 2 x NODES free ports are enough.
-Status AssignHttpPorts(Sandbox& sandbox, const SandboxUpOptions& options) {
-  if (const std::optional<std::string> given = GivenSetting(options, "pgquorum.http_port")) {
-    const auto port = static_cast<uint16_t>(std::strtoul(given->c_str(), nullptr, 0));
-    if (port != 0 && options.nodes > 1 && options.hosts.empty()) {
-      return InvalidArgument("the nodes cannot share one pgquorum.http_port")
+Status AssignServicePorts(Sandbox& sandbox, const SandboxUpOptions& options) {
+  int next = options.port + 2 * options.nodes;
+  for (const ServicePort& service : kServicePorts) {
+    const std::optional<std::string> given = GivenSetting(options, service.setting);
+    const auto fixed = static_cast<uint16_t>(std::strtoul(given.value_or("").c_str(), nullptr, 0));
+    if (fixed != 0 && options.nodes > 1 && options.hosts.empty()) {
+      return InvalidArgument(std::string("the nodes cannot share one ") + service.setting)
           .WithHint(
               "Leave the setting out, set it to 0, or give each node an address with --hosts.");
     }
     for (SandboxNode& node : sandbox.nodes) {
-      node.http_port = port;
-    }
-    return Status::Ok();
-  }
-  int port = options.port + 2 * options.nodes;
-  for (SandboxNode& node : sandbox.nodes) {
-    for (; node.http_port == 0 && port <= UINT16_MAX; ++port) {
-      const auto candidate = static_cast<uint16_t>(port);
-      if (!node.network_namespace.empty() || CheckPortFree(node.host, candidate).ok()) {
-        node.http_port = candidate;
+      if (node.witness && !service.on_witness) {
+        continue;
+      }
+      uint16_t& port = node.*service.port = fixed;
+      for (; !given && port == 0 && next <= UINT16_MAX; ++next) {
+        const auto candidate = static_cast<uint16_t>(next);
+        if (!node.network_namespace.empty() || CheckPortFree(node.host, candidate).ok()) {
+          port = candidate;
+        }
       }
     }
   }
@@ -312,7 +324,13 @@ class Builder {
   Status RunVerb(const SandboxNode& node, std::vector<std::string> words, const std::string& what) {
     const std::vector<std::string> rest = NodeArguments(sandbox_, node);
     words.insert(words.end(), rest.begin(), rest.end());
-    words.insert(words.end(), {"--set", "pgquorum.http_port=" + std::to_string(node.http_port)});
+    for (const ServicePort& service : kServicePorts) {
+      words.insert(words.end(),
+                   {"--set", service.setting + ("=" + std::to_string(node.*service.port))});
+    }
+    if (!GivenSetting(options_, "pgquorum.router_superusers")) {
+      words.insert(words.end(), {"--set", "pgquorum.router_superusers=on"});
+    }
     if (!GivenSetting(options_, "pgquorum.http_listen_address")) {
       words.insert(words.end(), {"--set", "pgquorum.http_listen_address=" + node.host});
     }
@@ -371,7 +389,7 @@ Status SandboxUp(const SandboxUpOptions& options) {
     }
     sandbox.nodes.push_back(node);
   }
-  if (Status s = AssignHttpPorts(sandbox, options); !s.ok()) {
+  if (Status s = AssignServicePorts(sandbox, options); !s.ok()) {
     return s;
   }
   const Result<Account> account = ServerAccount(sandbox.dir);
@@ -394,6 +412,10 @@ Status SandboxUp(const SandboxUpOptions& options) {
   if (const SandboxNode& first = sandbox.nodes.front(); first.http_port != 0) {
     Say("status page: http://" + identity::Endpoint{first.host, first.http_port}.Format() +
         "/status");
+  }
+  if (const SandboxNode& first = sandbox.nodes.front(); first.router_port != 0) {
+    Say("router: postgresql://" + sandbox.account + "@" +
+        identity::Endpoint{first.host, first.router_port}.Format() + "/postgres");
   }
   Say("ready: " + sandbox.Url());
   return Status::Ok();

@@ -4,7 +4,7 @@ EXTENSION = pgquorum
 MODULES = pgquorum pgquorum_worker pgquorum_archive pgquorum_replication pgquorum_publication
 MODULES += $(basename $(wildcard pgquorum_gateway.so pgquorum_monitor.so))
 DATA = $(wildcard pgquorum--*.sql)
-SCRIPTS = pgquorum
+SCRIPTS = pgquorum pgquorum-router
 
 REGRESS = $(shell sed -n 's/^test: //p' $(SOURCE)/regress/schedule.d/*)
 REGRESS_OPTS = --inputdir=$(SOURCE)/regress --load-extension=pgquorum --dbname=regression

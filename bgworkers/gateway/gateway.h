@@ -20,7 +20,10 @@ class Gateway final : private HttpServer::Handler {
   // `epoll_fd` stays the caller's; it becomes readable when Turn() has work. `fetcher` is null on a
   // server without a consensus worker.
   Gateway(const std::string& hosts, uint16_t port, int epoll_fd, http::ViewFetcher* fetcher)
-      : epoll_fd_(epoll_fd), listeners_(hosts, port), views_(fetcher) {}
+      : epoll_fd_(epoll_fd),
+        listeners_(hosts, port, "HTTP",
+                   "Check pgquorum.http_listen_address and pgquorum.http_port."),
+        views_(fetcher) {}
 
   // Serves HTTPS with these credentials, or HTTP without. The port opens after the first success.
   Status Serve(std::shared_ptr<const TlsCredentials> tls);

@@ -33,15 +33,16 @@ int Listen(const sockaddr_storage& address, socklen_t size) {
   return -1;
 }
 
-Status CannotListen(const std::string& host, uint16_t port, const char* why) {
-  return Status::Error("58000", "could not listen for HTTP on \"" + host + "\" port " +
-                                    std::to_string(port) + ": " + why)
-      .WithHint("Check pgquorum.http_listen_address and pgquorum.http_port.");
-}
-
 }  // namespace
 
-Listeners::Listeners(const std::string& hosts, uint16_t port) : port_(port) {
+Status Listeners::CannotListen(const std::string& host, const char* why) const {
+  return Status::Error("58000", std::string("could not listen for ") + purpose_ + " on \"" + host +
+                                    "\" port " + std::to_string(port_) + ": " + why)
+      .WithHint(hint_);
+}
+
+Listeners::Listeners(const std::string& hosts, uint16_t port, const char* purpose, const char* hint)
+    : port_(port), purpose_(purpose), hint_(hint) {
   std::string spaced = hosts;
   std::replace(spaced.begin(), spaced.end(), ',', ' ');
   std::istringstream words(spaced);
@@ -84,7 +85,7 @@ Status Listeners::Resolve(Host& host) const {
   if (const int error = getaddrinfo(host.name == "*" ? nullptr : host.name.c_str(),
                                     std::to_string(port_).c_str(), &hints, &list);
       error != 0) {
-    return CannotListen(host.name, port_, gai_strerror(error));
+    return CannotListen(host.name, gai_strerror(error));
   }
   for (const addrinfo* info = list; info != nullptr; info = info->ai_next) {
     Address address{{}, info->ai_addrlen};
@@ -116,7 +117,7 @@ Status Listeners::Bind(Host& host, std::vector<int>& opened) {
   });
   // A name often has an IPv6 address that the machine lacks.
   const bool harmless = error == 0 || (host.listens && error != EADDRINUSE);
-  return harmless ? Status::Ok() : CannotListen(host.name, port_, std::strerror(error));
+  return harmless ? Status::Ok() : CannotListen(host.name, std::strerror(error));
 }
 
 }  // namespace pgquorum::gateway

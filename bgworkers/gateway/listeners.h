@@ -1,4 +1,4 @@
-// The listening sockets of the gateway.
+// The listening sockets of the gateway and of the router.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@ namespace pgquorum::gateway {
 
 class Listeners {
  public:
-  // `hosts` as in listen_addresses.
-  Listeners(const std::string& hosts, uint16_t port);
+  // `hosts` as in listen_addresses. The two literals go into errors.
+  Listeners(const std::string& hosts, uint16_t port, const char* purpose, const char* hint);
   Listeners(const Listeners&) = delete;
   Listeners& operator=(const Listeners&) = delete;
   ~Listeners();
@@ -42,10 +42,13 @@ class Listeners {
     std::vector<Address> missing = {};
   };
 
+  Status CannotListen(const std::string& host, const char* why) const;
   Status Resolve(Host& host) const;
   Status Bind(Host& host, std::vector<int>& opened);
 
   uint16_t port_;
+  const char* purpose_;
+  const char* hint_;
   std::vector<Host> hosts_;
   std::vector<int> sockets_;
 };
