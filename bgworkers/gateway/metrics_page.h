@@ -89,5 +89,7 @@ void AddClusterMetrics(const Scrape& scrape, const shared::Root& root,
                        const ClusterReading& cluster, MetricsPage& page);
 // metrics_features.cpp
 void AddFeatureMetrics(MetricsPage& page);
+// metrics_router.cpp
+void AddRouterMetrics(MetricsPage& page);
 
 }  // namespace pgquorum::gateway

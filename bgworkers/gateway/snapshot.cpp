@@ -1,5 +1,7 @@
 #include "bgworkers/gateway/snapshot.h"
 
+#include "bgworkers/gateway/router_counters.h"
+
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -241,6 +243,7 @@ http::Node ReadNode() {
   ReadWorker(root, node);
   ReadCluster(root, node);
   ReadFusion(node);
+  node.router = ReadRouterCounters();
   return node;
 }
 

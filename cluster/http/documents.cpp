@@ -247,6 +247,21 @@ Json ChangesJson(const Rows& history) {
   return json;
 }
 
+Json RouterJson(const router::Counters& counters) {
+  Json servers = Json::array();
+  for (const router::NodeCounters& node : counters.nodes) {
+    servers.push_back({{"name", node.name},
+                       {"connections", node.backends},
+                       {"write_transactions", node.write_transactions},
+                       {"read_transactions", node.read_transactions}});
+  }
+  return {{"listening", counters.listening},
+          {"clients", counters.clients},
+          {"waiting", counters.waiting},
+          {"pinned", counters.pinned},
+          {"servers", servers}};
+}
+
 Json FusionJson(const FusionInstance& fusion) {
   return {{"open", fusion.open},
           {"members", fusion.members},
@@ -361,6 +376,7 @@ std::string StatusDocument(const Node& node, const ViewCache& views) {
   const Rows* alerts = views.Find(kAlertsView);
   json["history"] = history == nullptr ? Json() : ChangesJson(*history);
   json["fusion"] = node.fusion ? FusionJson(*node.fusion) : Json();
+  json["router"] = node.router ? RouterJson(*node.router) : Json();
   json["alerts"] = alerts == nullptr ? Json() : FiringJson(*alerts);
   return Dump(json);
 }

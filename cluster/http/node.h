@@ -12,6 +12,8 @@
 
 #include "cluster/http/rows.h"
 
+#include "cluster/router/control.h"
+
 namespace pgquorum::http {
 
 enum class Role { kUnknown, kPrimary, kStandby, kWitness, kObserver };
@@ -110,6 +112,7 @@ struct Node {
   std::vector<Member> members;
 
   std::optional<FusionInstance> fusion;
+  std::optional<router::Counters> router;
 
   const Member* FindMember(std::string_view member_name) const;
   // Everything is unknown until the worker has published this node.

@@ -179,6 +179,21 @@ groups:
           summary: "{{ $labels.instance }} has dropped notifications of alerts"
           description: "Its server log gives the reason."
 
+      - alert: RouterDown
+        expr: pgquorum_router_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The router of {{ $labels.instance }} does not listen"
+          description: "Unless the node is drained, its server log says why."
+
+      - alert: RouterQueueTimeouts
+        expr: increase(pgquorum_router_queue_timeouts_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of the router of {{ $labels.instance }} got no server connection in time"
+          description: "See system.router_pools on that node."
+
       - alert: FusionStorageClosed
         expr: pgquorum_fusion_storage_open == 0
         for: 5m

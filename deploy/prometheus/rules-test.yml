@@ -343,6 +343,35 @@ tests:
               summary: "n1 has dropped notifications of alerts"
               description: "Its server log gives the reason."
 
+  - name: RouterDown
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_router_up{cluster="a",instance="n1"}', values: 0+0x8}
+      - {series: 'pgquorum_router_up{cluster="a",instance="n2"}', values: 1+0x8}
+    alert_rule_test:
+      - {eval_time: 270s, alertname: RouterDown, exp_alerts: []}
+      - eval_time: 5m
+        alertname: RouterDown
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, instance: n1}
+            exp_annotations:
+              summary: "The router of n1 does not listen"
+              description: "Unless the node is drained, its server log says why."
+
+  - name: RouterQueueTimeouts
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_router_queue_timeouts_total{cluster="a",instance="n1"}', values: 3+0x5 4+0x5}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: RouterQueueTimeouts, exp_alerts: []}
+      - eval_time: 7m
+        alertname: RouterQueueTimeouts
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, instance: n1}
+            exp_annotations:
+              summary: "Clients of the router of n1 got no server connection in time"
+              description: "See system.router_pools on that node."
+
   - name: FusionStorageClosed
     interval: 1m
     input_series:

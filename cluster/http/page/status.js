@@ -181,6 +181,23 @@ function showAlerts(status) {
   }));
 }
 
+function showFacts(id, facts) {
+  show(id, ...facts.map(([name, value, tone]) => element("div", "", element("dt", "", name), element("dd", tone, String(value)))));
+}
+
+function showRouter({router}) {
+  byId("router-section").hidden = !router;
+  if (!router) return;
+  showFacts("router", [
+    ["State", router.listening ? "listening" : "not listening", router.listening ? "" : "bad"],
+    ["Clients", router.clients],
+    ["Waiting", router.waiting, router.waiting ? "warn" : ""],
+    ["Pinned", router.pinned],
+    ...router.servers.map(server => [server.name,
+      `${server.connections} connections, ${server.write_transactions} writes, ${server.read_transactions} reads`]),
+  ]);
+}
+
 function showFusion({fusion}) {
   byId("fusion-section").hidden = !fusion;
   if (!fusion) return;
@@ -200,7 +217,7 @@ function showFusion({fusion}) {
     ["Deadlocks", fusion.deadlocks],
     ["Messages sent / unacknowledged", `${fusion.messages_sent} / ${fusion.unacknowledged}`],
   ];
-  show("fusion", ...facts.map(([name, value, tone]) => element("div", "", element("dt", "", name), element("dd", tone, String(value)))));
+  showFacts("fusion", facts);
 }
 
 // The times come from the clocks of different nodes, so a step may seem to end before it begins.
@@ -250,6 +267,7 @@ function render(status) {
   showSummary(status);
   showTopology(status);
   showAlerts(status);
+  showRouter(status);
   showFusion(status);
   showHistory(status);
 }

@@ -1,0 +1,62 @@
+// The metrics of this node's router.
+#include "bgworkers/gateway/router_counters.h"
+
+#include "bgworkers/gateway/metrics_page.h"
+#include "pgcommon/router_memory.h"
+
+extern "C" {
+#include "utils/guc.h"
+}
+
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::gateway {
+
+std::optional<router::Counters> ReadRouterCounters() {
+  const auto is_set = [](const char* port) {
+    return atoi(GetConfigOption(port, false, false)) != 0;
+  };
+  if (shmem::Attach()->boot.mode != shared::Mode::kMember ||
+      (!is_set("pgquorum.router_port") && !is_set("pgquorum.router_read_port"))) {
+    return std::nullopt;
+  }
+  const bool connected = !shmem::RouterSessions(shared::RouterSession::kOwnControl).empty();
+  return router::Decode<router::Counters>(connected ? shmem::RouterMemory().counters.Read() : "")
+      .value_or(router::Counters());
+}
+
+void AddRouterMetrics(MetricsPage& page) {
+  const std::optional<router::Counters> reported = ReadRouterCounters();
+  const router::Counters counters = reported.value_or(router::Counters());
+  page.Enable(reported.has_value());
+  page.Gauge("router_up", counters.listening, "1 if the router listens on its ports.");
+  page.Gauge("router_clients", counters.clients, "Clients of the router.");
+  page.Gauge("router_max_clients", counters.max_clients, "The bound on these.");
+  page.Gauge("router_waiting_clients", counters.waiting,
+             "Clients that wait for a server connection.");
+  page.Gauge("router_pinned_clients", counters.pinned,
+             "Clients that keep their server connection.");
+  page.Gauge("router_pending_logins", counters.pending_logins,
+             "Connections that are not authenticated yet; at most 1024.");
+  page.Counter("router_logins_total", counters.logins, "Clients that the router has admitted.");
+  page.Counter("router_failed_logins_total", counters.failed_logins, "Logins that it has refused.");
+  page.Counter("router_queue_timeouts_total", counters.queue_timeouts,
+               "Requests that got no server connection in time.");
+  page.Counter("router_redirects_total", counters.redirects,
+               "Reads that had to run again on another node.");
+  page.Counter("router_lost_transactions_total", counters.lost_transactions,
+               "Transactions and pinned sessions whose server connection was lost.");
+  page.Gauge("router_server_connections", "Pooled connections to each `server`.");
+  for (const router::NodeCounters& node : counters.nodes) {
+    page.Add(node.backends, {{"server", node.name}});
+  }
+  page.Counter("router_transactions_total",
+               "Transactions sent to each `server`, by `kind`: read or write.");
+  for (const router::NodeCounters& node : counters.nodes) {
+    page.Add(node.read_transactions, {{"server", node.name}, {"kind", "read"}});
+    page.Add(node.write_transactions, {{"server", node.name}, {"kind", "write"}});
+  }
+  page.Enable(true);
+}
+
+}  // namespace pgquorum::gateway
