@@ -1,5 +1,5 @@
 # PostgreSQL 15's own regression tests and isolation specs on fusion tables (regress/postgresql/README.md).
-# PGSRC: an unpacked source tree of PostgreSQL 15. SUITE: core, isolation or instances; TEST="a b": single files of the SUITE,
+# PGSRC: an unpacked source tree of PostgreSQL 15. SUITE: core, isolation, instances or router; TEST="a b": single files of the SUITE,
 # UPDATE=yes: writes the lists anew, KEEP: where the results go, AGAIN=yes: classifies those without a run.
 .PHONY: check-pgregress
 check-pgregress: $(TEMP_INSTALL)

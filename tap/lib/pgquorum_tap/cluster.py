@@ -15,7 +15,8 @@ import psycopg2
 from .ports import free_ports
 from .waiting import TimedOut, wait_for
 
-Node = collections.namedtuple("Node", "id host port data state log namespace http_port", defaults=(None,))
+Node = collections.namedtuple("Node", "id host port data state log namespace http_port router_port router_read_port",
+                              defaults=(None, None, None))
 
 _numbers = itertools.count(1)
 
@@ -82,6 +83,8 @@ class Cluster:
     100 ms. `settings` go to postgresql.conf of all nodes. `witness`: the last node is one. `fusion`: all data nodes
     read and write fusion tables."""
 
+    routers = False  # their control connections would be in the way of tests that count sessions
+
     def __init__(self, nodes=3, network=None, supervise=False, settings=None, directory=None, port=None, timeout=120,
                  witness=False, fusion=False):
         self.name = f"cluster{next(_numbers)}"
@@ -100,7 +103,7 @@ class Cluster:
     # ---- life --------------------------------------------------------------------------------------------------
 
     def up(self):
-        port = self._port or free_ports(3 * self.size)
+        port = self._port or free_ports((5 if self.routers else 3) * self.size)
         words = ["sandbox", "up", "--dir", self.directory, "--nodes", self.size, "--port", port,
                  "--timeout", self._timeout]
         if self.network:
@@ -111,7 +114,8 @@ class Cluster:
             words.append("--witness")
         if self._fusion:
             words.append("--fusion")
-        for name, value in self._settings.items():
+        unrouted = {} if self.routers else {"pgquorum.router_port": 0, "pgquorum.router_read_port": 0}
+        for name, value in {**unrouted, **self._settings}.items():
             words += ["--set", f"{name}={value}"]
         pgquorum(*words, timeout=self._timeout + 60)
         return self.attach()
@@ -121,7 +125,8 @@ class Cluster:
         document = json.loads((self.directory / "sandbox.json").read_text())
         self.account = document["account"]
         self.nodes = {n["id"]: Node(n["id"], n["host"], n["port"], pathlib.Path(n["data"]), pathlib.Path(n["state"]),
-                                    pathlib.Path(n["log"]), n["namespace"], n.get("http_port"))
+                                    pathlib.Path(n["log"]), n["namespace"], n.get("http_port"), n.get("router_port"),
+                                    n.get("router_read_port"))
                       for n in document["nodes"]}
         return self
 

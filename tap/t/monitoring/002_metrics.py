@@ -18,7 +18,7 @@ RULES = ROOT / "deploy/prometheus/pgquorum-rules.yml"
 DASHBOARD = ROOT / "deploy/grafana/dashboard.json"
 REFERENCE = ROOT / "docs/metrics.md"
 FEATURES = ("pgquorum_multimaster_", "pgquorum_fusion_")
-OF_INSTANCES = "pgquorum_cache_fusion_"  # instances/001_statements looks at these
+ELSEWHERE = ("pgquorum_cache_fusion_", "pgquorum_router_")  # instances/001_statements and router/004_reads look at these
 
 
 def three_nodes(test):
@@ -28,7 +28,7 @@ def three_nodes(test):
 def await_named_metrics(node, of_features):
     """Every metric that the rules and the dashboard name has a sample."""
     named = set(re.findall(r"pgquorum_\w+", " ".join(re.findall("expr: .*", RULES.read_text())) + DASHBOARD.read_text()))
-    named = {name for name in named if name.startswith(FEATURES) == of_features and not name.startswith(OF_INSTANCES)}
+    named = {name for name in named if name.startswith(FEATURES) == of_features and not name.startswith(ELSEWHERE)}
     assert len(named) > 10, named
 
     def all_exposed(metrics):

@@ -21,12 +21,12 @@ MANUAL = (
     ("ALTER SYSTEM SET region_failover_priority = 'us-west,us-east';", "0A000"),
     ("ALTER SYSTEM SET fencing_mode = 'automatic';", "automatic"),
     ("ALTER SYSTEM SET fencing_method = 'power_management'; -- or 'network_isolation'", "power_management"),
-    ("ALTER SYSTEM SET load_balance_mode = 'round_robin';", "0A000"),
-    ("ALTER SYSTEM SET load_balance_mode = 'least_connections';", "0A000"),
-    ("ALTER SYSTEM SET load_balance_mode = 'weighted';", "0A000"),
-    ("ALTER SYSTEM SET load_balance_mode = 'health_based';", "0A000"),
-    ("ALTER SYSTEM SET lb_min_health_score = 80;", "0A000"),
-    ("ALTER SYSTEM SET query_routing = 'read_write_split';", "0A000"),
+    ("ALTER SYSTEM SET load_balance_mode = 'round_robin';", "round_robin"),
+    ("ALTER SYSTEM SET load_balance_mode = 'least_connections';", "least_connections"),
+    ("ALTER SYSTEM SET load_balance_mode = 'weighted';", "weighted"),
+    ("ALTER SYSTEM SET load_balance_mode = 'health_based';", "health_based"),
+    ("ALTER SYSTEM SET lb_min_health_score = 80;", "80"),
+    ("ALTER SYSTEM SET query_routing = 'read_write_split';", "read_write_split"),
     ("SET SESSION read_from_leader = true;", "on"),
     ("ALTER SYSTEM SET distributed_query = true;", "0A000"),
     ("SET SESSION parallel_workers = 4;", "4"),
@@ -132,8 +132,8 @@ def names_that_cannot_be_changed(test, cluster):
             error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
             assert error.sqlstate == "55P02" and error.message_hint, name
         for statement in ("ALTER SYSTEM SET ha_mode = multi_region", "ALTER SYSTEM SET replication_factor = 3",
-                          "SET query_routing = x", "ALTER SYSTEM SET geo_replication = true",
-                          "ALTER SYSTEM RESET min_health_score"):
+                          "SET geo_replication = true",
+                          "ALTER SYSTEM RESET distributed_query"):
             assert session.error(statement).sqlstate == "0A000", statement
         assert "ALTER SYSTEM" in session.error("SET ha_mode = active_passive").message_hint
 

@@ -4,8 +4,6 @@ import psycopg2
 from pgquorum_tap import main, wait_for
 
 LATER = ["ALTER SYSTEM ADD REGION 'us-west'\n  WITH NODES ('node1', 'node2');",
-         "ALTER NODE 'node1' SET WEIGHT 3;  -- 3x capacity",
-         "CREATE WORKLOAD POLICY oltp_policy\n  FOR WORKLOAD_TYPE = 'OLTP'\n  ROUTE TO NODES ('node1', 'node3');",
          "ALTER SYSTEM REBALANCE DATA\n  FROM NODES ('node1', 'node2', 'node3')\n  TO NODE 'node4'\n"
          "  WITH STRATEGY = 'gradual';  -- or 'aggressive'"]
 # No channel is configured, so nothing is sent.
@@ -48,7 +46,7 @@ def error_of(function, *arguments, **who):
 
 def errors_point_into_the_statement(_test, cluster):
     for statement, culprit in (("/* \u00e4\u00f6 */ ALTER SYSTEM FAILOVER AT 'node2'", "AT"), ("ALTER SYSTEM SET a b c", "b c"),
-                               ("DROP TABLE t", "DROP"),
+                               ("TRUNCATE t", "TRUNCATE"),
                                ("ALTER SYSTEM CREATE ALERT a WHEN /* \u00e4 */ node.sttus = 'failed'", "node.sttus")):
         error = error_of(execute, cluster, statement)
         assert (error.internal_query, error.internal_position) == (statement, str(statement.index(culprit) + 1)), statement

@@ -1,0 +1,84 @@
+#!/usr/bin/python3
+"""With query_routing = all_instances, writes spread over the fusion instances, and the rest goes to the primary."""
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.instances import Instances
+from pgquorum_tap.protocol import query
+from pgquorum_tap.routing import Routed
+
+SCHEMA = """CREATE TABLE shared (id serial, port text DEFAULT current_setting('port')); CREATE TABLE plain (n int) USING heap;
+CREATE FUNCTION quiet_insert() RETURNS int LANGUAGE plpgsql AS $$
+  BEGIN INSERT INTO plain VALUES (0); RETURN 1; EXCEPTION WHEN OTHERS THEN RETURN 0; END $$"""
+INSERT = "INSERT INTO shared DEFAULT VALUES"
+
+
+class RoutedInstances(Routed, Instances):
+    pass
+
+
+def all_instances(test):
+    cluster = test.cluster(RoutedInstances, settings={"default_table_access_method": "fusion"})
+    cluster.sql(SCHEMA)
+    cluster.configure(query_routing="all_instances")
+    return cluster
+
+
+def writer(cluster, nodes):
+    for node in cluster.nodes:
+        cluster.sql("SELECT system.set_node_weight(%s, %s)", (node, int(node in nodes)))
+    cluster.await_told()
+    client = cluster.client()
+    client.value("SET read_your_writes = off")
+    cluster.await_caught_up()
+    wait_for(lambda: {cluster.node_of_port(client.value(f"{INSERT} RETURNING port")) for _ in range(6)} == set(nodes),
+             f"{nodes} write")
+    return client
+
+
+def count(cluster, table):
+    return cluster.value(f"SELECT count(*) FROM {table}")
+
+
+def unmodified_pgbench_uses_every_instance(_, cluster):
+    url = cluster.router_url("node2")
+    run(bindir() / "pgbench", "-i", "-q", "-I", "dtgvp", url)
+    writer(cluster, cluster.nodes)
+    assert "processed: 300/300" in run(bindir() / "pgbench", "-n", "-M", "prepared", "-c", 3, "-j", 3, "-t", 100, url).stdout
+    assert cluster.value("SELECT min(write_transactions) FROM system.router_stats", node="node2") > 30
+    assert cluster.value("SELECT sum(delta) = (SELECT sum(bbalance) FROM pgbench_branches) FROM pgbench_history")
+    assert count(cluster, "pgbench_history") == 300
+
+
+def the_rest_goes_to_the_primary_once(_, cluster):
+    client = writer(cluster, ["node2"])
+    for requests, plain, shared in (
+            (["CREATE TABLE more ()"], 0, 0), (["SELECT quiet_insert()"], 1, 0),
+            ([f"{INSERT}; SELECT pg_current_xact_id()"], 0, 1),
+            (["BEGIN", "INSERT INTO plain VALUES (1)", "COMMIT"], 1, 0),
+            (["BEGIN ISOLATION LEVEL SERIALIZABLE", INSERT, "COMMIT"], 0, 1),
+            (["SELECT pg_advisory_lock(1)", "BEGIN", "SELECT 1", "DROP TABLE more", "COMMIT", "SELECT pg_advisory_unlock(1)"], 0,
+             0)):
+        before = count(cluster, "plain"), count(cluster, "shared")
+        assert not [answer for sql in requests for answer in client.ask(query(sql)) if answer[0] == "E"], requests
+        assert (count(cluster, "plain"), count(cluster, "shared")) == (before[0] + plain, before[1] + shared), requests
+
+
+def a_request_that_has_committed_is_not_repeated(_, cluster):
+    client = writer(cluster, ["node3"])
+    before = count(cluster, "shared")
+    assert client.value(f"BEGIN; {INSERT}; COMMIT; CREATE TABLE late ()") == "25006"
+    assert count(cluster, "shared") == before + 1
+    for expected in ("40001", None):
+        answers = [client.value(sql) for sql in ("BEGIN", "SELECT 1", "CREATE TABLE late ()", "COMMIT")]
+        assert answers == [None, "1", expected, None]
+    client = writer(cluster, ["node3"])
+    before = count(cluster, "shared")
+    client.send(query(f"BEGIN; {INSERT}; COMMIT; SELECT pg_sleep(50)"))
+    wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'", node="node3"), "it sleeps")
+    cluster.kill("node3")
+    assert client.read()[-2:] == [("E", "08007"), ("", b"")]
+    assert count(cluster, "shared") == before + 1
+
+
+main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_request_that_has_committed_is_not_repeated,
+     shared=all_instances)
