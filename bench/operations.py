@@ -182,6 +182,18 @@ def parts(text: str) -> list[str]:
     return text.split(",")
 
 
+def report(described: str, figures: list[Figure], as_json: bool) -> int:
+    """Returns the exit code."""
+    if as_json:
+        print(json.dumps({"machine": described, "figures": [dataclasses.asdict(figure) for figure in figures]}, indent=2))
+    else:
+        print(f"machine: {described}\n\n| figure | measured | limit | reached | |\n|---|---|---|---|---|")
+        for f in figures:
+            reached = "yes" if f.value <= f.limit else "NO"
+            print(f"| {f.name} | {f.value:.{2 if f.limit < 100 else 0}f} {f.unit} | {f.limit} | {reached} | {f.note} |")
+    return 0 if all(figure.value <= figure.limit for figure in figures) else 1
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=pathlib.Path)
@@ -199,14 +211,7 @@ def main() -> int:
     with Cluster() as cluster:
         cluster.up()
         figures = [figure for name, part in PARTS.items() if name in options.only for figure in part(cluster, options)]
-    if options.json:
-        print(json.dumps({"machine": described, "figures": [dataclasses.asdict(figure) for figure in figures]}, indent=2))
-    else:
-        print(f"machine: {described}\n\n| figure | measured | limit | reached | |\n|---|---|---|---|---|")
-        for f in figures:
-            reached = "yes" if f.value <= f.limit else "NO"
-            print(f"| {f.name} | {f.value:.{2 if f.limit < 100 else 0}f} {f.unit} | {f.limit} | {reached} | {f.note} |")
-    return 0 if all(figure.value <= figure.limit for figure in figures) else 1
+    return report(described, figures, options.json)
 
 
 if __name__ == "__main__":

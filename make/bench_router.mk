@@ -1,0 +1,6 @@
+# The router beside PgBouncer, Pgpool-II and HAProxy, and what its clients see of failovers; eight minutes on an idle machine.
+# ONLY="a b": some of cpu, memory, login, switchover, failover and saturation. JSON=yes: JSON, not a table.
+.PHONY: bench-router
+bench-router: temp-install
+	@scripts/install-deps long
+	@/usr/bin/python3 bench/router.py $(BUILD) $(if $(ONLY),--only $(ONLY)) $(if $(JSON),--json)
