@@ -114,7 +114,8 @@ class Cluster:
             words.append("--witness")
         if self._fusion:
             words.append("--fusion")
-        unrouted = {} if self.routers else {"pgquorum.router_port": 0, "pgquorum.router_read_port": 0}
+        has_routers = (bindir() / "pgquorum-router").exists()  # release 0.1.0 refuses their settings
+        unrouted = {"pgquorum.router_port": 0, "pgquorum.router_read_port": 0} if has_routers and not self.routers else {}
         for name, value in {**unrouted, **self._settings}.items():
             words += ["--set", f"{name}={value}"]
         pgquorum(*words, timeout=self._timeout + 60)
