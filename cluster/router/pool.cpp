@@ -19,7 +19,7 @@ void Pool::Open(const DataNode& node, uint64_t boot_id) {
   const ProxyLogin login{kControlVersion, purpose_, boot_id, identity_->role_oid,
                          identity_->database_oid};
   entries_.push_back({std::make_unique<Backend>(platform_, *this, node, login, *identity_),
-                      Use::kConnecting, platform_.NowMs()});
+                      Use::kConnecting, platform_.NowMs(), boot_id});
   ++use_.backends;
 }
 
@@ -125,6 +125,15 @@ void Pool::CutLent(const Status& why) {
     if (backend->connected()) {
       backend->Cut(why);
     }
+  }
+}
+
+void Pool::CutOtherBoots(uint64_t boot_id) {
+  const auto outdated = [boot_id](const Entry& entry) { return entry.boot_id != boot_id; };
+  // A cut changes the entries.
+  for (auto found = std::ranges::find_if(entries_, outdated); found != entries_.end();
+       found = std::ranges::find_if(entries_, outdated)) {
+    found->backend->Cut(Status::Error("08006", "the server has restarted"));
   }
 }
 

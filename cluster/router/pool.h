@@ -65,6 +65,8 @@ class Pool final : public BackendOwner {
   // Closes all that no client holds.
   void CloseUnused();
   void CutLent(const Status& why);
+  // Their processes are gone, though the network may never say so.
+  void CutOtherBoots(uint64_t boot_id);
   // Gives up logins that take too long, and frees closed backends.
   void Tick();
 
@@ -89,6 +91,7 @@ class Pool final : public BackendOwner {
     std::unique_ptr<Backend> backend;
     Use use = Use::kConnecting;
     int64_t since_ms = 0;
+    uint64_t boot_id = 0;  // of its server
   };
 
   void OnAvailable(Backend& backend) override;

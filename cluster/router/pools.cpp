@@ -218,6 +218,9 @@ void Pools::FollowView() {
       pool->CloseUnused();
       unrouted_.splice(unrouted_.end(), pool->waiters());
     }
+    if (link != nullptr && link->status()) {
+      pool->CutOtherBoots(link->status()->boot_id);
+    }
     if (IsAbandoned(link, pool->purpose())) {
       pool->CutLent(Status::Error("08006", "the cluster has given the node up"));
     }

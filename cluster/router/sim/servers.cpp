@@ -56,6 +56,7 @@ void Servers::FailPrimary(bool frozen) {
       (frozen ? connection.frozen : connection.pipe->peer_closed) = true;
     }
   }
+  ++restarts_[primary_];
   primary_ = 0;
   paused_ = false;
   paused_ms_ = 0;
@@ -93,7 +94,9 @@ void Servers::Control(Connection& connection) {
   }
   const bool primary = connection.node == primary_;
   const WalPosition position{1, PositionOf(connection.node)};
-  NodeStatus status{1, !primary, true, primary, {0, epoch_}, primary && paused_, {}, 100, 0, false};
+  const uint64_t boot = restarts_[connection.node] + 1;
+  NodeStatus status{boot, !primary, true, primary, {0, epoch_}, primary && paused_,
+                    {},   100,      0,    false};
   const std::string news = Encode(status);
   status.position = position;
   if (std::exchange(connection.told, news) != news || now_ms_ % 20 == 0) {

@@ -65,6 +65,7 @@ class Servers {
   std::list<Connection> connections_;
   std::vector<StoredRow> rows_;
   std::array<uint64_t, kNodes + 1> replayed_ = {};
+  std::array<uint64_t, kNodes + 1> restarts_ = {};
   uint64_t now_ms_ = 0;
   uint64_t epoch_ = 1;
   uint64_t primary_ = 1;  // 0: none

@@ -17,6 +17,11 @@ TEST(RouterSim, ClientsAreToldTheTruthThroughCrashes) {
   }
 }
 
+// A node freezes, restarts and is the primary again before the router has seen another one.
+TEST(RouterSim, BackendsOfAnEarlierBootAreGivenUp) {
+  EXPECT_EQ(World(6781, Faults::kCrashes).Run(), "");
+}
+
 TEST(RouterSim, SwitchoversShowNoError) {
   for (uint64_t seed = 0; seed < 50; ++seed) {
     ASSERT_EQ(World(seed, Faults::kSwitchovers).Run(), "") << "seed " << seed;
