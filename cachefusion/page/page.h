@@ -62,6 +62,14 @@ inline const PageHeader& HeaderOf(const char* page) {
   return *reinterpret_cast<const PageHeader*>(page);
 }
 
+// Makes it version `psn` of page `id`, in the current format.
+inline void SetPageVersion(PageHeader& header, PageId id, uint64_t psn) {
+  header.version = kPageFormatVersion;
+  header.segment = id.segment;
+  header.block = id.block;
+  header.psn = psn;
+}
+
 enum class PageCheck : uint8_t {
   kValid = 0,
   kEmpty = 1,    // all zero: never written

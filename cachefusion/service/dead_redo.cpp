@@ -127,8 +127,8 @@ Result<std::optional<DeadRedo::Scanned>> DeadRedo::ContinueScan() {
 }
 
 bool DeadRedo::IsBeingRemoved(uint64_t segment) {
-  const Result<std::vector<uint64_t>> removing = storage_.UnfinishedRemovals();
-  return removing.ok() && std::ranges::count(removing.value(), segment) != 0;
+  const Result<bool> removing = storage_.IsBeingRemoved(segment);
+  return removing.ok() && removing.value();
 }
 
 Result<DeadRedo::Replayed> DeadRedo::Replay(PageId page,
@@ -156,12 +156,7 @@ Result<DeadRedo::Replayed> DeadRedo::Replay(PageId page,
       base.copy(room.bytes, kPageBytes);
     }
   }
-  const auto reach = [&](Psn psn) {
-    header.version = kPageFormatVersion;
-    header.segment = page.segment;
-    header.block = page.block;
-    header.psn = psn.value();
-  };
+  const auto reach = [&](Psn psn) { SetPageVersion(header, page, psn.value()); };
   Status applied = Status::Ok();
   Result<Psn> reached = ReplayPage(Psn(header.psn), changes_[page], [&](const Change& change) {
     applied = applied.ok() ? ApplyDelta(room.bytes, change.delta) : applied;

@@ -109,10 +109,7 @@ Result<bool> ThreadReplay::Apply(const Thread& thread, const RedoRecord& record)
       return applied;
     }
     PageHeader& header = HeaderOf(page);
-    header.version = kPageFormatVersion;
-    header.segment = change->id.segment;
-    header.block = change->id.block;
-    ++header.psn;
+    SetPageVersion(header, change->id, header.psn + 1);
   }
   return true;
 }

@@ -276,10 +276,7 @@ Result<RedoAddress> Mutation::Commit() {
   for (const std::unique_ptr<Part>& part : parts_) {
     PageId id = cache_.IdOf(part->frame);
     PageHeader& header = HeaderOf(cache_.PageOf(part->frame));
-    header.version = kPageFormatVersion;
-    header.segment = id.segment;
-    header.block = id.block;
-    header.psn += 1;
+    SetPageVersion(header, id, header.psn + 1);
     header.redo_incarnation = cache_.redo_.incarnation().value();
     header.redo_address = range.value().end.value();
   }

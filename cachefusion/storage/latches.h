@@ -34,7 +34,14 @@ class Latches {
   virtual void Release(LatchId latch) = 0;
   // Exclusive. False: the latch was busy, this waited until it was free and did not take it. For
   // work that the holder has probably done for the waiters.
-  virtual bool AcquireOrWait(LatchId latch) = 0;
+  virtual bool AcquireOrWait(LatchId latch) {
+    if (TryAcquire(latch, LatchMode::kExclusive)) {
+      return true;
+    }
+    Acquire(latch, LatchMode::kExclusive);
+    Release(latch);
+    return false;
+  }
 };
 
 class LatchHold {

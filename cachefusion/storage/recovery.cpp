@@ -193,10 +193,7 @@ class Replay {
     if (!applied.ok()) {
       return applied;
     }
-    header.version = kPageFormatVersion;
-    header.segment = id.segment;
-    header.block = id.block;
-    header.psn += 1;
+    SetPageVersion(header, id, header.psn + 1);
     header.redo_incarnation = report.control.incarnation.value();
     header.redo_address = change.address.value();
     ++report.applied;

@@ -42,14 +42,6 @@ class ThreadLatches : public Latches {
       l.mutex.unlock_shared();
     }
   }
-  bool AcquireOrWait(LatchId latch) override {
-    if (TryAcquire(latch, LatchMode::kExclusive)) {
-      return true;
-    }
-    Acquire(latch, LatchMode::kExclusive);
-    Release(latch);
-    return false;
-  }
 
  private:
   struct Latch {

@@ -46,14 +46,6 @@ class ProcessLatches : public Latches {
   void Release(LatchId latch) override {
     PGQUORUM_CHECK(pthread_rwlock_unlock(&locks_[latch]) == 0);
   }
-  bool AcquireOrWait(LatchId latch) override {
-    if (TryAcquire(latch, LatchMode::kExclusive)) {
-      return true;
-    }
-    Acquire(latch, LatchMode::kExclusive);
-    Release(latch);
-    return false;
-  }
 
  private:
   pthread_rwlock_t* locks_;

@@ -178,10 +178,7 @@ Result<TableStore*> Engine::Table(uint64_t segment) {
 }
 
 bool MayUseHere() {
-  // Before it knows the cluster's settings, a member's standby waits like one that is joining.
-  return (IsInstance() &&
-          (Member().roster.standbys_join.load() || Member().roster.applied.sequence() == 0)) ||
-         !RecoveryInProgress();
+  return StandbysMayJoin() || !RecoveryInProgress();
 }
 
 Engine& Use() {

@@ -80,12 +80,7 @@ bool Exists(Engine& engine, uint64_t segment) {
 // Its pages must not be touched.
 bool IsBeingRemoved(Engine& engine, uint64_t segment) {
   OwnCatalogs();
-  return IsInstance() && pg::Boundary([&]() -> Result<bool> {
-           Result<std::vector<uint64_t>> all = engine.storage.UnfinishedRemovals();
-           return all.ok() ? Result<bool>(
-                                 std::count(all.value().begin(), all.value().end(), segment) > 0)
-                           : all.status();
-         });
+  return IsInstance() && pg::Boundary([&] { return engine.storage.IsBeingRemoved(segment); });
 }
 
 // A segment that exists where a new one is to be made.

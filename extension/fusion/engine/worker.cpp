@@ -191,6 +191,13 @@ bool DoDuties(Worker& worker) {
   return waits;
 }
 
+void Turn(Worker& worker) {
+  Work(worker);
+  ReleaseSerialCommits(*worker.engine);
+  ContinueLeakSearch(*worker.engine);
+  FreezeIfDue(*worker.engine);
+}
+
 // The service joins, and ends when this worker has closed the storage.
 void ServeInstance(Worker& worker) {
   Member().worker_latch.store(MyLatch);
@@ -211,10 +218,7 @@ void ServeInstance(Worker& worker) {
     worker.checkpoint_wanted = Member().roster.checkpoint_wanted;
     bool waits = Now() < OpenState::kBroken && DoDuties(worker);
     if (Now() == OpenState::kOpen) {
-      Work(worker);
-      ReleaseSerialCommits(*worker.engine);
-      ContinueLeakSearch(*worker.engine);
-      FreezeIfDue(*worker.engine);
+      Turn(worker);
     }
     Member().roster.checkpoint_done.store(worker.checkpoint_wanted);
     PublishMetrics(worker.engine);
@@ -251,10 +255,7 @@ void ServeInstance(Worker& worker) {
     if (Now() == OpenState::kStarting || Now() == OpenState::kFailed) {
       Open(worker);
     } else if (Now() == OpenState::kOpen) {
-      Work(worker);
-      ReleaseSerialCommits(*worker.engine);
-      ContinueLeakSearch(*worker.engine);
-      FreezeIfDue(*worker.engine);
+      Turn(worker);
     }
     PublishMetrics(worker.engine);
     Sleep(Now() == OpenState::kFailed ? kRetryMs : kTurnMs);

@@ -67,12 +67,6 @@ const AdvisoryFunction* AdvisoryFunctionOf(Oid oid) {
   return found == kAdvisoryFunctions.end() ? nullptr : found;
 }
 
-// Until it knows the cluster's settings, an instance must reckon with others.
-bool AdvisoryLocksAreGlobal() {
-  return IsInstance() &&
-         (Member().roster.standbys_join.load() || Member().roster.applied.sequence() == 0);
-}
-
 // What the service may hold for this process.
 std::map<ResourceId, LockMode>& GlobalLocks() {
   static auto* held = new std::map<ResourceId, LockMode>();
@@ -217,7 +211,7 @@ Datum CallAdvisory(FunctionCallInfo call) {
     return result;
   }
   const ResourceId resource = ResourceOf(call);
-  if (function.verb != Verb::kUnlock && AdvisoryLocksAreGlobal()) {
+  if (function.verb != Verb::kUnlock && StandbysMayJoin()) {
     const bool acquired = Acquire(resource, function);
     return BoolGetDatum(acquired && function.verb == Verb::kTry);
   }
@@ -292,7 +286,7 @@ bool MayTakeAdvisoryLock(HeapTuple function) {
 
 void RefuseLocalAdvisoryLock(Oid function) {
   const AdvisoryFunction* advisory =
-      AdvisoryLocksAreGlobal() ? AdvisoryFunctionOf(function) : nullptr;
+      StandbysMayJoin() ? AdvisoryFunctionOf(function) : nullptr;
   if (advisory == nullptr || advisory->verb > Verb::kTry) {
     return;
   }

@@ -93,6 +93,11 @@ bool IsInstance() {
   return Memory() != nullptr && Memory()->clustered;
 }
 
+bool StandbysMayJoin() {
+  return IsInstance() &&
+         (Member().roster.standbys_join.load() || Member().roster.applied.sequence() == 0);
+}
+
 bool IsStandbyTransaction() {
   return IsInstance() && TransactionStartedDuringRecovery();
 }

@@ -57,6 +57,8 @@ struct MemberMemory {
 
 // This server has a fusion storage and belongs to a cluster.
 bool IsInstance();
+// An instance that does not know the cluster's settings yet must reckon with it.
+bool StandbysMayJoin();
 // The current transaction of an instance began on a standby. It may outlive a promotion.
 bool IsStandbyTransaction();
 bool IsSettledPrimary();
