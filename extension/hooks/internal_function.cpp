@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include "pgcommon/ask.h"
+#include "pgcommon/tree_walk.h"
 
 namespace pgquorum::hooks {
 
@@ -37,28 +38,17 @@ void RedirectCall(FuncExpr& call, const char* name) {
   }
 }
 
-bool RedirectCalls(Node* node, void* replacements) {
-  if (node == nullptr) {
-    return false;
-  }
-  auto* walker = reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(RedirectCalls));
-  if (IsA(node, Query)) {
-    return query_tree_walker(castNode(Query, node), walker, replacements, 0);
-  }
-  if (IsA(node, FuncExpr)) {
-    for (const Replacement& function : *static_cast<std::span<const Replacement>*>(replacements)) {
-      if (castNode(FuncExpr, node)->funcid == function.oid) {
-        RedirectCall(*castNode(FuncExpr, node), function.name);
-      }
-    }
-  }
-  return expression_tree_walker(node, walker, replacements);
-}
-
 }  // namespace
 
 void CallInternalFunctions(Query* query, std::span<const Replacement> replacements) {
-  RedirectCalls(reinterpret_cast<Node*>(query), &replacements);
+  pg::AnyNode(reinterpret_cast<Node*>(query), [replacements](Node* node) {
+    for (const Replacement& function : replacements) {
+      if (IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == function.oid) {
+        RedirectCall(*castNode(FuncExpr, node), function.name);
+      }
+    }
+    return false;
+  });
 }
 
 }  // namespace pgquorum::hooks

@@ -30,6 +30,7 @@ extern "C" {
 #include "extension/hooks/internal_function.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/tree_walk.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -228,27 +229,12 @@ Oid ReplacementFor(Oid result, int arguments) {
       result == VOIDOID ? "fusion_advisory_void" : "fusion_advisory_bool", arguments + 1);
 }
 
-bool CallsAdvisoryFunction(Node* node, void* context) {
-  if (node == nullptr) {
-    return false;
-  }
-  auto* walker = compat::Walker(CallsAdvisoryFunction);
-  if (IsA(node, Query)) {
-    return query_tree_walker(castNode(Query, node), walker, context, 0);
-  }
-  return (IsA(node, FuncExpr) && AdvisoryFunctionOf(castNode(FuncExpr, node)->funcid) != nullptr) ||
-         expression_tree_walker(node, walker, context);
+bool IsAdvisoryCall(Node* node) {
+  return IsA(node, FuncExpr) && AdvisoryFunctionOf(castNode(FuncExpr, node)->funcid) != nullptr;
 }
 
-bool RedirectAdvisoryCalls(Node* node, void* context) {
-  if (node == nullptr) {
-    return false;
-  }
-  if (IsA(node, Query)) {
-    return query_tree_walker(castNode(Query, node), compat::Walker(RedirectAdvisoryCalls), context,
-                             0);
-  }
-  if (IsA(node, FuncExpr) && AdvisoryFunctionOf(castNode(FuncExpr, node)->funcid) != nullptr) {
+bool RedirectAdvisoryCall(Node* node) {
+  if (IsAdvisoryCall(node)) {
     FuncExpr& call = *castNode(FuncExpr, node);
     if (const Oid ours = ReplacementFor(call.funcresulttype, list_length(call.args));
         OidIsValid(ours)) {
@@ -258,14 +244,14 @@ bool RedirectAdvisoryCalls(Node* node, void* context) {
       call.funcid = ours;
     }
   }
-  return expression_tree_walker(node, compat::Walker(RedirectAdvisoryCalls), context);
+  return false;
 }
 
 }  // namespace
 
 void RedirectAdvisoryLocks(Query* query) {
   if (IsInstance()) {
-    RedirectAdvisoryCalls(reinterpret_cast<Node*>(query), nullptr);
+    pg::AnyNode(reinterpret_cast<Node*>(query), RedirectAdvisoryCall);
   }
 }
 
@@ -277,16 +263,14 @@ bool MayTakeAdvisoryLock(HeapTuple function) {
   bool unparsed = false;
   const Datum body = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosqlbody, &unparsed);
   if (!unparsed) {
-    return CallsAdvisoryFunction(static_cast<Node*>(stringToNode(TextDatumGetCString(body))),
-                                 nullptr);
+    return pg::AnyNode(static_cast<Node*>(stringToNode(TextDatumGetCString(body))), IsAdvisoryCall);
   }
   const Datum source = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosrc, &unparsed);
   return !unparsed && strcasestr(TextDatumGetCString(source), "advisory") != nullptr;
 }
 
 void RefuseLocalAdvisoryLock(Oid function) {
-  const AdvisoryFunction* advisory =
-      StandbysMayJoin() ? AdvisoryFunctionOf(function) : nullptr;
+  const AdvisoryFunction* advisory = StandbysMayJoin() ? AdvisoryFunctionOf(function) : nullptr;
   if (advisory == nullptr || advisory->verb > Verb::kTry) {
     return;
   }

@@ -22,6 +22,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/tree_walk.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -96,16 +97,8 @@ bool DependsOnServer(Oid function, void* /*context*/) {
          (volatility == PROVOLATILE_STABLE && function >= FirstNormalObjectId);
 }
 
-bool CallsServerFunction(Node* node, void* context) {
-  if (node == nullptr) {
-    return false;
-  }
-  if (IsA(node, Query)) {
-    return query_tree_walker(castNode(Query, node), compat::Walker(CallsServerFunction), context,
-                             0);
-  }
-  return check_functions_in_node(node, DependsOnServer, nullptr) ||
-         expression_tree_walker(node, compat::Walker(CallsServerFunction), context);
+bool IsServerCall(Node* node) {
+  return check_functions_in_node(node, DependsOnServer, nullptr);
 }
 
 bool ReadsFusionTablesOnly(const PlannedStmt* statement) {
@@ -194,8 +187,7 @@ PlannedStmt* PlanWithParallelHint(planner_hook_type planner, Query* query, const
     return planner(query, text, options, parameters);
   }
   const int dop = std::min(asked, guc::max_dop);
-  const bool portable =
-      IsInstance() && !CallsServerFunction(reinterpret_cast<Node*>(query), nullptr);
+  const bool portable = IsInstance() && !pg::AnyNode(reinterpret_cast<Node*>(query), IsServerCall);
   Parallelism settings = {dop - 1, 0, 0, 0, false, false, false};
   PlannedStmt* statement =
       PlanSwapped(settings, &settings, [&] { return planner(query, text, options, parameters); });

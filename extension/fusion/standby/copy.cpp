@@ -21,15 +21,14 @@ extern "C" {
 }
 
 #include "pgcommon/compat.h"
+#include "pgcommon/tree_walk.h"
 
 namespace pgquorum::fusion::server {
 namespace {
 
-bool DrawsFromSequence(Node* node, void* context) {
-  return node != nullptr &&
-         (IsA(node, NextValueExpr) ||
-          (IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_NEXTVAL) ||
-          expression_tree_walker(node, compat::Walker(DrawsFromSequence), context));
+bool DrawsFromSequence(Node* node) {
+  return IsA(node, NextValueExpr) ||
+         (IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_NEXTVAL);
 }
 
 bool MayCopy(const CopyStmt* statement, Relation rel) {
@@ -60,7 +59,7 @@ bool CopyDrawsFromSequence(Node* statement) {
   for (int column = 1; column <= RelationGetDescr(rel)->natts && !draws; ++column) {
     draws = !TupleDescAttr(RelationGetDescr(rel), column - 1)->attisdropped &&
             !list_member_int(given, column) &&
-            DrawsFromSequence(build_column_default(rel, column), nullptr);
+            pg::AnyNode(build_column_default(rel, column), DrawsFromSequence);
   }
   draws = draws && MayCopy(copy, rel);
   table_close(rel, NoLock);

@@ -21,6 +21,7 @@ extern "C" {
 
 #include "extension/router/pooled_session.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/tree_walk.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -48,17 +49,11 @@ bool NeedsPrimary(Oid function) {
          function == F_SETVAL_REGCLASS_INT8_BOOL;
 }
 
-bool RefuseCalls(Node* node, void* context) {
-  if (node == nullptr) {
-    return false;
-  }
-  if (IsA(node, Query)) {
-    return query_tree_walker(castNode(Query, node), compat::Walker(RefuseCalls), context, 0);
-  }
+bool RefuseCall(Node* node) {
   if (IsA(node, FuncExpr) && NeedsPrimary(castNode(FuncExpr, node)->funcid)) {
     RaiseNeedsPrimary(psprintf("call %s()", get_func_name(castNode(FuncExpr, node)->funcid)));
   }
-  return expression_tree_walker(node, compat::Walker(RefuseCalls), context);
+  return false;
 }
 
 }  // namespace
@@ -114,7 +109,7 @@ bool MayRunUtilityOnStandby(Node* statement) {
 }
 
 void RefuseFunctionsOfPrimary(Query* query) {
-  RefuseCalls(reinterpret_cast<Node*>(query), nullptr);
+  pg::AnyNode(reinterpret_cast<Node*>(query), RefuseCall);
 }
 
 bool NoteAccessMode(bool read_only) {
