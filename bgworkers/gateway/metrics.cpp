@@ -136,7 +136,7 @@ std::string RenderMetrics(const Scrape& scrape) {
   AddMemory(cluster.own.measured.memory, page);
   AddHttp(scrape.counters, page);
   AddFeatureMetrics(page);
-  AddRouterMetrics(page);
+  AddRouterMetrics(scrape.node, page);
   AddClusterMetrics(scrape, root, cluster, page);
   return std::move(page).Take();
 }

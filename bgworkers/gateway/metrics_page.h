@@ -90,6 +90,6 @@ void AddClusterMetrics(const Scrape& scrape, const shared::Root& root,
 // metrics_features.cpp
 void AddFeatureMetrics(MetricsPage& page);
 // metrics_router.cpp
-void AddRouterMetrics(MetricsPage& page);
+void AddRouterMetrics(const http::Node& own, MetricsPage& page);
 
 }  // namespace pgquorum::gateway

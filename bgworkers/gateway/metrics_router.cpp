@@ -25,10 +25,9 @@ std::optional<router::Counters> ReadRouterCounters() {
       .value_or(router::Counters());
 }
 
-void AddRouterMetrics(MetricsPage& page) {
-  const std::optional<router::Counters> reported = ReadRouterCounters();
-  const router::Counters counters = reported.value_or(router::Counters());
-  page.Enable(reported.has_value());
+void AddRouterMetrics(const http::Node& own, MetricsPage& page) {
+  const router::Counters counters = own.router.value_or(router::Counters());
+  page.Enable(own.router.has_value());
   page.Gauge("router_up", counters.listening, "1 if the router listens on its ports.");
   page.Gauge("router_clients", counters.clients, "Clients of the router.");
   page.Gauge("router_max_clients", counters.max_clients, "The bound on these.");

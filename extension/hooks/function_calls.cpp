@@ -28,12 +28,14 @@ bool FunctionIs(Oid function, bool (*predicate)(HeapTuple)) {
   return result;
 }
 
+bool IsHooked(HeapTuple function) {
+  return relation_files::IsReader(function) || relation_sizes::MayCall(function) ||
+         fusion::server::MustNotBeInlined(function) ||
+         fusion::server::MayTakeAdvisoryLock(function);
+}
+
 bool NeedsHook(Oid function) {
-  return (g_next_needs != nullptr && g_next_needs(function)) ||
-         FunctionIs(function, relation_files::IsReader) ||
-         FunctionIs(function, relation_sizes::MayCall) ||
-         FunctionIs(function, fusion::server::MustNotBeInlined) ||
-         FunctionIs(function, fusion::server::MayTakeAdvisoryLock);
+  return (g_next_needs != nullptr && g_next_needs(function)) || FunctionIs(function, IsHooked);
 }
 
 Datum CallReader(FunctionCallInfo fcinfo) {
