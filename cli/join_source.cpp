@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "base/text_codes.h"
 #include "cli/config_text.h"
 #include "cli/configuration.h"
 #include "cli/console.h"
@@ -47,14 +48,6 @@ std::string Conninfo(const SetupPlan& plan, const identity::Peer& primary) {
          " application_name=" + QuoteConninfo(plan.node.node_name + ".join");
 }
 
-std::string FromHex(const std::string& hex) {
-  std::string bytes;
-  for (std::size_t i = 0; i + 1 < hex.size(); i += 2) {
-    bytes += static_cast<char>(std::strtol(hex.substr(i, 2).c_str(), nullptr, 16));
-  }
-  return bytes;
-}
-
 std::optional<SourceFiles> FetchFiles(Connection& connection) {
   const Result<Rows> rows = connection.Query(
       "SELECT setting, path, encode(content, 'hex') FROM system.configuration_files()");
@@ -66,7 +59,8 @@ std::optional<SourceFiles> FetchFiles(Connection& connection) {
   for (const auto& row : rows.value().values) {
     const fs::path path = (fs::path("/") / row[1].value_or("")).lexically_normal();
     const bool settings = row[0] == "config_file";
-    (settings ? files.settings : files.authentication)[path] = FromHex(row[2].value_or(""));
+    (settings ? files.settings : files.authentication)[path] =
+        FromHex(row[2].value_or("")).value_or("");
     // The first row of a setting is the file that it names.
     fs::path& first = settings               ? files.config_file
                       : row[0] == "hba_file" ? files.hba_file

@@ -5,14 +5,11 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
-#include "storage/lwlock.h"
 #include "storage/proc.h"
-#include "storage/shmem.h"
 }
 
-#include <cstring>
-
 #include "cluster/archive/task.h"
+#include "pgcommon/attach.h"
 #include "pgcommon/shared_state.h"
 
 namespace pgquorum::shared {
@@ -47,14 +44,8 @@ struct ArchiveMailbox {
 
 // Whoever comes first creates it. Raises if shared memory is short.
 inline ArchiveMailbox* AttachArchiveMailbox() {
-  bool found = false;
-  LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-  void* memory = ShmemInitStruct("pgquorum archive", sizeof(ArchiveMailbox), &found);
-  if (!found) {
-    std::memset(memory, 0, sizeof(ArchiveMailbox));
-  }
-  LWLockRelease(AddinShmemInitLock);
-  return static_cast<ArchiveMailbox*>(memory);
+  return shmem::AttachOrCreate<ArchiveMailbox>("pgquorum archive", sizeof(ArchiveMailbox),
+                                               [](ArchiveMailbox&) {});
 }
 
 }  // namespace pgquorum::shared

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/text.h"
 #include "cluster/identity/files.h"
 
 namespace pgquorum::consensus {
@@ -99,10 +100,7 @@ ChildCommand ChildCommand::Shell(const std::string& script,
 std::string ChildResult::LastLine() const {
   constexpr std::size_t kMaxBytes = 200;
   const std::string trimmed = output.substr(0, output.find_last_not_of(" \t\r\n") + 1);
-  std::string line = trimmed.substr(trimmed.rfind('\n') + 1, kMaxBytes);
-  std::ranges::replace_if(
-      line, [](char c) { return c < ' ' || c > '~'; }, '?');
-  return line;
+  return PrintableAscii(trimmed.substr(trimmed.rfind('\n') + 1, kMaxBytes));
 }
 
 Status ChildProcess::Start(const ChildCommand& command) {

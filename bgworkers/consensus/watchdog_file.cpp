@@ -8,16 +8,15 @@
 
 #include <cerrno>
 #include <csignal>
-#include <fstream>
 
 #include "cluster/identity/files.h"
 
 #include "pgcommon/pg.h"
+#include "pgcommon/postmaster.h"
 
 extern "C" {
 #include "postmaster/interrupt.h"
 #include "storage/pmsignal.h"
-#include "utils/pidfile.h"
 }
 
 namespace pgquorum::consensus {
@@ -63,15 +62,6 @@ void DisarmAtImmediateStop(int signal_number) {
   SignalHandlerForCrashExit(signal_number);
 }
 
-bool PostmasterIsStopping() {
-  std::ifstream file("postmaster.pid");
-  std::string line;
-  for (int number = 1; number <= LOCK_FILE_LINE_PM_STATUS; ++number) {
-    std::getline(file, line);
-  }
-  return line == PM_STATUS_STOPPING;
-}
-
 std::string WatchdogError(const char* verb, const std::string& path) {
   const int error = errno;
   return std::string("could not ") + verb + " \"" + path + "\": " + identity::ErrnoText(error);
@@ -112,7 +102,7 @@ WatchdogFile::WatchdogFile(const std::string& state_directory) {
 }
 
 WatchdogFile::~WatchdogFile() {
-  if (g_watchdog.armed != 0 && PostmasterIsStopping()) {
+  if (g_watchdog.armed != 0 && pg::PostmasterIsStopping()) {
     MagicClose();
   }
 }

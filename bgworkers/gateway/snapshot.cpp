@@ -12,7 +12,6 @@ extern "C" {
 #include "replication/walreceiver.h"
 #include "storage/spin.h"
 #include "utils/guc.h"
-#include "utils/pidfile.h"
 #include "utils/timestamp.h"
 }
 
@@ -25,6 +24,7 @@ extern "C" {
 #include "cluster/policy/probe_policy.h"
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/postmaster.h"
 #include "pgcommon/shmem.h"
 #include "pgcommon/stats_memory.h"
 #include "pgcommon/version.h"
@@ -56,12 +56,6 @@ std::string ReadSmallFile(const std::string& path) {
   return {text.data(), static_cast<std::size_t>(size)};
 }
 
-// In a smart shutdown the server refuses connections but leaves its workers alone. Only the
-// postmaster's lock file tells.
-bool PostmasterIsStopping() {
-  return ReadSmallFile("postmaster.pid").ends_with("\n" PM_STATUS_STOPPING "\n");
-}
-
 bool PostmasterIsFrozen() {
   return consensus::IsStopped(ReadSmallFile("/proc/" + std::to_string(PostmasterPid) + "/stat"));
 }
@@ -72,7 +66,7 @@ void ReadServer(http::Node& node) {
   node.system_identifier = GetSystemIdentifier();
   node.now_us = UnixTime(GetCurrentTimestamp());
   node.started_us = UnixTime(PgStartTime);
-  node.stopping = PostmasterIsStopping();
+  node.stopping = pg::PostmasterIsStopping();
   node.in_recovery = RecoveryInProgress();
   node.running = !node.in_recovery || HotStandbyActive();
   if (!node.in_recovery) {
@@ -89,7 +83,6 @@ void ReadServer(http::Node& node) {
   SpinLockRelease(&WalRcv->mutex);
 }
 
-// The conditions of the commit hook (extension/hooks/commit_gate.cpp) and of the login hook.
 void ReadFusion(http::Node& node) {
   shared::FusionStats stats;
   if (shmem::AttachStats()->fusion.Read(stats) && stats.instances > 0 && stats.open >= 0) {
@@ -101,6 +94,7 @@ void ReadFusion(http::Node& node) {
   }
 }
 
+// The conditions of the commit hook (extension/hooks/commit_gate.cpp) and of the login hook.
 void ReadGate(const shared::Gate& gate, http::Node& node) {
   node.gate_open = gate.open.load() != 0 && shmem::BootTimeNs() < gate.lease_deadline_ns.load() &&
                    (gate.required_acks.load() == 0 || compat::SyncStandbysDefined());

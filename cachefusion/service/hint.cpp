@@ -1,9 +1,9 @@
 #include "cachefusion/service/hint.h"
 
 #include <algorithm>
-#include <cctype>
 #include <charconv>
 
+#include "base/text.h"
 #include "base/pure.h"
 
 namespace pgquorum::fusion {
@@ -24,8 +24,7 @@ std::string_view SkipSpace(std::string_view text) {
 }
 
 bool IsParallel(std::string_view name) {
-  return std::ranges::equal(name, std::string_view("parallel"), {},
-                            [](unsigned char letter) { return std::tolower(letter); });
+  return AsciiLower(name) == "parallel";
 }
 
 // `arguments` begins with its parenthesis.

@@ -69,7 +69,6 @@ class Backend final : public ServerLink {
           Identity& identity);
 
   void Attach(BackendUser* user) { user_ = user; }
-  BackendUser* user() const { return user_; }
   // Tells nobody.
   void Close();
   // As if the connection had broken.

@@ -18,12 +18,10 @@ extern "C" {
 #include "storage/sinval.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
-#include "utils/pidfile.h"
 #include "utils/timeout.h"
 }
 
 #include <algorithm>
-#include <fstream>
 #include <utility>
 
 #include "extension/hooks/commit_gate.h"
@@ -31,6 +29,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/postmaster.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::router::server {
@@ -83,15 +82,6 @@ NodeStatus ReadNodeStatus() {
   status.instance = fusion::server::IsInstance() &&
                     fusion::server::Memory()->state.load() == fusion::server::OpenState::kOpen;
   return status;
-}
-
-// A smart shutdown signals no backend, and would wait for this one for ever.
-bool PostmasterIsStopping() {
-  std::ifstream file("postmaster.pid");
-  std::string line;
-  for (int number = 0; number < LOCK_FILE_LINE_PM_STATUS && std::getline(file, line); ++number) {
-  }
-  return line == PM_STATUS_STOPPING;
 }
 
 class ControlSession {
@@ -182,7 +172,7 @@ class ControlSession {
     }
     if (now >= shutdown_check_ns_) {
       shutdown_check_ns_ = now + kShutdownCheckNs;
-      if (PostmasterIsStopping()) {
+      if (pg::PostmasterIsStopping()) {
         proc_exit(0);
       }
     }

@@ -116,7 +116,7 @@ class TopologyPublisher : public Task {
     bool olap_elsewhere = false;
     bool olap_here = false;
     for (const auto& [id, member] : state.cluster.members()) {
-      if (member.info.kind != failover::MemberKind::kWitness) {
+      if (member.data()) {
         const auto health =
             std::ranges::find(members, id.value(), &shared::MemberView::raft_node_id);
         topology.nodes.push_back(

@@ -1,5 +1,7 @@
 // system.member_keys: the keys in the Raft log, as this node has applied it.
 #include "bgworkers/consensus/registry.h"
+
+#include "base/text_codes.h"
 #include "cluster/failover/key_records.h"
 #include "transport/public_key.h"
 
@@ -7,13 +9,7 @@ namespace pgquorum::consensus {
 namespace {
 
 std::string HexFingerprint(const std::string& key) {
-  constexpr char kDigits[] = "0123456789abcdef";
-  std::string hex;
-  for (const char byte : transport::KeyFingerprint(key)) {
-    hex += kDigits[static_cast<unsigned char>(byte) >> 4];
-    hex += kDigits[byte & 15];
-  }
-  return hex;
+  return ToHex(transport::KeyFingerprint(key));
 }
 
 void MemberKeyRows(const FunctionCall& /*call*/, const NodeState& state, shared::RowWriter& rows) {

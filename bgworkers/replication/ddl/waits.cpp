@@ -15,6 +15,8 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
+#include "pgcommon/attach.h"
+
 #include <chrono>
 
 namespace pgquorum::replication::server {
@@ -34,14 +36,11 @@ struct Pause {
 Pause& SharedPause() {
   static Pause* pause = nullptr;
   if (pause == nullptr) {
-    bool found = false;
-    LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-    pause = static_cast<Pause*>(ShmemInitStruct("pgquorum writer pause", sizeof(Pause), &found));
-    if (!found) {
-      pg_atomic_init_u64(&pause->until_ms, 0);
-      pg_atomic_init_u32(&pause->database, InvalidOid);
-    }
-    LWLockRelease(AddinShmemInitLock);
+    pause =
+        shmem::AttachOrCreate<Pause>("pgquorum writer pause", sizeof(Pause), [](Pause& created) {
+          pg_atomic_init_u64(&created.until_ms, 0);
+          pg_atomic_init_u32(&created.database, InvalidOid);
+        });
   }
   return *pause;
 }
