@@ -104,10 +104,11 @@ def a_raft_log_damaged_in_the_middle(test, cluster):
 def a_damaged_pledge(test, cluster):
     """It does not know what it promised: it stays closed, a standby that takes WAL from nobody."""
     primary, standby = cluster.await_primary(), cluster.standbys()[0]
-    cluster.sql("SELECT system.failover(%s)", (standby,), node=standby)
-    cluster.await_healthy()
+    for target in (standby, primary):  # only the target of a switchover is sure to pledge
+        cluster.sql("SELECT system.failover(%s)", (target,), node=target)
+        cluster.await_healthy()
     go_wrong(cluster, lambda node: flip(node.state / "pledge", 4), lambda node: flip(node.state / "pledge", 4),
-             "this node stays closed", node=primary)
+             "this node stays closed", node=standby)
 
 
 def no_state_directory(test, cluster):
