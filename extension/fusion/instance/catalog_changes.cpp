@@ -302,9 +302,19 @@ void AwaitQuorum(XLogRecPtr lsn) {
   if (!IsInstance() || lsn <= safe || synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH) {
     return;
   }
+  // SyncRepWaitForLSN() returns from a cancel as from a success, so that takes effect afterwards.
+  sigset_t cancel;
+  sigset_t before;
+  sigemptyset(&cancel);
+  sigaddset(&cancel, SIGINT);
+  sigprocmask(SIG_BLOCK, &cancel, &before);
+  const bool cancelled = QueryCancelPending != 0;
+  QueryCancelPending = false;
   HOLD_INTERRUPTS();
   SyncRepWaitForLSN(lsn, false);
   RESUME_INTERRUPTS();
+  QueryCancelPending = cancelled;
+  sigprocmask(SIG_SETMASK, &before, nullptr);
   ExitIfOrphaned();
   CHECK_FOR_INTERRUPTS();
   safe = lsn;

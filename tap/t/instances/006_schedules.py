@@ -156,6 +156,23 @@ def no_sequence_value_comes_twice(_, cluster):
     cluster.sql("INSERT INTO numbered SELECT FROM generate_series(1, 50)")
 
 
+def a_cancel_does_not_end_the_wait_for_the_quorum(_, cluster):
+    primary, other, _ = roles(cluster)
+    cluster.sql("CREATE SEQUENCE cancelled; CREATE TABLE drawn (n bigint)")
+    cluster.await_caught_up()
+    cluster.sql("INSERT INTO drawn VALUES (0)", node=other)
+    since = cluster.log_size(primary)
+    cluster.freeze_walsenders(primary)
+    try:
+        insert = pool.submit(cluster.sql, "INSERT INTO drawn VALUES (nextval('cancelled'))", node=other)
+        wait_for(lambda: cluster.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' "
+                                     "AND backend_type = 'pgquorum fusion sequence'", node=primary), "the helper is cancelled")
+    finally:
+        cluster.signal_processes(primary, "walsender", signal.SIGCONT)
+    assert isinstance(insert.exception(), psycopg2.errors.QueryCanceled), insert.exception()
+    assert "canceling wait for synchronous replication" not in cluster.log_since(primary, since)
+
+
 def concurrent_index_commands_await_users_elsewhere(_, cluster):
     _, user, _ = roles(cluster)
     cluster.sql("CREATE TABLE indexed (n int); CREATE INDEX indexed_n ON indexed (n)")
@@ -215,6 +232,7 @@ def a_restored_base_backup_does_not_open_the_storage(test, cluster):
 main(a_constraint_awaits_the_commit_of_a_dead_writer, no_error_and_no_reader_overtakes_a_decided_commit,
      a_writer_awaits_the_outcome_of_a_truncation_that_is_lost, a_joiner_leaves_the_segment_of_an_open_transaction_alone,
      a_new_primary_makes_no_segment_before_the_old_one_is_fenced, no_sequence_value_comes_twice,
+     a_cancel_does_not_end_the_wait_for_the_quorum,
      concurrent_index_commands_await_users_elsewhere, nothing_is_published_that_the_quorum_lacks,
      a_joiner_has_replayed_the_schema_before_its_first_row, a_commit_that_outlives_its_postmaster_is_left_to_the_next_primary,
      a_restored_base_backup_does_not_open_the_storage,  # last: it stops the cluster
