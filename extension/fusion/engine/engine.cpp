@@ -190,7 +190,9 @@ Engine& Use() {
     RaiseNotConfigured();
   }
   if (memory->state.load(std::memory_order_acquire) != OpenState::kOpen || !g_attached) {
-    RefuseStandby();
+    if (!AwaitsPromotion()) {
+      RefuseStandby();
+    }
     AwaitOpen();
     if (!g_attached) {
       Attach();

@@ -171,6 +171,12 @@ const shared::MemberView* FindNode(uint64_t node) {
   return nullptr;
 }
 
+bool AwaitsPromotion() {
+  const shared::NodeView* view = IsInstance() ? ReadNodeView() : nullptr;
+  return view != nullptr &&
+         (view->primary_id == shmem::Attach()->boot.raft_node_id || view->member_count <= 1);
+}
+
 const char* PrimaryHint() {
   static char hint[sizeof(shared::Name) + sizeof(shared::Host) + 64];
   const shared::NodeView* view = ReadNodeView();

@@ -62,6 +62,8 @@ bool StandbysMayJoin();
 // The current transaction of an instance began on a standby. It may outlive a promotion.
 bool IsStandbyTransaction();
 bool IsSettledPrimary();
+// Of a standby: it is the appointed primary, or the only member.
+bool AwaitsPromotion();
 MemberMemory& Member();
 ServiceMemory ServiceMemoryHere();
 StorageFiles Files();

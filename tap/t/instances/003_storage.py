@@ -1,9 +1,11 @@
 #!/usr/bin/python3
 """How a cluster comes by its fusion storage, keeps it across failovers and outages, and refuses another."""
+import concurrent.futures
 import contextlib
 import io
 import os
 import shutil
+import signal
 import socket
 import uuid
 
@@ -280,7 +282,22 @@ def a_standalone_server_brings_its_tables(test):
     run("cp", "-a", node.data, before)
     pgquorum("node", "init", "--node-id", "n1", "--cluster", "c", "--data", node.data, "--listen", f"{node.host}:{node.port}",
              "--raft", f"{node.host}:{free_ports(1)}")
-    server.start("node1")
+    # It starts as a standby. A reader that comes before its promotion waits.
+    since = server.log_size("node1")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        started = pool.submit(server.start, "node1")
+        server.await_log("node1", "ready to accept read-only connections", since)
+        frozen = server.signal_processes("node1", "startup", signal.SIGSTOP)
+        try:
+            wait_for(lambda: server.sql("TABLE system.cluster_settings", node="node1"), "it knows its cluster", errors=NOT_YET)
+            read = pool.submit(server.sql, CONTENT, node="node1")
+            wait_for(lambda: read.done() or server.sql("SELECT 1 FROM pg_stat_activity WHERE query = %s AND wait_event = "
+                                                       "'Extension'", (CONTENT,), "node1"), "the reader waits", errors=NOT_YET)
+        finally:
+            for pid in frozen:
+                os.kill(pid, signal.SIGCONT)
+    started.result()
+    assert read.result() == content
     wait_for(lambda: server.sql("SELECT node_name, state FROM system.fusion_members") == [("n1", "member")], "it is an instance",
              60, NOT_YET)
     assert server.sql(CONTENT) == content
