@@ -2,6 +2,7 @@
 add_subdirectory(identity)
 add_subdirectory(failover)
 add_subdirectory(archive)
+add_subdirectory(backup)
 add_subdirectory(stats)
 add_subdirectory(fencing)
 add_subdirectory(alerts)

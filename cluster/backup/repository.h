@@ -1,0 +1,43 @@
+// Where backups and WAL are kept, and how pgBackRest is told.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
+
+namespace pgquorum::backup {
+
+// In the state directory: secrets, pgBackRest's configuration and temporary files.
+inline constexpr char kBackupDirectory[] = "backup";
+// Variables with this prefix would override the configuration.
+inline constexpr char kPgBackRestEnvironment[] = "PGBACKREST_";
+
+struct Repository {
+  uint64_t id = 0;       // new with each system.configure_backup() that changes something
+  std::string location;  // a path or an s3:// URL
+  std::string stanza;    // one for each cluster identity
+  bool encrypted = false;
+  bool operator==(const Repository&) const = default;
+
+  // A node that has not checked this repository yet has no such file, and so cannot archive into
+  // an earlier one.
+  std::string ConfigPath(const std::string& state_directory) const;
+};
+
+std::string StanzaName(const std::string& cluster_name, uint64_t cluster_id);
+
+// pgBackRest's options, without leading dashes.
+using Options = std::map<std::string, std::string>;
+
+// The options that lead to a location. 22023 for a malformed one.
+Result<Options> ParseLocation(std::string_view location);
+
+// A configuration file. 22023 for a value that its syntax cannot hold.
+Result<std::string> FormatConfig(const Options& options);
+
+}  // namespace pgquorum::backup
+
+#include "base/pure.h"
