@@ -12,7 +12,12 @@ pgquorum_pure_library(pgquorum_cli_move state_mover.cpp files.cpp console.cpp
                       LIBS pgquorum_cli_text pgquorum_identity pgquorum_raft_storage)
 pgquorum_test(cli_move_test test/state_mover_test.cpp LIBS pgquorum_cli_move)
 
-file(GLOB CLI_SOURCES CONFIGURE_DEPENDS *.cpp)
+pgquorum_pure_library(pgquorum_cli_sealed backup/sealed_file.cpp backup/secrets.cpp
+                      LIBS pgquorum_cli_move pgquorum_backup argon2 crypto zstd)
+pgquorum_test(cli_sealed_test test/sealed_file_test.cpp LIBS pgquorum_cli_sealed)
+pgquorum_fuzzer(sealed_file_fuzzer fuzz/sealed_file_fuzzer.cpp LIBS pgquorum_cli_sealed)
+file(GLOB CLI_SOURCES CONFIGURE_DEPENDS *.cpp backup/*.cpp)
+list(FILTER CLI_SOURCES EXCLUDE REGEX "backup/(sealed_file|secrets).cpp$")
 list(REMOVE_ITEM CLI_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/config_text.cpp
      ${CMAKE_CURRENT_SOURCE_DIR}/config_file.cpp ${CMAKE_CURRENT_SOURCE_DIR}/config_carry.cpp
      ${CMAKE_CURRENT_SOURCE_DIR}/force_plan.cpp ${CMAKE_CURRENT_SOURCE_DIR}/state_mover.cpp
@@ -27,6 +32,6 @@ if(NOT PGQUORUM_PURE_ONLY)
   set_target_properties(pgquorum_cli PROPERTIES OUTPUT_NAME pgquorum
                         RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
   target_link_libraries(pgquorum_cli PRIVATE pgquorum_cli_move pgquorum_cli_text pgquorum_cli_force pgquorum_raft_storage pgquorum_transport pgquorum_identity
-                        pgquorum_base pq)
+                        pgquorum_cli_sealed pgquorum_restore pgquorum_base pq)
   add_dependencies(pgquorum_product pgquorum_cli)
 endif()

@@ -67,6 +67,10 @@ constexpr char kArchiveProblem[] =
     "ELSE concat_ws(': ', 'archiving is ' || status, problem) END FROM system.wal_archive), "
     "'the WAL is not archived')";
 
+constexpr char kBackupProblem[] =
+    "SELECT CASE status WHEN 'ok' THEN '' ELSE coalesce(problem, 'there is no backup yet') END "
+    "FROM system.backup_status";
+
 double ToNumber(const std::optional<std::string>& text) {
   return std::strtod(text.value_or("").c_str(), nullptr);
 }
@@ -238,6 +242,13 @@ Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
   const Result<doctor::Names> archive = AskNames(connection, kArchiveProblem);
   facts.archive_problem =
       archive.ok() ? Result<std::string>(archive.value().front()) : archive.status();
+  const Result<doctor::Names> backups = AskNames(connection, kBackupProblem);
+  facts.backup_problem =
+      !backups.ok() ? Result<std::string>(backups.status())
+      : backups.value().empty()
+          ? WrongState("pgquorum takes no backups")
+                .WithHint("Call system.configure_backup(), or take and test your own.")
+          : Result<std::string>(backups.value().front());
   facts.machine =
       arguments.target.data.empty()
           ? Result<doctor::Machine>(

@@ -7,6 +7,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "cli/backup/work.h"
 #include "cli/commands.h"
 #include "cli/console.h"
 #include "cli/grammar.h"
@@ -191,6 +192,9 @@ int RunChosen(const Action& action, const CommonOptions& common) {
 }
 
 int Main(std::vector<std::string> words) {
+  if (!words.empty() && words.front() == backup::kWorkArgument) {
+    return RunBackupWork();
+  }
   CLI::App app{"pgquorum: PostgreSQL servers as one cluster", "pgquorum"};
   app.set_version_flag("--version", std::string("pgquorum ") + kVersion);
   app.require_subcommand(0, 1);

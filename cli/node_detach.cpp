@@ -120,6 +120,11 @@ Status RemoveMembership(const fs::path& data) {
   return Status::Ok();
 }
 
+std::string StateDirectoryOfCopy(const fs::path& data) {
+  const auto marker = identity::Load<identity::Marker>(data / identity::kMarkerFile);
+  return marker.ok() ? marker.value().state_directory : "";
+}
+
 Status NodeDetach(const DetachOptions& options) {
   const fs::path data = Absolute(options.data);
   const Result<Account> account = ServerAccount(data);
@@ -134,21 +139,13 @@ Status NodeDetach(const DetachOptions& options) {
     return WrongState("the server of " + data.string() + " is running")
         .WithHint("Stop it first: pgquorum node stop --data " + data.string());
   }
-  const auto marker = identity::Load<identity::Marker>(data / identity::kMarkerFile);
-  const std::string state = marker.ok() ? marker.value().state_directory : "";
-  Status status = options.force ? Status::Ok() : CheckIsCopy(data, state);
+  Status status = options.force ? Status::Ok() : CheckIsCopy(data, StateDirectoryOfCopy(data));
   if (status.ok() && options.dry_run) {
     Say("would detach " + data.string());
     return status;
   }
   if (status.ok()) {
-    status = DetachConfiguration(data, state);
-  }
-  if (status.ok()) {
-    status = RemoveSlots(data);
-  }
-  if (status.ok()) {
-    status = RemoveMembership(data);
+    status = DetachCopy(data);
   }
   if (status.ok()) {
     Say(data.string() + " is detached and starts as an ordinary " +
@@ -159,6 +156,12 @@ Status NodeDetach(const DetachOptions& options) {
 }
 
 }  // namespace
+
+Status DetachCopy(const fs::path& data) {
+  Status status = DetachConfiguration(data, StateDirectoryOfCopy(data));
+  status = status.ok() ? RemoveSlots(data) : status;
+  return status.ok() ? RemoveMembership(data) : status;
+}
 
 void AddDetachVerb(CLI::App* node, Action& action) {
   auto* options = Make<DetachOptions>();

@@ -195,21 +195,13 @@ Handler NotBuilt(const char* capability, const char* instead) {
 }
 
 std::vector<Verb> VerbsOfLaterVersions() {
-  const Handler backups = NotBuilt("backups by pgquorum are",
-                                   "Use pg_basebackup or pgBackRest. A new standby copies the data "
-                                   "itself: pgquorum cluster join");
   const Handler regions =
       NotBuilt("standby clusters in other regions are",
                "An observer keeps a distant copy: pgquorum cluster join --observer");
-  const auto later = [](const char* names) { return TextParameter(names, "Not supported yet"); };
   const auto later_flag = [](const char* names) {
     return FlagParameter(names, "Not supported yet");
   };
-  return {ActionVerb("backup", "Not supported yet: take a backup",
-                     {later("type"), later("--output"), later_flag("--include-wal")}, backups),
-          ActionVerb("restore", "Not supported yet: restore a backup",
-                     {later("--input"), later("--target")}, backups),
-          ActionVerb("geo-replication-status", "Not supported yet: show the other regions", {},
+  return {ActionVerb("geo-replication-status", "Not supported yet: show the other regions", {},
                      regions),
           ActionVerb("promote-to-primary", "Not supported yet: promote a standby region",
                      {later_flag("--force")}, regions)};

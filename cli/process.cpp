@@ -146,12 +146,17 @@ Status SwitchAccount(const Account& account, bool keep_root) {
 void Exchange(const Command& command, Pipe& in, Pipe& out, Pipe& err, Outcome& outcome) {
   std::string_view input = command.input;
   std::array<pollfd, 3> fds{};
+  std::string more;
   while (out.read >= 0 || err.read >= 0) {
+    if (input.empty() && in.write >= 0 && command.more_input) {
+      input = more = command.more_input();
+    }
     if (input.empty()) {
       in.CloseEnd(in.write);
     }
     fds = {pollfd{out.read, POLLIN, 0}, pollfd{err.read, POLLIN, 0}, pollfd{in.write, POLLOUT, 0}};
-    const int ready = poll(fds.data(), fds.size(), command.while_waiting ? 200 : -1);
+    const int ready = poll(fds.data(), fds.size(),
+                           command.while_waiting ? static_cast<int>(command.tick.count()) : -1);
     if (ready < 0 && errno != EINTR) {
       return;
     }
@@ -164,7 +169,11 @@ void Exchange(const Command& command, Pipe& in, Pipe& out, Pipe& err, Outcome& o
       }
       std::array<char, 8192> buffer{};
       const ssize_t n = read(fds[i].fd, buffer.data(), buffer.size());
-      if (n > 0) {
+      if (n > 0 && i == 0 && command.on_output) {
+        if (!command.on_output({buffer.data(), static_cast<std::size_t>(n)})) {
+          out.CloseEnd(out.read);
+        }
+      } else if (n > 0) {
         (i == 0 ? outcome.out : outcome.err).append(buffer.data(), static_cast<std::size_t>(n));
       } else if (n == 0 || errno != EINTR) {
         Pipe& ended = i == 0 ? out : err;
@@ -222,6 +231,10 @@ bool IgnoreInterrupts() {
   return interrupted.exchange(false);
 }
 
+bool WasInterrupted() {
+  return interrupted;
+}
+
 bool PrepareChild(const Command& command) {
   sigset_t none;
   sigemptyset(&none);
@@ -263,6 +276,9 @@ Result<Outcome> Run(const Command& command) {
   in.CloseEnd(in.read);
   out.CloseEnd(out.write);
   err.CloseEnd(err.write);
+  if (command.on_start) {
+    command.on_start(pid);
+  }
   Outcome outcome;
   Exchange(command, in, out, err, outcome);
   int status = 0;

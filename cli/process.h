@@ -1,6 +1,7 @@
 // Child programs, and the account that servers run as.
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <optional>
 #include <string>
@@ -48,6 +49,7 @@ class AsRoot {
 void CatchInterrupts();
 // From here on they do nothing. True if one came since CatchInterrupts().
 bool IgnoreInterrupts();
+bool WasInterrupted();
 
 struct Command {
   std::vector<std::string> argv;                                 // argv[0] is the program's path
@@ -56,7 +58,13 @@ struct Command {
   bool show_output = false;        // the child writes to our standard error; nothing is captured
   std::string network_namespace;   // as in /run/netns; empty: ours. Needs root
   std::optional<Account> account;  // runs as this account; needs root
-  std::function<void()> while_waiting;  // called five times a second while the child is silent
+  std::function<void()> while_waiting;  // called at each tick while the child is silent
+  std::chrono::milliseconds tick = std::chrono::milliseconds(200);
+  std::function<void(pid_t)> on_start;
+  // For streams that do not fit into memory. The first continues `input` until it returns nothing.
+  // The second takes the standard output, and closes it by returning false.
+  std::function<std::string()> more_input;
+  std::function<bool(std::string_view)> on_output;
 };
 
 struct Outcome {

@@ -144,6 +144,7 @@ Result<ControlData> ReadControlData(const Installation& installation, const fs::
   }
   control.system_identifier = *identifier;
   control.checksums = ControlValue(text, "Data page checksum version") != "0";
+  control.commit_timestamps = ControlValue(text, "track_commit_timestamp setting") == "on";
   for (const auto& [name, label] : {std::pair("max_connections", "max_connections"),
                                     std::pair("max_locks_per_transaction", "max_locks_per_xact"),
                                     std::pair("max_prepared_transactions", "max_prepared_xacts"),

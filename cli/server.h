@@ -44,6 +44,7 @@ struct ControlData {
   std::string state;  // "shut down", "in production", …
   uint64_t system_identifier = 0;
   bool checksums = false;
+  bool commit_timestamps = false;
   ReplayLimits limits;
 };
 Result<ControlData> ReadControlData(const Installation& installation, const fs::path& data);

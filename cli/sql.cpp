@@ -117,6 +117,26 @@ std::string Connection::ServerSetting(const char* name) const {
   return value == nullptr ? "" : value;
 }
 
+std::string Connection::Conninfo() const {
+  return Keywords(PQconninfo(conn_.get())) + "hostaddr=" + QuoteConninfo(PQhostaddr(conn_.get())) +
+         " host=" + QuoteConninfo(PQhost(conn_.get())) +
+         " port=" + QuoteConninfo(PQport(conn_.get())) +
+         " password=" + QuoteConninfo(PQpass(conn_.get())) + " target_session_attrs=any";
+}
+
+std::vector<std::pair<std::string, std::string>> ConninfoEnvironment(const std::string& conninfo) {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfoParse(conninfo.c_str(), nullptr), &PQconninfoFree);
+  std::vector<std::pair<std::string, std::string>> environment;
+  for (const PQconninfoOption* option = options.get();
+       option != nullptr && option->keyword != nullptr; ++option) {
+    if (option->envvar != nullptr && option->val != nullptr) {
+      environment.emplace_back(option->envvar, option->val);
+    }
+  }
+  return environment;
+}
+
 bool Connection::InTransaction() const {
   return PQtransactionStatus(conn_.get()) == PQTRANS_INTRANS;
 }

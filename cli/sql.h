@@ -39,6 +39,8 @@ class Connection {
 
   // Of the settings that the server reports by itself.
   std::string ServerSetting(const char* name) const;
+  // With its password, and the one host that has answered.
+  std::string Conninfo() const;
   bool InTransaction() const;
   bool HasSeveralHosts() const;
 
@@ -46,6 +48,9 @@ class Connection {
   explicit Connection(PGconn* conn) : conn_(conn, &PQfinish) {}
   std::unique_ptr<PGconn, decltype(&PQfinish)> conn_;
 };
+
+// The variables with which a child program connects, so that no password is among its arguments.
+std::vector<std::pair<std::string, std::string>> ConninfoEnvironment(const std::string& conninfo);
 
 // The session ended: with its server (57P01 to 57P03), or nobody knows why.
 bool SessionEnded(const Status& status);

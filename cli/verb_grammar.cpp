@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "cli/backup/verbs.h"
 #include "cli/verb.h"
 #include "pgcommon/version.h"
 
@@ -13,6 +14,7 @@ namespace {
 const char* GroupSummary(const std::string& name) {
   return name == "stats"    ? "Resource usage and replication figures"
          : name == "alert"  ? "Alert rules and their state"
+         : name == "backup" ? "Backups and their repository"
          : name == "rac"    ? "Cache Fusion: several instances on shared storage"
          : name == "config" ? "Settings of the cluster"
                             : "";
@@ -154,7 +156,8 @@ void AddCommonOptions(CLI::App& command, CommonOptions& common) {
 void AddTableVerbs(CLI::App& app, CommonOptions& common, Action& action) {
   for (const std::vector<Verb>& table :
        {NodeVerbs(), ClusterVerbs(), ReportVerbs(), ConfigVerbs(), AlertVerbs(), RacVerbs(),
-        std::vector<Verb>{DoctorVerb(), ScriptVerb()}, OtherSpellings(), HelpVerbs(app)}) {
+        BackupVerbs(), std::vector<Verb>{DoctorVerb(), ScriptVerb()}, OtherSpellings(),
+        HelpVerbs(app)}) {
     for (const Verb& verb : table) {
       AddVerb(app, verb, common, action);
     }

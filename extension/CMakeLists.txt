@@ -24,3 +24,4 @@ target_link_libraries(pgquorum PRIVATE PkgConfig::SERVER_SSL)
 
 # Loaded by tap/t/extension in place of the worker; never installed.
 pgquorum_pg_module(pgquorum_stand_in_worker test/stand_in_worker.cpp LIBS pgquorum_shmem pgquorum_base)
+add_subdirectory(flashback)

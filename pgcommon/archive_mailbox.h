@@ -18,12 +18,17 @@ inline constexpr char kArchiveModule[] = "pgquorum_archive";
 // A rendezvous variable: the archive_library of the server's command line, if any.
 inline constexpr char kCommandLineArchiveLibrary[] = "pgquorum command line archive_library";
 
+// What the archive worker offers in place of a file: whatever comes next.
+inline constexpr char kAnyFile[] = "*";
+
 struct ArchiveTask {
   uint64_t request;  // that it answers
   archive::TaskKind kind;
   Name file;
   Name source;  // kFetch: the member, and how to connect to it
   Text<2048> conninfo;
+  Text<MAXPGPATH> repository_config;  // pgBackRest's; empty: there is no backup repository
+  Name stanza;
 };
 
 struct ArchiveRequest {

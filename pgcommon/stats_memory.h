@@ -54,6 +54,9 @@ struct WorkerStats {
   int64_t archive_pending_bytes = -1;
   int64_t archive_last_us = -1;
   int64_t archive_open_gaps = -1;
+  int64_t backup_working = -1;  // all unknown without a backup repository
+  int64_t backup_last_us = -1;
+  int64_t backup_pending_jobs = -1;
 };
 
 struct AlertCounters {

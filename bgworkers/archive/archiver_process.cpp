@@ -22,10 +22,12 @@ constexpr long kLookMs = 100;
 constexpr int kWorkerStartMs = 5000;
 
 bool g_worker_seen = false;
+int g_only_worker = 0;
 
 const shared::WorkerLink* Worker() {
   const shared::Root* root = shmem::Attach();
-  const bool runs = root != nullptr && root->worker.pid.load() != 0;
+  const int pid = root == nullptr ? 0 : root->worker.pid.load();
+  const bool runs = pid != 0 && (g_only_worker == 0 || pid == g_only_worker);
   g_worker_seen = g_worker_seen || runs;
   return runs ? &root->worker : nullptr;
 }
@@ -53,6 +55,11 @@ void Wait(pgsocket socket) {
     ConfigReloadPending = false;
     ProcessConfigFile(PGC_SIGHUP);
   }
+}
+
+void EndWithWorker(int pid) {
+  g_only_worker = pid;
+  g_worker_seen = true;
 }
 
 void WakeWorker() {

@@ -12,4 +12,7 @@ void Wait(pgsocket socket = PGINVALID_SOCKET);
 
 void WakeWorker();
 
+// For a process that the consensus worker has started: its successor starts another.
+void EndWithWorker(int pid);
+
 }  // namespace pgquorum::archiver

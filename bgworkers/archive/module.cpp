@@ -1,11 +1,15 @@
 // The archive module of a member. It decides nothing: for each file that PostgreSQL offers, it
 // carries out the consensus worker's tasks until that releases the file (cluster/archive/policy.h).
+// With archive_mode = off a background worker runs the same loop, for the backup repository alone.
 #include "pgcommon/archive_mailbox.h"
 
 extern "C" {
+#include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
 #include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
 #include "postmaster/pgarch.h"
 #include "storage/fd.h"
 }
@@ -17,6 +21,7 @@ extern "C" {
 #include <string>
 
 #include "bgworkers/archive/archiver_process.h"
+#include "bgworkers/archive/repository_push.h"
 #include "bgworkers/archive/segment_file.h"
 #include "bgworkers/archive/user_archiver.h"
 #include "pgcommon/compat.h"
@@ -56,9 +61,21 @@ Outcome Failed(const std::string& error) {
 }
 
 // PostgreSQL keeps the status and statistics of the file that it has offered.
-Outcome Push(const char* file, const std::string& path, bool offered) {
+Outcome Push(const shared::ArchiveTask& task, const std::string& path, bool offered) {
+  const char* file = task.file.data;
+  const bool has_repository = !task.repository_config.view().empty();
+  if (const Status pushed = has_repository ? PushToRepository(task, path) : Status::Ok();
+      !pushed.ok()) {
+    pgstat_report_archiver(file, true);
+    return Failed(std::string("could not archive ") + file + ": " + pushed.message());
+  }
+  if (!XLogArchivingActive()) {
+    pgstat_report_archiver(file, false);
+    return Outcome::kDone;
+  }
   FollowUserLibrary();
-  if (!UserArchiverIsConfigured()) {
+  const bool has_archiver = UserArchiverIsConfigured();
+  if (!has_archiver && !has_repository) {
     return Failed("archive_mode is enabled, but archive_command or the library is not configured");
   }
   // Some tools archive only what is marked as ready.
@@ -68,7 +85,7 @@ Outcome Push(const char* file, const std::string& path, bool offered) {
     XLogArchiveNotify(file);
   }
   g_request.error.Set(std::string("archiving ") + file + " fails; see the server log");
-  const bool archived = CallUserArchiver(file, path.c_str());
+  const bool archived = !has_archiver || CallUserArchiver(file, path.c_str());
   if (!archived || !offered) {
     pgstat_report_archiver(file, !archived);
   }
@@ -79,11 +96,12 @@ Outcome Push(const char* file, const std::string& path, bool offered) {
 }
 
 // pg_wal has an empty file for a skipped id, unless this node has seen an abandoned timeline of it.
-Outcome PushEmpty(const char* file, bool offered) {
+Outcome PushEmpty(const shared::ArchiveTask& task, bool offered) {
+  const char* file = task.file.data;
   std::string path = std::string(XLOGDIR "/") + file;
   struct stat status = {};
   if (stat(path.c_str(), &status) == 0 && status.st_size == 0) {
-    return Push(file, path, offered);
+    return Push(task, path, offered);
   }
   path = std::string(kEmptyFileDirectory) + "/" + file;
   MakePGDirectory(kEmptyFileDirectory);
@@ -92,7 +110,7 @@ Outcome PushEmpty(const char* file, bool offered) {
     return Failed("could not create file \"" + path + "\": " + strerror(errno));
   }
   close(fd);
-  const Outcome outcome = Push(file, path, offered);
+  const Outcome outcome = Push(task, path, offered);
   unlink(path.c_str());
   rmdir(kEmptyFileDirectory);
   return outcome;
@@ -115,14 +133,14 @@ Outcome Run(const shared::ArchiveTask& task) {
     return Fetch(task);
   }
   if (task.kind == TaskKind::kPushEmpty) {
-    return PushEmpty(file, offered);
+    return PushEmpty(task, offered);
   }
   const std::string path = std::string(XLOGDIR "/") + file;
   if (IsXLogFileName(file) && !HoldsSegment(path.c_str(), file)) {
     ereport(LOG, (errmsg("pgquorum: this node lacks segment %s for the WAL archive", file)));
     return Outcome::kMissing;
   }
-  return Push(file, path, offered);
+  return Push(task, path, offered);
 }
 
 // Never fails: the policy paces the retries, and a failure may concern another file.
@@ -137,6 +155,13 @@ bool ArchiveFile(const char* file, const char* /*path*/) noexcept {
     g_request.outcome = Run(task);
   }
   return true;
+}
+
+void AttachMailbox() {
+  g_mailbox = shared::AttachArchiveMailbox();
+  shared::ArchiveRequest last = {};
+  g_request.id = g_mailbox->request.Read(last) ? last.id : 0;
+  g_request.procno = compat::MyProcNumber();
 }
 
 void ShutDown() {
@@ -165,11 +190,20 @@ void _PG_archive_module_init(ArchiveModuleCallbacks* callbacks) {
                            shared::kArchiveModule),
                     errhint("Remove archive_library from the configuration.")));
   }
-  archiver::g_mailbox = shared::AttachArchiveMailbox();
-  shared::ArchiveRequest last = {};
-  archiver::g_request.id = archiver::g_mailbox->request.Read(last) ? last.id : 0;
-  archiver::g_request.procno = compat::MyProcNumber();
+  archiver::AttachMailbox();
   archiver::LoadUserArchiver();
   callbacks->archive_file_cb = archiver::ArchiveFile;
   callbacks->shutdown_cb = archiver::ShutDown;
+}
+
+PGQUORUM_EXPORT void pgquorum_archive_main(Datum consensus_pid);
+void pgquorum_archive_main(Datum consensus_pid) {
+  using namespace pgquorum;
+  pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
+  pqsignal(SIGHUP, SignalHandlerForConfigReload);
+  BackgroundWorkerUnblockSignals();
+  archiver::EndWithWorker(DatumGetInt32(consensus_pid));
+  archiver::Wait();
+  archiver::AttachMailbox();
+  archiver::ArchiveFile(shared::kAnyFile, nullptr);
 }

@@ -13,6 +13,7 @@ extern "C" {
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/archive/quorum_replay.h"
+#include "cluster/backup/records.h"
 #include "cluster/failover/feature_level.h"
 #include "cluster/failover/key_records.h"
 #include "cluster/identity/identity.h"
@@ -84,6 +85,7 @@ archive::Facts ArchiveKeeper::GatherFacts(const Inputs& in) {
       facts.primary &&
       failover::CheckMembersSupport(failover::PutRecord(), cluster, in.state.peers).ok();
   facts.always = ArchiveModeInForce() == ArchiveMode::kAlways;
+  facts.unmarked = ArchiveModeInForce() == ArchiveMode::kOff;
   facts.paused = facts.primary && !in.gate_open;
   facts.progress = archive::ReadProgress(cluster.records());
   for (const auto& [id, member] : cluster.members()) {
@@ -98,9 +100,7 @@ void ArchiveKeeper::HoldWal(const Inputs& in, Lsn from) {
   const Status held = HoldWalForArchive(from);
   const bool starting = held.sqlstate() == sqlstate::kCannotConnectNow;
   slot_error_ = held.ok() || starting ? "" : held.message();
-  // archive_mode cannot change while this process lives.
-  const bool for_good = held.ok() && ArchiveModeInForce() == ArchiveMode::kOff;
-  slot_due_ = for_good ? failover::kNever : in.now + kArchiveSlotInterval;
+  slot_due_ = held.ok() && resting_ ? failover::kNever : in.now + kArchiveSlotInterval;
 }
 
 bool ArchiveKeeper::Survey(const archive::Facts& facts, const std::string& offered) {
@@ -132,6 +132,11 @@ void ArchiveKeeper::Answer(const Inputs& in, const archive::Task& task, uint64_t
   if (const failover::Member* source = in.state.cluster.FindMember(task.source)) {
     answer.source.Set(source->info.name);
     answer.conninfo.Set(FetchConninfo(in, *source));
+  }
+  if (const auto repository = backup::ReadRepository(in.state.cluster.records());
+      repository && in.primary) {
+    answer.repository_config.Set(repository->ConfigPath(in.state_directory));
+    answer.stanza.Set(repository->stanza);
   }
   mailbox_->task.Publish(answer);
   SetLatch(&ProcGlobal->allProcs[procno].procLatch);
@@ -171,12 +176,14 @@ std::string ArchiveKeeper::FindProblem(const Inputs& in, const archive::Facts& f
       facts.progress->history.timeline == facts.history.timeline) {
     followed_at_ = in.now;
   }
-  for (const std::string& problem : {survey_error_, slot_error_, policy_.problem()}) {
+  for (const std::string& problem :
+       {survey_error_, slot_error_, worker_error_, policy_.problem()}) {
     if (!problem.empty()) {
       return problem;
     }
   }
-  if (in.pg.in_recovery && !facts.always && in.now - followed_at_ >= kPrimaryFollowsWithin) {
+  if (in.pg.in_recovery && !facts.always && !facts.unmarked &&
+      in.now - followed_at_ >= kPrimaryFollowsWithin) {
     return "archive_mode is enabled here, but not on the primary";
   }
   if (facts.primary && facts.progress && !facts.progress->gaps.empty() &&
@@ -187,11 +194,38 @@ std::string ArchiveKeeper::FindProblem(const Inputs& in, const archive::Facts& f
   return "";
 }
 
+// Whether there is nowhere to archive to.
+bool ArchiveKeeper::Rest(const Inputs& in) {
+  const bool off = ArchiveModeInForce() == ArchiveMode::kOff;
+  const bool rests = off && !backup::ReadRepository(in.state.cluster.records());
+  if (std::exchange(resting_, rests) != rests) {
+    slot_due_ = 0;
+    policy_ = {};
+    warning_.clear();
+  }
+  worker_error_ = worker_.Keep(off && !rests && in.primary, in.now).message();
+  if (rests && in.now >= slot_due_) {
+    HoldWal(in, Lsn());
+  }
+  return rests;
+}
+
+void ArchiveKeeper::Serve(const Inputs& in, const archive::Facts& facts,
+                          const shared::ArchiveRequest& request, const std::string& offered) {
+  if (std::exchange(seen_request_, std::max(seen_request_, request.id)) < request.id &&
+      request.finished != archive::TaskKind::kWait) {
+    policy_.Finish({request.finished, std::string(request.file.view())}, offered, request.outcome,
+                   std::string(request.error.view()), facts);
+  }
+  shared::ArchiveTask answered = {};
+  mailbox_->task.Read(answered);
+  if (!offered.empty() && answered.request != request.id) {
+    Answer(in, policy_.Next(facts, offered), request.id, request.procno);
+  }
+}
+
 std::optional<failover::PutRecord> ArchiveKeeper::Step(const Inputs& in) {
-  if (ArchiveModeInForce() == ArchiveMode::kOff) {
-    if (in.now >= slot_due_) {
-      HoldWal(in, Lsn());
-    }
+  if (Rest(in)) {
     return std::nullopt;
   }
   if (in.pg.control.wal_segment_size == 0 || !in.pg.history.end ||
@@ -216,20 +250,17 @@ std::optional<failover::PutRecord> ArchiveKeeper::Step(const Inputs& in) {
   // On a standby the archiver runs only with archive_mode = always.
   shared::ArchiveRequest request = {};
   mailbox_->request.Read(request);
-  const std::string offered(request.offered.view());
+  std::string offered(request.offered.view());
+  if (offered == shared::kAnyFile) {
+    offered = facts.records && facts.progress
+                  ? archive::SegmentFileName(facts.history, facts.progress->position(),
+                                             facts.segment_size)
+                  : "";
+  }
   if (!facts.confirmed || !(facts.primary || facts.always) || !Survey(facts, offered)) {
     return std::nullopt;
   }
-  if (std::exchange(seen_request_, std::max(seen_request_, request.id)) < request.id &&
-      request.finished != archive::TaskKind::kWait) {
-    policy_.Finish({request.finished, std::string(request.file.view())}, offered, request.outcome,
-                   std::string(request.error.view()), facts);
-  }
-  shared::ArchiveTask answered = {};
-  mailbox_->task.Read(answered);
-  if (!offered.empty() && answered.request != request.id) {
-    Answer(in, policy_.Next(facts, offered), request.id, request.procno);
-  }
+  Serve(in, facts, request, offered);
   return Record(in, facts);
 }
 

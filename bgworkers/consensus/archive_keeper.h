@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "bgworkers/consensus/postgres/archive_worker.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_facts.h"
 #include "bgworkers/consensus/registry.h"
@@ -14,7 +15,8 @@
 
 namespace pgquorum::shared {
 struct ArchiveMailbox;
-}
+struct ArchiveRequest;
+}  // namespace pgquorum::shared
 
 namespace pgquorum::consensus {
 
@@ -42,19 +44,25 @@ class ArchiveKeeper {
   Lsn Confirmed(const Inputs& in);
   void HoldWal(const Inputs& in, Lsn from);
   bool Survey(const archive::Facts& facts, const std::string& offered);
+  bool Rest(const Inputs& in);
+  void Serve(const Inputs& in, const archive::Facts& facts, const shared::ArchiveRequest& request,
+             const std::string& offered);
   void Answer(const Inputs& in, const archive::Task& task, uint64_t request, int32_t procno);
   std::optional<failover::PutRecord> Record(const Inputs& in, const archive::Facts& facts);
   std::string FindProblem(const Inputs& in, const archive::Facts& facts);
 
   archive::Policy policy_;
+  ArchiveWorker worker_;
   SurvivingPosition surviving_;
   shared::ArchiveMailbox* mailbox_ = nullptr;
   uint64_t seen_request_ = 0;
   bool proposing_ = false;
+  bool resting_ = false;
   failover::TimeNs propose_due_ = 0;
   failover::TimeNs slot_due_ = 0;
   failover::TimeNs followed_at_ = 0;  // when the record last followed the primary's timeline
   std::string slot_error_;
+  std::string worker_error_;
   std::string survey_error_;
   std::string warning_;
 };

@@ -31,11 +31,14 @@ void ReapKilled() {
   std::erase_if(Unreaped(), [](pid_t pid) { return waitpid(pid, nullptr, WNOHANG) != 0; });
 }
 
-std::vector<std::string> EnvironmentWith(const std::map<std::string, std::string>& added) {
+std::vector<std::string> EnvironmentOf(const ChildCommand& command) {
+  const std::map<std::string, std::string>& added = command.environment;
+  const std::string& hidden = command.hidden_environment;
   std::vector<std::string> entries;
   for (char** entry = environ; *entry != nullptr; ++entry) {
     const std::string_view text = *entry;
-    if (!added.contains(std::string(text.substr(0, text.find('='))))) {
+    if (!added.contains(std::string(text.substr(0, text.find('=')))) &&
+        (hidden.empty() || !text.starts_with(hidden))) {
       entries.emplace_back(text);
     }
   }
@@ -109,7 +112,7 @@ Status ChildProcess::Start(const ChildCommand& command) {
     return NoProcess(EINVAL);
   }
   std::vector<std::string> arguments = command.argv;
-  std::vector<std::string> environment = EnvironmentWith(command.environment);
+  std::vector<std::string> environment = EnvironmentOf(command);
   const std::vector<char*> argv = NullTerminated(arguments);
   const std::vector<char*> envp = NullTerminated(environment);
   const int input = InputFile(command.input);
@@ -192,6 +195,12 @@ std::optional<ChildResult> ChildProcess::Poll() {
   }
   Forget();
   return result;
+}
+
+void ChildProcess::Interrupt() const {
+  if (running()) {
+    kill(pid_, SIGTERM);
+  }
 }
 
 void ChildProcess::Kill() {

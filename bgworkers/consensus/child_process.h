@@ -20,6 +20,7 @@ struct ChildCommand {
   std::string input = {};         // its standard input
   std::map<std::string, std::string> environment = {};  // added to this process's
   std::chrono::milliseconds timeout = std::chrono::seconds(30);
+  std::string hidden_environment = {};  // variables with this prefix are not passed on
 
   // Runs `script` with /bin/sh. The arguments become "$1", "$2", ... and are never parsed.
   static ChildCommand Shell(const std::string& script,
@@ -54,10 +55,14 @@ class ChildProcess {
   // The result, once; nullopt while the program runs, and if none was started. The timeout is only
   // as exact as the calls are frequent.
   std::optional<ChildResult> Poll();
+  // Asks the program to end, with SIGTERM.
+  void Interrupt() const;
   // Ends the program without a result.
   void Kill();
 
   bool running() const { return pid_ != 0; }
+  // Becomes readable when Poll() has something to do.
+  int output_fd() const { return output_fd_; }
 
  private:
   void ReadOutput();

@@ -133,6 +133,11 @@ void AddArchive(const shared::WorkerStats& worker, MetricsPage& page) {
              "When the latest file was archived.");
   page.Gauge("archive_gaps", worker.archive_open_gaps,
              "Gaps in the archive that nobody has acknowledged.");
+  page.Gauge("backup_working", worker.backup_working, "0 if system.backup_status has a problem.");
+  page.Gauge("backup_last_success_timestamp_seconds", FromMicro(worker.backup_last_us),
+             "When the newest backup that can be restored ended.");
+  page.Gauge("backup_pending_jobs", worker.backup_pending_jobs,
+             "Backup jobs that are queued or running.");
 }
 
 void AddGate(const http::Node& node, const shared::Root& root, const ClusterReading& cluster,

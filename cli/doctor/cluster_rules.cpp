@@ -242,9 +242,19 @@ Finding Archive(const Facts& facts) {
   }
   return facts.archive_problem.value().empty()
              ? Fine("the WAL is being archived")
-             : Found(Level::kWarning, facts.archive_problem.value(),
-                     "Point-in-time recovery needs archive_mode and a working archive_command on "
-                     "every data node.");
+             : Found(
+                   Level::kWarning, facts.archive_problem.value(),
+                   "Point-in-time recovery needs system.configure_backup(), or archive_mode and a "
+                   "working archive_command on every data node.");
+}
+
+Finding Backups(const Facts& facts) {
+  if (!facts.backup_problem.ok()) {
+    return Unchecked(facts.backup_problem.status());
+  }
+  return facts.backup_problem.value().empty()
+             ? Fine("the latest archived WAL can be recovered")
+             : Found(Level::kFailure, facts.backup_problem.value(), "See pgquorum backup jobs.");
 }
 
 // What no member can see.
@@ -254,7 +264,6 @@ struct ManualCheck {
 };
 constexpr ManualCheck kManualChecks[] = {
     {"clients", "Connect through a load balancer, a virtual IP or a multi-host string."},
-    {"backups", "Take base backups daily, and restore one elsewhere."},
     {"service-manager", "Check that each server is restarted after kill -9."},
     {"network-redundancy", "Give each machine two network interfaces."},
     {"disaster-recovery", "Keep a copy of the data in another region, and rehearse its use."},
@@ -284,7 +293,8 @@ std::vector<Rule> ClusterRules() {
           {"alert-rules", AlertRules},
           {"alert-delivery", AlertDelivery},
           {"firing-alerts", FiringAlerts},
-          {"wal-archive", Archive}};
+          {"wal-archive", Archive},
+          {"backups", Backups}};
 }
 
 std::vector<Finding> Examine(const Facts& facts) {

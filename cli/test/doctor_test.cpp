@@ -32,6 +32,7 @@ Facts Exemplary() {
   facts.notifying_conditions =
       Names{"cluster.has_quorum = false", "node.status = 'failed'", "replication.lag_ms > 5000"};
   facts.archive_problem = std::string();
+  facts.backup_problem = std::string();
   facts.machine = Machine{3000, 0.5, false, false, 2};
   return facts;
 }
@@ -100,6 +101,7 @@ std::vector<Flaw> ClusterFlaws() {
       {"alert-delivery", kWarning, [](Facts& f) { f.delivery_problems = Names{"slack"}; }},
       {"fencing", kFailure, [](Facts& f) { f.fencing_problems = Names{"b has no fence agent"}; }},
       {"automatic-failover", kFailure, [](Facts& f) { f.failover_blocked = true; }},
+      {"backups", kFailure, [](Facts& f) { f.backup_problem = std::string("job 3 failed"); }},
       {"wal-archive", kWarning, [](Facts& f) { f.archive_problem = std::string("off"); }}};
 }
 
@@ -171,7 +173,7 @@ TEST(Doctor, AMissingFactLeavesItsChecksUnchecked) {
   facts.members = Exemplary().members;
   facts.servers = Exemplary().servers;
   const auto objections = Objections(facts);
-  EXPECT_EQ(objections.size(), 19U);
+  EXPECT_EQ(objections.size(), 20U);
   for (const auto& [check, level] : objections) {
     EXPECT_EQ(level, Level::kUnchecked) << check;
   }

@@ -91,7 +91,7 @@ std::vector<std::string> Policy::Survey(const Facts& facts, const Listing& listi
     }
   }
   first_unarchived_ = surveyed_end_;
-  while (present_.contains(first_unarchived_ - size) &&
+  while (!facts.unmarked && present_.contains(first_unarchived_ - size) &&
          !listing.done.contains(NameAt(facts, first_unarchived_ - size))) {
     first_unarchived_ = first_unarchived_ - size;
   }

@@ -31,9 +31,10 @@ struct Facts {
   History history;        // this node's, which is the settled one
   Lsn confirmed;          // the end of a record that survives every lossless failover
   bool primary = false;
-  bool records = false;  // this node is the primary, and all members can store the progress
-  bool always = false;   // archive_mode = always: this node archives every file that it gets
-  bool paused = false;   // no task may start, because a successor may take over
+  bool records = false;   // this node is the primary, and all members can store the progress
+  bool always = false;    // archive_mode = always: this node archives every file that it gets
+  bool unmarked = false;  // archive_mode = off: no status file tells of a backlog
+  bool paused = false;    // no task may start, because a successor may take over
   std::optional<Progress> progress;
   std::vector<Peer> peers;
 };

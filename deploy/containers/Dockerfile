@@ -8,7 +8,8 @@ FROM debian:12-slim
 RUN mkdir -p /etc/postgresql-common \
  && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf \
  && apt-get update \
- && apt-get install -y --no-install-recommends postgresql-15 libgrpc++1.51 libprotobuf32 libmicrohttpd12 curl ca-certificates \
+ && apt-get install -y --no-install-recommends postgresql-15 libgrpc++1.51 libprotobuf32 libmicrohttpd12 libargon2-1 \
+      pgbackrest curl ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=build /tmp/install /
 COPY deploy/containers/entrypoint.sh /usr/local/bin/

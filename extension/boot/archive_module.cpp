@@ -15,9 +15,7 @@ extern "C" {
 namespace pgquorum::boot {
 
 void RequestArchiveMemory() {
-  if (XLogArchiveMode != ARCHIVE_MODE_OFF) {
-    RequestAddinShmemSpace(sizeof(shared::ArchiveMailbox));
-  }
+  RequestAddinShmemSpace(sizeof(shared::ArchiveMailbox));
 }
 
 void InstallArchiveModule() {

@@ -1,5 +1,5 @@
 // Puts pgquorum's archive module between PostgreSQL's archiver and the user's command or library.
-// Both functions run in the postmaster, and do nothing with archive_mode = off.
+// Both functions run in the postmaster. With archive_mode = off no module is installed.
 #pragma once
 
 namespace pgquorum::boot {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/alerts/alert.h"
 #include "cluster/archive/progress.h"
@@ -112,6 +113,20 @@ void ObserveArchive(const NodeState& state, alerts::Instance& cluster) {
   }
 }
 
+void ObserveBackups(const NodeState& state, alerts::Instance& cluster) {
+  const backup::BackupState backups(state.cluster.records());
+  if (!backups.repository) {
+    return;
+  }
+  const BackupHealth health = JudgeBackups(backups, state);
+  cluster.Set("backup.failing", !health.problem.empty(), health.problem);
+  if (health.last_backup_us != 0) {
+    cluster.Set("backup.age_seconds",
+                Figure(std::max<int64_t>(UnixMicroseconds() - health.last_backup_us, 0) /
+                       backup::kSecondUs));
+  }
+}
+
 void ObserveSites(const NodeState& state, alerts::Instance& cluster) {
   ByteReader in(state.Gossip(state.cluster.appointment().node, kSiteTopic));
   for (const char* subject :
@@ -217,6 +232,7 @@ alerts::Observation Observe(const NodeState& state, bool has_quorum, bool judge_
   seen.cluster.Set("cluster.healthy_nodes", Figure(healthy));
   seen.cluster.Set("cluster.failed_nodes", Figure(failed));
   ObserveArchive(state, seen.cluster);
+  ObserveBackups(state, seen.cluster);
   ObserveSites(state, seen.cluster);
   ObserveFailovers(state.cluster, seen.failovers);
   return seen;

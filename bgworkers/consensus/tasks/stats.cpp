@@ -4,6 +4,7 @@
 #include <map>
 #include <numeric>
 
+#include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/host_probe.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/task.h"
@@ -112,6 +113,16 @@ void MeasureArchive(const NodeState& state, shared::WorkerStats& out) {
       progress->gaps, [&](const archive::Gap& gap) { return gap.serial > acknowledged; });
 }
 
+void MeasureBackups(const NodeState& state, shared::WorkerStats& out) {
+  const backup::BackupState backups(state.cluster.records());
+  if (backups.repository) {
+    const BackupHealth health = JudgeBackups(backups, state);
+    out.backup_working = health.problem.empty() ? 1 : 0;
+    out.backup_last_us = health.last_backup_us == 0 ? -1 : health.last_backup_us;
+    out.backup_pending_jobs = health.pending_jobs;
+  }
+}
+
 class StatsTask : public Task {
  public:
   TimeNs Step(const NodeState& state, TaskHost& host) override {
@@ -134,6 +145,7 @@ class StatsTask : public Task {
     if (state.current) {
       CountFailovers(state, counted);
       MeasureArchive(state, counted);
+      MeasureBackups(state, counted);
       shmem::AttachStats()->worker.Publish(counted);
     }
     due_ = now + stats::kSecondNs;

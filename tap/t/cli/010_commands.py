@@ -116,8 +116,7 @@ def every_report_works_for_a_monitoring_role(test, cluster):
 def later_capabilities_are_refused(test, cluster):
     shell = Shell(cluster, "node1")
     host = cluster.nodes["node1"].host
-    for line in ("backup full --output base.tar.gz --include-wal", "restore --input base.tar.gz --target data",
-                 f"--host {host} geo-replication-status", f"--host {host} promote-to-primary --force"):
+    for line in (f"--host {host} geo-replication-status", f"--host {host} promote-to-primary --force"):
         refusal = shell(line, code=1, cwd=cluster.directory).stderr
         assert "not supported yet" in refusal and "0A000" in refusal and "hint" in refusal, refusal
 

@@ -1,0 +1,33 @@
+#include "bgworkers/archive/repository_push.h"
+
+extern "C" {
+#include "miscadmin.h"
+}
+
+#include "bgworkers/archive/archiver_process.h"
+#include "bgworkers/consensus/child_process.h"
+#include "cluster/backup/repository.h"
+#include "cluster/backup/text.h"
+
+namespace pgquorum::archiver {
+
+Status PushToRepository(const shared::ArchiveTask& task, const std::string& path) {
+  consensus::ChildCommand command = {
+      {"pgbackrest", std::string("--config=") + task.repository_config.data,
+       std::string("--stanza=") + task.stanza.data, "archive-push", DataDir + ("/" + path)}};
+  command.hidden_environment = backup::kPgBackRestEnvironment;
+  command.timeout = std::chrono::minutes(10);
+  consensus::ChildProcess push;
+  if (Status started = push.Start(command); !started.ok()) {
+    return started;
+  }
+  std::optional<consensus::ChildResult> result;
+  while (!(result = push.Poll())) {
+    Wait(push.output_fd());
+  }
+  return result->ok() ? Status::Ok()
+                      : Status::Error("58030", "pgbackrest ended with " + result->ending + ": " +
+                                                   backup::ErrorLine(result->output));
+}
+
+}  // namespace pgquorum::archiver

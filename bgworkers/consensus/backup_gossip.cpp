@@ -1,0 +1,65 @@
+#include "bgworkers/consensus/backup_gossip.h"
+
+#include <algorithm>
+
+#include "base/bytes.h"
+
+namespace pgquorum::consensus {
+namespace {
+
+constexpr std::size_t kMaxCheckErrorBytes = 440;
+constexpr std::size_t kMaxBackupPhaseBytes = 64;
+
+}  // namespace
+
+std::string BackupGossip::Encode() const {
+  if (current.repository == 0 && candidate.repository == 0) {
+    return "";
+  }
+  ByteWriter out;
+  for (const backup::CheckResult* check : {&current, &candidate}) {
+    out.U64(check->repository);
+    out.Bytes(check->error.substr(0, kMaxCheckErrorBytes));
+  }
+  out.Bytes(phase.substr(0, kMaxBackupPhaseBytes));
+  out.U32(percent);
+  return std::move(out).Take();
+}
+
+BackupGossip BackupGossip::Of(const NodeState& state, failover::NodeId node) {
+  ByteReader in(state.Gossip(node, kBackupTopic));
+  BackupGossip gossip;
+  for (backup::CheckResult* check : {&gossip.current, &gossip.candidate}) {
+    check->repository = in.U64();
+    check->error = in.Bytes(kMaxCheckErrorBytes);
+  }
+  gossip.phase = in.Bytes(kMaxBackupPhaseBytes);
+  gossip.percent = in.U32();
+  return gossip;
+}
+
+std::vector<backup::Runner> BackupRunners(const NodeState& state) {
+  std::vector<backup::Runner> runners;
+  for (const auto& [id, member] : state.cluster.members()) {
+    if (const failover::NodeReport* report = state.FreshReport(id);
+        report != nullptr && member.data()) {
+      const BackupGossip gossip = BackupGossip::Of(state, id);
+      runners.push_back({id, report->boot, member.info.name, id == state.cluster.appointment().node,
+                         gossip.current, gossip.candidate});
+    }
+  }
+  return runners;
+}
+
+BackupHealth JudgeBackups(const backup::BackupState& backups, const NodeState& state) {
+  BackupHealth health;
+  health.problem = FindProblem(backups, BackupRunners(state));
+  for (const backup::BackupSet& set : backups.backups) {
+    health.last_backup_us = set.restorable() ? set.finished_us : health.last_backup_us;
+  }
+  health.pending_jobs =
+      std::ranges::count_if(backups.jobs, [](const auto& job) { return job.second.pending(); });
+  return health;
+}
+
+}  // namespace pgquorum::consensus

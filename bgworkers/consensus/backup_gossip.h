@@ -1,0 +1,39 @@
+// What the data nodes tell each other of the backup repository and of the job that they run.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "bgworkers/consensus/registry.h"
+#include "cluster/backup/scheduler.h"
+
+namespace pgquorum::consensus {
+
+inline constexpr char kBackupTopic[] = "backup";
+
+struct BackupGossip {
+  backup::CheckResult current;
+  backup::CheckResult candidate;
+  std::string phase;
+  uint32_t percent = 0;
+
+  // Empty while there is nothing to tell.
+  std::string Encode() const;
+  static BackupGossip Of(const NodeState& state, failover::NodeId node);
+};
+
+std::vector<backup::Runner> BackupRunners(const NodeState& state);
+
+struct BackupHealth {
+  std::string problem;
+  int64_t last_backup_us = 0;  // zero: none can be restored
+  int64_t pending_jobs = 0;
+};
+BackupHealth JudgeBackups(const backup::BackupState& backups, const NodeState& state);
+
+inline Status NoBackupRepository() {
+  return Status::Error("55000", "backups are not configured")
+      .WithHint("A superuser starts them with system.configure_backup().");
+}
+
+}  // namespace pgquorum::consensus

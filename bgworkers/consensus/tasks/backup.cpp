@@ -1,0 +1,227 @@
+// Each data node checks the repository and runs the job that names it. The primary also schedules
+// (cluster/backup/scheduler.h).
+#include <filesystem>
+
+#include "bgworkers/consensus/backup_gossip.h"
+#include "bgworkers/consensus/backup_process.h"
+#include "bgworkers/consensus/order_support.h"
+#include "bgworkers/consensus/postgres/postgres_archive.h"
+#include "bgworkers/consensus/postgres/postgres_config.h"
+#include "bgworkers/consensus/wall_clock.h"
+
+namespace pgquorum::consensus {
+namespace {
+
+bool LeadsBackups(const NodeState& state) {
+  const failover::Appointment& appointment = state.cluster.appointment();
+  return appointment.node == state.self && appointment.settled && !state.cluster.recruiting() &&
+         OwnReport(state).pg == failover::PgState::kPrimary;
+}
+
+// Writes this node's configuration of pgBackRest, and shows that it leads to the repository.
+class RepositoryCheck {
+ public:
+  explicit RepositoryCheck(const char* name) : process_(name) {}
+
+  void Step(const std::optional<backup::Repository>& repository, backup::WorkOrder::Action action,
+            const NodeState& state, TaskHost& host) {
+    const auto level = state.cluster.settings().backup_compression_level;
+    if (const uint64_t id = repository ? repository->id : 0; id != checking_) {
+      process_.Kill();
+      checking_ = id;
+      result_ = {};
+      due_ = 0;
+    }
+    if (const std::optional<backup::WorkReport> report = process_.Poll()) {
+      if (!report->error.empty() && report->error != result_.error) {
+        LogLine("the backup repository cannot be used: " + report->error);
+      }
+      result_ = {checking_, report->error};
+      due_ = state.Now() + (report->error.empty() ? kInterval : kIntervalAfterFailure);
+    }
+    if (repository && !process_.running() && (state.Now() >= due_ || level != level_)) {
+      level_ = level;
+      process_.Start(NewWorkOrder(action, *repository, state, host), std::chrono::minutes(2));
+    }
+  }
+
+  void RepeatNow() { due_ = 0; }
+  bool running() const { return process_.running(); }
+  const backup::CheckResult& result() const { return result_; }
+
+ private:
+  static constexpr failover::TimeNs kInterval = 300'000 * failover::kMs;
+  static constexpr failover::TimeNs kIntervalAfterFailure = 5'000 * failover::kMs;
+
+  BackupProcess process_;
+  uint64_t checking_ = 0;
+  int64_t level_ = 0;
+  failover::TimeNs due_ = 0;
+  backup::CheckResult result_;
+};
+
+class JobRunner {
+ public:
+  // Returns whether an attempt has just ended, by itself or not.
+  bool Step(const backup::BackupState& backups, const NodeState& state, TaskHost& host) {
+    const std::optional<backup::Job> assigned = Assigned(backups, state);
+    const bool was_running = process_.running();
+    if (assigned != job_) {
+      process_.Kill();
+      report_.reset();
+      job_ = assigned;
+      if (job_) {
+        Start(*job_, backups, state, host);
+      }
+    }
+    if (std::optional<backup::WorkReport> report = process_.Poll(); report && job_) {
+      LogLine("backup job " + std::to_string(job_->id) +
+              (report->error.empty() ? " succeeded" : " failed: " + report->error));
+      report_ = std::move(report);
+    }
+    if (job_ && report_ && !proposer_.busy(state)) {
+      proposer_.Propose(
+          NextResultWrite(state.cluster.records(), *job_, *report_, UnixMicroseconds()), state,
+          host);
+    }
+    return was_running && !process_.running();
+  }
+
+  bool busy() const { return job_.has_value(); }
+  backup::WorkReport Progress() const {
+    return process_.running() ? process_.Peek() : backup::WorkReport();
+  }
+
+ private:
+  // Without a majority the job may have gone to another node, and pgBackRest locks only one host.
+  static std::optional<backup::Job> Assigned(const backup::BackupState& backups,
+                                             const NodeState& state) {
+    for (const auto& [id, job] : backups.jobs) {
+      if (job.state == backup::JobState::kRunning && job.node == state.self &&
+          job.boot == OwnReport(state).boot && backups.repository && state.HasQuorum() &&
+          (!job.takes_backup() || LeadsBackups(state))) {
+        return job;
+      }
+    }
+    return std::nullopt;
+  }
+
+  void Start(const backup::Job& job, const backup::BackupState& backups, const NodeState& state,
+             TaskHost& host) {
+    if (!backups.repository || !SettingInForce("pgquorum.fusion_storage").empty()) {
+      report_.emplace().error = "a backup repository cannot hold fusion tables yet";
+      return;
+    }
+    backup::WorkOrder order =
+        NewWorkOrder(backup::WorkOrder::Action::kRunJob, *backups.repository, state, host);
+    order.job = job;
+    failover::Lsn& pinned = order.retention.pinned;
+    for (const auto& [name, point] : backups.points) {
+      pinned = point.pinned && (!pinned || point.lsn < pinned) ? point.lsn : pinned;
+    }
+    LogLine("backup job " + std::to_string(job.id) + " (" + NameOf(job.kind) + ") begins");
+    process_.Start(order);
+  }
+
+  BackupProcess process_{"job"};
+  std::optional<backup::Job> job_;
+  std::optional<backup::WorkReport> report_;
+  StepProposer proposer_;
+};
+
+class BackupTask : public Task {
+ public:
+  failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
+    using Action = backup::WorkOrder::Action;
+    if (!state.current || host.node_identity().witness) {
+      return state.Now() + kIdleInterval;
+    }
+    const backup::BackupState backups(state.cluster.records());
+    const std::optional<backup::Repository> candidate = Candidate(backups, state);
+    RemoveOldConfigs(backups, host.state_directory());
+    if (runner_.Step(backups, state, host)) {
+      current_.RepeatNow();  // it also removes what the job has left behind
+    }
+    current_.Step(backups.repository, Action::kCheck, state, host);
+    candidate_.Step(candidate, LeadsBackups(state) ? Action::kCreate : Action::kCheck, state, host);
+    const backup::WorkReport progress = runner_.Progress();
+    host.Gossip(kBackupTopic, BackupGossip{current_.result(), candidate_.result(), progress.phase,
+                                           progress.percent}
+                                  .Encode());
+    const bool deciding = backups.change && backups.change->refusal.empty();
+    if ((backups.repository || deciding) && LeadsBackups(state) && !proposer_.busy(state)) {
+      Schedule(state, host);
+    }
+    const bool busy = deciding || runner_.busy() || current_.running();
+    return state.Now() + (busy ? kOrderPoll : kIdleInterval);
+  }
+
+ private:
+  static constexpr failover::TimeNs kIdleInterval = 1000 * failover::kMs;
+
+  // The others look for the file that the primary leaves in it.
+  static std::optional<backup::Repository> Candidate(const backup::BackupState& backups,
+                                                     const NodeState& state) {
+    const std::optional<backup::RepositoryChange>& change = backups.change;
+    if (!change || !change->refusal.empty() || change->repository.location.empty()) {
+      return std::nullopt;
+    }
+    const backup::CheckResult created =
+        BackupGossip::Of(state, state.cluster.appointment().node).candidate;
+    const bool ready = created.repository == change->repository.id && created.error.empty();
+    return ready || LeadsBackups(state) ? std::optional(change->repository) : std::nullopt;
+  }
+
+  // They hold secrets.
+  void RemoveOldConfigs(const backup::BackupState& backups, const std::string& state_directory) {
+    const bool deciding = backups.change && backups.change->refusal.empty();
+    const std::pair<std::string, std::string> needed = {
+        backups.repository ? backups.repository->ConfigPath(state_directory) : "",
+        deciding ? backups.change->repository.ConfigPath(state_directory) : ""};
+    if (std::exchange(configs_, needed) == needed) {
+      return;
+    }
+    std::error_code error;
+    for (std::filesystem::directory_iterator
+             file(state_directory + "/" + backup::kBackupDirectory, error),
+         end;
+         !error && file != end; file.increment(error)) {
+      const std::filesystem::path& path = file->path();
+      if (path.extension() == ".conf" && path != needed.first && path != needed.second) {
+        std::filesystem::remove(path, error);
+      }
+    }
+  }
+
+  void Schedule(const NodeState& state, TaskHost& host) {
+    using Verification = failover::Settings::BackupVerification;
+    const failover::Settings& settings = state.cluster.settings();
+    backup::SchedulerFacts facts = {
+        UnixMicroseconds(),
+        {settings.backup_full_interval / 1000, settings.backup_differential_interval / 1000,
+         settings.backup_incremental_interval / 1000, settings.backup_time_of_day / 1000,
+         std::nullopt},
+        BackupRunners(state),
+        ArchiveModeInForce() != ArchiveMode::kOff};
+    if (settings.backup_verification != Verification::kOff) {
+      facts.schedule.verification = settings.backup_verification == Verification::kRestore
+                                        ? backup::JobKind::kTestRestore
+                                        : backup::JobKind::kChecksums;
+    }
+    if (std::optional<failover::PutRecord> write = NextWrite(state.cluster.records(), facts)) {
+      write->epoch = state.cluster.appointment().epoch;
+      proposer_.Propose(*write, state, host);
+    }
+  }
+
+  RepositoryCheck current_{"check"};
+  RepositoryCheck candidate_{"candidate"};
+  JobRunner runner_;
+  StepProposer proposer_;
+  std::optional<std::pair<std::string, std::string>> configs_;
+};
+
+const RegisteredTask<BackupTask> kBackupTask;
+
+}  // namespace
+}  // namespace pgquorum::consensus

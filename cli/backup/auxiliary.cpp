@@ -1,0 +1,139 @@
+#include "cli/backup/auxiliary.h"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+
+#include "cli/await.h"
+#include "cli/config_text.h"
+#include "cli/console.h"
+#include "cli/process.h"
+#include "cluster/backup/text.h"
+#include "cluster/identity/files.h"
+
+namespace pgquorum::cli {
+namespace {
+
+constexpr std::size_t kMaxSocketDirectoryBytes = 90;
+
+bool IsReady(const fs::path& data, pid_t pid) {
+  const Result<std::string> file = identity::ReadFile(data / "postmaster.pid");
+  return file.ok() && file.value().starts_with(std::to_string(pid) + "\n") &&
+         file.value().find("\nready") != std::string::npos;
+}
+
+[[noreturn]] void ExecServer(const Command& command, const fs::path& log, pid_t parent) {
+  setpgid(0, 0);
+  prctl(PR_SET_PDEATHSIG, SIGQUIT);
+  const int output = open(log.c_str(), O_WRONLY | O_CREAT | O_TRUNC, 0600);
+  if (getppid() == parent && PrepareChild(command) && dup2(output, STDOUT_FILENO) >= 0 &&
+      dup2(output, STDERR_FILENO) >= 0) {
+    execl(command.argv[0].c_str(), command.argv[0].c_str(), "-D", command.argv[1].c_str(), nullptr);
+  }
+  _exit(1);
+}
+
+}  // namespace
+
+AuxiliaryServer::~AuxiliaryServer() {
+  if (pid_ != 0) {
+    kill(pid_, SIGQUIT);
+    waitpid(pid_, nullptr, 0);
+  }
+  if (sockets_ != home_ && !sockets_.empty()) {
+    RemoveQuietly(sockets_, true);
+  }
+}
+
+Status AuxiliaryServer::WriteSettings(Settings settings) {
+  const Result<ControlData> control = ReadControlData(installation_, data_);
+  if (!control.ok()) {
+    return control.status();
+  }
+  if (sockets_.empty()) {
+    std::string shorter = "/tmp/pgquorum-socket-XXXXXX";
+    const bool fits = home_.native().size() <= kMaxSocketDirectoryBytes;
+    sockets_ = fits || mkdtemp(shorter.data()) == nullptr ? home_ : fs::path(shorter);
+  }
+  for (const auto& [name, value] : control.value().limits) {
+    settings.emplace(name, std::to_string(value));
+  }
+  settings.insert({{"data_directory", data_},
+                   {"listen_addresses", ""},
+                   {"port", backup::kAuxiliaryPort},
+                   {"unix_socket_directories", "\"" + sockets_.string() + "\""},
+                   {"hot_standby", "off"},
+                   {"autovacuum", "off"},
+                   {"max_logical_replication_workers", "0"},
+                   {"max_replication_slots", "1000"},  // also the number of replication origins
+                   // Starting without would erase the commit timestamps.
+                   {"track_commit_timestamp", control.value().commit_timestamps ? "on" : "off"},
+                   {"lc_messages", "C"},
+                   {"log_line_prefix", ""}});
+  std::string text;
+  for (const auto& [name, value] : settings) {
+    text += name + " = " + QuoteSetting(value) + "\n";
+  }
+  Status status = WriteFile(home_ / "postgresql.conf", text);
+  status = status.ok() ? WriteFile(home_ / "pg_ident.conf", "") : status;
+  return status.ok() ? WriteFile(home_ / "pg_hba.conf", "local all all trust\n") : status;
+}
+
+Status AuxiliaryServer::Start(const Settings& settings, const Environment& environment,
+                              const std::function<Status()>& while_waiting) {
+  if (Status written = WriteSettings(settings); !written.ok()) {
+    return written;
+  }
+  Command command;
+  command.argv = {installation_.Program("postgres"), home_};
+  command.environment = environment;
+  const pid_t parent = getpid();
+  pid_ = fork();
+  if (pid_ == 0) {
+    ExecServer(command, home_ / "server.log", parent);
+  }
+  if (pid_ < 0) {
+    pid_ = 0;
+    return SystemErrorErrno("could not start a server");
+  }
+  while (!IsReady(data_, pid_)) {
+    if (Status status = Runs() ? while_waiting() : Failure(); !status.ok()) {
+      return status;
+    }
+    Pause(std::chrono::milliseconds(50));
+  }
+  return Status::Ok();
+}
+
+bool AuxiliaryServer::Runs() {
+  pid_ = pid_ != 0 && waitpid(pid_, nullptr, WNOHANG) == 0 ? pid_ : 0;
+  return pid_ != 0;
+}
+
+Status AuxiliaryServer::Stop() {
+  int status = 1;
+  if (pid_ != 0) {
+    kill(pid_, SIGINT);
+    while (waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
+    }
+  }
+  pid_ = 0;
+  return status == 0 ? Status::Ok() : Failure();
+}
+
+std::string AuxiliaryServer::Log() const {
+  const Result<std::string> log = identity::ReadFile(home_ / "server.log", std::size_t{1} << 30);
+  return log.ok() ? log.value() : "";
+}
+
+Status AuxiliaryServer::Failure() const {
+  const std::string log = Log();
+  const std::size_t panic = log.find("PANIC: ");
+  return SystemError("the recovery failed")
+      .WithDetail(backup::ErrorLine(panic == std::string::npos ? log : log.substr(panic)));
+}
+
+}  // namespace pgquorum::cli

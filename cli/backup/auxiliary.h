@@ -1,0 +1,53 @@
+// A server on a restored data directory that can affect nothing outside of it: it has none of the
+// directory's configuration, no listener, no archiver and no workers.
+#pragma once
+
+#include <sys/types.h>
+
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "cli/server.h"
+#include "cli/single_user.h"
+#include "cluster/backup/flashback_server.h"
+
+namespace pgquorum::cli {
+
+class AuxiliaryServer {
+ public:
+  using Settings = std::map<std::string, std::string>;
+  using Environment = std::vector<std::pair<std::string, std::string>>;
+
+  // `home` takes its configuration, log and socket.
+  AuxiliaryServer(Installation installation, fs::path data, fs::path home)
+      : installation_(std::move(installation)), data_(std::move(data)), home_(std::move(home)) {}
+  ~AuxiliaryServer();
+  AuxiliaryServer(const AuxiliaryServer&) = delete;
+  AuxiliaryServer& operator=(const AuxiliaryServer&) = delete;
+
+  // Returns when recovery has ended and it accepts connections. An error of `while_waiting` ends
+  // it. It does not outlive this process.
+  Status Start(const Settings& settings, const Environment& environment,
+               const std::function<Status()>& while_waiting);
+  Status Stop();
+  bool Runs();
+
+  // After it has run and stopped.
+  SingleUser single_user() const { return {installation_, {data_, home_}, {}}; }
+  const fs::path& socket_directory() const { return sockets_; }
+  std::string Log() const;
+
+ private:
+  Status WriteSettings(Settings settings);
+  Status Failure() const;
+
+  Installation installation_;
+  fs::path data_;
+  fs::path home_;
+  fs::path sockets_;
+  pid_t pid_ = 0;
+};
+
+}  // namespace pgquorum::cli

@@ -1,0 +1,198 @@
+// The job that takes a backup, waits for its WAL and expires what is no longer needed.
+#include <algorithm>
+#include <chrono>
+#include <csignal>
+#include <fstream>
+#include <map>
+
+#include "cli/await.h"
+#include "cli/backup/work.h"
+#include "cli/console.h"
+#include "cli/node_config.h"
+#include "cli/sql.h"
+#include "cluster/backup/pgbackrest_output.h"
+
+namespace pgquorum::cli {
+namespace {
+
+using backup::BackupSet;
+using backup::Catalog;
+
+// pgBackRest has no limit of its own: its processes are stopped while they are ahead.
+class Pacer {
+ public:
+  explicit Pacer(uint64_t bytes_per_second) : rate_(static_cast<double>(bytes_per_second)) {}
+
+  void Watch(pid_t leader) { leader_ = leader; }
+
+  void Tick() {
+    const SteadyTime now = std::chrono::steady_clock::now();
+    const double seconds = std::chrono::duration<double>(now - std::exchange(last_, now)).count();
+    // Idle time earns no burst.
+    debt_ = std::max(debt_ + static_cast<double>(NewlyRead()) - rate_ * seconds, 0.0);
+    if (debt_ > 0) {
+      kill(-leader_, SIGSTOP);
+      Pause(std::chrono::milliseconds(static_cast<int64_t>(std::min(debt_ / rate_, 600.0) * 1000)));
+      kill(-leader_, SIGCONT);
+    }
+  }
+
+ private:
+  // The files are read by the leader's children.
+  uint64_t NewlyRead() {
+    const std::string id = std::to_string(leader_);
+    std::ifstream children("/proc/" + id + "/task/" + id + "/children");
+    uint64_t bytes = 0;
+    for (std::string child; children >> child;) {
+      std::string label;
+      if (uint64_t read = 0; std::ifstream("/proc/" + child + "/io") >> label >> read) {
+        bytes += read - std::min(read, std::exchange(seen_[child], read));
+      }
+    }
+    return bytes;
+  }
+
+  double rate_;
+  pid_t leader_ = 0;
+  SteadyTime last_ = std::chrono::steady_clock::now();
+  double debt_ = 0;
+  std::map<std::string, uint64_t> seen_;
+};
+
+// The first job may begin before the transaction of system.configure_backup() has committed.
+Status AwaitPrivileges(const std::string& conninfo) {
+  Result<Connection> connection = Connection::Open(conninfo);
+  Status status = connection.status();
+  AwaitUntil(After(std::chrono::seconds(60)), std::chrono::milliseconds(100), [&] {
+    const Result<Rows> rows =
+        connection.ok()
+            ? connection.value().Query(
+                  "SELECT WHERE pg_catalog.pg_has_role('pg_read_all_settings', 'USAGE') AND "
+                  "pg_catalog.has_function_privilege('pg_catalog.pg_backup_stop(boolean)', "
+                  "'EXECUTE')")
+            : connection.status();
+    status = !rows.ok() || !rows.value().values.empty()
+                 ? rows.status()
+                 : WrongState(std::string(kReplicatorRole) + " may not take backups")
+                       .WithHint("Call system.configure_backup() again, and commit.");
+    return status.ok() || !rows.ok();
+  });
+  return status;
+}
+
+Status CopyFiles(const Work& work) {
+  const backup::WorkOrder& order = work.order;
+  const char* type = order.job.kind == backup::JobKind::kFull           ? "full"
+                     : order.job.kind == backup::JobKind::kDifferential ? "diff"
+                                                                        : "incr";
+  // Defaults of the database must not end the session that holds the backup open.
+  const std::string conninfo =
+      order.conninfo + " dbname=" + kServiceDatabase +
+      " options='-c role=none -c statement_timeout=0 -c idle_session_timeout=0 -c lock_timeout=0'";
+  Status status = AwaitPrivileges(conninfo);
+  // It is missing if the archive is older than the repository.
+  const fs::path history =
+      fs::path(order.data_directory) / "pg_wal" / archive::HistoryFileName(order.timeline);
+  status = status.ok() && Exists(history) ? work.repository.Push(history) : status;
+  if (!status.ok()) {
+    return status;
+  }
+  Command command = work.repository.Prepare(
+      {"backup", std::string("--type=") + type, "--pg1-path=" + order.data_directory,
+       "--process-max=" + std::to_string(order.workers),
+       std::string("--annotation=") + backup::kJobNote + "=" + order.job.Token(),
+       std::string("--annotation=") + backup::kSegmentSizeNote + "=" +
+           std::to_string(order.segment_size)});
+  for (const auto& [name, value] : ConninfoEnvironment(conninfo)) {
+    command.environment.emplace_back(name, value);
+    if (name == "PGPORT") {
+      command.argv.push_back("--pg1-port=" + value);
+    }
+  }
+  Pacer pacer(order.bytes_per_second);
+  if (order.bytes_per_second != 0) {
+    command.on_start = [&pacer](pid_t pid) { pacer.Watch(pid); };
+    command.while_waiting = [&pacer] { pacer.Tick(); };
+    command.tick = std::chrono::milliseconds(20);
+  }
+  // The pgBackRest of an attempt that was killed may hold its lock for a moment more.
+  AwaitUntil(After(std::chrono::seconds(30)), std::chrono::milliseconds(500), [&] {
+    status = work.repository.FinishWithProgress(command, "take the backup", "copying files",
+                                                work.sink());
+    return status.detail().find("ERROR: [050]") == std::string::npos;
+  });
+  return status;
+}
+
+const BackupSet* BackupOfJob(const Catalog& catalog, const backup::Job& job) {
+  const auto found = std::find_if(catalog.backups.rbegin(), catalog.backups.rend(),
+                                  [&](const BackupSet& one) { return one.job == job.Token(); });
+  return found == catalog.backups.rend() ? nullptr : &*found;
+}
+
+// A backup counts only when the archive has its WAL. Waits as long as the archive grows.
+Result<Catalog> AwaitWal(const Work& work) {
+  constexpr std::chrono::minutes kStallTimeout(10);
+  constexpr std::chrono::milliseconds kLongestPause(5000);
+  work.Progress("waiting for WAL");
+  SteadyTime deadline = After(kStallTimeout);
+  backup::Lsn end;
+  for (std::chrono::milliseconds pause(100);; pause = std::min(pause * 2, kLongestPause)) {
+    Result<Catalog> catalog = work.ReadCatalog();
+    const BackupSet* taken = catalog.ok() ? BackupOfJob(catalog.value(), work.order.job) : nullptr;
+    if (taken == nullptr) {
+      return catalog.ok() ? SystemError("the repository does not list the backup")
+                          : catalog.status();
+    }
+    work.report.result = taken->label;
+    if (taken->restorable()) {
+      return catalog;
+    }
+    if (std::exchange(end, catalog.value().history.end) != catalog.value().history.end) {
+      deadline = After(kStallTimeout);
+    }
+    if (end >= taken->stop || std::chrono::steady_clock::now() > deadline) {
+      return WrongState("the WAL of backup " + taken->label + " has not reached the repository")
+          .WithHint("See system.wal_archive and system.wal_archive_gaps.");
+    }
+    Pause(pause);
+  }
+}
+
+Status Expire(const Work& work, const Catalog& catalog) {
+  work.Progress("expiring");
+  const backup::Expiry expiry =
+      PlanExpiry(catalog.backups, work.order.retention, NowMicroseconds());
+  Status status;
+  for (const std::string& label : expiry.labels) {
+    status = status.ok()
+                 ? work.repository.Call({"expire", "--set=" + label}, "expire " + label).status()
+                 : status;
+  }
+  if (status.ok()) {
+    status = work.repository
+                 .Call({"expire", "--repo1-retention-archive-type=incr",
+                        "--repo1-retention-archive=" + std::to_string(expiry.with_wal)},
+                       "expire WAL")
+                 .status();
+  }
+  return status.ok() ? work.ReadCatalog().status() : status;
+}
+
+}  // namespace
+
+Status TakeBackup(const Work& work) {
+  work.Progress("starting");
+  const Result<Catalog> before = work.ReadCatalog();
+  if (!before.ok()) {
+    return before.status();
+  }
+  // An earlier attempt may have finished it.
+  const BackupSet* earlier = BackupOfJob(before.value(), work.order.job);
+  const Status copied =
+      earlier != nullptr && earlier->restorable() ? Status::Ok() : CopyFiles(work);
+  const Result<Catalog> after = copied.ok() ? AwaitWal(work) : copied;
+  return after.ok() ? Expire(work, after.value()) : after.status();
+}
+
+}  // namespace pgquorum::cli

@@ -1,0 +1,233 @@
+#include "cli/backup/pgbackrest.h"
+
+#include <unistd.h>
+#include <zstd.h>
+
+#include <algorithm>
+#include <fstream>
+
+#include "cli/console.h"
+#include "cli/text/display.h"
+#include "cluster/backup/pgbackrest_output.h"
+#include "cluster/backup/text.h"
+
+namespace pgquorum::cli {
+namespace {
+
+constexpr int kNotFoundExit = 127;
+
+void ForgetPgBackRestEnvironment() {
+  std::vector<std::string> names;
+  for (char** entry = environ; *entry != nullptr; ++entry) {
+    if (const std::string_view text = *entry; text.starts_with(backup::kPgBackRestEnvironment)) {
+      names.emplace_back(text.substr(0, text.find('=')));
+    }
+  }
+  for (const std::string& name : names) {
+    unsetenv(name.c_str());
+  }
+}
+
+std::string HexOf(const std::string& bytes) {
+  std::string hex;
+  for (const char byte : bytes) {
+    const auto value = static_cast<unsigned char>(byte);
+    hex += {"0123456789abcdef"[value >> 4], "0123456789abcdef"[value & 15]};
+  }
+  return hex;
+}
+
+Status AddSecrets(const backup::Repository& repository, const Secrets& secrets,
+                  backup::Options& options) {
+  const auto missing = [](const std::string& files) {
+    return WrongState("the repository needs " + files)
+        .WithHint(
+            "A member keeps secrets in the folder backup of its state directory. Other commands "
+            "take --secrets DIRECTORY.");
+  };
+  if (options.contains("repo1-s3-bucket")) {
+    if (secrets.s3_key.empty() || secrets.s3_key_secret.empty()) {
+      return missing("the files s3-key and s3-key-secret");
+    }
+    options["repo1-s3-key"] = secrets.s3_key;
+    options["repo1-s3-key-secret"] = secrets.s3_key_secret;
+  }
+  if (!repository.encrypted) {
+    return Status::Ok();
+  }
+  // pgBackRest's own derivation is one round of SHA-1.
+  const Result<std::string> key = secrets.passphrase.empty()
+                                      ? missing("the file passphrase")
+                                      : DeriveKey(secrets.passphrase, repository.stanza);
+  options["repo1-cipher-type"] = "aes-256-cbc";
+  options["repo1-cipher-pass"] = key.ok() ? HexOf(key.value()) : "";
+  return key.status();
+}
+
+Result<std::string> ChooseStanza(std::string_view listing, const std::string& wanted) {
+  std::vector<std::string> all;
+  std::vector<std::string> fitting;
+  while (!listing.empty()) {
+    const std::string& name = all.emplace_back(backup::TakeLine(listing));
+    if (wanted.empty() || name == wanted || name.substr(0, name.rfind('-')) == wanted) {
+      fitting.push_back(name);
+    }
+  }
+  if (fitting.size() == 1) {
+    return fitting.front();
+  }
+  if (all.empty()) {
+    return InvalidArgument("there is no backup repository at this location")
+        .WithHint("Check --repository, and that it is mounted.");
+  }
+  return InvalidArgument(fitting.empty() ? "the repository has no such stanza"
+                                         : "the repository has backups of several clusters")
+      .WithHint("Give --stanza with one of: " + JoinWords(all, ", "));
+}
+
+std::string EndOfFile(const fs::path& file) {
+  constexpr std::streamoff kBytes = 4096;
+  std::ifstream in(file, std::ios::ate);
+  in.seekg(std::max<std::streamoff>(std::streamoff(in.tellg()) - kBytes, 0));
+  return {std::istreambuf_iterator<char>(in), {}};
+}
+
+}  // namespace
+
+Status PgBackRest::Configure(const fs::path& config, const backup::Repository& repository,
+                             const Secrets& secrets, backup::Options options) {
+  Result<backup::Options> location = backup::ParseLocation(repository.location);
+  if (!location.ok()) {
+    return location.status();
+  }
+  options.merge(location.value());
+  options.insert({{"lock-path", config.parent_path()},
+                  {"log-level-file", "off"},
+                  {"log-timestamp", "n"},
+                  {"log-level-console", "off"},
+                  {"log-level-stderr", "warn"}});
+  const Status complete = AddSecrets(repository, secrets, options);
+  const Result<std::string> text = complete.ok() ? backup::FormatConfig(options) : complete;
+  return text.ok() ? WriteFile(config, text.value()) : text.status();
+}
+
+Result<PgBackRest> PgBackRest::Open(const std::string& location, const std::string& stanza,
+                                    const Secrets& secrets, const fs::path& scratch) {
+  const fs::path config = scratch / "pgbackrest.conf";
+  backup::Repository repository = {0, location, "", false};
+  Status status = Configure(config, repository, secrets, {});
+  const Result<std::string> listing =
+      status.ok()
+          ? PgBackRest(config, "", scratch).Call({"repo-ls", "backup"}, "read the repository")
+          : status;
+  const Result<std::string> chosen = listing.ok() ? ChooseStanza(listing.value(), stanza) : listing;
+  if (!chosen.ok()) {
+    return chosen.status();
+  }
+  repository.stanza = chosen.value();
+  repository.encrypted = !secrets.passphrase.empty();
+  status = Configure(config, repository, secrets, {});
+  return status.ok() ? Result<PgBackRest>({config, repository.stanza, scratch}) : status;
+}
+
+Command PgBackRest::Prepare(const std::vector<std::string>& arguments) const {
+  ForgetPgBackRestEnvironment();
+  Command command;
+  command.argv = {"/usr/bin/env", "pgbackrest", "--config=" + config_.string()};
+  if (!stanza_.empty()) {
+    command.argv.push_back("--stanza=" + stanza_);
+  }
+  command.argv.insert(command.argv.end(), arguments.begin(), arguments.end());
+  command.environment = {{"TZ", "UTC"}};  // of labels
+  return command;
+}
+
+Result<std::string> PgBackRest::Finish(const Command& command, const std::string& what) {
+  const Result<Outcome> outcome = Run(command);
+  if (!outcome.ok() || outcome.value().ok()) {
+    return outcome.ok() ? Result<std::string>(outcome.value().out) : outcome.status();
+  }
+  if (outcome.value().exit_code == kNotFoundExit) {
+    return SystemError("the program pgbackrest is not in the PATH")
+        .WithHint("Install pgBackRest 2.45 or later: apt-get install pgbackrest");
+  }
+  const std::string said = backup::ErrorLine(outcome.value().err);
+  return SystemError("could not " + what)
+      .WithDetail(said.empty() ? "pgbackrest ended with exit code " +
+                                     std::to_string(outcome.value().exit_code) + "."
+                               : "pgbackrest: " + said);
+}
+
+Status PgBackRest::FinishWithProgress(Command command, const std::string& what,
+                                      const std::string& phase,
+                                      const ProgressSink& progress) const {
+  const fs::path logs = scratch_ / "log";
+  RemoveQuietly(logs, true);
+  const fs::path log = logs / (stanza_ + "-" + command.argv[4] + ".log");
+  std::error_code error;
+  fs::create_directory(logs, error);
+  command.argv.insert(command.argv.end(),
+                      {"--log-level-file=detail", "--log-path=" + logs.string()});
+  uint32_t percent = 0;
+  progress(phase, percent);
+  command.while_waiting = [&, also = command.while_waiting] {
+    percent = backup::LastPercent(EndOfFile(log)).value_or(percent);
+    progress(phase, percent);
+    if (also) {
+      also();
+    }
+  };
+  return Finish(command, what).status();
+}
+
+Status PgBackRest::Push(const fs::path& file) const {
+  return Call({"archive-push", file}, "write to the repository").status();
+}
+
+Result<std::string> PgBackRest::ReadWalFile(const backup::Catalog& catalog,
+                                            const std::string& name) const {
+  const std::string& path = catalog.wal_files.at(name);
+  Result<std::string> stored = Call({"repo-get", "archive/" + stanza_ + "/" + path},
+                                    "read " + name + " from the repository");
+  if (!stored.ok() || !path.ends_with(".zst")) {
+    return stored;
+  }
+  std::string segment(catalog.segment_size, '\0');
+  if (ZSTD_decompress(segment.data(), segment.size(), stored.value().data(),
+                      stored.value().size()) != segment.size()) {
+    return Status::Error("XX001", "segment " + name + " is damaged in the repository");
+  }
+  return segment;
+}
+
+Result<backup::Catalog> PgBackRest::ReadCatalog() const {
+  const Result<std::string> info = Call({"info", "--output=json"}, "read the repository");
+  Result<backup::Catalog> read = info.ok() ? backup::ParseInfo(info.value()) : info.status();
+  if (!read.ok()) {
+    return read.status().WithHint(
+        "Check that it is mounted, and the passphrase if it is encrypted.");
+  }
+  // After the backups, so that it has the WAL of each.
+  const Result<std::string> listing =
+      Call({"repo-ls", "archive/" + stanza_, "--recurse"}, "list the archive");
+  if (!listing.ok()) {
+    return listing.status();
+  }
+  backup::Catalog& catalog = read.value();
+  backup::AddWalListing(listing.value(), catalog);
+  if (const std::string name = archive::HistoryFileName(catalog.history.timeline);
+      catalog.wal_files.contains(name)) {
+    const Result<std::string> text = ReadWalFile(catalog, name);
+    const Result<backup::History> history =
+        text.ok() ? backup::ParseHistoryFile(catalog.history.timeline, text.value())
+                  : text.status();
+    if (!history.ok()) {
+      return history.status();
+    }
+    catalog.history = history.value();
+  }
+  catalog.TraceWal();
+  return read;
+}
+
+}  // namespace pgquorum::cli

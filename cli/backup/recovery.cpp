@@ -1,0 +1,187 @@
+#include "cli/backup/recovery.h"
+
+#include <algorithm>
+#include <fstream>
+
+#include "cli/backup/scratch.h"
+#include "cli/console.h"
+#include "cli/text/display.h"
+#include "cluster/backup/text.h"
+#include "cluster/identity/files.h"
+
+namespace pgquorum::cli {
+namespace {
+
+constexpr char kAutoConf[] = "postgresql.auto.conf";
+constexpr char kAutoConfAside[] = "postgresql.auto.conf.restored";
+
+// PostgreSQL takes an exit status up to 125 for the end of the archive. The paths come in
+// variables, and so need no quoting. Each file that was fetched adds a byte to the last one.
+constexpr char kRestoreCommand[] =
+    R"(grep -qxF %f "$WAL_LIST"; case $? in 0) ;; 1) exit 1 ;; *) exit 255 ;; esac; )"
+    R"sh(pgbackrest --config="$WAL_CONFIG" --stanza="$WAL_STANZA" --pg1-path="$(pwd -P)" )sh"
+    R"(archive-get %f %p || exit 255; echo >>"$WAL_COUNT")";
+
+std::string SqlLiteral(const std::string& text) {
+  std::string literal = "'";
+  for (const char c : text) {
+    literal.append(c == '\'' ? 2 : 1, c);
+  }
+  return literal + "'";
+}
+
+Status Replay(const RecoveryPlace& place, AuxiliaryServer& server,
+              AuxiliaryServer::Settings settings, const AuxiliaryServer::Environment& environment,
+              const std::function<void()>& tick) {
+  std::error_code error;
+  fs::rename(place.data / kAutoConf, place.data / kAutoConfAside, error);
+  fs::remove(place.data / "standby.signal", error);
+  // Replaying CREATE TABLESPACE would write to the original path, perhaps over a member's files.
+  const fs::path links = place.data / "pg_tblspc";
+  if (!place.create_tablespaces) {
+    fs::permissions(links, fs::perms::owner_read | fs::perms::owner_exec, error);
+    if (error) {
+      return SystemError("could not protect " + links.string() + ": " + error.message());
+    }
+  }
+  settings["fsync"] = place.durable ? "on" : "off";
+  Status status = server.Start(settings, environment, [&] {
+    tick();
+    return WasInterrupted() ? WrongState("the recovery was interrupted") : CheckRoom(place.data, 0);
+  });
+  status = status.ok() ? server.Stop() : status;
+  fs::permissions(links, fs::perms::owner_all, error);
+  if (!status.ok() && server.Log().find("for Tablespace/CREATE") != std::string::npos) {
+    return std::move(status).WithHint(
+        "The WAL creates a tablespace at its original path. Restore a later backup; or, if no "
+        "server here uses that path, create it and give --create-tablespaces.");
+  }
+  return status;
+}
+
+}  // namespace
+
+backup::WalReader ArchiveReader(const Installation& installation, const PgBackRest& repository,
+                                const backup::Catalog& catalog) {
+  return [&](backup::Lsn from, backup::Lsn end) -> Result<std::vector<backup::WalEvent>> {
+    const Result<Scratch> files = Scratch::Create(repository.scratch());
+    if (!files.ok()) {
+      return files.status();
+    }
+    for (const std::string& name : catalog.Segments(from, end)) {
+      const Result<std::string> segment = repository.ReadWalFile(catalog, name);
+      if (!segment.ok()) {
+        return segment.status();
+      }
+      // pg_waldump reads one timeline, so all are named as its.
+      const fs::path path = files.value().path() / ("00000001" + name.substr(8));
+      if (!(std::ofstream(path, std::ios::binary) << segment.value() << std::flush)) {
+        return SystemErrorErrno("could not write " + path.string());
+      }
+    }
+    Command dump;
+    dump.argv = {installation.Program("pg_waldump"),
+                 "--rmgr=Transaction",
+                 "--rmgr=XLOG",
+                 "--path=" + files.value().path().string(),
+                 "--start=" + failover::ToString(from),
+                 "--end=" + failover::ToString(end)};
+    dump.environment = {{"TZ", "UTC"}, {"LC_ALL", "C"}};
+    const Result<Outcome> dumped = RunOrFail(dump, "read the archived WAL");
+    return dumped.ok()
+               ? Result<std::vector<backup::WalEvent>>(backup::ParseWalDump(dumped.value().out))
+               : dumped.status();
+  };
+}
+
+Status ResolveTime(const Installation& installation, const fs::path& scratch,
+                   backup::Target& target) {
+  if (target.kind != backup::Target::Kind::kTime) {
+    return Status::Ok();
+  }
+  const Result<Scratch> home = Scratch::Create(scratch);
+  if (!home.ok()) {
+    return home.status();
+  }
+  const fs::path data = home.value().path() / "data";
+  Command initdb;
+  initdb.argv = {installation.Program("initdb"), "--no-sync", "--locale=C", "--auth=reject", data};
+  const Status created = RunOrFail(initdb, "start a server to read the time").status();
+  const std::string time = SqlLiteral(target.text) + "::timestamptz";
+  const Result<std::vector<std::string>> rows =
+      created.ok()
+          ? SingleUser{installation, {data, data}, {}}.Query(
+                "postgres", "SELECT (extract(epoch FROM " + time + ") * 1e6)::bigint || to_char(" +
+                                time + " AT TIME ZONE 'UTC', ' YYYY-MM-DD HH24:MI:SS.US')")
+          : created;
+  const std::string row = rows.ok() && !rows.value().empty() ? rows.value().front() : "";
+  const std::optional<uint64_t> microseconds = backup::ParseUnsigned(row.substr(0, row.find(' ')));
+  if (!microseconds) {
+    return !created.ok() ? created
+                         : InvalidArgument("invalid time in the recovery target")
+                               .WithDetail(rows.status().detail())
+                               .WithHint("Write it as a timestamptz: time:2031-05-17 14:30+02");
+  }
+  target.time_us = static_cast<int64_t>(*microseconds);
+  target.text = row.substr(row.find(' ') + 1);
+  return Status::Ok();
+}
+
+Result<backup::RecoveryPlan> PlanRecovery(const Installation& installation,
+                                          const PgBackRest& repository, backup::Target target) {
+  const Status resolved = ResolveTime(installation, repository.scratch(), target);
+  const Result<backup::Catalog> catalog = resolved.ok() ? repository.ReadCatalog() : resolved;
+  return catalog.ok()
+             ? backup::PlanRecovery(catalog.value(), target,
+                                    ArchiveReader(installation, repository, catalog.value()))
+             : catalog.status();
+}
+
+Status Recover(const PgBackRest& repository, const backup::RecoveryPlan& plan,
+               const RecoveryPlace& place, AuxiliaryServer& server, const ProgressSink& progress) {
+  Command restore = repository.Prepare({"restore", "--type=none", "--set=" + plan.backup.label,
+                                        "--pg1-path=" + place.data.string(),
+                                        "--process-max=" + std::to_string(place.workers),
+                                        "--lock-path=" + repository.scratch().string()});
+  if (!place.tablespaces.empty()) {
+    restore.argv.push_back("--tablespace-map-all=" + place.tablespaces.string());
+  }
+  const fs::path list = repository.scratch() / "wal-list";
+  const fs::path count = repository.scratch() / "wal-count";
+  Status status = repository.FinishWithProgress(restore, "restore backup " + plan.backup.label,
+                                                "restoring files", progress);
+  status = status.ok() ? WriteFile(list, JoinWords(plan.wal_files, "\n") + "\n") : status;
+  status = status.ok() ? WriteFile(place.data / "recovery.signal", "") : status;
+  if (!status.ok()) {
+    return status;
+  }
+  AuxiliaryServer::Settings settings = plan.settings;
+  settings.insert({{"restore_command", kRestoreCommand}, {"recovery_target_action", "promote"}});
+  return Replay(place, server, settings,
+                {{"WAL_LIST", list},
+                 {"WAL_COUNT", count},
+                 {"WAL_CONFIG", repository.config()},
+                 {"WAL_STANZA", repository.stanza()}},
+                [&] {
+                  std::error_code error;
+                  const uint64_t fetched = fs::file_size(count, error);
+                  const uint64_t percent = error ? 0 : fetched * 100 / plan.wal_files.size();
+                  progress("replaying WAL",
+                           static_cast<uint32_t>(std::min<uint64_t>(percent, 100)));
+                });
+}
+
+Status RecoverAlone(const RecoveryPlace& place, AuxiliaryServer& server) {
+  return Replay(place, server, {}, {}, [] {});
+}
+
+Status RestoreAutoConf(const fs::path& data) {
+  std::error_code error;
+  if (Exists(data / kAutoConfAside)) {
+    fs::rename(data / kAutoConfAside, data / kAutoConf, error);
+  }
+  return error ? SystemError("could not rename " + (data / kAutoConfAside).string())
+               : identity::SyncDirectory(data);
+}
+
+}  // namespace pgquorum::cli

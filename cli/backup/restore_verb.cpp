@@ -1,0 +1,308 @@
+// pgquorum restore: from a repository or a backup file to a data directory, and to a new cluster.
+#include <unistd.h>
+
+#include <fstream>
+
+#include "cli/backup/backup_file.h"
+#include "cli/backup/progress_line.h"
+#include "cli/backup/recovery.h"
+#include "cli/backup/scratch.h"
+#include "cli/backup/verbs.h"
+#include "cli/config_text.h"
+#include "cli/configuration.h"
+#include "cli/node_detach.h"
+#include "cli/setup_options.h"
+#include "cli/undo_log.h"
+#include "cluster/identity/identity.h"
+
+namespace pgquorum::cli {
+namespace {
+
+// They would make the copy act as its origin: write to its archive, and take its changes from
+// publishers and other sites.
+constexpr std::pair<const char*, const char*> kSwitchedOff[] = {
+    {"archive_mode", "off"}, {"pgquorum.replication_databases", ""}};
+
+std::optional<InitOptions> FirstNodeOf(const Arguments& arguments) {
+  if (!arguments["cluster"].given) {
+    return std::nullopt;
+  }
+  InitOptions options;
+  options.data = Absolute(arguments["data"].text);
+  options.cluster = arguments["cluster"].text;
+  options.node_id = arguments["node_id"].text;
+  options.listen = arguments["listen"].text;
+  options.raft = arguments["raft"].text;
+  options.bindir = arguments["bindir"].text;
+  options.state_directory = arguments["state_directory"].text;
+  options.socket_directory = arguments["socket_directory"].text;
+  options.settings = arguments["set"].list;
+  return options;
+}
+
+// Before the long part. Ends as the server's account.
+Status CheckDestination(const fs::path& data, std::optional<InitOptions> first_node) {
+  if (Exists(data) && !IsEmptyDirectory(data)) {
+    return WrongState("data directory " + data.string() + " is not empty")
+        .WithHint("A restore overwrites nothing. On a mount point, name a directory below it.");
+  }
+  if (!first_node) {
+    const Result<Account> account = ServerAccount(data);
+    return account.ok() ? BorrowAccount(account.value()) : account.status();
+  }
+  first_node->dry_run = true;
+  const bool quiet = IsQuiet();
+  SetQuiet(true);
+  Status status = NodeInit(*first_node);
+  SetQuiet(quiet);
+  return status;
+}
+
+Status CreateEmptyDirectory(const fs::path& path, UndoLog& undo) {
+  const bool existed = Exists(path);
+  if (existed && !IsEmptyDirectory(path)) {
+    return WrongState(path.string() + " is not empty");
+  }
+  undo.Add([path, existed] {
+    RemoveQuietly(path, false);
+    const AsRoot root;
+    if (!existed) {
+      rmdir(path.c_str());
+    }
+    return Status::Ok();
+  });
+  const uid_t owner = geteuid();
+  const gid_t group = getegid();
+  const AsRoot root;
+  return EnsurePrivateDirectory(path, owner, group);
+}
+
+// In Debian's layout they lie outside of the data directory, and so of the backup.
+Status AddMissingConfiguration(const Installation& installation, const fs::path& data) {
+  if (FindServerDirectory(data).ok()) {
+    return Status::Ok();
+  }
+  Warn(
+      "the backup has no postgresql.conf and pg_hba.conf: add your settings and rules to the new "
+      "ones");
+  const Result<ControlData> control = ReadControlData(installation, data);
+  if (!control.ok()) {
+    return control.status();
+  }
+  std::string text = "shared_preload_libraries = 'pgquorum'\n";
+  for (const auto& [name, value] : control.value().limits) {
+    text += name + " = " + std::to_string(value) + "\n";
+  }
+  text += control.value().commit_timestamps ? "track_commit_timestamp = on\n" : "";
+  Status status = WriteFile(data / "pg_hba.conf", "local all all peer\n");
+  status = status.ok() ? WriteFile(data / "pg_ident.conf", "") : status;
+  return status.ok() ? WriteFile(data / "postgresql.conf", text) : status;
+}
+
+Status SwitchOffOutwardWork(const fs::path& data) {
+  const fs::path file = data / "postgresql.auto.conf";
+  const Result<ServerDirectory> directory = FindServerDirectory(data);
+  const Result<Configuration> configuration =
+      directory.ok() ? Configuration::Load(directory.value()) : directory.status();
+  Result<std::string> text = configuration.ok() ? ReadConfigFile(file) : configuration.status();
+  const Result<std::string> shared = ReadConfigFile(data / "pgquorum.parameters.conf");
+  if (!text.ok() || !shared.ok()) {
+    return text.ok() ? shared.status() : text.status();
+  }
+  for (const auto& [name, off] : kSwitchedOff) {
+    if (configuration.value().Value(name).value_or(off) != off ||
+        shared.value().find(name) != std::string::npos) {
+      text.value() += std::string("\n") + name + " = " + QuoteSetting(off) + "\n";
+      Warn(std::string("postgresql.auto.conf sets ") + name + " to " + QuoteSetting(off) +
+           ", so that this copy does not disturb its origin");
+    }
+  }
+  return WriteFile(file, text.value());
+}
+
+Status MakeOrdinaryServer(const Installation& installation, const fs::path& data) {
+  Status status = RestoreAutoConf(data);
+  status = status.ok() ? AddMissingConfiguration(installation, data) : status;
+  status = status.ok() && Exists(data / identity::kMarkerFile) ? DetachCopy(data) : status;
+  return status.ok() ? SwitchOffOutwardWork(data) : status;
+}
+
+// Subscriptions are in the catalog, so no setting could keep them off for good.
+Status DisableSubscriptions(const AuxiliaryServer& server) {
+  const Result<std::vector<std::string>> names = server.single_user().Query(
+      "template0", "SELECT subname FROM pg_subscription WHERE subenabled");
+  if (!names.ok() || names.value().empty()) {
+    return names.status();
+  }
+  Warn("these subscriptions are disabled, so that this copy does not take its origin's changes: " +
+       JoinWords(names.value(), ", "));
+  return server.single_user().Run("template0", {"UPDATE pg_subscription SET subenabled = false"});
+}
+
+class Restorer {
+ public:
+  Restorer(const Arguments& arguments, Installation installation, Secrets secrets)
+      : arguments_(arguments),
+        installation_(std::move(installation)),
+        secrets_(std::move(secrets)) {
+    place_.data = Absolute(arguments["data"].text);
+    place_.tablespaces =
+        arguments["tablespaces"].given ? Absolute(arguments["tablespaces"].text) : fs::path();
+    place_.create_tablespaces = arguments["create_tablespaces"].flag;
+    place_.workers = static_cast<uint32_t>(arguments["workers"].number);
+  }
+
+  Result<Json> FromRepository(const backup::Target& target, const fs::path& scratch) {
+    const Result<PgBackRest> repository = PgBackRest::Open(
+        arguments_["repository"].text, arguments_["stanza"].text, secrets_, scratch);
+    const Result<backup::RecoveryPlan> plan =
+        repository.ok() ? PlanRecovery(installation_, repository.value(), target)
+                        : repository.status();
+    if (!plan.ok()) {
+      return plan.status();
+    }
+    const Status status = Write(scratch, [&](AuxiliaryServer& server) {
+      return Recover(repository.value(), plan.value(), place_, server, sink_);
+    });
+    return status.ok() ? Result<Json>(Json{{"stanza", repository.value().stanza()},
+                                           {"backup", plan.value().backup.label},
+                                           {"recovered_to", plan.value().description}})
+                       : status;
+  }
+
+  Result<Json> FromFile(std::istream& file, uint64_t bytes, const fs::path& scratch) {
+    Status status = Write(scratch, [&](AuxiliaryServer& server) {
+      const Status unpacked = UnpackBackup(file, bytes, secrets_, place_.data, sink_);
+      return unpacked.ok() ? RecoverAlone(place_, server) : unpacked;
+    });
+    if (arguments_["dry_run"].flag) {
+      status = UnpackBackup(file, bytes, secrets_, {}, sink_);
+    }
+    return status.ok() ? Result<Json>(Json{{"backup", arguments_["input"].text},
+                                           {"recovered_to", "the end of the backup"}})
+                       : status;
+  }
+
+ private:
+  Status Write(const fs::path& scratch, const std::function<Status(AuxiliaryServer&)>& recover) {
+    if (arguments_["dry_run"].flag) {
+      return Status::Ok();
+    }
+    UndoLog undo;
+    Status status = CreateEmptyDirectory(place_.data, undo);
+    if (status.ok() && !place_.tablespaces.empty()) {
+      status = CreateEmptyDirectory(place_.tablespaces, undo);
+    }
+    if (status.ok()) {
+      AuxiliaryServer server(installation_, place_.data, scratch);
+      status = recover(server);
+      line_.Clear();
+      status = status.ok() ? DisableSubscriptions(server) : status;
+    }
+    return undo.Finish(status.ok() ? MakeOrdinaryServer(installation_, place_.data) : status);
+  }
+
+  const Arguments& arguments_;
+  Installation installation_;
+  Secrets secrets_;
+  RecoveryPlace place_;
+  ProgressLine line_;
+  ProgressSink sink_ = [this](const std::string& phase, uint32_t percent) {
+    line_.Show(phase, percent);
+  };
+};
+
+Result<Json> RestoreData(const Arguments& arguments, const std::optional<InitOptions>& first_node) {
+  const Result<backup::Target> target = backup::ParseTarget(arguments["to"].text);
+  const Result<Secrets> secrets =
+      target.ok() ? Secrets::OfOption(arguments["secrets"].text) : target.status();
+  const Result<Installation> installation =
+      secrets.ok() ? FindInstallation(arguments["bindir"].text) : secrets.status();
+  if (!installation.ok()) {
+    return installation.status();
+  }
+  // Both before the account changes.
+  Restorer restorer(arguments, installation.value(), secrets.value());
+  std::error_code error;
+  const uint64_t bytes = fs::file_size(arguments["input"].text, error);
+  std::ifstream file(arguments["input"].text, std::ios::binary);
+  if (arguments["input"].given && !file) {
+    return SystemErrorErrno("could not open " + arguments["input"].text);
+  }
+  const Status usable = CheckDestination(Absolute(arguments["data"].text), first_node);
+  const Result<Scratch> scratch =
+      usable.ok() ? Scratch::Create(fs::temp_directory_path(error)) : usable;
+  if (!scratch.ok()) {
+    return scratch.status();
+  }
+  CatchInterrupts();
+  return arguments["input"].given ? restorer.FromFile(file, bytes, scratch.value().path())
+                                  : restorer.FromRepository(target.value(), scratch.value().path());
+}
+
+Result<Output> Restore(const Arguments& arguments) {
+  if (arguments["input"].given == arguments["repository"].given) {
+    return InvalidArgument("a restore needs either --repository or --input");
+  }
+  if (arguments["cluster"].given &&
+      !(arguments["node_id"].given && arguments["listen"].given && arguments["raft"].given)) {
+    return InvalidArgument("--cluster needs --node-id, --listen and --raft");
+  }
+  const std::string data = Absolute(arguments["data"].text);
+  const std::optional<InitOptions> first_node = FirstNodeOf(arguments);
+  Result<Json> facts = RestoreData(arguments, first_node);
+  if (!facts.ok()) {
+    return facts.status();
+  }
+  const bool dry_run = arguments["dry_run"].flag;
+  if (const Status founded = first_node && !dry_run ? NodeInit(*first_node) : Status::Ok();
+      !founded.ok()) {
+    Warn(data + " is restored, but no member yet; go on with pgquorum node init");
+    return founded;
+  }
+  Json& json = facts.value();
+  json["data"] = data;
+  json["dry_run"] = dry_run;
+  return Message(std::string(dry_run ? "would restore " : "restored ") +
+                     json["backup"].get<std::string>() + " into " + data + ", up to " +
+                     json["recovered_to"].get<std::string>() +
+                     (first_node || dry_run ? "" : "; pgquorum node init makes it a new cluster"),
+                 json);
+}
+
+}  // namespace
+
+Verb RestoreVerb() {
+  std::vector<Parameter> parameters = RepositoryParameters();
+  parameters.insert(
+      parameters.end(),
+      {TextParameter("--input", "A file of backup full --output, in place of a repository"),
+       TextParameter("--data,--target", "Data directory to create; missing or empty").Required(),
+       TextParameter(
+           "--to",
+           "latest, time:TIME, lsn:LSN, xid:XID, before-xid:XID, name:POINT or backup:LABEL")
+           .Default("latest")
+           .Needs("--repository"),
+       TextParameter("--tablespaces",
+                     "Directory for the tablespaces (default: their original paths)")
+           .Needs("--repository"),
+       FlagParameter("--create-tablespaces",
+                     "Let the WAL create tablespaces at their original paths")
+           .Needs("--repository"),
+       NumberParameter("--workers", "Processes that copy files", 1, 64)
+           .Default("4")
+           .Needs("--repository"),
+       TextParameter("--bindir", "Directory of the server's programs"),
+       TextParameter("--cluster", "Make it the first node of a new cluster of this name"),
+       TextParameter("--node-id", "Name of that node").Needs("--cluster"),
+       TextParameter("--listen", "HOST:PORT where others reach its server").Needs("--cluster"),
+       TextParameter("--raft", "HOST:PORT where other nodes reach its worker").Needs("--cluster"),
+       TextParameter("--state-directory", "As for node init").Needs("--cluster"),
+       TextParameter("--socket-directory", "As for node init").Needs("--cluster"),
+       ListParameter("--set", "NAME=VALUE for postgresql.conf; may be repeated").Needs("--cluster"),
+       DryRunParameter()});
+  return LocalVerb("restore", "Restore a backup, to a point in time, as a new server or cluster",
+                   std::move(parameters), Restore);
+}
+
+}  // namespace pgquorum::cli

@@ -1,0 +1,106 @@
+// The jobs that verify a backup.
+#include "cli/backup/recovery.h"
+#include "cli/backup/work.h"
+#include "cli/console.h"
+#include "cluster/backup/pgbackrest_output.h"
+
+namespace pgquorum::cli {
+namespace {
+
+constexpr char kVerifierRole[] = "pgquorum_verifier";
+
+Result<backup::BackupSet> VerifiedBackup(const Work& work, const Result<backup::Catalog>& catalog) {
+  if (!catalog.ok()) {
+    return catalog.status();
+  }
+  const backup::BackupSet* found = catalog.value().Find(work.order.job.backup);
+  if (found == nullptr || !found->restorable()) {
+    return WrongState("the repository lacks backup " + work.order.job.backup +
+                      (found == nullptr ? "" : "'s WAL"));
+  }
+  return *found;
+}
+
+Status CheckCopy(const Work& work, AuxiliaryServer& server) {
+  const Result<ControlData> control = ReadControlData(work.installation, work.copy());
+  Status status = control.status();
+  if (status.ok() && control.value().checksums) {
+    work.Progress("checking pages");
+    Command checksums;
+    checksums.argv = {work.installation.Program("pg_checksums"), "--check", work.copy()};
+    status = RunOrFail(checksums, "verify the pages of the restored copy").status();
+  }
+  work.Progress("checking tables and indexes");
+  if (status.ok()) {
+    status = server.single_user().Run(
+        "template0", {std::string("CREATE ROLE ") + kVerifierRole + " LOGIN SUPERUSER"});
+  }
+  status = status.ok() ? server.Start({{"fsync", "off"}}, {}, Status::Ok) : status;
+  if (!status.ok()) {
+    return status;
+  }
+  Command amcheck;
+  amcheck.argv = {work.installation.Program("pg_amcheck"),
+                  "--all",
+                  "--install-missing",
+                  "--jobs=" + std::to_string(work.order.workers),
+                  "--host=" + server.socket_directory().string(),
+                  std::string("--port=") + backup::kAuxiliaryPort,
+                  std::string("--username=") + kVerifierRole};
+  amcheck.environment = {{"PGOPTIONS", std::string(backup::kAuxiliarySession) +
+                                           " -c default_transaction_read_only=off"}};
+  return RunOrFail(amcheck, "verify the tables and indexes of the restored copy").status();
+}
+
+}  // namespace
+
+Status VerifyChecksums(const Work& work) {
+  work.Progress("checking files");
+  const Result<backup::Catalog> catalog = work.ReadCatalog();
+  const Status present = VerifiedBackup(work, catalog).status();
+  const Result<std::string> output =
+      present.ok() ? work.repository.Call({"verify", "--output=text", "--verbose",
+                                           "--process-max=" + std::to_string(work.order.workers)},
+                                          "verify the repository")
+                   : present;
+  if (!output.ok()) {
+    return output.status();
+  }
+  if (const std::string findings = backup::VerifyFindings(output.value()); !findings.empty()) {
+    return Status::Error("XX001", findings);
+  }
+  // pgBackRest does not miss a segment between two backups.
+  const backup::BackupSet& newest = *RecoveryWindows(catalog.value().backups).back().last;
+  return newest.wal_open ? Status::Ok()
+                         : Status::Error("XX001", "the archive has a gap at " +
+                                                      failover::ToString(newest.wal_end));
+}
+
+Status VerifyByRestore(const Work& work) {
+  work.Progress("starting");
+  const Result<backup::Catalog> catalog = work.ReadCatalog();
+  const Result<backup::BackupSet> found = VerifiedBackup(work, catalog);
+  if (!found.ok()) {
+    return found.status();
+  }
+  const std::string& label = found.value().label;
+  backup::Target target;
+  if (RecoveryWindows(catalog.value().backups).back().last->label != label) {
+    target.kind = backup::Target::Kind::kBackup;
+    target.text = label;
+  }
+  const Result<backup::RecoveryPlan> plan = backup::PlanRecovery(
+      catalog.value(), target, ArchiveReader(work.installation, work.repository, catalog.value()));
+  AuxiliaryServer server(work.installation, work.copy(), work.repository.scratch());
+  Status status = plan.ok() ? work.RecoverCopy(plan.value(), server) : plan.status();
+  status = status.ok() ? CheckCopy(work, server) : status;
+  // An empty value removes the note of an earlier success.
+  const std::string note = std::string("--annotation=") + backup::kVerifiedNote + "=" +
+                           (status.ok() ? std::to_string(NowMicroseconds()) : "");
+  Status noted =
+      work.repository.Call({"annotate", "--set=" + label, note}, "mark the backup").status();
+  noted = noted.ok() ? work.ReadCatalog().status() : noted;
+  return status.ok() ? noted : status;
+}
+
+}  // namespace pgquorum::cli

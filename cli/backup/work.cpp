@@ -1,0 +1,175 @@
+#include "cli/backup/work.h"
+
+#include <unistd.h>
+
+#include <chrono>
+#include <fstream>
+#include <iostream>
+
+#include "cli/backup/recovery.h"
+#include "cli/backup/scratch.h"
+#include "cli/console.h"
+#include "cli/text/display.h"
+#include "cluster/backup/scheduler.h"
+#include "cluster/identity/files.h"
+
+namespace pgquorum::cli {
+namespace {
+
+using backup::WorkOrder;
+
+// Not durable: it means nothing once the worker is gone.
+void Publish(const WorkOrder& order, const backup::WorkReport& report) {
+  const std::string temporary = order.report_file + ".tmp";
+  if (std::ofstream(temporary) << Encode(report) << std::flush) {
+    std::rename(temporary.c_str(), order.report_file.c_str());
+  }
+}
+
+backup::Options MemberOptions(const WorkOrder& order) {
+  backup::Options options = {{"archive-check", "n"},  // the job waits for the WAL itself
+                             {"expire-auto", "n"},
+                             {"repo1-retention-full", "9999999"},
+                             {"repo1-bundle", "y"},
+                             {"start-fast", "y"},
+                             {"compress-type", order.compression_level == 0 ? "none" : "zst"}};
+  if (order.compression_level != 0) {
+    options["compress-level"] = std::to_string(order.compression_level);
+  }
+  return options;
+}
+
+// A node that finds the primary's file has the primary's repository, and not a directory of the
+// same name on a disk of its own.
+Status CheckRepository(const Work& work, const fs::path& home) {
+  const WorkOrder& order = work.order;
+  const Result<Secrets> secrets = Secrets::Read(home);
+  Status status = secrets.ok() ? PgBackRest::Configure(work.repository.config(), order.repository,
+                                                       secrets.value(), MemberOptions(order))
+                               : secrets.status();
+  const fs::path probe =
+      work.repository.scratch() / (std::to_string(order.repository.id) + ".probe");
+  if (status.ok() && order.action == WorkOrder::Action::kCreate) {
+    status = work.repository
+                 .Call({"stanza-create", "--no-online", "--pg1-path=" + order.data_directory,
+                        "--lock-path=" + work.repository.scratch().string()},
+                       "prepare the repository")
+                 .status();
+    status = status.ok() ? WriteFile(probe, "pgquorum\n") : status;
+    status = status.ok() ? work.repository.Push(probe) : status;
+  }
+  if (!status.ok()) {
+    return status;
+  }
+  if (const Status found =
+          work.repository
+              .Call({"archive-get", probe.filename(), probe, "--pg1-path=" + order.data_directory},
+                    "find the file " + probe.filename().string())
+              .status();
+      !found.ok()) {
+    return Status::Error(found.sqlstate(), "this is not the primary's repository, or not its key")
+        .WithDetail(found.detail().empty() ? found.message() : found.detail());
+  }
+  const fs::path archive =
+      fs::path(order.repository.location) / "archive" / order.repository.stanza;
+  return archive.is_absolute() && access(archive.c_str(), W_OK) != 0
+             ? SystemErrorErrno("could not write to " + archive.string())
+             : Status::Ok();
+}
+
+Status RunJob(const Work& work) {
+  if (work.order.job.takes_backup()) {
+    return TakeBackup(work);
+  }
+  return work.order.job.kind == backup::JobKind::kChecksums ? VerifyChecksums(work)
+                                                            : VerifyByRestore(work);
+}
+
+Status CarryOut(const WorkOrder& order, backup::WorkReport& report) {
+  const fs::path home = fs::path(order.state_directory) / backup::kBackupDirectory;
+  const fs::path copies =
+      order.scratch_directory.empty() ? home : fs::path(order.scratch_directory);
+  const bool restores = order.action == WorkOrder::Action::kFlashback ||
+                        (order.action == WorkOrder::Action::kRunJob &&
+                         order.job.kind == backup::JobKind::kTestRestore);
+  const Status made = identity::MakeDirectory(home);
+  const Result<Installation> installation = made.ok() ? FindInstallation("") : made;
+  const Result<Scratch> scratch = installation.ok()
+                                      ? Scratch::Create(restores ? Absolute(copies) : home)
+                                      : installation.status();
+  if (!scratch.ok()) {
+    return scratch.status();
+  }
+  const Work work = {order,
+                     installation.value(),
+                     {order.repository.ConfigPath(order.state_directory), order.repository.stanza,
+                      scratch.value().path()},
+                     report};
+  if (order.action == WorkOrder::Action::kRunJob) {
+    return RunJob(work);
+  }
+  if (order.action == WorkOrder::Action::kFlashback) {
+    return ServeFlashback(work);
+  }
+  Scratch::Sweep(home);
+  Scratch::Sweep(copies);
+  return CheckRepository(work, home);
+}
+
+}  // namespace
+
+int64_t NowMicroseconds() {
+  using std::chrono::microseconds;
+  return duration_cast<microseconds>(std::chrono::system_clock::now().time_since_epoch()).count();
+}
+
+void Work::Progress(const std::string& phase, uint32_t percent) const {
+  if (phase != report.phase || percent != report.percent) {
+    report.phase = phase;
+    report.percent = percent;
+    Publish(order, {phase, percent, "", "", report.result, false, {}});
+  }
+}
+
+ProgressSink Work::sink() const {
+  return [this](const std::string& phase, uint32_t percent) { Progress(phase, percent); };
+}
+
+Result<backup::Catalog> Work::ReadCatalog() const {
+  Result<backup::Catalog> catalog = repository.ReadCatalog();
+  if (catalog.ok()) {
+    const std::vector<backup::BackupSet>& all = catalog.value().backups;
+    const auto listed = std::min(all.size(), backup::kMaxListedBackups);
+    report.listed = true;
+    report.backups.assign(all.end() - static_cast<std::ptrdiff_t>(listed), all.end());
+  }
+  return catalog;
+}
+
+Status Work::RecoverCopy(const backup::RecoveryPlan& plan, AuxiliaryServer& server) const {
+  const Status room = CheckRoom(repository.scratch(), plan.backup.database_bytes);
+  const RecoveryPlace place = {copy(), repository.scratch() / "tablespaces", false, false,
+                               order.workers};
+  return room.ok() ? Recover(repository, plan, place, server, sink()) : room;
+}
+
+int RunBackupWork() {
+  const std::optional<WorkOrder> order =
+      backup::Decode<WorkOrder>(std::string(std::istreambuf_iterator<char>(std::cin), {}));
+  if (!order) {
+    return ReportError(InvalidArgument("the server and this program are of different versions"));
+  }
+  CatchInterrupts();  // so that child programs end with this one
+  backup::WorkReport report;
+  const Status status = CarryOut(*order, report);
+  if (!status.ok()) {
+    report.sqlstate = status.sqlstate();
+    report.error = OneLine(status.message() + (status.detail().empty() ? "." : ": ") +
+                           status.detail() + " " + status.hint())
+                       .substr(0, failover::kMaxTextLength);
+  }
+  Publish(*order, report);
+  return status.ok() ? kExitOk : kExitFailed;
+}
+
+}  // namespace pgquorum::cli

@@ -1,0 +1,39 @@
+// What `pgquorum --backup-work` does for the consensus worker, which starts it and may kill it.
+#pragma once
+
+#include <string>
+
+#include "cli/backup/auxiliary.h"
+#include "cli/backup/pgbackrest.h"
+#include "cluster/backup/records.h"
+#include "cluster/backup/recovery_plan.h"
+
+namespace pgquorum::cli {
+
+// Reads a backup::WorkOrder from standard input. Returns the exit code.
+int RunBackupWork();
+
+struct Work {
+  const backup::WorkOrder& order;
+  Installation installation;
+  PgBackRest repository;
+  backup::WorkReport& report;
+
+  // Publishes the report if this has changed it.
+  void Progress(const std::string& phase, uint32_t percent = 0) const;
+  ProgressSink sink() const;
+  // Also puts its backups into the report.
+  Result<backup::Catalog> ReadCatalog() const;
+  // Into the scratch directory.
+  Status RecoverCopy(const backup::RecoveryPlan& plan, AuxiliaryServer& server) const;
+  fs::path copy() const { return repository.scratch() / "data"; }
+};
+
+Status TakeBackup(const Work& work);
+Status VerifyChecksums(const Work& work);
+Status VerifyByRestore(const Work& work);
+Status ServeFlashback(const Work& work);
+
+int64_t NowMicroseconds();
+
+}  // namespace pgquorum::cli

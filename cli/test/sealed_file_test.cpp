@@ -1,0 +1,63 @@
+#include "cli/backup/sealed_file.h"
+
+#include <gtest/gtest.h>
+
+#include <sstream>
+
+#include "base/little_endian.h"
+
+namespace pgquorum::cli {
+namespace {
+
+constexpr std::size_t kHeaderBytes = 35;
+
+std::string Seal(const std::string& content, const std::string& passphrase) {
+  std::ostringstream file;
+  SealedWriter writer(file);
+  EXPECT_TRUE(writer.Begin(passphrase).ok() && writer.Write(content).ok() && writer.End().ok());
+  return file.str();
+}
+
+// The content, or the SQLSTATE.
+std::string Unseal(const std::string& bytes, const std::string& passphrase) {
+  std::istringstream file(bytes);
+  SealedReader reader(file);
+  std::string content;
+  const Status begun = reader.Begin(passphrase);
+  while (true) {
+    const Result<std::string> more = begun.ok() ? reader.Read() : begun;
+    if (!more.ok() || more.value().empty()) {
+      return more.ok() ? content : more.status().sqlstate();
+    }
+    content += more.value();
+  }
+}
+
+TEST(SealedFile, OpensOnlyWithItsPassphrase) {
+  const std::string file = Seal("the rows", "words");
+  EXPECT_EQ(file.find("the rows"), std::string::npos);
+  EXPECT_NE(file, Seal("the rows", "words"));
+  EXPECT_EQ(Unseal(file, "words"), "the rows");
+  EXPECT_EQ(Unseal(file, "Words"), "XX001");
+  EXPECT_EQ(Unseal(file, ""), "22023");
+  EXPECT_EQ(Unseal(Seal("forged", ""), "words"), "22023");
+}
+
+TEST(SealedFile, EveryChangeIsDetected) {
+  const std::string content =
+      std::string(1 << 20, 'a') + std::string(1 << 20, 'b') + std::string(1 << 20, 'c');
+  const std::string file = Seal(content, "");
+  ASSERT_EQ(Unseal(file, ""), content);
+  for (std::size_t i = 0; i < file.size(); ++i) {
+    std::string changed = file;
+    changed[i] = static_cast<char>(changed[i] ^ 1);
+    EXPECT_EQ(Unseal(changed, "").size(), 5U) << i;
+    EXPECT_EQ(Unseal(file.substr(0, i), ""), "XX001") << i;
+  }
+  const std::size_t first_chunk = 5 + LoadLittleEndian<uint32_t>(file.data() + kHeaderBytes);
+  EXPECT_EQ(Unseal(std::string(file).erase(kHeaderBytes, first_chunk), ""), "XX001");
+  EXPECT_EQ(Unseal(file + "x", ""), "XX001");
+}
+
+}  // namespace
+}  // namespace pgquorum::cli
