@@ -1,0 +1,120 @@
+"""A cluster with a backup repository, and servers that are restored from it."""
+import itertools
+import json
+import shutil
+
+import psycopg2
+
+from .archive import as_server, await_progress
+from .cluster import NOT_YET, Cluster, bindir, pgquorum, run
+from .ports import free_ports
+from .waiting import wait_for
+
+_numbers = itertools.count(1)
+
+
+def own(path, account):
+    shutil.chown(path, account)
+    return path
+
+
+def write_secrets(directory, account, **secrets):
+    """Keywords are file names, with underscores for hyphens."""
+    directory.mkdir(mode=0o700, exist_ok=True)
+    own(directory, account)
+    for name, text in secrets.items():
+        file = directory / name.replace("_", "-")
+        file.write_bytes(text.encode())
+        own(file, account)
+    return directory
+
+
+def error_of(call, *arguments, **options):
+    try:
+        call(*arguments, **options)
+    except psycopg2.Error as error:
+        return error
+    raise AssertionError(f"no error from {arguments}")
+
+
+class BackedUp(Cluster):
+    """Only the first backup comes by itself, whatever the time of day."""
+
+    def up(self):
+        super().up()
+        self.home = self.directory / "backups"
+        self.home.mkdir()
+        own(self.home, self.account)
+        self.repository = self.home / "repository"
+        self.reading = ["--repository", self.repository]
+        self.set(backup_full_interval=0, backup_incremental_interval=0, backup_verification="off", backup_compression_level=1,
+                 backup_parallel_workers=2)
+        return self
+
+    def set(self, **settings):
+        for name, value in settings.items():
+            self.sql(f"ALTER SYSTEM SET pgquorum.{name} = %s", (str(value),))
+
+    def configure(self, location=None, encrypt=False):
+        self.stanza = self.value("SELECT system.configure_backup(%s, %s)", (str(location or self.repository), encrypt))
+        self.await_status("ok")
+        return self
+
+    def await_status(self, status, problem=""):
+        query = "SELECT status, coalesce(problem, ''), pending_jobs FROM system.backup_status"
+        seen = []
+
+        def reached():
+            seen[:] = self.sql(query)[0]
+            return seen[0] == status and problem in seen[1] and (status != "ok" or seen[2] == 0)
+        try:
+            wait_for(reached, f"backups are {status}", 90, NOT_YET)
+        except AssertionError as error:
+            raise AssertionError(f"{error}: {seen}") from None
+
+    def backup(self, kind="incremental"):
+        return self.value("SELECT system.wait_job(system.backup(%s))", (kind,))
+
+    def archive_all(self):
+        self.sql("SELECT pg_logical_emit_message(true, 'test', '')")
+        await_progress(self, f"archived_lsn >= '{self.value('SELECT pg_switch_wal()')}'")
+
+    def stored_segments(self):
+        return sorted((self.repository / "archive").glob("*/*/*/" + "[0-9A-F]" * 24 + "-*"), key=lambda path: path.name[8:])
+
+    def pgbackrest(self, *words):
+        (config,) = (self.nodes[self.await_primary()].state / "backup").glob("*.conf")
+        return run(*as_server("pgbackrest", f"--config={config}", f"--stanza={self.stanza}", *words), cwd="/")
+
+    def new_path(self):
+        return self.home / f"restored{next(_numbers)}"
+
+    def restore(self, target, *words, data=None, check=True):
+        data = data or self.new_path()
+        return data, pgquorum("restore", *self.reading, "--data", data, "--to", target, *words, check=check)
+
+    def restored(self, target, query, *words):
+        """The rows of a query on a server that was restored to the target."""
+        return query_copy(self.restore(target, *words)[0], self.account, query)
+
+    def refusal(self, target, *words):
+        """What a restore says that fails, and leaves nothing behind."""
+        data, done = self.restore(target, *words, check=False)
+        assert done.returncode != 0 and not data.exists(), (done, data)
+        return done.stderr
+
+    def from_repository(self, *words):
+        return json.loads(pgquorum("backup", *words, *self.reading, "--json").stdout)
+
+
+def query_copy(data, account, query):
+    """Starts the server with its own configuration, and removes it afterwards."""
+    control, port = as_server(bindir() / "pg_ctl", "-s", "-D", data), free_ports(1)
+    try:
+        run(*control, "start", "-o", f"-p {port} -k {data} -h 127.0.0.1", "-l", data / "log", cwd="/")
+        with psycopg2.connect(host="127.0.0.1", port=port, user=account, dbname="postgres").cursor() as cursor:
+            cursor.execute(query)
+            return cursor.fetchall()
+    finally:
+        run(*control, "stop", "-m", "immediate", cwd="/", check=False)
+        shutil.rmtree(data)
