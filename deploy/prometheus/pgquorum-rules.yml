@@ -172,6 +172,14 @@ groups:
           summary: "The WAL archive of cluster {{ $labels.cluster }} has a gap"
           description: "Take a new base backup; see system.wal_archive_gaps."
 
+      - alert: BackupFailing
+        expr: min by (cluster) (pgquorum_backup_working) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backups of cluster {{ $labels.cluster }} fail"
+          description: "system.backup_status gives the reason."
+
       - alert: NotificationsFailing
         expr: increase(pgquorum_alert_notifications_total{outcome="dropped"}[15m]) > 0
         labels: {severity: warning}

@@ -329,6 +329,21 @@ tests:
               summary: "The WAL archive of cluster a has a gap"
               description: "Take a new base backup; see system.wal_archive_gaps."
 
+  - name: BackupFailing
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_backup_working{cluster="a",instance="n1"}', values: 0+0x8}
+      - {series: 'pgquorum_backup_working{cluster="b",instance="n9"}', values: 1+0x8}
+    alert_rule_test:
+      - {eval_time: 270s, alertname: BackupFailing, exp_alerts: []}
+      - eval_time: 5m
+        alertname: BackupFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: a}
+            exp_annotations:
+              summary: "The backups of cluster a fail"
+              description: "system.backup_status gives the reason."
+
   - name: NotificationsFailing
     interval: 1m
     input_series:
