@@ -1,4 +1,4 @@
-# Backup, restore and archiving beside bare pgBackRest; six minutes and 8 GB on an idle machine. JSON=yes: JSON, not a table.
+# Backup, restore and archiving beside bare pgBackRest; five minutes and 8 GB on an idle machine. JSON=yes: JSON, not a table.
 .PHONY: bench-backup
 bench-backup: temp-install
 	@scripts/install-deps demo
