@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 
 #include "cli/await.h"
@@ -17,6 +18,7 @@
 namespace pgquorum::cli {
 namespace {
 
+constexpr char kPreparedLimit[] = "max_prepared_transactions";
 constexpr std::size_t kMaxSocketDirectoryBytes = 90;
 
 bool IsReady(const fs::path& data, pid_t pid) {
@@ -58,7 +60,10 @@ Status AuxiliaryServer::WriteSettings(Settings settings) {
     const bool fits = home_.native().size() <= kMaxSocketDirectoryBytes;
     sockets_ = fits || mkdtemp(shorter.data()) == nullptr ? home_ : fs::path(shorter);
   }
-  for (const auto& [name, value] : control.value().limits) {
+  limits_ = control.value().limits;
+  // The primary may have raised it after the backup.
+  settings[kPreparedLimit] = std::to_string(std::max(limits_[kPreparedLimit], 1000L));
+  for (const auto& [name, value] : limits_) {
     settings.emplace(name, std::to_string(value));
   }
   settings.insert({{"data_directory", data_},
@@ -106,6 +111,14 @@ Status AuxiliaryServer::Start(const Settings& settings, const Environment& envir
     Pause(std::chrono::milliseconds(50));
   }
   return Status::Ok();
+}
+
+SingleUser AuxiliaryServer::single_user() const {
+  std::error_code error;
+  ReplayLimits limits = limits_;
+  const long prepared = std::distance(fs::directory_iterator(data_ / "pg_twophase", error), {});
+  limits[kPreparedLimit] = std::max(limits[kPreparedLimit], prepared);
+  return {installation_, {data_, home_}, limits};
 }
 
 bool AuxiliaryServer::Runs() {

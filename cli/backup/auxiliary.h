@@ -34,8 +34,8 @@ class AuxiliaryServer {
   Status Stop();
   bool Runs();
 
-  // After it has run and stopped.
-  SingleUser single_user() const { return {installation_, {data_, home_}, {}}; }
+  // After it has run and stopped. A run puts the backup's own limits back into the control file.
+  SingleUser single_user() const;
   const fs::path& socket_directory() const { return sockets_; }
   std::string Log() const;
 
@@ -47,6 +47,7 @@ class AuxiliaryServer {
   fs::path data_;
   fs::path home_;
   fs::path sockets_;
+  ReplayLimits limits_;  // of the backup
   pid_t pid_ = 0;
 };
 

@@ -111,6 +111,10 @@ Status CopyFiles(const Work& work) {
   }
   Pacer pacer(order.bytes_per_second);
   if (order.bytes_per_second != 0) {
+    if (!Exists("/proc/self/io") || !Exists("/proc/thread-self/children")) {
+      return Status::Error("0A000", "this kernel does not show what pgBackRest reads")
+          .WithHint("Set pgquorum.backup_max_rate to 0.");
+    }
     command.on_start = [&pacer](pid_t pid) { pacer.Watch(pid); };
     command.while_waiting = [&pacer] { pacer.Tick(); };
     command.tick = std::chrono::milliseconds(20);

@@ -16,12 +16,14 @@ bool IsAbandoned(const History& history, const BackupSet& backup) {
 
 void Catalog::TraceWal() {
   std::set<Lsn> present;
+  bool history_is_missing = false;  // then the archive goes on where no recovery can follow
   for (const auto& [name, path] : wal_files) {
     const archive::WalFile file = archive::ParseWalFile(name, segment_size);
     if (file.kind == archive::WalFile::Kind::kSegment &&
         name == archive::SegmentFileName(history, file.start, segment_size)) {
       present.insert(file.start);
     }
+    history_is_missing = history_is_missing || file.timeline > history.timeline;
   }
   history.end = present.empty() ? Lsn() : *present.rbegin() + segment_size;
   for (BackupSet& backup : backups) {
@@ -30,7 +32,7 @@ void Catalog::TraceWal() {
       end = end + segment_size;
     }
     backup.wal_end = end >= backup.stop && !IsAbandoned(history, backup) ? end : Lsn();
-    backup.wal_open = backup.restorable() && end == history.end;
+    backup.wal_open = backup.restorable() && end == history.end && !history_is_missing;
   }
 }
 

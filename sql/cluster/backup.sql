@@ -58,7 +58,8 @@ CREATE VIEW system.restore_points AS SELECT name, lsn, created_at, pinned FROM p
 COMMENT ON VIEW system.restore_points IS 'the points of system.create_restore_point() that can still be recovered';
 COMMENT ON COLUMN system.restore_points.pinned IS 'retention keeps a backup before it, and all WAL since';
 
-CREATE FUNCTION pgquorum_internal.configure_backup(repository text, encrypt boolean, timeout interval)
+-- The audit log hides an argument of this name, which may hold a key by mistake.
+CREATE FUNCTION pgquorum_internal.configure_backup(url text, encrypt boolean, timeout interval)
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
 COMMENT ON FUNCTION pgquorum_internal.configure_backup(text, boolean, interval) IS 'has the data nodes check a repository, and adopts it';
 

@@ -40,7 +40,7 @@ CommandPlan ChangeRepository(const NodeState& state, const backup::Repository& w
 
 Result<CommandPlan> ConfigureBackup(const FunctionCall& call, const NodeState& state) {
   const backup::Repository wanted = {
-      static_cast<uint64_t>(UnixMicroseconds()), call.Text("repository").value_or(""),
+      static_cast<uint64_t>(UnixMicroseconds()), call.Text("url").value_or(""),
       backup::StanzaName(state.cluster.name(), state.cluster.cluster_id()),
       call.Bool("encrypt").value_or(false)};
   if (const Status valid = backup::ParseLocation(wanted.location).status(); !valid.ok()) {

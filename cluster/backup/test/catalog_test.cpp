@@ -30,6 +30,14 @@ TEST(Catalog, AbandonedWalAndBackupsDoNotCount) {
   EXPECT_EQ(catalog.Segments(At(3, 9), At(5)), std::vector({SegmentName(2, 3), SegmentName(5, 4)}));
 }
 
+TEST(Catalog, ALostHistoryFileIsAGap) {
+  Catalog catalog = CatalogOf({BackupIn(2)}, {2, 3});
+  catalog.wal_files.emplace(SegmentName(3, 4), "");
+  catalog.TraceWal();
+  EXPECT_EQ(catalog.backups[0].wal_end, At(4));
+  EXPECT_FALSE(catalog.backups[0].wal_open);
+}
+
 TEST(Catalog, ABackupFollowsTheArchive) {
   const BackupSet traced = CatalogOf({BackupIn(2)}, {2}).backups[0];
   const auto followed = [&traced](const archive::Progress& progress) {

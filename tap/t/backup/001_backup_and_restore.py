@@ -38,6 +38,7 @@ def a_bad_repository_changes_nothing(_, cluster):
     assert "passphrase" in encrypted.pgerror, encrypted.pgerror
     assert error_of(as_role, cluster, "dba", "SELECT system.configure_backup('/tmp')").pgcode == "42501"
     assert error_of(cluster.sql, "SELECT system.backup()").pgcode == "55000"
+    assert not any("secret@" in line for line in cluster.log_since("node1").splitlines() if "STATEMENT" not in line)
     assert cluster.sql("TABLE system.backup_status") == [] and cluster.value("SHOW archive_timeout") == "0"
 
 
