@@ -54,13 +54,20 @@ std::string FileSetting(const char* name) {
   return path.empty() || path[0] == '/' ? path : std::string(DataDir) + "/" + path;
 }
 
+// Never the cluster's authority, the default: a removed member keeps its key.
+std::string ClientAuthorityFile() {
+  const std::string file = FileSetting("ssl_ca_file");
+  return file == std::string(shmem::Attach()->boot.state_directory.view()) + "/pki/ca.crt" ? ""
+                                                                                           : file;
+}
+
 LocalConfig ReadLocalConfig() {
   return {ListenAddresses,
           static_cast<uint16_t>(guc::router_port),
           static_cast<uint16_t>(guc::router_read_port),
           int64_t{AuthenticationTimeout} * 1000,
           {EnableSSL, FileSetting("ssl_cert_file"), FileSetting("ssl_key_file"),
-           FileSetting("ssl_ca_file"), FileSetting("ssl_crl_file"), FileSetting("ssl_crl_dir"),
+           ClientAuthorityFile(), FileSetting("ssl_crl_file"), FileSetting("ssl_crl_dir"),
            ServerSetting("ssl_ciphers"), ServerSetting("ssl_ecdh_curve"),
            ServerSetting("ssl_min_protocol_version"), ServerSetting("ssl_max_protocol_version"),
            ServerSetting("ssl_prefer_server_ciphers") == "on"}};
