@@ -8,6 +8,7 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.archive import as_server
 from pgquorum_tap.backup import BackedUp, error_of, query_copy, write_secrets
 from pgquorum_tap.cluster import NOT_YET, bindir, pgquorum, run
+from pgquorum_tap.metrics import await_metrics
 from pgquorum_tap.ports import free_ports
 
 STEPS = "SELECT array_agg(step ORDER BY step) FROM steps"
@@ -58,6 +59,15 @@ def one_statement_starts_archive_and_backup(_, cluster):
     cluster.await_healthy()
 
 
+def metrics_and_alert_subjects_show_the_backup(_, cluster):
+    metrics = await_metrics(cluster.nodes[cluster.standbys()[0]],
+                            lambda m: m.value("backup_working") == 1 and m.value("backup_pending_jobs") == 0, "backups work")
+    started, now = cluster.sql("SELECT date_part('epoch', pg_postmaster_start_time()), date_part('epoch', now())")[0]
+    assert started < metrics.value("backup_last_success_timestamp_seconds") <= now
+    known = "SELECT name FROM system.alert_values WHERE name ~ '^backup' AND value IS NOT NULL ORDER BY name"
+    wait_for(lambda: cluster.sql(known) == [("backup.age_seconds",), ("backup.failing",)], "the subjects have values")
+
+
 def every_kind_of_target_is_reached_exactly(_, cluster):
     step(cluster, 1)
     time = cluster.value("SELECT to_char(clock_timestamp() AT TIME ZONE 'Asia/Tokyo', 'Mon DD YYYY HH24:MI:SS.US')")
@@ -75,7 +85,8 @@ def every_kind_of_target_is_reached_exactly(_, cluster):
         assert cluster.restored(target, STEPS) == [(list(range(last + 1)),)], target
     assert [row["kind"] for row in cluster.from_repository("list")] == ["full", "incremental"]
     assert cluster.sql("SELECT is_open FROM system.recovery_windows") == [(True,)]
-    assert int(xid) in [row["xid"] for row in cluster.from_repository("mine")]
+    mined = cluster.from_repository("mine", "--limit", "1000")  # autovacuum's ANALYZE commits too
+    assert int(xid) in [row["xid"] for row in mined], (xid, mined)
 
 
 def what_cannot_be_reached_is_refused(_, cluster):
@@ -168,6 +179,6 @@ def backups_end_without_a_trace(_, cluster):
     assert len(cluster.from_repository("list")) == 2
 
 
-main(a_bad_repository_changes_nothing, one_statement_starts_archive_and_backup, every_kind_of_target_is_reached_exactly,
-     what_cannot_be_reached_is_refused, a_restore_founds_a_new_cluster_beside_the_old, the_past_can_be_queried,
-     a_backup_file_is_sealed, backups_end_without_a_trace, shared=two_nodes)
+main(a_bad_repository_changes_nothing, one_statement_starts_archive_and_backup, metrics_and_alert_subjects_show_the_backup,
+     every_kind_of_target_is_reached_exactly, what_cannot_be_reached_is_refused, a_restore_founds_a_new_cluster_beside_the_old,
+     the_past_can_be_queried, a_backup_file_is_sealed, backups_end_without_a_trace, shared=two_nodes)

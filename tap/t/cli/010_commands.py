@@ -105,7 +105,8 @@ def every_report_works_for_a_monitoring_role(test, cluster):
     reports = [" ".join(words) for words in grammar() if "--watch" in pgquorum("__complete", *words, "--w").stdout]
     assert len(reports) > 20, reports
     for report in reports:
-        assert isinstance(shell.json(report), (list, dict)), report
+        code = 3 if report == "backup status" else 0  # having no backups is a problem
+        assert isinstance(shell.json(report, code=code), (list, dict)), report
     assert "used_bytes" in shell("stats memory").stdout
     assert "flush_lsn" in shell("stats replication --detail").stdout and "flush_lsn" not in shell("stats replication").stdout
     assert "retained_bytes  bytes_until_lost" in shell("stats wal --detail").stdout
