@@ -108,6 +108,7 @@ def a_switchover_ends_pinned_clients_and_long_transactions(_, cluster):
     for client in (pinned, slow):
         assert client.read()[-2:] == [("E", "57P01"), ("", b"")]
     assert idle.value("SELECT count(*) FROM numbered WHERE n = -1") == "0"
+    cluster.await_routers()  # the old primary restarts
     cluster.configure(router_drain_timeout=None)
 
 
