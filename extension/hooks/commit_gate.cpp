@@ -16,6 +16,7 @@ extern "C" {
 
 #include <csignal>
 
+#include "extension/router/pooled_session.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
 
@@ -80,7 +81,8 @@ const char* Explain(Verdict verdict) {
   static shared::NodeView view;  // too large for the stack
   bool known =
       root.node.Read(view) && view.primary_id != 0 && view.primary_id != root.boot.raft_node_id;
-  bool retry = verdict == Verdict::kSwitchover;
+  // A router sends the retry to the next primary.
+  bool retry = verdict == Verdict::kSwitchover || router::server::IsPooledWriter();
   ereport(ERROR,
           (errcode(retry ? ERRCODE_T_R_SERIALIZATION_FAILURE : ERRCODE_READ_ONLY_SQL_TRANSACTION),
            errmsg("this node may not write now"), errdetail_internal("%s", Explain(verdict)),

@@ -364,6 +364,10 @@ bool RequestEndedTransaction() {
   return g_ended_transaction;
 }
 
+bool IsPooledWriter() {
+  return g_purpose == Purpose::kReadWrite;
+}
+
 void EndRequest() {
   g_committed = g_ended_transaction = g_redirected = false;
 }

@@ -28,5 +28,7 @@ void BeforeError(std::string_view error);
 void EndRequest();
 // By a commit.
 bool RequestEndedTransaction();
+// A router opened this session to reach the primary.
+bool IsPooledWriter();
 
 }  // namespace pgquorum::router::server

@@ -8,6 +8,7 @@ import threading
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.metrics import await_metrics
 from pgquorum_tap.protocol import SYNC, bind, execute, parse, query
 from pgquorum_tap.routing import Routed
 
@@ -151,6 +152,24 @@ def a_crash_repeats_no_write(_, cluster):
             mend(old)
 
 
+def a_closed_gate_tells_routed_clients_to_retry(_, cluster):
+    """A direct client must go elsewhere; a routed one keeps its connection."""
+    cluster.await_routers()
+    primary, standbys = cluster.await_primary(), cluster.standbys()
+    routed, direct = cluster.client(primary), cluster.client(primary, direct=True)
+    for client in (routed, direct):
+        client.value("BEGIN; INSERT INTO numbered VALUES (-3, '')")
+    for node in standbys:
+        cluster.pause(node)
+    await_metrics(cluster.nodes[primary], lambda m: m.value("write_gate_open") == 0, "its lease has lapsed")
+    refusals = routed.value("COMMIT"), direct.value("COMMIT")
+    for node in standbys:
+        cluster.resume(node)
+    assert refusals == ("40001", "25006"), refusals
+    cluster.await_routers()
+    assert cluster.value("SELECT count(*) FROM numbered WHERE n = -3") == 0
+
+
 def a_drained_router_lets_transactions_end(_, cluster):
     cluster.await_routers()
     node = cluster.standbys()[0]
@@ -174,4 +193,5 @@ def a_drained_router_lets_transactions_end(_, cluster):
 
 main(switchovers_show_no_error, twenty_switchovers_show_no_error, a_rolling_restart_shows_no_error,
      a_switchover_ends_pinned_clients_and_long_transactions, a_client_that_always_has_a_request_pending_is_moved_too,
-     a_crash_repeats_no_write, a_drained_router_lets_transactions_end, shared=three_routers)
+     a_crash_repeats_no_write, a_closed_gate_tells_routed_clients_to_retry, a_drained_router_lets_transactions_end,
+     shared=three_routers)
