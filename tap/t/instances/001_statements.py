@@ -263,7 +263,8 @@ def a_schema_change_that_times_out_holds_nobody_up(test, cluster):
 
 
 def a_snapshot_elsewhere_keeps_its_rows(test, cluster):
-    cluster.sql("CREATE TABLE seen USING fusion AS SELECT generate_series(1, 1000) n")
+    # An automatic ANALYZE would reset the count that is awaited below.
+    cluster.sql("CREATE TABLE seen USING fusion WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 1000) n")
     reader = cluster.connect("node2").cursor()
     reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     cluster.sql("DELETE FROM seen", node="node3")
