@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """Real drivers share two server connections, through a switchover."""
+import shutil
+
 import psycopg
 
 from pgquorum_tap import main
@@ -54,11 +56,38 @@ public class Client {
 }
 """
 
+NODE = """
+const assert = require('assert');
+const {Client} = require('pg');
+
+async function work(client, round) {
+  await client.query('BEGIN');
+  await client.query({name: 'add', text: 'INSERT INTO node (n) SELECT unnest($1::int[])', values: [[round, round]]});
+  await client.query('COMMIT');
+  await assert.rejects(client.query('SELECT 1 / $1::int', [0]), {code: '22012'});
+  const own = await client.query({name: 'own', text: "SELECT n FROM node WHERE tenant = current_setting('app.tenant')"});
+  assert.equal(own.rows.length, 2 * (round + 1));
+}
+
+(async () => {
+  const clients = Array.from({length: 5}, () => new Client({connectionString: process.argv[1]}));
+  for (const [number, client] of clients.entries()) {
+    await client.connect();
+    await client.query(`SET app.tenant = ${number}`);
+  }
+  for (let round = 0; round < 20; round++) {
+    if (round == 10) await clients[0].query('ALTER SYSTEM FAILOVER');
+    await Promise.all(clients.map(client => work(client, round)));
+  }
+  await Promise.all(clients.map(client => client.end()));
+})();
+"""
+
 
 def pool_of_two(test):
     cluster = test.cluster(Routed)
     cluster.configure(router_pool_size=2, query_routing="read_write_split")
-    for table in ("java", "python"):
+    for table in ("java", "python", "node"):
         cluster.sql(f"CREATE TABLE {table} (id serial PRIMARY KEY, n int, tenant text DEFAULT current_setting('app.tenant'))")
     return cluster
 
@@ -93,4 +122,13 @@ def psycopg3(_, cluster):
     assert cluster.value("SELECT count(pinned_by) FROM system.router_clients", node="node3") == 0
 
 
-main(jdbc, psycopg3, shared=pool_of_two)
+def node_postgres(test, cluster):
+    if not shutil.which("node") or run("node", "-e", "require('pg')", check=False).returncode != 0:
+        test.skip("Node.js does not find the package pg")
+    cluster.await_routers()
+    node = cluster.nodes["node1"]
+    run("node", "-e", NODE, f"postgresql://{cluster.account}@{node.host}:{node.router_port}/postgres")
+    assert cluster.sql("SELECT count(*) FROM node GROUP BY tenant") == [(40,)] * 5
+
+
+main(jdbc, psycopg3, node_postgres, shared=pool_of_two)
