@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 """The slower runbooks: failure drills, a new copy with its progress, and the return of a node that was shut out."""
+import concurrent.futures
 import json
+import os
+import pathlib
 import signal
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
@@ -105,4 +108,19 @@ def failed_nodes_are_reinitialized(test):
     assert (cluster.directory / "node3" / "data.replaced" / "PG_VERSION").exists()
 
 
-main(failure_drills, a_node_is_cut_off, failed_nodes_are_reinitialized)
+def a_server_that_dies_of_its_stop_is_stopped(test):
+    cluster = test.cluster(ByHand)
+    pid = cluster.postmaster("node1")
+    os.kill(pid, signal.SIGSTOP)
+
+    def is_told():
+        pending = pathlib.Path(f"/proc/{pid}/status").read_text().partition("ShdPnd:")[2].split()[0]
+        return int(pending, 16) >> (signal.SIGINT - 1) & 1
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        stop = pool.submit(pgquorum, "node", "stop", "--data", cluster.nodes["node1"].data)
+        wait_for(is_told, "the postmaster has the signal")
+        cluster.kill("node1")
+    assert "server stopped" in stop.result().stderr
+
+
+main(failure_drills, a_node_is_cut_off, failed_nodes_are_reinitialized, a_server_that_dies_of_its_stop_is_stopped)
