@@ -271,7 +271,8 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
     }
   } else {
     facts_.detail = replay_end_.obstacle();
-    if (settle_asked_ != 0 && now - settle_asked_ > kReplayPatience) {
+    if (settle_asked_ != 0 && now - settle_asked_ > kReplayPatience &&
+        ReplayAwaitsQuery(gatherer_.startup_pid())) {
       settle_asked_ = now;
       Result<int> cancelled = CancelReplayConflicts();
       if (cancelled.ok() && cancelled.value() > 0) {
