@@ -146,6 +146,9 @@ AgentOutput Agent::Step(const AgentInputs& in) {
   if (out.report_now) {
     last_report_ = out.report;
   }
+  if (c.settings.multi_region() && !in.facts.witness) {
+    out.report.recovery_point = recovery_point_.Step(in.cluster, in.peers, out.report, in.now);
+  }
   out.wake_at = WakeAt(c);
   return out;
 }

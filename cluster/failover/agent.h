@@ -17,6 +17,7 @@
 #include "cluster/failover/agent_source.h"
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/facts.h"
+#include "cluster/failover/recovery_point.h"
 #include "cluster/failover/report.h"
 
 namespace pgquorum::failover {
@@ -134,6 +135,7 @@ class Agent {
   TimeNs nudge_pause_ = 0;
   // Actions whose effect is awaited, and when each is repeated.
   std::vector<std::pair<Action, TimeNs>> pending_;
+  RecoveryPointTracker recovery_point_;
   NodeReport last_report_;
   std::vector<uint32_t> taken_;
 };

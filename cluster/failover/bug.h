@@ -37,6 +37,13 @@ enum class Bug {
   kFencedInQuorum,           // keeps a fenced node in V
   kPreferenceSticks,         // commits wait for a preferred standby that does not work
   kReserveUnused,            // commits wait for a lost voter rather than for a node with nosync
+  // Of regions.
+  kRemoteAckDropped,    // commits go on in one region when the synchronous ones fail
+  kRegionsTied,         // two regions keep equal votes
+  kRegionOrderIgnored,  // any region may get the primary
+  kTakeoverAtOnce,      // does not wait for region_failover_timeout
+  kEchoWithoutWal,      // a recovery point needs only the primary's echo
+  kTakeoverUnbounded,   // a region takes over however far it lags
   // The lease's and the state machine's.
   kLeaseFromReply,    // counts from the answer
   kGrantAfterRevoke,  // grants whatever the log holds

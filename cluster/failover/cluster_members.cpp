@@ -7,6 +7,7 @@
 #include "cluster/failover/node_name.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/node_tags.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/state_helpers.h"
 
 #include "base/pure.h"
@@ -314,7 +315,7 @@ ApplyResult ClusterState::Do(const RequestFailover& c) {
     if (c.target == rule().primary && !recruiting_) {
       return refuse("node " + NameOf(c.target) + " is the primary");
     }
-    if (!c.accept_loss && !IsVoterOfAnyRule(c.target)) {
+    if (!c.accept_loss && !IsVoterOfAnyRule(c.target) && !MaySucceedPrimary(*this, c.target)) {
       return refuse("node " + NameOf(c.target) + " is not a voter");
     }
   }
@@ -342,7 +343,7 @@ ApplyResult ClusterState::Do(const BeginDrain& c) {
   if (recruiting_ || c.epoch != appointment_.epoch || !appointment_.settled) {
     return Superseded(c.epoch, highest_epoch());
   }
-  if (c.target == rule().primary || !rule().IsVoter(c.target)) {
+  if (c.target == rule().primary || !MaySucceedPrimary(*this, c.target)) {
     return Refused("the target is not a voter");
   }
   for (FailoverRequest& request : requests_) {

@@ -32,7 +32,7 @@ inline constexpr uint8_t kLargest<MemberKind> = 2;
 template <>
 inline constexpr uint8_t kLargest<MemberState> = 3;
 template <>
-inline constexpr uint8_t kLargest<Reason> = 9;
+inline constexpr uint8_t kLargest<Reason> = 10;
 template <>
 inline constexpr uint8_t kLargest<RequestKind> = 2;
 template <>
@@ -162,6 +162,12 @@ auto Tie(Is<ParameterReport> auto& v) {
 }
 auto Tie(Is<Addresses> auto& v) {
   return std::tie(v.listen_host, v.listen_port, v.raft_host, v.raft_port);
+}
+auto Tie(Is<RecoveryPoint::Probe> auto& v) {
+  return std::tie(v.boot, v.at);
+}
+auto Tie(Is<RecoveryPoint> auto& v) {
+  return std::tie(v.probe, v.echoes, v.timeline, v.age);
 }
 auto Tie(Is<NodeReport> auto& v) {
   return std::tie(v.node, v.boot, v.sequence, v.worker, v.pg, v.repair, v.known_epoch,

@@ -191,6 +191,8 @@ const char* ToString(Reason reason) {
       return "appointment stuck";
     case Reason::kForceQuorum:
       return "force quorum";
+    case Reason::kRegionLost:
+      return "region lost";
   }
   return "unknown";
 }

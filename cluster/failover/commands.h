@@ -44,6 +44,7 @@ enum class Reason : uint8_t {
   kForced = 7,
   kAppointmentStuck = 8,
   kForceQuorum = 9,
+  kRegionLost = 10,
 };
 const char* ToString(Reason reason);
 
@@ -102,7 +103,7 @@ struct Revoke {
   // When the last sign of a working primary was seen, estimated by the proposer.
   int64_t outage_began_us = 0;
   int64_t now_us = 0;
-  bool accept_loss = false;  // kForced only: recruits whoever answers (audited)
+  bool accept_loss = false;  // kForced (audited) and kRegionLost: recruits whoever answers
   bool operator==(const Revoke&) const = default;
 };
 // While recruiting: `node` fetches the missing tail of its WAL from `source`, another recruit. No

@@ -7,6 +7,7 @@
 #include "cluster/failover/bug.h"
 #include "cluster/failover/node_name.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
 
 #include "base/pure.h"
@@ -16,12 +17,34 @@ namespace {
 
 using Candidates = std::vector<QuorumCandidate>;
 
+// With synchronous regions the standbys beside the primary leave V, so that every acknowledgement
+// comes from another region.
+void KeepRemoteCandidates(const ClusterState& cluster, Candidates& candidates) {
+  const auto local = [&](const QuorumCandidate& c) {
+    return KeptOutByRegion(cluster, cluster.rule().primary, c.node);
+  };
+  if (!NeedsRemoteAck(cluster) &&
+      std::ranges::all_of(candidates, [&](const auto& c) { return c.lost || local(c); })) {
+    return;
+  }
+  std::erase_if(candidates,
+                [&](const auto& c) { return local(c) && !cluster.rule().IsVoter(c.node); });
+  for (QuorumCandidate& c : candidates) {
+    c.lost = c.lost || local(c);
+  }
+}
+
 // The standbys of V.
 Candidates ChooseStandbys(const ClusterState& cluster, Candidates candidates) {
   const Rule& rule = cluster.rule();
+  if (cluster.settings().sync_regions()) {
+    KeepRemoteCandidates(cluster, candidates);
+  }
   const auto rank = [&](const QuorumCandidate& c) {
-    return std::make_tuple(c.lost, IsReserve(cluster, c.node) && !c.lost, IsFenced(cluster, c.node),
-                           !c.responsive, !rule.IsVoter(c.node), ~c.node.value());
+    const bool second_choice = c.lost ? KeptOutByRegion(cluster, rule.primary, c.node)
+                                      : IsReserveOf(cluster, rule.primary, c.node);
+    return std::make_tuple(c.lost, second_choice, IsFenced(cluster, c.node), !c.responsive,
+                           !rule.IsVoter(c.node), ~c.node.value());
   };
   std::ranges::sort(candidates, {}, rank);
   const uint32_t min_acks = cluster.settings().async() ? 0 : cluster.MinAcks();
@@ -33,7 +56,7 @@ Candidates ChooseStandbys(const ClusterState& cluster, Candidates candidates) {
       if (chosen.size() < std::min(min_acks, rule.n)) {
         chosen.push_back(c);
       }
-    } else if (!IsReserve(cluster, c.node)) {
+    } else if (!IsReserveOf(cluster, rule.primary, c.node)) {
       chosen.push_back(c);
       working += c.responsive ? 1 : 0;
     } else if (working < min_acks && !PGQUORUM_FAILOVER_BUG(kReserveUnused)) {
@@ -72,6 +95,25 @@ std::vector<NodeId> PreferredSyncSet(const ClusterState& cluster, Candidates sta
 bool IsReserve(const ClusterState& cluster, NodeId node) {
   return CascadeSource(cluster, node) ||
          (HasTag(cluster, node, kNoSyncTag) && !cluster.settings().async());
+}
+
+bool IsReserveOf(const ClusterState& cluster, NodeId primary, NodeId node) {
+  return IsReserve(cluster, node) ||
+         (IsRemote(cluster, primary, node) && !cluster.settings().sync_regions());
+}
+
+void KeepRemoteStandbys(const ClusterState& cluster, NodeId primary, Appointable& standbys) {
+  if (!cluster.settings().sync_regions()) {
+    return;
+  }
+  Appointable remote = standbys;
+  for (std::vector<NodeId>* nodes : {&remote.regular, &remote.reserves, &remote.to_repair}) {
+    std::erase_if(*nodes, [&](NodeId node) { return KeptOutByRegion(cluster, primary, node); });
+  }
+  if (remote.regular.size() >= std::max(cluster.MinAcks(), 1U) ||
+      (NeedsRemoteAck(cluster) && !cluster.recruiting()->accept_loss)) {
+    standbys = std::move(remote);
+  }
 }
 
 bool IsPreferred(const ClusterState& cluster, NodeId node) {

@@ -27,6 +27,20 @@ struct QuorumTarget {
 // A follower that its tags keep out of V, unless minimum_acks cannot be met without it.
 bool IsReserve(const ClusterState& cluster, NodeId node);
 
+// The same by its tags, or because it is in an asynchronous region as seen from `primary`.
+bool IsReserveOf(const ClusterState& cluster, NodeId primary, NodeId node);
+
+// The standbys that can be in the V of an appointment, by order of choice.
+struct Appointable {
+  std::vector<NodeId> regular;
+  std::vector<NodeId> reserves;
+  std::vector<NodeId> to_repair;  // the last choice first
+};
+
+// With synchronous regions, leaves out those in the region of `primary`, unless it may and must
+// do with them.
+void KeepRemoteStandbys(const ClusterState& cluster, NodeId primary, Appointable& standbys);
+
 // pgquorum.preferred_standbys names it.
 bool IsPreferred(const ClusterState& cluster, NodeId node);
 

@@ -4,6 +4,7 @@
 
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/failover_attempts.h"
+#include "cluster/failover/region_takeover.h"
 
 #include "base/pure.h"
 
@@ -72,6 +73,9 @@ CoordinatorOutput Coordinator::Step(const CoordinatorInputs& in) {
       Maintain(in, out);
     }
     Detect(in, out);
+  }
+  if (const auto revoke = AutomaticTakeover(in, out); revoke && MayAttemptFailover(in, out)) {
+    Propose(in, out, *revoke);
   }
   HandleMembership(in, out);
   return out;

@@ -7,6 +7,8 @@
 #include "cluster/failover/coordinator_exclusions.h"
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/region_takeover.h"
+#include "cluster/failover/regions.h"
 
 #include "base/pure.h"
 
@@ -117,6 +119,9 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
                       ": " + wanted->report->readiness.obstacle;
     return;
   }
+  if (wanted->node != target && AwaitsBetterRegion(in, wanted->node, complete_since_, out)) {
+    return;
+  }
   const Recruit* best = &MostAdvanced(in, recruits, *wanted);
   if (best->position == wanted->position || PGQUORUM_FAILOVER_BUG(kLongestWalWins)) {
     AppointOne(in, recruits, PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? *best : *wanted, out);
@@ -208,6 +213,9 @@ bool Coordinator::Complete(const In& in, const std::vector<Recruit>& recruits, O
   if (!whoever) {
     return true;
   }
+  if (AwaitsBetterRecruits(in, pledged, epoch_since_, out)) {
+    return false;
+  }
   // Whoever answers may be recruited: give those who answer the time to.
   TimeNs gather_ends = epoch_since_ + in.cluster.settings().async_gather_time;
   for (const auto& [id, member] : in.cluster.members()) {
@@ -236,7 +244,8 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
     bool included =
         WhyExcluded(in.cluster, r.node).empty() || PGQUORUM_FAILOVER_BUG(kExclusionIgnored);
     return std::make_tuple(r.node == target, included, assigned, !Obstructed(*r.report), stays,
-                           priority > 0, !avoided, priority, r.position,
+                           priority > 0, !avoided, ~RegionRank(in.cluster, recruiting.from, r.node),
+                           priority, r.position,
                            // The lowest id at last, so that every leader chooses the same.
                            ~r.node.value());
   };
@@ -322,9 +331,7 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   const ClusterState& cluster = in.cluster;
   const Settings& settings = cluster.settings();
   History reach = winner.report->history;
-  std::vector<NodeId> voters = {winner.node};
-  std::vector<NodeId> reserves;
-  std::vector<NodeId> to_repair = AwaitingASource(in);  // the last choice first
+  Appointable standbys{{}, {}, AwaitingASource(in)};
   for (const Recruit& r : recruits) {
     if (r.node == winner.node || !r.alive || r.report->repair != Repair::kNone ||
         IsFenced(cluster, r.node)) {
@@ -332,27 +339,32 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
     }
     const History& theirs = r.report->history;
     bool fits = reach.Compatible(theirs) && reach.Contains({theirs.timeline, theirs.end});
-    bool reserve = IsReserve(cluster, r.node) || !cluster.FindMember(r.node)->info.voting;
-    std::vector<NodeId>& able = reserve ? reserves : voters;
-    (fits ? able : to_repair).push_back(r.node);
+    bool reserve =
+        IsReserveOf(cluster, winner.node, r.node) || !cluster.FindMember(r.node)->info.voting;
+    std::vector<NodeId>& able = reserve ? standbys.reserves : standbys.regular;
+    (fits ? able : standbys.to_repair).push_back(r.node);
   }
+  KeepRemoteStandbys(cluster, winner.node, standbys);
+  std::vector<NodeId> voters = standbys.regular;
+  voters.push_back(winner.node);
   uint32_t floor = cluster.recruiting()->accept_loss ? 0 : cluster.MinAcks();
   const auto fill_from = [&](std::vector<NodeId>& nodes) {
     for (; voters.size() - 1 < floor && !nodes.empty(); nodes.pop_back()) {
       voters.push_back(nodes.back());
     }
   };
-  fill_from(reserves);
+  fill_from(standbys.reserves);
   // Who must be repaired before it can acknowledge is taken only when nobody else is there.
-  if (voters.size() - 1 < floor && !to_repair.empty() && AwaitsOthers(in, recruits, out)) {
+  if (voters.size() - 1 < floor && !standbys.to_repair.empty() && AwaitsOthers(in, recruits, out)) {
     return;
   }
-  fill_from(to_repair);
+  fill_from(standbys.to_repair);
   std::sort(voters.begin(), voters.end());
   uint32_t n = cluster.WantedAcks(voters.size());
   if (!settings.async()) {
     if (voters.size() - 1 < floor) {
-      out.waiting_for = "more voters: " + std::to_string(floor) + " must be able to acknowledge";
+      out.waiting_for = "more voters: " + std::to_string(floor) + " must be able to acknowledge" +
+                        (NeedsRemoteAck(cluster) ? " in another region" : "");
       return;
     }
     n = std::max(n, floor);

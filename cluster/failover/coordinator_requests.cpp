@@ -5,6 +5,7 @@
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 
 #include "base/pure.h"
 
@@ -128,7 +129,7 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
   if (std::string why_not = WhyNotTarget(cluster, target); !why_not.empty()) {
     return why_not;
   }
-  if (!cluster.rule().IsVoter(target)) {
+  if (!MaySucceedPrimary(cluster, target)) {
     return name + " is not a voter";
   }
   if (cluster.FindMember(target)->state == MemberState::kLeaving) {
@@ -164,12 +165,13 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
 NodeId Coordinator::ChooseTarget(const In& in) {
   NodeId best;
   auto rank = [&in](NodeId node) {
-    return std::make_pair(in.cluster.FindMember(node)->info.priority,
-                          AnyReport(in, node)->receive_lsn);
+    return std::make_tuple(~RegionRank(in.cluster, in.cluster.rule().primary, node),
+                           in.cluster.FindMember(node)->info.priority,
+                           AnyReport(in, node)->receive_lsn);
   };
-  for (NodeId voter : in.cluster.rule().voters) {
+  for (const auto& [voter, member] : in.cluster.members()) {
     if (voter == in.cluster.rule().primary || !WhyNotSwitchover(in, voter).empty() ||
-        in.cluster.FindMember(voter)->info.priority == 0) {
+        member.info.priority == 0) {
       continue;
     }
     if (!best || rank(voter) > rank(best)) {

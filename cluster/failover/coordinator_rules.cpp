@@ -6,6 +6,7 @@
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
 
 #include "base/pure.h"
@@ -31,7 +32,14 @@ bool MayLoseVote(const CoordinatorInputs& in, NodeId node) {
   const std::vector<NodeId>& voters = in.raft.voters.current;
   const auto answering = std::ranges::count_if(
       voters, [&](NodeId voter) { return voter != node && FreshReport(in, voter) != nullptr; });
-  return !in.cluster.recruiting() && !in.cluster.IsVoterOfAnyRule(node) &&
+  // The abstainer waits until the one before it has its vote back.
+  const auto votes = [&](const auto& m) {
+    return !m.second.info.voting || Contains(voters, m.first);
+  };
+  const bool released = node == RaftAbstainer(in.cluster)
+                            ? std::ranges::all_of(in.cluster.members(), votes)
+                            : !in.cluster.IsVoterOfAnyRule(node);
+  return !in.cluster.recruiting() && released &&
          2 * static_cast<std::size_t>(answering) > voters.size() - 1;
 }
 
@@ -81,7 +89,8 @@ bool Coordinator::MayBecomeVoter(const In& in, const Member& member) const {
                                            : Streams(in, *report)) &&
          report->known_epoch == in.cluster.highest_epoch() &&
          Lag(*primary, *report) <= in.cluster.settings().max_join_lag &&
-         !StillTakesNothing(*primary, *report) && Contains(in.raft.voters.current, member.id);
+         !StillTakesNothing(*primary, *report) &&
+         (Contains(in.raft.voters.current, member.id) || member.id == RaftAbstainer(in.cluster));
 }
 
 // A voter that waits to leave V for its repair, but that V cannot spare.
@@ -158,7 +167,9 @@ void Coordinator::HandleMembership(const In& in, Out& out) {
       out.raft_changes.push_back({kind, node});
     }
   };
+  const NodeId abstainer = RaftAbstainer(in.cluster);
   for (const auto& [id, member] : in.cluster.members()) {
+    const bool shall_vote = member.info.voting && id != abstainer;
     bool voter = Contains(in.raft.voters.current, id);
     bool learner = Contains(in.raft.learners, id);
     if (member.state == MemberState::kLeaving) {
@@ -175,7 +186,7 @@ void Coordinator::HandleMembership(const In& in, Out& out) {
     if (voter) {
       if (member.state == MemberState::kJoining) {
         Propose(in, out, SetMemberState{id, MemberState::kActive});
-      } else if (!member.info.voting && MayLoseVote(in, id)) {
+      } else if (!shall_vote && MayLoseVote(in, id)) {
         change(RaftChange::Kind::kAddLearner, id);
       }
       continue;
@@ -190,7 +201,7 @@ void Coordinator::HandleMembership(const In& in, Out& out) {
     if (!caught_up || FreshReport(in, id) == nullptr) {
       continue;
     }
-    if (member.info.voting) {
+    if (shall_vote) {
       change(RaftChange::Kind::kPromote, id);
     } else if (member.state == MemberState::kJoining) {
       Propose(in, out, SetMemberState{id, MemberState::kActive});

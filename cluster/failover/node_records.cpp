@@ -1,6 +1,7 @@
 #include "cluster/failover/node_records.h"
 
 #include "cluster/failover/fence_records.h"
+#include "cluster/failover/regions.h"
 
 #include "base/pure.h"
 
@@ -50,6 +51,9 @@ std::string WhyExcluded(const ClusterState& cluster, NodeId node) {
   }
   if (TagOf(cluster, node, "nofailover") == "true") {
     return "it has the tag nofailover";
+  }
+  if (cluster.settings().sync_regions() && RegionOf(cluster, node).empty()) {
+    return "it is in no region";
   }
   return TagOf(cluster, node, "apply_delay").empty() ? "" : "it is a delayed standby";
 }

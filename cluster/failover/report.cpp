@@ -39,6 +39,9 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
   if (in.ok() && !in.Finished()) {
     codec::Read(in, report.gossip);
   }
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.recovery_point);
+  }
 }
 
 template <typename T>
@@ -82,6 +85,7 @@ std::string Encode(const NodeReport& report) {
     codec::Write(appended, report.parameters);
     codec::Write(appended, report.addresses);
     codec::Write(appended, report.gossip);
+    codec::Write(appended, report.recovery_point);
   }
   return EncodeMessage(report) + std::move(appended).Take();
 }

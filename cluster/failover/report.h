@@ -71,6 +71,20 @@ struct Addresses {
   bool operator==(const Addresses&) const = default;
 };
 
+// recovery_point.h; empty unless ha_mode is multi_region.
+struct RecoveryPoint {
+  struct Probe {
+    BootId boot;
+    TimeNs at = 0;  // the standby's clock
+    bool operator==(const Probe&) const = default;
+  };
+  Probe probe;
+  std::map<NodeId, Probe> echoes;  // primary only
+  Timeline timeline;               // of the primary that echoed; zero: nothing is known
+  TimeNs age = 0;                  // until now, or until the node saw that primary revoked
+  bool operator==(const RecoveryPoint&) const = default;
+};
+
 struct NodeReport {
   NodeId node;
   BootId boot;
@@ -138,6 +152,7 @@ struct NodeReport {
   ParameterReport parameters;
   Addresses addresses;
   std::map<std::string, std::string> gossip;  // by topic; no policy of failover reads it
+  RecoveryPoint recovery_point;
 
   bool operator==(const NodeReport&) const = default;
 };

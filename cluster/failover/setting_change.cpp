@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "cluster/failover/node_name.h"
+#include "cluster/failover/region_change.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/setting_names.h"
 #include "cluster/failover/setting_table.h"
 
@@ -94,11 +96,7 @@ Result<std::string> AcksOfQuorumSize(const ClusterState& cluster, std::string_vi
 Result<std::string> NormalizeStandbys(const ClusterState& cluster, std::string_view list,
                                       std::vector<std::string>& warnings) {
   std::string normalized;
-  for (std::size_t start = 0; start <= list.size();) {
-    const std::size_t end = std::min(list.find(',', start), list.size());
-    std::string name(list.substr(start, end - start));
-    start = end + 1;
-    name.erase(name.find_last_not_of(' ') + 1).erase(0, name.find_first_not_of(' '));
+  for (const std::string& name : SplitNames(list)) {
     if (name.empty() || name.size() > kMaxNameLength ||
         NormalizedName(name).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") !=
             std::string::npos) {
@@ -140,6 +138,12 @@ Status CheckRaftTimings(const Settings& settings) {
   return Status::Ok();
 }
 
+// What is in force; empty if another setting decides.
+std::string ValueOf(const Settings& settings, const std::string& name) {
+  const std::vector<SettingText> list = settings.List();
+  return std::ranges::find(list, name, &SettingText::name)->value;
+}
+
 Status CheckCombination(const Settings& before, const Settings& after) {
   // Release 0.1.0 accepted such a pair: only a change for the worse is refused.
   const bool tighter = after.heartbeat_interval > before.heartbeat_interval ||
@@ -152,7 +156,7 @@ Status CheckCombination(const Settings& before, const Settings& after) {
         .WithHint("Raise failure_timeout before heartbeat_interval, and lower it afterwards.");
   }
   if (after.ha_mode != Settings::HaMode::kActiveActive && after.async()) {
-    const std::string mode = after.ha_mode == Settings::HaMode::kRac ? "rac" : "active_passive";
+    const std::string mode = ValueOf(after, "pgquorum.ha_mode");
     return Status::Error("22023", "ha_mode \"" + mode + "\" needs synchronous replication")
         .WithHint("Set replication_mode to quorum, or ha_mode to active_active.");
   }
@@ -201,12 +205,6 @@ void Warn(const ClusterState& cluster, const SetSetting& entry, const Settings& 
   }
 }
 
-// What is in force; empty if another setting decides.
-std::string ValueOf(const Settings& settings, const std::string& name) {
-  const std::vector<SettingText> list = settings.List();
-  return std::ranges::find(list, name, &SettingText::name)->value;
-}
-
 }  // namespace
 
 Result<SettingChange> PlanSettingChange(const ClusterState& cluster, std::string_view name,
@@ -237,11 +235,15 @@ Result<SettingChange> PlanSettingChange(const ClusterState& cluster, std::string
   if (Status fits = CheckCombination(cluster.settings(), after); !fits.ok()) {
     return fits;
   }
+  if (Status fits = CheckRegionSettings(cluster, plan.entry.key, after); !fits.ok()) {
+    return fits;
+  }
   Warn(cluster, plan.entry, after, plan.warnings);
   plan.change = {plan.entry.key, ValueOf(cluster.settings(), plan.entry.key),
                  ValueOf(after, plan.entry.key)};
-  plan.needs_upgraded_members = setting->name == kReplicationModeKey &&
-                                after.replication_mode == Settings::ReplicationMode::kSemiSync;
+  plan.needs_upgraded_members =
+      after.multi_region() || (setting->name == kReplicationModeKey &&
+                               after.replication_mode == Settings::ReplicationMode::kSemiSync);
   return plan;
 }
 

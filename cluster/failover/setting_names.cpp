@@ -15,7 +15,6 @@ namespace {
 using NameKind = DocumentedName::Kind;
 
 constexpr std::string_view kReplicationPassword = "replication_password";
-constexpr std::string_view kRegions = "standby clusters in other regions";
 constexpr std::string_view kDistributedTables = "distributed tables";
 constexpr std::string_view kNewAddress =
     "Give the address to \"pgquorum node init\" or \"pgquorum cluster join\".";
@@ -57,6 +56,7 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"ca_cert_path", NameKind::kElsewhere, kPkiFiles},
     {"encryption_algorithm", NameKind::kElsewhere,
      "Choose the cipher in OpenSSL's configuration; see deploy/openssl."},
+    {"geo_replication", NameKind::kElsewhere, "Set ha_mode to multi_region."},
     {kReplicationPassword, NameKind::kElsewhere, kByCertificate},
     {"tls_cert_path", NameKind::kElsewhere, kPkiFiles},
     {"tls_key_path", NameKind::kElsewhere, kPkiFiles},
@@ -66,9 +66,6 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
 
     {"distributed_query", NameKind::kPlanned, kDistributedTables},
     {"distributed_query_threshold", NameKind::kPlanned, kDistributedTables},
-    {"geo_replication", NameKind::kPlanned, kRegions},
-    {"inter_region_replication", NameKind::kPlanned, kRegions},
-    {"region_failover_priority", NameKind::kPlanned, kRegions},
     {"replication_factor", NameKind::kPlanned, kDistributedTables},
 });
 

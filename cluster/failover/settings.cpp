@@ -34,6 +34,10 @@ Settings Settings::From(const std::map<std::string, std::string>& values) {
     settings.wanted_acks = std::max(settings.wanted_acks, 1U);
     settings.min_acks = std::max(settings.min_acks, 0);
   }
+  // Also with two data nodes, which otherwise go on alone.
+  if (settings.sync_regions() && settings.min_acks < 0) {
+    settings.min_acks = 1;
+  }
   return settings;
 }
 

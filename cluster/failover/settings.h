@@ -35,6 +35,14 @@ struct Settings {
     return replication_mode == ReplicationMode::kAsync;
   }
 
+  bool multi_region() const {
+    return ha_mode == HaMode::kMultiRegion;
+  }
+
+  bool sync_regions() const {
+    return multi_region() && inter_region_replication == InterRegionReplication::kSync;
+  }
+
   bool FollowersServeReads() const {
     return read_from_followers.value_or(ha_mode != HaMode::kActivePassive);
   }

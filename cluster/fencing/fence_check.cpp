@@ -5,6 +5,7 @@
 
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 
 #include "base/pure.h"
 
@@ -46,7 +47,8 @@ bool CouldSucceed(const ClusterView& view, NodeId standby) {
   const uint64_t has = std::max(report.receive_lsn, report.replay_lsn).value();
   const bool near = primary == nullptr ||
                     primary->history.end.value() <= has + cluster.settings().max_switchover_lag;
-  return near && cluster.rule().IsVoter(standby) && failover::WhyExcluded(cluster, standby).empty();
+  return near && failover::MaySucceedPrimary(cluster, standby) &&
+         failover::WhyExcluded(cluster, standby).empty();
 }
 
 }  // namespace
@@ -86,6 +88,11 @@ std::string WhyFenceStopsWrites(const ClusterView& view, const failover::Voters&
     return "It is the primary, and no standby could take over.";
   }
   const uint32_t acks = cluster.settings().async() ? 0 : cluster.MinAcks();
+  const auto remote = std::ranges::count_if(
+      working, [&](NodeId id) { return IsRemote(cluster, cluster.rule().primary, id); });
+  if (NeedsRemoteAck(cluster) && remote < acks) {
+    return "Too few standbys would be left in other regions to acknowledge commits.";
+  }
   return working.size() > acks ? "" : "Too few standbys would be left to acknowledge commits.";
 }
 

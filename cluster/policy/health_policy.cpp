@@ -8,6 +8,7 @@
 #include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
 
 #include "base/pure.h"
@@ -245,7 +246,7 @@ std::string WhyNotPromotable(const HealthInputs& in) {
   if (in.cluster.appointment().node == in.node) {
     return "it is the primary";
   }
-  if (in.cluster.rule().IsVoter(in.node)) {
+  if (failover::MaySucceedPrimary(in.cluster, in.node)) {
     return "";
   }
   return failover::IsReserve(in.cluster, in.node)

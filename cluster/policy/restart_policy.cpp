@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "cluster/failover/regions.h"
 #include "cluster/policy/health_policy.h"
 
 #include "base/pure.h"
@@ -45,8 +46,11 @@ std::string WhyNotRestart(const RestartInputs& in, NodeId node) {
   }
   const failover::Rule& rule = cluster.rule();
   uint32_t left = 0;
-  for (const NodeId voter : rule.voters) {
-    const bool counts = voter != node && voter != rule.primary;
+  for (const auto& [voter, member] : cluster.members()) {
+    // A follower on the other side of the regions takes its place, if the mode allows that.
+    const bool counts =
+        voter != node && voter != rule.primary &&
+        (NeedsRemoteAck(cluster) ? rule.IsVoter(voter) : MaySucceedPrimary(cluster, voter));
     left += counts && HealthOf(in, voter) == Health::kHealthy ? 1 : 0;
   }
   // A group of two data nodes goes on with one: its commits wait for the other no longer than

@@ -56,6 +56,12 @@ constexpr CoreDefect kCore[] = {
     {"reserve-unused", Bug::kReserveUnused},
     {"observer-dropped", Bug::kObserverDropped},
     {"local-timelines", Bug::kLocalTimelines},
+    {"remote-ack-dropped", Bug::kRemoteAckDropped},
+    {"regions-tied", Bug::kRegionsTied},
+    {"region-order-ignored", Bug::kRegionOrderIgnored},
+    {"takeover-at-once", Bug::kTakeoverAtOnce},
+    {"echo-without-wal", Bug::kEchoWithoutWal},
+    {"takeover-unbounded", Bug::kTakeoverUnbounded},
 };
 #else
 constexpr std::span<const CoreDefect> kCore;
@@ -64,6 +70,7 @@ constexpr pgquorum::sim::WorldDefect<WorldBugs> kWorld[] = {
     {"pledge-not-durable", [](WorldBugs& bugs) { bugs.pledge_not_durable = true; }},
     {"foreign-forgotten", [](WorldBugs& bugs) { bugs.foreign_forgotten = true; }},
     {"foreign-sent", [](WorldBugs& bugs) { bugs.foreign_sent = true; }},
+    {"ack-after-lease", [](WorldBugs& bugs) { bugs.ack_after_lease = true; }},
     {"no-mark", [](WorldBugs& bugs) { bugs.no_mark = true; }},
 };
 constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);

@@ -54,6 +54,7 @@ constexpr const char* kNames[] = {
     "preference-changed",
     "node-excluded",
     "standby-lost",
+    "revoke-region-lost",
     "kill-node",
     "kill-all",
     "kill-backend",
@@ -125,6 +126,8 @@ void HitRevoke(pgquorum::sim::Coverage<Point>& coverage, Reason reason) {
       return coverage.Hit(Point::kRevokeAppointmentStuck);
     case Reason::kForceQuorum:
       return coverage.Hit(Point::kRevokeForceQuorum);
+    case Reason::kRegionLost:
+      return coverage.Hit(Point::kRevokeRegionLost);
     case Reason::kNone:
     case Reason::kListenerDead:
       return;

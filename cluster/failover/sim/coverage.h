@@ -57,6 +57,7 @@ enum class Point : std::size_t {
   kPreferenceChanged,
   kNodeExcluded,
   kStandbyLost,
+  kRevokeRegionLost,
   // Faults.
   kKillNode,
   kKillAll,

@@ -120,7 +120,7 @@ void World::PlanChaos() {
   if (rng_.Chance(1, 5)) {
     SetForAll("pgquorum.minimum_acks", "0");
   }
-  if (rng_.Chance(1, 10)) {
+  if (rng_.Chance(1, 10) && !stretched_) {
     ever_async_ = true;
     SetForAll("pgquorum.replication_mode", "async");
   }

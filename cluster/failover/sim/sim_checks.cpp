@@ -61,6 +61,8 @@ void World::NoteCommitted(const Appointment& was, Epoch was_epoch, bool was_sett
     accepted_loss_ = accepted_loss_ || (global_.recruiting() && global_.recruiting()->accept_loss &&
                                         global_.recruiting()->reason != Reason::kForceQuorum);
     if (global_.recruiting()) {
+      loss_ordered_ = loss_ordered_ || (global_.recruiting()->accept_loss &&
+                                        global_.recruiting()->reason != Reason::kRegionLost);
       HitRevoke(coverage_, global_.recruiting()->reason);
     }
   }
@@ -121,6 +123,9 @@ void World::CheckCommitStart(const Node& node) {
 void World::CheckAcknowledged(const Node& node, uint64_t row) {
   coverage_.Hit(Point::kCommitAcknowledged);
   acknowledged_at_ = now_;
+  if (stretched_) {
+    CheckRemoteCopy(node, row);
+  }
   bool loss_allowed = LossAllowed();
   if (!loss_allowed) {
     CheckQuorum(node, row);
@@ -159,6 +164,7 @@ void World::CheckSettled() {
   for (const Record& record : node.pg.wal) {
     rows.insert(record.row);
   }
+  CheckBoundedLoss(rows);
   bool loss_allowed = LossAllowed();
   for (uint64_t row : must_last_) {
     if (!rows.contains(row) && !loss_allowed) {

@@ -333,7 +333,10 @@ void World::PgRelease(Node& node) {
   bool drained = !node.pg.commits.empty();
   for (const Commit& commit : node.pg.commits) {
     if (commit.waiting && PgQuorum(node, commit.lsn)) {
-      CheckAcknowledged(node, commit.row);
+      // Only a takeover needs the gate's second look at the lease. Other runs do without it.
+      if (!stretched_ || bugs_.ack_after_lease || Clock(node) < node.pg.deadline) {
+        CheckAcknowledged(node, commit.row);
+      }
     } else {
       left.push_back(commit);
     }

@@ -136,6 +136,10 @@ bool World::AllJoined() {
     return false;
   }
   const Rule& rule = global_.rule();
+  const bool regional = global_.settings().multi_region();
+  if (regional && !HasRegionalVoters(*primary)) {
+    return false;
+  }
   for (Node& node : nodes_) {
     if (node.left) {
       continue;
@@ -151,7 +155,7 @@ bool World::AllJoined() {
         node.id == primary->id ||
         (node.pg.connection != 0 && (node.pg.upstream == primary->id || reshaped_) &&
          node.pg.durable + 3 >= primary->pg.durable && node.pg.admission == Admission::kClients);
-    if ((rule.IsVoter(node.id) == node.delayed && !reshaped_) || !streams) {
+    if ((rule.IsVoter(node.id) == node.delayed && !reshaped_ && !regional) || !streams) {
       return false;
     }
   }
@@ -163,7 +167,9 @@ bool World::AllJoined() {
 void World::Bootstrap() {
   static const std::pair<std::size_t, std::size_t> kSizes[] = {{2, 1}, {2, 1}, {3, 0}, {3, 0},
                                                                {3, 0}, {4, 0}, {5, 0}, {5, 0}};
-  auto [data, witnesses] = kSizes[rng_.Below(std::size(kSizes))];
+  static const std::pair<std::size_t, std::size_t> kStretched[] = {{2, 1}, {4, 0}, {4, 1}, {5, 0}};
+  auto [data, witnesses] = stretched_ ? kStretched[rng_.Below(std::size(kStretched))]
+                                      : kSizes[rng_.Below(std::size(kSizes))];
   std::size_t delayed = rng_.Chance(1, 6) ? 1 : 0;
   if (rng_.Chance(2, 3)) {
     snapshot_entries_ = rng_.Between(5, 40);
@@ -212,6 +218,9 @@ std::string World::Run() {
     Fail("the cluster did not come up: " + Describe());
   }
   RunUntil(now_ + 500 * kMs);
+  if (stretched_) {
+    Stretch();
+  }
   PlanChaos();
   RunUntil(now_ + kChaos);
   if (!no_copy_left_) {

@@ -36,7 +36,8 @@ struct WorldBugs {
   bool pledge_not_durable = false;  // a restart forgets it
   bool foreign_forgotten = false;   // nobody remembers a promotion by hand
   bool foreign_sent = false;        // a node that was promoted by hand goes on sending WAL
-  bool no_mark = false;             // a directory put back from a copy is taken for the own one
+  bool ack_after_lease = false;  // a commit that has its quorum is answered whatever the lease says
+  bool no_mark = false;          // a directory put back from a copy is taken for the own one
   // No defect: whether outages are measured too. A defect is to be caught by what it breaks.
   bool figures = true;
 };
@@ -131,6 +132,7 @@ struct Node {
   bool left = false;         // the cluster has forgotten it
   TimeNs stalled = 0;        // the last pause of the worker, and when it ended
   TimeNs stalled_at = 0;
+  std::size_t region = 0;
   TimeNs worker_paused_until = 0;
   TimeNs pg_paused_until = 0;
   int64_t drift_ppm = 0;
@@ -375,6 +377,19 @@ class World {
   void ReplayOnSchedule(Node& node);
   void CheckStandbyLoss();
 
+  // sim_regions.cpp
+  void Stretch();
+  void CutRegionOff(std::size_t region, TimeNs time);
+  std::vector<Node*> FollowersIn(std::size_t region);
+  Node* AwaitSuccessor(const Node& primary, TimeNs patience);
+  void LosePrimaryAlone(Node& primary);
+  void LoseRemoteRegion(Node& primary);
+  void LoseHomeRegion(Node& primary);
+  void LoseHomeRegionAfterStall(Node& primary);
+  bool HasRegionalVoters(const Node& primary);
+  void CheckRemoteCopy(const Node& primary, uint64_t row);
+  void CheckBoundedLoss(const std::unordered_set<uint64_t>& rows);
+
   // sim_figures.cpp
   void CheckFigures();
   bool Calm();
@@ -408,6 +423,9 @@ class World {
   bool chaos_ = false;
   bool clients_ = false;
   bool reshaped_ = seed_ % 10 == 2 || seed_ % 10 == 6;  // the run has sim_topology.cpp's changes
+  bool stretched_ = seed_ % 10 == 4;                    // ... sim_regions.cpp's
+  bool remote_ack_promised_ = false;
+  std::map<uint64_t, TimeNs> acknowledged_rows_;
   bool keep_exclusions_ = false;
   TimeNs acknowledged_at_ = 0;
 
@@ -426,6 +444,7 @@ class World {
   uint64_t snapshot_entries_ = 0;  // a Raft snapshot is taken after so many; 0: never
   std::map<Epoch, Rule> rule_of_;  // the latest version of each epoch's
   bool accepted_loss_ = false;
+  bool loss_ordered_ = false;   // ... by an administrator, so without a bound
   bool force_quorum_ = false;   // happened in this run
   bool majority_lost_ = false;  // ... and nobody has settled since
   bool no_copy_left_ = false;   // ... and those that are left are all half-repaired

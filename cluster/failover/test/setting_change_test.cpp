@@ -44,7 +44,6 @@ TEST_F(SettingChanges, EntriesHoldWhatEveryReleaseReads) {
 
 TEST_F(SettingChanges, BadInputIsRefused) {
   EXPECT_EQ(Alter("no_such", "1"), "42704");
-  EXPECT_EQ(Alter("ha_mode", "MULTI_REGION"), "0A000");
   EXPECT_EQ(Alter("ha_mode", "true"), "22023");
   EXPECT_EQ(Alter("min_quorum_size", "4"), "22023");
   for (const char* list : {",", "node2,", " ", "a b", "a\nb", "node2.t7"}) {
