@@ -3,8 +3,8 @@
 
 # The part of the boot that needs no server.
 set(BOOT_SOURCES boot/clone_spaces.cpp boot/clone_swap.cpp boot/data_layout.cpp boot/program.cpp boot/repair.cpp
-                 boot/rewind.cpp boot/rewind_target.cpp)
-pgquorum_pure_library(pgquorum_boot ${BOOT_SOURCES} LIBS pgquorum_identity)
+                 boot/abandoned_wal.cpp boot/rewind.cpp boot/rewind_target.cpp)
+pgquorum_pure_library(pgquorum_boot ${BOOT_SOURCES} LIBS pgquorum_backup pgquorum_identity)
 pgquorum_test(repair_test boot/test/repair_test.cpp LIBS pgquorum_boot)
 if(PGQUORUM_PURE_ONLY)
   return()

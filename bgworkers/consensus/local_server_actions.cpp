@@ -307,6 +307,12 @@ Status LocalServer::Repair(identity::Intent::Kind kind, NodeId source, Epoch epo
   intent.epoch_generation = epoch.generation;
   intent.epoch_number = epoch.number;
   intent.reason = facts_.detail;
+  intent.keep_wal =
+      std::ranges::any_of(cluster.history(), [&](const failover::HistoryEntry& entry) {
+        return entry.timeline > facts_.history.timeline &&
+               (entry.reason == failover::Reason::kForced ||
+                entry.reason == failover::Reason::kRegionLost);
+      });
   intent.attempts = given_up ? identity::kMaxRecloneAttempts - 1 : facts_.repair_attempts;
   intent.last_error = repair_error_;  // for want of room the next copy is made otherwise
   Status saved = identity::Save(paths_.state_directory + "/" + identity::kIntentFile, intent);

@@ -192,6 +192,9 @@ std::string Intent::Format() const {
   record.SetNumber("attempts", attempts);
   record.SetNumber("touched", touched ? 1 : 0);
   record.Set("last_error", last_error);
+  if (keep_wal) {
+    record.SetNumber("keep_wal", 1);
+  }
   return record.Format();
 }
 
@@ -213,6 +216,7 @@ Result<Intent> Intent::Parse(std::string_view text) {
   intent.attempts = static_cast<uint32_t>(fields.Number("attempts"));
   intent.touched = fields.Number("touched") != 0;
   intent.last_error = fields.Text("last_error");
+  intent.keep_wal = record.value().Get("keep_wal").ok();
   return Finish(fields, intent);
 }
 

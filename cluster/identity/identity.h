@@ -106,6 +106,7 @@ struct Intent {
   uint32_t attempts = 0;
   bool touched = false;
   std::string last_error;
+  bool keep_wal = false;  // what a rewind discards may hold acknowledged commits
   bool operator==(const Intent&) const = default;
 
   std::string Format() const;

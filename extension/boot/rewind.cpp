@@ -9,6 +9,7 @@
 #include "cluster/identity/files.h"
 #include "cluster/identity/repair_failure.h"
 #include "cluster/identity/start_guard.h"
+#include "extension/boot/abandoned_wal.h"
 #include "extension/boot/data_layout.h"
 #include "extension/boot/rewind_target.h"
 
@@ -21,6 +22,7 @@ constexpr char kRewindLock[] = "pgquorum: a rewind of this directory is unfinish
 
 // From pg_rewind's output.
 constexpr char kCommonCheckpoint[] = "rewinding from last common checkpoint at ";
+constexpr char kDiverged[] = "servers diverged at WAL location ";
 constexpr char kChangesBegin[] = "need to copy";
 
 constexpr char kAllSegments[] = "0000000000000000";
@@ -159,7 +161,8 @@ bool RewindLeftTargetUntouched(const std::string& output) {
          (IsTransientFailure(output) || std::any_of(kSigns.begin(), kSigns.end(), says));
 }
 
-RewindRun Rewind(const RepairPaths& paths, const std::string& source, const OnLine& log) {
+RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
+                 const std::string& source, const OnLine& log) {
   // Crash recovery ends in a record that the primary never wrote, so the source is tried first.
   ProgramResult probe = Probe(paths, source);
   const bool reached = probe.output.find(kCommonCheckpoint) != std::string::npos;
@@ -180,6 +183,14 @@ RewindRun Rewind(const RepairPaths& paths, const std::string& source, const OnLi
       return failed;
     }
     probe = Probe(paths, source);
+  }
+  const std::optional<uint64_t> fork = LeadingLsn(TextAfter(probe.output, kDiverged));
+  if (intent.keep_wal && fork) {
+    // The loss was accepted, so a failure does not keep the node out of the cluster.
+    const Status kept = KeepAbandonedWal(paths, intent.epoch_number, *fork);
+    if (!kept.ok() && log != nullptr) {
+      log(("the abandoned WAL is not kept in full: " + kept.message()).c_str());
+    }
   }
   return RewindStopped(paths, source, FirstSegment(paths, probe.output), log);
 }

@@ -19,7 +19,8 @@ struct RewindRun {
 };
 
 // The intent must be durably touched before.
-RewindRun Rewind(const RepairPaths& paths, const std::string& source, const OnLine& log);
+RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
+                 const std::string& source, const OnLine& log);
 
 // Removes the backup_label that keeps other servers out during a rewind, once the directory is
 // whole.

@@ -1,0 +1,123 @@
+#include "extension/boot/abandoned_wal.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+#include <set>
+
+#include "cluster/archive/wal_file.h"
+#include "cluster/backup/text.h"
+#include "cluster/backup/wal_dump.h"
+#include "cluster/identity/files.h"
+#include "extension/boot/clone_spaces.h"
+#include "extension/boot/data_layout.h"
+#include "extension/boot/program.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::boot {
+namespace {
+
+namespace fs = std::filesystem;
+using failover::Lsn;
+
+constexpr std::size_t kMaxListedCommits = 1'000'000;
+constexpr std::size_t kKeptRewinds = 3;
+constexpr uint64_t kMaxKeptBytes = uint64_t{1} << 30;
+
+using Segments = std::map<fs::path, archive::WalFile>;
+
+// By position: a segment in which a timeline begins repeats records of the one before.
+std::map<Lsn, std::string> FindCommits(const RepairPaths& paths, const Segments& segments,
+                                       Lsn fork) {
+  std::map<Lsn, std::string> commits;
+  const auto collect = [&commits](const char* line) {
+    for (const backup::WalEvent& event : backup::ParseWalDump(line)) {
+      if (event.kind == backup::WalEvent::Kind::kCommit && commits.size() < kMaxListedCommits) {
+        commits[event.lsn] = std::to_string(event.xid) + " " + failover::ToString(event.lsn) + " " +
+                             event.time + "+00\n";
+      }
+    }
+  };
+  std::set<failover::Timeline> read;
+  for (const auto& [path, file] : segments) {
+    if (read.insert(file.timeline).second) {
+      // It always ends with an error, where the WAL does.
+      RunProgram({"/usr/bin/env", "TZ=UTC", paths.bin_directory + "/pg_waldump",
+                  "--path=" + path.parent_path().string(), "--rmgr=Transaction",
+                  "--timeline=" + std::to_string(file.timeline.value()),
+                  "--start=" + failover::ToString(std::max(fork, file.start))},
+                 collect);
+    }
+  }
+  return commits;
+}
+
+Status RemoveOldRewinds(const fs::path& root) {
+  const Result<std::vector<std::string>> names = ListDirectory(root);
+  std::set<uint64_t> epochs;
+  for (const std::string& name : names.ok() ? names.value() : std::vector<std::string>()) {
+    if (const std::optional<uint64_t> epoch = backup::ParseUnsigned(name)) {
+      epochs.insert(*epoch);
+    }
+  }
+  std::error_code error;
+  for (; epochs.size() > kKeptRewinds && !error; epochs.erase(epochs.begin())) {
+    fs::remove_all(root / std::to_string(*epochs.begin()), error);
+  }
+  return error ? FileFailed("remove", root, error) : names.status();
+}
+
+// The Raft log is on the same file system, so half of its free space stays free.
+Status CopySegments(const Segments& segments, uint64_t segment_size, const fs::path& directory) {
+  std::error_code error;
+  const uint64_t room =
+      std::min<uint64_t>(kMaxKeptBytes, fs::space(directory, error).available / 2);
+  if (segments.size() * segment_size > room) {
+    return Status::Error("53100", "it exceeds 1 GB, or half of the state directory's free space");
+  }
+  for (const auto& [path, file] : segments) {
+    if (fs::copy_file(path, directory / path.filename(), error); error) {
+      return FileFailed("copy", path, error);
+    }
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork) {
+  const fs::path root = fs::path(paths.state_directory) / "abandoned";
+  const fs::path directory = root / std::to_string(epoch);
+  const fs::path wal = fs::path(paths.data_directory) / kWalDirectory;
+  const Result<std::vector<std::string>> names = ListDirectory(wal);
+  if (!names.ok() || identity::FileExists(directory / "commits")) {
+    return names.status();
+  }
+  Segments segments;
+  for (const std::string& name : names.value()) {
+    const archive::WalFile file = archive::ParseWalFile(name, paths.wal_segment_size);
+    if (file.kind == archive::WalFile::Kind::kSegment &&
+        file.start.value() + paths.wal_segment_size > fork) {
+      segments[wal / name] = file;
+    }
+  }
+  const std::map<Lsn, std::string> commits = FindCommits(paths, segments, Lsn(fork));
+  if (commits.empty()) {
+    return Status::Ok();
+  }
+  std::string list;
+  for (const auto& [lsn, line] : commits) {
+    list += line;
+  }
+  // The last record may end in the next segment.
+  const Lsn end = commits.rbegin()->first + paths.wal_segment_size;
+  std::erase_if(segments, [end](const auto& segment) { return segment.second.start > end; });
+  Status status = identity::MakeDirectory(root);
+  status = status.ok() ? identity::MakeDirectory(directory) : status;
+  status = status.ok() ? identity::WriteFileDurably(directory / "commits", list) : status;
+  status = status.ok() ? RemoveOldRewinds(root) : status;
+  return status.ok() ? CopySegments(segments, paths.wal_segment_size, directory) : status;
+}
+
+}  // namespace pgquorum::boot

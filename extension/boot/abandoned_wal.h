@@ -1,0 +1,18 @@
+// Evidence of the commits that a rewind is about to discard.
+//
+// STATE/abandoned/EPOCH holds the file "commits", with a line "XID LSN TIME" for each, and the WAL
+// segments from the fork to the last of them. The three newest such directories are kept.
+#pragma once
+
+#include <cstdint>
+
+#include "extension/boot/repair.h"
+
+namespace pgquorum::boot {
+
+// The server is stopped. Does nothing if no commit follows `fork`, or if this epoch has its files.
+Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork);
+
+}  // namespace pgquorum::boot
+
+#include "base/pure.h"
