@@ -71,6 +71,17 @@ constexpr char kBackupProblem[] =
     "SELECT CASE status WHEN 'ok' THEN '' ELSE coalesce(problem, 'there is no backup yet') END "
     "FROM system.backup_status";
 
+constexpr char kAbsentInstances[] =
+    "SELECT format('%s is no instance', node_id) FROM system.topology "
+    "WHERE role <> 'witness' AND apply_delay IS NULL AND NOT EXISTS "
+    "(SELECT FROM system.fusion_members WHERE node_name = node_id AND state = 'member')";
+
+constexpr char kRegionProblems[] =
+    "SELECT format('%s: %s', coalesce(region, nodes::text), problem) FROM system.regions "
+    "WHERE problem IS NOT NULL "
+    "UNION ALL SELECT format('the %s is %s', upper(objective), status) FROM system.dr_objectives "
+    "WHERE scenario = 'region' AND status <> 'met'";
+
 double ToNumber(const std::optional<std::string>& text) {
   return std::strtod(text.value_or("").c_str(), nullptr);
 }
@@ -137,6 +148,15 @@ Result<doctor::Names> AskFencingProblems(Connection& connection, const doctor::F
   return AskNames(connection, by_power
                                   ? std::string(kFencingProblems) + " UNION ALL " + kMissingAgents
                                   : kFencingProblems);
+}
+
+Result<doctor::Names> AskRegionProblems(Connection& connection) {
+  const Result<doctor::Names> regions = AskNames(connection, "SELECT region FROM system.regions");
+  if (regions.ok() && regions.value().empty()) {
+    return WrongState("the cluster has no regions")
+        .WithHint("Keep a copy of the data in another region, and rehearse its use.");
+  }
+  return AskNames(connection, kRegionProblems);
 }
 
 std::optional<int64_t> ReadKernelNumber(const std::string& path) {
@@ -249,6 +269,8 @@ Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
           ? WrongState("pgquorum takes no backups")
                 .WithHint("Call system.configure_backup(), or take and test your own.")
           : Result<std::string>(backups.value().front());
+  facts.absent_instances = AskNames(connection, kAbsentInstances);
+  facts.region_problems = AskRegionProblems(connection);
   facts.machine =
       arguments.target.data.empty()
           ? Result<doctor::Machine>(

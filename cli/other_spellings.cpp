@@ -188,30 +188,11 @@ Result<Output> PatroniSwitchover(const Arguments& arguments) {
   return RunFailover(failover);
 }
 
-Handler NotBuilt(const char* capability, const char* instead) {
-  return [=](const Arguments&) -> Result<Output> {
-    return Status::Error("0A000", std::string(capability) + " not supported yet").WithHint(instead);
-  };
-}
-
-std::vector<Verb> VerbsOfLaterVersions() {
-  const Handler regions =
-      NotBuilt("standby clusters in other regions are",
-               "An observer keeps a distant copy: pgquorum cluster join --observer");
-  const auto later_flag = [](const char* names) {
-    return FlagParameter(names, "Not supported yet");
-  };
-  return {ActionVerb("geo-replication-status", "Not supported yet: show the other regions", {},
-                     regions),
-          ActionVerb("promote-to-primary", "Not supported yet: promote a standby region",
-                     {later_flag("--force")}, regions)};
-}
-
 }  // namespace
 
 std::vector<Verb> OtherSpellings() {
   const Parameter cluster = TextParameter("cluster", "Refuse if the cluster has another name");
-  std::vector<Verb> verbs = {
+  return {
       ReportVerb("cluster-status", "Show the primary, the other nodes and the quorum", {},
                  ClusterSummary),
       ReportVerb("replication-status", "Show whether this node streams WAL, and its lag", {},
@@ -235,9 +216,6 @@ std::vector<Verb> OtherSpellings() {
                   FlagParameter("--force", "Do not ask for confirmation on a terminal"),
                   TimeoutParameter().Default("60"), DryRunParameter()},
                  PatroniSwitchover)};
-  const std::vector<Verb> later = VerbsOfLaterVersions();
-  verbs.insert(verbs.end(), later.begin(), later.end());
-  return verbs;
 }
 
 }  // namespace pgquorum::cli

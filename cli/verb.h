@@ -140,6 +140,7 @@ std::vector<Verb> ReportVerbs();
 std::vector<Verb> ConfigVerbs();
 std::vector<Verb> AlertVerbs();
 std::vector<Verb> RacVerbs();
+std::vector<Verb> RegionVerbs();
 std::vector<Verb> OtherSpellings();
 Verb DoctorVerb();
 Verb ScriptVerb();

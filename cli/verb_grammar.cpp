@@ -15,6 +15,7 @@ const char* GroupSummary(const std::string& name) {
   return name == "stats"    ? "Resource usage and replication figures"
          : name == "alert"  ? "Alert rules and their state"
          : name == "backup" ? "Backups and their repository"
+         : name == "dr"     ? "Regions and disaster recovery"
          : name == "rac"    ? "Cache Fusion: several instances on shared storage"
          : name == "config" ? "Settings of the cluster"
                             : "";
@@ -156,8 +157,8 @@ void AddCommonOptions(CLI::App& command, CommonOptions& common) {
 void AddTableVerbs(CLI::App& app, CommonOptions& common, Action& action) {
   for (const std::vector<Verb>& table :
        {NodeVerbs(), ClusterVerbs(), ReportVerbs(), ConfigVerbs(), AlertVerbs(), RacVerbs(),
-        BackupVerbs(), std::vector<Verb>{DoctorVerb(), ScriptVerb()}, OtherSpellings(),
-        HelpVerbs(app)}) {
+        RegionVerbs(), BackupVerbs(), std::vector<Verb>{DoctorVerb(), ScriptVerb()},
+        OtherSpellings(), HelpVerbs(app)}) {
     for (const Verb& verb : table) {
       AddVerb(app, verb, common, action);
     }

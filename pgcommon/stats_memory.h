@@ -57,6 +57,9 @@ struct WorkerStats {
   int64_t backup_working = -1;  // all unknown without a backup repository
   int64_t backup_last_us = -1;
   int64_t backup_pending_jobs = -1;
+  int64_t region_lag_us = -1;
+  int64_t failing_regions = -1;
+  int64_t missed_objectives = -1;
 };
 
 struct AlertCounters {

@@ -148,7 +148,10 @@ std::vector<SettingInEffect> SettingsInEffect(const failover::ClusterState& clus
     if (cluster.setting_values().contains(text.name)) {
       source = "cluster";
     } else if (info->fallback.empty() && text.value != text.default_value) {
-      source = "pgquorum.replication_mode";  // semi_sync has other defaults
+      // Both modes have other defaults.
+      source = cluster.settings().replication_mode == failover::Settings::ReplicationMode::kSemiSync
+                   ? "pgquorum.replication_mode"
+                   : "pgquorum.inter_region_replication";
     }
     settings.push_back({std::move(text), info, std::move(source)});
   }

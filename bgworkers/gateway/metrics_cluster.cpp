@@ -138,6 +138,11 @@ void AddArchive(const shared::WorkerStats& worker, MetricsPage& page) {
              "When the newest backup that can be restored ended.");
   page.Gauge("backup_pending_jobs", worker.backup_pending_jobs,
              "Backup jobs that are queued or running.");
+  page.Gauge("regions_lag_seconds", FromMicro(worker.region_lag_us),
+             "The largest lag in system.regions.");
+  page.Gauge("regions_failing", worker.failing_regions, "Rows of system.regions with a problem.");
+  page.Gauge("dr_missed_objectives", worker.missed_objectives,
+             "Rows of system.dr_objectives that are missed, violated or overdue.");
 }
 
 void AddGate(const http::Node& node, const shared::Root& root, const ClusterReading& cluster,

@@ -257,6 +257,22 @@ Finding Backups(const Facts& facts) {
              : Found(Level::kFailure, facts.backup_problem.value(), "See pgquorum backup jobs.");
 }
 
+Finding CacheFusion(const Facts& facts) {
+  if (facts.cluster_settings.ok() &&
+      SettingOf(facts.cluster_settings.value(), "pgquorum.ha_mode") != "rac") {
+    return Fine("not in use");
+  }
+  return NoneOf(facts.absent_instances, Level::kFailure,
+                "every data node shares the storage and its pages",
+                "pgquorum rac status gives the reason for each node.");
+}
+
+Finding DisasterRecovery(const Facts& facts) {
+  return NoneOf(facts.region_problems, Level::kWarning,
+                "another region has the data, and a switchover between regions was tried",
+                "See pgquorum dr status and dr objectives. Rehearse with pgquorum dr switchover.");
+}
+
 // What no member can see.
 struct ManualCheck {
   const char* check;
@@ -266,7 +282,6 @@ constexpr ManualCheck kManualChecks[] = {
     {"clients", "Connect through a load balancer, a virtual IP or a multi-host string."},
     {"service-manager", "Check that each server is restarted after kill -9."},
     {"network-redundancy", "Give each machine two network interfaces."},
-    {"disaster-recovery", "Keep a copy of the data in another region, and rehearse its use."},
     {"runbooks", "Keep the runbooks where the person on call finds them."}};
 
 }  // namespace
@@ -294,7 +309,9 @@ std::vector<Rule> ClusterRules() {
           {"alert-delivery", AlertDelivery},
           {"firing-alerts", FiringAlerts},
           {"wal-archive", Archive},
-          {"backups", Backups}};
+          {"backups", Backups},
+          {"cache-fusion", CacheFusion},
+          {"disaster-recovery", DisasterRecovery}};
 }
 
 std::vector<Finding> Examine(const Facts& facts) {

@@ -72,6 +72,8 @@ struct Facts {
   Result<Names> notifying_conditions = NotGathered();  // of the alert rules that notify somebody
   Result<Names> delivery_problems = NotGathered();
   Result<Names> firing_alerts = NotGathered();
+  Result<Names> absent_instances = NotGathered();
+  Result<Names> region_problems = NotGathered();
   Result<std::string> backup_problem = NotGathered();   // empty: there is a backup, and none fails
   Result<std::string> archive_problem = NotGathered();  // empty: the WAL is being archived
   Result<Machine> machine = NotGathered();

@@ -33,6 +33,8 @@ Facts Exemplary() {
       Names{"cluster.has_quorum = false", "node.status = 'failed'", "replication.lag_ms > 5000"};
   facts.archive_problem = std::string();
   facts.backup_problem = std::string();
+  facts.absent_instances = Names();
+  facts.region_problems = Names();
   facts.machine = Machine{3000, 0.5, false, false, 2};
   return facts;
 }

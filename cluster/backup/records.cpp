@@ -132,6 +132,17 @@ bool BackupState::CanRecoverLatest() const {
   return std::ranges::any_of(backups, &BackupSet::wal_open);
 }
 
+const Job* BackupState::LastTestRestore() const {
+  const Job* last = nullptr;
+  for (const auto& [id, job] : jobs) {
+    if (job.kind == JobKind::kTestRestore && job.state == JobState::kSucceeded && repository &&
+        job.repository == repository->id) {
+      last = &job;
+    }
+  }
+  return last;
+}
+
 Job BackupState::NewJob(JobKind kind, std::string requested_by, int64_t now_us) const {
   Job job;
   job.id = jobs.empty() ? 1 : jobs.rbegin()->first + 1;

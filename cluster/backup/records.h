@@ -117,6 +117,8 @@ struct BackupState {
 
   // Every point from the end of some backup up to the archived position can be recovered.
   bool CanRecoverLatest() const;
+  // The newest that has succeeded, or null. It is kept: it shows how long a restore takes.
+  const Job* LastTestRestore() const;
   Job NewJob(JobKind kind, std::string requested_by, int64_t now_us) const;
 };
 

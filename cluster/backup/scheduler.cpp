@@ -225,8 +225,10 @@ Write StepJobs(const RecordStore& records, const BackupState& state, uint64_t re
 }
 
 Write Prune(const RecordStore& records, const BackupState& state) {
-  if (state.jobs.size() > kMaxEndedJobs && !state.jobs.begin()->second.pending()) {
-    return Replace(records, kJobSpace, std::to_string(state.jobs.begin()->first), "");
+  const auto oldest = std::ranges::find_if(
+      state.jobs, [&](const auto& job) { return &job.second != state.LastTestRestore(); });
+  if (state.jobs.size() > kMaxEndedJobs && !oldest->second.pending()) {
+    return Replace(records, kJobSpace, std::to_string(oldest->first), "");
   }
   for (const auto& [name, point] : state.points) {
     const auto reaches = [lsn = point.lsn](const BackupSet& backup) {

@@ -48,14 +48,23 @@ const DataNode* Balancer::Choose(const Topology& topology, std::span<const Candi
             (!standby.node->lags && standby.position.timeline == primary->position.timeline));
   };
   qualified_.clear();
-  uint64_t fewest = UINT64_MAX;
   for (const Candidate& candidate : candidates) {
     if (candidate.node->takes_reads && Share(topology, *candidate.node) > 0 &&
         ServesWorkload(topology, candidate, request) &&
         (candidate.primary || is_current(candidate))) {
       qualified_.push_back(&candidate);
-      fewest = std::min(fewest, candidate.busy_backends);
     }
+  }
+  // A read leaves the router's region only if no node there can serve it. The primary can, unless
+  // a policy names other nodes.
+  const bool local_primary = primary != candidates.end() && !primary->remote;
+  const bool local_reader = !std::ranges::all_of(qualified_, &Candidate::remote);
+  std::erase_if(qualified_, [&](const Candidate* c) {
+    return c->remote && (local_reader || (local_primary && !c->node->olap && !c->node->oltp));
+  });
+  uint64_t fewest = UINT64_MAX;
+  for (const Candidate* candidate : qualified_) {
+    fewest = std::min(fewest, candidate->busy_backends);
   }
   const DataNode* chosen = nullptr;
   int64_t total = 0;

@@ -16,6 +16,7 @@ struct Candidate {
   bool primary = false;
   WalPosition position;
   uint64_t busy_backends = 0;
+  bool remote = false;  // in another region than the router
 };
 
 struct ReadRequest {

@@ -104,9 +104,10 @@ struct DataNode {
   bool oltp = false;  // named by a workload policy of this type
   bool olap = false;
   bool routes = true;  // it may run a router
+  std::string region = {};
   static auto Fields(auto& v) {
     return std::tie(v.id, v.name, v.host, v.port, v.router_port, v.weight, v.health_score, v.failed,
-                    v.out_of_service, v.takes_reads, v.lags, v.oltp, v.olap, v.routes);
+                    v.out_of_service, v.takes_reads, v.lags, v.oltp, v.olap, v.routes, v.region);
   }
 };
 

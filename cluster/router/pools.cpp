@@ -78,7 +78,8 @@ Pool* Pools::Route(const Wish& wish) {
           pool != pools_.end() && pool->second->backs_off() && pool->second->size() == 0;
       if (Admits(link.get(), wish.purpose) && !refuses) {
         candidates_.push_back({&link->node(), link.get() == view_.primary(),
-                               link->status()->position, nodes_[id].lent});
+                               link->status()->position, nodes_[id].lent,
+                               link->node().region != view_.own().node().region});
       }
     }
     if (const DataNode* node = balancer_.Choose(view_.topology(), candidates_, wish.read)) {

@@ -180,6 +180,14 @@ groups:
           summary: "The backups of cluster {{ $labels.cluster }} fail"
           description: "system.backup_status gives the reason."
 
+      - alert: RegionBehind
+        expr: max by (cluster) (pgquorum_regions_failing) > 0 or max by (cluster) (pgquorum_regions_lag_seconds) > 5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A region of cluster {{ $labels.cluster }} lags or fails"
+          description: "system.regions gives the reason."
+
       - alert: NotificationsFailing
         expr: increase(pgquorum_alert_notifications_total{outcome="dropped"}[15m]) > 0
         labels: {severity: warning}

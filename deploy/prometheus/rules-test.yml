@@ -329,6 +329,20 @@ tests:
               summary: "The WAL archive of cluster a has a gap"
               description: "Take a new base backup; see system.wal_archive_gaps."
 
+  - name: RegionBehind
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_regions_lag_seconds{cluster="a",instance="n1"}', values: 6+0x3}
+      - {series: 'pgquorum_regions_lag_seconds{cluster="b",instance="n9"}', values: 4+0x3}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RegionBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a}
+            exp_annotations:
+              summary: "A region of cluster a lags or fails"
+              description: "system.regions gives the reason."
+
   - name: BackupFailing
     interval: 1m
     input_series:

@@ -26,14 +26,6 @@ COMMENT ON FUNCTION system.grant_replication(name) IS 'gives a role the attribut
 REVOKE ALL ON FUNCTION system.grant_replication(name) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.grant_replication(name) TO pgquorum_admin;
 
-CREATE FUNCTION system.add_region(name text, nodes text[])
-RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RAISE feature_not_supported USING MESSAGE = 'regions are not supported yet', HINT = 'Make distant nodes observers with system.set_node_role().';
-END
-$$;
-COMMENT ON FUNCTION system.add_region(text, text[]) IS 'not supported yet: fails with SQLSTATE 0A000';
-
 CREATE FUNCTION system.rebalance_data(from_nodes text[], to_node text, strategy text DEFAULT 'gradual')
 RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -43,7 +35,5 @@ END
 $$;
 COMMENT ON FUNCTION system.rebalance_data(text[], text, text) IS 'not supported yet: fails with SQLSTATE 0A000';
 
-REVOKE ALL ON FUNCTION system.remove_node(text, interval, boolean), system.add_region(text, text[]),
-  system.rebalance_data(text[], text, text) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION system.remove_node(text, interval, boolean), system.add_region(text, text[]),
-  system.rebalance_data(text[], text, text) TO pgquorum_admin;
+REVOKE ALL ON FUNCTION system.remove_node(text, interval, boolean), system.rebalance_data(text[], text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.remove_node(text, interval, boolean), system.rebalance_data(text[], text, text) TO pgquorum_admin;

@@ -2,6 +2,7 @@
 #include "bgworkers/consensus/registry.h"
 #include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/node_role.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/state_helpers.h"
 
 namespace pgquorum::consensus {
@@ -16,7 +17,9 @@ Outcome RoleInForce(const NodeState& state, failover::NodeId node, failover::Nod
   const bool counts = state.cluster.IsVoterOfAnyRule(node);
   const bool done = role == failover::NodeRole::kObserver
                         ? !votes && !counts
-                        : votes && (counts || !member->data() || IsReserve(state.cluster, node));
+                        : (votes || node == RaftAbstainer(state.cluster)) &&
+                              (counts || MaySucceedPrimary(state.cluster, node) ||
+                               !member->data() || IsReserve(state.cluster, node));
   return done ? Outcome("node " + member->info.name + " has the role " + ToString(role))
               : std::nullopt;
 }

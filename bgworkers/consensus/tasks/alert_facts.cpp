@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "bgworkers/consensus/backup_gossip.h"
+#include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/alerts/alert.h"
 #include "cluster/archive/progress.h"
@@ -127,6 +128,13 @@ void ObserveBackups(const NodeState& state, alerts::Instance& cluster) {
   }
 }
 
+void ObserveRecovery(const NodeState& state, alerts::Instance& cluster) {
+  const RecoveryHealth health = JudgeRecovery(state);
+  cluster.Set("regions.failing", Figure(health.failing_regions), health.region_problem);
+  cluster.Set("regions.lag_ms", Figure(health.region_lag_ms));
+  cluster.Set("dr.missed_objectives", Figure(health.missed_objectives), health.objective_problem);
+}
+
 void ObserveSites(const NodeState& state, alerts::Instance& cluster) {
   ByteReader in(state.Gossip(state.cluster.appointment().node, kSiteTopic));
   for (const char* subject :
@@ -233,6 +241,7 @@ alerts::Observation Observe(const NodeState& state, bool has_quorum, bool judge_
   seen.cluster.Set("cluster.failed_nodes", Figure(failed));
   ObserveArchive(state, seen.cluster);
   ObserveBackups(state, seen.cluster);
+  ObserveRecovery(state, seen.cluster);
   ObserveSites(state, seen.cluster);
   ObserveFailovers(state.cluster, seen.failovers);
   return seen;

@@ -5,6 +5,7 @@
 #include "bgworkers/consensus/child_process.h"
 #include "bgworkers/consensus/order_support.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/routing_records.h"
 #include "cluster/failover/topology.h"
 #include "cluster/router/control.h"
@@ -85,6 +86,7 @@ router::DataNode RoutedNode(const NodeState& state, const failover::Member& memb
                 health.status == shared::MemberStatus::kUnknown;
   node.out_of_service = IsFenced(cluster, member.id) || IsDrained(cluster, member.id);
   node.routes = member.info.voting;
+  node.region = cluster.settings().multi_region() ? RegionOf(cluster, member.id) : "";
   node.takes_reads = !HasTag(cluster, member.id, failover::kNoLoadBalanceTag) &&
                      ApplyDelayMs(cluster, member.id) == 0;
   node.lags = !primary && (health.streaming == 0 || health.lag_us < 0 ||

@@ -7,6 +7,7 @@
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/host_probe.h"
 #include "bgworkers/consensus/local_server.h"
+#include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/task.h"
 #include "cluster/archive/progress.h"
 #include "cluster/stats/lag_tracker.h"
@@ -123,6 +124,13 @@ void MeasureBackups(const NodeState& state, shared::WorkerStats& out) {
   }
 }
 
+void MeasureRecovery(const NodeState& state, shared::WorkerStats& out) {
+  const RecoveryHealth health = JudgeRecovery(state);
+  out.region_lag_us = std::max<int64_t>(health.region_lag_ms * 1000, -1);
+  out.failing_regions = health.failing_regions;
+  out.missed_objectives = health.missed_objectives;
+}
+
 class StatsTask : public Task {
  public:
   TimeNs Step(const NodeState& state, TaskHost& host) override {
@@ -146,6 +154,7 @@ class StatsTask : public Task {
       CountFailovers(state, counted);
       MeasureArchive(state, counted);
       MeasureBackups(state, counted);
+      MeasureRecovery(state, counted);
       shmem::AttachStats()->worker.Publish(counted);
     }
     due_ = now + stats::kSecondNs;

@@ -1,4 +1,5 @@
 // system.topology, system.node_tags and system.expected_nodes.
+#include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
 
 #include "bgworkers/consensus/registry.h"
@@ -19,7 +20,10 @@ const char* PlaceInQuorum(const failover::ClusterState& cluster, const failover:
   if (rule.IsVoter(member.id)) {
     return rule.IsSync(member.id) ? "synchronous" : "potential";
   }
-  return member.info.voting && IsReserve(cluster, member.id) ? "reserve" : "none";
+  return MaySucceedPrimary(cluster, member.id) ||
+                 (member.info.voting && IsReserve(cluster, member.id))
+             ? "reserve"
+             : "none";
 }
 
 void TopologyRows(const FunctionCall& /*call*/, const NodeState& state, shared::RowWriter& rows) {

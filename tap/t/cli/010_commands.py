@@ -114,14 +114,6 @@ def every_report_works_for_a_monitoring_role(test, cluster):
     assert "pgquorum_operator" in shell("cluster pause", code=1).stderr
 
 
-def later_capabilities_are_refused(test, cluster):
-    shell = Shell(cluster, "node1")
-    host = cluster.nodes["node1"].host
-    for line in (f"--host {host} geo-replication-status", f"--host {host} promote-to-primary --force"):
-        refusal = shell(line, code=1, cwd=cluster.directory).stderr
-        assert "not supported yet" in refusal and "0A000" in refusal and "hint" in refusal, refusal
-
-
 def no_option_is_accepted_and_ignored(test, cluster):
     shell = Shell(cluster, "node1")
     for line in (f"sandbox status --dir {cluster.directory} --user x", "cluster status --interval 1", "node stop",
@@ -265,7 +257,7 @@ def help_comes_from_the_grammar(test, cluster):
 
 
 main(sql_on_standard_input, status_in_every_spelling, every_report_works_for_a_monitoring_role,
-     later_capabilities_are_refused, no_option_is_accepted_and_ignored, dry_runs_change_nothing,
+     no_option_is_accepted_and_ignored, dry_runs_change_nothing,
      a_saved_configuration_can_be_restored, doctor_says_what_to_change, the_extension_of_the_last_release_still_serves,
      a_terminal_gets_color_and_nothing_else, help_comes_from_the_grammar, a_fence_is_set_and_lifted,
      a_role_that_reaches_only_its_own_database, shared=three_nodes)

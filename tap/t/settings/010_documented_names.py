@@ -16,9 +16,9 @@ MANUAL = (
     ("ALTER SYSTEM SET ha_mode = 'active_active';", "active_active"),
     ("ALTER SYSTEM SET min_quorum_size = 2;  -- (N/2 + 1)", "2"),
     ("ALTER SYSTEM SET read_from_followers = true;", "on"),
-    ("ALTER SYSTEM SET ha_mode = 'multi_region';", "0A000"),
-    ("ALTER SYSTEM SET inter_region_replication = 'async';", "0A000"),
-    ("ALTER SYSTEM SET region_failover_priority = 'us-west,us-east';", "0A000"),
+    ("ALTER SYSTEM SET ha_mode = 'multi_region';", "multi_region"),
+    ("ALTER SYSTEM SET inter_region_replication = 'async';", "async"),
+    ("ALTER SYSTEM SET region_failover_priority = 'us-west,us-east';", "42704"),  # regions/001 defines them first
     ("ALTER SYSTEM SET fencing_mode = 'automatic';", "automatic"),
     ("ALTER SYSTEM SET fencing_method = 'power_management'; -- or 'network_isolation'", "power_management"),
     ("ALTER SYSTEM SET load_balance_mode = 'round_robin';", "round_robin"),
@@ -128,12 +128,10 @@ def names_that_cannot_be_changed(test, cluster):
                  "replication_user": "pgquorum_replicator"}
         assert {name: session.show(name) for name in facts} == facts
         for name in (*facts, "wal_directory", "virtual_ip", "tls_cert_path", "tls_key_path", "ca_cert_path",
-                     "encryption_algorithm", "replication_password"):
+                     "encryption_algorithm", "replication_password", "geo_replication"):
             error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
             assert error.sqlstate == "55P02" and error.message_hint, name
-        for statement in ("ALTER SYSTEM SET ha_mode = multi_region", "ALTER SYSTEM SET replication_factor = 3",
-                          "SET geo_replication = true",
-                          "ALTER SYSTEM RESET distributed_query"):
+        for statement in ("ALTER SYSTEM SET replication_factor = 3", "ALTER SYSTEM RESET distributed_query"):
             assert session.error(statement).sqlstate == "0A000", statement
         assert "ALTER SYSTEM" in session.error("SET ha_mode = active_passive").message_hint
 

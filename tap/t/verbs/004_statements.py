@@ -3,8 +3,7 @@
 import psycopg2
 from pgquorum_tap import main, wait_for
 
-LATER = ["ALTER SYSTEM ADD REGION 'us-west'\n  WITH NODES ('node1', 'node2');",
-         "ALTER SYSTEM REBALANCE DATA\n  FROM NODES ('node1', 'node2', 'node3')\n  TO NODE 'node4'\n"
+LATER = ["ALTER SYSTEM REBALANCE DATA\n  FROM NODES ('node1', 'node2', 'node3')\n  TO NODE 'node4'\n"
          "  WITH STRATEGY = 'gradual';  -- or 'aggressive'"]
 # No channel is configured, so nothing is sent.
 ALERTS = {"quorum_loss": ("cluster.has_quorum = false", "email:oncall@example.com"),

@@ -1,0 +1,115 @@
+#include "bgworkers/consensus/recovery_objectives.h"
+
+#include <algorithm>
+
+#include "bgworkers/consensus/wall_clock.h"
+#include "cluster/backup/records.h"
+#include "cluster/failover/region_status.h"
+#include "cluster/failover/regions.h"
+
+namespace pgquorum::consensus {
+namespace {
+
+void SetDuration(Objective& objective, int64_t began_us, int64_t finished_us) {
+  objective.measured = std::max<int64_t>(finished_us - began_us, 0) * 1000;
+  objective.measured_at_us = finished_us;
+}
+
+// The last change of the primary inside a region, or between two, with the attempts before it.
+Objective FailoverTime(const failover::ClusterState& cluster, bool between_regions) {
+  Objective time{"rto", between_regions ? "region" : "node", cluster.settings().rto_target,
+                 cluster.settings().rto_max};
+  const failover::HistoryEntry* first = nullptr;
+  for (const failover::HistoryEntry& entry : cluster.history()) {
+    first = first == nullptr ? &entry : first;
+    if (entry.outcome != failover::RequestOutcome::kDone) {
+      continue;
+    }
+    if (first->from != entry.to && IsRemote(cluster, first->from, entry.to) == between_regions) {
+      SetDuration(time, first->outage_began_us, entry.finished_us);
+    }
+    first = nullptr;
+  }
+  return time;
+}
+
+Objective RestoreTime(const failover::ClusterState& cluster) {
+  Objective time{"rto", "restore", cluster.settings().rto_target, cluster.settings().rto_max};
+  const backup::BackupState backups(cluster.records());
+  if (const backup::Job* job = backups.LastTestRestore()) {
+    SetDuration(time, job->started_us, job->finished_us);
+  }
+  return time;
+}
+
+// What the loss of the primary's region would lose now.
+Objective RegionRecoveryPoint(const NodeState& state, int64_t now_us) {
+  const failover::Settings& settings = state.cluster.settings();
+  Objective point{"rpo", "region", settings.rpo_target, settings.rpo_max};
+  for (const auto& region : JudgeRegions(state.cluster, state.peers, state.Now())) {
+    const std::optional<failover::TimeNs> lag = region.synchronous ? 0 : region.lag;
+    if (lag && !region.name.empty()) {
+      point.measured = std::min(*lag, point.measured.value_or(*lag));
+      point.measured_at_us = now_us;
+    }
+  }
+  return point;
+}
+
+const char* ObjectiveStatus(const Objective& objective, int64_t overdue_before_us) {
+  if (!objective.measured) {
+    return "unknown";
+  }
+  if (*objective.measured > objective.maximum) {
+    return "violated";
+  }
+  if (*objective.measured > objective.target) {
+    return "missed";
+  }
+  return objective.measured_at_us < overdue_before_us ? "overdue" : "met";
+}
+
+}  // namespace
+
+std::vector<Objective> JudgeObjectives(const NodeState& state) {
+  const failover::ClusterState& cluster = state.cluster;
+  const int64_t now_us = UnixMicroseconds();
+  std::vector<Objective> objectives = {FailoverTime(cluster, false)};
+  if (cluster.settings().multi_region()) {
+    objectives.push_back(FailoverTime(cluster, true));
+    objectives.push_back(RegionRecoveryPoint(state, now_us));
+  }
+  if (backup::ReadRepository(cluster.records())) {
+    objectives.push_back(RestoreTime(cluster));
+  }
+  const int64_t interval_us = backup::kSecondUs * 86'400 * cluster.settings().test_frequency_days;
+  for (Objective& objective : objectives) {
+    objective.status = ObjectiveStatus(objective, now_us - interval_us);
+  }
+  return objectives;
+}
+
+RecoveryHealth JudgeRecovery(const NodeState& state) {
+  RecoveryHealth health;
+  for (const auto& region : JudgeRegions(state.cluster, state.peers, state.Now())) {
+    health.failing_regions = std::max<int64_t>(health.failing_regions, 0);
+    if (region.lag) {
+      health.region_lag_ms = std::max(health.region_lag_ms, *region.lag / failover::kMs);
+    }
+    if (!region.problem.empty()) {
+      ++health.failing_regions;
+      health.region_problem =
+          (region.name.empty() ? region.nodes.front() : region.name) + ": " + region.problem;
+    }
+  }
+  for (const Objective& objective : JudgeObjectives(state)) {
+    if (objective.measured && objective.status != "met") {
+      ++health.missed_objectives;
+      health.objective_problem =
+          std::string(objective.kind) + " of " + objective.scenario + " is " + objective.status;
+    }
+  }
+  return health;
+}
+
+}  // namespace pgquorum::consensus

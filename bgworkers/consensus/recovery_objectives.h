@@ -1,0 +1,36 @@
+// Measured recovery points and recovery times beside their objectives.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "bgworkers/consensus/registry.h"
+
+namespace pgquorum::consensus {
+
+struct Objective {
+  const char* kind;      // rpo or rto
+  const char* scenario;  // node, region or restore
+  failover::TimeNs target = 0;
+  failover::TimeNs maximum = 0;
+  std::optional<failover::TimeNs> measured = {};
+  int64_t measured_at_us = 0;
+  std::string status = {};
+};
+
+// Those of regions and of restores only where the cluster has them.
+std::vector<Objective> JudgeObjectives(const NodeState& state);
+
+// For alerts and metrics. Negative figures are unknown.
+struct RecoveryHealth {
+  int64_t region_lag_ms = -1;
+  int64_t failing_regions = -1;
+  int64_t missed_objectives = 0;
+  std::string region_problem;
+  std::string objective_problem;
+};
+RecoveryHealth JudgeRecovery(const NodeState& state);
+
+}  // namespace pgquorum::consensus
