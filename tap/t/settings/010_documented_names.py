@@ -77,7 +77,7 @@ def every_statement_of_the_manual(test, cluster):
         for statement, expected in MANUAL:
             name = re.search(r"(\w+) =", statement).group(1)
             with Session(cluster, node) as session:
-                if expected == "0A000":
+                if expected in ("0A000", "42704"):
                     assert session.error(statement).sqlstate == expected, statement
                     continue
                 shown = "preferred_standbys" if name == "synchronous_standby_names" else name
