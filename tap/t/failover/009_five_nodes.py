@@ -11,7 +11,8 @@ def two_of_five_die(test):
 
     def both(what):
         def act(primary):
-            for node in (primary, standby):
+            # A failover is quicker than two kills: killed second, the standby could be the next primary by then.
+            for node in (standby, primary):
                 what(node)
         return act
     result = write_through(cluster, both(cluster.kill), recover=both(cluster.start))
