@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -158,9 +159,19 @@ class Cluster:
         return f"postgresql://{self.account}@{n.host}:{n.port}/postgres?connect_timeout=2"
 
     def connect(self, node=None, **options):
-        connection = psycopg2.connect(self.node_url(node) if node else self.url(), **options)
+        connection = psycopg2.connect(self.node_url(node), **options) if node else self._connect_to_primary(options)
         connection.autocommit = True
         return connection
+
+    def _connect_to_primary(self, options):
+        """libpq does not go on to the next host when one ends during the login, as a former primary does for its rewind."""
+        for _ in self.nodes:
+            try:
+                return psycopg2.connect(self.url(), **options)
+            except psycopg2.OperationalError as error:
+                if not re.search("closed the connection|closed unexpectedly|SSL SYSCALL|terminating connection", str(error)):
+                    raise
+        return psycopg2.connect(self.url(), **options)
 
     def sql(self, query, parameters=None, node=None):
         """Rows of a query on a node, or on the primary."""

@@ -97,8 +97,8 @@ def replace_a_dead_node(test, cluster):
         go_on(load)
         cluster.join("node4")
         cluster.await_healthy()
-        counted = cluster.value("SELECT count(*) FROM system.replication_stats WHERE state = 'streaming' AND synchronous")
-        assert counted == 2, counted
+        synchronous = "SELECT count(*) FROM system.replication_stats WHERE state = 'streaming' AND synchronous"
+        wait_for(lambda: cluster.value(synchronous) == 2, "both standbys are synchronous")
         go_on(load)
         cluster.join("node3")
         cluster.await_healthy()
