@@ -91,6 +91,8 @@ struct Boot {
   uint32_t restored;
   // The worker's: 1 once the end of replay was compared with the mark in this boot.
   uint32_t mark_compared;
+  // The worker's: 1 once it has removed the history of recovery's target timeline.
+  uint32_t target_discarded;
   uint32_t witness;  // 1: the node votes and holds no data; its server is its own, empty one
   uint64_t cluster_id;
   uint64_t raft_node_id;

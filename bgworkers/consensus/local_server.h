@@ -117,6 +117,7 @@ class LocalServer {
 
   void RefreshRole(const PostgresFacts& pg);
   void RestartLostReplay(const PostgresFacts& pg);
+  Status DiscardAbandonedTarget(failover::NodeId source, failover::Timeline next);
   void RefreshReplay(const PostgresFacts& pg);
   void RefreshDelay(failover::TimeNs now);
   void ResolveConflicts(failover::TimeNs now);

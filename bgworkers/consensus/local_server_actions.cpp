@@ -166,6 +166,11 @@ Status LocalServer::Do(const failover::SetUpstream& a, const ClusterState& clust
   if (!upstream.ok()) {
     return upstream.status();
   }
+  // A cascading standby may not have got as far in the history as its primary.
+  const NodeId origin = a.timeline ? cluster.appointment().node : a.node;
+  if (Status status = DiscardAbandonedTarget(origin, a.timeline); !status.ok()) {
+    return status;
+  }
   wanted_upstream_ = a.node;
   wanted_upstream_timeline_ = a.timeline;
   settings_.primary_conninfo = BuildPrimaryConninfo(upstream.value());
@@ -199,6 +204,9 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState& cluster) 
   }
   if (Status allowed = promotion_check_ ? promotion_check_(cluster) : Status::Ok(); !allowed.ok()) {
     return allowed;
+  }
+  if (Status status = DiscardAbandonedTarget(NodeId(), failover::Timeline()); !status.ok()) {
+    return status;
   }
   // Durable before the promotion: what began this timeline was an order, not somebody's hand.
   identity::Timelines next = timelines_;

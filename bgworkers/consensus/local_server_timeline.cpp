@@ -5,8 +5,11 @@
 
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_timeline.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
+
+constexpr char kAbandonedTarget[] = "recovery targets an abandoned timeline";
 
 // The startup process keeps the newest timeline that it has heard of as its target, and leaves it
 // only for a child of it. When the primary that began it died before it was settled, the next one's
@@ -27,10 +30,39 @@ void LocalServer::RestartLostReplay(const PostgresFacts& pg) {
                   [asked](const auto& ancestor) { return ancestor.timeline == asked; })) {
     return;
   }
-  Status begun = Restart("recovery targets an abandoned timeline");
+  Status begun = Restart(kAbandonedTarget);
   if (!begun.ok()) {
     ereport(LOG, (errmsg("pgquorum: could not restart: %s", begun.message().c_str())));
   }
+}
+
+// Before this standby is promoted (no `source`), or follows the history of `source` into `next`.
+// PostgreSQL can do neither while it aims at another timeline, and only a start chooses anew
+// (docs/design/0026-timelines-at-boot.md). An error means that the action must not go on.
+Status LocalServer::DiscardAbandonedTarget(failover::NodeId source, failover::Timeline next) {
+  shared::Boot& boot = shmem::Attach()->boot;
+  if (boot.target_discarded == 0) {
+    // A server that is not consistent yet may need the timeline to become so.
+    if (!facts_.replay_settled || !gatherer_.last().hot_standby_active) {
+      return Status::Ok();
+    }
+    const Result<failover::Timeline> target =
+        UnreachedTimeline(paths_.data_directory, {facts_.history.timeline, facts_.history.end});
+    if (!target.ok() || !target.value()) {
+      return target.status();
+    }
+    const auto peer = peers_.find(source);
+    if (target.value() == next || (peer != peers_.end() && peer->second.report &&
+                                   peer->second.report->history.EndOf(target.value()))) {
+      return Status::Ok();
+    }
+    boot.target_discarded = 1;
+  }
+  Status status = RemoveHistoriesAbove(paths_.data_directory, facts_.history.timeline);
+  if (status.ok()) {
+    status = Restart(kAbandonedTarget);
+  }
+  return status.ok() ? Status::Error("55000", kAbandonedTarget) : status;
 }
 
 }  // namespace pgquorum::consensus

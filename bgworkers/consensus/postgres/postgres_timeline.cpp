@@ -327,4 +327,37 @@ Result<int> CompleteTimelines(const std::string& data_directory, Timeline timeli
   return changed;
 }
 
+Result<Timeline> UnreachedTimeline(const std::string& data_directory, failover::Position end) {
+  const Result<TimelineFiles> files = ListTimelineFiles(data_directory);
+  if (!files.ok()) {
+    return files.status();
+  }
+  Timeline newest;
+  for (const uint32_t id : files.value().real) {
+    if (id <= end.timeline.value()) {
+      continue;
+    }
+    Result<std::vector<TimelineSwitch>> ancestors =
+        ReadTimelineHistory(data_directory, Timeline(id));
+    if (ancestors.ok() && failover::History{ancestors.value(), Timeline(id), Lsn()}.Contains(end)) {
+      newest = Timeline(id);
+    }
+  }
+  return newest;
+}
+
+Status RemoveHistoriesAbove(const std::string& data_directory, Timeline timeline) {
+  Result<TimelineFiles> files = ListTimelineFiles(data_directory);
+  if (!files.ok()) {
+    return files.status();
+  }
+  // Newest first, so that a crash leaves no gap.
+  Status status;
+  for (auto& ids = files.value().real; status.ok() && !ids.empty() && ids.back() > timeline.value();
+       ids.pop_back()) {
+    status = identity::RemoveFileDurably(HistoryPath(data_directory, ids.back()));
+  }
+  return status;
+}
+
 }  // namespace pgquorum::consensus

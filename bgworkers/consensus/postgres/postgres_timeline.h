@@ -69,6 +69,14 @@ Result<int> NormalizeTimelines(const std::string& data_directory, failover::Time
 Result<int> CompleteTimelines(const std::string& data_directory, failover::Timeline timeline,
                               const std::vector<failover::TimelineSwitch>& ancestors);
 
+// The newest timeline with a history file that forks at or after `end`, the end of the local WAL:
+// recovery aims at it, and has no record of it. Zero when there is none.
+Result<failover::Timeline> UnreachedTimeline(const std::string& data_directory,
+                                             failover::Position end);
+
+// Removes the real history files above `timeline`. The next boot removes their segments.
+Status RemoveHistoriesAbove(const std::string& data_directory, failover::Timeline timeline);
+
 inline constexpr uint32_t kMaxTimelineGap = 10'000;
 
 }  // namespace pgquorum::consensus

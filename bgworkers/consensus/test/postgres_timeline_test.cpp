@@ -34,6 +34,17 @@ class PostgresTimeline : public testing::Test {
   const std::string data_ = scratch_.path();
 };
 
+TEST_F(PostgresTimeline, FindsAndRemovesUnreachedTimelines) {
+  Real(2, 1);
+  Real(3, 2);
+  Real(4, 1);
+  EXPECT_EQ(UnreachedTimeline(data_, {Timeline(2), Lsn(0x3000000)}).value(), Timeline(3));
+  EXPECT_EQ(UnreachedTimeline(data_, {Timeline(2), Lsn(0x3000008)}).value(), Timeline());
+  EXPECT_EQ(UnreachedTimeline(data_, {Timeline(3), Lsn(0x3000000)}).value(), Timeline());
+  ASSERT_TRUE(RemoveHistoriesAbove(data_, Timeline(2)).ok());
+  EXPECT_EQ(RealOnes(), Ids{2});
+}
+
 TEST_F(PostgresTimeline, ParsesWhatPostgresWrites) {
   const auto parsed = ParseTimelineHistory(
       Timeline(9),
