@@ -120,7 +120,11 @@ class Cluster:
         for name, value in {**unrouted, **self._settings}.items():
             words += ["--set", f"{name}={value}"]
         pgquorum(*words, timeout=self._timeout + 60)
-        return self.attach()
+        self.attach()
+        if self.size > 1:  # a standby is healthy a moment before commits count on it
+            wait_for(lambda: self.value("SELECT count(*) FROM system.cluster_members WHERE data_voter") == len(self.data_nodes()),
+                     "every data node is a voter", errors=NOT_YET)
+        return self
 
     def attach(self):
         """Reads the description of a sandbox that exists."""

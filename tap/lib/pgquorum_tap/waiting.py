@@ -2,6 +2,8 @@
 import os
 import time
 
+import psycopg2
+
 POLL_S = 0.02
 # Most conditions open a session, which takes CPU time from the servers. So tests poll less often the longer they have
 # waited (scripts/run-tap); benchmarks keep the short interval.
@@ -24,6 +26,11 @@ def wait_for(condition, what, timeout=60, errors=()):
                 return value
             last = value
         except errors as error:
+            last = error
+        except psycopg2.DatabaseError as error:
+            # A starting server takes connections before its worker answers.
+            if error.pgcode != "RX000" or not issubclass(psycopg2.OperationalError, errors):
+                raise
             last = error
         waited = time.monotonic() - began
         if waited > timeout:

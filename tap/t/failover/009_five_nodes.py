@@ -1,12 +1,12 @@
 #!/usr/bin/python3
 """Five nodes: two of them die at once, the primary among them, and the other three go on without losing a commit."""
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.scenarios import write_through
 
 
 def two_of_five_die(test):
     cluster = test.cluster(nodes=5)
-    assert cluster.value("SHOW synchronous_standby_names").startswith("ANY 2 (")
+    wait_for(lambda: cluster.value("SHOW synchronous_standby_names").startswith("ANY 2 ("), "commits wait for two standbys")
     standby = cluster.standbys()[0]
 
     def both(what):

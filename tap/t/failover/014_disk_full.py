@@ -13,6 +13,7 @@ from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import run
 from pgquorum_tap.disks import Disk
 from pgquorum_tap.scenarios import write_through
+from pgquorum_tap.operating import await_promotable
 
 
 STATE_MB = 24
@@ -111,7 +112,7 @@ def the_primarys_disk_is_lost(test, cluster):
     cluster.stop(node)
     disk.take_over(cluster.nodes[node].data)
     cluster.start(node)
-    cluster.await_healthy()
+    await_promotable(cluster)
     cluster.sql("SELECT system.failover(%s)", (node,), node=node)
     cluster.await_healthy()
     postmaster = cluster.postmaster(node)

@@ -4,6 +4,7 @@ import shutil
 import signal
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.operating import await_promotable
 
 SEGMENT, PAGE = 16 << 20, 8192
 
@@ -36,6 +37,7 @@ def announce_timeline(cluster, node, parent, fork, first_page):
 
 def fail_over(cluster, informed, beyond, lagging=False):
     """`informed`: which standbys hear of the timeline. It forks `beyond` bytes after the end of their WAL."""
+    await_promotable(cluster)
     primary, standbys = cluster.await_primary(), cluster.standbys()
     cluster.sql("SELECT system.pause_failover()")
     parent = int(cluster.value("SELECT pg_walfile_name(pg_switch_wal())")[:8], 16)

@@ -32,7 +32,7 @@ def write_through(cluster, number):
 def it_streams_from_its_source_and_does_not_count(test, cluster):
     write_through(cluster, 1)
     assert cluster.sql("SELECT application_name FROM pg_stat_replication", node=SOURCE) == [(f"{LEAF}.t0",)]
-    assert LEAF not in cluster.value("SHOW synchronous_standby_names")
+    wait_for(lambda: LEAF not in cluster.value("SHOW synchronous_standby_names"), "commits do not wait for it")
     await_topology(cluster, "commit_quorum", {LEAF: "reserve"})
     cluster.await_healthy()
     assert "cycle" in refused(cluster, "22023", "SELECT system.set_node_tag(%s, 'replicatefrom', %s)", (SOURCE, LEAF))
