@@ -1,4 +1,5 @@
 // system.add_region(), alter_region() and drop_region(), and the plan of failover_region().
+#include "cluster/failover/recovery_point.h"
 #include "cluster/failover/regions.h"
 
 #include <algorithm>
@@ -59,8 +60,10 @@ std::string DescribeLoss(const NodeState& state, const failover::RegionStatus& r
   if (!region.lag) {
     return "It is not known which commits the region lacks.";
   }
-  return "The region may lack the commits of the last " +
-         std::to_string(*region.lag / failover::kMs) + " ms; " +
+  const failover::TimeNs span =
+      LossBound(state.cluster.settings(), state.cluster.longest_lease(), *region.lag);
+  return "The region may lack the commits of the primary's last " +
+         std::to_string(span / failover::kMs) + " ms; " +
          std::to_string(region.lag_bytes.value_or(0)) + " bytes of WAL are known to be missing.";
 }
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Regions in network namespaces that are cut apart, and two regions without a third."""
+import re
 import time
 
 from pgquorum_tap import WriteLoad, main, wait_for
@@ -61,7 +62,10 @@ def a_region_that_lags_does_not_take_over(test):
     kill_region(cluster, home)
     wait_for(lambda: any("known to be within max_acceptable_lag" in cluster.log_since(node) for node in cluster.nodes),
              "the leader declines")
-    assert "are known to be missing" in cluster.value("SELECT loss FROM system.plan_region_failover(NULL, true)", node=survivor)
+    lag = cluster.value("SELECT lag_ms FROM system.regions WHERE is_local", node=survivor)
+    lease = cluster.value("SELECT setting::int FROM system.settings WHERE name = 'pgquorum.lease_duration'", node=survivor)
+    loss = cluster.value("SELECT loss FROM system.plan_region_failover(NULL, true)", node=survivor)
+    assert "are known to be missing" in loss and int(re.findall(r"(\d+) ms", loss)[0]) >= lag + lease, loss
     start_region(cluster, home)
     assert cluster.sql("TABLE kept") == [(1,)]
 
