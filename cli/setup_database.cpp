@@ -80,8 +80,9 @@ Status PrepareDatabase(const SingleUser& server) {
   }
   // The extension has schemas of its own. Registered in pg_catalog it needs no schema "public".
   sql.emplace_back("CREATE EXTENSION IF NOT EXISTS pgquorum SCHEMA pg_catalog");
-  sql.push_back(If("to_regproc('system.configuration_files') IS NOT NULL",
-                   "GRANT EXECUTE ON FUNCTION system.configuration_files TO " + role));
+  sql.push_back(
+      If("to_regproc('system.configuration_files') IS NOT NULL",
+         "GRANT EXECUTE ON FUNCTION system.configuration_files, system.read_block TO " + role));
   sql.emplace_back("COMMIT");
   return server.Run(database, sql);
 }

@@ -1,3 +1,4 @@
+#include "bgworkers/consensus/member_conninfo.h"
 #include "pgcommon/archive_mailbox.h"
 
 extern "C" {
@@ -15,8 +16,6 @@ extern "C" {
 #include "cluster/archive/quorum_replay.h"
 #include "cluster/backup/records.h"
 #include "cluster/failover/feature_level.h"
-#include "cluster/failover/key_records.h"
-#include "cluster/identity/identity.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {
@@ -31,19 +30,6 @@ bool IsSettledHistory(const failover::ClusterState& cluster, const failover::His
   const failover::Appointment& appointment = cluster.appointment();
   return appointment.settled && !cluster.recruiting() && history.timeline == appointment.timeline &&
          !history.ancestors.empty();
-}
-
-std::string FetchConninfo(const ArchiveKeeper::Inputs& in, const failover::Member& source) {
-  Upstream upstream;
-  upstream.host = source.info.listen_host;
-  upstream.port = source.info.listen_port;
-  upstream.application_name = archive::kFetchApplication;
-  upstream.tls = in.tls;
-  upstream.pki_directory = in.state_directory + "/" + identity::kPkiDirectory;
-  if (!failover::RecordedKeys(in.state.cluster, source.id).empty()) {
-    upstream.pinned_member = source.info.name;
-  }
-  return BuildPrimaryConninfo(upstream);
 }
 
 }  // namespace
@@ -131,7 +117,7 @@ void ArchiveKeeper::Answer(const Inputs& in, const archive::Task& task, uint64_t
   answer.file.Set(task.file);
   if (const failover::Member* source = in.state.cluster.FindMember(task.source)) {
     answer.source.Set(source->info.name);
-    answer.conninfo.Set(FetchConninfo(in, *source));
+    answer.conninfo.Set(MemberConninfo(in.state.cluster, *source, archive::kFetchApplication));
   }
   if (const auto repository = backup::ReadRepository(in.state.cluster.records());
       repository && in.primary) {

@@ -28,7 +28,6 @@ class ArchiveKeeper {
     failover::TimeNs now;
     bool primary;    // appointed in this boot
     bool gate_open;  // ... and it holds a lease
-    bool tls;
     const std::string& state_directory;
   };
 

@@ -17,7 +17,6 @@ void Node::KeepArchive(failover::TimeNs now) {
                      .now = now,
                      .primary = primary,
                      .gate_open = shmem::GateIsOpen() && now < lease_deadline_,
-                     .tls = options_.tls,
                      .state_directory = options_.state_directory});
   if (entry) {
     ProposeOnce(

@@ -1,5 +1,5 @@
-// Reads the result of a query on a flashback server. No frame here has a destructor, so PostgreSQL
-// may raise anywhere.
+// Reads the result of a query on a flashback server or another member. No frame here has a
+// destructor, so PostgreSQL may raise anywhere.
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -23,6 +23,7 @@ namespace {
 
 // Lives in a memory context, and ends with it.
 struct Session {
+  const char* server;  // for error messages
   PGconn* connection;
   PGresult* result;
   MemoryContextCallback cleanup;
@@ -43,14 +44,20 @@ void EndSession(void* argument) {
           (errcode(code == nullptr ? ERRCODE_CONNECTION_FAILURE
                                    : MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
            errmsg("%s", message == nullptr ? pchomp(PQerrorMessage(session.connection)) : message),
-           errcontext("on the flashback server")));
+           errcontext("on %s", session.server)));
   pg_unreachable();
 }
 
-Session& Connect(const char* socket_directory) {
+Session& NewSession(const char* server) {
   auto* session = static_cast<Session*>(palloc0(sizeof(Session)));
   session->cleanup = {EndSession, session, nullptr};
   MemoryContextRegisterResetCallback(CurrentMemoryContext, &session->cleanup);
+  session->server = server;
+  return *session;
+}
+
+Session& ConnectToCopy(const char* socket_directory) {
+  Session& session = NewSession("the flashback server");
   // Values travel as text, in forms that this session reads whatever its settings.
   const char* options = psprintf(
       "%s -c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c lc_monetary=%s "
@@ -65,11 +72,14 @@ Session& Connect(const char* socket_directory) {
                                              GetDatabaseEncodingName(),
                                              options,
                                              nullptr};
-  session->connection = PQconnectdbParams(keywords.data(), values.data(), 0);
-  if (PQstatus(session->connection) != CONNECTION_OK) {
-    RaiseRemoteError(*session);
-  }
-  return *session;
+  session.connection = PQconnectdbParams(keywords.data(), values.data(), 0);
+  return session;
+}
+
+Session& ConnectToMember(const char* conninfo) {
+  Session& session = NewSession("another member");
+  session.connection = PQconnectdb(conninfo);
+  return session;
 }
 
 // False after the last row.
@@ -99,12 +109,13 @@ bool NextRow(Session& session) {
   return status == PGRES_SINGLE_TUPLE;
 }
 
-void Fetch(FunctionCallInfo fcinfo) {
+void Fetch(FunctionCallInfo fcinfo, Session& (*connect)(const char*)) {
   InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
   const auto* out = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
-  Session& session = Connect(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+  Session& session = connect(text_to_cstring(PG_GETARG_TEXT_PP(0)));
   const char* query = text_to_cstring(PG_GETARG_TEXT_PP(1));
-  if (PQsendQueryParams(session.connection, query, 0, nullptr, nullptr, nullptr, nullptr, 0) == 0 ||
+  if (PQstatus(session.connection) != CONNECTION_OK ||
+      PQsendQueryParams(session.connection, query, 0, nullptr, nullptr, nullptr, nullptr, 0) == 0 ||
       PQsetSingleRowMode(session.connection) == 0) {
     RaiseRemoteError(session);
   }
@@ -129,6 +140,11 @@ const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_flashback_fetch) {
-  pgquorum::flashback::Fetch(fcinfo);
+  pgquorum::flashback::Fetch(fcinfo, pgquorum::flashback::ConnectToCopy);
+  return 0;
+}
+
+PGQUORUM_FUNCTION(pgquorum_member_fetch) {
+  pgquorum::flashback::Fetch(fcinfo, pgquorum::flashback::ConnectToMember);
   return 0;
 }

@@ -1,0 +1,44 @@
+// The part of compat.h that concerns the access to a relation's files.
+#pragma once
+
+extern "C" {
+#include "storage/bufmgr.h"
+#include "storage/smgr.h"
+#include "utils/rel.h"
+}
+
+namespace pgquorum::compat {
+
+#if PG_VERSION_NUM >= 160000
+using FileLocator = RelFileLocator;
+using IoBlock = PGIOAlignedBlock;
+inline FileLocator LocatorOf(Relation relation) {
+  return relation->rd_locator;
+}
+#else
+using FileLocator = RelFileNode;
+using IoBlock = PGAlignedBlock;
+inline FileLocator LocatorOf(Relation relation) {
+  return relation->rd_node;
+}
+#endif
+
+// Of a relation that is not temporary.
+inline SMgrRelation OpenStorage(FileLocator file) {
+#if PG_VERSION_NUM >= 170000
+  return smgropen(file, INVALID_PROC_NUMBER);
+#else
+  return smgropen(file, InvalidBackendId);
+#endif
+}
+
+// Header and checksum, without a warning or a count in the statistics.
+inline bool VerifyPage(Page page, BlockNumber block) {
+#if PG_VERSION_NUM >= 180000
+  return PageIsVerified(page, block, 0, nullptr);
+#else
+  return PageIsVerifiedExtended(page, block, 0);
+#endif
+}
+
+}  // namespace pgquorum::compat
