@@ -3,6 +3,7 @@
 
 #include "cli/admission.h"
 #include "cli/adoption.h"
+#include "cli/backup/repository_clone.h"
 #include "cli/console.h"
 #include "cli/join_source.h"
 #include "cli/node_setup.h"
@@ -12,6 +13,12 @@
 
 namespace pgquorum::cli {
 namespace {
+
+// With neither, the data is a base backup of the primary.
+struct DataOrigin {
+  std::optional<ExistingServer> adopted;
+  std::optional<RepositoryClone> repository;
+};
 
 Result<std::string> ReadToken(const std::string& option) {
   std::string token = option;
@@ -61,13 +68,14 @@ Status Configure(SetupPlan& plan, const ExistingServer& server, const SourceFact
   return written.ok() ? CheckConfiguration(plan.installation, server.directory) : written;
 }
 
-Status SetUpStandby(SetupPlan& plan, const identity::Peer& primary,
-                    const std::optional<ExistingServer>& adopted, UndoLog& undo) {
+Status SetUpStandby(SetupPlan& plan, const identity::Peer& primary, const DataOrigin& origin,
+                    UndoLog& undo) {
   const Result<SourceFacts> source = AskSource(plan, primary);
-  if (!source.ok() || adopted) {
-    return source.ok() ? Configure(plan, *adopted, source.value(), undo) : source.status();
+  if (!source.ok() || origin.adopted) {
+    return source.ok() ? Configure(plan, *origin.adopted, source.value(), undo) : source.status();
   }
-  const Status copied = CopyData(plan, primary);
+  Status copied = origin.repository ? origin.repository->Run(plan) : CopyData(plan, primary);
+  copied = copied.ok() && origin.repository ? RefreshSettings(plan, primary) : copied;
   const Result<ControlData> control =
       copied.ok() ? ReadControlData(plan.installation, plan.data) : copied;
   const Result<ServerDirectory> directory =
@@ -92,8 +100,8 @@ Result<Admission> Ask(const JoinOptions& options, const std::string& token, cons
   return admission;
 }
 
-Status Join(const JoinOptions& options, const std::string& token,
-            const std::optional<ExistingServer>& adopted, SetupPlan& plan, UndoLog& undo) {
+Status Join(const JoinOptions& options, const std::string& token, const DataOrigin& origin,
+            SetupPlan& plan, UndoLog& undo) {
   const Status created = CreateDirectories(plan, undo);
   const Result<Admission> admission = created.ok() ? Ask(options, token, plan) : created;
   if (!admission.ok()) {
@@ -114,13 +122,13 @@ Status Join(const JoinOptions& options, const std::string& token,
     status = CreateServer(plan, {"--wal-segsize=1"}, undo);
   } else if (status.ok()) {
     const Result<identity::Peer> primary = FindSource(admission.value());
-    status = primary.ok() ? SetUpStandby(plan, primary.value(), adopted, undo) : primary.status();
+    status = primary.ok() ? SetUpStandby(plan, primary.value(), origin, undo) : primary.status();
   }
   return status.ok() ? MakeMember(plan, undo) : status;
 }
 
-// Everything that can be checked without the cluster. Returns the standby of --adopt.
-Result<std::optional<ExistingServer>> Check(const JoinOptions& options, SetupPlan& plan) {
+// Everything that can be checked without the cluster.
+Result<DataOrigin> Check(const JoinOptions& options, SetupPlan& plan) {
   if (plan.adopting && !options.adopt) {
     return WrongState("data directory " + plan.data.string() + " is not empty")
         .WithHint(
@@ -131,12 +139,19 @@ Result<std::optional<ExistingServer>> Check(const JoinOptions& options, SetupPla
     return InvalidArgument("there is no standby to adopt in " + plan.data.string())
         .WithHint("Leave out --adopt to copy the data from the primary.");
   }
-  Status status = CheckStopped(plan.data);
+  // Before the account changes.
+  const Result<Secrets> secrets = Secrets::OfOption(options.secrets);
+  Status status = secrets.ok() ? CheckStopped(plan.data) : secrets.status();
   if (status.ok()) {
     status = CheckMachine(plan);
   }
+  DataOrigin origin;
+  if (status.ok() && !options.repository.empty()) {
+    origin.repository = RepositoryClone{options.repository, options.stanza, secrets.value()};
+    status = origin.repository->Check(plan.installation);
+  }
   if (!status.ok() || !plan.adopting) {
-    return status.ok() ? Result<std::optional<ExistingServer>>(std::nullopt) : status;
+    return status.ok() ? Result<DataOrigin>(origin) : status;
   }
   const Result<ExistingServer> standby = OpenExistingServer(plan.installation, plan.data);
   status = standby.ok() ? CheckIsStandby(standby.value()) : standby.status();
@@ -145,7 +160,8 @@ Result<std::optional<ExistingServer>> Check(const JoinOptions& options, SetupPla
   }
   // The cluster refuses a standby of another system, and the token stays valid.
   plan.node.system_identifier = standby.value().control.system_identifier;
-  return std::optional(standby.value());
+  origin.adopted = standby.value();
+  return origin;
 }
 
 }  // namespace
@@ -167,12 +183,12 @@ Status ClusterJoin(const JoinOptions& options) {
   SetupPlan& plan = planned.value();
   plan.node.join_addresses = {contact.value()};
   plan.node.witness = plan.config.witness = options.witness;
-  const Result<std::optional<ExistingServer>> adopted = Check(options, plan);
-  if (!adopted.ok()) {
-    return adopted.status();
+  const Result<DataOrigin> origin = Check(options, plan);
+  if (!origin.ok()) {
+    return origin.status();
   }
   UndoLog undo;
-  Status joined = undo.Finish(Join(options, token.value(), adopted.value(), plan, undo));
+  Status joined = undo.Finish(Join(options, token.value(), origin.value(), plan, undo));
   if (!joined.ok() && plan.node.raft_node_id != 0) {
     std::string hint = joined.hint().empty() ? "" : joined.hint() + " ";
     return std::move(joined).WithHint(

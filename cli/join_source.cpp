@@ -192,6 +192,22 @@ Status CopyData(const SetupPlan& plan, const identity::Peer& primary) {
   return FillDataDirectory(plan, command, "copy the data of " + primary.name);
 }
 
+Status RefreshSettings(const SetupPlan& plan, const identity::Peer& primary) {
+  Result<Connection> connection = Connection::Open(Conninfo(plan, primary));
+  const Result<Rows> files =
+      connection.ok() ? connection.value().Query(
+                            "SELECT name, encode(pg_read_binary_file(name), 'hex') FROM "
+                            "pg_ls_dir('.', false, false) name "
+                            "WHERE name IN ('postgresql.auto.conf', 'pgquorum.parameters.conf')")
+                      : connection.status();
+  Status status = files.status();
+  for (std::size_t i = 0; status.ok() && i < files.value().values.size(); ++i) {
+    status = WriteFile(plan.data / fs::path(files.value().Text(i, "name")).filename(),
+                       FromHex(files.value().Text(i, "encode")).value_or(""));
+  }
+  return status;
+}
+
 Result<ServerDirectory> InstallConfiguration(const fs::path& data, const SourceFacts& source,
                                              UndoLog& undo) {
   // The primary's: whom it follows and waits for is not for this node.

@@ -22,6 +22,9 @@ Result<SourceFacts> AskSource(const SetupPlan& plan, const identity::Peer& prima
 // Takes a base backup into the data directory.
 Status CopyData(const SetupPlan& plan, const identity::Peer& primary);
 
+// Replaces the settings files of a restored data directory with those that the primary has now.
+Status RefreshSettings(const SetupPlan& plan, const identity::Peer& primary);
+
 // Puts the primary's configuration where the server of the copy `data` will read it.
 Result<ServerDirectory> InstallConfiguration(const fs::path& data, const SourceFacts& source,
                                              UndoLog& undo);

@@ -195,16 +195,13 @@ Status CreateDirectories(const SetupPlan& plan, UndoLog& undo) {
   return status.ok() ? Claim(plan.state, plan.account, undo) : status;
 }
 
-Status FillDataDirectory(const SetupPlan& plan, Command command, const std::string& what) {
-  // Both programs want an empty directory. Beside a volume for pg_wal they get one inside.
+Status FillDataDirectory(const SetupPlan& plan, const DirectoryFiller& fill,
+                         const std::string& what) {
+  // Beside a volume for pg_wal, the empty directory is one inside.
   const bool staged = Exists(plan.data / kWal);
   const fs::path target = staged ? plan.data / "pgquorum-setup" : plan.data;
   const fs::path wal = staged ? plan.data / kWal : plan.wal;
-  command.argv.push_back("--pgdata=" + target.string());
-  if (!wal.empty()) {
-    command.argv.push_back("--waldir=" + wal.string());
-  }
-  if (Status s = RunOrFail(command, what).status(); !s.ok() || !staged) {
+  if (Status s = fill(target, wal); !s.ok() || !staged) {
     return s;
   }
   std::error_code error;
@@ -218,6 +215,17 @@ Status FillDataDirectory(const SetupPlan& plan, Command command, const std::stri
   }
   return error ? SystemError("could not " + what + ": " + error.message())
                : identity::SyncDirectory(plan.data);
+}
+
+Status FillDataDirectory(const SetupPlan& plan, Command command, const std::string& what) {
+  const auto run = [&](const fs::path& target, const fs::path& wal) {
+    command.argv.push_back("--pgdata=" + target.string());
+    if (!wal.empty()) {
+      command.argv.push_back("--waldir=" + wal.string());
+    }
+    return RunOrFail(command, what).status();
+  };
+  return FillDataDirectory(plan, run, what);
 }
 
 }  // namespace pgquorum::cli

@@ -1,6 +1,7 @@
 // The data, state and WAL directories of a node that is being set up. Each may be a mount point.
 #pragma once
 
+#include <functional>
 #include "base/status.h"
 #include "cli/node_setup.h"
 #include "cli/undo_log.h"
@@ -16,8 +17,13 @@ Status CheckDirectories(const SetupPlan& plan);
 // Creates them for the server's account.
 Status CreateDirectories(const SetupPlan& plan, UndoLog& undo);
 
-// Runs initdb or pg_basebackup with the options for the data and WAL directories added. `what`
-// completes "could not".
+// Has `fill` write into an empty directory. Its second argument is where pg_wal must link to, if
+// that is not empty. `what` completes "could not".
+using DirectoryFiller = std::function<Status(const fs::path& target, const fs::path& wal)>;
+Status FillDataDirectory(const SetupPlan& plan, const DirectoryFiller& fill,
+                         const std::string& what);
+
+// Runs initdb or pg_basebackup with the options for the data and WAL directories added.
 Status FillDataDirectory(const SetupPlan& plan, Command command, const std::string& what);
 
 }  // namespace pgquorum::cli

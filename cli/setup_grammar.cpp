@@ -56,6 +56,15 @@ void AddJoinVerb(CLI::App* cluster, Action& action) {
           "--adopt", options->adopt,
           "Keep the data and configuration of a stopped standby instead of copying the primary's")
       ->excludes(witness);
+  CLI::Option* repository =
+      join->add_option("--repository", options->repository,
+                       "Take the data from the cluster's backups: a directory or s3:// URL")
+          ->excludes(witness)
+          ->excludes("--adopt");
+  join->add_option("--stanza", options->stanza, "The cluster in a repository that has several")
+      ->needs(repository);
+  join->add_option("--secrets", options->secrets, "Directory with the repository's secrets")
+      ->needs(repository);
   join->callback([=, &action] { action = [=] { return Finish(ClusterJoin(*options)); }; });
 }
 

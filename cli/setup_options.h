@@ -37,7 +37,10 @@ struct JoinOptions : SetupOptions {
   bool insecure = false;  // the cluster runs with pgquorum.tls = off
   bool witness = false;
   bool observer = false;
-  bool adopt = false;  // the data directory is a standby's, and is kept
+  bool adopt = false;      // the data directory is a standby's, and is kept
+  std::string repository;  // of backups, to take the data from
+  std::string stanza;
+  std::string secrets;
 };
 Status ClusterJoin(const JoinOptions& options);
 

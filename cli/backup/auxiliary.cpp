@@ -113,6 +113,17 @@ Status AuxiliaryServer::Start(const Settings& settings, const Environment& envir
   return Status::Ok();
 }
 
+Status AuxiliaryServer::RunToTarget(const Settings& settings, const Environment& environment,
+                                    const std::function<Status()>& while_waiting) {
+  const Status status = Start(settings, environment, while_waiting);
+  if (status.ok()) {
+    return SystemError("the recovery has promoted the copy");
+  }
+  return exit_status_ == 0 && Log().find("shutdown at recovery target") != std::string::npos
+             ? Status::Ok()
+             : status;
+}
+
 SingleUser AuxiliaryServer::single_user() const {
   std::error_code error;
   ReplayLimits limits = limits_;
@@ -122,7 +133,7 @@ SingleUser AuxiliaryServer::single_user() const {
 }
 
 bool AuxiliaryServer::Runs() {
-  pid_ = pid_ != 0 && waitpid(pid_, nullptr, WNOHANG) == 0 ? pid_ : 0;
+  pid_ = pid_ != 0 && waitpid(pid_, &exit_status_, WNOHANG) == 0 ? pid_ : 0;
   return pid_ != 0;
 }
 

@@ -31,6 +31,9 @@ class AuxiliaryServer {
   // it. It does not outlive this process.
   Status Start(const Settings& settings, const Environment& environment,
                const std::function<Status()>& while_waiting);
+  // For a recovery that shuts the server down at its target.
+  Status RunToTarget(const Settings& settings, const Environment& environment,
+                     const std::function<Status()>& while_waiting);
   Status Stop();
   bool Runs();
 
@@ -49,6 +52,7 @@ class AuxiliaryServer {
   fs::path sockets_;
   ReplayLimits limits_;  // of the backup
   pid_t pid_ = 0;
+  int exit_status_ = -1;  // of a server that has ended by itself
 };
 
 }  // namespace pgquorum::cli

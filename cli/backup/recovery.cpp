@@ -30,6 +30,16 @@ std::string SqlLiteral(const std::string& text) {
   return literal + "'";
 }
 
+// A restored pg_wal holds no WAL.
+Status LinkWalDirectory(const RecoveryPlace& place) {
+  std::error_code error;
+  fs::remove_all(place.data / "pg_wal", error);
+  fs::create_directory_symlink(place.wal, place.data / "pg_wal", error);
+  return error ? SystemError("could not link pg_wal to " + place.wal.string() + ": " +
+                             error.message())
+               : Status::Ok();
+}
+
 Status Replay(const RecoveryPlace& place, AuxiliaryServer& server,
               AuxiliaryServer::Settings settings, const AuxiliaryServer::Environment& environment,
               const std::function<void()>& tick) {
@@ -45,11 +55,16 @@ Status Replay(const RecoveryPlace& place, AuxiliaryServer& server,
     }
   }
   settings["fsync"] = place.durable ? "on" : "off";
-  Status status = server.Start(settings, environment, [&] {
+  const auto while_waiting = [&] {
     tick();
     return WasInterrupted() ? WrongState("the recovery was interrupted") : CheckRoom(place.data, 0);
-  });
-  status = status.ok() ? server.Stop() : status;
+  };
+  Status status = place.standby ? server.RunToTarget(settings, environment, while_waiting)
+                                : server.Start(settings, environment, while_waiting);
+  if (status.ok()) {
+    status =
+        place.standby ? identity::RemoveFileDurably(place.data / "recovery.signal") : server.Stop();
+  }
   fs::permissions(links, fs::perms::owner_all, error);
   if (!status.ok() && server.Log().find("for Tablespace/CREATE") != std::string::npos) {
     return std::move(status).WithHint(
@@ -150,13 +165,15 @@ Status Recover(const PgBackRest& repository, const backup::RecoveryPlan& plan,
   const fs::path count = repository.scratch() / "wal-count";
   Status status = repository.FinishWithProgress(restore, "restore backup " + plan.backup.label,
                                                 "restoring files", progress);
+  status = status.ok() && !place.wal.empty() ? LinkWalDirectory(place) : status;
   status = status.ok() ? WriteFile(list, JoinWords(plan.wal_files, "\n") + "\n") : status;
   status = status.ok() ? WriteFile(place.data / "recovery.signal", "") : status;
   if (!status.ok()) {
     return status;
   }
   AuxiliaryServer::Settings settings = plan.settings;
-  settings.insert({{"restore_command", kRestoreCommand}, {"recovery_target_action", "promote"}});
+  settings.insert({{"restore_command", kRestoreCommand},
+                   {"recovery_target_action", place.standby ? "shutdown" : "promote"}});
   return Replay(place, server, settings,
                 {{"WAL_LIST", list},
                  {"WAL_COUNT", count},

@@ -25,6 +25,8 @@ struct RecoveryPlace {
   bool create_tablespaces = false;  // WAL may create some, at their original paths
   bool durable = true;
   uint32_t workers = 4;
+  fs::path wal = {};     // an empty directory for pg_wal to link to; none by default
+  bool standby = false;  // it stays in recovery, and begins no timeline
 };
 
 // Leaves a server that was shut down cleanly, and whose own postgresql.auto.conf is put aside.

@@ -9,6 +9,11 @@
 namespace pgquorum::cli {
 namespace {
 
+constexpr std::pair<const char*, std::string Secrets::*> kSecretFiles[] = {
+    {kPassphraseFile, &Secrets::passphrase},
+    {"s3-key", &Secrets::s3_key},
+    {"s3-key-secret", &Secrets::s3_key_secret}};
+
 // Editors add a byte order mark and line ends, which the file on another machine may lack.
 Result<std::string> ReadSecret(const fs::path& file) {
   constexpr std::size_t kMaxBytes = 4096;
@@ -30,15 +35,12 @@ Result<std::string> ReadSecret(const fs::path& file) {
 
 Result<Secrets> Secrets::Read(const fs::path& directory) {
   Secrets secrets;
-  for (const auto& [name, value] :
-       {std::pair<const char*, std::string*>(kPassphraseFile, &secrets.passphrase),
-        {"s3-key", &secrets.s3_key},
-        {"s3-key-secret", &secrets.s3_key_secret}}) {
+  for (const auto& [name, field] : kSecretFiles) {
     const Result<std::string> secret = ReadSecret(directory / name);
     if (!secret.ok()) {
       return secret.status();
     }
-    *value = secret.value();
+    secrets.*field = secret.value();
   }
   return secrets;
 }
@@ -50,6 +52,16 @@ Result<Secrets> Secrets::OfOption(const std::string& option) {
     return InvalidArgument("--secrets names no directory with a file passphrase or s3-key");
   }
   return secrets;
+}
+
+Status Secrets::Write(const fs::path& directory) const {
+  Status status = identity::MakeDirectory(directory);
+  for (const auto& [name, field] : kSecretFiles) {
+    if (status.ok() && !(this->*field).empty()) {
+      status = identity::WriteFileDurably(directory / name, this->*field + "\n");
+    }
+  }
+  return status;
 }
 
 Result<std::string> DeriveKey(const std::string& passphrase, const std::string& salt) {

@@ -15,6 +15,7 @@ struct Secrets {
   static Result<Secrets> Read(const fs::path& directory);
   // The directory that an option names; none if it is empty.
   static Result<Secrets> OfOption(const std::string& option);
+  Status Write(const fs::path& directory) const;
 
   std::string passphrase;
   std::string s3_key;
