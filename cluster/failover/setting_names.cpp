@@ -25,6 +25,12 @@ constexpr std::string_view kByCertificate =
     "Members connect as pgquorum_replicator, authenticated by their certificates.";
 constexpr std::string_view kPkiFiles =
     "A node uses pki/node.crt, pki/node.key and pki/ca.crt in pgquorum.state_directory.";
+constexpr std::string_view kFusionCache = "Set pgquorum.fusion_cache, as in '4GB'.";
+constexpr std::string_view kRemastering =
+    "Set pgquorum.fusion_remaster_interval; 0 turns remastering off.";
+constexpr std::string_view kPageBalancing =
+    "Set pgquorum.fusion_imbalance_threshold, in percent; 0 turns balancing off.";
+constexpr std::string_view kRecoveryPages = "Set pgquorum.fusion_recovery_parallelism, in pages.";
 
 constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
@@ -33,7 +39,21 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"read_your_writes", NameKind::kParameter, "pgquorum.read_your_writes"},
     {"trigger_file", NameKind::kParameter, "pgquorum.trigger_file"},
     {"wal_sender_buffer_size", NameKind::kParameter, "pgquorum.wal_sender_buffer_size"},
+    {"block_transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
+    {"checkpoint_interval", NameKind::kParameter, "pgquorum.fusion_checkpoint_timeout"},
+    {"enable_adaptive_dop", NameKind::kParameter, "pgquorum.adaptive_dop"},
+    {"heartbeat_timeout", NameKind::kParameter, "pgquorum.fusion_heartbeat_timeout"},
+    {"load_balance_interval", NameKind::kParameter, "pgquorum.fusion_remaster_interval"},
+    {"max_block_transfers_per_sec", NameKind::kParameter, "pgquorum.fusion_max_transfer_rate"},
+    {"recovery_timeout", NameKind::kParameter, "pgquorum.fusion_recovery_timeout"},
+    {"remaster_threshold", NameKind::kParameter, "pgquorum.fusion_remaster_threshold"},
+    {"shared_storage_path", NameKind::kParameter, "pgquorum.fusion_storage"},
+    {"transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
 
+    {"consistent_hashing", NameKind::kAlwaysOn, "A hash ring places the masters of pages."},
+    {"tcp_nodelay", NameKind::kAlwaysOn, "No connection between members delays small packets."},
+    {"enable_automatic_recovery", NameKind::kAlwaysOn, "The other instances recover a dead one."},
+    {"lag_monitoring", NameKind::kAlwaysOn, "system.regions shows the lag of every region."},
     {"enable_batching", NameKind::kAlwaysOn, "Raft sends the entries that wait in one message."},
     {"heartbeat_enabled", NameKind::kAlwaysOn, "Failure detection needs the heartbeats."},
     {"log_all_failovers", NameKind::kAlwaysOn, "system.failover_history records every failover."},
@@ -63,6 +83,20 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"virtual_ip", NameKind::kElsewhere, "Let keepalived hold the address, by the check /primary."},
     {"wal_directory", NameKind::kElsewhere,
      "Give --waldir to \"pgquorum node init\" or \"pgquorum cluster join\"."},
+
+    // Their settings have another type or unit, so an alias would misread the value.
+    {"affinity_decay", NameKind::kElsewhere, "Set pgquorum.fusion_affinity_decay, in percent."},
+    {"affinity_enabled", NameKind::kElsewhere, kRemastering},
+    {"auto_load_balance", NameKind::kElsewhere, kPageBalancing},
+    {"auto_remaster", NameKind::kElsewhere, kRemastering},
+    {"cache_size_mb", NameKind::kElsewhere, kFusionCache},
+    {"connection_load_balancing", NameKind::kElsewhere, "Set query_routing to all_instances."},
+    {"global_cache_size", NameKind::kElsewhere, kFusionCache},
+    {"load_imbalance_threshold", NameKind::kElsewhere, kPageBalancing},
+    {"max_backup_rate_mbps", NameKind::kElsewhere, "Set backup_max_rate, as in '500MB'."},
+    {"max_message_size", NameKind::kElsewhere, "Set pgquorum.fusion_max_message_size, in kB."},
+    {"parallel_recovery_threads", NameKind::kElsewhere, kRecoveryPages},
+    {"proactive_balancing", NameKind::kElsewhere, kPageBalancing},
 
     {"distributed_query", NameKind::kPlanned, kDistributedTables},
     {"distributed_query_threshold", NameKind::kPlanned, kDistributedTables},

@@ -112,11 +112,40 @@ def keys_of_the_configuration_files(test, cluster):
         assert session.run(CHANGED) == []
 
 
+def keys_of_cache_fusion_and_backups(_, cluster):
+    with Session(cluster, cluster.standbys()[0]) as session:
+        for key, value, setting in (
+                ("block_transfer_timeout", "100ms", "fusion_transfer_timeout"), ("enable_adaptive_dop", "off", "adaptive_dop"),
+                ("transfer_timeout", "30s", "fusion_transfer_timeout"), ("heartbeat_timeout", "5s", "fusion_heartbeat_timeout"),
+                ("load_balance_interval", "5min", "fusion_remaster_interval"), ("num_sync_replicas", "1", "synchronous_acks"),
+                ("max_block_transfers_per_sec", "100000", "fusion_max_transfer_rate"),
+                ("remaster_threshold", "1000", "fusion_remaster_threshold"), ("max_acceptable_seconds", "601s", "rto_max"),
+                ("recovery_timeout", "601s", "fusion_recovery_timeout"), ("compression_level", "3", "backup_compression_level"),
+                ("checkpoint_interval", "301s", "fusion_checkpoint_timeout"), ("daily_backups", "8", "backup_keep_daily"),
+                ("weekly_backups", "5", "backup_keep_weekly"), ("monthly_backups", "13", "backup_keep_monthly"),
+                ("yearly_backups", "4", "backup_keep_yearly"),
+                ("backup_frequency_seconds", "3601s", "backup_incremental_interval")):
+            session.run(f"ALTER SYSTEM SET {key} = '{value}'")
+            session.run("SELECT pg_reload_conf()")
+            wait_for(lambda: session.show(f"pgquorum.{setting}") == value, f"{key} sets {setting}")
+            session.run(f"ALTER SYSTEM RESET {key}")
+        session.run("ALTER SYSTEM SET shared_storage_path = '/mnt/shared'")
+        assert "pgquorum.fusion_storage = '/mnt/shared'" in auto_conf(cluster)
+        session.run("ALTER SYSTEM RESET shared_storage_path")
+        session.run("SELECT pg_reload_conf()")
+        for key in ("affinity_decay", "affinity_enabled", "auto_load_balance", "auto_remaster", "cache_size_mb",
+                    "connection_load_balancing", "global_cache_size", "load_imbalance_threshold", "max_backup_rate_mbps",
+                    "max_message_size", "parallel_recovery_threads", "proactive_balancing"):
+            hint = session.error(f"ALTER SYSTEM SET {key} = 1").message_hint
+            assert session.show(re.match(r"Set ([\w.]+)", hint).group(1)), key
+
+
 def names_that_cannot_be_changed(test, cluster):
     primary, standby = cluster.nodes[cluster.await_primary()], cluster.nodes[cluster.standbys()[0]]
     with Session(cluster, standby.id) as session:
         for name in ("raft_enabled", "heartbeat_enabled", "enable_batching", "require_client_cert", "wal_sender_enabled",
-                     "wal_receiver_enabled", "log_all_failovers", "log_topology_changes"):
+                     "wal_receiver_enabled", "log_all_failovers", "log_topology_changes", "consistent_hashing", "tcp_nodelay",
+                     "enable_automatic_recovery", "lag_monitoring"):
             session.run(f"ALTER SYSTEM SET {name} = true")
             assert session.error(f"ALTER SYSTEM SET {name} = false").sqlstate == "55P02", name
             assert session.show(name) == "on", name
@@ -238,4 +267,4 @@ def the_view_shows_source_and_pending_restart(test, cluster):
 
 main(every_statement_of_the_manual, keys_of_the_configuration_files, names_that_cannot_be_changed, mistakes_are_explained,
      a_password_stays_out_of_the_server_log, session_settings, who_may_change_what, the_view_shows_source_and_pending_restart,
-     the_owner_of_a_database_has_its_rights, shared=three_nodes)
+     the_owner_of_a_database_has_its_rights, keys_of_cache_fusion_and_backups, shared=three_nodes)
