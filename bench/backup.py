@@ -9,12 +9,9 @@ rate        bytes read in a second under a limit
 
 Exit code 1 if a figure misses its limit.
 """
-import argparse
-import os
 import pathlib
 import re
 import shutil
-import signal
 import statistics
 import sys
 import time
@@ -25,7 +22,7 @@ import psycopg2
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 from failover import machine  # noqa: E402
-from operations import Figure, report  # noqa: E402
+from operations import Figure, begin, report  # noqa: E402
 from pgquorum_tap.archive import as_server  # noqa: E402
 from pgquorum_tap.backup import BackedUp  # noqa: E402
 from pgquorum_tap.cluster import NOT_YET, bindir, run  # noqa: E402
@@ -134,13 +131,7 @@ def measure_all(ours: Ours, bare: Bare) -> Iterator[Figure]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("build", type=pathlib.Path)
-    parser.add_argument("--json", action="store_true")
-    options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the clusters are taken down
+    options = begin(__doc__)
     described = machine()
     with Ours(nodes=1) as ours, Bare(nodes=1, settings={"archive_mode": "on"}) as bare:
         ours.up().start_backups()

@@ -194,6 +194,18 @@ def report(described: str, figures: list[Figure], as_json: bool) -> int:
     return 0 if all(figure.value <= figure.limit for figure in figures) else 1
 
 
+def begin(description: str | None) -> argparse.Namespace:
+    """For a benchmark without options of its own."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", type=pathlib.Path)
+    parser.add_argument("--json", action="store_true")
+    options = parser.parse_args()
+    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
+        os.environ.setdefault(*line.split("=", 1))
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the clusters are taken down
+    return options
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=pathlib.Path)

@@ -4,13 +4,16 @@ A cut is silent, as a dead switch is: the sender keeps a permanent neighbour ent
 nobody has, so its packets leave and arrive nowhere. That needs neither iptables nor traffic control, and works in
 one direction at a time. The test program itself sits on the bridge, as a client that is no node.
 """
+import contextlib
 import ctypes
 import os
+import signal
 import subprocess
 import threading
 
 CLONE_NEWNET = 0x40000000
 NOWHERE = "02:00:00:00:00:01"
+BRIDGE = "02:00:00:00:00:02"  # a bridge without an address of its own changes it with its ports
 CLIENT = "client"  # name of our own end in cuts
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -34,7 +37,7 @@ class Network:
         self.client_address = f"{self._prefix}.254"
 
     def up(self):
-        _ip("link", "add", self._bridge, "type", "bridge")
+        _ip("link", "add", self._bridge, "address", BRIDGE, "type", "bridge")
         _ip("address", "add", f"{self.client_address}/24", "dev", self._bridge)
         _ip("link", "set", self._bridge, "up")
         for namespace, link, address in zip(self.namespaces, self._links, self.addresses):
@@ -61,6 +64,27 @@ class Network:
 
     def __exit__(self, *_):
         self.down()
+
+    @contextlib.contextmanager
+    def far_away(self, nodes, round_trip_ms):
+        """Moves these nodes behind a link with a delay. wirefilter needs no traffic control in the kernel."""
+        bridge, near, far = (self._bridge + suffix for suffix in ("f", "t1", "t2"))
+        with contextlib.ExitStack() as stack:
+            _ip("link", "add", bridge, "up", "type", "bridge")
+            stack.callback(_ip, "link", "delete", bridge)
+            for tap, master in ((near, self._bridge), (far, bridge)):
+                _ip("tuntap", "add", tap, "mode", "tap")
+                stack.callback(_ip, "link", "delete", tap)
+                _ip("link", "set", tap, "master", master, "txqueuelen", 10000, "up")
+            wire = stack.enter_context(subprocess.Popen(
+                ["dpipe", "vde_plug", f"tap://{near}", "=", "wirefilter", "-d", str(round_trip_ms // 2), "=",
+                 "vde_plug", f"tap://{far}"], stdin=subprocess.DEVNULL))
+            stack.callback(os.killpg, wire.pid, signal.SIGKILL)  # dpipe leads its own process group
+            for node in nodes:
+                link = self._links[self.nodes().index(node)]
+                _ip("link", "set", link, "master", bridge)
+                stack.callback(_ip, "link", "set", link, "master", self._bridge)
+            yield
 
     # ---- cuts --------------------------------------------------------------------------------------------------
 

@@ -1,0 +1,113 @@
+#!/usr/bin/python3
+"""What commit modes and a distant region cost, and how long a change of region takes. Needs root.
+
+modes       three nodes on loopback: the median commit of one client, and pgbench's rate with eight
+latency     two nodes and a witness, with and without two more nodes 50 ms away; the clusters take turns at each commit
+outages     the longest pause of clients' writes, for a switchover and for the loss of the primary's region
+
+Exit code 1 if a figure misses its limit.
+"""
+import copy
+import pathlib
+import re
+import statistics
+import sys
+import time
+from collections.abc import Callable, Iterator
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from failover import machine  # noqa: E402
+from operations import Figure, begin, report  # noqa: E402
+from pgquorum_tap import WriteLoad, wait_for  # noqa: E402
+from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
+from pgquorum_tap.network import Network  # noqa: E402
+from pgquorum_tap.operating import await_rows  # noqa: E402
+from pgquorum_tap.regions import REGIONS, await_home, configure, kill_region, sides, stretch  # noqa: E402
+
+ROUND_TRIP_MS, TAKEOVER_TIMEOUT_S = 50, 30
+REQUIRED_COMMIT_MS = {"synchronous": 10, "semi_synchronous": 5, "asynchronous": 1}
+
+
+def commit_ms(clusters: list[Cluster], commits: int = 2000) -> list[float]:
+    cursors = [cluster.connect().cursor() for cluster in clusters]
+    times: list[list[float]] = [[] for _ in clusters]
+    for cursor in cursors:
+        cursor.execute("CREATE TABLE IF NOT EXISTS commits ()")
+    for _ in range(commits):
+        for cursor, own in zip(cursors, times):
+            began = time.monotonic()
+            cursor.execute("INSERT INTO commits DEFAULT VALUES")
+            own.append((time.monotonic() - began) * 1000)
+    return [statistics.median(own) for own in times]
+
+
+def modes(cluster: Cluster) -> Iterator[Figure]:
+    run(bindir() / "pgbench", "-i", cluster.url())
+    for mode, limit in REQUIRED_COMMIT_MS.items():
+        configure(cluster, replication_mode=mode)
+        await_rows(cluster, "SELECT current_setting('synchronous_standby_names') = ''", [(mode == "asynchronous",)])
+        output = run(bindir() / "pgbench", "-N", "-c", 8, "-T", 8, cluster.url()).stdout
+        rate = re.findall(r"tps = (\d+)", output)[0]
+        yield Figure(f"{mode} commit", commit_ms([cluster])[0], "ms", limit, f"{rate} transactions a second")
+
+
+def latency(stretched: Cluster, network: Network) -> Iterator[Figure]:
+    near = copy.copy(network)
+    near.addresses, near.namespaces = ([places[i] for i in (0, 1, 4)] for places in (network.addresses, network.namespaces))
+    with Cluster(nodes=3, witness=True, network=near) as single:
+        single.up().await_healthy()
+        await_rows(single, "SELECT count(*) FROM system.replication_stats WHERE synchronous", [(1,)])
+        two, one = commit_ms([stretched, single])
+    yield Figure("commit with an asynchronous region ÷ without", two / one, "×", 1.05, f"{two:.2f} against {one:.2f} ms")
+    lag = stretched.value("SELECT lag_ms FROM system.regions WHERE role = 'standby'")
+    yield Figure("proven recovery point of that region", lag / 1000, "s", 60)
+    configure(stretched, inter_region_replication="sync")
+    await_rows(stretched, "SELECT synchronous FROM system.regions WHERE role = 'standby'", [(True,)])
+    yield Figure("commit with a synchronous region", commit_ms([stretched], 100)[0], "ms",
+                 ROUND_TRIP_MS + REQUIRED_COMMIT_MS["synchronous"])
+    configure(stretched, inter_region_replication="async")
+
+
+def outage_s(cluster: Cluster, move: Callable[[str, str], object]) -> float:
+    home, other = sides(cluster)
+    await_home(cluster, home)
+    with WriteLoad(cluster) as load:
+        load.await_acknowledged(20)
+        move(home, other)
+        wait_for(lambda: load.last_node() in REGIONS[other], "the other region acknowledges", 120)
+    ends = sorted(attempt.ended for attempt in load.acknowledged())
+    return float(max(later - earlier for earlier, later in zip(ends, ends[1:])))
+
+
+def outages(cluster: Cluster) -> Iterator[Figure]:
+    def switch(_: str, other: str) -> None:
+        cluster.sql("SELECT system.failover_region(%s)", (other,), node=REGIONS[other][0])
+    pauses = [outage_s(cluster, switch) for _ in range(4)]
+    yield Figure("switchover between regions", statistics.median(pauses), "s", 60, f"{min(pauses):.2f} to {max(pauses):.2f}")
+    configure(cluster, region_failover="automatic", region_failover_timeout=TAKEOVER_TIMEOUT_S)
+    pause = outage_s(cluster, lambda home, _: kill_region(cluster, home))
+    yield Figure("takeover ÷ region_failover_timeout", pause / TAKEOVER_TIMEOUT_S, "×", 1.15, f"{pause:.1f} s")
+
+
+def measure_all() -> Iterator[Figure]:
+    with Cluster() as cluster:
+        yield from modes(cluster.up())
+    with Network(5) as network, Cluster(nodes=5, witness=True, network=network) as cluster:
+        stretch(cluster.up())
+        with network.far_away(REGIONS["us-east"], ROUND_TRIP_MS):
+            yield from latency(cluster, network)
+            yield from outages(cluster)
+
+
+def main() -> int:
+    options = begin(__doc__)
+    described, figures = machine(), []
+    for figure in measure_all():
+        print(f"measured: {figure.name}", file=sys.stderr)
+        figures.append(figure)
+    return report(described, figures, options.json)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
