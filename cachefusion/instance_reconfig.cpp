@@ -31,7 +31,7 @@ void Instance::NewMembership(const Membership& membership) {
   deaths_ = deaths_ || !dead.empty();
   membership_ = membership;
   out_.epoch = membership.epoch;
-  map_.Reset(membership.members);
+  map_.Reset(membership.members, membership.virtual_nodes);
   frozen_ = true;
   ready_sent_ = rebuild_begun_ = marks_complete_ = reported_deaths_ = false;
   reports_missing_ = membership.members;
@@ -175,7 +175,7 @@ void Instance::OnUnfreeze() {
 
 void Instance::StartHandOver() {
   for (const BucketMove& move : affinity_.Interval(self())) {
-    bool here = map_.MasterOf(move.bucket) == self() && membership_.members.Has(move.to);
+    bool here = map_.MasterOf(move.bucket) == self() && map_.masters().Has(move.to);
     if (!hand_over_ && here) {
       hand_over_ = HandOver{move.bucket, move.to, now_ + options_.drain_cap_ticks};
       block_master_.Drain(move.bucket);

@@ -8,6 +8,9 @@
 
 namespace pgquorum::fusion {
 
+// Places on the hash ring of masters, by instance number - 1; of members only.
+using VirtualNodes = std::array<uint16_t, kMaxInstances>;
+
 struct Membership {
   Epoch epoch;
   InstanceSet members;
@@ -16,6 +19,7 @@ struct Membership {
   // Redo threads of dead incarnations that are not retired yet. Their writers are proved to be
   // gone.
   std::vector<Incarnation> dead_threads;
+  VirtualNodes virtual_nodes{};
 
   Incarnation IncarnationOf(InstanceId id) const {
     return members.Has(id) ? incarnations[id.value() - 1U] : Incarnation();

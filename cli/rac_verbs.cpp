@@ -15,7 +15,9 @@ constexpr char kIsDelayed[] =
     "SELECT true FROM system.topology WHERE node_id = $1 AND apply_delay > '0'";
 
 constexpr char kInstanceFigures[] = R"(
-SELECT s.state AS storage, s.reason,
+SELECT CASE s.state WHEN 'open' THEN 'Active' ELSE 'Inactive' END AS status,
+       CASE current_setting('ha_mode') WHEN 'rac' THEN 'Enabled' ELSE 'Disabled' END AS cache_fusion,
+       s.state AS storage, s.reason,
        round(100.0 * c.hits / nullif(c.hits + c.misses, 0), 1) AS hit_percent,
        t.pages AS pages_received, v.pages_sent, round(t.total_us / nullif(t.pages, 0)) AS transfer_us,
        v.past_images, v.lock_waits, v.deadlocks, v.pages_to_recover, v.query_workers

@@ -118,6 +118,9 @@ void AddMemberFacts(const NodeState& state, ShownSettingsWriter& shown) {
       standbys += (standbys.empty() ? "" : ",") + address(info.listen_host, info.listen_port);
     }
   }
+  shown.Add("node_count",
+            std::to_string(std::ranges::count_if(
+                state.cluster.members(), [](const auto& entry) { return entry.second.data(); })));
   shown.Add("peers", peers);
   shown.Add("standby_nodes", standbys);
   shown.Add("replication_user", "pgquorum_replicator");

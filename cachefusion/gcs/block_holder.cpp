@@ -162,7 +162,9 @@ void BlockHolder::Serve(PageId page, Frame& frame) {
   }
 }
 
-void BlockHolder::CountShip(const Frame& frame) {
+void BlockHolder::CountShip(const Frame& frame, BlockMode as) {
+  ++counters_.shipped_by_writers[(frame.mode == BlockMode::kExclusive ? 1U : 0U) +
+                                 (as == BlockMode::kExclusive ? 1U : 0U)];
   if (!frame.last_redo) {
     ++counters_.shipped_clean;
   } else if (frame.demand->flush_asked) {
@@ -176,7 +178,7 @@ void BlockHolder::ShipShared(PageId page, Frame& frame) {
   if (frame.pins_exclusive > 0 || !RedoIsDurable(frame)) {
     return;
   }
-  CountShip(frame);
+  CountShip(frame, BlockMode::kShared);
   Demand demand = *frame.demand;
   frame.demand.reset();
   frame.mode = BlockMode::kShared;
@@ -200,7 +202,7 @@ void BlockHolder::ShipExclusive(PageId page, Frame& frame) {
   if (frame.pins() > 0 || writing || !RedoIsDurable(frame)) {
     return;
   }
-  CountShip(frame);
+  CountShip(frame, BlockMode::kExclusive);
   Demand demand = *frame.demand;
   bool keep_past = frame.dirty && !PGQUORUM_FUSION_BUG(kNoPastImage);
   Message ship;

@@ -12,6 +12,7 @@
 //                        a copy that the disk may lack is not dropped
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -35,6 +36,8 @@ struct HolderCounters {
   uint64_t shipped_durable = 0;  // own redo, durable already
   uint64_t shipped_after_flush = 0;
   uint64_t past_kept = 0;
+  // By how many of sender and receiver have the page exclusively.
+  std::array<uint64_t, 3> shipped_by_writers = {};
   uint64_t past_dropped = 0;
   uint64_t written = 0;
 };
@@ -169,7 +172,7 @@ class BlockHolder {
   void Answer(MessageType type, PageId page, const Demand& demand, const Frame& frame);
   void AnswerNoPage(const Message& demand);
   void Installed(PageId page, Frame& frame, const Message& about);
-  void CountShip(const Frame& frame);
+  void CountShip(const Frame& frame, BlockMode as);
   void EraseIfEmpty(PageId page);
 
   Outbox& out_;

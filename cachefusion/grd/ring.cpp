@@ -28,15 +28,21 @@ Bucket BucketOf(ResourceId resource) {
   return Bucket(static_cast<uint16_t>(Mix(Mix(~resource.space) + resource.key) % kBuckets));
 }
 
-void BucketMap::Reset(InstanceSet members) {
+void BucketMap::Reset(InstanceSet members, VirtualNodes virtual_nodes) {
   moved_.clear();
-  if (members == members_ && !ring_.empty()) {
+  if (members == members_ && virtual_nodes == virtual_nodes_ && !ring_.empty()) {
     return;
   }
   members_ = members;
   ring_.clear();
-  members.ForEach([this](InstanceId id) {
-    for (uint64_t node = 0; node < kVirtualNodes; ++node) {
+  masters_ = InstanceSet();
+  virtual_nodes_ = virtual_nodes;
+  if (virtual_nodes == VirtualNodes{}) {
+    virtual_nodes.fill(kVirtualNodes);
+  }
+  members.ForEach([&](InstanceId id) {
+    for (uint64_t node = 0; node < virtual_nodes[id.value() - 1U]; ++node) {
+      masters_.Add(id);
       ring_.emplace_back(Mix(Mix(id.value()) + node), id.value());
     }
   });

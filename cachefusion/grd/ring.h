@@ -1,6 +1,6 @@
 // Which instance masters which page and which lock.
 //
-// 65,536 buckets. A ring of 256 virtual nodes an instance gives each bucket a master, so that a
+// 65,536 buckets. A ring of each instance's virtual nodes gives each bucket a master, so that a
 // change of the membership moves few of them; remastering overrides it bucket by bucket. The map of
 // an epoch starts without overrides and is the same everywhere; overrides spread lazily and carry a
 // version, the higher one counts.
@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "cachefusion/membership.h"
 #include "cachefusion/message.h"
 #include "cachefusion/types.h"
 
@@ -28,8 +29,10 @@ Bucket BucketOf(ResourceId resource);
 
 class BucketMap {
  public:
-  // Everything else is forgotten.
-  void Reset(InstanceSet members);
+  // Everything else is forgotten. If no member has virtual nodes, each gets kVirtualNodes.
+  void Reset(InstanceSet members, VirtualNodes virtual_nodes = {});
+  // The members that are on the ring.
+  InstanceSet masters() const { return masters_; }
   InstanceId MasterOf(Bucket bucket) const;
   InstanceId MasterOf(PageId page) const { return MasterOf(BucketOf(page)); }
   // 0: as the ring says.
@@ -44,6 +47,8 @@ class BucketMap {
     uint64_t version = 0;
   };
   InstanceSet members_;
+  InstanceSet masters_;
+  VirtualNodes virtual_nodes_{};
   std::vector<std::pair<uint64_t, uint8_t>> ring_;  // place, instance; sorted
   std::map<Bucket, Moved> moved_;
 };

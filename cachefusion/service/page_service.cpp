@@ -361,6 +361,7 @@ void PageService::CarryOut(Action& action) {
   switch (action.type) {
     case ActionType::kSendPage:
       ++shared_.counters.pages_sent;
+      shared_.counters.past_image_transfers += action.message.past ? 1 : 0;
       ++transfers_;
       action.message.data =
           action.message.recover ? past_images_.at(page).bytes : surrendered_.bytes;

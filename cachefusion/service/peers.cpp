@@ -90,10 +90,12 @@ Status Peers::Reassemble(Peer& peer, Envelope& envelope) {
   return Status::Ok();
 }
 
-void Peers::ShareLoads(Affinity& affinity) {
+void Peers::ShareLoads(Affinity& affinity, InstanceSet masters) {
   load_ = affinity.load();
   for (const auto& [id, peer] : peers_) {
-    affinity.Hear(id, peer.heard.load);
+    if (masters.Has(id)) {
+      affinity.Hear(id, peer.heard.load);
+    }
   }
 }
 

@@ -57,7 +57,7 @@ class Peers {
   void Tick();
   void SetOptions(const PeerOptions& options) { options_ = options; }
   // Sends this instance's load with the heartbeats, and passes on what the others have sent.
-  void ShareLoads(Affinity& affinity);
+  void ShareLoads(Affinity& affinity, InstanceSet masters);
 
   InstanceSet others() const { return others_; }
   // The peer that owns the catalogs; 0: none is known.

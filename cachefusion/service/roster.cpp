@@ -10,7 +10,7 @@
 namespace pgquorum::fusion {
 namespace {
 
-constexpr uint8_t kRosterVersion = 1;
+constexpr uint8_t kRosterVersion = 2;  // 1 has no ring weights
 constexpr uint8_t kRetiredBit = 4;
 constexpr uint8_t kResolvedBit = 8;
 constexpr uint8_t kStateBits = 3;
@@ -19,7 +19,7 @@ void WriteLife(ByteWriter& out, Incarnation life) {
   out.U32(static_cast<uint32_t>(life.value()));
 }
 
-RosterEntry ReadEntry(ByteReader& in) {
+RosterEntry ReadEntry(ByteReader& in, uint8_t version) {
   RosterEntry entry;
   entry.instance = InstanceId(in.U8());
   entry.incarnation = Incarnation(in.U32());
@@ -33,6 +33,7 @@ RosterEntry ReadEntry(ByteReader& in) {
   entry.lock_file = in.U64();
   entry.port = in.U16();
   in.Raw(entry.key.size()).copy(entry.key.data(), entry.key.size());
+  entry.ring_weight = version == 1 ? uint8_t{0} : in.U8();
   if (!entry.instance || entry.instance.value() > kMaxInstances ||
       entry.state > LifeState::kFenced || flags >= 2 * kResolvedBit) {
     in.Fail();
@@ -61,6 +62,7 @@ Membership Roster::ToMembership() const {
     if (entry.live()) {
       membership.members.Add(entry.instance);
       membership.incarnations[entry.instance.value() - 1U] = entry.incarnation;
+      membership.virtual_nodes[entry.instance.value() - 1U] = entry.virtual_nodes();
     } else if (!entry.retired) {
       membership.dead_threads.push_back(entry.incarnation);
     }
@@ -150,6 +152,7 @@ std::string EncodeRoster(const Roster& roster) {
     out.U64(entry.lock_file);
     out.U16(entry.port);
     out.Raw({entry.key.data(), entry.key.size()});
+    out.U8(entry.ring_weight);
   }
   return std::move(out).Take();
 }
@@ -160,7 +163,8 @@ Result<Roster> DecodeRoster(std::string_view bytes) {
     return roster;
   }
   ByteReader in(bytes);
-  if (in.U8() != kRosterVersion) {
+  const uint8_t version = in.U8();
+  if (version == 0 || version > kRosterVersion) {
     in.Fail();
   }
   roster.storage_id = in.U64();
@@ -170,7 +174,7 @@ Result<Roster> DecodeRoster(std::string_view bytes) {
   roster.primary = Incarnation(in.U32());
   roster.entries.resize(in.Count(Roster::kMaxEntries, 1));
   for (RosterEntry& entry : roster.entries) {
-    entry = ReadEntry(in);
+    entry = ReadEntry(in, version);
   }
   if (!in.Finished()) {
     return Status::Error(kErrMalformedMessage, "the list of fusion instances cannot be read")

@@ -24,6 +24,8 @@ enum class LifeState : uint8_t { kMember = 0, kEvicted = 1, kFenced = 2 };
 // The beginning of the SHA-256 of the public key that a life shows on the interconnect.
 using KeyDigest = std::array<char, 16>;
 
+inline constexpr uint16_t kVirtualNodesStep = 8;  // so that they take one byte of the roster
+
 // One life of one server.
 struct RosterEntry {
   InstanceId instance;  // free again when the entry is gone
@@ -38,8 +40,10 @@ struct RosterEntry {
       0;  // a hash of that and the file: lives with the same see each other's locks
   uint16_t port = 0;
   KeyDigest key = {};
+  uint8_t ring_weight = 0;  // its virtual nodes, in units of kVirtualNodesStep
 
   bool operator==(const RosterEntry&) const = default;
+  uint16_t virtual_nodes() const { return static_cast<uint16_t>(ring_weight * kVirtualNodesStep); }
   bool live() const { return state != LifeState::kFenced; }
 };
 

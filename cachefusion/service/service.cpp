@@ -192,7 +192,7 @@ void Service::ContinueScan() {
 
 void Service::Tick(std::span<const LocalWait> local) {
   peers_.Tick();
-  peers_.ShareLoads(instance_.affinity());
+  peers_.ShareLoads(instance_.affinity(), instance_.map().masters());
   pages_.Tick();
   std::vector<WaitEdge> edges = WaitEdges(self_, memory_.slots, local);
   const std::size_t waits =
@@ -208,6 +208,8 @@ void Service::Tick(std::span<const LocalWait> local) {
   }
   ServiceCounters& counters = memory_.shared.counters;
   counters.directory_entries.store(instance_.block_master().directory().size());
+  std::ranges::copy(instance_.blocks().counters().shipped_by_writers,
+                    counters.sent_by_writers.begin());
   counters.remastered.store(instance_.remastered());
   counters.pages_to_recover.store(instance_.recovery().pages_left());
   counters.global_locks.store(instance_.locks().locks().size());

@@ -121,6 +121,8 @@ struct GrantCounters {
 struct ServiceCounters {
   std::array<GrantCounters, kGrantKinds> grants;
   std::atomic<uint64_t> pages_sent;
+  std::array<std::atomic<uint64_t>, 3> sent_by_writers;  // HolderCounters::shipped_by_writers
+  std::atomic<uint64_t> past_image_transfers;
   std::atomic<uint64_t> flushes_for_pages;
   std::atomic<uint64_t> past_images;
   std::atomic<uint64_t> directory_entries;

@@ -44,6 +44,10 @@ void FrameAccess::MarkDirty(uint32_t frame, RedoAddress from) {
   }
 }
 
+bool FrameAccess::IsDemanded(uint32_t frame) const {
+  return (At(frame).state.load() & frame_state::kDemanded) != 0;
+}
+
 void FrameAccess::SetDemanded(uint32_t frame, bool demanded) {
   if (demanded) {
     At(frame).state.fetch_or(frame_state::kDemanded);

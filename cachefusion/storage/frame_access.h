@@ -33,6 +33,7 @@ class FrameAccess {
 
   // While it is set, new users go to the block service, and leaving ones wake it.
   void SetDemanded(uint32_t frame, bool demanded);
+  bool IsDemanded(uint32_t frame) const;
 
   enum class Obstacle : uint8_t { kNone, kInUse, kRedoNotDurable, kDirty };
   struct Image {

@@ -36,6 +36,19 @@ TEST(Ring, BucketsAreSharedEvenlyAndFewMove) {
   EXPECT_EQ(moved, 0);  // only what the leaver had goes elsewhere
 }
 
+TEST(Ring, SharesFollowTheVirtualNodes) {
+  BucketMap map;
+  map.Reset(InstanceSet(7));
+  map.Reset(InstanceSet(7), {768, 0, 256});
+  std::map<InstanceId, double> share;
+  for (uint32_t bucket = 0; bucket < kBuckets; ++bucket) {
+    ++share[map.MasterOf(Bucket(static_cast<uint16_t>(bucket)))];
+  }
+  EXPECT_EQ(share[InstanceId(1)] + share[InstanceId(3)], 65'536);
+  EXPECT_NEAR(share[InstanceId(1)] / kBuckets, 0.75, 0.05);
+  EXPECT_EQ(map.masters(), InstanceSet(5));
+}
+
 TEST(Ring, NeighboursShareABucketAndTheHigherVersionCounts) {
   EXPECT_EQ(BucketOf(PageId{1, 0}), BucketOf(PageId{1, 127}));
   BucketMap map;

@@ -25,34 +25,21 @@ constexpr std::string_view kByCertificate =
     "Members connect as pgquorum_replicator, authenticated by their certificates.";
 constexpr std::string_view kPkiFiles =
     "A node uses pki/node.crt, pki/node.key and pki/ca.crt in pgquorum.state_directory.";
-constexpr std::string_view kFusionCache = "Set pgquorum.fusion_cache, as in '4GB'.";
 constexpr std::string_view kRemastering =
     "Set pgquorum.fusion_remaster_interval; 0 turns remastering off.";
 constexpr std::string_view kPageBalancing =
     "Set pgquorum.fusion_imbalance_threshold, in percent; 0 turns balancing off.";
-constexpr std::string_view kRecoveryPages = "Set pgquorum.fusion_recovery_parallelism, in pages.";
+constexpr std::string_view kOnTheStorage =
+    "The files registry and votes lie in shared_storage_path, which they identify and guard.";
 
-constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
+constexpr auto kClusterNames = std::to_array<DocumentedName>({
     {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
     {"parallel_workers", NameKind::kParameter, "max_parallel_workers_per_gather"},
     {"read_from_leader", NameKind::kParameter, "pgquorum.read_from_leader"},
     {"read_your_writes", NameKind::kParameter, "pgquorum.read_your_writes"},
     {"trigger_file", NameKind::kParameter, "pgquorum.trigger_file"},
     {"wal_sender_buffer_size", NameKind::kParameter, "pgquorum.wal_sender_buffer_size"},
-    {"block_transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
-    {"checkpoint_interval", NameKind::kParameter, "pgquorum.fusion_checkpoint_timeout"},
-    {"enable_adaptive_dop", NameKind::kParameter, "pgquorum.adaptive_dop"},
-    {"heartbeat_timeout", NameKind::kParameter, "pgquorum.fusion_heartbeat_timeout"},
-    {"load_balance_interval", NameKind::kParameter, "pgquorum.fusion_remaster_interval"},
-    {"max_block_transfers_per_sec", NameKind::kParameter, "pgquorum.fusion_max_transfer_rate"},
-    {"recovery_timeout", NameKind::kParameter, "pgquorum.fusion_recovery_timeout"},
-    {"remaster_threshold", NameKind::kParameter, "pgquorum.fusion_remaster_threshold"},
-    {"shared_storage_path", NameKind::kParameter, "pgquorum.fusion_storage"},
-    {"transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
 
-    {"consistent_hashing", NameKind::kAlwaysOn, "A hash ring places the masters of pages."},
-    {"tcp_nodelay", NameKind::kAlwaysOn, "No connection between members delays small packets."},
-    {"enable_automatic_recovery", NameKind::kAlwaysOn, "The other instances recover a dead one."},
     {"lag_monitoring", NameKind::kAlwaysOn, "system.regions shows the lag of every region."},
     {"enable_batching", NameKind::kAlwaysOn, "Raft sends the entries that wait in one message."},
     {"heartbeat_enabled", NameKind::kAlwaysOn, "Failure detection needs the heartbeats."},
@@ -77,6 +64,7 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"encryption_algorithm", NameKind::kElsewhere,
      "Choose the cipher in OpenSSL's configuration; see deploy/openssl."},
     {"geo_replication", NameKind::kElsewhere, "Set ha_mode to multi_region."},
+    {"max_backup_rate_mbps", NameKind::kElsewhere, "Set backup_max_rate, as in '500MB'."},
     {kReplicationPassword, NameKind::kElsewhere, kByCertificate},
     {"tls_cert_path", NameKind::kElsewhere, kPkiFiles},
     {"tls_key_path", NameKind::kElsewhere, kPkiFiles},
@@ -84,24 +72,58 @@ constexpr auto kDocumentedNames = std::to_array<DocumentedName>({
     {"wal_directory", NameKind::kElsewhere,
      "Give --waldir to \"pgquorum node init\" or \"pgquorum cluster join\"."},
 
-    // Their settings have another type or unit, so an alias would misread the value.
-    {"affinity_decay", NameKind::kElsewhere, "Set pgquorum.fusion_affinity_decay, in percent."},
-    {"affinity_enabled", NameKind::kElsewhere, kRemastering},
-    {"auto_load_balance", NameKind::kElsewhere, kPageBalancing},
-    {"auto_remaster", NameKind::kElsewhere, kRemastering},
-    {"cache_size_mb", NameKind::kElsewhere, kFusionCache},
-    {"connection_load_balancing", NameKind::kElsewhere, "Set query_routing to all_instances."},
-    {"global_cache_size", NameKind::kElsewhere, kFusionCache},
-    {"load_imbalance_threshold", NameKind::kElsewhere, kPageBalancing},
-    {"max_backup_rate_mbps", NameKind::kElsewhere, "Set backup_max_rate, as in '500MB'."},
-    {"max_message_size", NameKind::kElsewhere, "Set pgquorum.fusion_max_message_size, in kB."},
-    {"parallel_recovery_threads", NameKind::kElsewhere, kRecoveryPages},
-    {"proactive_balancing", NameKind::kElsewhere, kPageBalancing},
-
     {"distributed_query", NameKind::kPlanned, kDistributedTables},
     {"distributed_query_threshold", NameKind::kPlanned, kDistributedTables},
     {"replication_factor", NameKind::kPlanned, kDistributedTables},
 });
+
+constexpr auto kFusionNames = std::to_array<DocumentedName>({
+    {"block_transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
+    {"checkpoint_interval", NameKind::kParameter, "pgquorum.fusion_checkpoint_timeout"},
+    {"enable_adaptive_dop", NameKind::kParameter, "pgquorum.adaptive_dop"},
+    {"heartbeat_timeout", NameKind::kParameter, "pgquorum.fusion_heartbeat_timeout"},
+    {"load_balance_interval", NameKind::kParameter, "pgquorum.fusion_remaster_interval"},
+    {"max_block_transfers_per_sec", NameKind::kParameter, "pgquorum.fusion_max_transfer_rate"},
+    {"recovery_timeout", NameKind::kParameter, "pgquorum.fusion_recovery_timeout"},
+    {"remaster_threshold", NameKind::kParameter, "pgquorum.fusion_remaster_threshold"},
+    {"shared_storage_path", NameKind::kParameter, "pgquorum.fusion_storage"},
+    {"transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
+    {"virtual_nodes", NameKind::kParameter, "pgquorum.fusion_virtual_nodes"},
+    {"affinity_decay", NameKind::kParameter, "pgquorum.fusion_affinity_decay", 100},
+    {"cache_size_mb", NameKind::kParameter, "pgquorum.fusion_cache", 1024},
+    {"global_cache_size", NameKind::kParameter, "pgquorum.fusion_cache", 1.0 / 1024},
+    {"load_imbalance_threshold", NameKind::kParameter, "pgquorum.fusion_imbalance_threshold", 100},
+    {"max_message_size", NameKind::kParameter, "pgquorum.fusion_max_message_size", 1.0 / 1024},
+
+    {"consistent_hashing", NameKind::kAlwaysOn, "A hash ring places the masters of pages."},
+    {"tcp_nodelay", NameKind::kAlwaysOn, "No connection between members delays small packets."},
+    {"enable_automatic_recovery", NameKind::kAlwaysOn, "The other instances recover a dead one."},
+
+    {"node_count", NameKind::kShown, kNewMembers},
+
+    {"affinity_enabled", NameKind::kElsewhere, kRemastering},
+    {"auto_load_balance", NameKind::kElsewhere, kPageBalancing},
+    {"auto_remaster", NameKind::kElsewhere, kRemastering},
+    {"connection_load_balancing", NameKind::kElsewhere, "Set query_routing to all_instances."},
+    {"master_nodes", NameKind::kElsewhere, "Set virtual_nodes to 0 on the other nodes."},
+    {"ocr_location", NameKind::kElsewhere, kOnTheStorage},
+    {"parallel_recovery_threads", NameKind::kElsewhere,
+     "Set pgquorum.fusion_recovery_parallelism, in pages."},
+    {"proactive_balancing", NameKind::kElsewhere, kPageBalancing},
+    {"quorum_percentage", NameKind::kElsewhere,
+     "More than half of Raft's voters decide. See also min_quorum_size."},
+    {"service_placement", NameKind::kElsewhere,
+     "Place workloads with system.create_workload_policy()."},
+    {"voting_disk_location", NameKind::kElsewhere, kOnTheStorage},
+
+    {"rdma_enabled", NameKind::kPlanned, "an RDMA transport"},
+});
+
+constexpr auto kDocumentedNames = [] {
+  std::array<DocumentedName, kClusterNames.size() + kFusionNames.size()> all{};
+  std::ranges::copy(kFusionNames, std::ranges::copy(kClusterNames, all.begin()).out);
+  return all;
+}();
 
 // The offset behind the first `word` at or after `from`, in any letter case; else the text's size.
 std::size_t EndOfWord(std::string_view text, std::size_t from, std::string_view word) {

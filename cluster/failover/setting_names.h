@@ -25,6 +25,7 @@ struct DocumentedName {
   std::string_view name;
   Kind kind;
   std::string_view text;
+  double scale = 1;  // kParameter: from a number without a unit to the parameter's own
 };
 
 std::span<const DocumentedName> DocumentedNames();

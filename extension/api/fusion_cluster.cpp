@@ -5,7 +5,9 @@ extern "C" {
 #include "storage/proc.h"
 }
 
+#include "cachefusion/storage/frame_access.h"
 #include "extension/api/rows.h"
+#include "extension/fusion/engine/engine.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::api {
@@ -50,6 +52,7 @@ void PutMembers(ReturnSetInfo* rows) {
     row.Bool(entry.live() && entry.incarnation == roster.primary);
     row.Int(entry.port);
     row.Bool(member.joined.load() && entry.incarnation == member.self.incarnation);
+    row.Int(entry.virtual_nodes());
     row.PutInto(rows);
   }
 }
@@ -91,7 +94,26 @@ void PutService(ReturnSetInfo* rows, const fusion::ServiceCounters& c) {
     row.Long(counter->load());
   }
   row.Bool(c.recovery_overdue.load());
+  for (const std::atomic<uint64_t>& sent : c.sent_by_writers) {
+    row.Long(sent.load());
+  }
+  row.Long(c.past_image_transfers.load());
   row.PutInto(rows);
+}
+
+void PutBlockModes(ReturnSetInfo* rows, const fusion::FrameAccess& frames) {
+  constexpr std::array<const char*, 4> kModes = {"Null", "Shared", "Exclusive", "Protected"};
+  std::array<uint64_t, kModes.size()> counts = {};
+  for (uint32_t frame = 0; frame < frames.frame_count(); ++frame) {
+    ++(frames.IsDemanded(frame) ? counts.back()
+                                : counts[static_cast<std::size_t>(frames.ModeOf(frame))]);
+  }
+  for (std::size_t mode = 0; mode < kModes.size(); ++mode) {
+    Row row;
+    row.Text(kModes[mode]);
+    row.Long(counts[mode]);
+    row.PutInto(rows);
+  }
 }
 
 void PutWaits(ReturnSetInfo* rows) {
@@ -135,6 +157,14 @@ PGQUORUM_FUNCTION(pgquorum_fusion_lock_waits) {
   ReturnSetInfo* rows = pgquorum::api::BeginRows(fcinfo);
   if (pgquorum::fusion::server::IsInstance()) {
     pgquorum::api::PutWaits(rows);
+  }
+  return 0;
+}
+
+PGQUORUM_FUNCTION(pgquorum_fusion_block_modes) {
+  ReturnSetInfo* rows = pgquorum::api::BeginRows(fcinfo);
+  if (pgquorum::fusion::server::Engine* engine = pgquorum::fusion::server::UseIfOpen()) {
+    pgquorum::api::PutBlockModes(rows, pgquorum::fusion::FrameAccess(engine->storage));
   }
   return 0;
 }

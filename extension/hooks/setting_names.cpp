@@ -71,6 +71,12 @@ const char* ShowMirror(const Mirror& mirror) {
   if (mirror.parameter == nullptr) {
     return MyProc == nullptr ? "" : PublishedValue(WithoutPrefix(mirror.name));
   }
+  const DocumentedName* documented = failover::FindDocumentedName(mirror.name);
+  if (documented != nullptr && documented->scale != 1) {
+    return psprintf(
+        "%.15g",
+        strtod(GetConfigOption(mirror.parameter->name, false, false), nullptr) / documented->scale);
+  }
   return (mirror.parameter->flags & GUC_SUPERUSER_ONLY) != 0
              ? GetConfigOption(mirror.parameter->name, false, false)
              : GetConfigOptionByName(mirror.parameter->name, nullptr, false);
@@ -134,6 +140,18 @@ VariableSetStmt* SetClauseOf(Node* node) {
       return castNode(AlterDatabaseSetStmt, node)->setstmt;
     default:
       return nullptr;
+  }
+}
+
+// For a name whose parameter counts in another unit. A value that has its own unit stays.
+void ScaleValue(VariableSetStmt& set) {
+  const DocumentedName* documented =
+      failover::FindDocumentedName(WithoutPrefix(asc_tolower(set.name, strlen(set.name))));
+  double number = 0;
+  if (documented != nullptr && documented->scale != 1 && set.kind == VAR_SET_VALUE &&
+      parse_real(ExtractSetVariableArgs(&set), &number, 0, nullptr)) {
+    linitial_node(A_Const, set.args)->val.sval =
+        *makeString(psprintf("%.0f", number * documented->scale));
   }
 }
 
@@ -272,6 +290,7 @@ PlannedStmt* Translate(PlannedStmt* statement) {
   const Target target = Resolve(set->name);
   if (target.parameter != nullptr && target.parameter != set->name) {
     auto* copy = static_cast<PlannedStmt*>(copyObjectImpl(statement));
+    ScaleValue(*SetClauseOf(copy->utilityStmt));
     SetClauseOf(copy->utilityStmt)->name = pstrdup(target.parameter);
     return copy;
   }

@@ -44,7 +44,7 @@ GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_advisory_bool(internal, integ
 
 CREATE FUNCTION pgquorum_internal.fusion_members(
   OUT instance integer, OUT node_name text, OUT incarnation bigint, OUT state text, OUT owns_catalogs boolean, OUT port integer,
-  OUT this_server boolean)
+  OUT this_server boolean, OUT virtual_nodes integer)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_members';
 COMMENT ON FUNCTION pgquorum_internal.fusion_members() IS 'rows of system.fusion_members';
 REVOKE ALL ON FUNCTION pgquorum_internal.fusion_members() FROM PUBLIC;
@@ -68,13 +68,16 @@ CREATE FUNCTION pgquorum_internal.fusion_service(
   OUT epoch bigint, OUT frozen boolean, OUT pages_sent bigint, OUT flushes_for_pages bigint, OUT past_images bigint,
   OUT directory_entries bigint, OUT buckets_remastered bigint, OUT deadlocks bigint, OUT messages_sent bigint, OUT bytes_sent bigint,
   OUT messages_unacknowledged bigint, OUT pages_to_recover bigint, OUT pages_recovered bigint, OUT query_workers bigint,
-  OUT global_locks bigint, OUT lock_waits bigint, OUT recovery_overdue boolean)
+  OUT global_locks bigint, OUT lock_waits bigint, OUT recovery_overdue boolean, OUT read_read_transfers bigint,
+  OUT read_write_transfers bigint, OUT write_write_transfers bigint, OUT pi_transfers bigint)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_service';
 COMMENT ON FUNCTION pgquorum_internal.fusion_service() IS 'row of system.fusion_service';
 REVOKE ALL ON FUNCTION pgquorum_internal.fusion_service() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_service() TO pgquorum_monitor;
 CREATE VIEW system.fusion_service AS SELECT * FROM pgquorum_internal.fusion_service();
 COMMENT ON VIEW system.fusion_service IS 'the block service, interconnect and recovery work of this instance; no row unless it has joined';
+COMMENT ON COLUMN system.fusion_service.read_write_transfers IS 'pages sent from a reader to a writer, or from a writer to a reader';
+COMMENT ON COLUMN system.fusion_service.pi_transfers IS 'pages sent that left a past image here, or were one';
 REVOKE ALL ON system.fusion_service FROM PUBLIC;
 GRANT SELECT ON system.fusion_service TO pgquorum_monitor;
 
@@ -87,3 +90,14 @@ CREATE VIEW system.fusion_lock_waits AS SELECT * FROM pgquorum_internal.fusion_l
 COMMENT ON VIEW system.fusion_lock_waits IS 'sessions of this instance that wait for a row or an advisory lock of another';
 REVOKE ALL ON system.fusion_lock_waits FROM PUBLIC;
 GRANT SELECT ON system.fusion_lock_waits TO pgquorum_monitor;
+
+CREATE FUNCTION pgquorum_internal.fusion_block_modes(OUT mode text, OUT frames bigint)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_block_modes';
+COMMENT ON FUNCTION pgquorum_internal.fusion_block_modes() IS 'rows of system.fusion_block_modes';
+REVOKE ALL ON FUNCTION pgquorum_internal.fusion_block_modes() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_block_modes() TO pgquorum_monitor;
+CREATE VIEW system.fusion_block_modes AS SELECT * FROM pgquorum_internal.fusion_block_modes();
+COMMENT ON VIEW system.fusion_block_modes IS 'the frames of this instance''s cache, by the mode of their pages';
+COMMENT ON COLUMN system.fusion_block_modes.mode IS 'Null (also unused), Shared, Exclusive, or Protected while the page is due to leave';
+REVOKE ALL ON system.fusion_block_modes FROM PUBLIC;
+GRANT SELECT ON system.fusion_block_modes TO pgquorum_monitor;

@@ -25,7 +25,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
   RoundTrip(bytes, DecodeEnvelope, EncodeEnvelope);
   RoundTrip(bytes, DecodeStatus, EncodeStatus);
   RoundTrip(bytes, DecodeArguments, EncodeArguments);
-  RoundTrip(bytes, DecodeRoster, EncodeRoster);
+  // By value, because version 1 is written as version 2.
+  if (const pgquorum::Result<Roster> roster = DecodeRoster(bytes); roster.ok()) {
+    PGQUORUM_CHECK(DecodeRoster(EncodeRoster(roster.value())).value() == roster.value());
+  }
   if (const pgquorum::Result<int> dop = ParseParallelHint(bytes, 1); dop.ok()) {
     PGQUORUM_CHECK(dop.value() >= 0);
   }

@@ -39,9 +39,10 @@ Life::Life(Cluster& cluster)
       latches_(scheduler_, kSizes.LatchCount()),
       max_datagram_bytes_(cluster.Below(4) == 0 ? 3000 : 65'536),
       replayed_(cluster.Below(cluster.wal_end)) {
+  self_.ring_weight = static_cast<uint8_t>(cluster.Below(4) * 8);
   {
     const std::lock_guard lock(cluster.mutex);
-    PGQUORUM_CHECK(memory_.get() != MAP_FAILED && cluster.roster.Join({}).ok());
+    PGQUORUM_CHECK(memory_.get() != MAP_FAILED && cluster.roster.Join(self_).ok());
     applied_ = cluster.roster;
     self_ = applied_.entries.back();
     cluster.running[self_.instance] = this;

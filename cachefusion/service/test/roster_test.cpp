@@ -36,6 +36,16 @@ TEST(Roster, AnEvictedLifeCountsUntilItIsFencedAndDecidesNothing) {
   EXPECT_EQ(roster.Unresolved(), Only(2));
 }
 
+TEST(Roster, RingWeightsAreStoredAndVersionOneHasNone) {
+  Roster roster = WithMembers(1);
+  roster.entries[0].ring_weight = 3;
+  std::string bytes = EncodeRoster(roster);
+  EXPECT_EQ(DecodeRoster(bytes).value().ToMembership().virtual_nodes[0], 24);
+  bytes.front() = 1;
+  bytes.pop_back();
+  EXPECT_EQ(DecodeRoster(bytes).value(), WithMembers(1));
+}
+
 TEST(Roster, ANumberIsFreeOnceItsLifeIsRetiredInThisEpochAndResolved) {
   Roster roster = WithMembers(2);
   roster.Fence(Only(2));

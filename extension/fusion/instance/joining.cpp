@@ -301,6 +301,8 @@ Result<std::optional<Roster>> Joining::Propose(Roster roster, Links& links) {
   }
   self.port = links.port();
   self.key = links.key();
+  self.ring_weight =
+      static_cast<uint8_t>((guc::fusion_virtual_nodes + kVirtualNodesStep - 1) / kVirtualNodesStep);
   status = status.ok() ? roster.Join(self) : status;
   if (!status.ok()) {
     // The storage may be mounted later. But an earlier proposal may still take effect.

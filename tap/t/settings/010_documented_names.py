@@ -129,13 +129,22 @@ def keys_of_cache_fusion_and_backups(_, cluster):
             session.run("SELECT pg_reload_conf()")
             wait_for(lambda: session.show(f"pgquorum.{setting}") == value, f"{key} sets {setting}")
             session.run(f"ALTER SYSTEM RESET {key}")
-        session.run("ALTER SYSTEM SET shared_storage_path = '/mnt/shared'")
-        assert "pgquorum.fusion_storage = '/mnt/shared'" in auto_conf(cluster)
-        session.run("ALTER SYSTEM RESET shared_storage_path")
+        for key, value, line in (
+                ("shared_storage_path", "'/mnt/shared'", "storage = '/mnt/shared'"), ("cache_size_mb", 4096, "cache = '4194304'"),
+                ("global_cache_size", 10737418240, "cache = '10485760'"), ("global_cache_size", "'2GB'", "cache = '2GB'"),
+                ("affinity_decay", 0.9, "affinity_decay = '90'"), ("max_message_size", 32768, "max_message_size = '32'"),
+                ("load_imbalance_threshold", 0.25, "imbalance_threshold = '25'")):
+            session.run(f"ALTER SYSTEM SET {key} = {value}")
+            assert f"pgquorum.fusion_{line}" in auto_conf(cluster), key
+            session.run(f"ALTER SYSTEM RESET {key}")
         session.run("SELECT pg_reload_conf()")
-        for key in ("affinity_decay", "affinity_enabled", "auto_load_balance", "auto_remaster", "cache_size_mb",
-                    "connection_load_balancing", "global_cache_size", "load_imbalance_threshold", "max_backup_rate_mbps",
-                    "max_message_size", "parallel_recovery_threads", "proactive_balancing"):
+        assert [session.show(key) for key in ("cache_size_mb", "node_count")] == ["128", "3"]
+        for clause, code in (("affinity_decay = 95", "22023"), ("cache_size_mb = lots", "22023"), ("rdma_enabled = on", "0A000"),
+                             ("ocr_location = x", "55P02"), ("voting_disk_location = x", "55P02"),
+                             ("quorum_percentage = 0.3", "55P02"), ("service_placement = on", "55P02")):
+            assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == code, clause
+        for key in ("affinity_enabled", "auto_load_balance", "auto_remaster", "connection_load_balancing", "master_nodes",
+                    "max_backup_rate_mbps", "parallel_recovery_threads", "proactive_balancing"):
             hint = session.error(f"ALTER SYSTEM SET {key} = 1").message_hint
             assert session.show(re.match(r"Set ([\w.]+)", hint).group(1)), key
 
