@@ -76,7 +76,7 @@ def outage_s(cluster: Cluster, move: Callable[[str, str], object]) -> float:
         load.await_acknowledged(20)
         move(home, other)
         wait_for(lambda: load.last_node() in REGIONS[other], "the other region acknowledges", 120)
-    ends = sorted(attempt.ended for attempt in load.acknowledged())
+    ends = load.acknowledged()
     return float(max(later - earlier for earlier, later in zip(ends, ends[1:])))
 
 
