@@ -2,7 +2,8 @@
 # real servers, driven by ops_servers.py (make check-ops).
 pgquorum_test(postgres_ops_test child_process_test.cpp ../child_process.cpp pledge_file_test.cpp postgres_settings_test.cpp release_formats_test.cpp
               postgres_timeline_test.cpp postgres_wal_test.cpp ../pledge_file.cpp
-              ../postgres/postgres_settings.cpp ../postgres/postgres_timeline.cpp ../postgres/postgres_wal.cpp LIBS pgquorum_identity)
+              ../postgres/postgres_settings.cpp ../postgres/postgres_timeline.cpp ../postgres/postgres_wal.cpp
+              LIBS pgquorum_failover pgquorum_identity)
 add_dependencies(postgres_ops_test pgquorum_generated)
 pgquorum_test(key_directory_test key_directory_test.cpp ../key_directory.cpp LIBS pgquorum_failover pgquorum_identity pgquorum_pki)
 
