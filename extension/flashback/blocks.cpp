@@ -8,6 +8,7 @@ extern "C" {
 #include "access/xlog.h"
 #include "access/xloginsert.h"
 #include "access/xlogrecovery.h"
+#include "catalog/pg_control.h"
 #include "commands/defrem.h"
 #include "funcapi.h"
 #include "miscadmin.h"
@@ -78,6 +79,17 @@ void ListDamaged(FunctionCallInfo fcinfo) {
   relation_close(relation, AccessShareLock);
 }
 
+// The end of a record that follows all WAL so far. The flush position may lie inside a record,
+// where no replay ends.
+XLogRecPtr FlushMarker() {
+  char nothing = 0;
+  XLogBeginInsert();
+  XLogRegisterData(&nothing, 1);
+  const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+  XLogFlush(end);
+  return end;
+}
+
 // ExclusiveLock keeps writers and VACUUM out. Unlike AccessExclusiveLock it is not replayed, so it
 // cancels no query on a standby and blocks no login there.
 Datum Lock(FunctionCallInfo fcinfo) {
@@ -98,10 +110,10 @@ Datum Lock(FunctionCallInfo fcinfo) {
   }
   const auto [tablespace, database, filenode] = compat::LocatorOf(relation);
   relation_close(relation, NoLock);
-  std::array<Datum, 4> values = {ObjectIdGetDatum(tablespace), ObjectIdGetDatum(database),
-                                 ObjectIdGetDatum(filenode),
-                                 Int64GetDatum(GetWALInsertionTimeLine())};
-  std::array<bool, 4> nulls = {};
+  std::array<Datum, 5> values = {
+      ObjectIdGetDatum(tablespace), ObjectIdGetDatum(database), ObjectIdGetDatum(filenode),
+      Int64GetDatum(GetWALInsertionTimeLine()), LSNGetDatum(FlushMarker())};
+  std::array<bool, 5> nulls = {};
   TupleDesc columns = nullptr;
   get_call_result_type(fcinfo, nullptr, &columns);
   return HeapTupleGetDatum(heap_form_tuple(columns, values.data(), nulls.data()));

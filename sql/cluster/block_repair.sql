@@ -22,9 +22,10 @@ RETURNS SETOF text LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquor
 COMMENT ON FUNCTION pgquorum_internal.member_fetch(text, text) IS 'the one column of a query on another member';
 
 CREATE FUNCTION pgquorum_internal.lock_block(
-  relation regclass, block bigint, OUT tablespace oid, OUT database oid, OUT filenode oid, OUT timeline bigint)
+  relation regclass, block bigint, OUT tablespace oid, OUT database oid, OUT filenode oid, OUT timeline bigint, OUT lsn pg_lsn)
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_flashback', 'pgquorum_lock_block';
-COMMENT ON FUNCTION pgquorum_internal.lock_block(regclass, bigint) IS 'locks the relation against writers, and locates its file';
+COMMENT ON FUNCTION pgquorum_internal.lock_block(regclass, bigint) IS
+  'locks the relation against writers, and gives its file and the WAL position of the lock';
 
 CREATE FUNCTION pgquorum_internal.write_block(relation regclass, block bigint, page bytea, as_of pg_lsn)
 RETURNS void LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_flashback', 'pgquorum_write_block';
@@ -44,11 +45,11 @@ DECLARE
     ' -c search_path=pg_catalog -c default_transaction_isolation=read\\\\ committed -c local_preload_libraries=''';
   conninfo text;
 BEGIN
-  -- The own block comes first: reading it flushes its WAL, which the standbys then have to replay.
+  -- The own block comes first, as the preferred source.
   FOR node_id, is_self, conninfo IN
     SELECT * FROM pgquorum_internal.block_sources() s WHERE nodes IS NULL OR s.node_id = ANY (nodes) ORDER BY 2 DESC, 1
   LOOP
-    SELECT NULL, NULL, pg_current_wal_flush_lsn() INTO page, detail, as_of;
+    SELECT NULL, NULL, file.lsn INTO page, detail, as_of;
     BEGIN
       IF is_self THEN
         page := system.read_block(file.tablespace, file.database, file.filenode, block, 0, as_of);

@@ -78,6 +78,14 @@ def a_copy_that_lags_is_not_used(_, cluster):
     assert cluster.value("SELECT note FROM orders WHERE id = 1") == "newer"
 
 
+def wal_that_is_flushed_in_part_is_no_obstacle(_, cluster):
+    """The WAL writer flushes whole pages, and no standby can replay up to the middle of a record."""
+    cluster.sql("SELECT pg_logical_emit_message(true, 'test', '')")
+    end = cluster.value("SELECT pg_logical_emit_message(false, 'test', repeat('x', 30000))")
+    wait_for(lambda: cluster.value("SELECT %s - pg_current_wal_flush_lsn() < 8192", (end,)), "its full pages are flushed")
+    assert set(repair(cluster, "'orders', 1").values()) == {"intact"}
+
+
 def a_catalog_of_another_database_is_repaired(_, cluster):
     cluster.sql("CREATE DATABASE shop")
     with contextlib.closing(cluster.connect(dbname="shop")) as connection, connection.cursor() as cursor:
@@ -107,4 +115,5 @@ def what_cannot_be_repaired_is_refused(_, cluster):
 
 
 main(the_primary_gets_a_standbys_block, a_standby_gets_the_primarys_index_block, a_copy_that_lags_is_not_used,
-     a_catalog_of_another_database_is_repaired, what_cannot_be_repaired_is_refused, shared=with_orders)
+     a_catalog_of_another_database_is_repaired, wal_that_is_flushed_in_part_is_no_obstacle, what_cannot_be_repaired_is_refused,
+     shared=with_orders)
