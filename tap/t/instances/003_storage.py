@@ -292,7 +292,7 @@ def a_standalone_server_brings_its_tables(test):
             wait_for(lambda: server.sql("TABLE system.cluster_settings", node="node1"), "it knows its cluster", errors=NOT_YET)
             read = pool.submit(server.sql, CONTENT, node="node1")
             # For longer than replay is given to end: it does not wait for this reader, which must not be cancelled.
-            waits = "SELECT FROM pg_stat_activity WHERE query = %s AND wait_event = 'Extension' AND now() > query_start + '0.5 s'"
+            waits = "SELECT 1 FROM pg_stat_activity WHERE query = %s AND wait_event = 'Extension' AND now() - query_start > '.5s'"
             wait_for(lambda: read.done() or server.sql(waits, (CONTENT,), "node1"), "the reader waits", errors=NOT_YET)
         finally:
             for pid in frozen:
