@@ -25,8 +25,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
   RoundTrip(bytes, DecodeEnvelope, EncodeEnvelope);
   RoundTrip(bytes, DecodeStatus, EncodeStatus);
   RoundTrip(bytes, DecodeArguments, EncodeArguments);
-  // By value, because version 1 is written as version 2.
-  if (const pgquorum::Result<Roster> roster = DecodeRoster(bytes); roster.ok()) {
+  // Version 1 is written as version 2, so it is compared by value.
+  if (!bytes.starts_with('\1')) {
+    RoundTrip(bytes, DecodeRoster, EncodeRoster);
+  } else if (const pgquorum::Result<Roster> roster = DecodeRoster(bytes); roster.ok()) {
     PGQUORUM_CHECK(DecodeRoster(EncodeRoster(roster.value())).value() == roster.value());
   }
   if (const pgquorum::Result<int> dop = ParseParallelHint(bytes, 1); dop.ok()) {
