@@ -14,7 +14,7 @@ from pgquorum_tap.lone_member import LoneMember
 
 def member_of(test, extra=""):
     """A member that PostgreSQL would let write: promoted by hand, which the cluster never allowed."""
-    member = LoneMember(test, extra)
+    member = LoneMember(test, f"autovacuum = off\n{extra}")  # the gate would count its commits
     member.start()
     member.sql("SELECT pg_promote()")
     return member
@@ -190,36 +190,37 @@ def a_missing_list_closes_the_gate(test):
 
 def a_late_commit_without_a_quorum_is_not_answered(test):
     # The delay of group commit (it needs fsync) is the gap between the check at pre-commit and the commit's end. On a busy
-    # machine the lease may end behind it: that answer is right, and the next commit is tried.
+    # machine the lease may end before or behind it: that answer is right, and the next commit is tried.
     member = member_of(test, "fsync = on\ncommit_delay = 100000\ncommit_siblings = 0")
-    rows = 0
-    late = False
-    while not late and rows < 50:
-        rows += 1
-        late = answer_is_missing(member, rows)
-    assert late, "the answer was given although the lease had ended"
+    outcomes = []
+    while "unanswered" not in outcomes and len(outcomes) < 50:
+        outcomes.append(commit_at_lease_end(member, len(outcomes)))
+    assert "unanswered" in outcomes, "the answer was given although the lease had ended"
     assert member.value("SELECT answers_dropped FROM system.write_gate") == 1
-    assert member.value("SELECT count(*) FROM t") == rows, "the outcome was open, not refused"
+    assert member.value("SELECT count(*) FROM t") == len(outcomes) - outcomes.count("refused"), "the outcome was open, not refused"
 
 
-def answer_is_missing(member, row):
+def commit_at_lease_end(member, row):
     """The lease ends while the commit of this row is under way."""
     member.sql("SELECT gate_open(0, 600000)")
-    thread = threading.Thread(target=lambda: close_when_in_flight(member))
+    thread = threading.Thread(target=lambda: close_when_in_flight(member, row))
     with contextlib.closing(member.connect()) as connection, connection.cursor() as cursor:
         thread.start()
         try:
             cursor.execute("INSERT INTO t VALUES (%s)", (row,))
-            return False
+            return "acknowledged"
+        except psycopg2.errors.ReadOnlySqlTransaction:
+            return "refused"
         except psycopg2.OperationalError:
-            return True
+            return "unanswered"
         finally:
             thread.join()
 
 
-def close_when_in_flight(member):
+def close_when_in_flight(member, row):
     with contextlib.closing(member.connect()) as connection, connection.cursor() as cursor:
-        cursor.execute("DO $$ BEGIN FOR i IN 1..1000000 LOOP "
+        cursor.execute("SET statement_timeout = '60s'")
+        cursor.execute(f"DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM t WHERE i = {row}) LOOP "
                        "IF (SELECT commits_in_flight FROM system.write_gate) > 0 THEN PERFORM gate_close(false); EXIT; END IF; "
                        "END LOOP; END $$")
 
