@@ -106,7 +106,8 @@ def the_new_site_decides_like_the_others(sites):
             [("a", "later", 6), ("again", "b", 1)], table
         # It knows which life of a row others speak of, and whose columns are older.
         sites.at("node1", f"UPDATE {table} SET a = 'from 1', n = n + 1 WHERE id IN (41, 60)")
-        sites.at("node3", f"UPDATE {table} SET b = 'from 3', n = n + 1 WHERE id IN (41, 60)")
+        for row in (41, 60):  # both at once could deadlock with the apply worker
+            sites.at("node3", f"UPDATE {table} SET b = 'from 3', n = n + 1 WHERE id = {row}")
     sites.settle(*STATEFUL)
     for table in STATEFUL:
         assert sites.at("node2", f"SELECT n::bigint FROM {table} WHERE id IN (41, 60) ORDER BY id") == [(8,), (3,)], table
