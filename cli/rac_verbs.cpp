@@ -19,12 +19,10 @@ SELECT CASE s.state WHEN 'open' THEN 'Active' ELSE 'Inactive' END AS status,
        CASE current_setting('ha_mode') WHEN 'rac' THEN 'Enabled' ELSE 'Disabled' END AS cache_fusion,
        s.state AS storage, s.reason,
        round(100.0 * c.hits / nullif(c.hits + c.misses, 0), 1) AS hit_percent,
-       t.pages AS pages_received, v.pages_sent, round(t.total_us / nullif(t.pages, 0)) AS transfer_us,
+       t.total_transfers AS pages_received, v.pages_sent, t.avg_transfer_latency_us AS transfer_us,
        v.past_images, v.lock_waits, v.deadlocks, v.pages_to_recover, v.query_workers
 FROM system.fusion_storage s LEFT JOIN system.fusion_cache c ON true
-     LEFT JOIN system.fusion_service v ON true,
-     (SELECT sum(pages)::bigint AS pages, sum(total_us) AS total_us FROM system.fusion_transfers
-      WHERE kind IN ('shared', 'exclusive')) t)";
+     LEFT JOIN system.fusion_service v ON true LEFT JOIN system.fusion_statistics t ON true)";
 
 // Calls `visit` with a connection to each data node.
 Status OnDataNodes(Connection& through,

@@ -76,6 +76,9 @@ std::string ShownAs(std::string_view name, const SettingInEffect& setting) {
   if (name == "pgquorum.failover_mode") {
     return setting.value == "on" ? "automatic" : "manual";
   }
+  if (name == "pgquorum.connection_load_balancing") {
+    return setting.value == "all_instances" ? "on" : "off";
+  }
   const bool name_has_unit = name.ends_with("_ms") || name.ends_with("_s");
   return name_has_unit ? setting.value : WithLargestUnit(setting.value, setting.unit);
 }

@@ -95,7 +95,8 @@ std::vector<BucketMove> Affinity::Interval(InstanceId self) {
         best = {count, user};
       }
     }
-    if (best.first > options_.remote_accesses && best.first >= options_.lead * own) {
+    if (options_.follow_users && best.first > options_.remote_accesses &&
+        best.first >= options_.lead * own) {
       found.push_back({best.first, {bucket->first, best.second}});
     }
     for (auto user = users.begin(); user != users.end();) {

@@ -18,6 +18,7 @@ struct AffinityOptions {
   double lead = 2.0;               // and when they are as many times those of its master
   double imbalance = 0.2;          // above its share by so much a master is overloaded; 0: never
   uint64_t capacity = 1;           // of this instance; shares are in proportion to it
+  bool follow_users = true;        // or else only overload moves a bucket
 };
 
 struct BucketMove {

@@ -111,6 +111,16 @@ TEST(Affinity, AnOverloadedMasterGivesABucketAway) {
   EXPECT_TRUE(MovesBeside({0, 1}, {0, 1}, 0).empty());
 }
 
+TEST(Affinity, FollowsNoUserWhileItIsOff) {
+  Affinity affinity({.follow_users = false});
+  for (int i = 0; i < 900; ++i) {
+    affinity.Count(Bucket(5), InstanceId(2));
+  }
+  EXPECT_TRUE(affinity.Interval(InstanceId(1)).empty());
+  affinity.Set({});
+  EXPECT_EQ(affinity.Interval(InstanceId(1)).size(), 1U);
+}
+
 TEST(Affinity, AnOverloadedMasterKeepsWhatItUsesAlone) {
   Affinity affinity{AffinityOptions()};
   for (int i = 0; i < 900; ++i) {

@@ -25,10 +25,6 @@ constexpr std::string_view kByCertificate =
     "Members connect as pgquorum_replicator, authenticated by their certificates.";
 constexpr std::string_view kPkiFiles =
     "A node uses pki/node.crt, pki/node.key and pki/ca.crt in pgquorum.state_directory.";
-constexpr std::string_view kRemastering =
-    "Set pgquorum.fusion_remaster_interval; 0 turns remastering off.";
-constexpr std::string_view kPageBalancing =
-    "Set pgquorum.fusion_imbalance_threshold, in percent; 0 turns balancing off.";
 constexpr std::string_view kOnTheStorage =
     "The files registry and votes lie in shared_storage_path, which they identify and guard.";
 
@@ -78,12 +74,20 @@ constexpr auto kClusterNames = std::to_array<DocumentedName>({
 });
 
 constexpr auto kFusionNames = std::to_array<DocumentedName>({
+    {"affinity_enabled", NameKind::kParameter, "pgquorum.fusion_affinity"},
+    {"auto_load_balance", NameKind::kParameter, "pgquorum.fusion_balancing"},
+    {"auto_remaster", NameKind::kParameter, "pgquorum.fusion_auto_remaster"},
     {"block_transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
     {"checkpoint_interval", NameKind::kParameter, "pgquorum.fusion_checkpoint_timeout"},
+    {"cpu_cores", NameKind::kParameter, "pgquorum.fusion_capacity"},
     {"enable_adaptive_dop", NameKind::kParameter, "pgquorum.adaptive_dop"},
     {"heartbeat_timeout", NameKind::kParameter, "pgquorum.fusion_heartbeat_timeout"},
     {"load_balance_interval", NameKind::kParameter, "pgquorum.fusion_remaster_interval"},
     {"max_block_transfers_per_sec", NameKind::kParameter, "pgquorum.fusion_max_transfer_rate"},
+    {"network_bandwidth_mbps", NameKind::kParameter, "pgquorum.fusion_bandwidth"},
+    {"parallel_recovery_threads", NameKind::kParameter, "pgquorum.fusion_recovery_parallelism"},
+    {"proactive_balancing", NameKind::kParameter, "pgquorum.fusion_balancing"},
+    {"protocol", NameKind::kParameter, "pgquorum.fusion_protocol"},
     {"recovery_timeout", NameKind::kParameter, "pgquorum.fusion_recovery_timeout"},
     {"remaster_threshold", NameKind::kParameter, "pgquorum.fusion_remaster_threshold"},
     {"shared_storage_path", NameKind::kParameter, "pgquorum.fusion_storage"},
@@ -101,15 +105,8 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
 
     {"node_count", NameKind::kShown, kNewMembers},
 
-    {"affinity_enabled", NameKind::kElsewhere, kRemastering},
-    {"auto_load_balance", NameKind::kElsewhere, kPageBalancing},
-    {"auto_remaster", NameKind::kElsewhere, kRemastering},
-    {"connection_load_balancing", NameKind::kElsewhere, "Set query_routing to all_instances."},
     {"master_nodes", NameKind::kElsewhere, "Set virtual_nodes to 0 on the other nodes."},
     {"ocr_location", NameKind::kElsewhere, kOnTheStorage},
-    {"parallel_recovery_threads", NameKind::kElsewhere,
-     "Set pgquorum.fusion_recovery_parallelism, in pages."},
-    {"proactive_balancing", NameKind::kElsewhere, kPageBalancing},
     {"quorum_percentage", NameKind::kElsewhere,
      "More than half of Raft's voters decide. See also min_quorum_size."},
     {"service_placement", NameKind::kElsewhere,

@@ -98,6 +98,7 @@ void PutService(ReturnSetInfo* rows, const fusion::ServiceCounters& c) {
     row.Long(sent.load());
   }
   row.Long(c.past_image_transfers.load());
+  row.Long(fusion::server::Member().query_leaders.load());
   row.PutInto(rows);
 }
 

@@ -69,7 +69,7 @@ CREATE FUNCTION pgquorum_internal.fusion_service(
   OUT directory_entries bigint, OUT buckets_remastered bigint, OUT deadlocks bigint, OUT messages_sent bigint, OUT bytes_sent bigint,
   OUT messages_unacknowledged bigint, OUT pages_to_recover bigint, OUT pages_recovered bigint, OUT query_workers bigint,
   OUT global_locks bigint, OUT lock_waits bigint, OUT recovery_overdue boolean, OUT read_read_transfers bigint,
-  OUT read_write_transfers bigint, OUT write_write_transfers bigint, OUT pi_transfers bigint)
+  OUT read_write_transfers bigint, OUT write_write_transfers bigint, OUT pi_transfers bigint, OUT active_queries bigint)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_service';
 COMMENT ON FUNCTION pgquorum_internal.fusion_service() IS 'row of system.fusion_service';
 REVOKE ALL ON FUNCTION pgquorum_internal.fusion_service() FROM PUBLIC;
@@ -78,8 +78,20 @@ CREATE VIEW system.fusion_service AS SELECT * FROM pgquorum_internal.fusion_serv
 COMMENT ON VIEW system.fusion_service IS 'the block service, interconnect and recovery work of this instance; no row unless it has joined';
 COMMENT ON COLUMN system.fusion_service.read_write_transfers IS 'pages sent from a reader to a writer, or from a writer to a reader';
 COMMENT ON COLUMN system.fusion_service.pi_transfers IS 'pages sent that left a past image here, or were one';
+COMMENT ON COLUMN system.fusion_service.active_queries IS 'sessions of this instance that lead a query across instances';
 REVOKE ALL ON system.fusion_service FROM PUBLIC;
 GRANT SELECT ON system.fusion_service TO pgquorum_monitor;
+
+CREATE VIEW system.fusion_statistics AS
+SELECT t.pages AS total_transfers, round(t.total_us / nullif(t.pages, 0))::bigint AS avg_transfer_latency_us, s.pi_transfers,
+       s.buckets_remastered AS total_remasters, s.messages_sent AS total_messages_sent, s.active_queries
+FROM system.fusion_service s,
+     (SELECT sum(pages)::bigint AS pages, sum(total_us) AS total_us FROM system.fusion_transfers
+      WHERE kind IN ('shared', 'exclusive')) t;
+COMMENT ON VIEW system.fusion_statistics IS 'totals of this instance since it joined';
+COMMENT ON COLUMN system.fusion_statistics.total_transfers IS 'pages received from other instances';
+REVOKE ALL ON system.fusion_statistics FROM PUBLIC;
+GRANT SELECT ON system.fusion_statistics TO pgquorum_monitor;
 
 CREATE FUNCTION pgquorum_internal.fusion_lock_waits(OUT pid integer, OUT kind text, OUT holder_instance integer)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_lock_waits';

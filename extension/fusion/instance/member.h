@@ -51,6 +51,8 @@ struct MemberMemory {
   std::atomic<Latch*> worker_latch;
   std::array<std::atomic<uint64_t>, kMaxInstances> resolved;  // the incarnation, by instance
 
+  std::atomic<uint64_t> query_leaders;  // sessions with a running Instance Gather
+
   std::array<SequenceRange, 512> ranges;  // under kSequenceLatch
   std::array<HelperReply, 2> replies;
 };

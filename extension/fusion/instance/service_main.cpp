@@ -112,11 +112,14 @@ InstanceOptions OptionsHere() {
   static const long cores = std::max(sysconf(_SC_NPROCESSORS_ONLN), 1L);
   options.affinity.decay = guc::fusion_affinity_decay / 100.0;
   options.affinity.remote_accesses = guc::fusion_remaster_threshold;
-  options.affinity.imbalance = guc::fusion_imbalance_threshold / 100.0;
+  options.affinity.follow_users = guc::fusion_affinity;
+  options.affinity.imbalance = guc::fusion_balancing ? guc::fusion_imbalance_threshold / 100.0 : 0;
   options.affinity.capacity =
       static_cast<uint64_t>(guc::fusion_capacity != 0 ? guc::fusion_capacity : cores);
   options.affinity_interval_ticks =
-      static_cast<uint64_t>(guc::fusion_remaster_interval) * 1000 / kTickMs;
+      guc::fusion_auto_remaster
+          ? static_cast<uint64_t>(guc::fusion_remaster_interval) * 1000 / kTickMs
+          : 0;
   options.replays_at_once = static_cast<std::size_t>(guc::fusion_recovery_parallelism);
   return options;
 }

@@ -45,6 +45,8 @@ struct GatherState {
   uint64_t remote_rows;
 };
 
+uint32_t g_running_gathers = 0;
+
 GatherState& StateOf(CustomScanState* node) {
   return *reinterpret_cast<GatherState*>(node);
 }
@@ -69,8 +71,13 @@ void EndShare(RemoteShare& share) {
   }
 }
 
-void EndShares(void* state) {
-  std::ranges::for_each(Remotes(*static_cast<GatherState*>(state)), EndShare);
+// Also after an error.
+void Stop(void* node) {
+  GatherState& state = *static_cast<GatherState*>(node);
+  std::ranges::for_each(Remotes(state), EndShare);
+  if (std::exchange(state.started, false) && --g_running_gathers == 0) {
+    --Member().query_leaders;
+  }
 }
 
 // The reply, valid until the next call.
@@ -158,6 +165,9 @@ void LaunchWorkers(GatherState& state) {
 // changed.
 void Start(GatherState& state) {
   state.started = state.own_rows_left = true;
+  if (g_running_gathers++ == 0) {
+    ++Member().query_leaders;
+  }
   Use();
   if (!HasChanges() && !TransactionIdIsValid(GetTopTransactionIdIfAny())) {
     LaunchWorkers(state);
@@ -273,17 +283,16 @@ void Begin(CustomScanState* node, EState* executor, int flags) {
   for (RemoteShare& share : Remotes(state)) {
     initStringInfo(&share.rows);
   }
-  state.cleanup = {EndShares, &state, nullptr};  // also after an error
+  state.cleanup = {Stop, &state, nullptr};
   MemoryContextRegisterResetCallback(executor->es_query_cxt, &state.cleanup);
 }
 
 void Rescan(CustomScanState* node) {
   GatherState& state = StateOf(node);
-  EndShares(&state);
+  Stop(&state);
   for (RemoteShare& share : Remotes(state)) {
     resetStringInfo(&share.rows);
   }
-  state.started = false;
   // The leader may get other shares, so no node below may keep its rows.
   PlanState* subplan = outerPlanState(node);
   subplan->chgParam = bms_add_member(subplan->chgParam, state.rescan_parameter);

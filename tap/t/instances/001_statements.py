@@ -282,16 +282,24 @@ def buckets_move_to_their_user_as_the_settings_say(test, cluster):
     def moved():
         return sum(cluster.value("SELECT buckets_remastered FROM system.fusion_service", node=node)
                    for node in ("node1", "node3"))
-    before = moved()
-    cluster.sql("UPDATE wide SET n = -n", node="node2")
     for node in cluster.nodes:
-        configure(cluster, node, remaster_threshold=10, affinity_decay=99, remaster_interval=1)
+        configure(cluster, node, auto_remaster="off", remaster_threshold=10, affinity_decay=99, remaster_interval=1)
+    cluster.sql("UPDATE wide SET n = -n", node="node2")
+    before = moved()
+    for settings in ({}, {"affinity": "off", "balancing": "off", "auto_remaster": "on"}):
+        for node in cluster.nodes:
+            configure(cluster, node, **settings)
+        until = time.monotonic() + 3
+        wait_for(lambda until=until: moved() != before or time.monotonic() > until, "three intervals have passed")
+        assert moved() == before, settings
+    for node in cluster.nodes:
+        configure(cluster, node, affinity="on")
     wait_for(lambda: moved() > before + 2, "more buckets have moved than the default interval allows", 40)
 
 
 def an_overloaded_master_hands_shared_buckets_over(test, cluster):
     def moved():
-        return cluster.value("SELECT buckets_remastered FROM system.fusion_service")
+        return cluster.value("SELECT total_remasters FROM system.fusion_statistics")
     tables = [f"shared{number}" for number in range(24)]
     for table in tables:
         cluster.sql(f"CREATE TABLE {table} USING fusion AS SELECT 0 n")
@@ -299,7 +307,9 @@ def an_overloaded_master_hands_shared_buckets_over(test, cluster):
     def use_all():
         for node in cluster.data_nodes():
             cluster.sql(";".join(f"UPDATE {table} SET n = n + 1" for table in tables), node=node)
-    configure(cluster, "node1", remaster_threshold=2, remaster_interval=1, imbalance_threshold=0, capacity=1)
+    configure(cluster, "node1", remaster_threshold=2, remaster_interval=1, balancing="off", capacity=1)
+    for node in ("node2", "node3"):
+        configure(cluster, node, capacity=100)
     quiet = [moved(), time.monotonic()]
 
     def affinity_has_settled():
@@ -307,9 +317,7 @@ def an_overloaded_master_hands_shared_buckets_over(test, cluster):
         quiet[:] = quiet if moved() == quiet[0] else [moved(), time.monotonic()]
         return time.monotonic() > quiet[1] + 4
     wait_for(affinity_has_settled, "no bucket moves to a main user any more", 120)
-    for node in ("node2", "node3"):
-        configure(cluster, node, capacity=100)
-    configure(cluster, "node1", imbalance_threshold=20)
+    configure(cluster, "node1", balancing="on", affinity="off")
     wait_for(lambda: use_all() or moved() > quiet[0] + 2, "node1 hands buckets over", 60)
 
 

@@ -142,5 +142,28 @@ def errors_and_cancellation_reach_the_session(_, cluster):
     await_no_workers(cluster)
 
 
+def the_statistics_count_transfers_and_queries(_, cluster):
+    def await_queries(count):
+        wait_for(lambda: cluster.value("SELECT active_queries FROM system.fusion_statistics") == count, f"{count} are active")
+    await_queries(0)
+    endless = f"SELECT {HINT} sum(factorial(20000 + shop)) FROM sale"
+    for end in ("pg_cancel_backend", "pg_terminate_backend"):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(cluster.error, f"SET application_name = leader; SET statement_timeout = '90s'; {endless}")
+            await_queries(1)
+            cluster.sql(f"SELECT {end}(pid) FROM pg_stat_activity WHERE application_name = 'leader'")
+        await_queries(0)
+    await_no_workers(cluster)
+    cluster.sql("CREATE TABLE passed USING fusion AS SELECT 0 n")
+
+    def all_have_counted():
+        for node in cluster.data_nodes():
+            cluster.sql("UPDATE passed SET n = n + 1", node=node)
+        return cluster.value("SET ROLE pgquorum_monitor; SELECT total_transfers > 0 AND avg_transfer_latency_us > 0"
+                             " AND pi_transfers > 0 AND total_messages_sent > total_transfers FROM system.fusion_statistics")
+    wait_for(all_have_counted, "transfers are counted")
+
+
 main(results_are_those_of_one_process, workers_see_the_leaders_snapshot_and_rights, the_degree_has_a_default_and_limits,
-     the_leader_takes_the_shares_that_get_no_worker, errors_and_cancellation_reach_the_session, shared=three_instances)
+     the_leader_takes_the_shares_that_get_no_worker, errors_and_cancellation_reach_the_session,
+     the_statistics_count_transfers_and_queries, shared=three_instances)

@@ -19,6 +19,9 @@ class RoutedInstances(Routed, Instances):
 def all_instances(test):
     cluster = test.cluster(RoutedInstances, settings={"default_table_access_method": "fusion"})
     cluster.sql(SCHEMA)
+    for value, routing in (("off", "primary"), ("on", "all_instances")):
+        cluster.sql(f"ALTER SYSTEM SET connection_load_balancing = {value}")
+        assert [cluster.value(f"SHOW {name}") for name in ("connection_load_balancing", "query_routing")] == [value, routing]
     cluster.configure(query_routing="all_instances")
     return cluster
 

@@ -133,6 +133,10 @@ def keys_of_cache_fusion_and_backups(_, cluster):
                 ("shared_storage_path", "'/mnt/shared'", "storage = '/mnt/shared'"), ("cache_size_mb", 4096, "cache = '4194304'"),
                 ("global_cache_size", 10737418240, "cache = '10485760'"), ("global_cache_size", "'2GB'", "cache = '2GB'"),
                 ("affinity_decay", 0.9, "affinity_decay = '90'"), ("max_message_size", 32768, "max_message_size = '32'"),
+                ("affinity_enabled", "off", "affinity = 'off'"), ("auto_load_balance", "off", "balancing = 'off'"),
+                ("auto_remaster", "off", "auto_remaster = 'off'"), ("proactive_balancing", "off", "balancing = 'off'"),
+                ("cpu_cores", 16, "capacity = '16'"), ("network_bandwidth_mbps", 10000, "bandwidth = '10000'"),
+                ("parallel_recovery_threads", 8, "recovery_parallelism = '8'"), ("protocol", "'TCP'", "protocol = 'TCP'"),
                 ("load_imbalance_threshold", 0.25, "imbalance_threshold = '25'")):
             session.run(f"ALTER SYSTEM SET {key} = {value}")
             assert f"pgquorum.fusion_{line}" in auto_conf(cluster), key
@@ -143,8 +147,7 @@ def keys_of_cache_fusion_and_backups(_, cluster):
                              ("ocr_location = x", "55P02"), ("voting_disk_location = x", "55P02"),
                              ("quorum_percentage = 0.3", "55P02"), ("service_placement = on", "55P02")):
             assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == code, clause
-        for key in ("affinity_enabled", "auto_load_balance", "auto_remaster", "connection_load_balancing", "master_nodes",
-                    "max_backup_rate_mbps", "parallel_recovery_threads", "proactive_balancing"):
+        for key in ("master_nodes", "max_backup_rate_mbps"):
             hint = session.error(f"ALTER SYSTEM SET {key} = 1").message_hint
             assert session.show(re.match(r"Set ([\w.]+)", hint).group(1)), key
 
