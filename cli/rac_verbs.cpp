@@ -74,7 +74,9 @@ Status IsOpen(const NodeInfo& node, Connection& connection) {
   }
   return WrongState(node.name + " has not opened the fusion storage")
       .WithDetail(rows.value().values.empty() ? "" : rows.value().Text(0, "reason"))
-      .WithHint("The directory must exist on every data node and belong to the server's account.");
+      .WithHint(
+          "Every data node must mount the same directory, for the server's account. The node's log "
+          "says more.");
 }
 
 Status AwaitInstances(const Arguments& arguments) {

@@ -63,6 +63,9 @@ enum class OpenMode : uint8_t {
   // returns. Where the file system cannot do that: as kReadWrite.
   kDirect = 3,
   kOpenOrCreate = 4,  // read-write; an existing file keeps its content
+  // As kReadWrite, for a file of which other hosts write other sectors. Unless a write is
+  // synchronous, NFS sends its whole cached page, with old copies of them.
+  kSharedWrite = 5,
 };
 
 // Safe for use by several threads on different files.

@@ -53,7 +53,13 @@ class Descriptor {
   int fd_;
 };
 
-Result<Descriptor> OpenDescriptor(const std::string& path, int flags) {
+// Makes a network file system ask its server. An error comes again from the call that follows.
+void RefreshAttributes(int fd, const char* path = "") {
+  struct statx info {};
+  ::statx(fd, path, AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE | STATX_MTIME, &info);
+}
+
+Result<Descriptor> OpenOnce(const std::string& path, int flags) {
   int fd;
   do {
     fd = ::open(path.c_str(), flags | O_CLOEXEC, 0600);
@@ -64,6 +70,16 @@ Result<Descriptor> OpenDescriptor(const std::string& path, int flags) {
   return Descriptor(fd);
 }
 
+// NFS remembers that a name was missing until it sees the directory change.
+Result<Descriptor> OpenDescriptor(const std::string& path, int flags) {
+  Result<Descriptor> fd = OpenOnce(path, flags);
+  if (fd.ok() || fd.status().sqlstate() != kErrFileMissing) {
+    return fd;
+  }
+  RefreshAttributes(AT_FDCWD, path.substr(0, path.rfind('/') + 1).c_str());
+  return OpenOnce(path, flags);
+}
+
 class PosixFile : public File {
  public:
   // Reads begin at multiples of `unit`: a part of one is the file's end.
@@ -72,6 +88,7 @@ class PosixFile : public File {
 
   Result<std::size_t> Read(uint64_t offset, char* buffer, std::size_t size) override {
     std::size_t done = 0;
+    bool refreshed = false;
     while (done < size) {
       ssize_t n = ::pread(fd_.get(), buffer + done, size - done, static_cast<off_t>(offset + done));
       if (n < 0) {
@@ -82,7 +99,11 @@ class PosixFile : public File {
       }
       done += static_cast<std::size_t>(n);
       if (n == 0 || static_cast<std::size_t>(n) % unit_ != 0) {
-        break;
+        if (std::exchange(refreshed, true)) {
+          break;
+        }
+        RefreshAttributes(fd_.get());  // another host may have extended the file
+        done -= done % unit_;
       }
     }
     return done;
@@ -129,6 +150,7 @@ class PosixFile : public File {
   void BeginSync() override { ::sync_file_range(fd_.get(), 0, 0, SYNC_FILE_RANGE_WRITE); }
 
   Result<uint64_t> Size() override {
+    RefreshAttributes(fd_.get());
     struct stat info {};
     if (::fstat(fd_.get(), &info) != 0) {
       return ErrnoStatus("stat", path_, errno);
@@ -205,6 +227,8 @@ int FlagsOf(OpenMode mode) {
       return O_RDWR | O_CREAT;
     case OpenMode::kCreate:
       return O_RDWR | O_CREAT | O_TRUNC;
+    case OpenMode::kSharedWrite:
+      return O_RDWR | O_DSYNC;
     case OpenMode::kDirect:
       return O_RDWR;
   }

@@ -68,7 +68,7 @@ Result<std::optional<Vote>> ReadVote(FileSystem& fs, const std::string& director
 Status WriteVote(FileSystem& fs, const std::string& directory, InstanceId instance,
                  const Vote& vote) {
   std::string path = JoinPath(directory, kVotesName);
-  Result<std::unique_ptr<File>> file = fs.Open(path, OpenMode::kReadWrite);
+  Result<std::unique_ptr<File>> file = fs.Open(path, OpenMode::kSharedWrite);
   if (!file.ok() && file.status().sqlstate() == kErrFileMissing) {
     Status made = CreateZeroFilled(fs, path, kMaxInstances * kSectorBytes);
     if (made.ok()) {
@@ -77,7 +77,7 @@ Status WriteVote(FileSystem& fs, const std::string& directory, InstanceId instan
     if (!made.ok()) {
       return made;
     }
-    file = fs.Open(path, OpenMode::kReadWrite);
+    file = fs.Open(path, OpenMode::kSharedWrite);
   }
   if (!file.ok()) {
     return file.status();

@@ -250,7 +250,10 @@ Result<bool> Joining::SeesMembers(const Roster& roster, const RosterEntry& self)
     const FirstLook first =
         votes_.try_emplace(entry.incarnation, FirstLook{renewal, now}).first->second;
     if (renewal == first.renewal && now - first.at_us > kVoteLeaseMs * 1000) {
-      return NotTheClusters("What another instance writes there cannot be seen from this host.");
+      return Status::Error(
+                 kErrForeignStorage,
+                 "what another instance writes to the fusion storage cannot be seen from this host")
+          .WithHint("Mount the same storage on every host, without a cache of file contents.");
     }
     all = all && renewal != first.renewal;
   }

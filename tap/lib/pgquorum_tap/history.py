@@ -13,6 +13,8 @@ import time
 
 import psycopg2
 
+from .waiting import wait_for
+
 KEYS = 8
 Write = collections.namedtuple("Write", "number keys outcome ended")  # outcome: committed, aborted or unknown
 Read = collections.namedtuple("Read", "node began ended lists")       # lists: {key: (length, last number)}
@@ -84,6 +86,10 @@ class History:
         self._threads = [threading.Thread(target=self._client, args=(node,), daemon=True) for node in cluster.data_nodes() * 2]
         for thread in self._threads:
             thread.start()
+
+    def await_commits(self, nodes):
+        before = dict(self.commits)
+        wait_for(lambda: all(self.commits[node] > before.get(node, 0) + 5 for node in nodes), f"{nodes} commit", 90)
 
     def stop(self):
         self._stopping.set()

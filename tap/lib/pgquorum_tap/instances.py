@@ -19,6 +19,14 @@ class Instances(Cluster):
     def storage(self):
         return self.directory / "fusion-storage"
 
+    def start_on_host(self, node, kernel, mount=None):
+        """In a mount namespace of its own, in which the kernel has another boot id and the storage is `mount`."""
+        boot_id = self.directory / f"boot-id-{node}"
+        boot_id.write_text(f"{kernel}\n")
+        script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && mount --bind "$1" "$2" && shift 2 && exec "$@"'
+        run("unshare", "--mount", "sh", "-c", script, boot_id, mount or self.storage, self.storage,
+            bindir() / "pgquorum", "sandbox", "start", "--dir", self.directory, node)
+
     def roster(self, node=None):
         """[(node, state)], also of dead lives."""
         return self.sql("SELECT node_name, state FROM system.fusion_members ORDER BY 1, incarnation", node=node)

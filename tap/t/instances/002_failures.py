@@ -24,11 +24,6 @@ MIGRATIONS = ("CREATE INDEX CONCURRENTLY extra ON lists ((key + 1))", "ALTER TAB
               "REINDEX INDEX CONCURRENTLY lists_pkey")
 
 
-def await_commits(history, nodes):
-    before = dict(history.commits)
-    wait_for(lambda: all(history.commits[node] > before.get(node, 0) + 5 for node in nodes), f"{nodes} commit", 90)
-
-
 def assert_right(test, history):
     found = history.anomalies()
     test.note(f"{dict(history.commits)} commits, {len(history.reads)} reads, errors {dict(history.errors)}")
@@ -58,10 +53,10 @@ def a_standby_and_the_primary_die_under_load(test):
     cluster = test.cluster(Instances, supervise=True, settings=SETTINGS)
     history = History(cluster)
     for victim in ("node2", "node1"):
-        await_commits(history, cluster.data_nodes())
+        history.await_commits(cluster.data_nodes())
         before = cluster.incarnation(victim)
         cluster.kill_postmaster(victim)
-        await_commits(history, cluster.data_nodes())
+        history.await_commits(cluster.data_nodes())
         cluster.await_instances()
         assert cluster.incarnation(victim) > before
     for statement in MIGRATIONS:
@@ -76,7 +71,7 @@ def the_checker_catches_a_real_fault(test):
     history = History(cluster, using="heap")
     cluster.await_caught_up()
     cluster.sql("SELECT pg_wal_replay_pause()", node="node2")
-    await_commits(history, ["node1"])
+    history.await_commits(["node1"])
     reads = sum(read.node == "node2" for read in history.reads)
     wait_for(lambda: sum(read.node == "node2" for read in history.reads) > reads + 4, "node2 is read")
     assert any(sentence.startswith("stale read") for sentence in history.anomalies())
@@ -86,7 +81,7 @@ def many_kills_beside_migrations(test):
     cluster = test.cluster(Instances, supervise=True, settings=SETTINGS)
     history, dice, pauses = History(cluster), random.Random(SEED), []
     for kill in range(KILLS):
-        await_commits(history, cluster.data_nodes())
+        history.await_commits(cluster.data_nodes())
         try:
             cluster.sql(MIGRATIONS[kill % len(MIGRATIONS)])
         except psycopg2.Error as error:
@@ -99,9 +94,9 @@ def many_kills_beside_migrations(test):
             else:
                 cluster.kill_postmaster(victim)
         if len(victims) == 1:
-            await_commits(history, set(cluster.data_nodes()) - set(victims))
+            history.await_commits(set(cluster.data_nodes()) - set(victims))
             pauses.append(time.monotonic() - began)
-        await_commits(history, cluster.data_nodes())
+        history.await_commits(cluster.data_nodes())
         cluster.await_healthy()
     test.note(f"commits resumed after at most {max(pauses, default=0):.2f} s; "
               f"{len(list(cluster.storage.glob('truncated-??')))} transaction tables were truncated")
@@ -131,7 +126,7 @@ def the_books_balance_after_kills_with_small_caches(test):
 def a_switchover_leaves_the_other_instances_running(test):
     cluster = test.cluster(Instances, supervise=True, settings=SETTINGS)
     history = History(cluster)
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     before = [cluster.incarnation(node) for node in ("node2", "node3")]
     open_across = cluster.connect("node2").cursor()
     cluster.sql("CREATE TABLE across (id serial) USING fusion")
@@ -139,7 +134,7 @@ def a_switchover_leaves_the_other_instances_running(test):
     pgquorum("cluster", "switchover", "node2", "--url", cluster.node_url("node3"))
     open_across.execute("INSERT INTO across SELECT FROM generate_series(1, 20); COMMIT")
     cluster.sql("ALTER TABLE across ADD PRIMARY KEY (id); INSERT INTO across DEFAULT VALUES")
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     assert [cluster.incarnation(node) for node in ("node2", "node3")] == before
     assert cluster.value("SELECT count(*) FROM across", node="node1") == 22
     assert_right(test, history)
@@ -150,7 +145,7 @@ def a_frozen_instance_counts_until_it_is_fenced(test):
     cluster.sql("CREATE TABLE held (n int) USING fusion")
     cluster.sql("INSERT INTO held VALUES (1)", node="node3")  # only its cache has the page
     history = History(cluster)
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     cluster.pause("node3")
     wait_for(lambda: ("node3", "evicted") in cluster.roster("node1"), "node3 is evicted")
     committed = sum(history.commits.values())
@@ -158,26 +153,26 @@ def a_frozen_instance_counts_until_it_is_fenced(test):
     assert sum(history.commits.values()) == committed, "a commit was acknowledged that node3 may not see"
     # It wakes up, finds that it is evicted, and restarts.
     cluster.resume("node3")
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     cluster.await_healthy()
     # This time it stays frozen, and the command ends it.
     command = f"{os.environ['PGQUORUM_BINDIR']}/pgquorum sandbox kill --dir {cluster.directory} $PGQUORUM_NODE"
     cluster.sql("ALTER SYSTEM SET pgquorum.fusion_fence_command = %s", (command,))
     cluster.pause("node3")
     wait_for(lambda: [row[0] for row in cluster.roster("node1")] == ["node1", "node2"], "node3 is fenced and recovered")
-    await_commits(history, ["node1", "node2"])
+    history.await_commits(["node1", "node2"])
     assert_right(test, history)
 
 
 def a_cut_interconnect_evicts_the_standby(test):
     cluster = test.cluster(Instances, supervise=True, settings=SETTINGS | {"pgquorum.fusion_heartbeat_timeout": "3s"})
     history = History(cluster)
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     before = [cluster.incarnation(node) for node in cluster.data_nodes()]
     [service] = cluster.signal_processes("node2", "fusion service", signal.SIGSTOP)
     wait_for(lambda: ("node2", "evicted") in cluster.roster("node1"), "node2 is evicted")
     os.kill(service, signal.SIGCONT)
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     assert [cluster.incarnation(node) == life for node, life in zip(cluster.data_nodes(), before)] == [True, False, True]
     assert_right(test, history)
 
@@ -237,12 +232,12 @@ def nine_instances_go_on_without_their_primary(test):
     cluster = test.cluster(Instances, nodes=9, supervise=True, timeout=300, settings={"pgquorum.fusion_cache": "8MB"})
     cluster.await_instances()
     history = History(cluster)
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     primary, began = cluster.await_primary(), time.monotonic()
     cluster.kill_postmaster(primary)
-    await_commits(history, set(cluster.data_nodes()) - {primary})
+    history.await_commits(set(cluster.data_nodes()) - {primary})
     test.note(f"the others committed again after {time.monotonic() - began:.1f} s")
-    await_commits(history, cluster.data_nodes())
+    history.await_commits(cluster.data_nodes())
     cluster.await_instances()
     assert_right(test, history)
 

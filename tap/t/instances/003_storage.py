@@ -138,21 +138,13 @@ def a_copy_or_a_missing_mount_is_refused(test):
         cluster.stop("node3")
 
 
-def start_as_on_host(cluster, node, kernel):
-    """In a mount namespace of its own, in which the kernel has another boot id."""
-    boot_id = cluster.directory / f"boot-id-{node}"
-    boot_id.write_text(f"{kernel}\n")
-    run("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"', boot_id,
-        bindir() / "pgquorum", "sandbox", "start", "--dir", cluster.directory, node)
-
-
 def another_host_needs_a_fence_command(test):
     if os.geteuid() != 0:
         test.skip("mount namespaces need root")
     cluster = test.cluster(Instances, settings={"pgquorum.fusion_direct_io": "on", "pgquorum.fusion_heartbeat_timeout": "3s"})
     cluster.sql(f"{TABLE}; {MORE}")
     cluster.stop("node3")
-    start_as_on_host(cluster, "node3", uuid.uuid4())
+    cluster.start_on_host("node3", uuid.uuid4())
     await_refusal(cluster, "node3", "runs on another host")
     fenced = cluster.directory / "node3" / "fenced"
     cluster.sql("ALTER SYSTEM SET pgquorum.fusion_fence_command = %s", (f"echo $PGQUORUM_NODE >> {fenced}",))
@@ -160,12 +152,12 @@ def another_host_needs_a_fence_command(test):
     cluster.stop("node3")
     cluster.await_instances(["node1", "node2"])
     assert not fenced.exists(), "an orderly stop was fenced"
-    start_as_on_host(cluster, "node3", uuid.uuid4())
+    cluster.start_on_host("node3", uuid.uuid4())
     cluster.await_instances()
     cluster.stop("node3", "immediate")
     cluster.await_instances(["node1", "node2"])
     assert not fenced.exists(), "a server that has ended all its processes was fenced"
-    start_as_on_host(cluster, "node3", uuid.uuid4())
+    cluster.start_on_host("node3", uuid.uuid4())
     cluster.await_instances()
     cluster.sql(MORE, node="node3")
     content = cluster.sql(CONTENT, node="node3")
@@ -219,7 +211,7 @@ def instances_come_back_after_their_host_has_restarted(test):
     for node in cluster.data_nodes():
         cluster.kill(node)
     for node in cluster.data_nodes():
-        start_as_on_host(cluster, node, kernel)
+        cluster.start_on_host(node, kernel)
     cluster.await_instances()
     assert cluster.sql(CONTENT, node="node3") == content
 
