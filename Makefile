@@ -69,7 +69,7 @@ temp-install: product
 	@scripts/temp-install "$(PG_CONFIG)" "$(BUILD)"
 
 # ---- checks ---------------------------------------------------------------------------------------
-.PHONY: check check-quick check-long check-libraries check-unit check-regress check-tap check-tap-long check-asan lint format docs
+.PHONY: check check-quick check-long check-libraries check-unit check-regress check-tap check-tap-long check-races check-asan lint format docs
 # One part after the other: a compiler beside the servers would disturb their timing.
 check: deps
 	@scripts/run-parts $(BUILD) lint temp-install check-libraries check-regress check-tap
@@ -114,6 +114,10 @@ check-tap: $(TEMP_INSTALL)
 check-tap-long: $(TEMP_INSTALL)
 	@scripts/install-deps long
 	@scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt | cut -d: -f1)
+
+# The TAP tests on servers that stall at random and vacuum often.
+check-races: $(TEMP_INSTALL)
+	@scripts/run-races $(BUILD) $(TEST)
 
 lint: deps
 	@BUILD=$(BUILD) PG_CONFIG=$(PG_CONFIG) scripts/lint
