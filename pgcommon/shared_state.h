@@ -269,6 +269,7 @@ struct Counters {
   std::atomic<uint64_t> connections_refused;         // by the authentication hook
   // Backends between pre-commit and the end of the wait: a node with waiters stops immediate.
   std::atomic<int64_t> waiters;
+  std::atomic<uint64_t> last_commit_lsn;
 };
 
 // ---- per process -----------------------------------------------------------------------------

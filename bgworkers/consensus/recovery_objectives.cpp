@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/bytes.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/backup/records.h"
 #include "cluster/failover/region_status.h"
@@ -56,6 +57,21 @@ Objective RegionRecoveryPoint(const NodeState& state, int64_t now_us) {
   return point;
 }
 
+// What a restore would lose if all nodes were lost now.
+Objective ArchiveRecoveryPoint(const NodeState& state, int64_t now_us) {
+  const failover::Settings& settings = state.cluster.settings();
+  Objective point{"rpo", "archive", settings.rpo_target, settings.rpo_max};
+  const backup::BackupState backups(state.cluster.records());
+  const bool has_gap =
+      backups.progress &&
+      backups.progress->gap_serial > archive::ReadAcknowledgedGap(state.cluster.records());
+  if (backups.repository ? backups.CanRecoverLatest() : !has_gap) {
+    point.measured = ReportedArchiveLag(state);
+    point.measured_at_us = point.measured ? now_us : 0;
+  }
+  return point;
+}
+
 const char* ObjectiveStatus(const Objective& objective, int64_t overdue_before_us) {
   if (!objective.measured) {
     return "unknown";
@@ -71,6 +87,15 @@ const char* ObjectiveStatus(const Objective& objective, int64_t overdue_before_u
 
 }  // namespace
 
+std::optional<failover::TimeNs> ReportedArchiveLag(const NodeState& state) {
+  const std::string_view said = state.Gossip(state.cluster.appointment().node, kArchiveLagTopic);
+  return said.empty() ? std::nullopt : std::optional(1000 * failover::kMs * ByteReader(said).U32());
+}
+
+int64_t DrillIntervalUs(const failover::Settings& settings) {
+  return static_cast<int64_t>(settings.test_frequency_days * backup::kDayUs);
+}
+
 std::vector<Objective> JudgeObjectives(const NodeState& state) {
   const failover::ClusterState& cluster = state.cluster;
   const int64_t now_us = UnixMicroseconds();
@@ -82,9 +107,12 @@ std::vector<Objective> JudgeObjectives(const NodeState& state) {
   if (backup::ReadRepository(cluster.records())) {
     objectives.push_back(RestoreTime(cluster));
   }
-  const int64_t interval_us = backup::kSecondUs * 86'400 * cluster.settings().test_frequency_days;
+  if (archive::ReadProgress(cluster.records())) {
+    objectives.push_back(ArchiveRecoveryPoint(state, now_us));
+  }
+  const int64_t interval_us = DrillIntervalUs(cluster.settings());
   for (Objective& objective : objectives) {
-    objective.status = ObjectiveStatus(objective, now_us - interval_us);
+    objective.status = ObjectiveStatus(objective, interval_us == 0 ? 0 : now_us - interval_us);
   }
   return objectives;
 }

@@ -12,7 +12,7 @@ namespace pgquorum::consensus {
 
 struct Objective {
   const char* kind;      // rpo or rto
-  const char* scenario;  // node, region or restore
+  const char* scenario;  // node, region, restore or archive
   failover::TimeNs target = 0;
   failover::TimeNs maximum = 0;
   std::optional<failover::TimeNs> measured = {};
@@ -20,7 +20,15 @@ struct Objective {
   std::string status = {};
 };
 
-// Those of regions and of restores only where the cluster has them.
+// The primary's topic: the age of the oldest commit that the archive lacks, in seconds.
+inline constexpr char kArchiveLagTopic[] = "archive_lag";
+// Nullopt unless the primary answers and archives.
+std::optional<failover::TimeNs> ReportedArchiveLag(const NodeState& state);
+
+// Zero: there are no drills.
+int64_t DrillIntervalUs(const failover::Settings& settings);
+
+// Those of regions, restores and the archive only where the cluster has them.
 std::vector<Objective> JudgeObjectives(const NodeState& state);
 
 // For alerts and metrics. Negative figures are unknown.

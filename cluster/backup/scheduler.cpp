@@ -188,6 +188,23 @@ std::optional<JobKind> DueBackup(const BackupState& state, const SchedulerFacts&
   return std::nullopt;
 }
 
+// A drill begins a tenth of its interval early, to end in time. After another it is tried again.
+bool IsDrillDue(const BackupState& state, const SchedulerFacts& facts) {
+  const int64_t interval_us = facts.schedule.drill_us;
+  const int64_t margin_us = interval_us / 10;
+  const Job* last =
+      NewestJob(state, [](const Job& job) { return job.kind == JobKind::kTestRestore; });
+  if (interval_us == 0 || state.jobs.empty() || !state.CanRecoverLatest()) {
+    return false;
+  }
+  if (last != nullptr && last->state != JobState::kSucceeded) {
+    return facts.now_us >= last->finished_us + margin_us;
+  }
+  const int64_t since_us =
+      last != nullptr ? last->finished_us : state.jobs.begin()->second.queued_us;
+  return facts.now_us >= since_us + interval_us - margin_us;
+}
+
 Write QueueDueJob(const RecordStore& records, const BackupState& state,
                   const SchedulerFacts& facts) {
   const Job* last = NewestJob(state, [](const Job& job) {
@@ -202,8 +219,17 @@ Write QueueDueJob(const RecordStore& records, const BackupState& state,
     job.backup = last->backup;
     return StoreJob(records, job);
   }
-  const std::optional<JobKind> kind = DueBackup(state, facts);
-  return kind ? StoreJob(records, state.NewJob(*kind, "", facts.now_us)) : Write();
+  if (const std::optional<JobKind> kind = DueBackup(state, facts)) {
+    return StoreJob(records, state.NewJob(*kind, "", facts.now_us));
+  }
+  if (!IsDrillDue(state, facts)) {
+    return std::nullopt;
+  }
+  Job drill = state.NewJob(JobKind::kTestRestore, "", facts.now_us);
+  drill.backup =
+      std::ranges::find_if(state.backups.rbegin(), state.backups.rend(), &BackupSet::wal_open)
+          ->label;
+  return StoreJob(records, drill);
 }
 
 Write StepJobs(const RecordStore& records, const BackupState& state, uint64_t repository,
@@ -225,8 +251,11 @@ Write StepJobs(const RecordStore& records, const BackupState& state, uint64_t re
 }
 
 Write Prune(const RecordStore& records, const BackupState& state) {
-  const auto oldest = std::ranges::find_if(
-      state.jobs, [&](const auto& job) { return &job.second != state.LastTestRestore(); });
+  // The next drill is counted from the last test restore, or else from the first job.
+  const Job* tested = state.LastTestRestore();
+  const auto oldest = std::ranges::find_if(state.jobs, [&](const auto& job) {
+    return job.first != (tested != nullptr ? tested->id : state.jobs.begin()->first);
+  });
   if (state.jobs.size() > kMaxEndedJobs && !oldest->second.pending()) {
     return Replace(records, kJobSpace, std::to_string(oldest->first), "");
   }

@@ -27,6 +27,7 @@ struct Schedule {
   int64_t incremental_us = 0;
   int64_t time_of_day_us = 0;
   std::optional<JobKind> verification;  // of each full backup
+  int64_t drill_us = 0;                 // from one test restore to the next, at most
 };
 
 // A node's latest attempt to use a repository.

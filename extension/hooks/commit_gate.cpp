@@ -158,6 +158,14 @@ void DropUnanswered(shared::Root& root) {
   SetLatch(MyLatch);
 }
 
+// COMMIT PREPARED does not set XactLastCommitEnd.
+void PublishCommitLsn(std::atomic<uint64_t>& newest) {
+  const uint64_t end = Max(XactLastCommitEnd, XactLastRecEnd);
+  uint64_t seen = newest.load(std::memory_order_relaxed);
+  while (seen < end && !newest.compare_exchange_weak(seen, end, std::memory_order_relaxed)) {
+  }
+}
+
 }  // namespace
 
 void BeginCommit(bool needs_quorum) {
@@ -195,6 +203,7 @@ void EndCommit() {
     return;
   }
   shared::Root* root = shmem::Attach();
+  PublishCommitLsn(root->counters.last_commit_lsn);
   bool late = g_commit.unbacked ? Judge(*root) != Verdict::kOpen : !AwaitLease(root->gate);
   Release(*root);
   if (late) {

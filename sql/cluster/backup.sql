@@ -85,7 +85,7 @@ BEGIN
   GRANT EXECUTE ON FUNCTION pg_backup_start(text, boolean), pg_backup_stop(boolean) TO pgquorum_replicator;
   GRANT pg_read_all_settings TO pgquorum_replicator;
   IF current_setting('archive_timeout') = '0' THEN
-    PERFORM system.set_parameter('archive_timeout', '60s');
+    PERFORM system.set_parameter('archive_timeout', '50s');
   END IF;
   RETURN stanza;
 END

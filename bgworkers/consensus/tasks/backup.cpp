@@ -7,6 +7,7 @@
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
+#include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/wall_clock.h"
 
 namespace pgquorum::consensus {
@@ -200,7 +201,7 @@ class BackupTask : public Task {
         UnixMicroseconds(),
         {settings.backup_full_interval / 1000, settings.backup_differential_interval / 1000,
          settings.backup_incremental_interval / 1000, settings.backup_time_of_day / 1000,
-         std::nullopt},
+         std::nullopt, DrillIntervalUs(settings)},
         BackupRunners(state),
         ArchiveModeInForce() != ArchiveMode::kOff};
     if (settings.backup_verification != Verification::kOff) {

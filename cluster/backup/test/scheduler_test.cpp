@@ -102,6 +102,23 @@ TEST(Scheduler, MissedTimesRunOnce) {
   EXPECT_EQ(BackupState(cluster.records).jobs.size(), 6U);  // with two verifications
 }
 
+TEST(Scheduler, ADrillRestoresTheNewestBackupWithinItsInterval) {
+  ScheduledCluster cluster;
+  cluster.facts.schedule = {0, 0, 6 * kHourUs, 0, std::nullopt, 30 * kDayUs};
+  const int64_t began_us = cluster.facts.now_us;
+  std::vector<int64_t> days;
+  for (; cluster.facts.now_us < began_us + 60 * kDayUs; cluster.facts.now_us += 6 * kHourUs) {
+    for (cluster.Settle(); const std::optional<Job> job = cluster.Running(); cluster.Settle()) {
+      if (!job->takes_backup()) {
+        EXPECT_EQ(job->backup, cluster.taken.back().label);
+        days.push_back((cluster.facts.now_us - began_us) / kDayUs);
+      }
+      cluster.Finish(*job, !job->takes_backup() && days.size() == 1 ? "no room" : "");
+    }
+  }
+  EXPECT_EQ(days, (std::vector<int64_t>{27, 30, 57}));
+}
+
 TEST(Scheduler, AFailureShowsAndIsRetriedLater) {
   ScheduledCluster cluster;
   cluster.Settle();
