@@ -32,7 +32,7 @@ def hosts_with(test, *mount_options):
         cluster.await_healthy()
     cluster.sql("ALTER SYSTEM SET pgquorum.fusion_fence_command = %s",
                 (f"! {bindir()}/pg_ctl status -D {cluster.directory}/$PGQUORUM_NODE/data",))
-    pgquorum("rac", "init", "--url", cluster.url(), "--storage", cluster.storage)
+    pgquorum("rac", "init", "--url", cluster.url(), "--storage", cluster.storage, "--timeout", 60)
     cluster.await_instances()
     return cluster
 
