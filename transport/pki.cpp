@@ -115,27 +115,15 @@ Status NotACertificate() {
   return Status::Error("RX004", "the text is not a PEM certificate");
 }
 
-}  // namespace
-
-std::string NodeDnsName(const std::string& node_name, uint64_t cluster_id) {
-  char id[17];
-  std::snprintf(id, sizeof id, "%016llx", static_cast<unsigned long long>(cluster_id));
-  return node_name + "." + id + ".pgquorum";
-}
-
-Result<Authority> CreateAuthority(const std::string& cluster_name, int days) {
+Result<Authority> SignOwnKey(const std::string& name, int days,
+                             const std::vector<std::pair<int, std::string>>& extensions) {
   KeyPtr key(EVP_EC_gen("P-256"));
   X509Ptr certificate(X509_new());
   if (!key || !certificate) {
     return OpensslError("could not create a key");
   }
-  Status status =
-      FillCertificate(certificate.get(), key.get(), "pgquorum cluster " + cluster_name, days);
+  Status status = FillCertificate(certificate.get(), key.get(), name, days);
   X509_set_issuer_name(certificate.get(), X509_get_subject_name(certificate.get()));
-  const std::pair<int, const char*> extensions[] = {
-      {NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
-      {NID_key_usage, "critical,keyCertSign,cRLSign"},
-      {NID_subject_key_identifier, "hash"}};
   for (const auto& [nid, value] : extensions) {
     if (status.ok()) {
       status = AddExtension(certificate.get(), certificate.get(), nid, value);
@@ -152,6 +140,28 @@ Result<Authority> CreateAuthority(const std::string& cluster_name, int days) {
     return key_pem.status();
   }
   return Authority{CertificatePem(certificate.get()), key_pem.value()};
+}
+
+}  // namespace
+
+std::string NodeDnsName(const std::string& node_name, uint64_t cluster_id) {
+  char id[17];
+  std::snprintf(id, sizeof id, "%016llx", static_cast<unsigned long long>(cluster_id));
+  return node_name + "." + id + ".pgquorum";
+}
+
+Result<Authority> CreateAuthority(const std::string& cluster_name, int days) {
+  return SignOwnKey("pgquorum cluster " + cluster_name, days,
+                    {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
+                     {NID_key_usage, "critical,keyCertSign,cRLSign"},
+                     {NID_subject_key_identifier, "hash"}});
+}
+
+Result<Authority> CreateSelfSigned(const std::string& common_name, const std::string& host) {
+  if (HostEntry(host).empty()) {
+    return Status::Error("22023", "a certificate cannot name the host \"" + host + "\"");
+  }
+  return SignOwnKey(common_name, kDefaultNodeDays, {{NID_subject_alt_name, "DNS:" + host}});
 }
 
 Result<NodeKey> CreateNodeKey(const std::string& node_name) {

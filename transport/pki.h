@@ -67,6 +67,8 @@ struct TlsIdentity {
 std::string NodeDnsName(const std::string& node_name, uint64_t cluster_id);
 
 Result<Authority> CreateAuthority(const std::string& cluster_name, int days = kDefaultCaDays);
+// For a peer that trusts just this certificate. `host` is its DNS name, even if it is an address.
+Result<Authority> CreateSelfSigned(const std::string& common_name, const std::string& host);
 Result<NodeKey> CreateNodeKey(const std::string& node_name);
 // Signs the request's public key under `node_name`, whatever name the request bears. A negative
 // `days` makes a certificate that has expired (for tests). `host` is named too if it is an IP

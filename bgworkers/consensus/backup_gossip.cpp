@@ -3,12 +3,21 @@
 #include <algorithm>
 
 #include "base/bytes.h"
+#include "cluster/failover/regions.h"
+#include "cluster/failover/topology.h"
 
 namespace pgquorum::consensus {
 namespace {
 
 constexpr std::size_t kMaxCheckErrorBytes = 440;
 constexpr std::size_t kMaxBackupPhaseBytes = 64;
+
+bool IsBackupStandby(const NodeState& state, failover::NodeId node) {
+  const failover::ClusterState& cluster = state.cluster;
+  return cluster.settings().backup_port != 0 && ApplyDelayMs(cluster, node) == 0 &&
+         !IsRemote(cluster, cluster.appointment().node, node) &&
+         CanBeSource(cluster, state.peers, node, state.Now());
+}
 
 }  // namespace
 
@@ -45,7 +54,7 @@ std::vector<backup::Runner> BackupRunners(const NodeState& state) {
         report != nullptr && member.data()) {
       const BackupGossip gossip = BackupGossip::Of(state, id);
       runners.push_back({id, report->boot, member.info.name, id == state.cluster.appointment().node,
-                         gossip.current, gossip.candidate});
+                         gossip.current, gossip.candidate, IsBackupStandby(state, id)});
     }
   }
   return runners;

@@ -80,15 +80,44 @@ Status AwaitPrivileges(const std::string& conninfo) {
   return status;
 }
 
-Status CopyFiles(const Work& work) {
+// Defaults of the database must not end the session that holds the backup open.
+std::string BackupConninfo(const backup::WorkOrder& order) {
+  return order.conninfo + " dbname=" + kServiceDatabase +
+         " options='-c role=none -c statement_timeout=0 -c idle_session_timeout=0 -c "
+         "lock_timeout=0'";
+}
+
+// pgBackRest's options for both ends differ only in their prefix.
+Status AddLinkOptions(const Work& work, const std::string& prefix, Command& command) {
+  const backup::PrimaryLink& link = work.order.link;
+  command.argv.push_back(prefix + "port=" + std::to_string(link.port));
+  Status status;
+  for (const auto& [name, pem] :
+       {std::pair("key-file", link.own_key), std::pair("cert-file", link.own_certificate),
+        std::pair("ca-file", link.peer_certificate)}) {
+    const fs::path file = work.repository.scratch() / name;
+    status = status.ok() ? WriteFile(file, pem) : status;
+    command.argv.push_back(prefix + name + "=" + file.string());
+  }
+  return status;
+}
+
+Status AddStandbyOptions(const Work& work, Command& command) {
+  const backup::PrimaryLink& link = work.order.link;
+  command.argv.insert(
+      command.argv.end(),
+      {"--backup-standby", "--pg2-host-type=tls", "--pg2-host=" + link.host,
+       "--pg2-path=" + link.data_directory, "--pg2-port=" + std::to_string(link.postgres_port),
+       std::string("--annotation=") + backup::kStandbyNote + "=y"});
+  return AddLinkOptions(work, "--pg2-host-", command);
+}
+
+Status CopyFiles(const Work& work, const Catalog& catalog) {
   const backup::WorkOrder& order = work.order;
   const char* type = order.job.kind == backup::JobKind::kFull           ? "full"
                      : order.job.kind == backup::JobKind::kDifferential ? "diff"
                                                                         : "incr";
-  // Defaults of the database must not end the session that holds the backup open.
-  const std::string conninfo =
-      order.conninfo + " dbname=" + kServiceDatabase +
-      " options='-c role=none -c statement_timeout=0 -c idle_session_timeout=0 -c lock_timeout=0'";
+  const std::string conninfo = BackupConninfo(order);
   Status status = AwaitPrivileges(conninfo);
   // It is missing if the archive is older than the repository.
   const fs::path history =
@@ -108,6 +137,14 @@ Status CopyFiles(const Work& work) {
     if (name == "PGPORT") {
       command.argv.push_back("--pg1-port=" + value);
     }
+  }
+  if (status = order.link.port != 0 ? AddStandbyOptions(work, command) : status; !status.ok()) {
+    return status;
+  }
+  // A standby's backup pairs the primary's time of a file with content that may be older. So
+  // checksums decide what is reused from it, also by a full backup that resumes it.
+  if (catalog.chain_has_standby_backup || order.job.kind == backup::JobKind::kFull) {
+    command.argv.emplace_back("--delta");
   }
   Pacer pacer(order.bytes_per_second);
   if (order.bytes_per_second != 0) {
@@ -185,6 +222,23 @@ Status Expire(const Work& work, const Catalog& catalog) {
 
 }  // namespace
 
+Status ServeStandby(const Work& work) {
+  const backup::WorkOrder& order = work.order;
+  Command command = PgBackRest(work.repository.config(), "", work.repository.scratch())
+                        .Prepare({"server", "--tls-server-address=" + order.link.host,
+                                  std::string("--tls-server-auth=") + backup::kLinkName + "=" +
+                                      order.repository.stanza});
+  // Its children read their options anew. Their lock must not hold up the primary's own attempt.
+  command.environment.emplace_back("PGBACKREST_CONFIG", work.repository.config());
+  command.environment.emplace_back("PGBACKREST_LOCK_PATH", work.repository.scratch());
+  for (const auto& [name, value] : ConninfoEnvironment(BackupConninfo(order))) {
+    command.environment.emplace_back(name, value);
+  }
+  const Status status = AddLinkOptions(work, "--tls-server-", command);
+  return status.ok() ? PgBackRest::Finish(command, "listen on pgquorum.backup_port").status()
+                     : status;
+}
+
 Status TakeBackup(const Work& work) {
   work.Progress("starting");
   const Result<Catalog> before = work.ReadCatalog();
@@ -194,7 +248,7 @@ Status TakeBackup(const Work& work) {
   // An earlier attempt may have finished it.
   const BackupSet* earlier = BackupOfJob(before.value(), work.order.job);
   const Status copied =
-      earlier != nullptr && earlier->restorable() ? Status::Ok() : CopyFiles(work);
+      earlier != nullptr && earlier->restorable() ? Status::Ok() : CopyFiles(work, before.value());
   const Result<Catalog> after = copied.ok() ? AwaitWal(work) : copied;
   return after.ok() ? Expire(work, after.value()) : after.status();
 }

@@ -111,6 +111,9 @@ Status CarryOut(const WorkOrder& order, backup::WorkReport& report) {
   if (order.action == WorkOrder::Action::kFlashback) {
     return ServeFlashback(work);
   }
+  if (order.action == WorkOrder::Action::kServeStandby) {
+    return ServeStandby(work);
+  }
   Scratch::Sweep(home);
   Scratch::Sweep(copies);
   return CheckRepository(work, home);

@@ -30,6 +30,8 @@ struct Work {
 };
 
 Status TakeBackup(const Work& work);
+// On the primary, until it is killed.
+Status ServeStandby(const Work& work);
 Status VerifyChecksums(const Work& work);
 Status VerifyByRestore(const Work& work);
 Status ServeFlashback(const Work& work);

@@ -47,6 +47,7 @@ struct Catalog {
   History history;  // the newest that was archived; `end` is that of its last segment
   std::map<std::string, std::string> wal_files;  // by name: its path in the stanza's archive
   std::vector<BackupSet> backups;                // oldest first
+  bool chain_has_standby_backup = false;         // the newest full backup, or a later one
 
   // Sets history.end, and wal_end and wal_open of each backup.
   void TraceWal();

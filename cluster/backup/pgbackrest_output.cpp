@@ -74,6 +74,9 @@ Result<Catalog> ReadStanza(const Json& stanza) {
       return Unreadable("pgBackRest's description of a backup");
     }
     catalog.backups.push_back(*backup);
+    catalog.chain_has_standby_backup =
+        json.value("annotation", Json::object()).contains(kStandbyNote) ||
+        (catalog.chain_has_standby_backup && backup->kind != BackupKind::kFull);
     catalog.history.timeline = std::max(catalog.history.timeline, backup->timeline);
   }
   return catalog;

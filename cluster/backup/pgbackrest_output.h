@@ -14,6 +14,7 @@ namespace pgquorum::backup {
 // pgquorum's annotations of a backup.
 inline constexpr char kJobNote[] = "pgquorum_job";
 inline constexpr char kSegmentSizeNote[] = "pgquorum_wal_segment_size";
+inline constexpr char kStandbyNote[] = "pgquorum_standby";
 inline constexpr char kVerifiedNote[] = "pgquorum_verified_us";
 
 // `info --output=json` of one stanza: sets `backups` and `segment_size`. 58030 if it tells of a

@@ -17,7 +17,7 @@ inline constexpr uint8_t kLargest<backup::JobKind> = 4;
 template <>
 inline constexpr uint8_t kLargest<backup::JobState> = 4;
 template <>
-inline constexpr uint8_t kLargest<backup::WorkOrder::Action> = 3;
+inline constexpr uint8_t kLargest<backup::WorkOrder::Action> = 4;
 
 }  // namespace pgquorum::failover::codec
 
@@ -46,10 +46,14 @@ auto Tie(Is<RestorePoint> auto& v) {
 auto Tie(Is<RetentionPolicy> auto& v) {
   return std::tie(v.daily, v.weekly, v.monthly, v.yearly, v.pitr_window_us, v.pinned);
 }
+auto Tie(Is<PrimaryLink> auto& v) {
+  return std::tie(v.host, v.port, v.postgres_port, v.data_directory, v.own_key, v.own_certificate,
+                  v.peer_certificate);
+}
 auto Tie(Is<WorkOrder> auto& v) {
   return std::tie(v.action, v.repository, v.data_directory, v.state_directory, v.scratch_directory,
                   v.conninfo, v.report_file, v.segment_size, v.timeline, v.compression_level,
-                  v.workers, v.bytes_per_second, v.retention, v.job, v.target);
+                  v.workers, v.bytes_per_second, v.retention, v.job, v.target, v.link);
 }
 auto Tie(Is<WorkReport> auto& v) {
   return std::tie(v.phase, v.percent, v.error, v.sqlstate, v.result, v.listed, v.backups);

@@ -68,9 +68,23 @@ inline constexpr char kWorkArgument[] = "--backup-work";
 // The phase in which a flashback server answers.
 inline constexpr char kFlashbackReady[] = "ready";
 
+// The common name of both ends of a PrimaryLink.
+inline constexpr char kLinkName[] = "pgquorum-backup";
+
+// The TLS connection from pgBackRest on a standby to its server on the primary, as one end has it.
+struct PrimaryLink {
+  std::string host;
+  uint32_t port = 0;  // zero: there is none
+  uint32_t postgres_port = 0;
+  std::string data_directory;
+  std::string own_key;
+  std::string own_certificate;
+  std::string peer_certificate;
+};
+
 // On standard input of that process.
 struct WorkOrder {
-  enum class Action : uint8_t { kCreate, kCheck, kRunJob, kFlashback };
+  enum class Action : uint8_t { kCreate, kCheck, kRunJob, kFlashback, kServeStandby };
   Action action = Action::kCheck;
   Repository repository;
   std::string data_directory;
@@ -86,6 +100,7 @@ struct WorkOrder {
   RetentionPolicy retention;
   Job job;             // kRunJob
   std::string target;  // kFlashback
+  PrimaryLink link;
 };
 
 // Replaced while the work goes on.

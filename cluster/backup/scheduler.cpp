@@ -104,7 +104,7 @@ Write DecideChange(const RecordStore& records, const BackupState& state, Reposit
 Write WatchRunning(const RecordStore& records, Job job, const SchedulerFacts& facts) {
   if (std::ranges::any_of(facts.runners, [&](const Runner& runner) {
         return runner.id == job.node && runner.boot == job.boot &&
-               (runner.primary || !job.takes_backup());
+               (runner.primary || runner.backup_standby || !job.takes_backup());
       })) {
     return std::nullopt;
   }
@@ -115,14 +115,15 @@ Write WatchRunning(const RecordStore& records, Job job, const SchedulerFacts& fa
                                        facts.now_us));
 }
 
-// Verification needs only the repository, so a standby spares the primary. A primary that cannot
-// use the repository gets the job all the same, which then fails with the reason.
+// A standby spares the primary all verifications, and the first attempt at a backup. A primary that
+// cannot use the repository gets the job all the same, which then fails with the reason.
 Write Assign(const RecordStore& records, Job job, const SchedulerFacts& facts) {
   const Runner* chosen = nullptr;
   for (const Runner& runner : facts.runners) {
     const bool able = runner.current.repository == job.repository;
+    const bool spares = !job.takes_backup() || (runner.backup_standby && job.attempts == 0);
     if (runner.primary ? able && chosen == nullptr
-                       : able && runner.current.error.empty() && !job.takes_backup()) {
+                       : able && runner.current.error.empty() && spares) {
       chosen = &runner;
     }
   }
@@ -293,7 +294,11 @@ Write NextWrite(const RecordStore& records, const SchedulerFacts& facts) {
 }
 
 PutRecord NextResultWrite(const RecordStore& records, Job job, const WorkReport& report,
-                          int64_t now_us) {
+                          int64_t now_us, bool falls_back) {
+  if (falls_back && !report.error.empty()) {
+    job.state = JobState::kQueued;
+    return StoreJob(records, job);
+  }
   if (report.listed) {
     std::map<std::string, std::string> wanted;
     for (auto backup = report.backups.rbegin();

@@ -43,7 +43,8 @@ struct Runner {
   std::string name;
   bool primary = false;
   CheckResult current;
-  CheckResult candidate;  // of the RepositoryChange
+  CheckResult candidate;        // of the RepositoryChange
+  bool backup_standby = false;  // a standby whose files can be copied now
 };
 
 struct SchedulerFacts {
@@ -57,8 +58,10 @@ std::optional<failover::PutRecord> NextWrite(const failover::RecordStore& record
                                              const SchedulerFacts& facts);
 
 // The next write of the node whose `job` has ended with `report`: the backups, then the job.
+// If it `falls_back`, a failed job is queued again.
 failover::PutRecord NextResultWrite(const failover::RecordStore& records, Job job,
-                                    const WorkReport& report, int64_t now_us);
+                                    const WorkReport& report, int64_t now_us,
+                                    bool falls_back = false);
 
 // Why the cluster's backups are not in order; empty if they are, or if the first is under way.
 std::string FindProblem(const BackupState& state, const std::vector<Runner>& runners);

@@ -83,7 +83,7 @@ BEGIN
   stanza := pgquorum_internal.configure_backup(repository, encrypt, timeout);
   -- What pgBackRest calls. The role can already read every file.
   GRANT EXECUTE ON FUNCTION pg_backup_start(text, boolean), pg_backup_stop(boolean) TO pgquorum_replicator;
-  GRANT pg_read_all_settings TO pgquorum_replicator;
+  GRANT pg_read_all_settings, pg_checkpoint TO pgquorum_replicator;
   IF current_setting('archive_timeout') = '0' THEN
     PERFORM system.set_parameter('archive_timeout', '50s');
   END IF;

@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "bgworkers/consensus/backup_gossip.h"
+#include "bgworkers/consensus/backup_link.h"
 #include "bgworkers/consensus/backup_process.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_archive.h"
@@ -71,19 +72,21 @@ class JobRunner {
       process_.Kill();
       report_.reset();
       job_ = assigned;
-      if (job_) {
-        Start(*job_, backups, state, host);
-      }
+      from_standby_ = job_ && job_->takes_backup() && !LeadsBackups(state);
     }
-    if (std::optional<backup::WorkReport> report = process_.Poll(); report && job_) {
+    link_.Step(backups, state, host);
+    if (job_ && !report_ && !process_.running() && (!from_standby_ || link_.established())) {
+      Start(*job_, backups, state, host);
+    }
+    if (std::optional<backup::WorkReport> report = Poll(); report && job_) {
       LogLine("backup job " + std::to_string(job_->id) +
               (report->error.empty() ? " succeeded" : " failed: " + report->error));
       report_ = std::move(report);
     }
     if (job_ && report_ && !proposer_.busy(state)) {
-      proposer_.Propose(
-          NextResultWrite(state.cluster.records(), *job_, *report_, UnixMicroseconds()), state,
-          host);
+      proposer_.Propose(NextResultWrite(state.cluster.records(), *job_, *report_,
+                                        UnixMicroseconds(), from_standby_),
+                        state, host);
     }
     return was_running && !process_.running();
   }
@@ -94,13 +97,24 @@ class JobRunner {
   }
 
  private:
+  std::optional<backup::WorkReport> Poll() {
+    std::optional<backup::WorkReport> report = process_.Poll();
+    if (from_standby_ && !report && !report_ && !link_.error().empty()) {
+      process_.Kill();
+      report.emplace().error = link_.error();
+    }
+    return report;
+  }
+
   // Without a majority the job may have gone to another node, and pgBackRest locks only one host.
   static std::optional<backup::Job> Assigned(const backup::BackupState& backups,
                                              const NodeState& state) {
+    const bool follows = state.cluster.appointment().node != state.self &&
+                         OwnReport(state).pg == failover::PgState::kStandby;
     for (const auto& [id, job] : backups.jobs) {
       if (job.state == backup::JobState::kRunning && job.node == state.self &&
           job.boot == OwnReport(state).boot && backups.repository && state.HasQuorum() &&
-          (!job.takes_backup() || LeadsBackups(state))) {
+          (!job.takes_backup() || LeadsBackups(state) || follows)) {
         return job;
       }
     }
@@ -116,6 +130,7 @@ class JobRunner {
     backup::WorkOrder order =
         NewWorkOrder(backup::WorkOrder::Action::kRunJob, *backups.repository, state, host);
     order.job = job;
+    order.link = link_.established().value_or(backup::PrimaryLink());
     failover::Lsn& pinned = order.retention.pinned;
     for (const auto& [name, point] : backups.points) {
       pinned = point.pinned && (!pinned || point.lsn < pinned) ? point.lsn : pinned;
@@ -125,7 +140,9 @@ class JobRunner {
   }
 
   BackupProcess process_{"job"};
+  BackupLink link_;
   std::optional<backup::Job> job_;
+  bool from_standby_ = false;
   std::optional<backup::WorkReport> report_;
   StepProposer proposer_;
 };

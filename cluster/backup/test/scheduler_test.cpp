@@ -119,6 +119,25 @@ TEST(Scheduler, ADrillRestoresTheNewestBackupWithinItsInterval) {
   EXPECT_EQ(days, (std::vector<int64_t>{27, 30, 57}));
 }
 
+TEST(Scheduler, ABackupFallsBackFromAStandbyToThePrimary) {
+  for (const bool fails : {true, false}) {
+    ScheduledCluster cluster;
+    cluster.facts.runners[1].backup_standby = true;
+    cluster.Settle();
+    const Job first = cluster.Running().value_or(Job());
+    EXPECT_EQ(first.node, failover::NodeId(2));
+    if (fails) {
+      cluster.Apply(
+          NextResultWrite(cluster.records, first, {"", 0, "no route", "", "", false, {}}, 0, true));
+    } else {
+      cluster.facts.runners[1].backup_standby = false;
+    }
+    cluster.Settle();
+    EXPECT_EQ(cluster.Running().value_or(Job()).node, failover::NodeId(1));
+    EXPECT_EQ(cluster.Running().value_or(Job()).id, first.id);
+  }
+}
+
 TEST(Scheduler, AFailureShowsAndIsRetriedLater) {
   ScheduledCluster cluster;
   cluster.Settle();
