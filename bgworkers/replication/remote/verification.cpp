@@ -5,6 +5,8 @@
 extern "C" {
 #include "access/xlog.h"
 #include "replication/message.h"
+#include "utils/backend_progress.h"
+#include "utils/memutils.h"
 #include "utils/pg_lsn.h"
 }
 
@@ -18,6 +20,18 @@ namespace {
 
 constexpr int64_t kMark = 0x70677665;
 constexpr int kNumbers = 5;  // tables, tables done, rows, rows done, rows that differ
+
+// PostgreSQL ends a progress report at an abort, but not at a commit.
+void EndProgressWithTransaction() {
+  static MemoryContextCallback callback = {};
+  if (callback.func == nullptr) {
+    callback.func = [](void*) {
+      pgstat_progress_end_command();
+      callback.func = nullptr;
+    };
+    MemoryContextRegisterResetCallback(TopTransactionContext, &callback);
+  }
+}
 
 }  // namespace
 
@@ -40,6 +54,7 @@ PGQUORUM_FUNCTION(pgquorum_report_verification) {
     numbers[i] = PG_GETARG_INT64(i + 1);
   }
   ShowNumbers(kMark, PG_GETARG_OID(0), numbers, kNumbers);
+  EndProgressWithTransaction();
   PG_RETURN_VOID();
 }
 

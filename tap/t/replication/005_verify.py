@@ -138,7 +138,7 @@ def progress_is_seen_while_it_runs(_test, sites):
         verifier.join()
     holder.close()
     assert found == [[]], found
-    assert sites.at("node1", "SELECT * FROM system.replication_verification_progress") == []
+    assert sites.at("node1", f"BEGIN; {VERIFY}; COMMIT; TABLE system.replication_verification_progress") == []
 
 
 def what_cannot_be_is_refused(_test, sites):
