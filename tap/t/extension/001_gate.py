@@ -197,7 +197,7 @@ def a_late_commit_without_a_quorum_is_not_answered(test):
         outcomes.append(commit_at_lease_end(member, len(outcomes)))
     assert "unanswered" in outcomes, "the answer was given although the lease had ended"
     assert member.value("SELECT answers_dropped FROM system.write_gate") == 1
-    assert member.value("SELECT count(*) FROM t") == len(outcomes) - outcomes.count("refused"), "the outcome was open, not refused"
+    assert member.value("SELECT count(*) FROM t") == len(outcomes) - outcomes.count("refused"), "the outcome was open"
 
 
 def commit_at_lease_end(member, row):
