@@ -85,8 +85,10 @@ int SSL_read(void* ssl, void* buffer, int capacity) {
 
 /* A test looks late, and misses a state that passes by itself. */
 int socket(int domain, int type, int protocol) {
-  if (is_test && Random(kTestOneIn) == 0) {
+  static __thread long long last;
+  if (is_test && NowNs() - last > kIdleNs && Random(kTestOneIn) == 0) {
     Stall(kMaxTestStallNs);
   }
+  last = NowNs();
   return real_socket(domain, type, protocol);
 }

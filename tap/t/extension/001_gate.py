@@ -261,14 +261,13 @@ def requests_reach_the_worker_and_come_back(test):
     assert "refused for operator" in str(member_error(member, "SELECT system.failover('refuse')", "operator"))
     refused(member, "SELECT system.failover('silent', timeout => '200 ms')", "08007")
     with contextlib.closing(member.connect()) as connection, connection.cursor() as cursor:
-        cursor.execute("SET statement_timeout = '200 ms'")
         for _ in range(40):  # more than there are slots: each is given back
             try:
                 cursor.execute("SELECT system.failover('refuse')")
             except psycopg2.Error as error:
                 assert error.pgcode == "RX100", error
         try:
-            cursor.execute("SELECT system.failover('silent')")
+            cursor.execute("SET statement_timeout = '200 ms'; SELECT system.failover('silent')")
             raise AssertionError("answered")
         except psycopg2.errors.QueryCanceled:
             pass

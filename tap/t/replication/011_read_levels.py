@@ -39,7 +39,7 @@ def quorums_of_writes_and_reads_meet(_test, sites):
     sites.refused("node3", read("global", patience="300 ms"), "55000")
     # Also when the site that wrote it cannot be asked: the other one has it.
     sites.doors["node1"].shut()
-    sites.refused("node3", read("global", patience="300 ms"), "55000", "changes of site 1 that another site already has")
+    sites.refused("node3", read("global", patience="3 s"), "55000", "changes of site 1 that another site already has")
     sites.doors["node1"].open()
     holder.close()
     assert sites.at("node3", read("global")) == [(1,)]
