@@ -12,7 +12,7 @@ import uuid
 import psycopg2
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import NOT_YET, bindir, pgquorum, run
+from pgquorum_tap.cluster import NOT_YET, pgquorum, run
 from pgquorum_tap.fusion import FusionServer, await_truncation
 from pgquorum_tap.instances import Instances
 from pgquorum_tap.ports import free_ports
