@@ -8,7 +8,9 @@ namespace pgquorum::consensus {
 
 failover::MemberInfo Node::ReportedInfo(const failover::Member& member) const {
   failover::MemberInfo info = member.info;
-  const failover::NodeReport* report = State().FreshReport(member.id);
+  // However old: each refusal at the former address makes the last report stale.
+  const failover::PeerView* peer = State().FindPeer(member.id);
+  const failover::NodeReport* report = peer != nullptr && peer->report ? &*peer->report : nullptr;
   if (report == nullptr || report->addresses.raft_host.empty()) {
     return info;
   }
@@ -26,7 +28,8 @@ void Node::RecordNewAddresses() {
     return;
   }
   for (const auto& [id, member] : cluster_->members()) {
-    if (const failover::MemberInfo info = ReportedInfo(member); info != member.info) {
+    if (const failover::MemberInfo info = ReportedInfo(member);
+        info != member.info && State().FreshReport(id) != nullptr) {
       ereport(LOG, (errmsg("pgquorum: node %s has a new address", info.name.c_str())));
       Propose(failover::UpdateMember{id, info});
     }
