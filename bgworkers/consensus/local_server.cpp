@@ -348,6 +348,7 @@ void LocalServer::RefreshStreaming(const PostgresFacts& pg) {
   look.flushed = pg.receiver.flushed_moved ? pg.receiver.flushed : Lsn();
   look.replayed = pg.replay.end;
   look.receiver_pid = pg.receiver.pid;
+  look.answered = pg.receiver.answered;
   look.replay_awaits_wal = !pg.replay.paused && ReplayAwaitsWal(gatherer_.startup_pid());
   const failover::StreamError before = facts_.stream_error;
   facts_.stream_error = stream_judge_.Look(look);

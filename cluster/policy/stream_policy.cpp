@@ -1,6 +1,7 @@
 #include "cluster/policy/stream_policy.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/pure.h"
 
@@ -42,10 +43,15 @@ bool StreamJudge::Barren(const StreamLook& look) {
     barren_ = 0;
     barren_since_ = look.now;
   }
+  answered_ = answered_ || look.answered;
   if (look.receiver_pid != 0 && look.receiver_pid != receiver_pid_) {
     receiver_pid_ = look.receiver_pid;
     // The one before has brought WAL behind the replay end, and replay could not go on with it.
-    barren_ += look.replay_awaits_wal && look.flushed > look.replayed ? 1 : 0;
+    // Half a record from an upstream that is gone looks the same, but for the answers.
+    barren_ +=
+        std::exchange(answered_, false) && look.replay_awaits_wal && look.flushed > look.replayed
+            ? 1
+            : 0;
   }
   return barren_ >= kBarrenReceivers && look.now - barren_since_ >= kBarrenTime;
 }

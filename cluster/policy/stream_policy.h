@@ -23,6 +23,7 @@ struct StreamLook {
   failover::Lsn flushed;         // what receivers of this boot brought; zero: nothing yet
   failover::Lsn replayed;
   int32_t receiver_pid = 0;
+  bool answered = false;  // the upstream has sent to that receiver, or to the last one
   // Nothing but missing WAL keeps replay from going on: no pause, no delay, no conflict with a
   // query.
   bool replay_awaits_wal = false;
@@ -53,6 +54,7 @@ class StreamJudge {
   failover::TimeNs below_since_ = 0;  // 0: not below the floor
   int32_t receiver_pid_ = 0;
   failover::Lsn replayed_;
+  bool answered_ = false;  // since the last receiver was counted
   int barren_ = 0;
   failover::TimeNs barren_since_ = 0;
 };

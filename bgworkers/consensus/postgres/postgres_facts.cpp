@@ -193,8 +193,9 @@ void FactGatherer::GatherReceiver() {
     connected_pid_ = pid;
     connected_at_ = facts_.gathered_at_ns;
   }
-  fact.connected = pid != 0 && (copy.lastMsgSendTime != copy.lastMsgReceiptTime ||
-                                facts_.gathered_at_ns - connected_at_ >= kRefusalTimeNs);
+  fact.answered = copy.lastMsgSendTime != copy.lastMsgReceiptTime;
+  fact.connected =
+      pid != 0 && (fact.answered || facts_.gathered_at_ns - connected_at_ >= kRefusalTimeNs);
   fact.host = fact.running && copy.ready_to_display ? copy.sender_host : "";
   fact.port = fact.running && copy.ready_to_display ? copy.sender_port : 0;
   fact.slot = fact.running ? copy.slotname : "";

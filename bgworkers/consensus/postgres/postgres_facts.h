@@ -44,6 +44,7 @@ struct ReceiverFact {
   int32_t pid = 0;         // 0 while it is being started
   bool streaming = false;  // connected and in streaming state
   bool connected = false;  // the upstream has accepted this process, and keeps it
+  bool answered = false;   // the upstream has sent to this process, or to the last if none runs
   std::string host;        // of the connection; empty until connected
   int32_t port = 0;
   std::string slot;

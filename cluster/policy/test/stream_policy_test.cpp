@@ -29,7 +29,7 @@ struct Bench {
     look.upstream_floor = Lsn(3 * kSegment);
     look.asked_from = Lsn(5 * kSegment);
     look.flushed = look.replayed = Lsn(5 * kSegment + 1000);
-    look.replay_awaits_wal = true;
+    look.replay_awaits_wal = look.answered = true;
   }
   StreamError After(failover::TimeNs time) {
     look.now += time;
@@ -89,6 +89,16 @@ TEST(StreamJudge, ReceiversInVainAreDivergence) {
     error = b.After(400 * kMs);
   }
   EXPECT_EQ(error, StreamError::kDiverged);
+}
+
+TEST(StreamJudge, HalfARecordFromALostUpstreamIsNotDivergence) {
+  Bench b;
+  b.look.flushed = Lsn(5 * kSegment + 8192);
+  b.look.answered = false;
+  for (int pid = 100; pid < 150; ++pid) {
+    b.look.receiver_pid = pid;
+    EXPECT_EQ(b.After(400 * kMs), StreamError::kNone);
+  }
 }
 
 TEST(StreamJudge, ReceiversThatComeAndGoAreNotDivergence) {
