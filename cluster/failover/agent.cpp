@@ -6,6 +6,7 @@
 #include "cluster/failover/agent_context.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/orders.h"
+#include "cluster/failover/partner_status.h"
 
 #include "base/pure.h"
 
@@ -107,6 +108,11 @@ void Agent::Interpret(const AgentInputs& in, Context& c) {
   c.fit = Compare(in.facts, c.primary);
   c.source = source_chooser_.Choose(in, self_,
                                     state_ == AgentState::kFollowing ? follow_source_ : NodeId());
+  if (const auto writer = in.peers.find(c.app.node);
+      writer != in.peers.end() && !IsPartnerNode(c.app.node) && writer->second.report &&
+      writer->second.report->gate_open) {
+    writer_seen_at_ = writer->second.received_at;
+  }
   c.position = EffectivePosition(in.cluster, in.facts);
   const FailoverRequest* request = in.cluster.PendingRequest();
   if (c.mine && request != nullptr && request->draining && !request->epoch) {
@@ -149,6 +155,7 @@ AgentOutput Agent::Step(const AgentInputs& in) {
   if (c.settings.multi_region() && !in.facts.witness) {
     out.report.recovery_point = recovery_point_.Step(in.cluster, in.peers, out.report, in.now);
   }
+  out.report.saw_writer = writer_seen_at_ != 0 && in.now - writer_seen_at_ <= kPairMemory;
   out.wake_at = WakeAt(c);
   return out;
 }

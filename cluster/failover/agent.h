@@ -129,7 +129,8 @@ class Agent {
   BootId admitted_boot_;   // clients were admitted once in this boot
   Epoch recruiting_seen_;
   TimeNs recruiting_since_ = 0;
-  TimeNs lease_lost_at_ = 0;  // 0 while there is one
+  TimeNs writer_seen_at_ = 0;  // of this cluster
+  TimeNs lease_lost_at_ = 0;   // 0 while there is one
   // While a standby waits for its first WAL: when to write some for it again, and how long after.
   TimeNs nudge_due_ = 0;
   TimeNs nudge_pause_ = 0;

@@ -4,6 +4,7 @@
 
 #include "cluster/failover/agent.h"
 #include "cluster/failover/agent_context.h"
+#include "cluster/failover/partner_status.h"
 #include "cluster/failover/topology.h"
 
 #include "base/pure.h"
@@ -133,7 +134,8 @@ void Agent::ActFollowing(const Context& c, Out& out) {
     out.push_back(
         SetUpstream{follow_source_, follow_timeline_, StandbyName(c.cluster.NameOf(self_), tag)});
   }
-  bool confirmed = c.app.settled && c.app.timeline == follow_timeline_ &&
+  bool confirmed = c.cluster.pair().role != PairRole::kDeposed && c.app.settled &&
+                   c.app.timeline == follow_timeline_ &&
                    c.facts.receive_timeline == follow_timeline_ &&
                    c.facts.receive_lsn >= c.facts.boot_end && c.facts.boot_end;
   if (confirmed) {
@@ -148,6 +150,10 @@ void Agent::ActStandby(const Context& c, Out& out) {
   WantClosed(c.facts, out);
   if (c.facts.pg != PgState::kStandby) {
     return;
+  }
+  if (c.cluster.pair().role == PairRole::kDeposed) {
+    admitted_boot_ = BootId();  // its rows may not be the pair's
+    WantAdmission(c.facts, Admission::kAdministrators, out);
   }
   if (state_ == AgentState::kFollowing) {
     return ActFollowing(c, out);
@@ -341,7 +347,10 @@ void Agent::ActRepair(const Context& c, Out& out) {
     detail_ = "must leave the voters before it gives up WAL";
     return;
   }
-  if (c.primary == nullptr || (!c.app.settled && !c.cluster.rule().IsVoter(self_))) {
+  // Nobody revokes a lost cluster's primary, and this copy may be needed for a promotion.
+  const bool lost =
+      IsPartnerNode(c.app.node) && RecentReport(c.peers, c.app.node, c.now) == nullptr;
+  if (c.primary == nullptr || lost || (!c.app.settled && !c.cluster.rule().IsVoter(self_))) {
     detail_ = "waits for a settled primary to repair from";
     return;
   }

@@ -80,7 +80,8 @@ NodeReport Agent::MakeReport(const Context& c) const {
 // Others act on these at once; everything else can wait for the next heartbeat.
 bool Agent::WorthReporting(const Context& c, const NodeReport& report) const {
   NodeReport before = last_report_;
-  bool somebody_waits_for_wal = !c.app.settled || c.cluster.PendingRequest() != nullptr;
+  bool somebody_waits_for_wal =
+      !c.app.settled || c.cluster.PendingRequest() != nullptr || c.cluster.pair().switching;
   before.applied_index = report.applied_index;
   before.receive_age_ms = report.receive_age_ms;
   before.replay_lsn = report.replay_lsn;

@@ -44,6 +44,16 @@ enum class Bug {
   kTakeoverAtOnce,      // does not wait for region_failover_timeout
   kEchoWithoutWal,      // a recovery point needs only the primary's echo
   kTakeoverUnbounded,   // a region takes over however far it lags
+  // Of a pair of clusters.
+  kDemotedAppoints,          // a cluster that has offered its role appoints a primary
+  kSharedTimelines,          // both clusters assign the next free id
+  kAbandonedTimelineCounts,  // a standby cluster compares positions by the higher id
+  kDemoteWithoutRecruit,     // offers the position of the first node that pledges
+  kPromoteWithoutTail,       // takes the role before its nodes have the offered position
+  kUndoOnTimeout,            // takes its offer back when the partner is silent
+  kForceBesideWriter,        // forces a promotion although the other primary answers
+  kDeposedFollows,           // gives up its WAL without being reinstated
+  kResumeUnasked,            // writes after an outage without the partner's answer
   // The lease's and the state machine's.
   kLeaseFromReply,    // counts from the answer
   kGrantAfterRevoke,  // grants whatever the log holds

@@ -15,16 +15,6 @@
 namespace pgquorum::failover {
 namespace {
 
-bool ValidName(const std::string& name) {
-  const std::string normalized = NormalizedName(name);
-  if (name.empty() || name.size() > kMaxNameLength || normalized[0] < 'a' || normalized[0] > 'z') {
-    return false;
-  }
-  return std::all_of(normalized.begin(), normalized.end(), [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
-  });
-}
-
 bool ValidHost(const std::string& host) {
   return !host.empty() && host.size() <= 255 &&
          std::all_of(host.begin(), host.end(), [](char c) { return c > ' ' && c < 127; });
@@ -41,6 +31,16 @@ void RemoveTags(const ClusterState& cluster, NodeId node, RecordStore& records) 
 }
 
 }  // namespace
+
+bool ValidName(const std::string& name) {
+  const std::string normalized = NormalizedName(name);
+  if (name.empty() || name.size() > kMaxNameLength || normalized[0] < 'a' || normalized[0] > 'z') {
+    return false;
+  }
+  return std::all_of(normalized.begin(), normalized.end(), [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
+  });
+}
 
 const Member* ClusterState::FindMember(NodeId node) const {
   auto it = members_.find(node);
@@ -65,6 +65,11 @@ std::size_t ClusterState::DataMembers() const {
 }
 
 std::string ClusterState::NameOf(NodeId node) const {
+  if (IsPartnerNode(node)) {
+    const PartnerNode* remote = FindPartnerNode(node);
+    return (paired() ? partner_.name : "(detached)") +
+           (remote != nullptr ? "/" + remote->name : "");
+  }
   const Member* member = FindMember(node);
   return member != nullptr ? member->info.name : "#" + std::to_string(node.value());
 }
@@ -297,6 +302,9 @@ ApplyResult ClusterState::Do(const RequestFailover& c) {
   if (!c.id || FindRequest(c.id) != nullptr) {
     return refuse("the request is known already");
   }
+  if (!IsPrimaryCluster()) {
+    return refuse(std::string(kNotPrimaryCluster) + "; see system.dr_status");
+  }
   if (c.accept_loss && !forced) {
     return refuse("a switchover never accepts loss");
   }
@@ -430,7 +438,8 @@ ApplyResult ClusterState::Do(const ForceQuorum& c) {
 ApplyResult ClusterState::Apply(uint64_t index, const Command& command) {
   PGQUORUM_CHECK(index > applied_index_);
   applied_index_ = index;
-  if (!created() && !std::holds_alternative<CreateCluster>(command)) {
+  if (!created() && !std::holds_alternative<CreateCluster>(command) &&
+      !std::holds_alternative<CreateStandbyCluster>(command)) {
     return Refused("the cluster is not created yet");
   }
   return std::visit([this](const auto& c) { return Do(c); }, command);

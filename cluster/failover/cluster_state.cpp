@@ -99,14 +99,22 @@ Timeline ClusterState::AssignTimeline(Timeline floor, [[maybe_unused]] Timeline 
     highest_timeline_ = std::max(highest_timeline_, parent + 1);
     return parent + 1;
   }
-  highest_timeline_ = std::max(highest_timeline_, floor) + 1;
-  timelines_.insert(highest_timeline_);
+  Timeline next = std::max(highest_timeline_, floor) + 1;
+  while (paired() && !OwnsTimeline(pair_.site, next) && !PGQUORUM_FAILOVER_BUG(kSharedTimelines)) {
+    next = next + 1;
+  }
+  NoteAssigned(next);
+  return next;
+}
+
+void ClusterState::NoteAssigned(Timeline timeline) {
+  highest_timeline_ = std::max(highest_timeline_, timeline);
+  timelines_.insert(timeline);
   if (timelines_.size() > kMaxTimelines) {
     // No living history is that old; the base only answers "was it assigned".
     timeline_base_ = *timelines_.begin();
     timelines_.erase(timelines_.begin());
   }
-  return highest_timeline_;
 }
 
 HistoryEntry& ClusterState::BeginHistory(const Revoke& c) {
@@ -129,6 +137,9 @@ HistoryEntry& ClusterState::BeginHistory(const Revoke& c) {
 ApplyResult ClusterState::Do(const Revoke& c) {
   if (c.current != highest_epoch()) {
     return Superseded(c.current, highest_epoch());
+  }
+  if (!IsPrimaryCluster()) {
+    return Refused(kNotPrimaryCluster);
   }
   Epoch next{c.current.number + 1, c.current.generation};
   HistoryEntry& entry = BeginHistory(c);
@@ -179,6 +190,12 @@ ApplyResult ClusterState::Do(const FetchTail& c) {
 ApplyResult ClusterState::Do(const Appoint& c) {
   if (!recruiting_ || recruiting_->epoch != c.epoch) {
     return Superseded(c.epoch, highest_epoch());
+  }
+  if (!IsPrimaryCluster() && !PGQUORUM_FAILOVER_BUG(kDemotedAppoints)) {
+    return Refused(kNotPrimaryCluster);
+  }
+  if (c.position < pair_.position && !recruiting_->accept_loss) {
+    return Refused("the node lacks WAL that the other cluster has handed over");
   }
   if (!Sorted(c.voters) || !Contains(c.voters, c.node) || !c.boot || !c.position) {
     return Refused("the appointment is incomplete");
@@ -232,7 +249,7 @@ ApplyResult ClusterState::Do(const Resume& c) {
   if (recruiting_ || c.epoch != appointment_.epoch) {
     return Superseded(c.epoch, highest_epoch());
   }
-  if (c.node != rule().primary) {
+  if (c.node != rule().primary || !IsPrimaryCluster()) {
     return Refused("only the primary of the epoch can resume it");
   }
   if (!c.boot || c.boot == appointment_.boot) {
@@ -270,6 +287,11 @@ ApplyResult ClusterState::Do(const Settle& c) {
     return Refused("settled already");
   }
   appointment_.settled = true;
+  if (paired()) {
+    pair_.confirmed = false;
+    pair_.position = Position();
+    ++pair_.version;
+  }
   // The primary cannot leave. Who was leaving and had to become it (nobody else could) stays, until
   // an administrator asks again.
   Member& member = members_[appointment_.node];

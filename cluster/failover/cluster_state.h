@@ -191,6 +191,15 @@ class ClusterState {
   const RecordStore& records() const { return records_; }
   const std::deque<AuditEvent>& audit_log() const { return audit_log_; }  // oldest first
 
+  bool paired() const { return partner_.cluster_id != 0; }
+  const Partner& partner() const { return partner_; }
+  const PairState& pair() const { return pair_; }
+  // Only such a cluster has a writer; one without a partner is one.
+  bool IsPrimaryCluster() const { return pair_.role == PairRole::kPrimary; }
+  const PartnerNode* FindPartnerNode(NodeId node) const;
+  // The pending request, if it hands over to the partner.
+  const FailoverRequest* PendingHandover() const;
+
   static constexpr std::size_t kMaxAuditEvents = 1000;
   static constexpr std::size_t kMaxHistory = 256;
   static constexpr std::size_t kMaxRequests = 32;
@@ -223,8 +232,16 @@ class ClusterState {
   ApplyResult Do(const PutRecord& c);
   ApplyResult Do(const SetVoting& c);
   ApplyResult Do(const Audited& c);
+  ApplyResult Do(const CreateStandbyCluster& c);
+  ApplyResult Do(const SetPartner& c);
+  ApplyResult Do(const ChangePair& c);
+  ApplyResult Do(const BeginHandover& c);
+  ApplyResult Do(const FollowPartner& c);
 
   Status CheckInfo(const MemberInfo& info, NodeId self) const;
+  Status CheckPartner(const Partner& partner) const;
+  Status CheckRoleChange(const ChangePair& c) const;
+  void NoteAssigned(Timeline timeline);
   Timeline AssignTimeline(Timeline floor, Timeline parent);
   HistoryEntry& BeginHistory(const Revoke& c);
   void EndRequests(Reason reason, RequestId carried_out, Epoch epoch);
@@ -251,6 +268,8 @@ class ClusterState {
   std::deque<HistoryEntry> history_;
   RecordStore records_;
   std::deque<AuditEvent> audit_log_;
+  Partner partner_;
+  PairState pair_;
 };
 
 }  // namespace pgquorum::failover

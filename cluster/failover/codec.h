@@ -41,6 +41,8 @@ template <>
 inline constexpr uint8_t kLargest<PgState> = 5;
 template <>
 inline constexpr uint8_t kLargest<Repair> = 4;
+template <>
+inline constexpr uint8_t kLargest<PairRole> = 3;
 
 inline constexpr std::size_t kMaxElements = 4096;
 
@@ -125,6 +127,31 @@ auto Tie(Is<AuditEvent> auto& v) {
 }
 auto Tie(Is<SetVoting> auto& v) {
   return std::tie(v.node, v.voting);
+}
+auto Tie(Is<PartnerNode> auto& v) {
+  return std::tie(v.name, v.addresses, v.data, v.keys);
+}
+auto Tie(Is<Partner> auto& v) {
+  return std::tie(v.cluster_id, v.name, v.authority, v.nodes);
+}
+auto Tie(Is<PairState> auto& v) {
+  return std::tie(v.version, v.role, v.term, v.site, v.attempt, v.switching, v.failure, v.forced,
+                  v.confirmed, v.position);
+}
+auto Tie(Is<CreateStandbyCluster> auto& v) {
+  return std::tie(v.cluster, v.partner);
+}
+auto Tie(Is<SetPartner> auto& v) {
+  return std::tie(v.partner, v.token_hash, v.now_us);
+}
+auto Tie(Is<ChangePair> auto& v) {
+  return std::tie(v.next, v.epoch, v.now_us, v.outage_began_us, v.holders, v.received);
+}
+auto Tie(Is<BeginHandover> auto& v) {
+  return std::tie(v.pair_version, v.now_us);
+}
+auto Tie(Is<FollowPartner> auto& v) {
+  return std::tie(v.pair_version, v.node, v.boot, v.timelines, v.now_us);
 }
 auto Tie(Is<Record> auto& v) {
   return std::tie(v.value, v.version);

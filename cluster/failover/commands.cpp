@@ -78,6 +78,21 @@ constexpr uint8_t Tag(std::type_identity<Audited>) {
 constexpr uint8_t Tag(std::type_identity<SetVoting>) {
   return 20;
 }
+constexpr uint8_t Tag(std::type_identity<CreateStandbyCluster>) {
+  return 21;
+}
+constexpr uint8_t Tag(std::type_identity<SetPartner>) {
+  return 22;
+}
+constexpr uint8_t Tag(std::type_identity<ChangePair>) {
+  return 23;
+}
+constexpr uint8_t Tag(std::type_identity<BeginHandover>) {
+  return 24;
+}
+constexpr uint8_t Tag(std::type_identity<FollowPartner>) {
+  return 25;
+}
 
 // The tag of each alternative of Command, by its index.
 constexpr auto kTags = []<typename... T>(std::type_identity<std::variant<T...>>) {
@@ -161,6 +176,22 @@ struct CommandPrinter {
   }
   std::string operator()(const AllowRepair& c) const {
     return "allow repair in place of " + IdText(c.node);
+  }
+  std::string operator()(const CreateStandbyCluster& c) const {
+    return "create standby cluster " + c.cluster.name + " of " + c.partner.name;
+  }
+  std::string operator()(const SetPartner& c) const {
+    return "partner " + c.partner.name + " with " + std::to_string(c.partner.nodes.size()) +
+           " nodes";
+  }
+  std::string operator()(const ChangePair& c) const {
+    return "pair " + std::to_string(c.next.version) + ": " + ToString(c.next.role) + " in term " +
+           std::to_string(c.next.term) + (c.next.switching ? ", switching" : "") +
+           (c.next.failure.empty() ? "" : "; the last switchover failed: " + c.next.failure);
+  }
+  std::string operator()(const BeginHandover&) const { return "drain for the other cluster"; }
+  std::string operator()(const FollowPartner& c) const {
+    return "follow the other cluster's " + IdText(MirrorId(c.node)) + " boot " + IdText(c.boot);
   }
   std::string operator()(const ForceQuorum& c) const {
     return "force quorum, survivors " + List(c.survivors);

@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "cluster/failover/audit.h"
 #include "cluster/failover/ids.h"
+#include "cluster/failover/pair_state.h"
 
 namespace pgquorum::failover {
 
@@ -237,10 +238,18 @@ struct SetVoting {
   bool operator==(const SetVoting&) const = default;
 };
 
+// The first entry of a standby cluster.
+struct CreateStandbyCluster {
+  CreateCluster cluster;
+  Partner partner;
+  bool operator==(const CreateStandbyCluster&) const = default;
+};
+
 using Command = std::variant<CreateCluster, IssueToken, AddMember, UpdateMember, SetMemberState,
                              ForgetMember, Revoke, FetchTail, Appoint, Resume, Settle, ChangeRule,
                              RequestFailover, BeginDrain, FinishRequest, SetSetting, ForceQuorum,
-                             AllowRepair, PutRecord, SetVoting, Audited>;
+                             AllowRepair, PutRecord, SetVoting, Audited, CreateStandbyCluster,
+                             SetPartner, ChangePair, BeginHandover, FollowPartner>;
 
 std::string Encode(const Command& command);
 // 22P03 for bytes that are no command, 0A000 for a command or version that this build does not

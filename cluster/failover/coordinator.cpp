@@ -62,6 +62,10 @@ CoordinatorOutput Coordinator::Step(const CoordinatorInputs& in) {
   if (BeginGeneration(in, out)) {
     return out;
   }
+  if (in.cluster.paired() && HandlePair(in, out)) {
+    HandleMembership(in, out);
+    return out;
+  }
   HandleRequest(in, out);
   if (in.cluster.recruiting()) {
     DoRecruit(in, out);
@@ -79,6 +83,22 @@ CoordinatorOutput Coordinator::Step(const CoordinatorInputs& in) {
   }
   HandleMembership(in, out);
   return out;
+}
+
+// True if the pair allows this cluster no writer now.
+bool Coordinator::HandlePair(const In& in, Out& out) {
+  if (std::optional<Command> next = pair_.Step(in, out)) {
+    Propose(in, out, std::move(*next));
+  }
+  if (in.cluster.pair().switching && !in.cluster.recruiting() &&
+      in.cluster.rule().primary == self_) {
+    out.hand_over = ChooseTarget(in);
+  }
+  const std::string why = WhyNoWriter(in);
+  if (out.waiting_for.empty() && in.cluster.pair().role != PairRole::kStandby) {
+    out.waiting_for = why;
+  }
+  return !why.empty();
 }
 
 // A membership was forced, and the state is still that of before. Nothing else is decided on it: it

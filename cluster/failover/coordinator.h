@@ -15,6 +15,7 @@
 
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/lease.h"
+#include "cluster/failover/pair_policy.h"
 #include "cluster/failover/report.h"
 
 namespace pgquorum::failover {
@@ -102,6 +103,7 @@ class Coordinator {
 
   void Track(const In& in);
   bool BeginGeneration(const In& in, Out& out);
+  bool HandlePair(const In& in, Out& out);
   void AnswerResume(const In& in, Out& out);
   bool AnotherCanTakeOver(const In& in) const;
   // coordinator_detect.cpp
@@ -139,6 +141,7 @@ class Coordinator {
 
   NodeId self_;
   uint64_t term_ = 0;
+  PairPolicy pair_;
   // Proposals in flight -> when one is repeated, in case it was lost.
   std::map<std::string, TimeNs> proposed_;
   Epoch epoch_seen_;

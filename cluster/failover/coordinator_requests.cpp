@@ -17,7 +17,7 @@ constexpr int64_t kCheckpointPatience = 12;  // times switchover_timeout
 
 void Coordinator::HandleRequest(const In& in, Out& out) {
   const FailoverRequest* request = in.cluster.PendingRequest();
-  if (request == nullptr) {
+  if (request == nullptr || request == in.cluster.PendingHandover()) {
     request_seen_ = RequestId();
     return;
   }
@@ -116,6 +116,9 @@ std::string Coordinator::WhyNotTarget(const ClusterState& cluster, NodeId target
 
 std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_lag) {
   const ClusterState& cluster = in.cluster;
+  if (!cluster.IsPrimaryCluster()) {
+    return kNotPrimaryCluster;
+  }
   if (!target) {
     return "no standby is fit to become the primary";
   }

@@ -16,9 +16,9 @@ bool HasExtendedName(const MemberInfo& info) {
 
 uint32_t LevelOf(const Command& command) {
   const auto* add = std::get_if<AddMember>(&command);
-  const bool is_new = std::holds_alternative<PutRecord>(command) ||
-                      std::holds_alternative<SetVoting>(command) ||
-                      std::holds_alternative<Audited>(command);
+  const bool is_new =
+      std::holds_alternative<PutRecord>(command) || std::holds_alternative<SetVoting>(command) ||
+      std::holds_alternative<SetPartner>(command) || std::holds_alternative<Audited>(command);
   return is_new || (add && HasExtendedName(add->info)) ? 1 : 0;
 }
 
@@ -27,7 +27,8 @@ uint32_t LevelOf(const Command& command) {
 uint32_t RequiredFeatureLevel(const ClusterState& cluster) {
   const auto extended = [](const auto& member) { return HasExtendedName(member.second.info); };
   const auto& members = cluster.members();
-  const bool has_new = !cluster.records().empty() || !cluster.audit_log().empty();
+  const bool has_new =
+      cluster.paired() || !cluster.records().empty() || !cluster.audit_log().empty();
   return has_new || std::any_of(members.begin(), members.end(), extended) ? 1 : 0;
 }
 

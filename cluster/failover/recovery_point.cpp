@@ -30,7 +30,7 @@ RecoveryPoint RecoveryPointTracker::Step(const ClusterState& cluster, const Peer
   RecoveryPoint point;
   if (own.pg == PgState::kPrimary) {
     for (const auto& [id, peer] : peers) {
-      if (peer.report && peer.report->recovery_point.probe.boot) {
+      if (!IsPartnerNode(id) && peer.report && peer.report->recovery_point.probe.boot) {
         point.echoes[id] = peer.report->recovery_point.probe;
       }
     }

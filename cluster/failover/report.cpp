@@ -42,6 +42,9 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
   if (in.ok() && !in.Finished()) {
     codec::Read(in, report.recovery_point);
   }
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.saw_writer);
+  }
 }
 
 template <typename T>
@@ -86,6 +89,7 @@ std::string Encode(const NodeReport& report) {
     codec::Write(appended, report.addresses);
     codec::Write(appended, report.gossip);
     codec::Write(appended, report.recovery_point);
+    codec::Write(appended, report.saw_writer);
   }
   return EncodeMessage(report) + std::move(appended).Take();
 }

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -153,6 +154,7 @@ struct NodeReport {
   Addresses addresses;
   std::map<std::string, std::string> gossip;  // by topic; no policy of failover reads it
   RecoveryPoint recovery_point;
+  bool saw_writer = false;  // its cluster took commits within kPairMemory (partner_status.h)
 
   bool operator==(const NodeReport&) const = default;
 };
@@ -161,6 +163,8 @@ std::string Encode(const NodeReport& report);
 // 22P03 for malformed bytes, 0A000 for an unknown version. Fields that a newer minor version
 // appends are ignored.
 Result<NodeReport> DecodeNodeReport(std::string_view bytes);
+
+struct PartnerStatus;
 
 // A peer as this node sees it.
 struct PeerView {
@@ -172,6 +176,8 @@ struct PeerView {
   TimeNs reset_at = 0;
   // After the reset, connecting to its PostgreSQL port was refused: the postmaster is gone.
   bool listener_refused = false;
+  // Of a node of the other cluster of a pair: what came with its report.
+  std::shared_ptr<const PartnerStatus> partner = {};
 
   TimeNs Age(TimeNs now) const { return report ? now - received_at : kNever; }
 

@@ -13,8 +13,12 @@ struct StateCodec {
   // Written only when there are records, so that release 0.1.0 reads the rest during an upgrade.
   static constexpr uint8_t kStateWithRecords = 2;
   static constexpr uint8_t kStateWithAuditLog = 3;
+  static constexpr uint8_t kStateWithPair = 4;
 
   static uint8_t VersionOf(const ClusterState& s) {
+    if (s.pair_ != PairState()) {
+      return kStateWithPair;
+    }
     if (!s.audit_log_.empty()) {
       return kStateWithAuditLog;
     }
@@ -35,7 +39,7 @@ struct StateCodec {
     if (!s.created()) {
       return s.rules_.empty();
     }
-    if (s.rules_.empty() || s.rules_.size() > ClusterState::kMaxRules) {
+    if (s.pair_.site > 1 || s.rules_.empty() || s.rules_.size() > ClusterState::kMaxRules) {
       return false;
     }
     for (const Rule& rule : s.rules_) {
@@ -61,14 +65,17 @@ std::string ClusterState::Snapshot() const {
   if (version >= StateCodec::kStateWithAuditLog) {
     codec::Write(out, audit_log_);
   }
+  if (version >= StateCodec::kStateWithPair) {
+    codec::Write(out, partner_);
+    codec::Write(out, pair_);
+  }
   return std::move(out).Take();
 }
 
 Result<ClusterState> ClusterState::Restore(std::string_view bytes) {
   ByteReader in(bytes);
   uint8_t version = in.U8();
-  if (in.ok() &&
-      (version < StateCodec::kStateVersion || version > StateCodec::kStateWithAuditLog)) {
+  if (in.ok() && (version < StateCodec::kStateVersion || version > StateCodec::kStateWithPair)) {
     return Status::Error("0A000", "snapshot has an unknown version")
         .WithDetail("version " + std::to_string(version));
   }
@@ -79,6 +86,10 @@ Result<ClusterState> ClusterState::Restore(std::string_view bytes) {
   }
   if (version >= StateCodec::kStateWithAuditLog) {
     codec::Read(in, state.audit_log_);
+  }
+  if (version >= StateCodec::kStateWithPair) {
+    codec::Read(in, state.partner_);
+    codec::Read(in, state.pair_);
   }
   if (!in.Finished() || !StateCodec::Sane(state)) {
     return Status::Error("XX001", "snapshot of the cluster state is damaged");

@@ -17,6 +17,10 @@ inline bool Sorted(const std::vector<NodeId>& nodes) {  // and without duplicate
   return std::adjacent_find(nodes.begin(), nodes.end(), std::greater_equal<>()) == nodes.end();
 }
 
+bool ValidName(const std::string& name);
+
+inline constexpr char kNotPrimaryCluster[] = "this is not the primary cluster of its pair";
+
 inline ApplyResult Refused(std::string detail) {
   return {Status::Error("RX002", "the cluster's state does not allow this change")
               .WithDetail(std::move(detail)),

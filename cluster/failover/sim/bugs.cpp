@@ -77,6 +77,10 @@ constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);
 
 }  // namespace
 
+Bug& EnabledBug() {
+  return enabled;
+}
+
 std::vector<std::string> BugNames() {
   return kDefects.Names();
 }

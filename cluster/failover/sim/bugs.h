@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "cluster/failover/bug.h"
 #include "cluster/failover/sim/world.h"
 
 namespace pgquorum::failover::sim {
@@ -13,6 +14,9 @@ namespace pgquorum::failover::sim {
 std::vector<std::string> BugNames();
 // False when the name is unknown to this program. "none" turns the policies' defects off.
 bool EnableBug(std::string_view name, WorldBugs& world);
+
+// For the simulator of a pair, which shares the defective policies.
+Bug& EnabledBug();
 
 }  // namespace pgquorum::failover::sim
 

@@ -1,0 +1,23 @@
+#include "base/sim/injected.h"
+#include "cluster/failover/pair_sim/world.h"
+
+namespace pgquorum::failover::pair_sim {
+namespace {
+
+TEST(PairSimulator, KeepsItsPromisesInEverySituation) {
+  Coverage coverage;
+  for (uint64_t seed = 1; seed <= 200; ++seed) {
+    ASSERT_EQ(World(seed, {}, coverage, false).Run(), "") << "seed " << seed;
+  }
+  EXPECT_EQ(coverage.Missing(), "");
+}
+
+TEST(PairSimulator, CatchesEveryDefect) {
+  for (const std::string& defect : BugNames()) {
+    SCOPED_TRACE(defect);
+    pgquorum::sim::ExpectCaught<World, Coverage>(defect, EnableBug, 3000);
+  }
+}
+
+}  // namespace
+}  // namespace pgquorum::failover::pair_sim
