@@ -29,6 +29,7 @@ int LeftMs(int64_t deadline_ns) {
 struct Connection {
   std::shared_ptr<grpc::Channel> channel;
   std::unique_ptr<wire::Nodes::Stub> stub;
+  std::shared_ptr<grpc::CallCredentials> key_check;
 };
 
 Connection Open(const std::string& host, uint16_t port, const std::string& tls_name,
@@ -51,8 +52,8 @@ Status Failed(const char* sqlstate, const std::string& host, uint16_t port,
       .WithDetail(status.error_message());
 }
 
-Result<JoinResponse> JoinAt(const std::string& host, uint16_t port, const JoinToken& token,
-                            const JoinRequest& request, bool insecure, int64_t deadline_ns) {
+Result<Connection> OpenTrusted(const std::string& host, uint16_t port, const JoinToken& token,
+                               bool insecure, int64_t deadline_ns) {
   std::string tls_name;
   std::shared_ptr<grpc::ChannelCredentials> credentials = MakeChannelCredentials(nullptr);
   std::shared_ptr<grpc::CallCredentials> key_check;
@@ -78,10 +79,21 @@ Result<JoinResponse> JoinAt(const std::string& host, uint16_t port, const JoinTo
     credentials = MakeAnonymousCredentials(peer.value().ca_certificate);
   }
   Connection connection = Open(host, port, tls_name, credentials, deadline_ns);
+  connection.key_check = key_check;
+  return connection;
+}
+
+Result<JoinResponse> JoinAt(const std::string& host, uint16_t port, const JoinToken& token,
+                            const JoinRequest& request, bool insecure, int64_t deadline_ns) {
+  const Result<Connection> opened = OpenTrusted(host, port, token, insecure, deadline_ns);
+  if (!opened.ok()) {
+    return opened.status();
+  }
+  const Connection& connection = opened.value();
   grpc::ClientContext context;
   SetDeadline(context, deadline_ns);
-  if (key_check) {
-    context.set_credentials(key_check);
+  if (connection.key_check) {
+    context.set_credentials(connection.key_check);
   }
   wire::JoinCall call;
   ToWire(request, call);
@@ -158,6 +170,41 @@ Result<JoinResponse> JoinClient::Join(const std::string& host, uint16_t port,
   }
   return Status::Error("08006", "the cluster's members refer to each other: it has no leader now")
       .WithHint("Try again.");
+}
+
+struct PartnerClient::Link {
+  std::unique_ptr<wire::Nodes::Stub> stub;
+  std::shared_ptr<grpc::CallCredentials> key_check;
+};
+
+PartnerClient::PartnerClient(std::string host, uint16_t port, JoinToken trust)
+    : host_(std::move(host)), port_(port), trust_(std::move(trust)) {}
+
+PartnerClient::~PartnerClient() = default;
+
+Result<std::string> PartnerClient::Ask(const std::string& request, int timeout_ms) {
+  const int64_t deadline_ns = BootTimeNs() + timeout_ms * kNsPerMs;
+  if (!link_) {
+    PrepareGrpc();
+    Result<Connection> opened = OpenTrusted(host_, port_, trust_, /*insecure=*/false, deadline_ns);
+    if (!opened.ok()) {
+      return opened.status();
+    }
+    link_ = std::make_unique<Link>(Link{std::move(opened.value().stub), opened.value().key_check});
+  }
+  grpc::ClientContext context;
+  SetDeadline(context, deadline_ns);
+  context.set_credentials(link_->key_check);
+  wire::ForwardCall call;
+  call.set_version(kProtocolVersion);
+  call.set_request(request);
+  wire::Reply reply;
+  if (const grpc::Status status = link_->stub->Partner(&context, call, &reply); !status.ok()) {
+    link_.reset();
+    return Failed("08006", host_, port_, status);
+  }
+  const Status error = FromWire(reply.error());
+  return error.ok() ? Result<std::string>(reply.answer()) : error;
 }
 
 Result<std::string> QueryStatus(const ClientOptions& options) {

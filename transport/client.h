@@ -3,9 +3,11 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "base/status.h"
+#include "transport/token.h"
 
 namespace pgquorum::transport {
 
@@ -21,5 +23,24 @@ struct ClientOptions {
 Result<std::string> QueryStatus(const ClientOptions& options);
 // The owner's answer to on_forward; 08007 when it is unknown whether the request arrived.
 Result<std::string> ForwardRequest(const ClientOptions& options, const std::string& request);
+
+// Asks one node of another cluster (its on_partner) over a connection that it keeps. It shows no
+// certificate, and speaks only to a server with a CA and a key that `trust` lists.
+class PartnerClient {
+ public:
+  PartnerClient(std::string host, uint16_t port, JoinToken trust);
+  ~PartnerClient();
+
+  // Errors: 08006, RX004, the owner's.
+  Result<std::string> Ask(const std::string& request, int timeout_ms);
+
+ private:
+  struct Link;
+
+  std::string host_;
+  uint16_t port_;
+  JoinToken trust_;
+  std::unique_ptr<Link> link_;
+};
 
 }  // namespace pgquorum::transport

@@ -169,7 +169,7 @@ class Transport::Impl : public std::enable_shared_from_this<Transport::Impl> {
   // in_calls.cpp
   void AcceptJoin();
   void AcceptStatus();
-  void AcceptForward();
+  void AcceptForward(bool from_partner);
   void HandleJoin(const std::shared_ptr<InCall<wire::JoinCall, wire::JoinReply>>& call);
   template <typename Request, typename Reply>
   bool Admit(const std::shared_ptr<InCall<Request, Reply>>& call, bool members_only);

@@ -169,29 +169,35 @@ void Transport::Impl::AcceptStatus() {
                           new Completion{std::move(ready)});
 }
 
-void Transport::Impl::AcceptForward() {
+void Transport::Impl::AcceptForward(bool from_partner) {
   auto call = std::make_shared<InCall<wire::ForwardCall, wire::Reply>>();
-  auto ready = [this, call](bool ok) {
+  auto ready = [this, call, from_partner](bool ok) {
     {
       std::lock_guard lock(mutex_);
       if (!ok || stopping_) {
         return;
       }
-      AcceptForward();
-      if (!Admit(call, true)) {
+      AcceptForward(from_partner);
+      if (!Admit(call, !from_partner)) {
         return;
       }
     }
     TransportCallbacks::Answer answer = AnswerLater(call);
-    if (callbacks_.on_forward) {
-      callbacks_.on_forward(PeerCommonName(call->context),
-                            std::move(*call->request.mutable_request()), std::move(answer));
+    if (const auto& handler = from_partner ? callbacks_.on_partner : callbacks_.on_forward) {
+      handler(PeerCommonName(call->context), std::move(*call->request.mutable_request()),
+              std::move(answer));
     } else {
       answer(NotServed());
     }
   };
-  service_->RequestForward(&call->context, &call->request, &call->writer, queue_.get(),
-                           queue_.get(), new Completion{std::move(ready)});
+  auto* tag = new Completion{std::move(ready)};
+  if (from_partner) {
+    service_->RequestPartner(&call->context, &call->request, &call->writer, queue_.get(),
+                             queue_.get(), tag);
+  } else {
+    service_->RequestForward(&call->context, &call->request, &call->writer, queue_.get(),
+                             queue_.get(), tag);
+  }
 }
 
 }  // namespace pgquorum::transport

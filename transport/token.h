@@ -49,6 +49,8 @@ std::string HashSecret(std::string_view secret);
 
 // A token for several nodes is stored as one hash for each use; use 0 has SecretHash().
 inline constexpr int kMaxTokenUses = 16;
+// The use by a standby cluster, which no joining node gets.
+inline constexpr int kPairingUse = kMaxTokenUses;
 std::string HashOfUse(const std::string& secret, int use);
 
 }  // namespace pgquorum::transport

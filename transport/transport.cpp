@@ -126,7 +126,8 @@ Status Transport::Impl::StartRequests() {
     std::lock_guard lock(mutex_);
     AcceptJoin();
     AcceptStatus();
-    AcceptForward();
+    AcceptForward(/*from_partner=*/false);
+    AcceptForward(/*from_partner=*/true);
   }
   completer_ = std::thread([this] { RunCompletions(); });
   return Status::Ok();

@@ -124,6 +124,8 @@ struct TransportCallbacks {
   // `caller` is the name in the caller's certificate (empty with `insecure`).
   std::function<void(std::string caller, Answer answer)> on_status;
   std::function<void(std::string caller, std::string request, Answer answer)> on_forward;
+  // Anybody may call (PartnerClient in client.h); the owner checks who it is.
+  std::function<void(std::string caller, std::string request, Answer answer)> on_partner;
 };
 
 struct PeerCounters {
