@@ -160,10 +160,10 @@ void BeatWorker() {
 
 void OpenGate(const GateOpening& opening) {
   shared::Gate& gate = Attach()->gate;
+  gate.required_acks.store(opening.required_acks);  // before the epoch: see partner_guard.cpp
   gate.epoch_generation.store(opening.epoch_generation);
   gate.epoch_number.store(opening.epoch_number);
   gate.rule_version.store(opening.rule_version);
-  gate.required_acks.store(opening.required_acks);
   gate.lease_deadline_ns.store(opening.lease_deadline_ns);
   gate.open.store(1, std::memory_order_release);
 }

@@ -28,8 +28,8 @@ constexpr failover::TimeNs kPrimaryFollowsWithin = 5000 * failover::kMs;
 
 bool IsSettledHistory(const failover::ClusterState& cluster, const failover::History& history) {
   const failover::Appointment& appointment = cluster.appointment();
-  return appointment.settled && !cluster.recruiting() && history.timeline == appointment.timeline &&
-         !history.ancestors.empty();
+  return cluster.IsPrimaryCluster() && appointment.settled && !cluster.recruiting() &&
+         history.timeline == appointment.timeline && !history.ancestors.empty();
 }
 
 }  // namespace

@@ -15,6 +15,7 @@ extern "C" {
 #include "cluster/archive/handover.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "cluster/failover/key_records.h"
+#include "cluster/failover/partner_status.h"
 #include "cluster/identity/repair_failure.h"
 #include "cluster/identity/start_guard.h"
 #include "pgcommon/fusion_register.h"
@@ -141,12 +142,13 @@ Status LocalServer::Do(const failover::WritePledge& a, const ClusterState&) {
 Result<Upstream> LocalServer::UpstreamTo(NodeId node, const std::string& application_name,
                                          const ClusterState& cluster) const {
   const failover::Member* member = cluster.FindMember(node);
-  if (member == nullptr) {
+  const failover::PartnerNode* remote = cluster.FindPartnerNode(node);
+  if (member == nullptr && remote == nullptr) {
     return Status::Error("55000", "the upstream server is not a member of the cluster");
   }
   Upstream upstream;
-  upstream.host = member->info.listen_host;
-  upstream.port = member->info.listen_port;
+  upstream.host = remote != nullptr ? remote->addresses.listen_host : member->info.listen_host;
+  upstream.port = remote != nullptr ? remote->addresses.listen_port : member->info.listen_port;
   // Its entry may not have followed a move yet. And on a wrong port it may hold the only copy of a
   // commit.
   if (const auto peer = peers_.find(node);
@@ -157,7 +159,12 @@ Result<Upstream> LocalServer::UpstreamTo(NodeId node, const std::string& applica
   upstream.application_name = application_name;
   upstream.tls = tls_;
   upstream.pki_directory = paths_.state_directory + "/pki";
-  upstream.pinned_member = failover::RecordedKeys(cluster, node).empty() ? "" : member->info.name;
+  if (remote != nullptr) {
+    upstream.application_name = cluster.name() + "/" + identity_.node_name;
+    upstream.pinned_member = PartnerAlias(node, remote->name);
+  } else if (!failover::RecordedKeys(cluster, node).empty()) {
+    upstream.pinned_member = member->info.name;
+  }
   return upstream;
 }
 
@@ -174,7 +181,10 @@ Status LocalServer::Do(const failover::SetUpstream& a, const ClusterState& clust
   wanted_upstream_ = a.node;
   wanted_upstream_timeline_ = a.timeline;
   settings_.primary_conninfo = BuildPrimaryConninfo(upstream.value());
-  settings_.primary_slot_name = SlotName(identity_.node_name);
+  settings_.primary_slot_name =
+      SlotName(IsPartnerNode(a.node)
+                   ? PartnerAlias(MirrorId(NodeId(identity_.raft_node_id)), identity_.node_name)
+                   : identity_.node_name);
   settings_.lift_replay_delay = false;
   settings_.wal_retrieve_retry_interval_ms = kRetrieveRetryMs;
   Status applied = ApplySettings();
@@ -316,6 +326,7 @@ Status LocalServer::Repair(identity::Intent::Kind kind, NodeId source, Epoch epo
   intent.epoch_number = epoch.number;
   intent.reason = facts_.detail;
   intent.keep_wal =
+      (IsPartnerNode(source) && cluster.pair().forced) ||
       std::ranges::any_of(cluster.history(), [&](const failover::HistoryEntry& entry) {
         return entry.timeline > facts_.history.timeline &&
                (entry.reason == failover::Reason::kForced ||
@@ -338,7 +349,8 @@ Status LocalServer::Do(const failover::Rewind& a, const ClusterState& cluster) {
 
 Status LocalServer::Do(const failover::Reclone& a, const ClusterState& cluster) {
   // The primary copies such segments from this node, which it can while this server runs.
-  if (facts_.uptime_s < kHandoverTimeoutS && ArchiveModeInForce() != ArchiveMode::kOff &&
+  if (cluster.IsPrimaryCluster() && facts_.uptime_s < kHandoverTimeoutS &&
+      ArchiveModeInForce() != ArchiveMode::kOff &&
       archive::HasOnlyCopy(cluster, peers_, failover::NodeId(identity_.raft_node_id),
                            facts_.wal_floor)) {
     facts_.detail = "it first hands over WAL that is not archived yet";

@@ -2,6 +2,7 @@
 #include "pgcommon/pg.h"
 
 #include "bgworkers/consensus/local_server.h"
+#include "cluster/failover/partner_status.h"
 
 namespace pgquorum::consensus {
 
@@ -19,7 +20,9 @@ void LocalServer::ReconcileSlots(SlotPlan plan, const ClusterState& cluster) {
   for (const auto& [id, peer] : peers_) {
     if (peer.report && peer.report->upstream &&
         peer.report->upstream.value() != identity_.raft_node_id) {
-      plan.streaming_elsewhere.insert(cluster.NameOf(id));
+      const failover::PartnerNode* remote = cluster.FindPartnerNode(id);
+      plan.streaming_elsewhere.insert(remote != nullptr ? PartnerAlias(id, remote->name)
+                                                        : cluster.NameOf(id));
     }
   }
   Status status = consensus::ReconcileSlots(plan);

@@ -10,6 +10,7 @@ extern "C" {
 #include <utility>
 
 #include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/partner_service.h"
 #include "bgworkers/consensus/readiness.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/raft_options.h"
@@ -114,7 +115,7 @@ Result<std::unique_ptr<Node>> Node::Start(Options options) {
   return node;
 }
 
-Status Node::StartTransport() {
+transport::TransportCallbacks Node::TransportCallbacks() {
   transport::TransportCallbacks callbacks;
   callbacks.on_frame = [this](uint64_t from, transport::Channel channel, transport::Urgency urgency,
                               std::string payload) {
@@ -151,6 +152,19 @@ Status Node::StartTransport() {
                   outcome ? answer(*outcome) : OnRestart(caller, request, answer);
                 });
   };
+  callbacks.on_partner = [this](const std::string&, const std::string& request,
+                                const transport::TransportCallbacks::Answer& answer) {
+    inbox_.Post(Inbox::Kind::kDroppable, [this, request, answer] {
+      const failover::RaftView raft = ViewRaft();
+      cluster_ = machine_.published();
+      ServePartner(
+          request, [this] { return State(); }, raft.caught_up ? raft.term : 0, *this, answer);
+    });
+  };
+  return callbacks;
+}
+
+Status Node::StartTransport() {
   const identity::NodeIdentity& me = options_.identity;
   transport::TransportOptions options;
   options.cluster_id = me.cluster_id;
@@ -164,7 +178,7 @@ Status Node::StartTransport() {
   if (options_.tls) {
     certificates_.emplace(options.pki_directory, me.node_name);
   }
-  transport_ = std::make_unique<transport::Transport>(std::move(options), std::move(callbacks));
+  transport_ = std::make_unique<transport::Transport>(std::move(options), TransportCallbacks());
   Result<identity::Peers> peers =
       identity::Load<identity::Peers>(options_.state_directory + "/" + identity::kPeersFile);
   if (peers.ok()) {
@@ -259,6 +273,7 @@ TimeNs Node::Turn() {
   RunLease(now);
   UpdatePeers();
   FollowKeys();
+  const TimeNs partner_due = partner_link_.Step(State(), own_key_);
   AnswerFinished();
   KeepFailoverSlots(now);
   KeepArchive(now);
@@ -284,7 +299,7 @@ TimeNs Node::Turn() {
   }
   turn_due_ =
       std::min({now + LookInterval(now), report_due_, agent_due_, coordinator_due_, publish_due_,
-                tasks_due, lease_.wanted() ? lease_.next_poll() : failover::kNever});
+                tasks_due, partner_due, lease_.wanted() ? lease_.next_poll() : failover::kNever});
   return turn_due_;
 }
 
@@ -292,7 +307,8 @@ TimeNs Node::Turn() {
 TimeNs Node::LookInterval(TimeNs now) {
   // A delayed or fenced standby may wait for hours.
   const bool held = server_.facts().apply_delay_ms != 0 || failover::IsFenced(*cluster_, self_);
-  if ((IsCalm(agent_.state()) || held) && Settled()) {
+  if (((IsCalm(agent_.state()) || held) && Settled()) ||
+      cluster_->pair().role == failover::PairRole::kDeposed) {
     busy_since_ = 0;
     return kCalmInterval;
   }
@@ -310,7 +326,7 @@ bool Node::Settled() const {
   const failover::LocalFacts& facts = server_.facts();
   bool list_pending = facts.pg == failover::PgState::kPrimary &&
                       (facts.list_version != cluster_->rule().version || !facts.list_confirmed);
-  return !list_pending && cluster_->PendingRequest() == nullptr;
+  return !list_pending && cluster_->PendingRequest() == nullptr && !cluster_->pair().switching;
 }
 
 // Configuration, parameters and slots: what would get in the way of a change of the primary.
@@ -373,22 +389,30 @@ void Node::KeepFailoverSlots(TimeNs now) {
 }
 
 void Node::ReconcileSlots() {
-  if (!cluster_->created()) {
+  // An old state would drop the slots of nodes that came later.
+  if (!cluster_->created() || !current_) {
     return;
   }
   SlotPlan plan;
   plan.self = options_.identity.node_name;
   plan.own_end = server_.facts().history.end;
   plan.retain_bytes_max = kMaxRetainedBytes;
-  for (const auto& [id, member] : cluster_->members()) {
-    if (!member.data()) {
-      continue;
-    }
+  const auto keep_for = [&](NodeId id, const std::string& name) {
     auto peer = peers_.find(id);
     bool known = peer != peers_.end() && peer->second.report;
-    plan.members[member.info.name] =
+    plan.members[name] =
         known ? std::max(peer->second.report->receive_lsn, peer->second.report->replay_lsn)
               : failover::Lsn();
+  };
+  for (const auto& [id, member] : cluster_->members()) {
+    if (member.data()) {
+      keep_for(id, member.info.name);
+    }
+  }
+  for (const auto& [id, node] : cluster_->partner().nodes) {
+    if (node.data) {
+      keep_for(id, PartnerAlias(id, node.name));
+    }
   }
   server_.ReconcileSlots(std::move(plan), *cluster_);
 }

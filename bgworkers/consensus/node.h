@@ -21,6 +21,7 @@
 #include "base/status.h"
 #include "bgworkers/consensus/archive_keeper.h"
 #include "bgworkers/consensus/certificates.h"
+#include "bgworkers/consensus/partner_link.h"
 #include "cluster/cluster_machine.h"
 #include "bgworkers/consensus/inbox.h"
 #include "bgworkers/consensus/key_directory.h"
@@ -99,6 +100,7 @@ class Node final : private TaskHost {
   explicit Node(Options options);
   Status StartRaft();
   std::unique_ptr<raft::Host> MakeHost(const std::optional<identity::ForceOrder>& order);
+  transport::TransportCallbacks TransportCallbacks();
   Status StartTransport();
   void Bootstrap();
   void KeepFailoverSlots(failover::TimeNs now);
@@ -244,6 +246,7 @@ class Node final : private TaskHost {
   ParameterKeeper parameters_;
   KeyDirectory keys_;
   ArchiveKeeper archive_;
+  PartnerLink partner_link_{options_.state_directory, inbox_, peers_};
   failover::Agent agent_;
   failover::Coordinator coordinator_;
   failover::LeaseHolder lease_;

@@ -181,7 +181,9 @@ void Node::AnswerJoin(const transport::JoinRequest& request, const transport::Jo
   const failover::NodeId source = request.system_identifier == 0
                                       ? CloneSource(*cluster_, peers_, State().Now())
                                       : failover::NodeId();
-  response.primary_node_id = (source ? source : cluster_->appointment().node).value();
+  const failover::NodeId fallback =
+      cluster_->IsPrimaryCluster() ? cluster_->appointment().node : self_;
+  response.primary_node_id = (source ? source : fallback).value();
   for (const auto& [id, member] : cluster_->members()) {
     response.members.push_back({id.value(), member.info.name, member.info.listen_host,
                                 member.info.listen_port, member.info.raft_host,

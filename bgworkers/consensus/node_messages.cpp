@@ -219,7 +219,8 @@ void Node::UpdatePeers() {
                             {info.raft_host, info.raft_port}});
   }
   for (auto peer = peers_.begin(); peer != peers_.end();) {
-    bool gone = peer->first != self_ && cluster_->FindMember(peer->first) == nullptr;
+    bool gone = peer->first != self_ && !IsPartnerNode(peer->first) &&
+                cluster_->FindMember(peer->first) == nullptr;
     peer = gone ? peers_.erase(peer) : std::next(peer);
   }
   if (file == peers_file_) {

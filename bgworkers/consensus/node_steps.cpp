@@ -90,6 +90,9 @@ bool Node::StepAgent(TimeNs now) {
   for (const failover::Action& action : agent_out_.actions) {
     server_.Execute(action, *cluster_);
   }
+  shmem::Attach()->gate.offers_tail = current_ &&
+                                      cluster_->pair().role == failover::PairRole::kDemoted &&
+                                      agent_.state() == failover::AgentState::kPledged;
   // After the actions: whoever waited finds the gate open.
   bool settling = IsSettling(agent_.state());
   if (!settling && !IsNext(*cluster_, self_)) {
@@ -199,7 +202,18 @@ void Node::Bootstrap() {
   create.first.raft_port = me.raft.port;
   create.timeline = server_.facts().history.timeline;
   bootstrap_proposed_ = true;
-  Propose(create);
+  const std::string pairing = options_.state_directory + "/" + identity::kPairingFile;
+  if (!identity::FileExists(pairing)) {
+    return Propose(create);
+  }
+  const Result<std::string> bytes = identity::ReadFile(pairing);
+  const auto source = bytes.ok() ? failover::DecodePartnerStatus(bytes.value()) : bytes.status();
+  if (!source.ok() || !source.value().cluster) {
+    fatal_ = Status::Error("XX001", "could not read \"" + pairing + "\"")
+                 .WithDetail(source.status().message());
+    return;
+  }
+  Propose(failover::CreateStandbyCluster{create, *source.value().cluster});
 }
 
 void Node::Propose(const failover::Command& command) {

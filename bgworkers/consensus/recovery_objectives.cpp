@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/bytes.h"
+#include "bgworkers/consensus/pair_health.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/backup/records.h"
 #include "cluster/failover/region_status.h"
@@ -16,17 +17,25 @@ void SetDuration(Objective& objective, int64_t began_us, int64_t finished_us) {
   objective.measured_at_us = finished_us;
 }
 
-// The last change of the primary inside a region, or between two, with the attempts before it.
-Objective FailoverTime(const failover::ClusterState& cluster, bool between_regions) {
-  Objective time{"rto", between_regions ? "region" : "node", cluster.settings().rto_target,
-                 cluster.settings().rto_max};
+// Empty for a restart, and for a cluster's giving way: the one that took over has measured that.
+std::string_view ScenarioOf(const failover::ClusterState& cluster, failover::NodeId from,
+                            failover::NodeId to) {
+  if (from == to || IsPartnerNode(to)) {
+    return "";
+  }
+  return IsPartnerNode(from) ? "cluster" : IsRemote(cluster, from, to) ? "region" : "node";
+}
+
+// The last such change of the primary, with the attempts before it.
+Objective FailoverTime(const failover::ClusterState& cluster, const char* scenario) {
+  Objective time{"rto", scenario, cluster.settings().rto_target, cluster.settings().rto_max};
   const failover::HistoryEntry* first = nullptr;
   for (const failover::HistoryEntry& entry : cluster.history()) {
     first = first == nullptr ? &entry : first;
     if (entry.outcome != failover::RequestOutcome::kDone) {
       continue;
     }
-    if (first->from != entry.to && IsRemote(cluster, first->from, entry.to) == between_regions) {
+    if (ScenarioOf(cluster, first->from, entry.to) == scenario) {
       SetDuration(time, first->outage_began_us, entry.finished_us);
     }
     first = nullptr;
@@ -99,9 +108,16 @@ int64_t DrillIntervalUs(const failover::Settings& settings) {
 std::vector<Objective> JudgeObjectives(const NodeState& state) {
   const failover::ClusterState& cluster = state.cluster;
   const int64_t now_us = UnixMicroseconds();
-  std::vector<Objective> objectives = {FailoverTime(cluster, false)};
+  std::vector<Objective> objectives = {FailoverTime(cluster, "node")};
+  if (cluster.paired()) {
+    const std::optional<failover::TimeNs> lag = JudgePair(state).lag;
+    const failover::Settings& settings = cluster.settings();
+    objectives.push_back(FailoverTime(cluster, "cluster"));
+    objectives.push_back(
+        {"rpo", "cluster", settings.rpo_target, settings.rpo_max, lag, lag ? now_us : 0});
+  }
   if (cluster.settings().multi_region()) {
-    objectives.push_back(FailoverTime(cluster, true));
+    objectives.push_back(FailoverTime(cluster, "region"));
     objectives.push_back(RegionRecoveryPoint(state, now_us));
   }
   if (backup::ReadRepository(cluster.records())) {
@@ -110,6 +126,10 @@ std::vector<Objective> JudgeObjectives(const NodeState& state) {
   if (archive::ReadProgress(cluster.records())) {
     objectives.push_back(ArchiveRecoveryPoint(state, now_us));
   }
+  // A standby cluster can do nothing about the others.
+  std::erase_if(objectives, [&](const Objective& objective) {
+    return !cluster.IsPrimaryCluster() && objective.scenario != std::string_view("cluster");
+  });
   const int64_t interval_us = DrillIntervalUs(cluster.settings());
   for (Objective& objective : objectives) {
     objective.status = ObjectiveStatus(objective, interval_us == 0 ? 0 : now_us - interval_us);
@@ -119,6 +139,12 @@ std::vector<Objective> JudgeObjectives(const NodeState& state) {
 
 RecoveryHealth JudgeRecovery(const NodeState& state) {
   RecoveryHealth health;
+  if (state.cluster.paired()) {
+    const PairHealth pair = JudgePair(state);
+    health.failing_regions = pair.problem.empty() ? 0 : 1;
+    health.region_lag_ms = pair.lag ? *pair.lag / failover::kMs : -1;
+    health.region_problem = pair.problem;
+  }
   for (const auto& region : JudgeRegions(state.cluster, state.peers, state.Now())) {
     health.failing_regions = std::max<int64_t>(health.failing_regions, 0);
     if (region.lag) {

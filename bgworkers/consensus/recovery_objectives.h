@@ -12,7 +12,7 @@ namespace pgquorum::consensus {
 
 struct Objective {
   const char* kind;      // rpo or rto
-  const char* scenario;  // node, region, restore or archive
+  const char* scenario;  // node, region, cluster, restore or archive
   failover::TimeNs target = 0;
   failover::TimeNs maximum = 0;
   std::optional<failover::TimeNs> measured = {};

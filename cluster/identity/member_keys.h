@@ -17,6 +17,11 @@ namespace pgquorum::identity {
 inline constexpr char kMemberKeysFile[] = "member_keys";
 // A SignedMemberKeys with this node's key in it, signed by a key that was recorded earlier.
 inline constexpr char kIntroductionFile[] = "introduction";
+// Of the other cluster of a pair: its data nodes as MemberKeys, and in STATE/pki its CA.
+inline constexpr char kPartnerKeysFile[] = "partner_keys";
+inline constexpr char kPartnerAuthorityFile[] = "partner-ca.crt";
+// The primary cluster's answer to `dr init`: the first start creates a standby cluster from it.
+inline constexpr char kPairingFile[] = "pairing";
 
 struct KeyedMember {
   uint64_t raft_node_id = 0;

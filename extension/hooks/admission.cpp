@@ -18,6 +18,7 @@ extern "C" {
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/member_tls.h"
 #include "extension/hooks/node_certificate.h"
+#include "extension/hooks/partner_guard.h"
 #include "extension/hooks/timeline_guard.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
@@ -261,6 +262,9 @@ Refusal Judge(const shared::Root* root, const CountedName& name, const Port& con
                ? refusal  // somebody else's standby
                : refusal.Because(kNotTheirs, "Only %s may use the name of a member.", kReplicator);
   }
+  if (partner_guard::IsPartnerSession()) {
+    return refusal.Because(kNotTheirs, "%s", "The connection belongs to the other cluster.");
+  }
   if (connection.peer_cn != nullptr && !IsOf(name, connection.peer_cn)) {
     return refusal.Because(kNotTheirs, "The certificate of the connection belongs to node \"%s\".",
                            connection.peer_cn);
@@ -317,7 +321,9 @@ void CheckLogin(const char* user) {
   }
   CheckService(user);
   if (strcmp(user, kReplicator) == 0 && MyProcPort != nullptr) {
-    CheckNodeCertificate(root, *MyProcPort);
+    if (!partner_guard::Admit(*MyProcPort)) {
+      CheckNodeCertificate(root, *MyProcPort);
+    }
     timeline_guard::GuardConnection();
   }
 }

@@ -7,6 +7,7 @@
 
 #include "cluster/identity/identity.h"
 #include "cluster/identity/member_host.h"
+#include "cluster/identity/member_keys.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/shmem.h"
 
@@ -55,10 +56,12 @@ bool PresentNodeKey(SSL* ssl, const std::string& path) {
 }
 
 // A store of its own leaves out the user's authorities and revocation lists.
-bool TrustOnly(SSL* ssl, const std::string& authority) {
+bool TrustOnly(SSL* ssl, const std::string& authority, const std::string& partner) {
   X509_STORE* store = X509_STORE_new();
   const bool trusted = store != nullptr &&
                        X509_STORE_load_locations(store, authority.c_str(), nullptr) == 1 &&
+                       (!identity::FileExists(partner) ||
+                        X509_STORE_load_locations(store, partner.c_str(), nullptr) == 1) &&
                        SSL_set1_verify_cert_store(ssl, store) == 1;
   X509_STORE_free(store);
   SSL_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_CLIENT_ONCE, nullptr);
@@ -73,7 +76,8 @@ Status ServeIfMember(SSL* ssl, const shared::Root& root) {
   }
   const std::string pki =
       std::string(root.boot.state_directory.view()) + "/" + identity::kPkiDirectory;
-  if (!PresentNodeKey(ssl, pki + "/node.key") || !TrustOnly(ssl, pki + "/ca.crt")) {
+  if (!PresentNodeKey(ssl, pki + "/node.key") ||
+      !TrustOnly(ssl, pki + "/ca.crt", pki + "/" + identity::kPartnerAuthorityFile)) {
     return Status::Error("F0000", "could not load node.key and ca.crt from \"" + pki + "\"");
   }
   ssl_loaded_verify_locations = true;  // without ssl_ca_file, the method cert would be refused

@@ -34,7 +34,7 @@ bool HasRecordedKey(const char* member, const char* state_directory) {
 // OpenSSL is the server's own: the library does not link it.
 bool IsFromClusterAuthority(const Port& connection, const char* state_directory) {
   const char* authority = psprintf("%s/pki/ca.crt", state_directory);
-  if (member_tls::InUse() || strcmp(ssl_ca_file, authority) == 0) {
+  if (!member_tls::InUse() && strcmp(ssl_ca_file, authority) == 0) {
     return true;  // the handshake has checked the same
   }
   X509_STORE* store = X509_STORE_new();
@@ -75,7 +75,19 @@ bool HasMemberKey(const Port& connection, const char* member, const char* state_
   });
 }
 
+bool HasPartnerKey(const Port& connection, const char* state_directory) {
+  return pg::Boundary([&]() -> Result<bool> {
+    const auto list = identity::Load<identity::MemberKeys>(std::string(state_directory) + "/" +
+                                                           identity::kPartnerKeysFile);
+    return list.ok() && list.value().HolderOf(PublicKeyText(connection.peer)) != nullptr;
+  });
+}
+
 #else
+
+bool HasPartnerKey(const Port&, const char*) {
+  return false;
+}
 
 bool IsFromClusterAuthority(const Port&, const char*) {
   return false;

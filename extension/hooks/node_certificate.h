@@ -15,4 +15,7 @@ bool HasMemberKey(const Port& connection, const char* member, const char* state_
 // Until then, a member is known by its name alone.
 bool HasRecordedKey(const char* member, const char* state_directory);
 
+// Whether it is the key of a data node of the other cluster of a pair.
+bool HasPartnerKey(const Port& connection, const char* state_directory);
+
 }  // namespace pgquorum::node_certificate

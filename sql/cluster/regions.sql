@@ -67,7 +67,7 @@ COMMENT ON FUNCTION pgquorum_internal.dr_objectives() IS 'rows of system.dr_obje
 
 CREATE VIEW system.dr_objectives AS SELECT * FROM pgquorum_internal.dr_objectives();
 COMMENT ON VIEW system.dr_objectives IS 'measured recovery times (rto) and the recovery point (rpo), beside their objectives';
-COMMENT ON COLUMN system.dr_objectives.scenario IS 'node, region, restore or archive';
+COMMENT ON COLUMN system.dr_objectives.scenario IS 'node, region, cluster, restore or archive';
 COMMENT ON COLUMN system.dr_objectives.status IS 'met, missed (above the target), violated (above the maximum), overdue or unknown';
 
 -- extension/boot/abandoned_wal.h describes the files.

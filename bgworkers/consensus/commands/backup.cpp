@@ -163,9 +163,17 @@ Result<CommandPlan> DropRestorePoint(const FunctionCall& call, const NodeState& 
   return CommandPlan{backup::Replace(state.cluster.records(), backup::kPointSpace, name, "")};
 }
 
-const RegisteredCommand kConfigureBackup("configure_backup", ConfigureBackup);
-const RegisteredCommand kDisableBackup("disable_backup", DisableBackup);
-const RegisteredCommand kQueueBackupJob("queue_backup_job", QueueBackupJob);
+// Only a primary carries these out.
+template <CommandHandler* Handle>
+Result<CommandPlan> OnPrimaryCluster(const FunctionCall& call, const NodeState& state) {
+  return state.cluster.IsPrimaryCluster()
+             ? Handle(call, state)
+             : Status::Error("55000", "backups are managed on the primary cluster");
+}
+
+const RegisteredCommand kConfigureBackup("configure_backup", OnPrimaryCluster<ConfigureBackup>);
+const RegisteredCommand kDisableBackup("disable_backup", OnPrimaryCluster<DisableBackup>);
+const RegisteredCommand kQueueBackupJob("queue_backup_job", OnPrimaryCluster<QueueBackupJob>);
 const RegisteredCommand kCancelJob("cancel_job", CancelJob);
 const RegisteredCommand kRecordRestorePoint("record_restore_point", RecordRestorePoint);
 const RegisteredCommand kDropRestorePoint("drop_restore_point", DropRestorePoint);

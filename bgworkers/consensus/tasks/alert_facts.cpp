@@ -239,8 +239,10 @@ alerts::Observation Observe(const NodeState& state, bool has_quorum, bool judge_
   seen.cluster.Set("cluster.total_nodes", static_cast<double>(seen.nodes.size()));
   seen.cluster.Set("cluster.healthy_nodes", Figure(healthy));
   seen.cluster.Set("cluster.failed_nodes", Figure(failed));
-  ObserveArchive(state, seen.cluster);
-  ObserveBackups(state, seen.cluster);
+  if (state.cluster.IsPrimaryCluster()) {
+    ObserveArchive(state, seen.cluster);
+    ObserveBackups(state, seen.cluster);
+  }
   ObserveRecovery(state, seen.cluster);
   ObserveSites(state, seen.cluster);
   ObserveFailovers(state.cluster, seen.failovers);
