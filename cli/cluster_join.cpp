@@ -1,4 +1,6 @@
 // pgquorum cluster join: makes this machine a node of an existing cluster.
+#include "cli/cluster_join.h"
+
 #include <iostream>
 
 #include "cli/admission.h"
@@ -19,22 +21,6 @@ struct DataOrigin {
   std::optional<ExistingServer> adopted;
   std::optional<RepositoryClone> repository;
 };
-
-Result<std::string> ReadToken(const std::string& option) {
-  std::string token = option;
-  if (option == "-") {
-    std::getline(std::cin, token);
-  }
-  const std::size_t begin = token.find_first_not_of(" \t\r\n");
-  const std::size_t end = token.find_last_not_of(" \t\r\n");
-  if (begin == std::string::npos) {
-    return InvalidArgument("the join token is empty")
-        .WithHint("Get one on a member with: pgquorum cluster token --data DIR");
-  }
-  token = token.substr(begin, end - begin + 1);
-  const Status valid = transport::JoinToken::Parse(token).status();
-  return valid.ok() ? Result<std::string>(token) : valid;
-}
 
 Result<identity::Peer> FindSource(const Admission& admission) {
   for (const identity::Peer& member : admission.members) {
@@ -166,17 +152,40 @@ Result<DataOrigin> Check(const JoinOptions& options, SetupPlan& plan) {
 
 }  // namespace
 
+Result<std::string> ReadToken(const std::string& option) {
+  std::string token = option;
+  if (option == "-") {
+    std::getline(std::cin, token);
+  }
+  const std::size_t begin = token.find_first_not_of(" \t\r\n");
+  const std::size_t end = token.find_last_not_of(" \t\r\n");
+  if (begin == std::string::npos) {
+    return InvalidArgument("the join token is empty")
+        .WithHint("Get one on a member with: pgquorum cluster token --data DIR");
+  }
+  token = token.substr(begin, end - begin + 1);
+  const Status valid = transport::JoinToken::Parse(token).status();
+  return valid.ok() ? Result<std::string>(token) : valid;
+}
+
+Result<identity::Endpoint> ParseClusterAddress(const std::string& option) {
+  const Result<identity::Endpoint> contact = identity::Endpoint::Parse(option);
+  return contact.ok()
+             ? contact
+             : InvalidArgument("--cluster-address \"" + option + "\" is not a valid HOST:PORT");
+}
+
+Status SetUpCopy(SetupPlan& plan, const identity::Peer& primary, UndoLog& undo) {
+  return SetUpStandby(plan, primary, {}, undo);
+}
+
 Status ClusterJoin(const JoinOptions& options) {
   const Result<std::string> token = ReadToken(options.token);
   if (!token.ok()) {
     return token.status();
   }
-  const Result<identity::Endpoint> contact = identity::Endpoint::Parse(options.cluster_address);
-  if (!contact.ok()) {
-    return InvalidArgument("--cluster-address \"" + options.cluster_address +
-                           "\" is not a valid HOST:PORT");
-  }
-  Result<SetupPlan> planned = PlanSetup(options);
+  const Result<identity::Endpoint> contact = ParseClusterAddress(options.cluster_address);
+  Result<SetupPlan> planned = contact.ok() ? PlanSetup(options) : contact.status();
   if (!planned.ok()) {
     return planned.status();
   }

@@ -8,6 +8,7 @@
 #include "cli/await.h"
 #include "cli/commands.h"
 #include "cli/console.h"
+#include "cli/nodes.h"
 #include "cli/rows_json.h"
 #include "cli/sql.h"
 #include "cluster/archive/task.h"
@@ -69,6 +70,11 @@ Result<Rows> Ask(const RestartOptions& options, const char* query,
   return connection.value().Query(query, parameters);
 }
 
+bool IsStandbyCluster(const RestartOptions& options) {
+  Result<Connection> connection = ConnectTo(options.target);
+  return connection.ok() && PairRole(connection.value()) == "standby";
+}
+
 // Standbys first.
 Result<Members> Look(const RestartOptions& options) {
   const Result<Rows> rows = Ask(options, kMembers);
@@ -84,8 +90,8 @@ Result<Members> Look(const RestartOptions& options) {
 }
 
 // Who is not well, and why; empty: nobody, and there is a primary.
-std::string Complaint(const Members& members) {
-  bool primary = false;
+std::string Complaint(const Members& members, bool standby_cluster) {
+  bool primary = standby_cluster;
   for (const Member& member : members) {
     // A restart does not harm the archive, and is the only way to change archive_mode.
     if (member.status != "healthy" && member.status != "drained" &&
@@ -125,13 +131,15 @@ class RollingRestart {
       return WrongState("no other node can serve during the restart")
           .WithHint("Restart the server with: pgquorum node stop, pgquorum node start");
     }
-    if (const std::string complaint = Complaint(members.value()); !complaint.empty()) {
+    standby_cluster_ = IsStandbyCluster(options_);
+    if (const std::string complaint = Complaint(members.value(), standby_cluster_);
+        !complaint.empty()) {
       return WrongState("not every node is healthy")
           .WithDetail(OneLine(complaint))
           .WithHint(
               "Nothing was restarted. Repair that node first, or remove it from the cluster.");
     }
-    primary_ = members.value().back().name;
+    primary_ = standby_cluster_ ? "the other cluster" : members.value().back().name;
     for (const Member& member : members.value()) {
       const bool named = options_.nodes.empty() ||
                          std::find(options_.nodes.begin(), options_.nodes.end(), member.name) !=
@@ -307,7 +315,8 @@ class RollingRestart {
       }
       const Member* member = Find(members.value(), node);
       const bool again = member != nullptr && member->boot != boot;
-      missing = again ? Complaint(members.value()) : node + " has not started again";
+      missing =
+          again ? Complaint(members.value(), standby_cluster_) : node + " has not started again";
       for (const Member& m : members.value()) {
         primary_ = m.role == "primary" ? m.name : primary_;
       }
@@ -323,6 +332,7 @@ class RollingRestart {
   std::vector<std::string> left_;
   Json restarted_ = Json::array();
   std::string primary_;
+  bool standby_cluster_ = false;
   bool lowered_ = false;
   int64_t total_ms_ = 0;
 };
@@ -333,7 +343,7 @@ Status RestartQuietly(const RestartOptions& options) {
   // The step before may have restarted a node. Plan() reports one that stays unhealthy.
   AwaitUntil(After(std::chrono::seconds(std::min(options.timeout_s, 30))), kInterval, [&] {
     const Result<Members> members = Look(options);
-    return members.ok() && Complaint(members.value()).empty();
+    return members.ok() && Complaint(members.value(), IsStandbyCluster(options)).empty();
   });
   RollingRestart restart(options);
   const Status planned = restart.Plan();

@@ -76,6 +76,7 @@ Result<Output> ClusterStatus(Connection& connection) {
     primary = primary || (node.value("role", "") == "primary" &&
                           (status == "healthy" || status == "degraded"));
   }
+  primary = primary || PairRole(connection) == "standby";
   healthy = healthy && primary;
   // What fits on a terminal; the JSON form has every column.
   return Output(FormatRows(health.value(), {"node_id", "role", "status", "health_score", "uptime",

@@ -44,6 +44,12 @@ constexpr char kRoundTrip[] =
     "SELECT max(avg_latency_ms) FROM system.network_latency WHERE ARRAY[node_id, peer_id] <@ "
     "ARRAY(SELECT node_id FROM system.cluster_members WHERE data_voter)";
 
+constexpr char kPairProblems[] =
+    "SELECT problem FROM system.dr_status WHERE problem IS NOT NULL UNION ALL "
+    "SELECT problem FROM system.regions WHERE problem IS NOT NULL UNION ALL "
+    "SELECT format('the %s of the pair is %s', objective, status) FROM system.dr_objectives "
+    "WHERE scenario = 'cluster' AND status <> 'met'";
+
 constexpr char kDeliveryProblems[] =
     "SELECT format('alert %s has no channel for %s', name, array_to_string(without_channel, ', ')) "
     "FROM system.alert_rules WHERE without_channel <> '{}' "
@@ -151,6 +157,9 @@ Result<doctor::Names> AskFencingProblems(Connection& connection, const doctor::F
 }
 
 Result<doctor::Names> AskRegionProblems(Connection& connection) {
+  if (!PairRole(connection).empty()) {
+    return AskNames(connection, kPairProblems);
+  }
   const Result<doctor::Names> regions = AskNames(connection, "SELECT region FROM system.regions");
   if (regions.ok() && regions.value().empty()) {
     return WrongState("the cluster has no regions")
@@ -237,6 +246,7 @@ Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
   Connection& connection = opened.value();
   doctor::Facts facts;
   GatherNodes(arguments, connection, nodes.value(), facts);
+  facts.standby_cluster = PairRole(connection) == "standby";
   facts.has_quorum = KnowsLeader(connection);
   facts.cluster_settings = AskPairs(connection, "SELECT name, value FROM system.cluster_settings");
   facts.candidates =

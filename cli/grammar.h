@@ -31,6 +31,7 @@ inline void AddNodeOptions(CLI::App* verb, NodeOptions* options) {
 }
 
 void AddInitVerb(CLI::App* node, Action& action);
+void AddStandbyClusterVerb(CLI::App* dr, Action& action);
 void AddJoinVerb(CLI::App* cluster, Action& action);
 
 }  // namespace pgquorum::cli

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "base/text_codes.h"
+#include "cli/await.h"
 #include "cli/config_text.h"
 #include "cli/configuration.h"
 #include "cli/console.h"
@@ -149,6 +150,15 @@ Status RemoveFileLocations(const fs::path& auto_conf) {
 }
 
 }  // namespace
+
+Status AwaitLogin(const SetupPlan& plan, const identity::Peer& primary) {
+  Status login;
+  AwaitUntil(After(std::chrono::seconds(10)), std::chrono::milliseconds(100), [&] {
+    login = Connection::Open(Conninfo(plan, primary)).status();
+    return login.ok();
+  });
+  return login;
+}
 
 Result<SourceFacts> AskSource(const SetupPlan& plan, const identity::Peer& primary) {
   SourceFacts facts;

@@ -16,6 +16,9 @@ struct SourceFacts {
   std::optional<SourceFiles> files;
 };
 
+// Gives the primary some seconds to learn this node's key from its Raft log.
+Status AwaitLogin(const SetupPlan& plan, const identity::Peer& primary);
+
 // Fails if the primary has another major version.
 Result<SourceFacts> AskSource(const SetupPlan& plan, const identity::Peer& primary);
 

@@ -114,6 +114,9 @@ void AddSandboxUp(CLI::App* sandbox, Action& action) {
   up->add_option("--set", options->settings, "NAME=VALUE for postgresql.conf; may be repeated");
   up->add_flag("--supervise", options->supervise, "Restart a dead server after 100 ms");
   up->add_flag("--fusion", options->fusion, "All data nodes read and write fusion tables");
+  up->add_option("--standby-of", options->standby_of,
+                 "Directory of a sandbox; the new one is its standby cluster")
+      ->excludes("--fusion");
   up->add_flag("--witness", options->witness, "The last node votes and holds no data");
   up->add_option("--timeout", options->timeout_s, "Seconds to wait")->check(CLI::Range(1, 86400));
   up->add_option("--bindir", options->bindir, "Directory of the server's programs");
@@ -211,6 +214,7 @@ int Main(std::vector<std::string> words) {
   AddSandboxVerbs(app, action);
   AddSetupDefaults(app, action);
   AddTableVerbs(app, common, action);
+  AddStandbyClusterVerb(app.get_subcommand("dr"), action);
   if (!words.empty() && words.front() == kCompleteArgument) {
     words.erase(words.begin());
     std::fputs(CompleteWord(DescribeGrammar(app), words).c_str(), stdout);

@@ -1,6 +1,4 @@
 // pgquorum node init: makes a data directory, new or existing, the first node of a cluster.
-#include <random>
-
 #include "transport/pki.h"
 #include "cli/adoption.h"
 #include "cli/console.h"
@@ -12,18 +10,6 @@
 
 namespace pgquorum::cli {
 namespace {
-
-// The first node's id in Raft; joining nodes get theirs from the Raft entry that adds them.
-constexpr uint64_t kFirstRaftNode = 1;
-
-uint64_t RandomId() {
-  std::random_device device;
-  uint64_t id = 0;
-  while (id == 0) {
-    id = (uint64_t{device()} << 32) | device();
-  }
-  return id;
-}
 
 // A server that has passed every check, and what will change in its files.
 struct Adoption {
@@ -90,20 +76,11 @@ Status FinishDryRun(SetupPlan& plan, bool running) {
 }  // namespace
 
 Status NodeInit(const InitOptions& options) {
-  if (!identity::IsClusterName(options.cluster)) {
-    return InvalidArgument("\"" + options.cluster + "\" is not a valid cluster name")
-        .WithHint(
-            "A cluster name is a lower case letter followed by up to 30 lower case letters, "
-            "digits, underscores or hyphens.");
-  }
-  Result<SetupPlan> planned = PlanSetup(options);
+  Result<SetupPlan> planned = PlanFirstNode(options, options.cluster);
   if (!planned.ok()) {
     return planned.status();
   }
   SetupPlan& plan = planned.value();
-  plan.node.cluster_name = options.cluster;
-  plan.node.cluster_id = RandomId();
-  plan.node.raft_node_id = kFirstRaftNode;
   const std::optional<RunningServer> running = FindRunningServer(plan.data);
   Status status = CheckMachine(plan, running ? running->port : 0);
   if (status.ok() && !options.dry_run) {

@@ -1,5 +1,6 @@
 #include "cli/node_setup.h"
 
+#include <random>
 #include <system_error>
 
 #include "cli/config_file.h"
@@ -10,6 +11,18 @@
 
 namespace pgquorum::cli {
 namespace {
+
+// The first node's id in Raft; joining nodes get theirs from the Raft entry that adds them.
+constexpr uint64_t kFirstRaftNode = 1;
+
+uint64_t RandomId() {
+  std::random_device device;
+  uint64_t id = 0;
+  while (id == 0) {
+    id = (uint64_t{device()} << 32) | device();
+  }
+  return id;
+}
 
 Result<identity::Endpoint> ParseAddress(const std::string& text, const char* option) {
   Result<identity::Endpoint> endpoint = identity::Endpoint::Parse(text);
@@ -114,6 +127,22 @@ Result<SetupPlan> PlanSetup(const SetupOptions& options) {
   plan.account = account.value();
   plan.config.state = plan.state;
   plan.config.socket_directory = options.socket_directory;
+  return plan;
+}
+
+Result<SetupPlan> PlanFirstNode(const SetupOptions& options, const std::string& cluster) {
+  if (!identity::IsClusterName(cluster)) {
+    return InvalidArgument("\"" + cluster + "\" is not a valid cluster name")
+        .WithHint(
+            "A cluster name is a lower case letter followed by up to 30 lower case letters, "
+            "digits, underscores or hyphens.");
+  }
+  Result<SetupPlan> plan = PlanSetup(options);
+  if (plan.ok()) {
+    plan.value().node.cluster_name = cluster;
+    plan.value().node.cluster_id = RandomId();
+    plan.value().node.raft_node_id = kFirstRaftNode;
+  }
   return plan;
 }
 

@@ -28,6 +28,8 @@ struct SetupPlan {
 
 // Checks names, addresses and the form of --set and --hba. Nothing is touched.
 Result<SetupPlan> PlanSetup(const SetupOptions& options);
+// The same, with the identity of a new cluster.
+Result<SetupPlan> PlanFirstNode(const SetupOptions& options, const std::string& cluster);
 
 // A new server with a member's configuration and database; `more` goes to initdb's command line.
 Status CreateServer(SetupPlan& plan, const std::vector<std::string>& more, UndoLog& undo);

@@ -88,6 +88,11 @@ Result<NodeInfo> FindNode(Connection& connection, const std::string& name) {
       .WithHint("The members are " + JoinWords(names, ", ") + ".");
 }
 
+std::string PairRole(Connection& connection) {
+  const Result<Rows> rows = connection.Query("SELECT role FROM system.dr_status");
+  return rows.ok() && !rows.value().values.empty() ? rows.value().Text(0, "role") : "";
+}
+
 Result<bool> KnowsLeader(Connection& connection) {
   const Result<Rows> rows = AskMember(
       connection, "SELECT FROM system.raft_status WHERE leader IS NOT NULL AND worker_alive");

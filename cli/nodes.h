@@ -43,6 +43,9 @@ bool NeedsNewerExtension(const Status& status);
 Result<std::vector<NodeInfo>> ListNodes(Connection& connection);
 Result<NodeInfo> FindNode(Connection& connection, const std::string& name);
 
+// The role of its cluster in a pair; empty outside one.
+std::string PairRole(Connection& connection);
+
 // Whether the asked node knows a Raft leader.
 Result<bool> KnowsLeader(Connection& connection);
 

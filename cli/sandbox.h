@@ -66,6 +66,7 @@ struct SandboxUpOptions {
   std::vector<std::string> hosts;       // one for each node; empty: 127.0.0.1 for all
   std::vector<std::string> namespaces;  // one for each node; empty: none
   std::vector<std::string> settings;    // NAME=VALUE for postgresql.conf
+  std::string standby_of;               // the directory of another sandbox
   bool supervise = false;
   bool witness = false;  // the last node is one
   bool fusion = false;   // all data nodes share a fusion storage

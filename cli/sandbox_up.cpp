@@ -225,6 +225,20 @@ Status QueryIsTrue(const std::string& conninfo, const std::string& sql) {
   return yes ? Status::Ok() : WrongState("not yet");
 }
 
+// For `cluster join` or `dr init`, from the first node of `issuer`.
+Status AddToken(const Sandbox& issuer, std::vector<std::string>& words) {
+  const SandboxNode& first = issuer.nodes.front();
+  const Result<Outcome> token =
+      RunOrFail(OwnVerb(first, {words.front(), "token", "--data", issuer.Data(first).string()}),
+                "get a join token");
+  if (token.ok()) {
+    words.insert(words.end(),
+                 {"--token", token.value().out.substr(0, token.value().out.find('\n')),
+                  "--cluster-address", identity::Endpoint{first.host, first.raft_port}.Format()});
+  }
+  return token.status();
+}
+
 class Builder {
  public:
   Builder(Sandbox& sandbox, const SandboxUpOptions& options)
@@ -239,6 +253,13 @@ class Builder {
     // password. The joining nodes copy these lines with the base backup.
     std::vector<std::string> words = {"node",  "init",      "--cluster", "sandbox",
                                       "--hba", kTrustLocal, "--hba",     kTrustNetwork};
+    if (!options_.standby_of.empty()) {
+      words = {"dr", "init", "--cluster", "standby"};
+      const Result<Sandbox> source = Sandbox::Load(options_.standby_of);
+      if (Status s = source.ok() ? AddToken(source.value(), words) : source.status(); !s.ok()) {
+        return s;
+      }
+    }
     for (const std::string& setting : options_.settings) {
       words.insert(words.end(), {"--set", setting});
     }
@@ -252,21 +273,18 @@ class Builder {
     if (Status s = StartKeeper(sandbox_, node); !s.ok()) {
       return s;
     }
-    return AwaitHealthy(node, 1, "node " + node.id + " did not become primary");
+    return AwaitHealthy(
+        node, 1,
+        "node " + node.id +
+            (options_.standby_of.empty() ? " did not become primary" : " does not follow"));
   }
 
   Status Next(const SandboxNode& node) {
-    const SandboxNode& first = sandbox_.nodes.front();
     Say(node.id + ": joining");
-    Command ask = OwnVerb(first, {"cluster", "token", "--data", sandbox_.Data(first).string()});
-    const Result<Outcome> token = RunOrFail(ask, "get a join token");
-    if (!token.ok()) {
-      return token.status();
+    std::vector<std::string> words = {"cluster", "join"};
+    if (Status s = AddToken(sandbox_, words); !s.ok()) {
+      return s;
     }
-    const std::string contact = identity::Endpoint{first.host, first.raft_port}.Format();
-    const std::string text = token.value().out.substr(0, token.value().out.find('\n'));
-    std::vector<std::string> words = {"cluster",           "join", "--token", text,
-                                      "--cluster-address", contact};
     if (node.witness) {
       // It copies nothing, so these do not come along either.
       words.insert(words.end(), {"--witness", "--hba", kTrustLocal, "--hba", kTrustNetwork});
@@ -315,8 +333,8 @@ class Builder {
   Status AwaitHealthy(const SandboxNode& node, std::size_t count, const std::string& otherwise) {
     const std::string sql =
         "SELECT count(*) FILTER (WHERE status = 'healthy') = " + std::to_string(count) +
-        " AND count(*) FILTER (WHERE role = 'primary') = 1 "
-        "FROM system.cluster_health";
+        " AND count(*) FILTER (WHERE role = 'primary') = " +
+        (options_.standby_of.empty() ? "1" : "0") + " FROM system.cluster_health";
     return Await(sandbox_, node, otherwise, deadline_,
                  [&] { return QueryIsTrue(sandbox_.NodeConninfo(node), sql); });
   }
@@ -417,7 +435,8 @@ Status SandboxUp(const SandboxUpOptions& options) {
     Say("router: postgresql://" + sandbox.account + "@" +
         identity::Endpoint{first.host, first.router_port}.Format() + "/postgres");
   }
-  Say("ready: " + sandbox.Url());
+  const std::string url = sandbox.Url();
+  Say("ready: " + (options.standby_of.empty() ? url : url.substr(0, url.find('?'))));
   return Status::Ok();
 }
 

@@ -36,6 +36,20 @@ void AddInitVerb(CLI::App* node, Action& action) {
   init->callback([=, &action] { action = [=] { return Finish(NodeInit(*options)); }; });
 }
 
+void AddStandbyClusterVerb(CLI::App* dr, Action& action) {
+  auto* options = Make<StandbyClusterOptions>();
+  CLI::App* init =
+      dr->add_subcommand("init", "Make this machine the first node of a standby cluster");
+  AddMemberOptions(init, options);
+  init->add_option("--cluster", options->cluster, "Name of the standby cluster")->required();
+  init->add_option("--token", options->token, "Token of `dr token`; - reads it from stdin")
+      ->required();
+  init->add_option("--cluster-address", options->cluster_address,
+                   "HOST:RAFTPORT of a member of the primary cluster")
+      ->required();
+  init->callback([=, &action] { action = [=] { return Finish(StandbyClusterInit(*options)); }; });
+}
+
 void AddJoinVerb(CLI::App* cluster, Action& action) {
   auto* options = Make<JoinOptions>();
   CLI::App* join = cluster->add_subcommand("join", "Make this machine a node of a cluster");

@@ -44,4 +44,11 @@ struct JoinOptions : SetupOptions {
 };
 Status ClusterJoin(const JoinOptions& options);
 
+struct StandbyClusterOptions : SetupOptions {
+  std::string cluster;
+  std::string token;
+  std::string cluster_address;
+};
+Status StandbyClusterInit(const StandbyClusterOptions& options);
+
 }  // namespace pgquorum::cli

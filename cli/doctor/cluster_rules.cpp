@@ -53,7 +53,7 @@ Finding Quorum(const Facts& facts) {
 
 Finding Health(const Facts& facts) {
   Names complaints;
-  bool primary = false;
+  bool primary = facts.standby_cluster;
   bool down = false;
   for (const Member& member : facts.members) {
     const bool serves =
@@ -267,6 +267,13 @@ Finding CacheFusion(const Facts& facts) {
                 "pgquorum rac status gives the reason for each node.");
 }
 
+template <Finding (*Check)(const Facts&)>
+Finding OnPrimaryCluster(const Facts& facts) {
+  return facts.standby_cluster
+             ? Found(Level::kUnchecked, "this is a standby cluster", "Run on the primary cluster.")
+             : Check(facts);
+}
+
 Finding DisasterRecovery(const Facts& facts) {
   return NoneOf(facts.region_problems, Level::kWarning,
                 "another region has the data, and a switchover between regions was tried",
@@ -295,7 +302,7 @@ std::vector<Rule> ClusterRules() {
   return {{"voters", Voters},
           {"quorum", Quorum},
           {"health", Health},
-          {"replication", Replication},
+          {"replication", OnPrimaryCluster<Replication>},
           {"lag", Lag},
           {"synchronous-commit", SynchronousCommit},
           {"automatic-failover", AutomaticFailover},
@@ -303,13 +310,13 @@ std::vector<Rule> ClusterRules() {
           {"fencing", Fencing},
           {"failure-domains", FailureDomains},
           {"latency", Latency},
-          {"rehearsal", Rehearsal},
-          {"recovery-time", RecoveryTime},
+          {"rehearsal", OnPrimaryCluster<Rehearsal>},
+          {"recovery-time", OnPrimaryCluster<RecoveryTime>},
           {"alert-rules", AlertRules},
           {"alert-delivery", AlertDelivery},
           {"firing-alerts", FiringAlerts},
-          {"wal-archive", Archive},
-          {"backups", Backups},
+          {"wal-archive", OnPrimaryCluster<Archive>},
+          {"backups", OnPrimaryCluster<Backups>},
           {"cache-fusion", CacheFusion},
           {"disaster-recovery", DisasterRecovery}};
 }

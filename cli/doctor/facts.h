@@ -77,6 +77,7 @@ struct Facts {
   Result<std::string> backup_problem = NotGathered();   // empty: there is a backup, and none fails
   Result<std::string> archive_problem = NotGathered();  // empty: the WAL is being archived
   Result<Machine> machine = NotGathered();
+  bool standby_cluster = false;
   double recovery_time_objective_s = 30;
 };
 

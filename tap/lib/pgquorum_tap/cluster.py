@@ -87,7 +87,7 @@ class Cluster:
     routers = False  # their control connections would be in the way of tests that count sessions
 
     def __init__(self, nodes=3, network=None, supervise=False, settings=None, directory=None, port=None, timeout=120,
-                 witness=False, fusion=False):
+                 witness=False, fusion=False, standby_of=None):
         self.name = f"cluster{next(_numbers)}"
         self.directory = pathlib.Path(directory or f"/tmp/pgquorum-tap-{os.getpid()}-{self.name}")
         self.network = network
@@ -97,6 +97,7 @@ class Cluster:
         self._settings = settings or {}
         self._timeout = timeout
         self._fusion = fusion
+        self._standby_of = standby_of
         self.nodes = {}
         self.witnesses = {f"node{nodes}"} if witness else set()
         self.account = None
@@ -115,13 +116,15 @@ class Cluster:
             words.append("--witness")
         if self._fusion:
             words.append("--fusion")
+        if self._standby_of:
+            words += ["--standby-of", self._standby_of.directory]
         has_routers = (bindir() / "pgquorum-router").exists()  # release 0.1.0 refuses their settings
         unrouted = {"pgquorum.router_port": 0, "pgquorum.router_read_port": 0} if has_routers and not self.routers else {}
         for name, value in {**unrouted, **self._settings}.items():
             words += ["--set", f"{name}={value}"]
         pgquorum(*words, timeout=self._timeout + 60)
         self.attach()
-        if self.size > 1:  # a standby is healthy a moment before commits count on it
+        if self.size > 1 and not self._standby_of:  # a standby is healthy a moment before commits count on it
             wait_for(lambda: self.value("SELECT count(*) FROM system.cluster_members WHERE data_voter") == len(self.data_nodes()),
                      "every data node is a voter", errors=NOT_YET)
         return self
