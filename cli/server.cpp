@@ -143,6 +143,8 @@ Result<ControlData> ReadControlData(const Installation& installation, const fs::
     return SystemError("could not understand the control file of " + data.string());
   }
   control.system_identifier = *identifier;
+  control.timeline = static_cast<uint32_t>(
+      Number(ControlValue(text, "Latest checkpoint's TimeLineID")).value_or(0));
   control.checksums = ControlValue(text, "Data page checksum version") != "0";
   control.commit_timestamps = ControlValue(text, "track_commit_timestamp setting") == "on";
   for (const auto& [name, label] : {std::pair("max_connections", "max_connections"),

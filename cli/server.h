@@ -46,6 +46,7 @@ struct ControlData {
   bool checksums = false;
   bool commit_timestamps = false;
   ReplayLimits limits;
+  uint32_t timeline = 0;  // of the latest checkpoint
 };
 Result<ControlData> ReadControlData(const Installation& installation, const fs::path& data);
 

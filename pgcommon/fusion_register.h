@@ -35,7 +35,14 @@ struct RosterRegister {
   // consensus worker, and done when the two are equal.
   std::atomic<uint64_t> checkpoint_wanted;
   std::atomic<uint64_t> checkpoint_done;
-  int wake_fd;  // an eventfd of the postmaster that wakes the service
+  // The shipping of redo into the WAL (extension/fusion/instance/redo_shipper.h).
+  std::atomic<bool> has_repository;  // by the consensus worker, before the first roster
+  std::atomic<uint64_t> chain;       // ClusterCut::chain; 0: this server has shipped nothing
+  std::atomic<bool> shipper_runs;
+  std::atomic<uint64_t> cut_record_end;  // in the WAL
+  std::atomic<uint64_t> shipped_at_ns;   // CLOCK_BOOTTIME before which all commits are in a cut
+  std::atomic<uint64_t> cut_wanted_ns;   // a session waits for that to pass this
+  int wake_fd;                           // an eventfd of the postmaster that wakes the service
 };
 
 }  // namespace pgquorum::shared

@@ -38,6 +38,7 @@ backup::WorkOrder NewWorkOrder(backup::WorkOrder::Action action,
   order.data_directory = DataDir;
   order.state_directory = host.state_directory();
   order.scratch_directory = SettingInForce("pgquorum.backup_scratch_directory");
+  order.fusion = !SettingInForce("pgquorum.fusion_storage").empty();
   order.conninfo = OwnServerConninfo(host);
   order.segment_size = static_cast<uint64_t>(wal_segment_size);
   order.timeline = OwnReport(state).history.timeline;

@@ -17,8 +17,8 @@ inline constexpr uint64_t kBackupCall = 4;
 // Values are never renumbered.
 enum class BackupStep : uint64_t {
   kHold = 1,    // keep all redo
-  kPause = 2,   // and begin no change of a page
-  kResume = 3,  // and make the redo durable
+  kPause = 2,   // begin no change of a page
+  kResume = 3,  // go on, and make the redo durable
   kRelease = 4,
 };
 
@@ -41,13 +41,15 @@ class BackupHold {
   std::string Answer(const Service::Call& call) {
     const auto step = static_cast<BackupStep>(call.arguments[1]);
     if (call.arguments[2] != call.epoch.value()) {
-      Set(0, 0);
+      Set(hold_ticks_, 0);
       return {};
     }
     const CallArguments state = {transactions_.OldestUnresolved(), storage_.redo().end().value(),
                                  storage_.shared().next_transaction.load(),
                                  storage_.shared().scn.load()};
-    Set(step == BackupStep::kRelease ? 0 : kHoldTicks,
+    Set(step == BackupStep::kRelease ? 0
+        : step == BackupStep::kHold  ? kHoldTicks
+                                     : hold_ticks_,
         step == BackupStep::kPause ? kPauseTicks : 0);
     const bool flushed =
         step != BackupStep::kResume || storage_.FlushRedo(RedoAddress(state[1])).ok();
@@ -55,8 +57,8 @@ class BackupHold {
   }
 
   void Tick() {
-    if (hold_ticks_ != 0) {
-      Set(hold_ticks_ - 1, pause_ticks_ == 0 ? 0 : pause_ticks_ - 1);
+    if (hold_ticks_ != 0 || pause_ticks_ != 0) {
+      Set(hold_ticks_ == 0 ? 0 : hold_ticks_ - 1, pause_ticks_ == 0 ? 0 : pause_ticks_ - 1);
     }
   }
 

@@ -1,88 +1,47 @@
 #include "cachefusion/service/cluster_backup.h"
 
-#include <algorithm>
-
-#include "base/storage/errors.h"
-#include "cachefusion/storage/recovery.h"
-
 #include "base/pure.h"
 
 namespace pgquorum::fusion {
 namespace {
 
 constexpr uint64_t kRenewHoldUs = 5'000'000;
-constexpr InstanceId kStandalone(1);
-
-Status MembersChanged() {
-  return Status::Error("40001", "a fusion instance joined or left during the backup")
-      .WithHint("Try again when system.fusion_members shows nothing but members.");
-}
-
 }  // namespace
 
 ClusterBackup::ClusterBackup(const Instance& instance, Roster roster, const std::string& directory,
                              BackupCounters& counters)
     : instance_(instance),
-      roster_(std::move(roster)),
+      members_(instance.storage, instance.files, instance.client, std::move(roster)),
       directory_(directory),
       counters_(counters),
       pages_({instance.segment_files, instance.files.directory}, {instance.files.fs, directory},
              instance.storage.latches(), counters),
       copy_(instance.files.fs, directory) {}
 
-Result<std::vector<ThreadState>> ClusterBackup::AskAll(BackupStep step) {
-  held_at_us_ = instance_.waits.NowUs();
-  std::vector<ThreadState> states;
-  for (const RosterEntry& member : roster_.entries) {
-    const Result<std::string> reply = instance_.client.Call(
-        member.instance, {kBackupCall, static_cast<uint64_t>(step), roster_.epoch.value(), 0});
-    const Result<CallArguments> state =
-        reply.ok() ? DecodeArguments(reply.value()) : reply.status();
-    if (!state.ok()) {
-      return reply.ok() ? MembersChanged() : reply.status();
-    }
-    states.push_back({state.value()[0], state.value()[1], state.value()[2], state.value()[3]});
+Status ClusterBackup::Hold() {
+  const uint64_t now = instance_.waits.NowUs();
+  if (held_at_us_ != 0 && now - held_at_us_ <= kRenewHoldUs) {
+    return Status::Ok();
   }
-  return states;
-}
-
-Result<bool> ClusterBackup::NoSegmentIsBeingRemoved() {
-  const Result<std::vector<uint64_t>> removals = instance_.storage.UnfinishedRemovals();
-  return removals.ok() ? Result<bool>(removals.value().empty()) : removals.status();
-}
-
-Status ClusterBackup::NoteCheckpoints() {
-  const Result<std::map<InstanceId, ControlState>> controls = ReadControls(instance_.files);
-  if (!controls.ok()) {
-    return controls.status();
-  }
-  controls_ = controls.value();
-  // The transactions of a life that is gone are resolved; a member's numbers come with the cut.
-  for (auto& [instance, control] : controls_) {
-    control.oldest_unresolved = control.next_transaction;
-  }
-  return Status::Ok();
+  held_at_us_ = now;
+  return members_.AskAll(BackupStep::kHold).status();
 }
 
 Result<bool> ClusterBackup::Begin(uint64_t /*storage_id*/) {
-  if (!std::ranges::all_of(roster_.entries, &RosterEntry::live)) {
-    return MembersChanged();
-  }
-  Status status = AskAll(BackupStep::kHold).status();
-  status = status.ok() ? NoteCheckpoints() : status;
-  Result<bool> quiet = status.ok() ? NoSegmentIsBeingRemoved() : status;
+  Status status = Hold();
+  const auto controls = status.ok() ? ReadControls(instance_.files) : status;
+  Result<bool> quiet = controls.ok() ? members_.NoSegmentIsBeingRemoved() : controls.status();
   if (!quiet.ok() || !quiet.value()) {
     return quiet;
   }
+  checkpoints_ = controls.value();
   status = pages_.Begin();
   return status.ok() ? Result<bool>(true) : status;
 }
 
 Result<bool> ClusterBackup::Step() {
-  if (instance_.waits.NowUs() - held_at_us_ > kRenewHoldUs) {
-    if (Status held = AskAll(BackupStep::kHold).status(); !held.ok()) {
-      return held;
-    }
+  if (Status held = Hold(); !held.ok()) {
+    return held;
   }
   if (!replay_) {
     return pages_.Step();
@@ -92,51 +51,30 @@ Result<bool> ClusterBackup::Step() {
 }
 
 Result<bool> ClusterBackup::Cut(const std::function<void()>& note) {
-  // The first round lets the changes end that had begun.
-  Result<std::vector<ThreadState>> before = AskAll(BackupStep::kPause);
-  before = before.ok() ? AskAll(BackupStep::kPause) : before;
-  const Result<bool> quiet = before.ok() ? NoSegmentIsBeingRemoved() : before.status();
-  if (!quiet.ok()) {
-    return quiet.status();
+  const Status held = Hold();
+  const auto taken = held.ok() ? members_.Take([&](ClusterCut&) { note(); }) : held;
+  if (!taken.ok() || !taken.value()) {
+    return taken.ok() ? Result<bool>(false) : taken.status();
   }
-  note();
-  const Result<std::vector<ThreadState>> after = AskAll(BackupStep::kResume);
-  if (!after.ok()) {
-    return after.status();
-  }
-  if (!quiet.value() || !std::ranges::equal(before.value(), after.value(), {},
-                                            &ThreadState::redo_end, &ThreadState::redo_end)) {
-    return false;
-  }
+  cut_ = taken.value().value_or(ClusterCut());
   std::vector<ThreadSpan> spans;
-  for (std::size_t i = 0; i < roster_.entries.size(); ++i) {
-    ControlState& control = controls_[roster_.entries[i].instance];
-    control.oldest_unresolved = before.value()[i].oldest_unresolved;
-    control.next_transaction = after.value()[i].next_transaction;
-    control.next_scn = after.value()[i].scn;
-    spans.push_back({roster_.entries[i].incarnation, control.checkpoint,
-                     RedoAddress(after.value()[i].redo_end)});
+  spans.reserve(cut_.ends.size());
+  for (const RosterEntry& member : members_.roster().entries) {
+    spans.push_back({member.incarnation, checkpoints_[member.instance].checkpoint,
+                     cut_.ends.at(member.incarnation)});
   }
-  replay_.emplace(instance_.files, roster_.storage_id, spans, copy_);
+  replay_.emplace(instance_.files, members_.roster().storage_id, spans, copy_);
   return true;
 }
 
+// The copy is whole, whatever has become of the members.
+void ClusterBackup::Release() {
+  (void)members_.AskAll(BackupStep::kRelease);
+}
+
 Status ClusterBackup::Finish(const StorageIdentity& identity) {
-  (void)AskAll(BackupStep::kRelease);  // the copy is whole, whatever has become of the members
-  ControlState& first = controls_[kStandalone];
-  first.incarnation = roster_.last + 1;
-  first.checkpoint = RedoAddress(kFirstRedoAddress);
-  for (auto& [instance, control] : controls_) {
-    first.next_scn = std::max(first.next_scn, control.next_scn);
-    control.storage_id = identity.storage_id;
-    if (Status written = instance == kStandalone
-                             ? Status::Ok()
-                             : CreateControl({instance_.files.fs, directory_}, instance, control);
-        !written.ok()) {
-      return written;
-    }
-  }
-  return CreateStorage(instance_.files.fs, directory_, identity, kStandalone, first);
+  Release();
+  return SealCopy({instance_.files.fs, directory_}, cut_, identity);
 }
 
 }  // namespace pgquorum::fusion

@@ -1,19 +1,14 @@
 // A copy of a storage that several instances use, as it is at one moment.
 //
-// Every instance keeps its redo while the pages are copied. For the cut each is asked twice where
-// its redo ends, before and after the moment is noted; if no end has moved, the ends are of that
-// moment. The instances pause in between only so that this succeeds. The redo is then repeated on
-// the copy, which becomes a standalone server's storage with the transaction tables of all
-// instances.
+// Every instance keeps its redo while the pages are copied. The redo up to a cut is then repeated
+// on the copy.
 #pragma once
 
 #include <map>
 #include <optional>
 #include <vector>
 
-#include "cachefusion/service/backup_hold.h"
-#include "cachefusion/service/roster.h"
-#include "cachefusion/service/service_client.h"
+#include "cachefusion/service/cluster_cut.h"
 #include "cachefusion/service/thread_replay.h"
 #include "cachefusion/storage/backup.h"
 
@@ -37,22 +32,22 @@ class ClusterBackup final : public OnlineBackup {
   Result<bool> Step() override;
   Result<bool> Cut(const std::function<void()>& note) override;
   Status Finish(const StorageIdentity& identity) override;
-  // The holds expire.
-  void Release() override {}
+  // Otherwise the holds expire.
+  void Release() override;
+  // After Cut(), without the caller's part.
+  const ClusterCut& cut() const { return cut_; }
 
  private:
-  // In the order of the roster.
-  Result<std::vector<ThreadState>> AskAll(BackupStep step);
-  Result<bool> NoSegmentIsBeingRemoved();
-  Status NoteCheckpoints();
+  Status Hold();
 
   Instance instance_;
-  Roster roster_;
+  CutTaker members_;
   std::string directory_;
   BackupCounters& counters_;
   SegmentCopy pages_;
   SegmentStore copy_;
-  std::map<InstanceId, ControlState> controls_;
+  std::map<InstanceId, ControlState> checkpoints_;
+  ClusterCut cut_;
   std::optional<ThreadReplay> replay_;
   uint64_t held_at_us_ = 0;
 };

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/storage/errors.h"
+#include "cachefusion/storage/redo_hold.h"
 
 #include "base/pure.h"
 
@@ -91,10 +92,12 @@ Status RemoveRetiredRedo(const StorageFiles& files, const Roster& roster) {
   if (!names.ok()) {
     return names.status();
   }
+  const RedoHold hold = RedoHoldInForce(files.fs, files.directory);
   for (const std::string& name : names.value()) {
     const std::optional<RedoFileId> id = ParseRedoFileName(name.substr(0, name.find(".partial")));
     const RosterEntry* life = id ? roster.Find(id->incarnation) : nullptr;
-    if (!id || id->incarnation > roster.last || (life != nullptr && !life->retired)) {
+    if (!id || id->incarnation > roster.last || (life != nullptr && !life->retired) ||
+        hold.NeededFrom(id->incarnation) != RedoAddress(UINT64_MAX)) {
       continue;
     }
     Status removed = files.fs.Remove(JoinPath(files.directory, name));

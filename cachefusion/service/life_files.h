@@ -41,7 +41,7 @@ struct StorageHistory {
   uint64_t scn = 0;
 };
 Result<StorageHistory> ReadStorageHistory(const StorageFiles& files);
-// Removes the redo of lives that the roster has retired.
+// Removes the redo of lives that the roster has retired, unless it is yet to be shipped.
 Status RemoveRetiredRedo(const StorageFiles& files, const Roster& roster);
 
 }  // namespace pgquorum::fusion

@@ -19,8 +19,8 @@ constexpr std::size_t kPagesInMemory = 8192;
 }  // namespace
 
 ThreadReplay::ThreadReplay(StorageFiles source, uint64_t storage_id,
-                           const std::vector<ThreadSpan>& spans, SegmentStore& copy)
-    : source_(std::move(source)), storage_id_(storage_id), copy_(copy) {
+                           const std::vector<ThreadSpan>& spans, SegmentStore& copy, Base base)
+    : source_(std::move(source)), storage_id_(storage_id), copy_(copy), base_(base) {
   for (const ThreadSpan& span : spans) {
     Rewind(threads_.emplace_back(Thread{span}));
   }
@@ -62,18 +62,28 @@ Status ThreadReplay::Survey(Thread& thread) {
   return Status::Ok();
 }
 
-// A removal that some thread lacks had ended before the copying. After any other, the copied files
-// may be the old ones, and the redo has all that the segment has become since.
+// With a fuzzy base, a removal that some thread lacks had ended before the copying. After any
+// other, the copied files may be the old ones, and the redo has all that the segment has become
+// since.
 Status ThreadReplay::DropRemovedSegments() {
-  for (const auto& removal : threads_.front().removals) {
-    const uint64_t segment = removal.first;
-    const auto has_it = [segment](const Thread& other) { return other.removals.contains(segment); };
-    if (Status removed = std::ranges::all_of(threads_, has_it) ? copy_.Remove(segment) : Status();
-        !removed.ok()) {
-      return removed;
+  std::map<uint64_t, std::size_t> witnesses;
+  for (const Thread& thread : threads_) {
+    for (const auto& [segment, address] : thread.removals) {
+      ++witnesses[segment];
     }
   }
-  return Status::Ok();
+  Status status;
+  for (const auto& [segment, count] : witnesses) {
+    status = status.ok() && (base_ == Base::kCut || count == threads_.size())
+                 ? copy_.Remove(segment)
+                 : status;
+    for (Thread& thread : threads_) {
+      if (thread.span.ended) {
+        thread.removals.try_emplace(segment, thread.span.end);  // it had ended before
+      }
+    }
+  }
+  return status;
 }
 
 Result<char*> ThreadReplay::Load(PageId id) {

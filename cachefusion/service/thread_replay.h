@@ -19,15 +19,21 @@ namespace pgquorum::fusion {
 
 struct ThreadSpan {
   Incarnation thread;
-  RedoAddress begin;  // a checkpoint from before the pages were copied
-  RedoAddress end;    // all ends are of one moment, after that
+  RedoAddress begin;   // a checkpoint from before the pages were copied
+  RedoAddress end;     // all ends are of one moment, after that
+  bool ended = false;  // its life, at `end`
 };
 
 class ThreadReplay {
  public:
+  enum class Base : uint8_t {
+    kFuzzy,  // pages of any moment within the spans; all threads live throughout
+    kCut,    // pages of the moment at which the spans begin
+  };
+
   // No removal of a segment was under way when the copying began, or at the ends.
   ThreadReplay(StorageFiles source, uint64_t storage_id, const std::vector<ThreadSpan>& spans,
-               SegmentStore& copy);
+               SegmentStore& copy, Base base = Base::kFuzzy);
 
   // Some milliseconds of work. False: the copy is complete, and durable.
   Result<bool> Step();
@@ -56,6 +62,7 @@ class ThreadReplay {
   StorageFiles source_;
   uint64_t storage_id_;
   SegmentStore& copy_;
+  Base base_;
   std::vector<Thread> threads_;
   std::size_t surveyed_ = 0;
   std::map<PageId, std::unique_ptr<PageRoom>> pages_;

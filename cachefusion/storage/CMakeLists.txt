@@ -1,5 +1,5 @@
 pgquorum_pure_library(pgquorum_fusion_storage
-  backup.cpp cache.cpp cache_write.cpp double_write.cpp format.cpp frame_access.cpp recovery.cpp redo_log.cpp
+  backup.cpp cache.cpp cache_write.cpp double_write.cpp format.cpp frame_access.cpp recovery.cpp redo_hold.cpp redo_log.cpp
   redo_reader.cpp redo_record.cpp segment_copy.cpp segment_store.cpp storage.cpp votes.cpp
   LIBS pgquorum_fusion_page pgquorum_cachefusion pgquorum_base_storage pgquorum_base)
 

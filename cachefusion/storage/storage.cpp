@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/redo_hold.h"
 
 #include "base/pure.h"
 
@@ -130,6 +131,11 @@ Status Storage::Checkpoint(uint64_t oldest_unresolved) {
   }
   uint64_t held = shared_.redo_held.load();
   RedoAddress needed = held == 0 ? checkpoint : std::min(checkpoint, RedoAddress(held));
+  if (interconnect_ != nullptr) {
+    const RedoAddress unshipped = RedoHoldInForce(fs_, directory_).NeededFrom(redo_.incarnation());
+    needed =
+        std::min(needed, std::max(unshipped, begin - std::min(begin.value(), kMaxHeldRedoBytes)));
+  }
   return status.ok() ? redo_.RemoveBefore(needed, interconnect_ == nullptr) : status;
 }
 

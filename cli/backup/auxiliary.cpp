@@ -89,7 +89,12 @@ Status AuxiliaryServer::WriteSettings(Settings settings) {
 
 Status AuxiliaryServer::Start(const Settings& settings, const Environment& environment,
                               const std::function<Status()>& while_waiting) {
-  if (Status written = WriteSettings(settings); !written.ok()) {
+  Settings all = settings;
+  if (has_fusion()) {
+    all.insert(
+        {{"shared_preload_libraries", "pgquorum"}, {"pgquorum.fusion_storage", fusion_storage_}});
+  }
+  if (Status written = WriteSettings(all); !written.ok()) {
     return written;
   }
   Command command;
@@ -110,7 +115,18 @@ Status AuxiliaryServer::Start(const Settings& settings, const Environment& envir
     }
     Pause(std::chrono::milliseconds(50));
   }
-  return Status::Ok();
+  return has_fusion() ? AwaitFusionStorage() : Status::Ok();
+}
+
+// The copy has no role to ask with. There is no redo to replay, so it takes a moment.
+Status AuxiliaryServer::AwaitFusionStorage() {
+  const auto open = [this] { return Log().find("fusion storage is open") != std::string::npos; };
+  AwaitUntil(After(std::chrono::minutes(2)), std::chrono::milliseconds(50),
+             [&] { return open() || !Runs() || WasInterrupted(); });
+  const std::string log = Log();
+  return open() ? Status::Ok()
+                : SystemError("the restored fusion storage does not open")
+                      .WithDetail(log.substr(std::min(log.rfind("LOG: "), log.size())));
 }
 
 Status AuxiliaryServer::RunToTarget(const Settings& settings, const Environment& environment,
@@ -145,7 +161,10 @@ Status AuxiliaryServer::Stop() {
     }
   }
   pid_ = 0;
-  return status == 0 ? Status::Ok() : Failure();
+  if (status != 0) {
+    return Failure();
+  }
+  return has_fusion() ? WriteSettings({}) : Status::Ok();  // for single_user()
 }
 
 std::string AuxiliaryServer::Log() const {

@@ -35,21 +35,27 @@ class AuxiliaryServer {
   Status RunToTarget(const Settings& settings, const Environment& environment,
                      const std::function<Status()>& while_waiting);
   Status Stop();
+  // From now on Start() loads pgquorum, and returns when this storage is open.
+  void UseFusionStorage(fs::path directory) { fusion_storage_ = std::move(directory); }
+  bool has_fusion() const { return !fusion_storage_.empty(); }
   bool Runs();
 
   // After it has run and stopped. A run puts the backup's own limits back into the control file.
   SingleUser single_user() const;
   const fs::path& socket_directory() const { return sockets_; }
+  const Installation& installation() const { return installation_; }
   std::string Log() const;
 
  private:
   Status WriteSettings(Settings settings);
+  Status AwaitFusionStorage();
   Status Failure() const;
 
   Installation installation_;
   fs::path data_;
   fs::path home_;
   fs::path sockets_;
+  fs::path fusion_storage_;
   ReplayLimits limits_;  // of the backup
   pid_t pid_ = 0;
   int exit_status_ = -1;  // of a server that has ended by itself

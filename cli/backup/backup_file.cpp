@@ -27,8 +27,8 @@ Result<uint64_t> CheckCanExport(Connection& connection) {
     return facts.status();
   }
   if (facts.value().Text(0, "fusion") == "t") {
-    return Status::Error("0A000", "a backup file cannot hold fusion tables yet")
-        .WithHint("Use system.fusion_backup().");
+    return Status::Error("0A000", "a backup file cannot hold fusion tables")
+        .WithHint("Use a repository, or system.fusion_backup().");
   }
   if (facts.value().Text(0, "tablespaces") != "0") {
     return Status::Error("0A000", "a backup file cannot hold tablespaces")

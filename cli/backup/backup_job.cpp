@@ -10,6 +10,7 @@
 #include "cli/console.h"
 #include "cli/node_config.h"
 #include "cli/sql.h"
+#include "cluster/backup/fusion_session.h"
 #include "cluster/backup/pgbackrest_output.h"
 
 namespace pgquorum::cli {
@@ -84,7 +85,8 @@ Status AwaitPrivileges(const std::string& conninfo) {
 std::string BackupConninfo(const backup::WorkOrder& order) {
   return order.conninfo + " dbname=" + kServiceDatabase +
          " options='-c role=none -c statement_timeout=0 -c idle_session_timeout=0 -c "
-         "lock_timeout=0'";
+         "lock_timeout=0" +
+         (order.fusion ? std::string(" -c ") + backup::kFusionSessionSetting + "=on'" : "'");
 }
 
 // pgBackRest's options for both ends differ only in their prefix.
@@ -143,8 +145,15 @@ Status CopyFiles(const Work& work, const Catalog& catalog) {
   }
   // A standby's backup pairs the primary's time of a file with content that may be older. So
   // checksums decide what is reused from it, also by a full backup that resumes it.
-  if (catalog.chain_has_standby_backup || order.job.kind == backup::JobKind::kFull) {
+  // The staged copy of a fusion storage is always new.
+  if (catalog.chain_has_standby_backup || order.fusion ||
+      order.job.kind == backup::JobKind::kFull) {
     command.argv.emplace_back("--delta");
+  }
+  if (order.fusion) {  // the staging is one long statement
+    command.argv.insert(command.argv.end(),
+                        {"--db-timeout=600000", "--protocol-timeout=604800",
+                         std::string("--annotation=") + backup::kFusionNote + "=y"});
   }
   Pacer pacer(order.bytes_per_second);
   if (order.bytes_per_second != 0) {

@@ -50,6 +50,7 @@ Status ServeFlashback(const Work& work) {
   if (!status.ok()) {
     return status;
   }
+  work.report.recovered_to = plan.value().description;
   work.report.result = server.socket_directory();
   work.Progress(backup::kFlashbackReady, 100);
   while (server.Runs() && !WasInterrupted()) {

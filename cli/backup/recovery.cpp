@@ -3,17 +3,19 @@
 #include <algorithm>
 #include <fstream>
 
+#include "cli/backup/fusion_recovery.h"
 #include "cli/backup/scratch.h"
 #include "cli/console.h"
 #include "cli/text/display.h"
 #include "cluster/backup/text.h"
 #include "cluster/identity/files.h"
+#include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {
 namespace {
 
-constexpr char kAutoConf[] = "postgresql.auto.conf";
-constexpr char kAutoConfAside[] = "postgresql.auto.conf.restored";
+constexpr const char* kPutAside[] = {"postgresql.auto.conf", identity::kMarkerFile};
+constexpr char kAsideSuffix[] = ".restored";
 
 // PostgreSQL takes an exit status up to 125 for the end of the archive. The paths come in
 // variables, and so need no quoting. Each file that was fetched adds a byte to the last one.
@@ -44,7 +46,9 @@ Status Replay(const RecoveryPlace& place, AuxiliaryServer& server,
               AuxiliaryServer::Settings settings, const AuxiliaryServer::Environment& environment,
               const std::function<void()>& tick) {
   std::error_code error;
-  fs::rename(place.data / kAutoConf, place.data / kAutoConfAside, error);
+  for (const std::string name : kPutAside) {
+    fs::rename(place.data / name, place.data / (name + kAsideSuffix), error);
+  }
   fs::remove(place.data / "standby.signal", error);
   // Replaying CREATE TABLESPACE would write to the original path, perhaps over a member's files.
   const fs::path links = place.data / "pg_tblspc";
@@ -83,11 +87,18 @@ backup::WalReader ArchiveReader(const Installation& installation, const PgBackRe
     if (!files.ok()) {
       return files.status();
     }
+    std::vector<backup::WalEvent> events;
+    backup::NoopReader cuts = CutReader(events);
+    backup::Lsn at = archive::SegmentStart(from, catalog.segment_size);
     for (const std::string& name : catalog.Segments(from, end)) {
       const Result<std::string> segment = repository.ReadWalFile(catalog, name);
-      if (!segment.ok()) {
-        return segment.status();
+      if (Status read = segment.ok() && !catalog.with_fusion.empty()
+                            ? cuts.Read(segment.value(), at)
+                            : segment.status();
+          !read.ok()) {
+        return read;
       }
+      at = at + catalog.segment_size;
       // pg_waldump reads one timeline, so all are named as its.
       const fs::path path = files.value().path() / ("00000001" + name.substr(8));
       if (!(std::ofstream(path, std::ios::binary) << segment.value() << std::flush)) {
@@ -103,9 +114,11 @@ backup::WalReader ArchiveReader(const Installation& installation, const PgBackRe
                  "--end=" + failover::ToString(end)};
     dump.environment = {{"TZ", "UTC"}, {"LC_ALL", "C"}};
     const Result<Outcome> dumped = RunOrFail(dump, "read the archived WAL");
-    return dumped.ok()
-               ? Result<std::vector<backup::WalEvent>>(backup::ParseWalDump(dumped.value().out))
-               : dumped.status();
+    if (!dumped.ok()) {
+      return dumped.status();
+    }
+    std::ranges::move(backup::ParseWalDump(dumped.value().out), std::back_inserter(events));
+    return events;
   };
 }
 
@@ -174,30 +187,34 @@ Status Recover(const PgBackRest& repository, const backup::RecoveryPlan& plan,
   AuxiliaryServer::Settings settings = plan.settings;
   settings.insert({{"restore_command", kRestoreCommand},
                    {"recovery_target_action", place.standby ? "shutdown" : "promote"}});
-  return Replay(place, server, settings,
-                {{"WAL_LIST", list},
-                 {"WAL_COUNT", count},
-                 {"WAL_CONFIG", repository.config()},
-                 {"WAL_STANZA", repository.stanza()}},
-                [&] {
-                  std::error_code error;
-                  const uint64_t fetched = fs::file_size(count, error);
-                  const uint64_t percent = error ? 0 : fetched * 100 / plan.wal_files.size();
-                  progress("replaying WAL",
-                           static_cast<uint32_t>(std::min<uint64_t>(percent, 100)));
-                });
+  status =
+      Replay(place, server, settings,
+             {{"WAL_LIST", list},
+              {"WAL_COUNT", count},
+              {"WAL_CONFIG", repository.config()},
+              {"WAL_STANZA", repository.stanza()}},
+             [&] {
+               std::error_code error;
+               const uint64_t fetched = fs::file_size(count, error);
+               const uint64_t percent = error ? 0 : fetched * 100 / plan.wal_files.size();
+               progress("replaying WAL", static_cast<uint32_t>(std::min<uint64_t>(percent, 100)));
+             });
+  return status.ok() && plan.fusion_cut ? RecoverFusion(repository, plan, place, server, progress)
+                                        : status;
 }
 
 Status RecoverAlone(const RecoveryPlace& place, AuxiliaryServer& server) {
   return Replay(place, server, {}, {}, [] {});
 }
 
-Status RestoreAutoConf(const fs::path& data) {
+Status RestoreNodeFiles(const fs::path& data) {
   std::error_code error;
-  if (Exists(data / kAutoConfAside)) {
-    fs::rename(data / kAutoConfAside, data / kAutoConf, error);
+  for (const std::string name : kPutAside) {
+    if (!error && Exists(data / (name + kAsideSuffix))) {
+      fs::rename(data / (name + kAsideSuffix), data / name, error);
+    }
   }
-  return error ? SystemError("could not rename " + (data / kAutoConfAside).string())
+  return error ? SystemError("could not rename a file in " + data.string() + ": " + error.message())
                : identity::SyncDirectory(data);
 }
 

@@ -25,19 +25,20 @@ struct RecoveryPlace {
   bool create_tablespaces = false;  // WAL may create some, at their original paths
   bool durable = true;
   uint32_t workers = 4;
-  fs::path wal = {};     // an empty directory for pg_wal to link to; none by default
-  bool standby = false;  // it stays in recovery, and begins no timeline
+  fs::path wal = {};             // an empty directory for pg_wal to link to; none by default
+  bool standby = false;          // it stays in recovery, and begins no timeline
+  fs::path fusion_storage = {};  // empty or missing; only used if the backup has fusion tables
 };
 
-// Leaves a server that was shut down cleanly, and whose own postgresql.auto.conf is put aside.
-// After an error, the caller removes what was written.
+// Leaves a server that was shut down cleanly, and whose own postgresql.auto.conf and member file
+// are put aside. After an error, the caller removes what was written.
 Status Recover(const PgBackRest& repository, const backup::RecoveryPlan& plan,
                const RecoveryPlace& place, AuxiliaryServer& server, const ProgressSink& progress);
 
 // The same for files that hold all their WAL.
 Status RecoverAlone(const RecoveryPlace& place, AuxiliaryServer& server);
 
-// Puts postgresql.auto.conf back.
-Status RestoreAutoConf(const fs::path& data);
+// Puts both back.
+Status RestoreNodeFiles(const fs::path& data);
 
 }  // namespace pgquorum::cli

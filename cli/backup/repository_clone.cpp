@@ -40,7 +40,7 @@ Status RecoverStandby(const SetupPlan& plan, const PgBackRest& repository,
     ProgressLine line;
     const Status status =
         Recover(repository, recovery, place, server, std::bind_front(&ProgressLine::Show, &line));
-    return status.ok() ? RestoreAutoConf(target) : status;
+    return status.ok() ? RestoreNodeFiles(target) : status;
   };
   return FillDataDirectory(plan, recover, "restore backup " + recovery.backup.label);
 }

@@ -121,10 +121,19 @@ Status SwitchOffOutwardWork(const fs::path& data) {
 }
 
 Status MakeOrdinaryServer(const Installation& installation, const fs::path& data) {
-  Status status = RestoreAutoConf(data);
+  Status status = RestoreNodeFiles(data);
   status = status.ok() ? AddMissingConfiguration(installation, data) : status;
   status = status.ok() && Exists(data / identity::kMarkerFile) ? DetachCopy(data) : status;
   return status.ok() ? SwitchOffOutwardWork(data) : status;
+}
+
+Status NameFusionStorage(const RecoveryPlace& place) {
+  Say("the fusion tables are in " + place.fusion_storage.string());
+  const fs::path file = place.data / "postgresql.auto.conf";
+  const Result<std::string> text = ReadConfigFile(file);
+  return text.ok() ? WriteFile(file, text.value() + "\npgquorum.fusion_storage = " +
+                                         QuoteSetting(place.fusion_storage.string()) + "\n")
+                   : text.status();
 }
 
 // Subscriptions are in the catalog, so no setting could keep them off for good.
@@ -148,6 +157,9 @@ class Restorer {
     place_.data = Absolute(arguments["data"].text);
     place_.tablespaces =
         arguments["tablespaces"].given ? Absolute(arguments["tablespaces"].text) : fs::path();
+    place_.fusion_storage =
+        Absolute(arguments["fusion_storage"].given ? arguments["fusion_storage"].text
+                                                   : place_.data.string() + ".fusion");
     place_.create_tablespaces = arguments["create_tablespaces"].flag;
     place_.workers = static_cast<uint32_t>(arguments["workers"].number);
   }
@@ -160,6 +172,11 @@ class Restorer {
                         : repository.status();
     if (!plan.ok()) {
       return plan.status();
+    }
+    with_fusion_ = static_cast<bool>(plan.value().fusion_cut);
+    if (!with_fusion_ && arguments_["fusion_storage"].given) {
+      return InvalidArgument("backup " + plan.value().backup.label + " has no fusion tables")
+          .WithHint("Leave out --fusion-storage.");
     }
     const Status status = Write(scratch, [&](AuxiliaryServer& server) {
       return Recover(repository.value(), plan.value(), place_, server, sink_);
@@ -193,19 +210,23 @@ class Restorer {
     if (status.ok() && !place_.tablespaces.empty()) {
       status = CreateEmptyDirectory(place_.tablespaces, undo);
     }
+    status =
+        status.ok() && with_fusion_ ? CreateEmptyDirectory(place_.fusion_storage, undo) : status;
     if (status.ok()) {
       AuxiliaryServer server(installation_, place_.data, scratch);
       status = recover(server);
       line_.Clear();
       status = status.ok() ? DisableSubscriptions(server) : status;
     }
-    return undo.Finish(status.ok() ? MakeOrdinaryServer(installation_, place_.data) : status);
+    status = status.ok() ? MakeOrdinaryServer(installation_, place_.data) : status;
+    return undo.Finish(status.ok() && with_fusion_ ? NameFusionStorage(place_) : status);
   }
 
   const Arguments& arguments_;
   Installation installation_;
   Secrets secrets_;
   RecoveryPlace place_;
+  bool with_fusion_ = false;
   ProgressLine line_;
   ProgressSink sink_ = [this](const std::string& phase, uint32_t percent) {
     line_.Show(phase, percent);
@@ -288,6 +309,9 @@ Verb RestoreVerb() {
            .Needs("--repository"),
        FlagParameter("--create-tablespaces",
                      "Let the WAL create tablespaces at their original paths")
+           .Needs("--repository"),
+       TextParameter("--fusion-storage",
+                     "Directory for the fusion tables (default: data directory + .fusion)")
            .Needs("--repository"),
        NumberParameter("--workers", "Processes that copy files", 1, 64)
            .Default("4")

@@ -2,6 +2,7 @@
 #include "cli/backup/recovery.h"
 #include "cli/backup/work.h"
 #include "cli/console.h"
+#include "cli/sql.h"
 #include "cluster/backup/pgbackrest_output.h"
 
 namespace pgquorum::cli {
@@ -21,6 +22,38 @@ Result<backup::BackupSet> VerifiedBackup(const Work& work, const Result<backup::
   return *found;
 }
 
+// pg_amcheck leaves them out.
+Status CheckFusionTables(const AuxiliaryServer& server) {
+  const auto ask = [&](const std::string& database, const char* query) -> Result<Rows> {
+    Result<Connection> connection =
+        Connection::Open("host=" + QuoteConninfo(server.socket_directory().string()) +
+                         " port=" + backup::kAuxiliaryPort + " user=" + kVerifierRole +
+                         " dbname=" + QuoteConninfo(database) +
+                         " options=" + QuoteConninfo(backup::kAuxiliarySession));
+    const Result<Rows> installed =
+        connection.ok() ? connection.value().Query(
+                              "SELECT FROM pg_catalog.pg_extension WHERE extname = 'pgquorum'")
+                        : connection.status();
+    return !installed.ok() || installed.value().values.empty() ? installed
+                                                               : connection.value().Query(query);
+  };
+  const Result<Rows> databases =
+      ask("postgres",
+          "SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2");
+  for (std::size_t i = 0; databases.ok() && i < databases.value().values.size(); ++i) {
+    // A transaction that the cut has aborted may have left segments without a table.
+    const Result<Rows> found =
+        ask(databases.value().Text(i, "datname"),
+            "SELECT * FROM system.fusion_check() WHERE relation IS NOT NULL LIMIT 1");
+    if (!found.ok() || !found.value().values.empty()) {
+      return found.ok() ? Status::Error("XX001", found.value().Text(0, "relation") + ": " +
+                                                     found.value().Text(0, "problem"))
+                        : found.status();
+    }
+  }
+  return databases.status();
+}
+
 Status CheckCopy(const Work& work, AuxiliaryServer& server) {
   const Result<ControlData> control = ReadControlData(work.installation, work.copy());
   Status status = control.status();
@@ -36,6 +69,7 @@ Status CheckCopy(const Work& work, AuxiliaryServer& server) {
         "template0", {std::string("CREATE ROLE ") + kVerifierRole + " LOGIN SUPERUSER"});
   }
   status = status.ok() ? server.Start({{"fsync", "off"}}, {}, Status::Ok) : status;
+  status = status.ok() && server.has_fusion() ? CheckFusionTables(server) : status;
   if (!status.ok()) {
     return status;
   }

@@ -130,7 +130,7 @@ void Work::Progress(const std::string& phase, uint32_t percent) const {
   if (phase != report.phase || percent != report.percent) {
     report.phase = phase;
     report.percent = percent;
-    Publish(order, {phase, percent, "", "", report.result, false, {}});
+    Publish(order, {phase, percent, "", "", report.result, false, {}, report.recovered_to});
   }
 }
 
@@ -151,8 +151,8 @@ Result<backup::Catalog> Work::ReadCatalog() const {
 
 Status Work::RecoverCopy(const backup::RecoveryPlan& plan, AuxiliaryServer& server) const {
   const Status room = CheckRoom(repository.scratch(), plan.backup.database_bytes);
-  const RecoveryPlace place = {copy(), repository.scratch() / "tablespaces", false, false,
-                               order.workers};
+  RecoveryPlace place = {copy(), repository.scratch() / "tablespaces", false, false, order.workers};
+  place.fusion_storage = repository.scratch() / "fusion";
   return room.ok() ? Recover(repository, plan, place, server, sink()) : room;
 }
 

@@ -49,6 +49,13 @@ std::vector<std::string> Catalog::Segments(Lsn from, Lsn end) const {
   return names;
 }
 
+void BackupSet::EndAtFusionGap(Lsn since) {
+  if (start < since) {
+    wal_end = stop <= since ? std::min(wal_end, since) : Lsn();
+    wal_open = false;
+  }
+}
+
 void FollowArchive(const archive::Progress& progress, BackupSet& backup) {
   const History& history = progress.history;
   // The record lists only the newest ancestors.

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -40,6 +41,8 @@ struct BackupSet {
   bool operator==(const BackupSet&) const = default;
 
   bool restorable() const { return static_cast<bool>(wal_end); }
+  // The WAL carries all redo of fusion tables only from `since` on.
+  void EndAtFusionGap(Lsn since);
 };
 
 struct Catalog {
@@ -48,6 +51,7 @@ struct Catalog {
   std::map<std::string, std::string> wal_files;  // by name: its path in the stanza's archive
   std::vector<BackupSet> backups;                // oldest first
   bool chain_has_standby_backup = false;         // the newest full backup, or a later one
+  std::set<std::string> with_fusion;             // labels of the backups that hold fusion tables
 
   // Sets history.end, and wal_end and wal_open of each backup.
   void TraceWal();

@@ -74,6 +74,9 @@ Result<Catalog> ReadStanza(const Json& stanza) {
       return Unreadable("pgBackRest's description of a backup");
     }
     catalog.backups.push_back(*backup);
+    if (json.value("annotation", Json::object()).contains(kFusionNote)) {
+      catalog.with_fusion.insert(backup->label);
+    }
     catalog.chain_has_standby_backup =
         json.value("annotation", Json::object()).contains(kStandbyNote) ||
         (catalog.chain_has_standby_backup && backup->kind != BackupKind::kFull);

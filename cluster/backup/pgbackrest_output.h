@@ -12,6 +12,7 @@
 namespace pgquorum::backup {
 
 // pgquorum's annotations of a backup.
+inline constexpr char kFusionNote[] = "pgquorum_fusion";
 inline constexpr char kJobNote[] = "pgquorum_job";
 inline constexpr char kSegmentSizeNote[] = "pgquorum_wal_segment_size";
 inline constexpr char kStandbyNote[] = "pgquorum_standby";

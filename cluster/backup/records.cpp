@@ -4,6 +4,7 @@
 #include <array>
 #include <tuple>
 
+#include "cluster/backup/text.h"
 #include "cluster/failover/codec.h"
 
 #include "base/pure.h"
@@ -53,10 +54,11 @@ auto Tie(Is<PrimaryLink> auto& v) {
 auto Tie(Is<WorkOrder> auto& v) {
   return std::tie(v.action, v.repository, v.data_directory, v.state_directory, v.scratch_directory,
                   v.conninfo, v.report_file, v.segment_size, v.timeline, v.compression_level,
-                  v.workers, v.bytes_per_second, v.retention, v.job, v.target, v.link);
+                  v.workers, v.bytes_per_second, v.retention, v.job, v.target, v.link, v.fusion);
 }
 auto Tie(Is<WorkReport> auto& v) {
-  return std::tie(v.phase, v.percent, v.error, v.sqlstate, v.result, v.listed, v.backups);
+  return std::tie(v.phase, v.percent, v.error, v.sqlstate, v.result, v.listed, v.backups,
+                  v.recovered_to);
 }
 
 namespace {
@@ -116,12 +118,15 @@ BackupState::BackupState(const failover::RecordStore& records)
       jobs.emplace(job->id, *job);
     }
   }
+  const failover::Record* chain = records.Find(kConfigSpace, kFusionChainKey);
+  const Lsn fusion_since = ParseLsn(chain != nullptr ? chain->value : "").value_or(Lsn());
   // Labels sort by time.
   for (const auto& [label, record] : records.InSpace(kSetSpace)) {
     if (std::optional<BackupSet> backup = Decode<BackupSet>(record.value)) {
       if (progress) {
         FollowArchive(*progress, *backup);
       }
+      backup->EndAtFusionGap(fusion_since);
       backups.push_back(std::move(*backup));
     }
   }

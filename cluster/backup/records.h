@@ -18,6 +18,8 @@ namespace pgquorum::backup {
 inline constexpr char kConfigSpace[] = "backup";
 inline constexpr char kRepositoryKey[] = "repository";
 inline constexpr char kChangeKey[] = "change";
+// The LSN since which the WAL carries all redo of fusion tables.
+inline constexpr char kFusionChainKey[] = "fusion_chain";
 inline constexpr char kJobSpace[] = "backup.job";      // by id
 inline constexpr char kSetSpace[] = "backup.set";      // by label
 inline constexpr char kPointSpace[] = "backup.point";  // by name
@@ -101,6 +103,7 @@ struct WorkOrder {
   Job job;             // kRunJob
   std::string target;  // kFlashback
   PrimaryLink link;
+  bool fusion = false;  // the server has a fusion storage
 };
 
 // Replaced while the work goes on.
@@ -112,6 +115,7 @@ struct WorkReport {
   std::string result;   // the label of the backup; the directory of a flashback server
   bool listed = false;  // `backups` is what the repository holds
   std::vector<BackupSet> backups;
+  std::string recovered_to = {};  // of a flashback server
 };
 
 // For the types above, Repository and BackupSet. Decoding ignores what a later release appends.

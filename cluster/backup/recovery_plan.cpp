@@ -47,6 +47,9 @@ class Planner {
     if (backup == nullptr || lsn > backup->wal_end) {
       return Unreachable(backup == nullptr ? "No backup ends before it." : EndOfWal(*backup));
     }
+    if (HasFusion(*backup)) {
+      return ToCutBefore(*backup, lsn);
+    }
     // Recovery stops at a record, and there may be none at or after the target.
     const Found last =
         FindLast(backup->start, backup->wal_end, [](const WalEvent&) { return true; });
@@ -65,7 +68,8 @@ class Planner {
     if (backup == nullptr) {
       return Unreachable("No backup ends a second or more before it.");
     }
-    const Found last = FindLast(backup->start, backup->wal_end, EndsTransaction);
+    const Found last = FindLast(backup->start, backup->wal_end,
+                                [](const WalEvent& event) { return !event.time.empty(); });
     if (!last.ok()) {
       return last.status();
     }
@@ -73,6 +77,11 @@ class Planner {
       return Unreachable(EndOfWal(*backup) + " It has no transaction that ends after the target" +
                          (last.value() ? "; the last ends at " + last.value()->time + " UTC" : "") +
                          ". All of it is recovered with lsn:" + ToString(backup->wal_end) + ".");
+    }
+    if (HasFusion(*backup)) {
+      return ToCut(
+          *backup, [&](const BackupSet& one) { return one.started_us > target.time_us; },
+          [&](const WalEvent& cut) { return cut.time <= target.text; });
     }
     return Plan(*backup, "recovery_target_time", target.text + "+00", true, target.text + " UTC");
   }
@@ -88,8 +97,12 @@ class Planner {
         return found.status();
       }
       if (const std::optional<WalEvent>& event = found.value()) {
-        return Plan(*Newest([&](const BackupSet& one) { return one.stop <= event->lsn; }), setting,
-                    value, inclusive,
+        const BackupSet& backup =
+            *Newest([&](const BackupSet& one) { return one.stop <= event->lsn; });
+        if (HasFusion(backup)) {
+          return ToCutBefore(backup, event->lsn);
+        }
+        return Plan(backup, setting, value, inclusive,
                     (inclusive ? "" : "just before ") + what + " at " + ToString(event->lsn));
       }
     }
@@ -102,10 +115,54 @@ class Planner {
       return Unreachable(backup == nullptr ? "There is no such backup."
                                            : "The archive lacks the WAL of that backup.");
     }
+    if (HasFusion(*backup)) {
+      return ToCutBefore(*backup, backup->stop);
+    }
     return Plan(*backup, "recovery_target", "immediate", true, "the end of the backup");
   }
 
  private:
+  bool HasFusion(const BackupSet& backup) const {
+    return catalog_.with_fusion.contains(backup.label);
+  }
+
+  // The last cut that `fits`. Its record lies before the end of any backup that `is_later`.
+  Result<RecoveryPlan> ToCut(const BackupSet& backup,
+                             const std::function<bool(const BackupSet&)>& is_later,
+                             const Matches& fits) const {
+    const uint64_t size = catalog_.segment_size;
+    Lsn end = backup.wal_end;
+    for (const BackupSet& one : catalog_.backups) {
+      end = one.restorable() && is_later(one)
+                ? std::min(end, archive::SegmentStart(one.stop, size) + size)
+                : end;
+    }
+    const Found found = FindLast(backup.start, end,
+                                 [&](const WalEvent& event) { return event.cut && fits(event); });
+    const std::optional<WalEvent> last = found.ok() ? found.value() : std::nullopt;
+    if (!last) {
+      return found.ok() ? Unreachable("The WAL has no cut of the fusion tables before it.")
+                        : found.status();
+    }
+    if (last->chain > backup.start) {
+      return Unreachable(
+          "The redo of fusion tables has a gap, and no backup after it. The last target before it "
+          "is lsn:" +
+          ToString(last->chain - 1) + ".");
+    }
+    RecoveryPlan plan =
+        Plan(backup, "recovery_target_lsn", ToString(last->cut), false,
+             "the consistent cut at LSN " + ToString(last->cut) + ", " + last->time + " UTC");
+    plan.fusion_cut = last->cut;
+    return plan;
+  }
+
+  Result<RecoveryPlan> ToCutBefore(const BackupSet& backup, Lsn lsn) const {
+    return ToCut(
+        backup, [lsn](const BackupSet& one) { return one.start > lsn; },
+        [lsn](const WalEvent& event) { return event.cut <= lsn; });
+  }
+
   const BackupSet* Newest(const std::function<bool(const BackupSet&)>& fits) const {
     const auto found =
         std::find_if(catalog_.backups.rbegin(), catalog_.backups.rend(),

@@ -35,6 +35,7 @@ struct RecoveryPlan {
   std::vector<std::string> wal_files;
   std::map<std::string, std::string> settings;  // recovery_target and its like
   std::string description;                      // of the point that is reached
+  Lsn fusion_cut = {};                          // zero: the backup has no fusion tables
 };
 
 // The events whose records begin in these segments and end no later than in the last.

@@ -11,13 +11,15 @@
 namespace pgquorum::backup {
 
 struct WalEvent {
-  enum class Kind : uint8_t { kOther, kCommit, kAbort, kRestorePoint };
+  enum class Kind : uint8_t { kOther, kCommit, kAbort, kRestorePoint, kFusionCut };
   Kind kind = Kind::kOther;
   Lsn lsn;  // where the record begins
   uint32_t xid = 0;
-  std::string time;  // of a commit or abort: "2001-02-03 04:05:06.000007", which sorts as text
+  std::string time;  // of a commit, abort or cut: "2001-02-03 04:05:06.000007", which sorts as text
   std::string name;  // of a restore point
   uint32_t dropped_files = 0;  // of tables and indexes that the commit drops, truncates or rewrites
+  Lsn cut = {};                // the moment of a cut, which lies before its record
+  Lsn chain = {};              // since which the cuts follow each other without a gap
   bool operator==(const WalEvent&) const = default;
 };
 

@@ -2,6 +2,7 @@
 #include "extension/fusion/engine/backup.h"
 
 #include "extension/api/rows.h"
+#include "extension/fusion/instance/redo_shipper.h"
 
 namespace pgquorum::api {
 namespace {
@@ -36,6 +37,16 @@ PGQUORUM_FUNCTION(pgquorum_fusion_backup) {
   row.Long(made.pages);
   row.PutInto(rows);
   return 0;
+}
+
+PGQUORUM_FUNCTION(pgquorum_fusion_stage) {
+  pgquorum::fusion::server::StageStorage();
+  PG_RETURN_NULL();
+}
+
+PGQUORUM_FUNCTION(pgquorum_fusion_cut) {
+  pgquorum::fusion::server::AwaitCut();
+  PG_RETURN_NULL();
 }
 
 PGQUORUM_FUNCTION(pgquorum_fusion_backup_progress) {

@@ -1,4 +1,4 @@
-// Dispatcher of post_parse_analyze_hook: the source's part of a rewind.
+// Dispatcher of post_parse_analyze_hook: the source's part of a rewind, and backup_calls.h.
 //
 // pg_rewind copies every file that its source lists and that is not a relation: all retained and
 // preallocated WAL, and the source's logs and keys. It has no option against that. So in a session
@@ -21,6 +21,7 @@ extern "C" {
 
 #include "extension/boot/data_layout.h"
 #include "extension/boot/rewind.h"
+#include "extension/hooks/backup_calls.h"
 #include "extension/hooks/hooks.h"
 
 namespace pgquorum::hooks {
@@ -74,6 +75,9 @@ void FlushWalForTarget(int /*code*/, Datum /*argument*/) {
 void OnAnalyzed(ParseState* state, Query* query, JumbleState* jumble) {
   if (g_next_analyze != nullptr) {
     g_next_analyze(state, query, jumble);
+  }
+  if (state->p_sourcetext == debug_query_string) {
+    RedirectBackupCalls(*query);
   }
   if (state->p_sourcetext == nullptr ||
       strncmp(state->p_sourcetext, kRewindListing, sizeof(kRewindListing) - 1) != 0) {

@@ -76,13 +76,10 @@ BEGIN
     RAISE EXCEPTION 'backups are configured on the primary, in database "postgres"'
       USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'system.cluster_health names the primary.';
   END IF;
-  IF current_setting('pgquorum.fusion_storage') <> '' THEN
-    RAISE EXCEPTION 'a backup repository cannot hold fusion tables yet' USING ERRCODE = 'feature_not_supported',
-      HINT = 'Use system.fusion_backup().';
-  END IF;
   stanza := pgquorum_internal.configure_backup(repository, encrypt, timeout);
   -- What pgBackRest calls. The role can already read every file.
-  GRANT EXECUTE ON FUNCTION pg_backup_start(text, boolean), pg_backup_stop(boolean) TO pgquorum_replicator;
+  GRANT EXECUTE ON FUNCTION pg_backup_start(text, boolean), pg_backup_stop(boolean),
+    pgquorum_internal.fusion_backup_start(text, boolean), pgquorum_internal.fusion_backup_stop(boolean) TO pgquorum_replicator;
   GRANT pg_read_all_settings, pg_checkpoint TO pgquorum_replicator;
   IF current_setting('archive_timeout') = '0' THEN
     PERFORM system.set_parameter('archive_timeout', '50s');
@@ -163,6 +160,7 @@ DECLARE
 BEGIN
   -- First, because a second record of one name would stay in the WAL.
   PERFORM pgquorum_internal.record_restore_point(name, '0/1', pinned, true);
+  PERFORM pgquorum_internal.fusion_cut();
   lsn := pg_create_restore_point(name);
   PERFORM pg_logical_emit_message(true, 'pgquorum restore point', '');  -- so that the commit awaits the quorum
   PERFORM pgquorum_internal.record_restore_point(name, lsn, pinned, false);

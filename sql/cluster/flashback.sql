@@ -10,11 +10,11 @@ $$;
 
 CREATE FUNCTION pgquorum_internal.flashback_servers(
   OUT target text, OUT state text, OUT phase text, OUT percent integer, OUT opened_by text, OUT last_used timestamptz,
-  OUT socket_directory text, OUT error text, OUT error_code text)
+  OUT socket_directory text, OUT error text, OUT error_code text, OUT recovered_to text)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
 COMMENT ON FUNCTION pgquorum_internal.flashback_servers() IS 'the flashback servers of this node';
 CREATE VIEW system.flashback_servers AS
-SELECT target, state, phase, percent, opened_by, last_used, socket_directory, error, error_code
+SELECT target, state, phase, percent, opened_by, last_used, socket_directory, error, error_code, recovered_to
 FROM pgquorum_internal.flashback_servers();
 COMMENT ON VIEW system.flashback_servers IS 'the restored copies on this node; each ends after an hour without a query';
 COMMENT ON COLUMN system.flashback_servers.state IS 'starting, ready, failed or closing';
@@ -71,9 +71,11 @@ COMMENT ON FUNCTION pgquorum_internal.archive_up_to_now() IS 'on the primary: en
 CREATE FUNCTION system.flashback_open(target text)
 RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  fixed CONSTANT text := coalesce(pgquorum_internal.fixed_target(target), target, '');
+  fixed text;
   server system.flashback_servers;
 BEGIN
+  PERFORM pgquorum_internal.fusion_cut();
+  fixed := coalesce(pgquorum_internal.fixed_target(target), target, '');
   IF NOT pg_is_in_recovery() AND EXISTS (SELECT FROM system.backup_status)
      AND NOT EXISTS (SELECT FROM system.flashback_servers s WHERE s.target = fixed AND s.state IN ('starting', 'ready')) THEN
     PERFORM pgquorum_internal.archive_up_to_now();
@@ -90,6 +92,9 @@ BEGIN
     EXIT WHEN server.state = 'ready';
     PERFORM pg_sleep(0.1);
   END LOOP;
+  IF current_setting('pgquorum.fusion_storage') <> '' THEN
+    RAISE NOTICE 'the flashback shows %', server.recovered_to;
+  END IF;
   RETURN fixed;
 END
 $$;

@@ -11,6 +11,7 @@ extern "C" {
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/archive/lag_tracker.h"
 #include "cluster/archive/progress.h"
+#include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -42,18 +43,27 @@ class ArchiveLagTask : public Task {
     if (!tracker_) {
       tracker_.emplace(static_cast<uint64_t>(wal_segment_size));
       sampled_at_ = now;
-      // Any WAL of earlier primaries may hold commits.
+      // Any WAL of earlier primaries may hold commits, and so may that from before this worker.
       if (const auto& ancestors = OwnReport(state).history.ancestors; !ancestors.empty()) {
         const int64_t age_us =
             progress.last_archived_us == 0 ? 0 : UnixMicroseconds() - progress.last_archived_us;
-        tracker_->Committed(ancestors.back().end,
-                            complete_at_.value_or(now - std::max<int64_t>(age_us, 0) * 1000));
+        tracker_->Committed(
+            std::max(ancestors.back().end,
+                     failover::Lsn(shmem::Attach()->counters.last_commit_lsn.load())),
+            complete_at_.value_or(now - std::max<int64_t>(age_us, 0) * 1000));
       }
     }
-    tracker_->Committed(failover::Lsn(shmem::Attach()->counters.last_commit_lsn.load()),
-                        std::exchange(sampled_at_, now));
+    // With fusion tables a commit can be recovered only with the cut that follows it.
+    const shared::RosterRegister* fusion = shmem::FusionRegister();
+    const bool cuts = fusion != nullptr && fusion->has_repository;
+    const failover::TimeNs covered =
+        cuts ? std::max(sampled_at_, static_cast<failover::TimeNs>(fusion->shipped_at_ns.load()))
+             : now;
+    tracker_->Committed(failover::Lsn(cuts ? fusion->cut_record_end.load()
+                                           : shmem::Attach()->counters.last_commit_lsn.load()),
+                        std::exchange(sampled_at_, covered));
     tracker_->Archived(progress.position());
-    return tracker_->Lag(now);
+    return std::max(tracker_->Lag(now), now - covered);
   }
 
   std::optional<archive::LagTracker> tracker_;

@@ -10,6 +10,8 @@
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/wall_clock.h"
+#include "pgcommon/fusion_register.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -123,8 +125,7 @@ class JobRunner {
 
   void Start(const backup::Job& job, const backup::BackupState& backups, const NodeState& state,
              TaskHost& host) {
-    if (!backups.repository || !SettingInForce("pgquorum.fusion_storage").empty()) {
-      report_.emplace().error = "a backup repository cannot hold fusion tables yet";
+    if (!backups.repository) {
       return;
     }
     backup::WorkOrder order =
@@ -163,8 +164,8 @@ class BackupTask : public Task {
     current_.Step(backups.repository, Action::kCheck, state, host);
     candidate_.Step(candidate, LeadsBackups(state) ? Action::kCreate : Action::kCheck, state, host);
     const backup::WorkReport progress = runner_.Progress();
-    host.Gossip(kBackupTopic, BackupGossip{current_.result(), candidate_.result(), progress.phase,
-                                           progress.percent}
+    host.Gossip(kBackupTopic, BackupGossip{WatchFusion(backups, state, host), candidate_.result(),
+                                           progress.phase, progress.percent}
                                   .Encode());
     const bool deciding = backups.change && backups.change->refusal.empty();
     if ((backups.repository || deciding) && LeadsBackups(state) && !proposer_.busy(state)) {
@@ -188,6 +189,35 @@ class BackupTask : public Task {
         BackupGossip::Of(state, state.cluster.appointment().node).candidate;
     const bool ready = created.repository == change->repository.id && created.error.empty();
     return ready || LeadsBackups(state) ? std::optional(change->repository) : std::nullopt;
+  }
+
+  // The result of the repository's check, or why fusion tables do not reach the archive.
+  backup::CheckResult WatchFusion(const backup::BackupState& backups, const NodeState& state,
+                                  TaskHost& host) {
+    constexpr failover::TimeNs kCutOverdue = 30'000 * failover::kMs;
+    const shared::RosterRegister* fusion = shmem::FusionRegister();
+    const bool ships = fusion != nullptr && backups.repository && LeadsBackups(state);
+    ships_since_ = ships && ships_since_ != 0 ? ships_since_ : state.Now();
+    if (!ships) {
+      return current_.result();
+    }
+    const failover::RecordStore& records = state.cluster.records();
+    const failover::Record* recorded = records.Find(backup::kConfigSpace, backup::kFusionChainKey);
+    if (const failover::Lsn chain(fusion->chain.load());
+        chain && !proposer_.busy(state) &&
+        (recorded == nullptr || recorded->value != ToString(chain))) {
+      proposer_.Propose(
+          backup::Replace(records, backup::kConfigSpace, backup::kFusionChainKey, ToString(chain)),
+          state, host);
+    }
+    if (state.Now() <
+        std::max(ships_since_, static_cast<failover::TimeNs>(fusion->shipped_at_ns.load())) +
+            kCutOverdue) {
+      return current_.result();
+    }
+    return {current_.result().repository,
+            "the redo of fusion tables does not reach the WAL; see system.fusion_members, "
+            "max_worker_processes and the server log"};
   }
 
   // They hold secrets.
@@ -235,6 +265,7 @@ class BackupTask : public Task {
   RepositoryCheck current_{"check"};
   RepositoryCheck candidate_{"candidate"};
   JobRunner runner_;
+  failover::TimeNs ships_since_ = 0;
   StepProposer proposer_;
   std::optional<std::pair<std::string, std::string>> configs_;
 };

@@ -83,6 +83,7 @@ class FlashbackTask : public Task {
       rows.TextOrNull(server.ready() ? server.report.result : "");
       rows.TextOrNull(server.report.error);
       rows.TextOrNull(server.report.sqlstate);
+      rows.TextOrNull(server.report.recovered_to);
       rows.EndRow();
     }
   }

@@ -5,6 +5,7 @@
 #include "bgworkers/consensus/child_process.h"
 #include "bgworkers/consensus/order_support.h"
 #include "cachefusion/service/roster.h"
+#include "cluster/backup/records.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
 
@@ -26,6 +27,7 @@ class FusionRosterTask : public Task {
     const failover::Record record = found != nullptr ? *found : failover::Record();
     shared::RosterRegister* shared = shmem::FusionRegister();
     if (shared != nullptr) {
+      shared->has_repository = backup::ReadRepository(state.cluster.records()).has_value();
       Relay(*shared, record, state.cluster.settings(), host);
     }
     const bool fencing = FenceEvicted(record, state, host);

@@ -7,6 +7,7 @@
 #include "cachefusion/service/envelope.h"
 #include "cachefusion/service/hint.h"
 #include "cachefusion/service/roster.h"
+#include "cachefusion/service/shipment.h"
 
 namespace {
 
@@ -25,6 +26,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
   RoundTrip(bytes, DecodeEnvelope, EncodeEnvelope);
   RoundTrip(bytes, DecodeStatus, EncodeStatus);
   RoundTrip(bytes, DecodeArguments, EncodeArguments);
+  static_cast<void>(DecodeShipment("pgquorum fusion" + std::string(bytes)));
   // Version 1 is written as version 2, so it is compared by value.
   if (!bytes.starts_with('\1')) {
     RoundTrip(bytes, DecodeRoster, EncodeRoster);

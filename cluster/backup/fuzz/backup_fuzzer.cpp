@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/check.h"
+#include "cluster/backup/noop_records.h"
 #include "cluster/backup/pgbackrest_output.h"
 #include "cluster/backup/records.h"
 #include "cluster/backup/recovery_plan.h"
@@ -33,6 +34,11 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   catalog.segment_size = uint64_t{16} << 20;
   AddWalListing(input, catalog);
   catalog.TraceWal();
+  std::string page = input;
+  page.resize(8192);
+  page.replace(8, 8, 8, '\0');
+  NoopReader reader([](Lsn, std::string_view) { return pgquorum::Status::Ok(); });
+  static_cast<void>(reader.Read(page, Lsn()).ok() && reader.Read(page, Lsn()).ok());
   VerifyFindings(input);
   LastPercent(input);
   ErrorLine(input);

@@ -1,5 +1,7 @@
 #include "extension/fusion/engine/backup.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <string>
@@ -7,6 +9,7 @@
 
 #include "base/storage/errors.h"
 #include "cachefusion/service/cluster_backup.h"
+#include "cachefusion/service/shipment.h"
 #include "extension/fusion/engine/data_copy.h"
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
@@ -19,10 +22,12 @@ extern "C" {
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "replication/message.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/memutils.h"
 #include "utils/pg_lsn.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
@@ -320,6 +325,53 @@ void Finish(Backup& backup, XLogRecPtr cut, TimeLineID timeline) {
 }
 
 }  // namespace
+
+void RemoveStagedStorage() {
+  pg::Boundary([] {
+    std::error_code ignored;  // the next staging fails on what is left
+    files::remove_all(JoinPath(DataDir, kStagedDirectory), ignored);
+    files::remove_all(JoinPath(DataDir, kStagedDirectory) + ".partial", ignored);
+  });
+}
+
+void StageStorage() {
+  Use();
+  OwnCatalogs();
+  const uint64_t chain = IsInstance() ? Member().roster.chain.load() : 0;
+  if (chain == 0) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("no backup repository is configured")));
+  }
+  // It outlives the call, so no other backup begins before this session has removed its copy.
+  const char* directory = psprintf("%s/%s", DataDir, kStagedDirectory);
+  auto* backup = NewIn<Backup>(TopMemoryContext, directory);
+  pg::Boundary([&] { return Claim(*backup); });
+  before_shmem_exit(
+      [](int, Datum) {
+        RemoveStagedStorage();
+        Memory()->backup.pid.store(0);
+      },
+      0);
+  RemoveStagedStorage();
+  pg::Boundary([&] {
+    const Status made = PosixFileSystem().MakeDirectory(backup->partial);
+    return made.ok() ? PosixFileSystem().MakeDirectory(backup->In("storage")) : made;
+  });
+  const XLogRecPtr lsn = CopyStorage(*backup);
+  pg::Boundary([&] {
+    backup->storage->Release();
+    ClusterCut cut = static_cast<ClusterBackup&>(*backup->storage).cut();
+    backup->storage.reset();
+    cut.lsn = lsn;
+    cut.chain = chain;
+    Status status = WriteAtomically(PosixFileSystem(), backup->In("storage"), kStagedCutName,
+                                    EncodeShipment(cut));
+    status = status.ok() ? PosixFileSystem().Rename(backup->In("storage"), backup->target) : status;
+    rmdir(backup->partial.c_str());
+    return status;
+  });
+  Memory()->backup.phase.store(BackupPhase::kData);
+}
 
 BackupResult MakeBackup(const char* directory) {
   Use();

@@ -26,4 +26,9 @@ struct BackupResult {
 // Raises.
 BackupResult MakeBackup(const char* directory);
 
+// For a backup into the repository, after pg_backup_start(): copies the pages as of one cut into
+// the data directory, until the session ends. Raises.
+void StageStorage();
+void RemoveStagedStorage();
+
 }  // namespace pgquorum::fusion::server

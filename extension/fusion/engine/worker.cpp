@@ -1,5 +1,6 @@
 // The background worker of fusion: opens the storage when PostgreSQL's own recovery has finished,
 // writes behind, takes checkpoints, and closes the storage when the last user has gone.
+#include "extension/fusion/engine/backup.h"
 #include "extension/fusion/engine/freeze.h"
 #include "extension/fusion/engine/leaks.h"
 #include "extension/fusion/engine/open_storage.h"
@@ -9,6 +10,7 @@
 #include "extension/fusion/engine/storage_lock.h"
 #include "extension/fusion/engine/vote.h"
 #include "extension/fusion/instance/duties.h"
+#include "extension/fusion/instance/redo_shipper.h"
 #include "pgcommon/guc.h"
 
 extern "C" {
@@ -200,7 +202,9 @@ void Turn(Worker& worker) {
 
 // The service joins, and ends when this worker has closed the storage.
 void ServeInstance(Worker& worker) {
-  Member().worker_latch.store(MyLatch);
+  if (Member().worker_latch.exchange(MyLatch) == nullptr) {
+    RemoveStagedStorage();  // of a crash, or of the base backup that this node came from
+  }
   while (!Member().joined.load()) {
     if (ShutdownRequestPending != 0) {
       return;
@@ -219,6 +223,7 @@ void ServeInstance(Worker& worker) {
     bool waits = Now() < OpenState::kBroken && DoDuties(worker);
     if (Now() == OpenState::kOpen) {
       Turn(worker);
+      KeepRedoShipper();
     }
     Member().roster.checkpoint_done.store(worker.checkpoint_wanted);
     PublishMetrics(worker.engine);

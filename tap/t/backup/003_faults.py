@@ -224,9 +224,8 @@ def limits_may_rise_after_the_backup(test):
     assert cluster.restored("latest", ROWS) == [([1],)]
 
 
-def fusion_tables_are_refused(test):
+def a_file_refuses_fusion_tables(test):
     cluster = test.cluster(BackedUp, nodes=1, fusion=True)
-    assert error_of(cluster.configure).pgcode == "0A000"
     export = pgquorum("backup", "full", "--data", cluster.nodes["node1"].data, "--output", cluster.home / "file", check=False)
     assert "fusion" in export.stderr and not (cluster.home / "file").exists()
 
@@ -259,5 +258,5 @@ def random_targets_under_random_kills_give_a_prefix(test):
 main(damaged_wal_is_never_the_end, verification_finds_a_damaged_page_and_file, a_repository_that_is_away_raises_an_alert,
      a_gap_is_followed_by_a_backup, an_encrypted_repository_keeps_its_secret, retention_keeps_the_newest_and_what_is_pinned,
      the_schedule_runs_and_jobs_are_limited, a_copy_never_writes_into_a_live_tablespace, a_server_with_its_own_archive_keeps_it,
-     configuration_outside_the_data_directory_is_replaced, limits_may_rise_after_the_backup, fusion_tables_are_refused,
+     configuration_outside_the_data_directory_is_replaced, limits_may_rise_after_the_backup, a_file_refuses_fusion_tables,
      random_targets_under_random_kills_give_a_prefix)
