@@ -14,6 +14,7 @@ extern "C" {
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "cluster/archive/handover.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "cluster/failover/accepted_loss.h"
 #include "cluster/failover/key_records.h"
 #include "cluster/failover/partner_status.h"
 #include "cluster/identity/repair_failure.h"
@@ -325,13 +326,7 @@ Status LocalServer::Repair(identity::Intent::Kind kind, NodeId source, Epoch epo
   intent.epoch_generation = epoch.generation;
   intent.epoch_number = epoch.number;
   intent.reason = facts_.detail;
-  intent.keep_wal =
-      (IsPartnerNode(source) && cluster.pair().forced) ||
-      std::ranges::any_of(cluster.history(), [&](const failover::HistoryEntry& entry) {
-        return entry.timeline > facts_.history.timeline &&
-               (entry.reason == failover::Reason::kForced ||
-                entry.reason == failover::Reason::kRegionLost);
-      });
+  intent.keep_wal = failover::MustKeepWal(cluster, facts_.history.timeline, source);
   intent.attempts = given_up ? identity::kMaxRecloneAttempts - 1 : facts_.repair_attempts;
   intent.last_error = repair_error_;  // for want of room the next copy is made otherwise
   Status saved = identity::Save(paths_.state_directory + "/" + identity::kIntentFile, intent);

@@ -6,6 +6,7 @@
 
 #include "base/random.h"
 #include "cluster/archive/test/fixture.h"
+#include "cluster/backup/catalog.h"
 
 namespace pgquorum::archive {
 namespace {
@@ -43,6 +44,7 @@ class World {
     clones_ = random_.Chance(1, 3);
     loses_ = random_.Chance(1, 4);
     max_hold_ = random_.Chance(1, 4) ? 6 * kSize : 0;
+    paired_ = !loses_ && random_.Chance(1, 2);
     Promote(0);
   }
 
@@ -55,9 +57,13 @@ class World {
       }
       for (SimNode& node : nodes_) {
         node.up = node.up || !faulty_ || random_.Chance(1, 30);
-        if (&node != &primary() && node.up && random_.Chance(1, 3)) {
+        const bool slow = loses_ && faulty_ && &node == &nodes_.back();
+        if (&node != &primary() && node.up && random_.Chance(1, slow ? 30 : 3)) {
           Replicate(node);
         }
+      }
+      if (paired_ && random_.Chance(1, 3)) {
+        FeedStandbyCluster();
       }
       if (step < kFaultySteps + kHealingSteps / 2 && (faulty_ || step % 100 == 0)) {
         Write(faulty_ ? random_.Below(kSize / 2) : kSize);
@@ -67,6 +73,7 @@ class World {
       RunRaft();
     }
     CheckArchive();
+    CheckRestores();
     return violation_;
   }
 
@@ -128,7 +135,41 @@ class World {
     for (const SimNode& member : nodes_) {  // their slots
       keep = std::min(keep, CommonEnd(member.history, primary().history));
     }
+    if (paired_) {
+      keep = std::min(keep, CommonEnd(partner_.history, primary().history));
+    }
     RemoveWal(node, Lsn(), SegmentStart(keep, kSize));
+  }
+
+  void FeedStandbyCluster() {
+    Replicate(partner_);
+    mirrored_ = random_.Chance(1, 2) ? progress_ : mirrored_;
+    if (mirrored_) {
+      const Lsn end = partner_.history.end;
+      const Lsn keep = bug_ == Bug::kStandbyClusterHoldsNothing
+                           ? end
+                           : HoldFrom(mirrored_->position(), end, max_hold_, kSize);
+      RemoveWal(partner_, Lsn(), SegmentStart(keep, kSize));
+    }
+  }
+
+  void SwitchClusters() {
+    while (partner_.history != primary().history) {
+      Replicate(partner_);
+    }
+    const SimNode demoted = primary();
+    nodes_.fill(partner_);
+    partner_ = demoted;
+    std::swap(progress_, mirrored_);
+    Promote(0);
+  }
+
+  void TakeBackup() {
+    backup::BackupSet& taken = backups_.emplace_back();
+    taken.timeline = primary().history.timeline;
+    taken.start = primary().history.end;
+    Write(random_.Between(1, kSize));
+    taken.stop = primary().history.end;
   }
 
   void Promote(std::size_t index) {
@@ -171,6 +212,10 @@ class World {
       Clone(node);
     } else if (fault < 30) {
       Checkpoint(node);
+    } else if (fault < 31 && mirrored_) {
+      SwitchClusters();
+    } else if (fault < 33) {
+      TakeBackup();
     }
   }
 
@@ -246,9 +291,18 @@ class World {
       return bug_ == Bug::kFailureIgnored ? Outcome::kDone : Outcome::kFailed;
     }
     const bool empty = task_.kind == TaskKind::kPushEmpty;
+    if ((bug_ == Bug::kNoEmptyHistory && empty) ||
+        (bug_ == Bug::kOnlyReadyFiles && primary().wal.done.contains(task_.file))) {
+      return Outcome::kDone;
+    }
     Require(!empty || archive_.contains(HistoryFileName(file.timeline + 1)),
             "an empty history file is the newest that recovery finds");
     archive_[task_.file] = empty;
+    if (file.kind == WalFile::Kind::kSegment) {
+      contents_[task_.file] = primary().history;
+    } else if (lost_ && file.timeline == highest_) {
+      CheckRestores();  // the archive has just changed its history
+    }
     return Outcome::kDone;
   }
 
@@ -290,10 +344,37 @@ class World {
       Require(max_hold_ != 0 && primary().history.end - gap.end >= max_hold_, "given up too early");
       return;
     }
-    Require(cloned_ || lost_ || max_hold_ != 0, "WAL was lost although no node was cloned");
+    // A mirrored position lags, so a cluster can miss a segment that it has archived itself.
+    const bool archived = paired_ && archive_.contains(NameAt(gap.end - kSize));
+    Require(cloned_ || lost_ || max_hold_ != 0 || archived,
+            "WAL was lost although no node was cloned");
     for (const SimNode& node : nodes_) {
       Require(!node.wal.files.contains(NameAt(gap.end - kSize)) || node.report.wal_floor >= gap.end,
               "a segment was given up that a member can serve");
+    }
+  }
+
+  void CheckRestores() {
+    const History& history = primary().history;
+    backup::Catalog catalog{kSize, history, {}, backups_, false, {}};
+    for (const auto& [name, content] : contents_) {
+      const Lsn start = ParseWalFile(name, kSize).start;
+      catalog.wal_files[bug_ == Bug::kOlderTimelineServed ? NameAt(start) : name] = name;
+    }
+    catalog.TraceWal();
+    for (const backup::BackupSet& one : catalog.backups) {
+      if (!one.restorable() && bug_ != Bug::kBackupCountsAtOnce) {
+        continue;
+      }
+      for (const std::string& name : catalog.Segments(one.start, std::max(one.stop, one.wal_end))) {
+        if (!catalog.wal_files.contains(name)) {
+          return Require(false, "a restore lacks " + name);
+        }
+        Require(CommonEnd(contents_.at(catalog.wal_files.at(name)), history) >=
+                    ParseWalFile(name, kSize).start + kSize,
+                "a restore replays abandoned WAL");
+      }
+      Require(history.EndOf(one.timeline) >= one.stop, "an abandoned backup counts");
     }
   }
 
@@ -325,6 +406,7 @@ class World {
   Bug bug_;
   bool clones_ = false;  // which faults this seed has
   bool loses_ = false;
+  bool paired_ = false;
   uint64_t max_hold_ = 0;
   bool cloned_ = false;  // ... and which have happened
   bool lost_ = false;
@@ -332,6 +414,8 @@ class World {
   failover::TimeNs now_ = 0;
 
   std::array<SimNode, 3> nodes_;
+  SimNode partner_;  // any node of the standby cluster
+  std::optional<Progress> mirrored_;
   std::size_t primary_ = 0;
   Timeline highest_{1};
   Lsn confirmed_;
@@ -341,7 +425,9 @@ class World {
   std::optional<Progress> progress_;
   std::optional<Progress> proposal_;
   Timeline proposed_on_;
-  std::map<std::string, bool> archive_;  // name -> it is empty
+  std::map<std::string, bool> archive_;      // name -> it is empty
+  std::map<std::string, History> contents_;  // of the segments
+  std::vector<backup::BackupSet> backups_;
   bool archive_down_ = false;
   std::string violation_;
 };

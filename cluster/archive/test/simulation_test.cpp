@@ -22,7 +22,12 @@ TEST(ArchiveSimulation, CatchesEachInjectedBug) {
                                        {Bug::kNoHold, "no node was cloned"},
                                        {Bug::kSilentPeerIgnored, "a member can serve"},
                                        {Bug::kFailureIgnored, "is missing"},
-                                       {Bug::kNoFallBack, "is missing"}}) {
+                                       {Bug::kNoFallBack, "is missing"},
+                                       {Bug::kNoEmptyHistory, "history is missing"},
+                                       {Bug::kOnlyReadyFiles, "is missing"},
+                                       {Bug::kStandbyClusterHoldsNothing, "no node was cloned"},
+                                       {Bug::kOlderTimelineServed, "replays abandoned WAL"},
+                                       {Bug::kBackupCountsAtOnce, "a restore lacks"}}) {
     uint64_t seed = 1;
     while (seed <= kSeeds && Simulate(seed, bug).find(violation) == std::string::npos) {
       ++seed;

@@ -1,4 +1,5 @@
 pgquorum_program(pair_sim main.cpp bugs.cpp site.cpp world.cpp LIBS pgquorum_failover_sim)
+pgquorum_test(pair_sim_test pair_sim_test.cpp site.cpp world.cpp LIBS pgquorum_failover_sim)
 if(NOT PGQUORUM_SANITIZE)
-  pgquorum_test(pair_sim_test pair_sim_test.cpp bugs.cpp site.cpp world.cpp LIBS pgquorum_failover_defective)
+  pgquorum_test(pair_sim_bugs_test bugs_test.cpp bugs.cpp site.cpp world.cpp LIBS pgquorum_failover_defective)
 endif()

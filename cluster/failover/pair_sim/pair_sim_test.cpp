@@ -1,4 +1,5 @@
-#include "base/sim/injected.h"
+#include <gtest/gtest.h>
+
 #include "cluster/failover/pair_sim/world.h"
 
 namespace pgquorum::failover::pair_sim {
@@ -10,13 +11,6 @@ TEST(PairSimulator, KeepsItsPromisesInEverySituation) {
     ASSERT_EQ(World(seed, {}, coverage, false).Run(), "") << "seed " << seed;
   }
   EXPECT_EQ(coverage.Missing(), "");
-}
-
-TEST(PairSimulator, CatchesEveryDefect) {
-  for (const std::string& defect : BugNames()) {
-    SCOPED_TRACE(defect);
-    pgquorum::sim::ExpectCaught<World, Coverage>(defect, EnableBug, 3000);
-  }
 }
 
 }  // namespace
