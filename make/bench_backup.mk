@@ -9,3 +9,9 @@ bench-backup: temp-install
 bench-regions: temp-install
 	@scripts/install-deps long
 	@/usr/bin/python3 bench/regions.py $(BUILD) $(if $(JSON),--json)
+
+# A switchover between two clusters, beside Patroni's; five minutes.
+.PHONY: bench-pair
+bench-pair: temp-install
+	@scripts/install-deps long
+	@/usr/bin/python3 bench/pair.py $(BUILD) $(if $(JSON),--json)

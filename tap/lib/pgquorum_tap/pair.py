@@ -47,7 +47,7 @@ def paired(test, nodes=(3, 3), network=None, first=None, **arguments):
 
 
 def await_problem(cluster, node, text):
-    wait_for(lambda: any(text in (problem or "") for (problem,) in cluster.sql("SELECT problem FROM system.dr_status", node=node)),
+    wait_for(lambda: any(text in (said or "") for (said,) in cluster.sql("SELECT problem FROM system.dr_status", node=node)),
              f"the pair's problem is: {text}", errors=NOT_YET)
 
 

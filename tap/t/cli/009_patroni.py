@@ -1,59 +1,25 @@
 #!/usr/bin/python3
 """The migration from Patroni of docs/adoption.md, with Debian's Patroni and its built-in Raft on the loopback interface."""
-import json
 import os
 import shutil
-import subprocess
 
-from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import bindir, pgquorum
-from pgquorum_tap.machine import ACCOUNT, AS_ACCOUNT, Machine, append, as_account
-from pgquorum_tap.ports import free_ports
-
-
-def start_patroni(test, node, port, partners):
-    """Its Raft is at `port` and its HTTP interface at the next. The parameters follow Debian's template."""
-    parameters = {"shared_buffers": "16MB", "max_connections": 120}
-    address, api = f"127.0.0.1:{node.port}", f"127.0.0.1:{port + 1}"
-    append(node.home / "patroni.yml", json.dumps({
-        "scope": "15-main", "name": node.name,
-        "restapi": {"listen": api, "connect_address": api},
-        "raft": {"data_dir": str(node.home / "raft"), "self_addr": f"127.0.0.1:{port}",
-                 "partner_addrs": [f"127.0.0.1:{partner}" for partner in partners]},
-        "bootstrap": {"initdb": ["no-sync", {"auth": "trust"}],
-                      "dcs": {"ttl": 60, "loop_wait": 1, "retry_timeout": 20, "synchronous_mode": True,
-                              "postgresql": {"use_pg_rewind": True, "use_slots": True, "parameters": parameters}}},
-        "postgresql": {"listen": address, "connect_address": address, "use_unix_socket": True, "data_dir": str(node.data),
-                       "bin_dir": str(bindir()), "pgpass": str(node.home / "pgpass"), "basebackup": {"checkpoint": "fast"},
-                       "authentication": {"replication": {"username": "replicator", "password": "secret"},
-                                          "superuser": {"username": ACCOUNT}},
-                       "parameters": {"unix_socket_directories": str(node.home)}}}))
-    with open(node.home / "patroni.log", "w", encoding="utf-8") as log:
-        process = subprocess.Popen([*AS_ACCOUNT, "patroni", node.home / "patroni.yml"], cwd="/", stdin=subprocess.DEVNULL,
-                                   stdout=log, stderr=log)
-    test.on_end(lambda: (process.kill(), process.wait()))
-    return process
+from pgquorum_tap import main
+from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.machine import Machine
+from pgquorum_tap.patroni import await_leader, patronictl, start_patroni
 
 
 def a_patroni_cluster_is_migrated(test):
     if not shutil.which("patroni"):
         test.skip("needs Debian's patroni and python3-pysyncobj")
     nodes = [Machine(test, f"db{i}") for i in (1, 2, 3)]
-    ports = [free_ports(2) for _ in nodes]
-    patronis = [start_patroni(test, node, port, set(ports) - {port}) for node, port in zip(nodes, ports)]
-
-    def find_leader():
-        for node in nodes:
-            if node.sql("SELECT count(*) FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid "
-                        "WHERE NOT temporary AND current_setting('synchronous_standby_names') <> ''") == "2":
-                return node
-        return None
-    leader = wait_for(find_leader, "Patroni has a leader with a synchronous and another replica", 180, (AssertionError,))
+    patronis = start_patroni(test, nodes, ttl=60, loop_wait=1, retry_timeout=20)
+    leader = await_leader(nodes)
     replicas = [node for node in nodes if node is not leader]
     file = leader.sql("CREATE TABLE t AS SELECT 1 AS i", "SELECT pg_relation_filepath('t')")
 
     leader.init("--dry-run")
-    as_account("patronictl", "-c", leader.home / "patroni.yml", "pause", "--wait")
+    patronictl(leader, "pause", "--wait")
     for process in patronis:
         process.terminate()
     for process in patronis:

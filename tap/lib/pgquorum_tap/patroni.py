@@ -1,0 +1,53 @@
+"""Debian's Patroni with its built-in Raft, on the loopback interface."""
+import json
+import subprocess
+
+from .cluster import bindir
+from .machine import ACCOUNT, AS_ACCOUNT, append, as_account
+from .ports import free_ports
+from .waiting import wait_for
+
+
+def _start_member(test, node, port, partners, dcs):
+    """Its Raft is at `port` and its HTTP interface at the next. The parameters follow Debian's template."""
+    parameters = {"shared_buffers": "16MB", "max_connections": 120}
+    address, api = f"127.0.0.1:{node.port}", f"127.0.0.1:{port + 1}"
+    append(node.home / "patroni.yml", json.dumps({
+        "scope": "15-main", "name": node.name,
+        "restapi": {"listen": api, "connect_address": api},
+        "raft": {"data_dir": str(node.home / "raft"), "self_addr": f"127.0.0.1:{port}",
+                 "partner_addrs": [f"127.0.0.1:{partner}" for partner in partners]},
+        "bootstrap": {"initdb": ["no-sync", {"auth": "trust"}],
+                      "dcs": {**dcs, "synchronous_mode": True,
+                              "postgresql": {"use_pg_rewind": True, "use_slots": True, "parameters": parameters}}},
+        "postgresql": {"listen": address, "connect_address": address, "use_unix_socket": True, "data_dir": str(node.data),
+                       "bin_dir": str(bindir()), "pgpass": str(node.home / "pgpass"), "basebackup": {"checkpoint": "fast"},
+                       "authentication": {"replication": {"username": "replicator", "password": "secret"},
+                                          "superuser": {"username": ACCOUNT}},
+                       "parameters": {"unix_socket_directories": str(node.home)}}}))
+    with open(node.home / "patroni.log", "w", encoding="utf-8") as log:
+        process = subprocess.Popen([*AS_ACCOUNT, "patroni", node.home / "patroni.yml"], cwd="/", stdin=subprocess.DEVNULL,
+                                   stdout=log, stderr=log)
+    test.on_end(lambda: (process.kill(), process.wait()))
+    return process
+
+
+def start_patroni(test, nodes, **dcs):
+    """One cluster on these Machines; returns its processes."""
+    ports = [free_ports(2) for _ in nodes]
+    return [_start_member(test, node, port, set(ports) - {port}, dcs) for node, port in zip(nodes, ports)]
+
+
+def await_leader(nodes):
+    def find_leader():
+        for node in nodes:
+            if node.sql("SELECT count(*) FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid "
+                        "WHERE NOT temporary AND (pg_is_in_recovery() "
+                        "OR current_setting('synchronous_standby_names') <> '')") == "2":
+                return node
+        return None
+    return wait_for(find_leader, "Patroni has a leader with two replicas", 180, (AssertionError,))
+
+
+def patronictl(node, *words):
+    as_account("patronictl", "-c", node.home / "patroni.yml", *words)
