@@ -38,7 +38,9 @@ RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_P
 COMMENT ON FUNCTION pgquorum_internal.dr_status() IS 'the row of system.dr_status';
 
 CREATE VIEW system.dr_status AS
-  SELECT *, pg_catalog.pg_last_xact_replay_timestamp() AS last_replayed_commit FROM pgquorum_internal.dr_status();
+  SELECT cluster, role, term, partner, partner_role, primary_node, switching, lag_ms, lag_bytes, last_contact, last_failure,
+         problem, pg_catalog.pg_last_xact_replay_timestamp()::timestamptz AS last_replayed_commit
+  FROM pgquorum_internal.dr_status();
 COMMENT ON VIEW system.dr_status IS 'the pair of clusters as this node sees it; no row outside a pair';
 COMMENT ON COLUMN system.dr_status.role IS 'primary, standby, demoted (has offered its role) or deposed (has met a later primary)';
 COMMENT ON COLUMN system.dr_status.term IS 'rises whenever the primary role is offered or taken';

@@ -19,13 +19,20 @@ def with_orders(test):
 def a_mistake_is_undone(_, cluster):
     wait_for(lambda: cluster.value("SELECT now() > start_time FROM system.recovery_windows"), "the window is open")
     words = {"/mnt/backups": cluster.repository, "2031-05-17 14:30+02": cluster.value("SELECT now()::text")}
-    cluster.sql("DELETE FROM orders WHERE id > 10")
+    cluster.sql("DELETE FROM orders WHERE id > 10; CREATE SCHEMA billing; CREATE TABLE billing.invoices AS SELECT 7")
+    cluster.sql("CREATE DATABASE shop")
+    in_shop = (bindir() / "psql", cluster.node_url("node1") + "&dbname=shop", "-Atc")
+    run(*in_shop, "CREATE TABLE items AS SELECT 8")
     with Runbook("runbooks/undo-a-mistake.md", cluster, replace=words) as book:
         book.run("Get rows back", "node1")
         xid = cluster.value("DROP TABLE orders; SELECT pg_current_xact_id()::text")
         cluster.archive_all()
         assert xid in book.run("Find a drop", "node1").splitlines()[-1].split()
         book.run("Get a table back", "node1", replace={"7312": xid})
+        cluster.sql("DROP SCHEMA billing CASCADE")
+        cluster.sql("DROP DATABASE shop")
+        book.run("Get a schema or a database back", "node1", replace={"7312": xid})
+        assert cluster.value("TABLE billing.invoices") == 7 and run(*in_shop, "TABLE items").stdout == "8\n"
         assert "50" in book.run("Verify", "node1").split()
     assert cluster.value("INSERT INTO orders DEFAULT VALUES RETURNING id") > 50
 

@@ -122,7 +122,8 @@ def random_targets_across_kills_are_consistent(test):
             cluster.await_instances()
             cluster.await_healthy()
             cluster.await_status("ok")
-            points.append((wait_for(lambda: cluster.value(last), "a row", errors=NOT_YET), cluster.mark(f"p{turn}"), cluster.value(last)))
+            before = wait_for(lambda: cluster.value(last), "a row", errors=NOT_YET)
+            points.append((before, cluster.mark(f"p{turn}"), cluster.value(last)))
     finally:
         stop.set()
         load.join()
@@ -136,7 +137,8 @@ def random_targets_across_kills_are_consistent(test):
             "SELECT count(*), max(id), (SELECT max(id) FROM ledger), (TABLE passing), "
             "(SELECT count(relation) FROM system.fusion_check()) FROM orders"))
         shutil.rmtree(f"{data}.fusion")
-        assert least <= count == newest <= most and heap == table <= newest and problems == 0, (target, count, newest, heap, table)
+        assert least <= count == newest <= most and problems == 0, (target, count, newest)
+        assert heap == table <= newest, (target, heap, table)
 
 
 main(a_restore_point_is_exact_and_becomes_a_cluster, flashback_verification_and_an_old_backup_have_the_rows,

@@ -9,6 +9,7 @@ from pgquorum_tap.archive import Archive, write_segment
 from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.operating import await_rows, call, refused, staffed
 from pgquorum_tap.pair import dr, paired
+from pgquorum_tap.web import await_status
 
 
 def two_clusters(test):
@@ -23,7 +24,8 @@ def both_clusters_show_the_pair(_, shared):
     for side, role in ((west, "primary"), (east, "standby")):
         await_rows(side, "SELECT problem, lag_ms < 5000, lag_bytes FROM system.dr_status", [(None, True, 0)], "node2")
         assert json.loads(pgquorum("geo-replication-status", "--json", "--url", side.node_url("node2")).stdout)[0]["role"] == role
-        wait_for(lambda s=side: pgquorum("cluster", "status", "--url", s.node_url("node2"), check=False).returncode == 0, "healthy")
+        wait_for(lambda s=side: pgquorum("cluster", "status", "--url", s.node_url("node2"), check=False).returncode == 0,
+                 "healthy")
         assert side.value("SELECT status FROM system.dr_objectives WHERE (objective, scenario) = ('rpo', 'cluster')",
                           node="node2") == "met"
     assert west.sql("SELECT DISTINCT sync_state FROM pg_stat_replication WHERE application_name LIKE 'standby/%'") == [("async",)]
@@ -95,6 +97,8 @@ def switchovers_lose_nothing(test, shared):
         load.await_acknowledged(10, time.monotonic())
         test.note(f"outage {load.outage(began).milliseconds:.0f} ms")
         assert load.overlap_ms() == 0
+        for node in pair.nodes.values():
+            await_status(node, "/primary", 200 if node.id == pair.await_primary() else 503)
         pair.switch_over("sandbox", node=pair.await_primary())
         load.await_acknowledged(10, time.monotonic())
     Checker(pair, load).check()

@@ -35,10 +35,11 @@ def a_lost_site_returns_and_lists_exactly_its_loss(test):
     west.await_caught_up()
     kill_all(west)
     await_problem(east, "node2", "does not answer")
-    assert "--force" in dr(east, "node2", "promote", check=False).stderr
+    said = dr(east, "node2", "promote", check=False).stderr
+    assert "--force" in said and "last commit that this node has replayed" in said, said
     with Runbook("runbooks/lost-cluster.md", pair, "Take over", "Return", replace={"west": "sandbox"}) as book:
         said = book.run("Take over", "standby/node2")
-        assert "known to be missing" in said and "last commit that this node has replayed" in said, said
+        assert "known to be missing" in said, said
         east.sql("INSERT INTO ledger VALUES (3)")
         start_all(west)
         await_problem(west, "node1", "may have been promoted")

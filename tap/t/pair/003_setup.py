@@ -20,7 +20,8 @@ def the_manual_makes_a_pair_and_wrong_input_does_not(test):
     west, east = test.cluster(ByHand, nodes=1), test.cluster(Unborn, nodes=2)
     west.sql("CREATE ROLE admin LOGIN IN ROLE pgquorum_admin; CREATE TABLE orders AS SELECT 1 AS n")
     first, contact = east.nodes["node1"], west.raft_address(west.nodes["node1"])
-    place = ["--node-id", "e1", "--data", first.data, "--listen", f"{first.host}:{first.port}", "--raft", east.raft_address(first),
+    place = ["--node-id", "e1", "--data", first.data, "--listen", f"{first.host}:{first.port}",
+             "--raft", east.raft_address(first),
              "--cluster-address", contact]
     addresses = {"10.0.0.11:7432": contact, "10.1.0.11:5432": place[5], "10.1.0.11:7432": place[7] + " --socket-directory ''"}
     with Runbook("standby-cluster.md", west, "Set up", "Switch over", replace=addresses) as book:
