@@ -16,7 +16,9 @@ constexpr failover::TimeNs kSaveRetry = 1000 * failover::kMs;
 
 failover::TimeNs PollInterval(const NodeState& state, failover::NodeId node, bool failed) {
   if (state.cluster.pair().switching && state.IsLeader()) {
-    return (failed ? 50 : 5) * failover::kMs;
+    // Writes resume without a demoted cluster, so its questions would only slow the promotion.
+    const bool urgent = !failed && state.cluster.pair().role != failover::PairRole::kDemoted;
+    return (urgent ? 20 : 200) * failover::kMs;
   }
   // A standby measures its lag by the primary's reports.
   return node == state.cluster.appointment().node && !failed
