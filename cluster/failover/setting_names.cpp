@@ -83,6 +83,7 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
     {"enable_adaptive_dop", NameKind::kParameter, "pgquorum.adaptive_dop"},
     {"heartbeat_timeout", NameKind::kParameter, "pgquorum.fusion_heartbeat_timeout"},
     {"load_balance_interval", NameKind::kParameter, "pgquorum.fusion_remaster_interval"},
+    {"master_nodes", NameKind::kParameter, "pgquorum.fusion_master_nodes"},
     {"max_block_transfers_per_sec", NameKind::kParameter, "pgquorum.fusion_max_transfer_rate"},
     {"network_bandwidth_mbps", NameKind::kParameter, "pgquorum.fusion_bandwidth"},
     {"parallel_recovery_threads", NameKind::kParameter, "pgquorum.fusion_recovery_parallelism"},
@@ -100,20 +101,18 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
     {"max_message_size", NameKind::kParameter, "pgquorum.fusion_max_message_size", 1.0 / 1024},
 
     {"consistent_hashing", NameKind::kAlwaysOn, "A hash ring places the masters of pages."},
+    {"service_placement", NameKind::kAlwaysOn, "Routers follow the workload policies."},
     {"tcp_nodelay", NameKind::kAlwaysOn, "No connection between members delays small packets."},
     {"enable_automatic_recovery", NameKind::kAlwaysOn, "The other instances recover a dead one."},
 
     {"node_count", NameKind::kShown, kNewMembers},
 
-    {"master_nodes", NameKind::kElsewhere, "Set virtual_nodes to 0 on the other nodes."},
     {"ocr_location", NameKind::kElsewhere, kOnTheStorage},
     {"quorum_percentage", NameKind::kElsewhere,
-     "More than half of Raft's voters decide. See also min_quorum_size."},
-    {"service_placement", NameKind::kElsewhere,
-     "Place workloads with system.create_workload_policy()."},
+     "More than half of Raft's voters decide. See also min_quorum_size.", 1, "0.5"},
     {"voting_disk_location", NameKind::kElsewhere, kOnTheStorage},
 
-    {"rdma_enabled", NameKind::kPlanned, "an RDMA transport"},
+    {"rdma_enabled", NameKind::kPlanned, "an RDMA transport", 1, "off"},
 });
 
 constexpr auto kDocumentedNames = [] {
@@ -142,7 +141,10 @@ const DocumentedName* FindDocumentedName(std::string_view name) {
   return found == kDocumentedNames.end() ? nullptr : found;
 }
 
-Status CheckDocumentedName(const DocumentedName& name, bool stays_on) {
+Status CheckDocumentedName(const DocumentedName& name, bool unchanged) {
+  if (unchanged && (name.kind == NameKind::kAlwaysOn || name.in_force != nullptr)) {
+    return Status::Ok();
+  }
   const std::string parameter = "parameter \"" + std::string(name.name) + "\"";
   const std::string text(name.text);
   if (name.kind == NameKind::kPlanned) {
@@ -152,8 +154,7 @@ Status CheckDocumentedName(const DocumentedName& name, bool stays_on) {
   if (name.kind != NameKind::kAlwaysOn) {
     return Status::Error("55P02", parameter + " cannot be changed").WithHint(text);
   }
-  return stays_on ? Status::Ok()
-                  : Status::Error("55P02", parameter + " is always on").WithDetail(text);
+  return Status::Error("55P02", parameter + " is always on").WithDetail(text);
 }
 
 std::size_t LoggableLength(std::string_view text) {

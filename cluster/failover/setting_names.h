@@ -26,14 +26,15 @@ struct DocumentedName {
   Kind kind;
   std::string_view text;
   double scale = 1;  // kParameter: from a number without a unit to the parameter's own
+  const char* in_force = nullptr;  // of another kind: the one value that is accepted
 };
 
 std::span<const DocumentedName> DocumentedNames();
 const DocumentedName* FindDocumentedName(std::string_view name);
 
 // The outcome of setting a name that is no kParameter, which never changes anything. It is ok only
-// for a kAlwaysOn that `stays_on`.
-Status CheckDocumentedName(const DocumentedName& name, bool stays_on);
+// for a value that is `unchanged`.
+Status CheckDocumentedName(const DocumentedName& name, bool unchanged);
 
 // The length of the start of `text` that may be logged: an ALTER statement ends after the name of
 // a secret setting. Allocates nothing once Settings::All() has been called.

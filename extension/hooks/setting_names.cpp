@@ -269,12 +269,21 @@ Target Resolve(const char* name) {
              : Target{.documented = documented};
 }
 
+bool IsInForce(const DocumentedName& name, VariableSetStmt* set) {
+  const char* present = name.kind == DocumentedName::Kind::kAlwaysOn ? "on" : name.in_force;
+  if (present == nullptr) {
+    return false;
+  }
+  const char* value = ExtractSetVariableArgs(set);
+  if (bool on = false; parse_bool(value, &on)) {
+    value = on ? "on" : "off";
+  }
+  return strcmp(value, present) == 0;
+}
+
 void CheckDocumented(const DocumentedName& name, VariableSetStmt* set) {
-  bool on = true;
-  const bool stays_on =
-      set->kind != VAR_SET_VALUE || (name.kind == DocumentedName::Kind::kAlwaysOn &&
-                                     parse_bool(ExtractSetVariableArgs(set), &on) && on);
-  pg::Boundary([&] { return failover::CheckDocumentedName(name, stays_on); });
+  const bool unchanged = set->kind != VAR_SET_VALUE || IsInForce(name, set);
+  pg::Boundary([&] { return failover::CheckDocumentedName(name, unchanged); });
 }
 
 PlannedStmt* Translate(PlannedStmt* statement) {

@@ -3,9 +3,13 @@
 #include <netdb.h>
 
 #include <algorithm>
+#include <filesystem>
+#include <iterator>
+#include <sstream>
 
 #include "base/crc32c.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/mount_options.h"
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/engine/storage_lock.h"
@@ -55,6 +59,18 @@ Result<bool> RoleAllowsJoining(const Roster& roster) {
   return primary != nullptr && primary->live() && HotStandbyActive() && WalRcvStreaming() &&
          GetWalRcvFlushRecPtr(nullptr, nullptr) <=
              GetXLogReplayRecPtr(nullptr) + kMaxReplayLagBytes;
+}
+
+uint8_t RingWeight(const char* node) {
+  std::string list = guc::fusion_master_nodes;
+  std::ranges::replace(list, ',', ' ');
+  std::istringstream words(list);
+  const std::vector<std::string> masters(std::istream_iterator<std::string>(words), {});
+  if (!masters.empty() && std::ranges::find(masters, node) == masters.end()) {
+    return 0;
+  }
+  return static_cast<uint8_t>((guc::fusion_virtual_nodes + kVirtualNodesStep - 1) /
+                              kVirtualNodesStep);
 }
 
 Status CheckStorage(const Roster& roster) {
@@ -261,6 +277,12 @@ Result<bool> Joining::SeesMembers(const Roster& roster, const RosterEntry& self)
 }
 
 Result<bool> Joining::Claim(Roster& roster, RosterEntry& self) {
+  std::error_code missing;  // reported by TakeLocks
+  if (Status mounted = CheckMountOptions(std::filesystem::weakly_canonical(Directory(), missing),
+                                         "/proc/self/mounts");
+      !mounted.ok()) {
+    return mounted;
+  }
   if (Status locked = TakeLocks(self); !locked.ok()) {
     return locked;
   }
@@ -304,8 +326,7 @@ Result<std::optional<Roster>> Joining::Propose(Roster roster, Links& links) {
   }
   self.port = links.port();
   self.key = links.key();
-  self.ring_weight =
-      static_cast<uint8_t>((guc::fusion_virtual_nodes + kVirtualNodesStep - 1) / kVirtualNodesStep);
+  self.ring_weight = RingWeight(boot.node_name.data);
   status = status.ok() ? roster.Join(self) : status;
   if (!status.ok()) {
     // The storage may be mounted later. But an earlier proposal may still take effect.

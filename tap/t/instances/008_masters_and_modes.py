@@ -66,8 +66,10 @@ def a_page_that_waits_to_leave_is_protected(_, cluster):
 
 def an_instance_without_virtual_nodes_masters_nothing(_, cluster):
     total = cluster.value("SELECT sum(n) FROM t")
-    for node in ("node2", "node3"):
-        restart_with(cluster, node, "virtual_nodes = 0")
+    restart_with(cluster, "node2", "virtual_nodes = 0")
+    restart_with(cluster, "node3", "master_nodes = node1, node3")
+    assert cluster.value("SELECT virtual_nodes FROM system.fusion_members WHERE node_name = 'node3'") == 256
+    restart_with(cluster, "node3", "master_nodes = 'node1,node30'")
     assert cluster.sql("SELECT virtual_nodes FROM system.fusion_members ORDER BY node_name") == [(256,), (0,), (0,)]
     for node in ("node2", "node3"):
         cluster.sql("UPDATE t SET n = n + 1", node=node)

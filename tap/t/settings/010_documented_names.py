@@ -145,11 +145,12 @@ def keys_of_cache_fusion_and_backups(_, cluster):
         assert [session.show(key) for key in ("cache_size_mb", "node_count")] == ["128", "3"]
         for clause, code in (("affinity_decay = 95", "22023"), ("cache_size_mb = lots", "22023"), ("rdma_enabled = on", "0A000"),
                              ("ocr_location = x", "55P02"), ("voting_disk_location = x", "55P02"),
-                             ("quorum_percentage = 0.3", "55P02"), ("service_placement = on", "55P02")):
+                             ("quorum_percentage = 0.3", "55P02"), ("service_placement = off", "55P02")):
             assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == code, clause
-        for key in ("master_nodes", "max_backup_rate_mbps"):
-            hint = session.error(f"ALTER SYSTEM SET {key} = 1").message_hint
-            assert session.show(re.match(r"Set ([\w.]+)", hint).group(1)), key
+        for in_force in ("quorum_percentage = 0.5", "rdma_enabled = false", "service_placement = true"):
+            session.run(f"ALTER SYSTEM SET {in_force}")
+        hint = session.error("ALTER SYSTEM SET max_backup_rate_mbps = 1").message_hint
+        assert session.show(re.match(r"Set ([\w.]+)", hint).group(1))
 
 
 def names_that_cannot_be_changed(test, cluster):
