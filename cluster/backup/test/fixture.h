@@ -29,7 +29,7 @@ inline BackupSet BackupIn(uint64_t segment, uint32_t timeline = 2) {
 
 inline Catalog CatalogOf(const std::vector<BackupSet>& backups,
                          const std::vector<uint64_t>& segments) {
-  Catalog catalog = {kSegment, {{}, Timeline(2), Lsn()}, {}, backups};
+  Catalog catalog = {kSegment, {{}, Timeline(2), Lsn()}, {}, backups, false, {}};
   for (const uint64_t segment : segments) {
     catalog.wal_files.emplace(SegmentName(2, segment), "");
   }
