@@ -3,3 +3,4 @@ pgquorum_pure_library(pgquorum_base_storage storage/block_tail.cpp storage/file.
 # The file system that loses power: for tests and simulators only.
 pgquorum_pure_library(pgquorum_base_storage_testing storage/memory_file.cpp LIBS pgquorum_base_storage)
 pgquorum_test(base_test test/base_test.cpp test/block_tail_test.cpp test/direct_file_test.cpp LIBS pgquorum_base_storage_testing)
+pgquorum_pure_library(pgquorum_fibers sim/scheduler.cpp LIBS pgquorum_base)

@@ -4,37 +4,18 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
-#include <memory>
 #include <vector>
 
+#include "base/sim/scheduler.h"
 #include "cachefusion/storage/latches.h"
 
 namespace pgquorum::fusion::instances_sim {
 
 inline constexpr uint64_t kUsASecond = 1'000'000;
 
-using Futex = std::atomic<uint32_t>;
-
-class Scheduler {
- public:
-  // All processes have ended.
-  virtual ~Scheduler() = default;
-
-  virtual void Spawn(std::function<void()> process) = 0;
-  // Until a Wake() or the timeout, unless the word is not `seen`.
-  virtual void Sleep(const Futex& word, uint32_t seen, uint64_t timeout_us) = 0;
-  // The word need not exist any more.
-  virtual void Wake(const Futex* word) = 0;
-  // Another process may run here.
-  virtual void Yield() = 0;
-  virtual uint64_t NowUs() = 0;
-
-  void Pause(uint64_t us) { Sleep(Futex(), 0, us); }
-};
-
-// The caller is its first process.
-std::unique_ptr<Scheduler> NewFiberScheduler(uint64_t seed);
+using pgquorum::sim::Futex;
+using pgquorum::sim::NewFiberScheduler;
+using pgquorum::sim::Scheduler;
 
 class ScheduledLatches final : public Latches {
  public:
