@@ -1,6 +1,6 @@
 # The simulators. `make sim SEEDS=100000` runs that many seeds of each; `make sim SIM=fusion SEED=17`
-# replays one with a trace (SIM is raft, failover, pair, fusion, multimaster or router; or instances, whose seeds take far longer).
-SIM ?= raft failover pair fusion multimaster router
+# replays one with a trace (SIM is raft, failover, pair, fusion, multimaster, router or sharding; or instances, whose seeds take far longer).
+SIM ?= raft failover pair fusion multimaster router sharding
 SIM_PROGRAM_raft = $(BUILD)-sim/raftlog/sim/raft_sim
 SIM_PROGRAM_failover = $(BUILD)-sim/cluster/failover/sim/failover_sim
 SIM_PROGRAM_pair = $(BUILD)-sim/cluster/failover/pair_sim/pair_sim
@@ -8,6 +8,7 @@ SIM_PROGRAM_multimaster = $(BUILD)-sim/multimaster/sim/multimaster_sim
 SIM_PROGRAM_fusion = $(BUILD)-sim/cachefusion/sim/fusion_sim
 SIM_PROGRAM_instances = $(BUILD)-sim/cachefusion/service/sim/instances_sim
 SIM_PROGRAM_router = $(BUILD)-sim/cluster/router/sim/router_sim
+SIM_PROGRAM_sharding = $(BUILD)-sim/cluster/sharding/sharding_sim
 
 .PHONY: sim
 sim: deps

@@ -1,0 +1,34 @@
+// Finds deadlocks in the joined lock waits of the coordinator and its groups.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <set>
+
+namespace pgquorum::sharding {
+
+// A transaction of the coordinator. A younger one is greater.
+struct Waiter {
+  int64_t began_us = 0;
+  int32_t pid = 0;
+
+  auto operator<=>(const Waiter&) const = default;
+};
+
+struct WaitEdge {
+  Waiter waiter;
+  Waiter holder;
+  bool remote = false;  // the lock is at a group
+
+  auto operator<=>(const WaitEdge&) const = default;
+};
+using WaitGraph = std::set<WaitEdge>;
+
+// The youngest transaction that waits at a group and lies on a cycle. Servers are asked one after
+// another, so only edges of two successive readings count. PostgreSQL ends purely local cycles.
+std::optional<Waiter> ChooseVictim(const WaitGraph& first, const WaitGraph& second);
+
+}  // namespace pgquorum::sharding
+
+#include "base/pure.h"
