@@ -18,27 +18,13 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/row_facts.h"
-#include "bgworkers/replication/pinned_settings.h"
 #include "bgworkers/replication/remote/conninfo.h"
-#include "bgworkers/replication/stopwatch.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {
 
 namespace {
-
-constexpr long kWakeMs = 1'000;
-
-// Waits on the socket, and obeys interrupts. Returns whether it is ready.
-bool WaitForSocket(PGconn* link, uint32_t events, long timeout_ms) {
-  int woken = WaitLatchOrSocket(
-      MyLatch, static_cast<int>(events | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH),
-      PQsocket(link), timeout_ms, PG_WAIT_EXTENSION);
-  ResetLatch(MyLatch);
-  CHECK_FOR_INTERRUPTS();
-  return (static_cast<uint32_t>(woken) & events) != 0;
-}
 
 void RaiseFailure(const char* what, const char* detail) {
   char* text = pchomp(detail);
@@ -70,27 +56,6 @@ void RaiseResultError(PGconn* link, PGresult* result) {
                   texts[2] == nullptr ? 0 : errhint("%s", texts[2])));
 }
 
-}  // namespace
-
-// Not default_transaction_read_only: target_session_attrs finds the primary by it.
-const char* PinnedOptions() {
-  static const char* options = nullptr;
-  if (options == nullptr) {
-    StringInfoData text;
-    initStringInfo(&text);
-    for (const PinnedSetting& setting : kPinnedSettings) {
-      appendStringInfo(&text, " -c %s=", setting.name);
-      for (const char* c = setting.value; *c != '\0'; ++c) {
-        appendStringInfo(&text, *c == ' ' ? "\\%c" : "%c", *c);
-      }
-    }
-    options = MemoryContextStrdup(TopMemoryContext, text.data);
-  }
-  return options;
-}
-
-namespace {
-
 // libpq's message quotes the word that it cannot parse, which may be part of a password.
 void CheckSyntax(const char* conninfo) {
   PQconninfoOption* parsed = PQconninfoParse(conninfo, nullptr);
@@ -104,35 +69,6 @@ void CheckSyntax(const char* conninfo) {
   }
 }
 
-// libpq applies connect_timeout only where it waits itself.
-bool TryHost(PGconn** link, const char* conninfo, const char* application_name, long timeout_ms,
-             StringInfo failures) {
-  const char* names[] = {"dbname", "application_name", "client_encoding", "options", nullptr};
-  const char* values[] = {conninfo, application_name, GetDatabaseEncodingName(), PinnedOptions(),
-                          nullptr};
-  *link = PQconnectStartParams(names, values, 1);
-  if (*link == nullptr) {
-    ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-  }
-  Stopwatch waited = Stopwatch::Started();
-  PostgresPollingStatusType state = PGRES_POLLING_WRITING;
-  while (PQstatus(*link) != CONNECTION_BAD && state != PGRES_POLLING_OK) {
-    if (state == PGRES_POLLING_FAILED || waited.HasRun(timeout_ms)) {
-      break;
-    }
-    if (WaitForSocket(*link,
-                      state == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,
-                      std::clamp(waited.LeftOf(timeout_ms), 1L, kWakeMs))) {
-      state = PQconnectPoll(*link);
-    }
-  }
-  if (PQstatus(*link) != CONNECTION_OK) {
-    appendStringInfo(failures, "%s%s", PQerrorMessage(*link),
-                     PQstatus(*link) == CONNECTION_BAD ? "" : "timeout expired\n");
-  }
-  return PQstatus(*link) == CONNECTION_OK;
-}
-
 }  // namespace
 
 void OpenLink(PGconn** link, const char* conninfo, const char* application_name) {
@@ -144,7 +80,7 @@ void OpenLink(PGconn** link, const char* conninfo, const char* application_name)
   for (int i = 0; !connected && i < list_length(hosts.conninfos); ++i) {
     CloseLink(link);
     connected = TryHost(link, static_cast<const char*>(list_nth(hosts.conninfos, i)),
-                        application_name, hosts.timeout_ms, &failures);
+                        application_name, PinnedOptions(), hosts.timeout_ms, &failures);
   }
   if (!connected) {
     RaiseFailure("could not connect to the other site", failures.data);

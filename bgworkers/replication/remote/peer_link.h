@@ -2,9 +2,8 @@
 // errors, waits can be interrupted, and whoever opened a link closes it.
 #pragma once
 
-#include "pgcommon/pg.h"
+#include "bgworkers/replication/remote/connect.h"
 
-struct pg_conn;
 struct pg_result;
 
 namespace pgquorum::replication::server {
@@ -14,9 +13,6 @@ namespace pgquorum::replication::server {
 // close.
 void OpenLink(pg_conn** link, const char* conninfo, const char* application_name);
 void CloseLink(pg_conn** link);
-
-// The connection option that sets pinned_settings.h.
-const char* PinnedOptions();
 
 // Waits for one statement. `wanted` is a status of libpq's; anything else raises the other site's
 // error with its SQLSTATE, detail and hint. PQclear() the result.
