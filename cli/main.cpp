@@ -117,10 +117,20 @@ void AddSandboxUp(CLI::App* sandbox, Action& action) {
   up->add_option("--standby-of", options->standby_of,
                  "Directory of a sandbox; the new one is its standby cluster")
       ->excludes("--fusion");
+  up->add_option("--shard-groups", options->shard_groups,
+                 "Further clusters, as shard groups of the database postgres")
+      ->check(CLI::Range(1, kMaxSandboxShards))
+      ->excludes("--standby-of")
+      ->excludes("--hosts")
+      ->excludes("--namespaces");
+  up->add_option("--shard-nodes", options->shard_nodes,
+                 "Nodes of each shard group (default: --nodes)")
+      ->check(CLI::Range(1, 16))
+      ->needs("--shard-groups");
   up->add_flag("--witness", options->witness, "The last node votes and holds no data");
   up->add_option("--timeout", options->timeout_s, "Seconds to wait")->check(CLI::Range(1, 86400));
   up->add_option("--bindir", options->bindir, "Directory of the server's programs");
-  up->callback([=, &action] { action = [=] { return Finish(SandboxUp(*options)); }; });
+  up->callback([=, &action] { action = [=] { return Finish(SandboxUpWithShards(*options)); }; });
 }
 
 void AddSandboxVerbs(CLI::App& app, Action& action) {

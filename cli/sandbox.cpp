@@ -216,6 +216,12 @@ Status SandboxDown(const std::string& dir) {
       return s;
     }
   }
+  for (int number = 1; number <= kMaxSandboxShards; ++number) {
+    const fs::path group = sandbox.value().ShardGroup(number);
+    if (Status s = Exists(group / kFile) ? SandboxDown(group) : Status::Ok(); !s.ok()) {
+      return s;
+    }
+  }
   // Our own files alone: the directory may hold others'.
   for (const SandboxNode& node : sandbox.value().nodes) {
     RemoveQuietly(sandbox.value().Home(node), true);

@@ -4,6 +4,7 @@
 //   DIR/node1/data, state   data and state directory
 //   DIR/node1/keeper.lock   locked by the node's keeper while it lives
 //   DIR/node1/server.log    output of the server
+//   DIR/shard1              the sandbox of a shard group
 //
 // Each node has a keeper: the parent of its postmaster, and by prctl of everything that its
 // postmaster leaves behind. So "the whole node" is what is below the keeper, dead servers are
@@ -22,6 +23,8 @@
 #include "cli/server.h"
 
 namespace pgquorum::cli {
+
+inline constexpr int kMaxSandboxShards = 8;
 
 struct SandboxNode {
   std::string id;
@@ -46,6 +49,7 @@ struct Sandbox {
 
   fs::path Home(const SandboxNode& node) const { return dir / node.id; }
   fs::path FusionStorage() const { return dir / "fusion-storage"; }
+  fs::path ShardGroup(int number) const { return dir / ("shard" + std::to_string(number)); }
   fs::path Data(const SandboxNode& node) const { return Home(node) / "data"; }
   fs::path State(const SandboxNode& node) const { return Home(node) / "state"; }
   fs::path Log(const SandboxNode& node) const { return Home(node) / "server.log"; }
@@ -71,8 +75,13 @@ struct SandboxUpOptions {
   bool witness = false;  // the last node is one
   bool fusion = false;   // all data nodes share a fusion storage
   int timeout_s = 120;
+  int shard_groups = 0;
+  int shard_nodes = 0;  // of each group; 0: as many as `nodes`
 };
+// One cluster.
 Status SandboxUp(const SandboxUpOptions& options);
+// The same, and its shard groups as sandboxes of their own.
+Status SandboxUpWithShards(const SandboxUpOptions& options);
 
 struct SandboxStatusOptions {
   std::string dir;

@@ -141,6 +141,7 @@ std::vector<Verb> ConfigVerbs();
 std::vector<Verb> AlertVerbs();
 std::vector<Verb> RacVerbs();
 std::vector<Verb> RegionVerbs();
+std::vector<Verb> ShardVerbs();
 std::vector<Verb> OtherSpellings();
 Verb DoctorVerb();
 Verb ScriptVerb();

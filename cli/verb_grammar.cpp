@@ -16,6 +16,7 @@ const char* GroupSummary(const std::string& name) {
          : name == "alert"  ? "Alert rules and their state"
          : name == "backup" ? "Backups and their repository"
          : name == "dr"     ? "Regions and disaster recovery"
+         : name == "shard"  ? "Shard groups of distributed tables"
          : name == "rac"    ? "Cache Fusion: several instances on shared storage"
          : name == "config" ? "Settings of the cluster"
                             : "";
@@ -157,7 +158,7 @@ void AddCommonOptions(CLI::App& command, CommonOptions& common) {
 void AddTableVerbs(CLI::App& app, CommonOptions& common, Action& action) {
   for (const std::vector<Verb>& table :
        {NodeVerbs(), ClusterVerbs(), ReportVerbs(), ConfigVerbs(), AlertVerbs(), RacVerbs(),
-        RegionVerbs(), BackupVerbs(), std::vector<Verb>{DoctorVerb(), ScriptVerb()},
+        RegionVerbs(), ShardVerbs(), BackupVerbs(), std::vector<Verb>{DoctorVerb(), ScriptVerb()},
         OtherSpellings(), HelpVerbs(app)}) {
     for (const Verb& verb : table) {
       AddVerb(app, verb, common, action);

@@ -58,6 +58,7 @@ void _PG_init(void) {
   const bool fusion_tables = fusion::server::Configured() || fusion::server::HasHadStorage();
   hooks::InstallQueryPlanner(fusion_tables);
   hooks::InstallPermissions();
+  hooks::InstallSharding();
   hooks::InstallErrorContext();
   if (fusion_tables || member) {
     hooks::InstallObjectAccess(fusion_tables);

@@ -19,6 +19,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/router_memory.h"
 #include "pgcommon/settings_memory.h"
+#include "pgcommon/sharding_memory.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::resources {
@@ -145,6 +146,7 @@ void RequestSharedMemory() {
   RequestAddinShmemSpace(shmem::Size(compat::ProcessSlots()));
   RequestAddinShmemSpace(shmem::SettingsMemorySize());
   RequestAddinShmemSpace(shmem::RouterMemorySize());
+  RequestAddinShmemSpace(sizeof(sharding::SharedMemory));
   RequestAddinShmemSpace(crdt_types::SharedMemorySize());
   RequestAddinShmemSpace(fusion::server::MemoryBytes());
   RequestAddinShmemSpace(replication::server::kSharedBytes);

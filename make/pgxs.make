@@ -1,7 +1,7 @@
 # install, uninstall and installcheck by PostgreSQL's PGXS. The Makefile runs this in a folder of links to what CMake
 # has built, because PGXS has its own idea of `all`, `check` and `clean`.
 EXTENSION = pgquorum
-MODULES = pgquorum pgquorum_worker pgquorum_archive pgquorum_flashback pgquorum_replication pgquorum_publication
+MODULES = pgquorum pgquorum_worker pgquorum_archive pgquorum_flashback pgquorum_replication pgquorum_publication pgquorum_sharding
 MODULES += $(basename $(wildcard pgquorum_gateway.so pgquorum_monitor.so))
 DATA = $(wildcard pgquorum--*.sql)
 SCRIPTS = pgquorum pgquorum-router

@@ -1,5 +1,6 @@
 // The metrics of alerts, multi-master and fusion tables.
 #include "bgworkers/gateway/metrics_page.h"
+#include "pgcommon/sharding_memory.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::gateway {
@@ -145,12 +146,36 @@ void AddMultimaster(const shared::StatsMemory& memory, MetricsPage& page) {
   }
 }
 
+void AddSharding(MetricsPage& page) {
+  using Slot = sharding::CoordinatorSlot;
+  const sharding::SharedMemory& all = sharding::Shared();
+  page.Gauge("sharding_unavailable_groups", all.Sum(&Slot::unavailable_groups),
+             "Shard groups whose primary the coordinator cannot use.");
+  page.Gauge("sharding_undecided_transactions", all.Sum(&Slot::undecidable_branches),
+             "Prepared branches that wait for `system.resolve_transaction`.");
+  page.Gauge("sharding_decisions", all.Sum(&Slot::decisions),
+             "Commit decisions that some group may still need.");
+  page.Gauge("sharding_open_moves", all.Sum(&Slot::open_moves),
+             "Moves that are pending or running.");
+  page.Gauge("sharding_failed_moves", all.Sum(&Slot::failed_moves),
+             "Moves of the latest rebalancing that have failed.");
+  page.Gauge("sharding_pending_changes", all.Sum(&Slot::pending_changes),
+             "Row changes that the running move has yet to copy.");
+  page.Counter("sharding_two_phase_commits_total", all.Sum(&Slot::two_phase_commits),
+               "Commits with several writing servers.");
+  page.Counter("sharding_resolved_branches_total", all.Sum(&Slot::resolved_branches),
+               "Prepared branches that the resolver found without a session.");
+  page.Counter("sharding_deadlocks_total", all.Sum(&Slot::deadlocks),
+               "Deadlocks across shard groups.");
+}
+
 }  // namespace
 
 void AddFeatureMetrics(MetricsPage& page) {
   const shared::StatsMemory& memory = *shmem::AttachStats();
   AddAlerts(memory.alerts, page);
   AddMultimaster(memory, page);
+  AddSharding(page);
   FusionStats fusion;
   memory.fusion.Read(fusion);
   for (const FieldMetric<FusionStats>& metric : kFusionMetrics) {

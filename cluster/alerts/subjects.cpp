@@ -67,6 +67,12 @@ constexpr Subject kSubjects[] = {
      "WAL that the primary has flushed and the node has not"},
     {"replication.lag_ms", Scope::kNode, Type::kNumber,
      "age of the oldest commit that the node has not replayed"},
+    {"sharding.failed_moves", Scope::kCluster, Type::kNumber,
+     "failed rows of system.rebalancing_status"},
+    {"sharding.unavailable_groups", Scope::kCluster, Type::kNumber,
+     "unavailable rows of system.shard_groups"},
+    {"sharding.undecided_transactions", Scope::kCluster, Type::kNumber,
+     "undecided rows of system.distributed_transactions"},
 };
 
 }  // namespace

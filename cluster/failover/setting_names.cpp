@@ -15,7 +15,6 @@ namespace {
 using NameKind = DocumentedName::Kind;
 
 constexpr std::string_view kReplicationPassword = "replication_password";
-constexpr std::string_view kDistributedTables = "distributed tables";
 constexpr std::string_view kNewAddress =
     "Give the address to \"pgquorum node init\" or \"pgquorum cluster join\".";
 constexpr std::string_view kNewMembers =
@@ -29,6 +28,8 @@ constexpr std::string_view kOnTheStorage =
     "The files registry and votes lie in shared_storage_path, which they identify and guard.";
 
 constexpr auto kClusterNames = std::to_array<DocumentedName>({
+    {"distributed_query", NameKind::kParameter, "pgquorum.distributed_query"},
+    {"distributed_query_threshold", NameKind::kParameter, "pgquorum.distributed_query_threshold"},
     {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
     {"parallel_workers", NameKind::kParameter, "max_parallel_workers_per_gather"},
     {"read_from_leader", NameKind::kParameter, "pgquorum.read_from_leader"},
@@ -61,16 +62,14 @@ constexpr auto kClusterNames = std::to_array<DocumentedName>({
      "Choose the cipher in OpenSSL's configuration; see deploy/openssl."},
     {"geo_replication", NameKind::kElsewhere, "Set ha_mode to multi_region."},
     {"max_backup_rate_mbps", NameKind::kElsewhere, "Set backup_max_rate, as in '500MB'."},
+    {"replication_factor", NameKind::kElsewhere,
+     "Each data node of a cluster or shard group is a copy: add or remove nodes."},
     {kReplicationPassword, NameKind::kElsewhere, kByCertificate},
     {"tls_cert_path", NameKind::kElsewhere, kPkiFiles},
     {"tls_key_path", NameKind::kElsewhere, kPkiFiles},
     {"virtual_ip", NameKind::kElsewhere, "Let keepalived hold the address, by the check /primary."},
     {"wal_directory", NameKind::kElsewhere,
      "Give --waldir to \"pgquorum node init\" or \"pgquorum cluster join\"."},
-
-    {"distributed_query", NameKind::kPlanned, kDistributedTables},
-    {"distributed_query_threshold", NameKind::kPlanned, kDistributedTables},
-    {"replication_factor", NameKind::kPlanned, kDistributedTables},
 });
 
 constexpr auto kFusionNames = std::to_array<DocumentedName>({

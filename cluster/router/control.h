@@ -21,6 +21,8 @@ inline constexpr char kRouterUser[] =
 static_assert(sizeof kRouterUser == 64);
 // The start-up parameter with a ProxyLogin, in hexadecimal.
 inline constexpr char kLoginOption[] = "pgquorum.router_login";
+// In its place, the application name of a primary that gives a standby shares of its queries.
+inline constexpr char kQueryShareName[] = "pgquorum query share";
 // SET takes a SessionRestore in hexadecimal, or kLostTransaction.
 inline constexpr char kStateSetting[] = "pgquorum.session_state";
 inline constexpr char kLostTransaction[] = "lost";

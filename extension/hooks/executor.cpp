@@ -27,6 +27,7 @@ extern "C" {
 #include "extension/hooks/query_latency.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/upgrade_guard.h"
+#include "extension/hooks/sharding.h"
 #include "extension/router/pooled_session.h"
 #include "pgcommon/guard.h"
 
@@ -79,6 +80,9 @@ void OnStart(QueryDesc* query, int flags) {
     fusion::server::ShowComparedIndexes(query->plannedstmt);
   }
   on_standby ? StartOnStandby(query, flags) : StartExecutor(query, flags);
+  if (runs && ShardingModule() != nullptr) {
+    ShardingModule()->after_start(query);
+  }
   if (runs && g_fusion && fusion::server::Memory() != nullptr) {
     fusion::server::StopReadingAhead(query->planstate, nullptr);
     if (Inserts(query)) {
@@ -88,11 +92,16 @@ void OnStart(QueryDesc* query, int flags) {
 }
 
 void OnFinish(QueryDesc* query) {
-  fusion::server::NoteWrittenRows(query);
+  if (g_fusion) {
+    fusion::server::NoteWrittenRows(query);
+  }
   if (g_next_finish != nullptr) {
     g_next_finish(query);
   } else {
     standard_ExecutorFinish(query);
+  }
+  if (ShardingModule() != nullptr && Writes(query)) {
+    ShardingModule()->after_run();
   }
 }
 
@@ -128,10 +137,8 @@ void InstallExecutor() {
   g_next_run = ExecutorRun_hook;
   ExecutorRun_hook = OnRun;
   g_fusion = fusion::server::Configured();
-  if (g_fusion) {
-    g_next_finish = ExecutorFinish_hook;
-    ExecutorFinish_hook = OnFinish;
-  }
+  g_next_finish = ExecutorFinish_hook;
+  ExecutorFinish_hook = OnFinish;
 }
 
 }  // namespace pgquorum::hooks

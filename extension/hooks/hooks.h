@@ -13,6 +13,7 @@ void InstallPlanner();         // get_relation_info_hook
 void InstallAuthentication();  // ClientAuthentication_hook
 void InstallRewindSource();    // post_parse_analyze_hook
 void InstallPermissions();     // ExecutorCheckPerms_hook
+void InstallSharding();        // set_rel_pathlist_hook
 void InstallErrorContext();    // emit_log_hook
 
 void InstallQueryPlanner(bool fusion_tables);  // planner_hook

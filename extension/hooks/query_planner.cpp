@@ -1,6 +1,6 @@
 // Dispatcher of planner_hook: plans of standby instances, setval() on servers with multi-master
-// sites, the size functions on servers with fusion tables, the name 'leader', then the hook that
-// was there before, under a PARALLEL hint if there is one.
+// sites, the size functions on servers with fusion tables, the name 'leader', distributed queries,
+// then the hook that was there before, under a PARALLEL hint if there is one.
 #include "extension/fusion/instance/member.h"
 #include "pgcommon/pg.h"
 
@@ -16,6 +16,7 @@ extern "C" {
 #include "extension/hooks/leader_alias.h"
 #include "extension/hooks/own_setval.h"
 #include "extension/hooks/relation_sizes.h"
+#include "extension/hooks/sharding.h"
 #include "extension/router/pooled_session.h"
 #include "pgcommon/guc.h"
 
@@ -26,6 +27,13 @@ namespace {
 planner_hook_type g_next_planner = nullptr;
 bool g_has_sites = false;
 bool g_has_fusion_tables = false;
+
+PlannedStmt* PlanLocally(Query* query, const char* text, int options, ParamListInfo parameters) {
+  auto* next = g_next_planner != nullptr ? g_next_planner : standard_planner;
+  return g_has_fusion_tables
+             ? fusion::server::PlanWithParallelHint(next, query, text, options, parameters)
+             : next(query, text, options, parameters);
+}
 
 PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo parameters) {
   router::server::BeforePlan(text);
@@ -43,10 +51,7 @@ PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo p
     relation_sizes::ReplaceCalls(query);
   }
   leader_alias::Resolve(query);
-  auto* next = g_next_planner != nullptr ? g_next_planner : standard_planner;
-  return g_has_fusion_tables
-             ? fusion::server::PlanWithParallelHint(next, query, text, options, parameters)
-             : next(query, text, options, parameters);
+  return PlanDistributed(PlanLocally, query, text, options, parameters);
 }
 
 }  // namespace

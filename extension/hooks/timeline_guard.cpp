@@ -6,6 +6,7 @@ extern "C" {
 #include "access/xlog.h"
 }
 
+#include "extension/hooks/copy_pace.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::timeline_guard {
@@ -29,6 +30,7 @@ void RefuseIfForeign() {
 
 int PutMessage(char type, const char* data, size_t size) {
   if (type == kCopyData || type == kDataRow) {
+    hooks::PaceCopy();
     RefuseIfForeign();
   }
   return g_next->putmessage(type, data, size);

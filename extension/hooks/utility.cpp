@@ -24,6 +24,7 @@ extern "C" {
 #include "extension/hooks/query_latency.h"
 #include "extension/hooks/read_level.h"
 #include "extension/hooks/replicated_ddl.h"
+#include "extension/hooks/sharding.h"
 #include "extension/router/pooled_session.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"
@@ -111,10 +112,14 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
       read_level::BeforeCopy(castNode(CopyStmt, node));
     }
   }
+  const bool distributed = !IsTransactionControl(node) && BeforeDistributedDdl(call);
   if (EndsPrepared(node)) {
     EndPrepared(call);
   } else {
     replicated_ddl::Run(call, fusion_utility::Run);
+  }
+  if (distributed) {
+    ShardingModule()->after_ddl(node);
   }
   managed_settings::AfterStatement(node);
   router::server::AfterUtility(node);

@@ -8,6 +8,7 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "catalog/pg_authid.h"
 #include "libpq/auth.h"
 #include "miscadmin.h"
 #include "replication/walsender.h"
@@ -26,6 +27,7 @@ extern "C" {
 namespace pgquorum::router::server {
 
 std::optional<Purpose> g_purpose;
+bool g_serves_primary = false;
 
 namespace {
 
@@ -101,6 +103,25 @@ void DetectDeadRouter() {
   }
 }
 
+// The primary gains nothing by it: it writes this standby's catalogs.
+bool AcceptQueryShares(Port& port) {
+  if (port.application_name == nullptr || strcmp(port.application_name, kQueryShareName) != 0 ||
+      strcmp(static_cast<char*>(linitial(port.guc_options)), kLoginOption) == 0) {
+    return false;
+  }
+  static shared::NodeView view;  // too large for the stack
+  const shared::Root& root = *shmem::Attach();
+  if (am_walsender || !RecoveryInProgress() || port.peer_cn == nullptr || !root.node.Read(view) ||
+      view.primary_name.view() != port.peer_cn) {
+    RefuseRouter(ERRCODE_CANNOT_CONNECT_NOW,
+                 "only the primary gives shares of queries to a standby");
+  }
+  g_serves_primary = true;
+  strlcpy(port.user_name, GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false), sizeof kRouterUser);
+  DetectDeadRouter();
+  return true;
+}
+
 }  // namespace
 
 bool AcceptProxyLogin(Port& port) {
@@ -119,6 +140,9 @@ bool AcceptProxyLogin(Port& port) {
     admission::CheckRouterCertificate(port);
   } else if (!PeerIsOwnAccount(port.sock)) {
     RefuseRouter(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION, "it runs under another account");
+  }
+  if (AcceptQueryShares(port)) {
+    return true;
   }
   TakeLoginOption(port);
   g_purpose = g_login->purpose;

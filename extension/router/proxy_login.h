@@ -19,5 +19,7 @@ void CheckProxyIdentity();
 
 // Empty in every session but a router's.
 extern std::optional<Purpose> g_purpose;
+// The session logged in with kQueryShareName. Each request names the role that it runs as.
+extern bool g_serves_primary;
 
 }  // namespace pgquorum::router::server

@@ -161,13 +161,13 @@ BEGIN
   -- First, because a second record of one name would stay in the WAL.
   PERFORM pgquorum_internal.record_restore_point(name, '0/1', pinned, true);
   PERFORM pgquorum_internal.fusion_cut();
-  lsn := pg_create_restore_point(name);
+  lsn := pgquorum_internal.mark_restore_point(name, pinned);
   PERFORM pg_logical_emit_message(true, 'pgquorum restore point', '');  -- so that the commit awaits the quorum
   PERFORM pgquorum_internal.record_restore_point(name, lsn, pinned, false);
   RETURN lsn;
 END
 $$;
-COMMENT ON FUNCTION system.create_restore_point(text, boolean) IS 'marks this moment in the WAL as the target name:NAME';
+COMMENT ON FUNCTION system.create_restore_point(text, boolean) IS 'marks this moment in the WAL as the target name:NAME, also at this database''s shard groups';
 
 CREATE FUNCTION system.drop_restore_point(name text)
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';

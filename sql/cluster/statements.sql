@@ -1,4 +1,4 @@
--- Administration statements, and the functions of those whose capability does not exist yet.
+-- Administration statements.
 
 -- Anybody may call it: the function that a statement stands for checks the caller's rights.
 CREATE FUNCTION system.execute(statement text)
@@ -26,14 +26,5 @@ COMMENT ON FUNCTION system.grant_replication(name) IS 'gives a role the attribut
 REVOKE ALL ON FUNCTION system.grant_replication(name) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.grant_replication(name) TO pgquorum_admin;
 
-CREATE FUNCTION system.rebalance_data(from_nodes text[], to_node text, strategy text DEFAULT 'gradual')
-RETURNS void LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RAISE feature_not_supported USING MESSAGE = 'rebalancing is not supported yet',
-    DETAIL = 'There are no distributed tables: every data node has all rows.';
-END
-$$;
-COMMENT ON FUNCTION system.rebalance_data(text[], text, text) IS 'not supported yet: fails with SQLSTATE 0A000';
-
-REVOKE ALL ON FUNCTION system.remove_node(text, interval, boolean), system.rebalance_data(text[], text, text) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION system.remove_node(text, interval, boolean), system.rebalance_data(text[], text, text) TO pgquorum_admin;
+REVOKE ALL ON FUNCTION system.remove_node(text, interval, boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.remove_node(text, interval, boolean) TO pgquorum_admin;

@@ -1,10 +1,19 @@
 -- The shape of the cluster: new nodes, roles, tags, and who streams from whom.
 
+CREATE FUNCTION pgquorum_internal.add_node(node text, address text, role text, dry_run boolean, ttl interval)
+RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
+REVOKE ALL ON FUNCTION pgquorum_internal.add_node(text, text, text, boolean, interval) FROM PUBLIC;
+
 CREATE FUNCTION system.add_node(node text, address text, role text DEFAULT 'follower',
                                 dry_run boolean DEFAULT false, ttl interval DEFAULT '1 hour')
-RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
+RETURNS text LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN CASE role WHEN 'shard' THEN pgquorum_internal.add_shard_node(node, address, dry_run)
+                   ELSE pgquorum_internal.add_node(node, address, role, dry_run, ttl) END;
+END
+$$;
 COMMENT ON FUNCTION system.add_node(text, text, text, boolean, interval) IS
-  'reserves a name, an address and a role (follower, observer or witness) for a new node, and returns the command to run on its machine; the command holds a secret token';
+  'reserves a name, an address and a role (follower, observer or witness) for a new node, and returns the command to run on its machine; the command holds a secret token. With the role shard, adds the cluster whose primary is there as a shard group';
 
 CREATE FUNCTION system.cancel_add_node(node text)
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';

@@ -12,6 +12,7 @@
 #include "cluster/failover/node_records.h"
 #include "cluster/policy/health_policy.h"
 #include "cluster/stats/node_stats.h"
+#include "pgcommon/sharding_memory.h"
 #include "pgcommon/stats_memory.h"
 
 namespace pgquorum::consensus {
@@ -135,10 +136,10 @@ void ObserveRecovery(const NodeState& state, alerts::Instance& cluster) {
   cluster.Set("dr.missed_objectives", Figure(health.missed_objectives), health.objective_problem);
 }
 
-void ObserveSites(const NodeState& state, alerts::Instance& cluster) {
-  ByteReader in(state.Gossip(state.cluster.appointment().node, kSiteTopic));
-  for (const char* subject :
-       {"multimaster.streams_down", "multimaster.dead_letters", "multimaster.lag_ms"}) {
+void ObservePrimary(const NodeState& state, const char* topic,
+                    std::initializer_list<const char*> subjects, alerts::Instance& cluster) {
+  ByteReader in(state.Gossip(state.cluster.appointment().node, topic));
+  for (const char* subject : subjects) {
     const int64_t figure = in.I64();
     cluster.Set(subject, Figure(in.ok() ? figure : -1));
   }
@@ -220,6 +221,16 @@ std::string SiteGossip(failover::TimeNs now) {
   return known ? out.data() : std::string();
 }
 
+std::string ShardingGossip() {
+  using Slot = sharding::CoordinatorSlot;
+  ByteWriter out;
+  for (const auto figure :
+       {&Slot::unavailable_groups, &Slot::undecidable_branches, &Slot::failed_moves}) {
+    out.I64(sharding::Shared().Sum(figure));
+  }
+  return sharding::Shared().Sum(&Slot::failed_moves) >= 0 ? out.data() : std::string();
+}
+
 alerts::Observation Observe(const NodeState& state, bool has_quorum, bool judge_unheard) {
   alerts::Observation seen;
   int healthy = 0;
@@ -244,7 +255,13 @@ alerts::Observation Observe(const NodeState& state, bool has_quorum, bool judge_
     ObserveBackups(state, seen.cluster);
   }
   ObserveRecovery(state, seen.cluster);
-  ObserveSites(state, seen.cluster);
+  ObservePrimary(state, kSiteTopic,
+                 {"multimaster.streams_down", "multimaster.dead_letters", "multimaster.lag_ms"},
+                 seen.cluster);
+  ObservePrimary(
+      state, kShardingTopic,
+      {"sharding.unavailable_groups", "sharding.undecided_transactions", "sharding.failed_moves"},
+      seen.cluster);
   ObserveFailovers(state.cluster, seen.failovers);
   return seen;
 }

@@ -137,6 +137,7 @@ failover::TimeNs AlertTask::Step(const NodeState& state, TaskHost& host) {
   const bool in_use = stays && engine_->catalog().in_use();
   host.Gossip(alerts::kGossipTopic, in_use ? alerts::Encode(engine_->beacon()) : "");
   host.Gossip(kSiteTopic, in_use ? SiteGossip(state.Now()) : "");
+  host.Gossip(kShardingTopic, in_use ? ShardingGossip() : "");
   Report();
   return now + (engine_->busy() ? kBusyAlertInterval : kAlertInterval);
 }

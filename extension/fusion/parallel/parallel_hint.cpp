@@ -173,6 +173,14 @@ void SetDop(Plan*& plan, int dop, bool spread) {
 
 }  // namespace
 
+int HintedDop(const Query* query, const char* text) {
+  const char* hint = FindHint(query, text);
+  return hint == nullptr ? 0 : pg::Boundary([&]() -> Result<int> {
+    const Result<int> asked = ParseParallelHint(hint, guc::default_dop);
+    return asked.ok() ? std::min(asked.value(), guc::max_dop) : 0;
+  });
+}
+
 PlannedStmt* PlanWithParallelHint(planner_hook_type planner, Query* query, const char* text,
                                   int options, ParamListInfo parameters) {
   if (g_displaced != nullptr) {  // the query of a function that the planner evaluates

@@ -85,6 +85,7 @@ class Cluster:
     read and write fusion tables."""
 
     routers = False  # their control connections would be in the way of tests that count sessions
+    more_options = ()  # of sandbox up
 
     def __init__(self, nodes=3, network=None, supervise=False, settings=None, directory=None, port=None, timeout=120,
                  witness=False, fusion=False, standby_of=None):
@@ -118,6 +119,7 @@ class Cluster:
             words.append("--fusion")
         if self._standby_of:
             words += ["--standby-of", self._standby_of.directory]
+        words += self.more_options
         has_routers = (bindir() / "pgquorum-router").exists()  # release 0.1.0 refuses their settings
         unrouted = {"pgquorum.router_port": 0, "pgquorum.router_read_port": 0} if has_routers and not self.routers else {}
         for name, value in {**unrouted, **self._settings}.items():

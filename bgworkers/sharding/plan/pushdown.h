@@ -1,0 +1,18 @@
+// Replaces query levels by fragments before PostgreSQL plans them. What is left reads the tables
+// through paths.h, and gives the same answer.
+#pragma once
+
+#include "bgworkers/sharding/coordinator.h"
+#include "bgworkers/sharding/plan/merge.h"
+#include "bgworkers/sharding/plan/scan_plan.h"
+
+namespace pgquorum::sharding {
+
+PlannedStmt* PlanWithFragments(Query* query, const PlanRequest& request);
+
+// For a level whose FROM is partitioned. Sets the plan's route and inputs.
+Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& plan);
+// Turns `query` into the merging query, which still locks all tables and checks their privileges.
+void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows);
+
+}  // namespace pgquorum::sharding

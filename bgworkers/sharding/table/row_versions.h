@@ -1,0 +1,20 @@
+// The executor names a row by a tid, which has no room for a chunk. So the transaction keeps each
+// row that it may change, lock or pass to a trigger, and the tid is the position of that copy.
+#pragma once
+
+#include "bgworkers/sharding/protocol.h"
+
+namespace pgquorum::sharding {
+
+struct RowVersion {
+  int group = 0;             // of a reference table's row; otherwise the key tells
+  ItemPointerData tid = {};  // in the chunk
+  std::string_view row;
+};
+
+ItemPointerData KeepRow(const RowVersion& version);
+// Its bytes are allocated in the current memory context.
+RowVersion KeptRow(const ItemPointerData& tid);
+void ForgetRows(bool commits);
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,66 @@
+// How the preloaded library and the module of distributed tables call each other. The module links
+// libpq, so a process loads it only on first use.
+#pragma once
+
+#include "pgcommon/pg.h"
+#include "pgcommon/version.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "executor/execdesc.h"
+#include "optimizer/paths.h"
+#include "optimizer/planner.h"
+}
+
+namespace pgquorum::sharding {
+
+inline constexpr char kModule[] = "$libdir/pgquorum_sharding";
+inline constexpr char kAccessMethod[] = "distributed";
+
+struct PlanRequest {
+  planner_hook_type planner;
+  const char* text;
+  int options;
+  ParamListInfo parameters;
+  int parallel;  // processes that the user asked for; 0: did not ask
+
+  PlannedStmt* Plan(Query* query) const { return planner(query, text, options, parameters); }
+};
+
+struct ModuleHooks {
+  PlannedStmt* (*plan)(Query*, const PlanRequest&);
+  set_rel_pathlist_hook_type set_paths;
+  void (*after_start)(QueryDesc*);
+  void (*after_run)();
+  void (*before_ddl)(Node*);
+  void (*after_ddl)(Node*);
+  bool (*has_changes)();
+  // Before the write gate. True: the local commit decides for several groups.
+  bool (*prepare)(XactEvent);
+  // After the write gate, at each event.
+  void (*on_transaction)(XactEvent);
+  void (*on_subtransaction)(SubXactEvent);
+};
+
+// The preloaded library's, under the rendezvous variable kModule.
+struct Bridge {
+  const char* version;
+  void (*refuse_writes)();
+  bool (*gate_is_open)();
+  void (*redirect_to_primary)();
+  bool (*is_routed)();
+  bool (*serves_primary)();  // the session runs shares of the primary's queries
+  const bool* distributed_query;
+  const bool* atomic_reads;
+  const int* threshold_rows;
+  const int* broadcast_limit_kb;
+  const int* timeout_ms;
+  const ModuleHooks* module;  // set by the module
+};
+
+inline Bridge* FindBridge() {
+  static void** const variable = find_rendezvous_variable(kModule);
+  return static_cast<Bridge*>(*variable);
+}
+
+}  // namespace pgquorum::sharding

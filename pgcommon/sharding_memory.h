@@ -1,0 +1,68 @@
+// What the sessions and workers of a coordinator share (bgworkers/sharding).
+#pragma once
+
+#include <array>
+#include <atomic>
+
+#include "cluster/sharding/group_set.h"
+#include "pgcommon/attach.h"
+
+namespace pgquorum::sharding {
+
+struct GroupSlot {
+  // Sessions use the group only while settled > doubts, which is false after a start.
+  std::atomic<uint64_t> doubts;
+  std::atomic<uint64_t> settled;
+  std::atomic<uint64_t> timeline;  // of the primary that the resolver reached last
+};
+
+// A database that has shard groups.
+struct CoordinatorSlot {
+  std::atomic<Oid> database;  // 0: the slot is free
+  std::atomic<int32_t> resolver_pid;
+  std::atomic<int32_t> mover_pid;
+  std::atomic<int32_t> victim_pid;  // of a deadlock, with the start of its transaction
+  std::atomic<int64_t> victim_began_us;
+  std::atomic<uint64_t> unreachable;  // a GroupSet
+  std::array<GroupSlot, kMaxGroups> groups;
+
+  // For metrics and alerts.
+  std::atomic<int64_t> unavailable_groups;
+  std::atomic<int64_t> undecidable_branches;
+  std::atomic<int64_t> decisions;
+  std::atomic<int64_t> open_moves;
+  std::atomic<int64_t> failed_moves;
+  std::atomic<int64_t> pending_changes;
+  std::atomic<int64_t> two_phase_commits;
+  std::atomic<int64_t> resolved_branches;
+  std::atomic<int64_t> deadlocks;
+};
+
+struct SharedMemory {
+  std::atomic<bool> launched;  // false asks the consensus worker to start missing resolvers
+  // The consensus worker's: Coordinator::lossless_since, and then the epoch for which that holds.
+  std::atomic<uint64_t> lossless_since;
+  std::atomic<uint64_t> judged_epoch;
+  std::atomic<int> copy_percent;  // the share of time in which a joining follower copies; 0: all
+  std::array<CoordinatorSlot, 16> coordinators;
+
+  // Over all databases; -1 if none has shard groups.
+  int64_t Sum(std::atomic<int64_t> CoordinatorSlot::*figure) const {
+    int64_t sum = -1;
+    for (const CoordinatorSlot& slot : coordinators) {
+      sum = OidIsValid(slot.database) ? Max(sum, 0) + slot.*figure : sum;
+    }
+    return sum;
+  }
+};
+
+inline SharedMemory& Shared() {
+  static SharedMemory* memory = nullptr;
+  if (memory == nullptr) {
+    memory = shmem::AttachOrCreate<SharedMemory>("pgquorum sharding", sizeof(SharedMemory),
+                                                 [](SharedMemory&) {});
+  }
+  return *memory;
+}
+
+}  // namespace pgquorum::sharding

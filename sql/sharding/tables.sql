@@ -1,0 +1,114 @@
+-- Distributed tables: what a table's owner calls.
+
+-- `key` is NULL for a reference table.
+CREATE FUNCTION pgquorum_internal.register_distribution(target regclass, reference boolean, key name, chunks integer)
+RETURNS regclass SECURITY DEFINER LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  key_number integer;
+  number integer;
+  place integer;
+BEGIN
+  IF target IS NULL OR NOT reference AND (key IS NULL OR chunks IS NULL OR chunks NOT BETWEEN 1 AND 256) THEN
+    RAISE invalid_parameter_value USING MESSAGE = 'a distribution needs a table, a key, and 1 to 256 chunks';
+  ELSIF NOT EXISTS (SELECT FROM pg_class WHERE oid = target AND pg_has_role(session_user, relowner, 'MEMBER')) THEN
+    RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', target);
+  END IF;
+  EXECUTE format('LOCK TABLE ONLY %s', target);
+  PERFORM pgquorum_internal.begin_chunk_change();
+  key_number := (SELECT attnum FROM pg_attribute WHERE attrelid = target AND attname = key AND attnum > 0);
+  IF NOT reference AND key_number IS NULL THEN
+    RAISE undefined_column USING MESSAGE = format('table %s has no column "%s"', target, key);
+  ELSIF EXISTS (SELECT FROM pgquorum_internal.shard_table WHERE relid = target) THEN
+    RAISE duplicate_object USING MESSAGE = format('table %s is distributed already', target),
+      HINT = 'Call system.undistribute_table() first.';
+  ELSIF NOT EXISTS (SELECT FROM pgquorum_internal.shard_group WHERE active) THEN
+    RAISE object_not_in_prerequisite_state USING MESSAGE = 'this database has no shard groups',
+      HINT = 'Add one with system.add_shard_group().';
+  END IF;
+  INSERT INTO pgquorum_internal.shard_table VALUES (target, nextval('pgquorum_internal.shard_table_id'), coalesce(key_number, 0), chunks);
+  PERFORM pgquorum_internal.check_distributable(target);
+  FOR number IN SELECT generate_series(0, chunks - 1) EXCEPT SELECT chunk FROM pgquorum_internal.shard_chunk ORDER BY 1 LOOP
+    INSERT INTO pgquorum_internal.shard_chunk
+    SELECT number, id FROM pgquorum_internal.shard_group WHERE active
+    ORDER BY (SELECT count(*) FROM pgquorum_internal.shard_chunk WHERE group_id = id), id LIMIT 1 RETURNING group_id INTO place;
+    PERFORM pgquorum_internal.at_group(place, format(
+      'SELECT pgquorum_internal.shard_create_chunk(%s); INSERT INTO pgquorum_internal.shard_owned VALUES (%1$s)', number));
+  END LOOP;
+  RETURN target;
+END
+$$;
+
+-- With the caller's rights.
+CREATE FUNCTION pgquorum_internal.rewrite_table(target regclass, distributed boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT distributed AND NOT EXISTS (SELECT FROM pg_class c JOIN pg_am m ON m.oid = relam WHERE c.oid = target AND amname = 'distributed') THEN
+    RAISE wrong_object_type USING MESSAGE = format('%s is not a distributed table', coalesce(target::text, 'NULL'));
+  END IF;
+  EXECUTE format('ALTER TABLE %s SET ACCESS METHOD %s', target, CASE WHEN distributed THEN 'distributed' ELSE 'heap' END);
+  EXECUTE format('ANALYZE %s', target);
+END
+$$;
+
+-- These bodies are parsed here, so their callers need no access to the internal schema.
+CREATE FUNCTION system.distribute_table(relation regclass, key name, chunks integer DEFAULT 32) RETURNS void LANGUAGE sql
+RETURN pgquorum_internal.rewrite_table(pgquorum_internal.register_distribution(relation, false, key, chunks), true);
+COMMENT ON FUNCTION system.distribute_table(regclass, name, integer) IS
+  'for the owner: moves a table''s rows to the shard groups, by the hash of a column; locks the table meanwhile';
+
+CREATE FUNCTION system.create_reference_table(relation regclass) RETURNS void LANGUAGE sql
+RETURN pgquorum_internal.rewrite_table(pgquorum_internal.register_distribution(relation, true, NULL, 0), true);
+COMMENT ON FUNCTION system.create_reference_table(regclass) IS 'for the owner: keeps a copy of all of a table''s rows at every shard group';
+
+CREATE FUNCTION system.undistribute_table(relation regclass) RETURNS void LANGUAGE sql
+RETURN pgquorum_internal.rewrite_table(relation, false);
+COMMENT ON FUNCTION system.undistribute_table(regclass) IS 'for the owner: moves the rows of a distributed or reference table back here';
+
+CREATE FUNCTION system.chunk_of(relation regclass, key text) RETURNS integer STABLE SECURITY DEFINER
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  query CONSTANT text := (
+    SELECT format('SELECT pgquorum_internal.chunk_of_key($1::%s, %s)', format_type(pgquorum_internal.storage_type(atttypid), -1), chunks)
+    FROM pgquorum_internal.shard_table t JOIN pg_attribute ON attrelid = relid AND attnum = t.key WHERE relid = relation);
+  chunk integer;
+BEGIN
+  IF query IS NULL THEN
+    RAISE wrong_object_type USING MESSAGE = format('%s has no distribution key', coalesce(relation::text, 'NULL'));
+  END IF;
+  EXECUTE query INTO chunk USING key;
+  RETURN chunk;
+END
+$$;
+COMMENT ON FUNCTION system.chunk_of(regclass, text) IS 'the chunk that holds the rows with this value of the distribution key';
+
+CREATE FUNCTION pgquorum_internal.chunk_sizes() RETURNS TABLE (chunk integer, table_id integer, bytes bigint) SECURITY DEFINER
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT (size -> 0)::int, substr(size ->> 1, 2)::int, (size ->> 2)::bigint
+  FROM pgquorum_internal.shard_group, jsonb_array_elements(CASE pgquorum_internal.group_status(id) WHEN 'available'
+    THEN pgquorum_internal.at_group(id, 'SELECT pgquorum_internal.shard_sizes()', false)::jsonb END) size
+$$;
+
+CREATE VIEW system.distributed_tables AS
+SELECT relid::regclass AS table_name, attname AS distribution_key, nullif(chunks, 0) AS chunks, bytes
+FROM pgquorum_internal.shard_table LEFT JOIN pg_catalog.pg_attribute ON attrelid = relid AND attnum = key
+LEFT JOIN (SELECT table_id, sum(bytes)::bigint AS bytes FROM pgquorum_internal.chunk_sizes() GROUP BY 1) sizes ON table_id = id;
+COMMENT ON VIEW system.distributed_tables IS 'the distributed and reference tables of this database';
+COMMENT ON COLUMN system.distributed_tables.distribution_key IS 'NULL for a reference table';
+COMMENT ON COLUMN system.distributed_tables.bytes IS 'with indexes, at the groups that are available';
+
+CREATE VIEW system.chunks AS
+SELECT chunk AS chunk_id, name AS shard_group, bytes
+FROM pgquorum_internal.shard_chunk JOIN pgquorum_internal.shard_group ON id = group_id
+LEFT JOIN (SELECT chunk, sum(bytes)::bigint AS bytes FROM pgquorum_internal.chunk_sizes() GROUP BY 1) sizes USING (chunk);
+COMMENT ON VIEW system.chunks IS 'where each chunk is; the chunks of one number are together, for all tables';
+
+REVOKE ALL ON FUNCTION pgquorum_internal.register_distribution, pgquorum_internal.rewrite_table, pgquorum_internal.chunk_sizes FROM
+  PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.register_distribution, pgquorum_internal.rewrite_table TO PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.chunk_sizes TO pgquorum_monitor;
+REVOKE ALL ON FUNCTION system.distribute_table(regclass, name, integer), system.create_reference_table(regclass),
+  system.undistribute_table(regclass), system.chunk_of(regclass, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.distribute_table(regclass, name, integer), system.create_reference_table(regclass),
+  system.undistribute_table(regclass), system.chunk_of(regclass, text) TO PUBLIC;
+REVOKE ALL ON system.distributed_tables, system.chunks FROM PUBLIC;
+GRANT SELECT ON system.distributed_tables, system.chunks TO pgquorum_monitor;
