@@ -22,6 +22,14 @@ inline void RunToEnd(QueryDesc* query) {
 #endif
 }
 
+inline WaitEventSet* CreateSessionWaitSet(int events) {
+#if PG_VERSION_NUM >= 170000
+  return CreateWaitEventSet(nullptr, events);
+#else
+  return CreateWaitEventSet(TopMemoryContext, events);
+#endif
+}
+
 // Which indexes a new row version needs entries in; zero for none.
 #if PG_VERSION_NUM >= 160000
 using UpdatedIndexes = TU_UpdateIndexes;

@@ -158,11 +158,12 @@ KeyHash::KeyHash(Oid type, int chunks)
     : hash_(&lookup_type_cache(type, TYPECACHE_HASH_PROC_FINFO)->hash_proc_finfo),
       chunks_(chunks) {}
 
-// All deterministic collations hash text alike.
+// All deterministic collations hash text alike. Without the mixing, a chunk's keys would share the
+// low bits by which a hash join chooses its buckets. Stored rows depend on this function.
 int KeyHash::ChunkOf(Datum key, bool is_null) const {
-  return is_null ? 0
-                 : static_cast<int>(DatumGetUInt32(FunctionCall1Coll(hash_, C_COLLATION_OID, key)) %
-                                    static_cast<uint32>(chunks_));
+  const uint64 hash = is_null ? 0 : DatumGetUInt32(FunctionCall1Coll(hash_, C_COLLATION_OID, key));
+  constexpr uint64 kGoldenRatio = 0x9E3779B97F4A7C15;
+  return static_cast<int>((hash * kGoldenRatio >> 32) % static_cast<uint64>(chunks_));
 }
 
 Oid HashFamily(Oid type) {

@@ -157,6 +157,30 @@ groups:
           summary: "{{ $labels.instance }} uses more than 80 % of max_connections"
           description: "New clients are refused at the limit."
 
+      - alert: ShardGroupUnavailable
+        expr: max by (cluster) (pgquorum_sharding_unavailable_groups) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} cannot reach a shard group"
+          description: "system.shard_groups names it."
+
+      - alert: TransactionUndecided
+        expr: max by (cluster) (pgquorum_sharding_undecided_transactions) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has an undecided distributed transaction"
+          description: "It holds locks until system.resolve_transaction() is called."
+
+      - alert: ChunkMoveFailed
+        expr: max by (cluster) (pgquorum_sharding_failed_moves) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} could not move a chunk"
+          description: "system.rebalancing_status gives the reason."
+
       - alert: ArchiveFailing
         expr: max by (cluster) (pgquorum_archive_working) == 0
         for: 5m

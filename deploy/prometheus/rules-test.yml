@@ -300,6 +300,51 @@ tests:
               summary: "n1 uses more than 80 % of max_connections"
               description: "New clients are refused at the limit."
 
+  - name: ShardGroupUnavailable
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_sharding_unavailable_groups{cluster="a",instance="n1"}', values: 1+0x3}
+      - {series: 'pgquorum_sharding_unavailable_groups{cluster="b",instance="n9"}', values: 0+0x3}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: ShardGroupUnavailable, exp_alerts: []}
+      - eval_time: 1m
+        alertname: ShardGroupUnavailable
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: a}
+            exp_annotations:
+              summary: "Cluster a cannot reach a shard group"
+              description: "system.shard_groups names it."
+
+  - name: TransactionUndecided
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_sharding_undecided_transactions{cluster="a",instance="n1"}', values: 1+0x3}
+      - {series: 'pgquorum_sharding_undecided_transactions{cluster="b",instance="n9"}', values: 0+0x3}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: TransactionUndecided, exp_alerts: []}
+      - eval_time: 1m
+        alertname: TransactionUndecided
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: a}
+            exp_annotations:
+              summary: "Cluster a has an undecided distributed transaction"
+              description: "It holds locks until system.resolve_transaction() is called."
+
+  - name: ChunkMoveFailed
+    interval: 1m
+    input_series:
+      - {series: 'pgquorum_sharding_failed_moves{cluster="a",instance="n1"}', values: 1+0x3}
+      - {series: 'pgquorum_sharding_failed_moves{cluster="b",instance="n9"}', values: 0+0x3}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: ChunkMoveFailed, exp_alerts: []}
+      - eval_time: 1m
+        alertname: ChunkMoveFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a}
+            exp_annotations:
+              summary: "Cluster a could not move a chunk"
+              description: "system.rebalancing_status gives the reason."
+
   - name: ArchiveFailing
     interval: 1m
     input_series:

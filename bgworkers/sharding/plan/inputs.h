@@ -8,9 +8,8 @@
 
 namespace pgquorum::sharding {
 
-// Gives `from` a range table in which the inputs replace these entries of `query`. False if joining
-// at the coordinator would move fewer rows, or an entry cannot be sent.
-bool PlanInputs(Query* query, Query* from, const Movement& movement, const Locus& locus,
-                ScanPlan& plan);
+// Makes `from`, the FROM clause of `query`, partitioned: its range table gets inputs in place of the
+// entries that have to move. Fails if joining at the coordinator would move fewer rows.
+Locus PartitionJoin(Query* query, Query* from, const Colocation& colocation, ScanPlan& plan);
 
 }  // namespace pgquorum::sharding

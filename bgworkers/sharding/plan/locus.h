@@ -26,7 +26,8 @@ struct Locus {
 // What has to be sent to the groups for a FROM clause to be partitioned.
 struct Movement {
   List* entries = NIL;  // range table indexes
-  int anchor = 0;       // the entry that stays; 0 for a join
+  int anchor = 0;       // the largest entry, which usually stays; 0 for a join
+  bool rehash = false;  // in: partition by a column that joins the anchor, not by its key
 };
 
 struct Colocation {

@@ -205,11 +205,8 @@ Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& pla
   }
   Query* from = FromClauseOf(query);
   from->jointree->quals = AllOf(shipped);
-  Movement movement;
-  const Locus locus = colocation.OfJoinTree(from, AsNode(from->jointree), NIL,
-                                            colocation.split == nullptr ? &movement : nullptr);
-  if (!locus.partitioned() ||
-      (movement.entries != NIL && !PlanInputs(query, from, movement, locus, plan))) {
+  const Locus locus = PartitionJoin(query, from, colocation, plan);
+  if (!locus.partitioned()) {
     return {};
   }
   for (Node* condition : Each(with_subquery)) {

@@ -64,6 +64,15 @@ bool ScansAllOf(const Plan* plan, int index) {
          ScansAllOf(plan->lefttree, index) || ScansAllOf(plan->righttree, index);
 }
 
+int PlannedWorkers(const Plan* plan) {
+  for (; plan != nullptr; plan = plan->lefttree) {
+    if (IsA(plan, Gather) || IsA(plan, GatherMerge)) {
+      return IsA(plan, Gather) ? reinterpret_cast<const Gather*>(plan)->num_workers : reinterpret_cast<const GatherMerge*>(plan)->num_workers;
+    }
+  }
+  return 0;
+}
+
 // The scan replaces the first two parameters. No query has these values.
 void RestrictToRange(Query* fragment, int index, ScanPlan& plan) {
   List* conditions = Conjuncts(fragment->jointree->quals);
@@ -99,7 +108,9 @@ PlannedStmt* PlanOverStandbys(Query* query, const PlanRequest& request) {
   ScanPlan plan;
   plan.spec.parallel = request.parallel;
   plan.spec.split = rt_fetch(index, query->rtable)->relid;
-  const Split split = ScansAllOf(local->planTree, index)
+  // Each node adds one process, which must not be fewer than this one has by itself.
+const bool pays = ScansAllOf(local->planTree, index) && PlannedWorkers(local->planTree) <= list_length(ReadyStandbys()) + 1;
+const Split split = pays
                           ? SplitPartitioned(query, {.split = rt_fetch(index, query->rtable)}, plan)
                           : Split();
   if (split.fragment == nullptr || !split.fragment->hasAggs) {

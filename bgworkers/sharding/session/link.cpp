@@ -2,6 +2,7 @@
 
 #include "bgworkers/replication/remote/connect.h"
 #include "bgworkers/replication/remote/conninfo.h"
+#include "pgcommon/compat_executor.h"
 
 #include <cinttypes>
 
@@ -79,6 +80,9 @@ bool Link::OpenGroup(const GroupAddress& address, StringInfo failures) {
 }
 
 void Link::Close() {
+if (input_ != nullptr) {
+FreeWaitEventSet(std::exchange(input_, nullptr));
+}
   PQfinish(std::exchange(connection_, nullptr));
   busy_ = false;
   timeline_ = 0;
@@ -122,13 +126,26 @@ bool Link::Poll() {
   return alive && PQstatus(connection_) == CONNECTION_OK && !EndsService(result_);
 }
 
+bool Link::AwaitInput(long timeout_ms) {
+  if (input_ == nullptr) {
+    input_ = compat::CreateSessionWaitSet(3);
+    AddWaitEventToSet(input_, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, nullptr);
+    AddWaitEventToSet(input_, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, nullptr, nullptr);
+    AddWaitEventToSet(input_, WL_SOCKET_READABLE, PQsocket(connection_), nullptr, nullptr);
+  }
+  WaitEvent event = {};
+  WaitEventSetWait(input_, timeout_ms, &event, 1, PG_WAIT_EXTENSION);
+  ResetLatch(MyLatch);
+  CHECK_FOR_INTERRUPTS();
+  return event.events == WL_SOCKET_READABLE;
+}
+
 bool Link::Await(long timeout_ms) {
   for (const Stopwatch waited = Stopwatch::Started(); busy_ && !waited.HasRun(timeout_ms);) {
-    const int unsent = PQflush(connection_);
-    const uint32 events = WL_SOCKET_READABLE | (unsent > 0 ? WL_SOCKET_WRITEABLE : 0);
-    if (unsent < 0 || PQsocket(connection_) < 0 ||
-        (remote::WaitForSocket(connection_, events, Max(waited.LeftOf(timeout_ms), 1)) &&
-         !Poll())) {
+    const int unsent = PQsocket(connection_) < 0 ? -1 : PQflush(connection_);
+    const long left_ms = Max(waited.LeftOf(timeout_ms), 1);
+    const bool ready = unsent == 0 ? AwaitInput(left_ms) : unsent > 0 && remote::WaitForSocket(connection_, WL_SOCKET_READABLE | WL_SOCKET_WRITEABLE, left_ms);
+    if (unsent < 0 || (ready && !Poll())) {
       Close();
     }
   }

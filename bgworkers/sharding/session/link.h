@@ -49,10 +49,12 @@ class Link {
  private:
   void Sent(int outcome);
   bool Poll();
+bool AwaitInput(long timeout_ms);
 
   PGconn* connection_ = nullptr;
   PGresult* result_ = nullptr;
-  uint64 timeline_ = 0;
+  WaitEventSet* input_ = nullptr;  // kept, because making one takes five system calls
+uint64 timeline_ = 0;
   Size fingerprint_ = 0;
   bool busy_ = false;
 };

@@ -20,6 +20,8 @@ const Node* g_altering = nullptr;  // the outermost ALTER TABLE or ALTER DOMAIN
 int g_altering_level = 0;
 Oid g_rewriting = InvalidOid;  // its chunks keep the old columns until the rows are copied
 bool g_rewritten = false;
+int64 g_copied_rows = 0;
+Stopwatch g_since_report;
 
 void CallInternal(const char* function, Oid argument) {
   pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.%s('%u')", function, argument));
@@ -169,6 +171,14 @@ void OnNewStorage(Relation relation) {
     RefuseWithoutChunks(relation);
   }
   g_rewriting = original;
+g_copied_rows = 0;
+g_since_report.Start();
+}
+
+void ReportRewrite() {
+  if (++g_copied_rows % 1000 == 0 && g_since_report.Lap(10'000)) {
+    ereport(NOTICE, (errmsg("copied " INT64_FORMAT " rows of \"%s\" to the shard groups", g_copied_rows, get_rel_name(g_rewriting))));
+  }
 }
 
 void FinishRewrite(Relation relation) {

@@ -23,6 +23,8 @@ void AbortDdl();
 
 // The table is truncated, or made for a rewrite.
 void OnNewStorage(Relation relation);
+// For each row. Tells the client every ten seconds.
+void ReportRewrite();
 void FinishRewrite(Relation relation);
 
 [[noreturn]] void RefuseSystemColumns();

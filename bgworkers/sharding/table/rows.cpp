@@ -247,7 +247,7 @@ void WithWriter(Relation relation, CommandId command, F body) {
 void InsertRows(Relation relation, TupleTableSlot** rows, int count, CommandId command,
                 int /*options*/, BulkInsertStateData* /*bulk*/) {
   WithWriter(relation, command, [&](TableWriter& writer) {
-    KeepIndexesEmpty(relation);
+    OidIsValid(relation->rd_rel->relrewrite) ? ReportRewrite() : KeepIndexesEmpty(relation);
     writer.Insert({rows, rows + count});
   });
 }

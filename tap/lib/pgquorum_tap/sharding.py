@@ -1,5 +1,6 @@
 """A coordinator with shard groups, and a bank whose books must balance."""
 import collections
+import concurrent.futures
 import contextlib
 import random
 import threading
@@ -173,3 +174,28 @@ class Bank:
             expected[payee] += amount
         assert sorted(session("SELECT id, balance FROM accounts")) == sorted(expected.items())
         assert set(self.sums) <= {(0, self.accounts)}, self.sums
+
+
+def in_background(call, *arguments):
+    return concurrent.futures.ThreadPoolExecutor(1).submit(call, *arguments)
+
+
+def await_lock_waits(cluster, count=1):
+    wait_for(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted") >= count, "a session waits for a lock")
+
+
+class HeldTransfer:
+    """A transfer between shard1 and shard2 that has prepared, and decides only after release()."""
+
+    def __init__(self, bank):
+        cluster = bank.cluster
+        bank.held = self  # or the holder's connection would be collected
+        self.keys = [cluster.key_at("accounts", group) for group in ("shard1", "shard2")]
+        self.session, self._holder = Session(cluster), Session(cluster)
+        self._holder("BEGIN; SELECT pgquorum_internal.hold_commits(true)")
+        self.done = in_background(bank.transfer, self.session, *self.keys)
+        cluster.await_true("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = %s",
+                           (self.session.connection.info.backend_pid,))
+
+    def release(self):
+        self._holder("ROLLBACK")

@@ -28,9 +28,9 @@ MANUAL = (
     ("ALTER SYSTEM SET lb_min_health_score = 80;", "80"),
     ("ALTER SYSTEM SET query_routing = 'read_write_split';", "read_write_split"),
     ("SET SESSION read_from_leader = true;", "on"),
-    ("ALTER SYSTEM SET distributed_query = true;", "0A000"),
+    ("ALTER SYSTEM SET distributed_query = true;", "on"),
     ("SET SESSION parallel_workers = 4;", "4"),
-    ("ALTER SYSTEM SET distributed_query_threshold = 1000; -- rows", "0A000"),
+    ("ALTER SYSTEM SET distributed_query_threshold = 1000; -- rows", "1000"),
     ("ALTER SYSTEM SET election_timeout_ms = 10000;", "10000"),
     ("ALTER SYSTEM SET wal_sender_buffer_size = '128MB';", "128MB"),
     ("ALTER SYSTEM SET wal_compression = true;", "pglz"),
@@ -173,8 +173,8 @@ def names_that_cannot_be_changed(test, cluster):
                      "encryption_algorithm", "replication_password", "geo_replication"):
             error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
             assert error.sqlstate == "55P02" and error.message_hint, name
-        for statement in ("ALTER SYSTEM SET replication_factor = 3", "ALTER SYSTEM RESET distributed_query"):
-            assert session.error(statement).sqlstate == "0A000", statement
+        assert "add or remove nodes" in session.error("ALTER SYSTEM SET replication_factor = 3").message_hint
+        assert session.error("ALTER SYSTEM SET rdma_enabled = on").sqlstate == "0A000"
         assert "ALTER SYSTEM" in session.error("SET ha_mode = active_passive").message_hint
 
 

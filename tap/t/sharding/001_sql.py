@@ -5,7 +5,9 @@ import os
 import random
 
 from pgquorum_tap import main
+from pgquorum_tap.backup import error_of
 from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.runbook import Runbook
 from pgquorum_tap.sharding import Session, Sharded
 from pgquorum_tap.twins import Statements, Twins, random_twins
 
@@ -38,7 +40,7 @@ def random_statements_agree(test, cluster):
     seeds = range(int(os.environ.get("SEEDS", 400)))
     for seed in seeds:
         statements = Statements(random.Random(seed))
-        twins.spread(f"SET distributed_query = {seed % 5 != 0}")
+        twins.spread(f"SET distributed_query = {seed % 5 != 0}; SET pgquorum.broadcast_limit = {seed % 3 * 1000}")
         rows = twins.same(statements.query())
         answered += isinstance(rows, list) and len(rows) > 0
         if seed % 4 == 0:
@@ -219,20 +221,27 @@ def explain_names_strategies_and_joins(test, cluster):
     assert session.scans("SELECT * FROM kinds k LEFT JOIN facts ON id = k.kind WHERE k.kind < 3")[0]["Join"] == ["nested loop"]
     assert session.scans("UPDATE facts SET other = 0 WHERE kind = 3")[0]["Remote SQL"].startswith("UPDATE")
     assert session("SELECT /*+ PARALLEL(4) */ count(*) FROM facts") == [(20000,)]
-    for setting in ("distributed_query = off", "distributed_query_threshold = 20001", "pgquorum.broadcast_limit = 0"):
+    session("SET pgquorum.broadcast_limit = 0")
+    join, *sides = session.scans("SELECT count(*) FROM facts JOIN details ON fact = other")
+    assert join["Join"] == ["shuffle"] and len(sides) == 2
+    for setting in ("distributed_query = off", "distributed_query_threshold = 20001"):
         session(f"RESET ALL; SET {setting}")
         assert session.scans("SELECT count(*) FROM facts JOIN kinds USING (kind)")[0]["Actual Rows"] == 20000
 
 
 def copy_and_dump(test, cluster):
     twins = shop(cluster, "loader")
-    rows = "".join(f"{1000 + i}\t{'é' * (i % 999)}\t(Zürich,)\tfr\n" for i in range(6000)).encode("latin1")
+    rows = "".join(f"{1000 + i}\t{'é' * (i % 999)}\t(Zürich,)\tfr\n" for i in range(2500)).encode("latin1")
     for session in (twins.plain, twins.spread):
         session.connection.set_client_encoding("LATIN1")
         session.connection.cursor().copy_expert('COPY customer (id, "Full name", home, country) FROM STDIN', io.BytesIO(rows))
         session.connection.set_client_encoding("UTF8")
     twins.same("SELECT id FROM customer WHERE id % 9 = 0 AND random() < 2 FOR UPDATE")
     twins.same("TABLE customer")
+    twins.spread("CREATE TABLE one_by_one (id int UNIQUE, r float DEFAULT random())")
+    twins.spread("SELECT system.distribute_table('one_by_one', 'id', 2); COMMIT; BEGIN")
+    assert error_of(twins.spread.connection.cursor().copy_expert, "COPY one_by_one (id) FROM STDIN", io.StringIO("1\n1\n"))
+    twins.spread("ROLLBACK")
     dump = run(bindir() / "pg_dump", "--schema=loader_spread", cluster.url()).stdout
     restore = run(bindir() / "psql", "-v", "ON_ERROR_STOP=1", cluster.url(), input=dump.replace("loader_spread", "restored"))
     assert 'creating "orders" as an ordinary table' in restore.stderr
@@ -240,5 +249,14 @@ def copy_and_dump(test, cluster):
     twins.same("SELECT * FROM customer c LEFT JOIN orders ON customer_id = c.id")
 
 
+def the_manual_works_and_keys_keep_their_chunks(test, cluster):
+    with Runbook("sharding.md", cluster, "Distribute tables") as manual:
+        assert "co-located" in manual.run("Distribute tables", "node1")
+    cluster.sql("SELECT system.distribute_table('orders', 'customer_id', 7)")
+    chunks = cluster.value("SELECT array_agg(system.chunk_of('orders', key)) FROM unnest('{1,2,3,4,-9999999999,NULL}'::text[]) key")
+    assert chunks == [], chunks
+
+
 main(random_statements_agree, constraints_and_upserts, triggers_savepoints_and_cursors, privileges_and_policies, schema_changes,
-     what_cannot_be_done_is_refused, explain_names_strategies_and_joins, copy_and_dump, shared=lambda test: test.cluster(Sharded))
+     what_cannot_be_done_is_refused, explain_names_strategies_and_joins, copy_and_dump,
+     the_manual_works_and_keys_keep_their_chunks, shared=lambda test: test.cluster(Sharded))

@@ -3,8 +3,8 @@
 import psycopg2
 from pgquorum_tap import main, wait_for
 
-LATER = ["ALTER SYSTEM REBALANCE DATA\n  FROM NODES ('node1', 'node2', 'node3')\n  TO NODE 'node4'\n"
-         "  WITH STRATEGY = 'gradual';  -- or 'aggressive'"]
+REBALANCE = ("ALTER SYSTEM REBALANCE DATA\n  FROM NODES ('node1', 'node2', 'node3')\n  TO NODE 'node4'\n"
+             "  WITH STRATEGY = 'gradual';  -- or 'aggressive'")
 # No channel is configured, so nothing is sent.
 ALERTS = {"quorum_loss": ("cluster.has_quorum = false", "email:oncall@example.com"),
           "node_failure": ("node.status = 'failed'", "slack:#database-alerts"),
@@ -57,14 +57,10 @@ def errors_point_into_the_statement(_test, cluster):
 
 
 def a_raw_statement_gets_a_hint(_test, cluster):
-    for statement in ("ALTER SYSTEM FAILOVER TO 'node2';", *LATER, "SELECT '\u00e4\u00e4'; alter\nsystem fence node 'node3'"):
+    for statement in ("ALTER SYSTEM FAILOVER TO 'node2';", REBALANCE, "SELECT '\u00e4\u00e4'; alter\nsystem fence node 'node3'"):
         error = error_of(ask, cluster, statement)
         assert error.sqlstate == "42601" and "system.execute" in error.message_hint, statement
     assert error_of(ask, cluster, "ALTER SYSTEM SET a b").message_hint is None
-
-
-def statements_of_later_capabilities_are_refused(_test, cluster):
-    assert [error_of(execute, cluster, statement).sqlstate for statement in LATER] == ["0A000"] * len(LATER)
 
 
 def each_role_has_its_rights(_test, cluster):
@@ -140,7 +136,7 @@ def nodes_are_fenced_and_added_as_documented(_test, cluster):
     assert "pgquorum cluster join" in said and "node4.example.com:5432" in said, said
 
 
-main(errors_point_into_the_statement, a_raw_statement_gets_a_hint, statements_of_later_capabilities_are_refused,
+main(errors_point_into_the_statement, a_raw_statement_gets_a_hint,
      each_role_has_its_rights, changes_are_audited_on_every_node, alerts_are_created_as_documented,
      a_planned_failover_as_documented, an_emergency_failover_as_documented, nodes_are_fenced_and_added_as_documented,
      shared=three_nodes)
