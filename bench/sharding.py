@@ -29,7 +29,8 @@ from pgquorum_tap.sharding import Bank, Session, Sharded, in_background  # noqa:
 
 ROWS = 1_000_000
 SETTINGS = {"max_parallel_workers_per_gather": 0, "jit": "off", "shared_buffers": "512MB", "work_mem": "64MB"}
-TABLES = """CREATE TABLE orders AS SELECT i id, i % 100 kind, i % 997 amount, md5(i::text) note FROM generate_series({}, {}, {}) i;
+TABLES = """CREATE TABLE orders AS SELECT i id, i % 100 kind, i % 997 amount, md5(i::text) note
+              FROM generate_series({}, {}, {}) i;
             CREATE TABLE lines AS SELECT id, amount FROM orders; CREATE TABLE loaded (id int PRIMARY KEY, note text);
             ALTER TABLE orders ADD PRIMARY KEY (id); ALTER TABLE lines ADD PRIMARY KEY (id)"""
 AGGREGATE = "kind, avg(amount) FROM orders GROUP BY 1"
@@ -152,7 +153,8 @@ def standbys(cluster: Cluster) -> Iterator[Figure]:
     session("VACUUM ANALYZE orders")
     cluster.await_caught_up()
     cluster.await_healthy()
-    ratios = [seconds(session, f"SELECT /*+ PARALLEL(2) */ {AGGREGATE}") / seconds(session, f"SELECT {AGGREGATE}") for _ in range(15)]
+    ratios = [seconds(session, f"SELECT /*+ PARALLEL(2) */ {AGGREGATE}") / seconds(session, f"SELECT {AGGREGATE}")
+              for _ in range(15)]
     yield Figure("PARALLEL(2) ÷ one process", statistics.median(ratios), "×", 0.65)
 
 

@@ -19,6 +19,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include <algorithm>
 #include <array>
 #include <csignal>
 #include <initializer_list>
@@ -217,7 +218,10 @@ void AlterPreferredStandbys(AlterSystemStmt* statement, bool top_level) {
 }
 
 bool IsSharedParameter(const char* name) {
-  return pg_strcasecmp(name, "wal_compression") == 0 || pg_strcasecmp(name, kSendBufferSize) == 0;
+  constexpr std::array kShared = {"wal_compression", kSendBufferSize, "pgquorum.distributed_query",
+                                  "pgquorum.distributed_query_threshold"};
+  return std::ranges::any_of(kShared,
+                             [name](const char* one) { return pg_strcasecmp(name, one) == 0; });
 }
 
 bool AlterSharedParameter(AlterSystemStmt* statement, bool top_level) {

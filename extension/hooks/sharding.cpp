@@ -114,7 +114,8 @@ bool BeforeDistributedDdl(UtilityCall& call) {
   if (IsA(node, CreateStmt) && strcmp(default_table_access_method, sharding::kAccessMethod) == 0) {
     RestoreAsOrdinaryTable(call);
   }
-  const bool changes = IsA(node, ReindexStmt) || IsA(node, TruncateStmt) || GetCommandLogLevel(node) == LOGSTMT_DDL;
+  const bool changes =
+      IsA(node, ReindexStmt) || IsA(node, TruncateStmt) || GetCommandLogLevel(node) == LOGSTMT_DDL;
   if (!changes || call.context == PROCESS_UTILITY_SUBCOMMAND || !MayHaveShardGroups()) {
     return false;
   }

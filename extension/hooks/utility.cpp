@@ -120,9 +120,9 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
   }
   if (distributed) {
     ShardingModule()->after_ddl(node);
-} else if (IsA(node, CopyStmt) && ShardingModule() != nullptr) {
-ShardingModule()->after_run();
-}
+  } else if (IsA(node, CopyStmt) && ShardingModule() != nullptr) {
+    ShardingModule()->after_run();
+  }
   managed_settings::AfterStatement(node);
   router::server::AfterUtility(node);
   query_latency::NoteWork();

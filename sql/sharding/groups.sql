@@ -34,7 +34,7 @@ BEGIN
     (facts -> 'format' <> own -> 'format', format('It has %s; the coordinator has %s.', facts ->> 'format', own ->> 'format'),
      'Create its database with the same version, encoding and collation.'),
     (facts -> 'prepares' = 'false', 'Its max_prepared_transactions is 0.',
-     'Set it there to max_connections with ALTER SYSTEM, and run "pgquorum cluster restart".'),
+     'Set it there to max_connections with system.set_parameter(), and run "pgquorum cluster restart".'),
     (g.key IS NULL AND facts ->> 'key' IN (SELECT key FROM pgquorum_internal.shard_group), 'It is a shard group already.',
      'See system.shard_groups.'),
     (g.key <> coalesce(facts ->> 'key', ''), 'It has never been this group.', 'Give the address of the group or of its restored copy.'),

@@ -8,7 +8,8 @@ DECLARE
     'SELECT pgquorum_internal.shard_export(%s, %L, %s, %s)', chunk, name, copied, CASE WHEN advances THEN 1000000 ELSE 0 END));
 BEGIN
   PERFORM pgquorum_internal.at_group(target, format(
-    'SELECT pgquorum_internal.shard_import(%s, %L, %L)', chunk, name, split_part(batch, E'\n', 2)));
+    'SELECT pgquorum_internal.shard_import(%s, %L, %L)', chunk, name, content))
+  FROM split_part(batch, E'\n', 2) content WHERE content <> '{"changes" : [], "rows" : []}';
   RETURN split_part(batch, E'\n', 1);
 END
 $$;

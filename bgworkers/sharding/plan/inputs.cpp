@@ -88,7 +88,7 @@ const Plan* Estimate(const Query* query) {
 enum class InputPlan { kDone, kTooLargeToBroadcast, kUnfit };
 
 InputPlan PlanInputs(Query* query, Query* from, const Movement& movement, const Locus& locus,
-                ScanPlan& plan) {
+                     ScanPlan& plan) {
   const Query* anchor = movement.anchor == 0 ? nullptr : QueryOfEntry(query, movement.anchor);
   const double staying = anchor == nullptr ? locus.rows : Estimate(anchor)->plan_rows;
   from->rtable = Copy(query->rtable);
@@ -96,7 +96,7 @@ InputPlan PlanInputs(Query* query, Query* from, const Movement& movement, const 
     const int index = list_nth_int(movement.entries, i);
     Query* input = i < kMaxInputs ? QueryOfEntry(query, index) : nullptr;
     if (input == nullptr || !SelectUsedColumns(query, index, input)) {
-return InputPlan::kUnfit;
+      return InputPlan::kUnfit;
     }
     int& key = plan.spec.input_keys[static_cast<Size>(i)];
     for (const Var* column : Each<Var>(locus.keys)) {
@@ -105,7 +105,7 @@ return InputPlan::kUnfit;
     const Plan* size = Estimate(input);
     if (size->plan_rows > staying || (key == 0 && size->plan_rows * size->plan_width >
                                                       1024.0 * *Preloaded().broadcast_limit_kb)) {
-return size->plan_rows > staying ? InputPlan::kUnfit : InputPlan::kTooLargeToBroadcast;
+      return size->plan_rows > staying ? InputPlan::kUnfit : InputPlan::kTooLargeToBroadcast;
     }
     plan.spec.joins |= key == 0 ? kBroadcastJoin : kShuffleJoin;
     // The planner always makes a subplan of this kind, and the scan reads that directly.
@@ -118,8 +118,8 @@ return size->plan_rows > staying ? InputPlan::kUnfit : InputPlan::kTooLargeToBro
       names = lappend(names, makeString(InputColumn(column->resno)));
     }
     NameEntry(rt_fetch(index, from->rtable), InputName(i), names);
-}
-return InputPlan::kDone;
+  }
+  return InputPlan::kDone;
 }
 
 }  // namespace
@@ -129,8 +129,11 @@ Locus PartitionJoin(Query* query, Query* from, const Colocation& colocation, Sca
   for (const bool rehash : {false, true}) {
     plan = blank;
     Movement movement = {.rehash = rehash};
-    const Locus locus = colocation.OfJoinTree(query, AsNode(from->jointree), NIL, colocation.split == nullptr ? &movement : nullptr);
-    const InputPlan outcome = locus.partitioned() && movement.entries != NIL ? PlanInputs(query, from, movement, locus, plan) : InputPlan::kDone;
+    const Locus locus = colocation.OfJoinTree(query, AsNode(from->jointree), NIL,
+                                              colocation.split == nullptr ? &movement : nullptr);
+    const InputPlan outcome = locus.partitioned() && movement.entries != NIL
+                                  ? PlanInputs(query, from, movement, locus, plan)
+                                  : InputPlan::kDone;
     if (outcome == InputPlan::kDone) {
       return locus;
     }

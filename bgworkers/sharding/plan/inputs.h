@@ -8,8 +8,8 @@
 
 namespace pgquorum::sharding {
 
-// Makes `from`, the FROM clause of `query`, partitioned: its range table gets inputs in place of the
-// entries that have to move. Fails if joining at the coordinator would move fewer rows.
+// Makes `from`, the FROM clause of `query`, partitioned: its range table gets inputs in place of
+// the entries that have to move. Fails if joining at the coordinator would move fewer rows.
 Locus PartitionJoin(Query* query, Query* from, const Colocation& colocation, ScanPlan& plan);
 
 }  // namespace pgquorum::sharding

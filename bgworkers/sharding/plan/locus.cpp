@@ -63,11 +63,16 @@ void Grow(Locus& locus, List* members, List* conditions) {
 // A column by which the conditions join the member to another, other than its keys.
 List* OtherJoinColumn(const JoinMember& member, List* conditions) {
   const int index = IsA(member.node, RangeTblRef) ? castNode(RangeTblRef, member.node)->rtindex : 0;
-  const auto entry_of = [](Node* node) { return node != nullptr && IsA(node, Var) && castNode(Var, node)->varlevelsup == 0 ? castNode(Var, node)->varno : -1; };
+  const auto entry_of = [](Node* node) {
+    return node != nullptr && IsA(node, Var) && castNode(Var, node)->varlevelsup == 0
+               ? castNode(Var, node)->varno
+               : -1;
+  };
   for (Node* condition : Each(conditions)) {
     const HashEquality is = HashEquality::Of(condition);
     for (const auto& [own, other] : {std::pair(is.left, is.right), std::pair(is.right, is.left)}) {
-      if (!is.any && entry_of(own) == index && entry_of(other) > 0 && entry_of(other) != index && !list_member(member.locus.keys, own)) {
+      if (!is.any && entry_of(own) == index && entry_of(other) > 0 && entry_of(other) != index &&
+          !list_member(member.locus.keys, own)) {
         return list_make1(own);
       }
     }
@@ -223,9 +228,11 @@ Locus Colocation::OfJoinTree(Query* query, Node* tree, List* ambient, Movement* 
     }
   }
   if (anchor != nullptr) {
-    List* new_key = movement != nullptr && movement->rehash ? OtherJoinColumn(*anchor, conditions) : NIL;
-anchor->placed = new_key == NIL;
-locus = new_key == NIL ? anchor->locus : Locus{LocusKind::kPartitioned, new_key, new_key, anchor->locus.rows};
+    List* new_key =
+        movement != nullptr && movement->rehash ? OtherJoinColumn(*anchor, conditions) : NIL;
+    anchor->placed = new_key == NIL;
+    locus = new_key == NIL ? anchor->locus
+                           : Locus{LocusKind::kPartitioned, new_key, new_key, anchor->locus.rows};
     Grow(locus, members, conditions);
   }
   for (const JoinMember* member : Each<JoinMember>(members)) {
@@ -284,8 +291,10 @@ Locus Colocation::OfQuery(Query* query, List* ambient, int as) const {
     return {};
   }
   const bool grouped = query->hasAggs || query->groupClause != NIL || query->havingQual != nullptr;
+  // Applications count on the order of a sorted subquery.
   bool confined =
-      !limited && (!grouped || from.Confines(query->groupClause, query->targetList)) &&
+      !limited && query->sortClause == NIL &&
+      (!grouped || from.Confines(query->groupClause, query->targetList)) &&
       (query->distinctClause == NIL || from.Confines(query->distinctClause, query->targetList));
   for (const WindowClause* window : Each<WindowClause>(query->windowClause)) {
     confined = confined && from.Confines(window->partitionClause, query->targetList);

@@ -266,6 +266,7 @@ char* PrintQuery(Query* query, Shipment& shipment) {
       query->resultRelation == 0 ? nullptr : rt_fetch(query->resultRelation, query->rtable);
   bool ordinary = target == nullptr;
   ForEachRangeEntry(query, [&](RangeTblEntry* entry) {
+    entry->inFromCl = true;  // or the printer would skip the tables of rules
     if (entry->rtekind == RTE_SUBQUERY) {
       entry->alias = entry->eref;  // a view has none
     } else if (const std::optional<Table> table = FindTable(entry->relid);

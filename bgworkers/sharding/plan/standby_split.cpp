@@ -67,7 +67,8 @@ bool ScansAllOf(const Plan* plan, int index) {
 int PlannedWorkers(const Plan* plan) {
   for (; plan != nullptr; plan = plan->lefttree) {
     if (IsA(plan, Gather) || IsA(plan, GatherMerge)) {
-      return IsA(plan, Gather) ? reinterpret_cast<const Gather*>(plan)->num_workers : reinterpret_cast<const GatherMerge*>(plan)->num_workers;
+      return IsA(plan, Gather) ? reinterpret_cast<const Gather*>(plan)->num_workers
+                               : reinterpret_cast<const GatherMerge*>(plan)->num_workers;
     }
   }
   return 0;
@@ -109,10 +110,10 @@ PlannedStmt* PlanOverStandbys(Query* query, const PlanRequest& request) {
   plan.spec.parallel = request.parallel;
   plan.spec.split = rt_fetch(index, query->rtable)->relid;
   // Each node adds one process, which must not be fewer than this one has by itself.
-const bool pays = ScansAllOf(local->planTree, index) && PlannedWorkers(local->planTree) <= list_length(ReadyStandbys()) + 1;
-const Split split = pays
-                          ? SplitPartitioned(query, {.split = rt_fetch(index, query->rtable)}, plan)
-                          : Split();
+  const bool pays = ScansAllOf(local->planTree, index) &&
+                    PlannedWorkers(local->planTree) <= list_length(ReadyStandbys()) + 1;
+  const Split split =
+      pays ? SplitPartitioned(query, {.split = rt_fetch(index, query->rtable)}, plan) : Split();
   if (split.fragment == nullptr || !split.fragment->hasAggs) {
     return local;
   }

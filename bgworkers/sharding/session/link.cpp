@@ -80,9 +80,9 @@ bool Link::OpenGroup(const GroupAddress& address, StringInfo failures) {
 }
 
 void Link::Close() {
-if (input_ != nullptr) {
-FreeWaitEventSet(std::exchange(input_, nullptr));
-}
+  if (input_ != nullptr) {
+    FreeWaitEventSet(std::exchange(input_, nullptr));
+  }
   PQfinish(std::exchange(connection_, nullptr));
   busy_ = false;
   timeline_ = 0;
@@ -144,7 +144,11 @@ bool Link::Await(long timeout_ms) {
   for (const Stopwatch waited = Stopwatch::Started(); busy_ && !waited.HasRun(timeout_ms);) {
     const int unsent = PQsocket(connection_) < 0 ? -1 : PQflush(connection_);
     const long left_ms = Max(waited.LeftOf(timeout_ms), 1);
-    const bool ready = unsent == 0 ? AwaitInput(left_ms) : unsent > 0 && remote::WaitForSocket(connection_, WL_SOCKET_READABLE | WL_SOCKET_WRITEABLE, left_ms);
+    const bool ready =
+        unsent == 0
+            ? AwaitInput(left_ms)
+            : unsent > 0 && remote::WaitForSocket(
+                                connection_, WL_SOCKET_READABLE | WL_SOCKET_WRITEABLE, left_ms);
     if (unsent < 0 || (ready && !Poll())) {
       Close();
     }

@@ -49,12 +49,12 @@ class Link {
  private:
   void Sent(int outcome);
   bool Poll();
-bool AwaitInput(long timeout_ms);
+  bool AwaitInput(long timeout_ms);
 
   PGconn* connection_ = nullptr;
   PGresult* result_ = nullptr;
   WaitEventSet* input_ = nullptr;  // kept, because making one takes five system calls
-uint64 timeline_ = 0;
+  uint64 timeline_ = 0;
   Size fingerprint_ = 0;
   bool busy_ = false;
 };

@@ -138,20 +138,47 @@ void ChunkWriter::Lock(StringInfo in, StringInfo out) {
   }
 }
 
+// By its bytes: a type may have no equality, or one for values that differ.
+bool ChunkWriter::FindImage(std::string_view row) {
+  SnapshotData dirty = {};
+  InitDirtySnapshot(dirty);
+  StringInfo image = makeStringInfo();
+  TableScanDesc scan = table_beginscan(relation_, &dirty, 0, nullptr);
+  bool found = false;
+  while (!found && table_scan_getnextslot(scan, ForwardScanDirection, old_)) {
+    resetStringInfo(image);
+    codec_.Write(image, old_);
+    found =
+        BytesOf(*image) == row &&
+        (!IsOwnVersion(old_) ||
+         HeapTupleHeaderGetCmin(ExecFetchSlotHeapTuple(old_, false, nullptr)->t_data) < command_);
+    if (found && TransactionIdIsValid(dirty.xmin)) {
+      XactLockTableWait(dirty.xmin, nullptr, nullptr, XLTW_None);
+      table_rescan(scan, nullptr);
+      found = false;
+    }
+  }
+  table_endscan(scan);
+  return found;
+}
+
 // The search waits for a transaction that has committed at the first group but not yet here.
 void ChunkWriter::Mirror(StringInfo in) {
-  codec_.Read(GetBytes(in), new_);
+  const std::string_view before = GetBytes(in);
+  const std::string_view after = GetBytes(in);
   const Oid key = RelationGetReplicaIndex(relation_);
   LockTupleMode mode = LockTupleNoKeyExclusive;
   TM_FailureData failure = {};
-  const bool found = OidIsValid(key)
-                         ? RelationFindReplTupleByIndex(relation_, key, mode, new_, old_)
-                         : RelationFindReplTupleSeq(relation_, mode, new_, old_);
-  if (!found || Change(old_->tts_tid, GetBytes(in), InvalidSnapshot, failure, mode) != TM_Ok) {
-    ereport(ERROR,
-            (errcode(ERRCODE_DATA_CORRUPTED), errmsg("the copies of a reference table differ"),
-             errhint("Copy it anew with VACUUM FULL.")));
-  }
+  do {
+    CHECK_FOR_INTERRUPTS();
+    codec_.Read(before, new_);
+    if (OidIsValid(key) ? !RelationFindReplTupleByIndex(relation_, key, mode, new_, old_)
+                        : !FindImage(before)) {
+      ereport(ERROR,
+              (errcode(ERRCODE_DATA_CORRUPTED), errmsg("the copies of a reference table differ"),
+               errhint("Copy it anew with VACUUM FULL.")));
+    }
+  } while (Change(old_->tts_tid, after, InvalidSnapshot, failure, mode) != TM_Ok);
 }
 
 void ChunkWriter::Run(Op op, StringInfo in, StringInfo out, Snapshot transaction_snapshot) {

@@ -29,6 +29,8 @@ class ChunkWriter {
                    TM_FailureData& failure, LockTupleMode& mode);
   void Lock(StringInfo in, StringInfo out);
   void Mirror(StringInfo in);
+  // Into old_.
+  bool FindImage(std::string_view row);
   // Into old_. The heap's functions trust a tid.
   ItemPointerData FetchVersion(ItemPointerData tid);
 

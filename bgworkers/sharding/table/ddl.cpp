@@ -171,13 +171,14 @@ void OnNewStorage(Relation relation) {
     RefuseWithoutChunks(relation);
   }
   g_rewriting = original;
-g_copied_rows = 0;
-g_since_report.Start();
+  g_copied_rows = 0;
+  g_since_report.Start();
 }
 
 void ReportRewrite() {
   if (++g_copied_rows % 1000 == 0 && g_since_report.Lap(10'000)) {
-    ereport(NOTICE, (errmsg("copied " INT64_FORMAT " rows of \"%s\" to the shard groups", g_copied_rows, get_rel_name(g_rewriting))));
+    ereport(NOTICE, (errmsg("copied " INT64_FORMAT " rows of \"%s\" to the shard groups",
+                            g_copied_rows, get_rel_name(g_rewriting))));
   }
 }
 

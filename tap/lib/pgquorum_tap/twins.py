@@ -91,7 +91,8 @@ class Statements:
         source, own = self.source(depth - 1, joins=self.pick(0, 0, 1))
         tied = f"{source} AND {self.column(own)} = {self.column(scope)}"
         negation = self.pick("", "NOT")
-        return self.pick(f"{negation} EXISTS (SELECT {tied})", f"{scope[0]}.v < (SELECT avg({own[0]}.v) {self.pick(tied, source)})",
+        return self.pick(f"{negation} EXISTS (SELECT {tied})",
+                         f"{scope[0]}.v < (SELECT avg({own[0]}.v) {self.pick(tied, source)})",
                          f"{self.column(scope)} {negation} IN (SELECT {self.column(own)} {source})")
 
     def condition(self, scope, depth):

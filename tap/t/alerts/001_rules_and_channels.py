@@ -199,7 +199,7 @@ def a_message_is_sent_by_hand(_test, alerts):
 
 def the_subjects_have_values(_test, alerts):
     unknown = """SELECT DISTINCT s.name FROM system.alert_subjects s LEFT JOIN system.alert_values v USING (name)
-                 WHERE v.value IS NULL AND s.name !~ '^(archive|backup|failover|multimaster|regions)'"""
+                 WHERE v.value IS NULL AND s.name !~ '^(archive|backup|failover|multimaster|regions|sharding)'"""
     alerts.await_rows(unknown, [])
     alerts.rule("disk", "node.disk_used_percent > 0 AND node.role = 'primary'")
     assert alerts.await_hook("disk", "firing")["subject"] == alerts.cluster.primary()

@@ -74,7 +74,7 @@ def alerts_follow_a_failover_and_the_loss_of_the_quorum(test):
     for panel in json.loads((ROOT / "deploy/grafana/dashboard.json").read_text())["panels"]:
         for target in panel.get("targets", []):
             expression = target["expr"].replace("$cluster", ".*").replace("$__rate_interval", "1m")
-            if re.search("multimaster|fusion|archive", expression):
+            if re.search("multimaster|fusion|archive|sharding", expression):
                 prometheus.query(expression)
             else:
                 wait_for(lambda e=expression: prometheus.query(e), f"the panel {panel['title']} has data")

@@ -24,7 +24,7 @@ CREATE TABLE orders (customer_id int REFERENCES customer ON DELETE CASCADE DEFER
 CREATE INDEX ON customer (lower("Full name")); CREATE INDEX ON customer USING gin (notes); CREATE INDEX ON customer (home);
 CREATE VIEW big AS SELECT * FROM orders WHERE net > 50 WITH CHECK OPTION;
 INSERT INTO country VALUES ('de', 'Germany'), ('fr', 'France');
-INSERT INTO customer SELECT i, 'c' || i, ROW('Köln', '2020-01-02')::place, 'de', '{new}', '{"a": 1}' FROM generate_series(1, 40) i;
+INSERT INTO customer SELECT i, 'c' || i, ROW('Köln', '2020-01-02')::place, 'de', '{new}', '{"a":1}' FROM generate_series(1, 40) i;
 ALTER TABLE customer ALTER id RESTART 100;
 INSERT INTO orders (customer_id, net) SELECT 1 + i % 40, i FROM generate_series(1, 200) i
 """
@@ -119,6 +119,17 @@ def triggers_savepoints_and_cursors(test, cluster):
         PREPARE guarded(int) AS SELECT sum(CASE WHEN $1 = 0 THEN 0 ELSE id + 1 / $1 END) FROM orders; EXECUTE guarded(0)
         BEGIN READ ONLY; UPDATE customer SET notes = NULL WHERE id = 1 -- 25006
         ROLLBACK; TABLE customer""")
+
+
+def order_rules_and_rows_without_a_key(test, cluster):
+    tables = """CREATE TABLE t AS SELECT generate_series(1, 30) id; CREATE VIEW v AS TABLE t;
+                CREATE RULE r AS ON DELETE TO v DO INSTEAD DELETE FROM t WHERE id = old.id;
+                CREATE TABLE bag AS SELECT unnest('{1, 2, 2, 3.0, 3.00}'::numeric[]) n, '{}'::json"""
+    Twins(cluster, "sorter", tables, {"t": "id", "bag": None}).script("""
+        SELECT * FROM (SELECT id FROM t ORDER BY id DESC) sorted LIMIT 3
+        DELETE FROM v WHERE id = 1
+        UPDATE bag SET n = n + 1; DELETE FROM bag WHERE scale(n) = 2
+        SELECT id, n::text FROM t, bag""")
 
 
 def privileges_and_policies(test, cluster):
@@ -253,10 +264,11 @@ def the_manual_works_and_keys_keep_their_chunks(test, cluster):
     with Runbook("sharding.md", cluster, "Distribute tables") as manual:
         assert "co-located" in manual.run("Distribute tables", "node1")
     cluster.sql("SELECT system.distribute_table('orders', 'customer_id', 7)")
-    chunks = cluster.value("SELECT array_agg(system.chunk_of('orders', key)) FROM unnest('{1,2,3,4,-9999999999,NULL}'::text[]) key")
-    assert chunks == [], chunks
+    chunks = cluster.value("SELECT array_agg(system.chunk_of('orders', k)) FROM unnest('{1,2,3,4,-9999999999,NULL}'::text[]) k")
+    assert chunks == [1, 3, 4, 0, 6, 0], chunks
 
 
 main(random_statements_agree, constraints_and_upserts, triggers_savepoints_and_cursors, privileges_and_policies, schema_changes,
      what_cannot_be_done_is_refused, explain_names_strategies_and_joins, copy_and_dump,
-     the_manual_works_and_keys_keep_their_chunks, shared=lambda test: test.cluster(Sharded))
+     order_rules_and_rows_without_a_key, the_manual_works_and_keys_keep_their_chunks,
+     shared=lambda test: test.cluster(Sharded))

@@ -115,6 +115,8 @@ def a_missing_group_fails_only_its_own_queries(test, cluster):
     session.fails(there, "08006")
     session.fails("SELECT count(*) FROM accounts", "08006")
     cluster.await_true("SELECT count(*) FROM system.alerts WHERE name = 'group_down'")
+    await_metrics(cluster.nodes["node1"], lambda page: page.value("sharding_unavailable_groups") == 1
+                  and page.value("sharding_failed_moves") == 0, "one group is away")
     assert session("SELECT status FROM system.shard_groups ORDER BY shard_group") == [("available",), ("unavailable",)]
     group.start("node1")
     assert patient.result(90) == [(True,)]

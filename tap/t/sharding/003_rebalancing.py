@@ -9,7 +9,8 @@ from pgquorum_tap.operating import await_rows
 from pgquorum_tap.runbook import Runbook, environment
 from pgquorum_tap.sharding import PREPARES, Bank, Session, Sharded, in_background
 
-LEFTOVERS = """SELECT (SELECT count(*) FROM pg_trigger WHERE tgname = 'move') + (SELECT count(*) FROM pgquorum_internal.shard_change)
+LEFTOVERS = """SELECT (SELECT count(*) FROM pg_trigger WHERE tgname = 'move')
+                 + (SELECT count(*) FROM pgquorum_internal.shard_change)
                  + (SELECT count(*) FROM pg_namespace WHERE nspname ~ '^pgquorum_chunk')
                  - (SELECT count(*) FROM pgquorum_internal.shard_owned)"""
 
@@ -29,7 +30,8 @@ def a_group_joins_and_leaves_under_writes(test, cluster):
         cluster.await_moves()
         moves = cluster.sql("SELECT source_node, target_node, progress, status, duty_percent FROM system.rebalancing_status")
         assert sorted(moves) == [(source, "shard3", 100, "complete", 10) for source in ("shard1", "shard2")]
-        assert [row["chunks"] for row in json.loads(pgquorum("shard", "list", "--json", "--url", cluster.url()).stdout)] == [2] * 3
+        listed = json.loads(pgquorum("shard", "list", "--json", "--url", cluster.url()).stdout)
+        assert [row["chunks"] for row in listed] == [2] * 3
         assert cluster.value("SET distributed_query_threshold = 0; SELECT count(*) FROM accounts JOIN rates USING (id)") == 200
         Session(cluster).fails("SELECT system.remove_shard_group('shard3')", "55006")
         book.run("Remove a group", "node1", PGUSER="dba")
@@ -46,7 +48,8 @@ def a_group_joins_and_leaves_under_writes(test, cluster):
 def a_move_waits_for_readers_and_follows_schema_changes(test, cluster):
     session, reader = Session(cluster), Session(cluster)
     session("""CREATE TABLE twin AS SELECT i % 9000 id, repeat('x', 200) c, '{"a":  1}'::json content, 0.1::float8 * (i % 9000) f
-               FROM generate_series(1, 18000) i; CREATE TABLE wide AS TABLE twin; SELECT system.distribute_table('wide', 'id', 1)""")
+               FROM generate_series(1, 18000) i;
+               CREATE TABLE wide AS TABLE twin; SELECT system.distribute_table('wide', 'id', 1)""")
     waits = "SELECT progress = 99 AND error LIKE 'waiting%' FROM system.rebalancing_status"
     where = "SELECT shard_group FROM system.chunks WHERE chunk_id = 0"
     reader("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM wide LIMIT 1")
@@ -113,9 +116,9 @@ def the_copy_of_a_follower_is_paced(test, _):
     cluster = test.cluster(ByHand, nodes=2)
     node, status = cluster.nodes["node2"], "SELECT chunk_id, target_node, status FROM system.rebalancing_status"
     cluster.sql("CREATE TABLE ballast AS SELECT repeat('x', 1000) FROM generate_series(1, 100000)")
-    session = Session(cluster)
-    (join,), = session(f"SELECT system.execute($$ALTER SYSTEM ADD NODE 'node2' AT '{node.host}:{node.port}' WITH ROLE = 'follower'$$)")
-    session("SELECT system.execute($$ALTER SYSTEM REBALANCE DATA FROM NODES ('node1') TO NODE 'node2' WITH STRATEGY = 'gradual'$$)")
+    session, execute = Session(cluster), "SELECT system.execute(%s)"
+    (join,), = session(execute, (f"ALTER SYSTEM ADD NODE 'node2' AT '{node.host}:{node.port}' WITH ROLE = 'follower'",))
+    session(execute, ("ALTER SYSTEM REBALANCE DATA FROM NODES ('node1') TO NODE 'node2' WITH STRATEGY = 'gradual'",))
     assert "holds all" in session.connection.notices[0] and session(status) == [(None, "node2", "pending")]
     joined = in_background(lambda: run("bash", "-c", join + " --socket-directory ''", env=environment(cluster, "node1", "node2")))
     wait_for(lambda: session("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'BaseBackupThrottle'"), "the copy rests")

@@ -68,4 +68,5 @@ def a_late_or_dead_standby_is_left_out(test, cluster):
     assert session(TOTAL) == [(ACCOUNTS, ACCOUNTS)]
 
 
-main(the_hint_and_the_setting_split_aggregates, all_nodes_use_one_snapshot, a_late_or_dead_standby_is_left_out, shared=three_nodes)
+main(the_hint_and_the_setting_split_aggregates, all_nodes_use_one_snapshot, a_late_or_dead_standby_is_left_out,
+     shared=three_nodes)

@@ -188,6 +188,6 @@ def an_asynchronous_cluster_needs_consent(test, cluster):
 
 
 main(standbys_refuse_and_routers_redirect, a_group_fails_at_each_step, the_coordinator_fails_at_each_step,
-     a_sequence_value_is_safe_before_its_row_commits, frozen_primaries_are_fenced, after_an_accepted_loss_the_administrator_decides,
-     moves_outlive_every_primary, an_asynchronous_cluster_needs_consent,
+     a_sequence_value_is_safe_before_its_row_commits, frozen_primaries_are_fenced,
+     after_an_accepted_loss_the_administrator_decides, moves_outlive_every_primary, an_asynchronous_cluster_needs_consent,
      shared=lambda test: test.cluster(Routed, nodes=3, group_nodes=3))
