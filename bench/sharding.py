@@ -133,7 +133,7 @@ def commits(cluster: Sharded) -> Iterator[Figure]:
     for session, own in list(times.items()) * 1000:
         session(f"BEGIN; UPDATE accounts SET balance = balance + 1 WHERE id IN {keys}")
         own.append(seconds(session, "COMMIT") * 1000)
-    two, one = map(statistics.median, times.values())
+    two, one = (statistics.median(own) for own in times.values())
     yield Figure("commit over two groups ÷ a quorum commit", two / one, "×", 3.5, f"{two:.2f} against {one:.2f} ms")
 
     def rate(atomic: bool) -> float:

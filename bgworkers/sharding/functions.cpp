@@ -58,8 +58,12 @@ PGQUORUM_FUNCTION(pgquorum_at_group) {
 PGQUORUM_FUNCTION(pgquorum_ask_group) {
   RequirePrimary();
   static Link link;  // the next call closes what an error leaves
-  const GroupAddress address = {TextArgument(fcinfo, 0), "", TextArgument(fcinfo, 1),
-                                TextArgument(fcinfo, 2), TextArgument(fcinfo, 3)};
+  const int timeout_ms = PG_GETARG_INT32(5);
+  // Each host is tried only once.
+  const char* conninfo =
+      psprintf("connect_timeout=%d %s", Max(timeout_ms / 3000, 2), TextArgument(fcinfo, 1));
+  const GroupAddress address = {TextArgument(fcinfo, 0), "", conninfo, TextArgument(fcinfo, 2),
+                                TextArgument(fcinfo, 3)};
   if (StringInfo failures = makeStringInfo(); !link.OpenPrimary(address, failures)) {
     ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
                     errmsg("could not reach the primary of shard group \"%s\"", address.name),
@@ -67,7 +71,7 @@ PGQUORUM_FUNCTION(pgquorum_ask_group) {
                     errhint("Its database needs the extension pgquorum, and the user must be a "
                             "member of pgquorum_shard.")));
   }
-  const bool succeeded = link.Run(TextArgument(fcinfo, 4), PG_GETARG_INT32(5));
+  const bool succeeded = link.Run(TextArgument(fcinfo, 4), timeout_ms);
   link.Close();
   if (!succeeded) {
     RaiseRemoteError(link.result(), address.name);

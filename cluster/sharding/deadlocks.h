@@ -13,6 +13,7 @@ struct Waiter {
   int64_t began_us = 0;
   int32_t pid = 0;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): it means the 0 of the generated comparison
   auto operator<=>(const Waiter&) const = default;
 };
 
@@ -21,6 +22,7 @@ struct WaitEdge {
   Waiter holder;
   bool remote = false;  // the lock is at a group
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): it means the 0 of the generated comparison
   auto operator<=>(const WaitEdge&) const = default;
 };
 using WaitGraph = std::set<WaitEdge>;

@@ -41,6 +41,11 @@ class Sharded(Cluster):
         for name, group in self.groups.items():
             group.save_logs(target / name)
 
+    def kill(self, node):
+        """All at once: a backend that outlived its postmaster would end its branches itself."""
+        self.pause(node)
+        super().kill(node)
+
     def await_true(self, query, parameters=None, timeout=60):
         return wait_for(lambda: self.value(query, parameters), query, timeout, NOT_YET)
 

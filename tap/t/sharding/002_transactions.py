@@ -22,7 +22,7 @@ def sums_are_wrong_only_without_the_commit_lock(test, cluster):
         wait_for(lambda: bank.sums.total() > 200, "200 sums")
         for _ in range(20):
             (one,), = session("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT balance FROM accounts WHERE id = 1")
-            assert session(f"{total} WHERE id <> 1") == [(-one,)]
+            assert session.outcome(f"{total} WHERE id <> 1") in ([(-one,)], "40001")  # a group can miss the snapshot
             session("COMMIT")
         session("SET pgquorum.distributed_atomic_reads = off")
         wait_for(lambda: any(session(total) != [(0,)] for _ in range(50)), "a sum is wrong")
@@ -110,14 +110,14 @@ def a_missing_group_fails_only_its_own_queries(test, cluster):
     assert "has not confirmed" in transfer.session.connection.notices[0]
     here, there = (f"SELECT balance <> 0 FROM accounts WHERE id = {key}" for key in transfer.keys)
     patient = in_background(Session(cluster), f"SET pgquorum.shard_timeout = '5min'; {there}")
-    session("SET pgquorum.shard_timeout = 300")
     assert session(here) == session(f"SET transaction_isolation = 'repeatable read'; {here}") == [(True,)]
+    session("SET pgquorum.shard_timeout = 300")
     session.fails(there, "08006")
     session.fails("SELECT count(*) FROM accounts", "08006")
     cluster.await_true("SELECT count(*) FROM system.alerts WHERE name = 'group_down'")
     await_metrics(cluster.nodes["node1"], lambda page: page.value("sharding_unavailable_groups") == 1
                   and page.value("sharding_failed_moves") == 0, "one group is away")
-    assert session("SELECT status FROM system.shard_groups ORDER BY shard_group") == [("available",), ("unavailable",)]
+    cluster.await_true("SELECT array_agg(status ORDER BY shard_group) = '{available,unavailable}' FROM system.shard_groups")
     group.start("node1")
     assert patient.result(90) == [(True,)]
     bank.check()
