@@ -3,7 +3,8 @@
 // Order at the start: admission, router, fence, the wait for other sites, the snapshot's fusion
 // commit number, the hook that was there before, bitmap scans of and ON CONFLICT on fusion tables.
 // Before the finish, which runs AFTER triggers: whether rows of fusion tables and others may meet
-// in a transaction.
+// in a transaction. Distributed tables take their snapshots after the start, and send their queued
+// inserts after the finish.
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/engine/memory.h"
 #include "extension/fusion/engine/mixed.h"

@@ -29,12 +29,13 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   FROM system.cluster_members WHERE role IS DISTINCT FROM 'witness'
 $$;
 
--- The sessions of coordinators. Their application name ends with "coordinator.epoch pid".
+-- The sessions of coordinators. Their application name ends with "coordinator.epoch pid". `busy` leaves out the resolver,
+-- whose statements begin with "SELECT pg".
 CREATE FUNCTION pgquorum_internal.shard_sessions() RETURNS TABLE (pid integer, owner text, coordinator_pid text, waits boolean, busy boolean)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT pg_stat_clear_snapshot();
   SELECT pid, split_part(application_name, ' ', 3), split_part(application_name, ' ', 4), wait_event_type = 'Lock',
-         query LIKE '%shard_call%' AND state = 'active' OR query NOT LIKE 'SELECT pg%' AND state_change > clock_timestamp() - interval '1 s'
+         query NOT LIKE 'SELECT pg%' AND (state = 'active' OR state_change > clock_timestamp() - interval '1 s')
   FROM pg_stat_activity
   WHERE datname = current_database() AND application_name LIKE 'pgquorum shard %' AND pid <> pg_backend_pid()
     AND pg_has_role(usesysid, 'pgquorum_shard', 'MEMBER')
