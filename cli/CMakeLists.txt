@@ -28,7 +28,7 @@ if(NOT PGQUORUM_PURE_ONLY)
   # It only waits for servers, and optimizing the templates of CLI11 and JSON takes minutes.
   target_compile_options(pgquorum_cli PRIVATE -O0)
   # Vendor headers are not ours to warn about.
-  target_include_directories(pgquorum_cli SYSTEM PRIVATE ${PG_INCLUDE})
+  target_include_directories(pgquorum_cli SYSTEM PRIVATE ${LIBPQ_INCLUDE_DIRS})
   set_target_properties(pgquorum_cli PROPERTIES OUTPUT_NAME pgquorum
                         RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
   target_link_libraries(pgquorum_cli PRIVATE pgquorum_cli_move pgquorum_cli_text pgquorum_cli_force pgquorum_raft_storage pgquorum_transport pgquorum_identity

@@ -63,15 +63,25 @@ constexpr Fixed kWitness[] = {
 };
 
 // The cluster decides these, whatever the files say.
-constexpr const char* kFollowedSettings[] = {
-    "pgquorum.sync_generation",  "primary_conninfo",
-    "primary_slot_name",         "promote_trigger_file",
-    "recovery_end_command",      "recovery_min_apply_delay",
-    "recovery_target",           "recovery_target_action",
-    "recovery_target_inclusive", "recovery_target_lsn",
-    "recovery_target_name",      "recovery_target_time",
-    "recovery_target_xid",       "restore_command",
-    "synchronous_standby_names", "wal_retrieve_retry_interval"};
+constexpr const char* kFollowedSettings[] = {"pgquorum.sync_generation",
+                                             "primary_conninfo",
+                                             "primary_slot_name",
+                                             "promote_trigger_file",
+                                             "recovery_end_command",
+                                             "recovery_min_apply_delay",
+                                             "recovery_target",
+                                             "recovery_target_action",
+                                             "recovery_target_inclusive",
+                                             "recovery_target_lsn",
+                                             "recovery_target_name",
+                                             "recovery_target_time",
+                                             "recovery_target_xid",
+                                             "restore_command",
+                                             "synchronous_standby_names",
+                                             "wal_retrieve_retry_interval",
+                                             "idle_replication_slot_timeout",
+                                             "sync_replication_slots",
+                                             "synchronized_standby_slots"};
 
 // PostgreSQL's own values (guc.c), as `postgres -C` shows them.
 constexpr std::pair<std::string_view, const char*> kBuiltIn[] = {

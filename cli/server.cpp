@@ -3,6 +3,7 @@
 #include <charconv>
 #include <csignal>
 #include <cstdlib>
+#include <fstream>
 #include <sstream>
 #include <string_view>
 #include <system_error>
@@ -63,6 +64,23 @@ fs::path DataDirectoryOf(const fs::path& file) {
 
 }  // namespace
 
+Result<int> Installation::MajorVersion() const {
+  Command command;
+  command.argv = {Program("postgres"), "--version"};
+  const Result<Outcome> outcome = RunOrFail(command, "ask the server for its version");
+  if (!outcome.ok()) {
+    return outcome.status();
+  }
+  const std::string& said = outcome.value().out;  // "postgres (PostgreSQL) 15.4 (Debian …)"
+  return atoi(said.c_str() + (said.find(')') + 1));
+}
+
+int MajorVersionOf(const fs::path& data) {
+  int version = 0;
+  std::ifstream(data / "PG_VERSION") >> version;
+  return version;
+}
+
 Result<Installation> FindInstallation(const std::string& option) {
   if (!option.empty()) {
     Installation chosen{Absolute(option)};
@@ -82,9 +100,11 @@ Result<Installation> FindInstallation(const std::string& option) {
   if (answer.ok() && answer.value().ok() && HasServer(FirstLine(answer.value().out))) {
     return Installation{FirstLine(answer.value().out)};
   }
-  const fs::path debian = "/usr/lib/postgresql/15/bin";
-  if (HasServer(debian)) {
-    return Installation{debian};
+  for (const char* version : {"18", "17", "16", "15"}) {
+    const fs::path debian = fs::path("/usr/lib/postgresql") / version;
+    if (HasServer(debian / "bin") && Exists(debian / "lib/pgquorum.so")) {
+      return Installation{debian / "bin"};
+    }
   }
   return SystemError("found no PostgreSQL server on this machine")
       .WithHint("Give the directory of its programs with --bindir.");

@@ -18,11 +18,15 @@ namespace pgquorum::cli {
 struct Installation {
   fs::path bindir;
   std::string Program(const std::string& name) const { return (bindir / name).string(); }
+  Result<int> MajorVersion() const;
 };
 
 // `option` when given; else the directory of this program when a server lies beside it; else what
-// pg_config on the PATH says; else Debian's place.
+// pg_config on the PATH says; else Debian's newest server that has pgquorum.
 Result<Installation> FindInstallation(const std::string& option);
+
+// 0 if it is no data directory.
+int MajorVersionOf(const fs::path& data);
 
 struct ServerDirectory {
   fs::path data;

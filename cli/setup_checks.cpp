@@ -1,6 +1,8 @@
 #include "cli/setup_checks.h"
 
 #include <cerrno>
+#include <fstream>
+#include <sstream>
 #include <system_error>
 
 #include <netdb.h>
@@ -38,23 +40,17 @@ Status CheckPortFree(const identity::Endpoint& endpoint, const std::string& opti
                    .WithHint("Stop the program that listens there, or choose another port.");
 }
 
-Status CheckInstallation(const Installation& installation) {
-  for (const char* program : {"initdb", "pg_basebackup", "pg_controldata", "pg_ctl", "pg_rewind"}) {
-    if (access(installation.Program(program).c_str(), X_OK) != 0) {
-      return SystemErrorErrno("could not use program " + installation.Program(program))
-          .WithHint("Install PostgreSQL's server and client programs, or give --bindir.");
-    }
+// 0 if the file does not say, as in release 0.1.0.
+int BuiltFor(const fs::path& library) {
+  constexpr std::string_view kMark = "pgquorum built for PostgreSQL ";
+  std::ostringstream content;
+  content << std::ifstream(library, std::ios::binary).rdbuf();
+  const std::size_t at = content.view().find(kMark);
+  int version = 0;
+  if (at != std::string_view::npos) {
+    std::istringstream(std::string(content.view().substr(at + kMark.size(), 2))) >> version;
   }
-  Command command;
-  command.argv = {installation.Program("pg_config"), "--pkglibdir"};
-  const Result<Outcome> libraries = Run(command);
-  // Some distributions ship pg_config only with their development package.
-  if (libraries.ok() && libraries.value().ok() &&
-      !Exists(fs::path(OneLine(libraries.value().out)) / "pgquorum.so")) {
-    return WrongState("pgquorum is not installed in " + OneLine(libraries.value().out))
-        .WithHint("Install it for this PostgreSQL, or give another with --bindir.");
-  }
-  return Status::Ok();
+  return version;
 }
 
 Command ShowDataDirectory(const Installation& installation, const fs::path& config) {
@@ -92,6 +88,34 @@ Status CheckSocketDirectory(const std::string& list) {
 
 }  // namespace
 
+Status CheckInstallation(const Installation& installation) {
+  for (const char* program : {"initdb", "pg_basebackup", "pg_controldata", "pg_ctl", "pg_rewind"}) {
+    if (access(installation.Program(program).c_str(), X_OK) != 0) {
+      return SystemErrorErrno("could not use program " + installation.Program(program))
+          .WithHint("Install PostgreSQL's server and client programs, or give --bindir.");
+    }
+  }
+  Command command;
+  command.argv = {installation.Program("pg_config"), "--pkglibdir"};
+  const Result<Outcome> libraries = Run(command);
+  // Some distributions ship pg_config only with their development package.
+  if (!libraries.ok() || !libraries.value().ok()) {
+    return Status::Ok();
+  }
+  const fs::path library = fs::path(OneLine(libraries.value().out)) / "pgquorum.so";
+  if (!Exists(library)) {
+    return WrongState("pgquorum is not installed in " + library.parent_path().string())
+        .WithHint("Install it for this PostgreSQL, or give another with --bindir.");
+  }
+  const Result<int> server = installation.MajorVersion();
+  if (const int built = BuiltFor(library); server.ok() && built != 0 && built != server.value()) {
+    return WrongState(library.string() + " is built for PostgreSQL " + std::to_string(built) +
+                      ", not " + std::to_string(server.value()))
+        .WithHint("Build and install it with: make install PG_CONFIG=" + command.argv[0]);
+  }
+  return server.status();
+}
+
 Status CheckMachine(const SetupPlan& plan, uint16_t own_port) {
   Status status = CheckDirectories(plan);
   if (status.ok()) {
@@ -128,18 +152,13 @@ Status CheckConfiguration(const Installation& installation, const ServerDirector
 
 Status CheckVersion(const Installation& installation, const std::string& version,
                     const std::string& whose) {
-  Command command;
-  command.argv = {installation.Program("postgres"), "--version"};
-  const Result<Outcome> outcome = RunOrFail(command, "ask the server for its version");
-  if (!outcome.ok()) {
-    return outcome.status();
+  const Result<int> server = installation.MajorVersion();
+  if (!server.ok()) {
+    return server.status();
   }
-  const std::string wanted = OneLine(version);
-  const std::string& said = outcome.value().out;  // "postgres (PostgreSQL) 15.4 (Debian …)"
-  const std::size_t at = said.find(") ");
-  if (at == std::string::npos || said.compare(at + 2, wanted.size() + 1, wanted + ".") != 0) {
-    return InvalidArgument(whose + " is of PostgreSQL " + wanted)
-        .WithDetail("The server program is: " + OneLine(said))
+  if (const std::string own = std::to_string(server.value()); own != OneLine(version)) {
+    return InvalidArgument(whose + " is of PostgreSQL " + OneLine(version))
+        .WithDetail(installation.Program("postgres") + " is of PostgreSQL " + own + ".")
         .WithHint("Give the directory of that version's programs with --bindir.");
   }
   return Status::Ok();

@@ -10,6 +10,9 @@ namespace pgquorum::cli {
 // account on the way (BorrowAccount). `own_port` is in use by the server to be adopted; 0: none.
 Status CheckMachine(const SetupPlan& plan, uint16_t own_port = 0);
 
+// It has the programs that a member needs, and a pgquorum that is built for it.
+Status CheckInstallation(const Installation& installation);
+
 // The server's own verdict on the configuration files, and that they lead to this data directory.
 Status CheckConfiguration(const Installation& installation, const ServerDirectory& directory);
 

@@ -37,6 +37,9 @@ Result<std::string> Execute(const SingleUser& server, const std::string& databas
   for (const char* setting : kSettings) {
     command.argv.insert(command.argv.end(), {"-c", setting});
   }
+  if (MajorVersionOf(server.directory.data) >= 17) {
+    command.argv.insert(command.argv.end(), {"-c", "transaction_timeout=0"});
+  }
   for (const auto& [name, value] : server.limits) {
     command.argv.insert(command.argv.end(), {"-c", name + "=" + std::to_string(value)});
   }

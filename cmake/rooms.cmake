@@ -144,12 +144,25 @@ if(NOT PGQUORUM_PURE_ONLY)
                   OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
   execute_process(COMMAND ${PG_CONFIG} --includedir OUTPUT_VARIABLE PG_INCLUDE
                   OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+  file(STRINGS ${PG_INCLUDE_SERVER}/pg_config.h PG_MAJOR REGEX "^#define PG_MAJORVERSION ")
+  string(REGEX MATCH "[0-9]+" PG_MAJOR "${PG_MAJOR}")
+  if(PG_MAJOR LESS 15 OR PG_MAJOR GREATER 18)
+    message(FATAL_ERROR "pgquorum builds for PostgreSQL 15 to 18, and ${PG_CONFIG} is of PostgreSQL ${PG_MAJOR}. "
+                        "Name another server: make PG_CONFIG=/path/to/pg_config")
+  endif()
+  # The system's libpq serves every server version.
+  find_package(PkgConfig REQUIRED)
+  pkg_check_modules(LIBPQ REQUIRED libpq)
+  # A server that was built with an older C library asks for a header that is part of locale.h in this one.
+  file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/fallback/xlocale.h CONTENT "#include <locale.h>\n")
 endif()
 
 # Code that includes postgres.h. PostgreSQL's headers are system headers here: no warnings of theirs.
 function(pgquorum_pg_common target)
   pgquorum_common(${target})
-  target_include_directories(${target} SYSTEM PRIVATE ${PG_INCLUDE_SERVER} ${PG_INCLUDE})
+  target_include_directories(${target} SYSTEM PRIVATE ${PG_INCLUDE_SERVER})
+  # Last, because that folder may hold other libraries' headers too.
+  target_compile_options(${target} PRIVATE -idirafter${PG_INCLUDE} -idirafter${CMAKE_BINARY_DIR}/fallback)
   target_compile_definitions(${target} PRIVATE _GNU_SOURCE)
   # Symbols are bound when a module is loaded (-z now), so a call of the server needs no stub.
   target_compile_options(${target} PRIVATE -fno-plt)

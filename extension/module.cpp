@@ -5,11 +5,14 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "libpq/pqsignal.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 }
 
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_module.h"
 #include "pgcommon/guc.h"
 #include "extension/boot/boot.h"
 #include "extension/boot/reexec.h"
@@ -22,9 +25,13 @@ extern "C" {
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
+
+// The program reads this from the file: a server of another version fails at the first symbol that
+// it lacks, before it looks at the magic block (cli/setup_checks.cpp).
+[[gnu::used]] static constexpr char kBuiltFor[] = "pgquorum built for PostgreSQL " PG_MAJORVERSION;
 
 PGQUORUM_EXPORT void _PG_init(void);
 void _PG_init(void) {
@@ -36,6 +43,7 @@ void _PG_init(void) {
   }
   guc::Define();
   hooks::InstallStartGuard();
+  compat::DefaultOriginsToSlots();
   // Single-user mode (pg_rewind uses it), binary upgrade and `postgres -C` get the settings and
   // nothing else.
   if (!IsPostmasterEnvironment || IsBinaryUpgrade) {
@@ -46,8 +54,13 @@ void _PG_init(void) {
     return;
   }
   hooks::CheckRaftSettings();
+  // A repair looks for pending requests to stop; only PostgreSQL 15 has them blocked here.
+  sigset_t signals_before;
+  sigprocmask(SIG_BLOCK, &BlockSig, &signals_before);
   bool member = boot::PrepareStart();
+  sigprocmask(SIG_SETMASK, &signals_before, nullptr);
   hooks::PrepareParameters();
+  compat::DefaultOriginsToSlots();
   hooks::setting_names::DefineMirrors(member);
   resources::RegisterWorkers(member);
   hooks::InstallMemory();

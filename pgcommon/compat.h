@@ -1,10 +1,16 @@
 // The only place that knows how PostgreSQL 15 to 18 differ. Everything else is written against the
-// names below. Include after the PostgreSQL headers that the caller uses.
+// names below. The files compat_*.h hold the parts that few callers need.
 #pragma once
 
+#include "pgcommon/pg.h"
+
 extern "C" {
+#include "access/genam.h"
+#include "access/transam.h"
 #include "catalog/index.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "parser/parse_node.h"
@@ -13,9 +19,14 @@ extern "C" {
 #include "replication/walsender_private.h"
 #include "storage/proc.h"
 #include "utils/acl.h"
+#include "utils/backend_status.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/relcache.h"
+#include "utils/wait_event.h"
+#if PG_VERSION_NUM >= 160000
+#include "utils/guc_hooks.h"
+#endif
 }
 
 namespace pgquorum::compat {
@@ -128,21 +139,20 @@ auto Walker(Result (*function)(Tree*, void*)) {
 #endif
 }
 
-// The executor's look for a row that conflicts with the slot's in an arbiter index.
+// The executor's look for a row that conflicts with the slot's in one of `arbiters`.
 inline bool HasNoConflict(ResultRelInfo* target, TupleTableSlot* slot, EState* state,
-                          ItemPointer conflict) {
+                          ItemPointer conflict, List* arbiters) {
 #if PG_VERSION_NUM >= 180000
   ItemPointerData none;
   ItemPointerSetInvalid(&none);
-  return ExecCheckIndexConstraints(target, slot, state, conflict, &none,
-                                   target->ri_onConflictArbiterIndexes);
+  return ExecCheckIndexConstraints(target, slot, state, conflict, &none, arbiters);
 #else
-  return ExecCheckIndexConstraints(target, slot, state, conflict,
-                                   target->ri_onConflictArbiterIndexes);
+  return ExecCheckIndexConstraints(target, slot, state, conflict, arbiters);
 #endif
 }
 
-// Of a speculative insertion. False: an arbiter index has a conflicting row.
+// Of a speculative insertion. False: an arbiter index has a conflicting row. If the target names no
+// arbiters, all unique indexes are.
 inline bool InsertArbiterEntries(ResultRelInfo* target, TupleTableSlot* slot, EState* state) {
   bool conflict = false;
   List* arbiters = target->ri_onConflictArbiterIndexes;
@@ -178,7 +188,7 @@ inline int CopyDefaultIndex([[maybe_unused]] const int* map, int i) {
 }
 
 inline Latch* CheckpointerLatch() {
-#if PG_VERSION_NUM >= 170000
+#if PG_VERSION_NUM >= 180000
   return ProcGlobal->checkpointerProc == INVALID_PROC_NUMBER
              ? nullptr
              : &GetPGProcByNumber(ProcGlobal->checkpointerProc)->procLatch;
@@ -259,21 +269,107 @@ inline config_generic** AllSettings(int* count) {
 #endif
 }
 
-// Creates and acquires a slot of no database, which is dropped on release unless made persistent.
-inline void CreateEphemeralSlot(const char* name) {
+inline LocalTransactionId MyLocalTransactionId() {
 #if PG_VERSION_NUM >= 170000
-  ReplicationSlotCreate(name, false, RS_EPHEMERAL, false, false, false);
+  return MyProc->vxid.lxid;
 #else
-  ReplicationSlotCreate(name, false, RS_EPHEMERAL, false);
+  return MyProc->lxid;
 #endif
 }
 
-// Raises if the slot is in use.
-inline void AcquireSlot(const char* name) {
-#if PG_VERSION_NUM >= 180000
-  ReplicationSlotAcquire(name, true, false);
+inline bool AmBackgroundWorker() {
+#if PG_VERSION_NUM >= 170000
+  return AmBackgroundWorkerProcess();
 #else
-  ReplicationSlotAcquire(name, true);
+  return IsBackgroundWorker;
+#endif
+}
+
+inline auto& TransactionVariables() {
+#if PG_VERSION_NUM >= 170000
+  return *TransamVariables;
+#else
+  return *ShmemVariableCache;
+#endif
+}
+
+// From 1 to pgstat_fetch_stat_numbackends().
+inline LocalPgBackendStatus* BackendStatusAt(int index) {
+#if PG_VERSION_NUM >= 160000
+  return pgstat_get_local_beentry_by_index(index);
+#else
+  return pgstat_fetch_stat_local_beentry(index);
+#endif
+}
+
+inline bool OwnsRelation(Oid object) {
+#if PG_VERSION_NUM >= 160000
+  return object_ownercheck(RelationRelationId, object, GetUserId());
+#else
+  return pg_class_ownercheck(object, GetUserId());
+#endif
+}
+
+inline bool OwnsType(Oid object) {
+#if PG_VERSION_NUM >= 160000
+  return object_ownercheck(TypeRelationId, object, GetUserId());
+#else
+  return pg_type_ownercheck(object, GetUserId());
+#endif
+}
+
+inline bool OwnsSchema(Oid object) {
+#if PG_VERSION_NUM >= 160000
+  return object_ownercheck(NamespaceRelationId, object, GetUserId());
+#else
+  return pg_namespace_ownercheck(object, GetUserId());
+#endif
+}
+
+// Not a deferrable one.
+inline Oid PrimaryKeyIndex(Relation table) {
+#if PG_VERSION_NUM >= 180000
+  return RelationGetPrimaryKeyIndex(table, false);
+#else
+  return RelationGetPrimaryKeyIndex(table);
+#endif
+}
+
+inline IndexScanDesc BeginIndexScan(Relation table, Relation index, SnapshotData* snapshot,
+                                    int keys) {
+#if PG_VERSION_NUM >= 180000
+  return index_beginscan(table, index, snapshot, nullptr, keys, 0);
+#else
+  return index_beginscan(table, index, snapshot, keys, 0);
+#endif
+}
+
+#if PG_VERSION_NUM >= 170000
+inline constexpr uint32 kBufferPinWaitClass = PG_WAIT_BUFFERPIN;
+#else
+inline constexpr uint32 kBufferPinWaitClass = PG_WAIT_BUFFER_PIN;
+#endif
+
+inline WaitEventSet* CreateSessionWaitSet(int events) {
+#if PG_VERSION_NUM >= 170000
+  return CreateWaitEventSet(nullptr, events);
+#else
+  return CreateWaitEventSet(TopMemoryContext, events);
+#endif
+}
+
+// For workers and links, whatever the server, the database or the role says.
+inline void DisableTransactionTimeout() {
+#if PG_VERSION_NUM >= 170000
+  SetConfigOption("transaction_timeout", "0", PGC_USERSET, PGC_S_OVERRIDE);
+#endif
+}
+
+// As many replication origins as slots, unless the user has set their number.
+inline void DefaultOriginsToSlots() {
+#if PG_VERSION_NUM >= 180000
+  const char* origins = psprintf("%d", Max(max_replication_slots, 10));
+  SetConfigOption("max_active_replication_origins", origins, PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT);
 #endif
 }
 

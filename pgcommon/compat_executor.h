@@ -6,10 +6,16 @@
 extern "C" {
 #include "access/tableam.h"
 #include "catalog/pg_namespace.h"
+#include "commands/explain.h"
 #include "commands/trigger.h"
 #include "parser/parse_relation.h"
 #include "pgstat.h"
+#include "rewrite/rewriteHandler.h"
 #include "utils/snapmgr.h"
+#if PG_VERSION_NUM >= 180000
+#include "commands/explain_format.h"
+#include "commands/explain_state.h"
+#endif
 }
 
 namespace pgquorum::compat {
@@ -22,27 +28,24 @@ inline void RunToEnd(QueryDesc* query) {
 #endif
 }
 
-inline WaitEventSet* CreateSessionWaitSet(int events) {
-#if PG_VERSION_NUM >= 170000
-  return CreateWaitEventSet(nullptr, events);
-#else
-  return CreateWaitEventSet(TopMemoryContext, events);
-#endif
-}
-
 // Which indexes a new row version needs entries in; zero for none.
 #if PG_VERSION_NUM >= 160000
 using UpdatedIndexes = TU_UpdateIndexes;
+inline constexpr UpdatedIndexes kAllIndexes = TU_All;
 #else
 using UpdatedIndexes = bool;
+inline constexpr UpdatedIndexes kAllIndexes = true;
 #endif
 
+// `is_update` lets indexes tidy up old versions; it needs the target's range table entry.
 inline void InsertIndexEntries(ResultRelInfo* target, TupleTableSlot* slot, EState* state,
-                               [[maybe_unused]] UpdatedIndexes updated = {}) {
+                               [[maybe_unused]] UpdatedIndexes updated = {},
+                               bool is_update = false) {
 #if PG_VERSION_NUM >= 160000
-  ExecInsertIndexTuples(target, slot, state, false, false, nullptr, NIL, updated == TU_Summarizing);
+  ExecInsertIndexTuples(target, slot, state, is_update, false, nullptr, NIL,
+                        updated == TU_Summarizing);
 #else
-  ExecInsertIndexTuples(target, slot, state, false, false, nullptr, NIL);
+  ExecInsertIndexTuples(target, slot, state, is_update, false, nullptr, NIL);
 #endif
 }
 
@@ -109,25 +112,80 @@ inline auto* PermissionsOf([[maybe_unused]] const Query* query, RangeTblEntry* e
 #endif
 }
 
-// Appends a copy of an entry of `from` to the range table of `to`, with its permission checks.
-inline RangeTblEntry* CopyRangeEntry([[maybe_unused]] const Query* from, RangeTblEntry* entry,
-                                     Query* to) {
-  auto* copy = static_cast<RangeTblEntry*>(copyObjectImpl(entry));
+inline void InitRangeTable(EState* state, RangeTblEntry* only) {
 #if PG_VERSION_NUM >= 160000
-  if (entry->perminfoindex != 0) {
-    to->rteperminfos = lappend(to->rteperminfos, copyObjectImpl(PermissionsOf(from, entry)));
-    copy->perminfoindex = static_cast<Index>(list_length(to->rteperminfos));
-  }
+  List* permissions = NIL;
+  addRTEPermissionInfo(&permissions, only);
 #endif
-  to->rtable = lappend(to->rtable, copy);
-  return copy;
+#if PG_VERSION_NUM >= 180000
+  ExecInitRangeTable(state, list_make1(only), permissions, bms_make_singleton(1));
+#elif PG_VERSION_NUM >= 160000
+  ExecInitRangeTable(state, list_make1(only), permissions);
+#else
+  ExecInitRangeTable(state, list_make1(only));
+#endif
 }
 
-inline void ClearRangeTable(Query* query) {
-  query->rtable = NIL;
+inline void InitPlanlessRecheck(EPQState* check, EState* state) {
 #if PG_VERSION_NUM >= 160000
-  query->rteperminfos = NIL;
+  EvalPlanQualInit(check, state, nullptr, NIL, -1, NIL);
+#else
+  EvalPlanQualInit(check, state, nullptr, NIL, -1);
 #endif
 }
+
+inline ExprState**& CompiledChecks(ResultRelInfo* target) {
+#if PG_VERSION_NUM >= 180000
+  return target->ri_CheckConstraintExprs;
+#else
+  return target->ri_ConstraintExprs;
+#endif
+}
+
+// Over stored columns alone. Null, which holds, for a constraint that is NOT ENFORCED.
+inline Expr* CheckExpression([[maybe_unused]] Relation table, const ConstrCheck& check) {
+#if PG_VERSION_NUM >= 180000
+  auto* stored = static_cast<Node*>(stringToNode(check.ccbin));
+  return check.ccenforced
+             ? reinterpret_cast<Expr*>(expand_generated_columns_in_expr(stored, table, 1))
+             : nullptr;
+#else
+  return static_cast<Expr*>(stringToNode(check.ccbin));
+#endif
+}
+
+inline bool HasVirtualColumns([[maybe_unused]] TupleDesc columns) {
+#if PG_VERSION_NUM >= 180000
+  return columns->constr != nullptr && columns->constr->has_generated_virtual;
+#else
+  return false;
+#endif
+}
+
+// What a statement does to one table: relid, requiredPerms and the column sets.
+#if PG_VERSION_NUM >= 160000
+using Permission = RTEPermissionInfo;
+#else
+using Permission = RangeTblEntry;
+#endif
+
+inline List* PermissionsOf(const PlannedStmt* statement) {
+#if PG_VERSION_NUM >= 160000
+  return statement->permInfos;
+#else
+  return statement->rtable;
+#endif
+}
+
+// The same list from the arguments of ExecutorCheckPerms_hook.
+#if PG_VERSION_NUM >= 160000
+inline List* CheckedPermissions(List* /*range_table*/, List* permissions, bool /*raise*/) {
+  return permissions;
+}
+#else
+inline List* CheckedPermissions(List* range_table, bool /*raise*/) {
+  return range_table;
+}
+#endif
 
 }  // namespace pgquorum::compat

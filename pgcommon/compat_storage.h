@@ -1,10 +1,17 @@
 // The part of compat.h that concerns the access to a relation's files.
 #pragma once
 
+#include "pgcommon/pg.h"
+
 extern "C" {
 #include "storage/bufmgr.h"
 #include "storage/smgr.h"
 #include "utils/rel.h"
+#if PG_VERSION_NUM >= 160000
+#include "utils/relfilenumbermap.h"
+#else
+#include "utils/relfilenodemap.h"
+#endif
 }
 
 namespace pgquorum::compat {
@@ -38,6 +45,23 @@ inline bool VerifyPage(Page page, BlockNumber block) {
   return PageIsVerified(page, block, 0, nullptr);
 #else
   return PageIsVerifiedExtended(page, block, 0);
+#endif
+}
+
+inline Oid RelationOfFile(Oid tablespace, Oid number) {
+#if PG_VERSION_NUM >= 160000
+  return RelidByRelfilenumber(tablespace, number);
+#else
+  return RelidByRelfilenode(tablespace, number);
+#endif
+}
+
+// The subtransaction that first gave the relation new files in this transaction.
+inline SubTransactionId FirstNewStorage(Relation relation) {
+#if PG_VERSION_NUM >= 160000
+  return relation->rd_firstRelfilelocatorSubid;
+#else
+  return relation->rd_firstRelfilenodeSubid;
 #endif
 }
 

@@ -3,6 +3,9 @@
 // headers.
 #pragma once
 
+// A server without translations defines gettext away, which breaks this header if it comes later.
+#include <libintl.h>
+
 // Before postgres.h, because pure headers refuse to be read after it.
 #include "base/status.h"  // IWYU pragma: export
 

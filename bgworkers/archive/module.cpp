@@ -25,6 +25,8 @@ extern "C" {
 #include "bgworkers/archive/segment_file.h"
 #include "bgworkers/archive/user_archiver.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/compat_archive.h"
+#include "pgcommon/compat_module.h"
 
 namespace pgquorum::archiver {
 namespace {
@@ -145,6 +147,7 @@ Outcome Run(const shared::ArchiveTask& task) {
 
 // Never fails: the policy paces the retries, and a failure may concern another file.
 bool ArchiveFile(const char* file, const char* /*path*/) noexcept {
+  PG_exception_stack = nullptr;  // an error ends the process; it must not jump over C++ frames
   g_request.offered.Set(file);
   for (shared::ArchiveTask task = AskForTask(); task.kind != TaskKind::kRelease;
        task = AskForTask()) {
@@ -164,6 +167,17 @@ void AttachMailbox() {
   g_request.procno = compat::MyProcNumber();
 }
 
+void StartModule() {
+  if (compat::FindSetting("archive_library")->source != PGC_S_OVERRIDE) {
+    ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("archive library \"%s\" works only on a cluster member",
+                           shared::kArchiveModule),
+                    errhint("Remove archive_library from the configuration.")));
+  }
+  AttachMailbox();
+  LoadUserArchiver();
+}
+
 void ShutDown() {
   g_request.offered.Set("");
   if (g_request.finished != TaskKind::kWait) {
@@ -177,24 +191,12 @@ void ShutDown() {
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 
-PGQUORUM_EXPORT void _PG_archive_module_init(ArchiveModuleCallbacks* callbacks);
-void _PG_archive_module_init(ArchiveModuleCallbacks* callbacks) {
-  using namespace pgquorum;
-  if (compat::FindSetting("archive_library")->source != PGC_S_OVERRIDE) {
-    ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("archive library \"%s\" works only on a cluster member",
-                           shared::kArchiveModule),
-                    errhint("Remove archive_library from the configuration.")));
-  }
-  archiver::AttachMailbox();
-  archiver::LoadUserArchiver();
-  callbacks->archive_file_cb = archiver::ArchiveFile;
-  callbacks->shutdown_cb = archiver::ShutDown;
-}
+PGQUORUM_ARCHIVE_MODULE(pgquorum::archiver::StartModule, pgquorum::archiver::ArchiveFile,
+                        pgquorum::archiver::ShutDown)
 
 PGQUORUM_EXPORT void pgquorum_archive_main(Datum consensus_pid);
 void pgquorum_archive_main(Datum consensus_pid) {

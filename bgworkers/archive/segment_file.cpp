@@ -35,7 +35,8 @@ constexpr uint64_t kChunkTimeoutNs = 30'000'000'000;
 
 // What a connection asks for outranks the defaults of its database and role.
 constexpr char kSession[] =
-    " dbname=postgres options='-c role=none -c statement_timeout=0 -c idle_session_timeout=0 "
+    " dbname=postgres options='-c role=none -c statement_timeout=0 "
+    "-c pgquorum_link.internal=on -c idle_session_timeout=0 "
     "-c default_transaction_isolation=read\\\\ committed -c local_preload_libraries='";
 
 Status SourceFailed(PGconn* connection) {

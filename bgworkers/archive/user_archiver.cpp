@@ -1,19 +1,25 @@
 #include "bgworkers/archive/user_archiver.h"
 
+#include <utility>
+
 #include "pgcommon/archive_mailbox.h"
 
 extern "C" {
-#include "postmaster/pgarch.h"
+#include "access/xlog.h"
+#include "storage/fd.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 }
 
+#include "pgcommon/compat_archive.h"
+#include "pgcommon/guard.h"
+
 namespace pgquorum::archiver {
 namespace {
 
-ArchiveModuleCallbacks g_callbacks = {};
+compat::ArchiveModule g_module;
 char g_library[MAXPGPATH] = "";
 TimestampTz g_read_at = 0;
 
@@ -44,6 +50,29 @@ bool ReadUserLibrary(char (&library)[MAXPGPATH]) {
   return ok;
 }
 
+// Modules for PostgreSQL 17 and later report a failure by an error, and leave the cleanup to their
+// caller. The server's variable has archive_command only meanwhile (boot/archive_module.cpp).
+bool CallModule(auto callback, auto... arguments) {
+  static MemoryContext memory =
+      AllocSetContextCreate(TopMemoryContext, "pgquorum user archiver", ALLOCSET_SMALL_SIZES);
+  MemoryContext before =
+      MemoryContextSwitchTo(compat::kArchiverResetsMemory ? memory : CurrentMemoryContext);
+  char* hidden =
+      std::exchange(XLogArchiveCommand, *compat::FindStringSetting("archive_command")->variable);
+  bool done = false;
+  if (const Status called = pg::Try([&] { done = g_module.Call(callback, arguments...); });
+      !called.ok()) {
+    LWLockReleaseAll();
+    AtEOXact_Files(false);
+    ereport(LOG,
+            (errmsg("archive library \"%s\" failed: %s", g_library, called.message().c_str())));
+  }
+  XLogArchiveCommand = hidden;
+  MemoryContextSwitchTo(before);
+  MemoryContextReset(memory);
+  return done;
+}
+
 }  // namespace
 
 void LoadUserArchiver() {
@@ -53,13 +82,13 @@ void LoadUserArchiver() {
                     errhint("Correct the errors that pg_file_settings shows.")));
   }
   if (g_library[0] == '\0') {
-    shell_archive_init(&g_callbacks);
+    g_module.Start(shell_archive_init);
     return;
   }
   const auto initialize = reinterpret_cast<ArchiveModuleInit>(
       load_external_function(g_library, "_PG_archive_module_init", true, nullptr));
-  initialize(&g_callbacks);
-  if (g_callbacks.archive_file_cb == nullptr) {
+  g_module.Start(initialize);
+  if (g_module.callbacks().archive_file_cb == nullptr) {
     ereport(FATAL, (errmsg("archive library \"%s\" has no function to archive a file", g_library)));
   }
 }
@@ -73,16 +102,17 @@ void FollowUserLibrary() {
 }
 
 bool UserArchiverIsConfigured() {
-  return g_callbacks.check_configured_cb == nullptr || g_callbacks.check_configured_cb();
+  const auto check = g_module.callbacks().check_configured_cb;
+  return check == nullptr || CallModule(check);
 }
 
 bool CallUserArchiver(const char* file, const char* path) {
-  return g_callbacks.archive_file_cb(file, path);
+  return CallModule(g_module.callbacks().archive_file_cb, file, path);
 }
 
 void ShutDownUserArchiver() {
-  if (g_callbacks.shutdown_cb != nullptr) {
-    g_callbacks.shutdown_cb();
+  if (const auto shut_down = g_module.callbacks().shutdown_cb) {
+    g_module.Call(shut_down);
   }
 }
 

@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/setting_values.h"
+#include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -98,7 +99,7 @@ void EndWaiters() {
 }
 
 void Loop(Node& node) {
-  WaitEventSet* set = CreateWaitEventSet(TopMemoryContext, 3);
+  WaitEventSet* set = compat::CreateSessionWaitSet(3);
   AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, nullptr);
   AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, nullptr, nullptr);
   AddWaitEventToSet(set, WL_SOCKET_READABLE, node.wakeup_fd(), nullptr, nullptr);

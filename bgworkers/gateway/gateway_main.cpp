@@ -17,11 +17,13 @@ extern "C" {
 #include <sys/epoll.h>
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_module.h"
 #include "pgcommon/shmem.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 
@@ -120,7 +122,7 @@ Result<bool> TakeTurn() {
   }
   pg::Boundary([&] { return StartGateway(epoll_fd); });
   before_shmem_exit(ReleaseViews, 0);
-  WaitEventSet* set = CreateWaitEventSet(TopMemoryContext, 3);
+  WaitEventSet* set = compat::CreateSessionWaitSet(3);
   AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, nullptr);
   AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, nullptr, nullptr);
   AddWaitEventToSet(set, WL_SOCKET_READABLE, epoll_fd, nullptr, nullptr);

@@ -17,6 +17,7 @@ extern "C" {
 #include <memory>
 
 #include "bgworkers/monitor/transfer.h"
+#include "pgcommon/compat_module.h"
 
 namespace pgquorum::monitor {
 namespace {
@@ -137,7 +138,7 @@ void RunMonitor(Mailbox& mailbox) {
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 

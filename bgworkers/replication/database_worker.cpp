@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/pinned_settings.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -20,6 +21,7 @@ void BeginDatabaseWorker() {
   BackgroundWorkerUnblockSignals();
   Oid database = InvalidOid;
   memcpy(&database, MyBgworkerEntry->bgw_extra, sizeof(database));
+  compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, 0);
   PinSettings();
 }

@@ -29,6 +29,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/settings.h"
+#include "pgcommon/compat_executor.h"
 
 namespace pgquorum::replication::server {
 
@@ -134,6 +135,7 @@ bool HasExpressions(Relation table) {
   const TupleConstr* constraints = columns->constr;
   bool has =
       table->rd_rel->relkind != RELKIND_RELATION ||
+      compat::HasVirtualColumns(RelationGetDescr(table)) ||
       (constraints != nullptr && (constraints->num_check > 0 || constraints->has_generated_stored));
   for (int i = 0; i < columns->natts; ++i) {  // domains and casts
     has = has || TupleDescAttr(columns, i)->atttypid >= FirstNormalObjectId;

@@ -46,6 +46,7 @@ inline constexpr PinnedSetting kPinnedSettings[] = {
     {"idle_session_timeout", "0"},
     {"local_preload_libraries", ""},
     {"lock_timeout", "0"},
+    {"pgquorum_link.internal", "on"},  // stands for transaction_timeout (hooks/authentication.cpp)
     {"statement_timeout", "0"},
     // What would write connection strings to the server log.
     {"debug_print_parse", "off"},

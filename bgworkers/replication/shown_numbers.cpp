@@ -9,6 +9,8 @@ extern "C" {
 #include "utils/backend_status.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::replication::server {
 
 namespace {
@@ -32,7 +34,7 @@ Datum ShownNumbersOfAll(FunctionCallInfo fcinfo, int64_t mark, int count) {
   InitMaterializedSRF(fcinfo, 0);
   auto* result = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
   for (int i = 1; i <= pgstat_fetch_stat_numbackends(); ++i) {
-    LocalPgBackendStatus* local = pgstat_fetch_stat_local_beentry(i);
+    LocalPgBackendStatus* local = compat::BackendStatusAt(i);
     if (local == nullptr || local->backendStatus.st_progress_command != kProgressCommand ||
         local->backendStatus.st_progress_param[kMarkPlace] != mark ||
         local->backendStatus.st_databaseid != MyDatabaseId) {

@@ -16,6 +16,8 @@ extern "C" {
 #include "utils/rel.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::replication {
 
 namespace {
@@ -68,7 +70,7 @@ void LogSignedMessage(const char* prefix, const char* data, Size size) {
   auto* message = static_cast<char*>(palloc(size + kSignatureSize));
   memcpy(message, data, size);
   memcpy(message + size, SignatureOf(GetTopTransactionId()), kSignatureSize);
-  LogLogicalMessage(prefix, message, size + kSignatureSize, true);
+  compat::LogMessage(prefix, message, size + kSignatureSize, true);
   pfree(message);
 }
 

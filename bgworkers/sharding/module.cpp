@@ -10,6 +10,7 @@
 #include "bgworkers/sharding/table/indexes.h"
 #include "bgworkers/sharding/table/row_versions.h"
 #include "bgworkers/sharding/table/rows.h"
+#include "pgcommon/compat_module.h"
 
 namespace pgquorum::sharding {
 namespace {
@@ -67,7 +68,7 @@ constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,
 }  // namespace pgquorum::sharding
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 

@@ -48,6 +48,19 @@ Status IndexScan::SeekBackward(const KeyPosition& position) {
   return first.status();
 }
 
+Status IndexScan::Skip(const KeyPosition& position, bool forward) {
+  const unsigned first = FirstNotBefore(tree_.order(), page_->data(), position);
+  if (tree_.order().failed()) {
+    return tree_.order().TakeError();
+  }
+  if (forward ? first <= EntryCount(page_->data()) : first > 1) {
+    number_ = forward ? first - 1 : first;
+    return Status::Ok();
+  }
+  const Status told = TellGone();
+  return !told.ok() ? told : forward ? SeekForward(position) : SeekBackward(position);
+}
+
 Result<bool> IndexScan::Next() {
   PGQUORUM_CHECK(page_ != nullptr);
   for (;;) {

@@ -22,6 +22,8 @@ class IndexScan {
   Status SeekForward(const KeyPosition& position);
   // The next Previous() gives the last entry before the position.
   Status SeekBackward(const KeyPosition& position);
+  // Seeks a position that lies ahead of the present entry, without a descent if it is on its leaf.
+  Status Skip(const KeyPosition& position, bool forward);
   // False at the end; the other direction leads back from there. After an error: seek again.
   Result<bool> Next();
   Result<bool> Previous();

@@ -73,11 +73,14 @@ Status AuxiliaryServer::WriteSettings(Settings settings) {
                    {"hot_standby", "off"},
                    {"autovacuum", "off"},
                    {"max_logical_replication_workers", "0"},
-                   {"max_replication_slots", "1000"},  // also the number of replication origins
+                   {"max_replication_slots", "1000"},  // and origins, up to PostgreSQL 17
                    // Starting without would erase the commit timestamps.
                    {"track_commit_timestamp", control.value().commit_timestamps ? "on" : "off"},
                    {"lc_messages", "C"},
                    {"log_line_prefix", ""}});
+  if (MajorVersionOf(data_) >= 18) {
+    settings.emplace("max_active_replication_origins", "1000");
+  }
   std::string text;
   for (const auto& [name, value] : settings) {
     text += name + " = " + QuoteSetting(value) + "\n";

@@ -151,6 +151,16 @@ Result<std::string> PgBackRest::Finish(const Command& command, const std::string
     return SystemError("the program pgbackrest is not in the PATH")
         .WithHint("Install pgBackRest 2.45 or later: apt-get install pgbackrest");
   }
+  constexpr int kUnsupportedVersionExit = 46;
+  if (outcome.value().exit_code == kUnsupportedVersionExit) {
+    Command ask;
+    ask.argv = {"/usr/bin/env", "pgbackrest", "version"};
+    const Result<Outcome> version = Run(ask);
+    return Status::Error("0A000", (version.ok() ? OneLine(version.value().out) : "pgBackRest") +
+                                      " is too old for this version of PostgreSQL")
+        .WithDetail("PostgreSQL 16 needs pgBackRest 2.47, 17 needs 2.53, and 18 needs 2.55.")
+        .WithHint("Install a newer one on every data node, or use pgquorum backup --output.");
+  }
   const std::string said = backup::ErrorLine(outcome.value().err);
   return SystemError("could not " + what)
       .WithDetail(said.empty() ? "pgbackrest ended with exit code " +

@@ -10,9 +10,23 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
-#include "pgcommon/compat.h"
+#include "pgcommon/compat_archive.h"
 
 namespace pgquorum::boot {
+namespace {
+
+// From PostgreSQL 16 on the archiver refuses to run with both a library and a command. So the
+// setting gets a variable of its own, and the server's stays empty.
+void HideCommandFromArchiver() {
+  static char* command = XLogArchiveCommand;
+  static char none[] = "";
+  config_string* setting = compat::FindStringSetting("archive_command");
+  setting->variable = &command;
+  setting->show_hook = nullptr;
+  XLogArchiveCommand = none;
+}
+
+}  // namespace
 
 void RequestArchiveMemory() {
   RequestAddinShmemSpace(sizeof(shared::ArchiveMailbox));
@@ -28,6 +42,7 @@ void InstallArchiveModule() {
         MemoryContextStrdup(TopMemoryContext, XLogArchiveLibrary);
   }
   SetConfigOption("archive_library", shared::kArchiveModule, PGC_POSTMASTER, PGC_S_OVERRIDE);
+  HideCommandFromArchiver();
 }
 
 }  // namespace pgquorum::boot

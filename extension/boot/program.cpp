@@ -20,7 +20,8 @@ constexpr std::size_t kMaxOutput = 16 * 1024;
 
 // What a connection asks for outranks the defaults of its database and role.
 constexpr char kSessionOptions[] =
-    "PGOPTIONS=-c role=none -c search_path= -c statement_timeout=0 -c lock_timeout=0 "
+    "PGOPTIONS=-c role=none -c search_path= -c statement_timeout=0 "
+    "-c pgquorum_link.internal=on -c lock_timeout=0 "
     "-c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0 "
     "-c default_transaction_isolation=read\\ committed -c local_preload_libraries= "
     "-c client_min_messages=error -c max_parallel_workers_per_gather=0 -c jit=off ";

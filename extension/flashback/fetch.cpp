@@ -17,6 +17,7 @@ extern "C" {
 #include <array>
 
 #include "cluster/backup/flashback_server.h"
+#include "pgcommon/compat_module.h"
 
 namespace pgquorum::flashback {
 namespace {
@@ -135,7 +136,7 @@ void Fetch(FunctionCallInfo fcinfo, Session& (*connect)(const char*)) {
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 

@@ -9,6 +9,7 @@ extern "C" {
 #include "utils/acl.h"
 }
 
+#include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
 #include "extension/hooks/admission.h"
 #include "extension/hooks/hooks.h"
@@ -43,6 +44,11 @@ void OnAuthentication(Port* port, int status) {
     admission::MarkSession();
     replication_login::Prepare(*port);
     send_buffer::Apply(guc::wal_sender_buffer_size);
+  }
+  // Our own connections cannot name a setting that an older server would refuse.
+  if (port->cmdline_options != nullptr &&
+      strstr(port->cmdline_options, "pgquorum_link.internal=on") != nullptr) {
+    compat::DisableTransactionTimeout();
   }
   EvictCachedMemberships();
 }

@@ -20,6 +20,7 @@ extern "C" {
 #include "extension/hooks/internal_function.h"
 #include "extension/hooks/replicated_ddl.h"
 #include "pgcommon/ask.h"
+#include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::hooks::capture_trigger {
@@ -114,7 +115,7 @@ void NoteDroppedTriggers(const DropStmt* drop) {
 bool BypassesTriggers() {
   // Rows with an origin come from elsewhere. pgquorum's own functions turn replicate_ddl off.
   return SessionReplicationRole == SESSION_REPLICATION_ROLE_REPLICA && guc::replicate_ddl &&
-         replorigin_session_origin == InvalidRepOriginId && !IsBackgroundWorker;
+         replorigin_session_origin == InvalidRepOriginId && !compat::AmBackgroundWorker();
 }
 
 void RefuseBypassingTruncate(const TruncateStmt* truncate) {

@@ -112,6 +112,9 @@ bool ChangesForeignKey(Oid table, const AlterTableCmd* command) {
   if (command->subtype == AT_AddConstraint) {
     return As<Constraint>(command->def)->contype == CONSTR_FOREIGN;
   }
+  if (command->subtype == AT_AlterConstraint) {  // which may start or stop enforcing it
+    return true;
+  }
   Oid constraint = command->subtype == AT_DropConstraint
                        ? get_relation_constraint_oid(table, command->name, true)
                        : InvalidOid;

@@ -23,6 +23,7 @@ extern "C" {
 
 #include "extension/hooks/replicated_ddl.h"
 #include "pgcommon/ask.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
@@ -67,7 +68,7 @@ Oid TableOf(Oid relation) {
 
 // The server refuses the statements of others, who must not be able to stop the table's writers.
 bool MayLock(Oid table) {
-  return pg_class_ownercheck(table, GetUserId()) ||
+  return compat::OwnsRelation(table) ||
          pg_class_aclcheck(table, GetUserId(), ACL_TRIGGER) == ACLCHECK_OK ||
          pg_class_aclcheck(table, GetUserId(), ACL_REFERENCES) == ACLCHECK_OK ||
          pg_attribute_aclcheck_all(table, GetUserId(), ACL_REFERENCES, ACLMASK_ANY) == ACLCHECK_OK;
@@ -91,7 +92,7 @@ void AddType(Scope& scope, Oid type, Oid schema, LOCKMODE lock) {
   const char* question =
       psprintf("SELECT 1 FROM pgquorum_internal.dependent_tables('{%u,%u}')", TypeRelationId, type);
   Note(scope, IsShared(schema) || (!scope.drops && pg::AskAsSuperuser(question) != nullptr));
-  if (lock >= ShareLock && pg_type_ownercheck(type, GetUserId())) {
+  if (lock >= ShareLock && compat::OwnsType(type)) {
     scope.objects = lappend_oid(lappend_oid(scope.objects, TypeRelationId), type);
   }
 }
@@ -162,7 +163,7 @@ void AddNamedObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock) 
   bool shared = IsShared(schema);
   Note(scope, shared);
   if (shared && lock >= ShareLock) {
-    if (!pg_namespace_ownercheck(schema, GetUserId())) {
+    if (!compat::OwnsSchema(schema)) {
       check_object_ownership(GetUserId(), type, address, object, nullptr);
     }
     scope.objects = lappend_oid(lappend_oid(scope.objects, address.classId), address.objectId);
@@ -256,7 +257,7 @@ void AddLock(Scope& scope, const RangeVar* name, LOCKMODE lock) {
 
 void AddDependents(Scope& scope, const RangeVar* name) {
   Oid relation = RangeVarGetRelid(name, NoLock, true);
-  if (OidIsValid(relation) && pg_class_ownercheck(relation, GetUserId())) {
+  if (OidIsValid(relation) && compat::OwnsRelation(relation)) {
     scope.objects = lappend_oid(lappend_oid(scope.objects, RelationRelationId), relation);
   }
 }

@@ -20,6 +20,7 @@ extern "C" {
 #include "access/xact.h"
 #include "executor/executor.h"
 #include "nodes/plannodes.h"
+#include "utils/guc.h"
 }
 
 #include "extension/hooks/admission.h"
@@ -30,6 +31,7 @@ extern "C" {
 #include "extension/hooks/upgrade_guard.h"
 #include "extension/hooks/sharding.h"
 #include "extension/router/pooled_session.h"
+#include "pgcommon/compat_snapshot.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::hooks {
@@ -109,23 +111,27 @@ void OnFinish(QueryDesc* query) {
 // An instance numbers no snapshot while it joins, or a catalog change is committing. Each parallel
 // worker would then take a number of its own.
 bool LacksCommitNumber(const QueryDesc* query) {
-  return fusion::server::IsInstance() && query->snapshot->lsn == InvalidXLogRecPtr &&
+  return fusion::server::IsInstance() && compat::SnapshotNumber(query->snapshot) == 0 &&
          fusion::server::MayUseHere() &&
          fusion::server::Memory()->state.load() <= fusion::server::OpenState::kOpen;
 }
 
 // A parallel worker does not know which changes are this transaction's own. A query that is
 // executed again is run without workers: which of the two says so depends on the minor version.
-void OnRun(QueryDesc* query, ScanDirection direction, uint64 count, bool once) {
-  if (g_fusion && query->plannedstmt->parallelModeNeeded &&
-      (fusion::server::HasChanges() || LacksCommitNumber(query))) {
-    once = false;
-    query->already_executed = true;
+// From PostgreSQL 18 on there is no `once`.
+void OnRun(QueryDesc* query, ScanDirection direction, uint64 count, auto... once) {
+  int settings_level = 0;
+  if (g_fusion && query->plannedstmt->parallelModeNeeded) {
+    if (fusion::server::HasChanges() || LacksCommitNumber(query)) {
+      ((once = false), ...);
+      query->already_executed = true;
+    } else if (!compat::kServerMaintainsSnapshotNumber) {
+      settings_level = fusion::server::OfferNumberToWorkers(query->snapshot);
+    }
   }
-  if (g_next_run != nullptr) {
-    g_next_run(query, direction, count, once);
-  } else {
-    standard_ExecutorRun(query, direction, count, once);
+  (g_next_run != nullptr ? g_next_run : standard_ExecutorRun)(query, direction, count, once...);
+  if (settings_level != 0) {
+    AtEOXact_GUC(true, settings_level);
   }
   query_latency::NoteWork();
 }

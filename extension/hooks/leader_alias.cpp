@@ -14,6 +14,7 @@ extern "C" {
 #include <string_view>
 
 #include "extension/hooks/internal_function.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::hooks::leader_alias {
 namespace {
@@ -95,7 +96,7 @@ bool ResolveIn(Node* node, void* context) {
   if (node == nullptr) {
     return false;
   }
-  auto* walker = reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(ResolveIn));
+  auto* walker = compat::Walker(ResolveIn);
   const auto* scope = static_cast<const Scope*>(context);
   if (IsA(node, Query)) {
     Scope inner{castNode(Query, node), scope};

@@ -22,6 +22,7 @@ namespace {
 // Written by the worker, or in the way of what it writes.
 constexpr const char* kManaged[] = {
     "hot_standby",
+    "idle_replication_slot_timeout",
     "pgquorum.sync_generation",
     "primary_conninfo",
     "primary_slot_name",
@@ -37,6 +38,8 @@ constexpr const char* kManaged[] = {
     "recovery_target_timeline",
     "recovery_target_xid",
     "restore_command",
+    "sync_replication_slots",
+    "synchronized_standby_slots",
     "wal_consistency_checking",
     "wal_retrieve_retry_interval",
 };

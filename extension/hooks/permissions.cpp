@@ -8,6 +8,7 @@ extern "C" {
 
 #include "extension/hooks/capture_trigger.h"
 #include "extension/hooks/hooks.h"
+#include "pgcommon/compat_executor.h"
 
 namespace pgquorum::hooks {
 
@@ -15,16 +16,16 @@ namespace {
 
 ExecutorCheckPerms_hook_type g_next_check = nullptr;
 
-bool OnCheckPermissions(List* tables, bool raise) {
+bool OnCheckPermissions(auto... arguments) {
   ListCell* cell = nullptr;
-  foreach (cell, tables) {
-    const auto* entry = lfirst_node(RangeTblEntry, cell);
+  foreach (cell, compat::CheckedPermissions(arguments...)) {
+    const auto* entry = static_cast<compat::Permission*>(lfirst(cell));
     // SELECT … FOR UPDATE needs ACL_UPDATE too.
     if ((entry->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 || entry->updatedCols != nullptr) {
       capture_trigger::RefuseBypass(entry->relid);
     }
   }
-  return g_next_check == nullptr || g_next_check(tables, raise);
+  return g_next_check == nullptr || g_next_check(arguments...);
 }
 
 }  // namespace

@@ -11,6 +11,8 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_executor.h"
 #include "pgcommon/guc.h"
 #include "extension/hooks/leader_reads.h"
 #include "extension/hooks/replicated_ddl.h"
@@ -24,16 +26,15 @@ LocalTransactionId g_reached = InvalidLocalTransactionId;  // the transaction th
 
 // Keys of other tables are looked up as they are here, whatever the session reads.
 bool IsToBeReached() {
-  return guc::read_level != guc::read_level_local && MyProc->lxid != g_reached &&
-         !IsBackgroundWorker && !InNoForceRLSOperation();
+  return guc::read_level != guc::read_level_local && compat::MyLocalTransactionId() != g_reached &&
+         !compat::AmBackgroundWorker() && !InNoForceRLSOperation();
 }
 
 bool ReadsReplicated(const PlannedStmt* statement) {
   ListCell* cell = nullptr;
-  foreach (cell, statement->rtable) {
-    const auto* entry = static_cast<const RangeTblEntry*>(lfirst(cell));
-    if (entry->rtekind == RTE_RELATION && (entry->requiredPerms & ACL_SELECT) != 0 &&
-        replicated_ddl::IsReplicated(entry->relid)) {
+  foreach (cell, compat::PermissionsOf(statement)) {
+    const auto* entry = static_cast<const compat::Permission*>(lfirst(cell));
+    if ((entry->requiredPerms & ACL_SELECT) != 0 && replicated_ddl::IsReplicated(entry->relid)) {
       return true;
     }
   }
@@ -81,7 +82,7 @@ void BeforeQuery(QueryDesc* query) {
   RefuseShared(query);
   pg::AskAsSuperuser("SELECT system.begin_read()");
   TakeNewSnapshot(query);
-  g_reached = MyProc->lxid;
+  g_reached = compat::MyLocalTransactionId();
 }
 
 void BeforeCopy(const CopyStmt* statement) {

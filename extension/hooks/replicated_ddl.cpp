@@ -20,6 +20,7 @@ extern "C" {
 #include "extension/hooks/ddl_scope.h"
 #include "extension/hooks/schema_change.h"
 #include "pgcommon/ask.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
@@ -59,7 +60,7 @@ bool Defines(const AlterTableStmt* statement) {
 // are refused by the server itself.
 Oid Shared(Oid table) {
   bool shared = OidIsValid(table) && !get_rel_relispartition(table) && IsReplicated(table) &&
-                pg_class_ownercheck(table, GetUserId());
+                compat::OwnsRelation(table);
   return shared ? table : InvalidOid;
 }
 
@@ -69,7 +70,7 @@ Oid Shared(const RangeVar* name) {
 
 Oid SharedInSchema(const char* name) {
   Oid schema = get_namespace_oid(name, true);
-  if (!OidIsValid(schema) || !pg::IsInstalled() || !pg_namespace_ownercheck(schema, GetUserId())) {
+  if (!OidIsValid(schema) || !pg::IsInstalled() || !compat::OwnsSchema(schema)) {
     return InvalidOid;
   }
   const char* table =

@@ -23,6 +23,7 @@ extern "C" {
 #include "extension/boot/rewind.h"
 #include "extension/hooks/backup_calls.h"
 #include "extension/hooks/hooks.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::hooks {
 
@@ -68,7 +69,7 @@ const char* FilteredListing(const char* first_segment) {
 // there would not be flushed, and so not be streamed, for many seconds.
 void FlushWalForTarget(int /*code*/, Datum /*argument*/) {
   if (!RecoveryInProgress()) {
-    XLogFlush(LogLogicalMessage("pgquorum_rewind", "", 0, false));
+    XLogFlush(compat::LogMessage("pgquorum_rewind", "", 0, false));
   }
 }
 

@@ -44,6 +44,7 @@ constexpr std::array kOverrides = {
     Override{"fsync", "on"},
     Override{"full_page_writes", "on"},
     Override{"hot_standby", "on"},
+    Override{"idle_replication_slot_timeout", "0"},  // standbys keep idle slots for the members
     Override{"promote_trigger_file", ""},
     Override{"recovery_end_command", ""},
     Override{"recovery_min_apply_delay", "0", nullptr, true},
@@ -54,6 +55,9 @@ constexpr std::array kOverrides = {
     Override{"recovery_target_timeline", "latest"},
     Override{"recovery_target_xid", ""},
     Override{"restore_command", ""},
+    // The cluster copies slots itself, and holds decoding back until a quorum has the WAL.
+    Override{"sync_replication_slots", "off"},
+    Override{"synchronized_standby_slots", ""},
     Override{boot::kStartGuardSetting, ""},
     Override{"wal_log_hints", "on"},  // only without data checksums
     // With 0 a standby never reports its position, and commits wait for ever.
@@ -106,7 +110,7 @@ bool IsReplaced(std::size_t index, const char* text, const char* required) {
   bool on = false;
   switch (g_overridden[index]->vartype) {
     case PGC_BOOL:
-      return parse_bool(text, &on) && !on;
+      return parse_bool(text, &on) && on != (strcmp(required, "on") == 0);
     case PGC_INT:
       return instead_of != nullptr ? IntegerOf(index, text) == IntegerOf(index, instead_of)
                                    : IntegerOf(index, text) != IntegerOf(index, required);
@@ -115,8 +119,8 @@ bool IsReplaced(std::size_t index, const char* text, const char* required) {
   }
 }
 
-void Replace(std::size_t /*index*/, bool* value, const char* /*required*/) {
-  *value = true;
+void Replace(std::size_t /*index*/, bool* value, const char* required) {
+  *value = strcmp(required, "on") == 0;
 }
 
 void Replace(std::size_t index, int* value, const char* required) {

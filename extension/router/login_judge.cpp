@@ -43,6 +43,10 @@ uint64_t HashMemberships(Oid role) {
     for (int j = 0; j < grants->n_members; ++j) {
       const auto* grant =
           reinterpret_cast<Form_pg_auth_members>(GETSTRUCT(&grants->members[j]->tuple));
+      // From PostgreSQL 16 on, the grant's options decide whether SET ROLE is allowed.
+      const HeapTupleData& row = grants->members[j]->tuple;
+      hash += hash_bytes(reinterpret_cast<const unsigned char*>(grant),
+                         static_cast<int>(row.t_len - row.t_data->t_hoff));
       roles = list_append_unique_oid(roles, grant->roleid);
     }
     ReleaseSysCacheList(grants);

@@ -16,12 +16,13 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "pgcommon/compat_module.h"
 #include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 

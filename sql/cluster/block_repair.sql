@@ -41,7 +41,7 @@ LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp 
 DECLARE
   file CONSTANT record := pgquorum_internal.lock_block(relation, block);
   -- What a connection asks for outranks the defaults of its database and role.
-  session CONSTANT text := E' dbname=postgres connect_timeout=10 options=''-c role=none -c statement_timeout=0'
+  session CONSTANT text := E' dbname=postgres connect_timeout=10 options=''-c role=none -c statement_timeout=0 -c pgquorum_link.internal=on'
     ' -c search_path=pg_catalog -c default_transaction_isolation=read\\\\ committed -c local_preload_libraries=''';
   conninfo text;
 BEGIN

@@ -274,7 +274,7 @@ CREATE FUNCTION pgquorum_internal.issuer_here(change jsonb) RETURNS name
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF change ->> 'table' IS NULL AND pgquorum_internal.is_restricted_site()
-     AND pg_has_role(session_user, to_regrole(quote_ident(change ->> 'role')), 'MEMBER') IS NOT TRUE THEN
+     AND pgquorum_internal.session_may_act_as(to_regrole(quote_ident(change ->> 'role'))) IS NOT TRUE THEN
     RAISE EXCEPTION 'role "%" cannot run statements as role "%"', session_user, change ->> 'role' USING ERRCODE = '42501',
       HINT = format('SET ROLE to an owner that "%s" has been granted. Or SET pgquorum.replicate_ddl = off and run the statement '
                     'at every site.', session_user);

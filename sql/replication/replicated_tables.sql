@@ -104,7 +104,8 @@ BEGIN
                                       FROM pg_partition_tree(relation) JOIN pg_constraint ON conrelid = relid
                                       WHERE level > 0 AND contype = 'f' AND conparentid = 0
                             -- citext folds case by the database's locale.
-                            UNION ALL SELECT DISTINCT format('LOCALE %s', coalesce(to_jsonb(b) ->> 'daticulocale', b.datctype))
+                            UNION ALL SELECT DISTINCT format('LOCALE %s', coalesce(to_jsonb(b) ->> 'daticulocale',
+                                                                                   to_jsonb(b) ->> 'datlocale', b.datctype))
                                   FROM pg_index x JOIN pg_opclass o ON o.oid = ANY (x.indclass::oid[]) AND o.opcname = 'citext_ops'
                                        JOIN pg_database b ON b.datname = current_database()
                                   WHERE x.indrelid = relation AND x.indisprimary) c), '');

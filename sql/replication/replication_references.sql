@@ -31,7 +31,7 @@ DECLARE
   condition text;
   parts oid[] := ARRAY(SELECT pgquorum_internal.parts_of(child));
 BEGIN
-  FOR c IN SELECT * FROM pg_constraint WHERE conrelid = ANY (parts) AND contype = 'f' AND conparentid = 0 LOOP
+  FOR c IN SELECT * FROM pg_constraint WHERE conrelid = ANY (parts) AND pgquorum_internal.is_enforced_foreign_key(pg_constraint) LOOP
     condition := pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.conrelid, c.conkey, r);
     CONTINUE WHEN condition IS NULL;
     PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', format('t WHERE %s FOR KEY SHARE', condition));
@@ -62,7 +62,7 @@ DECLARE
   there text;
   parts oid[] := ARRAY(SELECT pgquorum_internal.parts_of(parent));
 BEGIN
-  FOR c IN SELECT * FROM pg_constraint WHERE confrelid = ANY (parts) AND contype = 'f' AND conparentid = 0 LOOP
+  FOR c IN SELECT * FROM pg_constraint WHERE confrelid = ANY (parts) AND pgquorum_internal.is_enforced_foreign_key(pg_constraint) LOOP
     here := pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.confrelid, c.confkey, orphans_of.r);
     there := pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.confrelid, c.confkey, orphans_of.r);
     CONTINUE WHEN here IS NULL;
@@ -103,7 +103,7 @@ BEGIN
                 CROSS JOIN unnest(k.conkey, k.confkey, k.conpfeqop) AS n(s, a, o)
                 JOIN pg_attribute s ON s.attrelid = k.conrelid AND s.attnum = n.s
                 JOIN pg_attribute a ON a.attrelid = k.confrelid AND a.attnum = n.a
-           WHERE k.contype = 'f' AND k.conparentid = 0 AND pgquorum_internal.has_key(r.relation)
+           WHERE k.contype = 'f' AND pgquorum_internal.is_enforced_foreign_key(k) AND pgquorum_internal.has_key(r.relation)
              AND k.convalidated  -- else the other sites may have such rows too
              AND (r.relation IN (SELECT relation FROM pgquorum_internal.pending_copy) OR NOT EXISTS (SELECT FROM pgquorum_internal.pending_copy)
                   OR EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending))
@@ -136,7 +136,8 @@ AS $$ SELECT sqlstate IN ('23503', '23505') $$;
 -- A table that this one, or one of its partitions, refers to and that is not replicated.
 CREATE FUNCTION pgquorum_internal.local_parent_of(target regclass) RETURNS regclass
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT parent FROM pgquorum_internal.parts_of(target) p JOIN pg_constraint c ON c.conrelid = p AND c.contype = 'f' AND c.conparentid = 0,
+  SELECT parent FROM pgquorum_internal.parts_of(target) p JOIN pg_constraint c ON c.conrelid = p
+    AND pgquorum_internal.is_enforced_foreign_key(c),
                      LATERAL (SELECT coalesce(pg_partition_root(c.confrelid), c.confrelid)) r(parent)
   WHERE parent <> target AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = parent) LIMIT 1
 $$;

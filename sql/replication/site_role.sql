@@ -35,7 +35,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.role_for_ddl(issuer name, target regclass) RETURNS name
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF NOT pgquorum_internal.is_restricted_site() OR pg_has_role(session_user, to_regrole(quote_ident(issuer)), 'MEMBER') THEN
+  IF NOT pgquorum_internal.is_restricted_site() OR pgquorum_internal.session_may_act_as(to_regrole(quote_ident(issuer))) THEN
     RETURN issuer;
   ELSIF target IS NULL THEN
     RAISE EXCEPTION 'role "%" cannot run statements as role "%"', session_user, issuer USING ERRCODE = '42501',

@@ -10,7 +10,8 @@ DECLARE
 BEGIN
   IF target IS NULL OR NOT reference AND (key IS NULL OR chunks IS NULL OR chunks NOT BETWEEN 1 AND 256) THEN
     RAISE invalid_parameter_value USING MESSAGE = 'a distribution needs a table, a key, and 1 to 256 chunks';
-  ELSIF NOT EXISTS (SELECT FROM pg_class WHERE oid = target AND pg_has_role(session_user, relowner, 'MEMBER')) THEN
+  ELSIF NOT EXISTS (SELECT FROM pg_class WHERE oid = target
+                    AND (pg_has_role(session_user, relowner, 'USAGE') OR pgquorum_internal.session_may_act_as(relowner))) THEN
     RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', target);
   END IF;
   EXECUTE format('LOCK TABLE ONLY %s', target);

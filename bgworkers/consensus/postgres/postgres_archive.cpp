@@ -16,6 +16,8 @@ extern "C" {
 #include "storage/spin.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::consensus {
 namespace {
 
@@ -37,7 +39,7 @@ Status VisitDirectory(const char* directory, Visit visit) {
 Status MoveArchiveSlot(failover::Lsn to) {
   EnterProcArray();
   return Guarded("could not move the replication slot", [to] {
-    ReplicationSlotAcquire(kArchiveSlot, true);
+    compat::AcquireSlot(kArchiveSlot);
     SpinLockAcquire(&MyReplicationSlot->mutex);
     MyReplicationSlot->data.restart_lsn = to.value();
     SpinLockRelease(&MyReplicationSlot->mutex);

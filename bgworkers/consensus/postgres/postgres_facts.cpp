@@ -33,6 +33,8 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::consensus {
 
 namespace {
@@ -356,8 +358,8 @@ void FactGatherer::ReadBackends() {
   facts_.client_backends = 0;
   for (int i = 1; i <= count; ++i) {
     // The snapshot exists: this only indexes it.
-    const PgBackendStatus* entry = pgstat_fetch_stat_beentry(i);
-    if (entry == nullptr || entry->st_procpid <= 0) {
+    const PgBackendStatus* entry = &compat::BackendStatusAt(i)->backendStatus;
+    if (entry->st_procpid <= 0) {
       continue;
     }
     if (entry->st_backendType == B_WAL_SENDER) {
@@ -373,19 +375,10 @@ void FactGatherer::ReadBackends() {
 }
 
 void FactGatherer::GatherSyncQueue() {
-  int waiters = 0;
   LWLockAcquire(SyncRepLock, LW_SHARED);
-  for (SHM_QUEUE& queue : WalSndCtl->SyncRepQueue) {
-    void* member = SHMQueueNext(&queue, &queue, offsetof(PGPROC, syncRepLinks));
-    while (member != nullptr) {
-      ++waiters;
-      PGPROC* proc = static_cast<PGPROC*>(member);
-      member = SHMQueueNext(&queue, &proc->syncRepLinks, offsetof(PGPROC, syncRepLinks));
-    }
-  }
+  facts_.sync_waiters = compat::CountSyncWaiters();
   facts_.sync_defined = (WalSndCtl->sync_standbys_status & SYNC_STANDBY_DEFINED) != 0;
   LWLockRelease(SyncRepLock);
-  facts_.sync_waiters = waiters;
 }
 
 void FactGatherer::GatherControl() {

@@ -6,6 +6,7 @@ extern "C" {
 #include "storage/condition_variable.h"
 #include "storage/lwlock.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 }
@@ -72,8 +73,8 @@ Status RunGuarded(const char* what, void (*call)(void*), void* argument) {
 
 void EnterProcArray() {
   static bool entered = false;
-  // A process with a backend id went through InitPostgres() and is a member already.
-  if (entered || MyBackendId != InvalidBackendId) {
+  // A process that went through InitPostgres() is a member already.
+  if (entered || BackendPidGetProc(MyProcPid) != nullptr) {
     return;
   }
   InitProcessPhase2();

@@ -16,6 +16,8 @@ extern "C" {
 #include "utils/builtins.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::consensus {
 namespace {
 
@@ -29,13 +31,13 @@ std::string SnapshotPath(Lsn restart) {
   return path;
 }
 
-// Zeroed if there is no such slot.
+// Zeroed if there is no such slot, or it is invalidated.
 ReplicationSlotPersistentData SlotData(const std::string& name) {
   ReplicationSlotPersistentData data = {};
   LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
   if (ReplicationSlot* slot = SearchNamedReplicationSlot(name.c_str(), false)) {
     SpinLockAcquire(&slot->mutex);
-    data = slot->data;
+    data = compat::IsInvalidated(*slot) ? data : slot->data;
     SpinLockRelease(&slot->mutex);
   }
   LWLockRelease(ReplicationSlotControlLock);
@@ -128,7 +130,7 @@ Status CreateLogicalSlot(const std::string& name, const slots::SlotState& state)
   EnterProcArray();
   // Ephemeral until it is whole: an error or a crash removes it.
   Status status = Guarded(kWhat, [&] {
-    compat::CreateEphemeralSlot(name.c_str());
+    compat::CreateSlot(name.c_str(), false, RS_EPHEMERAL);
     ReplicationSlot* slot = MyReplicationSlot;
     SpinLockAcquire(&slot->mutex);
     slot->data.database = state.database;

@@ -20,6 +20,8 @@ extern "C" {
 #include "replication/message.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::consensus {
 
 using failover::Lsn;
@@ -128,7 +130,7 @@ Result<Position> WriteMarker(std::string_view content) {
   const char* data = content.data();
   const Size size = content.size();
   Status status = Guarded("could not write the marker", [&] {
-    end = LogLogicalMessage("pgquorum", data, size, false);
+    end = compat::LogMessage("pgquorum", data, size, false);
     XLogFlush(end);
   });
   if (!status.ok()) {

@@ -10,6 +10,8 @@ extern "C" {
 #include "utils/backend_status.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::consensus {
 namespace {
 
@@ -18,7 +20,7 @@ Status TerminateSessionsOf(const std::string& node) {
   return Guarded("could not end the connections of a removed node", [&] {
     pgstat_clear_backend_activity_snapshot();
     for (int i = 1; i <= pgstat_fetch_stat_numbackends(); ++i) {
-      const PgBackendStatus* entry = pgstat_fetch_stat_beentry(i);
+      const PgBackendStatus* entry = &compat::BackendStatusAt(i)->backendStatus;
       if (entry != nullptr && entry->st_ssl &&
           strcmp(entry->st_sslstatus->ssl_client_dn, subject.c_str()) == 0) {
         kill(entry->st_procpid, SIGTERM);

@@ -23,6 +23,8 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::consensus {
 
 using failover::History;
@@ -194,7 +196,8 @@ bool ReplayAwaitsDelay(int32_t startup_pid) {
 bool ReplayAwaitsQuery(int32_t startup_pid) {
   constexpr uint32_t kClassMask = 0xFF000000;
   const uint32_t event = StartupWaitEvent(startup_pid);
-  return (event & kClassMask) == PG_WAIT_LOCK || (event & kClassMask) == PG_WAIT_BUFFER_PIN ||
+  return (event & kClassMask) == PG_WAIT_LOCK ||
+         (event & kClassMask) == compat::kBufferPinWaitClass ||
          event == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
          event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE;
 }

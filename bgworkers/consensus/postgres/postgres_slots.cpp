@@ -16,6 +16,8 @@ extern "C" {
 #include "storage/spin.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::consensus {
 
 using failover::Lsn;
@@ -41,8 +43,7 @@ SlotState StateOf(ReplicationSlot* slot) {
   state.physical = SlotIsPhysical(slot);
   state.active_pid = slot->active_pid;
   state.restart = slot->data.restart_lsn;
-  state.invalidated = XLogRecPtrIsInvalid(slot->data.restart_lsn) &&
-                      !XLogRecPtrIsInvalid(slot->data.invalidated_at);
+  state.invalidated = compat::IsInvalidated(*slot);
   state.holds_rows =
       TransactionIdIsValid(slot->data.xmin) || TransactionIdIsValid(slot->data.catalog_xmin);
   SpinLockRelease(&slot->mutex);
@@ -119,9 +120,9 @@ Status EnsureSlot(const std::string& name) {
   const bool create = !state.exists;
   return Guarded("could not create the replication slot", [&] {
     if (create) {
-      ReplicationSlotCreate(c_name, false, RS_PERSISTENT, false);
+      compat::CreateSlot(c_name, false, RS_PERSISTENT);
     } else {
-      ReplicationSlotAcquire(c_name, true);  // left without WAL by an error in between
+      compat::AcquireSlot(c_name);  // left without WAL by an error in between
     }
     ReplicationSlotReserveWal();
     ReplicationSlotMarkDirty();
@@ -157,7 +158,7 @@ Result<bool> AdvanceSlot(const std::string& name, Lsn to, Lsn limit) {
   bool moved = false;
   // What pg_replication_slot_advance() does for a physical slot (slotfuncs.c).
   Status status = Guarded("could not advance the replication slot", [&] {
-    ReplicationSlotAcquire(c_name, true);
+    compat::AcquireSlot(c_name);
     // Between the look above and now the slot may have been invalidated or moved.
     if (MyReplicationSlot->data.restart_lsn != InvalidXLogRecPtr &&
         MyReplicationSlot->data.restart_lsn < target) {
@@ -187,7 +188,7 @@ namespace {
 Status ForgetFeedback(const std::string& name) {
   EnterProcArray();
   return Guarded("could not reset the replication slot", [&] {
-    ReplicationSlotAcquire(name.c_str(), true);
+    compat::AcquireSlot(name.c_str());
     ReplicationSlot* slot = MyReplicationSlot;
     SpinLockAcquire(&slot->mutex);
     slot->data.xmin = slot->effective_xmin = InvalidTransactionId;

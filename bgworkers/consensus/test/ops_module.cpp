@@ -6,6 +6,7 @@
 
 #include "bgworkers/consensus/test/ops_json.h"
 #include "bgworkers/consensus/test/ops_operations.h"
+#include "pgcommon/compat_module.h"
 
 #include "pgcommon/pg.h"
 
@@ -85,7 +86,7 @@ void StartMemory() {
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 

@@ -13,6 +13,8 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::replication::server {
 
 namespace {
@@ -109,7 +111,7 @@ void WakeAtCommitOf(uint64_t number) {
 
 void HoldPosition() {
   if (!g_has_position) {
-    replorigin_session_setup(g->origin);
+    compat::SetUpSessionOrigin(g->origin);
     g_has_position = true;
   }
 }

@@ -45,6 +45,7 @@ extern "C" {
 #include "bgworkers/replication/send/standbys.h"
 #include "bgworkers/replication/stopwatch.h"
 #include "bgworkers/replication/stream_status.h"
+#include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {
@@ -232,7 +233,7 @@ WaitEventSet* WaitsOfStream() {
   if (waits != nullptr) {
     FreeWaitEventSet(std::exchange(waits, nullptr));
   }
-  waits = CreateWaitEventSet(TopMemoryContext, 3);
+  waits = compat::CreateSessionWaitSet(3);
   AddWaitEventToSet(waits, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, nullptr);
   AddWaitEventToSet(waits, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, nullptr, nullptr);
   AddWaitEventToSet(waits, WL_SOCKET_READABLE, PQsocket(g->link), nullptr, nullptr);

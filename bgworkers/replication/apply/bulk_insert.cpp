@@ -17,6 +17,7 @@ extern "C" {
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/stream_status.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -162,7 +163,7 @@ class LeafWriter {
     table_multi_insert(leaf, slots_, count_, GetCurrentCommandId(true), 0, nullptr);
     bool taken[kRowsOfAFlush] = {};
     for (int i = 0; i < count_ && run.target->ri_NumIndices > 0; ++i) {
-      ExecInsertIndexTuples(run.target, slots_[i], run.state, false, true, &taken[i], NIL);
+      taken[i] = !compat::InsertArbiterEntries(run.target, slots_[i], run.state);
     }
     CommandCounterIncrement();
     const bool has_metadata = key_.count > 0 && HasRowMetadata(table_, nullptr);

@@ -27,6 +27,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/table_owner.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -62,8 +63,8 @@ int FindRivals(Execution& run, ItemPointer own, Rival** rivals) {
     Relation index = run.target->ri_IndexRelationDescs[i];
     ItemPointerData place;
     if (!index->rd_index->indisunique || !index->rd_index->indisready ||
-        ExecCheckIndexConstraints(run.target, run.remote, run.state, &place,
-                                  list_make1_oid(RelationGetRelid(index)))) {
+        compat::HasNoConflict(run.target, run.remote, run.state, &place,
+                              list_make1_oid(RelationGetRelid(index)))) {
       continue;
     }
     bool known = own != nullptr && ItemPointerEquals(own, &place);

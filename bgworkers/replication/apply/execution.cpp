@@ -23,6 +23,8 @@ extern "C" {
 
 #include "bgworkers/replication/metadata/former_columns.h"
 #include "bgworkers/replication/owner_search_path.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_executor.h"
 
 namespace pgquorum::replication::server {
 
@@ -68,7 +70,7 @@ Execution MakeExecution(Relation relation, TupleDesc columns) {
   entry->relid = RelationGetRelid(relation);
   entry->relkind = relation->rd_rel->relkind;
   entry->rellockmode = AccessShareLock;
-  ExecInitRangeTable(run.state, list_make1(entry));
+  compat::InitRangeTable(run.state, entry);
   run.target = makeNode(ResultRelInfo);
   InitResultRelInfo(run.target, relation, 1, nullptr, 0);
   if (NoneFires(relation->trigdesc)) {
@@ -114,7 +116,8 @@ void Renew(Spare& spare, Relation relation) {
   if (spare.memory == nullptr) {
     spare.memory = AllocSetContextCreate(TopMemoryContext, "pgquorum table", ALLOCSET_SMALL_SIZES);
   }
-  spare = {{}, spare.memory, relation, SharedInvalidMessageCounter, 0, MyProc->lxid};
+  spare = {
+      {}, spare.memory, relation, SharedInvalidMessageCounter, 0, compat::MyLocalTransactionId()};
   MemoryContextReset(spare.memory);
   MemoryContext before = MemoryContextSwitchTo(spare.memory);
   // A copy: slots pin the table's own for the transaction only.
@@ -125,18 +128,19 @@ void Renew(Spare& spare, Relation relation) {
 // ExecConstraints() compiles all of them unless this is done; a null expression holds.
 void CompileValidChecks(const Execution& run) {
   const TupleConstr* constraints = RelationGetDescr(run.target->ri_RelationDesc)->constr;
-  if (constraints == nullptr || run.target->ri_ConstraintExprs != nullptr) {
+  if (constraints == nullptr || compat::CompiledChecks(run.target) != nullptr) {
     return;
   }
   MemoryContext before = MemoryContextSwitchTo(run.state->es_query_cxt);
   auto** checks = static_cast<ExprState**>(palloc0(sizeof(void*) * constraints->num_check));
   for (int i = 0; i < constraints->num_check; ++i) {
     if (constraints->check[i].ccvalid) {
-      auto* expression = static_cast<Expr*>(stringToNode(constraints->check[i].ccbin));
+      Expr* expression =
+          compat::CheckExpression(run.target->ri_RelationDesc, constraints->check[i]);
       checks[i] = ExecPrepareExpr(expression, run.state);
     }
   }
-  run.target->ri_ConstraintExprs = checks;
+  compat::CompiledChecks(run.target) = checks;
   MemoryContextSwitchTo(before);
 }
 
@@ -166,7 +170,7 @@ void SetInitialCopy(bool on) {
 
 Execution BeginExecution(Relation relation) {
   Spare& spare = SpareOf(relation);
-  if (spare.taken_by == MyProc->lxid || !NoneFires(relation->trigdesc) ||
+  if (spare.taken_by == compat::MyLocalTransactionId() || !NoneFires(relation->trigdesc) ||
       relation->rd_rel->relkind != RELKIND_RELATION) {
     return Begin(MakeExecution(relation, RelationGetDescr(relation)));
   }
@@ -174,7 +178,7 @@ Execution BeginExecution(Relation relation) {
       spare.invalidations != SharedInvalidMessageCounter || ++spare.rows == kRowsOfASpare) {
     Renew(spare, relation);
   }
-  spare.taken_by = MyProc->lxid;
+  spare.taken_by = compat::MyLocalTransactionId();
   return Begin(spare.run);
 }
 
@@ -200,8 +204,9 @@ void EndExecution(Execution& run) {
 AttrNumber LocalColumn(const RelationRecord& remote, std::size_t i, Relation relation) {
   const char* name = remote.columns[i].name.c_str();
   TupleDesc columns = RelationGetDescr(relation);
-  if (i < static_cast<std::size_t>(columns->natts) && !TupleDescAttr(columns, i)->attisdropped &&
-      strcmp(NameStr(TupleDescAttr(columns, i)->attname), name) == 0) {
+  const int place = static_cast<int>(i);
+  if (place < columns->natts && !TupleDescAttr(columns, place)->attisdropped &&
+      strcmp(NameStr(TupleDescAttr(columns, place)->attname), name) == 0) {
     return static_cast<AttrNumber>(i + 1);  // at the same place, as almost always
   }
   AttrNumber number = get_attnum(RelationGetRelid(relation), name);
@@ -348,7 +353,7 @@ bool SatisfiesChecks(Execution& run, TupleTableSlot* row) {
   ExprContext* context = GetPerTupleExprContext(run.state);
   context->ecxt_scantuple = row;
   for (int i = 0; constraints != nullptr && i < constraints->num_check; ++i) {
-    auto* expression = static_cast<Expr*>(stringToNode(constraints->check[i].ccbin));
+    Expr* expression = compat::CheckExpression(run.target->ri_RelationDesc, constraints->check[i]);
     if (!ExecCheck(ExecPrepareExpr(expression, run.state), context)) {
       return false;
     }
@@ -362,7 +367,7 @@ void Execute(TableAction action, Execution& run) {
     return;
   }
   EPQState check;
-  EvalPlanQualInit(&check, run.state, nullptr, NIL, -1);
+  compat::InitPlanlessRecheck(&check, run.state);
   ExecOpenIndices(run.target, false);
   switch (action) {
     case TableAction::kInsert:
@@ -394,7 +399,7 @@ bool UpdateIfUnchanged(Execution& run) {
   }
   TM_FailureData failure;
   LockTupleMode mode;
-  bool needs_entries = false;
+  compat::UpdatedIndexes needs_entries = {};
   if (table_tuple_update(relation, &run.local->tts_tid, run.remote, GetCurrentCommandId(true),
                          GetActiveSnapshot(), InvalidSnapshot, true, &failure, &mode,
                          &needs_entries) != TM_Ok) {
@@ -402,7 +407,7 @@ bool UpdateIfUnchanged(Execution& run) {
   }
   if (needs_entries) {
     ExecOpenIndices(run.target, false);
-    ExecInsertIndexTuples(run.target, run.remote, run.state, true, false, nullptr, NIL);
+    compat::InsertIndexEntries(run.target, run.remote, run.state, needs_entries, true);
     ExecCloseIndices(run.target);
   }
   return true;

@@ -26,6 +26,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/table_rules.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -180,7 +181,7 @@ bool LockParent(Oid table, Oid index_id, const ParentProbe& probe) {
   Relation parent = relation_open(table, NoLock);
   Relation index = index_open(index_id, NoLock);
   TupleTableSlot* row = table_slot_create(parent, nullptr);
-  IndexScanDesc scan = index_beginscan(parent, index, GetActiveSnapshot(), probe.count, 0);
+  IndexScanDesc scan = compat::BeginIndexScan(parent, index, GetActiveSnapshot(), probe.count);
   index_rescan(scan, probe.keys, probe.count, nullptr, 0);
   const bool found = index_getnext_slot(scan, ForwardScanDirection, row);
   ItemPointerData place = row->tts_tid;

@@ -12,6 +12,7 @@ extern "C" {
 
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/metadata/table_rules.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -49,12 +50,12 @@ bool CameByCopy(Oid table, const Stamp& stamp) {
   auto& answer = answers[table % lengthof(answers)];
   LOCKTAG tag = CopyLockOf(table);
   if (LockAcquire(&tag, RowExclusiveLock, false, false) == LOCKACQUIRE_OK ||
-      answer.table != table || answer.transaction != MyProc->lxid) {
+      answer.table != table || answer.transaction != compat::MyLocalTransactionId()) {
     uint64_t rows = RunForTransaction(
         "SELECT FROM pgquorum_internal.copied_transaction"
         " WHERE relation = $1 AND commit_time = $2 AND site_id = $3",
         table, static_cast<TimestampTz>(stamp.hlc.value()), stamp.origin.site.value());
-    answer = {table, MyProc->lxid, rows > 0};
+    answer = {table, compat::MyLocalTransactionId(), rows > 0};
   }
   return answer.copied;
 }
@@ -93,7 +94,7 @@ void BeginInsertOnlyCopy(Oid table) {
 
 void EndInsertOnlyCopy(Oid table) {
   LOCKTAG tag = CopyLockOf(table);
-  if (LockHeldByMe(&tag, ExclusiveLock)) {
+  if (compat::HoldsLock(tag, ExclusiveLock)) {
     LockRelease(&tag, ExclusiveLock, true);
   }
 }

@@ -31,6 +31,8 @@ extern "C" {
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/remote/site_branches.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_storage.h"
 
 namespace pgquorum::replication::server {
 
@@ -80,7 +82,7 @@ void ForEachRow(Relation leaf, Snapshot snapshot, F visit) {
 }
 
 bool HasKey(Relation relation) {
-  return OidIsValid(RelationGetPrimaryKeyIndex(relation));
+  return OidIsValid(compat::PrimaryKeyIndex(relation));
 }
 
 // ---- metadata ----------------------------------------------------------------------------------
@@ -406,7 +408,7 @@ PGQUORUM_FUNCTION(pgquorum_has_new_files) {
   using namespace pgquorum::replication::server;
   bool found = false;
   ForEachLeaf(PG_GETARG_OID(0), [&](Relation leaf) {
-    found = found || leaf->rd_firstRelfilenodeSubid != InvalidSubTransactionId;
+    found = found || pgquorum::compat::FirstNewStorage(leaf) != InvalidSubTransactionId;
   });
   PG_RETURN_BOOL(found);
 }

@@ -29,12 +29,14 @@ extern "C" {
 #include "bgworkers/replication/launcher/site_metrics.h"
 #include "bgworkers/replication/spi_work.h"
 #include "bgworkers/replication/send/spool_state.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_module.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/worker.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
-  static const Pg_magic_struct magic = PG_MODULE_MAGIC_DATA;
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
 }
 
@@ -201,6 +203,7 @@ void pgquorum_replication_manager_main(Datum) {
   pqsignal(SIGHUP, SignalHandlerForConfigReload);
   pqsignal(SIGTERM, die);
   BackgroundWorkerUnblockSignals();
+  pgquorum::compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnection(MyBgworkerEntry->bgw_extra, nullptr, 0);
   PinSettings();
   TakeOwnIdentity();

@@ -24,6 +24,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/entry_hints.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -111,7 +112,7 @@ CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
                             Snapshot snapshot) {
   CatalogueScan entries = {};
   entries.table = OpenCatalogue(catalogue, AccessShareLock);
-  entries.index = index_open(RelationGetPrimaryKeyIndex(entries.table), AccessShareLock);
+  entries.index = index_open(compat::PrimaryKeyIndex(entries.table), AccessShareLock);
   entries.slot = table_slot_create(entries.table, nullptr);
   if (snapshot == nullptr) {
     snapshot = entries.latest = RegisterSnapshot(GetLatestSnapshot());
@@ -120,7 +121,7 @@ CatalogueScan ScanCatalogue(Catalogue catalogue, Oid relation, const bytea* key,
   ScanKeyInit(&keys[0], 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relation));
   ScanKeyInit(&keys[1], 2, BTEqualStrategyNumber, F_BYTEAEQ, PointerGetDatum(key));
   const int count = key == nullptr ? 1 : 2;
-  entries.scan = index_beginscan(entries.table, entries.index, snapshot, count, 0);
+  entries.scan = compat::BeginIndexScan(entries.table, entries.index, snapshot, count);
   index_rescan(entries.scan, keys, count, nullptr, 0);
   return entries;
 }

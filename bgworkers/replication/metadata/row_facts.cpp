@@ -29,6 +29,7 @@ extern "C" {
 
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/key_values.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -120,7 +121,7 @@ bool IsRegistered(Oid relation) {
 
 Key KeyOf(Relation relation) {
   Key key = {};
-  key.index = RelationGetPrimaryKeyIndex(relation);
+  key.index = compat::PrimaryKeyIndex(relation);
   if (!OidIsValid(key.index)) {
     return key;
   }
@@ -244,7 +245,7 @@ bool FindByKey(Relation leaf, const Key& key, const Datum* values, Snapshot snap
                 get_opcode(equal), values[key.columns[i] - 1]);
     scan_keys[i].sk_collation = index->rd_indcollation[i];
   }
-  IndexScanDesc scan = index_beginscan(leaf, index, snapshot, key.count, 0);
+  IndexScanDesc scan = compat::BeginIndexScan(leaf, index, snapshot, key.count);
   index_rescan(scan, scan_keys, key.count, nullptr, 0);
   bool found = index_getnext_slot(scan, ForwardScanDirection, row);
   index_endscan(scan);

@@ -21,6 +21,7 @@ extern "C" {
 
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
 
@@ -142,7 +143,7 @@ bool Travels(Form_pg_attribute column) {
 }
 
 bool SameValue(TupleTableSlot* a, TupleTableSlot* b, std::size_t i) {
-  Form_pg_attribute column = TupleDescAttr(a->tts_tupleDescriptor, i);
+  Form_pg_attribute column = TupleDescAttr(a->tts_tupleDescriptor, static_cast<int>(i));
   if (!Travels(column) || a->tts_isnull[i] || b->tts_isnull[i]) {
     return !Travels(column) || a->tts_isnull[i] == b->tts_isnull[i];
   }

@@ -12,6 +12,8 @@ extern "C" {
 #include "utils/rel.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::replication::publication {
 
 namespace {
@@ -25,7 +27,7 @@ bool CallsForeign(Node* node, void* allowed) {
   if (node == nullptr) {
     return false;
   }
-  auto* walker = reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(CallsForeign));
+  auto* walker = compat::Walker(CallsForeign);
   return check_functions_in_node(node, IsForeign, allowed) ||
          expression_tree_walker(node, walker, allowed);
 }

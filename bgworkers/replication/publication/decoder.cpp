@@ -14,6 +14,7 @@ extern "C" {
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/varlena.h"
@@ -23,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/publication/publication_rows.h"
 #include "pgcommon/ask.h"
 #include "bgworkers/replication/signed_message.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::publication {
 
@@ -269,8 +271,8 @@ void DecodeChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation r
   if (!OidIsValid(table.view) || !Sends(table, operation)) {
     return;
   }
-  ReorderBufferTupleBuf* before = change->data.tp.oldtuple;
-  ReorderBufferTupleBuf* after = change->data.tp.newtuple;
+  HeapTuple before = compat::DecodedTuple(change->data.tp.oldtuple);
+  HeapTuple after = compat::DecodedTuple(change->data.tp.newtuple);
   if (operation != 'i' && before == nullptr) {
     ereport(ERROR,
             (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -281,11 +283,11 @@ void DecodeChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation r
   TupleTableSlot* row = nullptr;
   if (before != nullptr) {
     old = table.old_row;
-    Fill(table, &before->tuple, nullptr, old);
+    Fill(table, before, nullptr, old);
   }
   if (after != nullptr) {
     row = table.new_row;
-    Fill(table, &after->tuple, old, row);
+    Fill(table, after, old, row);
   }
   SendChange(ctx, txn, table, old, row);
   ResetPerTupleExprContext(table.execution);

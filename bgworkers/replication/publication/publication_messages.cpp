@@ -6,6 +6,8 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
+#include "pgcommon/compat_replication.h"
+
 namespace pgquorum::replication::publication {
 
 namespace {
@@ -30,7 +32,7 @@ void WriteValue(StringInfo out, const PublishedColumn& column, Datum value, bool
   }
   char* text = OidOutputFunctionCall(column.text_output, value);
   pq_sendbyte(out, 't');
-  pq_sendcountedtext(out, text, static_cast<int>(strlen(text)), false);
+  compat::SendCountedText(out, text);
 }
 
 void WriteTuple(StringInfo out, const PublishedTable& published, TupleTableSlot* row, bool only_key,

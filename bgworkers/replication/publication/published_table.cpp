@@ -14,6 +14,8 @@ extern "C" {
 #include "utils/rel.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::replication::publication {
 
 namespace {
@@ -46,7 +48,7 @@ Node* WithoutDomainChecks(Node* node, void* context) {
   if (node == nullptr) {
     return nullptr;
   }
-  auto* mutator = reinterpret_cast<Node* (*)()>(reinterpret_cast<void (*)()>(WithoutDomainChecks));
+  auto* mutator = compat::Walker(WithoutDomainChecks);
   node = expression_tree_mutator(node, mutator, context);
   if (!IsA(node, CoerceToDomain)) {
     return node;

@@ -95,8 +95,8 @@ char* RunDump(const char* conninfo, ArrayType* excluded) {
   const int status = ClosePipeStream(pipe);
   CHECK_FOR_INTERRUPTS();
   if (status != 0 || !complete) {
-    int size = FileRead(errors, buffer, sizeof(buffer) - 1, 0, PG_WAIT_EXTENSION);
-    buffer[std::max(size, 0)] = '\0';
+    ssize_t size = FileRead(errors, buffer, sizeof(buffer) - 1, 0, PG_WAIT_EXTENSION);
+    buffer[std::max<ssize_t>(size, 0)] = '\0';
     ereport(ERROR, (errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
                     errmsg("could not read the schema of the other site"),
                     errdetail_internal("%s", pchomp(buffer)),

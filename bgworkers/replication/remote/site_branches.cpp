@@ -31,6 +31,7 @@ extern "C" {
 #include "bgworkers/replication/table_owner.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/branch_origin.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::server {
 
@@ -91,7 +92,7 @@ void FollowSubtransactions() {
 // Branches are named after this transaction's number, and a crash gives numbers again that the log
 // on disk does not have: somebody else's commit would then be taken for this one's.
 void KeepNumber() {
-  XLogFlush(LogLogicalMessage(kBarrierPrefix, "", 0, false));
+  XLogFlush(compat::LogMessage(kBarrierPrefix, "", 0, false));
 }
 
 // Those that have only read end with their connections.

@@ -13,6 +13,7 @@ extern "C" {
 #include "bgworkers/replication/send/output_plugin.h"
 #include "bgworkers/replication/send/peer_positions.h"
 #include "bgworkers/replication/shown_numbers.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::server {
 
@@ -41,7 +42,7 @@ void EndProgressWithTransaction() {
 // transaction that could be seen before.
 PGQUORUM_FUNCTION(pgquorum_wal_barrier) {
   using namespace pgquorum::replication::server;
-  XLogRecPtr end = LogLogicalMessage(kBarrierPrefix, "", 0, false);
+  XLogRecPtr end = pgquorum::compat::LogMessage(kBarrierPrefix, "", 0, false);
   XLogFlush(end);
   WakeDecoder();
   PG_RETURN_LSN(end);

@@ -53,6 +53,7 @@ extern "C" {
 #include "bgworkers/replication/stopwatch.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::server {
 
@@ -389,7 +390,7 @@ void Begin() {
                              g_decoder->spool->damage()[0].what.c_str()),
                       errhint("Sites that had not applied them yet have to be set up again.")));
   }
-  ReplicationSlotAcquire(name, true);
+  compat::AcquireSlot(name);
   if (spooled > GetFlushRecPtr(nullptr)) {
     ereport(
         ERROR,

@@ -29,6 +29,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "bgworkers/replication/signed_message.h"
 #include "bgworkers/replication/stream_status.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::server {
 
@@ -321,8 +322,8 @@ bool HasNewKey(Relation relation, HeapTuple old, HeapTuple row) {
 
 void SendChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relation,
                 const ReorderBufferChange* change) {
-  HeapTuple old = change->data.tp.oldtuple == nullptr ? nullptr : &change->data.tp.oldtuple->tuple;
-  HeapTuple row = change->data.tp.newtuple == nullptr ? nullptr : &change->data.tp.newtuple->tuple;
+  HeapTuple old = compat::DecodedTuple(change->data.tp.oldtuple);
+  HeapTuple row = compat::DecodedTuple(change->data.tp.newtuple);
   if (change->action == REORDER_BUFFER_CHANGE_DELETE) {
     SendRow(ctx, txn, relation, Operation::kDelete, old, old);
   } else if (change->action == REORDER_BUFFER_CHANGE_INSERT) {

@@ -20,6 +20,7 @@ extern "C" {
 
 #include "bgworkers/replication/send/output_plugin.h"
 #include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::server {
 
@@ -56,7 +57,7 @@ XLogRecPtr& ReliesOn(ReplicationSlot* slot) {
 XLogRecPtr KeptBehind(ReplicationSlot* slot) {
   SpinLockAcquire(&slot->mutex);
   XLogRecPtr kept = Max(slot->data.confirmed_flush, Since(slot));
-  bool parked = slot->data.invalidated_at != InvalidXLogRecPtr;
+  bool parked = compat::IsInvalidated(*slot);
   SpinLockRelease(&slot->mutex);
   return parked ? InvalidXLogRecPtr : kept;
 }
@@ -83,12 +84,12 @@ void AwaitDecoder() {
 
 // Changes from here on are kept for the peer: the slot is there before its position is taken.
 XLogRecPtr MakePosition(const char* name) {
-  ReplicationSlotCreate(name, true, RS_EPHEMERAL, false);
+  compat::CreateSlot(name, true, RS_EPHEMERAL);
   SpinLockAcquire(&MyReplicationSlot->mutex);
   namestrcpy(&MyReplicationSlot->data.plugin, "pgquorum_replication");
   SpinLockRelease(&MyReplicationSlot->mutex);
   // On disk: were the log's end lost in a crash, others' changes would take its place.
-  XLogRecPtr position = LogLogicalMessage(kBarrierPrefix, "", 0, false);
+  XLogRecPtr position = compat::LogMessage(kBarrierPrefix, "", 0, false);
   XLogFlush(position);
   SpinLockAcquire(&MyReplicationSlot->mutex);
   Since(MyReplicationSlot) = position;
@@ -124,7 +125,7 @@ int PeerPositions(PeerPosition (&peers)[kMaxPeers]) {
       continue;
     }
     SpinLockAcquire(&slot->mutex);
-    if (slot->data.invalidated_at == InvalidXLogRecPtr) {
+    if (!compat::IsInvalidated(*slot)) {
       peers[count++] = {static_cast<uint16_t>(atoi(NameStr(slot->data.name) + length)), Since(slot),
                         slot->data.confirmed_flush, slot->active_pid};
     }
@@ -143,7 +144,7 @@ void ParkPeer(uint16_t site) {
   }
   SpinLockAcquire(&slot->mutex);
   if (slot->active_pid == 0) {
-    slot->data.invalidated_at = Max(slot->data.confirmed_flush, 1);
+    compat::Invalidate(*slot);
     slot->just_dirtied = true;  // the next checkpoint writes it
     slot->dirty = true;
   }

@@ -56,6 +56,7 @@ extern "C" {
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::server {
 
@@ -420,7 +421,7 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
   if (!forwards) {
     char name[NAMEDATALEN];
     PeerSlotName(static_cast<uint16_t>(PG_GETARG_INT32(2)), name);
-    ReplicationSlotAcquire(name, true);
+    compat::AcquireSlot(name);
     BeginStreamStage(StreamStage::kSend, static_cast<uint16_t>(PG_GETARG_INT32(2)));
     ClearStall();
   }

@@ -2,7 +2,7 @@
 
 #include "bgworkers/sharding/coordinator.h"
 #include "bgworkers/sharding/plan/merge.h"
-#include "pgcommon/compat_executor.h"
+#include "pgcommon/compat_planner.h"
 
 extern "C" {
 #include "optimizer/optimizer.h"
@@ -50,6 +50,7 @@ Query* QueryOfEntry(Query* query, int index) {
   ChangeVarNodes(AsNode(alone), index, 1, 0);
   AnyInTree(own, 0, [](Node* node, int) {  // EXPLAIN would look for the join that named the column
     if (IsA(node, Var)) {
+      *castNode(Var, node) = *castNode(Var, compat::WithoutOuterJoinMarks(node));
       castNode(Var, node)->varnosyn = 0;
     }
     return false;

@@ -2,6 +2,7 @@
 
 #include "bgworkers/sharding/catalog.h"
 #include "bgworkers/sharding/table/access_method.h"
+#include "pgcommon/compat_planner.h"
 
 extern "C" {
 #include "optimizer/optimizer.h"
@@ -11,6 +12,10 @@ extern "C" {
 
 namespace pgquorum::sharding {
 namespace {
+
+bool HasKey(const List* keys, void* column) {
+  return list_member(keys, compat::WithoutOuterJoinMarks(AsNode(column)));
+}
 
 using LocusKind = Locus::Kind;
 
@@ -42,10 +47,10 @@ void Grow(Locus& locus, List* members, List* conditions) {
       const HashEquality is = HashEquality::Of(condition);
       for (const auto& [key, column] :
            {std::pair(is.left, is.right), std::pair(is.right, is.left)}) {
-        if (key != nullptr && !is.any && list_member(locus.keys, key) && IsA(column, Var) &&
+        if (key != nullptr && !is.any && HasKey(locus.keys, key) && IsA(column, Var) &&
             castNode(Var, column)->varlevelsup == 0) {
-          locus.keys = list_union(locus.keys, list_make1(column));
-          locus.exact = list_union(locus.exact, list_make1(column));
+          locus.keys = list_union(locus.keys, list_make1(compat::WithoutOuterJoinMarks(column)));
+          locus.exact = list_union(locus.exact, list_make1(compat::WithoutOuterJoinMarks(column)));
         }
       }
     }
@@ -72,7 +77,7 @@ List* OtherJoinColumn(const JoinMember& member, List* conditions) {
     const HashEquality is = HashEquality::Of(condition);
     for (const auto& [own, other] : {std::pair(is.left, is.right), std::pair(is.right, is.left)}) {
       if (!is.any && entry_of(own) == index && entry_of(other) > 0 && entry_of(other) != index &&
-          !list_member(member.locus.keys, own)) {
+          !HasKey(member.locus.keys, own)) {
         return list_make1(own);
       }
     }
@@ -144,10 +149,10 @@ HashEquality FindRoute(List* conditions, List* keys, const Shipment& shipment) {
   HashEquality best;
   for (Node* condition : Each(conditions)) {
     HashEquality is = HashEquality::Of(condition);
-    if (!is.any && list_member(keys, is.right)) {
+    if (!is.any && HasKey(keys, is.right)) {
       std::swap(is.left, is.right);
     }
-    if (list_member(keys, is.left) && shipment.IsValue(is.right) &&
+    if (HasKey(keys, is.left) && shipment.IsValue(is.right) &&
         (best.right == nullptr || best.any)) {
       best = is;
     }
@@ -266,7 +271,7 @@ bool Colocation::IsLocalCondition(Node* condition, List* keys) const {
   if (const auto* in = reinterpret_cast<SubLink*>(condition);
       IsA(condition, SubLink) && in->subLinkType == ANY_SUBLINK) {
     if (const HashEquality is = HashEquality::Of(in->testexpr);
-        list_member(keys, is.left) && IsA(is.right, Param)) {
+        HasKey(keys, is.left) && IsA(is.right, Param)) {
       const Locus inner = OfQuery(castNode(Query, in->subselect), OneLevelDown(keys));
       return inner.complete() || (inner.partitioned() && inner.keys != NIL);
     }
@@ -301,10 +306,10 @@ Locus Colocation::OfQuery(Query* query, List* ambient, int as) const {
   }
   Locus locus = {from.complete() || confined ? from.kind : LocusKind::kNone, NIL, NIL, from.rows};
   for (TargetEntry* target : Each<TargetEntry>(query->targetList)) {
-    if (!target->resjunk && list_member(from.keys, target->expr)) {
+    if (!target->resjunk && HasKey(from.keys, target->expr)) {
       locus.keys = lappend(locus.keys, makeVarFromTargetEntry(as, target));
-      locus.exact = list_member(from.exact, target->expr) ? lappend(locus.exact, llast(locus.keys))
-                                                          : locus.exact;
+      locus.exact =
+          HasKey(from.exact, target->expr) ? lappend(locus.exact, llast(locus.keys)) : locus.exact;
     }
   }
   return locus;

@@ -6,7 +6,7 @@
 #include "bgworkers/sharding/plan/standby_split.h"
 #include "bgworkers/sharding/table/access_method.h"
 #include "bgworkers/sharding/table/ddl.h"
-#include "pgcommon/compat_executor.h"
+#include "pgcommon/compat_planner.h"
 
 extern "C" {
 #include "commands/trigger.h"
@@ -148,7 +148,8 @@ bool ChangesRowsAlone(const Query* query, Relation relation, const Table& table)
     }
   }
   const TupleConstr* constraints = updates ? relation->rd_att->constr : nullptr;
-  bool alone = constraints == nullptr || !constraints->has_generated_stored;
+  bool alone = constraints == nullptr ||
+               !(constraints->has_generated_stored || compat::HasVirtualColumns(relation->rd_att));
   for (int i = 0; constraints != nullptr && i < constraints->num_check; ++i) {
     pull_varattnos(AsNode(stringToNode(constraints->check[i].ccbin)), 1, &watched);
     alone = alone && constraints->check[i].ccvalid && !bms_is_member(bit(0), watched);
@@ -157,6 +158,17 @@ bool ChangesRowsAlone(const Query* query, Relation relation, const Table& table)
     alone = alone && !target->resjunk && !bms_is_member(bit(target->resno), watched);
   }
   return alone && query->withCheckOptions == NIL;
+}
+
+// A chunk stores null for it. The planner puts in the expression, so table scans do not ask for it.
+bool ReadsVirtualColumn(Node* query, int /*depth*/) {
+  return compat::kHasVirtualColumns && IsA(query, Query) &&
+         AnyInTree(query, -1, [query](Node* node, int depth) {
+           const auto* column = reinterpret_cast<Var*>(node);
+           return IsA(node, Var) && static_cast<int>(column->varlevelsup) == depth &&
+                  compat::IsVirtualColumn(rt_fetch(column->varno, castNode(Query, query)->rtable),
+                                          column->varattno);
+         });
 }
 
 // Null if the statement has to go row by row.
@@ -171,7 +183,7 @@ PlannedStmt* PushChange(Query* query, const Table& table, const PlanRequest& req
   const Census census(query);
   ScanPlan plan = PlanFor(census, request);
   plan.spec.writes = true;
-  if (!alone || !PushWhole(query, census, plan)) {
+  if (!alone || AnyInTree(query, -1, ReadsVirtualColumn) || !PushWhole(query, census, plan)) {
     return nullptr;
   }
   PlannedStmt* statement = request.Plan(query);
@@ -192,7 +204,22 @@ bool BarsFragments(Node* node, int /*depth*/) {
 
 }  // namespace
 
+void SpellOutGroups(Query* query) {
+  List* inner_first = NIL;
+  const bool has_sets = AnyInTree(query, -1, [&](Node* node, int) {
+    const bool grouped = IsA(node, Query) && compat::HasGroupEntry(castNode(Query, node));
+    inner_first = grouped ? lcons(node, inner_first) : inner_first;
+    return grouped && castNode(Query, node)->groupingSets != NIL;
+  });
+  for (Query* grouped : Each<Query>(has_sets ? NIL : inner_first)) {
+    compat::RemoveGroupEntry(grouped);
+  }
+}
+
 Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& plan) {
+  if (compat::HasGroupEntry(query)) {
+    return {};
+  }
   List* shipped = NIL;
   List* with_subquery = NIL;
   List* local = NIL;
@@ -230,8 +257,12 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
   AnyInTree(split.fragment, -1, [&](Node* node, int) {
     for (RangeTblEntry* entry :
          Each<RangeTblEntry>(IsA(node, Query) ? castNode(Query, node)->rtable : NIL)) {
-      if (entry->rtekind == RTE_RELATION) {
-        compat::CopyRangeEntry(castNode(Query, node), entry, split.merge);
+      // From PostgreSQL 16 on, the subquery that a view became has the view's lock and privileges.
+      if (entry->rtekind == RTE_RELATION ||
+          (entry->rtekind == RTE_SUBQUERY && OidIsValid(entry->relid))) {
+        RangeTblEntry* copy = compat::CopyRangeEntry(castNode(Query, node), entry, split.merge);
+        copy->rtekind = RTE_RELATION;
+        copy->subquery = nullptr;
       }
     }
     return false;
@@ -259,7 +290,8 @@ PlannedStmt* PlanWithFragments(Query* query, const PlanRequest& request) {
       return statement;
     }
   }
-  if (!AnyInTree(query, -1, BarsFragments)) {
+  if (!AnyInTree(query, -1, BarsFragments) && !AnyInTree(query, -1, ReadsVirtualColumn)) {
+    SpellOutGroups(query);
     AnyInTree(query, -1, [&](Node* node, int depth) {
       if (IsA(node, Query) && castNode(Query, node)->commandType == CMD_SELECT) {
         PushSelect(castNode(Query, node), depth < 0, request);

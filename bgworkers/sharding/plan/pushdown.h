@@ -14,5 +14,8 @@ PlannedStmt* PlanWithFragments(Query* query, const PlanRequest& request);
 Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& plan);
 // Turns `query` into the merging query, which still locks all tables and checks their privileges.
 void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows);
+// Before either: grouped expressions in the form that PostgreSQL 15 to 17 give them. A statement
+// with grouping sets stays as it is.
+void SpellOutGroups(Query* query);
 
 }  // namespace pgquorum::sharding

@@ -12,6 +12,8 @@ extern "C" {
 #include "utils/array.h"
 }
 
+#include "pgcommon/compat_executor.h"
+
 namespace pgquorum::sharding {
 namespace {
 

@@ -106,6 +106,7 @@ PlannedStmt* PlanOverStandbys(Query* query, const PlanRequest& request) {
     return request.Plan(query);
   }
   PlannedStmt* local = request.Plan(Copy(query));
+  SpellOutGroups(query);
   ScanPlan plan;
   plan.spec.parallel = request.parallel;
   plan.spec.split = rt_fetch(index, query->rtable)->relid;

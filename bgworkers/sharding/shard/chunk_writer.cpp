@@ -11,6 +11,8 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::sharding {
 namespace {
 
@@ -92,7 +94,8 @@ void ChunkWriter::Upsert(StringInfo in, StringInfo out, Snapshot transaction_sna
     }
   }
   ItemPointerData conflict = {};
-  while (compat::HasNoConflict(target_, new_, executor_, &conflict)) {
+  while (compat::HasNoConflict(target_, new_, executor_, &conflict,
+                               target_->ri_onConflictArbiterIndexes)) {
     CHECK_FOR_INTERRUPTS();
     const uint32 token = SpeculativeInsertionLockAcquire(GetCurrentTransactionId());
     table_tuple_insert_speculative(relation_, new_, command_, 0, nullptr, token);

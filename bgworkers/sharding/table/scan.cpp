@@ -8,6 +8,8 @@ extern "C" {
 #include "commands/vacuum.h"
 }
 
+#include "pgcommon/compat_access.h"
+
 namespace pgquorum::sharding {
 namespace {
 
@@ -116,7 +118,10 @@ void SetScanCallbacks(TableAmRoutine& routine) {
     ScanOf(scan).cursor.Close();
     MemoryContextDelete(ScanOf(scan).context);
   };
-  routine.scan_analyze_next_block = [](TableScanDesc scan, auto...) { return !ScanOf(scan).open; };
+  routine.scan_analyze_next_block = [](TableScanDesc scan, auto... sample) {
+    compat::CountAllBlocksAsAnalyzed(sample...);
+    return !ScanOf(scan).open;
+  };
   routine.scan_analyze_next_tuple = [](TableScanDesc scan, TransactionId, double* live, double*,
                                        TupleTableSlot* slot) {
     const bool found = NextTableRow(scan, ForwardScanDirection, slot);

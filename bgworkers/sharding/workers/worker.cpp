@@ -14,6 +14,8 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "pgcommon/compat.h"
+
 #include <algorithm>
 
 namespace pgquorum::sharding {
@@ -61,6 +63,7 @@ void ConnectWorker(Oid database) {
   pqsignal(SIGTERM, die);
   pqsignal(SIGHUP, SignalHandlerForConfigReload);
   BackgroundWorkerUnblockSignals();
+  compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
 }
 

@@ -35,6 +35,7 @@ extern "C" {
 
 #include "extension/fusion/engine/owned.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_replication.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::fusion::server {
@@ -266,7 +267,7 @@ XLogRecPtr CopyStorage(Backup& backup) {
   XLogRecPtr cut = InvalidXLogRecPtr;
   Retry([&] { return backup.storage->Cut([&] { cut = GetXLogInsertRecPtr(); }); });
   // Everything before the cut is durable when this record, behind it, is.
-  XLogFlush(LogLogicalMessage("pgquorum", "", 0, false));
+  XLogFlush(compat::LogMessage("pgquorum", "", 0, false));
   Repeat([&] { return backup.storage->Step(); });
   return cut;
 }

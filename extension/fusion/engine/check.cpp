@@ -23,11 +23,11 @@ extern "C" {
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/memutils.h"
-#include "utils/relfilenodemap.h"
 }
 
 #include "extension/fusion/engine/owned.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_storage.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -223,7 +223,7 @@ void CheckSegments(const Problems& problems, bool remove) {
   for (uint64_t segment : AllSegments(engine)) {
     auto number = static_cast<Oid>(segment);
     if (segment >> 32 != MyDatabaseId ||
-        OidIsValid(RelidByRelfilenode(MyDatabaseTableSpace, number))) {
+        OidIsValid(compat::RelationOfFile(MyDatabaseTableSpace, number))) {
       continue;
     }
     if (remove) {

@@ -27,7 +27,7 @@ EndedCount g_ended_at_commit = 0;
 uint64_t g_completions_at_commit = 0;  // PostgreSQL's own counter when that was computed
 
 uint64_t Widen(TransactionId id) {
-  const uint64_t next = std::atomic_ref(ShmemVariableCache->nextXid.value).load();
+  const uint64_t next = std::atomic_ref(compat::TransactionVariables().nextXid.value).load();
   return next + static_cast<uint64_t>(static_cast<int32_t>(id - static_cast<TransactionId>(next)));
 }
 
@@ -88,7 +88,8 @@ void PrepareEndedAtCommit() {
 }
 
 EndedCount EndedAtCommit() {
-  if (std::atomic_ref(ShmemVariableCache->xactCompletionCount).load() != g_completions_at_commit) {
+  if (std::atomic_ref(compat::TransactionVariables().xactCompletionCount).load() !=
+      g_completions_at_commit) {
     GetSnapshotData(&g_at_commit);
     MyProc->xmin = InvalidTransactionId;  // the commit had cleared it, and nothing else would
     g_completions_at_commit = g_at_commit.snapXactCompletionCount;

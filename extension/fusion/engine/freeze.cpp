@@ -167,6 +167,7 @@ void Freeze(Engine& engine) {
 [[noreturn]] void FreezeMain() {
   pqsignal(SIGTERM, die);
   BackgroundWorkerUnblockSignals();
+  compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnectionByOid(InvalidOid, InvalidOid, 0);
   Freeze(Use());
   proc_exit(0);

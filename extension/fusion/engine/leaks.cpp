@@ -20,6 +20,7 @@ extern "C" {
 
 #include "extension/fusion/engine/segments.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
 #include "pgcommon/worker.h"
 
 namespace pgquorum::fusion::server {
@@ -82,6 +83,7 @@ void RemoveOfDroppedDatabases() {
 [[noreturn]] void Search(Oid database) {
   pqsignal(SIGTERM, die);
   BackgroundWorkerUnblockSignals();
+  compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
   StartTransactionCommand();
   if (OidIsValid(database)) {

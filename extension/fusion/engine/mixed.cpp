@@ -17,6 +17,7 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
+#include "pgcommon/compat_storage.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::fusion::server {
@@ -57,7 +58,7 @@ void RefuseMixing() {
 // All that is in the table is this transaction's, so it comes and goes with the catalogs.
 bool IsNew(Relation rel) {
   return rel->rd_createSubid != InvalidSubTransactionId ||
-         rel->rd_firstRelfilenodeSubid != InvalidSubTransactionId;
+         compat::FirstNewStorage(rel) != InvalidSubTransactionId;
 }
 
 bool IsOrdinary(Relation rel) {

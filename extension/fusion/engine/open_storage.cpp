@@ -21,6 +21,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::fusion::server {
@@ -230,7 +231,7 @@ Result<bool> Decided(uint64_t external) {
   }
   if (!FullTransactionIdPrecedes(id, next) ||
       U64FromFullTransactionId(next) - external > UINT32_MAX / 2 ||
-      TransactionIdPrecedes(xid, ShmemVariableCache->oldestClogXid)) {
+      TransactionIdPrecedes(xid, compat::TransactionVariables().oldestClogXid)) {
     return Status::Error(kErrForeignStorage,
                          "could not determine the outcome of a fusion transaction")
         .WithDetail("The server's commit log does not reach transaction " +

@@ -18,12 +18,12 @@ extern "C" {
 #include "storage/lock.h"
 #include "utils/lsyscache.h"
 #include "utils/relcache.h"
-#include "utils/relfilenodemap.h"
 #include "utils/syscache.h"
 }
 
 #include "extension/fusion/engine/owned.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_storage.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -88,7 +88,7 @@ void Clear(Engine& engine, uint64_t segment, Oid own) {
   if (!IsBeingRemoved(engine, segment) && !Exists(engine, segment)) {
     return;
   }
-  Oid owner = RelidByRelfilenode(MyDatabaseTableSpace, static_cast<Oid>(segment));
+  Oid owner = compat::RelationOfFile(MyDatabaseTableSpace, static_cast<Oid>(segment));
   if (OidIsValid(owner) && owner != own) {
     ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
                     errmsg("the fusion segment of a new relation belongs to relation %u", owner)));
@@ -241,11 +241,12 @@ void NoteReplacedIndexes() {
     return;
   }
   Engine& engine = *attached;
-  RelFileNode* files = nullptr;
+  compat::FileLocator* files = nullptr;
   int count = smgrGetPendingDeletes(true, &files);
   for (int i = 0; i < count; ++i) {
-    uint64_t segment = SegmentOf(files[i].dbNode, files[i].relNode);
-    if (files[i].dbNode == MyDatabaseId && files[i].spcNode == MyDatabaseTableSpace &&
+    const auto [tablespace, database, number] = files[i];
+    uint64_t segment = SegmentOf(database, number);
+    if (database == MyDatabaseId && tablespace == MyDatabaseTableSpace &&
         !GoesAlready(engine, segment) && Exists(engine, segment)) {
       RemoveAtCommit(segment);
     }

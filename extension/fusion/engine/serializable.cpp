@@ -14,6 +14,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_snapshot.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::fusion::server {
@@ -97,7 +98,7 @@ bool SerialNumberOf(Engine& engine, SnapshotData* snapshot, bool must) {
       return must ? Result<bool>(number.status()) : Result<bool>(false);
     }
     engine.transactions.TakeSnapshot(number.value());
-    snapshot->lsn = number.value().value();
+    compat::SetSnapshotNumber(snapshot, number.value().value());
     return true;
   });
 }

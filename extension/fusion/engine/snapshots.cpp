@@ -1,5 +1,7 @@
 #include "extension/fusion/engine/snapshots.h"
 
+#include <utility>
+
 #include "extension/fusion/engine/ended_count.h"
 #include "extension/fusion/engine/serializable.h"
 #include "extension/fusion/instance/catalog_changes.h"
@@ -14,6 +16,8 @@ extern "C" {
 }
 
 #include "pgcommon/compat.h"
+#include "pgcommon/compat_snapshot.h"
+#include "pgcommon/guc.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -24,7 +28,7 @@ void NumberPlainly(Engine& engine, SnapshotData* snapshot, bool must) {
   Scn moment;
   if (FindMoment(engine, snapshot, must, moment)) {
     engine.transactions.TakeSnapshot(moment);
-    snapshot->lsn = moment.value();
+    compat::SetSnapshotNumber(snapshot, moment.value());
   }
 }
 
@@ -35,14 +39,14 @@ void NumberTransactionSnapshot(Engine& engine, SnapshotData* snapshot) {
     return;
   }
   SnapshotData* first = GetTransactionSnapshot();
-  if (first->lsn != InvalidXLogRecPtr) {
+  if (compat::SnapshotNumber(first) != 0) {
     return;
   }
   NumberPlainly(engine, first, false);
   // Copies that were made before it had its number.
   for (SnapshotData* copy : {snapshot, ActiveSnapshotSet() ? GetActiveSnapshot() : snapshot}) {
-    if (copy->lsn == InvalidXLogRecPtr && EndedIn(copy) == EndedIn(first)) {
-      copy->lsn = first->lsn;
+    if (compat::SnapshotNumber(copy) == 0 && EndedIn(copy) == EndedIn(first)) {
+      compat::SetSnapshotNumber(copy, compat::SnapshotNumber(first));
     }
   }
 }
@@ -51,8 +55,8 @@ void NumberTransactionSnapshot(Engine& engine, SnapshotData* snapshot) {
 // transaction's, which volatile functions read with.
 void InheritTransactionNumber(const SnapshotData* snapshot) {
   if (IsParallelWorker() && IsolationUsesXactSnapshot() && FirstSnapshotSet &&
-      GetTransactionSnapshot()->lsn == InvalidXLogRecPtr) {
-    GetTransactionSnapshot()->lsn = snapshot->lsn;
+      compat::SnapshotNumber(GetTransactionSnapshot()) == 0) {
+    compat::SetSnapshotNumber(GetTransactionSnapshot(), compat::SnapshotNumber(snapshot));
   }
 }
 
@@ -60,24 +64,22 @@ void InheritTransactionNumber(const SnapshotData* snapshot) {
 // tables only.
 void NumberSerially(Engine& engine, SnapshotData* snapshot, bool must) {
   SnapshotData* first = FirstSnapshotSet ? GetTransactionSnapshot() : snapshot;
-  if (first->lsn == InvalidXLogRecPtr) {
+  if (compat::SnapshotNumber(first) == 0) {
     if (!SerialNumberOf(engine, first, must)) {
       return;
     }
     // The first statement has a copy that was made before this.
     if (snapshot->xmin == first->xmin && snapshot->xmax == first->xmax &&
         snapshot->xcnt == first->xcnt) {
-      snapshot->lsn = first->lsn;
+      compat::SetSnapshotNumber(snapshot, compat::SnapshotNumber(first));
       return;
     }
   }
   SerialNumberOf(engine, snapshot, must);
 }
 
-// SnapshotData::lsn belongs to old_snapshot_threshold; without that, nobody uses it, it is copied
-// with the snapshot, and every new snapshot begins with none.
 void Number(Engine& engine, SnapshotData* snapshot, bool must) {
-  if (snapshot->lsn != InvalidXLogRecPtr) {
+  if (compat::SnapshotNumber(snapshot) != 0) {
     InheritTransactionNumber(snapshot);
     return;
   }
@@ -88,8 +90,26 @@ void Number(Engine& engine, SnapshotData* snapshot, bool must) {
     return;
   }
   NumberTransactionSnapshot(engine, snapshot);
-  if (snapshot->lsn == InvalidXLogRecPtr) {
+  if (compat::SnapshotNumber(snapshot) == 0) {
     NumberPlainly(engine, snapshot, must);
+  }
+}
+
+Scn NumberOf(Engine& engine, SnapshotData* snapshot, bool must) {
+  Number(engine, snapshot, must);
+  const Scn number(compat::SnapshotNumber(snapshot));
+  if (!compat::kServerMaintainsSnapshotNumber && !snapshot->copied) {
+    compat::SetSnapshotNumber(snapshot, 0);  // or every later snapshot would inherit it
+  }
+  return number;
+}
+
+// The first snapshot that a parallel worker runs a plan with is its leader's.
+void InheritLeaderNumber(SnapshotData* snapshot) {
+  static bool inherited = false;
+  if (!compat::kServerMaintainsSnapshotNumber && IsParallelWorker() &&
+      !std::exchange(inherited, true)) {
+    compat::SetSnapshotNumber(snapshot, strtou64(guc::fusion_leader_snapshot, nullptr, 10));
   }
 }
 
@@ -97,7 +117,7 @@ void Number(Engine& engine, SnapshotData* snapshot, bool must) {
 
 Snapshot SeenBy(SnapshotData* snapshot) {
   Engine& engine = Use();
-  if (old_snapshot_threshold >= 0) {
+  if (compat::HasOldSnapshotThreshold()) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("fusion tables cannot be read while old_snapshot_threshold is set"),
                     errhint("Set old_snapshot_threshold to -1 and restart the server.")));
@@ -107,8 +127,7 @@ Snapshot SeenBy(SnapshotData* snapshot) {
                     errmsg("fusion tables cannot be read with an imported snapshot"),
                     errhint("Run pg_dump without --jobs.")));
   }
-  Number(engine, snapshot, true);
-  return {Scn(snapshot->lsn), snapshot->curcid};
+  return {NumberOf(engine, snapshot, true), snapshot->curcid};
 }
 
 void Announce(Engine& engine) {
@@ -153,13 +172,28 @@ void SettleSnapshot(SnapshotData* snapshot) {
 
 void NoteSnapshot(SnapshotData* snapshot) {
   if (snapshot == nullptr || snapshot->snapshot_type != SNAPSHOT_MVCC ||
-      old_snapshot_threshold >= 0) {
+      compat::HasOldSnapshotThreshold()) {
     return;
   }
+  InheritLeaderNumber(snapshot);
   Engine* engine = UseIfOpen();
   // Otherwise its first reader of a fusion table numbers it, after Use() has waited.
   if (engine != nullptr && !(IsInstance() && CatalogCommitIsUndecided())) {
-    Number(*engine, snapshot, false);
+    NumberOf(*engine, snapshot, false);
+  }
+}
+
+int OfferNumberToWorkers(const SnapshotData* snapshot) {
+  const int level = NewGUCNestLevel();
+  set_config_option("pgquorum.fusion_leader_snapshot",
+                    psprintf(UINT64_FORMAT, compat::SnapshotNumber(snapshot)), PGC_SUSET,
+                    PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+  return level;
+}
+
+void NumberParallelScan(SnapshotData* restored) {
+  if (!compat::kServerMaintainsSnapshotNumber) {
+    compat::SetSnapshotNumber(restored, SeenBy(GetActiveSnapshot()).scn.value());
   }
 }
 

@@ -28,6 +28,11 @@ void SettleSnapshot(SnapshotData* snapshot);
 
 // At the start of each statement: its snapshot, and the transaction's, get their commit number.
 void NoteSnapshot(SnapshotData* snapshot);
+// Where the server does not send the number to parallel workers, a setting carries it. Returns the
+// nesting level of settings to leave after the run.
+int OfferNumberToWorkers(const SnapshotData* snapshot);
+// For the copy of the query's snapshot that the server restores for a parallel scan.
+void NumberParallelScan(SnapshotData* restored);
 // SET TRANSACTION SNAPSHOT: the number does not come along with it, so fusion tables cannot be
 // read.
 void NoteImportedSnapshot();

@@ -29,6 +29,8 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::fusion::server {
 namespace {
 
@@ -112,7 +114,7 @@ bool InvolvesFusion(Oid relation) {
 // With its partitions unless `partitions` is NoLock. Nothing is locked for a statement that
 // PostgreSQL will refuse for its user or its transaction.
 void LockEarly(Oid relation, LOCKMODE mode, LOCKMODE partitions) {
-  if (!OidIsValid(relation) || XactReadOnly || !pg_class_ownercheck(relation, GetUserId())) {
+  if (!OidIsValid(relation) || XactReadOnly || !compat::OwnsRelation(relation)) {
     return;
   }
   LockRelationOid(relation, mode);

@@ -29,6 +29,7 @@ extern "C" {
 #include "extension/fusion/instance/advisory_locks.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/compat_replication.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -122,8 +123,9 @@ std::atomic<SerialTransaction>& SerialCommit() {
 
 Status CommitWords(Engine& engine, bool flush, EndedCount ended) {
   TxWord top = engine.mine.words[0];
-  const SerialPart serial = {SerialCommit().load(),
-                             XidFromFullTransactionId(ShmemVariableCache->latestCompletedXid)};
+  const SerialPart serial = {
+      SerialCommit().load(),
+      XidFromFullTransactionId(compat::TransactionVariables().latestCompletedXid)};
   if (IsInstance()) {
     // Until a prepared entry is durably deciding, other instances take it for active.
     const bool prepared = engine.mine.prepared;
@@ -306,7 +308,7 @@ void BeforeCommit() {
   }
   // The recovery asks for the outcome by this number. It must not be given out again after a crash
   // that loses the commit record: a record that carries it is durable first.
-  const XLogRecPtr marker = LogLogicalMessage("pgquorum", "", 0, false);
+  const XLogRecPtr marker = compat::LogMessage("pgquorum", "", 0, false);
   XLogFlush(marker);
   AwaitQuorum(marker);
   pg::Boundary(

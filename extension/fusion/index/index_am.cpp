@@ -10,6 +10,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -56,6 +57,7 @@ IndexAmRoutine* MakeFusionIndexRoutine() {
   routine->amoptions = Options;
   routine->ambuildphasename = btbuildphasename;  // a build has the same phases
   routine->amvalidate = btvalidate;
+  compat::DeclareBtreeStrategies(routine);
   FillIndexScans(*routine);
   FillIndexUpkeep(*routine);
   return routine;

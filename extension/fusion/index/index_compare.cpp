@@ -12,6 +12,8 @@ extern "C" {
 #include "storage/lmgr.h"
 }
 
+#include "pgcommon/compat.h"
+
 namespace pgquorum::fusion::server {
 namespace {
 
@@ -22,9 +24,7 @@ bool FindComparison(Node* node, void* context) {
   if (node == nullptr || IsA(node, RowCompareExpr)) {
     return node != nullptr;
   }
-  // PostgreSQL declares the function without its parameters.
-  auto* any = reinterpret_cast<void (*)()>(FindComparison);
-  return expression_tree_walker(node, reinterpret_cast<bool (*)()>(any), context);
+  return expression_tree_walker(node, compat::Walker(FindComparison), context);
 }
 
 void Show(List* conditions, Oid index) {

@@ -30,6 +30,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_storage.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -90,7 +91,7 @@ void ChangeRoutine(Oid index, Oid handler) {
   Relation rel = RelationIdGetRelation(index);
   SubTransactionId built = rel->rd_createSubid != InvalidSubTransactionId
                                ? rel->rd_createSubid
-                               : rel->rd_firstRelfilenodeSubid;
+                               : compat::FirstNewStorage(rel);
   if (built == InvalidSubTransactionId) {
     RelationClose(rel);
     return;

@@ -77,20 +77,26 @@ int ServerKeyOrder::ColumnsOf(IndexTuple key) const {
   return left == 0 ? column_count_ : std::min(left, column_count_);
 }
 
+ServerKeyOrder::Operand ServerKeyOrder::OperandOf(IndexTuple stored, int column) const {
+  bool null = false;
+  const Datum value = index_getattr(stored, column + 1, desc_, &null);
+  return {columns_[column].compare, value, null};
+}
+
+int ServerKeyOrder::CompareWithOperand(IndexTuple stored, int column,
+                                       const Operand& operand) const {
+  const Operand own = OperandOf(stored, column);
+  return CompareColumn(columns_[column], operand.compare, own.value, own.null, operand.value,
+                       operand.null);
+}
+
 int ServerKeyOrder::CompareWithKeys(const Search& search, IndexTuple stored) const {
   int there = ColumnsOf(stored);
   for (int i = 0; i < search.count; ++i) {
     if (i == there) {
       return 1;
     }
-    const ScanKeyData& key = search.keys[i];
-    bool null = false;
-    Datum value = index_getattr(stored, i + 1, desc_, &null);
-    // The function takes the column's type on its left.
-    int compared =
-        -CompareColumn({nullptr, key.sk_collation, columns_[i].descending, columns_[i].nulls_first},
-                       const_cast<FmgrInfo*>(&key.sk_func), value, null, key.sk_argument,
-                       (key.sk_flags & SK_ISNULL) != 0);
+    int compared = -CompareWithOperand(stored, i, search.keys[i]);
     if (compared != 0) {
       return compared;
     }
@@ -166,9 +172,8 @@ std::string ServerKeyOrder::Separator(std::string_view left, std::string_view ri
 }
 
 std::string_view ServerKeyOrder::SearchFor(Search& search) {
-  search.plain = std::all_of(search.keys, search.keys + search.count, [](const ScanKeyData& key) {
-    return CannotRaise(key.sk_func.fn_oid);
-  });
+  search.plain = std::all_of(search.keys, search.keys + search.count,
+                             [](const Operand& key) { return CannotRaise(key.compare->fn_oid); });
   return {reinterpret_cast<const char*>(&search), kSearchBytes};
 }
 

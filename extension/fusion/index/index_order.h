@@ -32,12 +32,21 @@ class ServerKeyOrder : public KeyOrder {
   int Compare(std::string_view search, std::string_view stored) override;
   std::string Separator(std::string_view left, std::string_view right) override;
 
-  // Values of the first `count` columns to search for. Each key has the three-way comparison of the
-  // column (left) with its argument, SK_ISNULL or not, and the column's SK_BT_ flags.
+  // `compare` takes the column's type on its left and the value's on its right.
+  struct Operand {
+    FmgrInfo* compare;
+    Datum value;
+    bool null;
+  };
+  // The tuple's column against the operand, in the order of the index. Raises.
+  int CompareWithOperand(IndexTuple stored, int column, const Operand& operand) const;
+  Operand OperandOf(IndexTuple stored, int column) const;
+
+  // Values of the first `count` columns to search for.
   struct Search {
     int count;
     bool plain;  // none of the comparisons can raise; SearchFor finds out
-    ScanKeyData keys[INDEX_MAX_KEYS];
+    Operand keys[INDEX_MAX_KEYS];
   };
   // The key of such a search, which stays the caller's.
   static std::string_view SearchFor(Search& search);

@@ -1,26 +1,24 @@
-// Scans of an index. What the scan keys mean (redundant ones, arrays, when a scan in order may
-// stop) is decided by PostgreSQL's own B-tree code, which works on scan keys and index tuples
-// alone.
+// Scans of an index. What the scan keys mean is decided by scan_keys.h and scan_bounds.h.
 #include <algorithm>
 
 #include "cachefusion/index/index_scan.h"
 
 #include "extension/fusion/index/index_am.h"
+#include "extension/fusion/index/scan_keys.h"
 #include "extension/fusion/table/table_am.h"
 #include "extension/fusion/standby/upserts.h"
 
 extern "C" {
-#include "access/nbtree.h"
 #include "access/relscan.h"
 #include "miscadmin.h"
 #include "nodes/tidbitmap.h"
 #include "pgstat.h"
-#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 }
 
 #include "extension/fusion/engine/owned.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -31,20 +29,31 @@ struct Walk {
   IndexScan scan;
 };
 
-// What PostgreSQL's code for scan keys uses of its scans: not the positions in pages behind, which
-// are 27 kB.
-constexpr std::size_t kKeysBytes = offsetof(BTScanOpaqueData, currPos);
+// Entries that fail in a row before a scan skips: a search costs as much as several steps.
+constexpr int kStepsBeforeSkip = 32;
 
 // In PostgreSQL's memory.
 struct IndexWalk {
-  alignas(BTScanOpaqueData) char key_bytes[kKeysBytes];  // first: PostgreSQL looks for them here
-  MemoryContext context;                                 // owns `walk`
+  MemoryContext context;     // owns `walk`
+  MemoryContext key_memory;  // owns `keys`
   Walk* walk;
+  KeyBounds keys;
   bool placed;  // the scan stands somewhere
   bool mark_placed;
-  ServerKeyOrder::Search search;  // where the scan begins
+  ServerKeyOrder::Search search;  // where the scan goes next
+};
 
-  BTScanOpaqueData& keys() { return *reinterpret_cast<BTScanOpaqueData*>(key_bytes); }
+class TupleEntry final : public BoundedEntry {
+ public:
+  TupleEntry(const ServerKeyOrder& order, IndexTuple tuple) : order_(order), tuple_(tuple) {}
+  int Compare(const Bound& bound, int value) override {
+    return order_.CompareWithOperand(tuple_, bound.column,
+                                     static_cast<const KeyBound&>(bound).operand(value));
+  }
+
+ private:
+  const ServerKeyOrder& order_;
+  IndexTuple tuple_;
 };
 
 IndexWalk& WalkOf(IndexScanDesc scan) {
@@ -63,10 +72,8 @@ IndexScanDesc BeginScan(Relation index, int key_count, int order_count) {
   walk->context =
       AllocSetContextCreate(CurrentMemoryContext, "fusion index scan", ALLOCSET_SMALL_SIZES);
   walk->walk = NewIn<Walk>(walk->context, engine, index);
-  if (key_count > 0) {
-    walk->keys().keyData =
-        static_cast<ScanKey>(palloc(static_cast<Size>(key_count) * sizeof(ScanKeyData)));
-  }
+  walk->key_memory = AllocSetContextCreate(walk->context, "scan keys", ALLOCSET_SMALL_SIZES);
+  walk->keys = {};
   scan->opaque = walk;
   return scan;
 }
@@ -84,117 +91,42 @@ void RescanIndex(IndexScanDesc scan, ScanKeyData* keys, int count, ScanKeyData*,
   if (keys != nullptr && count > 0) {
     memmove(scan->keyData, keys, static_cast<Size>(count) * sizeof(ScanKeyData));
   }
-  walk.keys().numberOfKeys = 0;
-  _bt_preprocess_array_keys(scan);
+  MemoryContextReset(walk.key_memory);
+  MemoryContext before = MemoryContextSwitchTo(walk.key_memory);
+  walk.keys = TranslateScanKeys(scan->indexRelation,
+                                {scan->keyData, static_cast<Size>(scan->numberOfKeys)});
+  MemoryContextSwitchTo(before);
 }
 
 void EndScan(IndexScanDesc scan) {
   IndexWalk& walk = WalkOf(scan);
   Leave(walk);
-  if (walk.keys().arrayContext != nullptr) {
-    MemoryContextDelete(walk.keys().arrayContext);
-  }
   MemoryContextDelete(walk.context);
-  if (walk.keys().keyData != nullptr) {
-    pfree(walk.keys().keyData);
-  }
   pfree(&walk);
   scan->opaque = nullptr;
 }
 
-// The comparison of a column with a key's argument, which may be of another type.
-void SearchWith(Relation index, const ScanKeyData& key, ScanKeyData& made) {
-  int column = key.sk_attno - 1;
-  int flags = key.sk_flags & (SK_ISNULL | SK_BT_DESC | SK_BT_NULLS_FIRST);
-  Oid type = index->rd_opcintype[column];
-  if (key.sk_subtype == InvalidOid || key.sk_subtype == type) {
-    FmgrInfo* compare = index_getprocinfo(index, key.sk_attno, BTORDER_PROC);
-    ScanKeyEntryInitializeWithInfo(&made, flags, key.sk_attno, InvalidStrategy, key.sk_subtype,
-                                   index->rd_indcollation[column], compare, key.sk_argument);
-    return;
-  }
-  Oid compare = get_opfamily_proc(index->rd_opfamily[column], type, key.sk_subtype, BTORDER_PROC);
-  if (!OidIsValid(compare)) {
-    elog(ERROR, "missing support function %d(%u,%u) for column %d of index \"%s\"", BTORDER_PROC,
-         type, key.sk_subtype, key.sk_attno, RelationGetRelationName(index));
-  }
-  ScanKeyEntryInitialize(&made, flags, key.sk_attno, InvalidStrategy, key.sk_subtype,
-                         index->rd_indcollation[column], compare, key.sk_argument);
-}
-
-bool Bounds(StrategyNumber strategy, bool forward) {
-  switch (strategy) {
-    case BTEqualStrategyNumber:
-      return true;
-    case BTGreaterStrategyNumber:
-    case BTGreaterEqualStrategyNumber:
-      return forward;
-    default:
-      return !forward;
-  }
-}
-
-// A comparison of rows bounds the scan by as many of its columns as come next in the index.
-StrategyNumber StartWithRow(IndexScanDesc scan, const ScanKeyData& row) {
-  IndexWalk& walk = WalkOf(scan);
-  const auto* member = reinterpret_cast<const ScanKeyData*>(DatumGetPointer(row.sk_argument));
-  while (member->sk_attno == walk.search.count + 1 && member->sk_strategy == row.sk_strategy &&
-         (member->sk_flags & SK_ISNULL) == 0) {
-    SearchWith(scan->indexRelation, *member, walk.search.keys[walk.search.count++]);
-    if ((member->sk_flags & SK_ROW_END) != 0) {
-      return row.sk_strategy;
-    }
-    ++member;
-  }
-  // Of entries that are equal up to here, the other columns decide.
-  return row.sk_strategy <= BTLessEqualStrategyNumber ? BTLessEqualStrategyNumber
-                                                      : BTGreaterEqualStrategyNumber;
-}
-
-// From the keys, which PostgreSQL has put in the order of columns: the columns that have a bound on
-// the side where the scan begins, up to the first inequality. Its strategy.
-StrategyNumber ChooseStart(IndexScanDesc scan, bool forward) {
-  IndexWalk& walk = WalkOf(scan);
-  walk.search.count = 0;
-  StrategyNumber strategy = BTEqualStrategyNumber;
-  for (int i = 0; i < walk.keys().numberOfKeys && strategy == BTEqualStrategyNumber;) {
-    AttrNumber column = walk.keys().keyData[i].sk_attno;
-    const ScanKeyData* chosen = nullptr;
-    for (; i < walk.keys().numberOfKeys && walk.keys().keyData[i].sk_attno == column; ++i) {
-      const ScanKeyData& key = walk.keys().keyData[i];
-      if (Bounds(key.sk_strategy, forward) &&
-          (chosen == nullptr || key.sk_strategy == BTEqualStrategyNumber)) {
-        chosen = &key;
-      }
-    }
-    if (chosen == nullptr || column != walk.search.count + 1) {
-      break;
-    }
-    if ((chosen->sk_flags & SK_ROW_HEADER) != 0) {
-      return StartWithRow(scan, *chosen);
-    }
-    SearchWith(scan->indexRelation, *chosen, walk.search.keys[walk.search.count++]);
-    strategy = chosen->sk_strategy;
-  }
-  return strategy;
-}
-
-KeyPosition StartOf(IndexWalk& walk, StrategyNumber strategy, bool forward) {
-  if (walk.search.count == 0) {
+KeyPosition PositionOf(IndexWalk& walk, const ScanTarget& target, IndexTuple entry, bool forward) {
+  if (target.columns == 0) {
     return forward ? KeyPosition::Lowest() : KeyPosition::Highest();
   }
+  walk.search.count = target.columns;
+  for (int i = 0; i < target.columns; ++i) {
+    const ScanTarget::Value& value = target.values[i];
+    walk.search.keys[i] = i < target.kept
+                              ? walk.walk->opened.order.OperandOf(entry, i)
+                              : static_cast<const KeyBound*>(value.bound)->operand(value.number);
+  }
   std::string_view key = ServerKeyOrder::SearchFor(walk.search);
-  bool with_equal = strategy == BTEqualStrategyNumber || strategy == BTGreaterEqualStrategyNumber ||
-                    strategy == BTLessEqualStrategyNumber;
-  return with_equal == forward ? KeyPosition::Before(key) : KeyPosition::After(key);
+  return target.inclusive == forward ? KeyPosition::Before(key) : KeyPosition::After(key);
 }
 
 // To the next entry that the keys let through.
 bool Step(IndexScanDesc scan, bool forward) {
   IndexWalk& walk = WalkOf(scan);
-  ScanDirection direction = forward ? ForwardScanDirection : BackwardScanDirection;
-  int columns = IndexRelationGetNumberOfAttributes(scan->indexRelation);
-  for (;;) {
+  const ScanBounds bounds(walk.keys.bounds, forward);
+  ScanTarget target;
+  for (int failed = 1;; ++failed) {
     CHECK_FOR_INTERRUPTS();
     bool found =
         pg::Boundary([&] { return forward ? walk.walk->scan.Next() : walk.walk->scan.Previous(); });
@@ -203,26 +135,33 @@ bool Step(IndexScanDesc scan, bool forward) {
     }
     IndexEntry entry = walk.walk->scan.entry();
     IndexTuple tuple = TupleOf(entry.key);
-    bool more = true;
-    if (_bt_checkkeys(scan, tuple, columns, direction, &more)) {
+    TupleEntry compared(walk.walk->opened.order, tuple);
+    const EntryVerdict verdict = bounds.Judge(compared, target);
+    if (verdict == EntryVerdict::kMatches) {
       SetTid(&scan->xs_heaptid, entry.at);
       return true;
     }
-    if (!more) {
+    if (verdict == EntryVerdict::kEnd) {
       return false;
+    }
+    if (verdict == EntryVerdict::kSkipToValue ||
+        (verdict == EntryVerdict::kSkip && failed >= kStepsBeforeSkip)) {
+      const KeyPosition next = PositionOf(walk, target, tuple, forward);
+      pg::Boundary([&] { return walk.walk->scan.Skip(next, forward); });
+      failed = 0;
     }
   }
 }
 
 bool First(IndexScanDesc scan, bool forward) {
   IndexWalk& walk = WalkOf(scan);
-  pgstat_count_index_scan(scan->indexRelation);
-  _bt_preprocess_keys(scan);
-  if (!walk.keys().qual_ok) {
+  compat::CountIndexSearch(scan);
+  if (!walk.keys.satisfiable) {
     return false;
   }
-  StrategyNumber strategy = ChooseStart(scan, forward);
-  KeyPosition start = StartOf(walk, strategy, forward);
+  ScanTarget target;
+  ScanBounds(walk.keys.bounds, forward).Start(target);
+  KeyPosition start = PositionOf(walk, target, nullptr, forward);
   Announce(Use());
   walk.walk->opened.marks.ReadFor(scan->xs_snapshot);
   pg::Boundary([&]() -> Status {
@@ -258,19 +197,8 @@ bool NextEntry(IndexScanDesc scan, ScanDirection direction) {
   if (walk.placed && scan->kill_prior_tuple) {
     pg::Boundary([&] { walk.walk->scan.NoteGone(); });
   }
-  if (walk.keys().numArrayKeys != 0 && !walk.placed) {
-    if (walk.keys().numArrayKeys < 0) {
-      return false;
-    }
-    _bt_start_array_keys(scan, direction);
-  }
-  do {
-    if (walk.placed ? Step(scan, forward) : First(scan, forward)) {
-      return true;
-    }
-    walk.placed = false;
-  } while (walk.keys().numArrayKeys != 0 && _bt_advance_array_keys(scan, direction));
-  return false;
+  walk.placed = walk.placed ? Step(scan, forward) : First(scan, forward);
+  return walk.placed;
 }
 
 bool GetTuple(IndexScanDesc scan, ScanDirection direction) {
@@ -313,17 +241,11 @@ void Mark(IndexScanDesc scan) {
   if (walk.placed) {
     pg::Boundary([&] { walk.walk->scan.Mark(); });
   }
-  if (walk.keys().numArrayKeys != 0) {
-    _bt_mark_array_keys(scan);
-  }
 }
 
 void RestoreMark(IndexScanDesc scan) {
   IndexWalk& walk = WalkOf(scan);
   Leave(walk);
-  if (walk.keys().numArrayKeys != 0) {
-    _bt_restore_array_keys(scan);
-  }
   if (walk.mark_placed) {
     pg::Boundary([&] { walk.walk->scan.Restore(); });
     walk.placed = true;

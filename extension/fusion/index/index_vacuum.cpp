@@ -13,6 +13,7 @@ extern "C" {
 
 #include "extension/fusion/engine/owned.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_access.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::fusion::server {
@@ -25,7 +26,7 @@ struct Asking {
 
   Status Ask(std::span<const RowAddress> rows, std::vector<bool>& dead) const {
     return pg::Try([&] {
-      vacuum_delay_point();
+      compat::VacuumDelayPoint();
       for (std::size_t i = 0; i < rows.size(); ++i) {
         ItemPointerData tid;
         SetTid(&tid, rows[i]);

@@ -31,6 +31,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -156,7 +157,7 @@ void FenceBeforeReindex(Node* statement) {
   }
   const Oid named = RangeVarGetRelid(reindex->relation, NoLock, true);
   const Oid table = reindex->kind == REINDEX_OBJECT_INDEX ? IndexGetRelation(named, true) : named;
-  if (OidIsValid(table) && NeedsFence(table) && pg_class_ownercheck(table, GetUserId())) {
+  if (OidIsValid(table) && NeedsFence(table) && compat::OwnsRelation(table)) {
     LockRelationOid(table, ShareLock);
     FenceLockedTables();
   }

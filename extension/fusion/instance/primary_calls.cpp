@@ -19,6 +19,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "pgcommon/compat.h"
 #include "pgcommon/compat_stats.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/worker.h"
@@ -79,6 +80,7 @@ void Reserve(const CallArguments& arguments, HelperReply& reply) {
   memcpy(arguments.data(), MyBgworkerEntry->bgw_extra, sizeof(arguments));
   pqsignal(SIGTERM, die);
   BackgroundWorkerUnblockSignals();
+  compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnectionByOid(static_cast<Oid>(arguments[1]), InvalidOid, 0);
   Reserve(arguments, Member().replies[place]);
   ServerWaits().WakeService();

@@ -23,6 +23,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/shmem.h"
 #include "pgcommon/worker.h"
@@ -156,6 +157,7 @@ Result<bool> Ship(Storage& storage, bool wanted) {
 [[noreturn]] void ShipperMain() {
   pqsignal(SIGTERM, die);
   BackgroundWorkerUnblockSignals();
+  compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnectionByOid(InvalidOid, InvalidOid, 0);
   SetConfigOption("synchronous_commit", "on", PGC_SUSET, PGC_S_OVERRIDE);
   shared::RosterRegister& shared = Member().roster;

@@ -13,6 +13,7 @@ extern "C" {
 #include "extension/fusion/parallel/instance_gather.h"
 #include "extension/fusion/parallel/share_request.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_executor.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::fusion::server {

@@ -17,6 +17,7 @@ extern "C" {
 
 #include "extension/fusion/parallel/share_request.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/compat_snapshot.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -141,7 +142,7 @@ QueryDesc* StartShare(StringInfo request) {
   // The leader's transaction keeps the horizon behind its commit number.
   Announce(Use());
   PushCopiedSnapshot(GetTransactionSnapshot());
-  GetActiveSnapshot()->lsn = header.scn;
+  compat::SetSnapshotNumber(GetActiveSnapshot(), header.scn);
   QueryDesc* query = CreateQueryDesc(statement, text, GetActiveSnapshot(), nullptr, None_Receiver,
                                      RestoreParamList(&parameters), nullptr, 0);
   ExecutorStart(query, 0);

@@ -112,6 +112,7 @@ void RunShare(StringInfo request, shm_mq_handle* queue) {
   StringInfo request = makeStringInfo();
   appendBinaryStringInfo(request, memory + kShareQueueBytes,
                          static_cast<int>(arguments.request_bytes));
+  compat::DisableTransactionTimeout();
   BackgroundWorkerInitializeConnectionByOid(
       reinterpret_cast<const ShareHeader*>(request->data)->database, InvalidOid, 0);
   pg::ErrorText error = {};

@@ -103,7 +103,7 @@ bool TryToArbitrate(ResultRelInfo* target, EState* state, TupleTableSlot* slot, 
   Relation table = target->ri_RelationDesc;
   ChooseIndexes(target, true, true);
   ItemPointerData conflict;
-  if (!compat::HasNoConflict(target, slot, state, &conflict)) {
+  if (!compat::HasNoConflict(target, slot, state, &conflict, target->ri_onConflictArbiterIndexes)) {
     if (updates && !LockConflict(target, state, &conflict)) {
       return false;
     }

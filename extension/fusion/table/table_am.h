@@ -14,6 +14,8 @@ extern "C" {
 #include "utils/rel.h"
 }
 
+#include "pgcommon/compat_storage.h"
+
 namespace pgquorum::fusion::server {
 
 const TableAmRoutine* FusionTableRoutine();
@@ -22,7 +24,8 @@ inline bool IsFusionTable(Relation rel) {
   return rel->rd_tableam == FusionTableRoutine();
 }
 inline uint64_t SegmentOf(Relation rel) {
-  return SegmentOf(rel->rd_node.dbNode, rel->rd_node.relNode);
+  const auto [tablespace, database, number] = compat::LocatorOf(rel);
+  return SegmentOf(database, number);
 }
 
 // ---- rows (table_rows.cpp) ----------------------------------------------------------------------

@@ -25,6 +25,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -136,7 +137,7 @@ void CopyInOrder(Copying& copying, Relation index) {
   const int about[] = {PROGRESS_CLUSTER_PHASE, PROGRESS_CLUSTER_INDEX_RELID};
   const int64 values[] = {PROGRESS_CLUSTER_PHASE_INDEX_SCAN_HEAP, RelationGetRelid(index)};
   pgstat_progress_update_multi_param(2, about, values);
-  IndexScanDesc scan = index_beginscan(copying.from, index, SnapshotAny, 0, 0);
+  IndexScanDesc scan = compat::BeginIndexScan(copying.from, index, SnapshotAny, 0);
   index_rescan(scan, nullptr, 0, nullptr, 0);
   while (ItemPointer tid = index_getnext_tid(scan, ForwardScanDirection)) {
     CHECK_FOR_INTERRUPTS();

@@ -15,17 +15,19 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_executor.h"
+#include "pgcommon/compat_storage.h"
 
 namespace pgquorum::fusion::server {
 namespace {
 
-void SetNewFilenode(Relation rel, const RelFileNode* fresh, char persistence, TransactionId* freeze,
-                    MultiXactId* multi) {
+void SetNewFilenode(Relation rel, const compat::FileLocator* fresh, char persistence,
+                    TransactionId* freeze, MultiXactId* multi) {
   if (persistence == RELPERSISTENCE_TEMP && IsRefreshing()) {
     // The catalogs have not been told yet: they will get what is in the entry.
     rel->rd_rel->relam = HEAP_TABLE_AM_OID;
     rel->rd_tableam = GetHeapamTableAmRoutine();
-    table_relation_set_new_filenode(rel, fresh, persistence, freeze, multi);
+    (rel->rd_tableam->*compat::kSetNewStorage)(rel, fresh, persistence, freeze, multi);
     return;
   }
   if (persistence != RELPERSISTENCE_PERMANENT) {
@@ -33,7 +35,8 @@ void SetNewFilenode(Relation rel, const RelFileNode* fresh, char persistence, Tr
                     errmsg("fusion tables can be neither temporary nor unlogged"),
                     errhint("Use the access method heap for such tables.")));
   }
-  if (fresh->spcNode != MyDatabaseTableSpace) {
+  const auto [tablespace, database, number] = *fresh;
+  if (tablespace != MyDatabaseTableSpace) {
     Oid rewritten = rel->rd_rel->relrewrite;
     RaiseTablespace(OidIsValid(rewritten) ? get_rel_name(rewritten) : RelationGetRelationName(rel));
   }
@@ -49,8 +52,9 @@ void SetNewFilenode(Relation rel, const RelFileNode* fresh, char persistence, Tr
   *multi = InvalidMultiXactId;
   // An empty file of PostgreSQL's own: it reserves the number, and goes with the transaction.
   smgrclose(RelationCreateStorage(*fresh, persistence, true));
-  MakeTableSegment(SegmentOf(fresh->dbNode, fresh->relNode));
-  if (OidIsValid(rel->rd_node.relNode) && rel->rd_node.relNode != fresh->relNode) {
+  MakeTableSegment(SegmentOf(database, number));
+  const auto former = static_cast<Oid>(SegmentOf(rel));
+  if (OidIsValid(former) && former != number) {
     RemoveAtCommit(SegmentOf(rel));
   }
 }
@@ -60,7 +64,7 @@ void Truncate(Relation rel) {
   EmptyTableSegment(SegmentOf(rel));
 }
 
-void CopyData(Relation rel, const RelFileNode*) {
+void CopyData(Relation rel, const compat::FileLocator*) {
   RaiseTablespace(RelationGetRelationName(rel));
 }
 
@@ -75,7 +79,7 @@ Oid ToastAm(Relation rel) {
 }  // namespace
 
 void FillDdl(TableAmRoutine& routine) {
-  routine.relation_set_new_filenode = SetNewFilenode;
+  routine.*compat::kSetNewStorage = SetNewFilenode;
   routine.relation_nontransactional_truncate = Truncate;
   routine.relation_copy_data = CopyData;
   routine.relation_copy_for_cluster = CopyForCluster;

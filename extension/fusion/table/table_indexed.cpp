@@ -17,6 +17,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -200,7 +201,7 @@ void ValidateIndex(Relation table, Relation index, IndexInfo* info, SnapshotData
   auto next = [&] {
     Datum value;
     bool null;
-    more = tuplesort_getdatum(state->tuplesort, true, &value, &null, nullptr);
+    more = compat::NextSortedDatum(state->tuplesort, &value, &null);
     in_index = more ? DatumGetInt64(value) : -1;
   };
   next();

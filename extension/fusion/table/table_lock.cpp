@@ -14,6 +14,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -187,7 +188,7 @@ bool RowWait::Wait(const Touch& touch, Patience patience) {
     if (patience == Patience::kWait) {
       BeginRowWait(engine, touch.holder);
       LockTuple(rel_, &tid, HeavyMode(lock_));
-    } else if (!ConditionalLockTuple(rel_, &tid, HeavyMode(lock_))) {
+    } else if (!compat::TryLockTuple(rel_, &tid, HeavyMode(lock_))) {
       return false;
     }
     in_line_ = true;

@@ -6,6 +6,7 @@
 
 #include "cachefusion/grd/ring.h"
 #include "extension/fusion/engine/serializable.h"
+#include "extension/fusion/engine/snapshots.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -22,6 +23,8 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -137,6 +140,7 @@ void Restart(TableScan& scan) {
   scan.floods = (scan.base.rs_flags & (SO_ALLOW_STRAT | SO_TYPE_ANALYZE)) != 0 &&
                 engine.storage.pages().WouldFlood(scan.blocks / std::max(scan.shares, 1U));
   scan.begun = false;
+  scan.count = 0;
   scan.forward = {};
 }
 
@@ -152,6 +156,9 @@ TableScanDesc Begin(Relation rel, SnapshotData* snapshot, int nkeys, ScanKeyData
   scan->base.rs_parallel = parallel;
   scan->page = static_cast<char*>(palloc(kPageBytes));
   scan->segment = SegmentOf(rel);
+  if (parallel != nullptr && (flags & SO_TEMP_SNAPSHOT) != 0) {
+    NumberParallelScan(snapshot);
+  }
   // ANALYZE has no snapshot: it asks for each version's state.
   scan->view = snapshot == nullptr ? View{SNAPSHOT_ANY, {}} : ViewOf(snapshot);
   if ((flags & kWholeTable) != 0) {
@@ -248,8 +255,8 @@ bool GetNext(TableScanDesc desc, ScanDirection direction, TupleTableSlot* slot) 
 // Rows with addresses from `least` to `greatest`. The scan has just begun.
 void SetTidRange(TableScanDesc desc, ItemPointer least, ItemPointer greatest) {
   TableScan& scan = *Scan(desc);
-  desc->rs_mintid = *least;
-  desc->rs_maxtid = *greatest;
+  *compat::LowestTid(desc) = *least;
+  *compat::HighestTid(desc) = *greatest;
   uint32_t shown = SegmentSpace::ShownIn(scan.blocks);
   uint32_t from = ItemPointerGetBlockNumberNoCheck(least);
   uint32_t to = ItemPointerGetBlockNumberNoCheck(greatest);
@@ -263,8 +270,8 @@ void SetTidRange(TableScanDesc desc, ItemPointer least, ItemPointer greatest) {
 
 bool GetNextInRange(TableScanDesc desc, ScanDirection direction, TupleTableSlot* slot) {
   while (GetNext(desc, direction, slot)) {
-    if (ItemPointerCompare(&slot->tts_tid, &desc->rs_mintid) >= 0 &&
-        ItemPointerCompare(&slot->tts_tid, &desc->rs_maxtid) <= 0) {
+    if (ItemPointerCompare(&slot->tts_tid, compat::LowestTid(desc)) >= 0 &&
+        ItemPointerCompare(&slot->tts_tid, compat::HighestTid(desc)) <= 0) {
       return true;
     }
   }
@@ -273,7 +280,11 @@ bool GetNextInRange(TableScanDesc desc, ScanDirection direction, TupleTableSlot*
 
 // ---- samples: ANALYZE and TABLESAMPLE -----------------------------------------------------------
 
-bool AnalyzeNextBlock(TableScanDesc desc, BlockNumber block, BufferAccessStrategy) {
+bool AnalyzeNextBlock(TableScanDesc desc, auto... sample) {
+  const BlockNumber block = compat::NextAnalyzedBlock(sample...);
+  if (block == InvalidBlockNumber) {
+    return false;
+  }
   TableScan& scan = *Scan(desc);
   scan.block = SegmentSpace::BlockOf(block);
   scan.at = -1;
@@ -346,7 +357,7 @@ bool SampleNextTuple(TableScanDesc desc, SampleScanState* state, TupleTableSlot*
 // ---- bitmaps ------------------------------------------------------------------------------------
 
 // The slots of the versions that the bitmap's entries stand for, ascending; returns how many.
-int MembersOf(const char* page, const TBMIterateResult& wanted, OffsetNumber* slots) {
+int MembersOf(const char* page, const compat::BitmapPage& wanted, OffsetNumber* slots) {
   const RootMap roots = RootsOf(page);
   const OffsetNumber* first = &wanted.offsets[0];
   int count = 0;
@@ -359,7 +370,7 @@ int MembersOf(const char* page, const TBMIterateResult& wanted, OffsetNumber* sl
 }
 
 // Those rows of a page that the bitmap names and the snapshot shows. Returns as MembersOf().
-int LoadWanted(TableScan& scan, const TBMIterateResult& wanted, OffsetNumber* slots) {
+int LoadWanted(TableScan& scan, const compat::BitmapPage& wanted, OffsetNumber* slots) {
   Load(scan);
   if (wanted.ntuples < 0 || !scan.rows) {
     return 0;
@@ -375,7 +386,7 @@ int LoadWanted(TableScan& scan, const TBMIterateResult& wanted, OffsetNumber* sl
 }
 
 // A bitmap says which rows of a page to look at, or that it has forgotten which (lossy): then all.
-bool BitmapNextBlock(TableScanDesc desc, TBMIterateResult* wanted) {
+bool BitmapNextBlock(TableScanDesc desc, const compat::BitmapPage* wanted) {
   TableScan& scan = *Scan(desc);
   scan.block = SegmentSpace::BlockOf(wanted->blockno);
   scan.at = -1;
@@ -397,7 +408,7 @@ bool BitmapNextBlock(TableScanDesc desc, TBMIterateResult* wanted) {
   return scan.count > 0;
 }
 
-bool BitmapNextTuple(TableScanDesc desc, TBMIterateResult*, TupleTableSlot* slot) {
+bool BitmapNextTuple(TableScanDesc desc, TupleTableSlot* slot) {
   TableScan& scan = *Scan(desc);
   if (++scan.at >= scan.count) {
     ExecClearTuple(slot);
@@ -465,12 +476,10 @@ bool StopReadingAhead(PlanState* state, void* context) {
   if (IsA(state, BitmapHeapScanState)) {
     auto* scan = castNode(BitmapHeapScanState, state);
     if (IsFusionTable(scan->ss.ss_currentRelation)) {
-      scan->prefetch_maximum = 0;
+      compat::DisablePrefetch(scan);
     }
   }
-  // PostgreSQL declares the function without its parameters.
-  auto* any = reinterpret_cast<void (*)()>(StopReadingAhead);
-  return planstate_tree_walker(state, reinterpret_cast<bool (*)()>(any), context);
+  return planstate_tree_walker(state, compat::Walker(StopReadingAhead), context);
 }
 
 void FillScans(TableAmRoutine& routine) {
@@ -486,8 +495,7 @@ void FillScans(TableAmRoutine& routine) {
   routine.scan_getnextslot_tidrange = GetNextInRange;
   routine.scan_analyze_next_block = AnalyzeNextBlock;
   routine.scan_analyze_next_tuple = AnalyzeNextTuple;
-  routine.scan_bitmap_next_block = BitmapNextBlock;
-  routine.scan_bitmap_next_tuple = BitmapNextTuple;
+  compat::SetBitmapScan<BitmapNextBlock, BitmapNextTuple>(routine);
   routine.scan_sample_next_block = SampleNextBlock;
   routine.scan_sample_next_tuple = SampleNextTuple;
   routine.tuple_tid_valid = TidIsValid;

@@ -20,6 +20,8 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -105,7 +107,7 @@ void BeginReport(Relation rel, uint32_t blocks, const DeadList& list) {
   pgstat_progress_start_command(PROGRESS_COMMAND_VACUUM, RelationGetRelid(rel));
   Report(PROGRESS_VACUUM_PHASE, PROGRESS_VACUUM_PHASE_SCAN_HEAP);
   Report(PROGRESS_VACUUM_TOTAL_HEAP_BLKS, blocks);
-  Report(PROGRESS_VACUUM_MAX_DEAD_TUPLES, static_cast<int64>(list.room));
+  compat::ReportDeadRows(static_cast<int64>(list.count), static_cast<int64>(list.room));
 }
 
 // Waits as vacuum_cost_delay says. A page costs what one of PostgreSQL's does that is in memory.
@@ -113,7 +115,7 @@ void Pace(int cost) {
   if (VacuumCostActive) {
     VacuumCostBalance += cost;
   }
-  vacuum_delay_point();
+  compat::VacuumDelayPoint();
 }
 
 struct Indexes {
@@ -127,7 +129,7 @@ struct Indexes {
 void RemoveListed(Relation rel, DeadList& list, Indexes& indexes, BufferAccessStrategy strategy) {
   Engine& engine = Use();
   uint64_t segment = SegmentOf(rel);
-  Report(PROGRESS_VACUUM_NUM_DEAD_TUPLES, static_cast<int64>(list.count));
+  compat::ReportDeadRows(static_cast<int64>(list.count), static_cast<int64>(list.room));
   if (indexes.count > 0) {
     Report(PROGRESS_VACUUM_PHASE, PROGRESS_VACUUM_PHASE_VACUUM_INDEX);
   }
@@ -150,7 +152,7 @@ void RemoveListed(Relation rel, DeadList& list, Indexes& indexes, BufferAccessSt
     first = pg::Boundary([&] { return RemovePage(engine, segment, list, first); });
   }
   list.count = 0;
-  Report(PROGRESS_VACUUM_NUM_DEAD_TUPLES, 0);
+  compat::ReportDeadRows(static_cast<int64>(list.count), static_cast<int64>(list.room));
   Report(PROGRESS_VACUUM_PHASE, PROGRESS_VACUUM_PHASE_SCAN_HEAP);
 }
 
@@ -158,8 +160,8 @@ void NoteIndexes(const Indexes& indexes) {
   for (int i = 0; i < indexes.count; ++i) {
     IndexBulkDeleteResult* stats = indexes.stats[i];
     if (stats != nullptr) {
-      vac_update_relstats(indexes.opened[i], stats->num_pages, stats->num_index_tuples, 0, false,
-                          InvalidTransactionId, InvalidMultiXactId, nullptr, nullptr, false);
+      compat::UpdateRelationStatistics(indexes.opened[i], stats->num_pages, stats->num_index_tuples,
+                                       false, InvalidTransactionId, InvalidMultiXactId);
     }
   }
 }
@@ -170,7 +172,8 @@ uint32_t Truncate(Engine& engine, uint64_t segment) {
   while (pg::Boundary([&] { return SegmentSpace(engine.storage, segment).Shrink(); })) {
     Pace(VacuumCostPageDirty);
   }
-  const uint32_t least = IsAutoVacuumWorkerProcess() ? kLeastAutomaticCutBlocks : kLeastCutBlocks;
+  const uint32_t least =
+      MyBackendType == B_AUTOVAC_WORKER ? kLeastAutomaticCutBlocks : kLeastCutBlocks;
   return pg::Boundary([&]() -> Result<uint32_t> {
     SegmentSpace space(engine.storage, segment);
     Status cut = space.CutFiles(least, engine.transactions.OldestUnresolved());
@@ -231,12 +234,11 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
   // Rows hold no transaction ids, but a rewrite sets relfrozenxid all the same. Unless it advances,
   // it holds back the database's, up to the stop before wraparound.
   bool ages = TransactionIdIsValid(rel->rd_rel->relfrozenxid);
-  vac_update_relstats(rel, SegmentSpace::ShownIn(blocks), static_cast<double>(counts.kept), 0,
-                      indexes.count > 0,
-                      ages ? GetOldestNonRemovableTransactionId(rel) : InvalidTransactionId,
-                      ages ? GetOldestMultiXactId() : InvalidMultiXactId, nullptr, nullptr, false);
-  pgstat_report_vacuum(RelationGetRelid(rel), rel->rd_rel->relisshared,
-                       static_cast<PgStat_Counter>(counts.kept), 0);
+  compat::UpdateRelationStatistics(
+      rel, SegmentSpace::ShownIn(blocks), static_cast<double>(counts.kept), indexes.count > 0,
+      ages ? GetOldestNonRemovableTransactionId(rel) : InvalidTransactionId,
+      ages ? GetOldestMultiXactId() : InvalidMultiXactId);
+  compat::ReportVacuum(rel, static_cast<PgStat_Counter>(counts.kept));
   pgstat_progress_end_command();
   ereport((params->options & VACOPT_VERBOSE) != 0 ? INFO : DEBUG2,
           (errmsg("vacuumed fusion table \"%s\": %llu versions removed, %llu kept, %u pages",

@@ -19,6 +19,7 @@ extern "C" {
 
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -236,7 +237,7 @@ bool KeyChanges(Engine& engine, Relation rel, RowAddress at, HeapTuple fresh,
 
 TM_Result Update(Relation rel, ItemPointer tid, TupleTableSlot* slot, CommandId command,
                  SnapshotData*, SnapshotData* crosscheck, bool wait, TM_FailureData* failure,
-                 LockTupleMode* mode, bool* update_indexes) {
+                 LockTupleMode* mode, compat::UpdatedIndexes* update_indexes) {
   bool owned = false;
   HeapTuple tuple = ExecFetchSlotHeapTuple(slot, true, &owned);
   RowAddress at = AddressOf(tid);
@@ -256,13 +257,13 @@ TM_Result Update(Relation rel, ItemPointer tid, TupleTableSlot* slot, CommandId 
   if (owned) {
     pfree(tuple);
   }
-  *update_indexes = result == TM_Ok && !made.hot;
+  *update_indexes = result == TM_Ok && !made.hot ? compat::kAllIndexes : compat::UpdatedIndexes();
   if (result == TM_Ok) {
     AskReaders(rel, &at);
     NoteSameKeys(rel, change.same_keys ? made.at : RowAddress{});
     SetTid(&slot->tts_tid, made.at);
     slot->tts_tableOid = RelationGetRelid(rel);
-    pgstat_count_heap_update(rel, made.hot);
+    compat::CountUpdate(rel, made.hot, made.at.block() != at.block());
     pgstat_update_heap_dead_tuples(rel, static_cast<int>(made.pruned));
   }
   return result;
