@@ -38,7 +38,7 @@ deps:
 
 .PHONY: clean
 clean:
-	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan $(BUILD)-fuzz $(BUILD)-unit $(BUILD)-sim
+	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan $(BUILD)-fuzz $(BUILD)-unit $(BUILD)-sim $(addprefix $(BUILD)-,$(VERSIONS))
 
 # ---- install -------------------------------------------------------------------------------
 # `make install` into the server of PG_CONFIG; `make temp-install` into a copy of the server tree below
@@ -120,7 +120,7 @@ check-races: $(TEMP_INSTALL)
 	@scripts/run-races $(BUILD) $(TEST)
 
 lint: deps
-	@BUILD=$(BUILD) PG_CONFIG=$(PG_CONFIG) scripts/lint
+	@BUILD=$(BUILD) scripts/lint
 
 format:
 	@scripts/format
@@ -142,4 +142,4 @@ demo-down:
 .PHONY: help
 help:
 	@sed -n 's/^#   //p' Makefile; \
-	grep -hE '^(check|check-[a-z-]+|lint|format|docs|demo|demo-[a-z]+|install|uninstall installcheck|temp-install|deps|sim|bench-[a-z]+):' Makefile $(wildcard make/*.mk) | cut -d: -f1 | tr ' ' '\n' | sort -u | sed 's/^/  make /'
+	grep -hE '^(check|check-[a-z-]+|lint|format|docs|demo|demo-[a-z]+|install|uninstall installcheck|temp-install|deps|dist|deb|sim|bench-[a-z]+):' Makefile $(wildcard make/*.mk) | cut -d: -f1 | tr ' ' '\n' | sort -u | sed 's/^/  make /'

@@ -16,7 +16,7 @@ pgquorum_pure_library(pgquorum_cli_sealed backup/sealed_file.cpp backup/secrets.
                       LIBS pgquorum_cli_move pgquorum_backup argon2 crypto zstd)
 pgquorum_test(cli_sealed_test test/sealed_file_test.cpp LIBS pgquorum_cli_sealed)
 pgquorum_fuzzer(sealed_file_fuzzer fuzz/sealed_file_fuzzer.cpp LIBS pgquorum_cli_sealed)
-file(GLOB CLI_SOURCES CONFIGURE_DEPENDS *.cpp backup/*.cpp)
+file(GLOB CLI_SOURCES CONFIGURE_DEPENDS *.cpp backup/*.cpp upgrade/*.cpp)
 list(FILTER CLI_SOURCES EXCLUDE REGEX "backup/(sealed_file|secrets).cpp$")
 list(REMOVE_ITEM CLI_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/config_text.cpp
      ${CMAKE_CURRENT_SOURCE_DIR}/config_file.cpp ${CMAKE_CURRENT_SOURCE_DIR}/config_carry.cpp

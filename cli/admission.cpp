@@ -31,7 +31,7 @@ Status WriteMemberKeys(const fs::path& state, const std::string& signed_list) {
 
 Result<Admission> AskToJoin(const fs::path& state, const std::string& token_text,
                             const identity::Endpoint& contact, const identity::NodeIdentity& node,
-                            bool observer, bool insecure) {
+                            int postgres_version, bool observer, bool insecure) {
   const Result<transport::JoinToken> token = transport::JoinToken::Parse(token_text);
   if (!token.ok()) {
     return token.status();
@@ -48,6 +48,7 @@ Result<Admission> AskToJoin(const fs::path& state, const std::string& token_text
   request.raft_port = node.raft.port;
   request.system_identifier = node.system_identifier;
   request.witness = node.witness;
+  request.postgres_version = static_cast<uint32_t>(postgres_version);
   request.observer = observer;
   request.certificate_signing_request = key.value().certificate_signing_request;
   transport::JoinClient::Options options;

@@ -26,6 +26,6 @@ struct Admission {
 // with `insecure` (plain TCP) nothing proves who answers.
 Result<Admission> AskToJoin(const fs::path& state, const std::string& token,
                             const identity::Endpoint& contact, const identity::NodeIdentity& node,
-                            bool observer, bool insecure);
+                            int postgres_version, bool observer, bool insecure);
 
 }  // namespace pgquorum::cli

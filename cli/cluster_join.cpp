@@ -76,8 +76,11 @@ Status SetUpStandby(SetupPlan& plan, const identity::Peer& primary, const DataOr
 Result<Admission> Ask(const JoinOptions& options, const std::string& token, const SetupPlan& plan) {
   const identity::Endpoint& contact = plan.node.join_addresses.front();
   Say("asking " + contact.Format() + " to admit node " + plan.node.node_name);
-  Result<Admission> admission =
-      AskToJoin(plan.state, token, contact, plan.node, options.observer, options.insecure);
+  const Result<int> version = plan.installation.MajorVersion();
+  Result<Admission> admission = version.ok()
+                                    ? AskToJoin(plan.state, token, contact, plan.node,
+                                                version.value(), options.observer, options.insecure)
+                                    : version.status();
   if (admission.status().sqlstate() == kConnectionFailure && PostgresAnswersAt(contact)) {
     return InvalidArgument("--cluster-address " + contact.Format() +
                            " is a PostgreSQL port, not a Raft port")
@@ -190,6 +193,7 @@ Status ClusterJoin(const JoinOptions& options) {
     return planned.status();
   }
   SetupPlan& plan = planned.value();
+  plan.tablespaces = options.tablespaces;
   plan.node.join_addresses = {contact.value()};
   plan.node.witness = plan.config.witness = options.witness;
   const Result<DataOrigin> origin = Check(options, plan);
@@ -213,8 +217,10 @@ Status ClusterJoin(const JoinOptions& options) {
       (options.witness    ? "a witness"
        : options.observer ? "an observer"
                           : "a member") +
-      " of cluster " + plan.node.cluster_name + "; start it with: pgquorum node start --data " +
-      plan.data.string());
+      " of cluster " + plan.node.cluster_name +
+      (options.caller_starts
+           ? ""
+           : "; start it with: pgquorum node start --data " + plan.data.string()));
   return Status::Ok();
 }
 

@@ -50,26 +50,41 @@ std::string Conninfo(const SetupPlan& plan, const identity::Peer& primary) {
          " application_name=" + QuoteConninfo(plan.node.node_name + ".join");
 }
 
-std::optional<SourceFiles> FetchFiles(Connection& connection) {
-  const Result<Rows> rows = connection.Query(
-      "SELECT setting, path, encode(content, 'hex') FROM system.configuration_files()");
-  if (!rows.ok()) {
-    Say("could not read the primary's configuration files: " + rows.status().message());
-    return std::nullopt;
+// pg_basebackup writes only into empty directories.
+Status StageTablespaces(const SetupPlan& plan, const identity::Peer& primary, Command& command) {
+  Result<Connection> source = Connection::Open(Conninfo(plan, primary));
+  for (const auto& [oid, location] : plan.tablespaces) {
+    const Result<Rows> rows =
+        source.ok()
+            ? source.value().Query(
+                  "SELECT replace(pg_tablespace_location(oid), '=', chr(92) || '=') || '=' || "
+                  "replace($2, '=', chr(92) || '=') AS mapping FROM pg_tablespace WHERE oid = $1",
+                  {oid, fs::path(location) / kStagedTablespace})
+            : source.status();
+    if (!rows.ok()) {
+      return rows.status();
+    }
+    if (!rows.value().values.empty()) {
+      command.argv.push_back("--tablespace-mapping=" + rows.value().Text(0, "mapping"));
+    }
   }
-  SourceFiles files;
-  for (const auto& row : rows.value().values) {
-    const fs::path path = (fs::path("/") / row[1].value_or("")).lexically_normal();
-    const bool settings = row[0] == "config_file";
-    (settings ? files.settings : files.authentication)[path] =
-        FromHex(row[2].value_or("")).value_or("");
-    // The first row of a setting is the file that it names.
-    fs::path& first = settings               ? files.config_file
-                      : row[0] == "hba_file" ? files.hba_file
-                                             : files.ident_file;
-    first = first.empty() ? path : first;
+  return Status::Ok();
+}
+
+Status UnstageTablespace(const fs::path& link, const fs::path& location) try {
+  if (!Exists(location / kStagedTablespace)) {
+    return Status::Ok();
   }
-  return files;
+  for (const auto& entry : fs::directory_iterator(location / kStagedTablespace)) {
+    fs::rename(entry, location / entry.path().filename());
+  }
+  fs::remove(location / kStagedTablespace);
+  fs::remove(link);
+  fs::create_directory_symlink(location, link);
+  const Status synced = identity::SyncDirectory(location);
+  return synced.ok() ? identity::SyncDirectory(link.parent_path()) : synced;
+} catch (const fs::filesystem_error& error) {
+  return SystemError(error.what());
 }
 
 // What the base backup has brought along, or else PostgreSQL's defaults.
@@ -152,6 +167,28 @@ Status RemoveFileLocations(const fs::path& auto_conf) {
 
 }  // namespace
 
+std::optional<SourceFiles> FetchFiles(Connection& connection) {
+  const Result<Rows> rows = connection.Query(
+      "SELECT setting, path, encode(content, 'hex') FROM system.configuration_files()");
+  if (!rows.ok()) {
+    Say("could not read the primary's configuration files: " + rows.status().message());
+    return std::nullopt;
+  }
+  SourceFiles files;
+  for (const auto& row : rows.value().values) {
+    const fs::path path = (fs::path("/") / row[1].value_or("")).lexically_normal();
+    const bool settings = row[0] == "config_file";
+    (settings ? files.settings : files.authentication)[path] =
+        FromHex(row[2].value_or("")).value_or("");
+    // The first row of a setting is the file that it names.
+    fs::path& first = settings               ? files.config_file
+                      : row[0] == "hba_file" ? files.hba_file
+                                             : files.ident_file;
+    first = first.empty() ? path : first;
+  }
+  return files;
+}
+
 Status AwaitLogin(const SetupPlan& plan, const identity::Peer& primary) {
   Status login;
   AwaitUntil(After(std::chrono::seconds(10)), std::chrono::milliseconds(100), [&] {
@@ -200,7 +237,14 @@ Status CopyData(const SetupPlan& plan, const identity::Peer& primary) {
     progress.AddSource(Connection::Open(Conninfo(plan, primary)));
     command.while_waiting = [&progress] { progress.Update(); };
   }
-  return FillDataDirectory(plan, command, "copy the data of " + primary.name);
+  Status status =
+      plan.tablespaces.empty() ? Status::Ok() : StageTablespaces(plan, primary, command);
+  status =
+      status.ok() ? FillDataDirectory(plan, command, "copy the data of " + primary.name) : status;
+  for (const auto& [oid, location] : plan.tablespaces) {
+    status = status.ok() ? UnstageTablespace(plan.data / "pg_tblspc" / oid, location) : status;
+  }
+  return status;
 }
 
 Status RefreshSettings(const SetupPlan& plan, const identity::Peer& primary) {

@@ -6,6 +6,7 @@
 #include "base/status.h"
 #include "cli/config_carry.h"
 #include "cli/node_setup.h"
+#include "cli/sql.h"
 #include "cluster/identity/peers.h"
 
 namespace pgquorum::cli {
@@ -15,6 +16,11 @@ struct SourceFacts {
   ReplayLimits limits;
   std::optional<SourceFiles> files;
 };
+
+// Below each of SetupPlan::tablespaces, during the copy.
+inline constexpr char kStagedTablespace[] = "pgquorum-setup";
+
+std::optional<SourceFiles> FetchFiles(Connection& connection);
 
 // Gives the primary some seconds to learn this node's key from its Raft log.
 Status AwaitLogin(const SetupPlan& plan, const identity::Peer& primary);

@@ -8,6 +8,8 @@
 #include "cli/commands.h"
 #include "cli/console.h"
 #include "cli/server.h"
+#include "cli/setup_checks.h"
+#include "cli/upgrade/rollback.h"
 #include "cluster/identity/member.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/identity.h"
@@ -53,7 +55,11 @@ Result<Node> OpenNode(const NodeOptions& options) {
   if (!directory.ok()) {
     return directory.status();
   }
-  return Node{installation.value(), directory.value()};
+  // Debian keeps major versions side by side, and has one pgquorum on the PATH.
+  const fs::path sibling = installation.value().bindir.parent_path().parent_path() /
+                           std::to_string(MajorVersionOf(directory.value().data)) / "bin";
+  const bool fits = options.bindir.empty() && Exists(sibling / "postgres");
+  return Node{fits ? Installation{sibling} : installation.value(), directory.value()};
 }
 
 // A server killed in the middle of a rewind leaves another node's configuration, or none, and a
@@ -78,6 +84,19 @@ Status AddStartGuard(const fs::path& data) {
   return guarded || !Exists(data / identity::kMarkerFile)
              ? Status::Ok()
              : identity::WriteFileDurably(file, boot::BootConfiguration());
+}
+
+// The causes of a failed start that the server does not put into plain words.
+Status DiagnoseStart(const Node& node) {
+  const fs::path& data = node.directory.data;
+  if (IsRetired(data)) {
+    return WrongState(data.string() + " was retired by a major upgrade, or by its rollback")
+        .WithHint(
+            "Start the node's other data directory, or see pgquorum cluster upgrade --rollback.");
+  }
+  const Status version =
+      CheckVersion(node.installation, std::to_string(MajorVersionOf(data)), data.string());
+  return version.ok() ? CheckInstallation(node.installation) : version;
 }
 
 Command PgCtl(const Node& node, const std::string& verb, int timeout_s) {
@@ -113,6 +132,9 @@ Status NodeStart(const StartOptions& options) {
   command.show_output = true;
   const Status started = RunOrFail(command, "start the server").status();
   if (!started.ok()) {
+    if (Status cause = DiagnoseStart(node.value()); !cause.ok()) {
+      return cause;
+    }
     return Status::Error(started.sqlstate(), started.message())
         .WithDetail("The last lines of " + log.string() + ":\n" + LastLines(log, 8));
   }

@@ -21,6 +21,8 @@ struct SetupPlan {
   fs::path state;
   fs::path wal;           // empty: in the data directory
   bool adopting = false;  // the data directory is in use, and its content is kept
+  // By OID: locations that hold another major version's files, which get the copy beside them.
+  std::map<std::string, std::string> tablespaces;
   // Both are filled in as the setup goes on.
   NodePlan config;
   identity::NodeIdentity node;

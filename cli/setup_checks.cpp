@@ -136,6 +136,14 @@ Status CheckMachine(const SetupPlan& plan, uint16_t own_port) {
   return status.ok() ? CheckPortFree(plan.node.raft, "--raft") : status;
 }
 
+bool KnowsParameter(const Installation& installation, const std::string& name) {
+  Command command = ShowDataDirectory(installation, "/");
+  command.argv.insert(command.argv.end(), {"-c", "config_file=/dev/null", "-c", name + "="});
+  const Result<Outcome> outcome = Run(command);
+  return !outcome.ok() ||
+         outcome.value().err.find("unrecognized configuration parameter") == std::string::npos;
+}
+
 Status CheckConfiguration(const Installation& installation, const ServerDirectory& directory) {
   const Result<Outcome> outcome = RunOrFail(ShowDataDirectory(installation, directory.config),
                                             "read the configuration of " + directory.data.string());

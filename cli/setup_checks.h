@@ -13,6 +13,8 @@ Status CheckMachine(const SetupPlan& plan, uint16_t own_port = 0);
 // It has the programs that a member needs, and a pgquorum that is built for it.
 Status CheckInstallation(const Installation& installation);
 
+bool KnowsParameter(const Installation& installation, const std::string& name);
+
 // The server's own verdict on the configuration files, and that they lead to this data directory.
 Status CheckConfiguration(const Installation& installation, const ServerDirectory& directory);
 

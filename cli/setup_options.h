@@ -1,6 +1,7 @@
 // The commands that set a node up.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,9 @@ struct JoinOptions : SetupOptions {
   std::string repository;  // of backups, to take the data from
   std::string stanza;
   std::string secrets;
+  // For a major upgrade.
+  std::map<std::string, std::string> tablespaces;  // see SetupPlan
+  bool caller_starts = false;
 };
 Status ClusterJoin(const JoinOptions& options);
 

@@ -51,12 +51,17 @@ Status UndoLog::Finish(Status result) {
     return result;
   }
   Say("undoing the changes");
+  Undo();
+  return result;
+}
+
+void UndoLog::Undo() {
   for (auto step = steps_.rbegin(); step != steps_.rend(); ++step) {
     if (const Status undone = (*step)(); !undone.ok()) {
       Warn("could not undo a change: " + undone.ToString());
     }
   }
-  return result;
+  steps_.clear();
 }
 
 }  // namespace pgquorum::cli

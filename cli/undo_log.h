@@ -26,6 +26,8 @@ class UndoLog {
   // Keeps the changes if `result` is a success and no signal came. Otherwise runs the steps in
   // reverse order and returns the error.
   Status Finish(Status result);
+  // Runs the steps, for changes that were only a trial.
+  void Undo();
 
  private:
   std::vector<std::function<Status()>> steps_;

@@ -143,6 +143,7 @@ std::vector<Verb> RacVerbs();
 std::vector<Verb> RegionVerbs();
 std::vector<Verb> ShardVerbs();
 std::vector<Verb> OtherSpellings();
+Verb UpgradeVerb();
 Verb DoctorVerb();
 Verb ScriptVerb();
 

@@ -158,8 +158,9 @@ void AddCommonOptions(CLI::App& command, CommonOptions& common) {
 void AddTableVerbs(CLI::App& app, CommonOptions& common, Action& action) {
   for (const std::vector<Verb>& table :
        {NodeVerbs(), ClusterVerbs(), ReportVerbs(), ConfigVerbs(), AlertVerbs(), RacVerbs(),
-        RegionVerbs(), ShardVerbs(), BackupVerbs(), std::vector<Verb>{DoctorVerb(), ScriptVerb()},
-        OtherSpellings(), HelpVerbs(app)}) {
+        RegionVerbs(), ShardVerbs(), BackupVerbs(),
+        std::vector<Verb>{UpgradeVerb(), DoctorVerb(), ScriptVerb()}, OtherSpellings(),
+        HelpVerbs(app)}) {
     for (const Verb& verb : table) {
       AddVerb(app, verb, common, action);
     }

@@ -171,4 +171,15 @@ inline void ReportDeadRows(int64 count, int64 room) {
 #endif
 }
 
+// How a foreign key learns that this transaction wrote the row.
+inline void DeriveOwnershipFromXmin([[maybe_unused]] TupleTableSlotOps& operations) {
+#if PG_VERSION_NUM >= 170000
+  operations.is_current_xact_tuple = [](TupleTableSlot* row) {
+    bool is_null = false;
+    return TransactionIdIsCurrentTransactionId(
+        DatumGetTransactionId(slot_getsysattr(row, MinTransactionIdAttributeNumber, &is_null)));
+  };
+#endif
+}
+
 }  // namespace pgquorum::compat

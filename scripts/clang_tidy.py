@@ -25,7 +25,7 @@ def output_of(*command: object) -> str:
 
 def compiler_flags() -> list[str]:
     """Also writes the generated headers."""
-    pg_config = os.environ.get("PG_CONFIG", "/usr/lib/postgresql/15/bin/pg_config")
+    pg_config = "/usr/lib/postgresql/15/bin/pg_config"  # whichever server is tested, so that the findings are the same
     if lintlib.files(under="registry/"):
         output_of(SCRIPTS / "generate", "code", WORK)
     plugin = "--plugin=protoc-gen-grpc=/usr/bin/grpc_cpp_plugin"

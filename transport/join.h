@@ -27,6 +27,7 @@ struct JoinRequest {
   bool witness = false;                     // wants to vote and to hold no data
   bool observer = false;                    // wants the data and no vote
   uint32_t feature_level = 0;               // of the sender; filled in on arrival
+  uint32_t postgres_version = 0;            // major; release 0.1.0 does not say
 };
 
 struct JoinMember {

@@ -94,6 +94,9 @@ Status WritePemFile(const std::string& path, const std::string& content);
 Status CreateClusterPki(const std::string& directory, const std::string& cluster_name,
                         uint64_t cluster_id, const std::string& node_name,
                         const std::string& host = "");
+// The same with an authority that exists.
+Status CreateClusterPki(const std::string& directory, const Authority& authority,
+                        uint64_t cluster_id, const std::string& node_name, const std::string& host);
 // `cluster join`: the four files of a node that was admitted.
 Status WriteJoinedPki(const std::string& directory, const NodeKey& key,
                       const JoinResponse& response);

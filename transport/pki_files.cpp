@@ -150,21 +150,25 @@ Status CreateClusterPki(const std::string& directory, const std::string& cluster
                         uint64_t cluster_id, const std::string& node_name,
                         const std::string& host) {
   Result<Authority> authority = CreateAuthority(cluster_name);
-  if (!authority.ok()) {
-    return authority.status();
-  }
+  return authority.ok()
+             ? CreateClusterPki(directory, authority.value(), cluster_id, node_name, host)
+             : authority.status();
+}
+
+Status CreateClusterPki(const std::string& directory, const Authority& authority,
+                        uint64_t cluster_id, const std::string& node_name,
+                        const std::string& host) {
   Result<NodeKey> key = CreateNodeKey(node_name);
   if (!key.ok()) {
     return key.status();
   }
-  Result<std::string> certificate =
-      SignNode(authority.value(), key.value().certificate_signing_request, node_name, cluster_id,
-               kDefaultNodeDays, host);
+  Result<std::string> certificate = SignNode(authority, key.value().certificate_signing_request,
+                                             node_name, cluster_id, kDefaultNodeDays, host);
   if (!certificate.ok()) {
     return certificate.status();
   }
-  return WriteAllPem(directory, {{kCaCertificateFile, authority.value().certificate},
-                                 {kCaKeyFile, authority.value().key},
+  return WriteAllPem(directory, {{kCaCertificateFile, authority.certificate},
+                                 {kCaKeyFile, authority.key},
                                  {kNodeCertificateFile, certificate.value()},
                                  {kNodeKeyFile, key.value().key}});
 }

@@ -118,6 +118,7 @@ void ToWire(const JoinRequest& request, wire::JoinCall& out) {
   out.set_certificate_signing_request(request.certificate_signing_request);
   out.set_witness(request.witness);
   out.set_observer(request.observer);
+  out.set_postgres_version(request.postgres_version);
   out.set_feature_level(kJoinFeatureLevel);
 }
 
@@ -142,6 +143,7 @@ Result<JoinRequest> FromWire(const wire::JoinCall& call) {
   request.certificate_signing_request = call.certificate_signing_request();
   request.witness = call.witness();
   request.observer = call.observer();
+  request.postgres_version = call.postgres_version();
   request.feature_level = call.feature_level();
   return request;
 }

@@ -3,7 +3,7 @@ if(NOT PGQUORUM_PURE_ONLY)
   file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp commands/*.cpp postgres/*.cpp tasks/*.cpp views/*.cpp)
   pgquorum_pg_module(pgquorum_worker ${SOURCES}
                      LIBS $<TARGET_NAME_IF_EXISTS:pgquorum_alerts> $<TARGET_NAME_IF_EXISTS:pgquorum_fencing> $<TARGET_NAME_IF_EXISTS:pgquorum_stats>
-                          pgquorum_cluster_machine pgquorum_raft_runtime pgquorum_transport pgquorum_health pgquorum_failover
+                          pgquorum_cluster_machine pgquorum_raft_runtime pgquorum_transport pgquorum_health pgquorum_inheritance pgquorum_failover
                           pgquorum_backup pgquorum_archive_policy pgquorum_fusion_roster pgquorum_shmem pgquorum_parameters pgquorum_identity pgquorum_base)
 endif()
 pgquorum_test(certificates_test test/certificates_test.cpp certificates.cpp LIBS pgquorum_pki)

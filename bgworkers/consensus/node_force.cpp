@@ -86,6 +86,7 @@ void Node::AnswerStatus(const transport::TransportCallbacks::Answer& answer) con
   raft::LogPosition last = machine_.last();
   identity::TextRecord record("status", 1);
   record.SetNumber("raft_node_id", self_.value());
+  record.SetNumber("cluster_id", options_.identity.cluster_id);
   record.SetNumber("last_term", last.term.value());
   record.SetNumber("last_index", last.index.value());
   answer(record.Format());

@@ -106,6 +106,14 @@ void Node::OnJoin(const transport::JoinRequest& request, const transport::JoinAn
     return answer(Status::Error("0A000", "the joining node's version cannot join this cluster")
                       .WithHint("Install the version of pgquorum that the cluster runs."));
   }
+  if (request.postgres_version != 0 && request.postgres_version != PG_MAJORVERSION_NUM) {
+    return answer(
+        Status::Error("0A000", "node \"" + request.node_name + "\" runs PostgreSQL " +
+                                   std::to_string(request.postgres_version) +
+                                   ", and the cluster PostgreSQL " PG_MAJORVERSION)
+            .WithDetail("All members need the same major version. The token has not been used.")
+            .WithHint("Give the directory of that version's programs with --bindir."));
+  }
   if (Status room = CheckMemberLimit(cluster_->members().size()); !room.ok()) {
     return answer(room);
   }

@@ -139,6 +139,9 @@ Command PgBackRest::Prepare(const std::vector<std::string>& arguments) const {
   }
   command.argv.insert(command.argv.end(), arguments.begin(), arguments.end());
   command.environment = {{"TZ", "UTC"}};  // of labels
+  if (geteuid() == 0) {  // root only reads a repository, which pgBackRest 2.59 refuses without this
+    command.environment.emplace_back("PGBACKREST_ALLOW_ROOT", "y");
+  }
   return command;
 }
 
@@ -158,7 +161,7 @@ Result<std::string> PgBackRest::Finish(const Command& command, const std::string
     const Result<Outcome> version = Run(ask);
     return Status::Error("0A000", (version.ok() ? OneLine(version.value().out) : "pgBackRest") +
                                       " is too old for this version of PostgreSQL")
-        .WithDetail("PostgreSQL 16 needs pgBackRest 2.47, 17 needs 2.53, and 18 needs 2.55.")
+        .WithDetail("PostgreSQL 16 needs pgBackRest 2.48, 17 needs 2.54, and 18 needs 2.57.")
         .WithHint("Install a newer one on every data node, or use pgquorum backup --output.");
   }
   const std::string said = backup::ErrorLine(outcome.value().err);

@@ -8,11 +8,7 @@
 #include "base/pure.h"
 
 namespace pgquorum::failover {
-namespace {
-
-constexpr char kWeightSpace[] = "weight";
-
-}  // namespace
+namespace {}  // namespace
 
 uint32_t WeightOf(const ClusterState& cluster, NodeId node) {
   uint32_t weight = 1;

@@ -10,6 +10,7 @@
 
 namespace pgquorum::failover {
 
+inline constexpr char kWeightSpace[] = "weight";
 inline constexpr char kWorkloadPolicySpace[] = "workload_policy";
 inline constexpr int64_t kMaxWeight = 1000;
 

@@ -2,16 +2,15 @@
 FROM debian:12-slim AS build
 COPY . /src
 WORKDIR /src
-RUN scripts/install-deps demo && make install BUILD=/tmp/build DESTDIR=/tmp/install
+RUN make deb BUILD=/tmp/build
 
 FROM debian:12-slim
+COPY --from=build /tmp/build/deb/postgresql-15-pgquorum_*.deb /tmp/
 RUN mkdir -p /etc/postgresql-common \
  && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf \
  && apt-get update \
- && apt-get install -y --no-install-recommends postgresql-15 libgrpc++1.51 libprotobuf32 libmicrohttpd12 libargon2-1 \
-      pgbackrest curl ca-certificates \
- && rm -rf /var/lib/apt/lists/*
-COPY --from=build /tmp/install /
+ && apt-get install -y --no-install-recommends /tmp/postgresql-15-pgquorum_*.deb pgbackrest curl ca-certificates \
+ && rm -rf /var/lib/apt/lists/* /tmp/*.deb
 COPY deploy/containers/entrypoint.sh /usr/local/bin/
 # The state directory lies beside the data directory, so one volume holds both.
 ENV PATH=/usr/lib/postgresql/15/bin:$PATH PGDATA=/var/lib/postgresql/data LANG=C.UTF-8

@@ -21,6 +21,7 @@ extern "C" {
 #include "extension/router/control_session.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_login.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/shmem.h"
 
@@ -131,6 +132,7 @@ bool AcceptProxyLogin(Port& port) {
   if (strcmp(port.user_name, kRouterUser) != 0) {
     return false;
   }
+  compat::ForgetAuthenticatedIdentity(port);  // it is the router's, not the client's
   const shared::Root* root = shmem::Attach();
   const bool local = port.raddr.addr.ss_family == AF_UNIX;
   if (root == nullptr || root->boot.mode != shared::Mode::kMember || root->boot.witness != 0) {

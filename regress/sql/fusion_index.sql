@@ -29,7 +29,9 @@ SELECT id, balance FROM account WHERE id % 2 = 0 ORDER BY balance DESC NULLS LAS
 SELECT id, balance FROM account WHERE id % 2 = 0 ORDER BY balance NULLS FIRST, id DESC LIMIT 3;
 SELECT id FROM account WHERE id % 2 = 0 AND balance < 60 AND balance IS NOT NULL ORDER BY balance DESC NULLS LAST;
 SELECT id FROM account WHERE lower(owner) = 'owner 3';
-EXPLAIN (COSTS OFF) SELECT min(id), max(id) FROM account;
+-- the other lines of this plan differ between versions
+CREATE FUNCTION pg_temp.plan_of(query text) RETURNS SETOF text LANGUAGE plpgsql AS $$ BEGIN RETURN QUERY EXECUTE 'EXPLAIN (COSTS OFF) ' || query; END $$;
+SELECT line FROM pg_temp.plan_of('SELECT min(id), max(id) FROM account') line WHERE line ~ 'Scan|Limit';
 SELECT min(id), max(id) FROM account;
 -- changes, rollback, own changes, old snapshots
 BEGIN;

@@ -14,6 +14,8 @@ extern "C" {
 #include "utils/datum.h"
 }
 
+#include "pgcommon/compat_access.h"
+
 #include <bitset>
 #include <span>
 
@@ -301,6 +303,7 @@ Datum SystemColumn(TupleTableSlot* row, int number, bool* is_null) {
 void SetRowCallbacks(TableAmRoutine& routine) {
   static TupleTableSlotOps slot_ops = TTSOpsVirtual;
   slot_ops.getsysattr = SystemColumn;
+  compat::DeriveOwnershipFromXmin(slot_ops);
   routine.slot_callbacks = [](Relation) -> const TupleTableSlotOps* { return &slot_ops; };
   routine.multi_insert = InsertRows;
   routine.tuple_insert = [](Relation relation, TupleTableSlot* row, auto... rest) {

@@ -1,5 +1,11 @@
 #include "extension/fusion/table/table_am.h"
 
+extern "C" {
+#include "nodes/nodeFuncs.h"
+}
+
+#include "pgcommon/compat_access.h"
+
 #include "pgcommon/pg.h"
 
 namespace pgquorum::fusion::server {
@@ -21,6 +27,19 @@ const TableAmRoutine* FusionTableRoutine() {
     return made;
   }();
   return &routine;
+}
+
+bool StopReadingAhead(PlanState* state, void* context) {
+  if (state == nullptr) {
+    return false;
+  }
+  if (IsA(state, BitmapHeapScanState)) {
+    auto* scan = castNode(BitmapHeapScanState, state);
+    if (IsFusionTable(scan->ss.ss_currentRelation)) {
+      compat::DisablePrefetch(scan);
+    }
+  }
+  return planstate_tree_walker(state, compat::Walker(StopReadingAhead), context);
 }
 
 }  // namespace pgquorum::fusion::server

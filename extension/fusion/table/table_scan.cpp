@@ -16,7 +16,6 @@ extern "C" {
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "nodes/execnodes.h"
-#include "nodes/nodeFuncs.h"
 #include "nodes/tidbitmap.h"
 #include "pgstat.h"
 #include "utils/snapmgr.h"
@@ -467,19 +466,6 @@ void SetScanShares(TableScanDesc desc, uint32_t count, uint32_t set) {
   Scan(desc)->shares = count;
   Scan(desc)->share_set = set;
   Restart(*Scan(desc));
-}
-
-bool StopReadingAhead(PlanState* state, void* context) {
-  if (state == nullptr) {
-    return false;
-  }
-  if (IsA(state, BitmapHeapScanState)) {
-    auto* scan = castNode(BitmapHeapScanState, state);
-    if (IsFusionTable(scan->ss.ss_currentRelation)) {
-      compat::DisablePrefetch(scan);
-    }
-  }
-  return planstate_tree_walker(state, compat::Walker(StopReadingAhead), context);
 }
 
 void FillScans(TableAmRoutine& routine) {

@@ -6,8 +6,9 @@ import shutil
 import psycopg2
 
 from .archive import as_server, await_progress
-from .cluster import NOT_YET, Cluster, bindir, pgquorum, run
+from .cluster import NOT_YET, Cluster, bindir, major_version, pgquorum, run
 from .ports import free_ports
+from .tap import Unfit
 from .waiting import wait_for
 
 _numbers = itertools.count(1)
@@ -37,10 +38,21 @@ def error_of(call, *arguments, **options):
     raise AssertionError(f"no error from {arguments}")
 
 
+def pgbackrest_fits():
+    needed = {15: 45, 16: 48, 17: 54, 18: 57}[major_version()]
+    return int(run("pgbackrest", "version").stdout.split(".")[1]) >= needed
+
+
+def require_pgbackrest():
+    if not pgbackrest_fits():
+        raise Unfit("pgBackRest is too old")
+
+
 class BackedUp(Cluster):
     """Only the first backup comes by itself, whatever the time of day."""
 
     def up(self):
+        require_pgbackrest()
         super().up()
         self.home = self.directory / "backups"
         self.home.mkdir()

@@ -33,6 +33,11 @@ def bindir():
     return pathlib.Path(os.environ["PGQUORUM_BINDIR"])
 
 
+def major_version():
+    """Of the PostgreSQL that is tested."""
+    return int(run(bindir() / "postgres", "--version").stdout.split()[2][:2])
+
+
 def kill_and_await(*pids):
     """kill -9; returns when they are reaped. Until then a postmaster takes connections, as if it had recovered already."""
     for pid in pids:

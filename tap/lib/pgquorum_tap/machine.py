@@ -10,6 +10,7 @@ import psycopg2
 
 from .cluster import bindir, pgquorum, run
 from .ports import free_ports
+from .tap import Unfit
 from .waiting import wait_for
 
 ROOT = os.geteuid() == 0
@@ -31,6 +32,11 @@ def append(path, text):
 def snapshot(directory):
     """What a test compares to see that nothing has changed."""
     return {path: path.is_file() and (path.stat().st_size, path.stat().st_mtime_ns) for path in directory.rglob("*")}
+
+
+def require_debians_server():
+    if not bindir().match("usr/lib/postgresql/15/bin"):
+        raise Unfit("it is not Debian's PostgreSQL 15")
 
 
 def enter_private_mounts():
@@ -70,9 +76,10 @@ class Machine:
         self._place()
         return self
 
-    def follow(self, primary):
+    def follow(self, primary, *more):
         """An ordinary standby, running."""
-        as_account(bindir() / "pg_basebackup", "-D", self.data, "-h", primary.home, "-p", primary.port, "-R", "-N", "-c", "fast")
+        as_account(bindir() / "pg_basebackup", "-D", self.data, "-h", primary.home, "-p", primary.port, "-R", "-N", "-c", "fast",
+                   *more)
         self._place()
         self.pg_ctl("start")
         return self

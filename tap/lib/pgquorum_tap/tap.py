@@ -25,12 +25,22 @@ import sys
 import time
 import traceback
 
-from .cluster import Cluster
+from .cluster import Cluster, major_version
 from .network import Network
 
 
 class Skip(Exception):
     """The test cannot run here; its text says why."""
+
+
+class Unfit(Skip):
+    """The tools of this machine do not fit the server that is tested. That is never so with Debian's own server."""
+
+    MARK = "not with this server"
+
+    def __init__(self, reason):
+        assert major_version() != 15, reason
+        super().__init__(f"{self.MARK}: {reason}")
 
 
 class Test:
@@ -100,7 +110,11 @@ class _Shared:
         if self._owner is None:
             self._owner = Test("shared")
             atexit.register(self.close)
-            self._value = self._make(self._owner)
+            try:
+                self._value = self._make(self._owner)
+            except Skip:
+                self.close()
+                raise
         return self._value
 
     def keep_logs(self):
@@ -157,7 +171,8 @@ def _record(results, names):
     if not counts:
         return
     label = _label()
-    skipped = [f"{label}:{name}" for name, result in zip(names, results) if "# SKIP" in result]
+    skipped = ["unfit" if Unfit.MARK in result else f"{label}:{name}"
+               for name, result in zip(names, results) if "# SKIP" in result]
     failed = sum(result.startswith("not") for result in results)
     with open(counts, "a", encoding="utf-8") as out:
         print(label, len(results) - failed - len(skipped), failed, *skipped, file=out)

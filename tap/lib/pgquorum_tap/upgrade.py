@@ -23,11 +23,20 @@ def current_installation():
     return {name: os.environ[name] for name in DIRECTORIES}
 
 
-def release_installation():
-    assert "PGQUORUM_RELEASE_BUILD" in os.environ, "run this test with `make check-upgrade`"
-    lines = pathlib.Path(os.environ["PGQUORUM_RELEASE_BUILD"], "tmp_install", "env").read_text().splitlines()
+def installation_of(build):
+    lines = pathlib.Path(build, "tmp_install", "env").read_text().splitlines()
     variables = dict(line.split("=", 1) for line in lines)
     return {name: variables[name] for name in DIRECTORIES}
+
+
+def release_installation():
+    assert "PGQUORUM_RELEASE_BUILD" in os.environ, "run this test with `make check-upgrade`"
+    return installation_of(os.environ["PGQUORUM_RELEASE_BUILD"])
+
+
+def newer_installation():
+    """For a newer PostgreSQL if `make check-versions` names one, and otherwise the current one."""
+    return installation_of(os.environ.get("PGQUORUM_NEWER_BUILD", os.environ["PGQUORUM_BUILD"]))
 
 
 def using(installation):

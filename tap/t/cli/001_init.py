@@ -8,7 +8,8 @@ import shutil
 import subprocess
 
 from pgquorum_tap import main
-from pgquorum_tap.cluster import bindir, pgquorum, run
+from pgquorum_tap.cluster import bindir, major_version, pgquorum, run
+from pgquorum_tap.machine import require_debians_server
 from pgquorum_tap.ports import free_ports
 from pgquorum_tap.stock import StockCluster
 
@@ -118,7 +119,7 @@ def a_failed_init_leaves_nothing_behind(test):
     assert not (data / "pgquorum.member").exists()
     state = pathlib.Path(f"{data}.pgquorum")
     assert not state.exists() or not any(state.iterdir()), list(state.iterdir())
-    (data / "PG_VERSION").write_text("15\n")
+    (data / "PG_VERSION").write_text(f"{major_version()}\n")
     init(data, free_ports(2))
 
 
@@ -151,6 +152,7 @@ def wrong_input_says_what_is_wrong(test):
 def debians_layout_is_adopted(test):
     if os.geteuid() != 0 or not shutil.which("pg_createcluster"):
         test.skip("needs root and Debian's postgresql-common")
+    require_debians_server()
     name = f"pgquorum{os.getpid()}"
     etc = pathlib.Path(f"/etc/postgresql/15/{name}")
     base = test.directory()

@@ -12,7 +12,8 @@ import subprocess
 import sys
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import bindir, pgquorum, run
+from pgquorum_tap.cluster import bindir, major_version, pgquorum, run
+from pgquorum_tap.machine import require_debians_server
 from pgquorum_tap.ports import free_ports
 
 INSIDE = "PGQUORUM_TAP_DEBIAN"
@@ -21,7 +22,7 @@ PROGRAMS, SHARE = pathlib.Path("/usr/lib/postgresql/15"), pathlib.Path("/usr/sha
 
 def enter():
     """Starts this program again, in the namespace."""
-    if os.geteuid() == 0 and shutil.which("pg_createcluster") and INSIDE not in os.environ:
+    if os.geteuid() == 0 and shutil.which("pg_createcluster") and INSIDE not in os.environ and major_version() == 15:
         os.environ[INSIDE] = str(bindir())
         os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
     if INSIDE in os.environ:
@@ -73,6 +74,7 @@ class Debian:
 
 
 def a_cluster_of_debians_tools(test):
+    require_debians_server()
     if INSIDE not in os.environ:
         test.skip("needs root and Debian's postgresql-common")
     debian = Debian(test)

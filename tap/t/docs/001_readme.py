@@ -1,25 +1,16 @@
 #!/usr/bin/python3
 """The README's tour, fed to one shell as if it were pasted. Only the ports and the two directories are replaced."""
 import os
-import pathlib
 import re
 
 from pgquorum_tap import main
 from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import Node, bindir, run
 from pgquorum_tap.ports import free_ports
+from pgquorum_tap.tour import ROOT, steps
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINDIR, DIRECTORY = "/usr/lib/postgresql/15/bin", "/tmp/pgquorum-tour"
 SEPARATOR = "-- end of step --"
-
-
-def steps():
-    """{number: commands} of the tour."""
-    section = re.search(r"^## Tour$(.*?)^## ", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL).group(1)
-    parts = re.split(r"^\*\*(\d)\. ", section, flags=re.MULTILINE)
-    return {int(number): "".join(re.findall(r"^```\w*\n(.*?)^```$", text, re.MULTILINE | re.DOTALL))
-            for number, text in zip(parts[1::2], parts[2::2])}
 
 
 class Tour(ByHand):

@@ -6,6 +6,7 @@ import socket
 
 import psycopg2
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import major_version
 from pgquorum_tap.lone_member import LoneMember, run
 
 # Name, the user's value, the value in force.
@@ -13,7 +14,7 @@ CONFLICTS = (("Primary_Conninfo", "host=127.0.0.1 port=1", ""), ("SYNCHRONOUS_ST
              ("primary_slot_name", "mine", ""), ("restore_command", "false", ""), ("recovery_target", "immediate", ""),
              ("recovery_target_timeline", "current", "latest"), ("recovery_min_apply_delay", "1h", "0"),
              ("hot_standby", "off", "on"), ("FSync", "no", "on"), ("full_page_writes", "0", "on"),
-             ("promote_trigger_file", "PG_VERSION", ""), ("wal_receiver_status_interval", "0", "1s"))
+             *[("promote_trigger_file", "PG_VERSION", "")] * (major_version() == 15), ("wal_receiver_status_interval", "0", "1s"))
 LINES = "\n".join(f"{name} = '{value}'" for name, value, _ in CONFLICTS)
 
 

@@ -85,6 +85,19 @@ def functions_in_parallel_workers_keep_the_snapshot(_test, server):
         assert run(player, "r", "SELECT read_later()") == before
 
 
+def parallel_scans_keep_the_snapshot(_test, server):
+    server.sql("CREATE TABLE wide USING fusion AS SELECT 1 n FROM generate_series(1, 5000)")
+    with contextlib.closing(Player(server, "public", "r")) as player:
+        run(player, "r", "SET parallel_setup_cost = 0; SET min_parallel_table_scan_size = 0")
+        assert "Parallel Seq Scan" in str(run(player, "r", "EXPLAIN SELECT sum(n) FROM wide"))
+        for leader in ("on", "off"):
+            run(player, "r", f"SET parallel_leader_participation = {leader}")
+            before = run(player, "r", "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT sum(n) FROM wide")
+            server.sql("UPDATE wide SET n = n + 1")
+            assert run(player, "r", "SELECT sum(n) FROM wide") == before
+            assert run(player, "r", "COMMIT; SELECT sum(n) FROM wide") != before
+
+
 def readers_beside_a_writer_see_commits_in_order(_test, server):
     stop, wrong, reads = threading.Event(), [], []
 
@@ -147,5 +160,6 @@ def concurrent_builds_report_only_true_duplicates(_test, server):
 
 
 main(a_wait_for_a_lock_does_not_move_the_snapshot, open_and_prepared_transactions_hide_no_commit,
-     functions_in_parallel_workers_keep_the_snapshot, readers_beside_a_writer_see_commits_in_order,
+     functions_in_parallel_workers_keep_the_snapshot,
+     parallel_scans_keep_the_snapshot, readers_beside_a_writer_see_commits_in_order,
      concurrent_builds_report_only_true_duplicates, shared=one_server)

@@ -6,7 +6,7 @@ import psycopg2
 import psycopg2.extras
 
 from pgquorum_tap import main
-from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.cluster import bindir, major_version, run
 from pgquorum_tap.fusion import FusionServer, connect_to
 
 MODULES = ("amcheck", "pageinspect", "pg_freespacemap", "pg_prewarm", "pg_surgery", "pg_visibility", "pgrowlocks", "pgstattuple")
@@ -72,7 +72,8 @@ def sizes_count_the_storage(_, server):
             CREATE FUNCTION procedural(regclass) RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN pg_table_size($1); END';
             CREATE VIEW viewed AS SELECT pg_table_size('fusion')""")
         for parallel in ("off", "on"):
-            cursor.execute(f"SET force_parallel_mode = {parallel}; SELECT {', '.join(expected)}")
+            forced = "force_parallel_mode" if major_version() == 15 else "debug_parallel_query"
+            cursor.execute(f"SET {forced} = {parallel}; SELECT {', '.join(expected)}")
             assert dict(zip(expected, cursor.fetchone())) == expected
     assert server.sql("SELECT pg_get_viewdef('viewed') ~ 'pgquorum'") == [(False,)]
     node = server.nodes["node1"]

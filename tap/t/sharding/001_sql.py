@@ -141,7 +141,10 @@ def privileges_and_policies(test, cluster):
         SELECT count(*) FROM customer WHERE id IN (SELECT customer_id FROM orders) -- 42501
         SELECT max(country) FROM customer WHERE id = 1 -- 42501
         UPDATE customer SET notes = NULL WHERE id = 1 -- 42501
-        RESET ROLE; GRANT ALL ON orders TO guest; ALTER TABLE orders ENABLE ROW LEVEL SECURITY
+        RESET ROLE; REVOKE SELECT ON big FROM guest; SET ROLE guest
+        SELECT count(*) FROM big WHERE id = 1 -- 42501
+        SELECT count(*) FROM big WHERE customer_id = 1 -- 42501
+        RESET ROLE; GRANT SELECT ON big TO guest; GRANT ALL ON orders TO guest; ALTER TABLE orders ENABLE ROW LEVEL SECURITY
         CREATE POLICY own ON orders USING (customer_id = current_setting('app.tenant')::int)
         SET ROLE guest; SET app.tenant = 3; SELECT count(*), sum(net) FROM orders WHERE 1 / (customer_id - 4) < 9
         UPDATE orders SET items = 2

@@ -1,0 +1,16 @@
+# The source archive and the Debian package (docs/installation.md).
+DIST = $(BUILD)/pgquorum-$(VERSION).tar.gz
+
+.PHONY: dist deb check-package check-long
+check-long: check-package
+
+dist:
+	@scripts/build-dist $(DIST)
+
+deb: dist
+	@scripts/install-deps deb
+	@scripts/build-deb $(DIST) "$(PG_CONFIG)" $(BUILD)/deb
+
+check-package: $(if $(INSTALLED),,temp-install) deb
+	@scripts/install-deps package
+	@TAP_TIMEOUT=3600 RESULTS="$(abspath $(BUILD))/results-package" scripts/run-tap $(BUILD) package

@@ -1,0 +1,147 @@
+#!/usr/bin/python3
+"""pgquorum cluster upgrade. `make check` upgrades to the same major version, and `make check-versions` to each newer one."""
+import copy
+import json
+import pathlib
+
+from pgquorum_tap import main
+from pgquorum_tap.cluster import bindir, major_version, pgquorum
+from pgquorum_tap.machine import Machine, append, as_account
+from pgquorum_tap.upgrade import newer_installation, using
+
+NEW_BINDIR = pathlib.Path(newer_installation()["PGQUORUM_BINDIR"])
+with using(newer_installation()):
+    NEW_VERSION = major_version()
+VERSION = "SELECT current_setting('server_version_num')::int / 10000"
+IDENTITY = "SELECT system_identifier FROM pg_control_system()"
+WRITABLE = "SELECT gate_open FROM system.write_gate"
+
+
+def successor(node):
+    new = copy.copy(node)
+    new.data = new.config = node.home / "new"
+    return new
+
+
+def machine(test, name):
+    node = Machine(test, name)
+    test.on_end(lambda: as_account(NEW_BINDIR / "pg_ctl", "-D", successor(node).data, "stop", "-m", "immediate", check=False))
+    return node
+
+
+def upgrade(node, *words, check=True, programs=NEW_BINDIR):
+    return pgquorum("cluster", "upgrade", "--data", node.data, "--new-data", successor(node).data, "--bindir", programs, *words,
+                    check=check, timeout=400)
+
+
+def roll_back(node, *words, check=True):
+    return pgquorum("cluster", "upgrade", "--data", node.data, "--rollback", *words, check=check)
+
+
+def refusal(done):
+    assert done.returncode != 0, done.stdout
+    return done.stderr
+
+
+def configuration(node):
+    return [line for line in pgquorum("config", "save", "--data", node.data).stdout.splitlines() if not line.startswith("--")]
+
+
+def three_nodes(test):
+    """An adopted primary and standby, each with a tablespace in a place of its own if the versions differ, and a witness."""
+    first, second, witness = (machine(test, f"node{number}") for number in (1, 2, 3))
+    first.initdb()
+    append(first.data / "postgresql.conf", "include 'conf.d/tuning.conf'\n")
+    append(first.data / "conf.d/tuning.conf", "work_mem = 5MB\n" + "vacuum_defer_cleanup_age = 0\n" * (major_version() == 15))
+    first.pg_ctl("start")
+    first.sql("CREATE ROLE app LOGIN", "CREATE DATABASE shop OWNER app")
+    first.sql("SET ROLE app", "CREATE TABLE orders (id int PRIMARY KEY)", "INSERT INTO orders SELECT generate_series(1, 100)",
+              database="shop")
+    if NEW_VERSION != major_version():
+        as_account("mkdir", first.home / "space")
+        first.sql(f"CREATE TABLESPACE space LOCATION '{first.home}/space'", "ALTER TABLE orders SET TABLESPACE space",
+                  database="shop")
+    second.follow(first, "-T", f"{first.home}/space={second.home}/space").sql("ALTER SYSTEM SET work_mem = '7MB'")
+    for node in (first, second):
+        node.pg_ctl("stop")
+    first.init()
+    first.start()
+    second.join(first, "--adopt")
+    second.start(2)
+    witness.join(first, "--witness")
+    witness.start(3)
+    return first, second, witness
+
+
+def a_cluster_is_upgraded_and_rolled_back(test):
+    first, second, witness = three_nodes(test)
+    first.sql("ALTER SYSTEM SET pgquorum.max_failover_attempts = 9", "SELECT system.set_priority('node2', 42)",
+              "SELECT system.set_parameter('random_page_cost', '1.5')", "SELECT system.set_node_tag('node2', 'rack', 'b')")
+    before, identity = configuration(first), first.sql(IDENTITY)
+    assert "Upgrade node1 first" in refusal(upgrade(second, check=False))
+
+    answer = json.loads(upgrade(first, "--json", "--jobs", 2).stdout)
+    assert second.sql(WRITABLE) == "f"
+    first.await_value(WRITABLE, "t")
+    first.sql("INSERT INTO orders VALUES (101)", database="shop")
+    for node in (second, witness):
+        upgrade(node, "--cluster-address", answer["cluster_address"], "--token", answer["token"])
+    first.await_healthy(3)
+    first.await_value("SELECT count(*) FROM system.node_tags, system.cluster_members m WHERE m.data_voter", 2)
+    assert configuration(successor(first)) == before and first.sql(IDENTITY) != identity
+    assert [node.sql(VERSION) for node in (first, second, witness)] == [str(NEW_VERSION)] * 3
+    assert [node.sql("SHOW work_mem", "SHOW random_page_cost") for node in (first, second)] == ["5MB\n1.5", "7MB\n1.5"]
+    assert (first.state / "pki/ca.crt").read_text() == (successor(second).state / "pki/ca.crt").read_text()
+
+    first.await_value("SELECT count(*) FROM system.replication_stats WHERE synchronous", 1)
+    second.sql("SELECT system.failover('node2')")
+    second.await_value(WRITABLE, "t")
+    assert second.admits("app") and second.sql("SELECT count(*) FROM orders", database="shop") == "101"
+
+    assert "was retired" in refusal(pgquorum("node", "start", "--data", first.data, check=False))
+    assert "only with --confirm-data-loss" in refusal(roll_back(second, check=False))
+    assert "Roll back the other nodes first" in refusal(roll_back(first, "--confirm-data-loss", check=False))
+    for node in (witness, second, first):
+        roll_back(node, "--confirm-data-loss")
+    first.await_healthy(3)
+    first.await_value(WRITABLE, "t")
+    assert first.sql(IDENTITY) == identity and first.sql("SELECT count(*) FROM orders", database="shop") == "100"
+    first.await_value("SHOW pgquorum.automatic_failover", "on")
+    assert "was retired" in refusal(pgquorum("node", "start", "--data", successor(second).data, check=False))
+
+
+def failing_programs(node):
+    """Their pg_upgrade passes its check, and fails afterwards."""
+    programs = node.home / "bin"
+    as_account("cp", "-rs", NEW_BINDIR, programs)
+    (programs / "pg_upgrade").unlink()
+    append(programs / "pg_upgrade", '#!/bin/sh\ncase "$*" in *--check*) ;; *) echo "no space left"; exit 1 ;; esac\n')
+    (programs / "pg_upgrade").chmod(0o755)
+    return programs
+
+
+def a_refused_or_failed_upgrade_leaves_the_cluster(test):
+    node = machine(test, "node1")
+    node.init("--set", "archive_mode=on", "--set", "archive_command=true old")
+    node.start()
+    archive = ("--set", "archive_command=true new")
+    started = node.sql("CREATE TABLE calls (target regproc)", "SELECT pg_postmaster_start_time()")
+    assert "needs its own archive_command" in refusal(upgrade(node, check=False))
+    assert "reg* data types" in refusal(upgrade(node, *archive, "--quiet", check=False))
+    assert "calls" in next(node.state.glob("pg_upgrade_output.d/*/tables_using_reg.txt")).read_text()
+    node.sql("ALTER TABLE calls ALTER target TYPE text")
+    assert "can be upgraded" in upgrade(node, *archive, "--check").stdout
+    assert node.sql("SELECT pg_postmaster_start_time()") == started and not [*node.home.glob("new*")]
+
+    assert "no space left" in refusal(upgrade(node, *archive, programs=failing_programs(node), check=False))
+    node.await_value(WRITABLE, "t")
+    assert node.sql("SELECT setting FROM pg_config WHERE name = 'BINDIR'") == str(bindir()) and not [*node.home.glob("new*")]
+    assert "has not been upgraded" in refusal(roll_back(node, check=False))
+
+    upgrade(node, *archive, "--transfer", "link")
+    node.await_value(WRITABLE, "t")
+    assert node.sql("INSERT INTO calls VALUES ('x')", "SHOW archive_command") == "true new"
+    assert "shares its files" in refusal(roll_back(node, "--confirm-data-loss", check=False))
+
+
+main(a_cluster_is_upgraded_and_rolled_back, a_refused_or_failed_upgrade_leaves_the_cluster)

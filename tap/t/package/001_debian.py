@@ -1,0 +1,85 @@
+#!/usr/bin/python3
+"""The package of `make deb`, which is built from the source archive, in a fresh Debian 12 without checkout or compiler."""
+import json
+import os
+import pathlib
+import re
+import shutil
+
+from pgquorum_tap import main
+from pgquorum_tap.cluster import run
+from pgquorum_tap.tour import ROOT, steps
+
+FOLDER = pathlib.Path(os.environ["PGQUORUM_BUILD"]) / "deb"
+(PACKAGE,) = FOLDER.glob("postgresql-15-pgquorum_*.deb")
+# What the tour's shell has defined.
+RESUME = "cd /tmp/pgquorum-tour\n" + "".join(re.findall(r"^(?:url=|await_healthy\().*\n", "".join(steps().values()), re.M))
+
+
+def inside(root, script, *namespaces):
+    """Whatever the script starts ends with it."""
+    (root / "script").write_text(script)
+    return run("unshare", "--pid", "--ipc", "--kill-child", f"--mount-proc={root}/proc", *namespaces, "sh", "-c",
+               'mount -t tmpfs tmpfs "$0/dev/shm" && { [ -z "$1" ] || ip link set lo up; } && chroot "$0" bash -e /script',
+               root, *namespaces, timeout=1800, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}).stdout
+
+
+def as_postgres(commands):
+    return f"su - postgres -c 'bash -eu' <<'END'\n{commands}\nEND\n"
+
+
+def install_as_the_container_does(root):
+    run("debootstrap", "--variant=minbase", "bookworm", root, timeout=1800)
+    # This machine's sources have the minor version that the package was built with.
+    (root / "etc/apt/sources.list").unlink()
+    run("cp", "-r", *pathlib.Path("/etc/apt").glob("sources.list*"), root / "etc/apt")
+    (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
+    shutil.copy(PACKAGE, root / "tmp")
+    recipe = (ROOT / "deploy/containers/Dockerfile").read_text().replace("\\\n", "")
+    inside(root, "export DEBIAN_FRONTEND=noninteractive\n" + re.findall(r"^RUN (.*)", recipe, re.M)[-1])
+
+
+def make_next_revision(root):
+    unpacked = root.with_name("unpacked")
+    run("dpkg-deb", "--raw-extract", PACKAGE, unpacked)
+    run("sed", "-i", "/^Version:/s/$/+next/", unpacked / "DEBIAN/control")
+    run("dpkg-deb", "-Znone", "--build", unpacked, root / "next.deb")
+
+
+def lintian_finds_no_error(_):
+    run("lintian", "--fail-on", "error", *FOLDER.glob("*.changes"), timeout=1800)
+
+
+def the_archive_describes_itself(_):
+    (source,) = FOLDER.glob("pgquorum-*/")
+    meta = json.loads((source / "META.json").read_text())
+    provided = meta["provides"]["pgquorum"]
+    assert source.name == f"{meta['name']}-{meta['version']}" and not (source / ".git").exists()
+    assert f"default_version = '{provided['version']}'" in (source / provided["file"]).read_text()
+
+
+def the_tour_runs_and_survives_a_package_upgrade(test):
+    if os.geteuid() != 0:
+        test.skip("needs root")
+    root = test.directory() / "root"
+    install_as_the_container_does(root)
+    assert not [name for name in ("cc", "c++", "make", "git") if (root / "usr/bin" / name).exists()]
+    make_next_revision(root)
+    tour = steps()
+    output = inside(root, "".join([
+        "ls -L /usr/share/man/man1/pgquorum.1.gz /usr/share/bash-completion/completions/pgquorum"
+        " /lib/systemd/system/pgquorum-node-15@.service /usr/share/doc/postgresql-15-pgquorum/examples/haproxy\n",
+        as_postgres("".join(tour[number] for number in range(1, 7)) + "head -n 3 node?/postmaster.pid >before"),
+        "dpkg --install /next.deb\n",
+        as_postgres(RESUME + """head -n 3 node?/postmaster.pid | cmp - before
+            psql "$url" -c "INSERT INTO notes VALUES ('after the upgrade')"
+            pgquorum cluster restart --data node1
+            await_healthy
+            psql "$url" -c 'TABLE notes'
+            """ + tour[7]),
+        "dpkg --purge postgresql-15-pgquorum\n"]), "--net")
+    assert output.count("still here") == 2 and "after the upgrade" in output, output
+    assert not [*root.glob("usr/**/*pgquorum*")]
+
+
+main(lintian_finds_no_error, the_archive_describes_itself, the_tour_runs_and_survives_a_package_upgrade)

@@ -1,0 +1,121 @@
+#!/usr/bin/python3
+"""What PostgreSQL 16, 17 and 18 add, with each part of pgquorum that it concerns."""
+import os
+
+from pgquorum_tap import main
+from pgquorum_tap.backup import error_of
+from pgquorum_tap.cluster import bindir, major_version, run
+from pgquorum_tap.fusion import FusionServer
+from pgquorum_tap.sharding import Session, Sharded
+from pgquorum_tap.sites import Sites
+from pgquorum_tap.upgrade import newer_installation
+
+os.environ.update(newer_installation())
+VIRTUAL = "(id int PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (n * 2) VIRTUAL NOT NULL CHECK (twice < 1000))"
+
+
+def libpq_spreads_sessions_over_the_nodes(test):
+    cluster = test.cluster()
+    ports = {name: str(node.port) for name, node in cluster.nodes.items()}
+    url = f"postgresql://{cluster.account}@{','.join(f'127.0.0.1:{port}' for port in ports.values())}/postgres"
+
+    def reached(attributes):
+        target = f"{url}?load_balance_hosts=random&target_session_attrs={attributes}"
+        return {run(bindir() / "psql", "-XAtc", "SHOW port", target).stdout.strip() for _ in range(40)}
+
+    assert reached("read-write") == {ports.pop(cluster.await_primary())}
+    assert reached("standby") == set(ports.values())
+
+
+def applied_updates_reach_summarizing_indexes(test):
+    sites = test.cluster(Sites).group()
+    sites.replicate("CREATE TABLE t (id int PRIMARY KEY, n int); CREATE INDEX ON t USING brin (n)", "t")
+    for statement in ("INSERT INTO t VALUES (1, 1)", "UPDATE t SET n = 1000"):
+        sites.at("node1", statement)
+        sites.settle("t")
+    for condition in ("n = 1000", "id = 1"):
+        assert sites.at("node2", f"SET enable_seqscan = off; SELECT id FROM t WHERE {condition}") == [(1,)]
+
+
+def membership_without_rights_distributes_no_table(test):
+    sql = Session(test.cluster(Sharded))
+    sql("""CREATE ROLE app; CREATE ROLE hirer; GRANT app TO hirer WITH ADMIN true, INHERIT false, SET false;
+           CREATE TABLE t (id int); ALTER TABLE t OWNER TO app; SET SESSION AUTHORIZATION hirer""")
+    sql.fails("SELECT system.distribute_table('t', 'id')", "42501")
+    assert sql("SELECT pgquorum_internal.session_may_act_as('app'::regrole)") == [(False,)]
+
+
+def a_transaction_timeout_ends_no_worker_or_link(test):
+    sites = test.cluster(Sites)
+    os.environ["PGOPTIONS"] = "-c transaction_timeout=0"
+    test.on_end(os.environ.pop, "PGOPTIONS")
+    for node in sites.names():
+        sites.at(node, "ALTER DATABASE postgres SET transaction_timeout = 1")
+    sites.group().replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
+    sites.at("node1", "INSERT INTO t SELECT generate_series(1, 20000)")
+    sites.settle("t")
+    assert not [node for node in sites.names() if "transaction timeout" in sites.log_since(node)]
+
+
+def the_cluster_keeps_its_slots_itself(test):
+    cluster = test.cluster(nodes=1, settings={"sync_replication_slots": "on", "idle_replication_slot_timeout": "1s"})
+    assert [cluster.value(f"SHOW {name}") for name in ("sync_replication_slots", "idle_replication_slot_timeout")] == ["off", "0"]
+    assert "synchronized_standby_slots" in str(error_of(cluster.sql, "ALTER SYSTEM SET synchronized_standby_slots = ''"))
+    assert cluster.value("SHOW max_active_replication_origins") == cluster.value("SHOW max_replication_slots") != "10"
+
+
+def sites_compute_virtual_columns_and_skip_unenforced_constraints(test):
+    sites = test.cluster(Sites, settings={"max_prepared_transactions": 10}).group()
+    sites.replicate(f"CREATE TABLE t {VIRTUAL}", "t")
+    sites.replicate("CREATE TABLE c (id int PRIMARY KEY CHECK (id < 0) NOT ENFORCED, t int REFERENCES t NOT ENFORCED)", "c")
+    sites.at("node1", "INSERT INTO t VALUES (1, 1), (2, 2); UPDATE t SET n = n + 1; INSERT INTO c VALUES (1, 99)")
+    sites.settle("t", "c")
+    assert sites.at("node2", "SELECT sum(twice), (SELECT t FROM c) FROM t") == [(10, 99)]
+    sites.at("node1", "DELETE FROM c")
+    sites.at("node1", "ALTER TABLE c ALTER CONSTRAINT c_t_fkey ENFORCED")
+    sites.settle("c")
+    sites.cut()
+    sites.at("node1", "DELETE FROM t WHERE id = 2")
+    sites.at("node2", "INSERT INTO c VALUES (2, 2)")
+    sites.heal()
+    sites.settle("t", "c")
+    assert sites.at("node1", "SELECT FROM c WHERE t NOT IN (SELECT id FROM t)") == []
+
+
+def compare_with_heap(sql):
+    sql(f"CREATE TABLE plain {VIRTUAL} USING heap")
+    for statement in ("INSERT INTO {} SELECT i, i % 7 FROM generate_series(1, 50) i",
+                      "SELECT sum(twice) FROM {}", "SELECT twice, count(*) FROM {} GROUP BY 1", "SELECT x::text FROM {} x",
+                      "SELECT count(*) FROM {0} a JOIN {0} b USING (id, twice)", "SELECT id FROM {} WHERE twice = 4",
+                      "SELECT coalesce(n, -1), count(*) FROM {} GROUP BY ROLLUP (n)",
+                      "SELECT n, (SELECT count(*) FROM {0} i WHERE i.id = o.n GROUP BY o.n) FROM {0} o GROUP BY n",
+                      "UPDATE {} SET n = 600", "UPDATE {} SET n = NULL", "UPDATE {} SET n = twice RETURNING old.twice, new.twice",
+                      "DELETE FROM {} WHERE twice = 8 RETURNING id", "DELETE FROM {} WHERE n = 2 RETURNING old.id, new.id",
+                      "MERGE INTO {} USING (VALUES (3)) s (k) ON id = k WHEN NOT MATCHED BY SOURCE THEN UPDATE SET n = n + 1"
+                      " RETURNING id, merge_action(), twice",
+                      "ALTER TABLE {} ADD thrice int GENERATED ALWAYS AS (n * 3)", "ANALYZE {}", "TABLE {}",
+                      "ALTER TABLE {} ALTER twice SET EXPRESSION AS (n * 4), ALTER n SET NOT NULL", "TABLE {}"):
+        got, wanted = (sql.outcome(statement.format(table)) for table in ("t", "plain"))
+        assert got == wanted or sorted(got) == sorted(wanted), (statement, got, wanted)
+        assert wanted != "42601", statement
+
+
+def distributed_tables_have_virtual_columns(test):
+    sql = Session(test.cluster(Sharded))
+    sql(f"CREATE TABLE t {VIRTUAL}")
+    sql("SELECT system.distribute_table('t', 'id'); SET pgquorum.distributed_query_threshold = 0")
+    compare_with_heap(sql)
+
+
+def fusion_tables_have_virtual_columns(test):
+    sql = Session(test.cluster(FusionServer), "node1")
+    sql(f"CREATE TABLE t {VIRTUAL} USING fusion")
+    compare_with_heap(sql)
+
+
+SINCE = {16: (applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
+         17: (a_transaction_timeout_ends_no_worker_or_link,),
+         18: (the_cluster_keeps_its_slots_itself, sites_compute_virtual_columns_and_skip_unenforced_constraints,
+              distributed_tables_have_virtual_columns, fusion_tables_have_virtual_columns)}
+main(libpq_spreads_sessions_over_the_nodes,
+     *(function for version, functions in SINCE.items() if version <= major_version() for function in functions))
