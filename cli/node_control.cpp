@@ -5,6 +5,7 @@
 
 #include <unistd.h>
 
+#include "cli/await.h"
 #include "cli/commands.h"
 #include "cli/console.h"
 #include "cli/server.h"
@@ -130,7 +131,15 @@ Status NodeStart(const StartOptions& options) {
   command.argv.insert(command.argv.end(), {"-l", log.string()});
   // The server inherits the output descriptors: captured ones would never reach their end.
   command.show_output = true;
-  const Status started = RunOrFail(command, "start the server").status();
+  Status started = RunOrFail(command, "start the server").status();
+  // From PostgreSQL 18 on, pg_ctl takes a standby's failure to start for a reached recovery target.
+  // A server that restarts in place has no pid file for a moment.
+  const fs::path& data = node.value().directory.data;
+  if (started.ok() && MajorVersionOf(data) >= 18 &&
+      !AwaitUntil(After(std::chrono::seconds(2)), std::chrono::milliseconds(20),
+                  [&] { return FindRunningServer(data).has_value(); })) {
+    started = SystemError("could not start the server");
+  }
   if (!started.ok()) {
     if (Status cause = DiagnoseStart(node.value()); !cause.ok()) {
       return cause;

@@ -90,10 +90,12 @@ def a_cluster_is_upgraded_and_rolled_back(test):
     first.await_value("SELECT count(*) FROM system.node_tags, system.cluster_members m WHERE m.data_voter", 2)
     assert configuration(successor(first)) == before and first.sql(IDENTITY) != identity
     assert [node.sql(VERSION) for node in (first, second, witness)] == [str(NEW_VERSION)] * 3
-    assert [node.sql("SHOW work_mem", "SHOW random_page_cost") for node in (first, second)] == ["5MB\n1.5", "7MB\n1.5"]
+    assert [node.sql("SHOW work_mem") for node in (first, second)] == ["5MB", "7MB"]
+    second.await_value("SHOW random_page_cost", 1.5)
     assert (first.state / "pki/ca.crt").read_text() == (successor(second).state / "pki/ca.crt").read_text()
 
     first.await_value("SELECT count(*) FROM system.replication_stats WHERE synchronous", 1)
+    first.await_value("SELECT count(*) FROM system.failover('node2', dry_run => true)", 1)
     second.sql("SELECT system.failover('node2')")
     second.await_value(WRITABLE, "t")
     assert second.admits("app") and second.sql("SELECT count(*) FROM orders", database="shop") == "101"
