@@ -38,7 +38,7 @@ deps:
 
 .PHONY: clean
 clean:
-	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan $(BUILD)-fuzz $(BUILD)-unit $(BUILD)-sim $(addprefix $(BUILD)-,$(VERSIONS))
+	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan $(BUILD)-fuzz $(BUILD)-unit $(BUILD)-sim $(addprefix $(BUILD)-,15 $(VERSIONS))
 
 # ---- install -------------------------------------------------------------------------------
 # `make install` into the server of PG_CONFIG; `make temp-install` into a copy of the server tree below

@@ -4,7 +4,7 @@ VERSIONS ?= 16 17 18
 .PHONY: check-versions check-server check-long
 check-long: check-versions
 
-check-versions: deps $(if $(INSTALLED),,temp-install)
+check-versions: deps
 	@scripts/check-versions $(BUILD) $(VERSIONS)
 
 # The parts of `make check` that depend on the server.

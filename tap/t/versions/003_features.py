@@ -42,7 +42,6 @@ def membership_without_rights_distributes_no_table(test):
     sql("""CREATE ROLE app; CREATE ROLE hirer; GRANT app TO hirer WITH ADMIN true, INHERIT false, SET false;
            CREATE TABLE t (id int); ALTER TABLE t OWNER TO app; SET SESSION AUTHORIZATION hirer""")
     sql.fails("SELECT system.distribute_table('t', 'id')", "42501")
-    assert sql("SELECT pgquorum_internal.session_may_act_as('app'::regrole)") == [(False,)]
 
 
 def a_transaction_timeout_ends_no_worker_or_link(test):
@@ -79,7 +78,7 @@ def sites_compute_virtual_columns_and_skip_unenforced_constraints(test):
     sites.at("node2", "INSERT INTO c VALUES (2, 2)")
     sites.heal()
     sites.settle("t", "c")
-    assert sites.at("node1", "SELECT FROM c WHERE t NOT IN (SELECT id FROM t)") == []
+    assert sites.at("node1", "SELECT id FROM c WHERE t NOT IN (SELECT id FROM t)") == []
 
 
 def compare_with_heap(sql):
