@@ -47,7 +47,8 @@ def make_next_revision(root):
 
 
 def lintian_finds_no_error(_):
-    run("lintian", "--fail-on", "error", *FOLDER.glob("*.changes"), timeout=1800)
+    (changes,) = FOLDER.glob("*.changes")
+    run("lintian", "--fail-on", "error", changes, timeout=1800)
 
 
 def the_archive_describes_itself(_):
