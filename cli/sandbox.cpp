@@ -1,10 +1,12 @@
 // The description of a sandbox, and the verbs on single nodes.
 #include "cli/sandbox.h"
 
+#include <algorithm>
 #include <csignal>
 
 #include <nlohmann/json.hpp>
 
+#include "cli/await.h"
 #include "cli/config_text.h"
 #include "cli/console.h"
 #include "cli/process_tree.h"
@@ -55,6 +57,22 @@ Status SignalNode(const SandboxNodeOptions& options, int signal_number) {
   }
   SignalDescendants(keeper.value(), signal_number);
   return Status::Ok();
+}
+
+// An immediate shutdown gives back the shared memory, which a kill leaves until the next boot.
+void QuitServers(const Sandbox& sandbox) {
+  std::vector<pid_t> servers;
+  for (const SandboxNode& node : sandbox.nodes) {
+    const pid_t keeper = FindKeeper(sandbox, node);
+    if (const auto server = FindRunningServer(sandbox.Data(node)); server && keeper != 0) {
+      kill(keeper, SIGUSR1);
+      kill(server->pid, SIGQUIT);
+      SignalDescendants(keeper, SIGCONT);
+      servers.push_back(server->pid);
+    }
+  }
+  AwaitUntil(After(std::chrono::seconds(2)), std::chrono::milliseconds(2),
+             [&] { return std::ranges::none_of(servers, ProcessLives); });
 }
 
 }  // namespace
@@ -211,6 +229,7 @@ Status SandboxDown(const std::string& dir) {
   if (!sandbox.ok()) {
     return sandbox.status();
   }
+  QuitServers(sandbox.value());
   for (const SandboxNode& node : sandbox.value().nodes) {
     if (Status s = KillNode(sandbox.value(), node); !s.ok()) {
       return s;

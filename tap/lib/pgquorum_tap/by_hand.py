@@ -2,6 +2,7 @@
 import ctypes
 import os
 import pathlib
+import select
 import shutil
 import signal
 
@@ -22,6 +23,18 @@ def _descendants(pid):
     except OSError:
         pass  # it has ended
     return found
+
+
+def _quit(postmaster):
+    """An immediate shutdown gives back the shared memory, which a kill leaves."""
+    process = os.pidfd_open(postmaster)
+    try:
+        signal.pidfd_send_signal(process, signal.SIGQUIT)
+        ended = select.poll()
+        ended.register(process, select.POLLIN)
+        ended.poll(1000)
+    finally:
+        os.close(process)
 
 
 class ByHand(Cluster):
@@ -121,9 +134,11 @@ class ByHand(Cluster):
     def stop(self, node, mode="fast"):
         pgquorum("node", "stop", "--data", self.nodes[node].data, "--mode", mode)
 
-    def kill(self, node):
+    def kill(self, node, tidy=False):
         postmaster = self.postmaster(node)
         victims = [postmaster] + _descendants(postmaster)
+        if tidy:
+            _quit(postmaster)
         for pid in victims:
             try:
                 os.kill(pid, signal.SIGKILL)
@@ -138,7 +153,7 @@ class ByHand(Cluster):
     def down(self):
         for node in self.nodes:
             try:
-                self.kill(node)
+                self.kill(node, tidy=True)
             except (OSError, ValueError):
                 pass  # no server
         for function, arguments in self._on_down:
