@@ -3,6 +3,7 @@
 #include "bgworkers/replication/apply/apply_transaction.h"
 
 #include <string>
+#include <utility>
 
 #include "base/large_buffer.h"
 #include "multimaster/change/large_record.h"
@@ -12,7 +13,9 @@
 
 extern "C" {
 #include "access/xact.h"
+#include "commands/trigger.h"
 #include "replication/origin.h"
+#include "storage/ipc.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/timestamp.h"
@@ -92,7 +95,8 @@ void TakeBegin() {
   }
   AwaitClock(time);
   ReportWhenDue();
-  replorigin_session_origin = g->origin;
+  // Until its turn the process does not hold the origin, which an abort would try to advance.
+  replorigin_session_origin = g->number != 0 ? DoNotReplicateId : g->origin;
   replorigin_session_origin_timestamp = time;
   StartTransactionCommand();
   g->in_transaction = true;
@@ -285,6 +289,25 @@ void FinishRows() {
   g->postponed_before = 0;
 }
 
+void ClearOriginLsn(int /*code*/, Datum /*argument*/) {
+  replorigin_session_origin_lsn = InvalidXLogRecPtr;
+}
+
+// From PostgreSQL 16 an abort stores the position too, also that of a trigger's subtransaction.
+void CommitWithPosition(XLogRecPtr end) {
+  replorigin_session_origin = g->origin;
+  AfterTriggerFireDeferred();
+  if (static bool registered = false; !std::exchange(registered, true)) {
+    before_shmem_exit(ClearOriginLsn, 0);
+  }
+  replorigin_session_origin_lsn = end;
+  PG_TRY();
+  { CommitTransactionCommand(); }
+  PG_FINALLY();
+  { ClearOriginLsn(0, 0); }
+  PG_END_TRY();
+}
+
 void TakeCommit(const CommitRecord& commit) {
   if (g->headless && commit.end_lsn > g->applied) {
     ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
@@ -301,8 +324,7 @@ void TakeCommit(const CommitRecord& commit) {
     if (g->number != 0) {
       TakeTurn(g->number, commit.end_lsn);
     }
-    replorigin_session_origin_lsn = commit.end_lsn;
-    CommitTransactionCommand();
+    CommitWithPosition(commit.end_lsn);
     g->local_end = Max(g->local_end, XactLastCommitEnd);  // one without changes has none
     if (g->number != 0) {
       PassTurn(g->number, g->local_end);
@@ -363,7 +385,6 @@ void TakeRecord(std::string_view record) {
 void GiveUpTransaction() {
   AbortOutOfAnyTransaction();
   g->in_transaction = g->headless = false;
-  replorigin_session_origin_lsn = InvalidXLogRecPtr;
   replorigin_session_origin_timestamp = 0;
   g->postponed.clear();
   g->postponed_before = 0;

@@ -166,6 +166,26 @@ def appliers_are_for_what_waits(test, sites):
     assert shares[False] > 0 and shares[True] < 0.2, shares
 
 
+def a_commit_that_fails_is_repeated(_test, sites):
+    """From PostgreSQL 16, an abort moves the origin's position as a commit does."""
+    sites.replicate("CREATE TABLE late (id int PRIMARY KEY)", "late")
+    sites.at("node2", """
+        SET pgquorum.replicate_ddl = off;
+        CREATE SEQUENCE attempts;
+        CREATE FUNCTION fail_twice() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
+          CASE nextval('public.attempts')
+            WHEN 1 THEN RAISE serialization_failure;
+            WHEN 2 THEN PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(60);
+            ELSE NULL;
+          END CASE;
+          RETURN NULL; END$$;
+        CREATE CONSTRAINT TRIGGER fail_twice AFTER INSERT ON late INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fail_twice();
+        ALTER TABLE late ENABLE ALWAYS TRIGGER fail_twice""")
+    sites.at("node1", "INSERT INTO late VALUES (1)")
+    sites.settle("late")
+    assert sites.at("node2", "SELECT id, last_value FROM late, attempts") == [(1, 3)]
+
+
 def their_number_changes(_test, sites):
     for number, processes in ((1, 0), (2, 2)):
         sites.at("node2", f"ALTER SYSTEM SET pgquorum.replication_appliers = {number}")
@@ -178,4 +198,4 @@ def their_number_changes(_test, sites):
 
 main(order_is_kept_whoever_dies, transactions_that_need_each_other, a_row_that_cannot_be_applied,
      a_table_changes_between_two_rows_of_a_transaction, a_circle_through_a_user_ends, appliers_are_for_what_waits,
-     their_number_changes, shared=two_sites)
+     a_commit_that_fails_is_repeated, their_number_changes, shared=two_sites)
