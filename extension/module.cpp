@@ -43,6 +43,7 @@ void _PG_init(void) {
   }
   guc::Define();
   hooks::InstallStartGuard();
+  hooks::InstallRedoStart();
   compat::DefaultOriginsToSlots();
   // Single-user mode (pg_rewind uses it), binary upgrade and `postgres -C` get the settings and
   // nothing else.

@@ -65,4 +65,8 @@ inline SubTransactionId FirstNewStorage(Relation relation) {
 #endif
 }
 
+// Recovery means to remove the two-phase state files that are ahead of its checkpoint, but looks
+// for them in the wrong epoch. Their names are full transaction ids.
+inline constexpr bool kLeavesFutureTwoPhaseFiles = PG_VERSION_NUM >= 170000;
+
 }  // namespace pgquorum::compat

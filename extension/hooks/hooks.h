@@ -24,6 +24,7 @@ void InstallListGuard();     // check hook of synchronous_standby_names; members
 void InstallNameGuard();     // check hook of application_name; members only
 void InstallAccessMode();    // check hook of transaction_read_only; members with fusion storage
 void InstallStartGuard();    // check hook of wal_consistency_checking; in every mode of the server
+void InstallRedoStart();     // rm_startup of RmgrTable; in every mode of the server
 // Check hooks of the parameters that failover depends on; members only. After InstallListGuard(),
 // which is to judge the replaced value, and before the configuration is read again.
 void InstallSettingOverrides();

@@ -10,6 +10,7 @@ import psycopg2
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
 from pgquorum_tap.cluster import bindir
+from pgquorum_tap.operating import await_promotable
 from pgquorum_tap.scenarios import write_through
 
 PREPARED = 5
@@ -43,6 +44,23 @@ def prepared_transactions_survive(test, cluster):
     assert cluster.sql("SELECT i FROM prepared ORDER BY i") == [(0,), (2,), (3,), (4,)]
     assert cluster.value("SELECT count(*) FROM pg_prepared_xacts") == 0
     cluster.sql("DROP TABLE prepared")
+
+
+def a_state_file_ahead_of_the_checkpoint_loses_nothing(test, cluster):
+    """A rewind, a base backup and an interrupted restartpoint all leave such a file."""
+    primary, standby = cluster.await_primary(), cluster.standbys()[0]
+    cluster.stop(standby)
+    cluster.sql("CREATE TABLE ahead (i int)")
+    cluster.sql("BEGIN; INSERT INTO ahead VALUES (1); PREPARE TRANSACTION 'ahead'")
+    cluster.sql("CHECKPOINT")
+    subprocess.run(["cp", "-a", cluster.nodes[primary].data / "pg_twophase", cluster.nodes[standby].data], check=True)
+    cluster.start(standby)
+    cluster.await_healthy()
+    await_promotable(cluster)
+    cluster.sql("SELECT system.failover(%s)", (standby,), node=standby)
+    cluster.await_healthy()
+    cluster.sql("COMMIT PREPARED 'ahead'", node=standby)
+    assert cluster.sql("TABLE ahead") == [(1,)]
 
 
 class Numbers(threading.Thread):
@@ -156,7 +174,7 @@ def a_name_that_counts_for_nothing_is_free(test, cluster):
     archive.kill()
 
 
-main(prepared_transactions_survive, no_sequence_gives_a_number_twice,
+main(prepared_transactions_survive, a_state_file_ahead_of_the_checkpoint_loses_nothing, no_sequence_gives_a_number_twice,
      a_row_that_waits_is_neither_acknowledged_nor_shown_after_a_crash,
      a_stranger_does_not_acknowledge_under_the_name_of_a_standby,
      a_name_that_counts_for_nothing_is_free, shared=three_nodes)
