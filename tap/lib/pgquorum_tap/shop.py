@@ -1,5 +1,6 @@
 """A small application with what real schemas have: update triggers, an audit function and its table without a key, tables
 that refer to each other, partitions with foreign keys of their own, enums, domains, and keys of citext and numeric."""
+from .cluster import major_version
 
 SCHEMA = """
 CREATE TYPE order_state AS ENUM ('open', 'paid');
@@ -34,6 +35,8 @@ BEGIN
 END $$;
 CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.updated_at := clock_timestamp(); RETURN NEW; END';
 """ + "".join(f"""
+if major_version() >= 17:  # it builds indexes with a fixed search_path
+    SCHEMA = SCHEMA.replace("ON customer (tidy(name))", "ON customer (squeeze(name))")
 CREATE TRIGGER touch BEFORE UPDATE ON {table} FOR EACH ROW EXECUTE FUNCTION touch();
 CREATE TRIGGER audit AFTER INSERT OR UPDATE OR DELETE ON {table} FOR EACH ROW EXECUTE FUNCTION audit();"""
               for table in ("store", "staff", "orders", "customer"))

@@ -9,7 +9,7 @@ import re
 import psycopg2
 
 from pgquorum_tap import main
-from pgquorum_tap.cluster import run
+from pgquorum_tap.cluster import major_version, run
 from pgquorum_tap.fusion import FusionServer, connect_to
 
 FIXTURES = {
@@ -63,6 +63,9 @@ def read_cases():
     for line in pathlib.Path(__file__).with_suffix(".cases").read_text(encoding="utf-8").splitlines():
         if line.startswith("== "):
             cases.append(Case(line[3:], []))
+        elif versions := re.match(r"@(\d+)-(\d*) (.*)", line):
+            if int(versions[1]) <= major_version() <= int(versions[2] or major_version()):
+                cases[-1].lines.append(versions[3])
         elif line and not line.startswith("#"):
             cases[-1].lines.append(line)
     return cases

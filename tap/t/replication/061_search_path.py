@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Functions on replicated tables find objects without a schema, but never those of other roles. Settings change no row."""
 from pgquorum_tap import main
+from pgquorum_tap.cluster import major_version
 from pgquorum_tap.sites import GROUP, Sites
 
 APP = "SET ROLE app;"
@@ -17,6 +18,8 @@ TABLES = {"checked": "mail text CHECK (is_mail(mail)))", "typed": "mail mail)",
           "indexed": "mail text); CREATE INDEX ON indexed (sort_key(mail))",
           "audited": "mail text); CREATE TRIGGER note AFTER INSERT ON audited FOR EACH ROW EXECUTE FUNCTION note();"
                      " ALTER TABLE audited ENABLE ALWAYS TRIGGER note"}
+if major_version() >= 17:  # it builds indexes with a fixed search_path
+    del TABLES["indexed"]
 LETTERS = "SELECT message, detail FROM system.replication_dead_letters"
 
 
