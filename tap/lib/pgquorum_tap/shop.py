@@ -35,11 +35,11 @@ BEGIN
 END $$;
 CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.updated_at := clock_timestamp(); RETURN NEW; END';
 """ + "".join(f"""
-if major_version() >= 17:  # it builds indexes with a fixed search_path
-    SCHEMA = SCHEMA.replace("ON customer (tidy(name))", "ON customer (squeeze(name))")
 CREATE TRIGGER touch BEFORE UPDATE ON {table} FOR EACH ROW EXECUTE FUNCTION touch();
 CREATE TRIGGER audit AFTER INSERT OR UPDATE OR DELETE ON {table} FOR EACH ROW EXECUTE FUNCTION audit();"""
               for table in ("store", "staff", "orders", "customer"))
+if major_version() >= 17:  # it builds indexes with a fixed search_path
+    SCHEMA = SCHEMA.replace("ON customer (tidy(name))", "ON customer (squeeze(name))")
 
 ROWS = """
 INSERT INTO store (name) VALUES ('first'); INSERT INTO staff (store) VALUES (1); INSERT INTO staff (store, boss) VALUES (1, 1);

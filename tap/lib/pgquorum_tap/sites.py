@@ -211,6 +211,11 @@ class Sites(StockCluster):
         """Rows of a statement at one site."""
         return self.sql(query, parameters, node)
 
+    def allow_plugin(self, prefix=""):
+        """The statement, if any, by which SQL may decode a publication. Only later minor releases need one."""
+        listed = self.value("SELECT current_setting('output_plugin_libraries', true) IS NOT NULL", node="node1")
+        return f"{prefix} SET output_plugin_libraries = pgquorum_publication" if listed else "SELECT"
+
     def notices(self, node, statement):
         """What is said of a statement that succeeds."""
         connection = self.connect(node)

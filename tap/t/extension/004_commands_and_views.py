@@ -51,7 +51,8 @@ def a_view_returns_any_number_of_rows(test):
         assert member.sql(f"SELECT i, t, extract(epoch FROM at), newer FROM numbers({count})") == expected, count
     member.sql(f"CREATE FUNCTION older(n integer, OUT i bigint, OUT t text) {VIEW}")
     assert member.sql("SELECT * FROM older(2)") == [(1, "row 1"), (2, None)]
-    assert member.state_of("SELECT count(*) FROM numbers(2000000)")[0] == "54000"
+    state = member.state_of("SELECT count(*) FROM numbers(2000000)")
+    assert state[0] == "54000", state
     with ThreadPoolExecutor(20) as pool:  # more readers than views have request slots
         assert set(pool.map(lambda _: member.value("SELECT count(*) FROM numbers(5000)"), range(40))) == {5000}
 

@@ -92,7 +92,7 @@ def nothing_leaves_in_clear_text(_test, servers):
         servers.at("node1", statement)
     peek = ("SELECT data FROM pg_logical_slot_peek_binary_changes('all_of_it', NULL, NULL, 'proto_version', '1',"
             " 'publication_names', 'masked_pub')")
-    sent = [bytes(row[0]) for row in servers.at("node1", f"SET output_plugin_libraries = pgquorum_publication; {peek}")]
+    sent = [bytes(row[0]) for row in servers.at("node1", f"{servers.allow_plugin()}; {peek}")]
     kinds = b"".join(message[:1] for message in sent)
     assert kinds == b"BRIIICBUCBDICBDCBDIDICBRTC", kinds
     assert not any(b"clear" in message or b"77777" in message for message in sent), sent
@@ -213,7 +213,7 @@ def a_publication_is_changed_and_dropped(_test, servers):
 
 def who_was_not_allowed_gets_nothing(_test, servers):
     servers.at("node1", "CREATE ROLE other LOGIN REPLICATION")
-    servers.at("node1", "ALTER ROLE other SET output_plugin_libraries = pgquorum_publication")
+    servers.at("node1", servers.allow_plugin("ALTER ROLE other"))
     servers.at("node1", "SELECT system.create_publication_slot('masked_pub', 'others')")
     subscribe(servers, "masked_pub", "WITH (create_slot = false, slot_name = others, copy_data = false)", user="other")
     servers.await_log("node2", 'role "other" may not subscribe to publication "masked_pub"')

@@ -135,7 +135,7 @@ def partitions_are_attached_and_published_as_the_owner(_test, sites):
     watch = Watch(sites)
     sites.at("node1", "CALL system.copy_publication('p', 'p')")
     watch.saw("node1", "app partition planner", "other partition planner")
-    inserts = ("SET output_plugin_libraries = pgquorum_publication; SELECT count(*) FROM pg_logical_slot_get_binary_changes("
+    inserts = (sites.allow_plugin() + "; SELECT count(*) FROM pg_logical_slot_get_binary_changes("
                "'p', NULL, NULL, 'proto_version', '1', 'publication_names', 'p') WHERE get_byte(data, 0) = ascii('I')")
     assert sites.value(inserts, node="node1") == 1000
     sites.at("node1", "CREATE TABLE masked (id int PRIMARY KEY, c checked)")

@@ -100,7 +100,7 @@ def rows_that_users_emit_are_not_published(_test, sites):
     sites.at("node1", emit(prefix, b"hello") + emit("pgquorum", b"hello") + emit(prefix, row[:-16]))
     sites.at("node1", set_version, (version,))
     sites.settle()
-    sent = sites.at("node1", "SET output_plugin_libraries = pgquorum_publication; SELECT chr(get_byte(data, 0)) FROM"
+    sent = sites.at("node1", sites.allow_plugin() + "; SELECT chr(get_byte(data, 0)) FROM"
                     " pg_logical_slot_get_binary_changes('p', NULL, NULL, 'proto_version', '1', 'publication_names', 'p')")
     assert "".join(kind for (kind,) in sent) == "BRDIC" "BDIC", sent
 
@@ -137,7 +137,7 @@ def a_subscriber_gets_only_its_publication(_test, sites):
 
 def a_subscriber_of_the_last_release_is_restricted_too(_test, sites):
     """The install and the update script find it by the setting that it was given."""
-    sites.at("node1", "CREATE ROLE old LOGIN REPLICATION; ALTER ROLE old SET output_plugin_libraries = pgquorum_publication")
+    sites.at("node1", "CREATE ROLE old LOGIN REPLICATION;" + sites.allow_plugin("ALTER ROLE old"))
     sites.at("node1", "CREATE DATABASE second")
     connection = psycopg2.connect(sites.node_url("node1"), dbname="second")
     connection.cursor().execute("CREATE EXTENSION pgquorum; COMMIT")

@@ -126,7 +126,7 @@ def a_publication_takes_the_default_options_of_newer_subscribers(_test, sites):
     sites.at("node1", """SELECT system.create_publication('p', '[{"table": "users", "transformations": {"email": "hash"}}]')""")
     sites.at("node1", "SELECT system.create_publication_slot('p', 'p')")
     sites.at("node1", "INSERT INTO users SELECT i, repeat('x', 500) FROM generate_series(1, 300) i")
-    peek = ("SET output_plugin_libraries = pgquorum_publication; SET logical_decoding_work_mem = 64;"
+    peek = (sites.allow_plugin() + "; SET logical_decoding_work_mem = 64;"
             " SELECT string_agg(chr(get_byte(data, 0)), '') FROM pg_logical_slot_peek_binary_changes('p', NULL, NULL,"
             " 'publication_names', 'p', 'proto_version', {})")
     for options in ("'3'", "'3', 'streaming', 'on'", "'4', 'origin', 'any'", "'4', 'streaming', 'parallel', 'origin', 'any'"):
