@@ -159,6 +159,12 @@ Result<Output> RollBackUpgrade(const Arguments& arguments) {
     return WrongState(data + " shares its files with the new version, which has changed them")
         .WithHint("Return through the old standbys: docs/runbooks/major-upgrade.md.");
   }
+  if (IsRetired(data) && !arguments["force"].flag && !IsRetired(record.new_data) &&
+      !Exists(fs::path(record.new_data) / kLiveControlFile)) {
+    return WrongState("the new data directory is no longer at " + record.new_data)
+        .WithDetail("The old and the new server could both start.")
+        .WithHint("Move it back, or add --force if it is deleted.");
+  }
   const bool dry_run = arguments["dry_run"].flag;
   if (!dry_run && !arguments["confirm_data_loss"].flag) {
     return InvalidArgument("an upgrade is rolled back only with --confirm-data-loss")

@@ -296,7 +296,8 @@ Verb UpgradeVerb() {
        FlagParameter("--rollback", "Return to the old version; the old primary last"),
        FlagParameter("--confirm-data-loss", "Give up the commits since the upgrade")
            .Needs("--rollback"),
-       FlagParameter("--force", "Also if another node does not answer").Needs("--rollback")},
+       FlagParameter("--force", "Also if another node does not answer, or the new data is gone")
+           .Needs("--rollback")},
       UpgradeCluster);
 }
 

@@ -1,4 +1,5 @@
 // Both ends of a major upgrade's hand-over of the configuration (cluster/upgrade/inheritance.h).
+#include "bgworkers/consensus/order_support.h"
 #include "cluster/upgrade/inheritance.h"
 
 #include <utility>
@@ -24,6 +25,10 @@ class InheritanceTask : public Task {
         host.Propose(*next, [this, now = state.Now()](const Status& status) {
           proposing_ = false;
           retry_at_ = status.ok() ? 0 : now + kRetry;
+          if (!status.ok() && std::exchange(refusal_, status.message()) != status.message()) {
+            LogLine("a part of the former version's configuration is not taken over yet: " +
+                    refusal_);
+          }
         });
       } else if (upgrade::HasInheritedAll(former_.value(), state.cluster)) {
         finished_ = identity::RemoveFileDurably(directory_ + upgrade::kInheritedFile).ok();
@@ -58,6 +63,7 @@ class InheritanceTask : public Task {
   }
 
   std::string directory_;
+  std::string refusal_;
   Result<failover::ClusterState> former_ = failover::ClusterState();
   bool proposing_ = false;
   bool finished_ = false;

@@ -76,7 +76,8 @@ def three_nodes(test):
 def a_cluster_is_upgraded_and_rolled_back(test):
     first, second, witness = three_nodes(test)
     first.sql("ALTER SYSTEM SET pgquorum.max_failover_attempts = 9", "SELECT system.set_priority('node2', 42)",
-              "SELECT system.set_parameter('random_page_cost', '1.5')", "SELECT system.set_node_tag('node2', 'rack', 'b')")
+              "SELECT system.set_parameter('random_page_cost', '1.5')", "SELECT system.set_node_tag('node2', 'rack', 'b')",
+              "SELECT system.add_region('west', '{node1,node2}')")
     before, identity = configuration(first), first.sql(IDENTITY)
     assert "Upgrade node1 first" in refusal(upgrade(second, check=False))
 
@@ -91,6 +92,7 @@ def a_cluster_is_upgraded_and_rolled_back(test):
     assert configuration(successor(first)) == before and first.sql(IDENTITY) != identity
     assert [node.sql(VERSION) for node in (first, second, witness)] == [str(NEW_VERSION)] * 3
     assert [node.sql("SHOW work_mem") for node in (first, second)] == ["5MB", "7MB"]
+    first.await_value("SELECT nodes FROM system.regions WHERE region = 'west'", "{node1,node2}")
     second.await_value("SHOW random_page_cost", 1.5)
     assert (first.state / "pki/ca.crt").read_text() == (successor(second).state / "pki/ca.crt").read_text()
 
@@ -103,6 +105,10 @@ def a_cluster_is_upgraded_and_rolled_back(test):
     assert "was retired" in refusal(pgquorum("node", "start", "--data", first.data, check=False))
     assert "only with --confirm-data-loss" in refusal(roll_back(second, check=False))
     assert "Roll back the other nodes first" in refusal(roll_back(first, "--confirm-data-loss", check=False))
+    as_account(NEW_BINDIR / "pg_ctl", "-D", successor(witness).data, "stop")
+    moved = successor(witness).data.rename(witness.home / "moved")
+    assert "could both start" in refusal(roll_back(witness, "--confirm-data-loss", check=False))
+    moved.rename(successor(witness).data)
     for node in (witness, second, first):
         roll_back(node, "--confirm-data-loss")
     first.await_healthy(3)
