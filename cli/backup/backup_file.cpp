@@ -38,9 +38,10 @@ Result<uint64_t> CheckCanExport(Connection& connection) {
 }
 
 Status WriteBackup(const Installation& installation, const Connection& connection,
-                   uint64_t expected, const Secrets& secrets, std::ostream& file) {
+                   uint64_t expected, const Secrets& secrets, FileCipher cipher,
+                   std::ostream& file) {
   SealedWriter writer(file);
-  Status written = writer.Begin(secrets.passphrase);
+  Status written = writer.Begin(secrets.passphrase, cipher);
   ProgressLine line;
   uint64_t bytes = 0;
   Command command;
@@ -91,9 +92,12 @@ Result<Output> ExportBackup(const Arguments& arguments) {
     return SystemErrorErrno("could not create " + path.string());
   }
   CatchInterrupts();
+  const FileCipher cipher = arguments["encryption_algorithm"].text == "chacha20-poly1305"
+                                ? FileCipher::kChaCha20Poly1305
+                                : FileCipher::kAes256Gcm;
   std::ofstream file(path, std::ios::binary);
-  Status status =
-      WriteBackup(installation.value(), connection.value(), size.value(), secrets.value(), file);
+  Status status = WriteBackup(installation.value(), connection.value(), size.value(),
+                              secrets.value(), cipher, file);
   if (status.ok()) {
     status = fsync(fd) == 0 ? identity::SyncDirectory(path.parent_path())
                             : SystemErrorErrno("could not write " + path.string());

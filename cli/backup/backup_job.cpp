@@ -2,10 +2,12 @@
 #include <algorithm>
 #include <chrono>
 #include <csignal>
+#include <cstring>
 #include <fstream>
 #include <map>
 
 #include "cli/await.h"
+#include "cli/backup/outside_configuration.h"
 #include "cli/backup/work.h"
 #include "cli/console.h"
 #include "cli/node_config.h"
@@ -122,6 +124,9 @@ Status CopyFiles(const Work& work, const Catalog& catalog) {
                                                                         : "incr";
   const std::string conninfo = BackupConninfo(order);
   Status status = AwaitPrivileges(conninfo);
+  if (status.ok() && order.link.port == 0) {  // else ServeStandby() has done it
+    status = StageOutsideConfiguration(conninfo, order.data_directory);
+  }
   // It is missing if the archive is older than the repository.
   const fs::path history =
       fs::path(order.data_directory) / "pg_wal" / archive::HistoryFileName(order.timeline);
@@ -155,6 +160,10 @@ Status CopyFiles(const Work& work, const Catalog& catalog) {
     command.argv.insert(command.argv.end(),
                         {"--db-timeout=600000", "--protocol-timeout=604800",
                          std::string("--annotation=") + backup::kFusionNote + "=y"});
+  }
+  // Earlier releases have the option, but could fail to restore such a backup.
+  if (strverscmp(PgBackRest::Version().c_str(), "pgBackRest 2.55") >= 0) {
+    command.argv.emplace_back("--repo1-block");
   }
   Pacer pacer(order.bytes_per_second);
   if (order.bytes_per_second != 0) {
@@ -244,7 +253,8 @@ Status ServeStandby(const Work& work) {
   for (const auto& [name, value] : ConninfoEnvironment(BackupConninfo(order))) {
     command.environment.emplace_back(name, value);
   }
-  const Status status = AddLinkOptions(work, "--tls-server-", command);
+  Status status = StageOutsideConfiguration(BackupConninfo(order), order.data_directory);
+  status = status.ok() ? AddLinkOptions(work, "--tls-server-", command) : status;
   return status.ok() ? PgBackRest::Finish(command, "listen on pgquorum.backup_port").status()
                      : status;
 }

@@ -247,6 +247,9 @@ std::vector<Verb> BackupVerbs() {
           {no_wait, TextParameter("--output", "Write it to this new file"),
            TextParameter("--secrets", "Encrypt that with the file passphrase of this directory")
                .Needs("--output"),
+           TextParameter("--encryption-algorithm", "Its cipher (default: aes-256-gcm)")
+               .OneOf({"aes-256-gcm", "chacha20-poly1305"})
+               .Needs("--secrets"),
            FlagParameter("--include-wal", "A backup always has its WAL")},
           TakeFullBackup),
       ActionVerb("backup differential", "Back up the changes since the last full backup", {no_wait},

@@ -130,6 +130,13 @@ Result<PgBackRest> PgBackRest::Open(const std::string& location, const std::stri
   return status.ok() ? Result<PgBackRest>({config, repository.stanza, scratch}) : status;
 }
 
+std::string PgBackRest::Version() {
+  Command ask;
+  ask.argv = {"/usr/bin/env", "pgbackrest", "version"};
+  const Result<Outcome> version = Run(ask);
+  return version.ok() ? OneLine(version.value().out) : "pgBackRest";
+}
+
 Command PgBackRest::Prepare(const std::vector<std::string>& arguments) const {
   ForgetPgBackRestEnvironment();
   Command command;
@@ -156,11 +163,7 @@ Result<std::string> PgBackRest::Finish(const Command& command, const std::string
   }
   constexpr int kUnsupportedVersionExit = 46;
   if (outcome.value().exit_code == kUnsupportedVersionExit) {
-    Command ask;
-    ask.argv = {"/usr/bin/env", "pgbackrest", "version"};
-    const Result<Outcome> version = Run(ask);
-    return Status::Error("0A000", (version.ok() ? OneLine(version.value().out) : "pgBackRest") +
-                                      " is too old for this version of PostgreSQL")
+    return Status::Error("0A000", Version() + " is too old for this version of PostgreSQL")
         .WithDetail("PostgreSQL 16 needs pgBackRest 2.48, 17 needs 2.54, and 18 needs 2.57.")
         .WithHint("Install a newer one on every data node, or use pgquorum backup --output.");
   }

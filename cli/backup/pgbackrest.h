@@ -28,6 +28,9 @@ class PgBackRest {
   static Result<PgBackRest> Open(const std::string& location, const std::string& stanza,
                                  const Secrets& secrets, const fs::path& scratch);
 
+  // As in "pgBackRest 2.45".
+  static std::string Version();
+
   Command Prepare(const std::vector<std::string>& arguments) const;
   // Standard output. `what` completes "could not".
   static Result<std::string> Finish(const Command& command, const std::string& what);

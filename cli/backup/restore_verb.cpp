@@ -4,6 +4,7 @@
 #include <fstream>
 
 #include "cli/backup/backup_file.h"
+#include "cli/backup/outside_configuration.h"
 #include "cli/backup/progress_line.h"
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
@@ -77,14 +78,14 @@ Status CreateEmptyDirectory(const fs::path& path, UndoLog& undo) {
   return EnsurePrivateDirectory(path, owner, group);
 }
 
-// In Debian's layout they lie outside of the data directory, and so of the backup.
+// In Debian's layout they lie outside of the data directory. Their copies name the origin's paths.
 Status AddMissingConfiguration(const Installation& installation, const fs::path& data) {
   if (FindServerDirectory(data).ok()) {
     return Status::Ok();
   }
   Warn(
-      "the backup has no postgresql.conf and pg_hba.conf: add your settings and rules to the new "
-      "ones");
+      "the data directory has no postgresql.conf and pg_hba.conf: add your settings and rules to "
+      "the new ones");
   const Result<ControlData> control = ReadControlData(installation, data);
   if (!control.ok()) {
     return control.status();
@@ -121,6 +122,10 @@ Status SwitchOffOutwardWork(const fs::path& data) {
 }
 
 Status MakeOrdinaryServer(const Installation& installation, const fs::path& data) {
+  if (Exists(data / kOutsideConfiguration)) {
+    Warn("the configuration files from outside the data directory are in " +
+         (data / kOutsideConfiguration).string());
+  }
   Status status = RestoreNodeFiles(data);
   status = status.ok() ? AddMissingConfiguration(installation, data) : status;
   status = status.ok() && Exists(data / identity::kMarkerFile) ? DetachCopy(data) : status;
@@ -164,7 +169,8 @@ class Restorer {
     place_.workers = static_cast<uint32_t>(arguments["workers"].number);
   }
 
-  Result<Json> FromRepository(const backup::Target& target, const fs::path& scratch) {
+  Result<Json> FromRepository(backup::Target target, const fs::path& scratch) {
+    target.base = arguments_["backup"].text;
     const Result<PgBackRest> repository = PgBackRest::Open(
         arguments_["repository"].text, arguments_["stanza"].text, secrets_, scratch);
     const Result<backup::RecoveryPlan> plan =
@@ -190,6 +196,7 @@ class Restorer {
   Result<Json> FromFile(std::istream& file, uint64_t bytes, const fs::path& scratch) {
     Status status = Write(scratch, [&](AuxiliaryServer& server) {
       const Status unpacked = UnpackBackup(file, bytes, secrets_, place_.data, sink_);
+      RemoveQuietly(place_.data / kOutsideConfiguration, true);  // of some earlier backup
       return unpacked.ok() ? RecoverAlone(place_, server) : unpacked;
     });
     if (arguments_["dry_run"].flag) {
@@ -303,6 +310,9 @@ Verb RestoreVerb() {
            "--to",
            "latest, time:TIME, lsn:LSN, xid:XID, before-xid:XID, name:POINT or backup:LABEL")
            .Default("latest")
+           .Needs("--repository"),
+       TextParameter("--backup",
+                     "Label of the backup to start from (default: the newest that serves)")
            .Needs("--repository"),
        TextParameter("--tablespaces",
                      "Directory for the tablespaces (default: their original paths)")

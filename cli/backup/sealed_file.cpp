@@ -34,8 +34,8 @@ unsigned char* Unsigned(std::string& bytes) {
 }
 
 // In place; the tag is the end of `data`. The chunk's number is the nonce, and the key is the
-// file's own.
-bool Gcm(bool seal, std::string key, uint64_t number, std::string associated, std::string& data) {
+// file's own. `associated` begins with the header, which names the cipher.
+bool Aead(bool seal, std::string key, uint64_t number, std::string associated, std::string& data) {
   ByteWriter nonce_bytes;
   nonce_bytes.U64(number);
   nonce_bytes.U32(0);
@@ -46,25 +46,30 @@ bool Gcm(bool seal, std::string key, uint64_t number, std::string associated, st
   const int size = static_cast<int>(data.size() - kTagBytes);
   unsigned char* tag = Unsigned(data) + size;
   int written = 0;
+  const EVP_CIPHER* cipher =
+      FileCipher{associated[kSealedMagic.size()]} == FileCipher::kChaCha20Poly1305
+          ? EVP_chacha20_poly1305()
+          : EVP_aes_256_gcm();
   return context != nullptr &&
-         EVP_CipherInit_ex(context, EVP_aes_256_gcm(), nullptr, Unsigned(key), Unsigned(nonce),
+         EVP_CipherInit_ex(context, cipher, nullptr, Unsigned(key), Unsigned(nonce),
                            seal ? 1 : 0) == 1 &&
          EVP_CipherUpdate(context, nullptr, &written, Unsigned(associated),
                           static_cast<int>(associated.size())) == 1 &&
          EVP_CipherUpdate(context, Unsigned(data), &written, Unsigned(data), size) == 1 &&
-         (seal || EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_GCM_SET_TAG, kTagBytes, tag) == 1) &&
+         (seal || EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, kTagBytes, tag) == 1) &&
          EVP_CipherFinal_ex(context, tag, &written) == 1 &&
-         (!seal || EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_GCM_GET_TAG, kTagBytes, tag) == 1);
+         (!seal || EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, kTagBytes, tag) == 1);
 }
 
 }  // namespace
 
-Status SealedWriter::Begin(const std::string& passphrase) {
+Status SealedWriter::Begin(const std::string& passphrase, FileCipher cipher) {
   std::string salt(kSaltBytes, '\0');
   if (RAND_bytes(Unsigned(salt), kSaltBytes) != 1) {
     return SystemError("could not get random bytes");
   }
-  header_ = std::string(kSealedMagic) + (passphrase.empty() ? '\0' : '\1') + salt;
+  header_ =
+      std::string(kSealedMagic) + (passphrase.empty() ? '\0' : static_cast<char>(cipher)) + salt;
   const Result<std::string> key = KeyOfFile(passphrase, header_);
   key_ = key.ok() ? key.value() : "";
   out_ << header_;
@@ -97,7 +102,7 @@ Status SealedWriter::WriteChunk(std::string_view plain, bool last) {
   ByteWriter prefix;
   prefix.U32(static_cast<uint32_t>(data.size()));
   prefix.Bool(last);
-  if (!Gcm(true, key_, chunks_++, header_ + prefix.data(), data)) {
+  if (!Aead(true, key_, chunks_++, header_ + prefix.data(), data)) {
     return SystemError("could not encrypt the backup");
   }
   return out_ << prefix.data() << data << std::flush
@@ -142,7 +147,7 @@ Result<std::string> SealedReader::Read() {
   if (!plausible || data.size() != size) {
     return DamagedFile("It is truncated or damaged.");
   }
-  if (!Gcm(false, key_, chunks_++, header_ + prefix, data)) {
+  if (!Aead(false, key_, chunks_++, header_ + prefix, data)) {
     return DamagedFile(chunks_ == 1 ? "The passphrase is wrong, or the file is damaged."
                                     : "It is damaged.");
   }

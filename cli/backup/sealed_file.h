@@ -1,5 +1,5 @@
 // The file of `pgquorum backup full --output`: a byte stream in numbered chunks, each compressed
-// with Zstandard and sealed with AES-256-GCM (docs/design/0049-backup.md).
+// with Zstandard and sealed with an AEAD cipher (docs/design/0049-backup.md).
 #pragma once
 
 #include <cstdint>
@@ -12,12 +12,15 @@
 
 namespace pgquorum::cli {
 
+// As in the header of an encrypted file.
+enum class FileCipher : char { kAes256Gcm = 1, kChaCha20Poly1305 = 2 };
+
 class SealedWriter {
  public:
   explicit SealedWriter(std::ostream& out) : out_(out) {}
 
   // Without a passphrase anybody can read the file, and damage is still detected.
-  Status Begin(const std::string& passphrase);
+  Status Begin(const std::string& passphrase, FileCipher cipher = FileCipher::kAes256Gcm);
   Status Write(std::string_view bytes);
   // A file without this last chunk does not open.
   Status End();

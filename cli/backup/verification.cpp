@@ -1,6 +1,7 @@
 // The jobs that verify a backup.
 #include "cli/backup/recovery.h"
 #include "cli/backup/work.h"
+#include "cli/config_text.h"
 #include "cli/console.h"
 #include "cli/sql.h"
 #include "cluster/backup/pgbackrest_output.h"

@@ -11,10 +11,12 @@ namespace {
 
 constexpr std::size_t kHeaderBytes = 35;
 
-std::string Seal(const std::string& content, const std::string& passphrase) {
+std::string Seal(const std::string& content, const std::string& passphrase,
+                 FileCipher cipher = FileCipher::kAes256Gcm) {
   std::ostringstream file;
   SealedWriter writer(file);
-  EXPECT_TRUE(writer.Begin(passphrase).ok() && writer.Write(content).ok() && writer.End().ok());
+  EXPECT_TRUE(writer.Begin(passphrase, cipher).ok() && writer.Write(content).ok() &&
+              writer.End().ok());
   return file.str();
 }
 
@@ -41,6 +43,13 @@ TEST(SealedFile, OpensOnlyWithItsPassphrase) {
   EXPECT_EQ(Unseal(file, "Words"), "XX001");
   EXPECT_EQ(Unseal(file, ""), "22023");
   EXPECT_EQ(Unseal(Seal("forged", ""), "words"), "22023");
+}
+
+TEST(SealedFile, NamesItsCipher) {
+  std::string file = Seal("the rows", "words", FileCipher::kChaCha20Poly1305);
+  EXPECT_EQ(Unseal(file, "words"), "the rows");
+  file[file.find('\n') + 1] = static_cast<char>(FileCipher::kAes256Gcm);
+  EXPECT_EQ(Unseal(file, "words"), "XX001");
 }
 
 TEST(SealedFile, EveryChangeIsDetected) {

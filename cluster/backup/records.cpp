@@ -141,11 +141,15 @@ bool BackupState::CanRecoverLatest() const {
   return std::ranges::any_of(backups, &BackupSet::wal_open);
 }
 
+bool BackupState::IsPassedTestRestore(const Job& job) const {
+  return job.kind == JobKind::kTestRestore && job.state == JobState::kSucceeded && repository &&
+         job.repository == repository->id;
+}
+
 const Job* BackupState::LastTestRestore() const {
   const Job* last = nullptr;
   for (const auto& [id, job] : jobs) {
-    if (job.kind == JobKind::kTestRestore && job.state == JobState::kSucceeded && repository &&
-        job.repository == repository->id) {
+    if (IsPassedTestRestore(job)) {
       last = &job;
     }
   }

@@ -138,6 +138,7 @@ struct BackupState {
   bool CanRecoverLatest() const;
   // The newest that has succeeded, or null. It is kept: it shows how long a restore takes.
   const Job* LastTestRestore() const;
+  bool IsPassedTestRestore(const Job& job) const;
   Job NewJob(JobKind kind, std::string requested_by, int64_t now_us) const;
 };
 

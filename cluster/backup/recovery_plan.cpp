@@ -269,7 +269,14 @@ Result<RecoveryPlan> PlanRecovery(const Catalog& catalog, const Target& target,
     return Unreachable(catalog.backups.empty() ? "The repository has no backup."
                                                : "The archive lacks the WAL of every backup.");
   }
-  const Planner planner(catalog, read);
+  Catalog offered = catalog;
+  std::erase_if(offered.backups, [&](const BackupSet& one) {
+    return !target.base.empty() && (one.label != target.base || !one.restorable());
+  });
+  if (offered.backups.empty()) {
+    return Unreachable("The repository has no restorable backup \"" + target.base + "\".");
+  }
+  const Planner planner(offered, read);
   const std::string xid = std::to_string(target.xid);
   switch (target.kind) {
     case Target::Kind::kLatest:

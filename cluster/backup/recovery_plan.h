@@ -23,6 +23,7 @@ struct Target {
   int64_t time_us = 0;
   Lsn lsn;
   uint32_t xid = 0;
+  std::string base;  // the label of the backup to start from; empty: the newest that serves
 };
 
 // latest, time:..., lsn:... or scn:..., xid:..., before-xid:..., name:..., backup:...; 22023.

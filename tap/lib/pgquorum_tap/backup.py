@@ -38,13 +38,13 @@ def error_of(call, *arguments, **options):
     raise AssertionError(f"no error from {arguments}")
 
 
-def pgbackrest_fits():
-    needed = {15: 45, 16: 48, 17: 54, 18: 57}[major_version()]
+def pgbackrest_fits(minor=0):
+    needed = max(minor, {15: 45, 16: 48, 17: 54, 18: 57}[major_version()])
     return int(run("pgbackrest", "version").stdout.split(".")[1]) >= needed
 
 
-def require_pgbackrest():
-    if not pgbackrest_fits():
+def require_pgbackrest(minor=0):
+    if not pgbackrest_fits(minor):
         raise Unfit("pgBackRest is too old")
 
 

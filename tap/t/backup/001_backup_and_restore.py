@@ -55,6 +55,8 @@ def one_statement_starts_archive_and_backup(_, cluster):
         ("full", "succeeded", primary, None), ("verify restore", "succeeded", standby, None)]
     assert cluster.sql("SELECT pg_postmaster_start_time(), current_setting('archive_mode')") == [(started, "off")]
     assert cluster.value("SELECT system.configure_backup(%s)", (str(cluster.repository),)) == cluster.stanza
+    assert [cluster.value(f"SHOW {key}") for key in ("backup_dir", "encryption_enabled")] == [str(cluster.repository), "off"]
+    assert cluster.sql("SELECT status FROM system.dr_measurements WHERE scenario = 'restore'") == [("met",)]
     assert not list((cluster.nodes[standby].state / "backup").glob("*/data"))
     cluster.await_healthy()
 
@@ -84,6 +86,11 @@ def every_kind_of_target_is_reached_exactly(_, cluster):
                          (f"xid:{xid}", 4), ("name:it's 100% $HOME", 5)):
         assert cluster.restored(target, STEPS) == [(list(range(last + 1)),)], target
     assert [row["kind"] for row in cluster.from_repository("list")] == ["full", "incremental"]
+    full = cluster.value("SELECT parent FROM system.backups WHERE label = %s", (label,))
+    data, done = cluster.restore(f"xid:{xid}", "--backup", full, "--json")
+    assert json.loads(done.stdout)["backup"] == full and query_copy(data, cluster.account, STEPS) == [(list(range(5)),)]
+    for base, text in ((label, "No backup ends before"), ("none", "no restorable backup")):
+        assert text in cluster.restore(f"scn:{lsn}", "--backup", base, check=False)[1].stderr
     assert cluster.sql("SELECT is_open FROM system.recovery_windows") == [(True,)]
     mined = cluster.from_repository("mine", "--limit", "1000")  # autovacuum's ANALYZE commits too
     assert int(xid) in [row["xid"] for row in mined], (xid, mined)
@@ -168,6 +175,10 @@ def a_backup_file_is_sealed(_, cluster):
     write_secrets(secrets, cluster.account, passphrase="\ufeffcorrect horse\r\n")
     pgquorum(*restore, "--secrets", secrets)
     assert query_copy(data, cluster.account, STEPS) == [(list(range(7)),)]
+    file.unlink()
+    pgquorum(*export, "--encryption-algorithm", "chacha20-poly1305")
+    assert file.read_bytes().startswith(b"pgquorum backup 1\n\2")
+    pgquorum("restore", "--input", file, "--target", cluster.new_path(), "--secrets", secrets, "--dry-run")
 
 
 def backups_end_without_a_trace(_, cluster):

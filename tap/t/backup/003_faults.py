@@ -6,7 +6,7 @@ import time
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.archive import Archive, write_segment
-from pgquorum_tap.backup import BackedUp, error_of, own, query_copy, write_secrets
+from pgquorum_tap.backup import BackedUp, error_of, own, query_copy, require_pgbackrest, write_secrets
 from pgquorum_tap.cluster import NOT_YET, pgquorum, run
 
 ROWS = "SELECT array_agg(n ORDER BY n) FROM rows"
@@ -255,8 +255,38 @@ def random_targets_under_random_kills_give_a_prefix(test):
         assert cluster.restored(target, ROWS) == [(list(range(last + 1)) or None,)], target
 
 
+def a_repository_has_the_configuration_from_outside(test):
+    cluster = with_rows(test)
+    outside = cluster.home / "tuning.conf"
+    outside.write_text("work_mem = 5MB\n")
+    with open(cluster.nodes["node1"].data / "postgresql.conf", "a") as file:
+        file.write(f"include_if_exists '{outside}'\n")
+    cluster.configure()
+    outside.write_text("work_mem = 16MB\n")
+    cluster.sql("SELECT system.wait_job(system.backup())")
+    outside.unlink()
+    data, done = cluster.restore("latest")
+    kept = data / "pgquorum_configuration"
+    assert str(kept) in done.stderr
+    assert {path: path.read_text() for path in kept.rglob("*.conf")} == {kept / outside.relative_to("/"): "work_mem = 16MB\n"}
+
+
+def only_changed_blocks_are_stored(test):
+    require_pgbackrest(55)
+    cluster = with_rows(test, settings={"autovacuum": "off"})
+    cluster.sql("CREATE TABLE wide AS SELECT n, gen_random_uuid() FROM generate_series(1, 500000) n")
+    cluster.sql("VACUUM FREEZE")
+    cluster.configure()
+    cluster.sql("DELETE FROM wide WHERE n = 7")
+    cluster.backup()
+    (full,), (incremental,) = cluster.sql("SELECT stored_bytes FROM system.backups ORDER BY started_at")
+    assert incremental < full / 20, (full, incremental)
+    assert cluster.restored("latest", "SELECT count(*) FROM wide") == [(499999,)]
+
+
 main(damaged_wal_is_never_the_end, verification_finds_a_damaged_page_and_file, a_repository_that_is_away_raises_an_alert,
      a_gap_is_followed_by_a_backup, an_encrypted_repository_keeps_its_secret, retention_keeps_the_newest_and_what_is_pinned,
      the_schedule_runs_and_jobs_are_limited, a_copy_never_writes_into_a_live_tablespace, a_server_with_its_own_archive_keeps_it,
-     configuration_outside_the_data_directory_is_replaced, limits_may_rise_after_the_backup, a_file_refuses_fusion_tables,
+     configuration_outside_the_data_directory_is_replaced, a_repository_has_the_configuration_from_outside,
+     limits_may_rise_after_the_backup, only_changed_blocks_are_stored, a_file_refuses_fusion_tables,
      random_targets_under_random_kills_give_a_prefix)
