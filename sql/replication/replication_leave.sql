@@ -208,6 +208,7 @@ BEGIN
   DELETE FROM pgquorum_internal.replication_site;
   DELETE FROM pgquorum_internal.departed_site;
   DELETE FROM pgquorum_internal.site_region;
+  DELETE FROM pgquorum_internal.site_zone;
   DELETE FROM pgquorum_internal.ddl_history;
   DELETE FROM pgquorum_internal.replication_group;
 END

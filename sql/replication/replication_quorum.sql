@@ -6,6 +6,11 @@ CREATE TABLE pgquorum_internal.site_region (
   region text NOT NULL
 );
 
+CREATE TABLE pgquorum_internal.site_zone (
+  site_id integer PRIMARY KEY,
+  zone text NOT NULL
+);
+
 -- ---- what all sites know alike -------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.check_quorum(name text, value integer) RETURNS void
@@ -22,7 +27,8 @@ $$;
 CREATE FUNCTION pgquorum_internal.group_rules() RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object('write_quorum', write_quorum, 'read_quorum', read_quorum, 'folding', pgquorum_internal.folding_list(),
-    'regions', (SELECT coalesce(jsonb_object_agg(r.site_id, r.region), '{}') FROM pgquorum_internal.site_region r))
+    'regions', (SELECT coalesce(jsonb_object_agg(r.site_id, r.region), '{}') FROM pgquorum_internal.site_region r),
+    'zones', (SELECT coalesce(jsonb_object_agg(z.site_id, z.zone), '{}') FROM pgquorum_internal.site_zone z))
   FROM pgquorum_internal.replication_group
 $$;
 
@@ -35,6 +41,8 @@ BEGIN
   PERFORM pgquorum_internal.take_folding(rules -> 'folding', 0);
   DELETE FROM pgquorum_internal.site_region;
   INSERT INTO pgquorum_internal.site_region SELECT key::integer, value FROM jsonb_each_text(rules -> 'regions');
+  DELETE FROM pgquorum_internal.site_zone WHERE rules ? 'zones';  -- release 0.1.0 sends none
+  INSERT INTO pgquorum_internal.site_zone SELECT key::integer, value FROM jsonb_each_text(rules -> 'zones');
   RETURN 'taken';
 END
 $$;

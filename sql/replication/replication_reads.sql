@@ -1,38 +1,47 @@
 -- Multi-master: levels at which a session reads, and transactions of which one runs at a time in the whole group.
 
-CREATE FUNCTION system.set_site_region(group_name text, site_id integer, region text) RETURNS void
+-- `rule` is a key of group_rules() that maps sites to places.
+CREATE FUNCTION pgquorum_internal.place_site(group_name text, site integer, rule text, place text) RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group;
-  regions jsonb;
 BEGIN
   PERFORM pgquorum_internal.require_superuser();
   g := pgquorum_internal.own_group(group_name);
-  IF set_site_region.site_id <> ALL (pgquorum_internal.all_sites()) OR set_site_region.site_id IS NULL THEN
-    RAISE EXCEPTION 'there is no site %', coalesce(set_site_region.site_id::text, 'NULL') USING ERRCODE = '42704';
+  IF site <> ALL (pgquorum_internal.all_sites()) OR site IS NULL THEN
+    RAISE EXCEPTION 'there is no site %', coalesce(site::text, 'NULL') USING ERRCODE = '42704';
   END IF;
-  regions := (pgquorum_internal.group_rules() -> 'regions') - set_site_region.site_id::text;
-  IF region IS NOT NULL THEN
-    regions := regions || jsonb_build_object(set_site_region.site_id, region);
-  END IF;
-  PERFORM pgquorum_internal.agree_on_rules(g, jsonb_build_object('regions', regions));
+  PERFORM pgquorum_internal.agree_on_rules(g, jsonb_build_object(
+    rule, jsonb_strip_nulls(pgquorum_internal.group_rules() -> rule || jsonb_build_object(site, place))));
 END
 $$;
+
+CREATE FUNCTION system.set_site_zone(group_name text, site_id integer, zone text) RETURNS void
+LANGUAGE sql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT pgquorum_internal.place_site(group_name, site_id, 'zones', zone) $$;
+COMMENT ON FUNCTION system.set_site_zone(text, integer, text) IS
+  'sets the availability zone of a site, for pgquorum.write_sites; NULL: no zone. Applies at every site; all must be reachable';
+REVOKE ALL ON FUNCTION pgquorum_internal.place_site(text, integer, text, text), system.set_site_zone(text, integer, text) FROM PUBLIC;
+
+CREATE FUNCTION system.set_site_region(group_name text, site_id integer, region text) RETURNS void
+LANGUAGE sql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT pgquorum_internal.place_site(group_name, site_id, 'regions', region) $$;
 COMMENT ON FUNCTION system.set_site_region(text, integer, text) IS
   'sets the region of a site, for reads at level regional; NULL: no region. Applies at every site; all must be reachable';
 
--- Numbers of the other sites that a list of numbers and regions names.
+-- Numbers of the other sites that a list of numbers, regions and zones names.
 CREATE FUNCTION pgquorum_internal.named_sites(names text) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   wanted text;
+  named integer[];
   found integer[] := '{}';
   known integer[] := pgquorum_internal.all_sites();
 BEGIN
   FOR wanted IN SELECT btrim(n) FROM string_to_table(names, ',') n LOOP
-    found := found || ARRAY(SELECT s FROM unnest(known) s WHERE s::text = wanted
-                            UNION SELECT site_id FROM pgquorum_internal.site_region WHERE region = wanted);
-    IF NOT EXISTS (SELECT FROM unnest(known) s LEFT JOIN pgquorum_internal.site_region r ON r.site_id = s WHERE wanted IN (s::text, r.region)) THEN
+    named := ARRAY(SELECT site_id FROM system.replication_regions WHERE wanted IN (site_id::text, region, zone));
+    found := found || named;
+    IF NOT named && known THEN
       RAISE EXCEPTION 'the group has no site and no region "%"', wanted USING ERRCODE = '42704',
         HINT = 'pgquorum.write_sites names them; system.replication_regions shows them.';
     END IF;
@@ -223,9 +232,9 @@ COMMENT ON FUNCTION system.begin_strong(text, interval) IS
   'writes of earlier ones';
 
 CREATE VIEW system.replication_regions AS
-SELECT s.site_id, r.region
+SELECT s.site_id, r.region, z.zone
 FROM (SELECT site_id FROM pgquorum_internal.replication_group UNION ALL SELECT site_id FROM pgquorum_internal.replication_site) s
-     LEFT JOIN pgquorum_internal.site_region r USING (site_id);
+     LEFT JOIN pgquorum_internal.site_region r USING (site_id) LEFT JOIN pgquorum_internal.site_zone z USING (site_id);
 COMMENT ON VIEW system.replication_regions IS 'where the sites of the group are, for reads at level regional';
 
 REVOKE ALL ON system.replication_regions FROM PUBLIC;

@@ -89,6 +89,8 @@ struct Decoder {
 
   Compression compression = Compression::kZstd;  // settings
   std::size_t batch_bytes = 0;
+  int64_t batch_changes = 0;  // 0: no limit
+  int64_t changes = 0;        // in `records`
   uint64_t spool_bytes = 0;
   long batch_timeout_ms = 0;
 };
@@ -101,6 +103,7 @@ void ReadSettings() {
                                                                         : Compression::kNone;
   g_decoder->batch_bytes =
       static_cast<std::size_t>(NumberSetting("pgquorum.replication_batch_size")) * 1024;
+  g_decoder->batch_changes = NumberSetting("pgquorum.replication_batch_changes");
   g_decoder->batch_timeout_ms = NumberSetting("pgquorum.replication_batch_timeout");
 }
 
@@ -265,6 +268,7 @@ void CloseBatch(XLogRecPtr to, bool unfinished) {
   ++g_decoder->sequence;
   g_decoder->unsynced = true;
   g_decoder->records.clear();
+  g_decoder->changes = 0;
   ReleaseIfLarge(g_decoder->records);
   ReleaseIfLarge(g_decoder->batch);
   g_decoder->continues = unfinished;
@@ -289,7 +293,12 @@ void Write(LogicalDecodingContext* context, XLogRecPtr, TransactionId, bool) {
     AddToBatch({context->out->data, static_cast<std::size_t>(context->out->len)},
                g_decoder->records);
   });
-  if (EndsWithRow() && g_decoder->records.size() >= g_decoder->batch_bytes) {
+  if (!EndsWithRow()) {
+    return;
+  }
+  ++g_decoder->changes;
+  if (g_decoder->records.size() >= g_decoder->batch_bytes ||
+      (g_decoder->batch_changes != 0 && g_decoder->changes >= g_decoder->batch_changes)) {
     CloseBatch(EndOfTransaction(), true);
   }
 }

@@ -46,21 +46,24 @@ def quorums_of_writes_and_reads_meet(_test, sites):
 
 
 def a_write_for_chosen_sites(_test, sites):
-    """The commit returns when the sites have it that the transaction names, by number or region."""
+    """The commit returns when the sites have it that the transaction names, by number, region or zone."""
     before = sites.at("node1", "SELECT quorum_writes, quorum_writes_missed FROM system.replication_totals")[0]
+    sites.at("node2", "SELECT system.set_site_zone(name, 3, 'az-1b') FROM system.replication_groups WHERE created_at < now()")
+    assert sites.at("node1", "SELECT * FROM system.replication_regions WHERE zone <> ''") == [(3, "west", "az-1b")]
     holder = held(sites, "node3")
     insert = "SET pgquorum.write_quorum_timeout = '%s'; SET pgquorum.write_sites = '%s'; INSERT INTO t VALUES (%s, 0)"
     assert sites.notices("node1", insert % ("1h", "2", 90)) == ""
     assert sites.value("SELECT count(*) FROM t WHERE id = 90", node="node2") == 1
     assert sites.notices("node1", insert % ("1h", "1, east", 91)) == ""
     assert "write_sites names" in sites.notices("node1", insert % ("300ms", "west", 92))
+    assert "write_sites names" in sites.notices("node1", insert % ("300ms", "az-1b", 94))
     sites.refused("node1", insert % ("1h", "north", 93), "42704", "north")
     sites.refused("node1", insert % ("1h", "4", 93), "42704", '"4"')
     holder.close()
     assert sites.notices("node1", insert % ("1h", "west,east", 93)) == ""
     assert sites.value("SELECT count(*) FROM t WHERE id = 93", node="node3") == 1
     after = sites.at("node1", "SELECT quorum_writes, quorum_writes_missed FROM system.replication_totals")[0]
-    assert (after[0] - before[0], after[1] - before[1]) == (3, 1), (before, after)
+    assert (after[0] - before[0], after[1] - before[1]) == (3, 2), (before, after)
     sites.at("node1", "DELETE FROM t WHERE id >= 90")
     sites.settle("t")
 

@@ -130,17 +130,19 @@ def compress(sites, method):
 
 def changes_are_compressed(test, sites):
     sizes = {}
-    for method in ("none", "lz4", "zstd"):
+    for method, rows in (("zstd", 5), ("none", 0), ("lz4", 0), ("zstd", 0)):
+        sites.at("node1", f"ALTER SYSTEM SET batch_size = {rows}")
         compress(sites, method)
         before = peer(sites, "sent_bytes")
         sites.at("node1", "INSERT INTO t SELECT i, 'row number ' || i FROM generate_series(1, 20000) i")
         sites.settle("t")
         wait_for(lambda was=before: peer(sites, "sent_bytes") > was, "it is counted")
-        sizes[method] = peer(sites, "sent_bytes") - before
+        sizes["small batches" if rows else method] = peer(sites, "sent_bytes") - before
         sites.at("node1", "DELETE FROM t")
         sites.settle("t")
     test.note(f"bytes for 20000 rows: {sizes}")
     assert sizes["zstd"] < 0.3 * sizes["none"] and sizes["lz4"] < 0.5 * sizes["none"], sizes
+    assert sizes["small batches"] > 2 * sizes["zstd"], sizes
 
 
 def a_change_waits_for_others_to_fill_its_batch(_test, sites):
