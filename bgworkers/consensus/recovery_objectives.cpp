@@ -17,39 +17,44 @@ void SetDuration(Objective& objective, int64_t began_us, int64_t finished_us) {
   objective.measured_at_us = finished_us;
 }
 
-// Empty for a restart, and for a cluster's giving way: the one that took over has measured that.
-std::string_view ScenarioOf(const failover::ClusterState& cluster, failover::NodeId from,
-                            failover::NodeId to) {
+// Null for a restart, and for a cluster's giving way: the one that took over has measured that.
+const char* ScenarioOf(const failover::ClusterState& cluster, failover::NodeId from,
+                       failover::NodeId to) {
   if (from == to || IsPartnerNode(to)) {
-    return "";
+    return nullptr;
   }
   return IsPartnerNode(from) ? "cluster" : IsRemote(cluster, from, to) ? "region" : "node";
 }
 
-// The last such change of the primary, with the attempts before it.
-Objective FailoverTime(const failover::ClusterState& cluster, const char* scenario) {
-  Objective time{"rto", scenario, cluster.settings().rto_target, cluster.settings().rto_max};
+Objective RecoveryTime(const failover::ClusterState& cluster, const char* scenario) {
+  return {"rto", scenario, cluster.settings().rto_target, cluster.settings().rto_max};
+}
+
+// Each change of the primary counts with the attempts before it.
+void AddFailoverTimes(const failover::ClusterState& cluster, std::vector<Objective>& times) {
   const failover::HistoryEntry* first = nullptr;
   for (const failover::HistoryEntry& entry : cluster.history()) {
     first = first == nullptr ? &entry : first;
     if (entry.outcome != failover::RequestOutcome::kDone) {
       continue;
     }
-    if (ScenarioOf(cluster, first->from, entry.to) == scenario) {
-      SetDuration(time, first->outage_began_us, entry.finished_us);
+    if (const char* scenario = ScenarioOf(cluster, first->from, entry.to)) {
+      times.push_back(RecoveryTime(cluster, scenario));
+      times.back().epoch = entry.epoch;
+      SetDuration(times.back(), first->outage_began_us, entry.finished_us);
     }
     first = nullptr;
   }
-  return time;
 }
 
-Objective RestoreTime(const failover::ClusterState& cluster) {
-  Objective time{"rto", "restore", cluster.settings().rto_target, cluster.settings().rto_max};
+void AddRestoreTimes(const failover::ClusterState& cluster, std::vector<Objective>& times) {
   const backup::BackupState backups(cluster.records());
-  if (const backup::Job* job = backups.LastTestRestore()) {
-    SetDuration(time, job->started_us, job->finished_us);
+  for (const auto& [id, job] : backups.jobs) {
+    if (backups.IsPassedTestRestore(job)) {
+      times.push_back(RecoveryTime(cluster, "restore"));
+      SetDuration(times.back(), job.started_us, job.finished_us);
+    }
   }
-  return time;
 }
 
 // What the loss of the primary's region would lose now.
@@ -105,23 +110,39 @@ int64_t DrillIntervalUs(const failover::Settings& settings) {
   return static_cast<int64_t>(settings.test_frequency_days * backup::kDayUs);
 }
 
+std::vector<Objective> RecoveryTimes(const failover::ClusterState& cluster) {
+  std::vector<Objective> times;
+  AddFailoverTimes(cluster, times);
+  AddRestoreTimes(cluster, times);
+  for (Objective& time : times) {
+    time.status = ObjectiveStatus(time, 0);
+  }
+  return times;
+}
+
 std::vector<Objective> JudgeObjectives(const NodeState& state) {
   const failover::ClusterState& cluster = state.cluster;
   const int64_t now_us = UnixMicroseconds();
-  std::vector<Objective> objectives = {FailoverTime(cluster, "node")};
+  const auto latest = [&, times = RecoveryTimes(cluster)](const char* scenario) {
+    const auto found = std::find_if(times.rbegin(), times.rend(), [&](const Objective& time) {
+      return time.scenario == std::string_view(scenario);
+    });
+    return found == times.rend() ? RecoveryTime(cluster, scenario) : *found;
+  };
+  std::vector<Objective> objectives = {latest("node")};
   if (cluster.paired()) {
     const std::optional<failover::TimeNs> lag = JudgePair(state).lag;
     const failover::Settings& settings = cluster.settings();
-    objectives.push_back(FailoverTime(cluster, "cluster"));
+    objectives.push_back(latest("cluster"));
     objectives.push_back(
         {"rpo", "cluster", settings.rpo_target, settings.rpo_max, lag, lag ? now_us : 0});
   }
   if (cluster.settings().multi_region()) {
-    objectives.push_back(FailoverTime(cluster, "region"));
+    objectives.push_back(latest("region"));
     objectives.push_back(RegionRecoveryPoint(state, now_us));
   }
   if (backup::ReadRepository(cluster.records())) {
-    objectives.push_back(RestoreTime(cluster));
+    objectives.push_back(latest("restore"));
   }
   if (archive::ReadProgress(cluster.records())) {
     objectives.push_back(ArchiveRecoveryPoint(state, now_us));

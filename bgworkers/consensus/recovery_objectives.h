@@ -18,6 +18,7 @@ struct Objective {
   std::optional<failover::TimeNs> measured = {};
   int64_t measured_at_us = 0;
   std::string status = {};
+  failover::Epoch epoch = {};  // of a change of the primary
 };
 
 // The primary's topic: the age of the oldest commit that the archive lacks, in seconds.
@@ -27,6 +28,9 @@ std::optional<failover::TimeNs> ReportedArchiveLag(const NodeState& state);
 
 // Zero: there are no drills.
 int64_t DrillIntervalUs(const failover::Settings& settings);
+
+// All that the cluster remembers; the oldest of each scenario comes first.
+std::vector<Objective> RecoveryTimes(const failover::ClusterState& cluster);
 
 // Those of regions, restores and the archive only where the cluster has them.
 std::vector<Objective> JudgeObjectives(const NodeState& state);

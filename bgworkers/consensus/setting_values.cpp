@@ -6,6 +6,7 @@
 #include <span>
 #include <utility>
 
+#include "bgworkers/consensus/cluster_facts.h"
 #include "cluster/failover/setting_names.h"
 #include "cluster/raft_options.h"
 
@@ -97,38 +98,6 @@ class ShownSettingsWriter {
   std::string text_;
 };
 
-void AddMemberFacts(const NodeState& state, ShownSettingsWriter& shown) {
-  const auto address = [](const std::string& host, uint16_t port) {
-    return (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":" +
-           std::to_string(port);
-  };
-  std::string peers;
-  std::string standbys;
-  for (const auto& [id, member] : state.cluster.members()) {
-    const failover::MemberInfo& info = member.info;
-    if (id == state.self) {
-      shown.Add("node_id", info.name);
-      shown.Add("node_address", address(info.listen_host, info.listen_port));
-      shown.Add("raft_address", address(info.raft_host, info.raft_port));
-      shown.Add("raft_port", std::to_string(info.raft_port));
-    } else {
-      peers += (peers.empty() ? "" : ",") + address(info.raft_host, info.raft_port);
-    }
-    if (id == state.cluster.appointment().node) {
-      shown.Add("primary_host", info.listen_host);
-      shown.Add("primary_port", std::to_string(info.listen_port));
-    } else if (member.data()) {
-      standbys += (standbys.empty() ? "" : ",") + address(info.listen_host, info.listen_port);
-    }
-  }
-  shown.Add("node_count",
-            std::to_string(std::ranges::count_if(
-                state.cluster.members(), [](const auto& entry) { return entry.second.data(); })));
-  shown.Add("peers", peers);
-  shown.Add("standby_nodes", standbys);
-  shown.Add("replication_user", "pgquorum_replicator");
-}
-
 }  // namespace
 
 const raft_settings::Values& OwnRaftSettings() {
@@ -184,7 +153,9 @@ void PublishSettings(const NodeState& state) {
       shown.Add(name.name, "on");
     }
   }
-  AddMemberFacts(state, shown);
+  for (const auto& [name, value] : ClusterFacts(state.cluster, state.self)) {
+    shown.Add(name, value);
+  }
   const auto padded = std::make_unique<shared::ShownSettings>();
   shown.text().copy(padded->data(), padded->size());
   shmem::SettingsMemory().shown.Publish(*padded);

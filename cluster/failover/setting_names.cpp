@@ -28,8 +28,12 @@ constexpr std::string_view kOnTheStorage =
     "The files registry and votes lie in shared_storage_path, which they identify and guard.";
 
 constexpr auto kClusterNames = std::to_array<DocumentedName>({
+    {"batch_size", NameKind::kParameter, "pgquorum.replication_batch_changes"},
+    {"batch_timeout", NameKind::kParameter, "pgquorum.replication_batch_timeout"},
+    {"default_consistency", NameKind::kParameter, "pgquorum.read_level"},
     {"distributed_query", NameKind::kParameter, "pgquorum.distributed_query"},
     {"distributed_query_threshold", NameKind::kParameter, "pgquorum.distributed_query_threshold"},
+    {"enable_encryption", NameKind::kParameter, "pgquorum.tls"},
     {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
     {"parallel_workers", NameKind::kParameter, "max_parallel_workers_per_gather"},
     {"read_from_leader", NameKind::kParameter, "pgquorum.read_from_leader"},
@@ -54,16 +58,18 @@ constexpr auto kClusterNames = std::to_array<DocumentedName>({
     {"primary_port", NameKind::kShown, kNewPrimary},
     {"raft_address", NameKind::kShown, kNewAddress},
     {"raft_port", NameKind::kShown, kNewAddress},
+    {"replication_factor", NameKind::kShown,
+     "Each data node of a cluster or shard group is a copy: add or remove nodes."},
     {"replication_user", NameKind::kShown, kByCertificate},
     {"standby_nodes", NameKind::kShown, kNewMembers},
 
     {"ca_cert_path", NameKind::kElsewhere, kPkiFiles},
+    {"conflict_resolution", NameKind::kElsewhere,
+     "Give conflict_strategy to system.create_replication_group() or "
+     "system.add_replicated_table()."},
     {"encryption_algorithm", NameKind::kElsewhere,
-     "Choose the cipher in OpenSSL's configuration; see deploy/openssl."},
-    {"geo_replication", NameKind::kElsewhere, "Set ha_mode to multi_region."},
-    {"max_backup_rate_mbps", NameKind::kElsewhere, "Set backup_max_rate, as in '500MB'."},
-    {"replication_factor", NameKind::kElsewhere,
-     "Each data node of a cluster or shard group is a copy: add or remove nodes."},
+     "OpenSSL's configuration chooses that of TLS (deploy/openssl), and --encryption-algorithm "
+     "that of a backup file."},
     {kReplicationPassword, NameKind::kElsewhere, kByCertificate},
     {"tls_cert_path", NameKind::kElsewhere, kPkiFiles},
     {"tls_key_path", NameKind::kElsewhere, kPkiFiles},
@@ -105,6 +111,8 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
     {"enable_automatic_recovery", NameKind::kAlwaysOn, "The other instances recover a dead one."},
 
     {"node_count", NameKind::kShown, kNewMembers},
+    {"rac.cluster_name", NameKind::kShown,
+     "A cluster keeps the name that it was made with (--cluster)."},
 
     {"ocr_location", NameKind::kElsewhere, kOnTheStorage},
     {"quorum_percentage", NameKind::kElsewhere,
@@ -114,9 +122,32 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
     {"rdma_enabled", NameKind::kPlanned, "an RDMA transport", 1, "off"},
 });
 
+constexpr std::string_view kNewRepository = "Call system.configure_backup().";
+constexpr std::string_view kNewSite =
+    "Use system.add_region(), or \"pgquorum dr init\" for a standby cluster.";
+constexpr std::string_view kNewPrimarySite = "Use \"pgquorum dr switchover\".";
+
+constexpr auto kRecoveryNames = std::to_array<DocumentedName>({
+    {"backup_dir", NameKind::kShown, kNewRepository, 1, nullptr, true},
+    {"encryption_enabled", NameKind::kShown, kNewRepository, 1, nullptr, true},
+    {"key_derivation", NameKind::kShown, "Keys are always derived with Argon2id.", 1, "argon2"},
+
+    {"dr_endpoint", NameKind::kShown, kNewSite},
+    {"dr_region", NameKind::kShown, kNewSite},
+    {"geo_replication.mode", NameKind::kShown, kNewPrimarySite},
+    {"local_dc", NameKind::kShown, kNewSite},
+    {"primary_address", NameKind::kShown, kNewPrimarySite},
+    {"primary_endpoint", NameKind::kShown, kNewPrimarySite},
+    {"primary_region", NameKind::kShown, kNewPrimarySite},
+    {"standby_address", NameKind::kShown, kNewSite},
+    {"standby_name", NameKind::kShown, kNewSite},
+});
+
 constexpr auto kDocumentedNames = [] {
-  std::array<DocumentedName, kClusterNames.size() + kFusionNames.size()> all{};
-  std::ranges::copy(kFusionNames, std::ranges::copy(kClusterNames, all.begin()).out);
+  std::array<DocumentedName, kClusterNames.size() + kFusionNames.size() + kRecoveryNames.size()>
+      all{};
+  auto* end = std::ranges::copy(kClusterNames, all.begin()).out;
+  std::ranges::copy(kRecoveryNames, std::ranges::copy(kFusionNames, end).out);
   return all;
 }();
 

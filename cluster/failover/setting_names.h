@@ -27,6 +27,7 @@ struct DocumentedName {
   std::string_view text;
   double scale = 1;  // kParameter: from a number without a unit to the parameter's own
   const char* in_force = nullptr;  // of another kind: the one value that is accepted
+  bool restricted = false;         // kShown: only to roles that may read all settings
 };
 
 std::span<const DocumentedName> DocumentedNames();

@@ -217,6 +217,19 @@ void AlterPreferredStandbys(AlterSystemStmt* statement, bool top_level) {
   }
 }
 
+void AlterRegion(AlterSystemStmt* statement, const char* region, bool top_level) {
+  RequireAlterSystem(statement, commit_gate::IsAdministrator(), "members of pgquorum_admin",
+                     top_level);
+  const char* nodes = NewValue(statement);
+  char answer = '\0';
+  pg::ErrorText error = {};
+  if (!shmem::Call(CommandRequest("set_region",
+                                  {{"name", region}, {"nodes", nodes == nullptr ? "" : nodes}}),
+                   &answer, sizeof(answer), &error)) {
+    pg::Raise(error);
+  }
+}
+
 bool IsSharedParameter(const char* name) {
   constexpr std::array kShared = {"wal_compression", kSendBufferSize, "pgquorum.distributed_query",
                                   "pgquorum.distributed_query_threshold"};

@@ -23,4 +23,7 @@ bool AlterSharedParameter(AlterSystemStmt* statement, bool top_level);
 // Notes an ALTER SYSTEM that has changed this node's postgresql.auto.conf, if the worker runs.
 void AuditLocalChange(AlterSystemStmt* statement);
 
+// cluster.regions.NAME: the nodes of that region.
+void AlterRegion(AlterSystemStmt* statement, const char* region, bool top_level);
+
 }  // namespace pgquorum::hooks::cluster_settings

@@ -144,6 +144,11 @@ bool Handle(Node* statement, bool top_level) {
   if (name == nullptr) {
     return false;
   }
+  if (constexpr std::string_view kRegions = "cluster.regions.";
+      std::string_view(name).starts_with(kRegions)) {
+    hooks::cluster_settings::AlterRegion(alter, name + kRegions.size(), top_level);
+    return true;
+  }
   const hooks::setting_names::Target target = hooks::setting_names::Resolve(name);
   if (target.parameter != nullptr) {
     return OnMember() && HandleParameter(alter, top_level);

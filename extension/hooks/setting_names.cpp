@@ -18,6 +18,7 @@ extern "C" {
 #include <array>
 #include <utility>
 
+#include "extension/hooks/configuration_keys.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 
@@ -68,6 +69,9 @@ const char* PublishedValue(const char* name) {
 
 // Must not raise: pg_settings calls it for every role, although it lists no mirror.
 const char* ShowMirror(const Mirror& mirror) {
+  if (const ConfigurationKey* key = FindConfigurationKey(mirror.name)) {
+    return ShowKey(*key);
+  }
   if (mirror.parameter == nullptr) {
     return MyProc == nullptr ? "" : PublishedValue(WithoutPrefix(mirror.name));
   }
@@ -239,8 +243,11 @@ void DefineMirrors(bool member) {
       DefineMirror(name.name, parameter, (parameter->flags & GUC_SUPERUSER_ONLY) != 0);
     } else if (member && (name.kind == DocumentedName::Kind::kAlwaysOn ||
                           name.kind == DocumentedName::Kind::kShown)) {
-      DefineMirror(name.name, nullptr, false);
+      DefineMirror(name.name, nullptr, name.restricted);
     }
+  }
+  for (const ConfigurationKey& key : ConfigurationKeys()) {
+    DefineMirror(key.name, nullptr, false);
   }
 }
 
@@ -248,7 +255,8 @@ Target Resolve(const char* name) {
   const char* lower = asc_tolower(name, strlen(name));
   const char* bare = WithoutPrefix(lower);
   // Another extension's, whether it is loaded or not.
-  if (strchr(bare, '.') != nullptr || RealParameter(name) != nullptr) {
+  if ((strchr(bare, '.') != nullptr && failover::FindDocumentedName(bare) == nullptr) ||
+      RealParameter(name) != nullptr) {
     return {.parameter = name};
   }
   const char* prefixed = WithPrefix(bare);
@@ -278,12 +286,27 @@ bool IsInForce(const DocumentedName& name, VariableSetStmt* set) {
   if (bool on = false; parse_bool(value, &on)) {
     value = on ? "on" : "off";
   }
-  return strcmp(value, present) == 0;
+  return pg_strcasecmp(value, present) == 0;
 }
 
 void CheckDocumented(const DocumentedName& name, VariableSetStmt* set) {
   const bool unchanged = set->kind != VAR_SET_VALUE || IsInForce(name, set);
   pg::Boundary([&] { return failover::CheckDocumentedName(name, unchanged); });
+}
+
+List* Expand(PlannedStmt* statement) {
+  VariableSetStmt* set = SetClauseOf(statement->utilityStmt);
+  const ConfigurationKey* key = set == nullptr || set->name == nullptr
+                                    ? nullptr
+                                    : FindConfigurationKey(WithoutPrefix(set->name));
+  const List* clauses = key == nullptr ? NIL : ExpandKey(*key, set);
+  List* statements = NIL;
+  for (int i = 0; i < list_length(clauses); ++i) {
+    auto* copy = static_cast<PlannedStmt*>(copyObjectImpl(statement));
+    *SetClauseOf(copy->utilityStmt) = *list_nth_node(VariableSetStmt, clauses, i);
+    statements = lappend(statements, copy);
+  }
+  return statements;
 }
 
 PlannedStmt* Translate(PlannedStmt* statement) {

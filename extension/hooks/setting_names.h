@@ -28,6 +28,9 @@ Target Resolve(const char* name);
 // Raises unless `set` leaves the documented name as it is.
 void CheckDocumented(const failover::DocumentedName& name, VariableSetStmt* set);
 
+// The PlannedStmts to run in place of one that sets a ConfigurationKey; NIL for any other.
+List* Expand(PlannedStmt* statement);
+
 // For SET, RESET and ALTER ROLE, DATABASE or SYSTEM: a copy that names the server's parameter, if
 // the statement has another name for it. Raises for the cluster's settings outside ALTER SYSTEM.
 PlannedStmt* Translate(PlannedStmt* statement);

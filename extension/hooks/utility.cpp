@@ -87,6 +87,13 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
   if (router::server::BeforeUtility(statement->utilityStmt)) {
     return;
   }
+  if (const List* parts = setting_names::Expand(statement)) {
+    for (int i = 0; i < list_length(parts); ++i) {
+      OnUtility(list_nth_node(PlannedStmt, parts, i), query, false, context, params, environment,
+                dest, completion);
+    }
+    return;
+  }
   statement = setting_names::Translate(statement);
   auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
   UtilityCall call = {next,   statement,   query, read_only_tree, context,

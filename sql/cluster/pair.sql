@@ -10,10 +10,12 @@ RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum
 COMMENT ON FUNCTION system.dr_switchover(text, interval, boolean) IS
   'makes the standby cluster (NULL: this one) the primary, without loss; on the old primary it returns NULL, and the session ends';
 
-CREATE FUNCTION system.dr_promote(force boolean DEFAULT false, timeout interval DEFAULT '120 seconds', dry_run boolean DEFAULT false)
+CREATE FUNCTION system.dr_promote(force boolean DEFAULT false, timeout interval DEFAULT '120 seconds', dry_run boolean DEFAULT false,
+                                  unreachable_for interval DEFAULT NULL)
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
-COMMENT ON FUNCTION system.dr_promote(boolean, interval, boolean) IS
-  'makes this cluster the primary: by a switchover while the other takes writes, and otherwise only with force';
+COMMENT ON FUNCTION system.dr_promote(boolean, interval, boolean, interval) IS
+  'makes this cluster the primary: by a switchover while the other takes writes, and otherwise only with force; '
+  'with unreachable_for, only after so long a silence of the other';
 
 CREATE FUNCTION system.dr_reinstate(dry_run boolean DEFAULT false)
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
@@ -52,9 +54,9 @@ COMMENT ON COLUMN system.dr_status.last_failure IS 'why the last switchover left
 COMMENT ON COLUMN system.dr_status.last_replayed_commit IS 'on this node';
 
 REVOKE ALL ON FUNCTION system.dr_token(interval), system.dr_switchover(text, interval, boolean),
-  system.dr_promote(boolean, interval, boolean), system.dr_reinstate(boolean), system.dr_resume(boolean, interval),
+  system.dr_promote(boolean, interval, boolean, interval), system.dr_reinstate(boolean), system.dr_resume(boolean, interval),
   system.dr_detach(boolean), pgquorum_internal.dr_status() FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION system.dr_token(interval), system.dr_promote(boolean, interval, boolean), system.dr_reinstate(boolean),
+GRANT EXECUTE ON FUNCTION system.dr_token(interval), system.dr_promote(boolean, interval, boolean, interval), system.dr_reinstate(boolean),
   system.dr_resume(boolean, interval), system.dr_detach(boolean) TO pgquorum_admin;
 GRANT EXECUTE ON FUNCTION system.dr_switchover(text, interval, boolean) TO pgquorum_operator;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.dr_status() TO pgquorum_monitor;

@@ -87,15 +87,34 @@ COMMENT ON VIEW system.lost_transactions IS 'the commits that this node gave up 
 COMMENT ON COLUMN system.lost_transactions.epoch IS 'in which the node was rewound';
 COMMENT ON COLUMN system.lost_transactions.wal_directory IS 'on this node; it keeps their WAL for pg_waldump';
 
+CREATE FUNCTION pgquorum_internal.recovery_times(
+  OUT scenario text, OUT status text, OUT measured interval, OUT measured_at timestamptz, OUT epoch bigint)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
+COMMENT ON FUNCTION pgquorum_internal.recovery_times() IS 'the rto rows of system.dr_measurements';
+
+CREATE VIEW system.dr_measurements AS
+SELECT 'rto' AS objective, scenario, status, measured, measured_at, epoch FROM pgquorum_internal.recovery_times()
+UNION ALL
+SELECT 'rpo', 'rewind',
+       CASE WHEN span > current_setting('pgquorum.rpo_max')::interval THEN 'violated'
+            WHEN span > current_setting('pgquorum.rpo_target')::interval THEN 'missed' ELSE 'met' END,
+       span, last_commit, epoch
+FROM (SELECT epoch, max(committed_at) - min(committed_at) AS span, max(committed_at) AS last_commit
+      FROM pgquorum_internal.lost_transactions() GROUP BY epoch) loss;
+COMMENT ON VIEW system.dr_measurements IS 'past recovery times (rto), and the spans of commits that this node has lost (rpo)';
+COMMENT ON COLUMN system.dr_measurements.scenario IS 'node, region, cluster or restore; rewind for a loss';
+COMMENT ON COLUMN system.dr_measurements.status IS 'met, missed or violated, by the present objectives';
+COMMENT ON COLUMN system.dr_measurements.epoch IS 'as in system.failover_history or system.lost_transactions; NULL for a restore';
+
 REVOKE ALL ON FUNCTION system.add_region(text, text[]), system.alter_region(text, text[]), system.drop_region(text),
   pgquorum_internal.region_failover_summary(text, boolean, boolean), system.plan_region_failover(text, boolean),
   system.failover_region(text, boolean, interval, boolean), pgquorum_internal.regions(), pgquorum_internal.dr_objectives(),
-  pgquorum_internal.lost_transactions() FROM PUBLIC;
+  pgquorum_internal.lost_transactions(), pgquorum_internal.recovery_times() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.add_region(text, text[]), system.alter_region(text, text[]), system.drop_region(text)
   TO pgquorum_admin;
 GRANT EXECUTE ON FUNCTION system.plan_region_failover(text, boolean), system.failover_region(text, boolean, interval, boolean)
   TO pgquorum_operator;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.regions(), pgquorum_internal.dr_objectives(), pgquorum_internal.lost_transactions()
-  TO pgquorum_monitor;
-REVOKE ALL ON system.regions, system.dr_objectives, system.lost_transactions FROM PUBLIC;
-GRANT SELECT ON system.regions, system.dr_objectives, system.lost_transactions TO pgquorum_monitor;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.regions(), pgquorum_internal.dr_objectives(), pgquorum_internal.lost_transactions(),
+  pgquorum_internal.recovery_times() TO pgquorum_monitor;
+REVOKE ALL ON system.regions, system.dr_objectives, system.dr_measurements, system.lost_transactions FROM PUBLIC;
+GRANT SELECT ON system.regions, system.dr_objectives, system.dr_measurements, system.lost_transactions TO pgquorum_monitor;

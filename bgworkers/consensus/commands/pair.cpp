@@ -104,8 +104,30 @@ std::string DescribePairLoss(const NodeState& state) {
          " ago, is not known.";
 }
 
+Status CheckPartnerSilence(const NodeState& state, int64_t wanted_ms) {
+  if (wanted_ms < failover::kPartnerTimeout / failover::kMs) {
+    return Status::Error("22023", "unreachable_for must be at least 3 seconds");
+  }
+  if (Status paired = CheckPaired(state.cluster); !paired.ok()) {
+    return paired;
+  }
+  const std::optional<failover::TimeNs> silence = JudgePair(state).silence;
+  if (silence && *silence / failover::kMs >= wanted_ms) {
+    return Status::Ok();
+  }
+  return Status::Error("RX100", "cluster " + state.cluster.partner().name +
+                                    " is not known to be unreachable for so long")
+      .WithDetail(silence ? "It answered " + std::to_string(*silence / failover::kMs) + " ms ago."
+                          : "It has not answered since this node started.");
+}
+
 Result<CommandPlan> PromoteCluster(const FunctionCall& call, const NodeState& state) {
   const failover::ClusterState& cluster = state.cluster;
+  if (const auto wanted_ms = call.Integer("unreachable_for")) {
+    if (Status silent = CheckPartnerSilence(state, *wanted_ms); !silent.ok()) {
+      return silent;
+    }
+  }
   if (cluster.IsPrimaryCluster() || PartnerIsActive(PairInputs(state))) {
     return SwitchClusters(call, state);
   }

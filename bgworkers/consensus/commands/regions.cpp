@@ -7,6 +7,7 @@
 #include "bgworkers/consensus/order_support.h"
 #include "cluster/failover/region_change.h"
 #include "cluster/failover/region_status.h"
+#include "cluster/failover/setting_change.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -51,6 +52,18 @@ Result<CommandPlan> DropRegion(const FunctionCall& call, const NodeState& state)
   const std::string region = call.Text("name").value_or("");
   const Status exists = CheckRegionExists(state.cluster, region);
   return exists.ok() ? StoreRegion(state, region, {}) : exists;
+}
+
+// ALTER SYSTEM SET cluster.regions.NAME; no nodes drop the region.
+Result<CommandPlan> SetRegion(const FunctionCall& call, const NodeState& state) {
+  const std::string nodes = call.Text("nodes").value_or("");
+  if (nodes.size() > failover::kMaxSettingBytes) {
+    return Status::Error("22023", "the list of nodes is too long for a setting")
+        .WithHint("Use system.add_region() or system.alter_region().");
+  }
+  return nodes.empty()
+             ? DropRegion(call, state)
+             : StoreRegion(state, call.Text("name").value_or(""), failover::SplitNames(nodes));
 }
 
 std::string DescribeLoss(const NodeState& state, const failover::RegionStatus& region) {
@@ -108,6 +121,7 @@ Result<CommandPlan> PlanRegionFailover(const FunctionCall& call, const NodeState
 
 const RegisteredCommand kAddRegion("add_region", AddRegion);
 const RegisteredCommand kAlterRegion("alter_region", AlterRegion);
+const RegisteredCommand kSetRegion("set_region", SetRegion);
 const RegisteredCommand kDropRegion("drop_region", DropRegion);
 const RegisteredCommand kPlanRegionFailover("region_failover_summary", PlanRegionFailover);
 

@@ -1,4 +1,4 @@
-// system.regions and system.dr_objectives.
+// system.regions, system.dr_objectives and system.dr_measurements.
 #include "cluster/failover/regions.h"
 
 #include <algorithm>
@@ -55,6 +55,19 @@ void ObjectiveRows(const FunctionCall& /*call*/, const NodeState& state, shared:
   }
 }
 
+void RecoveryTimeRows(const FunctionCall& /*call*/, const NodeState& state,
+                      shared::RowWriter& rows) {
+  for (const Objective& time : RecoveryTimes(state.cluster)) {
+    rows.Text(time.scenario);
+    rows.Text(time.status);
+    rows.Text(std::to_string(time.measured.value_or(0) / failover::kMs) + " ms");
+    rows.Time(time.measured_at_us);
+    rows.NumberOrNull(time.epoch.number);
+    rows.EndRow();
+  }
+}
+
+const RegisteredView kRecoveryTimesView("recovery_times", RecoveryTimeRows);
 const RegisteredView kRegionsView("regions", RegionRows);
 const RegisteredView kObjectivesView("dr_objectives", ObjectiveRows);
 

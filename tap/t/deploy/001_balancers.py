@@ -10,6 +10,7 @@ import urllib.request
 
 import psycopg2
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.backup import BackedUp
 from pgquorum_tap.cluster import run
 from pgquorum_tap.load import Checker, WriteLoad
 
@@ -23,7 +24,7 @@ class Balancers:
     def __init__(self, test):
         self._test = test
         self.network = test.network(3)
-        self.cluster = test.cluster(network=self.network, settings={"listen_addresses": "*"})
+        self.cluster = test.cluster(BackedUp, network=self.network, settings={"listen_addresses": "*"}).configure()
         self.directory = test.directory()
         shutil.chown(self.directory, "postgres")
         self.haproxy = self.network.client_address
@@ -149,6 +150,9 @@ def writes_and_reads_follow_the_roles(test):
         await_routes(balancers, first)
     cluster.await_healthy()
     Checker(cluster, load).check()
+    cluster.archive_all()
+    written = f"SELECT count(*) FROM {load.table}"
+    assert cluster.restored("latest", written) == cluster.sql(written)
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     for url in (f"{balancers.haproxy}:8080/api/v1/health", f"{balancers.nginx}:8080/health", f"{balancers.haproxy}:8404/stats"):
         wait_for(lambda: direct.open(f"http://{url}", timeout=5).status == 200, f"{url} answers", errors=OSError)

@@ -28,6 +28,12 @@ def both_clusters_show_the_pair(_, shared):
                  "healthy")
         assert side.value("SELECT status FROM system.dr_objectives WHERE (objective, scenario) = ('rpo', 'cluster')",
                           node="node2") == "met"
+        shown = {"geo_replication.mode": role, "primary_region": "sandbox", "dr_region": "standby", "standby_name": "standby"}
+        for key, owner, kind in (("primary_address", west, "node"), ("standby_address", east, "node"),
+                                 ("primary_endpoint", west, "raft"), ("dr_endpoint", east, "raft")):
+            shown[key] = ",".join(owner.value(f"SHOW {kind}_address", node=node) for node in owner.nodes)
+        for key, value in shown.items():
+            await_rows(side, f"SHOW {key}", [(value,)], "node2")
     assert west.sql("SELECT DISTINCT sync_state FROM pg_stat_replication WHERE application_name LIKE 'standby/%'") == [("async",)]
 
 
@@ -46,6 +52,8 @@ def wrong_orders_change_nothing(_, shared):
     refused("22023", "not the standby cluster", west, "ops", "node1", "dr_switchover()")
     refused("22023", "not the standby cluster", east, "ops", "node1", "dr_switchover('nowhere')")
     refused("RX100", "not the primary cluster", east, "admin", "node1", "force_failover('node2', true)")
+    refused("RX100", "It answered", east, "admin", "node1", "dr_promote(true, unreachable_for => '35 s')")
+    refused("22023", "3 seconds", east, "admin", "node1", "dr_promote(true, unreachable_for => '1 s')")
     refused("55000", "paired with", west, "admin", "node1", "dr_token()")
     refused("55000", "not deposed", east, "admin", "node1", "dr_reinstate()")
     refused("55000", "does not wait", west, "admin", "node1", "dr_resume(true)")

@@ -29,6 +29,8 @@ def the_regions_are_shown(_, cluster):
     assert {row["region"]: (row["role"], row["votes"]) for row in shown} == {
         home: ("primary", 2), other: ("standby", 2), "central": ("witness", 1)}
     assert [(row["region"], row["priority"]) for row in shown if row["is_local"]] == [("us-east", 2)]
+    for key, value in {"local_dc": other, "geo_replication.mode": "standby", "primary_region": home, "dr_region": other}.items():
+        await_rows(cluster, f"SHOW {key}", [(value,)], REGIONS[other][0])
     await_rows(cluster, "SELECT status FROM system.dr_objectives WHERE objective = 'rpo'", [("met",)])
     await_metrics(cluster.nodes["node1"], lambda m: m.value("regions_failing") == 0 and 0 < m.value("regions_lag_seconds") < 5,
                   "the regions have their metrics")
@@ -55,6 +57,9 @@ def mistakes_change_nothing(_, cluster):
     await_rows(cluster, "SELECT nodes, problem FROM system.regions WHERE region IS NULL",
                [(["node5"], "not assigned to a region")])
     call(cluster, "dba", "node3", "add_region('central', '{node5}')")
+    for clause, rows in (("RESET cluster.regions.central", []), ("SET cluster.regions.central = 'node5'", [(["node5"],)])):
+        cluster.sql(f"ALTER SYSTEM {clause}")
+        await_rows(cluster, "SELECT nodes FROM system.regions WHERE region = 'central'", rows)
 
 
 def reads_stay_in_the_routers_region(_, cluster):
@@ -124,6 +129,11 @@ def a_forced_promotion_states_and_lists_its_loss(_, cluster):
     for node in REGIONS[home]:
         # Autovacuum commits too.
         assert set(lost) <= set(cluster.sql("SELECT xid FROM system.lost_transactions WHERE committed_at < now()", node=node))
+        assert cluster.sql("SET ROLE ops; SELECT status, measured > '0' FROM system.dr_measurements WHERE objective = 'rpo'",
+                           node=node) == [("met", True)]
+    times = cluster.sql("SELECT measured, measured_at FROM system.dr_measurements WHERE scenario = 'region' ORDER BY epoch")
+    latest = cluster.sql("SELECT measured, measured_at FROM system.dr_objectives WHERE (objective, scenario) = ('rto', 'region')")
+    assert len(times) >= 2 and times[-1:] == latest, (times, latest)
 
 
 def synchronous_regions_lose_nothing(_, cluster):

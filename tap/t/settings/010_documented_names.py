@@ -36,6 +36,33 @@ MANUAL = (
     ("ALTER SYSTEM SET wal_compression = true;", "pglz"),
 )
 CHANGED = "SELECT name FROM system.settings WHERE source = 'cluster'"
+# A key, its value, and what SHOW gives; the setting behind it, and its value.
+CONVERTED = (
+    *((key, "true", "on", "ha_mode", "rac") for key in ("rac.enabled", "rac.cache_fusion.enabled", "rac.grd.enabled")),
+    *((key, "true", "on", "ha_mode", "multi_region") for key in ("geo_replication", "geo_replication.enabled")),
+    ("geo_replication.replication_mode", "'synchronous'", "sync", "inter_region_replication", "sync"),
+    ("standby.replication_mode", "'Synchronous'", "sync", "inter_region_replication", "sync"),
+    ("geo_replication.auto_failover", "true", "on", "region_failover", "automatic"),
+    ("standby.auto_failover_enabled", "true", "on", "region_failover", "automatic"),
+    ("geo_replication.enable_compression", "false", "off", "pgquorum.replication_compression", "none"),
+    ("default_consistency", "'Regional'", "regional", "pgquorum.read_level", "regional"),
+    ("batch_timeout", "'50ms'", "50ms", "pgquorum.replication_batch_timeout", "50ms"),
+    ("rto.target_seconds", 240, "240", "rto_target", "4min"),
+    ("rpo.target_seconds", "'2min'", "120", "rpo_target", "2min"),
+    ("max_acceptable_data_loss_seconds", 301, "301s", "rpo_max", "301s"),
+    ("switchover_timeout_seconds", 300, "300", "switchover_timeout", "5min"),
+    ("backup.parallel_workers", 2, "2", "backup_parallel_workers", "2"),
+    ("compression_enabled", "false", "off", "backup_compression_level", "0"),
+    ("max_backup_rate_mbps", 500, "500", "backup_max_rate", "500MB"),
+    ("rac.interconnect.bandwidth", "'100Gbps'", "100000Mbps", "pgquorum.fusion_bandwidth", "100000"),
+    ("rac.interconnect.enable_compression", "true", "on", "pgquorum.fusion_compression", "on"),
+    ("rac.interconnect.heartbeat_interval", "'1s'", "1s", "pgquorum.fusion_heartbeat_interval", "1s"),
+    ("load_balancing.mode", "'health_based'", "health_based", "load_balance_mode", "health_based"),
+    ("PGPOOL_MAX_CONNECTIONS", 200, "200", "router_max_clients", "200"),
+    ("replication.mode", "'SemiSync'", "semi_sync", "replication_mode", "semi_sync"),
+    ("replication.enable_compression", "true", "on", "wal_compression", "pglz"),
+    ("replication_timeout", "'11s'", "11s", "dead_voter_timeout", "11s"),
+)
 
 
 def three_nodes(test):
@@ -149,8 +176,6 @@ def keys_of_cache_fusion_and_backups(_, cluster):
             assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == code, clause
         for in_force in ("quorum_percentage = 0.5", "rdma_enabled = false", "service_placement = true"):
             session.run(f"ALTER SYSTEM SET {in_force}")
-        hint = session.error("ALTER SYSTEM SET max_backup_rate_mbps = 1").message_hint
-        assert session.show(re.match(r"Set ([\w.]+)", hint).group(1))
 
 
 def names_that_cannot_be_changed(test, cluster):
@@ -167,10 +192,11 @@ def names_that_cannot_be_changed(test, cluster):
                  "raft_port": raft[standby.id].split(":")[1], "primary_host": primary.host, "primary_port": str(primary.port),
                  "peers": ",".join(raft[node] for node in sorted(raft) if node != standby.id),
                  "standby_nodes": ",".join(f"{n.host}:{n.port}" for n in cluster.nodes.values() if n != primary),
-                 "replication_user": "pgquorum_replicator"}
+                 "replication_user": "pgquorum_replicator", "replication_factor": "3", "rac.cluster_name": "sandbox",
+                 "key_derivation": "argon2"}
         assert {name: session.show(name) for name in facts} == facts
         for name in (*facts, "wal_directory", "virtual_ip", "tls_cert_path", "tls_key_path", "ca_cert_path",
-                     "encryption_algorithm", "replication_password", "geo_replication"):
+                     "encryption_algorithm", "replication_password", "conflict_resolution", "backup_dir", "dr_region"):
             error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
             assert error.sqlstate == "55P02" and error.message_hint, name
         assert "add or remove nodes" in session.error("ALTER SYSTEM SET replication_factor = 3").message_hint
@@ -278,6 +304,54 @@ def the_view_shows_source_and_pending_restart(test, cluster):
         assert session.show("lease_duration") == "3s"
 
 
+def keys_are_converted(_, cluster):
+    with Session(cluster, cluster.standbys()[0]) as session:
+        for key, value, shown, setting, stored in CONVERTED:
+            session.run(f"ALTER SYSTEM SET geo_replication = {'region' in setting}")
+            before = session.show(setting)
+            for clause, expected in ((f"SET {key} = {value}", stored), (f"RESET {key}", before)):
+                session.run(f"ALTER SYSTEM {clause}")
+                session.run("SELECT pg_reload_conf()")
+                wait_for(lambda: session.show(setting) == expected, f"{clause} gives {expected}")
+                assert (session.show(key) == shown) == (expected == stored), (clause, session.show(key))
+        session.run("ALTER SYSTEM RESET ha_mode")
+        others = auto_conf(cluster)
+        for key, value, lines in (
+                ("rac.interconnect.address", "127.0.0.9:7433", {"fusion_address = '127.0.0.9'", "fusion_port = '7433'"}),
+                ("rac.listen_address", "[::1]:5000", {"fusion_address = '::1'", "fusion_port = '5000'"}),
+                ("rac.interconnect.listen_address", "0.0.0.0:5000", {"fusion_address = ''", "fusion_port = '5000'"}),
+                ("enable_encryption", "on", {"tls = 'on'"})):
+            session.run(f"ALTER SYSTEM SET {key} = '{value}'")
+            assert set(auto_conf(cluster)) - set(others) == {f"pgquorum.{line}" for line in lines}
+            session.run(f"ALTER SYSTEM RESET {key}")
+        assert auto_conf(cluster) == others
+
+
+def wrong_keys_change_nothing(_, cluster):
+    before = auto_conf(cluster)
+    with Session(cluster) as session:
+        session.run("ALTER SYSTEM SET geo_replication = on")
+        session.run("ALTER SYSTEM SET compression_level = 2")
+        for clause in ("SET rac.enabled = off", "RESET rac.enabled", "SET compression_enabled = on", "SET key_derivation = 'Argon2'"):
+            session.run(f"ALTER SYSTEM {clause}")
+        assert session.error("ALTER SYSTEM SET rac.enabled = on").sqlstate == "55000"
+        assert session.error("SET rac.enabled = off").sqlstate == "55P02"
+        for clause in ("rac.enabled = maybe", "rto.target_seconds = -1", "max_backup_rate_mbps = '5s'", "cluster.regions.x = 'nobody'",
+                       *(f"rac.interconnect.bandwidth = '{rate}'" for rate in ("", "1GB", "0.1", "nan", "1e99Gbps")),
+                       *(f"rac.listen_address = '{text}'" for text in ("host", "host:", "host:70000", "::1:5", "a\nb:5"))):
+            assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == "22023", clause
+        session.run("SET ROLE pg_signal_backend")
+        assert session.run("SELECT count(*) > 0 FROM pg_settings") == [(True,)]
+        assert session.error("SHOW backup_dir").sqlstate == "42501"
+        for clause in ("geo_replication = off", "rac.listen_address = 'a:1'", "cluster.regions.x = 'node1'"):
+            assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == "42501", clause
+        session.run("RESET ROLE")
+        assert (session.show("ha_mode"), session.show("compression_level"), auto_conf(cluster)) == ("multi_region", "2", before)
+        for name in ("ha_mode", "compression_level"):
+            session.run(f"ALTER SYSTEM RESET {name}")
+
+
 main(every_statement_of_the_manual, keys_of_the_configuration_files, names_that_cannot_be_changed, mistakes_are_explained,
      a_password_stays_out_of_the_server_log, session_settings, who_may_change_what, the_view_shows_source_and_pending_restart,
-     the_owner_of_a_database_has_its_rights, keys_of_cache_fusion_and_backups, shared=three_nodes)
+     the_owner_of_a_database_has_its_rights, keys_of_cache_fusion_and_backups, keys_are_converted, wrong_keys_change_nothing,
+     shared=three_nodes)
