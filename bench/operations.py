@@ -206,6 +206,15 @@ def begin(description: str | None) -> argparse.Namespace:
     return options
 
 
+def run_benchmark(description: str | None, measurements: Iterator[Figure]) -> int:
+    options = begin(description)
+    described, figures = machine(), []
+    for figure in measurements:
+        print(f"measured: {figure.name}", file=sys.stderr)
+        figures.append(figure)
+    return report(described, figures, options.json)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", type=pathlib.Path)

@@ -4,6 +4,7 @@
 modes       three nodes on loopback: the median commit of one client, and pgbench's rate with eight
 latency     two nodes and a witness, with and without two more nodes 50 ms away; the clusters take turns at each commit
 outages     the longest pause of clients' writes, for a switchover and for the loss of the primary's region
+takeovers   ten more such losses with a short timeout: their steps; one that fails ends the benchmark
 
 Exit code 1 if a figure misses its limit.
 """
@@ -17,13 +18,12 @@ from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
-from failover import machine  # noqa: E402
-from operations import Figure, begin, report  # noqa: E402
+from operations import Figure, run_benchmark  # noqa: E402
 from pgquorum_tap import WriteLoad, wait_for  # noqa: E402
 from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
 from pgquorum_tap.network import Network  # noqa: E402
 from pgquorum_tap.operating import await_rows  # noqa: E402
-from pgquorum_tap.regions import REGIONS, await_home, configure, kill_region, sides, stretch  # noqa: E402
+from pgquorum_tap.regions import REGIONS, await_home, configure, kill_region, sides, start_region, stretch  # noqa: E402
 
 ROUND_TRIP_MS, TAKEOVER_TIMEOUT_S = 50, 30
 REQUIRED_COMMIT_MS = {"synchronous": 10, "semi_synchronous": 5, "asynchronous": 1}
@@ -90,6 +90,25 @@ def outages(cluster: Cluster) -> Iterator[Figure]:
     yield Figure("takeover ÷ region_failover_timeout", pause / TAKEOVER_TIMEOUT_S, "×", 1.15, f"{pause:.1f} s")
 
 
+def local_read(cluster: Cluster) -> Figure:
+    node = cluster.nodes[REGIONS[sides(cluster)[1]][0]]
+    output = run("ip", "netns", "exec", node.namespace, bindir() / "pgbench", "-n", "-t", 1000, "-f", "-",
+                 cluster.node_url(node.id), input="SELECT count(*) FROM commits").stdout
+    return Figure("read inside the distant region", float(re.findall(r"latency average = ([\d.]+)", output)[0]), "ms", 50)
+
+
+def takeovers(cluster: Cluster, count: int = 10) -> Iterator[Figure]:
+    configure(cluster, region_failover_timeout=3)
+    epoch = cluster.value("SELECT max(epoch) FROM system.failover_history")
+    for _ in range(count):
+        start_region(cluster, sides(cluster)[1])
+        outage_s(cluster, lambda home, _: kill_region(cluster, home))
+    rows = cluster.sql("SELECT success, election_ms, promotion_ms FROM system.failover_history WHERE epoch > %s", (epoch,))
+    done = [steps for success, *steps in rows if success]
+    for times, (step, limit) in zip(zip(*done), (("choice of the standby", 5), ("promotion and its verification", 30))):
+        yield Figure(f"takeover: {step}", float(statistics.median(times)) / 1000, "s", limit)
+
+
 def measure_all() -> Iterator[Figure]:
     with Cluster() as cluster:
         yield from modes(cluster.up())
@@ -97,17 +116,10 @@ def measure_all() -> Iterator[Figure]:
         stretch(cluster.up())
         with network.far_away(REGIONS["us-east"], ROUND_TRIP_MS):
             yield from latency(cluster, network)
+            yield local_read(cluster)
             yield from outages(cluster)
-
-
-def main() -> int:
-    options = begin(__doc__)
-    described, figures = machine(), []
-    for figure in measure_all():
-        print(f"measured: {figure.name}", file=sys.stderr)
-        figures.append(figure)
-    return report(described, figures, options.json)
+            yield from takeovers(cluster)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_benchmark(__doc__, measure_all()))

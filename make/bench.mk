@@ -13,3 +13,8 @@ bench-throughput: temp-install
 .PHONY: bench-cluster
 bench-cluster: temp-install
 	@/usr/bin/python3 bench/cluster.py $(BUILD) --runs $(RUNS)
+
+# Required figures of elections, instances and multi-master sites; three minutes. JSON=yes: JSON, not a table.
+.PHONY: bench-targets
+bench-targets: temp-install
+	@/usr/bin/python3 bench/targets.py $(BUILD) $(if $(JSON),--json)

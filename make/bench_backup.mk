@@ -4,7 +4,7 @@ bench-backup: temp-install
 	@scripts/install-deps demo
 	@/usr/bin/python3 bench/backup.py $(BUILD) $(if $(JSON),--json)
 
-# Commit modes, and regions that are 50 ms apart; three minutes, as root.
+# Commit modes, and regions that are 50 ms apart; six minutes, as root.
 .PHONY: bench-regions
 bench-regions: temp-install
 	@scripts/install-deps long

@@ -12,7 +12,7 @@ import ast
 import pathlib
 import re
 
-STATES = ("works", "documented", "partly", "not yet", "not applicable")
+STATES = ("works", "documented", "excused", "partly", "not yet", "not applicable")
 FIELDS = ("id", "state", "title", "where", "tests")
 TITLE_MAX = 140
 
@@ -24,6 +24,7 @@ named test does not exist or is not run.
 |---|---|
 | works | a test shows the requirement as it is spelled |
 | documented | the row rests on a page: advice, a term or a measured figure |
+| excused | the rest needs hardware or an outside service that the project lacks; the row says which |
 | partly | a part is missing or untested, or the capability exists only under another spelling |
 | not yet | not implemented, or nothing shows it |
 | not applicable | there is nothing to build; the row says why |
@@ -31,8 +32,11 @@ named test does not exist or is not run.
 A title gives the required spelling of a statement, setting, view, command, metric or endpoint:
 
 - A program's or metric's product prefix is `pgquorum`; that of an alert or environment variable is left out.
-- A configuration key (`[section] key`, `Config.key`) works when the setting `key` or `pgquorum.key` does.
-- A call or object of the programming examples works when a function, view or library class offers its arguments and results.
+- A configuration key (`[section] key`, `Config.key`) works when the setting `key` or `pgquorum.key` does, or `section.key`
+  where the key alone is ambiguous. One that is fixed when an object is made, such as a name or an address, works when the
+  command or function that makes the object takes it.
+- A call or object of the programming examples works when a function, view, command or library class offers its arguments
+  and results.
 
 A test is `file::function`: the Python function of a TAP file, or `Suite.Name` of a GoogleTest. A pg_regress file has no
 functions, so it is followed by the SQL object that it exercises.
