@@ -3,7 +3,6 @@
 #include "bgworkers/replication/apply/apply_transaction.h"
 
 #include <string>
-#include <utility>
 
 #include "base/large_buffer.h"
 #include "multimaster/change/large_record.h"
@@ -13,9 +12,7 @@
 
 extern "C" {
 #include "access/xact.h"
-#include "commands/trigger.h"
 #include "replication/origin.h"
-#include "storage/ipc.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/timestamp.h"
@@ -32,6 +29,7 @@ extern "C" {
 #include "bgworkers/replication/settings.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
+#include "pgcommon/origin_commit.h"
 
 namespace pgquorum::replication::server {
 
@@ -289,25 +287,6 @@ void FinishRows() {
   g->postponed_before = 0;
 }
 
-void ClearOriginLsn(int /*code*/, Datum /*argument*/) {
-  replorigin_session_origin_lsn = InvalidXLogRecPtr;
-}
-
-// From PostgreSQL 16 an abort stores the position too, also that of a trigger's subtransaction.
-void CommitWithPosition(XLogRecPtr end) {
-  replorigin_session_origin = g->origin;
-  AfterTriggerFireDeferred();
-  if (static bool registered = false; !std::exchange(registered, true)) {
-    before_shmem_exit(ClearOriginLsn, 0);
-  }
-  replorigin_session_origin_lsn = end;
-  PG_TRY();
-  { CommitTransactionCommand(); }
-  PG_FINALLY();
-  { ClearOriginLsn(0, 0); }
-  PG_END_TRY();
-}
-
 void TakeCommit(const CommitRecord& commit) {
   if (g->headless && commit.end_lsn > g->applied) {
     ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
@@ -324,7 +303,7 @@ void TakeCommit(const CommitRecord& commit) {
     if (g->number != 0) {
       TakeTurn(g->number, commit.end_lsn);
     }
-    CommitWithPosition(commit.end_lsn);
+    pg::CommitWithPosition(g->origin, commit.end_lsn);
     g->local_end = Max(g->local_end, XactLastCommitEnd);  // one without changes has none
     if (g->number != 0) {
       PassTurn(g->number, g->local_end);

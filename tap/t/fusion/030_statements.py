@@ -11,6 +11,7 @@ import psycopg2
 from pgquorum_tap import main
 from pgquorum_tap.cluster import major_version, run
 from pgquorum_tap.fusion import FusionServer, connect_to
+from pgquorum_tap.tap import Unfit
 
 FIXTURES = {
     "t": """CREATE TABLE t (id int PRIMARY KEY, n int, v text); CREATE INDEX t_n ON t (n);
@@ -162,14 +163,17 @@ def two_databases(test):
 
 def statements_work_or_are_refused(test):
     heap, fusion = two_databases(test)
-    tags, failed = set(), []
+    tags, failed, unfit = set(), [], []
     for case in read_cases():
         try:
             tags |= compare(case, heap, fusion)
         except AssertionError as error:
-            failed.append(case.title)
+            lacking = re.search("^on heap.*(built with lz4|ICU is not supported)", str(error), re.S)
+            (unfit if lacking else failed).append(case.title)
             test.note(f"== {case.title}\n{error}")
     assert not failed, failed
+    if unfit:
+        raise Unfit(f"this build of the server cannot run {unfit}")
     commands = re.findall(r'^PG_CMDTAG\(\w+, "(.*?)"', header("tcop/cmdtaglist.h"), re.M)
     missing = [name for name in commands if name not in tags and not OTHER_COMMANDS.fullmatch(name)]
     assert len(commands) > 150 and not missing, missing

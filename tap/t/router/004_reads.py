@@ -166,7 +166,8 @@ def policies_choose_the_nodes(_, cluster):
     costly = f"{WHERE} FROM generate_series(1, 1000) LIMIT 1 OFFSET 999"
     wait_for(lambda: served_by(cluster, client, 4, costly) == {"node2": 4}, "costly plans go to the OLAP node")
     client.value("SET pgquorum.workload = oltp")
-    assert set(served_by(cluster, client, 4, costly)) == {"node1", "node3"}
+    assert "node2" not in served_by(cluster, client, 4, costly)
+    wait_for(lambda: set(served_by(cluster, client, 4, costly)) == {"node1", "node3"}, "both OLTP nodes serve")
     client.value("SET pgquorum.workload = olap")
     assert served_by(cluster, client, 4) == {"node2": 4}
     for name in ("oltp_policy", "olap_policy"):

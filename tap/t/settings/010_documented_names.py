@@ -332,11 +332,13 @@ def wrong_keys_change_nothing(_, cluster):
     with Session(cluster) as session:
         session.run("ALTER SYSTEM SET geo_replication = on")
         session.run("ALTER SYSTEM SET compression_level = 2")
-        for clause in ("SET rac.enabled = off", "RESET rac.enabled", "SET compression_enabled = on", "SET key_derivation = 'Argon2'"):
+        for clause in ("SET rac.enabled = off", "RESET rac.enabled", "SET compression_enabled = on",
+                       "SET key_derivation = 'Argon2'"):
             session.run(f"ALTER SYSTEM {clause}")
         assert session.error("ALTER SYSTEM SET rac.enabled = on").sqlstate == "55000"
         assert session.error("SET rac.enabled = off").sqlstate == "55P02"
-        for clause in ("rac.enabled = maybe", "rto.target_seconds = -1", "max_backup_rate_mbps = '5s'", "cluster.regions.x = 'nobody'",
+        for clause in ("rac.enabled = maybe", "rto.target_seconds = -1", "max_backup_rate_mbps = '5s'",
+                       "cluster.regions.x = 'nobody'",
                        *(f"rac.interconnect.bandwidth = '{rate}'" for rate in ("", "1GB", "0.1", "nan", "1e99Gbps")),
                        *(f"rac.listen_address = '{text}'" for text in ("host", "host:", "host:70000", "::1:5", "a\nb:5"))):
             assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == "22023", clause
