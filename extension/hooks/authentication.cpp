@@ -45,6 +45,9 @@ void OnAuthentication(Port* port, int status) {
     replication_login::Prepare(*port);
     send_buffer::Apply(guc::wal_sender_buffer_size);
   }
+  if (status == STATUS_OK) {
+    replication_login::RestrictDecoding(*port);
+  }
   // Our own connections cannot name a setting that an older server would refuse.
   if (port->cmdline_options != nullptr &&
       strstr(port->cmdline_options, "pgquorum_link.internal=on") != nullptr) {

@@ -3,7 +3,9 @@
 #include <string_view>
 
 extern "C" {
+#include "access/xlog_internal.h"
 #include "miscadmin.h"
+#include "replication/decode.h"
 #include "replication/slot.h"
 #include "replication/walsender.h"
 #include "tcop/pquery.h"
@@ -41,21 +43,33 @@ void Refuse(int level, const char* user) {
                   errhint("Use another role for backups and standbys.")));
 }
 
-bool StreamsPublication() {
-  return !g_slot_left_over && MyReplicationSlot != nullptr &&
+bool HasPublicationSlot() {
+  return MyReplicationSlot != nullptr &&
          strcmp(NameStr(MyReplicationSlot->data.plugin), "pgquorum_publication") == 0;
 }
 
 int PutCheckedMessage(char type, const char* data, size_t size) {
   // An SQL COPY runs in a portal, and table privileges decide about it.
   if ((type == kCopyOutResponse && ActivePortal == nullptr) ||
-      (type == kCopyBothResponse && !StreamsPublication())) {
+      (type == kCopyBothResponse && (g_slot_left_over || !HasPublicationSlot()))) {
     Refuse(ERROR, MyProcPort->user_name);
   }
   if (type == kReadyForQuery) {
     g_slot_left_over = MyReplicationSlot != nullptr;
   }
   return g_socket->putmessage(type, data, size);
+}
+
+// SQL functions decode too, and only later minor releases have output_plugin_libraries.
+template <RmgrId kManager>
+void GuardDecoder() {
+  static const auto kDecode = RmgrTable[kManager].rm_decode;
+  RmgrTable[kManager].rm_decode = [](LogicalDecodingContext* context, XLogRecordBuffer* record) {
+    if (!context->fast_forward && !HasPublicationSlot()) {
+      Refuse(ERROR, MyProcPort->user_name);
+    }
+    kDecode(context, record);
+  };
 }
 
 void RestrictSubscriber(const char* user) {
@@ -84,6 +98,14 @@ bool IsSite(const Port& port) {
 }
 
 }  // namespace
+
+void RestrictDecoding(const Port& port) {
+  if (IsMember(port.user_name, "pgquorum_subscriber")) {
+    GuardDecoder<RM_HEAP_ID>();
+    GuardDecoder<RM_HEAP2_ID>();
+    GuardDecoder<RM_LOGICALMSG_ID>();
+  }
+}
 
 void Prepare(const Port& port) {
   if (am_walsender && IsMember(port.user_name, "pgquorum_subscriber")) {

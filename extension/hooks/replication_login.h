@@ -9,4 +9,7 @@ namespace pgquorum::hooks::replication_login {
 // pgquorum_publication, and raises FATAL if it asks for a physical replication connection.
 void Prepare(const Port& port);
 
+// Also for routed sessions: no other plugin gets to decode a row for such a member.
+void RestrictDecoding(const Port& port);
+
 }  // namespace pgquorum::hooks::replication_login

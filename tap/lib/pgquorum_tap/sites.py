@@ -211,10 +211,13 @@ class Sites(StockCluster):
         """Rows of a statement at one site."""
         return self.sql(query, parameters, node)
 
+    def lists_plugins(self):
+        """Only later minor releases do."""
+        return self.value("SELECT current_setting('output_plugin_libraries', true) IS NOT NULL", node="node1")
+
     def allow_plugin(self, prefix=""):
-        """The statement, if any, by which SQL may decode a publication. Only later minor releases need one."""
-        listed = self.value("SELECT current_setting('output_plugin_libraries', true) IS NOT NULL", node="node1")
-        return f"{prefix} SET output_plugin_libraries = pgquorum_publication" if listed else "SELECT"
+        """The statement, if any, by which SQL may decode a publication."""
+        return f"{prefix} SET output_plugin_libraries = pgquorum_publication" if self.lists_plugins() else "SELECT"
 
     def notices(self, node, statement):
         """What is said of a statement that succeeds."""

@@ -138,7 +138,8 @@ def a_forced_promotion_states_and_lists_its_loss(_, cluster):
 
 def synchronous_regions_lose_nothing(_, cluster):
     home, other = sides(cluster)
-    configure(cluster, inter_region_replication="sync", dead_voter_timeout=1000)
+    configure(cluster, **{"standby.replication_mode": "Synchronous"}, dead_voter_timeout=1000)
+    assert cluster.value("SHOW geo_replication.replication_mode") == "sync"
     await_voters(cluster, [cluster.await_primary(), *REGIONS[other]])
     await_rows(cluster, "SELECT region FROM system.regions WHERE synchronous", [(other,)])
     kill_region(cluster, other)

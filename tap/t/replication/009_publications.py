@@ -4,6 +4,7 @@ import json
 import threading
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.backup import error_of
 from pgquorum_tap.sites import Sites
 
 USERS = ("CREATE TABLE users (id int PRIMARY KEY, email text, phone varchar(20), active boolean, created_at date, note text)")
@@ -100,12 +101,8 @@ def nothing_leaves_in_clear_text(_test, servers):
     servers.at("node1", "SELECT pg_drop_replication_slot('all_of_it')")
     # The role is held to this decoder; who is not gets no rows from the others.
     servers.at("node2", "CREATE TABLE masked (mail text PRIMARY KEY, big text, n int, plain int)")
-    try:
-        subscribe(servers, "masked_pub", "")
-    except Exception as error:  # pylint: disable=broad-except
-        assert "pgoutput" in str(error), error
-    else:
-        raise AssertionError("the role may use another decoder")
+    if servers.lists_plugins():
+        assert "pgoutput" in str(error_of(subscribe, servers, "masked_pub", ""))
     servers.at("node1", "INSERT INTO masked VALUES ('clear5', 'clear', 5, 5)")
     subscribe(servers, "masked_pub", "", user="postgres")
     servers.await_value("node2", "SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel", True)
@@ -220,6 +217,18 @@ def who_was_not_allowed_gets_nothing(_test, servers):
     servers.at("node2", "DROP SUBSCRIPTION masked_pub")
 
 
+def sql_decodes_nothing_for_a_subscriber(_test, servers):
+    servers.at("node1", "CREATE ROLE curious LOGIN REPLICATION IN ROLE pgquorum_subscriber; CREATE TABLE secret (word text);"
+                        "CREATE PUBLICATION plain FOR TABLE secret")
+    servers.at("node1", "SELECT pg_create_logical_replication_slot('plain', 'pgoutput')")
+    servers.at("node1", "INSERT INTO secret VALUES ('clear')")
+    connection = servers.connect("node1", user="curious")
+    error = error_of(connection.cursor().execute, "SELECT pg_logical_slot_peek_binary_changes("
+                                                  "'plain', NULL, NULL, 'proto_version', '1', 'publication_names', 'plain')")
+    connection.close()
+    assert error.pgcode == "42501" and "masked publications" in str(error), error
+
+
 main(the_documents_example, nothing_leaves_in_clear_text, rows_are_copied_while_they_are_written,
-     partitions_and_what_came_from_elsewhere, what_the_server_can_do_is_its_own_publication,
-     a_publication_is_changed_and_dropped, who_was_not_allowed_gets_nothing, shared=publisher_and_subscriber)
+     partitions_and_what_came_from_elsewhere, what_the_server_can_do_is_its_own_publication, a_publication_is_changed_and_dropped,
+     who_was_not_allowed_gets_nothing, sql_decodes_nothing_for_a_subscriber, shared=publisher_and_subscriber)

@@ -4,6 +4,7 @@ import psycopg2
 import psycopg2.extras
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sites import GROUP, Sites
+from pgquorum_tap.tap import Unfit
 
 PASSWORD = "made-up"
 DEFAULTS = {"role": "app", "search_path": "public, pg_catalog", "default_transaction_read_only": "on",
@@ -137,6 +138,8 @@ def a_subscriber_gets_only_its_publication(_test, sites):
 
 def a_subscriber_of_the_last_release_is_restricted_too(_test, sites):
     """The install and the update script find it by the setting that it was given."""
+    if not sites.lists_plugins():
+        raise Unfit("the server has no such setting")
     sites.at("node1", "CREATE ROLE old LOGIN REPLICATION;" + sites.allow_plugin("ALTER ROLE old"))
     sites.at("node1", "CREATE DATABASE second")
     connection = psycopg2.connect(sites.node_url("node1"), dbname="second")

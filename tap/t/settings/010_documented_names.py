@@ -40,8 +40,6 @@ CHANGED = "SELECT name FROM system.settings WHERE source = 'cluster'"
 CONVERTED = (
     *((key, "true", "on", "ha_mode", "rac") for key in ("rac.enabled", "rac.cache_fusion.enabled", "rac.grd.enabled")),
     *((key, "true", "on", "ha_mode", "multi_region") for key in ("geo_replication", "geo_replication.enabled")),
-    ("geo_replication.replication_mode", "'synchronous'", "sync", "inter_region_replication", "sync"),
-    ("standby.replication_mode", "'Synchronous'", "sync", "inter_region_replication", "sync"),
     ("geo_replication.auto_failover", "true", "on", "region_failover", "automatic"),
     ("standby.auto_failover_enabled", "true", "on", "region_failover", "automatic"),
     ("geo_replication.enable_compression", "false", "off", "pgquorum.replication_compression", "none"),
