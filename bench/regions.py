@@ -4,7 +4,7 @@
 modes       three nodes on loopback: the median commit of one client, and pgbench's rate with eight
 latency     two nodes and a witness, with and without two more nodes 50 ms away; the clusters take turns at each commit
 outages     the longest pause of clients' writes, for a switchover and for the loss of the primary's region
-takeovers   ten more such losses with a short timeout: their steps; one that fails ends the benchmark
+takeovers   ten more such losses with a short timeout and no distance: their steps; one that fails ends the benchmark
 
 Exit code 1 if a figure misses its limit.
 """
@@ -118,7 +118,7 @@ def measure_all() -> Iterator[Figure]:
             yield from latency(cluster, network)
             yield local_read(cluster)
             yield from outages(cluster)
-            yield from takeovers(cluster)
+        yield from takeovers(cluster)
 
 
 if __name__ == "__main__":
