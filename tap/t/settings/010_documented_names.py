@@ -304,6 +304,8 @@ def the_view_shows_source_and_pending_restart(test, cluster):
 
 def keys_are_converted(_, cluster):
     with Session(cluster, cluster.standbys()[0]) as session:
+        session.run("ALTER SYSTEM RESET wal_compression")  # an earlier test sets it
+        wait_for(lambda: session.show("wal_compression") == "off", "it has its default")
         for key, value, shown, setting, stored in CONVERTED:
             session.run(f"ALTER SYSTEM SET geo_replication = {'region' in setting}")
             before = session.show(setting)
