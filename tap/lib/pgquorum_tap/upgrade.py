@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 from unittest import mock
 
 from .cluster import Cluster, bindir
@@ -45,11 +46,13 @@ def using(installation):
 
 
 def copy_installation(installation, target):
-    """PostgreSQL finds its files relative to its program, so the copy works by itself."""
+    """A copy that uses its own files."""
     root = os.path.commonpath(installation.values())
     copy = {name: str(target / os.path.relpath(path, root)) for name, path in installation.items()}
     for name in DIRECTORIES:
         shutil.copytree(installation[name], copy[name], symlinks=True)
+    if subprocess.check_output([copy["PGQUORUM_BINDIR"] + "/pg_config", "--pkglibdir"], text=True).startswith(root):
+        subprocess.run([pathlib.Path(__file__).parents[3] / "scripts/relocate-server", root, target], check=True)
     return copy
 
 
