@@ -10,6 +10,7 @@ add_subdirectory(http)
 add_subdirectory(statements)
 add_subdirectory(router)
 add_subdirectory(sharding)
+add_subdirectory(stream)
 add_subdirectory(upgrade)
 
 pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_base)

@@ -15,7 +15,7 @@ file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp a
 list(REMOVE_ITEM SOURCES ${BOOT_SOURCES})
 pgquorum_pg_module(pgquorum ${SOURCES}
                    LIBS pgquorum_statements pgquorum_guc pgquorum_fusion_table pgquorum_fusion_index pgquorum_fusion_service
-                        pgquorum_failover pgquorum_crdt pgquorum_shmem
+                        pgquorum_failover pgquorum_crdt pgquorum_shmem pgquorum_wal_codec
                         pgquorum_boot pgquorum_raft_settings pgquorum_identity pgquorum_base lz4)
 # The server's own OpenSSL, for the fusion interconnect.
 find_package(PkgConfig REQUIRED)

@@ -21,6 +21,7 @@ extern "C" {
 #include "extension/hooks/parameter_boot.h"
 #include "extension/hooks/raft_settings.h"
 #include "extension/hooks/slot_warning.h"
+#include "extension/hooks/stream_compression.h"
 #include "extension/resources.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
@@ -89,6 +90,7 @@ void _PG_init(void) {
   if (member) {
     hooks::InstallNameGuard();
     hooks::InstallDecodingGate();
+    hooks::stream_compression::InstallReceiver();
   }
   if (member && fusion::server::Configured()) {
     hooks::InstallAccessMode();

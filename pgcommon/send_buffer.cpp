@@ -78,7 +78,9 @@ void Apply(int wanted_kb) {
   }
   shared::SendBuffer& shown = shmem::SendBuffers()[static_cast<size_t>(compat::MyProcNumber())];
   shown.bytes.store(fixed_bytes);
-  shown.pid.store(MyProcPid);
+  if (shown.pid.exchange(MyProcPid) != MyProcPid) {
+    shown.wal_bytes = shown.sent_bytes = 0;
+  }
 }
 
 }  // namespace pgquorum::send_buffer

@@ -31,6 +31,9 @@ struct LeaderReads {
 struct SendBuffer {
   std::atomic<int32_t> pid;    // of the WAL sender that wrote the entry
   std::atomic<int32_t> bytes;  // 0: the kernel tunes the size
+  // The messages with WAL, before and after compression; 0 unless the standby can decompress.
+  std::atomic<uint64_t> wal_bytes;
+  std::atomic<uint64_t> sent_bytes;
 };
 
 struct SettingsMemory {

@@ -40,6 +40,7 @@ constexpr auto kClusterNames = std::to_array<DocumentedName>({
     {"read_your_writes", NameKind::kParameter, "pgquorum.read_your_writes"},
     {"trigger_file", NameKind::kParameter, "pgquorum.trigger_file"},
     {"wal_sender_buffer_size", NameKind::kParameter, "pgquorum.wal_sender_buffer_size"},
+    {"wal_stream_compression", NameKind::kParameter, "pgquorum.wal_stream_compression"},
 
     {"lag_monitoring", NameKind::kAlwaysOn, "system.regions shows the lag of every region."},
     {"enable_batching", NameKind::kAlwaysOn, "Raft sends the entries that wait in one message."},

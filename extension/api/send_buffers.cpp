@@ -16,6 +16,8 @@ PGQUORUM_FUNCTION(pgquorum_send_buffers) {
       pgquorum::api::Row row;
       row.Int(pid);
       row.LongOrNull(static_cast<uint64_t>(buffer.bytes.load()));
+      row.LongOrNull(buffer.wal_bytes.load());
+      row.LongOrNull(buffer.sent_bytes.load());
       row.PutInto(result);
     }
     ++process;

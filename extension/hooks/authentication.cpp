@@ -17,6 +17,7 @@ extern "C" {
 #include "extension/hooks/replication_login.h"
 #include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
+#include "extension/hooks/stream_compression.h"
 
 namespace pgquorum::hooks {
 
@@ -40,6 +41,7 @@ void OnAuthentication(Port* port, int status) {
   shmem::NoteSyncGeneration(static_cast<uint64_t>(guc::sync_generation));
   if (status == STATUS_OK && !routed) {
     admission::AwaitSettling();
+    stream_compression::InstallSender(*port);
     admission::CheckLogin(port->user_name);
     admission::MarkSession();
     replication_login::Prepare(*port);

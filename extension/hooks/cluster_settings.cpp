@@ -231,7 +231,8 @@ void AlterRegion(AlterSystemStmt* statement, const char* region, bool top_level)
 }
 
 bool IsSharedParameter(const char* name) {
-  constexpr std::array kShared = {"wal_compression", kSendBufferSize, "pgquorum.distributed_query",
+  constexpr std::array kShared = {"wal_compression", kSendBufferSize,
+                                  "pgquorum.wal_stream_compression", "pgquorum.distributed_query",
                                   "pgquorum.distributed_query_threshold"};
   return std::ranges::any_of(kShared,
                              [name](const char* one) { return pg_strcasecmp(name, one) == 0; });

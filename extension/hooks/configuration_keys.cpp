@@ -50,7 +50,8 @@ constexpr auto kConfigurationKeys = std::to_array<ConfigurationKey>({
 
     {"load_balancing.mode", "pgquorum.load_balance_mode"},
     {"pgpool_max_connections", "pgquorum.router_max_clients"},
-    {"replication.enable_compression", "wal_compression", Form::kSwitch, "on", "off"},
+    {"replication.enable_compression", "pgquorum.wal_stream_compression", Form::kSwitch, "all",
+     "off"},
     {"replication.mode", "pgquorum.replication_mode"},
     {"replication_timeout", "pgquorum.dead_voter_timeout"},
 });

@@ -73,7 +73,7 @@ SELECT name, setting, unit, 'cluster' AS scope, source, false AS pending_restart
 FROM pgquorum_internal.settings_in_effect()
 UNION ALL
 SELECT s.name, s.setting, s.unit,
-       CASE WHEN s.name IN ('pgquorum.wal_sender_buffer_size', 'wal_compression') THEN 'cluster'
+       CASE WHEN s.name IN ('pgquorum.wal_sender_buffer_size', 'pgquorum.wal_stream_compression', 'wal_compression') THEN 'cluster'
             WHEN s.context IN ('user', 'superuser') THEN 'session' ELSE 'node' END AS scope,
        CASE WHEN s.source = 'configuration file' AND p.name IS NOT NULL THEN 'cluster' ELSE s.source END AS source,
        s.pending_restart, s.boot_val,
@@ -96,15 +96,17 @@ GRANT EXECUTE ON FUNCTION pgquorum_internal.settings_in_effect() TO pgquorum_mon
 REVOKE ALL ON system.settings FROM PUBLIC;
 GRANT SELECT ON system.settings TO pgquorum_monitor;
 
-CREATE FUNCTION pgquorum_internal.send_buffers(OUT pid integer, OUT buffer_bytes bigint)
+CREATE FUNCTION pgquorum_internal.send_buffers(OUT pid integer, OUT buffer_bytes bigint, OUT wal_bytes bigint, OUT sent_bytes bigint)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_send_buffers';
 COMMENT ON FUNCTION pgquorum_internal.send_buffers() IS 'send buffer sizes that the WAL senders of this node have set';
 
 CREATE VIEW system.wal_sender_buffers AS
-SELECT r.pid, r.application_name, b.buffer_bytes
+SELECT r.pid, r.application_name, b.buffer_bytes, b.wal_bytes, b.sent_bytes
 FROM pg_catalog.pg_stat_replication r LEFT JOIN pgquorum_internal.send_buffers() b USING (pid);
-COMMENT ON VIEW system.wal_sender_buffers IS 'the effect of wal_sender_buffer_size on each WAL sender of this node';
+COMMENT ON VIEW system.wal_sender_buffers IS 'the effect of wal_sender_buffer_size and wal_stream_compression on each WAL sender of this node';
 COMMENT ON COLUMN system.wal_sender_buffers.buffer_bytes IS 'size of the socket''s send buffer; NULL while the kernel tunes it';
+COMMENT ON COLUMN system.wal_sender_buffers.wal_bytes IS 'of this connection''s messages with WAL; NULL if its client cannot decompress';
+COMMENT ON COLUMN system.wal_sender_buffers.sent_bytes IS 'what compression has left of them';
 
 REVOKE ALL ON FUNCTION pgquorum_internal.send_buffers() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.send_buffers() TO pgquorum_monitor;

@@ -58,7 +58,7 @@ CONVERTED = (
     ("load_balancing.mode", "'health_based'", "health_based", "load_balance_mode", "health_based"),
     ("PGPOOL_MAX_CONNECTIONS", 200, "200", "router_max_clients", "200"),
     ("replication.mode", "'SemiSync'", "semi_sync", "replication_mode", "semi_sync"),
-    ("replication.enable_compression", "true", "on", "wal_compression", "pglz"),
+    ("replication.enable_compression", "true", "on", "pgquorum.wal_stream_compression", "all"),
     ("replication_timeout", "'11s'", "11s", "dead_voter_timeout", "11s"),
 )
 

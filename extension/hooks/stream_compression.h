@@ -1,0 +1,13 @@
+// pgquorum.wal_stream_compression (docs/design/0056-stream-compression.md).
+#pragma once
+
+#include "pgcommon/port.h"
+
+namespace pgquorum::hooks::stream_compression {
+
+// In a member's postmaster.
+void InstallReceiver();
+// At a login, before the guards that read the outgoing messages.
+void InstallSender(const Port& port);
+
+}  // namespace pgquorum::hooks::stream_compression
