@@ -78,11 +78,20 @@ Result<Output> RunBackupJob(const Arguments& arguments, const std::string& call,
 }
 
 Result<Output> TakeFullBackup(const Arguments& arguments) {
-  if (arguments["output"].given && arguments["no_wait"].flag) {
-    return InvalidArgument("--no-wait cannot be combined with --output");
-  }
-  return arguments["output"].given ? ExportBackup(arguments)
+  return arguments["output"].given ? ExportBackup(arguments, std::nullopt)
                                    : RunBackupJob(arguments, "system.backup('full')", {});
+}
+
+Result<Output> TakeDifferentialBackup(const Arguments& arguments) {
+  return RunBackupJob(arguments, "system.backup('differential')", {});
+}
+
+Result<Output> TakeIncrementalBackup(const Arguments& arguments) {
+  if (arguments["output"].given && !arguments["base"].given) {
+    return InvalidArgument("--output needs --base, the file of an earlier backup");
+  }
+  return arguments["output"].given ? ExportBackup(arguments, arguments["base"].text)
+                                   : RunBackupJob(arguments, "system.backup('incremental')", {});
 }
 
 std::optional<std::string> UtcText(int64_t unix_us) {
@@ -224,11 +233,16 @@ std::vector<Parameter> RepositoryParameters() {
 
 std::vector<Verb> BackupVerbs() {
   const Parameter no_wait = FlagParameter("--no-wait", "Only queue the job");
-  const auto take = [](const std::string& kind) {
-    return [kind](const Arguments& arguments) {
-      return RunBackupJob(arguments, "system.backup($1)", {kind});
-    };
-  };
+  const std::vector<Parameter> full = {
+      no_wait, TextParameter("--output", "Write it to this new file"),
+      TextParameter("--secrets", "Encrypt that with the file passphrase of this directory")
+          .Needs("--output"),
+      TextParameter("--encryption-algorithm", "Its cipher (default: aes-256-gcm)")
+          .OneOf({"aes-256-gcm", "chacha20-poly1305"})
+          .Needs("--secrets"),
+      FlagParameter("--include-wal", "A backup always has its WAL")};
+  std::vector<Parameter> incremental = full;
+  incremental.push_back(TextParameter("--base", "The backup file to build on").Needs("--output"));
   const auto verify = [](const Arguments& arguments) {
     return RunBackupJob(arguments, "system.verify_backup(nullif($1, ''), $2)",
                         {arguments["label"].text, arguments["level"].text});
@@ -242,20 +256,12 @@ std::vector<Verb> BackupVerbs() {
       {LimitParameter(),
        FlagParameter("--drops", "Only those that drop, truncate or rewrite a table or index")});
   return {
-      ActionVerb(
-          "backup full", "Take a full backup, into the repository or a file",
-          {no_wait, TextParameter("--output", "Write it to this new file"),
-           TextParameter("--secrets", "Encrypt that with the file passphrase of this directory")
-               .Needs("--output"),
-           TextParameter("--encryption-algorithm", "Its cipher (default: aes-256-gcm)")
-               .OneOf({"aes-256-gcm", "chacha20-poly1305"})
-               .Needs("--secrets"),
-           FlagParameter("--include-wal", "A backup always has its WAL")},
-          TakeFullBackup),
+      ActionVerb("backup full", "Take a full backup, into the repository or a file", full,
+                 TakeFullBackup),
       ActionVerb("backup differential", "Back up the changes since the last full backup", {no_wait},
-                 take("differential")),
-      ActionVerb("backup incremental", "Back up the changes since the last backup", {no_wait},
-                 take("incremental")),
+                 TakeDifferentialBackup),
+      ActionVerb("backup incremental", "Back up the changes since the last backup, or since a file",
+                 incremental, TakeIncrementalBackup),
       ActionVerb("backup verify", "Verify a backup",
                  {TextParameter("label", "The backup (default: the newest)"),
                   TextParameter("--level", "Restore and check a copy, or only compare checksums")

@@ -1,9 +1,7 @@
 // pgquorum restore: from a repository or a backup file to a data directory, and to a new cluster.
 #include <unistd.h>
 
-#include <fstream>
-
-#include "cli/backup/backup_file.h"
+#include "cli/backup/file_chain.h"
 #include "cli/backup/outside_configuration.h"
 #include "cli/backup/progress_line.h"
 #include "cli/backup/recovery.h"
@@ -193,16 +191,17 @@ class Restorer {
                        : status;
   }
 
-  Result<Json> FromFile(std::istream& file, uint64_t bytes, const fs::path& scratch) {
+  Result<Json> FromFiles(std::vector<BackupFile>& chain, const fs::path& scratch) {
     Status status = Write(scratch, [&](AuxiliaryServer& server) {
-      const Status unpacked = UnpackBackup(file, bytes, secrets_, place_.data, sink_);
+      const Status unpacked = UnpackChain(installation_, chain, secrets_, place_.data, sink_);
       RemoveQuietly(place_.data / kOutsideConfiguration, true);  // of some earlier backup
       return unpacked.ok() ? RecoverAlone(place_, server) : unpacked;
     });
-    if (arguments_["dry_run"].flag) {
-      status = UnpackBackup(file, bytes, secrets_, {}, sink_);
+    for (BackupFile& file : chain) {
+      status =
+          status.ok() && arguments_["dry_run"].flag ? file.Unpack(secrets_, {}, sink_) : status;
     }
-    return status.ok() ? Result<Json>(Json{{"backup", arguments_["input"].text},
+    return status.ok() ? Result<Json>(Json{{"backup", arguments_["input"].list.back()},
                                            {"recovered_to", "the end of the backup"}})
                        : status;
   }
@@ -251,12 +250,17 @@ Result<Json> RestoreData(const Arguments& arguments, const std::optional<InitOpt
   }
   // Both before the account changes.
   Restorer restorer(arguments, installation.value(), secrets.value());
-  std::error_code error;
-  const uint64_t bytes = fs::file_size(arguments["input"].text, error);
-  std::ifstream file(arguments["input"].text, std::ios::binary);
-  if (arguments["input"].given && !file) {
-    return SystemErrorErrno("could not open " + arguments["input"].text);
+  std::vector<BackupFile> chain;
+  for (const std::string& path : arguments["input"].list) {
+    const Status supported =
+        chain.empty() ? Status::Ok() : CheckIncrementalSupport(installation.value());
+    Result<BackupFile> file = supported.ok() ? BackupFile::Open(path) : supported;
+    if (!file.ok()) {
+      return file.status();
+    }
+    chain.push_back(std::move(file).value());
   }
+  std::error_code error;
   const Status usable = CheckDestination(Absolute(arguments["data"].text), first_node);
   const Result<Scratch> scratch =
       usable.ok() ? Scratch::Create(fs::temp_directory_path(error)) : usable;
@@ -264,7 +268,7 @@ Result<Json> RestoreData(const Arguments& arguments, const std::optional<InitOpt
     return scratch.status();
   }
   CatchInterrupts();
-  return arguments["input"].given ? restorer.FromFile(file, bytes, scratch.value().path())
+  return arguments["input"].given ? restorer.FromFiles(chain, scratch.value().path())
                                   : restorer.FromRepository(target.value(), scratch.value().path());
 }
 
@@ -304,7 +308,8 @@ Verb RestoreVerb() {
   std::vector<Parameter> parameters = RepositoryParameters();
   parameters.insert(
       parameters.end(),
-      {TextParameter("--input", "A file of backup full --output, in place of a repository"),
+      {ListParameter("--input",
+                     "A backup file, in place of a repository; repeat it for incremental ones"),
        TextParameter("--data,--target", "Data directory to create; missing or empty").Required(),
        TextParameter(
            "--to",
