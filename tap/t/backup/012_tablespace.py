@@ -1,0 +1,57 @@
+#!/usr/bin/python3
+"""One tablespace goes back in time, and the rest of the database stays."""
+from pgquorum_tap import main
+from pgquorum_tap.backup import BackedUp, own
+from pgquorum_tap.sharding import Session
+
+SCHEMA = """
+CREATE TABLE countries (code text PRIMARY KEY); CREATE TABLE log (n serial); INSERT INTO countries VALUES ('fi');
+CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN INSERT INTO public.log DEFAULT VALUES; RETURN NEW; END$$;
+CREATE TYPE mood AS ENUM ('fine');
+CREATE TABLE events (day int) PARTITION BY RANGE (day); CREATE TABLE recent PARTITION OF events DEFAULT;
+SET default_tablespace = 'Sales %';
+CREATE TABLE archived PARTITION OF events FOR VALUES FROM (0) TO (10);
+CREATE TABLE customers (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, gone int, t text REFERENCES countries, r int, m mood);
+ALTER TABLE customers DROP gone;
+CREATE TABLE "Or'ders" (id int PRIMARY KEY, customer int REFERENCES customers DEFERRABLE, price float8, memo json,
+                        twice int GENERATED ALWAYS AS (2 * id) STORED);
+CREATE TABLE returned () INHERITS ("Or'ders"); CREATE TABLE nothing (); CREATE UNLOGGED TABLE cache AS SELECT 1;
+INSERT INTO customers (t, r, m) VALUES ('fi', 1, 'fine'); INSERT INTO "Or'ders" VALUES (1, 1, 0.1::float8 * 3, '{"a":  1}');
+INSERT INTO returned VALUES (2); INSERT INTO events VALUES (1), (NULL); INSERT INTO nothing DEFAULT VALUES;
+ALTER TABLE customers ADD FOREIGN KEY (r) REFERENCES "Or'ders";
+CREATE TRIGGER note BEFORE INSERT ON customers FOR EACH ROW EXECUTE FUNCTION note();
+ALTER TABLE customers ENABLE ALWAYS TRIGGER note"""
+INSIDE = ("customers", '"Or\'ders"', "returned", "archived", "nothing")
+RECOVER = "SELECT table_name::text, rows_before, rows_after FROM system.recover_tablespace('Sales %', 'name:good')"
+
+
+def its_tables_get_their_rows_back(test):
+    cluster = test.cluster(BackedUp, nodes=1)
+    cluster.sql("""CREATE ROLE shop LOGIN IN ROLE pgquorum_backup; CREATE ROLE auditor LOGIN IN ROLE pgquorum_backup;
+                   GRANT ALL ON SCHEMA public TO shop""")
+    cluster.sql(f"""CREATE TABLESPACE "Sales %" OWNER shop LOCATION '{own(test.directory(), cluster.account)}'""")
+    shop = Session(cluster.configure(), user="shop")
+    shop(SCHEMA)
+
+    def rows(*tables):
+        return [shop(f"SELECT x::text FROM ONLY {table} x ORDER BY 1") for table in tables]
+    good = rows(*INSIDE)
+    cluster.sql("SELECT system.create_restore_point('good')")
+    shop("""TRUNCATE customers, nothing CASCADE; INSERT INTO customers DEFAULT VALUES; INSERT INTO events VALUES (2), (20);
+            CREATE TABLE later AS SELECT 1 id""")
+    bad, outside = rows(*INSIDE), rows("recent", "log", "later", "cache")
+    assert ("archived", 2, 1) in shop(RECOVER.replace("')", "', dry_run => true)"))
+    Session(cluster, user="auditor").fails(RECOVER, "42501")
+    shop.fails(RECOVER.replace("Sales", "None"), "42704")
+    for change, sqlstate in (("DROP TABLE returned", "55000"), ("ALTER TABLE customers ADD more int", "55000"),
+                             ("DELETE FROM countries", "23503"), ("ALTER TABLE log ADD c int REFERENCES customers", "2BP01"),
+                             ("CREATE RULE r AS ON INSERT TO returned DO INSTEAD NOTHING", "0A000")):
+        shop.fails(f"{change}; {RECOVER}", sqlstate)
+    assert rows(*INSIDE) == bad
+    assert len(shop(f"SET CONSTRAINTS ALL DEFERRED; {RECOVER}")) == len(INSIDE)
+    assert rows(*INSIDE) == good and rows("recent", "log", "later", "cache") == outside
+    assert any("public.later" in notice for notice in shop.connection.notices)
+    assert shop("SELECT tgenabled FROM pg_trigger WHERE tgname = 'note'") == [("A",)]
+
+
+main(its_tables_get_their_rows_back)
