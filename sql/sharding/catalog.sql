@@ -44,6 +44,16 @@ CREATE TABLE pgquorum_internal.shard_decision (
   commits boolean NOT NULL
 ) USING heap;
 
+-- The rows of a table with this key may lie only at these groups.
+CREATE TABLE pgquorum_internal.shard_residency (
+  relid oid,
+  key text,
+  chunk integer NOT NULL,
+  groups text[] NOT NULL,
+  PRIMARY KEY (relid, key)
+) USING heap;
+CREATE INDEX ON pgquorum_internal.shard_residency (chunk);
+
 -- The latest rebalancing. An EXCLUSIVE lock on it orders all changes of groups, chunks and their definitions.
 CREATE TABLE pgquorum_internal.shard_move (
   id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,

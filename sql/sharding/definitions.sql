@@ -110,6 +110,8 @@ BEGIN
     -- A rewrite sets these. The empty file must not hold freezing back.
     UPDATE pg_class SET relfrozenxid = '0', relminmxid = '0' WHERE oid = target AND relfrozenxid <> '0';
   END IF;
+  DELETE FROM pgquorum_internal.shard_residency WHERE relid = target AND NOT EXISTS (SELECT FROM pg_class WHERE oid = target);
+  PERFORM pgquorum_internal.check_residency_kept(target);
   IF new -> 'hash' <> t.definition -> 'hash' OR EXISTS (
        SELECT FROM jsonb_each(new -> 'columns') n JOIN jsonb_each(t.definition -> 'columns') o USING (key)
        WHERE (n.value ->> 'type' = 'bytea') <> (o.value ->> 'type' = 'bytea')) THEN
@@ -124,7 +126,8 @@ $$;
 -- A rewrite fills new chunks under the name of its transient table. Their indexes follow with sync_chunks().
 CREATE FUNCTION pgquorum_internal.begin_rewrite(transient oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.lock_layout(), pgquorum_internal.check_distributable(relrewrite) FROM pg_class WHERE oid = transient;
+  SELECT pgquorum_internal.lock_layout(), pgquorum_internal.check_distributable(relrewrite), pgquorum_internal.check_residency_kept(relrewrite)
+  FROM pg_class WHERE oid = transient;
   INSERT INTO pgquorum_internal.shard_table
   SELECT transient, nextval('pgquorum_internal.shard_table_id'), key, chunks
   FROM pgquorum_internal.shard_table JOIN pg_class ON relrewrite = relid WHERE oid = transient;

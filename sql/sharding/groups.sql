@@ -167,6 +167,7 @@ BEGIN
   DELETE FROM pgquorum_internal.shard_group WHERE id = g.id;
   UPDATE pgquorum_internal.shard_decision SET groups = groups & ~(1::bigint << g.id) WHERE groups & (1::bigint << g.id) <> 0;
   UPDATE pgquorum_internal.shard_move SET staged = false WHERE target = g.name;
+  UPDATE pgquorum_internal.shard_residency SET groups = array_remove(groups, g.name) WHERE g.name = ANY (groups);
 END
 $$;
 

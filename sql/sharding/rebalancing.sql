@@ -35,25 +35,33 @@ END
 $$;
 
 -- From the fullest source to the emptiest target. A table with n chunks has the numbers below n, so each n is evened out in turn.
+-- Chunks that break a residency rule go first.
 CREATE FUNCTION pgquorum_internal.plan_moves(sources text[], targets text[], drains boolean, strategy text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   places text[] := '{}';  -- by chunk
+  barred text[] := '{}';  -- by chunk: an array of the groups that may not hold it
   moved integer[] := '{}';
   size integer;
   c record;
 BEGIN
   FOR c IN SELECT chunk, name FROM pgquorum_internal.shard_chunk JOIN pgquorum_internal.shard_group ON id = group_id LOOP
     places[c.chunk] := c.name;
+    barred[c.chunk] := ARRAY(SELECT name FROM pgquorum_internal.shard_group WHERE NOT pgquorum_internal.may_hold(name, c.chunk));
+    IF drains AND c.name = ANY (sources) THEN
+      PERFORM pgquorum_internal.check_residency(c.chunk, targets);
+    END IF;
   END LOOP;
   FOR size IN SELECT DISTINCT chunks FROM pgquorum_internal.shard_table ORDER BY 1 LOOP
     LOOP
       SELECT chunk, source, target INTO c
       FROM generate_series(0, size - 1) chunk, coalesce(places[chunk]) source,
            cardinality(array_positions(places[0:size - 1], source)) has,
-           (SELECT target, cardinality(array_positions(places[0:size - 1], target)) AS fewest
-            FROM unnest(targets) target ORDER BY 2, 1 LIMIT 1) emptiest
-      WHERE source = ANY (sources) AND chunk <> ALL (moved) AND (drains OR has > fewest + 1) ORDER BY has DESC, chunk DESC LIMIT 1;
+           coalesce(source <> ALL (barred[chunk]::text[])) resides,
+           LATERAL (SELECT target, cardinality(array_positions(places[0:size - 1], target)) AS fewest
+                    FROM unnest(targets) target WHERE target <> ALL (barred[chunk]::text[]) ORDER BY 2, 1 LIMIT 1) emptiest
+      WHERE source = ANY (sources) AND chunk <> ALL (moved) AND (drains OR NOT resides OR has > fewest + 1)
+      ORDER BY resides, has DESC, chunk DESC LIMIT 1;
       EXIT WHEN NOT FOUND;
       INSERT INTO pgquorum_internal.shard_move (chunk, source, target, strategy) VALUES (c.chunk, c.source, c.target, strategy);
       places[c.chunk] := c.target;
@@ -112,6 +120,7 @@ BEGIN
   IF NOT EXISTS (SELECT FROM pgquorum_internal.shard_chunk WHERE chunk = chunk_id) THEN
     RAISE undefined_object USING MESSAGE = format('there is no chunk %s', chunk_id), HINT = 'See system.chunks.';
   END IF;
+  PERFORM pgquorum_internal.check_residency(chunk_id, ARRAY[pgquorum_internal.group_of_node(to_node)]);
   INSERT INTO pgquorum_internal.shard_move (chunk, source, target, strategy)
   SELECT chunk, name, target, strategy
   FROM pgquorum_internal.shard_chunk JOIN pgquorum_internal.shard_group ON id = group_id, pgquorum_internal.group_of_node(to_node) target

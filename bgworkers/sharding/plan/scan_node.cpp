@@ -88,6 +88,7 @@ class DistributedScan {
     }
     if (output->verbose) {
       ExplainPropertyText("Remote SQL", plan_.sql, output);
+      ExplainChunks(output);
     }
     if (output->analyze) {
       const ScanCounters& counters =
@@ -125,6 +126,20 @@ class DistributedScan {
       }
     }
     return chunks.any() ? chunks : ChunkSet(1);
+  }
+
+  void ExplainChunks(ExplainState* output) {
+    if (route_ == nullptr || !IsA(route_->expr, Const)) {
+      return;
+    }
+    const ChunkSet chunks = RoutedChunks();
+    List* shards = NIL;
+    for (int chunk = 0; chunk < plan_.spec.chunks; ++chunk) {
+      if (chunks.test(static_cast<Size>(chunk))) {
+        shards = lappend(shards, psprintf("%d at %s", chunk, AddressOf(GroupOfChunk(chunk)).name));
+      }
+    }
+    ExplainPropertyList("Shards", shards, output);
   }
 
   const char* Strategy() {
