@@ -52,6 +52,7 @@ struct Bridge {
   bool (*serves_primary)();  // the session runs shares of the primary's queries
   const bool* distributed_query;
   const bool* atomic_reads;
+  const bool* adaptive_dop;
   const int* threshold_rows;
   const int* broadcast_limit_kb;
   const int* timeout_ms;

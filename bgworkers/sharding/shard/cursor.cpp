@@ -2,6 +2,7 @@
 
 #include "bgworkers/sharding/shard/plans.h"
 #include "pgcommon/compat_executor.h"
+#include "bgworkers/sharding/shard/load.h"
 
 extern "C" {
 #include "parser/parse_coerce.h"
@@ -193,7 +194,8 @@ void ShardCursor::RunChunk(int chunk) {
   if (chunk == kNoChunk) {
     set("search_path", "pg_catalog, pg_temp");
   } else if (workers_ > 0) {
-    set("max_parallel_workers_per_gather", psprintf("%d", workers_ - 1));
+    set("max_parallel_workers_per_gather",
+        psprintf("%d", std::min(workers_ - 1, SpareProcesses())));
     set("pgquorum.distributed_query", "off");
   }
   QueryEnvironment* inputs = InputsOf(chunk);

@@ -5,6 +5,7 @@
 #include "bgworkers/sharding/shard/cursor.h"
 #include "bgworkers/sharding/shard/primary_snapshot.h"
 #include "pgcommon/guard.h"
+#include "bgworkers/sharding/shard/load.h"
 
 extern "C" {
 #include "commands/trigger.h"
@@ -149,6 +150,10 @@ class Request {
                         : GetLatestSnapshot(),
                     nullptr);
       case Op::kImport:
+        if (SpareProcesses() == 0) {
+          ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+                          errmsg("this standby is too busy for a share of the primary's query")));
+        }
         imported_ = PrimarySnapshot::Read(in_);
         return SetUserIdAndSecContext(static_cast<Oid>(number),
                                       SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """One query on ordinary tables, split over the standbys of a cluster."""
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.sharding import Bank, Session
+from pgquorum_tap.operating import await_rows
+from pgquorum_tap.sharding import Bank, Session, in_background
 
 TOTAL = "SELECT /*+ PARALLEL(4) */ sum(balance), count(*) FROM accounts"
 ACCOUNTS = 3000
@@ -68,5 +69,23 @@ def a_late_or_dead_standby_is_left_out(test, cluster):
     assert session(TOTAL) == [(ACCOUNTS, ACCOUNTS)]
 
 
-main(the_hint_and_the_setting_split_aggregates, all_nodes_use_one_snapshot, a_late_or_dead_standby_is_left_out,
-     shared=three_nodes)
+def a_busy_standby_declines(test, cluster):
+    Bank(cluster, ACCOUNTS, chunks=None)
+    busy = cluster.standbys()[0]
+
+    def helpers_with(name, value):
+        cluster.sql(f"ALTER SYSTEM SET {name} = {value}", node=busy)
+        cluster.sql("SELECT pg_reload_conf()", node=busy)
+        await_rows(cluster, f"SHOW {name}", [(value,)], busy)
+        return Session(cluster)
+    await_standbys(session := helpers_with("max_parallel_workers", "1"), TOTAL, 2)
+    in_background(Session(cluster, busy).outcome, "SELECT pg_sleep(100)")
+    await_standbys(session, TOTAL, 1)
+    cluster.await_log(busy, "too busy")
+    assert session(TOTAL) == [(0, ACCOUNTS)]
+    await_standbys(helpers_with("pgquorum.adaptive_dop", "off"), TOTAL, 2)
+    assert cluster.value("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", node=busy)
+
+
+main(the_hint_and_the_setting_split_aggregates, all_nodes_use_one_snapshot, a_busy_standby_declines,
+     a_late_or_dead_standby_is_left_out, shared=three_nodes)
