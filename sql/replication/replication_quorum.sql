@@ -144,6 +144,34 @@ $$;
 COMMENT ON FUNCTION system.await_token(text, interval) IS
   'waits until this site has applied the commit that the token identifies, so that later statements see it';
 
+-- Waiting at the origin keeps a dependency from ever stalling an applier.
+CREATE FUNCTION system.depend_on(tokens text[], timeout interval DEFAULT '10 seconds') RETURNS void
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  until CONSTANT timestamptz := clock_timestamp() + timeout;
+  origins integer[];
+BEGIN
+  IF (timeout > '0') IS NOT TRUE THEN
+    RAISE invalid_parameter_value USING MESSAGE = 'the timeout must be positive';
+  END IF;
+  PERFORM system.await_token(token, until - clock_timestamp()) FROM unnest(tokens) token;
+  origins := ARRAY(SELECT split_part(unnest(tokens), ':', 1)::integer);
+  PERFORM pgquorum_internal.send_to_sites(coalesce(array_agg(conninfo), '{}'),
+    coalesce(array_agg(format('SELECT pgquorum_internal.others_have_applied(%L)', until - clock_timestamp())), '{}'))
+  FROM pgquorum_internal.replication_site WHERE site_id = ANY (origins);
+  IF 'f' = ANY (pgquorum_internal.answers_of_sites())
+     OR (SELECT NOT pgquorum_internal.others_have_applied(until - clock_timestamp())
+         FROM pgquorum_internal.replication_group WHERE site_id = ANY (origins)) THEN
+    RAISE object_not_in_prerequisite_state USING MESSAGE = 'timed out waiting for all sites to apply the dependencies',
+      HINT = 'Check system.replication_peers at the sites that issued the tokens.';
+  END IF;
+END
+$$;
+COMMENT ON FUNCTION system.depend_on(text[], interval) IS
+  'waits until every site has applied the commits that the tokens identify, so that none applies this transaction before them';
+REVOKE ALL ON FUNCTION system.depend_on(text[], interval) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.depend_on(text[], interval) TO pgquorum_monitor;
+
 CREATE FUNCTION system.await_all_sites(patience interval DEFAULT '10 seconds') RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -67,7 +67,7 @@ def sites_agree_after_every_cut(test, sites):
 
 
 def a_change_that_overtakes_another(_test, sites):
-    """The update of a row reaches a site before the insert does, which comes from a third."""
+    """The update of a row reaches a site before the insert does, which comes from a third, unless it depends on it."""
     sites.replicate("CREATE TABLE late (id int PRIMARY KEY, v text)", "late")
     # node3 hears nothing of node1, but all of node2.
     sites.doors["node1"].shut()
@@ -75,12 +75,20 @@ def a_change_that_overtakes_another(_test, sites):
     sites.at("node2", "UPDATE pgquorum_internal.replication_site SET conninfo = "
                       f"'host=127.0.0.1 port={connection.port} user=postgres dbname=postgres' WHERE site_id = 1")
     sites.at("node2", "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pgquorum replication'")
-    sites.at("node1", "INSERT INTO late VALUES (1, 'inserted at node1'), (2, 'inserted at node1')")
+    token = sites.value("BEGIN; INSERT INTO late VALUES (1, 'inserted at node1'), (2, 'inserted at node1'); COMMIT;"
+                        "SELECT system.consistency_token()", node="node1")
     sites.await_value("node2", "SELECT count(*) FROM late", 2)
+    dependent = f"SET ROLE pgquorum_monitor; SELECT system.depend_on(ARRAY['{token}', NULL], '%s')"
+    for node in ("node1", "node2"):
+        sites.refused(node, dependent % "1 s", "55000", "timed out waiting for all sites to apply the dependencies")
+    sites.refused("node2", "SELECT system.depend_on('{nonsense}')", "22023")
     sites.at("node2", "UPDATE late SET v = 'updated at node2' WHERE id = 1")
     sites.at("node2", "DELETE FROM late WHERE id = 2")
     sites.await_value("node3", "SELECT string_agg(v, ',') FROM late", "updated at node2")
     sites.doors["node1"].open()
+    for node in ("node1", "node2"):
+        sites.at(node, dependent % "1 min")
+        sites.at("node3", f"SELECT system.await_token('{token}', '1 s')")
     sites.settle("late")
     assert sites.contents("node3", "late") == [('(1,"updated at node2")',)]
     for node in sites.names():
