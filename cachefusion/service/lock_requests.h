@@ -3,8 +3,12 @@
 // A request says in which mode its process wants to hold a resource from now on, and replaces the
 // one before. So a process that gives up a wait just asks for its former mode, whether or not the
 // grant has won the race.
+//
+// The body of a request that gives rights up is the resource's new value block, if any. A grant's
+// reply has the block after its result, if it is valid.
 #pragma once
 
+#include <deque>
 #include <map>
 
 #include "cachefusion/ges/lock_client.h"
@@ -34,11 +38,18 @@ class LockRequests {
   // True: nothing more is to be done for it.
   bool Pursue(const LockKey& key, Wish& wish);
 
+  void GiveUp(const LockKey& key, LockMode mode);
+  void Keep(ResourceId resource);
+  std::string Reply(const LockKey& key, LockResult result) const;
+
   InstanceId self_;
   LockClient& locks_;
   Requests& requests_;
   ServiceShared& shared_;
   std::map<LockKey, Wish> wishes_;  // at most one for each lock of the server's lock table
+  // Not passed on yet. They outlast a wish that is replaced.
+  std::map<LockKey, std::array<char, LockValue::kSize>> written_;
+  std::deque<ResourceId> kept_;  // by Keep(), oldest first
   bool acted_ = false;
 };
 

@@ -115,8 +115,12 @@ Result<LockResult> ServiceClient::Lock(ResourceId resource, LockMode mode, bool 
   return gave_up ? LockResult::kCancelled : static_cast<LockResult>(slot_.reply[0]);
 }
 
-Status ServiceClient::Unlock(ResourceId resource, LockMode mode) {
-  return Ask(RequestKind::kUnlock, {resource.space, resource.key, static_cast<uint64_t>(mode), 0});
+Status ServiceClient::Unlock(ResourceId resource, LockMode mode, std::string_view value) {
+  slot_.body_size.store(static_cast<uint32_t>(value.copy(slot_.body.data(), LockValue::kSize)));
+  Status asked =
+      Ask(RequestKind::kUnlock, {resource.space, resource.key, static_cast<uint64_t>(mode), 0});
+  slot_.body_size.store(0);
+  return asked;
 }
 
 void ServiceClient::BroadcastClock(uint64_t scn) {

@@ -45,8 +45,11 @@ class ServiceClient final : public Interconnect {
   // granted, Unlock() to the former mode must follow.
   Result<LockResult> Lock(ResourceId resource, LockMode mode, bool wait,
                           const std::function<bool()>& give_up);
-  // Down to `mode`; kNl ends it. Others may get it a moment later.
-  Status Unlock(ResourceId resource, LockMode mode);
+  // Right after a grant: the resource's value block; empty if it has no valid one.
+  std::string_view GrantedValue() const { return {&slot_.reply[1], slot_.reply_size - 1}; }
+  // Down to `mode`; kNl ends it. Others may get it a moment later. From kEx it can leave a value
+  // block, of LockValue::kSize bytes.
+  Status Unlock(ResourceId resource, LockMode mode, std::string_view value = {});
 
   // Shows the deadlock detector a wait for a top-level transaction.
   void BeginRowWait(TxWord holder);

@@ -42,6 +42,16 @@ LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_f
 COMMENT ON FUNCTION pgquorum_internal.fusion_advisory_bool(internal, integer, integer) IS 'an advisory lock function on an instance';
 GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_advisory_bool(internal, integer, integer) TO PUBLIC;
 
+CREATE FUNCTION system.advisory_lock_value(key bigint) RETURNS bytea
+LANGUAGE c VOLATILE PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_advisory_lock_value';
+COMMENT ON FUNCTION system.advisory_lock_value(bigint) IS 'for a holder of the advisory lock: its value block; NULL if that is not known';
+CREATE FUNCTION system.set_advisory_lock_value(key bigint, value bytea) RETURNS void
+LANGUAGE c VOLATILE PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_set_advisory_lock_value';
+COMMENT ON FUNCTION system.set_advisory_lock_value(bigint, bytea) IS
+  'for the exclusive holder of the advisory lock: leaves up to 63 bytes to its next holders on any instance';
+REVOKE ALL ON FUNCTION system.advisory_lock_value(bigint), system.set_advisory_lock_value(bigint, bytea) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.advisory_lock_value(bigint), system.set_advisory_lock_value(bigint, bytea) TO PUBLIC;
+
 CREATE FUNCTION pgquorum_internal.fusion_members(
   OUT instance integer, OUT node_name text, OUT incarnation bigint, OUT state text, OUT owns_catalogs boolean, OUT port integer,
   OUT this_server boolean, OUT virtual_nodes integer)

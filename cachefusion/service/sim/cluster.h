@@ -22,6 +22,7 @@ enum class Point {
   kCommitSeen,
   kSegmentRemoved,
   kLockGranted,
+  kLockValueRead,
   kCatalogChangeSeen,
   kPreparedCommitted,
   kPreparedAborted,

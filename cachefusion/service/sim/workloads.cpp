@@ -249,15 +249,21 @@ Status Locks::Step(Process& process) {
   const Result<LockResult> result =
       process.client.Lock(kResource, exclusive ? LockMode::kEx : LockMode::kPr,
                           cluster_.Below(4) != 0, [&] { return patience-- == 0; });
+  std::string value;
   if (result.ok() && result.value() == LockResult::kGranted) {
     const int weight = exclusive ? kExclusiveWeight : 1;
     cluster_.Require(holders_.fetch_add(weight) < (exclusive ? 1 : kExclusiveWeight),
                      "a lock has holders that exclude each other");
+    if (const std::string_view read = process.client.GrantedValue(); !read.empty()) {
+      cluster_.Require(read == std::string(LockValue::kSize, written_), "a value block is stale");
+      cluster_.Hit(Point::kLockValueRead);
+    }
+    value = exclusive ? std::string(LockValue::kSize, ++written_) : "";
     cluster_.scheduler.Pause(cluster_.Below(kThinkUs));
     holders_ -= weight;
     cluster_.Hit(Point::kLockGranted);
   }
-  const Status unlocked = process.client.Unlock(kResource, LockMode::kNl);
+  const Status unlocked = process.client.Unlock(kResource, LockMode::kNl, value);
   return result.ok() ? unlocked : result.status();
 }
 

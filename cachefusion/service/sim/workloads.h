@@ -89,6 +89,7 @@ class Locks {
  private:
   Cluster& cluster_;
   std::atomic<int> holders_ = 0;
+  std::atomic<char> written_ = 0;  // each byte of the last value block
 };
 
 }  // namespace pgquorum::fusion::instances_sim

@@ -10,9 +10,9 @@ namespace pgquorum::fusion::instances_sim {
 
 const char* Name(Point point) {
   constexpr std::array<const char*, static_cast<std::size_t>(Point::kCount)> kNames = {
-      "page-recovered",      "bucket-moved",       "power-lost",
-      "commit-seen",         "segment-removed",    "lock-granted",
-      "catalog-change-seen", "prepared-committed", "prepared-aborted"};
+      "page-recovered",     "bucket-moved",    "power-lost",      "commit-seen",
+      "segment-removed",    "lock-granted",    "lock-value-read", "catalog-change-seen",
+      "prepared-committed", "prepared-aborted"};
   return kNames[static_cast<std::size_t>(point)];
 }
 

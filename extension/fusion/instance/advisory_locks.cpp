@@ -68,9 +68,16 @@ const AdvisoryFunction* AdvisoryFunctionOf(Oid oid) {
   return found == kAdvisoryFunctions.end() ? nullptr : found;
 }
 
+struct GlobalLock {
+  LockMode mode = LockMode::kNl;
+  // The value's length plus one, or 0 for NULL; then its bytes.
+  std::array<char, LockValue::kSize> block = {};
+  bool written = false;
+};
+
 // What the service may hold for this process.
-std::map<ResourceId, LockMode>& GlobalLocks() {
-  static auto* held = new std::map<ResourceId, LockMode>();
+std::map<ResourceId, GlobalLock>& GlobalLocks() {
+  static auto* held = new std::map<ResourceId, GlobalLock>();
   return *held;
 }
 bool g_transaction_holds = false;
@@ -101,14 +108,17 @@ LockMode LocalMode(ResourceId resource) {
 // Raises nothing. It fails only when the service has ended, and with it the life and its locks.
 void LowerTo(ResourceId resource, LockMode mode) {
   const auto held = GlobalLocks().find(resource);
-  if (held == GlobalLocks().end() || held->second <= mode) {
+  if (held == GlobalLocks().end() || held->second.mode <= mode) {
     return;
   }
+  GlobalLock& lock = held->second;
+  const std::string_view value(lock.block.data(),
+                               std::exchange(lock.written, false) ? lock.block.size() : 0);
   pg::ErrorText ignored = {};
   WaitWithoutLimit(true);
-  pg::Attempt([&] { return Client().Unlock(resource, mode); }, ignored);
+  pg::Attempt([&] { return Client().Unlock(resource, mode, value); }, ignored);
   WaitWithoutLimit(false);
-  held->second = mode;
+  lock.mode = mode;
   if (mode == LockMode::kNl) {
     GlobalLocks().erase(held);
   }
@@ -140,7 +150,9 @@ void WatchReleases() {
 // kCancelled: an interrupt is pending, or lock_timeout has passed.
 Result<LockResult> AskService(ResourceId resource, bool wait, uint64_t since_us) {
   const LockMode mode = LocalMode(resource);
-  if (std::exchange(GlobalLocks()[resource], mode) == mode) {
+  LowerTo(resource, mode);
+  GlobalLock& lock = GlobalLocks()[resource];
+  if (std::exchange(lock.mode, mode) == mode) {
     return LockResult::kGranted;
   }
   const auto give_up = [&] {
@@ -154,6 +166,8 @@ Result<LockResult> AskService(ResourceId resource, bool wait, uint64_t since_us)
   if (!result.ok() || result.value() != LockResult::kGranted) {
     return result;
   }
+  lock.block = {};
+  Client().GrantedValue().copy(lock.block.data(), lock.block.size());
   // The last holder may have died in its commit, which the new one must see.
   const Status resolved = Client().AwaitProgress([] { return !Member().unresolved.load(); });
   return resolved.ok() ? result : resolved;
@@ -221,6 +235,20 @@ Datum CallAdvisory(FunctionCallInfo call) {
                            : OidFunctionCall2(oid, call->args[1].value, call->args[2].value);
   LowerTo(resource, LocalMode(resource));
   return result;
+}
+
+// Raises unless the session holds the key of the first argument, in `mode` or a stronger one.
+GlobalLock& HeldLock(FunctionCallInfo fcinfo, LockMode mode) {
+  const ResourceId resource = {uint64_t{MyDatabaseId} << 32 | 1,
+                               static_cast<uint64_t>(PG_GETARG_INT64(0))};
+  const auto held = PG_ARGISNULL(0) ? GlobalLocks().end() : GlobalLocks().find(resource);
+  if (held == GlobalLocks().end() || std::min(held->second.mode, LocalMode(resource)) < mode) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("the session does not hold this advisory lock%s across instances",
+                           mode == LockMode::kEx ? " exclusively" : ""),
+                    errhint("Call pg_advisory_lock() first, with ha_mode set to rac.")));
+  }
+  return held->second;
 }
 
 // Without the extension in this database, none.
@@ -303,4 +331,32 @@ void RefuseToPrepareAdvisoryLocks() {
 
 PGQUORUM_FUNCTION(pgquorum_fusion_advisory) {
   return pgquorum::fusion::server::CallAdvisory(fcinfo);
+}
+
+PGQUORUM_FUNCTION(pgquorum_advisory_lock_value) {
+  using namespace pgquorum::fusion;
+  const auto& block = server::HeldLock(fcinfo, LockMode::kPr).block;
+  if (block[0] <= 0 || std::ssize(block) < block[0]) {
+    PG_RETURN_NULL();
+  }
+  PG_RETURN_BYTEA_P(cstring_to_text_with_len(&block[1], block[0] - 1));
+}
+
+PGQUORUM_FUNCTION(pgquorum_set_advisory_lock_value) {
+  using namespace pgquorum::fusion;
+  server::GlobalLock& lock = server::HeldLock(fcinfo, LockMode::kEx);
+  decltype(lock.block) block = {};
+  if (!PG_ARGISNULL(1)) {
+    const bytea* value = PG_GETARG_BYTEA_PP(1);
+    const std::size_t size = VARSIZE_ANY_EXHDR(value);
+    if (size >= block.size()) {
+      ereport(ERROR, (errcode(ERRCODE_STRING_DATA_RIGHT_TRUNCATION),
+                      errmsg("the value of a lock can have at most %zu bytes", block.size() - 1)));
+    }
+    block[0] = static_cast<char>(size + 1);
+    memcpy(&block[1], VARDATA_ANY(value), size);
+  }
+  lock.block = block;
+  lock.written = true;
+  PG_RETURN_VOID();
 }

@@ -138,6 +138,31 @@ def a_lock_outlasts_other_instances_and_ends_with_its_own(_, cluster):
         assert not is_free(cluster, 10, "node1") and not is_free(cluster, 11, "node1")
 
 
+def a_value_block_travels_with_its_lock(_, cluster):
+    lock, write = "SET ROLE app; SELECT pg_advisory_xact_lock(40);", "SELECT system.set_advisory_lock_value(40, %s)"
+    shared = lock.replace("lock(", "lock_shared(")
+
+    def value(node):
+        return cluster.value(f"{shared} SELECT encode(system.advisory_lock_value(40), 'escape')", node=node)
+    assert value("node1") is None
+    for node, text in zip([*cluster.nodes] * 2, ("x" * 63, "", None, "last")):
+        cluster.sql(lock + write, (text,), node=node)
+        assert [value(reader) for reader in cluster.nodes] == [text] * 3
+    for statement, code in (("SELECT system.advisory_lock_value(40)", "55000"), (shared + write % "'a'", "55000"),
+                            (lock + write % repr("x" * 64), "22001")):
+        assert cluster.error(statement).pgcode == code, statement
+    with session(cluster, "node3", "SELECT pg_advisory_lock(40);" + write % "'lost'"):
+        cluster.pause("node3")
+        cluster.kill("node3")
+    assert value("node2") is None
+    cluster.start("node3")
+    cluster.await_instances()
+    cluster.await_healthy()
+    cluster.sql("""SELECT count((pg_advisory_lock(k), system.set_advisory_lock_value(k, 'a'), pg_advisory_unlock(k)))
+                   FROM generate_series(1000, 2500) k""", node="node2")
+    wait_for(lambda: cluster.value("SELECT global_locks FROM system.fusion_service", node="node2") == 1024, "the oldest are gone")
+
+
 main(they_are_counted_and_end_as_in_postgresql, a_wait_that_fails_leaves_nothing, they_guard_a_counter_on_all_instances,
      no_call_takes_a_lock_of_one_instance, a_cycle_through_a_row_a_table_and_an_advisory_lock_is_found,
-     a_lock_outlasts_other_instances_and_ends_with_its_own, shared=three_instances)
+     a_value_block_travels_with_its_lock, a_lock_outlasts_other_instances_and_ends_with_its_own, shared=three_instances)
