@@ -66,15 +66,37 @@ void Peers::Transmit(const std::vector<Datagram>& datagrams) {
 }
 
 void Peers::Send(InstanceId to, EnvelopeKind kind, uint64_t id, std::string body) {
+  Peer& peer = peers_.at(to);
+  Envelope envelope = {kind, epoch_, clock_.load(), id, std::move(body)};
+  if (peer.queue.size() != 0 || network_.IsCongested(to)) {
+    peer.queue.Push(std::move(envelope), ticks_);
+  } else {
+    SendNow(peer.session, std::move(envelope));
+  }
+}
+
+void Peers::Flush() {
+  for (bool sent = true; std::exchange(sent, false);) {
+    network_.Flush();
+    for (auto& [id, peer] : peers_) {
+      while (peer.queue.size() != 0 && !network_.IsCongested(id)) {
+        SendNow(peer.session, peer.queue.Pop());
+        sent = true;
+      }
+    }
+  }
+}
+
+void Peers::SendNow(Session& session, Envelope envelope) {
   std::vector<Datagram> out;
-  Session& session = peers_.at(to).session;
+  std::string& body = envelope.body;
   const std::size_t room = options_.max_datagram_bytes - kHeaderBytes;
   std::size_t sent = 0;
   for (; body.size() - sent > room; sent += room) {
     session.Send(EncodeEnvelope({EnvelopeKind::kPart, epoch_, 0, 0, body.substr(sent, room)}), out);
   }
   body.erase(0, sent);
-  session.Send(EncodeEnvelope({kind, epoch_, clock_.load(), id, std::move(body)}), out);
+  session.Send(EncodeEnvelope(envelope), out);
   Transmit(out);
 }
 
@@ -251,7 +273,7 @@ void Peers::Tick() {
     peer.heartbeat_due = peer.heartbeat_due || beats;
     peer.replay_stalled_ticks =
         ReplayedBy(peer) < replay_wanted ? peer.replay_stalled_ticks + 1 : 0;
-    unacknowledged += peer.session.unacknowledged();
+    unacknowledged += peer.session.unacknowledged() + peer.queue.size();
   }
   memory_.shared.counters.unacknowledged.store(unacknowledged);
 }

@@ -9,6 +9,7 @@
 
 #include "cachefusion/membership.h"
 #include "cachefusion/service/envelope.h"
+#include "cachefusion/service/send_queue.h"
 #include "cachefusion/session/session.h"
 
 namespace pgquorum::fusion {
@@ -20,6 +21,8 @@ class Network {
   virtual std::size_t Send(InstanceId to, std::string_view datagram) = 0;
   // What was sent may wait for this, to travel together.
   virtual void Flush() = 0;
+  // Enough waits for the peer already. The service gets a turn when that changes.
+  virtual bool IsCongested(InstanceId /*to*/) { return false; }
 };
 
 // What the server tells the service about itself.
@@ -50,7 +53,7 @@ class Peers {
   void Send(InstanceId to, EnvelopeKind kind, uint64_t id, std::string body);
   // The envelopes that have become deliverable, without those of kStatus.
   Result<std::vector<Envelope>> Receive(InstanceId from, std::string_view datagram);
-  void Flush() { network_.Flush(); }
+  void Flush();
   void Reconnected(InstanceId peer);
   // Sends each peer the status if it waits for it, and publishes what all have reported.
   void Exchange(const LocalStatus& local);
@@ -79,8 +82,10 @@ class Peers {
     uint64_t changes_at_join = 0;  // it is admitted when these catalog changes have ended
     uint64_t replay_stalled_ticks = 0;
     std::string parts = {};  // of the envelope that is arriving
+    SendQueue queue = {};    // bounded like the session: a peer that takes nothing is evicted
   };
 
+  void SendNow(Session& session, Envelope envelope);
   void Transmit(const std::vector<Datagram>& datagrams);
   static Status Reassemble(Peer& peer, Envelope& envelope);
   void Hear(Peer& peer, const PeerStatus& status);

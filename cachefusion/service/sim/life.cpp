@@ -113,6 +113,14 @@ std::size_t Life::Send(InstanceId to, std::string_view datagram) {
   return datagram.size();
 }
 
+bool Life::IsCongested(InstanceId /*to*/) {
+  const bool congested = cluster_.Below(4) == 0;
+  if (congested) {
+    WakeService();
+  }
+  return congested;
+}
+
 // Returns when the next datagram arrives.
 uint64_t Life::ReceiveDue(Service& service) {
   for (;;) {

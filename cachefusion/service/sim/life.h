@@ -45,6 +45,7 @@ class Life final : public Waits, public Network {
   Status MayGoOn(uint64_t waited_us) override;
   std::size_t Send(InstanceId to, std::string_view datagram) override;
   void Flush() override {}
+  bool IsCongested(InstanceId to) override;
 
  private:
   static constexpr std::size_t kProcesses = 5;

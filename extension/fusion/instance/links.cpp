@@ -23,6 +23,8 @@ constexpr uint64_t kHandshakeTicks = 60;
 constexpr std::size_t kMaxDatagramBytes = kMaxPayloadBytes + 1024;
 // Beyond it the connection is ended, and the session repeats what was not acknowledged.
 constexpr std::size_t kMaxOutputBytes = std::size_t{256} << 20;
+// Here and in the kernel. The rest waits in a SendQueue, where it can still be overtaken.
+constexpr int kUnsentBytes = 128 << 10;
 constexpr std::size_t kReadBytes = 16384;  // a TLS record
 constexpr int kReadsPerTurn = 256;
 constexpr uint32_t kCompressed = uint32_t{1} << 31;
@@ -144,6 +146,7 @@ void Links::Add(int fd, const Peer* dialed) {
     return;
   }
   Enable(fd, IPPROTO_TCP, TCP_NODELAY);
+  setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytes, sizeof(kUnsentBytes));
   Link& link = links_.emplace_back(Link{fd, std::move(ssl)});
   if (dialed != nullptr) {
     link.peer = dialed->entry.instance;
@@ -255,6 +258,12 @@ std::size_t Links::Send(InstanceId to, std::string_view datagram) {
     }
   }
   return bytes.size();
+}
+
+bool Links::IsCongested(InstanceId to) {
+  return std::ranges::any_of(links_, [to](const Link& link) {
+    return link.peer == to && !link.broken && link.output.size() - link.written >= kUnsentBytes;
+  });
 }
 
 void Links::Flush() {

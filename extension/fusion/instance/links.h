@@ -43,6 +43,7 @@ class Links final : public Network {
   void SetCompression(bool on) { compresses_ = on; }
   std::size_t Send(InstanceId to, std::string_view datagram) override;
   void Flush() override;
+  bool IsCongested(InstanceId to) override;
   // Waits for one of the connections, or of `others`, and handles what the connections have.
   void Poll(std::vector<pollfd>& others, int timeout_ms, const Handlers& handlers);
 

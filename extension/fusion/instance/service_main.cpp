@@ -201,7 +201,7 @@ class ServiceLoop {
     }
     calls_.Continue(service_);
     shares_.Continue(service_);
-    links_.Flush();
+    service_.peers().Flush();
     if (service_.unfrozen() && Member().unfrozen_epoch.load() != roster_.epoch.value()) {
       Member().unfrozen_epoch.store(roster_.epoch.value());
       WakeWorker();
