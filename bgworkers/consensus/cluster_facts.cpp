@@ -41,7 +41,7 @@ void AddMemberFacts(const failover::ClusterState& cluster, failover::NodeId self
       AppendItem(facts["standby_nodes"], ServerEndpoint(info));
     }
   }
-  facts["node_count"] = facts["replication_factor"] = std::to_string(std::ranges::count_if(
+  facts["node_count"] = std::to_string(std::ranges::count_if(
       cluster.members(), [](const auto& entry) { return entry.second.data(); }));
 }
 

@@ -58,7 +58,8 @@ std::string PairProblem(const NodeState& state, const PairHealth& health, bool s
   }
   const failover::PartnerStatus* partner = PartnerLeader(state.peers, state.Now());
   if (partner == nullptr) {
-    return other + (health.silence && *health.silence <= failover::kPartnerTimeout
+    return other + (health.silence && *health.silence <= failover::kPartnerTimeout +
+                                                             PartnerGrace(cluster.settings())
                         ? " has no quorum"
                         : " does not answer");
   }

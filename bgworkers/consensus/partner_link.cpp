@@ -23,7 +23,7 @@ failover::TimeNs PollInterval(const NodeState& state, failover::NodeId node, boo
   // A standby measures its lag by the primary's reports.
   return node == state.cluster.appointment().node && !failed
              ? 2 * state.cluster.settings().heartbeat_interval
-             : 500 * failover::kMs;
+             : state.cluster.settings().health_check_interval;
 }
 
 }  // namespace
@@ -128,6 +128,9 @@ failover::TimeNs PartnerLink::Step(const NodeState& state, const KeyPair& own_ke
   std::erase_if(pollers_, [](const auto& p) { return p.second.outdated && !p.second.asking; });
   failover::TimeNs next = failover::kNever;
   for (const auto& [id, node] : partner_.nodes) {
+    if (peers_.contains(id)) {
+      peers_.at(id).grace = PartnerGrace(state.cluster.settings());
+    }
     // Without a key, any node of that CA would be trusted.
     if (node.keys.empty() || PollerOf(id).asking) {
       continue;

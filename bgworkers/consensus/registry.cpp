@@ -5,6 +5,7 @@
 
 #include "cluster/policy/health_policy.h"
 #include "raftlog/runtime/host.h"
+#include "cluster/failover/topology.h"
 
 namespace pgquorum::consensus {
 
@@ -29,11 +30,24 @@ bool NodeState::IsLeader() const {
   return raft->role == raft::Role::kLeader;
 }
 
-bool NodeState::HasQuorum() const {
-  const auto has_majority = [this](const std::vector<failover::NodeId>& voters) {
+bool NodeState::IsWorkingCopy(failover::NodeId node) const {
+  const failover::Member* member = cluster.FindMember(node);
+  const failover::NodeReport* report = FreshReport(node);
+  return member != nullptr && member->state != failover::MemberState::kLeaving &&
+         report != nullptr && (node == cluster.appointment().node || ReceivesWal(cluster, *report));
+}
+
+int64_t NodeState::SpareCopies() const {
+  return std::ranges::count_if(cluster.members(),
+                               [this](const auto& m) { return IsWorkingCopy(m.first); }) -
+         static_cast<int64_t>(cluster.settings().replication_factor);
+}
+
+bool NodeState::HasQuorum(double share) const {
+  const auto has_majority = [&](const std::vector<failover::NodeId>& voters) {
     const auto heard = std::ranges::count_if(
         voters, [this](failover::NodeId node) { return FreshReport(node) != nullptr; });
-    return 2 * static_cast<std::size_t>(heard) > voters.size();
+    return static_cast<double>(heard) > share * static_cast<double>(voters.size());
   };
   return has_majority(raft_voters.current) &&
          (raft_voters.outgoing.empty() || has_majority(raft_voters.outgoing));

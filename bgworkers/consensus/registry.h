@@ -42,8 +42,12 @@ struct NodeState {
   const transport::Transport* transport = nullptr;
 
   bool IsLeader() const;
-  // This node hears from a majority of Raft's voters, itself included.
-  bool HasQuorum() const;
+  // This node hears from more than that share of Raft's voters, itself included.
+  bool HasQuorum(double share = 0.5) const;
+  // The node is the primary or receives its WAL, and is not leaving.
+  bool IsWorkingCopy(failover::NodeId node) const;
+  // Working copies beyond the replication factor; negative if some are missing.
+  int64_t SpareCopies() const;
 
   // The time of this node's own report, which every turn of the main loop renews.
   failover::TimeNs Now() const;

@@ -25,6 +25,8 @@ constexpr Subject kSubjects[] = {
     {"cluster.has_quorum", Scope::kCluster, Type::kBoolean,
      "a majority of the voters has elected a leader"},
     {"cluster.healthy_nodes", Scope::kCluster, Type::kNumber, "members whose status is healthy"},
+    {"cluster.missing_copies", Scope::kCluster, Type::kNumber,
+     "working data nodes that are lacking for replication_factor"},
     {"cluster.total_nodes", Scope::kCluster, Type::kNumber, "members of the cluster"},
     {"dr.missed_objectives", Scope::kCluster, Type::kNumber,
      "rows of system.dr_objectives that are missed, violated or overdue"},

@@ -56,7 +56,7 @@ Command GiveWay(const CoordinatorInputs& in, const PairState& successor) {
 NextEntry UpdatePartner(const CoordinatorInputs& in) {
   const PartnerStatus* newest = nullptr;
   for (const auto& [id, view] : in.peers) {
-    if (view.partner && view.Age(in.now) <= kPartnerTimeout &&
+    if (view.partner && view.Age(in.now) <= kPartnerTimeout + view.grace &&
         (newest == nullptr || view.report->applied_index > newest->report.applied_index)) {
       newest = view.partner.get();
     }

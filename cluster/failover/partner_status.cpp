@@ -127,13 +127,14 @@ const PartnerStatus* PartnerLeader(const PeerViews& peers, TimeNs now, TimeNs ma
       newest = &view;
     }
   }
-  return newest != nullptr && newest->Age(now) <= max_age ? newest->partner.get() : nullptr;
+  return newest != nullptr && newest->Age(now) <= max_age + newest->grace ? newest->partner.get()
+                                                                          : nullptr;
 }
 
 const NodeReport* RecentReport(const PeerViews& peers, NodeId node, TimeNs now) {
   const auto found = peers.find(node);
-  const bool answers =
-      found != peers.end() && found->second.connected && found->second.Age(now) <= kPartnerTimeout;
+  const bool answers = found != peers.end() && found->second.connected &&
+                       found->second.Age(now) <= kPartnerTimeout + found->second.grace;
   return answers ? &*found->second.report : nullptr;
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <algorithm>
 
 #include "base/status.h"
 #include "cluster/failover/cluster_state.h"
@@ -17,6 +18,11 @@ inline constexpr TimeNs kPartnerTimeout = 3000 * kMs;
 // For so long after its last commits or its partner's last answer, a primary cluster takes it that
 // nobody has promoted the partner.
 inline constexpr TimeNs kPairMemory = 30'000 * kMs;
+
+// PeerView::grace. kPartnerTimeout allows for the default interval.
+inline TimeNs PartnerGrace(const Settings& settings) {
+  return std::max<TimeNs>(settings.health_check_interval - 500 * kMs, 0);
+}
 
 struct PartnerRequest {
   std::string key;        // of the asking node

@@ -178,6 +178,8 @@ struct PeerView {
   bool listener_refused = false;
   // Of a node of the other cluster of a pair: what came with its report.
   std::shared_ptr<const PartnerStatus> partner = {};
+  TimeNs grace =
+      0;  // by how much health_check_interval prolongs the time until it counts as silent
 
   TimeNs Age(TimeNs now) const { return report ? now - received_at : kNever; }
 

@@ -238,6 +238,14 @@ Result<SettingChange> PlanSettingChange(const ClusterState& cluster, std::string
   if (Status fits = CheckRegionSettings(cluster, plan.entry.key, after); !fits.ok()) {
     return fits;
   }
+  if (const auto copies =
+          std::ranges::count_if(cluster.members(), [](const auto& m) { return m.second.data(); });
+      plan.entry.key == "pgquorum.replication_factor" &&
+      std::cmp_greater(after.replication_factor, copies)) {
+    return BadValue(name, value)
+        .WithDetail("The cluster has " + std::to_string(copies) + " data nodes.")
+        .WithHint("Add nodes with \"pgquorum cluster join\" first.");
+  }
   Warn(cluster, plan.entry, after, plan.warnings);
   plan.change = {plan.entry.key, ValueOf(cluster.settings(), plan.entry.key),
                  ValueOf(after, plan.entry.key)};

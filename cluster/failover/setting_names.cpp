@@ -59,8 +59,6 @@ constexpr auto kClusterNames = std::to_array<DocumentedName>({
     {"primary_port", NameKind::kShown, kNewPrimary},
     {"raft_address", NameKind::kShown, kNewAddress},
     {"raft_port", NameKind::kShown, kNewAddress},
-    {"replication_factor", NameKind::kShown,
-     "Each data node of a cluster or shard group is a copy: add or remove nodes."},
     {"replication_user", NameKind::kShown, kByCertificate},
     {"standby_nodes", NameKind::kShown, kNewMembers},
 
@@ -107,7 +105,6 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
     {"max_message_size", NameKind::kParameter, "pgquorum.fusion_max_message_size", 1.0 / 1024},
 
     {"consistent_hashing", NameKind::kAlwaysOn, "A hash ring places the masters of pages."},
-    {"service_placement", NameKind::kAlwaysOn, "Routers follow the workload policies."},
     {"tcp_nodelay", NameKind::kAlwaysOn, "No connection between members delays small packets."},
     {"enable_automatic_recovery", NameKind::kAlwaysOn, "The other instances recover a dead one."},
 
@@ -116,8 +113,6 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
      "A cluster keeps the name that it was made with (--cluster)."},
 
     {"ocr_location", NameKind::kElsewhere, kOnTheStorage},
-    {"quorum_percentage", NameKind::kElsewhere,
-     "More than half of Raft's voters decide. See also min_quorum_size.", 1, "0.5"},
     {"voting_disk_location", NameKind::kElsewhere, kOnTheStorage},
 
     {"rdma_enabled", NameKind::kPlanned, "an RDMA transport", 1, "off"},

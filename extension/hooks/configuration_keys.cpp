@@ -18,6 +18,7 @@ constexpr const char* kHaMode = "pgquorum.ha_mode";
 constexpr const char* kPlainMode = "active_active";
 constexpr const char* kInterconnectHost = "pgquorum.fusion_address";
 constexpr const char* kInterconnectPort = "pgquorum.fusion_port";
+constexpr double kCacheKbPerGb = 1 << 18;
 
 constexpr auto kConfigurationKeys = std::to_array<ConfigurationKey>({
     {"backup.parallel_workers", "pgquorum.backup_parallel_workers"},
@@ -31,6 +32,7 @@ constexpr auto kConfigurationKeys = std::to_array<ConfigurationKey>({
      "zstd", "none"},
     {"geo_replication.enabled", kHaMode, Form::kMode, "multi_region", kPlainMode},
     {"geo_replication.replication_mode", "pgquorum.inter_region_replication"},
+    {"health_check_interval_seconds", "pgquorum.health_check_interval", Form::kSeconds},
     {"rpo.target_seconds", "pgquorum.rpo_target", Form::kSeconds},
     {"rto.target_seconds", "pgquorum.rto_target", Form::kSeconds},
     {"standby.auto_failover_enabled", "pgquorum.region_failover", Form::kSwitch, "automatic",
@@ -47,6 +49,7 @@ constexpr auto kConfigurationKeys = std::to_array<ConfigurationKey>({
     {"rac.interconnect.heartbeat_interval", "pgquorum.fusion_heartbeat_interval"},
     {"rac.interconnect.listen_address", kInterconnectHost, Form::kEndpoint},
     {"rac.listen_address", kInterconnectHost, Form::kEndpoint},
+    {"total_memory_gb", "pgquorum.fusion_cache", Form::kHostMemory},
 
     {"load_balancing.mode", "pgquorum.load_balance_mode"},
     {"pgpool_max_connections", "pgquorum.router_max_clients"},
@@ -119,6 +122,11 @@ const char* ConvertedValue(const ConfigurationKey& key, const char* value) {
       return lacks_unit ? psprintf("%ss", value) : value;
     case Form::kMegabytes:
       return lacks_unit ? psprintf("%sMB", value) : value;
+    case Form::kHostMemory:
+      if (!lacks_unit) {
+        RejectValue(key, value, "a number of gigabytes");
+      }
+      return psprintf("%.0fkB", strtod(value, nullptr) * kCacheKbPerGb);
     case Form::kBitRate:
       return InMegabits(key, value);
     default:
@@ -190,6 +198,8 @@ const char* ShowKey(const ConfigurationKey& key) {
       return InUnit(value, GUC_UNIT_MS, 1000);
     case Form::kMegabytes:
       return InUnit(value, GUC_UNIT_BYTE, 1 << 20);
+    case Form::kHostMemory:
+      return InUnit(value, GUC_UNIT_KB, kCacheKbPerGb);
     case Form::kBitRate:
       return psprintf("%sMbps", value);
     case Form::kEndpoint:

@@ -15,12 +15,13 @@ namespace pgquorum::hooks {
 struct ConfigurationKey {
   enum class Form {
     kSame,
-    kMode,       // a boolean: whether the setting has the value `on`
-    kSwitch,     // a boolean: whether it has any value but `off`
-    kSeconds,    // of a number without a unit
-    kMegabytes,  // the same
-    kBitRate,    // Mbps or Gbps, for a setting in Mbps
-    kEndpoint,   // HOST:PORT of the interconnect
+    kMode,        // a boolean: whether the setting has the value `on`
+    kSwitch,      // a boolean: whether it has any value but `off`
+    kSeconds,     // of a number without a unit
+    kMegabytes,   // the same
+    kHostMemory,  // in GB, of which the setting gets a quarter
+    kBitRate,     // Mbps or Gbps, for a setting in Mbps
+    kEndpoint,    // HOST:PORT of the interconnect
   };
   const char* name;
   const char* setting;

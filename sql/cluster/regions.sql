@@ -118,3 +118,17 @@ GRANT EXECUTE ON FUNCTION pgquorum_internal.regions(), pgquorum_internal.dr_obje
   pgquorum_internal.recovery_times() TO pgquorum_monitor;
 REVOKE ALL ON system.regions, system.dr_objectives, system.dr_measurements, system.lost_transactions FROM PUBLIC;
 GRANT SELECT ON system.regions, system.dr_objectives, system.dr_measurements, system.lost_transactions TO pgquorum_monitor;
+
+CREATE FUNCTION pgquorum_internal.failover_verification(
+  OUT epoch bigint, OUT check_name text, OUT status text, OUT elapsed_ms bigint, OUT problem text)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
+COMMENT ON FUNCTION pgquorum_internal.failover_verification() IS 'the rows of system.failover_verification';
+CREATE VIEW system.failover_verification AS
+SELECT epoch, check_name, status, elapsed_ms, problem FROM pgquorum_internal.failover_verification();
+COMMENT ON VIEW system.failover_verification IS 'the checks after the last change of the primary; empty if this node has started since';
+COMMENT ON COLUMN system.failover_verification.status IS 'pending, passed, or failed after 10 seconds';
+COMMENT ON COLUMN system.failover_verification.elapsed_ms IS 'from the end of the failover until this status';
+REVOKE ALL ON FUNCTION pgquorum_internal.failover_verification() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.failover_verification() TO pgquorum_monitor;
+REVOKE ALL ON system.failover_verification FROM PUBLIC;
+GRANT SELECT ON system.failover_verification TO pgquorum_monitor;

@@ -105,8 +105,11 @@ std::string DescribePairLoss(const NodeState& state) {
 }
 
 Status CheckPartnerSilence(const NodeState& state, int64_t wanted_ms) {
-  if (wanted_ms < failover::kPartnerTimeout / failover::kMs) {
-    return Status::Error("22023", "unreachable_for must be at least 3 seconds");
+  const int64_t least_ms =
+      (failover::kPartnerTimeout + PartnerGrace(state.cluster.settings())) / failover::kMs;
+  if (wanted_ms < least_ms) {
+    return Status::Error("22023", "unreachable_for must be at least " +
+                                      std::to_string((least_ms + 999) / 1000) + " seconds");
   }
   if (Status paired = CheckPaired(state.cluster); !paired.ok()) {
     return paired;

@@ -25,6 +25,12 @@ Result<CommandPlan> RemoveMember(const FunctionCall& call, const NodeState& stat
             "Try again when it is archived (system.wal_archive), or when another node is the "
             "primary and has copied it. To accept a gap in the archive, stop the node first.");
   }
+  // The state machine guards the last copy.
+  if (state.cluster.settings().replication_factor > 1 && state.IsWorkingCopy(member->id) &&
+      state.SpareCopies() < 1) {
+    return Status::Error("55000", "without node \"" + name + "\" the cluster has too few copies")
+        .WithHint("Add a node first, or lower replication_factor.");
+  }
   const auto gone = [id = member->id](const NodeState& now) {
     return now.cluster.FindMember(id) == nullptr ? Outcome(std::string()) : std::nullopt;
   };

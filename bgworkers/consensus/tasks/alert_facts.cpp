@@ -250,6 +250,7 @@ alerts::Observation Observe(const NodeState& state, bool has_quorum, bool judge_
   seen.cluster.Set("cluster.total_nodes", static_cast<double>(seen.nodes.size()));
   seen.cluster.Set("cluster.healthy_nodes", Figure(healthy));
   seen.cluster.Set("cluster.failed_nodes", Figure(failed));
+  seen.cluster.Set("cluster.missing_copies", Figure(std::max<int64_t>(-state.SpareCopies(), 0)));
   if (state.cluster.IsPrimaryCluster()) {
     ObserveArchive(state, seen.cluster);
     ObserveBackups(state, seen.cluster);

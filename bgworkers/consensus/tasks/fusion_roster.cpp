@@ -28,7 +28,7 @@ class FusionRosterTask : public Task {
     shared::RosterRegister* shared = shmem::FusionRegister();
     if (shared != nullptr) {
       shared->has_repository = backup::ReadRepository(state.cluster.records()).has_value();
-      Relay(*shared, record, state.cluster.settings(), host);
+      Relay(*shared, record, state, host);
     }
     const bool fencing = FenceEvicted(record, state, host);
     return state.Now() + (shared != nullptr || fencing ? kPollInterval : kIdleInterval);
@@ -47,8 +47,9 @@ class FusionRosterTask : public Task {
         [this](const Status&) { proposing_ = false; });
   }
 
-  void Relay(shared::RosterRegister& shared, const failover::Record& record,
-             const failover::Settings& settings, TaskHost& host) {
+  void Relay(shared::RosterRegister& shared, const failover::Record& record, const NodeState& state,
+             TaskHost& host) {
+    const failover::Settings& settings = state.cluster.settings();
     shared.standbys_join.store(settings.ha_mode == failover::Settings::HaMode::kRac);
     shared.has_fence_command.store(!settings.fusion_fence_command.empty());
     if (published_ != record.version) {
@@ -58,7 +59,14 @@ class FusionRosterTask : public Task {
     }
     const uint64_t sequence = shared.proposal.sequence();
     shared::RosterValue proposal;
-    if (!proposing_ && sequence != proposal_seen_ && shared.proposal.Read(proposal)) {
+    // Raft itself demands a majority.
+    const bool quorate =
+        settings.quorum_percentage <= 0.5 || state.HasQuorum(settings.quorum_percentage);
+    const bool held_back = !quorate && sequence != proposal_seen_;
+    if (!std::exchange(held_back_, held_back) && held_back) {
+      LogLine("the fusion instances cannot change: too few voters answer for quorum_percentage");
+    }
+    if (quorate && !proposing_ && sequence != proposal_seen_ && shared.proposal.Read(proposal)) {
       proposal_seen_ = sequence;
       if (proposal.version == record.version) {
         Put(host, proposal.version, proposal.view());
@@ -114,6 +122,7 @@ class FusionRosterTask : public Task {
   std::optional<uint64_t> published_;
   uint64_t proposal_seen_ = 0;
   bool proposing_ = false;
+  bool held_back_ = false;
 
   fusion::Incarnation target_;
   ChildProcess child_;

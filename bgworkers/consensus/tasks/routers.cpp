@@ -92,7 +92,8 @@ router::DataNode RoutedNode(const NodeState& state, const failover::Member& memb
   node.lags = !primary && (health.streaming == 0 || health.lag_us < 0 ||
                            health.lag_us * 1000 > cluster.settings().router_max_lag);
   for (const failover::WorkloadPolicy& policy : failover::WorkloadPolicies(cluster)) {
-    (policy.olap ? node.olap : node.oltp) |= policy.nodes.contains(member.id);
+    (policy.olap ? node.olap : node.oltp) |=
+        cluster.settings().service_placement && policy.nodes.contains(member.id);
   }
   return node;
 }

@@ -3,6 +3,7 @@
 #include <ctime>
 
 #include "bgworkers/consensus/order_support.h"
+#include "cluster/policy/verification_policy.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -32,7 +33,7 @@ class ScheduleTask : public Task {
                 (order->detail.empty() ? "" : ": " + order->detail));
       }
       awaited_ = {};
-      return failover::kNever;
+      return ScheduleDrill(state, host);
     }
     if (state.current) {
       awaited_ = order->id;
@@ -44,6 +45,15 @@ class ScheduleTask : public Task {
   }
 
  private:
+  TimeNs ScheduleDrill(const NodeState& state, TaskHost& host) {
+    if (const NodeId target = state.IsLeader() ? DrillTarget(InputsOf(state)) : NodeId()) {
+      const FunctionCall call("switchover_drill", "");
+      proposer_.Propose(StoreOrder(NewOrder(Order::Kind::kSwitchover, target, call, state)), state,
+                        host);
+    }
+    return state.Now() + 10 * kOrderPoll;
+  }
+
   StepProposer proposer_;
   failover::RequestId awaited_;
 };

@@ -12,7 +12,8 @@ def lose_the_first_region(test, **sizes):
     regions = {region: [next(names) for _ in range(size)] for region, size in sizes.items()}
     home, second, _ = regions.values()
     configure(cluster, geo_replication=True, **{f"cluster.regions.{name}": ", ".join(nodes) for name, nodes in regions.items()},
-              region_failover_priority=",".join(regions), region_failover_timeout=3, region_failover="automatic")
+              region_failover_priority=",".join(regions), region_failover_timeout=3, region_failover="automatic",
+              replication_factor=3)
     await_voters(cluster, home)
     await_promotable(cluster)
     cluster.sql("CREATE TABLE early AS SELECT 1")

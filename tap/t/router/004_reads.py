@@ -170,6 +170,9 @@ def policies_choose_the_nodes(_, cluster):
     wait_for(lambda: set(served_by(cluster, client, 4, costly)) == {"node1", "node3"}, "both OLTP nodes serve")
     client.value("SET pgquorum.workload = olap")
     assert served_by(cluster, client, 4) == {"node2": 4}
+    cluster.configure(service_placement="off")
+    wait_for(lambda: set(served_by(cluster, client, 4)) == {"node2", "node3"}, "the policies are ignored")
+    cluster.configure(service_placement="on")
     for name in ("oltp_policy", "olap_policy"):
         admin.value(f"DROP WORKLOAD POLICY {name}")
     assert admin.value("DROP WORKLOAD POLICY oltp_policy") == "42704"

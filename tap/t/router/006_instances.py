@@ -83,5 +83,27 @@ def a_request_that_has_committed_is_not_repeated(_, cluster):
     assert count(cluster, "shared") == before + 1
 
 
-main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_request_that_has_committed_is_not_repeated,
-     shared=all_instances)
+def a_session_outlives_its_instance(_, cluster):
+    client = writer(cluster, ["node3"])
+    client.value("SET work_mem = '7MB'")
+    cluster.kill("node3")
+    cluster.await_instances(["node1", "node2"])
+    assert client.value(f"{INSERT} RETURNING current_setting('work_mem')") == "7MB"
+    cluster.start("node3")
+    cluster.await_instances()
+
+
+def a_higher_quorum_holds_an_eviction_back(_, cluster):
+    cluster.sql("ALTER SYSTEM SET quorum_percentage = 0.7")
+    cluster.pause("node3")
+    cluster.await_log("node1", "too few voters answer")
+    cluster.kill("node3")
+    assert cluster.value("SELECT state FROM system.fusion_members WHERE node_name = 'node3'") == "member"
+    cluster.sql("ALTER SYSTEM SET quorum_percentage = 0.5")
+    cluster.await_instances(["node1", "node2"])
+    cluster.start("node3")
+    cluster.await_instances()
+
+
+main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_session_outlives_its_instance,
+     a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated, shared=all_instances)

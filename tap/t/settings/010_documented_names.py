@@ -162,15 +162,15 @@ def keys_of_cache_fusion_and_backups(_, cluster):
                 ("auto_remaster", "off", "auto_remaster = 'off'"), ("proactive_balancing", "off", "balancing = 'off'"),
                 ("cpu_cores", 16, "capacity = '16'"), ("network_bandwidth_mbps", 10000, "bandwidth = '10000'"),
                 ("parallel_recovery_threads", 8, "recovery_parallelism = '8'"), ("protocol", "'TCP'", "protocol = 'TCP'"),
-                ("load_imbalance_threshold", 0.25, "imbalance_threshold = '25'")):
+                ("load_imbalance_threshold", 0.25, "imbalance_threshold = '25'"), ("total_memory_gb", 64, "cache = '16777216kB'")):
             session.run(f"ALTER SYSTEM SET {key} = {value}")
             assert f"pgquorum.fusion_{line}" in auto_conf(cluster), key
             session.run(f"ALTER SYSTEM RESET {key}")
         session.run("SELECT pg_reload_conf()")
-        assert [session.show(key) for key in ("cache_size_mb", "node_count")] == ["128", "3"]
+        assert [session.show(key) for key in ("cache_size_mb", "total_memory_gb", "node_count")] == ["128", "0.5", "3"]
         for clause, code in (("affinity_decay = 95", "22023"), ("cache_size_mb = lots", "22023"), ("rdma_enabled = on", "0A000"),
                              ("ocr_location = x", "55P02"), ("voting_disk_location = x", "55P02"),
-                             ("quorum_percentage = 0.3", "55P02"), ("service_placement = off", "55P02")):
+                             ("quorum_percentage = 0.3", "22023"), ("total_memory_gb = '64GB'", "22023")):
             assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == code, clause
         for in_force in ("quorum_percentage = 0.5", "rdma_enabled = false", "service_placement = true"):
             session.run(f"ALTER SYSTEM SET {in_force}")
@@ -190,14 +190,13 @@ def names_that_cannot_be_changed(test, cluster):
                  "raft_port": raft[standby.id].split(":")[1], "primary_host": primary.host, "primary_port": str(primary.port),
                  "peers": ",".join(raft[node] for node in sorted(raft) if node != standby.id),
                  "standby_nodes": ",".join(f"{n.host}:{n.port}" for n in cluster.nodes.values() if n != primary),
-                 "replication_user": "pgquorum_replicator", "replication_factor": "3", "rac.cluster_name": "sandbox",
+                 "replication_user": "pgquorum_replicator", "rac.cluster_name": "sandbox",
                  "key_derivation": "argon2"}
         assert {name: session.show(name) for name in facts} == facts
         for name in (*facts, "wal_directory", "virtual_ip", "tls_cert_path", "tls_key_path", "ca_cert_path",
                      "encryption_algorithm", "replication_password", "conflict_resolution", "backup_dir", "dr_region"):
             error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
             assert error.sqlstate == "55P02" and error.message_hint, name
-        assert "add or remove nodes" in session.error("ALTER SYSTEM SET replication_factor = 3").message_hint
         assert session.error("ALTER SYSTEM SET rdma_enabled = on").sqlstate == "0A000"
         assert "ALTER SYSTEM" in session.error("SET ha_mode = active_passive").message_hint
 
