@@ -2,6 +2,7 @@
 """What commit modes and a distant region cost, and how long a change of region takes. Needs root.
 
 modes       three nodes on loopback: the median commit of one client, and pgbench's rate with eight
+compression the same nodes and pgbench, with wal_stream_compression off and on in turn
 latency     two nodes and a witness, with and without two more nodes 50 ms away; the clusters take turns at each commit
 outages     the longest pause of clients' writes, for a switchover and for the loss of the primary's region
 takeovers   ten more such losses with a short timeout and no distance: their steps; one that fails ends the benchmark
@@ -100,18 +101,41 @@ def local_read(cluster: Cluster) -> Figure:
 def takeovers(cluster: Cluster, count: int = 10) -> Iterator[Figure]:
     configure(cluster, region_failover_timeout=3)
     epoch = cluster.value("SELECT max(epoch) FROM system.failover_history")
+    verified = """SELECT bool_and(status = 'passed'), max(elapsed_ms) FROM system.failover_verification
+                  HAVING bool_and(status <> 'pending')"""
+    checks = []
     for _ in range(count):
         start_region(cluster, sides(cluster)[1])
         outage_s(cluster, lambda home, _: kill_region(cluster, home))
+        checks += wait_for(lambda: cluster.sql(verified), "the verification ends")
     rows = cluster.sql("SELECT success, election_ms, promotion_ms FROM system.failover_history WHERE epoch > %s", (epoch,))
     done = [steps for success, *steps in rows if success]
-    for times, (step, limit) in zip(zip(*done), (("choice of the standby", 5), ("promotion and its verification", 30))):
+    for times, (step, limit) in zip(zip(*done), (("stop of replication and choice of the standby", 1), ("promotion", 30))):
         yield Figure(f"takeover: {step}", float(statistics.median(times)) / 1000, "s", limit)
+    yield Figure("takeover: verification", statistics.median(ms for _, ms in checks) / 1000, "s", 10)
+    yield Figure("takeovers that fail it", 100 * sum(not passed for passed, _ in checks) / count, "%", 0.1, f"of {count}")
+
+
+def compression(cluster: Cluster) -> Iterator[Figure]:
+    configure(cluster, replication_mode="quorum")
+    counters = "SELECT sum(wal_bytes)::float, sum(sent_bytes)::float FROM system.wal_sender_buffers"
+    rates: dict[str, list[float]] = {"off": [], "all": []}
+    for mode in [*rates] * 3:
+        configure(cluster, wal_stream_compression=mode)
+        await_rows(cluster, "SHOW wal_stream_compression", [(mode,)])
+        before = cluster.sql(counters)[0]
+        output = run(bindir() / "pgbench", "-n", "-N", "-c", 8, "-T", 4, cluster.url()).stdout
+        rates[mode].append(float(re.findall(r"tps = ([\d.]+)", output)[0]))
+        wal, sent = (now - then for now, then in zip(cluster.sql(counters)[0], before))
+    yield Figure("compressed WAL ÷ plain", sent / wal, "×", 0.5)
+    yield Figure("time of a transaction with it ÷ without", statistics.median(rates["off"]) / statistics.median(rates["all"]),
+                 "×", 1.1)
 
 
 def measure_all() -> Iterator[Figure]:
     with Cluster() as cluster:
         yield from modes(cluster.up())
+        yield from compression(cluster)
     with Network(5) as network, Cluster(nodes=5, witness=True, network=network) as cluster:
         stretch(cluster.up())
         with network.far_away(REGIONS["us-east"], ROUND_TRIP_MS):

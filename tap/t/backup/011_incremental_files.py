@@ -19,21 +19,22 @@ def an_older_server_is_refused(test):
 
 def a_chain_crosses_a_switchover(test):
     if major_version() < 17:
-        raise Unfit("the server has no summarize_wal")
+        test.skip("the server has no summarize_wal")
     cluster = test.cluster()
     home = own(test.directory(), cluster.account)
     write_secrets(home / "keys", cluster.account, passphrase="correct horse")
+    url = cluster.url().replace("postgres@", "keeper:secret@")
 
     def back_up(name, base=None, check=True):
         return pgquorum("backup", *(("incremental", "--base", home / base) if base else ("full",)), "--output", home / name,
-                        "--secrets", home / "keys", "--url", cluster.url().replace("postgres@", "keeper@"), check=check).stderr
+                        "--secrets", home / "keys", "--url", url, check=check).stderr
 
     def restore(*names, check=True):
         data = home / "+".join(("restored", *names))
         done = pgquorum("restore", *(f"--input={home / name}" for name in names), "--data", data, "--secrets", home / "keys",
                         check=check)
         return query_copy(data, cluster.account, DIGEST) if data.exists() else done.stderr
-    cluster.sql("""CREATE ROLE keeper LOGIN REPLICATION IN ROLE pgquorum_monitor;
+    cluster.sql("""CREATE ROLE keeper LOGIN REPLICATION PASSWORD 'secret' IN ROLE pgquorum_monitor;
                    CREATE TABLE t AS SELECT id, md5(id::text) FROM generate_series(1, 300000) id""")
     assert "summarize_wal" in back_up("first", "full", check=False)
     cluster.sql("SELECT system.set_parameter('summarize_wal', 'on')")

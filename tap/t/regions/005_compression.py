@@ -40,8 +40,9 @@ def only_the_other_region_or_all_standbys(_, cluster):
 
 def other_clients_get_plain_wal(test, cluster):
     compress(cluster, "wal_stream_compression", "all")
-    run(bindir() / "pg_basebackup", "--checkpoint=fast", "--no-sync", "-D", copy := test.directory() / "copy",
-        "-d", cluster.node_url(cluster.await_primary()))
+    cluster.sql("CREATE ROLE keeper LOGIN REPLICATION PASSWORD 'secret'")
+    run(bindir() / "pg_basebackup", "-w", "--checkpoint=fast", "--no-sync", "-D", copy := test.directory() / "copy",
+        "-d", cluster.node_url(cluster.await_primary()).replace("postgres@", "keeper:secret@"))
     assert "successfully verified" in run(bindir() / "pg_verifybackup", copy).stdout
 
 

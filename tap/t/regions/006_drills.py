@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""The cluster rehearses a switchover by itself, verifies it, and watches its number of copies."""
+"""The cluster rehearses a switchover by itself, verifies it, and watches its copies and its standby cluster."""
 import time
 
 from pgquorum_tap import Checker, WriteLoad, main
 from pgquorum_tap.backup import error_of
 from pgquorum_tap.operating import await_promotable, await_rows
+from pgquorum_tap.pair import await_problem, kill_all, paired
 from pgquorum_tap.regions import configure
 
 MISSING = "SELECT value FROM system.alert_values WHERE name = 'cluster.missing_copies'"
@@ -41,4 +42,16 @@ def the_replication_factor_is_kept_and_watched(_, cluster):
     await_rows(cluster, MISSING, [("0",)])
 
 
-main(a_drill_moves_the_primary_and_is_verified, the_replication_factor_is_kept_and_watched, shared=lambda test: test.cluster())
+def rare_health_checks_raise_no_false_alarm(test, _):
+    pair, west, east = paired(test, nodes=(1, 1))
+    for side in (west, east):
+        configure(side, "node1", health_check_interval_seconds=5, switchover_timeout_seconds=300)
+    stale = "SELECT problem FROM system.dr_status WHERE last_contact < now() - interval '3.5 s'"
+    await_rows(west, stale, [(None,)])
+    pair.switch_over("standby")
+    kill_all(west)
+    await_problem(east, "node1", "does not answer")
+
+
+main(a_drill_moves_the_primary_and_is_verified, the_replication_factor_is_kept_and_watched,
+     rare_health_checks_raise_no_false_alarm, shared=lambda test: test.cluster())

@@ -162,7 +162,8 @@ def keys_of_cache_fusion_and_backups(_, cluster):
                 ("auto_remaster", "off", "auto_remaster = 'off'"), ("proactive_balancing", "off", "balancing = 'off'"),
                 ("cpu_cores", 16, "capacity = '16'"), ("network_bandwidth_mbps", 10000, "bandwidth = '10000'"),
                 ("parallel_recovery_threads", 8, "recovery_parallelism = '8'"), ("protocol", "'TCP'", "protocol = 'TCP'"),
-                ("load_imbalance_threshold", 0.25, "imbalance_threshold = '25'"), ("total_memory_gb", 64, "cache = '16777216kB'")):
+                ("load_imbalance_threshold", 0.25, "imbalance_threshold = '25'"),
+                ("total_memory_gb", 64, "cache = '16777216kB'")):
             session.run(f"ALTER SYSTEM SET {key} = {value}")
             assert f"pgquorum.fusion_{line}" in auto_conf(cluster), key
             session.run(f"ALTER SYSTEM RESET {key}")
