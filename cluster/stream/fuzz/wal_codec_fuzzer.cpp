@@ -9,6 +9,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   const std::string input = "z" + std::string(bytes, bytes + size);
   WalDecompressor receiver;
   PGQUORUM_CHECK(receiver.Decompress(WalCompressor().Compress(input).value()).value() == input);
-  PGQUORUM_CHECK(receiver.Decompress(input).value_or("").size() <= kMaxMessageBytes);
+  const auto received = receiver.Decompress(input);
+  PGQUORUM_CHECK(!received.ok() || received.value().size() <= kMaxMessageBytes);
   return 0;
 }

@@ -46,7 +46,9 @@ TEST(WalCodec, DamageNeverGivesOtherBytes) {
     EXPECT_FALSE(WalDecompressor().Decompress(sent.substr(0, i)).ok()) << i;
     std::string damaged = sent;
     damaged[i] ^= 0x10;
-    EXPECT_EQ(WalDecompressor().Decompress(damaged).value_or(message), message) << i;
+    WalDecompressor receiver;
+    const Result<std::string_view> received = receiver.Decompress(damaged);
+    EXPECT_TRUE(!received.ok() || received.value() == message) << i;
   }
 }
 
