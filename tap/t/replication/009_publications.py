@@ -25,9 +25,9 @@ def publish(servers, name, tables):
     return servers.value("SELECT system.create_publication(%s, %s)", (name, json.dumps(tables)), node="node1")
 
 
-def subscribe(servers, name, options, user="reader"):
+def subscribe(servers, name, options, user="reader", node="node2"):
     place = f"host=127.0.0.1 port={servers.nodes['node1'].port} user={user} dbname=postgres"
-    servers.at("node2", f"CREATE SUBSCRIPTION {name} CONNECTION '{place}' PUBLICATION {name} {options}")
+    servers.at(node, f"CREATE SUBSCRIPTION {name} CONNECTION '{place}' PUBLICATION {name} {options}")
 
 
 def subscribe_to_slot(servers, name):
@@ -229,6 +229,23 @@ def sql_decodes_nothing_for_a_subscriber(_test, servers):
     assert error.pgcode == "42501" and "masked publications" in str(error), error
 
 
+def a_write_reaches_only_the_datacenters_that_it_names(test, _):
+    servers, places = test.cluster(Sites, nodes=3), {"node2": "eu", "node3": "us"}
+    for node in servers.names():
+        servers.at(node, "CREATE TABLE kv (key text PRIMARY KEY, value text, targets text[]);"
+                         "ALTER TABLE kv REPLICA IDENTITY FULL")
+    for node, place in places.items():
+        publish(servers, place, [{"table": "kv", "row_filter": f"targets IS NULL OR '{place}' = ANY (targets)"}])
+        servers.at("node1", f"CREATE ROLE {place} LOGIN REPLICATION")
+        subscribe(servers, place, "WITH (copy_data = false)", place, node)
+    servers.at("node1", """INSERT INTO kv VALUES ('all', '', NULL), ('both', '', '{eu,us}'), ('key1', 'value1', '{eu}'),
+                                                 ('moved', '', '{eu}'), ('nowhere', '', '{}')""")
+    servers.at("node1", "UPDATE kv SET targets = '{us}' WHERE key = 'moved'")
+    for node, keys in (("node2", "all both key1"), ("node3", "all both moved")):
+        servers.await_value(node, "SELECT string_agg(key, ' ' ORDER BY key) FROM kv", keys)
+
+
 main(the_documents_example, nothing_leaves_in_clear_text, rows_are_copied_while_they_are_written,
-     partitions_and_what_came_from_elsewhere, what_the_server_can_do_is_its_own_publication, a_publication_is_changed_and_dropped,
-     who_was_not_allowed_gets_nothing, sql_decodes_nothing_for_a_subscriber, shared=publisher_and_subscriber)
+     partitions_and_what_came_from_elsewhere, what_the_server_can_do_is_its_own_publication,
+     a_publication_is_changed_and_dropped, who_was_not_allowed_gets_nothing, sql_decodes_nothing_for_a_subscriber,
+     a_write_reaches_only_the_datacenters_that_it_names, shared=publisher_and_subscriber)
