@@ -246,7 +246,8 @@ Status SandboxDown(const std::string& dir) {
     RemoveQuietly(sandbox.value().Home(node), true);
   }
   RemoveQuietly(sandbox.value().sockets, true);
-  if (Exists(sandbox.value().FusionStorage() / "registry")) {
+  if (Exists(sandbox.value().FusionStorage() / "registry") ||
+      Exists(sandbox.value().FusionStorage() / "locations")) {
     RemoveQuietly(sandbox.value().FusionStorage(), true);
   }
   RemoveQuietly(sandbox.value().dir / kFile, true);

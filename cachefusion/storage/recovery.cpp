@@ -18,6 +18,7 @@
 #include "cachefusion/storage/redo_log.h"
 #include "cachefusion/storage/segment_store.h"
 #include "cachefusion/storage/storage.h"
+#include "cachefusion/storage/locations.h"
 
 #include "base/pure.h"
 
@@ -361,7 +362,12 @@ Status ReplayThread(FileSystem& fs, const std::string& directory, InstanceId ins
 }  // namespace
 
 Result<StorageIdentity> ReadIdentity(FileSystem& fs, const std::string& directory) {
-  Result<std::string> bytes = ReadWhole(fs, JoinPath(directory, kRegistryName), 65 * kSectorBytes);
+  const Result<Locations> names = ReadLocations(fs, directory);
+  if (!names.ok()) {
+    return names.status();
+  }
+  Result<std::string> bytes =
+      ReadWhole(fs, JoinPath(directory, names.value().registry), 65 * kSectorBytes);
   if (!bytes.ok()) {
     return bytes.status();
   }
@@ -370,7 +376,10 @@ Result<StorageIdentity> ReadIdentity(FileSystem& fs, const std::string& director
 
 Status WriteIdentity(FileSystem& fs, const std::string& directory,
                      const StorageIdentity& identity) {
-  return WriteAtomically(fs, directory, std::string(kRegistryName), EncodeIdentity(identity));
+  const Result<Locations> names = ReadLocations(fs, directory);
+  return names.ok()
+             ? WriteAtomically(fs, directory, names.value().registry, EncodeIdentity(identity))
+             : names.status();
 }
 
 Status CreateStorage(FileSystem& fs, const std::string& directory, const StorageIdentity& identity,

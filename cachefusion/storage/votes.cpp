@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/storage/errors.h"
 #include "cachefusion/storage/format.h"
+#include "cachefusion/storage/locations.h"
 
 #include "base/pure.h"
 
@@ -48,7 +49,12 @@ Result<Vote> DecodeVote(std::string_view sector) {
 
 Result<std::optional<Vote>> ReadVote(FileSystem& fs, const std::string& directory,
                                      InstanceId instance) {
-  Result<std::unique_ptr<File>> file = fs.Open(JoinPath(directory, kVotesName), OpenMode::kRead);
+  const Result<Locations> names = ReadLocations(fs, directory);
+  if (!names.ok()) {
+    return names.status();
+  }
+  Result<std::unique_ptr<File>> file =
+      fs.Open(JoinPath(directory, names.value().votes), OpenMode::kRead);
   if (!file.ok()) {
     return file.status().sqlstate() == kErrFileMissing ? Result<std::optional<Vote>>(std::nullopt)
                                                        : file.status();
@@ -67,7 +73,11 @@ Result<std::optional<Vote>> ReadVote(FileSystem& fs, const std::string& director
 
 Status WriteVote(FileSystem& fs, const std::string& directory, InstanceId instance,
                  const Vote& vote) {
-  std::string path = JoinPath(directory, kVotesName);
+  const Result<Locations> names = ReadLocations(fs, directory);
+  if (!names.ok()) {
+    return names.status();
+  }
+  std::string path = JoinPath(directory, names.value().votes);
   Result<std::unique_ptr<File>> file = fs.Open(path, OpenMode::kSharedWrite);
   if (!file.ok() && file.status().sqlstate() == kErrFileMissing) {
     Status made = CreateZeroFilled(fs, path, kMaxInstances * kSectorBytes);

@@ -24,8 +24,6 @@ constexpr std::string_view kByCertificate =
     "Members connect as pgquorum_replicator, authenticated by their certificates.";
 constexpr std::string_view kPkiFiles =
     "A node uses pki/node.crt, pki/node.key and pki/ca.crt in pgquorum.state_directory.";
-constexpr std::string_view kOnTheStorage =
-    "The files registry and votes lie in shared_storage_path, which they identify and guard.";
 
 constexpr auto kClusterNames = std::to_array<DocumentedName>({
     {"batch_size", NameKind::kParameter, "pgquorum.replication_batch_changes"},
@@ -98,6 +96,8 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
     {"shared_storage_path", NameKind::kParameter, "pgquorum.fusion_storage"},
     {"transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
     {"virtual_nodes", NameKind::kParameter, "pgquorum.fusion_virtual_nodes"},
+    {"ocr_location", NameKind::kParameter, "pgquorum.ocr_location"},
+    {"voting_disk_location", NameKind::kParameter, "pgquorum.voting_disk_location"},
     {"affinity_decay", NameKind::kParameter, "pgquorum.fusion_affinity_decay", 100},
     {"cache_size_mb", NameKind::kParameter, "pgquorum.fusion_cache", 1024},
     {"global_cache_size", NameKind::kParameter, "pgquorum.fusion_cache", 1.0 / 1024},
@@ -111,9 +111,6 @@ constexpr auto kFusionNames = std::to_array<DocumentedName>({
     {"node_count", NameKind::kShown, kNewMembers},
     {"rac.cluster_name", NameKind::kShown,
      "A cluster keeps the name that it was made with (--cluster)."},
-
-    {"ocr_location", NameKind::kElsewhere, kOnTheStorage},
-    {"voting_disk_location", NameKind::kElsewhere, kOnTheStorage},
 
     {"rdma_enabled", NameKind::kPlanned, "an RDMA transport", 1, "off"},
 });

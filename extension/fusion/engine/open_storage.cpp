@@ -8,6 +8,7 @@
 
 #include "base/storage/errors.h"
 #include "base/storage/file.h"
+#include "cachefusion/storage/locations.h"
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/engine/storage_lock.h"
 #include "extension/fusion/engine/vote.h"
@@ -23,6 +24,7 @@ extern "C" {
 
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
+#include "pgcommon/guc.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -98,6 +100,10 @@ Status CheckIdentity(const StorageIdentity& identity) {
   return Status::Ok();
 }
 
+Result<Locations> WantedLocations() {
+  return ParseLocations(Directory(), guc::ocr_location, guc::voting_disk_location);
+}
+
 Result<StorageIdentity> MakeStorage() {
   std::string directory = Directory();
   Result<std::vector<std::string>> names = PosixFileSystem().List(directory);
@@ -105,7 +111,7 @@ Result<StorageIdentity> MakeStorage() {
     return names.status();
   }
   for (const std::string& name : names.value()) {
-    if (name != kLockName && name != ControlName(kThisInstance) &&
+    if (name != kLockName && name != kLocationsName && name != ControlName(kThisInstance) &&
         name != DoubleWriteName(kThisInstance)) {
       return Status::Error(kErrForeignStorage,
                            "pgquorum.fusion_storage is neither a fusion storage nor empty")
@@ -123,7 +129,10 @@ Result<StorageIdentity> MakeStorage() {
     return id.status();
   }
   identity.storage_id = id.value();
-  Status made = CreateStorage(PosixFileSystem(), directory, identity, kThisInstance);
+  const Result<Locations> locations = WantedLocations();
+  Status made = locations.ok() ? WriteLocations(PosixFileSystem(), directory, locations.value())
+                               : locations.status();
+  made = made.ok() ? CreateStorage(PosixFileSystem(), directory, identity, kThisInstance) : made;
   return made.ok() ? Result<StorageIdentity>(identity) : made;
 }
 
@@ -255,6 +264,18 @@ Result<bool> HistoryIncludes(uint32_t timeline, uint64_t lsn) {
   return read.ok() ? Result<bool>(includes) : read;
 }
 
+// No error: a restored copy has its origin's settings, and the usual names.
+void WarnOfOtherLocations() {
+  const Result<Locations> wanted = WantedLocations();
+  const Result<Locations> present = ReadLocations(PosixFileSystem(), Directory());
+  if (present.ok() &&
+      !(wanted.ok() && (wanted.value() == Locations() || wanted.value() == present.value()))) {
+    ereport(WARNING, (errmsg("ocr_location and voting_disk_location apply only to a new storage"),
+                      errdetail("This one keeps its files \"%s\" and \"%s\".",
+                                present.value().registry.c_str(), present.value().votes.c_str())));
+  }
+}
+
 Result<StorageIdentity> IdentifyStorage() {
   Result<Marker> marker = Identify();
   return marker.ok() ? ReadIdentity(PosixFileSystem(), Directory()) : marker.status();
@@ -269,6 +290,7 @@ Status OpenStorage(Engine& engine) {
   if (!marker.ok()) {
     return marker.status();
   }
+  WarnOfOtherLocations();
   status = TakePlace();
   if (!status.ok()) {
     return status;

@@ -13,6 +13,7 @@ namespace pgquorum::fusion::server {
 Status OpenStorage(Engine& engine);
 // For the first instance of a cluster: the same checks, which make a storage in an empty directory.
 Result<StorageIdentity> IdentifyStorage();
+void WarnOfOtherLocations();
 // On a primary: whether its WAL contains that position.
 Result<bool> HistoryIncludes(uint32_t timeline, uint64_t lsn);
 // What PostgreSQL's commit log says about a transaction that was prepared with it.

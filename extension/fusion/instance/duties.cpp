@@ -123,6 +123,7 @@ Result<bool> InstanceDuties::Open(const Roster& roster, bool primary) {
   Memory()->opened_at = GetCurrentTimestamp();
   Memory()->checkpoint_at.store(Memory()->opened_at);
   ChangeState(OpenState::kOpen);
+  WarnOfOtherLocations();
   ereport(LOG, (errmsg("fusion storage is open")));
   return true;
 }

@@ -12,6 +12,7 @@ import uuid
 import psycopg2
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.backup import own
 from pgquorum_tap.cluster import NOT_YET, pgquorum, run
 from pgquorum_tap.fusion import FusionServer, await_truncation
 from pgquorum_tap.instances import Instances
@@ -332,9 +333,27 @@ def the_transaction_tables_of_all_instances_are_truncated(test):
     cluster.assert_intact()
 
 
+def the_registry_and_the_votes_can_be_named(test):
+    cluster = test.cluster(Instances, fusion=False)
+    storage = own(test.directory(), cluster.account)
+    for node in cluster.nodes:
+        for key, name in (("ocr_location", "ocr"), ("voting_disk_location", "voting")):
+            cluster.sql(f"ALTER SYSTEM SET {key} = '{storage / name}'", node=node)
+    pgquorum("rac", "init", "--storage", storage, "--url", cluster.url())
+    cluster.await_instances()
+    cluster.sql("CREATE TABLE t USING fusion AS SELECT 1")
+    cluster.sql("ALTER SYSTEM SET ocr_location = 'other'")
+    cluster.kill(old := cluster.await_primary())
+    cluster.start(old)
+    cluster.await_log(old, "apply only to a new storage")
+    cluster.await_instances()
+    assert cluster.value("TABLE t", node=old) == 1
+    assert set(os.listdir(storage)) & {"ocr", "voting", "registry", "votes", "other"} == {"ocr", "voting"}
+
+
 main(rac_init_makes_instances_of_a_running_cluster, an_owner_converts_a_table_and_works_through_a_failover,
-     without_rac_the_storage_follows_the_primary, all_instances_die_and_all_stop,
-     a_copy_or_a_missing_mount_is_refused, another_host_needs_a_fence_command, instances_come_back_after_their_host_has_restarted,
+     without_rac_the_storage_follows_the_primary, all_instances_die_and_all_stop, a_copy_or_a_missing_mount_is_refused,
+     another_host_needs_a_fence_command, instances_come_back_after_their_host_has_restarted,
      a_lost_storage_is_an_error_until_it_is_back, a_full_disk_loses_no_commit, a_standalone_server_brings_its_tables,
      a_switchover_leaves_little_to_recover, the_interconnect_has_its_own_address_and_no_rdma,
-     the_transaction_tables_of_all_instances_are_truncated)
+     the_transaction_tables_of_all_instances_are_truncated, the_registry_and_the_votes_can_be_named)

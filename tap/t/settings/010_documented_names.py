@@ -170,7 +170,6 @@ def keys_of_cache_fusion_and_backups(_, cluster):
         session.run("SELECT pg_reload_conf()")
         assert [session.show(key) for key in ("cache_size_mb", "total_memory_gb", "node_count")] == ["128", "0.5", "3"]
         for clause, code in (("affinity_decay = 95", "22023"), ("cache_size_mb = lots", "22023"), ("rdma_enabled = on", "0A000"),
-                             ("ocr_location = x", "55P02"), ("voting_disk_location = x", "55P02"),
                              ("quorum_percentage = 0.3", "22023"), ("total_memory_gb = '64GB'", "22023")):
             assert session.error(f"ALTER SYSTEM SET {clause}").sqlstate == code, clause
         for in_force in ("quorum_percentage = 0.5", "rdma_enabled = false", "service_placement = true"):
