@@ -29,6 +29,15 @@ named test does not exist or is not run.
 | not yet | not implemented, or nothing shows it |
 | not applicable | there is nothing to build; the row says why |
 
+The rows that are `partly` ask for something that stock PostgreSQL, libpq or pgBackRest rule out:
+
+| rows | what is missing | why | use instead |
+|---|---|---|---|
+| SYS-04, TOPO-03, -07, -16, -22 | heap writes and DDL on all instances | the buffer manager has no hook | fusion tables, router |
+| LB-13, LBQ-10, SQL-45 | `load_balance_hosts=true` | the client's libpq refuses it before it connects | the value `random` |
+| BKP-07, SEC-06 | AES-256-GCM in a repository | pgBackRest has only CBC | backup files |
+| RAC-47 | recovery in threads | replay takes PostgreSQL's locks, which no thread may | the same setting: pages at once |
+
 A title gives the required spelling of a statement, setting, view, command, metric or endpoint:
 
 - A program's or metric's product prefix is `pgquorum`; that of an alert or environment variable is left out.
