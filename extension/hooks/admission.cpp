@@ -121,7 +121,11 @@ struct Refusal {
   template <typename... Arguments>
   Refusal& Because(int why, const char* format, Arguments... arguments) {
     sqlstate = why;
-    snprintf(detail, sizeof(detail), format, arguments...);
+    if constexpr (sizeof...(arguments) == 0) {
+      strlcpy(detail, format, sizeof(detail));
+    } else {
+      snprintf(detail, sizeof(detail), format, arguments...);
+    }
     return *this;
   }
 };
