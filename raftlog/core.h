@@ -22,6 +22,7 @@
 
 #include "base/random.h"
 #include "base/status.h"
+#include "raftlog/candidate_rank.h"
 #include "raftlog/log.h"
 #include "raftlog/log_reader.h"
 #include "raftlog/membership.h"
@@ -207,12 +208,14 @@ class Core {
   void StartElection(bool pre_vote, bool force);
   void SendVoteRequests(MessageKind kind, bool force);
   void CountVote(NodeId voter, bool granted);
+  void GrantPreVote(const CandidateRank& candidate);
   void HandleVoteRequest(const Message& m);
   void HandleVoteReply(const Message& m);
   void HandleTimeoutNow(const Message& m);
   bool InLease() const;
   bool CanCampaign() const;
   bool LogUpToDate(const Message& m) const;
+  CandidateRank OwnRank() const;
   bool OutranksCandidate(const Message& m) const;
   bool PreVoteIsTaken(const Message& m) const;
   void TickElection();
@@ -318,8 +321,8 @@ class Core {
   uint32_t dead_ticks_ = 0;  // left of that: who speaks for longer lives, and the report was late
   std::optional<uint32_t> campaign_in_;  // after ReportPeerDead
   uint32_t evidence_ticks_ = 0;          // left in which to retry quickly
-  NodeId pre_vote_of_;                   // granted last
-  uint32_t pre_vote_ticks_ = 0;          // left in which nobody else gets it
+  CandidateRank pre_vote_of_;            // granted last
+  uint32_t pre_vote_ticks_ = 0;          // left in which nobody of lower rank gets it
   uint32_t early_rounds_ = 0;            // of pre-votes, since a leader was heard
   bool refused_ = false;                 // a pre-vote of this round
   uint32_t oldest_write_ticks_ = 0;      // how long the oldest outstanding batch has been waiting

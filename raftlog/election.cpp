@@ -207,6 +207,10 @@ bool Core::LogUpToDate(const Message& m) const {
   return m.log_term > last_term || (m.log_term == last_term && m.log_index >= log_.last());
 }
 
+CandidateRank Core::OwnRank() const {
+  return {log_.last_term(), log_.last(), options_.priority, options_.id};
+}
+
 // When two nodes ask in the same instant, because both have learnt of the leader's death or by
 // chance, each would get the other's pre-vote, then vote for itself, and a whole timeout would be
 // lost. So the better-placed one goes first. Bounded in time, so that it can never block an
@@ -216,16 +220,32 @@ bool Core::OutranksCandidate(const Message& m) const {
   if ((evidence_ticks_ == 0 && !asked_just_now) || role_ != Role::kPreCandidate) {
     return false;
   }
-  bool our_log_wins_too = m.log_term < log_.last_term() ||
-                          (m.log_term == log_.last_term() && m.log_index <= log_.last());
-  return our_log_wins_too &&
-         (options_.priority != m.priority ? options_.priority > m.priority : options_.id < m.from);
+  return OwnRank().Outranks(CandidateRank::Of(m));
 }
 
 // Pre-votes are not exclusive: two nodes that ask at once could both get a majority, and then split
-// the votes. So the first to ask has this one for as long as its election should take.
+// the votes. So the first to ask has this one for as long as its election should take, unless one
+// of higher rank asks. That one refuses the first, and with a bare majority neither would win.
 bool Core::PreVoteIsTaken(const Message& m) const {
-  return pre_vote_ticks_ > 0 && pre_vote_of_ != m.from;
+  return pre_vote_ticks_ > 0 && pre_vote_of_.id != m.from &&
+         pre_vote_of_.Outranks(CandidateRank::Of(m));
+}
+
+void Core::GrantPreVote(const CandidateRank& candidate) {
+  // Not renewed: whoever asks in vain must not keep it for ever.
+  if (pre_vote_ticks_ == 0 || pre_vote_of_.id != candidate.id) {
+    pre_vote_of_ = candidate;
+    pre_vote_ticks_ = options_.heartbeat_ticks;
+  }
+  // This node's voters may go over to the other, and both would have a majority.
+  if (role_ == Role::kPreCandidate && candidate.Outranks(OwnRank())) {
+    role_ = Role::kFollower;
+    votes_.clear();
+    AskAgainSoon();
+  }
+  if (campaign_in_) {
+    *campaign_in_ += options_.peer_dead_delay_ticks + 2;  // let the one who asked go first
+  }
 }
 
 void Core::HandleVoteRequest(const Message& m) {
@@ -251,13 +271,7 @@ void Core::HandleVoteRequest(const Message& m) {
   }
   if (pre) {
     reply.term = m.term;
-    if (pre_vote_ticks_ == 0) {  // not renewed: whoever asks in vain must not keep it for ever
-      pre_vote_of_ = m.from;
-      pre_vote_ticks_ = options_.heartbeat_ticks;
-    }
-    if (campaign_in_) {
-      *campaign_in_ += options_.peer_dead_delay_ticks + 2;  // let the one who asked go first
-    }
+    GrantPreVote(CandidateRank::Of(m));
     Send(std::move(reply));
     return;
   }

@@ -6,8 +6,8 @@ pgquorum_test(raftlog_values_test codec_test.cpp force_test.cpp log_terms_test.c
               quorum_test.cpp session_client_test.cpp sessions_test.cpp shared_bytes_test.cpp
               LIBS raftlog_testkit)
 pgquorum_test(raftlog_paper_test paper_log_test.cpp paper_test.cpp LIBS raftlog_testkit)
-pgquorum_test(raftlog_core_test core_test.cpp election_test.cpp refill_test.cpp
-              replication_test.cpp snapshot_due_test.cpp
+pgquorum_test(raftlog_core_test core_test.cpp election_test.cpp election_time_test.cpp
+              refill_test.cpp replication_test.cpp snapshot_due_test.cpp
               LIBS raftlog_testkit)
 pgquorum_test(raftlog_scenario_test scenario.cpp scenario_test.cpp LIBS raftlog_testkit)
 pgquorum_test(raftlog_sim_test linearizability_test.cpp sim_test.cpp LIBS pgquorum_raftlog_sim)

@@ -1,0 +1,105 @@
+// How long an election takes when the survivors' logs, ticks and delays all differ.
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include <gtest/gtest.h>
+
+#include "base/random.h"
+#include "raftlog/test/testkit.h"
+
+namespace pgquorum::raft::test {
+namespace {
+
+constexpr uint64_t kTickMs = 25;
+constexpr uint32_t kHeartbeatTicks = 4;
+constexpr uint32_t kElectionTicks = 40;
+constexpr uint64_t kGiveUpMs = 20'000;
+
+struct Failure {
+  uint64_t voters = 0;
+  uint64_t lost = 0;  // nodes 1 … lost; node 1 leads
+  bool reported = false;
+};
+
+// The leader's last entry reaches only some.
+void Inject(const Failure& failure, Cluster& cluster, Random& random) {
+  cluster.Elect(1);
+  for (uint64_t id = 2; id <= failure.voters; ++id) {
+    if (random.Below(2) == 0) {
+      cluster.CutLink(1, id);
+    }
+  }
+  cluster.Commit(1, "last");
+  for (uint64_t id = 1; id <= failure.voters; ++id) {
+    if (id <= failure.lost) {
+      cluster.Crash(id);
+      cluster.Isolate(id);
+    } else if (failure.reported) {
+      cluster[id].ReportPeerDead(NodeId(1));
+      cluster.Pump(id);
+    }
+  }
+}
+
+uint64_t ElectionMs(const Failure& failure, uint64_t seed) {
+  Random random(seed);
+  Cluster cluster(failure.voters, 0, [seed](Options& options) {
+    options.seed = seed;
+    options.heartbeat_ticks = kHeartbeatTicks;
+    options.election_ticks = kElectionTicks;
+  });
+  Inject(failure, cluster, random);
+  std::map<uint64_t, uint64_t> tick_phases;
+  for (uint64_t id = failure.lost + 1; id <= failure.voters; ++id) {
+    tick_phases[id] = random.Below(kTickMs);
+  }
+  std::multimap<uint64_t, Message> arrivals;
+  for (uint64_t now = 0; now < kGiveUpMs; ++now) {
+    for (const auto& [id, phase] : tick_phases) {
+      if (now % kTickMs == phase) {
+        cluster.Tick(id);
+      }
+      if (cluster[id].role() == Role::kLeader) {
+        return now;
+      }
+    }
+    while (auto arrival = arrivals.extract(now)) {
+      cluster.wire().push_front(std::move(arrival.mapped()));
+      cluster.DeliverOne();
+    }
+    for (Message& message : std::exchange(cluster.wire(), {})) {
+      arrivals.emplace(now + 2 + random.Below(2), std::move(message));
+    }
+  }
+  return kGiveUpMs;
+}
+
+uint64_t LongestElectionMs(const Failure& failure) {
+  uint64_t longest = 0;
+  for (uint64_t seed = 1; seed <= 500; ++seed) {
+    longest = std::max(longest, ElectionMs(failure, seed));
+  }
+  return longest;
+}
+
+TEST(ElectionTime, ABareMajorityNeedsOneTimeout) {
+  for (const uint64_t voters : {3U, 4U, 5U, 7U}) {
+    EXPECT_LE(LongestElectionMs({.voters = voters, .lost = (voters - 1) / 2}),
+              kTickMs * (2 * kElectionTicks + kHeartbeatTicks))
+        << voters << " voters";
+  }
+}
+
+TEST(ElectionTime, ADeadLeaderIsReplacedWithinAHeartbeat) {
+  for (uint64_t voters = 3; voters <= 7; ++voters) {
+    for (uint64_t lost = 1; 2 * lost < voters; ++lost) {
+      EXPECT_LE(LongestElectionMs({.voters = voters, .lost = lost, .reported = true}),
+                kTickMs * kHeartbeatTicks)
+          << lost << " of " << voters;
+    }
+  }
+}
+
+}  // namespace
+}  // namespace pgquorum::raft::test
