@@ -65,7 +65,15 @@ void OnQueryInUpgrade(QueryDesc* query, int flags) {
 void RefuseLiveUpgradeCheck(const char* query) {
   // pg_upgrade sets no application_name. This is how its list of a database's relations begins.
   constexpr std::string_view kRelationList = "WITH regular_heap (reloid, indtable, toastheap) AS";
-  if (query != nullptr && strncmp(query, kRelationList.data(), kRelationList.size()) == 0) {
+  // The pg_upgrade of 18 sends this first, in the same message, to servers of any version.
+  constexpr std::string_view kPreamble = "SELECT pg_catalog.set_config('search_path', '', false);;";
+  if (query == nullptr) {
+    return;
+  }
+  if (strncmp(query, kPreamble.data(), kPreamble.size()) == 0) {
+    query += kPreamble.size();
+  }
+  if (strncmp(query, kRelationList.data(), kRelationList.size()) == 0) {
     RefuseFusionTables();
   }
 }
