@@ -365,6 +365,20 @@ inline void DisableTransactionTimeout() {
 #endif
 }
 
+inline bool SetsGenerationExpression([[maybe_unused]] AlterTableType command) {
+#if PG_VERSION_NUM >= 170000
+  return command == AT_SetExpression;
+#else
+  return false;
+#endif
+}
+
+// For a switch that older servers lack, where they behave as if it were on.
+inline bool IsSwitchedOff(const char* setting) {
+  const char* value = GetConfigOption(setting, true, false);
+  return value != nullptr && strcmp(value, "off") == 0;
+}
+
 // As many replication origins as slots, unless the user has set their number.
 inline void DefaultOriginsToSlots() {
 #if PG_VERSION_NUM >= 180000

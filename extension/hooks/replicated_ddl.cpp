@@ -34,7 +34,11 @@ constexpr char kGuardTrigger[] =
 bool Defines(const AlterTableStmt* statement) {
   ListCell* cell = nullptr;
   foreach (cell, statement->cmds) {
-    switch (static_cast<const AlterTableCmd*>(lfirst(cell))->subtype) {
+    const AlterTableType command = static_cast<const AlterTableCmd*>(lfirst(cell))->subtype;
+    if (compat::SetsGenerationExpression(command)) {
+      return true;
+    }
+    switch (command) {
       case AT_AddColumn:
       case AT_DropColumn:
       case AT_AlterColumnType:
@@ -161,6 +165,12 @@ bool IsOn() {
   return value != nullptr && strcmp(value, "on") == 0;
 }
 
+// Statements on event triggers fire none, so a broken one can still be removed.
+bool EscapesEventTriggers(Node* node) {
+  return compat::IsSwitchedOff("event_triggers") &&
+         command_tag_event_trigger_ok(CreateCommandTag(node));
+}
+
 [[noreturn]] void RefuseRename(Oid table) {
   ereport(
       ERROR,
@@ -244,6 +254,12 @@ void Run(const UtilityCall& call, Executor execute) {
     NoteTruncate();
   } else if (!IsOn()) {
     RunLocally(call, execute);
+  } else if (EscapesEventTriggers(node)) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("cannot change the schema of a site while event_triggers is off"),
+                    errdetail("Event triggers keep the sites' tables alike."),
+                    errhint("SET event_triggers = on, and disable single ones with ALTER EVENT "
+                            "TRIGGER.")));
   } else if (!HasMigrationFunctions()) {
     RunBeforeUpdate(call, execute);
   } else if (Scope scope = ScopeOf(node); scope.shared) {

@@ -41,6 +41,7 @@ BEGIN
 END
 $$;
 CREATE EVENT TRIGGER pgquorum_drops ON sql_drop EXECUTE FUNCTION pgquorum_internal.watch_drops();
+ALTER EVENT TRIGGER pgquorum_drops ENABLE ALWAYS;
 
 -- VACUUM FULL and CLUSTER do not come here, and keep the writers of rows.
 CREATE FUNCTION pgquorum_internal.watch_rewrites() RETURNS event_trigger
@@ -56,6 +57,7 @@ BEGIN
 END
 $$;
 CREATE EVENT TRIGGER pgquorum_rewrites ON table_rewrite EXECUTE FUNCTION pgquorum_internal.watch_rewrites();
+ALTER EVENT TRIGGER pgquorum_rewrites ENABLE ALWAYS;
 
 -- A guard is ours, as its name makes a table a replicated one; it fires last, and for what users write alone.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger

@@ -140,6 +140,10 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   part regclass;
 BEGIN
+  -- The extension's own statements, which may find a table half prepared.
+  IF current_setting('session_replication_role') = 'replica' AND current_setting('pgquorum.replicate_ddl', true) IS DISTINCT FROM 'on' THEN
+    RETURN;
+  END IF;
   PERFORM pgquorum_internal.require_fit(c.oid)
   FROM pg_event_trigger_ddl_commands() d JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
        JOIN pg_am a ON a.oid = c.relam AND a.amname = 'fusion'
@@ -162,6 +166,7 @@ END
 $$;
 CREATE EVENT TRIGGER pgquorum_partitions ON ddl_command_end WHEN TAG IN ('CREATE TABLE', 'CREATE FOREIGN TABLE', 'CREATE SCHEMA', 'ALTER TABLE')
   EXECUTE FUNCTION pgquorum_internal.adopt_partitions();
+ALTER EVENT TRIGGER pgquorum_partitions ENABLE ALWAYS;
 
 -- Writes rows once more as they are. No column may be named that only defaults can be assigned to; a table may have no other.
 CREATE FUNCTION pgquorum_internal.touch_rows(target regclass, condition text) RETURNS bigint

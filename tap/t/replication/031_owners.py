@@ -111,5 +111,15 @@ def nobody_else_makes_a_guard(_test, sites):
     sites.refused("node1", APP + forged.format("mine") + "ALTER TRIGGER mine ON e.t RENAME TO zz_pgquorum_guard", "42939")
 
 
+def the_replica_role_does_not_let_schemas_differ(_, sites):
+    sites.replicate("CREATE TABLE t (id int PRIMARY KEY, n int) PARTITION BY LIST (id);"
+                    "CREATE TABLE t1 PARTITION OF t FOR VALUES IN (1)", "t")
+    replica = "SET session_replication_role = replica; "
+    sites.refused("node1", replica + "DROP TABLE t", "2BP01")
+    sites.refused("node1", replica + "ALTER TABLE t1 SET UNLOGGED", "0A000", "would be rewritten")
+    sites.at("node1", replica + "CREATE TABLE t2 (LIKE t); INSERT INTO t2 VALUES (2)")
+    sites.refused("node1", replica + "ALTER TABLE t ATTACH PARTITION t2 DEFAULT", "55000", "has rows")
+
+
 main(nothing_is_dropped_at_one_site, rows_stay_in_the_log_and_keep_their_times, unique_indexes_come_and_go_everywhere,
-     the_guard_has_the_last_word, nobody_else_makes_a_guard, shared=two_sites)
+     the_guard_has_the_last_word, nobody_else_makes_a_guard, the_replica_role_does_not_let_schemas_differ, shared=two_sites)

@@ -70,6 +70,10 @@ def sites_compute_virtual_columns_and_skip_unenforced_constraints(test):
     sites.at("node1", "INSERT INTO t VALUES (1, 1), (2, 2); UPDATE t SET n = n + 1; INSERT INTO c VALUES (1, 99)")
     sites.settle("t", "c")
     assert sites.at("node2", "SELECT sum(twice), (SELECT t FROM c) FROM t") == [(10, 99)]
+    sites.at("node1", "ALTER TABLE t ADD thrice int GENERATED ALWAYS AS (n)")
+    sites.at("node1", "ALTER TABLE t DROP CONSTRAINT t_twice_check")
+    sites.at("node1", "ALTER TABLE t ALTER thrice SET EXPRESSION AS (n * 3)")
+    assert sites.at("node2", "SELECT sum(thrice) FROM t") == [(15,)]
     sites.at("node1", "DELETE FROM c")
     sites.at("node1", "ALTER TABLE c ALTER CONSTRAINT c_t_fkey ENFORCED")
     sites.settle("c")
@@ -112,8 +116,19 @@ def fusion_tables_have_virtual_columns(test):
     compare_with_heap(sql)
 
 
+def a_site_changes_no_schema_without_event_triggers(test):
+    sites = test.cluster(Sites).group()
+    sites.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
+    sites.at("node1", """CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'no'; END$$;
+                         CREATE EVENT TRIGGER broken ON login EXECUTE FUNCTION refuse()""")
+    sql = Session(sites, "node1", options="-c event_triggers=off")
+    sql.fails("DROP TABLE t", "55000")
+    sql("DROP EVENT TRIGGER broken; SET event_triggers = on; DROP FUNCTION refuse")
+
+
 SINCE = {16: (applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
-         17: (a_transaction_timeout_ends_no_worker_or_link,),
+         17: (a_site_changes_no_schema_without_event_triggers,
+              a_transaction_timeout_ends_no_worker_or_link,),
          18: (the_cluster_keeps_its_slots_itself, sites_compute_virtual_columns_and_skip_unenforced_constraints,
               distributed_tables_have_virtual_columns, fusion_tables_have_virtual_columns)}
 main(libpq_spreads_sessions_over_the_nodes,
