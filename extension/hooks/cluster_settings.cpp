@@ -86,6 +86,11 @@ bool MayAlterLocally(const AlterSystemStmt* statement) {
 
 void RequireAlterSystem(const AlterSystemStmt* statement, bool allowed, const char* who,
                         bool top_level) {
+  if (compat::IsSwitchedOff("allow_alter_system")) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("ALTER SYSTEM is not allowed in this environment"),
+                    errhint("Set allow_alter_system in this node's postgresql.conf.")));
+  }
   if (!allowed) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
                     errmsg("permission denied to set parameter \"%s\"", statement->setstmt->name),

@@ -6,6 +6,7 @@ from pgquorum_tap import main
 from pgquorum_tap.backup import error_of
 from pgquorum_tap.cluster import bindir, major_version, run
 from pgquorum_tap.fusion import FusionServer
+from pgquorum_tap.machine import Machine, append, as_account
 from pgquorum_tap.sharding import Session, Sharded
 from pgquorum_tap.sites import Sites
 from pgquorum_tap.upgrade import newer_installation
@@ -126,8 +127,23 @@ def a_site_changes_no_schema_without_event_triggers(test):
     sql("DROP EVENT TRIGGER broken; SET event_triggers = on; DROP FUNCTION refuse")
 
 
+def a_forbidden_alter_system_changes_nothing(test):
+    node = Machine(test).initdb()
+    append(node.data / "postgresql.conf", "allow_alter_system = off\n")
+    node.init()
+    node.start()
+    for setting in ("wal_compression = on", "pgquorum.max_failover_attempts = 9"):
+        done = as_account(bindir() / "psql", "-Xh", node.home, "-p", node.port, "-c", f"ALTER SYSTEM SET {setting}", "postgres",
+                          check=False)
+        assert "not allowed" in done.stderr, done
+    assert node.sql("SELECT count(*) FROM system.cluster_parameters WHERE name = 'wal_compression'") == "0"
+    node.sql("SELECT system.set_parameter('work_mem', '9MB')")
+    node.await_value("SHOW work_mem", "9MB")
+
+
 SINCE = {16: (applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
-         17: (a_site_changes_no_schema_without_event_triggers,
+         17: (a_forbidden_alter_system_changes_nothing,
+              a_site_changes_no_schema_without_event_triggers,
               a_transaction_timeout_ends_no_worker_or_link,),
          18: (the_cluster_keeps_its_slots_itself, sites_compute_virtual_columns_and_skip_unenforced_constraints,
               distributed_tables_have_virtual_columns, fusion_tables_have_virtual_columns)}
