@@ -162,6 +162,17 @@ inline bool HasVirtualColumns([[maybe_unused]] TupleDesc columns) {
 #endif
 }
 
+inline bool HasUnvalidatedNotNull([[maybe_unused]] TupleDesc columns) {
+#if PG_VERSION_NUM >= 180000
+  for (int i = 0; i < columns->natts; ++i) {
+    if (TupleDescCompactAttr(columns, i)->attnullability == ATTNULLABLE_INVALID) {
+      return true;
+    }
+  }
+#endif
+  return false;
+}
+
 // What a statement does to one table: relid, requiredPerms and the column sets.
 #if PG_VERSION_NUM >= 160000
 using Permission = RTEPermissionInfo;

@@ -62,7 +62,9 @@ SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings
   SELECT jsonb_build_object(
     'hash', min(pgquorum_internal.hash_family(atttypid)) FILTER (WHERE attnum = key),
     'columns', coalesce(jsonb_object_agg(attnum, jsonb_build_object(
-      'name', attname, 'not_null', attnotnull AND attgenerated <> 'v',
+      'name', attname,
+      'not_null', attnotnull AND attgenerated <> 'v' AND NOT EXISTS (
+        SELECT FROM pg_constraint WHERE conrelid = target AND contype = 'n' AND conkey[1] = attnum AND NOT convalidated),
       'missing', pgquorum_internal.stored_missing_value(target, attnum),
       'type', concat(format_type(pgquorum_internal.storage_type(atttypid), -1), CASE WHEN attcollation <> 0 AND NOT pgquorum_internal.is_opaque(a)
                      THEN ' COLLATE ' || attcollation::regcollation END))), '{}'),

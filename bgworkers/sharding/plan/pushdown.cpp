@@ -149,7 +149,8 @@ bool ChangesRowsAlone(const Query* query, Relation relation, const Table& table)
   }
   const TupleConstr* constraints = updates ? relation->rd_att->constr : nullptr;
   bool alone = constraints == nullptr ||
-               !(constraints->has_generated_stored || compat::HasVirtualColumns(relation->rd_att));
+               !(constraints->has_generated_stored || compat::HasVirtualColumns(relation->rd_att) ||
+                 compat::HasUnvalidatedNotNull(relation->rd_att));
   for (int i = 0; constraints != nullptr && i < constraints->num_check; ++i) {
     pull_varattnos(AsNode(stringToNode(constraints->check[i].ccbin)), 1, &watched);
     alone = alone && constraints->check[i].ccvalid && !bms_is_member(bit(0), watched);

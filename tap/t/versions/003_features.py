@@ -98,7 +98,11 @@ def compare_with_heap(sql):
                       "MERGE INTO {} USING (VALUES (3)) s (k) ON id = k WHEN NOT MATCHED BY SOURCE THEN UPDATE SET n = n + 1"
                       " RETURNING id, merge_action(), twice",
                       "ALTER TABLE {} ADD thrice int GENERATED ALWAYS AS (n * 3)", "ANALYZE {}", "TABLE {}",
-                      "ALTER TABLE {} ALTER twice SET EXPRESSION AS (n * 4), ALTER n SET NOT NULL", "TABLE {}"):
+                      "ALTER TABLE {} ALTER twice SET EXPRESSION AS (n * 4), ALTER n SET NOT NULL", "TABLE {}",
+                      "ALTER TABLE {} DROP twice, DROP thrice, ADD m int",
+                      "ALTER TABLE {} ADD CONSTRAINT filled NOT NULL m NOT VALID",
+                      "INSERT INTO {} VALUES (99, 1)", "UPDATE {} SET m = NULL", "ALTER TABLE {} VALIDATE CONSTRAINT filled",
+                      "UPDATE {} SET m = 1", "ALTER TABLE {} VALIDATE CONSTRAINT filled", "UPDATE {} SET m = NULL"):
         got, wanted = (sql.outcome(statement.format(table)) for table in ("t", "plain"))
         assert got == wanted or sorted(got) == sorted(wanted), (statement, got, wanted)
         assert wanted != "42601", statement
