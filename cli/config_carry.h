@@ -20,7 +20,7 @@ struct SourceFiles {
   std::filesystem::path hba_file;
   std::filesystem::path ident_file;
   std::map<std::filesystem::path, std::string> settings;        // config_file and its includes
-  std::map<std::filesystem::path, std::string> authentication;  // the other two and their @files
+  std::map<std::filesystem::path, std::string> authentication;  // the others, includes, @files
 };
 
 // Paths are relative to the configuration directory, and stay below it.

@@ -179,6 +179,19 @@ bool IsParameterName(std::string_view name) {
   return !name.empty() && std::all_of(name.begin(), name.end(), IsNameCharacter);
 }
 
+std::vector<ConfigLine> ParseHbaIncludes(std::string_view text) {
+  std::vector<ConfigLine> lines;
+  for (std::size_t number = 1; !text.empty(); ++number) {
+    const std::string_view whole = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(whole.size() + 1, text.size()));
+    if (const std::vector<std::string> fields = HbaFields(whole); fields.size() == 2) {
+      lines.push_back({fields[0], fields[0], fields[1], number});
+    }
+  }
+  std::erase_if(lines, [](const ConfigLine& line) { return !line.is_include(); });
+  return lines;
+}
+
 std::string HbaLineError(std::string_view line) {
   if (line.find('\n') != kNone || line.ends_with('\\')) {
     return "It must be a single line.";
@@ -199,8 +212,9 @@ std::string HbaLineError(std::string_view line) {
     return method == 5 ? "An IP address needs a mask, such as /32, before the method."
                        : "It ends before the authentication method.";
   }
-  if (!IsOneOf(fields[method], {"trust", "reject", "scram-sha-256", "md5", "password", "gss",
-                                "ident", "peer", "ldap", "radius", "cert", "pam", "bsd"})) {
+  if (!IsOneOf(fields[method],
+               {"trust", "reject", "scram-sha-256", "md5", "password", "gss", "ident", "peer",
+                "ldap", "radius", "cert", "pam", "bsd", "oauth"})) {
     return "\"" + fields[method] + "\" is not an authentication method.";
   }
   return "";

@@ -23,6 +23,8 @@ struct ConfigLine {
 
 // The assignments and include directives of a postgresql.conf.
 std::vector<ConfigLine> ParseConfig(std::string_view text);
+// The include directives of a pg_hba.conf or pg_ident.conf, which PostgreSQL has from 16 on.
+std::vector<ConfigLine> ParseHbaIncludes(std::string_view text);
 
 // Both keep the numbers of all lines, and change nothing if there is no such line.
 std::string ReplaceLine(std::string_view text, std::size_t number, std::string_view line);

@@ -21,6 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
     PGQUORUM_CHECK(ParseConfig(CommentOutLine(text, lines.back().number)).size() ==
                    lines.size() - 1);
   }
+  ParseHbaIncludes(text);
   HbaLineError(text.substr(0, text.find('\n')));
   WildcardAddresses(AddListenAddress(text, "10.0.0.1"));
   std::erase(text, '\n');

@@ -80,5 +80,29 @@ TEST(CarryConfiguration, BringsEverythingBelowOneDirectory) {
   EXPECT_EQ(carried.directories, (decltype(carried.directories){"conf.d", "empty"}));
 }
 
+TEST(CarryConfiguration, FollowsTheIncludesOfAuthenticationFiles) {
+  const SourceFiles source{
+      "/pg/postgresql.conf",
+      "/pg/hba",
+      "/pg/ident",
+      {},
+      {{"/pg/hba", "include_dir /pg/empty\ninclude_if_exists \"../our rules/a\" # all\n"},
+       {"/our rules/a", "host all @staff all reject"},
+       {"/our rules/staff", "ann"},
+       {"/pg/ident", "include maps\ninclude /own/maps\ninclude is map\n"},
+       {"/pg/maps", "m"},
+       {"/own/maps", "o"}}};
+  const CarriedFiles carried = CarryConfiguration(
+      source, [](const std::filesystem::path& path) { return path == "/own/maps"; });
+  const decltype(carried.files) files = {
+      {"pg_hba.conf", "include_dir \"empty\"\ninclude_if_exists \"included/our rules/a\"\n"},
+      {"included/our rules/a", "host all @staff all reject"},
+      {"included/our rules/staff", "ann"},
+      {"pg_ident.conf", source.authentication.at("/pg/ident")},
+      {"maps", "m"}};
+  EXPECT_EQ(carried.files, files);
+  EXPECT_EQ(carried.directories, (decltype(carried.directories){"empty"}));
+}
+
 }  // namespace
 }  // namespace pgquorum::cli

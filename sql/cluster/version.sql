@@ -17,7 +17,8 @@ BEGIN
     -- Both give the directive and the name of another file, on lines that are no comment.
     pattern := CASE setting
       WHEN 'config_file' THEN '^[ \t]*(include_dir|include_if_exists|include)[ \t=]*(''(?:[^'']|'''')*''|[^\s#]+)'
-      ELSE '(?<!#.*)(?<![^\s,])(@)([^\s,#]+)' END;
+      ELSE '(?<!#.*)(?<![^\s,])(@)([^\s,#]+)|'
+           '^[ \t]*(include_dir|include_if_exists|include)[ \t]+(?:"([^"]*)"|([^\s#"]+))[ \t\r]*(?:#.*)?$' END;
     paths := ARRAY[current_setting(setting)];
     done := 0;
     WHILE done < cardinality(paths) LOOP
@@ -30,7 +31,7 @@ BEGIN
       content := pg_read_binary_file(path);
       RETURN NEXT;
       -- Escaped, as comments may be in any encoding.
-      FOR reference IN SELECT regexp_matches(encode(content, 'escape'), pattern, 'gin') LOOP
+      FOR reference IN SELECT array_remove(regexp_matches(encode(content, 'escape'), pattern, 'gin'), NULL) LOOP
         target := replace(regexp_replace(reference[2], '^''|''$', '', 'g'), '''''', '''');
         target := convert_from(decode(target, 'escape'), getdatabaseencoding());
         IF NOT starts_with(target, '/') THEN

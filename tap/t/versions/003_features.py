@@ -145,7 +145,25 @@ def a_forbidden_alter_system_changes_nothing(test):
     node.await_value("SHOW work_mem", "9MB")
 
 
-SINCE = {16: (applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
+def a_new_node_gets_the_included_rules(test):
+    first, second = Machine(test).initdb(), Machine(test, "node2")
+    rules = first.data / "pg_hba.conf"
+    rules.write_text('include_if_exists "../our rules/first" # bans\r\n' + rules.read_text())
+    append(first.home / "our rules/first", "host all @banned all reject\n")
+    append(first.home / "our rules/banned", "former\n")
+    append(first.data / "pg_ident.conf", "include_dir ../maps\n")
+    append(first.home / "maps/staff.conf", "staff root app\n")
+    first.init()
+    first.start()
+    first.sql("CREATE ROLE app LOGIN", "CREATE ROLE former LOGIN")
+    second.join(first)
+    second.start(2)
+    assert second.admits("app") and not second.admits("former")
+    assert second.sql("SELECT pg_username FROM pg_ident_file_mappings WHERE map_name = 'staff'") == "app"
+
+
+SINCE = {16: (a_new_node_gets_the_included_rules,
+              applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
          17: (a_forbidden_alter_system_changes_nothing,
               a_site_changes_no_schema_without_event_triggers,
               a_transaction_timeout_ends_no_worker_or_link,),
