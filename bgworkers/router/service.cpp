@@ -54,7 +54,7 @@ class RouterService::Acceptor final : public Watcher {
 class RouterService::StatusCall final : public Receiver {
  public:
   StatusCall(RouterService& service, int fd)
-      : service_(service), socket_(service.streams_.Adopt(fd, this)) {}
+      : service_(service), socket_(service.streams_.Adopt(fd, *this)) {}
 
   void OnReceived(std::string_view bytes) override {
     request_ += bytes;
@@ -133,7 +133,7 @@ void RouterService::Listen(Port& port, uint16_t number, bool read_port) {
   }
   for (const int fd : progress.opened) {
     port.acceptors.emplace_back(loop_, fd, [this, read_port](int client) {
-      router_.Accept(streams_.Adopt(client), read_port);
+      router_.Accept(streams_.AdoptClient(client), read_port);
     });
   }
   for (Acceptor& acceptor : port.acceptors) {

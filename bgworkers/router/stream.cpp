@@ -20,6 +20,8 @@ namespace {
 // How long a peer may take to read its last messages.
 constexpr int64_t kLingerMs = 5000;
 constexpr std::size_t kMaxLingering = 1024;
+// No start-up packet is long enough to begin with this byte.
+constexpr char kTlsHandshakeRecord = 0x16;
 
 void SetOption(int fd, int level, int name, int value) {
   setsockopt(fd, level, name, &value, sizeof value);  // Unix sockets refuse those of TCP
@@ -54,6 +56,7 @@ class Stream final : public Watcher {
   // `reason` is reported if there is no address.
   void Connect(std::vector<Address> addresses, const char* reason);
   void Flush();
+  void AllowDirectTls() { may_start_tls_ = true; }
   // Reported at the next flush.
   void Break(std::string reason);
   // Whether it can be destroyed.
@@ -62,6 +65,8 @@ class Stream final : public Watcher {
  private:
   void MarkDirty();
   void Receive();
+  bool BeginServerTls();
+  void DetectDirectTls();
   void Handshake();
   // Bytes moved; 0: not now, or broken.
   std::size_t Transfer(char* bytes, std::size_t size, bool writes, bool encrypted);
@@ -81,6 +86,8 @@ class Stream final : public Watcher {
   bool dirty_ = false;
   bool congested_ = false;
   bool handshake_writes_ = false;
+  bool may_start_tls_ = false;  // a client that has sent nothing yet
+  bool direct_tls_ = false;
 };
 
 class Stream::Handle final : public Socket {
@@ -112,15 +119,10 @@ class Stream::Handle final : public Socket {
   }
 
   bool AcceptTls() override {
-    SSL_CTX* context = stream_->streams_.client_tls_.get();
-    stream_->tls_.reset(context == nullptr ? nullptr : SSL_new(context));
-    if (stream_->tls_ == nullptr) {
+    if (!stream_->BeginServerTls()) {
       return false;
     }
-    SSL_set_accept_state(stream_->tls_.get());
     stream_->clear_text_ = std::exchange(stream_->output_, "") + "S";
-    stream_->phase_ = Phase::kHandshake;
-    stream_->MarkDirty();
     return true;
   }
 
@@ -206,6 +208,7 @@ std::size_t Stream::Transfer(char* bytes, std::size_t size, bool writes, bool en
   const ssize_t moved = writes ? send(fd_, bytes, size, MSG_NOSIGNAL) : recv(fd_, bytes, size, 0);
   if (moved > 0) {
     fallbacks_.clear();
+    may_start_tls_ = false;
     return static_cast<std::size_t>(moved);
   }
   if (moved == 0 || (errno != EAGAIN && errno != EINTR)) {
@@ -214,13 +217,36 @@ std::size_t Stream::Transfer(char* bytes, std::size_t size, bool writes, bool en
   return 0;
 }
 
+bool Stream::BeginServerTls() {
+  SSL_CTX* context = streams_.client_tls_.get();
+  tls_.reset(context == nullptr ? nullptr : SSL_new(context));
+  if (tls_ == nullptr) {
+    return false;
+  }
+  SSL_set_accept_state(tls_.get());
+  phase_ = Phase::kHandshake;
+  MarkDirty();
+  return true;
+}
+
+// With sslnegotiation=direct, the client begins the handshake without asking.
+void Stream::DetectDirectTls() {
+  char first = 0;
+  if (recv(fd_, &first, 1, MSG_PEEK) == 1) {
+    may_start_tls_ = false;
+    direct_tls_ = first == kTlsHandshakeRecord && BeginServerTls();
+  }
+}
+
 void Stream::Handshake() {
   if (SSL_get_fd(tls_.get()) < 0) {
     SSL_set_fd(tls_.get(), fd_);
   }
   const int error = SSL_get_error(tls_.get(), SSL_do_handshake(tls_.get()));
   handshake_writes_ = error == SSL_ERROR_WANT_WRITE;
-  if (error == SSL_ERROR_NONE) {
+  if (error == SSL_ERROR_NONE && direct_tls_ && !NegotiatedAlpn(tls_.get())) {
+    Break("direct TLS without ALPN");  // the client may mean another service with this certificate
+  } else if (error == SSL_ERROR_NONE) {
     phase_ = Phase::kOpen;
   } else if (error != SSL_ERROR_WANT_READ && !handshake_writes_) {
     Break("TLS handshake failed: " + LastTlsError());
@@ -250,6 +276,9 @@ void Stream::OnEvents(uint32_t events) {
     if (Transfer(&answer, 1, false, false) == 1) {
       answer == 'S' ? void(phase_ = Phase::kHandshake) : Break("the server refuses TLS");
     }
+  }
+  if (may_start_tls_ && phase_ == Phase::kOpen && events != EPOLLOUT) {
+    DetectDirectTls();
   }
   if (phase_ == Phase::kHandshake && clear_text_.empty()) {
     Handshake();
@@ -300,9 +329,15 @@ void Stream::Flush() {
 Streams::Streams(EventLoop& loop) : loop_(loop) {}
 Streams::~Streams() = default;
 
-std::unique_ptr<Socket> Streams::Adopt(int fd, Receiver* receiver) {
+std::unique_ptr<Socket> Streams::Adopt(int fd, Receiver& receiver) {
+  return std::make_unique<Stream::Handle>(std::make_unique<Stream>(*this, fd, &receiver));
+}
+
+std::unique_ptr<Socket> Streams::AdoptClient(int fd) {
   Tune(fd, 60, 10);
-  return std::make_unique<Stream::Handle>(std::make_unique<Stream>(*this, fd, receiver));
+  auto stream = std::make_unique<Stream>(*this, fd, nullptr);
+  stream->AllowDirectTls();
+  return std::make_unique<Stream::Handle>(std::move(stream));
 }
 
 std::unique_ptr<Socket> Streams::Connect(std::vector<Address> addresses, TlsSession tls,

@@ -27,7 +27,8 @@ class Streams {
   explicit Streams(EventLoop& loop);
   ~Streams();
 
-  std::unique_ptr<Socket> Adopt(int fd, Receiver* receiver = nullptr);
+  std::unique_ptr<Socket> Adopt(int fd, Receiver& receiver);
+  std::unique_ptr<Socket> AdoptClient(int fd);
   // To the first address that accepts. With `tls`, the server is asked for TLS, and must agree.
   std::unique_ptr<Socket> Connect(std::vector<Address> addresses, TlsSession tls,
                                   Receiver& receiver);

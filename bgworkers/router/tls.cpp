@@ -89,6 +89,19 @@ std::string ChannelBinding(X509* certificate) {
   return Text(digest.data(), size);
 }
 
+// `offers` is a list of names, each behind its length. OpenSSL has checked its form.
+int SelectAlpn(SSL* /*session*/, const unsigned char** chosen, unsigned char* chosen_size,
+               const unsigned char* offers, unsigned size, void* /*argument*/) {
+  for (unsigned at = 0; at < size; at += 1U + offers[at]) {
+    *chosen = offers + at + 1;
+    *chosen_size = offers[at];
+    if (std::string_view(reinterpret_cast<const char*>(*chosen), *chosen_size) == "postgresql") {
+      return SSL_TLSEXT_ERR_OK;
+    }
+  }
+  return SSL_TLSEXT_ERR_NOACK;
+}
+
 }  // namespace
 
 std::string LastTlsError() {
@@ -106,10 +119,13 @@ Result<TlsContext> LoadClientFacingTls(const TlsConfig& config) {
   if (SSL_CTX_set_min_proto_version(context, ProtocolVersion(config.min_version)) != 1 ||
       SSL_CTX_set_max_proto_version(context, ProtocolVersion(config.max_version)) != 1 ||
       SSL_CTX_set_cipher_list(context, config.ciphers.c_str()) != 1 ||
+      (!config.tls13_ciphers.empty() &&
+       SSL_CTX_set_ciphersuites(context, config.tls13_ciphers.c_str()) != 1) ||
       SSL_CTX_set1_groups_list(context, config.curve.c_str()) != 1) {
     return CannotLoad("the protocol versions, ciphers and curve");
   }
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);  // most clients are idle
+  SSL_CTX_set_alpn_select_cb(context, SelectAlpn, nullptr);
   SSL_CTX_set_dh_auto(context, 1);
   if (config.prefer_server_ciphers) {
     SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE);
@@ -141,6 +157,13 @@ Result<TlsSession> NewMemberSession(const std::string& pki_directory, const std:
   }
   SSL_set_connect_state(session.get());
   return session;
+}
+
+bool NegotiatedAlpn(const SSL* session) {
+  const unsigned char* name = nullptr;
+  unsigned size = 0;
+  SSL_get0_alpn_selected(session, &name, &size);
+  return size != 0;
 }
 
 void DescribePeer(SSL* session, PeerInfo& peer) {

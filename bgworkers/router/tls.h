@@ -25,6 +25,7 @@ Result<TlsSession> NewMemberSession(const std::string& pki_directory, const std:
 
 // After the handshake.
 void DescribePeer(SSL* session, PeerInfo& peer);
+bool NegotiatedAlpn(const SSL* session);
 std::string LastTlsError();
 
 class OpenSslCrypto final : public Crypto {

@@ -155,9 +155,11 @@ struct TlsConfig {
   std::string cert_file, key_file, ca_file, crl_file, crl_dir, ciphers, curve;
   std::string min_version, max_version;
   bool prefer_server_ciphers = false;
+  std::string tls13_ciphers = {};  // empty: those of OpenSSL
   static auto Fields(auto& v) {
     return std::tie(v.enabled, v.cert_file, v.key_file, v.ca_file, v.crl_file, v.crl_dir, v.ciphers,
-                    v.curve, v.min_version, v.max_version, v.prefer_server_ciphers);
+                    v.curve, v.min_version, v.max_version, v.prefer_server_ciphers,
+                    v.tls13_ciphers);
   }
 };
 

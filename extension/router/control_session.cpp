@@ -45,8 +45,10 @@ bool g_own_router = false;
 // It holds the rules of pg_hba.conf, and a backend deletes it after its login.
 MemoryContext g_postmaster_context = nullptr;
 
+// Empty if this version lacks it.
 std::string ServerSetting(const char* name) {
-  return GetConfigOption(name, false, false);
+  const char* value = GetConfigOption(name, true, false);
+  return value == nullptr ? "" : value;
 }
 
 std::string FileSetting(const char* name) {
@@ -70,7 +72,7 @@ LocalConfig ReadLocalConfig() {
            ClientAuthorityFile(), FileSetting("ssl_crl_file"), FileSetting("ssl_crl_dir"),
            ServerSetting("ssl_ciphers"), ServerSetting("ssl_ecdh_curve"),
            ServerSetting("ssl_min_protocol_version"), ServerSetting("ssl_max_protocol_version"),
-           ServerSetting("ssl_prefer_server_ciphers") == "on"}};
+           ServerSetting("ssl_prefer_server_ciphers") == "on", ServerSetting("ssl_tls13_ciphers")}};
 }
 
 NodeStatus ReadNodeStatus() {

@@ -219,7 +219,23 @@ def a_killed_router_comes_back_and_restarts_no_server(_, cluster):
     wait_for(lambda: not os.path.exists(f"/proc/{router}/fd/0"), "the router ends with its server")
 
 
+def direct_tls_needs_the_protocols_name(_, cluster):
+    def first_answer(*names):
+        context = ssl.create_default_context()
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.set_alpn_protocols(names)
+        place = cluster.nodes["node1"]
+        try:
+            with context.wrap_socket(socket.create_connection((place.host, place.router_port), 60)) as client:
+                client.sendall(protocol.startup(user=cluster.account, database="postgres"))
+                return client.recv(1)
+        except (ConnectionError, ssl.SSLError):
+            return b""
+
+    assert [first_answer("h2", "postgresql"), first_answer("h2"), first_answer()] == [b"R", b"", b""]
+
+
 main(every_rule_gives_the_same_verdict, loopback_trust_admits_no_other_address, the_primary_decides_about_roles,
-     what_the_router_cannot_serve_is_refused, only_a_members_key_makes_a_router, bad_clients_meet_limits_and_delay_nobody,
-     another_program_replaces_the_router_between_transactions, an_observer_serves_no_router,
-     a_killed_router_comes_back_and_restarts_no_server, shared=with_rules)
+     what_the_router_cannot_serve_is_refused, direct_tls_needs_the_protocols_name, only_a_members_key_makes_a_router,
+     bad_clients_meet_limits_and_delay_nobody, another_program_replaces_the_router_between_transactions,
+     an_observer_serves_no_router, a_killed_router_comes_back_and_restarts_no_server, shared=with_rules)

@@ -7,6 +7,7 @@ from pgquorum_tap.backup import error_of
 from pgquorum_tap.cluster import bindir, major_version, run
 from pgquorum_tap.fusion import FusionServer
 from pgquorum_tap.machine import Machine, append, as_account
+from pgquorum_tap.routing import Routed
 from pgquorum_tap.sharding import Session, Sharded
 from pgquorum_tap.sites import Sites
 from pgquorum_tap.upgrade import newer_installation
@@ -162,12 +163,25 @@ def a_new_node_gets_the_included_rules(test):
     assert second.sql("SELECT pg_username FROM pg_ident_file_mappings WHERE map_name = 'staff'") == "app"
 
 
+def the_router_serves_new_clients_and_login_triggers(test):
+    cipher = "TLS_CHACHA20_POLY1305_SHA256"
+    cluster = test.cluster(Routed, nodes=1, settings={"ssl_tls13_ciphers": cipher})
+    cluster.sql("""CREATE ROLE app LOGIN;
+                   CREATE FUNCTION greet() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN SET work_mem = '9MB'; END$$;
+                   CREATE EVENT TRIGGER greet ON login EXECUTE FUNCTION greet()""")
+    for options in ("sslnegotiation=direct", "max_protocol_version=3.2"):
+        said = run(bindir() / "psql", "-XAt", "-c", "\\conninfo", "-c", "SHOW work_mem", "-c", "SET work_mem = '1MB'",
+                   f"{cluster.router_url(user='app')}?sslmode=require&{options}").stdout
+        assert cipher in said and "9MB" in said, said
+
+
 SINCE = {16: (a_new_node_gets_the_included_rules,
               applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
          17: (a_forbidden_alter_system_changes_nothing,
               a_site_changes_no_schema_without_event_triggers,
               a_transaction_timeout_ends_no_worker_or_link,),
-         18: (the_cluster_keeps_its_slots_itself, sites_compute_virtual_columns_and_skip_unenforced_constraints,
+         18: (the_router_serves_new_clients_and_login_triggers,
+              the_cluster_keeps_its_slots_itself, sites_compute_virtual_columns_and_skip_unenforced_constraints,
               distributed_tables_have_virtual_columns, fusion_tables_have_virtual_columns)}
 main(libpq_spreads_sessions_over_the_nodes,
      *(function for version, functions in SINCE.items() if version <= major_version() for function in functions))
