@@ -27,6 +27,7 @@
 #include "raftlog/codec.h"
 #include "raftlog/force.h"
 #include "raftlog/storage/log_store.h"
+#include "cli/member_status.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -213,21 +214,6 @@ std::set<uint64_t> WhoAnswers(uint64_t self, const std::vector<identity::Peer>& 
   return answer;
 }
 
-// A cluster with pgquorum.tls = off answers in the clear; the question tells nobody anything.
-Result<std::string> AskForStatus(const StoppedNode& node, const identity::Peer& survivor) {
-  transport::ClientOptions options;
-  options.pki_directory = (node.state / identity::kPkiDirectory).string();
-  options.host = survivor.raft.host;
-  options.port = survivor.raft.port;
-  Result<std::string> text = transport::QueryStatus(options);
-  if (text.ok()) {
-    return text;
-  }
-  options.insecure = true;
-  Result<std::string> clear = transport::QueryStatus(options);
-  return clear.ok() ? clear : text;
-}
-
 // Where the logs of the other survivors end; who does not answer is not asked again.
 SurvivorLogs AskSurvivors(const StoppedNode& node, const identity::ForceOrder& order,
                           const std::set<uint64_t>& answer) {
@@ -236,10 +222,7 @@ SurvivorLogs AskSurvivors(const StoppedNode& node, const identity::ForceOrder& o
     if (!answer.contains(survivor.raft_node_id)) {
       continue;
     }
-    const Result<std::string> text = AskForStatus(node, survivor);
-    const Result<identity::TextRecord> record =
-        text.ok() ? identity::TextRecord::Parse(text.value(), "status", 1)
-                  : Result<identity::TextRecord>(text.status());
+    const Result<identity::TextRecord> record = AskMemberStatus(node.state, survivor.raft);
     if (!record.ok()) {
       Say("survivor " + survivor.name +
           " did not report the length of its Raft log: " + OneLine(record.status().message()));

@@ -5,7 +5,7 @@
 #include "cli/await.h"
 #include "cli/commands.h"
 #include "cluster/identity/peers.h"
-#include "transport/client.h"
+#include "cli/member_status.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -24,17 +24,9 @@ Status RenameControlFile(const fs::path& data, const char* from, const char* to)
 }
 
 bool AnswersForOldCluster(const LocalNode& node, const identity::Peer& peer) {
-  for (const bool insecure : {false, true}) {
-    const Result<std::string> text = transport::QueryStatus(
-        {node.state + "/" + identity::kPkiDirectory, insecure, peer.raft.host, peer.raft.port});
-    const auto status =
-        text.ok() ? identity::TextRecord::Parse(text.value(), "status", 1) : text.status();
-    if (const auto id = status.ok() ? status.value().GetNumber("cluster_id") : status.status();
-        id.ok()) {
-      return id.value() == node.identity.cluster_id;
-    }
-  }
-  return false;
+  const auto status = AskMemberStatus(node.state, peer.raft);
+  const auto id = status.ok() ? status.value().GetNumber("cluster_id") : status.status();
+  return id.ok() && id.value() == node.identity.cluster_id;
 }
 
 // The other nodes could keep the new cluster going beside the old primary.
