@@ -7,6 +7,7 @@ import pathlib
 from pgquorum_tap import main
 from pgquorum_tap.cluster import bindir, major_version, pgquorum
 from pgquorum_tap.machine import Machine, append, as_account
+from pgquorum_tap.sharding import Sharded
 from pgquorum_tap.upgrade import newer_installation, using
 
 NEW_BINDIR = pathlib.Path(newer_installation()["PGQUORUM_BINDIR"])
@@ -118,12 +119,12 @@ def a_cluster_is_upgraded_and_rolled_back(test):
     assert "was retired" in refusal(pgquorum("node", "start", "--data", successor(second).data, check=False))
 
 
-def failing_programs(node):
+def failing_programs(node, failure='echo "no space left"'):
     """Their pg_upgrade passes its check, and fails afterwards."""
     programs = node.home / "bin"
     as_account("cp", "-rs", NEW_BINDIR, programs)
     (programs / "pg_upgrade").unlink()
-    append(programs / "pg_upgrade", '#!/bin/sh\ncase "$*" in *--check*) ;; *) echo "no space left"; exit 1 ;; esac\n')
+    append(programs / "pg_upgrade", f'#!/bin/sh\ncase "$*" in *--check*) ;; *) {failure}; exit 1 ;; esac\n')
     (programs / "pg_upgrade").chmod(0o755)
     return programs
 
@@ -152,4 +153,62 @@ def a_refused_or_failed_upgrade_leaves_the_cluster(test):
     assert "shares its files" in refusal(roll_back(node, "--confirm-data-loss", check=False))
 
 
-main(a_cluster_is_upgraded_and_rolled_back, a_refused_or_failed_upgrade_leaves_the_cluster)
+def a_killed_upgrade_is_rolled_back_and_repeated(test):
+    first, observer = machine(test, "node1"), machine(test, "node2")
+    first.init()
+    first.start()
+    observer.join(first, "--observer")
+    observer.start(2)
+    first.sql("CREATE TABLE notes AS SELECT 7")
+    killer = failing_programs(first, f'{NEW_BINDIR}/pg_upgrade --no-sync "$@"; kill -9 $PPID')
+    assert upgrade(first, programs=killer, check=False).returncode == -9
+    roll_back(first, "--confirm-data-loss")
+    first.await_healthy(2)
+    first.await_value("SHOW pgquorum.automatic_failover", "on")
+
+    as_account("rm", "-r", successor(first).data, successor(first).state)
+    answer = json.loads(upgrade(first, "--json").stdout)
+    upgrade(observer, "--cluster-address", answer["cluster_address"], "--token", answer["token"])
+    first.await_healthy(2)
+    assert [observer.sql(query) for query in (VERSION, "TABLE notes")] == [str(NEW_VERSION), "7"]
+    assert first.sql("SELECT count(*) FROM system.cluster_members WHERE raft_voter") == "1"
+
+
+def the_way_back_from_linked_files_leads_through_a_standby(test):
+    first, second, witness = three_nodes(test)
+    first.await_value("SELECT count(*) FROM system.failover('node2', dry_run => true)", 1)
+    first.await_value("SELECT count(*) FROM system.cluster_members WHERE data_voter", 2)
+    answer = json.loads(upgrade(first, "--json", "--transfer", "link").stdout)
+    upgrade(second, "--cluster-address", answer["cluster_address"], "--token", answer["token"])
+    as_account(NEW_BINDIR / "pg_ctl", "-D", successor(first).data, "stop")
+    roll_back(second, "--confirm-data-loss")
+    second.await_value("SELECT count(*) FROM system.resume_failover()", 1)
+    second.await_value("SELECT pg_is_in_recovery()", "f")
+    second.await_value(WRITABLE, "t")
+    assert second.sql(VERSION) == str(major_version()) and second.sql("SELECT count(*) FROM orders", database="shop") == "100"
+
+
+def what_pg_upgrade_would_lose_is_refused(test):
+    node = machine(test, "node1")
+    as_account("mkdir", "-m", "700", node.home / "fusion", node.home / "fusion2")
+    node.init("--set", "wal_level=logical", "--set", "track_commit_timestamp=on",
+              "--set", "pgquorum.replication_databases=postgres", "--set", f"pgquorum.fusion_storage={node.home}/fusion")
+    node.start()
+    check = ("--check", "--set", f"pgquorum.fusion_storage={node.home}/fusion2")
+    node.sql("CREATE TABLE t (id int) USING fusion")
+    assert "fusion table public.t" in refusal(upgrade(node, *check, check=False))
+    node.sql("ALTER TABLE t SET ACCESS METHOD heap")
+    upgrade(node, *check)
+
+    node.sql("SELECT system.create_replication_group('shop', 'last_writer_wins')")
+    assert "multi-master site" in refusal(upgrade(node, *check, check=False))
+
+    sharded = test.cluster(Sharded, groups=1)
+    for cluster in (sharded, sharded.groups["shard1"]):
+        assert "shard groups" in refusal(pgquorum("cluster", "upgrade", "--data", cluster.nodes["node1"].data,
+                                                  "--bindir", NEW_BINDIR, "--new-data", node.home / "new", check=False))
+
+
+main(a_cluster_is_upgraded_and_rolled_back, a_refused_or_failed_upgrade_leaves_the_cluster,
+     a_killed_upgrade_is_rolled_back_and_repeated, the_way_back_from_linked_files_leads_through_a_standby,
+     what_pg_upgrade_would_lose_is_refused)
