@@ -1,4 +1,4 @@
-// Logical decoding on a member reads only WAL that a failover keeps, so no consumer runs ahead.
+// Logical decoding on a primary reads only WAL that a failover keeps, so no consumer runs ahead.
 //
 // PostgreSQL has no hook between reading a record and decoding it, but it calls the decoders
 // through the table of resource managers. Replacing them there covers walsenders and the SQL
@@ -16,6 +16,7 @@ extern "C" {
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "extension/hooks/commit_gate.h"
 #include "extension/hooks/hooks.h"
@@ -55,11 +56,22 @@ void AwaitQuorum(XLogRecPtr lsn) {
   }
 }
 
+// A standby does not know which part of its WAL a quorum has.
+void WarnOfStandbyDecoding() {
+  static bool warned = false;
+  if (!std::exchange(warned, true)) {
+    ereport(WARNING,
+            (errmsg("logical decoding on a standby can return changes that a failover discards"),
+             errhint("Decode on the primary, and name the slot in pgquorum.failover_slots.")));
+  }
+}
+
 void Decode(LogicalDecodingContext* context, XLogRecordBuffer* record) {
-  // Multi-master's decoder limits its reading itself.
-  if (record->endptr > g_confirmed && !RecoveryInProgress() &&
-      strcmp(NameStr(context->slot->data.plugin), "pgquorum_replication") != 0) {
-    AwaitQuorum(record->endptr);
+  if (RecoveryInProgress()) {
+    WarnOfStandbyDecoding();
+  } else if (record->endptr > g_confirmed &&
+             strcmp(NameStr(context->slot->data.plugin), "pgquorum_replication") != 0) {
+    AwaitQuorum(record->endptr);  // multi-master's decoder limits its reading itself
   }
   if (const auto decoder = g_decoders[XLogRecGetRmid(record->record)]) {
     decoder(context, record);

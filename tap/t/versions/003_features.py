@@ -2,13 +2,13 @@
 """What PostgreSQL 16, 17 and 18 add, with each part of pgquorum that it concerns."""
 import os
 
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import error_of
 from pgquorum_tap.cluster import bindir, major_version, run
 from pgquorum_tap.fusion import FusionServer
 from pgquorum_tap.machine import Machine, append, as_account
 from pgquorum_tap.routing import Routed
-from pgquorum_tap.sharding import Session, Sharded
+from pgquorum_tap.sharding import Session, Sharded, in_background
 from pgquorum_tap.sites import Sites
 from pgquorum_tap.upgrade import newer_installation
 
@@ -175,7 +175,15 @@ def the_router_serves_new_clients_and_login_triggers(test):
         assert cipher in said and "9MB" in said, said
 
 
-SINCE = {16: (a_new_node_gets_the_included_rules,
+def decoding_on_a_standby_warns(test):
+    cluster = test.cluster(nodes=2, settings={"wal_level": "logical"})
+    sql = Session(cluster, cluster.standbys()[0])
+    created = in_background(sql, "SELECT pg_create_logical_replication_slot('near', 'pgoutput')")
+    wait_for(lambda: cluster.sql("SELECT pg_log_standby_snapshot()") and created.done(), "the slot is there")
+    assert created.result() and "a failover discards" in sql.connection.notices[0]
+
+
+SINCE = {16: (decoding_on_a_standby_warns, a_new_node_gets_the_included_rules,
               applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
          17: (a_forbidden_alter_system_changes_nothing,
               a_site_changes_no_schema_without_event_triggers,
