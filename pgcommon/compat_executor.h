@@ -142,13 +142,20 @@ inline ExprState**& CompiledChecks(ResultRelInfo* target) {
 #endif
 }
 
+// A row holds null for them. `table` is the expression's first range table entry.
+inline Node* ExpandVirtualColumns(Node* expression, [[maybe_unused]] Relation table) {
+#if PG_VERSION_NUM >= 180000
+  return expand_generated_columns_in_expr(expression, table, 1);
+#else
+  return expression;
+#endif
+}
+
 // Over stored columns alone. Null, which holds, for a constraint that is NOT ENFORCED.
 inline Expr* CheckExpression([[maybe_unused]] Relation table, const ConstrCheck& check) {
 #if PG_VERSION_NUM >= 180000
   auto* stored = static_cast<Node*>(stringToNode(check.ccbin));
-  return check.ccenforced
-             ? reinterpret_cast<Expr*>(expand_generated_columns_in_expr(stored, table, 1))
-             : nullptr;
+  return check.ccenforced ? reinterpret_cast<Expr*>(ExpandVirtualColumns(stored, table)) : nullptr;
 #else
   return static_cast<Expr*>(stringToNode(check.ccbin));
 #endif

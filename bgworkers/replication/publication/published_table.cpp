@@ -15,6 +15,7 @@ extern "C" {
 }
 
 #include "pgcommon/compat.h"
+#include "pgcommon/compat_executor.h"
 
 namespace pgquorum::replication::publication {
 
@@ -56,6 +57,13 @@ Node* WithoutDomainChecks(Node* node, void* context) {
   const auto* cast = reinterpret_cast<const CoerceToDomain*>(node);
   return reinterpret_cast<Node*>(makeRelabelType(cast->arg, cast->resulttype, cast->resulttypmod,
                                                  cast->resultcollid, COERCE_IMPLICIT_CAST));
+}
+
+Node* ForDecodedRows(Node* expression, Oid table) {
+  Relation relation = RelationIdGetRelation(table);
+  expression = compat::ExpandVirtualColumns(expression, relation);
+  RelationClose(relation);
+  return WithoutDomainChecks(expression, nullptr);
 }
 
 void PrepareColumn(PublishedColumn& column, const TargetEntry* target, bool key, EState* state) {
@@ -120,7 +128,7 @@ void Prepare(PublishedTable& published, Oid publication, Relation relation) {
   Relation view = RelationIdGetRelation(published.view);
   auto* query = static_cast<Query*>(copyObjectImpl(get_view_query(view)));
   query->targetList = reinterpret_cast<List*>(
-      WithoutDomainChecks(reinterpret_cast<Node*>(query->targetList), nullptr));
+      ForDecodedRows(reinterpret_cast<Node*>(query->targetList), published.table));
   published.execution = CreateExecutorState();
   // Functions are called as the view's owner: subscribers may not ask for hashes of their choice.
   Oid user = InvalidOid;
@@ -129,7 +137,7 @@ void Prepare(PublishedTable& published, Oid publication, Relation relation) {
   SetUserIdAndSecContext(view->rd_rel->relowner, security | SECURITY_LOCAL_USERID_CHANGE);
   RelationClose(view);
   PrepareColumns(published, query);
-  Node* condition = WithoutDomainChecks(query->jointree->quals, nullptr);
+  Node* condition = ForDecodedRows(query->jointree->quals, published.table);
   published.filter = condition == nullptr
                          ? nullptr
                          : ExecPrepareExpr(reinterpret_cast<Expr*>(condition), published.execution);

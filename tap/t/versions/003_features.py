@@ -87,6 +87,22 @@ def sites_compute_virtual_columns_and_skip_unenforced_constraints(test):
     assert sites.at("node1", "SELECT id FROM c WHERE t NOT IN (SELECT id FROM t)") == []
 
 
+def a_masked_publication_computes_virtual_columns(test):
+    servers = test.cluster(Sites)
+    servers.at("node1", f"CREATE TABLE t {VIRTUAL}; ALTER TABLE t ADD email text")
+    servers.at("node2", "CREATE TABLE t (id int PRIMARY KEY, twice int, email text)")
+    servers.at("node1", """SELECT system.create_publication('small', '[{"table": "t", "columns": ["id", "twice", "email"],
+                           "row_filter": "twice > 10 IS NOT TRUE", "transformations": {"email": "hash"}}]')""")
+    servers.at("node1", "CREATE ROLE reader LOGIN REPLICATION; SELECT system.grant_publication('small', 'reader')")
+    servers.at("node1", "SELECT system.create_publication_slot('small', 'small')")
+    place = f"host=127.0.0.1 port={servers.nodes['node1'].port} user=reader dbname=postgres"
+    servers.at("node2", f"CREATE SUBSCRIPTION small CONNECTION '{place}' PUBLICATION small"
+                        " WITH (create_slot = false, copy_data = false)")
+    servers.at("node1", "INSERT INTO t VALUES (1, 1), (2, 20)")
+    rows = wait_for(lambda: servers.at("node2", "SELECT id, twice FROM t"), "rows arrive")
+    assert rows == [(1, 2)], rows
+
+
 def compare_with_heap(sql):
     sql(f"CREATE TABLE plain {VIRTUAL} USING heap")
     for statement in ("INSERT INTO {} SELECT i, i % 7 FROM generate_series(1, 50) i",
@@ -188,7 +204,7 @@ SINCE = {16: (decoding_on_a_standby_warns, a_new_node_gets_the_included_rules,
          17: (a_forbidden_alter_system_changes_nothing,
               a_site_changes_no_schema_without_event_triggers,
               a_transaction_timeout_ends_no_worker_or_link,),
-         18: (the_router_serves_new_clients_and_login_triggers,
+         18: (the_router_serves_new_clients_and_login_triggers, a_masked_publication_computes_virtual_columns,
               the_cluster_keeps_its_slots_itself, sites_compute_virtual_columns_and_skip_unenforced_constraints,
               distributed_tables_have_virtual_columns, fusion_tables_have_virtual_columns)}
 main(libpq_spreads_sessions_over_the_nodes,
