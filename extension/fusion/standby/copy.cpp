@@ -31,6 +31,17 @@ bool DrawsFromSequence(Node* node) {
          (IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_NEXTVAL);
 }
 
+// The option DEFAULT lets the input ask for the default of a column that it has.
+bool HasDefaultMarker(const CopyStmt* statement) {
+  ListCell* cell = nullptr;
+  foreach (cell, statement->options) {
+    if (strcmp(lfirst_node(DefElem, cell)->defname, "default") == 0) {
+      return true;
+    }
+  }
+  return false;
+}
+
 bool MayCopy(const CopyStmt* statement, Relation rel) {
   const Oid role =
       statement->is_program ? ROLE_PG_EXECUTE_SERVER_PROGRAM : ROLE_PG_READ_SERVER_FILES;
@@ -58,7 +69,7 @@ bool CopyDrawsFromSequence(Node* statement) {
   bool draws = false;
   for (int column = 1; column <= RelationGetDescr(rel)->natts && !draws; ++column) {
     draws = !TupleDescAttr(RelationGetDescr(rel), column - 1)->attisdropped &&
-            !list_member_int(given, column) &&
+            (!list_member_int(given, column) || HasDefaultMarker(copy)) &&
             pg::AnyNode(build_column_default(rel, column), DrawsFromSequence);
   }
   draws = draws && MayCopy(copy, rel);
@@ -92,6 +103,11 @@ void RunCopyWithSequences(PlannedStmt* plan, const char* query, bool /*read_only
   for (int i = 0; i < state->num_defaults; ++i) {
     ExprState*& column_default = state->defexprs[compat::CopyDefaultIndex(state->defmap, i)];
     column_default = OnStandby(column_default);
+  }
+  foreach (cell, HasDefaultMarker(copy) ? state->attnumlist : NIL) {
+    if (ExprState*& column_default = state->defexprs[lfirst_int(cell) - 1]) {
+      column_default = OnStandby(column_default);
+    }
   }
   const uint64 rows = CopyFrom(state);
   EndCopyFrom(state);

@@ -1,11 +1,13 @@
 #!/usr/bin/python3
 """What PostgreSQL 16, 17 and 18 add, with each part of pgquorum that it concerns."""
+import io
 import os
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import error_of
 from pgquorum_tap.cluster import bindir, major_version, run
 from pgquorum_tap.fusion import FusionServer
+from pgquorum_tap.instances import Instances
 from pgquorum_tap.machine import Machine, append, as_account
 from pgquorum_tap.routing import Routed
 from pgquorum_tap.sharding import Session, Sharded, in_background
@@ -199,7 +201,17 @@ def decoding_on_a_standby_warns(test):
     assert created.result() and "a failover discards" in sql.connection.notices[0]
 
 
-SINCE = {16: (decoding_on_a_standby_warns, a_new_node_gets_the_included_rules,
+def copy_on_any_instance_draws_marked_defaults(test):
+    cluster = test.cluster(Instances)
+    cluster.await_instances()
+    cluster.sql("CREATE TABLE t (id serial, n int) USING fusion")
+    sql = Session(cluster, cluster.standbys()[0])
+    wait_for(lambda: sql.outcome("TABLE t") == [], "the table is there")
+    sql.connection.cursor().copy_expert("COPY t FROM STDIN (FORMAT csv, DEFAULT 'D')", io.StringIO("D,1\n-7,2\n"))
+    assert sql("SELECT id > 0 FROM t ORDER BY n") == [(True,), (False,)]
+
+
+SINCE = {16: (copy_on_any_instance_draws_marked_defaults, decoding_on_a_standby_warns, a_new_node_gets_the_included_rules,
               applied_updates_reach_summarizing_indexes, membership_without_rights_distributes_no_table),
          17: (a_forbidden_alter_system_changes_nothing,
               a_site_changes_no_schema_without_event_triggers,
