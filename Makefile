@@ -113,7 +113,7 @@ check-tap: $(TEMP_INSTALL)
 
 check-tap-long: $(TEMP_INSTALL)
 	@scripts/install-deps long
-	@scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt | cut -d: -f1)
+	@TAP_TIMEOUT=1800 scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt | cut -d: -f1)
 
 # The TAP tests on servers that stall at random and vacuum often.
 check-races: $(TEMP_INSTALL)

@@ -43,8 +43,8 @@ def pgbackrest_fits(minor=0):
     return int(run("pgbackrest", "version").stdout.split(".")[1]) >= needed
 
 
-def require_pgbackrest(minor=0):
-    if not pgbackrest_fits(minor):
+def require_pgbackrest():
+    if not pgbackrest_fits():
         raise Unfit("pgBackRest is too old")
 
 

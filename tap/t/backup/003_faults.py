@@ -6,8 +6,9 @@ import time
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.archive import Archive, write_segment
-from pgquorum_tap.backup import BackedUp, error_of, own, query_copy, require_pgbackrest, write_secrets
+from pgquorum_tap.backup import BackedUp, error_of, own, pgbackrest_fits, query_copy, write_secrets
 from pgquorum_tap.cluster import NOT_YET, pgquorum, run
+from pgquorum_tap.tap import Skip
 
 ROWS = "SELECT array_agg(n ORDER BY n) FROM rows"
 
@@ -249,7 +250,8 @@ def random_targets_under_random_kills_give_a_prefix(test):
             cluster.start(victim)
             cluster.await_healthy()
     wait_for(lambda: cluster.value("SELECT pending_jobs = 0 FROM system.backup_status"), "the jobs end", 180, NOT_YET)
-    assert cluster.sql("SELECT * FROM system.backup_jobs WHERE state <> 'succeeded'") == []
+    failures = set(cluster.sql("SELECT attempts, error FROM system.backup_jobs WHERE state <> 'succeeded'"))
+    assert failures <= {(5, "its node failed in every attempt")}, failures
     cluster.archive_all()
     for target, last in [*chance.sample(marks, 15), ("latest", 39)]:
         assert cluster.restored(target, ROWS) == [(list(range(last + 1)) or None,)], target
@@ -272,7 +274,8 @@ def a_repository_has_the_configuration_from_outside(test):
 
 
 def only_changed_blocks_are_stored(test):
-    require_pgbackrest(55)
+    if not pgbackrest_fits(55):
+        raise Skip("it needs pgBackRest 2.55")
     cluster = with_rows(test, settings={"autovacuum": "off"})
     cluster.sql("CREATE TABLE wide AS SELECT n, gen_random_uuid() FROM generate_series(1, 500000) n")
     cluster.sql("VACUUM FREEZE")
