@@ -5,7 +5,7 @@
 #   make help       all verbs
 PG_CONFIG ?= /usr/lib/postgresql/15/bin/pg_config
 BUILD ?= build
-VERSION := 0.2.0
+VERSION := 0.3.0
 JOBS ?= $(shell nproc)
 SEEDS ?= 2000
 

@@ -1,4 +1,4 @@
-"""ALTER EXTENSION UPDATE from release 0.1.0, and the search_path of the extension's functions."""
+"""ALTER EXTENSION UPDATE from each release, and the search_path of the extension's functions."""
 import contextlib
 import re
 
@@ -91,12 +91,14 @@ def query(cluster, database, statement, **login):
 
 def updated_and_fresh_catalogs_are_equal(test, cluster):
     install(cluster, "fresh")
-    install(cluster, "updated", "0.1.0")
     fresh = set(query(cluster, "fresh", CATALOG))
-    assert set(query(cluster, "updated", CATALOG)) != fresh
-    query(cluster, "updated", "ALTER EXTENSION pgquorum UPDATE")
-    updated = set(query(cluster, "updated", CATALOG))
-    assert updated == fresh, f"only updated: {sorted(updated - fresh)}\nonly fresh: {sorted(fresh - updated)}"
+    for release in ("0.1.0", "0.2.0"):
+        database = "updated_" + release.replace(".", "_")
+        install(cluster, database, release)
+        assert set(query(cluster, database, CATALOG)) != fresh
+        query(cluster, database, "ALTER EXTENSION pgquorum UPDATE")
+        updated = set(query(cluster, database, CATALOG))
+        assert updated == fresh, f"only from {release}: {sorted(updated - fresh)}\nonly fresh: {sorted(fresh - updated)}"
 
 
 def the_update_keeps_the_administrators_grants(test, cluster):
