@@ -1,0 +1,77 @@
+"""Names for users' columns, tables, schemas, types and roles that could collide with the SQL that pgquorum generates.
+
+    for names in batches(column_names("sql/sharding", "bgworkers/sharding"), 200):
+        session("CREATE TABLE t (" + ", ".join(f"{quote(name)} int" for name in names) + ")")
+
+Some names contain "%": give psycopg2 no parameters with a statement that has them in its text.
+"""
+import pathlib
+import re
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+NAME_BYTES = 63
+SYSTEM_COLUMNS = frozenset(("tableoid", "ctid", "xmin", "cmin", "xmax", "cmax"))
+
+# Names that break quoting, format strings, dollar quotes, lists, patterns and buffers. The long ones differ in their last byte.
+AWKWARD = (
+    "Mixed Case", "select", "null", "NULL", "1", " ", "*", "?column?", "a.b", "a,b", "a;b", "a b", "a=b", ":a", "(a)", "{a}",
+    "[1]", 'a"b', '"', '"a"', "a'b", "'", "a\\b", "\\", "a\nb", "a\tb", "--", "/*", "%", "%s", "%I", "%1$s", "$1", "$$",
+    "$query$", "$body$", "größe", "列",
+    "n" * NAME_BYTES, "n" * (NAME_BYTES - 1) + "m", "é" * (NAME_BYTES // 2) + "a", "é" * (NAME_BYTES // 2) + "b")
+
+_WORD = re.compile(r"(?<!\w)[a-z_][a-z0-9_]*")
+_SQL_PROSE = re.compile(r"--[^\n]*|^COMMENT ON .*?';$|\b(?:MESSAGE|DETAIL|HINT) = (?:format\()?'(?:[^']|'')*'", re.M | re.S)
+_CPP_TOKEN = re.compile(r'''//[^\n]*|'(?:[^'\\\n]|\\.)'|R"(\w*)\((?P<raw>.*?)\)\1"|"(?P<plain>(?:[^"\\\n]|\\.)*)"''', re.S)
+
+
+def _sql_text(path):
+    """An SQL file without its prose, or the string literals of a C++ file."""
+    if path.suffix == ".sql":
+        return _SQL_PROSE.sub(" ", path.read_text())
+    if path.suffix in (".cpp", ".h"):
+        tokens = _CPP_TOKEN.finditer(path.read_text())
+        return " ".join(token["raw"] or re.sub(r"\\.", " ", token["plain"] or "") for token in tokens)
+    return ""
+
+
+def harvest(*sources):
+    """Every word that may be an identifier in our SQL, sorted. `sources` are files and folders, relative to the repository."""
+    words = set()
+    for source in sources:
+        top = ROOT / source
+        paths = top.rglob("*") if top.is_dir() else [top]
+        found = {word for path in paths for word in _WORD.findall(_sql_text(path).lower())}
+        assert found, f"{source} has no SQL"
+        words |= found
+    return sorted(word for word in words if len(word) <= NAME_BYTES)
+
+
+def names(*sources):
+    """The harvest and the awkward names, each once: for tables and types."""
+    return list(dict.fromkeys((*AWKWARD, *harvest(*sources))))
+
+
+def column_names(*sources):
+    """Those of names() that PostgreSQL allows for a column of a table."""
+    return [name for name in names(*sources) if name not in SYSTEM_COLUMNS]
+
+
+def schema_names(*sources):
+    """Those of names() that are free for a new schema."""
+    taken = ("public", "information_schema", "system", "crdt")
+    return [name for name in names(*sources) if name not in taken and not name.startswith(("pg_", "pgquorum"))]
+
+
+def batches(items, size):
+    """A table has at most 1600 columns, an index 32, and a function call 100 arguments."""
+    return [items[start:start + size] for start in range(0, len(items), size)]
+
+
+def quote(*parts):
+    """An identifier, or a qualified name of several."""
+    return ".".join('"' + part.replace('"', '""') + '"' for part in parts)
+
+
+def literal(text):
+    """A string constant, whatever standard_conforming_strings is."""
+    return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
