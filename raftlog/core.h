@@ -222,7 +222,8 @@ class Core {
   void ResetElectionTimer();
   void CampaignSooner();
   void AskAgainSoon();
-  void CampaignWithin(uint32_t ticks);
+  void RetrySplitVote();
+  void CampaignWithin(uint32_t ticks, uint32_t after_ticks = 0);
   uint32_t PriorityDelay() const;
 
   // leader.cpp

@@ -46,9 +46,18 @@ void Core::AskAgainSoon() {
   CampaignWithin(2 * options_.heartbeat_ticks);
 }
 
-void Core::CampaignWithin(uint32_t ticks) {
-  uint32_t at =
-      election_elapsed_ + 1 + static_cast<uint32_t>(random_.Below(ticks)) + PriorityDelay();
+// Another node stands in the same term, so the votes may be split. A winner is heard within a
+// heartbeat; after that, waiting out the timeout gains nothing. The next pre-vote goes by rank.
+// Without one, only long random timeouts keep the two apart.
+void Core::RetrySplitVote() {
+  if (options_.pre_vote) {
+    CampaignWithin(options_.heartbeat_ticks, options_.heartbeat_ticks);
+  }
+}
+
+void Core::CampaignWithin(uint32_t ticks, uint32_t after_ticks) {
+  uint32_t at = election_elapsed_ + after_ticks + 1 + static_cast<uint32_t>(random_.Below(ticks)) +
+                PriorityDelay();
   election_timeout_ = std::min(election_timeout_, at);
 }
 
@@ -266,6 +275,9 @@ void Core::HandleVoteRequest(const Message& m) {
     Send(std::move(reply));
     if (pre && free_to_vote && !leader_ && role_ == Role::kFollower) {
       CampaignWithin(options_.heartbeat_ticks);  // the log here is better: who asked cannot win
+    }
+    if (!pre && vote_ == options_.id && !leader_) {
+      RetrySplitVote();
     }
     return;
   }

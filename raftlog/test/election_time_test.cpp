@@ -83,6 +83,58 @@ uint64_t LongestElectionMs(const Failure& failure) {
   return longest;
 }
 
+// Delivers what is under way of `kind` between two nodes, in either direction.
+void DeliverBetween(Cluster& cluster, MessageKind kind, uint64_t a, uint64_t b) {
+  auto& wire = cluster.wire();
+  const auto rest = std::stable_partition(wire.begin(), wire.end(), [&](const Message& m) {
+    return m.kind == kind && std::minmax({m.from, m.to}) == std::minmax({NodeId(a), NodeId(b)});
+  });
+  for (auto count = rest - wire.begin(); count > 0; --count) {
+    cluster.DeliverOne();
+  }
+}
+
+// Of five voters the leader dies. Nodes 3 and 2 both win a pre-vote, and then one vote each.
+void SplitTheVote(Cluster& cluster) {
+  cluster.Elect(1);
+  cluster.Isolate(1);
+  for (uint64_t id = 2; id <= 5; ++id) {
+    cluster[id].ReportPeerDead(NodeId(1));
+    cluster.Pump(id);
+  }
+  cluster.wire().clear();
+  for (const uint64_t candidate : {3U, 2U}) {
+    cluster[candidate].Campaign();
+    cluster.Pump(candidate);
+    for (const uint64_t voter : {4U, 5U}) {
+      DeliverBetween(cluster, MessageKind::kPreVote, candidate, voter);
+      DeliverBetween(cluster, MessageKind::kPreVoteReply, candidate, voter);
+    }
+  }
+  DeliverBetween(cluster, MessageKind::kVote, 2, 4);
+  DeliverBetween(cluster, MessageKind::kVote, 3, 5);
+  cluster.Deliver();
+}
+
+TEST(ElectionTime, ASplitVoteCostsTwoHeartbeats) {
+  for (uint64_t seed = 1; seed <= 50; ++seed) {
+    Cluster cluster(5, 0, [seed](Options& options) {
+      options.seed = seed;
+      options.heartbeat_ticks = kHeartbeatTicks;
+      options.election_ticks = kElectionTicks;
+    });
+    SplitTheVote(cluster);
+    ASSERT_EQ(cluster[2].role(), Role::kCandidate);
+    ASSERT_EQ(cluster[3].role(), Role::kCandidate);
+    ASSERT_EQ(cluster[2].term(), cluster[3].term());
+    for (uint32_t tick = 0; tick < 2 * kHeartbeatTicks; ++tick) {
+      cluster.TickAll(1);
+      cluster.Deliver();
+    }
+    EXPECT_TRUE(cluster[2].role() == Role::kLeader || cluster[3].role() == Role::kLeader) << seed;
+  }
+}
+
 TEST(ElectionTime, ABareMajorityNeedsOneTimeout) {
   for (const uint64_t voters : {3U, 4U, 5U, 7U}) {
     EXPECT_LE(LongestElectionMs({.voters = voters, .lost = (voters - 1) / 2}),
