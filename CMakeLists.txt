@@ -6,6 +6,7 @@ option(PGQUORUM_WERROR "Warnings are errors (CI sets it)" OFF)
 option(PGQUORUM_PURE_ONLY "Build the pure rooms and their tests alone (sanitizer builds)" OFF)
 option(PGQUORUM_UNITY "Compile files in batches; OFF shows a missing include" ON)
 option(PGQUORUM_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
+set(PGQUORUM_OPTIMIZE 2 CACHE STRING "Level of optimization; demos and tests use 1, which compiles faster")
 set(PGQUORUM_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 set(PG_CONFIG "/usr/lib/postgresql/15/bin/pg_config" CACHE FILEPATH "pg_config of the server to build for")
 
@@ -19,16 +20,19 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
-set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
+set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O${PGQUORUM_OPTIMIZE} -pipe")
+# Line tables are a seventh of the time. Without them a backtrace still names the functions.
+if(PGQUORUM_OPTIMIZE GREATER 1 OR PGQUORUM_SANITIZE)
+  add_compile_options(-g1)
+endif()
 find_program(CCACHE ccache)
 if(CCACHE)
   # Paths below the source tree count as relative: another checkout of the same sources finds what this one compiled.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=true ${CCACHE})
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=true
+      CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_DEPEND=true ${CCACHE})
 endif()
 
 if(PGQUORUM_SANITIZE)
-  # What the sanitizers cost is compiling, more than running.
-  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O1 -g1")
   add_compile_options(-fsanitize=${PGQUORUM_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${PGQUORUM_SANITIZE})
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")

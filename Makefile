@@ -4,7 +4,13 @@
 #   make demo       a cluster that survives its primary's death
 #   make help       all verbs
 PG_CONFIG ?= /usr/lib/postgresql/15/bin/pg_config
+# What is installed or measured is fully optimized, in a folder of its own. Demos and tests compile faster at -O1.
+ifneq ($(filter all product install install-files uninstall installcheck bench-%,$(or $(MAKECMDGOALS),all)),)
+BUILD ?= build-optimized
+OPTIMIZE ?= 2
+endif
 BUILD ?= build
+OPTIMIZE ?= 1
 VERSION := 0.3.0
 JOBS ?= $(shell nproc)
 SEEDS ?= 2000
@@ -14,7 +20,7 @@ SEEDS ?= 2000
 include $(sort $(wildcard make/*.mk))
 
 # ---- build ----------------------------------------------------------------------------------------
-CMAKE_FLAGS = -G Ninja -DPG_CONFIG=$(PG_CONFIG) $(if $(filter true,$(CI)),-DPGQUORUM_WERROR=ON)
+CMAKE_FLAGS = -G Ninja -DPG_CONFIG=$(PG_CONFIG) -DPGQUORUM_OPTIMIZE=$(OPTIMIZE) $(if $(filter true,$(CI)),-DPGQUORUM_WERROR=ON)
 
 .PHONY: all product configure everything
 all: product
@@ -25,11 +31,11 @@ configure:
 
 # What is installed.
 product: configure
-	cmake --build $(BUILD) --parallel $(JOBS) --target pgquorum_product
+	@scripts/compile $(BUILD) $(JOBS) pgquorum_product
 
 # With unit tests, simulators and benchmarks.
 everything: configure
-	cmake --build $(BUILD) --parallel $(JOBS)
+	@scripts/compile $(BUILD) $(JOBS)
 
 # Installs the Debian packages that are missing; does nothing, and needs no rights, when all are there.
 .PHONY: deps
@@ -38,7 +44,7 @@ deps:
 
 .PHONY: clean
 clean:
-	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan $(BUILD)-fuzz $(BUILD)-unit $(BUILD)-sim $(addprefix $(BUILD)-,15 $(VERSIONS))
+	rm -rf $(BUILD) $(addprefix $(BUILD)-,optimized asan tsan fuzz unit sim dev 15 $(VERSIONS))
 
 # ---- install -------------------------------------------------------------------------------
 # `make install` into the server of PG_CONFIG; `make temp-install` into a copy of the server tree below
@@ -86,18 +92,18 @@ check-long: check check-asan check-tap-long check-unit
 
 # The unit tests, linked with the libraries of the product, which are then compiled only once.
 check-libraries: check-exports
-	cmake --build $(BUILD) --parallel $(JOBS) --target pgquorum_tests
+	@scripts/compile $(BUILD) $(JOBS) pgquorum_tests
 	@scripts/run-ctest $(BUILD) unit . _bugs_test
 
 # Without sanitizers and batches, so that a missing include shows; with the simulators' deliberate bugs.
 check-unit: deps
-	@cmake -S . -B $(BUILD)-unit $(CMAKE_FLAGS) -DPGQUORUM_UNITY=OFF >/dev/null
-	cmake --build $(BUILD)-unit --parallel $(JOBS)
+	@cmake -S . -B $(BUILD)-unit $(CMAKE_FLAGS) -DPGQUORUM_OPTIMIZE=2 -DPGQUORUM_UNITY=OFF >/dev/null
+	@scripts/compile $(BUILD)-unit $(JOBS)
 	@scripts/run-ctest $(BUILD)-unit unit
 
 check-asan: deps
 	@cmake -S . -B $(BUILD)-asan $(CMAKE_FLAGS) -DPGQUORUM_PURE_ONLY=ON -DPGQUORUM_SANITIZE=address,undefined >/dev/null
-	cmake --build $(BUILD)-asan --parallel $(JOBS) --target pgquorum_tests
+	@scripts/compile $(BUILD)-asan $(JOBS) pgquorum_tests
 	@scripts/run-ctest $(BUILD)-asan asan
 
 # INSTALLED: the temporary installation is there already (two builds in one folder at a time would disturb each other).

@@ -24,9 +24,7 @@ list(REMOVE_ITEM CLI_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/config_text.cpp
      ${CMAKE_CURRENT_SOURCE_DIR}/files.cpp ${CMAKE_CURRENT_SOURCE_DIR}/console.cpp)
 if(NOT PGQUORUM_PURE_ONLY)
   add_executable(pgquorum_cli ${CLI_SOURCES})
-  pgquorum_common(pgquorum_cli)
-  # It only waits for servers, and optimizing the templates of CLI11 and JSON takes minutes.
-  target_compile_options(pgquorum_cli PRIVATE -O0)
+  pgquorum_common(pgquorum_cli cli)
   # Vendor headers are not ours to warn about.
   target_include_directories(pgquorum_cli SYSTEM PRIVATE ${LIBPQ_INCLUDE_DIRS})
   set_target_properties(pgquorum_cli PROPERTIES OUTPUT_NAME pgquorum

@@ -1,2 +1,1 @@
-// Carries the precompiled header of the sanitizer builds (rooms.cmake); it has no code of its own.
-#include "precompiled.h"
+// Carries a precompiled header (rooms.cmake); it has no code of its own.

@@ -6,28 +6,42 @@ set(PGQUORUM_WARNINGS -Wall -Wextra -Wold-style-cast -Wshadow -Wconversion)
 if(PGQUORUM_WERROR)
   list(APPEND PGQUORUM_WARNINGS -Werror)
 endif()
+if(PGQUORUM_OPTIMIZE LESS 2 AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # Below -O2, g++ 12 cannot see that an empty std::optional is not read. `make check-unit` has the warning.
+  list(APPEND PGQUORUM_WARNINGS -Wno-maybe-uninitialized)
+endif()
 
-# Parsing the standard library and GoogleTest is a third of what a test costs to compile. A precompiled header
-# serves only code that is compiled the same way: programs and libraries alike, with the same macros.
+# Parsing the standard library is a third of what a file costs to compile. A precompiled header serves only code that is
+# compiled the same way: programs and libraries alike, with the same macros and level of optimization. Headers are named
+# without a path, so that a compiler cache serves other checkouts too.
 set(CMAKE_CXX_COMPILE_OPTIONS_PIE ${CMAKE_CXX_COMPILE_OPTIONS_PIC})
 add_compile_definitions(GTEST_HAS_PTHREAD=1)
-function(pgquorum_precompile target level)
-  add_library(${target} STATIC ${CMAKE_SOURCE_DIR}/cmake/precompiled.cpp)
-  target_compile_options(${target} PRIVATE ${level})
-  target_precompile_headers(${target} PRIVATE ${CMAKE_SOURCE_DIR}/cmake/precompiled.h)
+set(STANDARD_HEADERS <algorithm> <array> <atomic> <charconv> <chrono> <cstdint> <deque> <filesystem> <fstream> <functional>
+    <map> <memory> <mutex> <optional> <set> <span> <sstream> <string> <string_view> <thread> <tuple> <unordered_map>
+    <utility> <variant> <vector>)
+function(pgquorum_precompile name level)
+  add_library(pgquorum_precompiled_${name} STATIC EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/cmake/precompiled.cpp)
+  target_compile_options(pgquorum_precompiled_${name} PRIVATE ${level})
+  set(PGQUORUM_LEVEL_${name} ${level} PARENT_SCOPE)
+  target_precompile_headers(pgquorum_precompiled_${name} PRIVATE ${STANDARD_HEADERS} ${ARGN})
 endfunction()
-pgquorum_precompile(pgquorum_precompiled -O1)
-pgquorum_precompile(pgquorum_precompiled_tests -O0)
+pgquorum_precompile(product -O${PGQUORUM_OPTIMIZE})
+# Optimizing a test costs as much as all the rest of compiling it, and what takes time when it runs is the libraries.
+pgquorum_precompile(tests -O0 <random> <gtest/gtest.h>)
+# The command line only waits for servers, and optimizing the templates of CLI11 and JSON takes minutes.
+pgquorum_precompile(cli -O0 <CLI/CLI.hpp> <nlohmann/json.hpp>)
 
-# Code that only tests run: what it costs is compiling, more than running. The ordinary build of what ships goes
-# without a precompiled header, so a file that lacks an include does not compile there. In such a header the standard
-# library is no system header any more, so g++ 12 sees overruns in moves of strings that are not there.
-function(pgquorum_compile_quickly target)
-  target_compile_options(${target} PRIVATE -O1)
-  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    target_compile_options(${target} PRIVATE -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow -Wno-restrict)
+# Compiles the target as the precompiled header `name` is. Batches and these headers can both hide a missing include, so
+# PGQUORUM_UNITY=OFF goes without either. In such a header the standard library is no system header any more, so g++ 12
+# sees overruns in moves of strings that are not there.
+function(pgquorum_compile_like target name)
+  target_compile_options(${target} PRIVATE ${PGQUORUM_LEVEL_${name}})
+  if(PGQUORUM_UNITY)
+    target_precompile_headers(${target} REUSE_FROM pgquorum_precompiled_${name})
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+      target_compile_options(${target} PRIVATE -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow -Wno-restrict)
+    endif()
   endif()
-  target_precompile_headers(${target} REUSE_FROM pgquorum_precompiled)
 endfunction()
 
 # Compiles the target's files in batches, which halves the time: most of it goes into headers and their templates.
@@ -59,7 +73,11 @@ function(pgquorum_compile_together target)
   endif()
 endfunction()
 
+# A second argument names another precompiled header than the product's.
 function(pgquorum_common target)
+  set(headers ${ARGN} product)
+  list(GET headers 0 header)
+  pgquorum_compile_like(${target} ${header})
   pgquorum_compile_together(${target})
   target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/generated)
   target_compile_options(${target} PRIVATE ${PGQUORUM_WARNINGS})
@@ -70,9 +88,6 @@ function(pgquorum_pure_library target)
   cmake_parse_arguments(ARG "" "" "LIBS" ${ARGN})
   add_library(${target} STATIC ${ARG_UNPARSED_ARGUMENTS})
   pgquorum_common(${target})
-  if(PGQUORUM_SANITIZE)
-    pgquorum_compile_quickly(${target})
-  endif()
   target_link_libraries(${target} PUBLIC ${ARG_LIBS})
 endfunction()
 
@@ -83,7 +98,6 @@ function(pgquorum_defective_twin target macro)
   list(TRANSFORM ARG_CORE PREPEND ../)
   pgquorum_pure_library(${target} ${ARG_UNPARSED_ARGUMENTS} ${ARG_CORE} LIBS ${ARG_LIBS})
   target_compile_definitions(${target} PUBLIC ${macro})
-  pgquorum_compile_quickly(${target})
 endfunction()
 
 # The test programs, without simulators' and benchmarks' own, and without those that need a defective twin.
@@ -93,10 +107,7 @@ add_custom_target(pgquorum_tests)
 function(pgquorum_test target)
   cmake_parse_arguments(ARG "" "TIMEOUT" "LIBS" ${ARGN})
   add_executable(${target} ${ARG_UNPARSED_ARGUMENTS})
-  pgquorum_common(${target})
-  # Optimizing a test costs as much as all the rest of compiling it, and what takes time when it runs is the libraries.
-  target_compile_options(${target} PRIVATE -O0)
-  target_precompile_headers(${target} REUSE_FROM pgquorum_precompiled_tests)
+  pgquorum_common(${target} tests)
   target_compile_definitions(${target} PRIVATE PGQUORUM_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
   target_link_libraries(${target} PRIVATE ${ARG_LIBS} GTest::gtest GTest::gtest_main Threads::Threads)
   if(NOT target MATCHES "_bugs_test$")
@@ -123,9 +134,7 @@ function(pgquorum_fuzzer target)
   cmake_parse_arguments(ARG "" "" "LIBS" ${ARGN})
   if(NOT PGQUORUM_FUZZ)
     add_executable(${target}_sample ${ARG_UNPARSED_ARGUMENTS} ${CMAKE_SOURCE_DIR}/cmake/fuzz_sample.cpp)
-    pgquorum_common(${target}_sample)
-    target_compile_options(${target}_sample PRIVATE -O0)
-    target_precompile_headers(${target}_sample REUSE_FROM pgquorum_precompiled_tests)
+    pgquorum_common(${target}_sample tests)
     target_link_libraries(${target}_sample PRIVATE ${ARG_LIBS})
     add_dependencies(pgquorum_tests ${target}_sample)
     add_test(NAME ${target}_sample COMMAND ${target}_sample)

@@ -10,7 +10,7 @@ bench-fusion: temp-install
 # Two instances beside one, and one beside a standalone server.
 bench-instances: temp-install
 	@/usr/bin/python3 bench/instances.py $(BUILD) --rounds $(RUNS)
-	@cmake --build $(BUILD) --parallel $(JOBS) --target fusion_block_rate >/dev/null
+	@scripts/compile $(BUILD) $(JOBS) fusion_block_rate >/dev/null
 	@$(BUILD)/cachefusion/service/fusion_block_rate $(RUNS)
 
 .PHONY: demo-fusion

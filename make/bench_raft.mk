@@ -6,7 +6,7 @@ ROUNDS ?= 5
 .PHONY: bench-raft
 bench-raft: deps
 	@cmake -S . -B $(BUILD) $(CMAKE_FLAGS) >/dev/null
-	cmake --build $(BUILD) --parallel $(JOBS) --target raft_bench transport_etcd_load transport_raft_load
+	@scripts/compile $(BUILD) $(JOBS) raft_bench transport_etcd_load transport_raft_load
 	@$(BUILD)/raftlog/bench/raft_bench --directory=$(DIR) --rounds=$(ROUNDS) \
 		--etcd-load=$(BUILD)/transport/transport_etcd_load \
 		--raft-load=$(BUILD)/transport/transport_raft_load

@@ -4,7 +4,7 @@ TSAN_TESTS = instances_sim_test raft_host_test raft_log_threads_test raft_stream
 .PHONY: check-tsan
 check-tsan: deps
 	@cmake -S . -B $(BUILD)-tsan $(CMAKE_FLAGS) -DPGQUORUM_PURE_ONLY=ON -DPGQUORUM_SANITIZE=thread >/dev/null
-	cmake --build $(BUILD)-tsan --parallel $(JOBS) --target $(TSAN_TESTS)
+	@scripts/compile $(BUILD)-tsan $(JOBS) $(TSAN_TESTS)
 	@scripts/run-ctest $(BUILD)-tsan tsan '^($(subst $(eval ) ,|,$(TSAN_TESTS)))$$'
 
 check-long: check-tsan

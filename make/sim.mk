@@ -12,8 +12,8 @@ SIM_PROGRAM_sharding = $(BUILD)-sim/cluster/sharding/sharding_sim
 
 .PHONY: sim
 sim: deps
-	@cmake -S . -B $(BUILD)-sim $(CMAKE_FLAGS) -DPGQUORUM_PURE_ONLY=ON >/dev/null
-	cmake --build $(BUILD)-sim --parallel $(JOBS) --target $(addsuffix _sim,$(SIM))
+	@cmake -S . -B $(BUILD)-sim $(CMAKE_FLAGS) -DPGQUORUM_OPTIMIZE=2 -DPGQUORUM_PURE_ONLY=ON >/dev/null
+	@scripts/compile $(BUILD)-sim $(JOBS) $(addsuffix _sim,$(SIM))
 	@set -e; $(foreach sim,$(SIM),echo "== $(sim)"; \
 	$(SIM_PROGRAM_$(sim)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(SEEDS));)
 

@@ -1,6 +1,5 @@
 set(router_sim_sources network.cpp servers.cpp world.cpp)
 pgquorum_pure_library(pgquorum_router_sim ${router_sim_sources} LIBS pgquorum_router_core)
-pgquorum_compile_quickly(pgquorum_router_sim)
 pgquorum_program(router_sim main.cpp LIBS pgquorum_router_sim)
 
 # The same sources with the switches of ../bug.h compiled in. Sanitizers look at what is shipped.
