@@ -3,12 +3,13 @@ import threading
 import time
 
 import rivals
+from effort import effort
 from rivals import BODY
 from streams import UPDATE
 
-PARTITION_S = 60
+PARTITION_S = effort(60, 3)
 RATE = 500  # updates a second at each server
-VERIFIED = 400_000  # rows
+VERIFIED = effort(400_000, 20_000)  # rows
 
 
 def _timed(work):

@@ -21,6 +21,7 @@ import psycopg2
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from effort import effort  # noqa: E402
 from failover import machine  # noqa: E402
 from operations import Figure, begin, report  # noqa: E402
 from pgquorum_tap.archive import as_server  # noqa: E402
@@ -29,7 +30,7 @@ from pgquorum_tap.cluster import NOT_YET, bindir, run  # noqa: E402
 from pgquorum_tap.ports import free_ports  # noqa: E402
 from pgquorum_tap.waiting import wait_for  # noqa: E402
 
-ROUNDS, SCALES, RATE = 3, (10, 100), 20 << 20
+ROUNDS, SCALES, RATE = effort(3, 1), (effort(10, 1), effort(100, 2)), 20 << 20
 
 
 class Ours(BackedUp):  # type: ignore[misc]
@@ -104,7 +105,7 @@ def restore_seconds(side: Side) -> float:
 
 
 def transaction_ms(side: Side) -> float:
-    latency = re.findall(r"latency average = ([\d.]+)", pgbench(side, "-c", 4, "-T", 10))
+    latency = re.findall(r"latency average = ([\d.]+)", pgbench(side, "-c", 4, "-T", effort(10, 1)))
     side.archive_all()
     return float(latency[0])
 

@@ -21,6 +21,7 @@ from typing import NamedTuple
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
+from effort import effort  # noqa: E402
 from pgquorum_tap.cluster import bindir, children, run  # noqa: E402
 from pgquorum_tap.fusion import FusionServer  # noqa: E402
 
@@ -77,7 +78,7 @@ class Bench:
             try:
                 stats = [pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
                          for pid in (postmaster, *processes)]
-            except FileNotFoundError:
+            except (FileNotFoundError, ProcessLookupError):
                 continue
             if children(postmaster).keys() == processes.keys():  # else one may be counted twice, or not at all
                 return sum(int(ticks) for stat in stats for ticks in stat[11:15]) / os.sysconf("SC_CLK_TCK")
@@ -176,7 +177,7 @@ def main():
     parser.add_argument("--scale", type=int, default=10)
     parser.add_argument("--cache", default="256MB", help="of each side")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=int, default=10, help="of a slice of pgbench")
+    parser.add_argument("--seconds", type=int, default=effort(10, 1), help="of a slice of pgbench")
     parser.add_argument("--only", action="append", choices=[*GOALS, "size", "recovery"])
     parser.add_argument("--profile", action="store_true")
     options = parser.parse_args()

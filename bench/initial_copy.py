@@ -3,13 +3,14 @@ import time
 from collections.abc import Callable
 
 from comparison import Comparison
+from effort import effort
 from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.sites import GROUP, Sites
 from pgquorum_tap.waiting import wait_for
 from psycopg2.errors import ObjectNotInPrerequisiteState
 from rivals import BODY, SETTINGS, Rivals
 
-ORDERS = 300_000  # and ten times as many; a tenth as many customers
+ORDERS = effort(300_000, 5_000)  # and ten times as many; a tenth as many customers
 SCHEMA = f"""
 CREATE SCHEMA shop;
 CREATE TABLE shop.customers AS SELECT i::bigint AS id, {BODY} AS name FROM generate_series(1, %(rows)s / 10) i;

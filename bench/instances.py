@@ -19,6 +19,7 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from effort import effort  # noqa: E402
 from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
 from pgquorum_tap.fusion import FusionServer  # noqa: E402
 from pgquorum_tap.instances import Instances  # noqa: E402
@@ -113,7 +114,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=3)
+    parser.add_argument("--seconds", type=int, default=effort(3, 1))
     parser.add_argument("--only", default="", help="the measures whose name contains this")
     options = parser.parse_args()
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():

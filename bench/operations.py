@@ -29,6 +29,7 @@ from collections.abc import Callable, Iterator
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 import alerts  # noqa: E402
+from effort import SHORT  # noqa: E402
 from failover import machine  # noqa: E402
 from pgquorum_tap import Cluster  # noqa: E402
 from pgquorum_tap.cluster import NOT_YET, children  # noqa: E402
@@ -191,7 +192,9 @@ def report(described: str, figures: list[Figure], as_json: bool) -> int:
         for f in figures:
             reached = "yes" if f.value <= f.limit else "NO"
             print(f"| {f.name} | {f.value:.{2 if f.limit < 100 else 0}f} {f.unit} | {f.limit} | {reached} | {f.note} |")
-    return 0 if all(figure.value <= figure.limit for figure in figures) else 1
+    # A limit of zero counts errors, which no run may have.
+    judged = [figure for figure in figures if not SHORT or figure.limit == 0]
+    return 0 if all(figure.value <= figure.limit for figure in judged) else 1
 
 
 def begin(description: str | None) -> argparse.Namespace:

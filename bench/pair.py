@@ -16,6 +16,7 @@ from functools import partial
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from effort import effort  # noqa: E402
 from failover import machine  # noqa: E402
 from operations import Figure, begin, report  # noqa: E402
 from pgquorum_tap import WriteLoad  # noqa: E402
@@ -25,7 +26,7 @@ from pgquorum_tap.pair import paired  # noqa: E402
 from pgquorum_tap.patroni import await_leader, patronictl, start_patroni  # noqa: E402
 from pgquorum_tap.tap import Test  # noqa: E402
 
-TARGETS = ("standby", "sandbox", "standby")
+TARGETS = ("standby", "sandbox", "standby")[:effort(3, 1)]
 
 
 def outage_s(both: Cluster, switch: Callable[[], object]) -> float:

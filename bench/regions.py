@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from effort import effort  # noqa: E402
 from operations import Figure, run_benchmark  # noqa: E402
 from pgquorum_tap import WriteLoad, wait_for  # noqa: E402
 from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
@@ -26,11 +27,11 @@ from pgquorum_tap.network import Network  # noqa: E402
 from pgquorum_tap.operating import await_rows  # noqa: E402
 from pgquorum_tap.regions import REGIONS, await_home, configure, kill_region, sides, start_region, stretch  # noqa: E402
 
-ROUND_TRIP_MS, TAKEOVER_TIMEOUT_S = 50, 30
+ROUND_TRIP_MS, TAKEOVER_TIMEOUT_S = 50, effort(30, 5)
 REQUIRED_COMMIT_MS = {"synchronous": 10, "semi_synchronous": 5, "asynchronous": 1}
 
 
-def commit_ms(clusters: list[Cluster], commits: int = 2000) -> list[float]:
+def commit_ms(clusters: list[Cluster], commits: int = effort(2000, 100)) -> list[float]:
     cursors = [cluster.connect().cursor() for cluster in clusters]
     times: list[list[float]] = [[] for _ in clusters]
     for cursor in cursors:
@@ -48,7 +49,7 @@ def modes(cluster: Cluster) -> Iterator[Figure]:
     for mode, limit in REQUIRED_COMMIT_MS.items():
         configure(cluster, replication_mode=mode)
         await_rows(cluster, "SELECT current_setting('synchronous_standby_names') = ''", [(mode == "asynchronous",)])
-        output = run(bindir() / "pgbench", "-N", "-c", 8, "-T", 8, cluster.url()).stdout
+        output = run(bindir() / "pgbench", "-N", "-c", 8, "-T", effort(8, 1), cluster.url()).stdout
         rate = re.findall(r"tps = (\d+)", output)[0]
         yield Figure(f"{mode} commit", commit_ms([cluster])[0], "ms", limit, f"{rate} transactions a second")
 
@@ -98,7 +99,7 @@ def local_read(cluster: Cluster) -> Figure:
     return Figure("read inside the distant region", float(re.findall(r"latency average = ([\d.]+)", output)[0]), "ms", 50)
 
 
-def takeovers(cluster: Cluster, count: int = 10) -> Iterator[Figure]:
+def takeovers(cluster: Cluster, count: int = effort(10, 1)) -> Iterator[Figure]:
     configure(cluster, region_failover_timeout=3)
     epoch = cluster.value("SELECT max(epoch) FROM system.failover_history")
     verified = """SELECT bool_and(status = 'passed'), max(elapsed_ms) FROM system.failover_verification
@@ -124,7 +125,7 @@ def compression(cluster: Cluster) -> Iterator[Figure]:
         configure(cluster, wal_stream_compression=mode)
         await_rows(cluster, "SHOW wal_stream_compression", [(mode,)])
         before = cluster.sql(counters)[0]
-        output = run(bindir() / "pgbench", "-n", "-N", "-c", 8, "-T", 4, cluster.url()).stdout
+        output = run(bindir() / "pgbench", "-n", "-N", "-c", 8, "-T", effort(4, 1), cluster.url()).stdout
         rates[mode].append(float(re.findall(r"tps = ([\d.]+)", output)[0]))
         wal, sent = (now - then for now, then in zip(cluster.sql(counters)[0], before))
     yield Figure("compressed WAL ÷ plain", sent / wal, "×", 0.5)

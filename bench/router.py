@@ -27,6 +27,7 @@ import psycopg2
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from effort import effort  # noqa: E402
 from failover import machine  # noqa: E402
 from operations import Figure, cpu_seconds, report  # noqa: E402
 from pgquorum_tap import protocol  # noqa: E402
@@ -37,7 +38,8 @@ from pgquorum_tap.ports import free_ports  # noqa: E402
 from pgquorum_tap.routing import Routed  # noqa: E402
 from pgquorum_tap.waiting import wait_for  # noqa: E402
 
-ROUNDS, ROUND_SECONDS, IDLE_CLIENTS, SWITCHOVERS, FAILOVERS = 5, 3, 10_000, 20, 5
+ROUNDS, ROUND_SECONDS, IDLE_CLIENTS = effort(5, 1), effort(3, 1), effort(10_000, 500)
+SWITCHOVERS, FAILOVERS = effort(20, 2), effort(5, 1)
 # Port, and the process whose tree does the work.
 Proxy = tuple[int, int]
 # Command line, and configuration. Each reaches the server as the router does: by its Unix socket.

@@ -22,12 +22,13 @@ from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from effort import effort  # noqa: E402
 from failover import machine  # noqa: E402
 from operations import Figure, begin, cpu_seconds, report  # noqa: E402
 from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
 from pgquorum_tap.sharding import Bank, Session, Sharded, in_background  # noqa: E402
 
-ROWS = 1_000_000
+ROWS = effort(1_000_000, 50_000)
 SETTINGS = {"max_parallel_workers_per_gather": 0, "jit": "off", "shared_buffers": "512MB", "work_mem": "64MB"}
 TABLES = """CREATE TABLE orders AS SELECT i id, i % 100 kind, i % 997 amount, md5(i::text) note
               FROM generate_series({}, {}, {}) i;
@@ -94,7 +95,8 @@ def memory(cluster: Sharded) -> Iterator[Figure]:
 def pgbench(cluster: Cluster, script: str) -> tuple[float, list[int]]:
     """The rate of four clients, and their latencies in microseconds."""
     with tempfile.TemporaryDirectory() as directory:
-        output = run(bindir() / "pgbench", "-nlf-", "-c4", "-T8", cluster.url(), input=script, cwd=directory).stdout
+        output = run(bindir() / "pgbench", "-nlf-", "-c4", "-T", effort(8, 1), cluster.url(),
+                     input=script, cwd=directory).stdout
         lines = next(pathlib.Path(directory).iterdir()).read_text().splitlines()
     return float(re.findall(r"tps = ([\d.]+)", output)[0]), [int(line.split()[2]) for line in lines]
 

@@ -19,6 +19,7 @@ from collections.abc import Iterator
 import psycopg2
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "tap" / "lib"))
+from effort import effort  # noqa: E402
 from operations import Figure, run_benchmark  # noqa: E402
 from pgquorum_tap import wait_for  # noqa: E402
 from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
@@ -26,7 +27,7 @@ from pgquorum_tap.instances import Instances  # noqa: E402
 from pgquorum_tap.operating import await_promotable  # noqa: E402
 from pgquorum_tap.sites import Sites  # noqa: E402
 
-RUNS = 3
+RUNS = effort(3, 1)
 COUNT = "\\set id random(1, 1000)\nUPDATE counters SET n = n + 1 WHERE id = :id\n"
 
 

@@ -26,6 +26,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
 import cost  # noqa: E402
+from effort import effort  # noqa: E402
 from pgquorum_tap import Cluster, wait_for  # noqa: E402
 from pgquorum_tap.cluster import bindir, run  # noqa: E402
 from pgquorum_tap.stock import StockCluster  # noqa: E402
@@ -201,7 +202,7 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--rounds", type=int, default=3, help=f"of {PAIRS_A_ROUND} pairs, each on new clusters")
-    parser.add_argument("--seconds", type=int, default=6, help="of each side in a pair")
+    parser.add_argument("--seconds", type=int, default=effort(6, 1), help="of each side in a pair")
     options = parser.parse_args()
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():
         os.environ.setdefault(*line.split("=", 1))

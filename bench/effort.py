@@ -1,0 +1,8 @@
+"""How much work a benchmark does. With BENCH_SHORT=yes it only shows that it runs, and its figures mean nothing."""
+import os
+
+SHORT = os.environ.get("BENCH_SHORT") == "yes"
+
+
+def effort(full: int, short: int) -> int:
+    return short if SHORT else full
