@@ -44,7 +44,7 @@ deps:
 
 .PHONY: clean
 clean:
-	rm -rf $(BUILD) $(addprefix $(BUILD)-,optimized asan tsan fuzz unit sim dev 15 $(VERSIONS))
+	rm -rf $(BUILD) $(addprefix $(BUILD)-,optimized asan tsan fuzz unit sim dev cassert sanitized 15 $(VERSIONS))
 
 # ---- install -------------------------------------------------------------------------------
 # `make install` into the server of PG_CONFIG; `make temp-install` into a copy of the server tree below
@@ -75,20 +75,8 @@ temp-install: product
 	@scripts/temp-install "$(PG_CONFIG)" "$(BUILD)"
 
 # ---- checks ---------------------------------------------------------------------------------------
-.PHONY: check check-quick check-long check-libraries check-unit check-regress check-tap check-tap-long check-races check-asan lint format docs
-# One part after the other: a compiler beside the servers would disturb their timing.
-check: deps
-	@scripts/run-parts $(BUILD) lint temp-install check-libraries check-regress check-tap
-
-# The unit tests that were rebuilt since they last passed, and the TAP files of the areas that differ from BASE (default: the
-# upstream branch, or else the last commit).
-check-quick: deps
-	@areas=$$(scripts/changed-areas $(BASE)) && \
-	ONLY_REBUILT=yes TAP_AREAS=$$areas \
-		scripts/run-parts $(BUILD) lint temp-install check-libraries check-regress $${areas:+check-tap}
-
-# Fragments add to it.
-check-long: check check-asan check-tap-long check-unit
+# make/tiers.mk has `check`, `check-quick` and `check-long`.
+.PHONY: check-libraries check-unit check-regress check-tap check-tap-long check-races check-asan lint format docs
 
 # The unit tests, linked with the libraries of the product, which are then compiled only once.
 check-libraries: check-exports

@@ -6,5 +6,3 @@ check-tsan: deps
 	@cmake -S . -B $(BUILD)-tsan $(CMAKE_FLAGS) -DPGQUORUM_PURE_ONLY=ON -DPGQUORUM_SANITIZE=thread >/dev/null
 	@scripts/compile $(BUILD)-tsan $(JOBS) $(TSAN_TESTS)
 	@scripts/run-ctest $(BUILD)-tsan tsan '^($(subst $(eval ) ,|,$(TSAN_TESTS)))$$'
-
-check-long: check-tsan

@@ -1,8 +1,7 @@
 # The source archive and the Debian package (docs/installation.md).
 DIST = $(BUILD)/pgquorum-$(VERSION).tar.gz
 
-.PHONY: dist deb check-package check-long
-check-long: check-package
+.PHONY: dist deb check-package
 
 dist:
 	@scripts/build-dist $(DIST)
@@ -13,4 +12,4 @@ deb: dist
 
 check-package: $(if $(INSTALLED),,temp-install) deb
 	@scripts/install-deps package
-	@TAP_TIMEOUT=3600 RESULTS="$(abspath $(BUILD))/results-package" scripts/run-tap $(BUILD) package
+	@TAP_TIMEOUT=3600 scripts/run-tap $(BUILD) package

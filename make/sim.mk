@@ -14,12 +14,16 @@ SIM_PROGRAM_sharding = $(BUILD)-sim/cluster/sharding/sharding_sim
 sim: deps
 	@cmake -S . -B $(BUILD)-sim $(CMAKE_FLAGS) -DPGQUORUM_OPTIMIZE=2 -DPGQUORUM_PURE_ONLY=ON >/dev/null
 	@scripts/compile $(BUILD)-sim $(JOBS) $(addsuffix _sim,$(SIM))
-	@set -e; $(foreach sim,$(SIM),echo "== $(sim)"; \
-	$(SIM_PROGRAM_$(sim)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(SEEDS));)
+	@status=0; $(foreach sim,$(SIM),echo "== $(sim)"; \
+	$(SIM_PROGRAM_$(sim)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(SEEDS) --all) || status=1;) exit $$status
+
+SIM_PARTS = $(addprefix check-sim-,$(SIM) instances)
+PATTERN_PARTS += $(SIM_PARTS)
+COMPOSITE_CHECKS += check-sim
 
 .PHONY: check-sim
 check-sim:
-	@$(MAKE) --no-print-directory sim SEEDS=100000
-	@$(MAKE) --no-print-directory sim SIM=instances SEEDS=20000
+	@$(RUN_PARTS) $(SIM_PARTS)
 
-check-long: check-sim
+check-sim-%:
+	@$(MAKE) --no-print-directory sim SIM=$* SEEDS=$(if $(filter instances,$*),20000,100000)

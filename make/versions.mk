@@ -1,12 +1,17 @@
 # The tests on other major versions of PostgreSQL, and between them (docs/installation.md).
 VERSIONS ?= 16 17 18
 
-.PHONY: check-versions check-server check-long
-check-long: check-versions
+VERSION_PARTS = $(addprefix check-version-,$(VERSIONS))
+PATTERN_PARTS += $(VERSION_PARTS)
+COMPOSITE_CHECKS += check-versions check-server
 
-check-versions: deps
-	@scripts/check-versions $(BUILD) $(VERSIONS)
+.PHONY: check-versions check-server
+check-versions:
+	@$(RUN_PARTS) $(VERSION_PARTS)
+
+check-version-%: deps
+	@scripts/check-versions $(BUILD) $*
 
 # The parts of `make check` that depend on the server.
 check-server:
-	@scripts/run-parts $(BUILD) temp-install check-exports check-regress check-tap
+	@$(RUN_PARTS) temp-install check-exports check-regress check-tap

@@ -11,5 +11,5 @@ option(PGQUORUM_DEV_TESTS "Build the test modules for development servers" OFF)
 if(PGQUORUM_DEV_TESTS AND NOT PGQUORUM_PURE_ONLY)
   file(GLOB OPERATIONS CONFIGURE_DEPENDS ../postgres/postgres_*.cpp)
   pgquorum_pg_module(pgquorum_ops_test ops_module.cpp ops_operations.cpp ${OPERATIONS} ../pledge_file.cpp
-                     LIBS pgquorum_shmem pgquorum_failover pgquorum_identity)
+                     LIBS pgquorum_shmem pgquorum_health pgquorum_failover pgquorum_identity)
 endif()
