@@ -2,6 +2,8 @@
 
 #include <string_view>
 
+#include "pgcommon/login_setting.h"
+
 extern "C" {
 #include "access/xlog_internal.h"
 #include "miscadmin.h"
@@ -86,7 +88,7 @@ void RestrictSubscriber(const char* user) {
 // the server takes writes, whatever default the database's owner has chosen.
 void IgnoreReadOnlyDefault() {
   constexpr char kName[] = "default_transaction_read_only";
-  SetConfigOption(kName, GetConfigOption(kName, false, false), PGC_USERSET, PGC_S_CLIENT);
+  pg::SetAtLogin(kName, GetConfigOption(kName, false, false));
 }
 
 // By what OpenLink() sends. Pretending gains a client nothing: it can change the setting itself.
@@ -113,7 +115,7 @@ void Prepare(const Port& port) {
   } else if (IsSite(port)) {
     IgnoreReadOnlyDefault();
     if (IsMember(port.user_name, "pgquorum_site")) {  // it sends connection strings as parameters
-      SetConfigOption("log_parameter_max_length", "0", PGC_SUSET, PGC_S_CLIENT);
+      pg::SetAtLogin("log_parameter_max_length", "0", PGC_SUSET);
     }
   }
 }

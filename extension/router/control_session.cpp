@@ -29,6 +29,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/login_setting.h"
 #include "pgcommon/postmaster.h"
 #include "pgcommon/shmem.h"
 
@@ -203,8 +204,8 @@ class ControlSession {
 void PrepareControlSession(bool own) {
   g_own_router = own;
   g_postmaster_context = std::exchange(PostmasterContext, nullptr);
-  SetConfigOption("application_name", "pgquorum router", PGC_USERSET, PGC_S_CLIENT);
-  SetConfigOption("default_transaction_isolation", "read committed", PGC_USERSET, PGC_S_CLIENT);
+  pg::SetAtLogin("application_name", "pgquorum router");
+  pg::SetAtLogin("default_transaction_isolation", "read committed");
 }
 
 void RunControlSession() {

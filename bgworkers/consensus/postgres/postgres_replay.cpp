@@ -68,6 +68,10 @@ std::vector<TimelineSwitch> ReadableTimelines(const History& own) {
 }
 
 bool HasRecordAt(XLogReaderState* reader, XLogRecPtr at) {
+  // A record may end with its page; the next one starts behind the page's header.
+  if (at % XLOG_BLCKSZ == 0) {
+    at += XLogSegmentOffset(at, wal_segment_size) == 0 ? SizeOfXLogLongPHD : SizeOfXLogShortPHD;
+  }
   char* error = nullptr;
   XLogBeginRead(reader, at);
   return XLogReadRecord(reader, &error) != nullptr;
