@@ -29,7 +29,7 @@ pgquorum_precompile(product -O${PGQUORUM_OPTIMIZE})
 # Optimizing a test costs as much as all the rest of compiling it, and what takes time when it runs is the libraries.
 pgquorum_precompile(tests -O0 <random> <gtest/gtest.h>)
 # The command line only waits for servers, and optimizing the templates of CLI11 and JSON takes minutes.
-pgquorum_precompile(cli -O0 <CLI/CLI.hpp> <nlohmann/json.hpp>)
+pgquorum_precompile(cli -O0 <nlohmann/json.hpp>)
 
 # Compiles the target as the precompiled header `name` is. Batches and these headers can both hide a missing include, so
 # PGQUORUM_UNITY=OFF goes without either. In such a header the standard library is no system header any more, so g++ 12

@@ -17,7 +17,18 @@ pgquorum_test(transport_door_test test/door_test.cpp LIBS pgquorum_door)
 if(PGQUORUM_PURE_ONLY)
   return()
 endif()
-pkg_check_modules(GRPC REQUIRED IMPORTED_TARGET grpc++ protobuf)
+# pkg-config takes a second to walk Abseil's packages, and pkg_check_modules() would ask it a dozen times.
+foreach(kind cflags libs)
+  if(NOT DEFINED GRPC_${kind})
+    execute_process(COMMAND ${PKG_CONFIG_EXECUTABLE} --${kind} grpc++ protobuf OUTPUT_VARIABLE flags COMMAND_ERROR_IS_FATAL ANY)
+    separate_arguments(flags UNIX_COMMAND "${flags}")
+    list(TRANSFORM flags REPLACE "^-I" "-isystem")
+    set(GRPC_${kind} "${flags}" CACHE INTERNAL "")
+  endif()
+endforeach()
+add_library(pgquorum_grpc INTERFACE)
+target_compile_options(pgquorum_grpc INTERFACE ${GRPC_cflags})
+target_link_libraries(pgquorum_grpc INTERFACE ${GRPC_libs})
 find_program(PROTOC protoc REQUIRED)
 find_program(GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
 
@@ -33,7 +44,7 @@ add_custom_command(
 # Generated code is not held to our warnings.
 add_library(pgquorum_wire STATIC ${WIRE_SOURCES} ${WIRE}/transport.pb.h)
 target_include_directories(pgquorum_wire SYSTEM PUBLIC ${WIRE})
-target_link_libraries(pgquorum_wire PUBLIC PkgConfig::GRPC)
+target_link_libraries(pgquorum_wire PUBLIC pgquorum_grpc)
 
 pgquorum_pure_library(pgquorum_transport client.cpp grpc_setup.cpp in_calls.cpp in_streams.cpp links.cpp
                       out_calls.cpp outbox.cpp pinning.cpp tls_peek.cpp transport.cpp wire.cpp LIBS pgquorum_door)
@@ -61,5 +72,5 @@ add_custom_command(
   COMMENT "Generating the client of etcd")
 add_library(pgquorum_etcd_client STATIC EXCLUDE_FROM_ALL ${ETCD_SOURCES})
 target_include_directories(pgquorum_etcd_client SYSTEM PUBLIC ${ETCD})
-target_link_libraries(pgquorum_etcd_client PUBLIC PkgConfig::GRPC)
+target_link_libraries(pgquorum_etcd_client PUBLIC pgquorum_grpc)
 pgquorum_program(transport_etcd_load bench/etcd_load.cpp LIBS pgquorum_etcd_client)
