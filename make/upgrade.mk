@@ -1,16 +1,26 @@
-# Upgrades from the last release with real servers (tap/t/upgrade); a part of `make check-long`.
-RELEASE := 0.1.0
-RELEASE_COMMIT := 3e5f477
-# The build folder of the release, after its `make temp-install`. Name an existing one to skip compiling it.
+# Upgrades from each release with real servers (tap/t/upgrade). RELEASES=0.2.0 picks one.
+RELEASES ?= 0.1.0 0.2.0
+RELEASE_COMMIT_0.1.0 := 3e5f477
+RELEASE_COMMIT_0.2.0 := 4441880e
+# The files 03x introduce what 0.1.0 lacks, and the files 04x use it from the start.
+UPGRADE_OMITS_0.1.0 := upgrade/04%
+UPGRADE_OMITS_0.2.0 := upgrade/03%
+# The build folder of one release, after its `make temp-install`. Name an existing one to skip compiling it.
 RELEASE_BUILD ?=
-RELEASE_SOURCE = $(BUILD)/release-$(RELEASE)
 
-.PHONY: check-upgrade check-long release-build
-check-long: check-upgrade
+UPGRADE_PARTS = $(addprefix check-upgrade-,$(RELEASES))
+UPGRADE_FILES = $(patsubst tap/t/%.py,%,$(sort $(wildcard tap/t/upgrade/*.py)))
+PATTERN_PARTS += $(UPGRADE_PARTS)
+COMPOSITE_CHECKS += check-upgrade
 
-release-build:
-	@scripts/build-release $(RELEASE_COMMIT) "$(RELEASE_SOURCE)" "$(PG_CONFIG)"
+.PHONY: check-upgrade
+check-upgrade: $(if $(INSTALLED),,temp-install)
+	@$(RUN_PARTS) $(UPGRADE_PARTS)
 
-check-upgrade: $(if $(INSTALLED),,temp-install) $(if $(RELEASE_BUILD),,release-build)
-	@PGQUORUM_RELEASE_BUILD="$(abspath $(or $(RELEASE_BUILD),$(RELEASE_SOURCE)/build))" \
-	RESULTS="$(abspath $(BUILD))/results-upgrade" scripts/run-tap $(BUILD) $(or $(TEST),upgrade)
+check-upgrade-%: files = $(filter-out $(UPGRADE_OMITS_$*),$(or $(TEST),$(UPGRADE_FILES)))
+check-upgrade-%: $(if $(INSTALLED),,temp-install)
+	$(if $(RELEASE_COMMIT_$*),,$(error $* is no release))
+	$(if $(files),,$(error $(TEST) does not start from release $*))
+	@$(if $(RELEASE_BUILD),,scripts/build-release $(RELEASE_COMMIT_$*) "$(BUILD)/release-$*" "$(PG_CONFIG)")
+	@PGQUORUM_RELEASE=$* PGQUORUM_RELEASE_BUILD="$(abspath $(or $(RELEASE_BUILD),$(BUILD)/release-$*/build))" \
+	RESULTS="$${RESULTS:-$(abspath $(BUILD))/results-upgrade}" scripts/run-tap $(BUILD) $(files)

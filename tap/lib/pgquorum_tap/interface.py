@@ -2,16 +2,25 @@
 
 Additions change no line: a function has one line for each number of arguments that it can be called with.
 
-    python3 -m pgquorum_tap.interface FOLDER     writes the lists of the installation in PGQUORUM_BINDIR
+Each describe_*() returns {name of a list: its lines}.
 """
+import contextlib
 import json
 import pathlib
 import re
-import sys
 
-from .cluster import Cluster, pgquorum
+import psycopg2
 
-RELEASE_LISTS = pathlib.Path(__file__).resolve().parents[3] / "compat" / "0.1.0"
+from . import headers, web
+from .backup import BackedUp
+from .cluster import pgquorum
+from .metrics import await_metrics
+from .operating import await_promotable
+from .ports import free_ports
+from .waiting import wait_for
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+RELEASES = sorted(path.name for path in (ROOT / "compat").iterdir() if path.is_dir())
 
 FUNCTIONS = """
 WITH function AS (SELECT *, pronamespace::regnamespace || '.' || proname AS name FROM pg_proc
@@ -38,6 +47,33 @@ SELECT concat_ws(' ', 'node', name, unit) FROM pg_settings WHERE name LIKE 'pgqu
 UNION SELECT format('node %s = %s', name, unnest(enumvals)) FROM pg_settings WHERE name LIKE 'pgquorum.%'
 UNION SELECT 'cluster ' || name FROM system.cluster_settings
 """
+CLUSTER_SETTINGS = """
+SELECT concat_ws(' ', 'unit', name, unit) FROM system.settings WHERE scope = 'cluster' AND unit IS NOT NULL
+UNION SELECT format('value %s = %s', name, regexp_split_to_table(allowed, ', ')) FROM system.settings
+      WHERE scope = 'cluster' AND allowed ~ '^[a-z_]+(, [a-z_]+)+$'
+UNION SELECT format('alias %s of %s', unnest(aliases), name) FROM system.settings
+"""
+# They run in this order: the first ones make the rows that the reports show.
+MEMBER_COMMANDS = (
+    "config set rewind_attempts 7", "node tag {standby} zone a", "node priority {standby} 90",
+    "alert create kept cluster.missing_copies>=0", "alert silence kept", "cluster failover {standby} --at {later}",
+    "alert rules", "cluster audit", "cluster schedule", "cluster status", "cluster tags", "cluster topology", "cluster-status",
+    "config save", "config show", "doctor", "dr objectives", "list", "replication-status", "sql -c SELECT", "stats memory",
+    "stats network", "stats nodes", "stats replication", "stats wal",
+    "alert unsilence kept", "alert drop kept", "cluster cancel-switchover", "config reset rewind_attempts",
+    "node untag {standby} zone", "cluster pause", "cluster resume", "cluster reset-attempts", "cluster token",
+    "node start {standby}", "cluster add node4 127.0.0.1:{port} --dry-run", "cluster drain {standby} --dry-run",
+    "cluster prepare-failover --dry-run", "cluster remove {standby} --dry-run", "node drain {standby} --dry-run",
+    "node fence {standby} --dry-run", "node reinit {standby} --dry-run", "node role {standby} observer --dry-run",
+    "node stop {standby} --dry-run", "node upgrade {standby} --dry-run")
+BACKUP_COMMANDS = (
+    "backup incremental --url {url}", "backup full --output {home}/file --data {data}", "backup jobs --url {url}",
+    "backup status --url {url}", "backup list --url {url}", "backup windows --url {url}",
+    "backup list --repository {repository}", "backup windows --repository {repository}", "backup mine --repository {repository}",
+    "restore --repository {repository} --data {home}/copy --dry-run", "restore --input {home}/file --data {home}/copy --dry-run",
+    "backup verify --no-wait --url {url}")
+UNLISTED_PARAMETERS = ("all", "default_with_oids", "is_superuser", "role", "seed", "session_authorization")  # PostgreSQL's
+DOCUMENTS = ("/api/v1/health", "/cluster", "/metrics/observability", "/patroni")
 CRDT_VALUES = {"g_counter": "1", "pn_counter": "1", "g_set": "ARRAY['a']", "two_p_set": "ARRAY['a']", "or_set": "ARRAY['a']",
                "lww_register": "'a'::text", "mv_register": "'a'::text"}
 
@@ -88,24 +124,99 @@ def _json_keys(cluster):
     yield from keys("cluster", "force-quorum", "--data", data, "--nodes", standby, "--confirm-data-loss")
 
 
-def describe(cluster):
-    """{name of the list: its lines}. Uses up the healthy three-node `cluster`."""
+def _command_keys(command, *more, **places):
+    """A line names the command with its options, but for --url and --data."""
+    def answered():
+        done = pgquorum(*command.format(**places).split(), *more, "--json", check=False)
+        assert done.returncode in (0, 3), done.stderr  # 3: doctor has advice
+        return done
+    done = wait_for(answered, f"{command} works", errors=AssertionError)  # some refuse while a standby lags
+    name = re.match(r"[a-z-]+( [a-z][a-z-]*)?", command)[0]
+    options = re.findall(r" --(?!url|data)[a-z-]+", command)
+    return _key_paths(json.loads(done.stdout), f"pgquorum {name}{''.join(options)} ")
+
+
+def _literals(source, pattern):
+    """No query lists the routes or the keys of settings, so every string in the source that may be one is tried."""
+    files = (path for folder in ("cluster", "extension") for path in (source / folder).rglob("*.[ch]*")
+             if not {"test", "sim", "fuzz"} & set(path.relative_to(source).parts))
+    return {found for path in files for found in re.findall(f'"({pattern})"', path.read_text())}
+
+
+def _setting_keys(cluster, source):
+    """What SHOW accepts, and pg_settings does not list."""
+    short = cluster.value("SELECT array_agg(replace(n, 'pgquorum.', '')) FROM system.settings, unnest(aliases || name) n")
+    listed = cluster.value("SELECT array_agg(lower(name)) FROM pg_settings")
+    names = _literals(source, r"(?!pgquorum)[a-z][a-z0-9_.]*").union(short).difference(listed, UNLISTED_PARAMETERS)
+    with contextlib.closing(cluster.connect()) as connection, connection.cursor() as cursor:
+        for name in names:
+            with contextlib.suppress(psycopg2.errors.UndefinedObject):
+                cursor.execute(f'SHOW "{name}"')
+                yield f"key {name}"
+
+
+def _routes(cluster, source):
+    primary, standby = cluster.nodes[cluster.await_primary()], cluster.nodes[cluster.standbys()[0]]
+    web.await_status(standby, "/sync", 200)
+    for path in _literals(source, r"/[\w./-]*"):
+        for role, node in (("primary", primary), ("standby", standby)):
+            answer = web.request(node, path)
+            if answer.status != 404:
+                yield f"{path} answers {answer.status} on a {role}"
+            if path in DOCUMENTS:
+                yield from _key_paths(answer.json(), f"{path} on a {role} ")
+
+
+def _await_figures(cluster):
+    """Reports have their rows and keys once every node has measured itself and its peers."""
+    await_promotable(cluster)
+    for node in cluster.nodes:
+        wait_for(lambda n=node: cluster.value("SELECT (SELECT count(cpu_percent) FROM system.node_stats) = 3 "
+                                              "AND (SELECT count(*) FROM system.network_latency) = 6", node=n),
+                 f"{node} has the figures of all nodes")
+
+
+def _lists_since_0_2_0(cluster, source):
+    _await_figures(cluster)
+    primary, standby = cluster.await_primary(), cluster.standbys()[0]
+    places = {"standby": standby, "port": free_ports(1), "later": cluster.value("SELECT (current_date + 7)::text")}
+    metrics = await_metrics(cluster.nodes[primary], lambda scrape: scrape.samples, "it has metrics")
+    return {"metrics": {f"{name} {kind}" for name, kind, _ in metrics.declared},
+            "routes": set(_routes(cluster, source)),
+            "setting_names": {line for (line,) in cluster.sql(CLUSTER_SETTINGS)} | set(_setting_keys(cluster, source)),
+            "member_json_keys": {key for command in MEMBER_COMMANDS
+                                 for key in _command_keys(command, "--url", cluster.node_url(primary), **places)}}
+
+
+def describe_cluster(test, source=ROOT):
+    cluster = test.cluster()
     cluster.await_healthy()
     queries = {"functions": FUNCTIONS, "columns": COLUMNS, "settings": SETTINGS}
     lists = {name: {line for (line,) in cluster.sql(query)} for name, query in queries.items()}
+    if not cluster.value("SELECT system.version()").startswith("0.1.0"):
+        lists |= _lists_since_0_2_0(cluster, source)
     return lists | {"commands": set(_commands()), "json_keys": set(_json_keys(cluster))}
 
 
-def released():
-    """The committed lists, in the form of describe()."""
-    return {path.stem: set(path.read_text().splitlines()) for path in RELEASE_LISTS.glob("*.txt")}
+def describe_backups(test):
+    cluster = test.cluster(BackedUp, nodes=1).configure()
+    cluster.sql("CREATE TABLE mined ()")
+    cluster.archive_all()
+    places = {"url": cluster.url(), "data": cluster.nodes["node1"].data, "home": cluster.home,
+              "repository": cluster.repository}
+    return {"backup_json_keys": {key for command in BACKUP_COMMANDS for key in _command_keys(command, **places)}}
 
 
-def _write(folder):
-    with Cluster() as cluster:
-        for name, lines in describe(cluster.up()).items():
-            (folder / f"{name}.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
+def describe_headers(source=ROOT):
+    return {"raftlog": headers.describe(source)}
 
 
-if __name__ == "__main__":
-    _write(pathlib.Path(sys.argv[1]))
+def released(release):
+    """The committed lists of a release."""
+    return {path.stem: set(path.read_text().splitlines()) for path in (ROOT / "compat" / release).glob("*.txt")}
+
+
+def write(release, lists):
+    """Only lists that the release has not got yet."""
+    for name in lists.keys() - released(release).keys():
+        (ROOT / "compat" / release / f"{name}.txt").write_text("".join(f"{line}\n" for line in sorted(lists[name])))

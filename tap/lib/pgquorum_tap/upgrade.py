@@ -1,20 +1,26 @@
-"""Servers that start on the last release and move to the version in development, one node at a time.
+"""Servers that start on a release and move to the version in development, one node at a time.
 
-`make check-upgrade` names the build of the release in PGQUORUM_RELEASE_BUILD.
+`make check-upgrade` names the release in PGQUORUM_RELEASE, and its build in PGQUORUM_RELEASE_BUILD.
 """
 import contextlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 from unittest import mock
 
-from .cluster import Cluster, bindir
+from .backup import BackedUp
+from .cluster import Cluster, bindir, pgquorum, run
 from .fusion import FusionServer
+from .instances import Instances
+from .routing import Routed
+from .sharding import Sharded
 from .sites import Sites
+from .waiting import wait_for
 
-RELEASE = "0.1.0"
+RELEASE = os.environ.get("PGQUORUM_RELEASE")
 EXTENSION_VERSION = "SELECT extversion FROM pg_extension WHERE extname = 'pgquorum'"
 DEFAULT_VERSION = "SELECT default_version FROM pg_available_extensions WHERE name = 'pgquorum'"
 DIRECTORIES = ("PGQUORUM_BINDIR", "PGQUORUM_PKGLIBDIR", "PGQUORUM_SHAREDIR")
@@ -30,9 +36,21 @@ def installation_of(build):
     return {name: variables[name] for name in DIRECTORIES}
 
 
+def release_build():
+    assert RELEASE and "PGQUORUM_RELEASE_BUILD" in os.environ, "run this test with `make check-upgrade`"
+    return pathlib.Path(os.environ["PGQUORUM_RELEASE_BUILD"])
+
+
 def release_installation():
-    assert "PGQUORUM_RELEASE_BUILD" in os.environ, "run this test with `make check-upgrade`"
-    return installation_of(os.environ["PGQUORUM_RELEASE_BUILD"])
+    installation = installation_of(release_build())
+    version = run(f"{installation['PGQUORUM_BINDIR']}/pgquorum", "--version").stdout.split()[-1]
+    assert version == RELEASE, f"{release_build()} is a build of {version}, not of {RELEASE}"
+    return installation
+
+
+def release_source():
+    cache = (release_build() / "CMakeCache.txt").read_text()
+    return pathlib.Path(re.search(r"^CMAKE_HOME_DIRECTORY:\w+=(.*)", cache, re.MULTILINE)[1])
 
 
 def newer_installation():
@@ -106,12 +124,48 @@ class _Sandbox(Cluster):
         path.write_text(json.dumps(json.loads(path.read_text()) | {"bindir": str(bindir())}))
         super().start(node)
 
-
-class UpgradableCluster(Upgradable, _Sandbox):
     def up(self):
         super().up()
-        self.await_healthy()  # the release's command asks the last node only
+        if not self._standby_of:
+            self.await_healthy()  # the command of 0.1.0 asks the last node only
         return self
+
+
+class UpgradableCluster(Upgradable, _Sandbox):
+    def upgrade_in_service(self, *nodes):
+        """The steps of docs/upgrading.md, with a stop and a start because all nodes share the release's files."""
+        for node in nodes:
+            if self.size > 1:
+                pgquorum("node", "drain", node, "--url", self.url("any"))
+            self.upgrade(node)
+            if self.size > 1:
+                wait_for(lambda n=node: pgquorum("node", "start", n, "--url", self.url("any"), check=False).returncode == 0,
+                         f"{node} is in service")
+            self.await_healthy()
+            assert not self.runs_release(node)
+
+    def upgrade_the_rest(self):
+        primary = self.primary()
+        self.upgrade_in_service(*sorted(self.nodes.keys() - self._upgraded, key=lambda node: (node == primary, node)))
+
+
+class UpgradableBackedUp(UpgradableCluster, BackedUp):
+    pass
+
+
+class UpgradableInstances(UpgradableCluster, Instances):
+    pass
+
+
+class UpgradableRouted(UpgradableCluster, Routed):
+    pass
+
+
+class UpgradableSharded(UpgradableCluster, Sharded):
+    def __init__(self, **arguments):
+        super().__init__(**arguments)
+        self.groups = {name: UpgradableCluster(nodes=group.size, directory=group.directory)
+                       for name, group in self.groups.items()}
 
 
 class UpgradableSites(Upgradable, Sites):

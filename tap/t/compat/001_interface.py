@@ -1,13 +1,25 @@
 #!/usr/bin/python3
-"""No function, argument name, view column, setting, command, option or JSON key of the last release has disappeared."""
+"""No public name of a release has disappeared (compat/README.md)."""
 from pgquorum_tap import interface, main
 
 
-def nothing_of_the_release_has_disappeared(test):
-    current, released = interface.describe(test.cluster()), interface.released()
-    assert released.keys() == current.keys()
-    missing = [f"{name}: {line}" for name, lines in released.items() for line in sorted(lines - current[name])]
+def assert_kept(current):
+    assert current.keys() <= interface.released(interface.RELEASES[-1]).keys()
+    missing = [f"{release} {name}: {line}" for release in interface.RELEASES for name, lines in current.items()
+               for line in sorted(interface.released(release).get(name, set()) - lines)]
     assert not missing, "\n".join(["missing from this version:", *missing])
 
 
-main(nothing_of_the_release_has_disappeared)
+def sql_settings_commands_routes_and_metrics_stay(test):
+    assert_kept(interface.describe_cluster(test))
+
+
+def the_keys_of_backup_commands_stay(test):
+    assert_kept(interface.describe_backups(test))
+
+
+def the_declarations_of_raftlog_stay(test):
+    assert_kept(interface.describe_headers())
+
+
+main(sql_settings_commands_routes_and_metrics_stay, the_keys_of_backup_commands_stay, the_declarations_of_raftlog_stay)
