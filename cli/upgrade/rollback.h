@@ -4,23 +4,9 @@
 
 #include "cli/node_rejoin.h"
 #include "cli/server.h"
+#include "cli/upgrade/upgrade_record.h"
 
 namespace pgquorum::cli {
-
-// In the old state directory, from before the first change: also a killed upgrade can be undone.
-struct UpgradeRecord {
-  static constexpr char kFile[] = "upgraded";
-
-  std::string old_bindir;
-  std::string new_bindir;
-  std::string new_data;
-  bool primary = false;
-  bool paused_failover = false;
-  bool shares_files = false;  // --link, and the new server may have written to them
-
-  std::string Format() const;
-  static Result<UpgradeRecord> Parse(std::string_view text);
-};
 
 // As pg_upgrade --link does it: the control file gets another name.
 Status Retire(const fs::path& data);
