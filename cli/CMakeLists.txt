@@ -14,7 +14,8 @@ pgquorum_test(cli_move_test test/state_mover_test.cpp LIBS pgquorum_cli_move)
 
 pgquorum_pure_library(pgquorum_cli_sealed backup/sealed_file.cpp backup/secrets.cpp
                       LIBS pgquorum_cli_move pgquorum_backup argon2 crypto zstd)
-pgquorum_test(cli_sealed_test test/sealed_file_test.cpp LIBS pgquorum_cli_sealed)
+pgquorum_test(cli_sealed_test test/release_formats_test.cpp test/sealed_file_test.cpp upgrade/upgrade_record.cpp
+              LIBS pgquorum_cli_sealed)
 pgquorum_fuzzer(sealed_file_fuzzer fuzz/sealed_file_fuzzer.cpp LIBS pgquorum_cli_sealed)
 file(GLOB CLI_SOURCES CONFIGURE_DEPENDS *.cpp backup/*.cpp upgrade/*.cpp)
 list(FILTER CLI_SOURCES EXCLUDE REGEX "backup/(sealed_file|secrets).cpp$")

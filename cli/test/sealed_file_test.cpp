@@ -2,38 +2,13 @@
 
 #include <gtest/gtest.h>
 
-#include <sstream>
-
 #include "base/little_endian.h"
+#include "cli/test/sealing.h"
 
 namespace pgquorum::cli {
 namespace {
 
 constexpr std::size_t kHeaderBytes = 35;
-
-std::string Seal(const std::string& content, const std::string& passphrase,
-                 FileCipher cipher = FileCipher::kAes256Gcm) {
-  std::ostringstream file;
-  SealedWriter writer(file);
-  EXPECT_TRUE(writer.Begin(passphrase, cipher).ok() && writer.Write(content).ok() &&
-              writer.End().ok());
-  return file.str();
-}
-
-// The content, or the SQLSTATE.
-std::string Unseal(const std::string& bytes, const std::string& passphrase) {
-  std::istringstream file(bytes);
-  SealedReader reader(file);
-  std::string content;
-  const Status begun = reader.Begin(passphrase);
-  while (true) {
-    const Result<std::string> more = begun.ok() ? reader.Read() : begun;
-    if (!more.ok() || more.value().empty()) {
-      return more.ok() ? content : more.status().sqlstate();
-    }
-    content += more.value();
-  }
-}
 
 TEST(SealedFile, OpensOnlyWithItsPassphrase) {
   const std::string file = Seal("the rows", "words");

@@ -1,4 +1,4 @@
-// Raft commands, the cluster state and failover messages, as release 0.1.0 wrote them.
+// Raft commands, the cluster state and failover messages, as the releases wrote them.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -7,14 +7,32 @@
 
 #include "base/test/release_golden.h"
 #include "cluster/cluster_machine.h"
+#include "cluster/failover/partner_status.h"
 #include "cluster/failover/report.h"
 #include "cluster/failover/test/fixture.h"
+#include "cluster/policy/standby_limits.h"
 
 namespace pgquorum::failover::release {
 namespace {
 
 constexpr Epoch kEpoch{7, 8};
 constexpr Position kPosition{Timeline(9), Lsn(10)};
+
+Partner OtherCluster() {
+  return {21,
+          "other",
+          "authority",
+          {{NodeId(kPartner.value() + 1), {"node1", {"db", 5432, "raft", 5433}, true, {"key"}}}}};
+}
+
+PairState Pair() {
+  return {31, PairRole::kStandby, 32, 1, 33, true, "failure", false, true, kPosition};
+}
+
+Audited AuditedSetting() {
+  return {{11, 12, "admin", "10.0.0.9", "node1", "set", "arguments", {"object", "old", "new"}},
+          Encode(SetSetting{"rewind_attempts", "7"})};
+}
 
 // No two fields of a command are equal, so a change of their order shows.
 std::vector<std::pair<std::string, Command>> Commands() {
@@ -40,6 +58,15 @@ std::vector<std::pair<std::string, Command>> Commands() {
       {"set_setting", SetSetting{"rewind_attempts", "7"}},
       {"force_quorum", ForceQuorum{kEpoch, 11, {kA, kB}, "admin", 12}},
       {"allow_repair", AllowRepair{kEpoch, kB}},
+      {"put_record", PutRecord{"space", "key", "value", 11, kEpoch, 12}},
+      {"audited", AuditedSetting()},
+      {"set_voting", SetVoting{kB, false}},
+      {"create_standby_cluster",
+       CreateStandbyCluster{{"main", 11, 12, 13, info, Timeline(14)}, OtherCluster()}},
+      {"set_partner", SetPartner{OtherCluster(), hash, 11}},
+      {"change_pair", ChangePair{Pair(), kEpoch, 11, 12, {kB, kC}, Timeline(13)}},
+      {"begin_handover", BeginHandover{11, 12}},
+      {"follow_partner", FollowPartner{11, kB, BootId(12), {Timeline(13), Timeline(14)}, 15}},
   };
 }
 
@@ -102,6 +129,18 @@ NodeReport Report() {
   return report;
 }
 
+NodeReport ReportOfLevel1() {
+  NodeReport report = Report();
+  report.feature_level = 1;
+  report.readiness = {true, false, "obstacle", 40, true};
+  report.parameters = {41, {42, 43}, {{"work_mem", "4MB", "8MB", "problem", true}}};
+  report.addresses = {"db", 5432, "raft", 5433};
+  report.gossip = {{"topic", "news"}};
+  report.recovery_point = {{BootId(44), 45}, {{kC, {BootId(46), 47}}}, Timeline(48), 49};
+  report.saw_writer = true;
+  return report;
+}
+
 TEST(ReleaseFormats, RaftCommands) {
   for (const auto& [name, command] : Commands()) {
     ExpectReleaseFormat("command_" + name + ".bin", command, Encode(command), DecodeCommand);
@@ -124,6 +163,25 @@ TEST(ReleaseFormats, ClusterState) {
   ExpectReleaseFormat("cluster_state.bin", state, state.Snapshot(), ClusterState::Restore);
 }
 
+// Version 2 adds records, 3 the audit log, and 4 the pair.
+TEST(ReleaseFormats, ClusterStatesOfLaterVersions) {
+  Log log;
+  const auto expect = [&log](int version, const Command& command) {
+    const Status applied = log.Apply(command).status;
+    ASSERT_TRUE(applied.ok()) << applied.ToString();
+    const std::string snapshot = log.state.Snapshot();
+    EXPECT_EQ(snapshot.front(), version);
+    ExpectReleaseFormat("cluster_state_v" + std::to_string(version) + ".bin", log.state, snapshot,
+                        ClusterState::Restore);
+  };
+  log.Group();
+  expect(2, PutRecord{"space", "key", "value", {}, {}});
+  expect(3, AuditedSetting());
+  log = Log();
+  expect(4, CreateStandbyCluster{{"main", 11, 12, 13, Info("node1", 5001), Timeline(14)},
+                                 OtherCluster()});
+}
+
 TEST(ReleaseFormats, StateMachineSnapshot) {
   consensus::ClusterMachine writer;
   writer.Apply({raft::Term(1), raft::Index(1), raft::EntryType::kCommand,
@@ -140,6 +198,25 @@ TEST(ReleaseFormats, FailoverMessages) {
   ExpectReleaseFormat("node_report.bin", Report(), Encode(Report()), DecodeNodeReport);
   ExpectReleaseFormat("lease_request.bin", request, Encode(request), DecodeLeaseRequest);
   ExpectReleaseFormat("lease_grant.bin", grant, Encode(grant), DecodeLeaseGrant);
+  ExpectReleaseFormat("node_report_level_1.bin", ReportOfLevel1(), Encode(ReportOfLevel1()),
+                      DecodeNodeReport);
+}
+
+TEST(ReleaseFormats, PairMessages) {
+  const auto encode = [](const auto& message) { return Encode(message); };
+  const PartnerRequest request{"key", "signature", 11, "secret", OtherCluster()};
+  const PartnerStatus status{OtherCluster(), 11,         Pair(), 12,         kB,
+                             BootId(13),     "obstacle", true,   "progress", ReportOfLevel1()};
+  ExpectReleaseCodec("pair_request.bin", request, encode, DecodePartnerRequest);
+  ExpectReleaseCodec("pair_status.bin", status, encode, DecodePartnerStatus);
+  ExpectReleaseBytes("pair_challenge.bin", PartnerChallenge(11));
+}
+
+TEST(ReleaseFormats, LimitsOfThePrimary) {
+  using parameters::PrimaryLimits;
+  const PrimaryLimits limits{{21, 22, 23, 24, 25}, 11, {31, 32, 33, 34, 35}};
+  ExpectReleaseFormat(std::string("state_") + parameters::kPrimaryLimitsFile + ".txt", limits,
+                      limits.Format(), PrimaryLimits::Parse);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Change records, batches and row metadata, as release 0.1.0 wrote them.
+// Change records, batches and row metadata, as the releases wrote them.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -60,12 +60,10 @@ void ExpectBatch(const std::string& name, Compression compression,
                  const std::vector<Record>& records) {
   const BatchHeader header{90, 200, true, false};
   BatchCodec codec;
+  std::string written;
+  codec.Encode(header, Batched(records), compression, written);
   std::string batched;
-  if (WritesReleaseFiles()) {
-    codec.Encode(header, Batched(records), compression, batched);
-    ExpectReleaseBytes(name, batched);
-  }
-  const Result<BatchHeader> read = codec.Decode(ReleaseBytes(name), batched);
+  const Result<BatchHeader> read = codec.Decode(ReleaseBytes(name, written), batched);
   ASSERT_TRUE(read.ok()) << name;
   EXPECT_EQ(read.value(), header);
   EXPECT_TRUE(Decoded(batched) == records) << name;
@@ -76,6 +74,12 @@ TEST(ReleaseFormats, BatchesOfChangeRecords) {
   ExpectBatch("batch_lz4.bin", Compression::kLz4, Transaction(9000));
   ExpectBatch("batch_zstd.bin", Compression::kZstd, Transaction(300));
   ExpectBatch("batch_zstd_columns.bin", Compression::kZstd, Transaction(9000));
+}
+
+TEST(ReleaseFormats, TableWithoutAKey) {
+  const std::vector<Record> records = {RelationRecord{7, "public", "log", {{"note", false}}},
+                                       RowRecord{Operation::kInsert, 7, {}, {Value::Of("text")}}};
+  EXPECT_TRUE(Decoded(ExpectReleaseBytes("records_without_key.bin", Batched(records))) == records);
 }
 
 TEST(ReleaseFormats, RowNoteInWal) {

@@ -1,4 +1,4 @@
-// The protocol between nodes and the join token, as release 0.1.0 wrote them.
+// The protocol between nodes and the join token, as the releases wrote them.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -49,6 +49,26 @@ TEST(ReleaseFormats, NodeCalls) {
   ExpectMessage<wire::Reply>("reply", R"(
       error { sqlstate: "55000" message: "message" detail: "detail" hint: "hint" }
       answer: "answer")");
+}
+
+TEST(ReleaseFormats, FieldsOfMemberKeys) {
+  ExpectMessage<wire::Packet>("packet_with_keys", R"(cluster_id: 11 announcements: "keys")");
+  ExpectMessage<wire::JoinCall>("join_call_with_level",
+                                "version: 1 feature_level: 2 postgres_version: 15");
+  ExpectMessage<wire::JoinReply>("join_reply_with_keys", R"(cluster_id: 11 member_keys: "keys")");
+}
+
+TEST(ReleaseFormats, JoinTokenWithKeys) {
+  JoinToken token{std::string(kFingerprintBytes, 'f'), std::string(kSecretBytes, 's')};
+  token.Trust("key1");
+  token.Trust("key2");
+  const auto read = JoinToken::Parse(ExpectReleaseBytes("join_token_v2.bin", token.Format()));
+  ASSERT_TRUE(read.ok());
+  EXPECT_EQ(read.value().Format(), token.Format());
+  EXPECT_TRUE(read.value().Trusts("key2") && !read.value().Trusts("key3"));
+  ExpectReleaseBytes("join_token_hashes.bin", HashOfUse(token.secret, 0) +
+                                                  HashOfUse(token.secret, 1) +
+                                                  HashOfUse(token.secret, kPairingUse));
 }
 
 TEST(ReleaseFormats, JoinToken) {
