@@ -120,6 +120,7 @@ BEGIN
       copied := pgquorum_internal.copy_batch(source, g.id, -1, pgquorum_internal.chunk_name(t), copied, true) -> 'next';
     END LOOP;
   END LOOP;
+  PERFORM pgquorum_internal.check_copy(-1, source, g.id);
 END
 $$;
 COMMENT ON FUNCTION system.add_shard_group(text, text, boolean, boolean) IS

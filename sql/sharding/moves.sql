@@ -58,20 +58,41 @@ BEGIN
 END
 $$;
 
--- False if transactions held the chunk for too long.
+CREATE FUNCTION pgquorum_internal.lock_source(chunk integer, source_id integer) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT pgquorum_internal.lock_chunk(chunk);
+  -- The lock at the source also waits for commits whose sessions are gone.
+  SELECT pgquorum_internal.at_group(source_id, format('SELECT pgquorum_internal.shard_mark(%s, true)', chunk));
+$$;
+
+-- False if transactions held the chunk for too long. The rows are compared while clients go on, and only the last changes
+-- while they wait: the target logs what it makes of them.
 CREATE FUNCTION pgquorum_internal.switch_chunk(m pgquorum_internal.shard_move, source_id integer, target_id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  last_changes jsonb;
 BEGIN
-  PERFORM pgquorum_internal.lock_chunk(m.chunk);
-  -- The lock at the source also waits for commits whose sessions are gone.
-  PERFORM pgquorum_internal.at_group(source_id, format('SELECT pgquorum_internal.shard_mark(%s, true)', m.chunk));
+  -- A trial, so that a long transaction does not cause one comparison after another.
+  BEGIN
+    PERFORM pgquorum_internal.lock_source(m.chunk, source_id);
+    RAISE SQLSTATE 'P0004';
+  EXCEPTION WHEN SQLSTATE 'P0004' THEN
+    NULL;  -- the rollback has released the locks
+  END;
+  PERFORM pgquorum_internal.at_group(target_id, format(
+    'SELECT pgquorum_internal.shard_mark(%s, true); SELECT pgquorum_internal.shard_capture(%1$s, true)', m.chunk));
+  PERFORM pgquorum_internal.check_copy(m.chunk, source_id, target_id);
+  PERFORM pgquorum_internal.lock_source(m.chunk, source_id);
+  last_changes := pgquorum_internal.chunk_digests(source_id, m.chunk, false);
   LOOP
     m := pgquorum_internal.advance_move(m, source_id, target_id);
     EXIT WHEN m.pending_changes = 0;
   END LOOP;
+  PERFORM pgquorum_internal.check_digests(last_changes, pgquorum_internal.chunk_digests(target_id, m.chunk, false), false);
   PERFORM pgquorum_internal.at_group(source_id, format(
     'DELETE FROM pgquorum_internal.shard_owned WHERE chunk = %s; SELECT pgquorum_internal.shard_drop_chunk(%1$s)', m.chunk));
-  PERFORM pgquorum_internal.at_group(target_id, format('INSERT INTO pgquorum_internal.shard_owned VALUES (%s)', m.chunk));
+  PERFORM pgquorum_internal.at_group(target_id, format(
+    'INSERT INTO pgquorum_internal.shard_owned VALUES (%s); SELECT pgquorum_internal.shard_capture(%1$s, false)', m.chunk));
   UPDATE pgquorum_internal.shard_chunk SET group_id = target_id WHERE chunk = m.chunk;
   UPDATE pgquorum_internal.shard_move SET status = 'complete', progress = 100, capturing = false, staged = false, finished_at = now()
   WHERE id = m.id;
@@ -212,4 +233,4 @@ REVOKE ALL ON FUNCTION pgquorum_internal.retire_resolver,
   pgquorum_internal.copy_batch, pgquorum_internal.move_marks, pgquorum_internal.start_move,
   pgquorum_internal.advance_move, pgquorum_internal.switch_chunk, pgquorum_internal.tidy_groups, pgquorum_internal.next_share,
   pgquorum_internal.watch_follower, pgquorum_internal.current_move, pgquorum_internal.move_step, pgquorum_internal.move_failed,
-  pgquorum_internal.move_figures FROM PUBLIC;
+  pgquorum_internal.move_figures, pgquorum_internal.lock_source FROM PUBLIC;

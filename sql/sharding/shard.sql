@@ -155,8 +155,9 @@ BEGIN
 END
 $$;
 
+-- Names are always quoted: before a type, a word such as "format" or "without" can be a keyword.
 CREATE FUNCTION pgquorum_internal.shard_define_column(target text, old jsonb, new jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
 DECLARE
   change CONSTANT text := format('ALTER TABLE %s ALTER %I ', target, coalesce(new, old) ->> 'name');
 BEGIN
@@ -179,7 +180,7 @@ $$;
 
 -- Takes a chunk from one result of table_definition() to another. NULL stands for no table.
 CREATE FUNCTION pgquorum_internal.shard_define(chunk integer, name text, old jsonb, new jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
 DECLARE
   schema CONSTANT text := pgquorum_internal.shard_schema(chunk);
   target CONSTANT text := format('%I.%I', schema, name);

@@ -39,10 +39,11 @@ END
 $$;
 
 -- Changes when rows have moved to other blocks, or a failover may have lost a step. The lock keeps it true.
+-- The prefix restarts a copy that the shard_export() of release 0.2.0 began, which may lack rows.
 CREATE FUNCTION pgquorum_internal.shard_mark(chunk integer, exclusive boolean DEFAULT false) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  mark text := pgquorum_internal.shard_timeline();
+  mark text := 'v2 ' || pgquorum_internal.shard_timeline();
   target regclass;
 BEGIN
   FOR target IN SELECT pgquorum_internal.shard_tables(chunk) LOOP
@@ -65,7 +66,8 @@ DECLARE
 BEGIN
   next := CASE WHEN next >= blocks AND bytes > 0 THEN 4294967295 ELSE next END;
   EXECUTE format($query$
-    WITH log AS NOT MATERIALIZED (SELECT * FROM pgquorum_internal.shard_change WHERE chunk_table = $1),
+    WITH range AS NOT MATERIALIZED (SELECT (c.*)::text AS content FROM %s c WHERE c.ctid >= $5 AND c.ctid < $6),
+    log AS NOT MATERIALIZED (SELECT * FROM pgquorum_internal.shard_change WHERE chunk_table = $1),
     cut AS (SELECT coalesce(max(position), 0) AS last
             FROM (SELECT position, sum(octet_length(content)) OVER (ORDER BY position) - octet_length(content) AS before
                   FROM log ORDER BY position LIMIT 5000) oldest WHERE before < 8000000),
@@ -73,7 +75,7 @@ BEGIN
     rest AS (SELECT coalesce(max(position) - (TABLE cut), 0) AS pending FROM log)
     SELECT json_build_object('next', CASE pending WHEN 0 THEN $3 ELSE $2 END, 'blocks', $4, 'pending', pending) || E'\n' ||
            json_build_object('changes', ARRAY(SELECT inserted::int || content FROM taken WHERE location < $5 ORDER BY position),
-                             'rows', ARRAY(SELECT (c.*)::text FROM %s c WHERE ctid >= $5 AND ctid < $6 AND pending = 0 AND $2 < $3))
+                             'rows', ARRAY(SELECT content FROM range WHERE pending = 0 AND $2 < $3))
     FROM rest$query$, source)
   INTO result USING source::oid, copied, next, blocks, format('(%s,0)', copied)::tid, format('(%s,0)', next)::tid;
   RETURN result;

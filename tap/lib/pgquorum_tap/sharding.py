@@ -189,6 +189,26 @@ def await_lock_waits(cluster, count=1):
     wait_for(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted") >= count, "a session waits for a lock")
 
 
+@contextlib.contextmanager
+def held_move(cluster, table, chunk, target, **options):
+    """Yields when the chunk is copied. A reader of the table keeps the move from its switch until the block ends."""
+    session, reader = Session(cluster, **options), Session(cluster, **options)
+    with contextlib.closing(reader.connection):
+        reader(f"BEGIN; TABLE {table}")
+        session("SELECT system.move_chunk(%s, %s, 'aggressive')", (chunk, target))
+        waits = "SELECT 1 FROM system.rebalancing_status WHERE error LIKE 'waiting%' OR status IN ('complete', 'failed')"
+        wait_for(lambda: session(waits), "the move waits or ends")
+        assert session("SELECT status, progress FROM system.rebalancing_status") == [("moving", 99)]
+        yield
+
+
+def move_outcome(cluster, **options):
+    """The status and the error of the last move, once it has ended."""
+    session = Session(cluster, **options)
+    wait_for(lambda: not session("SELECT 1 FROM system.rebalancing_status WHERE status IN ('pending', 'moving')"), "moves end")
+    return session("SELECT status, error FROM system.rebalancing_status")[-1]
+
+
 class HeldTransfer:
     """A transfer between shard1 and shard2 that has prepared, and decides only after release()."""
 
