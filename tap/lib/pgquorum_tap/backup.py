@@ -1,4 +1,5 @@
 """A cluster with a backup repository, and servers that are restored from it."""
+import contextlib
 import itertools
 import json
 import shutil
@@ -119,14 +120,20 @@ class BackedUp(Cluster):
         return json.loads(pgquorum("backup", *words, *self.reading, "--json").stdout)
 
 
-def query_copy(data, account, query):
-    """Starts the server with its own configuration, and removes it afterwards."""
+@contextlib.contextmanager
+def running_copy(data):
+    """Starts the server with its own configuration, gives its port, and removes it afterwards."""
     control, port = as_server(bindir() / "pg_ctl", "-s", "-D", data), free_ports(1)
     try:
         run(*control, "start", "-o", f"-p {port} -k {data} -h 127.0.0.1", "-l", data / "log", cwd="/")
-        with psycopg2.connect(host="127.0.0.1", port=port, user=account, dbname="postgres").cursor() as cursor:
-            cursor.execute(query)
-            return cursor.fetchall()
+        yield port
     finally:
         run(*control, "stop", "-m", "immediate", cwd="/", check=False)
         shutil.rmtree(data)
+
+
+def query_copy(data, account, query):
+    with running_copy(data) as port:
+        with psycopg2.connect(host="127.0.0.1", port=port, user=account, dbname="postgres").cursor() as cursor:
+            cursor.execute(query)
+            return cursor.fetchall()

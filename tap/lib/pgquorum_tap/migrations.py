@@ -21,8 +21,8 @@ UNION ALL SELECT 'replicated ' || table_name FROM system.replicated_tables WHERE
 
 
 class OwnedSchema(Sites):
-    def __init__(self, nodes=2, **arguments):
-        super().__init__(nodes=nodes, settings={"max_prepared_transactions": 10, "fsync": "off"}, **arguments)
+    def __init__(self, nodes=2, settings=None, **arguments):
+        super().__init__(nodes=nodes, settings={"max_prepared_transactions": 10, "fsync": "off", **(settings or {})}, **arguments)
 
     def address(self, node):
         return f"{super().address(node)} user=site"

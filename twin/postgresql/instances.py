@@ -1,4 +1,4 @@
-"""Spreads the sessions of an isolation spec over three fusion instances, for scripts/check-pgregress."""
+"""Spreads the sessions of an isolation spec over three fusion instances."""
 import contextlib
 import pathlib
 import re

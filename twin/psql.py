@@ -1,4 +1,4 @@
-"""Splits and rewrites the psql scripts of PostgreSQL's regression tests, for scripts/check-pgregress."""
+"""Splits and rewrites psql scripts."""
 import re
 from collections.abc import Iterable
 
@@ -45,6 +45,30 @@ def _with_inline_data(script: str, piece: str, at: int) -> tuple[str, int]:
 def summary(piece: str) -> str:
     """On one line, without comments."""
     return " ".join(TOKEN.sub(lambda token: "" if token.group("comment") else token.group(), piece).split())
+
+
+def parts(piece: str) -> tuple[str, str, str]:
+    """The SQL of a piece without its last semicolon, its inline data, and the name of its psql command."""
+    start, end, command = None, 0, ""
+    for token in TOKEN.finditer(piece):
+        if token.group("meta"):
+            command = token.group().split()[0]
+            break
+        if token.group() == ";" and INLINE_DATA.search(summary(sql := piece[start:end])):
+            return sql, piece[token.end():].partition("\n")[2].removesuffix("\\.\n"), ""
+        if not token.group("comment") and token.group() not in ("\n", ";"):
+            start, end = token.start() if start is None else start, token.end()
+    return piece[start:end].replace("\\;", ";"), "", command
+
+
+def is_ordered(sql: str) -> bool:
+    """It has ORDER BY outside of all parentheses."""
+    depth, outermost = 0, []
+    for token in TOKEN.finditer(summary(sql).lower()):
+        depth += {"(": 1, ")": -1}.get(token.group(), 0)
+        if depth == 0:
+            outermost.append(token.group())
+    return ("order", "by") in zip(outermost, outermost[1:])
 
 
 def make_permanent(pieces: list[str], taken: set[str]) -> tuple[list[str], set[str]]:

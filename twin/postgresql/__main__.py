@@ -1,5 +1,4 @@
-#!/usr/bin/python3
-"""check-pgregress BUILD PGSRC [--suite core|isolation|instances|router] [--only FILE]... [--update] [--keep DIR [--again]]
+"""twin.postgresql PGSRC [--suite core|isolation|instances|router] [--only FILE]... [--update] [--keep DIR [--again]]
 
 Runs PostgreSQL's own regression tests on fusion tables and classifies every difference from heap tables
 (regress/postgresql/README.md). PGSRC is an unpacked source tree of PostgreSQL 15; nothing of it is kept.
@@ -22,32 +21,19 @@ import tempfile
 import time
 
 import psycopg2
+from pgquorum_tap import fusion as fusion_fixture, instances as instances_fixture
 
-import pgregress_instances as spread
-import pgregress_report as report
-import pgregress_router
-import pgregress_sql as sql
+from .. import ROOT, psql as sql
+from . import instances as spread, report, router
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
 # Folder of the sources, schedule, and the name of the database, which some tests use.
 SUITES = {"core": ("regress", "parallel_schedule", "regression"),
           "isolation": ("isolation", "isolation_schedule", "isolation_regression"),
           "instances": ("isolation", "isolation_schedule", "isolation_regression")}
-SANDBOX_PORT = 25432
 KEEPS_TEMPORARY_TABLES = {"temp"}  # they are its subject
 # Autovacuum would change plans, and count as a test's use of fusion tables. The timeout ends a test that would hang.
-SETTINGS = """
-unix_socket_directories = '{home}'
-listen_addresses = ''
-shared_preload_libraries = 'pgquorum'
-pgquorum.fusion_storage = '{home}/storage'
-max_prepared_transactions = 2
-max_connections = 60
-log_line_prefix = '%m %b[%p] %q%a '
-fsync = off
-autovacuum = off
-statement_timeout = 300s
-"""
+SETTINGS = {"max_prepared_transactions": 2, "max_connections": 60, "log_line_prefix": "%m %b[%p] %q%a ", "fsync": "off",
+            "autovacuum": "off", "statement_timeout": "300s"}
 # As pg_regress sets them.
 DATABASE_SETTINGS = ("lc_messages TO 'C'", "lc_monetary TO 'C'", "lc_numeric TO 'C'", "lc_time TO 'C'",
                      "bytea_output TO 'hex'", "timezone_abbreviations TO 'Default'")
@@ -71,7 +57,7 @@ class Server:
         self.env, self.work, self.method = env, work, method
         self.home, self.database = work / method, "postgres"
         self._bin = pathlib.Path(env["PGQUORUM_BINDIR"])
-        self.host, self.port = str(self.home), 5432
+        self.cluster = fusion_fixture.FusionServer(settings=SETTINGS)
 
     def run(self, *words, **options):
         return subprocess.run([ROOT / "scripts" / "as-owner", *map(str, words)], cwd=self.work, **options)
@@ -85,19 +71,22 @@ class Server:
             return cursor.fetchall() if cursor.description else None
 
     def __enter__(self):
-        quiet = {"check": True, "stdout": subprocess.DEVNULL}
-        self.run("mkdir", "-p", self.home / "storage", self.home / "results", **quiet)
-        self.run(self._bin / "initdb", "-D", self.home / "data", "--no-sync", "--locale=C", "--encoding=UTF8", "-A", "trust",
-                 **quiet)
-        with open(self.home / "data" / "postgresql.conf", "a", encoding="utf-8") as conf:
-            conf.write(SETTINGS.format(home=self.home))
-        self.run(self._bin / "pg_ctl", "-D", self.home / "data", "-o", "-p 5432", "-l", self.home / "server.log", "-w", "start",
-                 **quiet)
+        self.run("mkdir", "-p", self.home / "results", check=True)
+        try:
+            self.cluster.up()
+        except BaseException:
+            self.cluster.down()
+            raise
+        primary = self.cluster.nodes["node1"]
+        self.host, self.port = primary.host, primary.port
         return self
 
     def __exit__(self, *_):
-        self.run(self._bin / "pg_ctl", "-D", self.home / "data", "-m", "immediate", "stop", check=False,
-                 stdout=subprocess.DEVNULL)
+        self.cluster.save_logs(self.home)
+        self.cluster.down()
+
+    def tester_address(self):
+        return self.host, self.port
 
     def make_database(self, name):
         self.sql(f"CREATE DATABASE {name} TEMPLATE template0")
@@ -124,7 +113,7 @@ class Server:
         env = {"PATH": os.environ["PATH"], "PGAPPNAME": f"pg_regress/{name}", "PG_ABS_SRCDIR": self.work / "regress",
                "PG_ABS_BUILDDIR": self.home, "PG_LIBDIR": self.work / "lib", **PSQL_ENVIRONMENT}
         done = self.run(self._bin / "psql", "-X", "-q", "-v", "HIDE_TABLEAM=on", "-v", "HIDE_TOAST_COMPRESSION=on",
-                        "-h", self.home, "-p", 5432, "-d", self.database, input=sql.marked(pieces), env=env, check=False,
+                        "-h", self.host, "-p", self.port, "-d", self.database, input=sql.marked(pieces), env=env, check=False,
                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8", errors="surrogateescape")
         (self.home / "results" / f"{name}.txt").write_text(done.stdout, encoding="utf-8", errors="surrogateescape")
         if done.returncode != 0:
@@ -143,19 +132,17 @@ class Instances(Server):
 
     def __init__(self, env, work):
         super().__init__(env, work, "fusion")
-        self.home, self.host, self.port = work / "instances", "127.0.0.1", SANDBOX_PORT
+        self.home = work / "instances"
+        self.cluster = instances_fixture.Instances(settings={"autovacuum": "off", "fsync": "off"})
         self.relay = None
 
     def __enter__(self):
-        self.run("mkdir", "-p", self.home / "results", check=True)
-        self.run(self._bin / "pgquorum", "sandbox", "up", "--dir", self.home / "data", "--nodes", 3, "--fusion", "--port",
-                 self.port, "--set", "autovacuum=off", "--set", "fsync=off", check=True, stdout=subprocess.DEVNULL)
-        nodes = json.loads(read(self.home / "data" / "sandbox.json"))["nodes"]
-        self.relay = spread.Relay(self.home / ".s.PGSQL.5432", [node["port"] for node in nodes])
+        super().__enter__()
+        self.relay = spread.Relay(self.home / ".s.PGSQL.5432", [node.port for node in self.cluster.nodes.values()])
         return self
 
-    def __exit__(self, *_):
-        self.run(self._bin / "pgquorum", "sandbox", "down", "--dir", self.home / "data", check=False, stdout=subprocess.DEVNULL)
+    def tester_address(self):
+        return self.home, 5432
 
     def make_database(self, name):
         super().make_database(name)
@@ -220,10 +207,10 @@ def run_spec(server, name):
     """The program's own verdict is not used: it knows no other names of access methods."""
     tests = server.work / "isolation"
     program = pathlib.Path(pg_config(server.env, "--pgxs")).parent.parent / "test/isolation/pg_isolation_regress"
-    before = server.counters()
+    before, (host, port) = server.counters(), server.tester_address()
     server.run(program, f"--inputdir={tests}", f"--outputdir={server.home}", f"--bindir={server.env['PGQUORUM_BINDIR']}",
-               f"--dlpath={server.work / 'lib'}", "--use-existing", f"--dbname={server.database}", f"--host={server.home}",
-               "--port=5432", name, capture_output=True, check=False, env=dict(os.environ, PGISOLATIONTIMEOUT="15"))
+               f"--dlpath={server.work / 'lib'}", "--use-existing", f"--dbname={server.database}", f"--host={host}",
+               f"--port={port}", name, capture_output=True, check=False, env=dict(os.environ, PGISOLATIONTIMEOUT="15"))
     got, expected = read(server.home / "results" / f"{name}.out"), expected_outputs(tests, name)
     differences = min((report.differences_of_spec(one, got) for one in expected), key=len)
     steps, begun = (text.count("starting permutation") for text in (expected[0], got))
@@ -247,7 +234,8 @@ def run_suite(fusion, heap, suite, only):
 
 @contextlib.contextmanager
 def prepared(options):
-    env = dict(line.split("=", 1) for line in (options.build / "tmp_install" / "env").read_text().splitlines())
+    env = os.environ
+    env["LC_ALL"] = "C"  # initdb takes the locale from it
     with tempfile.TemporaryDirectory(prefix="pgquorum-pgregress.") as directory:
         prepare_inputs(env, options.source, pathlib.Path(directory))
         yield env, pathlib.Path(directory)
@@ -275,7 +263,6 @@ def load(directory, suite):
 
 def main():
     parser = argparse.ArgumentParser()
-    parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("source", type=pathlib.Path)
     parser.add_argument("--suite", choices=[*SUITES, "router"], action="append")
     parser.add_argument("--only", action="append", help="a file of the suite, without its ending")
@@ -294,7 +281,7 @@ def main():
         if len(options.suite) > 1 or options.only or options.update or options.keep:
             sys.exit("--suite router goes with no other option")
         with prepared(options) as (env, work):
-            return pgregress_router.compare(pathlib.Path(env["PGQUORUM_BINDIR"]), pathlib.Path(pg_config(env, "--pgxs")), work)
+            return router.compare(pathlib.Path(env["PGQUORUM_BINDIR"]), pathlib.Path(pg_config(env, "--pgxs")), work)
     suites = options.suite or list(SUITES)
     wrong = []
     for suite, results in [(suite, load(options.keep, suite)) for suite in suites] if options.again else run(options, suites):

@@ -1,11 +1,12 @@
-"""Classifies the differences that scripts/check-pgregress finds, and keeps the lists in regress/postgresql."""
+"""Classifies the differences in PostgreSQL's own tests, and keeps the lists in regress/postgresql."""
 import collections
 import dataclasses
 import difflib
-import pathlib
 import re
 
-LISTS = pathlib.Path(__file__).resolve().parent.parent / "regress" / "postgresql"
+from .. import ROOT
+
+LISTS = ROOT / "regress" / "postgresql"
 # The features that docs/cache-fusion.md lists as raising an error. Any other error is a difference to explain.
 REFUSAL = re.compile("ERROR: +(" + "|".join((
     "fusion tables cannot have indexes of other access methods",

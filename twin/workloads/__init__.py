@@ -1,0 +1,1 @@
+"""Where scripts come from: the generator, sqlsmith, SQL files and isolation specs."""
