@@ -46,9 +46,9 @@ bool IsInGroup(Oid table) {
                                      table)) != nullptr;
 }
 
-// If the statement then fails, so does this.
+// If the statement then fails, so does this. With IF EXISTS and no such trigger, it would not.
 void NoteGap(Oid table, const char* trigger) {
-  if (IsOurs(trigger) && guc::replicate_ddl &&
+  if (IsOurs(trigger) && guc::replicate_ddl && OidIsValid(get_trigger_oid(table, trigger, true)) &&
       OidIsValid(FindInternalFunction("note_capture_gap", 1))) {
     pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.note_capture_gap('%u')", table));
   }

@@ -7,6 +7,7 @@ extern "C" {
 #include "catalog/pg_constraint.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
+#include "commands/prepare.h"
 #include "commands/tablecmds.h"
 #include "nodes/parsenodes.h"
 #include "parser/analyze.h"
@@ -36,15 +37,14 @@ bool IsOwnTrigger(const char* name) {
   return name != nullptr && strncmp(name, "zz_pgquorum_", strlen("zz_pgquorum_")) == 0;
 }
 
-// `element` is a column, a constraint or anything else.
+// `element` is a new column, a new constraint or a LIKE clause.
 void AddReferences(Scope& scope, Node* element) {
-  if (element != nullptr && IsA(element, ColumnDef)) {
+  if (IsA(element, ColumnDef)) {
     ListCell* cell = nullptr;
     foreach (cell, As<ColumnDef>(element)->constraints) {
       AddReferences(scope, As<Node>(lfirst(cell)));
     }
-  } else if (element != nullptr && IsA(element, Constraint) &&
-             As<Constraint>(element)->contype == CONSTR_FOREIGN) {
+  } else if (IsA(element, Constraint) && As<Constraint>(element)->contype == CONSTR_FOREIGN) {
     AddLock(scope, As<Constraint>(element)->pktable, ShareRowExclusiveLock);
   }
 }
@@ -150,9 +150,13 @@ void AddAlterTable(Scope& scope, const AlterTableStmt* alter) {
   foreach (cell, alter->cmds) {
     const auto* command = As<AlterTableCmd>(lfirst(cell));
     AlterTableType type = command->subtype;
-    AddReferences(scope, command->def);
+    // The subtype decides what `def` is, and which of its fields are set.
+    if (type == AT_AddColumn || type == AT_AddConstraint) {
+      AddReferences(scope, command->def);
+    }
     scope.locks_references = scope.locks_references || type == AT_DropConstraint ||
-                             type == AT_DropColumn || type == AT_AlterColumnType;
+                             type == AT_AlterConstraint || type == AT_DropColumn ||
+                             type == AT_AlterColumnType;
     if (scope.shared && alter->objtype == OBJECT_TABLE &&
         (type == AT_AttachPartition || type == AT_DetachPartition)) {
       AddLock(scope, alter->relation, ShareRowExclusiveLock);
@@ -227,14 +231,16 @@ void AddGrant(Scope& scope, const GrantStmt* grant) {
   }
 }
 
+// Where the server allows an option twice, the last one counts.
 DefElem* Option(List* options, const char* name) {
+  DefElem* last = nullptr;
   ListCell* cell = nullptr;
   foreach (cell, options) {
     if (strcmp(As<DefElem>(lfirst(cell))->defname, name) == 0) {
-      return As<DefElem>(lfirst(cell));
+      last = As<DefElem>(lfirst(cell));
     }
   }
-  return nullptr;
+  return last;
 }
 
 // Without IN SCHEMA they hold for replicated schemas too.
@@ -265,6 +271,14 @@ void AddCreateExtension(Scope& scope, const CreateExtensionStmt* create) {
 void CheckExplain(const ExplainStmt* explain) {
   DefElem* analyze = Option(explain->options, "analyze");
   Node* inner = IsA(explain->query, Query) ? As<Query>(explain->query)->utilityStmt : nullptr;
+  if (inner != nullptr && IsA(inner, ExecuteStmt)) {  // of a SELECT INTO
+    const CachedPlanSource* prepared =
+        FetchPreparedStatement(As<ExecuteStmt>(inner)->name, true)->plansource;
+    auto* raw = As<RawStmt>(copyObjectImpl(prepared->raw_parse_tree));
+    inner = parse_analyze_fixedparams(raw, prepared->query_string, prepared->param_types,
+                                      prepared->num_params, nullptr)
+                ->utilityStmt;
+  }
   if (analyze != nullptr && inner != nullptr && defGetBoolean(analyze) && ScopeOf(inner).shared) {
     Refuse("EXPLAIN ANALYZE cannot create or refresh an object in a replicated schema",
            "Explain the query alone, or run the statement without EXPLAIN.");

@@ -9,6 +9,7 @@ extern "C" {
 #include "catalog/objectaddress.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -131,10 +132,13 @@ bool IsInSchema(ObjectType type) {
   }
 }
 
+// Not by a query: the extension may be newer than the transaction's snapshot.
 Oid SchemaOfExtension(Oid extension) {
-  return atooid(pg::AskAsSuperuser(psprintf(
-      "SELECT extnamespace FROM pg_catalog.pg_extension WHERE oid OPERATOR(pg_catalog.=) '%u'",
-      extension)));
+  Relation catalog = table_open(ExtensionRelationId, AccessShareLock);
+  HeapTuple row = get_catalog_object_by_oid(catalog, Anum_pg_extension_oid, extension);
+  table_close(catalog, AccessShareLock);
+  return row == nullptr ? InvalidOid
+                        : reinterpret_cast<Form_pg_extension>(GETSTRUCT(row))->extnamespace;
 }
 
 Oid SchemaOf(ObjectType type, const ObjectAddress& address) {

@@ -89,7 +89,10 @@ Oid Moved(const Node* node) {
     if (rename->renameType == OBJECT_SCHEMA) {
       return SharedInSchema(rename->subname);
     }
-    return rename->renameType == OBJECT_TABLE ? Shared(rename->relation) : InvalidOid;
+    // ALTER INDEX renames a table too.
+    return rename->renameType == OBJECT_TABLE || rename->renameType == OBJECT_INDEX
+               ? Shared(rename->relation)
+               : InvalidOid;
   }
   if (IsA(node, AlterObjectSchemaStmt)) {
     const auto* move = reinterpret_cast<const AlterObjectSchemaStmt*>(node);
@@ -142,7 +145,8 @@ Oid Changed(const Node* node) {
     }
     case T_RenameStmt: {
       const auto* rename = reinterpret_cast<const RenameStmt*>(node);
-      return rename->renameType == OBJECT_COLUMN && rename->relationType == OBJECT_TABLE
+      // The server also takes ALTER VIEW and ALTER TYPE for a table's column.
+      return rename->renameType == OBJECT_COLUMN || rename->renameType == OBJECT_ATTRIBUTE
                  ? Shared(rename->relation)
                  : InvalidOid;
     }

@@ -8,6 +8,7 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "commands/prepare.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "tcop/utility.h"
@@ -47,6 +48,31 @@ bool EndsPrepared(Node* node) {
   return kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED;
 }
 
+// The protocol can prepare a statement that executes itself. GetCommandLogLevel() would follow it
+// without end; the server alone runs out of stack, and says so.
+void RefuseEndlessExecute(Node* node) {
+  List* seen = NIL;
+  while (node != nullptr) {
+    if (IsA(node, ExplainStmt)) {
+      node = castNode(ExplainStmt, node)->query;
+    } else if (IsA(node, Query)) {
+      node = castNode(Query, node)->utilityStmt;
+    } else if (IsA(node, ExecuteStmt)) {
+      const char* name = castNode(ExecuteStmt, node)->name;
+      const PreparedStatement* prepared = FetchPreparedStatement(name, false);
+      RawStmt* raw = prepared == nullptr ? nullptr : prepared->plansource->raw_parse_tree;
+      if (list_member_ptr(seen, raw)) {
+        ereport(ERROR, (errcode(ERRCODE_STATEMENT_TOO_COMPLEX),
+                        errmsg("prepared statement \"%s\" executes itself", name)));
+      }
+      seen = lappend(seen, raw);
+      node = raw == nullptr ? nullptr : raw->stmt;
+    } else {
+      return;
+    }
+  }
+}
+
 // ALTER SYSTEM writes no WAL, and repairs what may have closed the gate.
 bool Writes(Node* node) {
   if (IsA(node, AlterSystemStmt)) {
@@ -84,6 +110,7 @@ void EndPrepared(const UtilityCall& c) {
 void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
                ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
                DestReceiver* dest, QueryCompletion* completion) {
+  RefuseEndlessExecute(statement->utilityStmt);
   if (router::server::BeforeUtility(statement->utilityStmt)) {
     return;
   }

@@ -107,14 +107,16 @@ void Fence(LOCKMODE weakest) {
   MemoryContextSwitchTo(before);
 }
 
+// Of an option that is given twice, the last one counts.
 bool HasOption(List* options, const char* name) {
+  bool on = false;
   ListCell* cell = nullptr;
   foreach (cell, options) {
     if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0) {
-      return defGetBoolean(lfirst_node(DefElem, cell));
+      on = defGetBoolean(lfirst_node(DefElem, cell));
     }
   }
-  return false;
+  return on;
 }
 
 bool IsVacuumFull(Node* statement) {
