@@ -238,8 +238,8 @@ void NoticeLocalTable(const Node* node) {
 
 // Statements that take no snapshot, such as SET and LOCK, must not get one here.
 bool MayChangeSchema(Node* node) {
-  return IsA(node, TruncateStmt) || (!IsA(node, ExecuteStmt) && !IsA(node, PrepareStmt) &&
-                                     GetCommandLogLevel(node) == LOGSTMT_DDL);
+  return !IsA(node, ExecuteStmt) && !IsA(node, PrepareStmt) &&
+         GetCommandLogLevel(node) == LOGSTMT_DDL;
 }
 
 }  // namespace
@@ -253,9 +253,6 @@ void Run(const UtilityCall& call, Executor execute) {
   if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
       !IsInGroup()) {
     execute(call);
-  } else if (IsA(node, TruncateStmt)) {
-    execute(call);
-    NoteTruncate();
   } else if (!IsOn()) {
     RunLocally(call, execute);
   } else if (EscapesEventTriggers(node)) {

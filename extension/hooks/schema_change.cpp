@@ -18,6 +18,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/hooks/replicated_ddl.h"
 #include "pgcommon/ask.h"
 
 namespace pgquorum::hooks::replicated_ddl {
@@ -228,14 +229,12 @@ void RunLocally(const UtilityCall& call, Executor execute) {
   execute(analyzed);
 }
 
-void NoteTruncate() {
-  if (HasMigrationFunctions()) {
-    CommandCounterIncrement();
-    pg::AskAsSuperuser("SELECT pgquorum_internal.note_truncate()");
-  }
-}
-
 }  // namespace pgquorum::hooks::replicated_ddl
+
+// pgquorum_internal.has_capture_trigger(relation oid): now, whatever the transaction's snapshot is.
+PGQUORUM_FUNCTION(pgquorum_has_capture_trigger) {
+  PG_RETURN_BOOL(pgquorum::hooks::replicated_ddl::IsReplicated(PG_GETARG_OID(0)));
+}
 
 // system.replicate_ddl(statement text)
 PGQUORUM_FUNCTION(pgquorum_replicate_ddl) {

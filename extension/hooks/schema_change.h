@@ -17,8 +17,6 @@ enum class ChangeKind : uint8_t {
 void RunAtAllSites(const UtilityCall& call, Executor execute, const Scope& scope, ChangeKind kind);
 // With pgquorum.replicate_ddl = off.
 void RunLocally(const UtilityCall& call, Executor execute);
-// After TRUNCATE, which can empty a table without leaving a trace in it.
-void NoteTruncate();
 
 char* TextOf(const UtilityCall& call);
 

@@ -6,7 +6,7 @@
 CREATE TABLE pgquorum_internal.ddl_table (
   relation oid PRIMARY KEY,
   sent_before bigint NOT NULL DEFAULT 0, -- the branches have what earlier commands have written
-  sent_parts jsonb,                      -- parts_now() at that time; NULL: the table has been emptied since
+  sent_parts jsonb,                      -- parts_now() at that time; NULL: the whole table has to be sent
   has_rows boolean NOT NULL DEFAULT false -- the transaction has written some
 );
 
@@ -18,6 +18,10 @@ CREATE FUNCTION pgquorum_internal.next_command() RETURNS bigint
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_next_command';
 CREATE FUNCTION pgquorum_internal.has_new_files(target regclass) RETURNS boolean
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_new_files';
+CREATE FUNCTION pgquorum_internal.is_new_table(target regclass) RETURNS boolean
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_new_table';
+CREATE FUNCTION pgquorum_internal.has_capture_trigger(relation oid) RETURNS boolean
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_capture_trigger';
 CREATE FUNCTION pgquorum_internal.is_in_use(target regclass) RETURNS boolean
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_in_use';
 CREATE FUNCTION pgquorum_internal.run_outside_transaction(conninfo text, setup text, statement text) RETURNS void
@@ -103,7 +107,17 @@ DECLARE
   locked oid[] := pgquorum_internal.locked_relations('RowExclusiveLock', 'AccessExclusiveLock');
   written oid[] := ARRAY(SELECT relation FROM pgquorum_internal.part_states() WHERE part = ANY (locked));
   wanted oid[] := ARRAY(SELECT unnest(exclusive || blocked || written) EXCEPT SELECT relation FROM pgquorum_internal.ddl_table);
+  unseen regclass;
 BEGIN
+  -- A transaction can write a table that its snapshot does not show in the catalogs, and so not in part_states().
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    SELECT l INTO unseen FROM unnest(locked) l
+    WHERE pgquorum_internal.has_capture_trigger(l) AND l NOT IN (SELECT part FROM pgquorum_internal.part_states());
+    IF FOUND THEN
+      RAISE EXCEPTION 'could not serialize access because table "%" became replicated after the transaction began', unseen
+        USING ERRCODE = '40001', HINT = 'Try the transaction again.';
+    END IF;
+  END IF;
   IF wanted <> '{}' THEN
     PERFORM pgquorum_internal.lock_when_applied(exclusive, wanted);
     INSERT INTO pgquorum_internal.ddl_table (relation, sent_parts)
@@ -115,11 +129,18 @@ $$;
 
 -- ---- rows ----------------------------------------------------------------------------------------------------
 
+-- A statement that is still running may yet write rows under its old command ID, which would not be found.
 CREATE FUNCTION pgquorum_internal.note_sent(target oid) RETURNS void
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   UPDATE pgquorum_internal.ddl_table
-  SET sent_before = pgquorum_internal.next_command(), sent_parts = pgquorum_internal.parts_now(target), has_rows = true
+  SET sent_before = pgquorum_internal.next_command(), has_rows = true,
+      sent_parts = CASE WHEN NOT pgquorum_internal.is_in_use(target) THEN pgquorum_internal.parts_now(target) END
   WHERE relation = target
+$$;
+
+CREATE FUNCTION pgquorum_internal.is_equal_everywhere(target regclass) RETURNS boolean
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT pgquorum_internal.all_equal(pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.table_digest(%L)', target)))
 $$;
 
 -- Gives all sites the rows that this one has. `may_be_equal`: they have run the same statement, so compare before sending.
@@ -128,8 +149,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.reset_table(target::text, true);
   IF may_be_equal AND pgquorum_internal.has_branches() THEN
-    may_be_equal := (SELECT count(DISTINCT d) = 1
-                     FROM unnest(pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.table_digest(%L)', target))) d);
+    may_be_equal := pgquorum_internal.is_equal_everywhere(target);
   END IF;
   PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.reset_table(%L, %L)', target, may_be_equal));
   IF NOT may_be_equal THEN
@@ -139,8 +159,8 @@ BEGIN
 END
 $$;
 
--- Sends what the transaction has written since the last call. A statement that is still running may yet write rows under its old
--- command ID, so its tables wait; the server does not let them be altered either.
+-- Sends what the transaction has written since the last call. The tables of a statement that is still running wait; the server does
+-- not let them be altered either.
 CREATE FUNCTION pgquorum_internal.send_pending_rows(at_commit boolean) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -166,18 +186,21 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION pgquorum_internal.note_truncate() RETURNS void
+-- For a table that a statement has made replicated. No change of it can be in transit. `begun`: of begin_schema_change().
+CREATE FUNCTION pgquorum_internal.note_enrolled(target regclass, begun jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  locked oid[];
+  was_partition boolean := begun #> '{before,parts}' ? target::oid::text;
 BEGIN
-  IF NOT EXISTS (SELECT FROM pgquorum_internal.ddl_table) THEN
-    RETURN;
+  IF NOT was_partition AND NOT pgquorum_internal.is_new_table(target) AND NOT pgquorum_internal.is_equal_everywhere(target) THEN
+    RAISE EXCEPTION 'table "%" would become replicated, but has different rows at the sites', target USING ERRCODE = '55000',
+      HINT = 'Empty it at all sites but one, and add it there with system.add_replicated_table() first.';
   END IF;
-  locked := pgquorum_internal.locked_relations('AccessExclusiveLock');
-  UPDATE pgquorum_internal.ddl_table d SET sent_parts = NULL
-  WHERE EXISTS (SELECT FROM pgquorum_internal.parts_of(d.relation) p JOIN pg_class c ON c.oid = p AND c.relkind = 'r'
-                WHERE c.oid = ANY (locked) AND pg_relation_size(p) = 0);
+  -- While its former parent was in use, the rows of a detached partition were not sent.
+  INSERT INTO pgquorum_internal.ddl_table (relation, sent_before, sent_parts)
+  VALUES (target, pgquorum_internal.next_command(),
+          CASE WHEN NOT (was_partition AND (begun ->> 'in_use')::boolean) THEN pgquorum_internal.parts_now(target) END)
+  ON CONFLICT (relation) DO UPDATE SET sent_before = EXCLUDED.sent_before, sent_parts = EXCLUDED.sent_parts;
 END
 $$;
 
@@ -253,7 +276,8 @@ BEGIN
     SELECT r.relation FROM pg_constraint c JOIN pgquorum_internal.replicated_table r ON r.relation IN (c.conrelid, c.confrelid)
     WHERE locks_references AND c.contype = 'f' AND ARRAY[c.conrelid, c.confrelid] && tables));
   PERFORM pgquorum_internal.send_pending_rows(false);
-  RETURN jsonb_build_object('change', change, 'before', pgquorum_internal.before_statement(change));
+  RETURN jsonb_build_object('change', change, 'before', pgquorum_internal.before_statement(change),
+                            'in_use', EXISTS (SELECT FROM unnest(tables) t WHERE pgquorum_internal.is_in_use(t)));
 END
 $$;
 
@@ -272,10 +296,7 @@ BEGIN
   reports := ARRAY[pgquorum_internal.after_statement(change, begun -> 'before')];
   reports := reports || pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.run_schema_change(%L, %L)', change,
                                                                  coalesce(remote, change ->> 'statement')))::jsonb[];
-  -- No change of a new table can be in transit.
-  INSERT INTO pgquorum_internal.ddl_table (relation, sent_before, sent_parts)
-  SELECT key::regclass, pgquorum_internal.next_command(), pgquorum_internal.parts_now(key::regclass)
-  FROM jsonb_each(reports[1]) WHERE (value ->> 'created')::boolean ON CONFLICT DO NOTHING;
+  PERFORM pgquorum_internal.note_enrolled(key::regclass, begun) FROM jsonb_each(reports[1]) WHERE (value ->> 'created')::boolean;
   IF change ->> 'attached' IS NOT NULL THEN  -- its rows have been sent under its own name
     PERFORM pgquorum_internal.note_sent((change ->> 'table')::regclass);
   END IF;
@@ -366,7 +387,8 @@ REVOKE ALL ON FUNCTION pgquorum_internal.note_schema_change(), pgquorum_internal
   pgquorum_internal.dependent_tables(oid[]), pgquorum_internal.table_names(oid[]), pgquorum_internal.run_everywhere(text),
   pgquorum_internal.ddl_lock_timeout(), pgquorum_internal.lock_when_applied(oid[], oid[]), pgquorum_internal.parts_now(oid),
   pgquorum_internal.quiesce_tables(oid[], oid[]), pgquorum_internal.note_sent(oid), pgquorum_internal.send_table(regclass, boolean),
-  pgquorum_internal.send_pending_rows(boolean), pgquorum_internal.note_truncate(), pgquorum_internal.describe_change(text, text, text, oid),
+  pgquorum_internal.send_pending_rows(boolean), pgquorum_internal.note_enrolled(regclass, jsonb), pgquorum_internal.is_new_table(regclass),
+  pgquorum_internal.has_capture_trigger(oid), pgquorum_internal.is_equal_everywhere(regclass), pgquorum_internal.describe_change(text, text, text, oid),
   pgquorum_internal.place_in_history(pgquorum_internal.replication_group), pgquorum_internal.hide_password(boolean),
   pgquorum_internal.begin_schema_change(text, text, text, oid, text, oid[], oid[], boolean, oid[], oid),
   pgquorum_internal.end_schema_change(jsonb, text), pgquorum_internal.finish_schema_change(),

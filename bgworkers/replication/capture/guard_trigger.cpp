@@ -236,5 +236,10 @@ PGQUORUM_FUNCTION(pgquorum_replication_guard) {
     GuardTruncate(data->tg_relation);
     return PointerGetDatum(nullptr);
   }
-  return PointerGetDatum(GuardRow(data));
+  HeapTuple row = GuardRow(data);
+  // A migration finds the tables that it has written by their counters, whatever track_counts is.
+  if (HasChangedSchema()) {
+    data->tg_relation->pgstat_enabled = true;
+  }
+  return PointerGetDatum(row);
 }

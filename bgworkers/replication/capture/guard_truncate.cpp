@@ -17,6 +17,8 @@ extern "C" {
 #include "bgworkers/replication/capture/guard_trigger.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
+#include "bgworkers/replication/remote/site_branches.h"
+#include "pgcommon/ask.h"
 
 namespace pgquorum::replication::server {
 
@@ -46,6 +48,13 @@ void GuardTruncate(Relation relation) {
                     errdetail("Its changes are not captured at this site: it is being copied or "
                               "removed from the group, or its capture trigger is disabled."),
                     errhint("Wait until system.replicated_tables shows it as captured.")));
+  }
+  // A migration must send the table anew. Its file may stay the same, and its counters start again.
+  if (HasChangedSchema()) {
+    pg::AskAsSuperuser(
+        psprintf("UPDATE pgquorum_internal.ddl_table SET sent_parts = NULL"
+                 " WHERE relation OPERATOR(pg_catalog.=) '%u'",
+                 RulesOf(relation).root));
   }
   // The statement's own snapshot may be older than the lock; TRUNCATE takes all that is there.
   Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());

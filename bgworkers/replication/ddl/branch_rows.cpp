@@ -122,10 +122,22 @@ void ForgetAllEntries(Catalogue catalog, Oid table) {
 
 // ---- sending -----------------------------------------------------------------------------------
 
-enum class OwnChange : uint8_t { kNone, kDeleted, kInserted };
+enum class OwnChange : uint8_t { kNone, kDeleted, kInserted, kUnknown };
+
+bool HasNewFile(Relation leaf) {
+  return compat::FirstNewStorage(leaf) != InvalidSubTransactionId;
+}
+
+// COPY FREEZE hides the writer, and works only on a file that its transaction has made. In other
+// files, a frozen row may have this transaction's ID from before a wraparound.
+bool IsFrozenByOwnCopy(Relation leaf, HeapTupleHeader header) {
+  return (leaf->rd_createSubid != InvalidSubTransactionId || HasNewFile(leaf)) &&
+         HeapTupleHeaderXminFrozen(header) &&
+         TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(header));
+}
 
 // What this transaction has done to a row version from command `since` on.
-OwnChange ChangeOf(HeapTuple row, Buffer buffer, CommandId since) {
+OwnChange ChangeOf(Relation leaf, HeapTuple row, Buffer buffer, CommandId since) {
   LockBuffer(buffer, BUFFER_LOCK_SHARE);
   HeapTupleHeader header = row->t_data;
   OwnChange change = OwnChange::kNone;
@@ -135,6 +147,10 @@ OwnChange ChangeOf(HeapTuple row, Buffer buffer, CommandId since) {
     change = HeapTupleHeaderGetCmax(header) >= since ? OwnChange::kDeleted : change;
   } else if (TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(header))) {
     change = HeapTupleHeaderGetCmin(header) >= since ? OwnChange::kInserted : change;
+  } else if (IsFrozenByOwnCopy(leaf, header) && HeapTupleHeaderGetRawCommandId(header) >= since) {
+    // A frozen row has room for one command ID, which a delete that was rolled back overwrites.
+    change = TransactionIdIsValid(HeapTupleHeaderGetRawXmax(header)) ? OwnChange::kUnknown
+                                                                     : OwnChange::kInserted;
   }
   LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
   return change;
@@ -229,18 +245,20 @@ class RowSender {
   int rows_ = 0;
 };
 
-// False: rows without a key were deleted, which cannot be sent.
+// False: some change cannot be sent by itself, such as the deletion of a row without a key.
 bool SendChanges(Oid table, OwnChange kind, CommandId since) {
+  // The key of one partition does not say in which partition a row is.
+  Relation root = table_open(table, AccessShareLock);
+  const bool can_send = kind == OwnChange::kInserted || HasKey(root);
+  table_close(root, NoLock);
   bool complete = true;
   ForEachLeaf(table, [&](Relation leaf) {
     RowSender sender(table, leaf, kind);
-    bool can_send = kind == OwnChange::kInserted || HasKey(leaf);
     ForEachRow(leaf, SnapshotAny, [&](HeapTuple row, Buffer buffer) {
-      if (ChangeOf(row, buffer, since) == kind) {
-        complete = complete && can_send;
-        if (can_send) {
-          sender.Add(row);
-        }
+      const OwnChange change = ChangeOf(leaf, row, buffer, since);
+      complete = complete && change != OwnChange::kUnknown && (change != kind || can_send);
+      if (complete && change == kind) {
+        sender.Add(row);
       }
     });
     sender.Flush();
@@ -407,10 +425,16 @@ PGQUORUM_FUNCTION(pgquorum_next_command) {
 PGQUORUM_FUNCTION(pgquorum_has_new_files) {
   using namespace pgquorum::replication::server;
   bool found = false;
-  ForEachLeaf(PG_GETARG_OID(0), [&](Relation leaf) {
-    found = found || pgquorum::compat::FirstNewStorage(leaf) != InvalidSubTransactionId;
-  });
+  ForEachLeaf(PG_GETARG_OID(0), [&](Relation leaf) { found = found || HasNewFile(leaf); });
   PG_RETURN_BOOL(found);
+}
+
+// pgquorum_internal.is_new_table(target regclass): this transaction has created it.
+PGQUORUM_FUNCTION(pgquorum_is_new_table) {
+  Relation table = table_open(PG_GETARG_OID(0), AccessShareLock);
+  const bool is_new = table->rd_createSubid != InvalidSubTransactionId;
+  table_close(table, NoLock);
+  PG_RETURN_BOOL(is_new);
 }
 
 // pgquorum_internal.is_in_use(target regclass): by a running statement or a cursor of this session.

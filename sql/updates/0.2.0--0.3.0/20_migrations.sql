@@ -1,0 +1,2 @@
+-- The library does their work itself.
+DROP FUNCTION pgquorum_internal.note_truncate();
