@@ -4,12 +4,14 @@
 
 extern "C" {
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/pg_inherits.h"
-#include "executor/spi.h"
+#include "executor/executor.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
+#include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -20,6 +22,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/table_owner.h"
+#include "pgcommon/compat_executor.h"
 
 namespace pgquorum::replication::server {
 
@@ -73,17 +76,84 @@ void ForEachTarget(FunctionCallInfo fcinfo, F run) {
   }
 }
 
-// Leaves SPI connected, with the result.
-void ExecuteAsOwner(Relation target, const char* statement, bool returns_rows) {
-  if (SPI_connect() != SPI_OK_CONNECT) {
-    elog(ERROR, "SPI_connect failed");
+void ReturnText(FunctionCallInfo fcinfo, const char* text) {
+  auto* result = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
+  bool is_null = text == nullptr;
+  Datum value = is_null ? Datum{0} : CStringGetTextDatum(text);
+  tuplestore_putvalues(result->setResult, result->setDesc, &value, &is_null);
+}
+
+// Makes the first column of a query the result of a function.
+struct TextReceiver {
+  DestReceiver base;
+  FunctionCallInfo fcinfo;
+};
+
+bool ReceiveText(TupleTableSlot* row, DestReceiver* receiver) {
+  const char* text = nullptr;
+  if (row->tts_tupleDescriptor->natts > 0) {
+    bool is_null = false;
+    const Datum value = slot_getattr(row, 1, &is_null);
+    Oid function = InvalidOid;
+    bool is_varlena = false;
+    getTypeOutputInfo(TupleDescAttr(row->tts_tupleDescriptor, 0)->atttypid, &function, &is_varlena);
+    text = is_null ? nullptr : OidOutputFunctionCall(function, value);
   }
-  SavedUser saved = SwitchToOwner(target);
-  int result = SPI_execute(statement, false, 0);
+  ReturnText(reinterpret_cast<TextReceiver*>(receiver)->fcinfo, text);
+  return true;
+}
+
+RawStmt* ParseOneStatement(const char* statement) {
+  List* parsed = pg_parse_query(statement);
+  Node* node = list_length(parsed) == 1 ? linitial_node(RawStmt, parsed)->stmt : nullptr;
+  if (node == nullptr || !(IsA(node, UpdateStmt) || IsA(node, DeleteStmt) ||
+                           (IsA(node, SelectStmt) && GetCommandLogLevel(node) == LOGSTMT_ALL))) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("only a single SELECT, UPDATE or DELETE can run as a table's owner")));
+  }
+  return linitial_node(RawStmt, parsed);
+}
+
+// Returns the number of rows.
+uint64_t RunPlan(PlannedStmt* plan, const char* statement, DestReceiver* receiver) {
+  uint64_t rows = 0;
+  CommandCounterIncrement();
+  PushActiveSnapshot(GetTransactionSnapshot());
+  if (plan->commandType == CMD_UTILITY) {  // a rule's NOTIFY
+    ProcessUtility(plan, statement, false, PROCESS_UTILITY_QUERY, nullptr, nullptr, receiver,
+                   nullptr);
+  } else {
+    QueryDesc* query = CreateQueryDesc(plan, statement, GetActiveSnapshot(), InvalidSnapshot,
+                                       receiver, nullptr, nullptr, 0);
+    ExecutorStart(query, 0);
+    compat::RunToEnd(query);
+    rows = query->estate->es_processed;
+    ExecutorFinish(query);
+    ExecutorEnd(query);
+    FreeQueryDesc(query);
+  }
+  PopActiveSnapshot();
+  CommandCounterIncrement();
+  return rows;
+}
+
+// The owner's search path is for the owner's code alone. The statement's own names are resolved
+// before it is set, or a function or operator there that matches better would replace ours. SPI
+// cannot keep the two apart. Returns the number of rows.
+uint64_t ExecuteAsOwner(Relation target, const char* statement, DestReceiver* receiver) {
+  RawStmt* parsed = ParseOneStatement(statement);
+  SavedUser saved = SwitchToOwnerKeepingPath(target);
+  List* queries = pg_analyze_and_rewrite_fixedparams(parsed, statement, nullptr, 0, nullptr);
+  UseSearchPathOf(target);
+  uint64_t rows = 0;
+  ListCell* cell = nullptr;
+  foreach (cell, pg_plan_queries(queries, statement, CURSOR_OPT_PARALLEL_OK, nullptr)) {
+    auto* plan = lfirst_node(PlannedStmt, cell);
+    const uint64_t count = RunPlan(plan, statement, plan->canSetTag ? receiver : None_Receiver);
+    rows += plan->canSetTag ? count : 0;
+  }
   RestoreUser(saved);
-  if (result < 0 || (returns_rows && result != SPI_OK_SELECT)) {
-    elog(ERROR, "unexpected result of a statement: %s", SPI_result_code_string(result));
-  }
+  return rows;
 }
 
 // Only the planner runs as the owner, so the query may call pgquorum's internal functions.
@@ -91,7 +161,7 @@ const char* OpenCursor(Relation target, const char* statement) {
   Portal portal = CreateNewPortal();
   MemoryContext caller = MemoryContextSwitchTo(portal->portalContext);
   const char* source = pstrdup(statement);
-  RawStmt* parsed = linitial_node(RawStmt, pg_parse_query(source));
+  RawStmt* parsed = ParseOneStatement(source);
   SavedUser saved = SwitchToOwnerKeepingPath(target);
   Oid owner = InvalidOid;
   int context = 0;
@@ -109,13 +179,6 @@ const char* OpenCursor(Relation target, const char* statement) {
   return portal->name;
 }
 
-void ReturnText(FunctionCallInfo fcinfo, const char* text) {
-  auto* result = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
-  bool is_null = text == nullptr;
-  Datum value = is_null ? Datum{0} : CStringGetTextDatum(text);
-  tuplestore_putvalues(result->setResult, result->setDesc, &value, &is_null);
-}
-
 }  // namespace
 
 }  // namespace pgquorum::replication::server
@@ -123,12 +186,10 @@ void ReturnText(FunctionCallInfo fcinfo, const char* text) {
 PGQUORUM_FUNCTION(pgquorum_query_as_owner) {
   using namespace pgquorum::replication::server;
   InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
+  TextReceiver receiver = {*None_Receiver, fcinfo};
+  receiver.base.receiveSlot = ReceiveText;
   ForEachTarget(fcinfo, [&](Relation target, const char* statement) {
-    ExecuteAsOwner(target, statement, true);
-    for (uint64_t i = 0; i < SPI_processed; ++i) {
-      ReturnText(fcinfo, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1));
-    }
-    SPI_finish();
+    ExecuteAsOwner(target, statement, &receiver.base);
   });
   return Datum{0};
 }
@@ -138,9 +199,7 @@ PGQUORUM_FUNCTION(pgquorum_write_as_owner) {
   uint64_t rows = 0;
   ForEachTarget(fcinfo, [&](Relation target, const char* statement) {
     StopDeferringTriggers(target);
-    ExecuteAsOwner(target, statement, false);
-    rows += SPI_processed;
-    SPI_finish();
+    rows += ExecuteAsOwner(target, statement, None_Receiver);
   });
   PG_RETURN_INT64(static_cast<int64_t>(rows));
 }

@@ -1,5 +1,7 @@
 #include "extension/hooks/schema_change.h"
 
+#include <string_view>
+
 extern "C" {
 #include "access/htup_details.h"
 #include "access/xact.h"
@@ -10,6 +12,7 @@ extern "C" {
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "parser/parse_utilcmd.h"
+#include "parser/scanner.h"
 #include "utils/memutils.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -146,6 +149,24 @@ void RunConcurrently(const UtilityCall& call, Executor execute, Oid table) {
       psprintf("SELECT pgquorum_internal.finish_index_change(%s, %s)", arguments, remote));
 }
 
+// By the server's scanner: names, literals and comments may have the word too.
+const char* TextWithoutConcurrently(const UtilityCall& call) {
+  constexpr std::string_view kKeyword = "concurrently";
+  char* text = TextOf(call);
+  core_yy_extra_type extra;
+  core_yyscan_t scanner = scanner_init(text, &extra, &ScanKeywords, ScanKeywordTokens);
+  core_YYSTYPE value;
+  // Only keywords come before it.
+  for (YYLTYPE at = 0; core_yylex(&value, &at, scanner) != 0;) {
+    if (pg_strncasecmp(text + at, kKeyword.data(), kKeyword.size()) == 0) {
+      memset(text + at, ' ', kKeyword.size());
+      break;
+    }
+  }
+  scanner_finish(scanner);
+  return text;
+}
+
 // Called after the statement has run here.
 const char* RemoteText(const UtilityCall& call, ChangeKind kind) {
   Node* node = call.statement->utilityStmt;
@@ -162,8 +183,7 @@ const char* RemoteText(const UtilityCall& call, ChangeKind kind) {
   // A branch is a transaction, and cannot use temporary tables.
   if (IsConcurrent(node) ||
       (IsA(node, RefreshMatViewStmt) && castNode(RefreshMatViewStmt, node)->concurrent)) {
-    return pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.without_concurrently(%s)",
-                                       quote_literal_cstr(TextOf(call))));
+    return TextWithoutConcurrently(call);
   }
   return nullptr;
 }

@@ -73,7 +73,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.merging_columns(target regclass) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT coalesce(jsonb_agg(a.attnum ORDER BY a.attnum), '[]') FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-  WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped AND t.typnamespace::regnamespace::text = 'crdt'
+  WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped AND t.typnamespace = 'crdt'::regnamespace
 $$;
 
 -- As number 0: the files that hold its rows. With others, all rows have been written anew. As -1: columns of replicated types.

@@ -311,10 +311,11 @@ $$;
 
 -- Makes sequences continue at or above the given values. Returns where they continue here.
 CREATE FUNCTION pgquorum_internal.raise_sequences(floors jsonb) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN (SELECT jsonb_object_agg(s::text, pgquorum_internal.spread_sequence(s, (floors ->> s::text)::bigint))
-          FROM pgquorum_internal.changed_sequences() s);
+  RETURN (SELECT jsonb_object_agg(s::text, pgquorum_internal.spread_sequence(s, f.floor))
+          FROM pgquorum_internal.changed_sequences() s  -- the sites may quote a name differently
+               LEFT JOIN (SELECT to_regclass(key), max(value::bigint) FROM jsonb_each_text(floors) GROUP BY 1) f(sequence, floor) ON f.sequence = s);
 END
 $$;
 

@@ -300,10 +300,11 @@ BEGIN
   IF change ->> 'attached' IS NOT NULL THEN  -- its rows have been sent under its own name
     PERFORM pgquorum_internal.note_sent((change ->> 'table')::regclass);
   END IF;
-  FOR t IN SELECT key AS name, array_remove(array_agg(DISTINCT value ->> 'signature'), NULL) AS signatures,
+  -- Which names need quotes depends on a site's settings and major version.
+  FOR t IN SELECT coalesce(to_regclass(key)::text, key) AS name, array_remove(array_agg(DISTINCT value ->> 'signature'), NULL) AS signatures,
                   bool_or((value ->> 'created')::boolean) AND count(*) < cardinality(reports) AS is_missing,
                   bool_or((value ->> 'reset')::boolean) OR count(DISTINCT value ->> 'filled') > 1 AS may_differ
-           FROM unnest(reports) report, jsonb_each(report) GROUP BY key LOOP
+           FROM unnest(reports) report, jsonb_each(report) GROUP BY 1 LOOP
     IF cardinality(t.signatures) > 1 OR t.is_missing THEN
       RAISE EXCEPTION 'the statement would make table "%" differ between sites', t.name USING ERRCODE = '0A000',
         DETAIL = CASE WHEN t.is_missing THEN 'Some sites have a table of that name that is not replicated.'
@@ -339,7 +340,7 @@ $$;
 
 -- For a table that CREATE TABLE AS has made. Its query may use parameters, temporary tables or volatile functions.
 CREATE FUNCTION pgquorum_internal.create_table_statement(target regclass) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
   SELECT format('CREATE TABLE %s (%s) USING %I%s', target,
                 (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod),
                                           ' COLLATE ' || nullif(attcollation, t.typcollation)::regcollation), ', ' ORDER BY attnum)
@@ -348,10 +349,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
                  FROM pg_options_to_table(c.reloptions)))
   FROM pg_class c JOIN pg_am a ON a.oid = c.relam WHERE c.oid = target
 $$;
-
-CREATE FUNCTION pgquorum_internal.without_concurrently(statement text) RETURNS text
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT regexp_replace(statement, '\m(INDEX|VIEW)\s+CONCURRENTLY\M', '\1', 'gi') $$;
 
 -- Before an index is created or dropped concurrently here: fails unless all other sites can follow.
 CREATE FUNCTION pgquorum_internal.check_index_change(statement text, role text, search_path text, target oid) RETURNS void
@@ -392,5 +389,5 @@ REVOKE ALL ON FUNCTION pgquorum_internal.note_schema_change(), pgquorum_internal
   pgquorum_internal.place_in_history(pgquorum_internal.replication_group), pgquorum_internal.hide_password(boolean),
   pgquorum_internal.begin_schema_change(text, text, text, oid, text, oid[], oid[], boolean, oid[], oid),
   pgquorum_internal.end_schema_change(jsonb, text), pgquorum_internal.finish_schema_change(),
-  pgquorum_internal.create_table_statement(regclass), pgquorum_internal.without_concurrently(text),
+  pgquorum_internal.create_table_statement(regclass),
   pgquorum_internal.check_index_change(text, text, text, oid), pgquorum_internal.finish_index_change(text, text, text, oid, text) FROM PUBLIC;

@@ -59,14 +59,20 @@ $$;
 CREATE EVENT TRIGGER pgquorum_rewrites ON table_rewrite EXECUTE FUNCTION pgquorum_internal.watch_rewrites();
 ALTER EVENT TRIGGER pgquorum_rewrites ENABLE ALWAYS;
 
--- A guard is ours, as its name makes a table a replicated one; it fires last, and for what users write alone.
+-- A guard is ours, as its name makes a table a replicated one; it fires last, and for what users write alone. Any trigger with its
+-- prefix stays at one site, and is dropped with it.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  reserved name;
 BEGIN
-  IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_trigger'::regclass AND t.oid = c.objid
-             WHERE t.tgname = 'zz_pgquorum_guard' AND t.tgfoid <> 'pgquorum_internal.replication_guard()'::regprocedure) THEN
-    RAISE EXCEPTION 'trigger name "zz_pgquorum_guard" is reserved' USING ERRCODE = '42939',
-      HINT = 'system.add_replicated_table() makes this trigger.';
+  SELECT t.tgname INTO reserved
+  FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_trigger'::regclass AND t.oid = c.objid JOIN pg_proc f ON f.oid = t.tgfoid
+  WHERE t.tgname ~ '^zz_pgquorum_' AND f.pronamespace NOT IN ('pgquorum_internal'::regnamespace, 'crdt'::regnamespace)
+     OR t.tgname = 'zz_pgquorum_guard' AND t.tgfoid <> 'pgquorum_internal.replication_guard()'::regprocedure;
+  IF FOUND THEN
+    RAISE EXCEPTION 'trigger name "%" is reserved', reserved USING ERRCODE = '42939',
+      DETAIL = 'system.add_replicated_table() makes the triggers whose names begin with "zz_pgquorum_".', HINT = 'Choose another name.';
   END IF;
   IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_class'::regclass AND t.tgrelid = c.objid
              WHERE t.tgname ~ '^zz_pgquorum_' AND t.tgenabled IN ('A', 'R')) THEN

@@ -45,7 +45,7 @@ BEGIN
   ELSIF EXISTS (SELECT FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
                 JOIN pg_type b ON b.oid = pgquorum_internal.base_type(t.oid)
                 WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped AND b.oid <> t.oid
-                  AND b.typnamespace::regnamespace::text = 'crdt') THEN
+                  AND b.typnamespace = 'crdt'::regnamespace) THEN
     problem := 'It has a column of a domain over a replicated type; what a merge makes might not satisfy the domain.';
     advice := 'Use the type itself, and a CHECK of the table if need be.';
   ELSIF EXISTS (SELECT FROM unnest(pkey.indclass::oid[], pkey.indcollation::oid[]) AS k(class, coll)

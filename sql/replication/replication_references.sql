@@ -17,7 +17,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.reference_condition(target oid, columns smallint[], operators oid[], source oid, source_columns smallint[], r json)
 RETURNS text LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT CASE WHEN bool_or(r ->> s.attname IS NULL) THEN NULL
-              ELSE string_agg(pgquorum_internal.comparison(format('t.%I', a.attname), c.o, quote_literal(r ->> s.attname)), ' AND ') END
+              ELSE string_agg(pgquorum_internal.comparison(quote_ident(a.attname), c.o, quote_literal(r ->> s.attname)), ' AND ') END
   FROM unnest(columns, operators, source_columns) AS c(a, o, s)
        JOIN pg_attribute a ON a.attrelid = target AND a.attnum = c.a
        JOIN pg_attribute s ON s.attrelid = source AND s.attnum = c.s
@@ -34,13 +34,13 @@ BEGIN
   FOR c IN SELECT * FROM pg_constraint WHERE conrelid = ANY (parts) AND pgquorum_internal.is_enforced_foreign_key(pg_constraint) LOOP
     condition := pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.conrelid, c.conkey, r);
     CONTINUE WHEN condition IS NULL;
-    PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', format('t WHERE %s FOR KEY SHARE', condition));
+    PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', format('WHERE %s FOR KEY SHARE', condition));
     CONTINUE WHEN FOUND;
     -- A partition's own foreign key concerns only the rows in it.
     IF c.conrelid = child OR EXISTS (SELECT FROM pgquorum_internal.query_as_owner(c.conrelid, 'SELECT 1 FROM',
-         format('t WHERE %s LIMIT 1', pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.conrelid, c.conkey, r)))) THEN
+         format('WHERE %s LIMIT 1', pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.conrelid, c.conkey, r)))) THEN
       RAISE EXCEPTION 'a row of table "%" violates foreign key constraint "%" at this site', child::regclass, c.conname
-        USING ERRCODE = '23503', DETAIL = format('Table %s has no row with %s.', c.confrelid::regclass, replace(condition, 't.', ''));
+        USING ERRCODE = '23503', DETAIL = format('Table %s has no row with %s.', c.confrelid::regclass, condition);
     END IF;
   END LOOP;
 END
@@ -67,10 +67,10 @@ BEGIN
     there := pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.confrelid, c.confkey, orphans_of.r);
     CONTINUE WHEN here IS NULL;
     -- Most updates leave the values: the table that refers to them may have no index to look them up.
-    PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', 't WHERE ' || here);
+    PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM', 'WHERE ' || here);
     CONTINUE WHEN FOUND;
     RETURN QUERY
-      SELECT l.*, format('foreign key constraint "%s": table %s has no row with %s', c.conname, parent::regclass, replace(here, 't.', ''))
+      SELECT l.*, format('foreign key constraint "%s": table %s has no row with %s', c.conname, parent::regclass, here)
       FROM pgquorum_internal.locate_rows(c.conrelid, format('WHERE %s FOR UPDATE', there)) l;
   END LOOP;
 END
@@ -119,7 +119,7 @@ BEGIN
     FOR reference IN SELECT DISTINCT v FROM pgquorum_internal.query_as_owner(c.conrelid,
                        format('SELECT to_json(d.*) FROM (SELECT DISTINCT %s FROM', c.columns), format('t WHERE %s) d', c.full_reference)) v LOOP
       PERFORM FROM pgquorum_internal.query_as_owner(c.confrelid, 'SELECT 1 FROM',
-        't WHERE ' || pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.conrelid, c.conkey, reference));
+        'WHERE ' || pgquorum_internal.reference_condition(c.confrelid, c.confkey, c.conppeqop, c.conrelid, c.conkey, reference));
       CONTINUE WHEN FOUND;
       RETURN QUERY SELECT l.*, reason FROM pgquorum_internal.locate_rows(c.conrelid,
         'WHERE ' || pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.conrelid, c.conkey, reference)) l;
@@ -156,16 +156,17 @@ BEGIN
 END
 $$;
 
--- `arguments`: of its capture trigger.
+-- `arguments`: of its capture trigger, a list of literals. One of them may hold the name of a user's function.
 CREATE FUNCTION pgquorum_internal.check_constraint_rules(target regclass, arguments text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF arguments ~ 'key_updates' AND (SELECT relkind = 'p' FROM pg_class WHERE oid = target) THEN
+  IF arguments ~ '(^|, )''key_updates''' AND (SELECT relkind = 'p' FROM pg_class WHERE oid = target) THEN
     RAISE EXCEPTION 'keys of rows of partitioned table "%" cannot be changed', target USING ERRCODE = '0A000',
       HINT = 'Add it without key_updates.';
   END IF;
-  IF arguments ~ '=(error|skip)' AND (EXISTS (SELECT FROM pg_constraint, pgquorum_internal.parts_of(target) p WHERE contype = 'f' AND p IN (conrelid, confrelid))
-                                              OR EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisunique AND NOT indisprimary)) THEN
+  IF arguments ~ '(^|, )''[a-z]+=(error|skip)'''
+     AND (EXISTS (SELECT FROM pg_constraint, pgquorum_internal.parts_of(target) p WHERE contype = 'f' AND p IN (conrelid, confrelid))
+          OR EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisunique AND NOT indisprimary)) THEN
     RAISE EXCEPTION 'table "%" cannot be replicated in this way', target USING ERRCODE = '0A000',
       DETAIL = 'Strategies error and skip leave sites different: unique keys beside the primary key and foreign keys could not be kept alike.',
       HINT = 'Drop the constraint, or choose another strategy.';

@@ -16,7 +16,10 @@ $$;
 -- The row with that key, given as an object of its columns' values.
 CREATE FUNCTION pgquorum_internal.key_condition(target regclass, key jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT string_agg(format('%I = %L', k.name, key ->> k.name), ' AND ') FROM pgquorum_internal.key_columns(target) k
+  SELECT string_agg(pgquorum_internal.comparison(quote_ident(k.name), p.amopopr, quote_nullable(key ->> k.name)), ' AND ')
+  FROM pgquorum_internal.key_columns(target) k JOIN pg_index i ON i.indrelid = target AND i.indisprimary
+       JOIN pg_opclass c ON c.oid = i.indclass[k.n - 1]
+       JOIN pg_amop p ON (p.amopfamily, p.amoplefttype, p.amoprighttype) = (c.opcfamily, c.opcintype, c.opcintype) AND p.amopstrategy = 3 -- equal
 $$;
 
 CREATE FUNCTION pgquorum_internal.write_row_again(group_name text, schema_name text, table_name text, key jsonb, asker integer)

@@ -125,15 +125,17 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
     ELSE 'hashtextextended(%1$I::text COLLATE "C", %2$s)' END || ', hashint4extended(-%2$s, 0))', name, seed)
 $$;
 
--- Hashes of rows are added up, so those of the columns are mixed once more: two rows that trade a value must show.
+-- Hashes of rows are added up, so those of the columns are mixed once more: two rows that trade a value must show. All names are
+-- quoted, as another site's major version may have more keywords.
 CREATE FUNCTION pgquorum_internal.verified_table(relation regclass) RETURNS pgquorum_internal.verified_table
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
   SELECT n.nspname || '.' || c.name, k.list, k.texts, h.expression
   FROM (SELECT quote_ident(relname) AS name, relnamespace FROM pg_class WHERE oid = relation) c
        JOIN (SELECT oid, quote_ident(nspname) AS nspname FROM pg_namespace) n ON n.oid = c.relnamespace,
-       LATERAL (SELECT string_agg(quote_ident(kc.name) || CASE t.typname WHEN 'citext' THEN '::text' ELSE '' END, ', ' ORDER BY kc.n) AS list,
+       LATERAL (SELECT string_agg(quote_ident(kc.name) || CASE WHEN t.typnamespace = 'pg_catalog'::regnamespace OR t.typtype = 'e'
+                                                               THEN '' ELSE '::text' END, ', ' ORDER BY kc.n) AS list,
                        format('ARRAY[%s]', string_agg(quote_ident(kc.name) || '::text', ', ' ORDER BY kc.n)) AS texts
-                -- citext is compared as text without its operators on the search path, so it must be sorted so too.
+                -- The operators of a type such as citext are not on the search path, so it is compared and sorted as text.
                 FROM pgquorum_internal.key_columns(relation) kc JOIN pg_attribute ON attrelid = relation AND attname = kc.name
                      JOIN pg_type t ON t.oid = pgquorum_internal.base_type(atttypid)) k,
        LATERAL (SELECT format('hashint4extended(0, %s)', coalesce(string_agg(a.hash, ' # '), '0')) AS expression

@@ -51,7 +51,7 @@ CREATE FUNCTION pgquorum_internal.has_merging_columns(relation regclass) RETURNS
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT EXISTS (SELECT FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
                  WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
-                   AND t.typnamespace::regnamespace::text = 'crdt')
+                   AND t.typnamespace = 'crdt'::regnamespace)
 $$;
 
 -- How the conflicts of a table are decided. Without a strategy: as the group says.
@@ -210,10 +210,7 @@ DECLARE
   shown boolean;
   condition text := (SELECT string_agg(format('%I = %L', k, choose_row_version.key ->> k), ' AND ')
                      FROM jsonb_object_keys(choose_row_version.key) k);
-  columns text := (SELECT string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum)
-                   FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-                   WHERE a.attrelid = table_name AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
-                     AND t.typnamespace::regnamespace::text <> 'crdt');
+  columns text;
 BEGIN
   SELECT * INTO v FROM system.row_versions(table_name) r
   WHERE r.key = choose_row_version.key AND r.site_id = choose_row_version.site_id;
@@ -227,12 +224,14 @@ BEGIN
   END IF;
   -- What merges stays as it is; its json is no state.
   chosen := v.row_value::jsonb - ARRAY(SELECT a.attname::text FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-                                       WHERE a.attrelid = table_name AND t.typnamespace::regnamespace::text = 'crdt');
+                                       WHERE a.attrelid = table_name AND t.typnamespace = 'crdt'::regnamespace);
   EXECUTE format('SELECT EXISTS (SELECT FROM %s WHERE %s)', table_name, condition) INTO shown;
+  -- Columns that only defaults may be assigned to stay; there is always one that can be: a key stays the same by it.
+  SELECT string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum) INTO columns
+  FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
+  WHERE a.attrelid = table_name AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
+    AND t.typnamespace <> 'crdt'::regnamespace AND NOT (shown AND a.attidentity = 'a');
   IF shown THEN
-    -- Columns that only defaults may be assigned to stay; there is always one that can be: a key stays the same by it.
-    columns := (SELECT string_agg(c, ', ') FROM unnest(string_to_array(columns, ', ')) c
-                WHERE NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = table_name AND quote_ident(attname) = c AND attidentity = 'a'));
     EXECUTE format('UPDATE %1$s SET (%2$s) = (SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, $1)) WHERE %3$s',
                    table_name, columns, condition) USING chosen;
   ELSE

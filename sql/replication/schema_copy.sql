@@ -124,7 +124,8 @@ BEGIN
     ELSIF statement ~ '^(ALTER SCHEMA|COMMENT ON) ' THEN
       EXECUTE statement;
     ELSE
-      IF NOT has_foreign_keys AND statement ~ '^ALTER TABLE .* FOREIGN KEY ' THEN  -- these come after all tables
+      -- These come after all tables.
+      IF NOT has_foreign_keys AND statement ~ format('^ALTER TABLE (ONLY )?%1$s\.%1$s\s+ADD CONSTRAINT %1$s FOREIGN KEY ', name) THEN
         has_foreign_keys := true;
         loans := loans || ARRAY(SELECT pgquorum_internal.lend_privileges(true));
       END IF;

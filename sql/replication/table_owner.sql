@@ -1,6 +1,9 @@
 -- Statements on users' tables run as the table's owner, in a security-restricted operation: even planning one can call the
 -- owner's functions. A statement is given as the text before and after the table's name. If partitions have other owners, it
 -- runs once for each partition, so callers must be able to combine several results.
+--
+-- The statement's functions, operators and types are resolved on the caller's search path, pg_catalog. Only the owner's code that
+-- it reaches gets the owner's path.
 
 CREATE FUNCTION pgquorum_internal.query_as_owner(target regclass, head text, tail text) RETURNS SETOF text
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_query_as_owner';

@@ -1,2 +1,2 @@
 -- The library does their work itself.
-DROP FUNCTION pgquorum_internal.note_truncate();
+DROP FUNCTION pgquorum_internal.note_truncate(), pgquorum_internal.without_concurrently(text);
