@@ -1,10 +1,12 @@
 #!/usr/bin/python3
-"""The steps of docs/upgrading.md on a cluster that the last release wrote, while clients write."""
+"""The steps of docs/upgrading.md on a cluster that a release wrote, while clients write."""
 import time
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
 from pgquorum_tap.cluster import NOT_YET, pgquorum
-from pgquorum_tap.upgrade import RELEASE, UpgradableCluster, copy_installation, install_over, release_installation
+from pgquorum_tap.runbook import Runbook
+from pgquorum_tap.upgrade import (DEFAULT_VERSION, EXTENSION_VERSION, RELEASE, UpgradableCluster, copy_installation, install_over,
+                                  release_installation)
 
 HISTORY = "SELECT epoch, kind, outcome, old_primary, new_primary FROM system.failover_history ORDER BY epoch"
 SETTING = "SELECT value FROM system.cluster_settings WHERE name = 'pgquorum.rewind_attempts'"
@@ -33,11 +35,7 @@ def prefer(cluster, favorite):
 
 
 def upgrade_node(cluster, load, node):
-    pgquorum("cluster", "drain", node, "--url", cluster.url("any"))
-    cluster.upgrade(node)
-    cluster.await_healthy()
-    pgquorum("cluster", "drain", node, "--end", "--url", cluster.url("any"))
-    assert not cluster.runs_release(node)
+    cluster.upgrade_in_service(node)
     await_writes(load)
 
 
@@ -119,4 +117,21 @@ def install_then_rolling_restart(test):
     assert (cluster.value(SETTING), dict(cluster.sql(PRIORITIES))) == ("7", priorities)
 
 
-main(node_by_node_with_failovers_between_versions, a_crashed_primary_comes_back_upgraded, install_then_rolling_restart)
+def the_runbook_as_written(test):
+    installation = copy_installation(release_installation(), test.directory())
+    cluster = test.cluster(UpgradableCluster, release=installation)
+    with WriteLoad(cluster) as load, Runbook("runbooks/rolling-upgrade.md", cluster) as book:
+        book.look("Before you start", "node3")
+        install_over(installation)
+        for section, left in (("The standbys", ["node1"]), ("The primary", [])):
+            book.run(section, "node3")
+            await_writes(load)
+            assert [node for node in cluster.nodes if cluster.runs_release(node)] == left
+        book.run("Finish", "node2")
+        await_writes(load)
+    Checker(cluster, load).check()
+    assert cluster.value(EXTENSION_VERSION) == cluster.value(DEFAULT_VERSION) != RELEASE
+
+
+main(node_by_node_with_failovers_between_versions, a_crashed_primary_comes_back_upgraded, install_then_rolling_restart,
+     the_runbook_as_written)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Two sites that the last release wrote, with CRDT columns and unsent changes, are upgraded one at a time under writes."""
+"""Two sites that a release wrote, with CRDT columns and unsent changes, are upgraded one at a time under writes."""
 import time
 
 from pgquorum_tap import WriteLoad, main, wait_for

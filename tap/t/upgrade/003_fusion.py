@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The last release crashes with redo to replay in its fusion tables, and the new version recovers them."""
+"""A release crashes with redo to replay in its fusion tables, and the new version recovers them."""
 import time
 
 from pgquorum_tap import Checker, WriteLoad, main

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""WAL archiving while a cluster runs both versions, and afterwards."""
+"""WAL archiving while a cluster of release 0.1.0 is upgraded, and afterwards."""
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.archive import Archive, await_progress, write_segment
 from pgquorum_tap.cluster import pgquorum

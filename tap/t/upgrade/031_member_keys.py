@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A cluster of the last release records its members' keys once all are upgraded, and can then use its own certificates."""
+"""A cluster of release 0.1.0 records its members' keys once all are upgraded, and can then use its own certificates."""
 import shutil
 
 from pgquorum_tap import main, pki, wait_for

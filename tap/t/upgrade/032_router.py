@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A cluster of the last release gets routers by the steps of docs/router.md."""
+"""A cluster of release 0.1.0 gets routers by the steps of docs/router.md."""
 import pathlib
 import re
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A cluster of the last release gets backups, and what that release wrote is restored."""
+"""A cluster of release 0.1.0 gets backups, and what that release wrote is restored."""
 from pgquorum_tap import main
 from pgquorum_tap.backup import own, query_copy
 from pgquorum_tap.cluster import pgquorum

@@ -1,0 +1,89 @@
+#!/usr/bin/python3
+"""A coordinator and its shard groups are upgraded one by one, under transfers between the groups and with chunks on the move."""
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.sharding import Bank, Session
+from pgquorum_tap.upgrade import UpgradableCluster, UpgradableSharded
+
+WAITING = "SELECT bool_or(status = 'moving' AND progress = 99) FROM system.rebalancing_status"
+JOINED = """SET distributed_query_threshold = 0;
+            SELECT count(*), sum(rate) FROM accounts JOIN rates USING (id) WHERE id::text <> ''"""
+
+
+def begin_move(cluster):
+    """Of chunk 0 to the other group, which it returns."""
+    target = cluster.value("""SELECT min(other.shard_group) FROM system.chunks own, system.chunks other
+                              WHERE own.chunk_id = 0 AND other.shard_group <> own.shard_group""")
+    cluster.sql("SELECT system.move_chunk(0, %s, 'aggressive')", (target,))
+    return target
+
+
+def finish_move(bank, target):
+    bank.cluster.await_moves()
+    assert bank.cluster.sql("SELECT DISTINCT shard_group FROM system.chunks WHERE chunk_id = 0") == [(target,)]
+    assert bank.cluster.sql(JOINED) == [(200, 400)]
+    bank.await_transfers()
+
+
+def upgrade_during_a_move(bank, server):
+    """A reader keeps the move from its last step. A coordinator is killed, so that the reader does not end first."""
+    cluster = bank.cluster
+    reader = Session(cluster)
+    reader("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM accounts LIMIT 1")
+    target = begin_move(cluster)
+    cluster.await_true(WAITING)
+    bank.await_transfers()
+    if server is cluster:
+        cluster.kill("node1")
+        cluster.install("node1")
+        cluster.start("node1")
+    else:
+        server.upgrade("node1")
+    server.await_healthy()
+    assert not server.runs_release("node1")
+    reader.connection.close()
+    cluster.await_available()
+    finish_move(bank, target)
+
+
+def upgrade_in_order(test, *names):
+    cluster = test.cluster(UpgradableSharded)
+    servers = [cluster.groups.get(name, cluster) for name in names]
+    bank = Bank(cluster)
+    cluster.sql("CREATE TABLE rates AS SELECT generate_series(1, 200) id, 2 rate; SELECT system.create_reference_table('rates')")
+    with bank.running(writers=1):
+        for server in servers:
+            upgrade_during_a_move(bank, server)
+        for name, server in zip(names, servers):
+            server.update_extension()
+            cluster.sql(f"ALTER TABLE rates ADD after_{name} integer")
+            finish_move(bank, begin_move(cluster))
+    bank.check()
+    cluster.await_no_branches()
+
+
+def the_groups_first(test):
+    upgrade_in_order(test, "shard1", "shard2", "coordinator")
+
+
+def the_coordinator_first(test):
+    upgrade_in_order(test, "coordinator", "shard2", "shard1")
+
+
+def a_query_is_split_over_standbys_of_the_other_version(test):
+    cluster = test.cluster(UpgradableCluster, settings={"min_parallel_table_scan_size": 0})
+    cluster.sql("CREATE TABLE events AS SELECT generate_series(1, 20000) id; ANALYZE events")
+    query = "SELECT /*+ PARALLEL(3) */ count(*), sum(id) FROM events"
+
+    def expect_split():
+        cluster.await_caught_up()
+        wait_for(lambda: [scan.get("Standbys") for scan in Session(cluster).scans(query)] == [2], "both standbys take part")
+        assert cluster.sql(query) == [(20000, 200010000)]
+    cluster.upgrade_in_service("node2")
+    expect_split()
+    cluster.sql("SELECT system.failover('node2')", node="node2")
+    assert cluster.await_primary(other_than="node1") == "node2"
+    cluster.await_healthy()
+    expect_split()
+
+
+main(the_groups_first, the_coordinator_first, a_query_is_split_over_standbys_of_the_other_version)
