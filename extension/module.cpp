@@ -90,6 +90,7 @@ void _PG_init(void) {
   if (member) {
     hooks::InstallNameGuard();
     hooks::InstallDecodingGate();
+    hooks::InstallSubscriberGate();
     hooks::stream_compression::InstallReceiver();
   }
   if (member && fusion::server::Configured()) {

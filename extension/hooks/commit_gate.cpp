@@ -6,6 +6,9 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "replication/logicalworker.h"
+#include "replication/origin.h"
 #include "replication/syncrep.h"
 #include "storage/latch.h"
 #include "tcop/dest.h"
@@ -15,6 +18,7 @@ extern "C" {
 }
 
 #include <csignal>
+#include <string_view>
 
 #include "extension/router/pooled_session.h"
 #include "pgcommon/compat.h"
@@ -105,6 +109,18 @@ void SetSynchronousCommit(int level) {
   assign_synchronous_commit(level, nullptr);
 }
 
+// A session with a replication origin applies another server's changes, and confirms to it what is
+// flushed here. Subscriptions (subscriber_gate.cpp) and our own workers confirm only what a quorum
+// has; of any other consumer that is not known.
+bool ConfirmsLocalFlush() {
+  if (replorigin_session_origin == InvalidRepOriginId ||
+      replorigin_session_origin == DoNotReplicateId || IsLogicalWorker()) {
+    return false;
+  }
+  return MyBgworkerEntry == nullptr ||
+         !std::string_view(MyBgworkerEntry->bgw_library_name).starts_with("pgquorum");
+}
+
 // Below "on" an answer is not backed by what the rule counts: a standby's disk.
 void RaiseSynchronousCommit(shared::Root& root, bool needs_quorum) {
   g_commit.raised = false;
@@ -112,7 +128,7 @@ void RaiseSynchronousCommit(shared::Root& root, bool needs_quorum) {
   if (synchronous_commit >= SYNCHRONOUS_COMMIT_REMOTE_FLUSH) {
     return;
   }
-  if (!needs_quorum && IsAdministrator()) {
+  if (!needs_quorum && !ConfirmsLocalFlush() && IsAdministrator()) {
     root.counters.synchronous_commit_lowered.fetch_add(1, std::memory_order_relaxed);
     return;
   }

@@ -19,12 +19,13 @@ void InstallErrorContext();    // emit_log_hook
 void InstallQueryPlanner(bool fusion_tables);  // planner_hook
 void InstallObjectAccess(bool fusion_tables);  // object_access_hook
 
-void InstallDecodingGate();  // the decoders of RmgrTable; members only
-void InstallListGuard();     // check hook of synchronous_standby_names; members only
-void InstallNameGuard();     // check hook of application_name; members only
-void InstallAccessMode();    // check hook of transaction_read_only; members with fusion storage
-void InstallStartGuard();    // check hook of wal_consistency_checking; in every mode of the server
-void InstallRedoStart();     // rm_startup of RmgrTable; in every mode of the server
+void InstallDecodingGate();    // the decoders of RmgrTable; members only
+void InstallSubscriberGate();  // the functions of libpqwalreceiver; members only
+void InstallListGuard();       // check hook of synchronous_standby_names; members only
+void InstallNameGuard();       // check hook of application_name; members only
+void InstallAccessMode();      // check hook of transaction_read_only; members with fusion storage
+void InstallStartGuard();  // check hook of wal_consistency_checking; in every mode of the server
+void InstallRedoStart();   // rm_startup of RmgrTable; in every mode of the server
 // Check hooks of the parameters that failover depends on; members only. After InstallListGuard(),
 // which is to judge the replaced value, and before the configuration is read again.
 void InstallSettingOverrides();
