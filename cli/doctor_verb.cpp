@@ -11,6 +11,7 @@
 #include "cli/files.h"
 #include "cli/nodes.h"
 #include "cli/verb.h"
+#include "cluster/fencing/agent_command.h"
 #include "cluster/identity/identity.h"
 #include "transport/pki.h"
 
@@ -67,6 +68,10 @@ constexpr char kFencingProblems[] =
 constexpr char kMissingAgents[] =
     "SELECT format('%s has no fence agent', node_id) FROM system.fence_agents "
     "JOIN system.cluster_members USING (node_id) WHERE data_voter AND command IS NULL";
+
+constexpr char kAgents[] =
+    "SELECT node_id, command, pg_catalog.cardinality(options || secret_options) > 0 "
+    "FROM system.fence_agents WHERE command IS NOT NULL";
 
 constexpr char kArchiveProblem[] =
     "SELECT coalesce((SELECT CASE WHEN status = 'archiving' THEN '' "
@@ -151,9 +156,22 @@ Result<doctor::Names> AskFencingProblems(Connection& connection, const doctor::F
   const bool by_power = facts.cluster_settings.ok() &&
                         doctor::SettingOf(facts.cluster_settings.value(),
                                           "pgquorum.fencing_method") == "power_management";
-  return AskNames(connection, by_power
-                                  ? std::string(kFencingProblems) + " UNION ALL " + kMissingAgents
-                                  : kFencingProblems);
+  if (!by_power) {
+    return AskNames(connection, kFencingProblems);
+  }
+  Result<doctor::Names> problems =
+      AskNames(connection, std::string(kFencingProblems) + " UNION ALL " + kMissingAgents);
+  const Result<Rows> agents = problems.ok() ? AskMember(connection, kAgents) : problems.status();
+  if (!agents.ok()) {
+    return agents.status();
+  }
+  for (const auto& row : agents.value().values) {
+    if (!fencing::CommandWithAction(row[1].value_or(""), row[2] == "t").ok()) {
+      problems.value().push_back("the fence agent of " + row[0].value_or("") +
+                                 " has a command that is refused, and must be set again");
+    }
+  }
+  return problems;
 }
 
 Result<doctor::Names> AskRegionProblems(Connection& connection) {

@@ -13,8 +13,13 @@ FenceAgentCall::FenceAgentCall(const failover::ClusterState& cluster, failover::
     return;
   }
   agent_ = *agent;
+  const Result<std::string> script = CommandToRun(agent_);
+  if (!script.ok()) {
+    result_ = {-1, "not run: " + script.status().message() + "; see system.check_fence_agent()"};
+    return;
+  }
   const std::string name = cluster.NameOf(node);
-  ChildCommand command = ChildCommand::Shell(agent_.command, {ToString(action), name});
+  ChildCommand command = ChildCommand::Shell(script.value(), {ToString(action), name});
   command.input = AgentInput(agent_, action, name);
   // Debian installs the agents in /usr/sbin, which a server's own PATH seldom has.
   command.environment["PATH"] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

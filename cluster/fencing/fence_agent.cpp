@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/fencing/agent_command.h"
 
 #include "base/pure.h"
 
@@ -70,14 +71,15 @@ Result<std::vector<std::string>> ParseOptions(std::string_view literal, const st
         .WithDetail("A name has letters, digits, hyphens and underscores; a value is one line.")
         .WithHint("Write, for example, ARRAY['ip=10.0.0.11', 'username=admin'].");
   }
-  for (const std::string& option : *options) {
-    const std::string name(OptionName(option));
-    if (std::ranges::find(kReservedNames, name) != kReservedNames.end()) {
-      return Status::Error("22023", "option \"" + name + "\" is set by pgquorum")
-          .WithHint("Leave it out.");
-    }
-  }
   return *options;
+}
+
+// The agents that are written in C ignore the case.
+bool IsReserved(std::string name) {
+  for (char& c : name) {
+    c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  }
+  return std::ranges::find(kReservedNames, name) != kReservedNames.end();
 }
 
 }  // namespace
@@ -85,6 +87,18 @@ Result<std::vector<std::string>> ParseOptions(std::string_view literal, const st
 const char* ToString(AgentAction action) {
   constexpr std::array kNames = {"off", "on", "status"};
   return kNames.at(static_cast<std::size_t>(action));
+}
+
+Result<std::string> CommandToRun(const FenceAgent& agent) {
+  for (const std::vector<std::string>* list : {&agent.options, &agent.secrets}) {
+    for (const std::string& option : *list) {
+      if (const std::string name(OptionName(option)); IsReserved(name)) {
+        return Status::Error("22023", "option \"" + name + "\" is set by pgquorum")
+            .WithHint("Leave it out.");
+      }
+    }
+  }
+  return CommandWithAction(agent.command, !agent.options.empty() || !agent.secrets.empty());
 }
 
 Result<FenceAgent> MakeAgent(std::string_view command, std::string_view options,
@@ -105,6 +119,14 @@ Result<FenceAgent> MakeAgent(std::string_view command, std::string_view options,
     }
   }
   FenceAgent agent{std::string(command), shown.value(), hidden.value()};
+  if (command.size() <= kMaxAgentBytes) {
+    // Stored with the action, for a member of release 0.2.0 runs the command as it is.
+    const Result<std::string> runnable = CommandToRun(agent);
+    if (!runnable.ok()) {
+      return runnable.status();
+    }
+    agent.command = runnable.value();
+  }
   if (Encode(agent).size() > kMaxAgentBytes) {
     return Status::Error("54000", "the fence agent's command and options are too long")
         .WithDetail("Together they may take " + std::to_string(kMaxAgentBytes) + " bytes.")

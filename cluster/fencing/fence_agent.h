@@ -40,6 +40,9 @@ struct AgentResult {
 Result<FenceAgent> MakeAgent(std::string_view command, std::string_view options,
                              std::string_view secrets);
 
+// The command as it may be run (agent_command.h), or why it may not: release 0.2.0 stored any.
+Result<std::string> CommandToRun(const FenceAgent& agent);
+
 std::string Encode(const FenceAgent& agent);
 std::optional<FenceAgent> DecodeAgent(std::string_view bytes);
 std::optional<FenceAgent> FindAgent(const failover::ClusterState& cluster, failover::NodeId node);

@@ -71,8 +71,12 @@ Result<CommandPlan> CheckFenceAgent(const FunctionCall& call, const NodeState& s
     return member.status();
   }
   const failover::NodeId node = member.value()->id;
-  if (!fencing::FindAgent(state.cluster, node)) {
+  const std::optional<fencing::FenceAgent> agent = fencing::FindAgent(state.cluster, node);
+  if (!agent) {
     return NoFenceAgent(*member.value());
+  }
+  if (const Result<std::string> command = CommandToRun(*agent); !command.ok()) {
+    return command.status();
   }
   CommandPlan plan;
   plan.completion =

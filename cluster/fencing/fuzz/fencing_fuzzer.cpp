@@ -27,6 +27,12 @@ void CheckOptions(const std::string& literal) {
   WithoutSecrets(agent, input);
 }
 
+void CheckCommand(const std::string& command) {
+  if (const Result<FenceAgent> made = MakeAgent(command, "{}", "{}"); made.ok()) {
+    PGQUORUM_CHECK(CommandToRun(made.value()).value() == made.value().command);
+  }
+}
+
 void CheckRecords(const std::string& bytes) {
   if (const auto agent = DecodeAgent(bytes)) {
     PGQUORUM_CHECK(bytes.starts_with(Encode(*agent)));
@@ -50,6 +56,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
        {input, "{a=" + input + "}", TextArrayLiteral({"a=" + input})}) {
     pgquorum::fencing::CheckOptions(literal);
   }
+  pgquorum::fencing::CheckCommand(input);
+  pgquorum::fencing::CheckCommand("fence_x " + input);
   pgquorum::fencing::CheckRecords("\1" + input);
   return 0;
 }

@@ -29,6 +29,16 @@ case "$action $(cat behaviour)" in
 esac
 """
 
+# The same switch, called as the programs of fence-agents are: with any argument it reads no input, and reboots by default.
+AGENT_WITH_ARGUMENTS = """#!/bin/sh
+[ $# -gt 0 ] || exec "$(dirname "$0")/agent"
+action=reboot
+while getopts o:n:v option; do
+  case $option in o) action=$OPTARG ;; n) node=$OPTARG ;; esac
+done
+printf 'action=%s\\nnodename=%s\\n' "$action" "$node" | "$(dirname "$0")/agent"
+"""
+
 
 def configure(cluster, node=None, **settings):
     for name, value in settings.items():
@@ -66,8 +76,9 @@ class PowerSwitch:
         self.directory = test.directory()
         shutil.chown(self.directory, cluster.account)
         agent = self.directory / "agent"
-        agent.write_text(AGENT)
-        agent.chmod(0o755)
+        for path, text in ((agent, AGENT), (self.directory / "fence_mock", AGENT_WITH_ARGUMENTS)):
+            path.write_text(text)
+            path.chmod(0o755)
         self.behave("works")
         for node in cluster.members():
             cluster.sql("SELECT system.set_fence_agent(%s, %s, %s, secret => %s)",

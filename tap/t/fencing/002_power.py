@@ -52,6 +52,27 @@ def a_failed_fence_is_an_error_and_shows_no_secret(test, cluster):
     cluster.await_healthy()
 
 
+def an_agent_with_arguments_does_only_what_is_asked(test, cluster):
+    switch = PowerSwitch(test, cluster)
+    node = cluster.standbys()[0]
+    agent = switch.directory / "fence_mock"
+    set_agent = f"SELECT system.set_fence_agent('{node}', %s)"
+    for command in (f"{agent} -n {node} -o off", f'{agent} "$1" "$2"', f"{agent} </dev/null", f"{switch.directory}/agent off"):
+        assert "HINT" in refused(cluster, set_agent % f"'{command}'", "22023", "another action")
+    refused(cluster, set_agent % f"'{agent} -v', ARRAY['plug={node}']", "22023", 'ignores "options"')
+
+    cluster.sql(set_agent, (f"{agent} -n {node}",))
+    stored = cluster.value("SELECT command FROM system.fence_agents WHERE node_id = %s", (node,))
+    assert stored == f'{agent} -o "$1" -n {node}'
+    assert cluster.value("SET ROLE pgquorum_admin; SELECT system.check_fence_agent(%s)", (node,)) == "on"
+    assert switch.calls(node) == ["status"]
+    switch.cut(node)
+    cluster.sql("SET ROLE pgquorum_admin; SELECT system.fence_node(%s)", (node,))
+    cluster.sql("SET ROLE pgquorum_admin; SELECT system.unfence_node(%s)", (node,))
+    assert set(switch.calls(node)) == {"status", "off", "on"}, switch.calls(node)
+    bring_back(cluster, node)
+
+
 def a_failover_waits_for_the_power_across_a_change_of_leader(test, cluster):
     switch = PowerSwitch(test, cluster)
     configure(cluster, fencing_delay=0, fencing_attempts=1)
@@ -106,6 +127,7 @@ def a_switchover_and_manual_mode_cut_no_power(test, cluster):
     assert not any(switch.calls(node) for node in cluster.members())
 
 
-main(a_failed_fence_is_an_error_and_shows_no_secret, a_failover_waits_for_the_power_across_a_change_of_leader,
+main(a_failed_fence_is_an_error_and_shows_no_secret, an_agent_with_arguments_does_only_what_is_asked,
+     a_failover_waits_for_the_power_across_a_change_of_leader,
      a_failed_fence_holds_the_failover_until_it_is_confirmed, a_switchover_and_manual_mode_cut_no_power,
      shared=three_nodes)

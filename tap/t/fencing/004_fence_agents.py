@@ -29,4 +29,19 @@ def fence_dummy_powers_the_old_primary_off_and_on(test):
     refused(cluster, f"SELECT system.check_fence_agent('{old}')", "42704")
 
 
-main(fence_dummy_powers_the_old_primary_off_and_on)
+def a_check_with_arguments_cuts_no_power(test):
+    cluster = test.cluster(nodes=1)
+    directory = test.directory()
+    shutil.chown(directory, cluster.account)
+    power = directory / "power"
+    power.write_text("on")
+    shutil.chown(power, cluster.account)
+    written = power.stat().st_mtime_ns
+    for command in (f"fence_dummy --status-file={power}", f"timeout 50 /usr/sbin/fence_dummy --status-file {power} 2>&1",
+                    f'fence_dummy --status-file={power} --action="$1"'):
+        cluster.sql("SELECT system.set_fence_agent('node1', %s)", (command,))
+        assert cluster.value("SELECT system.check_fence_agent('node1')") == "on"
+        assert power.stat().st_mtime_ns == written, command
+
+
+main(fence_dummy_powers_the_old_primary_off_and_on, a_check_with_arguments_cuts_no_power)
