@@ -8,19 +8,17 @@ extern "C" {
 #include <filesystem>
 
 #include "bgworkers/consensus/backup_process.h"
+#include "bgworkers/consensus/member_conninfo.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 
 namespace pgquorum::consensus {
 namespace {
 
-std::string OwnServerConninfo(TaskHost& host) {
-  Upstream own;
+std::string OwnServerConninfo(const NodeState& state, TaskHost& host) {
+  Upstream own = MemberLogin(state.cluster, state.self, "pgquorum backup");
   own.host = host.node_identity().listen.host;
   own.port = host.node_identity().listen.port;
-  own.application_name = "pgquorum backup";
-  own.tls = SettingInForce("pgquorum.tls") != "off";
-  own.pki_directory = host.state_directory() + "/" + identity::kPkiDirectory;
   own.connect_timeout_s = 10;
   own.tcp_user_timeout_ms = 0;
   return BuildPrimaryConninfo(own);
@@ -39,7 +37,7 @@ backup::WorkOrder NewWorkOrder(backup::WorkOrder::Action action,
   order.state_directory = host.state_directory();
   order.scratch_directory = SettingInForce("pgquorum.backup_scratch_directory");
   order.fusion = !SettingInForce("pgquorum.fusion_storage").empty();
-  order.conninfo = OwnServerConninfo(host);
+  order.conninfo = OwnServerConninfo(state, host);
   order.segment_size = static_cast<uint64_t>(wal_segment_size);
   order.timeline = OwnReport(state).history.timeline;
   order.compression_level = static_cast<uint32_t>(settings.backup_compression_level);
