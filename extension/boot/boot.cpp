@@ -28,6 +28,7 @@ extern "C" {
 #include "cluster/identity/mark.h"
 #include "cluster/identity/start_guard.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/guard.h"
 #include "pgcommon/raise.h"
 #include "pgcommon/shmem.h"
 #include "sqlstates.h"
@@ -184,6 +185,17 @@ Status PrepareRecovery() {
   return status.ok() ? identity::SyncDirectory(DataDir) : status;
 }
 
+// The server has accepted these files, but the libraries that were loaded since have defined their
+// parameters. A wrong name or value among those costs only a warning at a start, and is an error
+// now. PostgreSQL raises it after it has applied all other lines, and noted the time.
+void ReadConfigurationAgain() {
+  const TimestampTz loaded = PgReloadTime;
+  const Status read = pg::Try([] { ProcessConfigFile(PGC_POSTMASTER); });
+  if (!read.ok() && PgReloadTime == loaded) {
+    Report(FATAL, read);
+  }
+}
+
 // The configuration of a start. Follows nobody, whatever the last life of this node was told.
 Status ApplyBootConfiguration() {
   Status status = identity::WriteFileDurably(std::string(DataDir) + "/" + identity::kNodeConfigFile,
@@ -196,7 +208,7 @@ Status ApplyBootConfiguration() {
   if (!status.ok()) {
     return status;
   }
-  ProcessConfigFile(PGC_POSTMASTER);
+  ReadConfigurationAgain();
   if (guc::sync_generation != kBootSyncGeneration) {
     return Status::Error(sqlstate::kObjectNotInPrerequisiteState,
                          "the configuration does not include \"pgquorum.conf\" of the data "

@@ -28,6 +28,16 @@ CREATE ROLE app LOGIN;
 GRANT ALL ON t TO app;
 CREATE ROLE operator LOGIN IN ROLE pgquorum_admin;
 """
+# Wrong names and values of preloaded libraries' parameters. PostgreSQL warns of each, and starts.
+TOLERATED = """
+pg_stat_statements.track_planing = on
+pg_stat_statements.track = everything
+pg_stat_statements.max = 1
+auto_explain.log_analyse = on
+auto_explain.log_min_duration = long
+pgquorum.no_such_parameter = 1
+pgquorum.wal_sender_buffer_size = large
+"""
 ROOT = os.geteuid() == 0
 ACCOUNT = pwd.getpwnam("postgres") if ROOT else pwd.getpwuid(os.geteuid())
 

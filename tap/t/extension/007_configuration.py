@@ -7,7 +7,7 @@ import socket
 import psycopg2
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import major_version
-from pgquorum_tap.lone_member import LoneMember, run
+from pgquorum_tap.lone_member import TOLERATED, LoneMember, run
 
 # Name, the user's value, the value in force.
 CONFLICTS = (("Primary_Conninfo", "host=127.0.0.1 port=1", ""), ("SYNCHRONOUS_STANDBY_NAMES", "*", ""),
@@ -37,6 +37,17 @@ def conflicting_lines_are_overridden_at_the_start(test):
     member.write(member.data / "last.conf", LINES)
     member.start()
     assert_overridden(member, "last.conf")
+
+
+def lines_that_postgresql_tolerates_do_not_stop_the_start(test):
+    member = LoneMember(test, "shared_preload_libraries = 'pg_stat_statements, pgquorum, auto_explain'\ninclude 'last.conf'")
+    member.write(member.data / "last.conf", f"{TOLERATED}\n{LINES}\npg_stat_statements.track_planning = on")
+    member.start()
+    for _ in range(2):
+        assert_overridden(member, "last.conf")
+        assert member.value("SHOW pg_stat_statements.track_planning") == "on"
+        reload(member)
+    assert 'invalid configuration parameter name "pg_stat_statements.track_planing"' in member.log.read_text()
 
 
 def conflicting_lines_are_overridden_on_reload(test):
@@ -92,6 +103,7 @@ def systemd_hears_of_no_stop_at_a_restart_in_place(test):
     assert list(iter(lambda: systemd.recv(100), b"end")) == [b"READY=1"]
 
 
-main(conflicting_lines_are_overridden_at_the_start, conflicting_lines_are_overridden_on_reload,
+main(conflicting_lines_are_overridden_at_the_start, lines_that_postgresql_tolerates_do_not_stop_the_start,
+     conflicting_lines_are_overridden_on_reload,
      the_logging_collector_survives_a_reload, the_list_of_libraries_is_parsed,
      systemd_hears_of_no_stop_at_a_restart_in_place)
