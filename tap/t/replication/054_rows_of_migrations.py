@@ -85,9 +85,9 @@ def rewrites_and_subtransactions_lose_no_change(_test, sites):
 
 
 def rows_that_are_not_counted_arrive(_test, sites):
-    load(sites, "CREATE TABLE uncounted (id int)", "SET track_counts = off", "INSERT INTO uncounted VALUES (1)",
+    load(sites, "CREATE TABLE uncounted AS SELECT 1 AS id", "SET track_counts = off", "INSERT INTO uncounted VALUES (2)",
          "RESET track_counts")
-    assert ids(sites, "uncounted") == [1]
+    assert ids(sites, "uncounted") == [1, 2]
 
 
 def partitions_come_and_go_with_their_rows(_test, sites):
