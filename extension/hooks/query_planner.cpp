@@ -42,6 +42,8 @@ PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo p
   }
   if (fusion::server::IsStandbyTransaction()) {
     query = fusion::server::RewriteForStandby(query);
+  } else {
+    fusion::server::RewriteAfterPromotion(query);
   }
   fusion::server::RedirectAdvisoryLocks(query);
   if (g_has_sites) {

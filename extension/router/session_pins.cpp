@@ -8,6 +8,7 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
+#include "extension/fusion/standby/standby_plans.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
@@ -80,6 +81,7 @@ void NoteSequenceUse() {
 
 void ForgetSequences() {
   ResetSequenceCaches();
+  fusion::server::ForgetDrawnValues();
   g_used_sequences = false;
 }
 

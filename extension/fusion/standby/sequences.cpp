@@ -2,31 +2,38 @@
 // primary reserves, which grow with use and are shared by the instance's sessions.
 #include "extension/fusion/engine/engine.h"
 
-#include <optional>
 #include <unordered_map>
+#include <utility>
 
 #include "extension/fusion/instance/primary_calls.h"
 #include "extension/fusion/standby/standby_plans.h"
 #include "extension/fusion/standby/standby_writes.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "commands/sequence.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/fmgrprotos.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/resowner.h"
+#include "utils/syscache.h"
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
+#include "sqlstates.h"
 
 namespace pgquorum::fusion::server {
 namespace {
 
 constexpr uint32_t kRangeGrowth = 8;
 
-// What this session has drawn here; PostgreSQL knows the rest.
+// What this session has drawn in standby transactions. After a promotion PostgreSQL draws, also
+// where no plan of ours sees it. So each of these counts only until PostgreSQL has a value itself.
 struct Drawn {
   std::unordered_map<Oid, int64_t> values;
   Oid last = InvalidOid;
@@ -35,6 +42,7 @@ Drawn& DrawnHere() {
   static Drawn drawn;
   return drawn;
 }
+bool g_ran_on_primary = false;  // a transaction of the primary has ended
 
 // The latch is held. A place that another sequence has is taken from it.
 SequenceRange& RangeOf(Oid sequence, uint64_t announced) {
@@ -84,16 +92,31 @@ void RequirePrivilege(Oid sequence, AclMode modes) {
   }
 }
 
+// PostgreSQL's lastval() fails alike if it has drawn nothing, and if its sequence was dropped. Ours
+// would be outdated in the second case. It has drawn nothing yet when the primary's first
+// transaction starts, which is when the promotion itself invalidates all caches.
+void OnSequenceChange(Datum /*argument*/, int /*cache*/, uint32 /*hash*/) {
+  if (!IsStandbyTransaction() && (g_ran_on_primary || IsTransactionState())) {
+    DrawnHere().last = InvalidOid;
+  }
+}
+
+void WatchSequences() {
+  static bool watching = false;
+  if (!std::exchange(watching, true)) {
+    CacheRegisterSyscacheCallback(SEQRELID, OnSequenceChange, 0);
+  }
+}
+
 int64_t NextValue(Oid sequence, bool checks_privilege) {
   LockRelationOid(sequence, RowExclusiveLock);
   if (!WritesOnStandby() || !UserMayWrite() || get_rel_relkind(sequence) != RELKIND_SEQUENCE) {
-    DrawnHere().values.erase(sequence);
-    DrawnHere().last = InvalidOid;
     return nextval_internal(sequence, checks_privilege);
   }
   if (checks_privilege) {
     RequirePrivilege(sequence, ACL_USAGE | ACL_UPDATE);
   }
+  WatchSequences();
   Engine& engine = Use();
   return pg::Boundary([&]() -> Result<int64_t> {
     Result<int64_t> value = Draw(engine, sequence);
@@ -105,15 +128,57 @@ int64_t NextValue(Oid sequence, bool checks_privilege) {
   });
 }
 
-std::optional<int64_t> CurrentValue(Oid sequence) {
+// Whether PostgreSQL's currval() or lastval() has a value. Only an error tells.
+bool PostgresDefines(PGFunction function, Oid sequence) {
+  if (IsStandbyTransaction()) {
+    return false;
+  }
+  MemoryContext memory = CurrentMemoryContext;
+  ResourceOwner owner = CurrentResourceOwner;
+  pg::ErrorText error = {};
+  const auto call = [&] { DirectFunctionCall1(function, ObjectIdGetDatum(sequence)); };
+  BeginInternalSubTransaction(nullptr);
+  const bool defined = pg::Attempt([&] { return pg::Try(call); }, error);
+  defined ? ReleaseCurrentSubTransaction() : RollbackAndReleaseCurrentSubTransaction();
+  MemoryContextSwitchTo(memory);
+  CurrentResourceOwner = owner;
+  if (!defined && strcmp(error.sqlstate, sqlstate::kObjectNotInPrerequisiteState) != 0) {
+    pg::Raise(error);
+  }
+  return defined;
+}
+
+Datum CurrentValue(FunctionCallInfo fcinfo) {
+  const Oid sequence = PG_GETARG_OID(0);
+  if (DrawnHere().values.contains(sequence) && PostgresDefines(currval_oid, sequence)) {
+    DrawnHere().values.erase(sequence);
+  }
   if (!DrawnHere().values.contains(sequence)) {
-    return std::nullopt;
+    return currval_oid(fcinfo);
   }
   RequirePrivilege(sequence, ACL_USAGE | ACL_SELECT);
-  return DrawnHere().values.at(sequence);
+  return Int64GetDatum(DrawnHere().values.at(sequence));
+}
+
+Datum LastValue(FunctionCallInfo fcinfo) {
+  const Oid sequence = DrawnHere().last;
+  if (!OidIsValid(sequence) || get_rel_relkind(sequence) != RELKIND_SEQUENCE ||
+      PostgresDefines(lastval, InvalidOid)) {
+    DrawnHere().last = InvalidOid;
+    return lastval(fcinfo);
+  }
+  return DirectFunctionCall1(CurrentValue, ObjectIdGetDatum(sequence));
 }
 
 }  // namespace
+
+bool HasDrawnValues() {
+  return !DrawnHere().values.empty() || OidIsValid(DrawnHere().last);
+}
+
+void EndTransactionOfSequences() {
+  g_ran_on_primary = !IsStandbyTransaction();
+}
 
 void ForgetDrawnValues() {
   DrawnHere() = {};
@@ -130,12 +195,9 @@ PGQUORUM_FUNCTION(pgquorum_fusion_next_identity) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_fusion_currval) {
-  const std::optional<int64_t> value = pgquorum::fusion::server::CurrentValue(PG_GETARG_OID(0));
-  return value ? Int64GetDatum(*value) : currval_oid(fcinfo);
+  return pgquorum::fusion::server::CurrentValue(fcinfo);
 }
 
 PGQUORUM_FUNCTION(pgquorum_fusion_lastval) {
-  namespace server = pgquorum::fusion::server;
-  const std::optional<int64_t> value = server::CurrentValue(server::DrawnHere().last);
-  return value ? Int64GetDatum(*value) : lastval(fcinfo);
+  return pgquorum::fusion::server::LastValue(fcinfo);
 }

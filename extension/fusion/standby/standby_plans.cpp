@@ -21,6 +21,7 @@ namespace {
 
 constexpr std::array<hooks::Replacement, 3> kSequenceFunctions = {
     {{F_NEXTVAL, "fusion_nextval"}, {F_CURRVAL, "fusion_currval"}, {F_LASTVAL, "fusion_lastval"}}};
+constexpr auto kSequenceReaders = std::span(kSequenceFunctions).last<2>();
 
 // The argument is of type internal, so SQL cannot call the function. Null without it.
 Node* CallOf(const char* name, Oid result, uint32_t argument) {
@@ -77,10 +78,16 @@ Query* RewriteForStandby(Query* query) {
              : castNode(Query, RewriteWrites(reinterpret_cast<Node*>(query), nullptr));
 }
 
+void RewriteAfterPromotion(Query* query) {
+  if (HasDrawnValues()) {
+    hooks::CallInternalFunctions(query, kSequenceReaders);
+  }
+}
+
 bool MustNotBeInlined(HeapTuple function) {
   const auto* row = reinterpret_cast<Form_pg_proc>(GETSTRUCT(function));
   return row->prolang == SQLlanguageId && row->provolatile == PROVOLATILE_VOLATILE &&
-         IsStandbyTransaction();
+         (IsStandbyTransaction() || HasDrawnValues());
 }
 
 }  // namespace pgquorum::fusion::server

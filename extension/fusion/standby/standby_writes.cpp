@@ -19,6 +19,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "extension/fusion/standby/standby_plans.h"
 #include "extension/router/pooled_session.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/tree_walk.h"
@@ -134,6 +135,7 @@ void RefusePartialCommit() {
 void EndStandbyTransaction() {
   g_asked_read_only.reset();
   g_refused = false;
+  EndTransactionOfSequences();
 }
 
 }  // namespace pgquorum::fusion::server

@@ -66,6 +66,14 @@ def the_rest_goes_to_the_primary_once(_, cluster):
         assert (count(cluster, "plain"), count(cluster, "shared")) == (before[0] + plain, before[1] + shared), requests
 
 
+def a_client_gets_no_sequence_value_of_another(_, cluster):
+    first, second = writer(cluster, ["node2"]), cluster.client()
+    second.value("SET read_your_writes = off")
+    for call in ("lastval()", "currval('shared_id_seq')"):
+        assert first.value(f"{INSERT} RETURNING {call} = id") == "t"
+        assert second.value(f"INSERT INTO shared (id) VALUES ({call}) RETURNING id") == "55000"
+
+
 def a_request_that_has_committed_is_not_repeated(_, cluster):
     client = writer(cluster, ["node3"])
     before = count(cluster, "shared")
@@ -105,5 +113,6 @@ def a_higher_quorum_holds_an_eviction_back(_, cluster):
     cluster.await_instances()
 
 
-main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_session_outlives_its_instance,
-     a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated, shared=all_instances)
+main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_client_gets_no_sequence_value_of_another,
+     a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
+     shared=all_instances)
