@@ -36,6 +36,8 @@ struct Colocation {
   const RangeTblEntry* split = nullptr;
   bool runs_once = false;  // so it may choose rows arbitrarily
 
+  Shipment shipment() const { return {.has_settings = split != nullptr}; }
+
   // Its keys are columns of the range table entry `as`.
   Locus OfQuery(Query* query, List* ambient, int as = 0) const;
   Locus OfJoinTree(Query* query, Node* tree, List* ambient, Movement* movement = nullptr) const;

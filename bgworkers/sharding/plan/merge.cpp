@@ -238,7 +238,7 @@ Split SplitQuery(Query* query, const Query* from, List* local, const Colocation&
                  const Locus& locus) {
   const auto works = [&](const Split& split) {
     Query* part = split.fragment;
-    return part != nullptr && Shipment().Accepts(part) &&
+    return part != nullptr && colocation.shipment().Accepts(part) &&
            colocation.HasLocalSubqueries(list_make2(part->targetList, part->havingQual),
                                          locus.keys) &&
            colocation.HasLocalSubqueries(list_make2(part->limitCount, part->windowClause), NIL);

@@ -225,7 +225,7 @@ Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& pla
   List* with_subquery = NIL;
   List* local = NIL;
   for (Node* condition : Each(Conjuncts(query->jointree->quals))) {
-    List*& kind = !Shipment().Accepts(condition) ? local
+    List*& kind = !colocation.shipment().Accepts(condition) ? local
                   : AnyInTree(condition, 0, [](Node* node, int) { return IsA(node, SubLink); })
                       ? with_subquery
                       : shipped;

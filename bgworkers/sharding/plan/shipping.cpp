@@ -6,11 +6,15 @@
 extern "C" {
 #include "catalog/pg_proc.h"
 #include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
 #include "parser/parsetree.h"
 #include "rewrite/rewriteManip.h"
 #include "utils/fmgroids.h"
 #include "utils/ruleutils.h"
 }
+
+#include <algorithm>
+#include <array>
 
 namespace pgquorum::sharding {
 namespace {
@@ -206,6 +210,22 @@ bool HidesCollation(Node* node, int /*depth*/) {
   return cast->resultcollid != (OidIsValid(before) ? before : get_typcollation(cast->resulttype));
 }
 
+// The output function of a type can obey a setting although it is immutable, as that of float8
+// does. These are known not to.
+bool HasFixedText(Oid type) {
+  constexpr std::array<Oid, 9> kFixed = {INT2OID, INT4OID, INT8OID,  NUMERICOID, OIDOID,
+                                         UUIDOID, JSONOID, JSONBOID, CHAROID};
+  const TYPCATEGORY category = TypeCategory(type);
+  return category == TYPCATEGORY_STRING || category == TYPCATEGORY_BOOLEAN ||
+         category == TYPCATEGORY_NETWORK || std::ranges::find(kFixed, type) != kFixed.end();
+}
+
+bool MayReadSettings(Node* node, int /*depth*/) {
+  return IsA(node, CoerceViaIO)
+             ? !HasFixedText(getBaseType(exprType(AsNode(castNode(CoerceViaIO, node)->arg))))
+             : IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_QUOTE_IDENT;
+}
+
 List* ColumnNames(Oid relation) {
   Relation table = table_open(relation, NoLock);
   List* names = NIL;
@@ -244,7 +264,8 @@ Node* Shipment::Parameterize(void* node) {
 
 bool Shipment::Accepts(void* node) const {
   Node* copy = Shipment{relation}.Parameterize(node);
-  return Ships(copy) && !AnyInTree(copy, 0, HidesCollation);
+  return Ships(copy) && !AnyInTree(copy, 0, HidesCollation) &&
+         (has_settings || !AnyInTree(copy, 0, MayReadSettings));
 }
 
 bool Shipment::AcceptsOutput(void* expression) const {

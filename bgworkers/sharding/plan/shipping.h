@@ -10,7 +10,8 @@ namespace pgquorum::sharding {
 // Of the query level that is shipped. With `relation`, columns of its other tables are values too.
 struct Shipment {
   Index relation = 0;
-  List* parameters = NIL;  // the expressions of $1, $2, …
+  List* parameters = NIL;     // the expressions of $1, $2, …
+  bool has_settings = false;  // the server has the session's, as a standby does and no group
 
   // For a Query, or an expression of one.
   bool Accepts(void* node) const;

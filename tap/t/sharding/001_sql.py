@@ -157,6 +157,17 @@ def privileges_and_policies(test, cluster):
         twins.spread.fails(f"SELECT {statement}", "42501")
 
 
+def conversions_obey_the_settings_of_the_session(test, cluster):
+    twins = Twins(cluster, "rounder", """CREATE TABLE reading (id int PRIMARY KEY, level float8, tag bytea, note text);
+        INSERT INTO reading SELECT generate_series(1, 20), float8 '0.1' + 0.2, 'ab', 'word'""", {"reading": "id"})
+    twins.script("""
+        SET extra_float_digits = 0; SET bytea_output = escape; SET quote_all_identifiers = on; SET distributed_query_threshold = 0
+        SELECT level::text, tag::text, quote_ident(note), count(*) FROM reading GROUP BY 1, 2, 3
+        SELECT count(*) FROM reading WHERE level::text = '0.3' AND tag::text = 'ab' AND id::text <> '7'
+        UPDATE reading SET note = level WHERE id < 9
+        SELECT id, note FROM reading""")
+
+
 def schema_changes(test, cluster):
     chunks = "SELECT count(*) FROM pg_tables WHERE schemaname ~ '^pgquorum_(chunk|ref)'"
     before = cluster.groups["shard1"].value(chunks)
@@ -272,6 +283,7 @@ def the_manual_works_and_keys_keep_their_chunks(test, cluster):
 
 
 main(random_statements_agree, constraints_and_upserts, triggers_savepoints_and_cursors, privileges_and_policies, schema_changes,
+     conversions_obey_the_settings_of_the_session,
      what_cannot_be_done_is_refused, explain_names_strategies_and_joins, copy_and_dump,
      order_rules_and_rows_without_a_key, the_manual_works_and_keys_keep_their_chunks,
      shared=lambda test: test.cluster(Sharded))
