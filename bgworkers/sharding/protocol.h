@@ -26,12 +26,14 @@ inline constexpr int kTransactionSnapshot = -1;
 enum class Op {
   kRelease = 1,   // snapshot or cursor
   kSnapshot = 2,  // snapshot
-  kImport = 3,    // role, timeline, WAL position, the primary's snapshot
   kInput = 4,     // cursor, input, column types
   kOpen = 5,      // cursor, snapshot, fragment, chunks -> batch
   kFetch = 6,     // cursor -> batch
   kSql = 7,       // writes, text -> first value, command id
   kInputRow = 8,  // cursor, input, chunk, row
+  // Release 0.2.0 has it as 3, without settings. Either refuses the other's, and the primary then
+  // does the range itself.
+  kImport = 9,  // role, timeline, WAL position, the primary's snapshot, the session's settings
   // These begin with table, chunk and command id.
   kAppend = 16,   // row
   kInsert = 17,   // row -> tid

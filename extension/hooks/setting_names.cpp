@@ -21,12 +21,16 @@ extern "C" {
 #include "extension/hooks/configuration_keys.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/guc.h"
 
 namespace pgquorum::hooks::setting_names {
 namespace {
 
 using failover::DocumentedName;
 using failover::kSettingPrefix;
+
+// The one documented name that sets two parameters: ours, and the one in its DocumentedName.
+constexpr char kParallelWorkers[] = "parallel_workers";
 
 // ---- mirrors ---------------------------------------------------------------------------------
 
@@ -74,6 +78,9 @@ const char* ShowMirror(const Mirror& mirror) {
   }
   if (mirror.parameter == nullptr) {
     return MyProc == nullptr ? "" : PublishedValue(WithoutPrefix(mirror.name));
+  }
+  if (strcmp(mirror.name, kParallelWorkers) == 0 && guc::parallel_workers > 0) {
+    return psprintf("%d", guc::parallel_workers);
   }
   const DocumentedName* documented = failover::FindDocumentedName(mirror.name);
   if (documented != nullptr && documented->scale != 1) {
@@ -145,6 +152,19 @@ VariableSetStmt* SetClauseOf(Node* node) {
     default:
       return nullptr;
   }
+}
+
+// The VariableSetStmts that `set` stands for; NIL if it stands for itself. As two statements,
+// parallel_workers leaves scopes, rollback and RESET of both parameters to PostgreSQL.
+List* ExpandClause(VariableSetStmt* set) {
+  const char* name = WithoutPrefix(set->name);
+  if (pg_strcasecmp(name, kParallelWorkers) == 0) {
+    auto* second = static_cast<VariableSetStmt*>(copyObjectImpl(set));
+    second->name = pstrdup(failover::FindDocumentedName(kParallelWorkers)->text.data());
+    return lappend(lappend(NIL, set), second);
+  }
+  const ConfigurationKey* key = FindConfigurationKey(name);
+  return key == nullptr ? NIL : ExpandKey(*key, set);
 }
 
 // For a name whose parameter counts in another unit. A value that has its own unit stays.
@@ -296,10 +316,7 @@ void CheckDocumented(const DocumentedName& name, VariableSetStmt* set) {
 
 List* Expand(PlannedStmt* statement) {
   VariableSetStmt* set = SetClauseOf(statement->utilityStmt);
-  const ConfigurationKey* key = set == nullptr || set->name == nullptr
-                                    ? nullptr
-                                    : FindConfigurationKey(WithoutPrefix(set->name));
-  const List* clauses = key == nullptr ? NIL : ExpandKey(*key, set);
+  const List* clauses = set == nullptr || set->name == nullptr ? NIL : ExpandClause(set);
   List* statements = NIL;
   for (int i = 0; i < list_length(clauses); ++i) {
     auto* copy = static_cast<PlannedStmt*>(copyObjectImpl(statement));

@@ -28,7 +28,8 @@ Target Resolve(const char* name);
 // Raises unless `set` leaves the documented name as it is.
 void CheckDocumented(const failover::DocumentedName& name, VariableSetStmt* set);
 
-// The PlannedStmts to run in place of one that sets a ConfigurationKey; NIL for any other.
+// The PlannedStmts to run in place of one that sets a ConfigurationKey or parallel_workers; NIL for
+// any other. They are not to be expanded again.
 List* Expand(PlannedStmt* statement);
 
 // For SET, RESET and ALTER ROLE, DATABASE or SYSTEM: a copy that names the server's parameter, if

@@ -7,6 +7,7 @@ extern "C" {
 #include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "commands/defrem.h"
+#include "miscadmin.h"
 #include "optimizer/cost.h"
 #include "storage/bufmgr.h"
 #include "utils/lsyscache.h"
@@ -80,6 +81,13 @@ const sharding::ModuleHooks* LoadSharding() {
   return g_bridge.module;
 }
 
+// The default of a role, database or server is meant for clients, not for background workers.
+int ParallelWorkers() {
+  const bool applies = max_parallel_workers_per_gather > 0 &&
+                       (!IsBackgroundWorker || g_parallel_workers->source == PGC_S_SESSION);
+  return applies ? guc::parallel_workers : 0;
+}
+
 // A dump has the rows and the access method of a distributed table, but not its key or groups.
 void RestoreAsOrdinaryTable(UtilityCall& call) {
   call.statement = static_cast<PlannedStmt*>(copyObjectImpl(call.statement));
@@ -101,8 +109,8 @@ PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char
                              ParamListInfo parameters) {
   sharding::PlanRequest request = {planner, text, options, parameters,
                                    fusion::server::HintedDop(query, text)};
-  if (request.parallel == 0 && g_parallel_workers->source == PGC_S_SESSION) {
-    request.parallel = max_parallel_workers_per_gather;
+  if (request.parallel == 0) {
+    request.parallel = ParallelWorkers();
   }
   if (request.parallel > 1 && query->hasAggs && commit_gate::IsOpen() && HasShardingObjects()) {
     LoadSharding();
@@ -126,7 +134,7 @@ bool BeforeDistributedDdl(UtilityCall& call) {
 
 void InstallSharding() {
   *find_rendezvous_variable(sharding::kModule) = &g_bridge;
-  g_parallel_workers = compat::FindSetting("max_parallel_workers_per_gather");
+  g_parallel_workers = compat::FindSetting("pgquorum.parallel_workers");
   g_next_paths = set_rel_pathlist_hook;
   set_rel_pathlist_hook = OnPaths;
 }

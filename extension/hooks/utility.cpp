@@ -8,6 +8,7 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "commands/prepare.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
@@ -107,20 +108,9 @@ void EndPrepared(const UtilityCall& c) {
   commit_gate::EndCommit();
 }
 
-void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
-               ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
-               DestReceiver* dest, QueryCompletion* completion) {
-  RefuseEndlessExecute(statement->utilityStmt);
-  if (router::server::BeforeUtility(statement->utilityStmt)) {
-    return;
-  }
-  if (const List* parts = setting_names::Expand(statement)) {
-    for (int i = 0; i < list_length(parts); ++i) {
-      OnUtility(list_nth_node(PlannedStmt, parts, i), query, false, context, params, environment,
-                dest, completion);
-    }
-    return;
-  }
+void RunUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
+                ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
+                DestReceiver* dest, QueryCompletion* completion) {
   statement = setting_names::Translate(statement);
   auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
   UtilityCall call = {next,   statement,   query, read_only_tree, context,
@@ -160,6 +150,24 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
   managed_settings::AfterStatement(node);
   router::server::AfterUtility(node);
   query_latency::NoteWork();
+}
+
+void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
+               ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
+               DestReceiver* dest, QueryCompletion* completion) {
+  RefuseEndlessExecute(statement->utilityStmt);
+  if (router::server::BeforeUtility(statement->utilityStmt)) {
+    return;
+  }
+  const List* parts = setting_names::Expand(statement);
+  if (parts == NIL) {
+    RunUtility(statement, query, read_only_tree, context, params, environment, dest, completion);
+  }
+  for (int i = 0; i < list_length(parts); ++i) {
+    RunUtility(list_nth_node(PlannedStmt, parts, i), query, false, context, params, environment,
+               dest, completion);
+    CommandCounterIncrement();  // the parts of ALTER ROLE change the same row
+  }
 }
 
 }  // namespace

@@ -18,6 +18,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/setting_transfer.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -65,7 +66,7 @@ void SetFrom(std::string_view settings, const char* only) {
   for (const char* name = settings.data(); name < settings.data() + settings.size();) {
     const char* value = name + strlen(name) + 1;
     if (only == nullptr ? !IsIdentitySetting(name) : strcmp(name, only) == 0) {
-      Set(name, value);
+      Set(pg::LocalName(name), value);
     }
     name = value + strlen(value) + 1;
   }
@@ -96,7 +97,7 @@ const char* CollectSettings(std::string& settings) {
     }
     // The others that RESET ALL leaves alone end with their transaction.
     if ((setting->flags & GUC_NO_RESET_ALL) == 0 || IsIdentitySetting(name)) {
-      settings.append(name).push_back('\0');
+      settings.append(pg::NameInTransfer(setting->name)).push_back('\0');
       AppendValue(settings, setting);
       settings.push_back('\0');
     }

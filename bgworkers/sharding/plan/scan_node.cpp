@@ -166,7 +166,7 @@ class DistributedScan {
         .workers = plan_.spec.parallel,
         .writes = plan_.spec.writes,
         .counts_rows = state_.ss.ps.instrument != nullptr,
-        .ordinary_tables = standbys_ != nullptr};
+        .ordinary_tables = standbys_ != nullptr ? executor->es_plannedstmt->relationOids : NIL};
     fragment.column_types =
         plan_.spec.keeps_rows ? lcons_oid(TIDOID, fragment.column_types) : fragment.column_types;
     ParamExternData* parameter = fragment.parameters->params;

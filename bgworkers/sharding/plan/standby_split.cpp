@@ -2,6 +2,7 @@
 
 #include "bgworkers/sharding/plan/pushdown.h"
 #include "bgworkers/sharding/session/standby_cursor.h"
+#include "bgworkers/sharding/shard/server.h"
 #include "pgcommon/compat_executor.h"
 
 extern "C" {
@@ -29,6 +30,14 @@ bool StandbyCanRead(const RangeTblEntry* entry) {
                    compat::MayUseSchema(form.relnamespace);
   relation_close(table, NoLock);
   return can;
+}
+
+// Ranges are conditions on ctid. The name of a join hides that of its tables, and so does a column
+// that is given this name.
+bool HidesCtid(const RangeTblEntry* entry) {
+  return entry->alias != nullptr &&
+         (entry->rtekind == RTE_JOIN ||
+          list_member(entry->alias->colnames, makeString(pstrdup("ctid"))));
 }
 
 // 0 if no table is large enough.
@@ -94,12 +103,11 @@ void RestrictToRange(Query* fragment, int index, ScanPlan& plan) {
 PlannedStmt* PlanOverStandbys(Query* query, const PlanRequest& request) {
   bool qualifies = query->commandType == CMD_SELECT && query->hasAggs &&
                    (request.options & CURSOR_OPT_PARALLEL_OK) != 0 && !IsInParallelMode() &&
-                   *Preloaded().distributed_query && Preloaded().gate_is_open() &&
-                   ReadyStandbys() != NIL && OidIsValid(InternalTable("shard_table"));
-  // The name of a join hides the ctid of its tables.
+                   !IsServingRequest() && *Preloaded().distributed_query &&
+                   Preloaded().gate_is_open() && ReadyStandbys() != NIL &&
+                   OidIsValid(InternalTable("shard_table"));
   ForEachRangeEntry(query, [&](const RangeTblEntry* entry) {
-    qualifies = qualifies && StandbyCanRead(entry) &&
-                (entry->rtekind != RTE_JOIN || entry->alias == nullptr);
+    qualifies = qualifies && StandbyCanRead(entry) && !HidesCtid(entry);
   });
   const int index = qualifies ? LargestTable(query) : 0;
   if (index == 0) {

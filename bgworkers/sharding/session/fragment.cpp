@@ -6,7 +6,9 @@
 namespace pgquorum::sharding {
 
 void Fragment::Write(StringInfo out) const {
-  const auto type_there = [this](Oid type) { return ordinary_tables ? type : StorageType(type); };
+  const auto type_there = [this](Oid type) {
+    return ordinary_tables != NIL ? type : StorageType(type);
+  };
   Put(out, command, workers, counts_rows);
   PutBytes(out, sql);
   const int count = parameters == nullptr ? 0 : parameters->numParams;

@@ -19,7 +19,7 @@ struct Fragment {
   int workers = 0;
   bool writes = false;
   bool counts_rows = false;
-  bool ordinary_tables = false;  // the server has the user's types
+  List* ordinary_tables = NIL;  // the OIDs that `sql` may name; the server has the user's types
 
   void Write(StringInfo out) const;
 };

@@ -2,6 +2,7 @@
 
 #include "bgworkers/replication/remote/conninfo.h"
 #include "bgworkers/sharding/shard/cursor.h"
+#include "bgworkers/sharding/shard/primary_settings.h"
 #include "bgworkers/sharding/shard/primary_snapshot.h"
 #include "cluster/router/control.h"
 #include "pgcommon/ask.h"
@@ -62,7 +63,10 @@ StringInfo RangeOf(const Fragment& fragment, BlockNumber blocks, int range, int 
   }
   StringInfo out = makeStringInfo();
   fragment.Write(out);
-  Put(out, true, kNoChunk, false);
+  Put(out, true, kNoChunk, false, list_length(fragment.ordinary_tables));
+  for (int i = 0; i < list_length(fragment.ordinary_tables); ++i) {
+    Put(out, list_nth_oid(fragment.ordinary_tables, i));
+  }
   return out;
 }
 
@@ -145,6 +149,7 @@ void StandbyCursor::Run(const Fragment& fragment, Oid table, int nodes, Snapshot
           StringInfo head = makeStringInfo();
           Put(head, Op::kImport, GetUserId());
           PrimarySnapshot::Write(head, snapshot);
+          WritePrimarySettings(head);
           Put(head, Op::kOpen, kShareCursor, kNewSnapshot);
           helper->link.SendRequest(BytesOf(*head), BytesOf(*range(++number)));
         }

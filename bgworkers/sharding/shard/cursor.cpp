@@ -29,6 +29,18 @@ Oid GetType(StringInfo in) {
   return type;
 }
 
+// The query's locks keep the names of its tables, but not those of their schemas.
+void RequireTables(const PlannedStmt* statement, const List* tables) {
+  for (const RangeTblEntry* entry : Each<RangeTblEntry>(statement->rtable)) {
+    if (entry->rtekind == RTE_RELATION && !list_member_oid(tables, entry->relid)) {
+      ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                      errmsg("the schema of table \"%s\" was renamed during a parallel query",
+                             get_rel_name(entry->relid)),
+                      errhint("Run the query again.")));
+    }
+  }
+}
+
 }  // namespace
 
 void AdvanceCommandPast(CommandId command) {
@@ -129,6 +141,9 @@ void ShardCursor::Open(StringInfo in, Snapshot snapshot) {
     while (Get<bool>(in)) {
       chunks = lappend_int(chunks, GetBetween(in, kNoChunk, kMaxChunks - 1));
     }
+    for (int left = list_member_int(chunks, kNoChunk) ? Get(in) : 0; left > 0; --left) {
+      ordinary_tables_ = lappend_oid(ordinary_tables_, Get<Oid>(in));
+    }
     chunks_ = chunks;
   });
 }
@@ -205,6 +220,9 @@ void ShardCursor::RunChunk(int chunk) {
   if (list_length(plan->stmt_list) != 1 ||
       linitial_node(PlannedStmt, plan->stmt_list)->commandType == CMD_UTILITY) {
     elog(ERROR, "a fragment is one query");
+  }
+  if (chunk == kNoChunk) {
+    RequireTables(linitial_node(PlannedStmt, plan->stmt_list), ordinary_tables_);
   }
   Execute(linitial_node(PlannedStmt, plan->stmt_list), inputs);
   ReleaseCachedPlan(plan, owner);

@@ -53,7 +53,8 @@ class ShardCursor {
   const char* sql_ = nullptr;
   ParamListInfo parameters_ = nullptr;
   List* column_types_ = NIL;
-  List* chunks_ = NIL;  // that have not run yet
+  List* chunks_ = NIL;           // that have not run yet
+  List* ordinary_tables_ = NIL;  // the OIDs that kNoChunk may read
   List* inputs_ = NIL;
   RecordFile batches_;
   int64 next_batch_ = 0;

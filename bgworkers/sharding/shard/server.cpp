@@ -3,6 +3,7 @@
 #include "bgworkers/sharding/coordinator.h"
 #include "bgworkers/sharding/shard/chunk_writer.h"
 #include "bgworkers/sharding/shard/cursor.h"
+#include "bgworkers/sharding/shard/primary_settings.h"
 #include "bgworkers/sharding/shard/primary_snapshot.h"
 #include "pgcommon/guard.h"
 #include "bgworkers/sharding/shard/load.h"
@@ -10,6 +11,7 @@
 extern "C" {
 #include "commands/trigger.h"
 #include "executor/spi.h"
+#include "utils/guc.h"
 #include "utils/snapmgr.h"
 }
 
@@ -84,6 +86,7 @@ class Request {
     }
     CloseChunks();
     if (imported_.snapshot != nullptr) {
+      AtEOXact_GUC(true, settings_level_);
       imported_.RequireSameTimeline();
     }
     // Without a block, the transaction would commit with this statement.
@@ -150,13 +153,7 @@ class Request {
                         : GetLatestSnapshot(),
                     nullptr);
       case Op::kImport:
-        if (SpareProcesses() == 0) {
-          ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-                          errmsg("this standby is too busy for a share of the primary's query")));
-        }
-        imported_ = PrimarySnapshot::Read(in_);
-        return SetUserIdAndSecContext(static_cast<Oid>(number),
-                                      SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
+        return Import(static_cast<Oid>(number));
       case Op::kInput:
         return CursorToFill(number)->AddInput(in_);
       case Op::kInputRow:
@@ -173,6 +170,18 @@ class Request {
         ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
                         errmsg("unknown operation of a coordinator")));
     }
+  }
+
+  // For the rest of the request.
+  void Import(Oid role) {
+    if (SpareProcesses() == 0) {
+      ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+                      errmsg("this standby is too busy for a share of the primary's query")));
+    }
+    imported_ = PrimarySnapshot::Read(in_);
+    SetUserIdAndSecContext(role, SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
+    settings_level_ = settings_level_ != 0 ? settings_level_ : NewGUCNestLevel();
+    ApplyPrimarySettings(in_);
   }
 
   Snapshot SnapshotOf(int number) const {
@@ -210,6 +219,7 @@ class Request {
   EState* executor_ = nullptr;
   List* writers_ = NIL;
   PrimarySnapshot imported_;
+  int settings_level_ = 0;  // of the imported settings
   bool wrote_ = false;
 };
 
@@ -250,6 +260,10 @@ bytea* ServeRequest(const bytea* request) {
                 SetUserIdAndSecContext(user, security);
               });
   return pq_endtypsend(&out);
+}
+
+bool IsServingRequest() {
+  return g_serving;
 }
 
 void EndServedTransaction(bool commits) {

@@ -6,6 +6,7 @@
 namespace pgquorum::sharding {
 
 bytea* ServeRequest(const bytea* request);
+bool IsServingRequest();
 
 // Raises 57P03 unless this node is a primary with a lease: a deposed one has stale rows.
 void RequireServingPrimary();

@@ -10,48 +10,19 @@ extern "C" {
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "storage/lmgr.h"
-#include "utils/guc.h"
-#include "utils/guc_tables.h"
 #include "utils/snapmgr.h"
 }
 
 #include "extension/fusion/parallel/share_request.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_snapshot.h"
+#include "pgcommon/setting_transfer.h"
 
 namespace pgquorum::fusion::server {
 namespace {
 
 void AppendText(StringInfo request, const char* text) {
   appendBinaryStringInfo(request, text, static_cast<int>(strlen(text) + 1));
-}
-
-// All that a session can set, since the servers' defaults may differ too. Left out are those of the
-// transaction and of the user's identity, which RESET ALL leaves alone.
-void AppendSettings(StringInfo request) {
-  int count = 0;
-  config_generic** settings = compat::AllSettings(&count);
-  for (const config_generic* setting : std::span(settings, static_cast<std::size_t>(count))) {
-    const char* value = setting->context >= PGC_SUSET && (setting->flags & GUC_NO_RESET_ALL) == 0
-                            ? GetConfigOption(setting->name, false, false)
-                            : nullptr;
-    if (value != nullptr) {
-      AppendText(request, setting->name);
-      AppendText(request, value);
-    }
-  }
-  AppendText(request, "");
-}
-
-void ApplySettings(StringInfo request) {
-  for (const char* name = pq_getmsgrawstring(request); name[0] != '\0';
-       name = pq_getmsgrawstring(request)) {
-    const char* value = pq_getmsgrawstring(request);
-    if (const char* own = GetConfigOption(name, true, false);
-        own == nullptr || strcmp(own, value) != 0) {
-      SetConfigOption(name, value, PGC_SUSET, PGC_S_SESSION);
-    }
-  }
 }
 
 // Subplans keep their numbers; the plan uses none that is left out.
@@ -115,7 +86,7 @@ StringInfo MakeShareRequest(Plan* plan, EState* state, uint32_t shares) {
 
   StringInfo request = makeStringInfo();
   appendBinaryStringInfo(request, reinterpret_cast<const char*>(&header), sizeof(header));
-  AppendSettings(request);
+  pg::AppendSettings(request, [](const config_generic&) { return true; });
   AppendText(request, state->es_sourceText);
   AppendText(request, nodeToString(StatementOf(plan, state->es_plannedstmt)));
   enlargeStringInfo(request, static_cast<int>(EstimateParamListSpace(state->es_param_list_info)));
@@ -128,7 +99,7 @@ StringInfo MakeShareRequest(Plan* plan, EState* state, uint32_t shares) {
 QueryDesc* StartShare(StringInfo request) {
   ShareHeader header = {};
   memcpy(&header, pq_getmsgbytes(request, sizeof(header)), sizeof(header));
-  ApplySettings(request);
+  pg::ApplySettings(request, PGC_SUSET, GUC_ACTION_SET);
   SetSessionAuthorization(header.session_user, superuser_arg(header.session_user));
   SetUserIdAndSecContext(header.user, header.security_context);
   ParallelWorkerNumber = 0;  // only such a worker may be told the times

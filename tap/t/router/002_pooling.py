@@ -130,6 +130,16 @@ def currval_is_right_or_fails(_, cluster):
     holder.close()
 
 
+def parallel_workers_follows_its_client(_, cluster):
+    first, second = cluster.client(user="app"), cluster.client(user="app")
+    both = "SELECT current_setting('pgquorum.parallel_workers') || current_setting('max_parallel_workers_per_gather')"
+    first.value("SET parallel_workers = 4")
+    second.value("SET max_parallel_workers_per_gather = 3")
+    assert [client.value(both) for client in (first, second) * 2] == ["44", "03"] * 2
+    first.value("RESET parallel_workers")
+    assert [client.value(both) for client in (second, first)] == ["03", "02"]
+
+
 def a_request_never_runs_with_another_clients_settings(_, cluster):
     cluster.sql("CREATE ROLE passing ROLE app; CREATE TABLE marks (who text); GRANT ALL ON marks TO PUBLIC")
     first, second = cluster.client(user="app", options="-c geqo=off"), cluster.client(user="app", options="-c geqo=off")
@@ -263,7 +273,7 @@ def pgbench_and_pg_dump_work(_, cluster):
 
 
 main(random_scripts_answer_alike, a_pin_lasts_until_its_cause_is_gone, pinned_clients_do_not_use_up_the_pool,
-     currval_is_right_or_fails,
+     currval_is_right_or_fails, parallel_workers_follows_its_client,
      a_request_never_runs_with_another_clients_settings, a_literal_has_the_time_zone_of_its_own_client,
      the_unnamed_statement_of_another_client_is_out_of_reach, a_statement_whose_columns_changed_fails_on_every_backend,
      copy_and_large_messages_stream, a_cancel_reaches_its_session_through_any_router, a_full_pool_queues_and_then_refuses,
