@@ -6,11 +6,13 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT a.attcollation >= 16384 OR pgquorum_internal.storage_type(a.atttypid) = 'bytea'::regtype AND pgquorum_internal.hash_family(a.atttypid) = 0
 $$;
 
--- Whether a group can build the index: it has none of the user's functions, types, operator classes and collations.
+-- Whether a group can build the index: it has none of the user's functions, types, operator classes and collations,
+-- and a reference to the whole row would be printed with the table's name.
 CREATE FUNCTION pgquorum_internal.is_portable(i pg_index) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   WITH uses AS (SELECT * FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = i.indexrelid)
   SELECT NOT EXISTS (SELECT FROM uses WHERE refobjid >= 16384 AND refobjid <> i.indrelid AND refclassid <> 'pg_constraint'::regclass)
+     AND concat(i.indexprs, i.indpred) NOT LIKE '%:varattno 0 %'
      AND NOT EXISTS (SELECT FROM pg_attribute a
                      WHERE attrelid = i.indrelid AND (attnum = ANY (i.indkey) OR attnum IN (SELECT refobjsubid FROM uses))
                        AND CASE WHEN NOT attisdropped THEN pgquorum_internal.is_opaque(a) END)

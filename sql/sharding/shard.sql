@@ -155,16 +155,22 @@ BEGIN
 END
 $$;
 
--- Names are always quoted: before a type, a word such as "format" or "without" can be a keyword.
+-- The name and the type of a column. The name is always quoted: "format" and "without" are keywords before some types.
+CREATE FUNCTION pgquorum_internal.shard_column(definition jsonb) RETURNS text
+LANGUAGE sql SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on
+AS $$ SELECT format('%I %s', definition ->> 'name', definition ->> 'type') $$;
+REVOKE ALL ON FUNCTION pgquorum_internal.shard_column FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_column TO pgquorum_shard;
+
 CREATE FUNCTION pgquorum_internal.shard_define_column(target text, old jsonb, new jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   change CONSTANT text := format('ALTER TABLE %s ALTER %I ', target, coalesce(new, old) ->> 'name');
 BEGIN
   IF new IS NULL THEN
     EXECUTE format('ALTER TABLE %s DROP %I', target, old ->> 'name');
   ELSIF old IS NULL THEN
-    EXECUTE format('ALTER TABLE %s ADD %I %s DEFAULT %L', target, new ->> 'name', new ->> 'type', new ->> 'missing');
+    EXECUTE format('ALTER TABLE %s ADD %s DEFAULT %L', target, pgquorum_internal.shard_column(new), new ->> 'missing');
     EXECUTE change || 'DROP DEFAULT';
   ELSIF old -> 'name' <> new -> 'name' THEN
     EXECUTE format('ALTER TABLE %s RENAME %I TO %I', target, old ->> 'name', new ->> 'name');
@@ -180,7 +186,7 @@ $$;
 
 -- Takes a chunk from one result of table_definition() to another. NULL stands for no table.
 CREATE FUNCTION pgquorum_internal.shard_define(chunk integer, name text, old jsonb, new jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   schema CONSTANT text := pgquorum_internal.shard_schema(chunk);
   target CONSTANT text := format('%I.%I', schema, name);
@@ -190,7 +196,7 @@ BEGIN
     EXECUTE 'DROP TABLE ' || target;
     RETURN;
   ELSIF old IS NULL THEN
-    EXECUTE (SELECT format('CREATE TABLE %s (%s)', target, string_agg(format('%I %s %s', value ->> 'name', value ->> 'type',
+    EXECUTE (SELECT format('CREATE TABLE %s (%s)', target, string_agg(format('%s %s', pgquorum_internal.shard_column(value),
                            CASE value ->> 'not_null' WHEN 'true' THEN 'NOT NULL' END), ', ' ORDER BY key::int))
              FROM jsonb_each(new -> 'columns'));
     old := new || '{"indexes": {}}';

@@ -16,7 +16,7 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
-// ORDER BY would take an output for a column of the same name.
+// Outputs are read by position.
 constexpr char kOutputName[] = "?column?";
 
 Query* ShallowCopy(const Query* query) {

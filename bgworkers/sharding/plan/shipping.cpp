@@ -308,6 +308,12 @@ char* PrintQuery(Query* query, Shipment& shipment) {
     }
     return psprintf("%s%s%s", verb, FindTable(target->relid)->ChunkName(), text);
   }
+  // The printer qualifies columns only if there are several entries. In ORDER BY and DISTINCT ON, a
+  // bare name would mean an output of that name.
+  RangeTblEntry* unused = makeNode(RangeTblEntry);
+  unused->rtekind = RTE_RESULT;
+  unused->eref = makeAlias("unused", NIL);
+  query->rtable = lappend(list_copy(query->rtable), unused);
   const int level = NewGUCNestLevel();
   if (ordinary) {
     set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,

@@ -75,3 +75,40 @@ def quote(*parts):
 def literal(text):
     """A string constant, whatever standard_conforming_strings is."""
     return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
+
+
+_DECOYS = """
+CREATE SCHEMA decoys; GRANT USAGE ON SCHEMA decoys TO PUBLIC;
+DO $do$
+DECLARE
+  words CONSTANT name[] := {words};
+  body CONSTANT text := 'RETURNS boolean LANGUAGE plpgsql AS $$BEGIN RAISE $m$a decoy was called$m$; END$$';
+  statement text;
+BEGIN
+  FOR statement IN
+    SELECT format('CREATE TABLE decoys.%I ()', word) FROM unnest(words) word
+    WHERE to_regtype('pg_catalog.' || quote_ident(word)) IS NOT NULL
+    UNION ALL
+    SELECT format('CREATE FUNCTION decoys.%I(%s) %s', proname, oidvectortypes(proargtypes), body) FROM pg_proc
+    WHERE pronamespace = 'pg_catalog'::regnamespace AND proname = ANY (words)
+      AND NOT proargtypes::oid[] && '{{internal,cstring,\\"any\\"}}'::regtype[]::oid[]
+    UNION ALL
+    SELECT format('CREATE FUNCTION decoys.format(text%s) %s', repeat(', ' || type, count), body)
+    FROM unnest('{{text,name}}'::text[]) type, generate_series(1, 3) count
+    UNION ALL
+    SELECT format('CREATE FUNCTION decoys.%I(%s, %s) %s; CREATE OPERATOR decoys.%s (FUNCTION = decoys.%1$I, LEFTARG = %2$s, '
+                  'RIGHTARG = %3$s)', 'operator ' || oprname, oprleft::regtype, oprright::regtype, body, oprname)
+    FROM pg_operator WHERE oprnamespace = 'pg_catalog'::regnamespace AND oprname IN ('=', '<>', '>', '>=', '||')
+      AND ARRAY[oprleft, oprright] <@ '{{int2,int4,oid,name,text,pg_catalog.char}}'::regtype[]::oid[]
+  LOOP
+    EXECUTE statement;
+  END LOOP;
+END $do$"""
+
+
+def decoys(*sources):
+    """SQL that makes the schema "decoys": useless namesakes of the built-in objects that `sources` name, and of common operators.
+
+    A statement that is not qualified fails with search_path = decoys, pg_catalog.
+    """
+    return _DECOYS.format(words=literal("{" + ",".join(map(quote, harvest(*sources))) + "}"))
