@@ -27,19 +27,33 @@ COMMENT ON FUNCTION pgquorum_internal.check_published_view(regclass, regprocedur
 
 -- ---- what is asked for -------------------------------------------------------------------------------------
 
+-- Only the user's own text is resolved with public on the path. A function there with better matching arguments would win over
+-- a built-in one, so our part of such a statement is qualified.
+CREATE FUNCTION pgquorum_internal.execute_in_public(statement text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp AS $$
+BEGIN
+  EXECUTE statement;
+END
+$$;
+CREATE FUNCTION pgquorum_internal.relation_in_public(relation text) RETURNS regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, public, pg_temp AS $$ SELECT relation::regclass $$;
+REVOKE ALL ON FUNCTION pgquorum_internal.execute_in_public(text), pgquorum_internal.relation_in_public(text) FROM PUBLIC;
+
 -- Columns that a condition looks at; NULL: a publication of the server's cannot have such a filter.
 CREATE FUNCTION pgquorum_internal.columns_of_condition(relation regclass, condition text) RETURNS smallint[]
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp SET client_min_messages = 'error' AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'error' AS $$
 DECLARE
   columns smallint[];
+  probe CONSTANT text := 'pgquorum_probe_' || gen_random_uuid();
 BEGIN
-  EXECUTE format('CREATE PUBLICATION pgquorum_probe FOR TABLE %s WHERE (%s) WITH (publish = ''insert'', publish_via_partition_root = true)', relation, condition);
+  PERFORM pgquorum_internal.execute_in_public(format(
+    'CREATE PUBLICATION %I FOR TABLE %s WHERE (%s) WITH (publish = ''insert'', publish_via_partition_root = true)', probe, relation, condition));
   SELECT coalesce(array_agg(DISTINCT d.refobjsubid), '{}') INTO columns
   FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid
        JOIN pg_depend d ON d.classid = 'pg_publication_rel'::regclass AND d.objid = r.oid
                         AND d.refclassid = 'pg_class'::regclass AND d.refobjsubid > 0
-  WHERE p.pubname = 'pgquorum_probe';
-  DROP PUBLICATION pgquorum_probe;
+  WHERE p.pubname = probe;
+  PERFORM pgquorum_internal.execute_in_public(format('DROP PUBLICATION %I', probe));
   RETURN columns;
 EXCEPTION WHEN feature_not_supported THEN
   RETURN NULL;
@@ -48,7 +62,7 @@ $$;
 
 -- One table of a publication, complete and checked: relation, columns, key, row_filter, transformations, operations.
 CREATE FUNCTION pgquorum_internal.published_table(wanted jsonb) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass;
   columns text[];
@@ -67,10 +81,10 @@ BEGIN
     RAISE EXCEPTION 'unknown property "%" of a published table', unknown USING ERRCODE = '22023',
       HINT = 'Valid properties are table, columns, row_filter, transformations and operations.';
   END IF;
-  target := (wanted ->> 'table')::regclass;
+  target := pgquorum_internal.relation_in_public(wanted ->> 'table');
   IF NOT EXISTS (SELECT FROM pg_class c WHERE c.oid = target AND relkind IN ('r', 'p') AND relpersistence = 'p'
                  AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'information_schema', 'system', 'pgquorum_internal')) THEN
-    RAISE EXCEPTION 'table "%" cannot be published', target USING ERRCODE = '42809',
+    RAISE EXCEPTION 'table "%" cannot be published', wanted ->> 'table' USING ERRCODE = '42809',
       DETAIL = 'Only ordinary and partitioned tables can be: not temporary, not unlogged, not of the system.';
   END IF;
   columns := coalesce(ARRAY(SELECT jsonb_array_elements_text(nullif(wanted -> 'columns', 'null'))), '{}');
@@ -81,7 +95,7 @@ BEGIN
   SELECT c INTO unknown FROM unnest(columns) c
   WHERE NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = target AND attname = c AND attnum > 0 AND NOT attisdropped) LIMIT 1;
   IF unknown IS NOT NULL THEN
-    RAISE EXCEPTION 'column "%" of table "%" does not exist', unknown, target USING ERRCODE = '42703';
+    RAISE EXCEPTION 'column "%" of table "%" does not exist', unknown, wanted ->> 'table' USING ERRCODE = '42703';
   END IF;
   operations := ARRAY(SELECT DISTINCT jsonb_array_elements_text(coalesce(nullif(wanted -> 'operations', 'null'),
                                                                          '["insert", "update", "delete", "truncate"]')) ORDER BY 1);
@@ -93,7 +107,7 @@ BEGIN
   key := ARRAY(SELECT a.attname FROM pg_index i JOIN pg_attribute a ON a.attrelid = target AND a.attnum = ANY (i.indkey::smallint[])
                WHERE i.indrelid = target AND i.indisprimary ORDER BY a.attnum);
   IF operations && '{update,delete}' AND (key = '{}' OR NOT key <@ columns) THEN
-    RAISE EXCEPTION 'updates and deletions of table "%" cannot be published', target USING ERRCODE = '55000',
+    RAISE EXCEPTION 'updates and deletions of table "%" cannot be published', wanted ->> 'table' USING ERRCODE = '55000',
       DETAIL = CASE WHEN key = '{}' THEN 'It has no primary key by which subscribers find the row.'
                     ELSE 'The columns of its primary key are not all published.' END,
       HINT = 'Publish the key, or inserts only: "operations": ["insert"].';
@@ -133,16 +147,17 @@ BEGIN
   END IF;
   expression := CASE
     WHEN kind = 'hash' AND type IN ('text', 'character varying') THEN hash
-    WHEN kind = 'hash' AND is_text AND substring(type FROM '\((\d+)\)')::integer >= 32
-      THEN format('left(%s, %s)::%s', hash, substring(type FROM '\((\d+)\)'), type)
-    WHEN kind = 'hash' AND type = 'uuid' THEN format('left(%s, 32)::uuid', hash)
-    WHEN kind = 'hash' AND type = 'bytea' THEN format('decode(%s, ''hex'')', hash)
-    WHEN kind = 'hash' AND type = 'bigint' THEN format('(''x'' || left(%s, 16))::bit(64)::bigint', hash)
+    WHEN kind = 'hash' AND is_text AND substring(type FROM '\((\d+)\)$')::integer >= 32
+      THEN format('pg_catalog.left(%s, %s)::%s', hash, substring(type FROM '\((\d+)\)$'), type)
+    WHEN kind = 'hash' AND type = 'uuid' THEN format('pg_catalog.left(%s, 32)::uuid', hash)
+    WHEN kind = 'hash' AND type = 'bytea' THEN format('pg_catalog.decode(%s, ''hex'')', hash)
+    WHEN kind = 'hash' AND type = 'bigint' THEN format('(''x'' || pg_catalog.left(%s, 16))::bit(64)::bigint', hash)
     WHEN kind = 'null' THEN format('NULL::%s', type)
     WHEN kind = 'constant' AND rule ? 'value' THEN format('%L::%s', rule ->> 'value', type)
     WHEN kind = 'partial' AND is_text AND coalesce(rule ->> 'keep', '4') ~ '^\d{1,4}$' THEN
-      format('(CASE WHEN length(%1$I) > %2$s THEN repeat(''*'', length(%1$I) - %2$s) || right(%1$I, %2$s)'
-             ' ELSE repeat(''*'', length(%1$I)) END)::%3$s', name, coalesce(rule ->> 'keep', '4'), type)
+      format('(CASE WHEN %4$s > %2$s THEN pg_catalog.repeat(''*'', %4$s - %2$s) || pg_catalog.right(%1$I, %2$s)'
+             ' ELSE pg_catalog.repeat(''*'', %4$s) END)::%3$s', name, coalesce(rule ->> 'keep', '4'), type,
+             format('pg_catalog.length(%I)', name))
     WHEN kind = 'expression' AND rule ->> 'value' IS NOT NULL THEN format('(%s)::%s', rule ->> 'value', type)
   END;
   IF expression IS NULL THEN
@@ -155,8 +170,9 @@ END
 $$;
 
 -- The view that the decoder follows. Its first column says which operations are sent and which columns are the key.
+-- It is named after a system column, because no column of a table can be.
 CREATE FUNCTION pgquorum_internal.make_published_view(publication oid, t jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass := (t ->> 'relation')::oid;
   list text;
@@ -167,8 +183,9 @@ BEGIN
                     ', ' ORDER BY n),
          string_agg(CASE WHEN t -> 'key' ? c THEN '1' ELSE '0' END, '' ORDER BY n)
   INTO list, keys FROM jsonb_array_elements_text(t -> 'columns') WITH ORDINALITY e(c, n);
-  EXECUTE format('CREATE VIEW %s AS SELECT %L::text AS "operations and key", %s FROM %s%s', name, (SELECT string_agg(left(o, 1), '') FROM jsonb_array_elements_text(t -> 'operations') o) || '/' || keys,
-    list, target, ' WHERE (' || (t ->> 'row_filter') || ')');
+  PERFORM pgquorum_internal.execute_in_public(format(
+    'CREATE VIEW %s AS SELECT %L::text AS cmin, %s FROM %s%s', name, (SELECT string_agg(left(o, 1), '') FROM jsonb_array_elements_text(t -> 'operations') o) || '/' || keys,
+    list, target, ' WHERE (' || (t ->> 'row_filter') || ')'));
   PERFORM pgquorum_internal.check_published_view(name::regclass, 'pgquorum_internal.keyed_hash(text, oid)'::regprocedure);
 END
 $$;
@@ -218,7 +235,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.set_publication(publication text, tables jsonb, exists_before boolean) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, public, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   checked jsonb;
   part regclass;
@@ -247,12 +264,14 @@ BEGIN
   IF NOT plain AND operations ~ 'update|delete' THEN
     FOR part IN SELECT c.oid FROM jsonb_array_elements(checked) e, pgquorum_internal.parts_of((e ->> 'relation')::oid) p
                                   JOIN pg_class c ON c.oid = p AND c.relreplident <> 'f' LOOP
-      EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', part);
+      PERFORM pgquorum_internal.execute_in_public(format('ALTER TABLE %s REPLICA IDENTITY FULL', part));
     END LOOP;
   END IF;
-  EXECUTE format(CASE WHEN exists_before THEN 'ALTER PUBLICATION %I SET TABLE %s' ELSE 'CREATE PUBLICATION %I FOR TABLE %s WITH (publish_via_partition_root = true)' END, publication,
-    (SELECT string_agg(pgquorum_internal.table_clause(e, plain), ', ' ORDER BY n) FROM jsonb_array_elements(checked) WITH ORDINALITY a(e, n)));
-  EXECUTE format('ALTER PUBLICATION %I SET (publish = %L, publish_via_partition_root = true)', publication, coalesce(operations, ''));
+  PERFORM pgquorum_internal.execute_in_public(format(
+    CASE WHEN exists_before THEN 'ALTER PUBLICATION %I SET TABLE %s' ELSE 'CREATE PUBLICATION %I FOR TABLE %s WITH (publish_via_partition_root = true)' END, publication,
+    (SELECT string_agg(pgquorum_internal.table_clause(e, plain), ', ' ORDER BY n) FROM jsonb_array_elements(checked) WITH ORDINALITY a(e, n))));
+  PERFORM pgquorum_internal.execute_in_public(format(
+    'ALTER PUBLICATION %I SET (publish = %L, publish_via_partition_root = true)', publication, coalesce(operations, '')));
   id := (SELECT oid FROM pg_publication WHERE pubname = publication);
   IF NOT plain THEN
     readers := pgquorum_internal.drop_published_views(id);
@@ -305,7 +324,7 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   p pgquorum_internal.publication;
 BEGIN
-  SELECT * INTO p FROM pgquorum_internal.publication o WHERE o.name = publication AND EXISTS (SELECT FROM pg_publication WHERE pubname = o.name);
+  SELECT * INTO p FROM pgquorum_internal.publication o WHERE o.name = publication::name AND EXISTS (SELECT FROM pg_publication WHERE pubname = o.name);
   IF NOT FOUND THEN
     RAISE EXCEPTION 'there is no publication "%" that system.create_publication() has made', coalesce(publication, 'NULL')
       USING ERRCODE = '42704', HINT = 'system.publications shows them.';
@@ -315,23 +334,23 @@ END
 $$;
 
 CREATE FUNCTION system.create_publication(name text, tables jsonb) RETURNS text
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, public, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.require_publisher();
-  IF EXISTS (SELECT FROM pg_publication WHERE pubname = name) THEN
+  IF EXISTS (SELECT FROM pg_publication WHERE pubname = name::name) THEN
     RAISE EXCEPTION 'publication "%" already exists', name USING ERRCODE = '42710';
   END IF;
-  RETURN pgquorum_internal.set_publication(name, tables, false);
+  RETURN pgquorum_internal.set_publication(name::name, tables, false);
 END
 $$;
 COMMENT ON FUNCTION system.create_publication(text, jsonb) IS
   'publishes tables for PostgreSQL''s own subscribers, with columns, row_filter, transformations and operations of each; returns the plugin that their slots need';
 
 CREATE FUNCTION system.alter_publication(name text, tables jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, public, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.require_publisher(), pgquorum_internal.own_publication(name);
-  PERFORM pgquorum_internal.set_publication(name, tables, true);
+  PERFORM pgquorum_internal.set_publication(name::name, tables, true);
 END
 $$;
 COMMENT ON FUNCTION system.alter_publication(text, jsonb) IS
@@ -343,10 +362,10 @@ DECLARE
   id oid;
 BEGIN
   PERFORM pgquorum_internal.require_publisher(), pgquorum_internal.own_publication(name);
-  id := (SELECT oid FROM pg_publication WHERE pubname = name);
+  id := (SELECT oid FROM pg_publication WHERE pubname = name::name);
   PERFORM pgquorum_internal.drop_published_views(id);
   DELETE FROM pgquorum_internal.published_key WHERE publication = id;
-  DELETE FROM pgquorum_internal.publication p WHERE p.name = drop_publication.name;
+  DELETE FROM pgquorum_internal.publication p WHERE p.name = drop_publication.name::name;
   EXECUTE format('DROP PUBLICATION %I', name);
 END
 $$;

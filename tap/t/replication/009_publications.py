@@ -5,6 +5,7 @@ import threading
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import error_of
+from pgquorum_tap.identifiers import column_names, quote, schema_names
 from pgquorum_tap.sites import Sites
 
 USERS = ("CREATE TABLE users (id int PRIMARY KEY, email text, phone varchar(20), active boolean, created_at date, note text)")
@@ -186,6 +187,40 @@ def what_the_server_can_do_is_its_own_publication(_test, servers):
     servers.at("node2", "DROP SUBSCRIPTION plain_pub")
 
 
+def names_that_users_pick_mean_nothing(_test, servers):
+    """Schemas, tables and columns are named after our identifiers, and public has better matches for built-in functions."""
+    columns, schemas = [*column_names("sql/publication"), "operations and key"], schema_names("sql/publication")
+    keys = {quote(name, name): quote(name if name in columns else "id") for name in schemas}
+    for node in servers.names():
+        servers.at(node, "".join(f"CREATE SCHEMA {quote(name)};" for name in schemas)
+                   + "".join(f"CREATE TABLE {table} ({key} int PRIMARY KEY);" for table, key in keys.items())
+                   + f'CREATE TABLE wide ("the key" int PRIMARY KEY, {" varchar, ".join(map(quote, columns))} varchar)')
+    for signature in ("length(varchar)", "right(varchar, int)", "unnest(text[])", "format(text, regclass, text)"):
+        servers.at("node1", f"CREATE FUNCTION public.{signature} RETURNS int LANGUAGE sql IMMUTABLE RETURN 0")
+
+    def insert(key):
+        servers.at("node1", "".join(f"INSERT INTO {table} VALUES ({key});" for table in keys)
+                   + f"INSERT INTO wide VALUES ({key}" + ", 'abc'" * len(columns) + ")")
+    insert(1)
+    long = "p" * 70
+    masks = dict.fromkeys(columns, {"mask": "partial", "keep": 1})
+    publish(servers, "pgquorum_probe", [{"table": "wide"}])
+    publish(servers, long, [{"table": "wide", "row_filter": '"the key" > 0', "transformations": masks},
+                            *({"table": table} for table in keys)])
+    servers.at("node1", f"SELECT system.grant_publication('{long}', 'reader')")
+    servers.at("node1", f"SELECT system.create_publication_slot('{long}', 'names')")
+    subscribe(servers, long, "WITH (create_slot = false, slot_name = names, copy_data = false)")
+    servers.at("node1", f"CALL system.copy_publication('{long}', 'names')")
+    insert(2)
+    settle(servers, "names")
+    assert servers.at("node2", "TABLE wide ORDER BY 1") == [(key, *["**c"] * len(columns)) for key in (1, 2)]
+    sums = " UNION ALL ".join(f"SELECT sum({key}) FROM {table}" for table, key in keys.items())
+    assert servers.at("node2", sums) == [(3,)] * len(keys)
+    servers.at("node2", f"DROP SUBSCRIPTION {long}")
+    servers.at("node1", f"SELECT system.drop_publication('{long}'), system.drop_publication('pgquorum_probe');"
+                        "DROP FUNCTION public.length, public.right, public.unnest, public.format")
+
+
 def a_publication_is_changed_and_dropped(_test, servers):
     """Rows are sent as the publication was when they were written."""
     later = json.dumps([{"table": "users", "columns": ["id", "email", "phone"], "transformations": {"email": "null"}}])
@@ -248,4 +283,4 @@ def a_write_reaches_only_the_datacenters_that_it_names(test, _):
 main(the_documents_example, nothing_leaves_in_clear_text, rows_are_copied_while_they_are_written,
      partitions_and_what_came_from_elsewhere, what_the_server_can_do_is_its_own_publication,
      a_publication_is_changed_and_dropped, who_was_not_allowed_gets_nothing, sql_decodes_nothing_for_a_subscriber,
-     a_write_reaches_only_the_datacenters_that_it_names, shared=publisher_and_subscriber)
+     a_write_reaches_only_the_datacenters_that_it_names, names_that_users_pick_mean_nothing, shared=publisher_and_subscriber)
