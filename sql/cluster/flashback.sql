@@ -118,7 +118,8 @@ END
 $$;
 COMMENT ON FUNCTION system.flashback_sql(text, text) IS 'runs a query with one column in this database as it was at the target';
 
--- With the caller's rights, because the input functions and checks of the row type run here.
+-- With the caller's rights, because the input functions and checks of the row type run here. The copy has the database's
+-- search_path, so all that is sent there is qualified.
 CREATE FUNCTION system.flashback_query(row_type anyelement, target text, relation text DEFAULT NULL)
 RETURNS SETOF anyelement LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -131,12 +132,13 @@ BEGIN
     RAISE EXCEPTION 'the first argument is not a row' USING ERRCODE = 'datatype_mismatch', HINT = 'Write NULL::your_table.';
   END IF;
   fixed := system.flashback_open(target);
-  source := system.flashback_sql(format('SELECT %L::regclass', source), fixed);
+  source := system.flashback_sql(format('SELECT %L::pg_catalog.regclass', source), fixed);
   old_columns := ARRAY(SELECT system.flashback_sql(
-    format('SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = %L::regclass AND attnum > 0', source), fixed));
+    format('SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid OPERATOR(pg_catalog.=) %L::pg_catalog.regclass '
+           'AND attnum OPERATOR(pg_catalog.>) 0', source), fixed));
   RETURN QUERY EXECUTE format('SELECT (r).* FROM (SELECT t::%s AS r FROM system.flashback_sql($1, $2) t OFFSET 0) s', pg_typeof(row_type))
   USING format('SELECT ROW(%s) FROM %s t',
-               (SELECT string_agg(CASE WHEN attname = ANY (old_columns) THEN format('t.%I', attname) ELSE 'NULL::text' END, ', ' ORDER BY attnum)
+               (SELECT string_agg(CASE WHEN attname = ANY (old_columns) THEN format('t.%I', attname) ELSE 'NULL::pg_catalog.text' END, ', ' ORDER BY attnum)
                 FROM pg_attribute WHERE attrelid = type_relation AND attnum > 0 AND NOT attisdropped), source),
         fixed;
 END

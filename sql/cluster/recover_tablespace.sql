@@ -5,15 +5,18 @@ CREATE FUNCTION system.recover_tablespace(tablespace name, target text, dry_run 
 RETURNS TABLE (table_name regclass, rows_before bigint, rows_after bigint)
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET row_security = off AS $$
 DECLARE
-  -- Its tables and their columns; runs here and on the copy.
+  -- Its tables and their columns; runs here and on the copy, which has the database's search_path. %2$s is "=".
   inventory CONSTANT text := format($q$
-    SELECT jsonb_object_agg(format('%%I.%%I', nspname, relname), ARRAY(
-      SELECT (attname, (pg_identify_object('pg_type'::regclass, atttypid, 0)).identity, atttypmod)::text
-      FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum))
-    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_database d ON datname = current_database()
-    JOIN pg_tablespace s ON s.oid = coalesce(nullif(reltablespace, 0), dattablespace)
-    WHERE spcname = %L AND relkind = 'r' AND relpersistence = 'p' AND c.oid >= 16384
-      AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')$q$, tablespace);
+    SELECT pg_catalog.jsonb_object_agg(pg_catalog.format('%%I.%%I', nspname, relname), ARRAY(
+      SELECT (attname, (pg_catalog.pg_identify_object('pg_catalog.pg_type'::pg_catalog.regclass, atttypid, 0)).identity,
+              atttypmod)::pg_catalog.text
+      FROM pg_catalog.pg_attribute WHERE attrelid %2$s c.oid AND attnum OPERATOR(pg_catalog.>) 0 AND NOT attisdropped ORDER BY attnum))
+    FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid %2$s relnamespace
+    JOIN pg_catalog.pg_database d ON datname %2$s pg_catalog.current_database()
+    JOIN pg_catalog.pg_tablespace s ON s.oid %2$s CASE WHEN reltablespace %2$s 0 THEN dattablespace ELSE reltablespace END
+    WHERE spcname %2$s %1$L AND relkind %2$s 'r' AND relpersistence %2$s 'p' AND c.oid OPERATOR(pg_catalog.>=) 16384
+      AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid %2$s c.tableoid AND objid %2$s c.oid AND deptype %2$s 'e')$q$,
+    tablespace, 'OPERATOR(pg_catalog.=)');
   fixed text;
   past jsonb;
   present jsonb;
@@ -63,7 +66,7 @@ BEGIN
 
   FOREACH table_name IN ARRAY tables LOOP
     EXECUTE format('SELECT count(*) FROM ONLY %s', table_name) INTO rows_before;
-    rows_after := system.flashback_sql(format('SELECT count(*) FROM ONLY %s', table_name), fixed);
+    rows_after := system.flashback_sql(format('SELECT pg_catalog.count(*) FROM ONLY %s', table_name), fixed);
     RETURN NEXT;
   END LOOP;
   IF dry_run THEN

@@ -154,7 +154,7 @@ char* HoldLog() {
   char* name = psprintf("pgquorum_fusion_backup_%d", MyProcPid);
   char* unused = nullptr;
   Ask(psprintf("SELECT pg_catalog.pg_drop_replication_slot(slot_name) "
-               "FROM pg_catalog.pg_replication_slots WHERE slot_name = '%s'",
+               "FROM pg_catalog.pg_replication_slots WHERE slot_name OPERATOR(pg_catalog.=) '%s'",
                name),
       1, &unused);
   Ask(psprintf("SELECT pg_catalog.pg_create_physical_replication_slot('%s', true, true)", name), 1,

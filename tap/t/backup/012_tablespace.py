@@ -2,6 +2,7 @@
 """One tablespace goes back in time, and the rest of the database stays."""
 from pgquorum_tap import main
 from pgquorum_tap.backup import BackedUp, own
+from pgquorum_tap.identifiers import AWKWARD, column_names, decoys, quote, schema_names
 from pgquorum_tap.sharding import Session
 
 SCHEMA = """
@@ -25,12 +26,16 @@ INSIDE = ("customers", '"Or\'ders"', "returned", "archived", "nothing")
 RECOVER = "SELECT table_name::text, rows_before, rows_after FROM system.recover_tablespace('Sales %', 'name:good')"
 
 
-def its_tables_get_their_rows_back(test):
+def with_a_tablespace(test):
     cluster = test.cluster(BackedUp, nodes=1)
     cluster.sql("""CREATE ROLE shop LOGIN IN ROLE pgquorum_backup; CREATE ROLE auditor LOGIN IN ROLE pgquorum_backup;
                    GRANT ALL ON SCHEMA public TO shop""")
     cluster.sql(f"""CREATE TABLESPACE "Sales %" OWNER shop LOCATION '{own(test.directory(), cluster.account)}'""")
-    shop = Session(cluster.configure(), user="shop")
+    return cluster.configure()
+
+
+def its_tables_get_their_rows_back(test, cluster):
+    shop = Session(cluster, user="shop")
     shop(SCHEMA)
 
     def rows(*tables):
@@ -54,4 +59,28 @@ def its_tables_get_their_rows_back(test):
     assert shop("SELECT tgenabled FROM pg_trigger WHERE tgname = 'note'") == [("A",)]
 
 
-main(its_tables_get_their_rows_back)
+def names_that_users_pick_mean_nothing(test, cluster):
+    """To a recovery and to a flashback query: our identifiers, and namesakes of built-in objects on the copy's search_path."""
+    sources = ("sql/cluster/flashback.sql", "sql/cluster/recover_tablespace.sql")
+    cluster.sql("CREATE DATABASE named OWNER shop")
+    Session(cluster, dbname="named")("CREATE EXTENSION pgquorum")
+    shop = Session(cluster, user="shop", dbname="named")
+    columns, schemas = list(map(quote, column_names(*sources))), schema_names(*sources)
+    tables = ["public.wide", *(quote(name, name) for name in schemas)]
+    shop(decoys(*sources))
+    shop(f"""SET default_tablespace = 'Sales %'; ALTER DATABASE named SET search_path = decoys, pg_catalog;
+             CREATE TABLE wide AS SELECT {", ".join(f"{number} AS {column}" for number, column in enumerate(columns))};""")
+    shop("".join(f"CREATE SCHEMA {name}; CREATE TABLE {name}.{name} AS SELECT 1 AS {name if name in columns else 'id'};"
+                 for name in map(quote, schemas)))
+    good = [shop(f"TABLE {table}") for table in tables]
+    cluster.sql("SELECT system.create_restore_point('named')")
+    shop(f"TRUNCATE {', '.join(tables)}")
+    for table in ("public.wide", *(quote(name, name) for name in (*AWKWARD, "t", "r", "s"))):
+        assert shop(f"SELECT * FROM system.flashback_query(NULL::{table}, 'name:named')") == good[tables.index(table)], table
+    shop("CREATE TYPE wider AS (t int, added int)")
+    assert shop("SELECT added FROM system.flashback_query(NULL::wider, 'name:named', 't.t')") == [(None,)]
+    assert len(shop(RECOVER.replace("good", "named"))) == len(tables)
+    assert [shop(f"TABLE {table}") for table in tables] == good
+
+
+main(its_tables_get_their_rows_back, names_that_users_pick_mean_nothing, shared=with_a_tablespace)
