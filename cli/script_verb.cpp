@@ -71,8 +71,10 @@ Result<Output> RunScript(const Arguments& arguments) {
         .WithHint("pgquorum --help lists the commands.");
   }
   Result<Connection> opened = arguments.Connect();
-  const Status ready =
-      opened.ok() ? opened.value().Query("SET client_encoding = 'UTF8'").status() : opened.status();
+  Status ready = opened.status();
+  for (const char* statement : {"SET client_encoding = 'UTF8'", "RESET search_path"}) {
+    ready = ready.ok() ? opened.value().Query(statement).status() : ready;
+  }
   if (!ready.ok()) {
     return ready;
   }

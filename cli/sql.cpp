@@ -103,6 +103,12 @@ Result<Connection> Connection::Open(const std::string& conninfo) {
         .WithDetail(OneLine(PQerrorMessage(connection.conn_.get())));
   }
   PQsetNoticeProcessor(connection.conn_.get(), PrintNotice, nullptr);
+  // Our statements must not find a user's function or operator in place of a built-in one.
+  if (const Result<Rows> set = connection.Query("SET search_path = pg_catalog, pg_temp");
+      !set.ok()) {
+    return Status::Error(kConnectionFailure, "could not connect to the server")
+        .WithDetail(set.status().message());
+  }
   return connection;
 }
 

@@ -5,6 +5,7 @@ import re
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, bindir, pgquorum, run
+from pgquorum_tap.identifiers import decoys
 from pgquorum_tap.runbook import DOCS, environment
 from pgquorum_tap.terminal import Terminal
 
@@ -50,6 +51,13 @@ def sql_on_standard_input(test, cluster):
     assert "gradual" in shell("", input="alter system REBALANCE DATA FROM NODES (a) TO NODE b WITH STRATEGY = x;", code=1).stderr
     for nothing in ("", "-- only a comment", "SELECT 1\0", " " * (17 << 20)):
         shell("", input=nothing, code=2)
+
+
+def the_search_path_counts_only_for_scripts(test, cluster):
+    cluster.sql(decoys("cli/config_verbs.cpp"))
+    shell = Shell(cluster, cluster.await_primary(), PGOPTIONS="-c search_path=decoys,pg_catalog")
+    assert "system.set_priority" in shell("config save").stdout
+    assert shell.json("sql -c", "SHOW search_path")[0]["rows"] == [{"search_path": "decoys,pg_catalog"}]
 
 
 def status_in_every_spelling(test, cluster):
@@ -260,4 +268,4 @@ main(sql_on_standard_input, status_in_every_spelling, every_report_works_for_a_m
      no_option_is_accepted_and_ignored, dry_runs_change_nothing,
      a_saved_configuration_can_be_restored, doctor_says_what_to_change, the_extension_of_the_last_release_still_serves,
      a_terminal_gets_color_and_nothing_else, help_comes_from_the_grammar, a_fence_is_set_and_lifted,
-     a_role_that_reaches_only_its_own_database, shared=three_nodes)
+     a_role_that_reaches_only_its_own_database, the_search_path_counts_only_for_scripts, shared=three_nodes)
