@@ -1,48 +1,34 @@
 #!/usr/bin/python3
 """A coordinator and its shard groups are upgraded one by one, under transfers between the groups and with chunks on the move."""
+import contextlib
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sharding import Bank, Session
 from pgquorum_tap.upgrade import UpgradableCluster, UpgradableSharded
 
 WAITING = "SELECT bool_or(status = 'moving' AND progress = 99) FROM system.rebalancing_status"
 JOINED = """SET distributed_query_threshold = 0;
-            SELECT count(*), sum(rate) FROM accounts JOIN rates USING (id) WHERE id::text <> ''"""
+            SELECT count(*), sum(rate) FROM accounts JOIN rates USING (id)"""
 
 
-def begin_move(cluster):
-    """Of chunk 0 to the other group, which it returns."""
+@contextlib.contextmanager
+def chunk_on_the_move(bank):
+    """Chunk 0 is copied before the block. A reader keeps its move from the last step until the block ends."""
+    cluster = bank.cluster
     target = cluster.value("""SELECT min(other.shard_group) FROM system.chunks own, system.chunks other
                               WHERE own.chunk_id = 0 AND other.shard_group <> own.shard_group""")
-    cluster.sql("SELECT system.move_chunk(0, %s, 'aggressive')", (target,))
-    return target
-
-
-def finish_move(bank, target):
-    bank.cluster.await_moves()
-    assert bank.cluster.sql("SELECT DISTINCT shard_group FROM system.chunks WHERE chunk_id = 0") == [(target,)]
-    assert bank.cluster.sql(JOINED) == [(200, 400)]
-    bank.await_transfers()
-
-
-def upgrade_during_a_move(bank, server):
-    """A reader keeps the move from its last step. A coordinator is killed, so that the reader does not end first."""
-    cluster = bank.cluster
     reader = Session(cluster)
-    reader("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM accounts LIMIT 1")
-    target = begin_move(cluster)
-    cluster.await_true(WAITING)
-    bank.await_transfers()
-    if server is cluster:
-        cluster.kill("node1")
-        cluster.install("node1")
-        cluster.start("node1")
-    else:
-        server.upgrade("node1")
-    server.await_healthy()
-    assert not server.runs_release("node1")
-    reader.connection.close()
+    with contextlib.closing(reader.connection):
+        reader("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM accounts LIMIT 1")
+        cluster.sql("SELECT system.move_chunk(0, %s, 'aggressive')", (target,))
+        cluster.await_true(WAITING)
+        bank.await_transfers()
+        yield
     cluster.await_available()
-    finish_move(bank, target)
+    cluster.await_moves()
+    assert cluster.sql("SELECT DISTINCT shard_group FROM system.chunks WHERE chunk_id = 0") == [(target,)]
+    assert cluster.sql(JOINED) == [(200, 400)]
+    bank.await_transfers()
 
 
 def upgrade_in_order(test, *names):
@@ -52,11 +38,15 @@ def upgrade_in_order(test, *names):
     cluster.sql("CREATE TABLE rates AS SELECT generate_series(1, 200) id, 2 rate; SELECT system.create_reference_table('rates')")
     with bank.running(writers=1):
         for server in servers:
-            upgrade_during_a_move(bank, server)
+            with chunk_on_the_move(bank):
+                # A clean stop of the coordinator would end the reader first.
+                server.upgrade("node1", "immediate" if server is cluster else "fast")
+                server.await_healthy()
+                assert not server.runs_release("node1")
         for name, server in zip(names, servers):
-            server.update_extension()
+            with chunk_on_the_move(bank):
+                server.update_extension()
             cluster.sql(f"ALTER TABLE rates ADD after_{name} integer")
-            finish_move(bank, begin_move(cluster))
     bank.check()
     cluster.await_no_branches()
 
