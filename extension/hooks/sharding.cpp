@@ -83,8 +83,9 @@ const sharding::ModuleHooks* LoadSharding() {
 
 // The default of a role, database or server is meant for clients, not for background workers.
 int ParallelWorkers() {
-  const bool applies = max_parallel_workers_per_gather > 0 &&
-                       (!IsBackgroundWorker || g_parallel_workers->source == PGC_S_SESSION);
+  const bool applies =
+      max_parallel_workers_per_gather > 0 &&
+      (MyBackendType != B_BG_WORKER || g_parallel_workers->source == PGC_S_SESSION);
   return applies ? guc::parallel_workers : 0;
 }
 
