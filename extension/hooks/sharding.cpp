@@ -7,7 +7,6 @@ extern "C" {
 #include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "commands/defrem.h"
-#include "miscadmin.h"
 #include "optimizer/cost.h"
 #include "storage/bufmgr.h"
 #include "utils/lsyscache.h"
@@ -85,7 +84,7 @@ const sharding::ModuleHooks* LoadSharding() {
 int ParallelWorkers() {
   const bool applies =
       max_parallel_workers_per_gather > 0 &&
-      (MyBackendType != B_BG_WORKER || g_parallel_workers->source == PGC_S_SESSION);
+      (!compat::AmBackgroundWorker() || g_parallel_workers->source == PGC_S_SESSION);
   return applies ? guc::parallel_workers : 0;
 }
 

@@ -12,7 +12,7 @@ class Client:
 
     def __init__(self, cluster, node):
         self.cursor = cluster.routed(node, user="app", password="secret").cursor()
-        self.cursor.execute(f"SET app.tenant = '{node}'")
+        self.cursor.execute(f"SET app.tenant = '{node}'; SET parallel_workers = 1")
 
     def own_orders(self):
         self.cursor.execute("SELECT count(*) FROM orders WHERE tenant = current_setting('app.tenant')")
