@@ -59,21 +59,23 @@ def the_coordinator_first(test):
     upgrade_in_order(test, "coordinator", "shard2", "shard1")
 
 
-def a_query_is_split_over_standbys_of_the_other_version(test):
+def a_query_is_split_over_the_standbys_of_its_version(test):
     cluster = test.cluster(UpgradableCluster, settings={"min_parallel_table_scan_size": 0})
     cluster.sql("CREATE TABLE events AS SELECT generate_series(1, 20000) id; ANALYZE events")
     query = "SELECT /*+ PARALLEL(3) */ count(*), sum(id) FROM events"
 
-    def expect_split():
+    def expect_split(standbys):
         cluster.await_caught_up()
-        wait_for(lambda: [scan.get("Standbys") for scan in Session(cluster).scans(query)] == [2], "both standbys take part")
+        wait_for(lambda: [scan["Standbys"] for scan in Session(cluster).scans(query)] == [standbys], f"{standbys} take part")
         assert cluster.sql(query) == [(20000, 200010000)]
     cluster.upgrade_in_service("node2")
-    expect_split()
+    expect_split(1)
     cluster.sql("SELECT system.failover('node2')", node="node2")
     assert cluster.await_primary(other_than="node1") == "node2"
     cluster.await_healthy()
-    expect_split()
+    expect_split(0)
+    cluster.upgrade_in_service("node3")
+    expect_split(1)
 
 
-main(the_groups_first, the_coordinator_first, a_query_is_split_over_standbys_of_the_other_version)
+main(the_groups_first, the_coordinator_first, a_query_is_split_over_the_standbys_of_its_version)
