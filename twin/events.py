@@ -64,7 +64,7 @@ def _dump(address: Address) -> "subprocess.CompletedProcess[str]":
 
 
 @contextlib.contextmanager
-def _restored(setup: Setup) -> Iterator[tuple[compare.State, int, str]]:
+def _restored(setup: Setup, without_own: Callable[[str], str]) -> Iterator[tuple[compare.State, int, str]]:
     """A superuser's dump, in a new database of the same server: its state, and the number and first of psql's errors."""
     source = setup.address(setup.primary)
     copy, dumped = source._replace(database="restored"), _dump(source)
@@ -72,7 +72,7 @@ def _restored(setup: Setup) -> Iterator[tuple[compare.State, int, str]]:
     try:
         said = dumped.stderr + run(bindir() / "psql", "-Xq", copy.conninfo(), input=dumped.stdout).stderr
         errors = [line for line in said.splitlines() if "error: " in line.lower()]
-        yield state.read(copy, setup.without_own), len(errors), "".join(errors[:1])
+        yield state.read(copy, without_own), len(errors), "".join(errors[:1])
     finally:
         setup.admin().rows("DROP DATABASE restored (FORCE)")
 
@@ -83,7 +83,8 @@ def dump(plain: Plain, setup: Setup) -> list[Difference]:
     theirs, ours = (_dump(side.address_of(1)) for side in (plain, setup))
     if ours.returncode and not theirs.returncode:
         found.append(Difference("error", "pg_dump by the owner", "", " ".join(ours.stderr.split())[:300]))
-    with _restored(plain) as (wanted, expected, first_expected), _restored(setup) as (got, errors, first):
+    with (_restored(plain, setup.without_own) as (wanted, expected, first_expected),
+          _restored(setup, setup.without_own) as (got, errors, first)):
         if errors != expected:
             found.append(Difference("event", "@event dump", f"{expected} errors {first_expected}", f"{errors} errors {first}"))
         return found + compare.states(wanted, got, "the restored dump")

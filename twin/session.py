@@ -78,6 +78,7 @@ class Session:
         self._socket = socket.create_connection((address.host, address.port), DEADLINE_S)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._input = bytearray()
+        self._is_idle = False
         self._parsed: set[str] = set()
         self._step, self._outcome, self._result = Step(), Outcome(), Result()
         self._send(protocol.startup(user=address.user, database=address.database, client_encoding="UTF8", **settings))
@@ -88,6 +89,7 @@ class Session:
 
     def start(self, step: Step) -> None:
         self._step, self._outcome, self._result = step, Outcome(), Result()
+        self._is_idle = False
         if step.prepared:
             name = f"s{zlib.crc32(step.sql.encode())}"
             parse = b"" if step.sql in self._parsed else protocol.parse(name, step.sql)
@@ -103,7 +105,7 @@ class Session:
                 kind, body = chr(self._input[0]), bytes(self._input[5:size + 1])
                 del self._input[:size + 1]
                 if kind == "Z":
-                    self.status = body.decode()
+                    self.status, self._is_idle = body.decode(), True
                     return self._outcome
                 self._take(kind, body)
             if not select.select([self._socket], [], [], max(0, end - time.monotonic()))[0]:
@@ -136,7 +138,10 @@ class Session:
         return self.texts(sql)[0][0]
 
     def close(self) -> None:
+        """An idle session has dropped its temporary objects and locks when this returns."""
         self._send(protocol.message("X"))
+        if self._is_idle:
+            self.poll(DEADLINE_S)
         self._socket.close()
 
     def _send(self, data: bytes) -> None:

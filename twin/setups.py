@@ -30,7 +30,8 @@ class Setup:
     name: str
     events: tuple[str, ...] = ("dump",)
     database_settings: dict[str, str] = {}
-    waiters_query = "SELECT count(DISTINCT pid) FROM pg_locks WHERE NOT granted"
+    # Not those that wait for this query's own snapshot, as CREATE INDEX CONCURRENTLY does.
+    waiters_query = "SELECT pid FROM pg_locks WHERE NOT granted AND array_remove(pg_blocking_pids(pid), pg_backend_pid()) <> '{}'"
 
     def __init__(self) -> None:
         self.cluster: Any = None
@@ -122,7 +123,7 @@ class Setup:
 
     def waiters(self) -> int:
         """How many processes wait for a lock."""
-        return sum(int(self._admin_at(Address(node.host, node.port, cluster.account)).value(self.waiters_query))
+        return sum(len(set(self._admin_at(Address(node.host, node.port, cluster.account)).rows(self.waiters_query)))
                    for cluster in self.clusters() for node in cluster.nodes.values())
 
     def deaths(self) -> list[str]:
@@ -201,7 +202,7 @@ class Sites(Setup):
 
     name = "sites"
     events = ("kill", "dump")
-    CAPTURE = re.compile(r"(?s)^.*\bzz_pgquorum_.*|(?-s:^ALTER TABLE ONLY .* REPLICA IDENTITY FULL;\n)", re.M)
+    CAPTURE = re.compile(r"(?s)^.*\bzz_pgquorum_.*|^ALTER TABLE ONLY (\"[^\"]*\"|[^\"\s])+ REPLICA IDENTITY FULL;\n", re.M)
     SPREAD = re.compile(r"^ +(START WITH|INCREMENT BY) \d+\n", re.M)
 
     def __init__(self) -> None:
@@ -259,8 +260,7 @@ class Instances(Setup):
     name = "instances"
     events = ("switchover", "kill", "dump")
     database_settings = {"default_table_access_method": "fusion"}
-    waiters_query = """SELECT count(*) FROM (SELECT pid FROM pg_locks WHERE NOT granted
-                                             UNION SELECT pid FROM system.fusion_lock_waits) waiting"""
+    waiters_query = f"{Setup.waiters_query} UNION SELECT pid FROM system.fusion_lock_waits"
 
     def fixture(self) -> Any:
         return instances.Instances(settings=SERVER_SETTINGS | {"hot_standby_feedback": "on", "pgquorum.fusion_cache": "32MB",

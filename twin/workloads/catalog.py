@@ -36,7 +36,7 @@ SELECT kind, name, nullif(parent, 0)::regclass FROM (
             FROM pg_proc p JOIN schemas s ON s.oid = pronamespace WHERE probin IS NULL AND prosrc !~ 'range_constructor'
   UNION ALL SELECT oid, 'schema', quote_ident(nspname), 0 FROM schemas WHERE nspname !~ '^(public$|pg_)'
 ) o (oid, kind, name, parent) WHERE kind IS NOT NULL ORDER BY o.oid, kind"""
-# Without those that sequences fill: their values are not promised.
+# Without those that sequences fill: their values are not promised. pg_get_expr() would wait for other sessions' locks.
 COLUMNS = """
 SELECT attrelid::regclass, quote_ident(attname), format_type(atttypid, NULL),
        CASE typtype WHEN 'c' THEN 'composite' ELSE format_type(coalesce(nullif(typbasetype, 0), atttypid), NULL) END,
@@ -45,7 +45,7 @@ SELECT attrelid::regclass, quote_ident(attname), format_type(atttypid, NULL),
 FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
 LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
 WHERE relowner = current_user::regrole AND relkind IN ('r', 'p', 'v', 'm') AND attnum > 0 AND attidentity = ''
-  AND coalesce(pg_get_expr(adbin, adrelid), '') !~ '^"?nextval' ORDER BY attrelid, attnum"""
+  AND coalesce(adbin::text, '') !~ format(':funcid %s ', 'nextval'::regproc::oid) ORDER BY attrelid, attnum"""
 
 
 @dataclasses.dataclass(frozen=True)

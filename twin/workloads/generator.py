@@ -13,8 +13,8 @@ from .names import Names
 ATTEMPTS = 12
 WOULD_WAIT = "55P03"
 # What an action is made of, and how often. Each seed multiplies the weights anew, so that some scripts dwell on one thing.
-ACTIONS = {"create": 5, "alter": 7, "change": 5, "query": 5, "session_state": 2, "sequences": 1.5, "again": 3, "transaction": 2,
-           "migration": 1, "interleaving": 2, "reconnect": 0.5}
+ACTIONS = {"create": 14, "alter": 16, "change": 3, "query": 6, "session_state": 4, "sequences": 2, "again": 3, "transaction": 1.5,
+           "migration": 1, "interleaving": 2, "reconnect": 0.7}
 SCHEMA_CHANGES = ("first_table", "create", "alter", "migration", "sequences")
 
 
@@ -48,7 +48,7 @@ class _Generator:
         for table in self._catalog(1).objects["table", ""]:
             self._emit("fill", 1, table)
         actions = self._options.actions
-        weights = [ACTIONS[action] * self._chance.choice((0.3, 1, 1, 3)) for action in actions]
+        weights = [ACTIONS[action] * self._chance.choice((0.5, 1, 1, 2)) for action in actions]
         events = [event for event in EVENTS if event != "reconnect"] * self._options.events
         due = sorted((self._chance.randrange(self._options.steps // 2, self._options.steps), event) for event in events)
         while len(self.script) < self._options.steps or due:
@@ -112,12 +112,11 @@ class _Generator:
         self._session(step.session).run(step)
         self.script.append(step)
 
-    def _expand(self, rule: str, number: int, table: str) -> Script:
-        alternative = self._chance.choice(self._grammar.rules[rule])
+    def _expand(self, rule: str, form: str, number: int, table: str) -> Script:
         for _ in range(ATTEMPTS):
             expansion = Expansion(self._grammar, self._catalog(number), table)
             with contextlib.suppress(Missing):
-                statements = [sql.strip() for sql in expansion.expand(alternative).split(";; ")]
+                statements = [sql.strip() for sql in expansion.expand(form).split(";; ")]
                 prepared = rule in ("query", "write", "change") and self._chance.random() < 0.3
                 return [Step(sql, number, expansion.data if "STDIN" in sql else "", prepared and not sql.startswith("COPY"))
                         for sql in statements]
@@ -140,10 +139,12 @@ class _Generator:
             self._play(Step(self._chance.choice(("COMMIT", "COMMIT", "COMMIT", "ROLLBACK")), number))
             self._catalogs.clear()
             return None
-        for _ in range(ATTEMPTS):
+        for attempt in range(ATTEMPTS):
             if self._session(number).status == "E":
                 break
-            if not (steps := self._expand(rule, number, table)):
+            if attempt % 3 == 0:  # or the forms that fit few tables would hardly occur
+                form = self._grammar.form(rule)
+            if not (steps := self._expand(rule, form, number, table)):
                 continue
             sqlstate = self._try(steps[0])
             if sqlstate == WOULD_WAIT:

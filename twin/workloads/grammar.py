@@ -47,9 +47,16 @@ class Grammar:
         self.rules = {rule: [text for text, weight in alternatives for _ in range(weight * chance.choice((1, 1, 1, 2, 8)))]
                       for rule, alternatives in _rules().items()}
 
+    def form(self, rule: str) -> str:
+        """A text of the rule, in which only symbols are left."""
+        text = self.chance.choice(self.rules[rule])
+        while choice := CHOICE.search(text):
+            text = text[:choice.start()] + self.chance.choice(choice[1].split("|")) + text[choice.end():]
+        return SYMBOL.sub(lambda symbol: self.form(symbol[1]) if symbol[1] in self.rules else symbol[0], text)
+
 
 class Expansion:
-    """Of one rule. A symbol that names an object means the same one throughout."""
+    """Of one form. A symbol that names an object means the same one throughout."""
 
     def __init__(self, grammar: Grammar, catalog: Catalog, table: str = "") -> None:
         self._grammar, self._catalog, self._chance, self._names = grammar, catalog, grammar.chance, grammar.names
@@ -59,8 +66,6 @@ class Expansion:
         self.data = ""  # for the rule's COPY
 
     def expand(self, text: str) -> str:
-        while choice := CHOICE.search(text):
-            text = text[:choice.start()] + self._pick(choice[1].split("|")) + text[choice.end():]
         return SYMBOL.sub(lambda symbol: self._symbol(*symbol.groups()), text)
 
     def _pick(self, choices: Sequence[T]) -> T:
@@ -84,8 +89,6 @@ class Expansion:
         return self._pick(values if column.required else values + [None])
 
     def _symbol(self, name: str, scope: str, mark: str) -> str:
-        if name in self._grammar.rules:
-            return self.expand(self._pick(self._grammar.rules[name]))
         if name in RELATIONS:
             if name not in ("table", "relation") and self._table(scope, name) not in self._catalog.objects[name, ""]:
                 raise Missing
