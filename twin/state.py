@@ -27,7 +27,8 @@ def _schema(address: Address, without_own: Callable[[str], str]) -> dict[str, st
     pieces = ENTRY.split(dump)
     entries: dict[str, str] = {}
     for name, kind, schema, body in zip(*(pieces[start::4] for start in range(1, 5))):
-        is_own = schema == "pg_catalog" or (kind, name) in (("EXTENSION", "pgquorum"), ("COMMENT", "EXTENSION pgquorum"))
+        is_extension = (kind, name) in (("EXTENSION", "pgquorum"), ("COMMENT", "EXTENSION pgquorum"))
+        is_own = is_extension or re.fullmatch(f"pg_catalog|{OWN_SCHEMAS}", schema)  # rights of the cluster's own roles
         if not is_own and (text := without_own(NOISE.sub("", body))):
             heading = f"{kind} {schema}.{name}"
             entries[heading] = entries.get(heading, "") + text
