@@ -27,7 +27,7 @@ all: product
 
 configure:
 	@scripts/install-deps --check build
-	@cmake -S . -B $(BUILD) $(CMAKE_FLAGS) >/dev/null
+	@cmake -S . -B $(BUILD) $(CMAKE_FLAGS) -DPGQUORUM_SANITIZE=$(SANITIZE) >/dev/null
 
 # What is installed.
 product: configure

@@ -49,6 +49,12 @@ target_link_libraries(pgquorum_wire PUBLIC pgquorum_grpc)
 pgquorum_pure_library(pgquorum_transport client.cpp grpc_setup.cpp in_calls.cpp in_streams.cpp links.cpp
                       out_calls.cpp outbox.cpp pinning.cpp tls_peek.cpp transport.cpp wire.cpp LIBS pgquorum_door)
 target_link_libraries(pgquorum_transport PRIVATE pgquorum_wire PUBLIC Threads::Threads)
+if(PGQUORUM_SANITIZE)
+  # Under ASan the headers of gRPC and Protobuf lay objects out differently from their libraries.
+  target_compile_options(pgquorum_wire PRIVATE -fno-sanitize=all)
+  target_compile_options(pgquorum_transport PRIVATE -fno-sanitize=all)
+  set_target_properties(pgquorum_transport PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
+endif()
 
 pgquorum_test(transport_mesh_test test/mesh_test.cpp LIBS pgquorum_transport)
 pgquorum_test(transport_pinning_test test/pinning_test.cpp LIBS pgquorum_transport)
