@@ -19,6 +19,7 @@ import atexit
 import contextlib
 import os
 import pathlib
+import re
 import shutil
 import signal
 import sys
@@ -128,6 +129,15 @@ class _Shared:
             owner.close()
 
 
+def _check_server_assertions():
+    """A server with --enable-cassert restarts after a failed assertion, and a test of faults may not notice."""
+    for pattern in ("*.log", "*/*.log"):
+        for log in pathlib.Path("/tmp").glob(f"pgquorum-tap-{os.getpid()}-*/{pattern}"):
+            with contextlib.suppress(OSError):
+                traps = re.findall(r"^TRAP: .*", log.read_text(errors="replace"), re.M)
+                assert not traps, f"{log}: {traps[0]}"
+
+
 def _run_one(number, function, shared):
     name = function.__name__
     test = Test(name)
@@ -139,6 +149,7 @@ def _run_one(number, function, shared):
             function(test)
         else:
             function(test, shared.get())
+        _check_server_assertions()
         result = f"ok {number} - {name}"
         test.note(f"{name}: {time.monotonic() - began:.0f} s")
     except Skip as reason:
