@@ -22,6 +22,7 @@ extern "C" {
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
 #include "commands/defrem.h"
+#include "storage/lmgr.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/relcache.h"
@@ -156,7 +157,8 @@ void RequireFusion(const RangeVar* name) {
 
 void ChangeIndexMethod(Oid index, Oid method) {
   Relation catalog = table_open(RelationRelationId, RowExclusiveLock);
-  HeapTuple row = SearchSysCacheCopy1(RELOID, ObjectIdGetDatum(index));
+  // The table's ShareLock does not keep out those who update this row in place.
+  HeapTuple row = SearchSysCacheLockedCopy1(RELOID, ObjectIdGetDatum(index));
   if (!HeapTupleIsValid(row)) {
     elog(ERROR, "cache lookup failed for relation %u", index);
   }
@@ -166,7 +168,9 @@ void ChangeIndexMethod(Oid index, Oid method) {
                     errhint("Create the index without WITH.")));
   }
   reinterpret_cast<Form_pg_class>(GETSTRUCT(row))->relam = method;
-  CatalogTupleUpdate(catalog, &row->t_self, row);
+  ItemPointerData locked = row->t_self;
+  CatalogTupleUpdate(catalog, &locked, row);
+  UnlockTuple(catalog, &locked, InplaceUpdateTupleLock);
   heap_freetuple(row);
   table_close(catalog, RowExclusiveLock);
   DependOnMethod(index, method);
