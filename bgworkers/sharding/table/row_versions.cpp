@@ -29,7 +29,8 @@ ItemPointerData KeepRow(const RowVersion& version) {
 }
 
 RowVersion KeptRow(const ItemPointerData& tid) {
-  if (g_kept_rows == nullptr || tid.ip_posid == InvalidOffsetNumber) {
+  if (g_kept_rows == nullptr || tid.ip_posid == InvalidOffsetNumber ||
+      ItemPointerGetBlockNumberNoCheck(&tid) == InvalidBlockNumber) {
     elog(ERROR, "the transaction has not read this row of a distributed table");
   }
   StringInfo record = makeStringInfo();

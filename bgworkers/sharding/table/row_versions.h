@@ -12,6 +12,9 @@ struct RowVersion {
   std::string_view row;
 };
 
+// Of a new row that nothing will ask for. The executor asserts that it has a valid offset.
+inline constexpr ItemPointerData kUnkeptRow = {{0xffff, 0xffff}, FirstOffsetNumber};
+
 ItemPointerData KeepRow(const RowVersion& version);
 // Its bytes are allocated in the current memory context.
 RowVersion KeptRow(const ItemPointerData& tid);

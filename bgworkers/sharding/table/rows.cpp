@@ -54,6 +54,7 @@ class TableWriter {
                    ? groups | GroupSet::Of(group)
                    : groups;
       row->tts_tableOid = relation_->rd_id;
+      row->tts_tid = kUnkeptRow;
     }
     Exchange(groups.empty() ? groups : Writers());
     for (const int group : needs_tids ? groups : GroupSet()) {
@@ -76,6 +77,7 @@ class TableWriter {
     StringInfoData reply = Call(group);
     const RowVersion found = {group, GetTid(&reply), GetBytes(&reply)};
     if (found.row.data() != nullptr) {
+      row->tts_tid = kUnkeptRow;
       return ReportConflict(KeepRow(found));
     }
     row->tts_tid = Keep(group, found.tid, row);
