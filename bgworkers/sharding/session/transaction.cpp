@@ -7,6 +7,7 @@
 #include "pgcommon/ask.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/quorum_flush.h"
+#include "pgcommon/sync_rep_lane.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -118,9 +119,11 @@ void SecureSequences() {
   const int level = NewGUCNestLevel();
   set_config_option("synchronous_commit", "on", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
                     false);
-  HOLD_INTERRUPTS();
-  SyncRepWaitForLSN(end, false);
-  RESUME_INTERRUPTS();
+  pg::InSyncRepLane(end, [](XLogRecPtr position) {
+    HOLD_INTERRUPTS();
+    SyncRepWaitForLSN(position, false);
+    RESUME_INTERRUPTS();
+  });
   AtEOXact_GUC(true, level);
   if (pg::QuorumFlushLsn(end) != end) {
     ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED),

@@ -292,7 +292,7 @@ void BeforeCommit() {
     if (!engine.mine.words.empty() && !IsStandbyTransaction()) {
       // The rows may depend on WAL that others have not flushed, such as the record that reserved
       // a sequence value. Redo can reach the disk at any time, so this goes for lazy commits too.
-      AwaitQuorum(FlushAllWal());
+      AwaitAllWalAtQuorum();
     }
     return;
   }

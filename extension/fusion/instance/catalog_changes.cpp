@@ -32,6 +32,8 @@ extern "C" {
 
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/quorum_flush.h"
+#include "pgcommon/sync_rep_lane.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -321,6 +323,19 @@ void AwaitQuorum(XLogRecPtr lsn) {
   ExitIfOrphaned();
   CHECK_FOR_INTERRUPTS();
   safe = lsn;
+}
+
+void AwaitAllWalAtQuorum() {
+  static XLogRecPtr safe = InvalidXLogRecPtr;
+  const XLogRecPtr end = FlushAllWal();
+  if (!IsInstance() || end <= safe) {
+    return;
+  }
+  if (pg::QuorumFlushLsn(end) == end) {
+    safe = end;
+  } else {
+    pg::InSyncRepLane(end, AwaitQuorum);
+  }
 }
 
 }  // namespace pgquorum::fusion::server

@@ -56,6 +56,9 @@ void AwaitCatalogOutcomes();
 // Flushes all WAL that exists, and returns its end.
 XLogRecPtr FlushAllWal();
 // Waits until no failover can lose the WAL up to `lsn`, as far as synchronous_commit asks.
+// `lsn` is the end of a record that this process wrote.
 void AwaitQuorum(XLogRecPtr lsn);
+// The same for all WAL that exists, which it flushes. In a transaction.
+void AwaitAllWalAtQuorum();
 
 }  // namespace pgquorum::fusion::server

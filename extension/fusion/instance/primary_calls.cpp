@@ -66,7 +66,7 @@ void Reserve(const CallArguments& arguments, HelperReply& reply) {
     SetConfigOption("synchronous_commit", "on", PGC_USERSET, PGC_S_OVERRIDE);
     StartTransactionCommand();
     values = DrawValues(static_cast<Oid>(arguments[2]), static_cast<uint32_t>(arguments[3]));
-    AwaitQuorum(FlushAllWal());
+    AwaitAllWalAtQuorum();
     GetTopTransactionId();  // so the commit checks that this node is still the primary
     CommitTransactionCommand();
   });
