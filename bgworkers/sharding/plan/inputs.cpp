@@ -115,8 +115,10 @@ InputPlan PlanInputs(Query* query, Query* from, const Movement& movement, const 
     link->subselect = AsNode(input);
     plan.inputs = lappend(plan.inputs, link);
     List* names = NIL;
-    for (const TargetEntry* column : Each<TargetEntry>(input->targetList)) {
-      names = lappend(names, makeString(InputColumn(column->resno)));
+    for (String* name : Each<String>(rt_fetch(index, query->rtable)->eref->colnames)) {
+      // A dropped column stays without a name, since the joins above do not count it.
+      const bool dropped = name->sval[0] == '\0';
+      names = lappend(names, dropped ? name : makeString(InputColumn(list_length(names) + 1)));
     }
     NameEntry(rt_fetch(index, from->rtable), InputName(i), names);
   }

@@ -12,7 +12,7 @@ struct RowVersion {
   std::string_view row;
 };
 
-// Of a new row that nothing will ask for. The executor asserts that it has a valid offset.
+// Of a row that nothing will ask for. PostgreSQL asserts that it has a valid offset.
 inline constexpr ItemPointerData kUnkeptRow = {{0xffff, 0xffff}, FirstOffsetNumber};
 
 ItemPointerData KeepRow(const RowVersion& version);

@@ -305,6 +305,12 @@ Datum SystemColumn(TupleTableSlot* row, int number, bool* is_null) {
 void SetRowCallbacks(TableAmRoutine& routine) {
   static TupleTableSlotOps slot_ops = TTSOpsVirtual;
   slot_ops.getsysattr = SystemColumn;
+  // ANALYZE sorts its sample by tid.
+  slot_ops.copy_heap_tuple = [](TupleTableSlot* slot) {
+    HeapTuple copy = TTSOpsVirtual.copy_heap_tuple(slot);
+    copy->t_self = kUnkeptRow;
+    return copy;
+  };
   compat::DeriveOwnershipFromXmin(slot_ops);
   routine.slot_callbacks = [](Relation) -> const TupleTableSlotOps* { return &slot_ops; };
   routine.multi_insert = InsertRows;
