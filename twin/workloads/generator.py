@@ -24,6 +24,7 @@ class Options:
     rows: int = 24  # of each first table
     events: int = 0  # how often each event happens
     actions: tuple[str, ...] = tuple(ACTIONS)
+    plain_names: bool = False  # none needs quotes
 
 
 class _Generator:
@@ -32,7 +33,7 @@ class _Generator:
     def __init__(self, plain: Plain, seed: int, options: Options) -> None:
         self._plain, self._options = plain, options
         self._chance = random.Random(seed)
-        self._grammar = Grammar(self._chance, Names(random.Random(seed)), options.rows)
+        self._grammar = Grammar(self._chance, Names(random.Random(seed), options.plain_names), options.rows)
         self._sessions: dict[int, Session] = {}
         self._catalogs: dict[int, Catalog] = {}
         self._repeatable: Script = []

@@ -25,13 +25,14 @@ def harvest() -> tuple[list[str], list[str]]:
 class Names:
     """No name is given twice. A word is chosen by its hash, so an edit of the sources changes few names of a seed's script."""
 
-    def __init__(self, chance: random.Random) -> None:
-        self._chance = chance
+    def __init__(self, chance: random.Random, plain: bool = False) -> None:
+        self._chance, self._plain = chance, plain
         self._used: set[str] = set()
 
     def new(self, colliding: bool = False) -> str:
         every, building = harvest()
         pool = building if colliding else self._chance.choice((identifiers.AWKWARD, every, building, (), ()))
+        pool = () if self._plain else pool
         salt = self._chance.randbytes(8)
         name = min((word for word in pool if word not in self._used), default=f"n{len(self._used)}",
                    key=lambda word: hashlib.md5(salt + word.encode(), usedforsecurity=False).digest())

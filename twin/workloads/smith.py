@@ -9,7 +9,8 @@ from ..session import Session
 from ..setups import Plain
 from . import generator
 
-SCHEMA = generator.Options(steps=16, rows=8, actions=("create", "change"))
+# sqlsmith quotes no name.
+SCHEMA = generator.Options(steps=16, rows=8, actions=("create", "change"), plain_names=True)
 FUNCTIONS = "SELECT proname, max(provolatile::text) FROM pg_proc GROUP BY 1"  # i, s or v
 # Which rows these choose, and in which order they see them, is the server's choice.
 UNDEFINED = re.compile(r"\b(limit|tablesample|over|update|insert|merge)\b")
