@@ -300,8 +300,9 @@ class RollingRestart {
     const Result<Rows> asked =
         connection.value().Query("SELECT system.restart_node($1, make_interval(secs => $2::int))",
                                  {node, std::to_string(options_.timeout_s)});
-    // The session may be one of the very server that restarts.
-    return asked.ok() || SessionEnded(asked.status()) ? Status::Ok() : asked.status();
+    // The session may be one of the very server that restarts, whose worker may end first.
+    const bool unanswered = SessionEnded(asked.status()) || asked.status().sqlstate() == "08007";
+    return unanswered ? Status::Ok() : asked.status();
   }
 
   // Another start than before, and everybody healthy.
