@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """Functions on replicated tables find objects without a schema, but never those of other roles. Settings change no row."""
-from pgquorum_tap import main
+from psycopg2.errors import UndefinedObject
+
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import major_version
 from pgquorum_tap.sites import GROUP, Sites
 
@@ -80,7 +82,9 @@ def a_schema_that_others_can_write_needs_approval(_test, sites):
     sites.at("node2", "ALTER SYSTEM SET pgquorum.replication_search_path = public")
     sites.at("node2", "SELECT pg_reload_conf()")
     retry = "SELECT system.retry_dead_letter(id) FROM system.replication_dead_letters;"
-    sites.await_value("node2", f"{retry} SELECT count(*) FROM checked", 3)
+    # An earlier retry may remove the letter while this one is asked for.
+    wait_for(lambda: sites.value(f"{retry} SELECT count(*) FROM checked", node="node2") == 3, "the letter is applied",
+             errors=UndefinedObject)
     sites.at("node2", "ALTER SYSTEM RESET pgquorum.replication_search_path")
 
 
