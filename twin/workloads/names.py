@@ -3,6 +3,7 @@ import functools
 import hashlib
 import random
 import re
+from collections.abc import Sequence
 
 from pgquorum_tap import identifiers
 
@@ -31,7 +32,7 @@ class Names:
 
     def new(self, colliding: bool = False) -> str:
         every, building = harvest()
-        pool = building if colliding else self._chance.choice((identifiers.AWKWARD, every, building, (), ()))
+        pool: Sequence[str] = building if colliding else self._chance.choice((identifiers.AWKWARD, every, building, (), ()))
         pool = () if self._plain else pool
         salt = self._chance.randbytes(8)
         name = min((word for word in pool if word not in self._used), default=f"n{len(self._used)}",
