@@ -163,10 +163,12 @@ RowBytes CopyStored(HeapTuple tuple) {
   std::size_t size = tuple->t_len - kStoredFrom;
   auto* data = static_cast<char*>(palloc(size));
   memcpy(data, reinterpret_cast<char*>(tuple->t_data) + kStoredFrom, size);
-  auto* header = reinterpret_cast<HeapTupleHeader>(data - kStoredFrom);
-  header->t_infomask2 &= HEAP_NATTS_MASK;
-  header->t_infomask = static_cast<uint16_t>((header->t_infomask & kStoredMarks) |
-                                             HEAP_XMIN_FROZEN | HEAP_XMAX_INVALID);
+  // The copy is not aligned as the rest of a header is, so its first two fields go in as bytes.
+  const uint16_t marks[] = {static_cast<uint16_t>(tuple->t_data->t_infomask2 & HEAP_NATTS_MASK),
+                            static_cast<uint16_t>((tuple->t_data->t_infomask & kStoredMarks) |
+                                                  HEAP_XMIN_FROZEN | HEAP_XMAX_INVALID)};
+  static_assert(kStoredFrom + sizeof(marks) == offsetof(HeapTupleHeaderData, t_hoff));
+  memcpy(data, marks, sizeof(marks));
   return {data, size, nullptr, 0};
 }
 
