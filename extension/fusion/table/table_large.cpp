@@ -7,6 +7,8 @@
 // TOAST table: so values are fetched when they are looked at, by FetchSlice. The table's number is
 // put in when a version is read (MakeTuple), since a rewrite gives a segment another table, and
 // the block is replaced by a value id (large_pointer.h).
+#include <algorithm>
+
 #include "extension/fusion/table/large_pointer.h"
 #include "extension/fusion/table/table_am.h"
 
@@ -90,7 +92,7 @@ bool ReadOld(Relation rel, RowAddress at, OldRow& old) {
   pg::Boundary([&] { engine.chains = ChainsOf(engine.scratch); });
   old.count = engine.chains.size();
   old.chains = static_cast<ChainLink*>(palloc(old.count * sizeof(ChainLink) + 1));
-  memcpy(old.chains, engine.chains.data(), old.count * sizeof(ChainLink));
+  std::ranges::copy(engine.chains, old.chains);
   MakeTuple(rel, copy, length, at, &old.tuple);
   return old.count > 0;
 }
