@@ -11,8 +11,8 @@ from .script import Step
 from .setups import SETUPS
 
 UNPROMISED = ("order", "plan", "gaps")
-# Not supported, needs another state, a read-only server, an option without meaning, a dependency, a limit, or "try again".
-REFUSALS = ("0A000", "55000", "25006", "22023", "2BP01", "54000", "40001")
+# Not supported, needs another state or transaction, a read-only server, an option without meaning, a dependency, or a limit.
+REFUSALS = ("0A000", "55000", "25000", "25006", "22023", "2BP01", "54000")
 AREAS = ("failover", "router", "multi-master", "fusion", "sharding", "backup")
 LITERAL_WORDS = re.compile(r"[A-Za-z_ ]{8}")
 

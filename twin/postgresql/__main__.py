@@ -188,7 +188,7 @@ def run_core_file(fusion, heap, name):
     before = fusion.counters()
     got = fusion.play(name, pieces)
     use = fusion.use_since(before)
-    wanted = heap.play(name, [sql.failing_instead(piece) if report.REFUSAL.search(got.get(number, "")) else piece
+    wanted = heap.play(name, [sql.failing_instead(piece) if report.is_refused(got.get(number, "")) else piece
                               for number, piece in enumerate(pieces)])
     for server in (fusion, heap):
         server.drop_tables(converted)

@@ -4,23 +4,10 @@ import dataclasses
 import difflib
 import re
 
-from .. import ROOT
+from .. import ROOT, lists
 
 LISTS = ROOT / "regress" / "postgresql"
-# The features that docs/cache-fusion.md lists as raising an error. Any other error is a difference to explain.
-REFUSAL = re.compile("ERROR: +(" + "|".join((
-    "fusion tables cannot have indexes of other access methods",
-    "fusion indexes have no storage parameters",
-    "(index )?row is too big for a fusion",
-    "cannot change a column of fusion index",
-    "fusion tables can be neither temporary nor unlogged",
-    "fusion tables and indexes cannot be in a tablespace",
-    "fusion table .* cannot be in publication",
-    "cannot convert fusion table .* to a view",
-    "cannot PREPARE a transaction that has changed fusion tables",
-    "cannot change rows of fusion tables and of ordinary tables",
-    "cannot change or lock rows of ordinary table .* on a standby instance",
-    "cannot use system column .* of fusion table")) + ")")
+REFUSALS = [entry.message for entry in lists.load().of("instances").accepted if entry.kind == "refusal"]
 IGNORED_PARAMETER = re.compile(r"^.*WARNING: +storage parameter .* has no effect on fusion table .*\n(HINT: .*\n?)?", re.M)
 KINDS = ("refused", "plan", "order", "listed")
 COLUMNS = ("file", "fusion", "steps", "lost", *KINDS)
@@ -38,7 +25,7 @@ class Difference:
         return self.step[:KEY_LENGTH].rstrip()
 
     def kind(self) -> str:
-        if REFUSAL.search(self.fusion):
+        if is_refused(self.fusion):
             return "refused"
         if errors(self.heap) != errors(self.fusion):
             return "listed"
@@ -75,12 +62,17 @@ def errors(output: str) -> list[str]:
     return re.findall(r"ERROR: .*", output)
 
 
+def is_refused(output: str) -> bool:
+    """By an entry of accepted.toml. These outputs have no SQLSTATEs."""
+    return any(re.search(pattern, message) for message in re.findall(r"ERROR: +(.*)", output) for pattern in REFUSALS)
+
+
 def differences_of_spec(expected: str, got: str) -> list[Difference]:
     """One for each run of differing lines in each permutation that ran; one for a whole permutation that meets a refusal."""
     found = []
     ours, theirs = (re.split(r"(?=^starting permutation)", text, flags=re.M) for text in (got, expected))
     for fusion, heap in zip(ours, theirs):
-        if REFUSAL.search(fusion):
+        if is_refused(fusion):
             found.append(Difference(heap.partition("\n")[0], heap, fusion))
             continue
         for what, first, last, start, end in difflib.SequenceMatcher(None, comparable(heap), comparable(fusion)).get_opcodes():
