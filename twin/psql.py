@@ -12,6 +12,9 @@ END_OF_DATA = re.compile(r"^\\\.\n", re.M)
 TEMPORARY_TABLE = re.compile(
     r"\b(?P<verb>create|into)\s+(?:local\s+|global\s+)?temp(?:orary)?\s+"
     r"(?P<rest>table\s+(?:if\s+not\s+exists\s+)?(?P<name>\w+)\b(?!\.))", re.I)
+NAME = r'("(?:[^"]|"")*"|\w+)'
+NAMES_A_QUERY = re.compile(rf"(?:declare|prepare)\s+{NAME}", re.I)
+USES_A_QUERY = re.compile(rf"execute\s+{NAME}|fetch\b.*?\s{NAME}\Z", re.I | re.S)
 MARK = re.compile(r"@@statement (\d+)\n")
 
 
@@ -62,13 +65,29 @@ def parts(piece: str) -> tuple[str, str, str]:
 
 
 def is_ordered(sql: str) -> bool:
-    """It has ORDER BY outside of all parentheses."""
+    """Its outermost query has ORDER BY."""
+    words = [token.group() for token in TOKEN.finditer(summary(sql).lower())]
+    top = int(words[:2] == ["copy", "("] or (words[:1], words[-1:]) == (["("], [")"]))
     depth, outermost = 0, []
-    for token in TOKEN.finditer(summary(sql).lower()):
-        depth += {"(": 1, ")": -1}.get(token.group(), 0)
-        if depth == 0:
-            outermost.append(token.group())
+    for word in words:
+        depth += {"(": 1, ")": -1}.get(word, 0)
+        if depth <= top:
+            outermost.append(word)
     return ("order", "by") in zip(outermost, outermost[1:])
+
+
+class NamedQueries:
+    """The cursors and prepared statements of a session."""
+
+    def __init__(self) -> None:
+        self._queries: dict[str, str] = {}
+
+    def query_of(self, sql: str) -> str:
+        """Takes each statement. For FETCH and EXECUTE it gives the one that has defined their rows."""
+        if named := NAMES_A_QUERY.match(sql):
+            self._queries[named[1].lower()] = sql
+        used = USES_A_QUERY.match(sql)
+        return self._queries.get((used[1] or used[2]).lower(), sql) if used else sql
 
 
 def make_permanent(pieces: list[str], taken: set[str]) -> tuple[list[str], set[str]]:

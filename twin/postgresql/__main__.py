@@ -21,16 +21,19 @@ import tempfile
 import time
 
 import psycopg2
-from pgquorum_tap import fusion as fusion_fixture, instances as instances_fixture
+from pgquorum_tap import fusion as fusion_fixture, instances as instances_fixture, routing
 
 from .. import ROOT, psql as sql
-from . import instances as spread, report, router
+from ..workloads.files import read
+from . import instances as spread, report
 
 # Folder of the sources, schedule, and the name of the database, which some tests use.
 SUITES = {"core": ("regress", "parallel_schedule", "regression"),
           "isolation": ("isolation", "isolation_schedule", "isolation_regression"),
           "instances": ("isolation", "isolation_schedule", "isolation_regression")}
 KEEPS_TEMPORARY_TABLES = {"temp"}  # they are its subject
+# They expect a new process for each connection: one without PL/pgSQL loaded, and one more session in pg_stat_database.
+NEED_NEW_BACKENDS = {"guc", "stats"}
 # Autovacuum would change plans, and count as a test's use of fusion tables. The timeout ends a test that would hang.
 SETTINGS = {"max_prepared_transactions": 2, "max_connections": 60, "log_line_prefix": "%m %b[%p] %q%a ", "fsync": "off",
             "autovacuum": "off", "statement_timeout": "300s"}
@@ -44,10 +47,6 @@ PSQL_ENVIRONMENT = {"LC_MESSAGES": "C", "PGTZ": "America/Los_Angeles", "PGDATEST
 def pg_config(env, option):
     program = pathlib.Path(env["PGQUORUM_BINDIR"]) / "pg_config"
     return subprocess.run([program, option], check=True, capture_output=True, text=True).stdout.strip()
-
-
-def read(path):
-    return path.read_text(encoding="utf-8", errors="surrogateescape")
 
 
 class Server:
@@ -112,8 +111,9 @@ class Server:
         """The output of each piece that ran, by its number."""
         env = {"PATH": os.environ["PATH"], "PGAPPNAME": f"pg_regress/{name}", "PG_ABS_SRCDIR": self.work / "regress",
                "PG_ABS_BUILDDIR": self.home, "PG_LIBDIR": self.work / "lib", **PSQL_ENVIRONMENT}
+        host, port = self.tester_address()
         done = self.run(self._bin / "psql", "-X", "-q", "-v", "HIDE_TABLEAM=on", "-v", "HIDE_TOAST_COMPRESSION=on",
-                        "-h", self.host, "-p", self.port, "-d", self.database, input=sql.marked(pieces), env=env, check=False,
+                        "-h", host, "-p", port, "-d", self.database, input=sql.marked(pieces), env=env, check=False,
                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8", errors="surrogateescape")
         (self.home / "results" / f"{name}.txt").write_text(done.stdout, encoding="utf-8", errors="surrogateescape")
         if done.returncode != 0:
@@ -155,6 +155,18 @@ class Instances(Server):
         places = spread.placement(read(self.work / "isolation" / "specs" / f"{name}.spec"))
         self.relay.route = (self.relay.ports[place] for place in places or ())
         return places is not None and name not in spread.LEFT_OUT
+
+
+class Routed(Server):
+    """A cluster with heap tables. The tests go to `port` of `node`."""
+
+    def __init__(self, env, work, node, port):
+        super().__init__(env, work, "heap")
+        self.home, self._node, self._port = work / port, node, port
+        self.cluster = routing.Routed(nodes=2, settings=SETTINGS)
+
+    def tester_address(self):
+        return self.host, getattr(self.cluster.nodes[self._node], self._port)
 
 
 def prepare_inputs(env, source, work):
@@ -217,10 +229,31 @@ def run_spec(server, name):
     return report.Result(name, server.use_since(before), steps, steps - begun, differences)
 
 
+def scheduled(work, suite):
+    folder, schedule, _ = SUITES[suite]
+    return [name for line in read(work / folder / schedule).splitlines() if line.startswith("test:") for name in line.split()[1:]]
+
+
+def run_through_router(env, work, only):
+    """The exit status. Outputs must be the same as on a direct connection, plans and row order too."""
+    names, differing = ["test_setup", *only] if only else scheduled(work, "core"), set()
+    with Routed(env, work, "node1", "port") as direct, Routed(env, work, "node2", "router_port") as routed:
+        for server in (direct, routed):
+            server.make_database(SUITES["core"][2])
+        for name in names:
+            pieces = sql.split(read(work / "regress" / "sql" / f"{name}.sql"))
+            wanted, got = direct.play(name, pieces), routed.play(name, pieces)
+            for number, piece in enumerate(pieces):
+                if wanted.get(number) != got.get(number):
+                    differing.add(name)
+                    difference = report.Difference(sql.summary(piece), wanted.get(number, ""), got.get(number, ""))
+                    print(difference.shown(f"router/{name}: {difference.key()}"), flush=True)
+    print(f"router: {len(names) - len(differing)} of {len(names)} files give the same output")
+    return 1 if differing - NEED_NEW_BACKENDS else 0
+
+
 def run_suite(fusion, heap, suite, only):
-    folder, schedule, database = SUITES[suite]
-    names = [name for line in read(fusion.work / folder / schedule).splitlines() if line.startswith("test:")
-             for name in line.split()[1:]]
+    names, database = scheduled(fusion.work, suite), SUITES[suite][2]
     fusion.make_database(database)
     if suite == "core":
         heap.make_database(database)
@@ -278,10 +311,10 @@ def main():
         sys.exit(f"{options.source} is no source tree of PostgreSQL")
     sys.stdout.reconfigure(errors="replace")
     if "router" in (options.suite or []):
-        if len(options.suite) > 1 or options.only or options.update or options.keep:
-            sys.exit("--suite router goes with no other option")
+        if len(options.suite) > 1 or options.update or options.keep:
+            sys.exit("--suite router goes with no other option than --only")
         with prepared(options) as (env, work):
-            return router.compare(pathlib.Path(env["PGQUORUM_BINDIR"]), pathlib.Path(pg_config(env, "--pgxs")), work)
+            return run_through_router(env, work, options.only)
     suites = options.suite or list(SUITES)
     wrong = []
     for suite, results in [(suite, load(options.keep, suite)) for suite in suites] if options.again else run(options, suites):

@@ -4,7 +4,7 @@ import dataclasses
 import difflib
 import re
 
-from .. import ROOT, lists
+from .. import ROOT, lists, psql
 
 LISTS = ROOT / "regress" / "postgresql"
 REFUSALS = [entry.message for entry in lists.load().of("instances").accepted if entry.kind == "refusal"]
@@ -31,9 +31,13 @@ class Difference:
             return "listed"
         if re.match(r"explain\b|select .*\b\w*explain\w*\(", self.step, re.I):
             return "plan"
-        unordered = re.match(r"select|table|with|update|delete|insert|copy|execute", self.step, re.I) and not re.search(
-            r"\border\s+by\b", self.step, re.I)
-        return "order" if unordered and sorted(comparable(self.heap)) == sorted(comparable(self.fusion)) else "listed"
+        is_query = re.match(r"select|table|with|update|delete|insert|copy|execute", self.step, re.I)
+        same_rows = sorted(comparable(self.heap)) == sorted(comparable(self.fusion))
+        return "order" if is_query and same_rows and not psql.is_ordered(self.step) else "listed"
+
+    def shown(self, heading: str) -> str:
+        lines = difflib.unified_diff(self.heap.splitlines(), self.fusion.splitlines(), n=0, lineterm="")
+        return "\n    ".join([heading, *list(lines)[3:13]])
 
 
 @dataclasses.dataclass
@@ -49,6 +53,13 @@ class Result:
     def row(self) -> list[str]:
         kinds = collections.Counter(difference.kind() for difference in self.differences)
         return [self.file, self.fusion, *map(str, (self.steps, self.lost, *(kinds[kind] for kind in KINDS)))]
+
+    def fits(self, listed_row: list[str]) -> bool:
+        """Minor releases add tests. A file with another number of steps may have fewer differences of each kind."""
+        ours, theirs = (dict(zip(COLUMNS, row)) for row in (self.row(), listed_row))
+        if not theirs or ours["steps"] == theirs["steps"]:
+            return ours == theirs
+        return ours["fusion"] == theirs["fusion"] and all(int(ours[kind]) <= int(theirs[kind]) for kind in KINDS)
 
 
 def comparable(output: str) -> list[str]:
@@ -110,11 +121,10 @@ def complaints(suite: str, results: list[Result]) -> list[str]:
     rows = {row[0]: row for row in read(f"{suite}.tsv")}
     causes = {(file, step): cause for file, cause, step in read("differences.tsv")}
     found = [f"{suite}/{result.file}: {' '.join(result.row()[1:])}; in the list: {' '.join(rows.get(result.file, [])[1:])}"
-             for result in results if result.row() != rows.get(result.file)]
+             for result in results if not result.fits(rows.get(result.file, []))]
     for (file, step), difference in listed(suite, results).items():
         if not causes.get((file, step)):
-            lines = difflib.unified_diff(difference.heap.splitlines(), difference.fusion.splitlines(), n=0, lineterm="")
-            found.append("\n    ".join([f"{file}: no cause is listed: {step}", *list(lines)[3:13]]))
+            found.append(difference.shown(f"{file}: no cause is listed: {step}"))
     return found
 
 

@@ -12,7 +12,7 @@ KEYWORDS = ("setup", "teardown", "session", "step", "permutation")
 MOST_PERMUTATIONS = 50  # of a spec that lists none
 
 
-def _read(path: pathlib.Path) -> str:
+def read(path: pathlib.Path) -> str:
     return path.read_text(encoding="utf-8", errors="surrogateescape")
 
 
@@ -55,11 +55,11 @@ def scripts(path: pathlib.Path) -> list[tuple[str, Script]]:
     def natural(file: pathlib.Path) -> str:
         return re.sub(r"\d+", lambda number: number.group().zfill(20), str(file))
     files = sorted(path.rglob("*"), key=natural) if path.is_dir() else [path]
-    steps = [step for file in files if file.suffix == ".sql" for step in (*parse(_read(file)), Step(event="reconnect"))]
+    steps = [step for file in files if file.suffix == ".sql" for step in (*parse(read(file)), Step(event="reconnect"))]
     found = [(str(path), steps[:-1])] if steps else []
     for file in files:
         if file.suffix == ".spec":
-            found += [(f"{file} #{number}", script) for number, script in enumerate(permutations(_read(file)), 1)]
+            found += [(f"{file} #{number}", script) for number, script in enumerate(permutations(read(file)), 1)]
     if not found:
         raise ValueError(f"{path} has no statement in a .sql or .spec file")
     return found
