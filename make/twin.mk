@@ -11,7 +11,7 @@ check-twin: $(TEMP_INSTALL)
 
 # The statements that take over 10 x plain PostgreSQL's CPU time.
 bench-twin: $(TEMP_INSTALL)
-	@$(TWIN_PYTHON) -m twin --bench $(if $(BENCH_SHORT),--steps 12 --rows 300,--rows 2000) --seeds 1 \
+	@$(TWIN_PYTHON) -m twin --bench $(if $(BENCH_SHORT),--small --steps 12 --rows 300,--rows 2000) --seeds 1 \
 		$(if $(FILES),,--workloads generator) $(TWIN_CHOICE)
 
 # PostgreSQL 15's own regression tests and isolation specs (regress/postgresql/README.md).

@@ -17,7 +17,7 @@ from . import bench, lists
 from .rig import Rig, running
 from .script import Script, render
 from .setups import SETUPS, Plain
-from .workloads import files, generator, smith
+from .workloads import files, generator, names, smith
 
 Record = dict[str, Any]
 WORKLOADS = ("generator", "sqlsmith", "open")
@@ -47,6 +47,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--steps", type=_positive, default=generator.Options.steps, help="of each generated script")
     parser.add_argument("--rows", type=_positive, default=generator.Options.rows, help="of the generator's first tables")
     parser.add_argument("--events", action="store_true", help="generated scripts have each event once")
+    parser.add_argument("--names", choices=names.KINDS, default=generator.Options.names,
+                        help="of generated objects; ours, the default, adds the words of sql/ to the others")
+    parser.add_argument("--small", action="store_true", help="the set-ups of `make check`, which have fewer servers and events")
     parser.add_argument("--shrink", type=float, default=120, metavar="SECONDS", help="for each script that fails")
     parser.add_argument("--unlisted", action="store_true", help="report the open faults too")
     parser.add_argument("--bench", action="store_true", help=f"only list statements over {bench.FACTOR} x plain's CPU time")
@@ -55,7 +58,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _generated(plain: Plain, options: argparse.Namespace) -> Iterator[tuple[str, Script]]:
-    shape = generator.Options(options.steps, options.rows, int(options.events))
+    shape = generator.Options(options.steps, options.rows, int(options.events), names=options.names)
     for seed in (seed for seeds in options.seeds for seed in seeds):
         if "generator" in options.workloads:
             yield f"seed {seed}", generator.generate(plain, seed, shape)
@@ -95,7 +98,7 @@ def _describe(record: Record) -> str:
              + (record["ended_early"] and f"; ended by {record['ended_early']}")]
     for fault in record["faults"][:SHOWN_FAULTS if "script" in record else None]:
         lines += [f"  {fault['kind']}: {fault['subject'][:500]}", f"    plain:  {fault['plain'][:500]}",
-                  f"    set-up: {fault['ours'][:500]}"]
+                  f"    set-up: {fault['ours'][:500]} {fault['detail'][:500]}".rstrip()]
     return "\n".join(lines) + textwrap.indent("\n" + record["script"] if "script" in record else "", "      ")
 
 
@@ -114,7 +117,7 @@ def main() -> int:
         scripts = list(_generated(plain, options))
         for name in options.setups:
             print(f"twin: starting {name}", file=sys.stderr, flush=True)
-            with running(SETUPS[name]()) as setup:
+            with running(SETUPS[name](options.small)) as setup:
                 rig = Rig(plain, setup, lists.Lists(known.accepted, []) if options.unlisted else known)
                 for record in _records(rig, scripts, named, options):
                     failed += bool(record.get("faults") or record.get("stale"))

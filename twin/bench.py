@@ -66,7 +66,7 @@ def slow_statements(rig: Rig, script: Script) -> list[Slow]:
     """The worst first."""
     rounds = []
     for _ in range(ROUNDS):
-        rig.reset()
+        rig.plain.reset()
         plain, ours = _Metered(rig.plain), _Metered(rig.setup)
         Player(plain, ours, rig.lists).play(script, final_state=False)
         rounds.append((plain.costs, ours.costs))

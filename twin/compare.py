@@ -25,6 +25,8 @@ KINDS = {
     "gaps": "a table differs only in the numbers that sequences gave",
 }
 SHOWN_ROWS = 3
+# Classes of errors that depend on which rows a statement meets: too many of them, a bad value, a constraint, a view's check.
+OF_THE_ROWS = ("21", "22", "23", "44")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -33,6 +35,7 @@ class Difference:
     subject: str  # the statement, event, table or object
     plain: str
     ours: str
+    detail: str = ""  # of the set-up's error
 
     def signature(self) -> tuple[str, ...]:
         """What stays the same while a script shrinks."""
@@ -43,6 +46,7 @@ class Difference:
 class Table:
     rows: list[Row]
     numbered: frozenset[int] = frozenset()  # positions of the columns that sequences fill
+    logged: bool = True
 
     def without_numbers(self) -> tuple[collections.Counter[Row], list[int]]:
         """Gaps leave the other columns, and the count of distinct numbers, as they are."""
@@ -65,7 +69,7 @@ def _text(outcome: Outcome) -> str:
     return outcome.error() or "; ".join(result.tag for result in outcome.results)
 
 
-def _results(sql: str, plain: Result, ours: Result) -> Difference | None:
+def _results(sql: str, query: str, plain: Result, ours: Result) -> Difference | None:
     if plain == ours:
         return None
     if (plain.tag, plain.columns) != (ours.tag, ours.columns):
@@ -75,26 +79,27 @@ def _results(sql: str, plain: Result, ours: Result) -> Difference | None:
     if collections.Counter(plain.rows) != collections.Counter(ours.rows):
         return Difference("result", sql, _only_in(plain.rows, ours.rows), _only_in(ours.rows, plain.rows))
     first = next(pair for pair in zip(plain.rows, ours.rows) if pair[0] != pair[1])
-    return Difference("result" if psql.is_ordered(sql) else "order", sql, *(f"next comes {row}" for row in first))
+    return Difference("result" if psql.is_ordered(query) else "order", sql, *(f"next comes {row}" for row in first))
 
 
 def failure(step: Step, ours: Outcome, plain: str = "") -> Difference:
     """The difference that a set-up's error is, if plain PostgreSQL does not raise it too."""
     kind = "crash" if ours.lost else "internal" if ours.sqlstate[:2] == "XX" else "error"
-    return Difference(kind, step.sql, plain, _text(ours))
+    return Difference(kind, step.sql, plain, _text(ours), ours.detail)
 
 
-def outcomes(step: Step, plain: Outcome, ours: Outcome) -> list[Difference]:
+def outcomes(step: Step, plain: Outcome, ours: Outcome, query: str = "") -> list[Difference]:
+    """`query` defines the step's rows, if another statement does."""
     if ours.lost > plain.lost or (ours.sqlstate[:2] == "XX" and ours.error() != plain.error()):
         return [failure(step, ours, _text(plain))]
-    if step.unchecked:
+    if step.unchecked and ours.sqlstate[:2] in ("", plain.sqlstate[:2], *OF_THE_ROWS):
         return []
     if ours.sqlstate != plain.sqlstate:
         wanted = _text(plain)
         return [failure(step, ours, wanted) if ours.sqlstate else Difference("success", step.sql, wanted, _text(ours))]
     if len(plain.results) != len(ours.results) and not plain.sqlstate:
         return [Difference("result", step.sql, _text(plain), _text(ours))]
-    return [found for pair in zip(plain.results, ours.results) if (found := _results(step.sql, *pair))]
+    return [found for pair in zip(plain.results, ours.results) if (found := _results(step.sql, query or step.sql, *pair))]
 
 
 def states(plain: State, ours: State, place: str) -> list[Difference]:
@@ -104,9 +109,19 @@ def states(plain: State, ours: State, place: str) -> list[Difference]:
         if any(line[0] != " " for line in lines):
             sides = (re.sub(r"\s+", " ", " ".join(line[2:] for line in lines if line[0] == sign)).strip() for sign in "-+")
             found.append(Difference("schema", f"{heading} at {place}", *sides))
-    for name in sorted(plain.tables.keys() & ours.tables.keys()):
-        wanted, got = plain.tables[name], ours.tables[name]
+    return found + tables(plain.tables, ours.tables, place)
+
+
+def tables(plain: dict[str, Table], ours: dict[str, Table], place: str) -> list[Difference]:
+    found = []
+    for name in sorted(plain.keys() & ours.keys()):
+        wanted, got = plain[name], ours[name]
         if collections.Counter(wanted.rows) != collections.Counter(got.rows):
             kind = "gaps" if wanted.without_numbers() == got.without_numbers() else "rows"
             found.append(Difference(kind, f"{name} at {place}", _only_in(wanted.rows, got.rows), _only_in(got.rows, wanted.rows)))
     return found
+
+
+def renumbered(original: dict[str, Table], copy: dict[str, Table], place: str) -> list[Difference]:
+    """Within a set-up, the numbers that sequences have given are values like any other."""
+    return [dataclasses.replace(found, kind="rows") for found in tables(original, copy, place) if found.kind == "gaps"]

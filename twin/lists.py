@@ -48,6 +48,7 @@ class Accepted:
     page: str
     sqlstate: str = ""
     message: str = ""
+    detail: str = ""  # for a message that stands for many reasons
 
     def __post_init__(self) -> None:
         _require(self.kind in ("refusal", *UNPROMISED), self, f"only a refusal or one of {UNPROMISED} can be accepted")
@@ -58,13 +59,14 @@ class Accepted:
             _require(self.sqlstate in REFUSALS, self, f"a refusal has one of the SQLSTATEs {REFUSALS}")
             _require(_is_narrow(self.message), self, "the message matches too much")
         else:
-            _require(not self.sqlstate and not self.message, self, "only a refusal has a SQLSTATE and a message")
+            _require(not (self.sqlstate or self.message or self.detail), self, "only a refusal has a SQLSTATE and a message")
 
     def covers(self, difference: Difference) -> bool:
         if self.kind != "refusal":
             return difference.kind == self.kind
         sqlstate, _, message = difference.ours.partition(" ")
-        return difference.kind == "error" and sqlstate == self.sqlstate and bool(re.search(self.message, message))
+        return (difference.kind == "error" and sqlstate == self.sqlstate and bool(re.search(self.message, message))
+                and bool(re.search(self.detail, difference.detail)))
 
 
 @dataclasses.dataclass(frozen=True)

@@ -6,7 +6,7 @@ import time
 
 import psycopg2
 
-from . import compare, events, state
+from . import compare, events, psql, state
 from .compare import Difference
 from .lists import Lists
 from .script import Script, Step
@@ -74,9 +74,11 @@ class Player:
         self._plain, self._ours, self._setup = plain, ours, ours.setup
         self._lists, self._keep_going = lists.of(ours.setup.name), keep_going
         self._waiting: Step | None = None
+        self._named: dict[int, psql.NamedQueries] = collections.defaultdict(psql.NamedQueries)
         self._report = Report()
 
     def play(self, script: Script, final_state: bool = True) -> Report:
+        """The set-up's database is empty before, and after."""
         subject = ""
         try:
             for step in script:
@@ -100,18 +102,31 @@ class Player:
         finally:
             self._plain.close()
             self._ours.close()
-        for line in self._setup.deaths()[:1]:
-            if not any(fault.kind == "crash" for fault in self._report.faults):
-                self._note(Difference("crash", "the server log", "", line))
+        self._clean_up()
         return self._report
 
-    def _note(self, difference: Difference) -> None:
-        if self._lists.accepts(difference):
-            self._report.accepted += 1
-        elif fault := self._lists.open_fault(difference):
-            self._report.open_faults[fault.name] += 1
-        else:
-            self._report.faults.append(difference)
+    def _clean_up(self) -> None:
+        """Dropping everything is a part of the test. If it fails, the next script gets new servers."""
+        failures = []
+        try:
+            self._setup.reset()
+        except BROKEN as error:
+            failures.append(Difference("event", "emptying the database", "", str(error)[:600]))
+        deaths = [Difference("crash", "the server log", "", line) for line in self._setup.deaths()]
+        if not any(fault.kind == "crash" for fault in self._report.faults):
+            self._note(*(deaths + failures)[:1])
+        if failures:
+            self._setup.stop()
+            self._setup.start()
+
+    def _note(self, *differences: Difference) -> None:
+        for difference in differences:
+            if self._lists.accepts(difference):
+                self._report.accepted += 1
+            elif fault := self._lists.open_fault(difference):
+                self._report.open_faults[fault.name] += 1
+            else:
+                self._report.faults.append(difference)
 
     def _open_sessions(self) -> set[int]:
         found = {number for number, session in self._plain.sessions.items() if session.status != "I"}
@@ -123,7 +138,7 @@ class Player:
         busy = self._open_sessions()
         if not self._setup.can_overlap(busy | {step.session}):
             raise _End("the set-up does not promise these transactions at once")
-        self._setup.before(step.session, not busy)
+        self._note(*self._setup.before(step.session, not busy))
         waiters = int(bool(self._waiting)) if len(self._plain.sessions.keys() | {step.session}) > 1 else None
         ours = self._ours.run(step, waiters)
         if ours and self._is_listed(step, ours):
@@ -132,6 +147,7 @@ class Player:
         elif plain := self._plain.run(step, waiters):
             self._judge(step, plain, ours or self._ours.sessions[step.session].poll(GRACE_S) or self._ours.settle(step, waiters))
         elif self._waiting or not busy - {step.session}:
+            self._note_if_grave(step, ours)
             raise _End("waits whose order PostgreSQL does not promise")
         elif ours:
             self._note(Difference("wait", step.sql, "waits", ours.error() or "does not wait"))
@@ -156,16 +172,21 @@ class Player:
         session = self._plain.session(number)
         session.run(Step(f"BEGIN; {FAILS}" if self._ours.sessions[number].status == "E" else "ROLLBACK"))
 
+    def _note_if_grave(self, step: Step, ours: Outcome | None) -> None:
+        """A crash or an internal error is a fault also where the right answer is not known."""
+        if ours and (failure := compare.failure(step, ours)).kind != "error":
+            self._note(failure)
+
     def _judge(self, step: Step, plain: Outcome, ours: Outcome | None) -> None:
         if plain.sqlstate == "40P01":
+            self._note_if_grave(step, ours)
             raise _End("a deadlock, whose victim PostgreSQL does not promise")
         if ours is None:
             self._note(Difference("wait", step.sql, plain.error() or "does not wait", "waits"))
             raise _End("a fault")
         known = len(self._report.faults)
-        differences = compare.outcomes(step, plain, ours)
-        for difference in differences:
-            self._note(difference)
+        differences = compare.outcomes(step, plain, ours, self._named[step.session].query_of(step.sql))
+        self._note(*differences)
         self._report.succeeded += not plain.error() and not ours.error()
         if ours.lost or plain.lost:
             raise _End("a connection has ended")
@@ -190,21 +211,23 @@ class Player:
         if step.event in events.END_SESSIONS:
             self._plain.close()
             self._ours.close()
-        self._setup.before(step.session, True)
+        self._note(*self._setup.before(step.session, True))
         self._setup.catch_up()
         assert isinstance(self._plain.setup, Plain)
-        for difference in events.EVENTS[step.event](self._plain.setup, self._setup):
-            self._note(difference)
+        before = state.tables(self._setup.address())
+        self._note(*events.EVENTS[step.event](self._plain.setup, self._setup))
         self._report.events.append(step.event)
-        self._compare_states()
+        self._compare_states(before)
         if self._report.faults and not self._keep_going:
             raise _End("the two sides have diverged")
 
-    def _compare_states(self) -> None:
+    def _compare_states(self, before: dict[str, compare.Table] | None = None) -> None:
+        """Each copy must have plain PostgreSQL's rows, and the numbers that the first has, or had `before` an event."""
         plain, setup = self._plain.setup, self._setup
-        setup.before(1, True)
+        self._note(*setup.before(1, True))
         setup.catch_up()
-        wanted = state.read(plain.address(plain.primary), setup.without_own)
+        wanted = state.read(plain.address(), setup.without_own)
         for node in setup.copies():
-            for difference in compare.states(wanted, state.read(setup.address(node), setup.without_own), node):
-                self._note(difference)
+            got = state.read(setup.address(node), setup.without_own)
+            before = before or got.tables
+            self._note(*compare.states(wanted, got, node), *compare.renumbered(before, got.tables, node))

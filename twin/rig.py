@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from .compare import Difference
 from .lists import Lists, OpenFault
-from .player import BROKEN, Player, Report, Side
+from .player import Player, Report, Side
 from .script import Script, parse
 from .setups import Plain, Setup
 from .shrink import shrink
@@ -31,17 +31,8 @@ class Rig:
     setup: Setup
     lists: Lists
 
-    def reset(self) -> None:
-        self.plain.reset()
-        try:
-            self.setup.reset()
-        except BROKEN:  # by a fault that the last script has reported
-            self.setup.stop()
-            self.setup.start()
-            self.setup.reset()
-
     def play(self, script: Script, keep_going: bool = False, final_state: bool = True) -> Report:
-        self.reset()
+        self.plain.reset()
         return Player(Side(self.plain), Side(self.setup), self.lists, keep_going).play(script, final_state)
 
     def shrink(self, script: Script, fault: Difference, seconds: float) -> Script:

@@ -15,7 +15,7 @@ class Step:
     session: int = 1
     data: str = ""  # for COPY FROM STDIN
     prepared: bool = False  # by the extended protocol, parsed once for each connection
-    unchecked: bool = False  # its answer is not defined: only a crash, a hang or an internal error counts
+    unchecked: bool = False  # its rows are not defined, nor the errors that depend on them
     event: str = ""
 
     def __str__(self) -> str:

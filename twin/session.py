@@ -44,6 +44,7 @@ class Outcome:
     sqlstate: str = ""
     message: str = ""
     lost: bool = False  # the connection has ended
+    detail: str = ""
 
     def error(self) -> str:
         return f"{self.sqlstate} {self.message}".strip() or ("the connection was closed" if self.lost else "")
@@ -162,6 +163,7 @@ class Session:
         elif kind == "E":
             fields = {field[:1]: _decode(field[1:]) for field in body.split(b"\0")}
             self._outcome.sqlstate, self._outcome.message = fields[b"C"], fields[b"M"]
+            self._outcome.detail = fields.get(b"D", "")
         elif kind == "G":
             self._send(protocol.message("d", self._step.data.encode(errors="surrogateescape")) + protocol.message("c"))
         elif kind == "1":

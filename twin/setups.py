@@ -3,13 +3,15 @@ import re
 import zlib
 from typing import Any
 
-from pgquorum_tap import instances, migrations, routing, sharding, stock
-from pgquorum_tap.backup import BackedUp
-from pgquorum_tap.sites import GROUP
+from pgquorum_tap import instances, routing, sharding, sites, stock
+from pgquorum_tap.backup import require_pgbackrest
+from pgquorum_tap.cluster import NOT_YET, Cluster
 from pgquorum_tap.waiting import wait_for
 
+from . import compare
+from .compare import Difference
 from .script import Step
-from .session import Address, Failed, Session
+from .session import Address, Session
 
 OWNER = "app"
 # Autovacuum would take locks and change plans at moments that no seed decides.
@@ -24,16 +26,25 @@ EMPTY = f"""DROP OWNED BY {OWNER} CASCADE; DROP SCHEMA IF EXISTS public CASCADE;
 DEATH = re.compile(r"^.*(terminated by signal (?!9)|PANIC: |TRAP: ).*", re.M)
 
 
+def conninfo(cluster: Any, user: str) -> str:
+    """It leads to whichever node is the primary."""
+    hosts, ports = (",".join(str(getattr(node, part)) for node in cluster.nodes.values()) for part in ("host", "port"))
+    return f"host={hosts} port={ports} user={user} dbname=postgres target_session_attrs=read-write"
+
+
 class Setup:
-    """A cluster whose sessions all go to the primary."""
+    """A cluster whose sessions all go to the primary. `small` is for `make check`."""
 
     name: str
-    events: tuple[str, ...] = ("dump",)
+    events: tuple[str, ...] = ("switchover", "kill", "dump", "backup")
+    small_events: tuple[str, ...] = ("switchover", "kill", "dump")
     database_settings: dict[str, str] = {}
     # Not those that wait for this query's own snapshot, as CREATE INDEX CONCURRENTLY does.
     waiters_query = "SELECT pid FROM pg_locks WHERE NOT granted AND array_remove(pg_blocking_pids(pid), pg_backend_pid()) <> '{}'"
 
-    def __init__(self) -> None:
+    def __init__(self, small: bool = False) -> None:
+        self.small = small
+        self.events = self.small_events if small else self.events
         self.cluster: Any = None
         self.primary = "node1"
         self._admins: dict[Address, Session] = {}
@@ -45,16 +56,21 @@ class Setup:
     def prepare(self) -> None:
         """Once, when the servers run."""
         self.admin().rows(f"{ROLES}; CREATE EXTENSION IF NOT EXISTS pgquorum SCHEMA pg_catalog")
-        self.admin().rows("ALTER SYSTEM SET pgquorum.failure_timeout = '20s'")  # a busy machine is no event
 
     def start(self) -> None:
+        if "backup" in self.events:
+            require_pgbackrest()
         self.cluster = self.fixture()
         self.cluster.up()
+        for cluster in self.clusters():
+            if not isinstance(cluster, stock.StockCluster):
+                cluster.sql("ALTER SYSTEM SET pgquorum.failure_timeout = '20s'")  # a busy machine is no event
         self.find_primary()
         self.prepare()
         for node in self.writers():
             for name, value in (DATABASE_SETTINGS | self.database_settings).items():
                 self.admin(node).rows(f"ALTER DATABASE postgres SET {name} = {value}")
+        self.reset()
 
     def stop(self) -> None:
         self.disconnect()
@@ -66,10 +82,9 @@ class Setup:
     def reset(self) -> None:
         """Leaves an empty database, and no backend that remembers an earlier script."""
         others = f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{OWNER}'"
-        wait_for(lambda: not any(self.admin(node).rows(others) for node in self.cluster.nodes), "the owner's sessions end")
+        wait_for(lambda: not any(self.admin(node).rows(others) for node in self.nodes()), "the owner's sessions end")
         self.empty()
         self.catch_up()
-        self.deaths()
 
     def empty(self) -> None:
         self.admin().rows(EMPTY)
@@ -77,6 +92,14 @@ class Setup:
     def find_primary(self) -> None:
         self.disconnect()
         self.primary = self.cluster.await_primary()
+
+    def await_service(self) -> None:
+        """After an event, when each cluster has a primary."""
+        self.find_primary()
+
+    def nodes(self) -> dict[str, Any]:
+        """Those that sessions can be on."""
+        return dict(self.cluster.nodes)
 
     def writers(self) -> list[str]:
         """The nodes that have catalogs of their own."""
@@ -89,14 +112,19 @@ class Setup:
     def clusters(self) -> list[Any]:
         return [self.cluster]
 
-    def address(self, node: str, user: str = "") -> Address:
-        return Address(self.cluster.nodes[node].host, self.cluster.nodes[node].port, user or self.cluster.account)
+    def affected(self) -> list[Any]:
+        """The clusters that events happen to. The sessions' own is the first."""
+        return self.clusters()
+
+    def address(self, node: str = "", user: str = "") -> Address:
+        place = self.nodes()[node or self.primary]
+        return Address(place.host, place.port, user or self.cluster.account)
 
     def address_of(self, session: int) -> Address:
         return self.address(self.primary, OWNER)
 
     def admin(self, node: str = "") -> Session:
-        return self._admin_at(self.address(node or self.primary))
+        return self._admin_at(self.address(node))
 
     def _admin_at(self, address: Address) -> Session:
         if address not in self._admins:
@@ -111,8 +139,9 @@ class Setup:
         """Whether transactions of these sessions, open at once, are meant to behave as on one server."""
         return True
 
-    def before(self, session: int, idle: bool) -> None:
-        """Before each statement. `idle`: no transaction is open."""
+    def before(self, session: int, idle: bool) -> list[Difference]:
+        """Before each statement. `idle`: no transaction is open. Gives the errors of what it does in the owner's name."""
+        return []
 
     def catch_up(self) -> None:
         """Until every copy has all commits."""
@@ -142,6 +171,7 @@ class Setup:
 
 class Plain(Setup):
     name = "plain"
+    events = small_events = ()
 
     def fixture(self) -> Any:
         return stock.StockCluster(nodes=1, settings=SERVER_SETTINGS)
@@ -152,17 +182,16 @@ class Plain(Setup):
 
 class Primary(Setup):
     name = "primary"
-    events = ("switchover", "kill", "dump", "backup")
+    small_events = Setup.events
 
     def fixture(self) -> Any:
-        return BackedUp(settings=SERVER_SETTINGS)
+        return Cluster(settings=SERVER_SETTINGS)
 
 
 class Router(Setup):
     """Sessions share two server connections, through the router of a node that starts as a standby."""
 
     name = "router"
-    events = ("switchover", "kill", "dump")
     routing: dict[str, object] = {"pgquorum.router_pool_size": 2}
 
     def fixture(self) -> Any:
@@ -193,41 +222,70 @@ class Splitting(Router):
     def can_overlap(self, sessions: set[int]) -> bool:
         return True
 
-    def before(self, session: int, idle: bool) -> None:
+    def before(self, session: int, idle: bool) -> list[Difference]:
         self.catch_up()
+        return []
 
 
 class Sites(Setup):
-    """Odd sessions are at one site and even ones at the other. The schema public is replicated."""
+    """Odd sessions are at the first site, a cluster, and even ones at a lone server. The schema public is replicated."""
 
     name = "sites"
-    events = ("kill", "dump")
+    small_events = ("kill", "dump")  # the first site is a lone server too
+    SETTINGS = SERVER_SETTINGS | {"wal_sender_timeout": "60s", "max_prepared_transactions": 10}
     CAPTURE = re.compile(r"(?s)^.*\bzz_pgquorum_.*|^ALTER TABLE ONLY (\"[^\"]*\"|[^\"\s])+ REPLICA IDENTITY FULL;\n", re.M)
     SPREAD = re.compile(r"^ +(START WITH|INCREMENT BY) \d+\n", re.M)
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, small: bool = False) -> None:
+        super().__init__(small)
+        self._second: Any = None
         self._last = ""
 
     def fixture(self) -> Any:
-        return migrations.OwnedSchema(settings=SERVER_SETTINGS | {"wal_sender_timeout": "60s"})
+        self._second = sites.Sites(1, self.SETTINGS)
+        self._second.up()
+        of_a_site = {name: value for name, value in sites.SETTINGS.items() if name != "shared_preload_libraries"}
+        return sites.Sites(1, self.SETTINGS) if self.small else Cluster(settings=of_a_site | self.SETTINGS)
 
     def prepare(self) -> None:
-        for node in self.writers():  # out of public, which each script gets anew
-            self.admin(node).rows("DROP EXTENSION pgquorum; CREATE EXTENSION pgquorum SCHEMA pg_catalog")
-        self.cluster.ready()
+        for node in self.writers():  # the extension is not in public, which each script gets anew
+            self.admin(node).rows(f"""{ROLES}; DROP EXTENSION IF EXISTS pgquorum; CREATE EXTENSION pgquorum SCHEMA pg_catalog;
+                                      CREATE ROLE site LOGIN IN ROLE pgquorum_site, {OWNER}; {EMPTY}""")
+        first, second = (conninfo(cluster, "site") for cluster in self.clusters())
+        self.admin().rows(f"SELECT system.create_replication_group('{sites.GROUP}')")
+        self.admin("site2").rows(f"SELECT system.join_replication_group('{sites.GROUP}', '{first}', '{second}')")
+        self.await_service()
 
-    def find_primary(self) -> None:
-        self.disconnect()
+    def stop(self) -> None:
+        try:
+            super().stop()
+        finally:
+            if self._second:
+                self._second.down()
+                self._second = None
+
+    def await_service(self) -> None:
+        super().await_service()
+        streams = "SELECT bool_and(state = 'streaming' AND sending) FROM system.replication_peers"
+        wait_for(lambda: all(cluster.value(streams) for cluster in self.clusters()), "the sites stream", errors=NOT_YET)
 
     def empty(self) -> None:
         self.admin().rows(f"SET LOCAL ROLE {OWNER}; DROP SCHEMA public CASCADE")  # at both sites
         for node in self.writers():
             self.admin(node).rows(EMPTY)
-        self.admin().rows(f"SELECT system.add_replicated_schema('{GROUP}', 'public')")
+        self.admin().rows(f"SELECT system.add_replicated_schema('{sites.GROUP}', 'public')")
+
+    def nodes(self) -> dict[str, Any]:
+        return super().nodes() | {"site2": self._second.nodes["node1"]}
+
+    def clusters(self) -> list[Any]:
+        return [self.cluster, self._second]
+
+    def affected(self) -> list[Any]:
+        return [self.cluster]
 
     def writers(self) -> list[str]:
-        return list(self.cluster.nodes)
+        return [self.primary, "site2"]
 
     def copies(self) -> list[str]:
         return self.writers()
@@ -241,10 +299,11 @@ class Sites(Setup):
     def can_overlap(self, sessions: set[int]) -> bool:
         return len({self._site(session) for session in sessions}) == 1
 
-    def before(self, session: int, idle: bool) -> None:
+    def before(self, session: int, idle: bool) -> list[Difference]:
         if self._site(session) != self._last:
             self.catch_up(self._site(session))
         self._last = self._site(session)
+        return []
 
     def catch_up(self, *nodes: str) -> None:
         for node in nodes or self.writers():
@@ -258,7 +317,6 @@ class Instances(Setup):
     """Session 1 is on the primary, and the next ones on the standbys in turn. New tables are fusion tables."""
 
     name = "instances"
-    events = ("switchover", "kill", "dump")
     database_settings = {"default_table_access_method": "fusion"}
     waiters_query = f"{Setup.waiters_query} UNION SELECT pid FROM system.fusion_lock_waits"
 
@@ -276,9 +334,10 @@ class Instances(Setup):
     def address_of(self, session: int) -> Address:
         return self.address(self.copies()[(session - 1) % 3], OWNER)
 
-    def before(self, session: int, idle: bool) -> None:
+    def before(self, session: int, idle: bool) -> list[Difference]:
         if idle and session % 3 != 1:
             self.catch_up()
+        return []
 
     def without_own(self, entry: str) -> str:
         return entry.replace(" USING fusion_btree ", " USING btree ")
@@ -288,7 +347,8 @@ class Shards(Setup):
     """Between transactions, the owner distributes each new table that qualifies; one in four becomes a reference table."""
 
     name = "shards"
-    events = ("kill", "dump", "move")
+    events = (*Setup.events, "move")
+    small_events = ("kill", "dump", "move")  # each cluster has one node
     database_settings = {"pgquorum.distributed_query_threshold": "0"}
     TABLES = f"""SELECT c.oid, relname, quote_literal(attname) FROM pg_class c, LATERAL (
                    SELECT attname FROM pg_attribute LEFT JOIN pg_index ON indrelid = attrelid AND indisprimary
@@ -296,25 +356,30 @@ class Shards(Setup):
                    ORDER BY attnum IS DISTINCT FROM indkey[0], attnum LIMIT 1) key
                  WHERE relowner = '{OWNER}'::regrole AND relkind = 'r' AND relpersistence = 'p' ORDER BY 1"""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, small: bool = False) -> None:
+        super().__init__(small)
         self._tried: set[str] = set()
 
     def fixture(self) -> Any:
         self._tried.clear()
-        return sharding.Sharded(settings=SERVER_SETTINGS)
+        return sharding.Sharded(settings=SERVER_SETTINGS, **{} if self.small else {"nodes": 3, "group_nodes": 2})
+
+    def await_service(self) -> None:
+        super().await_service()
+        self.cluster.await_available()
 
     def clusters(self) -> list[Any]:
         return [self.cluster, *self.cluster.groups.values()]
 
-    def before(self, session: int, idle: bool) -> None:
+    def before(self, session: int, idle: bool) -> list[Difference]:
+        found = []
         for oid, name, key in self.admin().texts(self.TABLES) if idle else ():
             if oid not in self._tried:
                 self._tried.add(oid)
                 call = f"distribute_table({oid}, {key}, 4)" if zlib.crc32(name.encode()) % 4 else f"create_reference_table({oid})"
-                outcome = self.admin().run(Step(f"SET LOCAL ROLE {OWNER}; SELECT system.{call}"))
-                if outcome.error() and outcome.sqlstate != "0A000":
-                    raise Failed(f"{outcome.error()}, while table {name} was distributed")
+                if (outcome := self.admin().run(Step(f"SET LOCAL ROLE {OWNER}; SELECT system.{call}"))).error():
+                    found.append(compare.failure(Step(f"distributing table {name}"), outcome))
+        return found
 
 
 SETUPS: dict[str, type[Setup]] = {kind.name: kind for kind in (Primary, Router, Splitting, Sites, Instances, Shards)}

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pgquorum_tap.cluster import bindir, run
 
 from .compare import State, Table
-from .session import Address, Session
+from .session import Address, Row, Session
 
 OWN_SCHEMAS = "system|crdt|pgquorum_.*"
 TABLES = f"""
@@ -14,9 +14,10 @@ SELECT format('%I.%I', nspname, relname), (
   SELECT string_agg((attidentity <> '' OR coalesce(pg_get_expr(adbin, adrelid), '') LIKE 'nextval(%')::int::text, ''
                     ORDER BY attnum)
   FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
-  WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped), relpersistence
+  WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped), relpersistence, relispopulated
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-WHERE relkind IN ('r', 'm') AND relispopulated AND nspname !~ '^(pg_.*|information_schema|{OWN_SCHEMAS})$'"""
+WHERE relkind IN ('r', 'm') AND nspname !~ '^(pg_.*|information_schema|{OWN_SCHEMAS})$'"""
+UNPOPULATED: list[Row] = [("WITH NO DATA",)]  # a schema dump says so of every materialized view
 ENTRY = re.compile(r"^--\n-- Name: (.*); Type: (.*); Schema: (.*); Owner: .*\n--\n", re.M)
 NOISE = re.compile(r"^(--.*|\\(un)?restrict .*|SET default_table.*|)\n", re.M)
 
@@ -35,13 +36,18 @@ def _schema(address: Address, without_own: Callable[[str], str]) -> dict[str, st
     return entries
 
 
-def read(address: Address, without_own: Callable[[str], str]) -> State:
-    """As a superuser, whom no policy restricts. `without_own` takes from a dump's entry what the set-up has put there."""
-    tables = {}
+def tables(address: Address) -> dict[str, Table]:
+    """As a superuser, whom no policy restricts."""
+    found = {}
     with contextlib.closing(Session(address)) as session:
         is_standby = session.value("SELECT pg_is_in_recovery()") == "t"
-        for name, numbered, persistence in session.texts(TABLES):
+        for name, numbered, persistence, populated in session.texts(TABLES):
             if persistence == "p" or not is_standby:
-                tables[name] = Table(session.rows(f"TABLE ONLY {name}"),
-                                     frozenset(at for at, flag in enumerate(numbered) if flag == "1"))
-    return State(tables, _schema(address, without_own))
+                found[name] = Table(session.rows(f"TABLE ONLY {name}") if populated == "t" else UNPOPULATED,
+                                    frozenset(at for at, flag in enumerate(numbered) if flag == "1"), persistence == "p")
+    return found
+
+
+def read(address: Address, without_own: Callable[[str], str]) -> State:
+    """`without_own` takes from a dump's entry what the set-up has put there."""
+    return State(tables(address), _schema(address, without_own))

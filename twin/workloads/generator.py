@@ -24,7 +24,7 @@ class Options:
     rows: int = 24  # of each first table
     events: int = 0  # how often each event happens
     actions: tuple[str, ...] = tuple(ACTIONS)
-    plain_names: bool = False  # none needs quotes
+    names: str = "ours"  # one of names.KINDS
 
 
 class _Generator:
@@ -33,7 +33,7 @@ class _Generator:
     def __init__(self, plain: Plain, seed: int, options: Options) -> None:
         self._plain, self._options = plain, options
         self._chance = random.Random(seed)
-        self._grammar = Grammar(self._chance, Names(random.Random(seed), options.plain_names), options.rows)
+        self._grammar = Grammar(self._chance, Names(random.Random(seed), options.names), options.rows)
         self._sessions: dict[int, Session] = {}
         self._catalogs: dict[int, Catalog] = {}
         self._repeatable: Script = []

@@ -9,6 +9,8 @@ from pgquorum_tap import identifiers
 
 from .. import ROOT
 
+KINDS = ("plain", "awkward", "ours")  # each with those before it
+
 
 @functools.cache
 def harvest() -> tuple[list[str], list[str]]:
@@ -26,14 +28,15 @@ def harvest() -> tuple[list[str], list[str]]:
 class Names:
     """No name is given twice. A word is chosen by its hash, so an edit of the sources changes few names of a seed's script."""
 
-    def __init__(self, chance: random.Random, plain: bool = False) -> None:
-        self._chance, self._plain = chance, plain
+    def __init__(self, chance: random.Random, kind: str) -> None:
+        self._chance = chance
+        self._awkward = () if kind == "plain" else identifiers.AWKWARD
+        self._every, self._building = harvest() if kind == "ours" else ([], [])
         self._used: set[str] = set()
 
     def new(self, colliding: bool = False) -> str:
-        every, building = harvest()
-        pool: Sequence[str] = building if colliding else self._chance.choice((identifiers.AWKWARD, every, building, (), ()))
-        pool = () if self._plain else pool
+        pools: tuple[Sequence[str], ...] = (self._awkward, self._every, self._building, (), ())
+        pool = self._building if colliding else pools[self._chance.randrange(len(pools))]
         salt = self._chance.randbytes(8)
         name = min((word for word in pool if word not in self._used), default=f"n{len(self._used)}",
                    key=lambda word: hashlib.md5(salt + word.encode(), usedforsecurity=False).digest())

@@ -10,7 +10,7 @@ from ..setups import Plain
 from . import generator
 
 # sqlsmith quotes no name.
-SCHEMA = generator.Options(steps=16, rows=8, actions=("create", "change"), plain_names=True)
+SCHEMA = generator.Options(steps=16, rows=8, actions=("create", "change"), names="plain")
 FUNCTIONS = "SELECT proname, max(provolatile::text) FROM pg_proc GROUP BY 1"  # i, s or v
 # Which rows these choose, and in which order they see them, is the server's choice.
 UNDEFINED = re.compile(r"\b(limit|tablesample|over|update|insert|merge)\b")

@@ -7,6 +7,7 @@ import shutil
 import psycopg2
 
 from .archive import as_server, await_progress
+from .by_hand import ByHand
 from .cluster import NOT_YET, Cluster, bindir, major_version, pgquorum, run
 from .ports import free_ports
 from .tap import Unfit
@@ -55,6 +56,10 @@ class BackedUp(Cluster):
     def up(self):
         require_pgbackrest()
         super().up()
+        return self.make_home()
+
+    def make_home(self):
+        """For the repository and for restored servers."""
         self.home = self.directory / "backups"
         self.home.mkdir()
         own(self.home, self.account)
@@ -118,6 +123,24 @@ class BackedUp(Cluster):
 
     def from_repository(self, *words):
         return json.loads(pgquorum("backup", *words, *self.reading, "--json").stdout)
+
+
+class Restored(ByHand):
+    """A new cluster of one node, from the backups of `source`."""
+
+    def __init__(self, source, target):
+        super().__init__(nodes=1)
+        self.source, self.target = source, target
+
+    def up(self):
+        self.prepare()
+        node = self.nodes["node1"]
+        self.source.archive_all()
+        self.source.restore(self.target, "--cluster", "restored", "--node-id", node.id, *self._addresses(node), data=node.data)
+        self.now_members([node.id])
+        self.start(node.id)
+        self.await_healthy()
+        return self
 
 
 @contextlib.contextmanager

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The twin's comparison, lists, scripts and shrinking, without a server."""
 import pathlib
+import random
 import sys
 
 from pgquorum_tap import main
@@ -52,7 +53,8 @@ def each_difference_of_an_answer_has_its_kind(test):
             ("SELECT a", Outcome(sqlstate="XX000", message="another"), internal, ["internal"]),
             ("SELECT a", both, Outcome(sqlstate="0A000", lost=True), ["crash"])):
         assert [found.kind for found in compare.outcomes(Step(sql), plain, ours)] == kinds, (sql, plain, ours)
-    for ours, kinds in ((selected("7"), []), (internal, ["internal"]), (Outcome(lost=True), ["crash"])):
+    for ours, kinds in ((selected("7"), []), (internal, ["internal"]), (Outcome(lost=True), ["crash"]),
+                        (Outcome(sqlstate="22012"), []), (Outcome(sqlstate="42703"), ["error"])):
         assert [found.kind for found in compare.outcomes(Step("SELECT a", unchecked=True), both, ours)] == kinds
 
 
@@ -66,12 +68,14 @@ def gaps_hide_no_other_difference(test):
                         (state(("1", "a"), ("2", "b"), schema="CREATE UNLOGGED TABLE t"), ["schema"]),
                         (State({}, {}), ["schema"])):
         assert [found.kind for found in compare.states(plain, ours, "here")] == kinds, ours
+    for copy, kinds in ((plain, []), (state(("2", "a"), ("1", "b")), ["rows"])):
+        assert [found.kind for found in compare.renumbered(plain.tables, copy.tables, "here")] == kinds, copy
 
 
 def nothing_wrong_can_be_accepted(test):
     entry = lists.Accepted(**REFUSAL)
     for change in (*({"kind": kind, "sqlstate": "", "message": ""} for kind in compare.KINDS if kind not in lists.UNPROMISED),
-                   *({"sqlstate": state} for state in ("XX000", "XX001", "08006", "57P01", "57014", "23505", "22003", "", "0A")),
+                   *({"sqlstate": state} for state in ("XX000", "XX001", "08006", "57P01", "57014", "23505", "40001", "", "0A")),
                    *({"message": pattern} for pattern in ("", ".*", "cannot have an index|.", "(cannot have an index)?")),
                    {"kind": "order"}, {"reason": " "}, {"setups": []}, {"setups": ["shard"]}, {"page": "docs/sharding.md"},
                    {"page": "docs/sharding.md#none"}, {"page": "twin/README.md#rules"}):
@@ -79,6 +83,8 @@ def nothing_wrong_can_be_accepted(test):
     said = "0A000 t cannot have an exclusion constraint"
     assert [kind for kind in compare.KINDS if entry.covers(Difference(kind, "", "", said))] == ["error"]
     assert not entry.covers(Difference("error", "", "", said.replace("0A000", "55000")))
+    reasoned = lists.Accepted(**REFUSAL, detail="^It spans chunks")
+    assert [reasoned.covers(Difference("error", "", "", said, detail)) for detail in ("It spans chunks.", "")] == [True, False]
     known = lists.load()
     assert {kind for kind in compare.KINDS if known.accepts(Difference(kind, "", "", said))} <= {"error", *lists.UNPROMISED}
     assert not lists.Lists([entry], []).of("sites").accepts(Difference("error", "", "", said))
@@ -146,6 +152,9 @@ def shrinking_leaves_what_the_failure_needs(test):
 def names_come_from_our_own_sql(test):
     every, building = names.harvest()
     assert "chunk" in every and 100 < len(building) < len(every) and "system" not in every
+    for kind, has_ours in (("ours", True), ("awkward", False)):
+        source = names.Names(random.Random(1), kind)
+        assert any(source.new(number % 2 == 0).strip('"') in every for number in range(20)) == has_ours
 
 
 main(each_difference_of_an_answer_has_its_kind, gaps_hide_no_other_difference, nothing_wrong_can_be_accepted,

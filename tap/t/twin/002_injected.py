@@ -23,15 +23,17 @@ REFUSAL = lists.Accepted("refusal", ["primary"], "A test.", "docs/sharding.md#li
 
 
 class Hooked(Plain):
-    """Scripts call the function hook(), which returns its argument after it has run `defect`."""
+    """Scripts call the function hook(), which returns its argument after it has run the injected defect."""
 
     name = "primary"
-    defect = ""
 
-    def empty(self):
-        super().empty()
+    def inject(self, defect):
         self.admin().rows(f"""CREATE OR REPLACE FUNCTION pg_catalog.hook(n int) RETURNS int SECURITY DEFINER LANGUAGE plpgsql
-                              AS $$BEGIN {self.defect}; RETURN n; END$$""".replace("BEGIN ;", "BEGIN"))
+                              AS $$BEGIN {defect}; RETURN n; END$$""".replace("BEGIN ;", "BEGIN"))
+
+    def prepare(self):
+        super().prepare()
+        self.inject("")
 
 
 def two_servers(test):
@@ -44,7 +46,7 @@ def two_servers(test):
 
 
 def kinds(rig, defect, text=SCRIPT):
-    rig.setup.defect = defect
+    rig.setup.inject(defect)
     return [fault.kind for fault in rig.play(parse(text)).faults]
 
 
@@ -57,6 +59,25 @@ def each_defect_is_found(test, rig):
         assert kinds(rig, defect) == found, defect
 
 
+def a_database_that_cannot_be_emptied_is_a_fault(test, rig):
+    refuse = """CREATE FUNCTION pg_catalog.refuse() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END';
+                CREATE EVENT TRIGGER refuse ON sql_drop EXECUTE FUNCTION refuse()"""
+    assert kinds(rig, refuse, "SELECT hook(1);") == ["schema", "event"]
+    assert kinds(rig, "") == []
+
+
+def the_order_of_a_named_query_counts(test, rig):
+    query = "SELECT i FROM generate_series(1, 3) i ORDER BY hook(i)"
+    for text in (f'DECLARE "a b" CURSOR WITH HOLD FOR {query};\nFETCH ALL FROM "a b";', f"PREPARE p AS {query};\nEXECUTE p;",
+                 f"COPY ({query}) TO STDOUT;"):
+        assert kinds(rig, "n := -n", text) == ["result"], text
+
+
+def a_view_that_is_not_populated_differs(test, rig):
+    text = "CREATE MATERIALIZED VIEW v AS SELECT WHERE false;\nSELECT hook(1);"
+    assert kinds(rig, "REFRESH MATERIALIZED VIEW v WITH NO DATA", text) == ["rows"]
+
+
 def a_statement_without_an_answer_is_a_hang(test, rig):
     test.on_end(setattr, player, "DEADLINE_S", player.DEADLINE_S)
     player.DEADLINE_S = 0
@@ -64,14 +85,14 @@ def a_statement_without_an_answer_is_a_hang(test, rig):
 
 
 def the_script_goes_on_after_a_refusal(test, rig):
-    rig.setup.defect = "RAISE 'not on this set-up' USING ERRCODE = '0A000'"
+    rig.setup.inject("RAISE 'not on this set-up' USING ERRCODE = '0A000'")
     report = rig.play(parse(SCRIPT))
     assert (report.faults, report.accepted, report.steps, report.ended_early) == ([], 1, 7, ""), report
 
 
 def waits_are_compared(test, rig):
     text = "CREATE TABLE t AS SELECT 1 k;\nBEGIN;\nUPDATE t SET k = 5;\n-- @session 3\nUPDATE t SET k = k + 1;\n"
-    rig.setup.defect = ""
+    rig.setup.inject("")
     report = rig.play(parse(text + "-- @session 1\nCOMMIT;"))
     assert (report.faults, report.waits, report.succeeded) == ([], 1, 5), report
     lock = "BEGIN;\nSELECT pg_advisory_xact_lock(hook(1));\n-- @session 3\nSELECT pg_advisory_xact_lock(1);"
@@ -79,7 +100,7 @@ def waits_are_compared(test, rig):
 
 
 def a_failure_shrinks(test, rig):
-    rig.setup.defect = "n := 3"
+    rig.setup.inject("n := 3")
     script = parse(SCRIPT)
     report = rig.play(script)
     assert rig.shrink(script[:report.steps], report.faults[0], 600) == [script[0], script[1], script[4]]
@@ -88,16 +109,18 @@ def a_failure_shrinks(test, rig):
 def an_open_fault_must_show(test, rig):
     fault = lists.OpenFault("f", "router", ["primary"], "result", "SELECT hook(1);", subject="^SELECT hook")
     listed = Rig(rig.plain, rig.setup, lists.Lists([], [fault]))
-    for rig.setup.defect, shows in (("n := 2", True), ("", False)):
+    for defect, shows in (("n := 2", True), ("", False)):
+        rig.setup.inject(defect)
         report = listed.play(parse(fault.script))
         assert listed.reproduces(fault) == shows == bool(report.open_faults) and not report.faults
 
 
 def a_seed_gives_one_script(test, rig):
-    rig.setup.defect = ""
+    rig.setup.inject("")
     script = generator.generate(rig.plain, 1, generator.Options(steps=60))
     assert script == generator.generate(rig.setup, 1, generator.Options(steps=60)) == parse(render(script))
     assert script[:5] != generator.generate(rig.plain, 2, generator.Options(steps=5))[:5]
+    rig.setup.reset()
 
 
 def sqlsmith_finds_nothing_between_equal_servers(test, rig):
@@ -107,10 +130,11 @@ def sqlsmith_finds_nothing_between_equal_servers(test, rig):
 
 
 def a_slow_statement_is_listed(test, rig):
-    rig.setup.defect = "PERFORM count(*) FROM (SELECT generate_series(1, 3000000)) s"
+    rig.setup.inject("PERFORM count(*) FROM (SELECT generate_series(1, 3000000)) s")
     assert bench.slow_statements(rig, [Step("SELECT 1"), Step("SELECT hook(1)")])[0].statement == "SELECT hook(1)"
 
 
-main(each_defect_is_found, a_statement_without_an_answer_is_a_hang, the_script_goes_on_after_a_refusal, waits_are_compared,
-     a_failure_shrinks, an_open_fault_must_show, a_seed_gives_one_script, sqlsmith_finds_nothing_between_equal_servers,
-     a_slow_statement_is_listed, shared=two_servers)
+main(each_defect_is_found, a_database_that_cannot_be_emptied_is_a_fault, the_order_of_a_named_query_counts,
+     a_view_that_is_not_populated_differs, a_statement_without_an_answer_is_a_hang, the_script_goes_on_after_a_refusal,
+     waits_are_compared, a_failure_shrinks, an_open_fault_must_show, a_seed_gives_one_script,
+     sqlsmith_finds_nothing_between_equal_servers, a_slow_statement_is_listed, shared=two_servers)
