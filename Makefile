@@ -44,7 +44,7 @@ deps:
 
 .PHONY: clean
 clean:
-	rm -rf $(BUILD) $(addprefix $(BUILD)-,optimized asan tsan fuzz unit sim dev cassert sanitized 15 $(VERSIONS))
+	rm -rf $(BUILD) $(addprefix $(BUILD)-,optimized asan tsan fuzz unit sim cassert sanitized 15 $(VERSIONS))
 
 # ---- install -------------------------------------------------------------------------------
 # `make install` into the server of PG_CONFIG; `make temp-install` into a copy of the server tree below

@@ -183,17 +183,20 @@ endfunction()
 add_custom_target(pgquorum_product)
 
 # A shared object that the server loads. Everything is hidden but what PGQUORUM_FUNCTION exports.
+# One that is FOR_TESTS is no part of the product: it stays in the build folder of its sources, and is not installed.
 function(pgquorum_pg_module target)
-  cmake_parse_arguments(ARG "" "" "LIBS" ${ARGN})
+  cmake_parse_arguments(ARG "FOR_TESTS" "" "LIBS" ${ARGN})
   add_library(${target} MODULE ${ARG_UNPARSED_ARGUMENTS})
   pgquorum_pg_common(${target})
-  set_target_properties(${target} PROPERTIES PREFIX "" OUTPUT_NAME ${target}
-                        LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/modules)
+  set_target_properties(${target} PROPERTIES PREFIX "" OUTPUT_NAME ${target})
   target_link_options(${target} PRIVATE -Wl,--exclude-libs,ALL -Wl,-z,defs,-z,now -Wl,--unresolved-symbols=ignore-all
                       -Wl,--version-script=${CMAKE_SOURCE_DIR}/cmake/exports.map)
   set_target_properties(${target} PROPERTIES LINK_DEPENDS ${CMAKE_SOURCE_DIR}/cmake/exports.map)
   target_link_libraries(${target} PRIVATE ${ARG_LIBS})
-  add_dependencies(pgquorum_product ${target})
+  if(NOT ARG_FOR_TESTS)
+    set_target_properties(${target} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/modules)
+    add_dependencies(pgquorum_product ${target})
+  endif()
 endfunction()
 
 # A static library that includes postgres.h, for modules to link.

@@ -7,9 +7,8 @@ pgquorum_test(postgres_ops_test child_process_test.cpp ../child_process.cpp pled
 add_dependencies(postgres_ops_test pgquorum_generated)
 pgquorum_test(key_directory_test key_directory_test.cpp ../key_directory.cpp LIBS pgquorum_failover pgquorum_identity pgquorum_pki)
 
-option(PGQUORUM_DEV_TESTS "Build the test modules for development servers" OFF)
-if(PGQUORUM_DEV_TESTS AND NOT PGQUORUM_PURE_ONLY)
+if(NOT PGQUORUM_PURE_ONLY)
   file(GLOB OPERATIONS CONFIGURE_DEPENDS ../postgres/postgres_*.cpp)
-  pgquorum_pg_module(pgquorum_ops_test ops_module.cpp ops_operations.cpp ${OPERATIONS} ../pledge_file.cpp
+  pgquorum_pg_module(pgquorum_ops_test FOR_TESTS ops_module.cpp ops_operations.cpp ${OPERATIONS} ../pledge_file.cpp
                      LIBS pgquorum_shmem pgquorum_health pgquorum_failover pgquorum_identity)
 endif()

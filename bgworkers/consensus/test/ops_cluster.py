@@ -83,6 +83,7 @@ fsync = on
 log_line_prefix = '%m [%p] %b '
 logging_collector = off
 include_if_exists = 'pgquorum.conf'
+wal_consistency_checking = ''  # that file's start guard asks for pgquorum, which these servers do not load
 """)
 
     def start(self, expect=True):

@@ -86,7 +86,7 @@ std::string Of(const Result<T>& result) {
   return Json().Add("ok", true).Add("value", result.value()).Take();
 }
 
-inline std::string List(const std::vector<std::string>& items) {
+inline std::string JsonArray(const std::vector<std::string>& items) {
   std::string text = "[";
   for (const std::string& item : items) {
     text += (text.size() > 1 ? "," : "") + item;

@@ -1,4 +1,4 @@
-// A library for development servers only (PGQUORUM_DEV_TESTS): a background worker like the
+// A library for development servers only (make check-ops): a background worker like the
 // consensus worker (shared memory, no database connection, started with the postmaster) that runs
 // one operation of postgres_*.h at a time as told by the SQL function pgquorum_ops(text).
 // ops_servers.py drives it.

@@ -47,7 +47,7 @@ std::string SendersJson(const std::vector<WalSenderFact>& senders) {
   for (const WalSenderFact& sender : senders) {
     items.push_back(SenderJson(sender));
   }
-  return List(items);
+  return JsonArray(items);
 }
 
 std::string FactsJson(FactGatherer* gatherer) {
@@ -66,7 +66,7 @@ std::string FactsJson(FactGatherer* gatherer) {
       .Add("promote_triggered", f.promote_triggered)
       .Add("timeline", f.history.timeline)
       .Add("end", f.history.end)
-      .Raw("ancestors", List(ancestors))
+      .Raw("ancestors", JsonArray(ancestors))
       .Add("newest_known", f.newest_known)
       .Add("insert", f.insert)
       .Add("write", f.write)
@@ -120,7 +120,7 @@ std::string SlotsJson() {
                         .Add("invalidated", s.invalidated)
                         .Take());
   }
-  return Json().Add("ok", true).Raw("slots", List(items)).Take();
+  return Json().Add("ok", true).Raw("slots", JsonArray(items)).Take();
 }
 
 std::string ApplySettings(Machine& m, const Arguments& a) {

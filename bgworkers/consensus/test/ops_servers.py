@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Runs the operations of postgres_*.h in a worker of real servers: ops_servers.py LIBRARY BINDIR.
 
-LIBRARY is pgquorum_ops_test.so (PGQUORUM_DEV_TESTS). Needs an account that may run PostgreSQL
+LIBRARY is pgquorum_ops_test.so (make check-ops). Needs an account that may run PostgreSQL
 (scripts/as-owner). Prints what it measured; any failed check ends it with an error.
 """
 import json
