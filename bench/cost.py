@@ -1,9 +1,12 @@
 """What a cluster's servers have used up: processor time by kind of process, and flushes."""
+import contextlib
 import os
 import re
 
 from pgquorum_tap.cluster import children
 
+# Reading /proc of a process or thread that has ended: before the file was opened, or after.
+ENDED = (FileNotFoundError, ProcessLookupError)
 TICK_S = 1 / os.sysconf("SC_CLK_TCK")
 # "postgres: node1: walsender postgres …": the server's own processes; anything else is a client's session.
 KINDS = ("walsender", "walreceiver", "startup", "walwriter", "checkpointer", "background writer", "autovacuum launcher",
@@ -19,11 +22,12 @@ def _times(pid):
 
 
 def own_seconds(pid):
-    """Time on a processor of all threads of a process, exact to the nanosecond."""
+    """Time on a processor of all threads of a process, exact to the nanosecond. What has ended counts for nothing."""
     total = 0
-    for task in os.listdir(f"/proc/{pid}/task"):
-        with open(f"/proc/{pid}/task/{task}/schedstat", encoding="ascii") as stat:
-            total += int(stat.read().split()[0])
+    with contextlib.suppress(*ENDED):
+        for task in os.listdir(f"/proc/{pid}/task"):
+            with contextlib.suppress(*ENDED), open(f"/proc/{pid}/task/{task}/schedstat", encoding="ascii") as stat:
+                total += int(stat.read().split()[0])
     return total / 1e9
 
 
@@ -45,10 +49,7 @@ def processor_seconds(cluster):
         seconds["postmaster"] = seconds.get("postmaster", 0) + own_seconds(postmaster)
         seconds["session"] = seconds.get("session", 0) + ended_seconds(postmaster)
         for pid, title in children(postmaster).items():
-            try:
-                seconds[_kind(title)] = seconds.get(_kind(title), 0) + own_seconds(pid)
-            except OSError:
-                pass  # it has ended
+            seconds[_kind(title)] = seconds.get(_kind(title), 0) + own_seconds(pid)
     return seconds
 
 

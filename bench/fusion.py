@@ -27,7 +27,7 @@ from pgquorum_tap.fusion import FusionServer  # noqa: E402
 
 SIDES = ("fusion", "heap")
 CLIENTS, THREADS = 8, 2
-REDO_BYTES = 64 << 20
+REDO_BYTES = effort(64, 1) << 20
 LOADS = ("read-only", "TPC-B")  # of pgbench
 SETTINGS = {"pgquorum.fusion_max_redo": "4096", "pgquorum.fusion_checkpoint_timeout": "1d", "max_wal_size": "4GB",
             "checkpoint_timeout": "30min", "autovacuum": "off", "maintenance_work_mem": "256MB"}

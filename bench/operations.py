@@ -29,6 +29,7 @@ from collections.abc import Callable, Iterator
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 import alerts  # noqa: E402
+from cost import ENDED, own_seconds  # noqa: E402
 from effort import SHORT  # noqa: E402
 from failover import machine  # noqa: E402
 from pgquorum_tap import Cluster  # noqa: E402
@@ -52,9 +53,14 @@ class Figure:
 
 
 def cpu_seconds(pids: list[int]) -> float:
-    """Of all their threads. /proc/PID/stat counts in ticks of 10 ms, which is too coarse."""
-    return sum(int(path.read_text().split()[0]) for pid in pids
-               for path in pathlib.Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e9
+    return float(sum(map(own_seconds, pids)))
+
+
+def memory_kb(pid: int) -> float:
+    try:
+        return float(private_pss_kb(pid))
+    except ENDED:
+        return 0
 
 
 def health(cluster: Cluster, options: argparse.Namespace) -> Iterator[Figure]:
@@ -167,7 +173,7 @@ def idle(cluster: Cluster, options: argparse.Namespace) -> Iterator[Figure]:
     used, began = {role: cpu_seconds(pids) for role, pids in workers.items()}, time.monotonic()
     time.sleep(options.seconds)
     cpu = {role: 100 * (cpu_seconds(pids) - used[role]) / (time.monotonic() - began) for role, pids in workers.items()}
-    memory = {role: sum(map(private_pss_kb, pids)) / 1024 for role, pids in workers.items()}
+    memory = {role: sum(map(memory_kb, pids)) / 1024 for role, pids in workers.items()}
     for name, values, unit, limit in (("CPU time", cpu, "% of a core", 2), ("memory", memory, "MiB", 64)):
         yield Figure(f"{name} of the {len(workers['primary'])} workers of an idle node", max(values.values()), unit, limit,
                      ", ".join(f"{role} {value:.2f}" for role, value in values.items()))
