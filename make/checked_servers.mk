@@ -12,4 +12,4 @@ check-cassert:
 check-sanitized:
 	@scripts/install-deps sanitize
 	@$(MAKE) --no-print-directory temp-install BUILD=$(BUILD)-sanitized SANITIZE=address,undefined
-	@scripts/run-sanitized $(BUILD)-sanitized $(or $(TEST),$(shell grep -v '^\#' tap/sanitized.txt))
+	@TAP_TIMEOUT=1800 scripts/run-sanitized $(BUILD)-sanitized $(or $(TEST),$(shell grep -v '^\#' tap/sanitized.txt))
