@@ -2,5 +2,6 @@
 # ONLY: some of health, scrape, haproxy, alerts, idle. DURATION: seconds of each timed part. JSON=yes: JSON, not a table.
 .PHONY: bench-operations
 bench-operations: temp-install
+	@scripts/install-deps long
 	@/usr/bin/python3 bench/operations.py $(BUILD) --runs $(RUNS) $(if $(ONLY),--only $(ONLY)) \
 		$(if $(DURATION),--seconds $(DURATION)) $(if $(JSON),--json)
