@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
-from effort import effort  # noqa: E402
+from effort import effort, pgbench_length  # noqa: E402
 from operations import Figure, run_benchmark  # noqa: E402
 from pgquorum_tap import WriteLoad, wait_for  # noqa: E402
 from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
@@ -49,7 +49,7 @@ def modes(cluster: Cluster) -> Iterator[Figure]:
     for mode, limit in REQUIRED_COMMIT_MS.items():
         configure(cluster, replication_mode=mode)
         await_rows(cluster, "SELECT current_setting('synchronous_standby_names') = ''", [(mode == "asynchronous",)])
-        output = run(bindir() / "pgbench", "-N", "-c", 8, "-T", effort(8, 1), cluster.url()).stdout
+        output = run(bindir() / "pgbench", "-N", "-c", 8, *pgbench_length(8), cluster.url()).stdout
         rate = re.findall(r"tps = (\d+)", output)[0]
         yield Figure(f"{mode} commit", commit_ms([cluster])[0], "ms", limit, f"{rate} transactions a second")
 
@@ -125,7 +125,7 @@ def compression(cluster: Cluster) -> Iterator[Figure]:
         configure(cluster, wal_stream_compression=mode)
         await_rows(cluster, "SHOW wal_stream_compression", [(mode,)])
         before = cluster.sql(counters)[0]
-        output = run(bindir() / "pgbench", "-n", "-N", "-c", 8, "-T", effort(4, 1), cluster.url()).stdout
+        output = run(bindir() / "pgbench", "-n", "-N", "-c", 8, *pgbench_length(4), cluster.url()).stdout
         rates[mode].append(float(re.findall(r"tps = ([\d.]+)", output)[0]))
         wal, sent = (now - then for now, then in zip(cluster.sql(counters)[0], before))
     yield Figure("compressed WAL ÷ plain", sent / wal, "×", 0.5)
