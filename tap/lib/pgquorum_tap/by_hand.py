@@ -66,6 +66,7 @@ class ByHand(Cluster):
     def up(self):
         self.prepare()
         n = self.nodes["node1"]
+        self._establish(n.data)
         words = ["node", "init", "--node-id", n.id, "--cluster", "byhand", "--data", n.data, *self._addresses(n),
                  "--hba", "local all all trust", "--hba", "host all all samenet trust"]
         for name, value in self._settings.items():

@@ -13,6 +13,7 @@ import subprocess
 
 import psycopg2
 
+from . import established, logins
 from .ports import free_ports
 from .waiting import TimedOut, wait_for
 
@@ -91,6 +92,8 @@ class Cluster:
 
     routers = False  # their control connections would be in the way of tests that count sessions
     more_options = ()  # of sandbox up
+    fresh = True  # else its servers are established ones; Test.cluster() decides
+    owner_role = None  # the plain role that an established server has
 
     def __init__(self, nodes=3, network=None, supervise=False, settings=None, directory=None, port=None, timeout=120,
                  witness=False, fusion=False, standby_of=None):
@@ -110,7 +113,18 @@ class Cluster:
 
     # ---- life --------------------------------------------------------------------------------------------------
 
+    def _establish(self, data):
+        """Unless the servers are to be fresh, puts an established one there. Returns whether it did."""
+        if not self.fresh:
+            established.copy_to(data)
+            self.owner_role = established.OWNER
+        return not self.fresh
+
     def up(self):
+        if self._standby_of:
+            self.owner_role = self._standby_of.owner_role
+        else:
+            self._establish(self.directory / "node1" / "data")
         port = self._port or free_ports((5 if self.routers else 3) * self.size)
         words = ["sandbox", "up", "--dir", self.directory, "--nodes", self.size, "--port", port,
                  "--timeout", self._timeout]
@@ -160,22 +174,32 @@ class Cluster:
 
     # ---- connections -------------------------------------------------------------------------------------------
 
-    def url(self, target="read-write", shuffle=False):
-        """The ordinary multi-host string of an application."""
+    def url(self, target="read-write", shuffle=False, user=None):
+        """The ordinary multi-host string of an application; without `user`, the superuser's."""
         nodes = [n for n in self.nodes.values() if n.id not in self.witnesses]
         if shuffle:
             random.shuffle(nodes)
         hosts = ",".join(f"{n.host}:{n.port}" for n in nodes)
-        return f"postgresql://{self.account}@{hosts}/postgres?target_session_attrs={target}&connect_timeout=2"
+        return f"postgresql://{user or self.account}@{hosts}/postgres?target_session_attrs={target}&connect_timeout=2"
 
-    def node_url(self, node):
+    def node_url(self, node, user=None):
         n = self.nodes[node]
-        return f"postgresql://{self.account}@{n.host}:{n.port}/postgres?connect_timeout=2"
+        return f"postgresql://{user or self.account}@{n.host}:{n.port}/postgres?connect_timeout=2"
+
+    def _owner_at(self, node):
+        return None if node in self.witnesses else self.owner_role
 
     def connect(self, node=None, **options):
+        """As the owner of database postgres; elsewhere as the superuser."""
+        if "dbname" not in options:
+            options.setdefault("user", self._owner_at(node))
         connection = psycopg2.connect(self.node_url(node), **options) if node else self._connect_to_primary(options)
         connection.autocommit = True
         return connection
+
+    def admin(self, node=None, **options):
+        """A superuser's connection."""
+        return self.connect(node, user=self.account, **options)
 
     def _connect_to_primary(self, options):
         """libpq does not go on to the next host when one ends during the login, as a former primary does for its rewind."""
@@ -187,15 +211,20 @@ class Cluster:
                     raise
         return psycopg2.connect(self.url(), **options)
 
+    @contextlib.contextmanager
+    def _executed(self, query, parameters, node):
+        """The cursor of a query that has run in a session of its own. logins.py decides whose."""
+        owner = self._owner_at(node)
+        user, query = logins.assign(query, owner, self.account) if owner else (self.account, query)
+        connection = self.connect(node, user=user, sslmode="allow")  # the TLS handshake would cost more than most queries
+        with contextlib.closing(connection), connection.cursor() as cursor:
+            cursor.execute(query, parameters)
+            yield cursor
+
     def sql(self, query, parameters=None, node=None):
         """Rows of a query on a node, or on the primary."""
-        connection = self.connect(node, sslmode="allow")  # the TLS handshake would cost more than most queries
-        try:
-            with connection.cursor() as cursor:
-                cursor.execute(query, parameters)
-                return cursor.fetchall() if cursor.description else None
-        finally:
-            connection.close()
+        with self._executed(query, parameters, node) as cursor:
+            return cursor.fetchall() if cursor.description else None
 
     def value(self, query, parameters=None, node=None):
         return self.sql(query, parameters, node)[0][0]
@@ -213,7 +242,7 @@ class Cluster:
     def primary(self):
         """Node id of the server that takes writes now, or None."""
         try:
-            connection = self.connect(sslmode="allow")
+            connection = self.admin(sslmode="allow")
         except psycopg2.OperationalError:
             return None
         try:
@@ -307,7 +336,7 @@ class Cluster:
 
     def kill_backend(self, node):
         """kill -9 of a client backend that was made for it."""
-        connection = self.connect(node)
+        connection = self.admin(node)
         kill_and_await(connection.info.backend_pid)
         connection.close()
 

@@ -56,12 +56,13 @@ class Instances(Cluster):
         assert self.sql("SELECT * FROM system.fusion_check()") == []
 
     def init_pgbench(self, scale=1):
-        run(bindir() / "pgbench", "-iq", "-s", scale, self.url() + "&options=-cdefault_table_access_method%3Dfusion", timeout=600)
+        url = self.url(user=self.owner_role) + "&options=-cdefault_table_access_method%3Dfusion"
+        run(bindir() / "pgbench", "-iq", "-s", scale, url, timeout=600)
 
     def pgbench(self, nodes, *words, check=True):
         """On all these nodes at once; [(transactions, per second)], or None for a run that did not end well."""
         def one(node):
-            done = run(bindir() / "pgbench", "-n", *words, self.node_url(node), check=check, timeout=600)
+            done = run(bindir() / "pgbench", "-n", *words, self.node_url(node, self.owner_role), check=check, timeout=600)
             found = re.search(r"actually processed: (\d+).*tps = ([\d.]+)", done.stdout, re.S)
             return (int(found[1]), float(found[2])) if found and done.returncode == 0 else None
         with concurrent.futures.ThreadPoolExecutor() as pool:

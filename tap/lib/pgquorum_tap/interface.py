@@ -148,7 +148,7 @@ def _setting_keys(cluster, source):
     short = cluster.value("SELECT array_agg(replace(n, 'pgquorum.', '')) FROM system.settings, unnest(aliases || name) n")
     listed = cluster.value("SELECT array_agg(lower(name)) FROM pg_settings")
     names = _literals(source, r"(?!pgquorum)[a-z][a-z0-9_.]*").union(short).difference(listed, UNLISTED_PARAMETERS)
-    with contextlib.closing(cluster.connect()) as connection, connection.cursor() as cursor:
+    with contextlib.closing(cluster.admin()) as connection, connection.cursor() as cursor:
         for name in names:
             with contextlib.suppress(psycopg2.errors.UndefinedObject):
                 cursor.execute(f'SHOW "{name}"')

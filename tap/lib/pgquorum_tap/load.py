@@ -124,7 +124,7 @@ class WriteLoad:
     adds others: stuck to one node, or inside its namespace."""
 
     def __init__(self, cluster, clients=3, interval=0.01, table=None):
-        self.account = cluster.account
+        self.account = cluster.owner_role or cluster.account
         self.interval = interval
         # Numbers start at 1 in every load, so each has a table of its own.
         self.table = table or f"load_{os.getpid()}_{next(_numbers)}"

@@ -61,11 +61,12 @@ def read_record(path):
     return dict(line.split(" = ", 1) for line in path.read_text().splitlines()[1:])
 
 
-def run(program, *words, check=True):
+def run(program, *words, check=True, **options):
     command = [str(pathlib.Path(os.environ["PGQUORUM_BINDIR"]) / program), *map(str, words)]
     if ROOT:
         command = ["setpriv", "--reuid", "postgres", "--regid", "postgres", "--init-groups", *command]
-    return subprocess.run(command, cwd="/", check=check, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
+    return subprocess.run(command, cwd="/", check=check, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          **options).stdout
 
 
 class Server:

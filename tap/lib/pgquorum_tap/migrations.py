@@ -31,6 +31,7 @@ class OwnedSchema(Sites):
         for node in self.names():
             self.at(node, "CREATE ROLE app LOGIN; CREATE ROLE reader; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
                           " ALTER SCHEMA public OWNER TO app; GRANT CREATE ON DATABASE postgres TO app")
+        self.owner_role = "app"
         self.group()
         self.at("node1", f"SELECT system.add_replicated_schema('{GROUP}', 'public')")
         return self

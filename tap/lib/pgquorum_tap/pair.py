@@ -12,7 +12,7 @@ class Pair(Cluster):
     def __init__(self, first, second):
         super().__init__(directory=first.directory)
         self.sides = {"sandbox": first, "standby": second}
-        self.account = first.account
+        self.account, self.owner_role = first.account, first.owner_role
         self.nodes = {f"{name}/{node.id}": node._replace(id=f"{name}/{node.id}")
                       for name, side in self.sides.items() for node in side.nodes.values() if node.id not in side.witnesses}
 

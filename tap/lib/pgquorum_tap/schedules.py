@@ -63,8 +63,8 @@ class Player:
     """Sessions of which each statement is carried through as far as it comes before the next one begins."""
 
     def __init__(self, server, schema, names):
-        self._control = server.connect("node1")
-        self.sessions = {name: _Session(server.node_url("node1"), name, schema) for name in names}
+        self._control = server.admin("node1")
+        self.sessions = {name: _Session(server.node_url("node1", server.owner_role), name, schema) for name in names}
         self._running = set()
         self.seen = []  # of each step: session, statement, and what came of it and of those that had waited
 

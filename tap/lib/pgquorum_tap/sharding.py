@@ -23,6 +23,8 @@ class Sharded(Cluster):
         self.groups = {f"shard{n}": Cluster(group_nodes, directory=self.directory / f"shard{n}") for n in range(1, groups + 1)}
 
     def up(self):
+        for group in self.groups.values():
+            self._establish(group.directory / "node1" / "data")
         super().up()
         for group in self.groups.values():
             group.attach()
@@ -99,6 +101,13 @@ class Session:
             own = [node] if "Custom Plan Provider" in node else []
             return own + [scan for child in node.get("Plans", ()) for scan in below(child)]
         return below(self(f"EXPLAIN (ANALYZE, VERBOSE, FORMAT JSON) {query}")[0][0][0]["Plan"])
+
+
+class AdminSession(Session):
+    """A superuser's."""
+
+    def __init__(self, cluster, node=None, **options):
+        super().__init__(cluster, node, user=cluster.account, **options)
 
 
 class Bank:
@@ -192,7 +201,7 @@ def await_lock_waits(cluster, count=1):
 @contextlib.contextmanager
 def held_move(cluster, table, chunk, target, **options):
     """Yields when the chunk is copied. A reader of the table keeps the move from its switch until the block ends."""
-    session, reader = Session(cluster, **options), Session(cluster, **options)
+    session, reader = AdminSession(cluster, **options), AdminSession(cluster, **options)
     with contextlib.closing(reader.connection):
         reader(f"BEGIN; TABLE {table}")
         session("SELECT system.move_chunk(%s, %s, 'aggressive')", (chunk, target))
@@ -204,7 +213,7 @@ def held_move(cluster, table, chunk, target, **options):
 
 def move_outcome(cluster, **options):
     """The status and the error of the last move, once it has ended."""
-    session = Session(cluster, **options)
+    session = AdminSession(cluster, **options)
     wait_for(lambda: not session("SELECT 1 FROM system.rebalancing_status WHERE status IN ('pending', 'moving')"), "moves end")
     return session("SELECT status, error FROM system.rebalancing_status")[-1]
 
@@ -216,7 +225,7 @@ class HeldTransfer:
         cluster = bank.cluster
         bank.held = self  # or the holder's connection would be collected
         self.keys = [cluster.key_at("accounts", group) for group in ("shard1", "shard2")]
-        self.session, self._holder = Session(cluster), Session(cluster)
+        self.session, self._holder = Session(cluster), AdminSession(cluster)
         self._holder("BEGIN; SELECT pgquorum_internal.hold_commits(true)")
         self.done = in_background(bank.transfer, self.session, *self.keys)
         cluster.await_true("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = %s",

@@ -153,8 +153,7 @@ class Sites(StockCluster):
             node = Node(name, "127.0.0.1", port + i - 1, home / "data", None, home / "server.log", "")
             self.nodes[name] = node
             self._run("mkdir", home)
-            self._run(bindir() / "initdb", "-D", node.data, "-A", "trust", "-U", "postgres", "-E", "UTF8",
-                      "--locale", "C.UTF-8", "--no-sync")
+            self._initdb(node, "-U", "postgres", "--locale", "C.UTF-8")
             with open(node.data / "postgresql.conf", "a", encoding="utf-8") as conf:
                 conf.write(CONF.format(port=node.port, name=name))
                 conf.writelines(f"{key} = '{value}'\n" for key, value in self._settings.items())
@@ -221,13 +220,8 @@ class Sites(StockCluster):
 
     def notices(self, node, statement):
         """What is said of a statement that succeeds."""
-        connection = self.connect(node)
-        try:
-            with connection.cursor() as cursor:
-                cursor.execute(statement)
-            return "".join(connection.notices)
-        finally:
-            connection.close()
+        with self._executed(statement, None, node) as cursor:
+            return "".join(cursor.connection.notices)
 
     def refused(self, node, query, state, text=""):
         """Asserts that the statement fails with that SQLSTATE, and says so."""
@@ -326,7 +320,7 @@ class Sites(StockCluster):
             door.open()
 
     def contents(self, node, table):
-        return self.at(node, f"SELECT t::text FROM {table} t ORDER BY 1")
+        return self.at(node, f"SET ROLE NONE; SELECT t::text FROM {table} t ORDER BY 1")
 
     def await_value(self, node, query, value, timeout=60):
         """The row itself may still have to come."""

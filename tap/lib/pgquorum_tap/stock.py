@@ -4,6 +4,7 @@ import os
 import pwd
 import socket
 
+from . import established
 from .cluster import Cluster, Node, bindir, run
 from .ports import free_ports
 from .waiting import wait_for
@@ -45,7 +46,7 @@ class StockCluster(Cluster):
             self.nodes[name] = node
             self._run("mkdir", home)
             if i == 1:
-                self._run(bindir() / "initdb", "-D", node.data, "-A", "trust", "-k", "-E", "UTF8", "--no-sync")
+                self._initdb(node, "-k")
             else:
                 first = self.nodes["node1"]
                 self._run(bindir() / "pg_basebackup", "-D", node.data, "-h", first.host, "-p", first.port,
@@ -58,6 +59,12 @@ class StockCluster(Cluster):
             self.sql("ALTER SYSTEM SET synchronous_standby_names = '%s'" % self._synchronous)
             self.sql("SELECT pg_reload_conf()")
         return self
+
+    def _initdb(self, node, *options):
+        if not self._establish(node.data):
+            self._run(bindir() / "initdb", "-D", node.data, "-A", "trust", "-E", "UTF8", "--no-sync", *options)
+        elif self._settings.get("shared_preload_libraries") == "pgquorum":
+            self._settings = self._settings | {"shared_preload_libraries": f"{established.LIBRARIES}, pgquorum"}
 
     def _configure(self, node):
         lines = CONF.format(port=node.port, name=node.id)

@@ -52,11 +52,16 @@ class Test:
         self._stack = contextlib.ExitStack()
         self._clusters = []
 
-    def cluster(self, kind=Cluster, **arguments):
+    def cluster(self, kind=Cluster, fresh=False, own_roles=False, **arguments):
+        """Of established servers (established.py), unless what is tested needs `fresh` ones. A test with `own_roles` names the
+        role of each statement that is not the superuser's."""
         cluster = kind(**arguments)
+        cluster.fresh = fresh
         self._clusters.append(cluster)
         self._stack.callback(cluster.down)
         cluster.up()
+        if own_roles:
+            cluster.owner_role = None
         return cluster
 
     def network(self, nodes=3):

@@ -92,6 +92,7 @@ class Upgradable:
         self._upgraded = set()
 
     def up(self):
+        self.fresh = True  # the releases have faults on established servers
         with using(self._release):
             return super().up()
 

@@ -180,7 +180,7 @@ def a_silence_holds_notifications_back(_test, alerts):
 
 
 def a_rule_without_a_channel_warns_and_waits(_test, alerts):
-    connection = alerts.cluster.connect()
+    connection = alerts.cluster.admin()
     connection.cursor().execute("SELECT system.create_alert('early', %s, '{webhook:later}')", (ALWAYS,))
     assert 'WARNING:  no channel reaches "webhook:later"' in connection.notices[0]
     connection.close()

@@ -93,7 +93,7 @@ def every_kind_of_target_is_reached_exactly(_, cluster):
         assert text in cluster.restore(f"scn:{lsn}", "--backup", base, check=False)[1].stderr
     assert cluster.sql("SELECT is_open FROM system.recovery_windows") == [(True,)]
     mined = cluster.from_repository("mine", "--limit", "1000")  # autovacuum's ANALYZE commits too
-    assert int(xid) in [row["xid"] for row in mined], (xid, mined)
+    assert int(xid) % 2**32 in [row["xid"] for row in mined], (xid, mined)  # WAL has no epoch
 
 
 def what_cannot_be_reached_is_refused(_, cluster):

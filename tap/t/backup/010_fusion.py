@@ -130,7 +130,9 @@ def random_targets_across_kills_are_consistent(test):
     first, end = cluster.sql("SELECT max(stop_lsn) - '0/0', (SELECT archived_lsn - '0/0' FROM system.backup_status) "
                              "FROM system.backups")[0]
     test.note(f"{cluster.value(last)} orders, {cluster.value('SELECT count(*) FROM system.backups')} backups")
-    points += [(1, f"lsn:0/{random.randrange(int(first), int(end)):X}", cluster.value(last)) for _ in range(3)]
+    for _ in range(3):
+        high, low = divmod(random.randrange(int(first), int(end)), 2**32)
+        points.append((1, f"lsn:{high:X}/{low:X}", cluster.value(last)))
     for least, target, most in points:
         data, _ = cluster.restore(target)
         ((count, newest, heap, table, problems),) = query_copy(data, cluster.account, (

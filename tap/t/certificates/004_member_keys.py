@@ -20,7 +20,8 @@ NOT_RECORDED = "its key is not recorded"
 
 
 def three_of_five_nodes(test):
-    cluster = test.cluster(ByHand, nodes=5, settings={"shared_buffers": "16MB"})
+    # Fresh servers check every client against the cluster's authority, so login() need not ask for the members' TLS.
+    cluster = test.cluster(ByHand, fresh=True, nodes=5, settings={"shared_buffers": "16MB"})
     cluster.join("node2")
     cluster.join("node3")
     cluster.await_healthy()

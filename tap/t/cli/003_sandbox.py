@@ -17,7 +17,7 @@ def await_processes(cluster, node, wanted):
 
 
 def the_verbs_do_what_they_say(test):
-    cluster = test.cluster(nodes=1)
+    cluster = test.cluster(fresh=True, nodes=1)
     assert cluster.status()["healthy"]
     assert cluster.value("SELECT current_user") == cluster.account
     cluster.pause("node1")

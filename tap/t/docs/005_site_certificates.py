@@ -26,7 +26,7 @@ def blocks(kind):
 
 
 def sites_show_certificates(test):
-    sites = test.cluster(Certified, nodes=3)
+    sites = test.cluster(Certified, fresh=True, nodes=3)
     authority, certificate = (block.replace("10.0.0.1", "127.0.0.1") for block in blocks("sh"))
     settings, access = blocks("")
     role, join = (statement.strip() for statement in blocks("sql")[0].split(";")[:2])

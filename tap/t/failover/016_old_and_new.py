@@ -85,7 +85,7 @@ def an_orphan_of_a_dead_postmaster_commits_nothing(test, cluster):
     """10: a session in a loop does not see that its postmaster is dead. It writes when another node is the primary."""
     cluster.sql("CREATE TABLE orphans (i int)")
     old = cluster.await_primary()
-    session, said = cluster.connect(old), []
+    session, said = cluster.admin(old), []
 
     def work():
         try:

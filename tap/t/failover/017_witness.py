@@ -71,8 +71,8 @@ def what_it_is_not(test, made):
         (pki / name).chmod(0o600)
     primary = cluster.nodes[cluster.await_primary()]
     try:
-        psycopg2.connect(f"host={primary.host} port={primary.port} dbname=postgres user=pgquorum_replicator "
-                         f"sslmode=verify-ca sslrootcert={pki}/ca.crt sslcert={pki}/node.crt sslkey={pki}/node.key")
+        psycopg2.connect(f"host={primary.id}.member.pgquorum hostaddr={primary.host} port={primary.port} dbname=postgres "
+                         f"user=pgquorum_replicator sslmode=require sslcert={pki}/node.crt sslkey={pki}/node.key")
         raise AssertionError("it came in")
     except psycopg2.OperationalError as error:
         assert "is a witness" in str(error), error

@@ -12,7 +12,7 @@ def set_address(cluster, node, *words):
 
 def a_moved_node_rejoins_and_takes_over(test):
     """Of two nodes, so that there is no Raft leader until the other one dials the new address."""
-    cluster = test.cluster(nodes=2)
+    cluster = test.cluster(fresh=True, nodes=2)
     primary, moved = cluster.await_primary(), cluster.standbys()[0]
     host, port = "127.0.0.2", free_ports(2)
     assert "is running" in set_address(cluster, moved, "--raft", f"{host}:{port}").stderr

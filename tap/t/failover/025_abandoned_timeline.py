@@ -24,10 +24,10 @@ def replayed(cluster, node):
 def announce_timeline(cluster, node, parent, fork, first_page):
     """Leaves in pg_wal what a walreceiver would have. The id is not the next one, which the cluster takes to be unused."""
     wal = cluster.nodes[node].data / "pg_wal"
-    history = (wal / f"{parent:08X}.history").read_bytes() + f"\n{parent}\t0/{fork:X}\tpromoted\n".encode()
+    history = (wal / f"{parent:08X}.history").read_bytes() + f"\n{parent}\t{fork >> 32:X}/{fork % 2**32:X}\tpromoted\n".encode()
     files = {f"{parent + 2:08X}.history": history, f"{parent + 1:08X}.history": b""}
     if first_page:
-        segment = f"{fork // SEGMENT:016X}"
+        segment = f"{fork >> 32:08X}{fork % 2**32 // SEGMENT:08X}"
         files[f"{parent + 2:08X}{segment}"] = (wal / f"{parent:08X}{segment}").read_bytes()[:PAGE].ljust(SEGMENT, b"\0")
     for name, content in files.items():
         (wal / "staged").write_bytes(content)

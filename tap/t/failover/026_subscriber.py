@@ -65,7 +65,8 @@ def rows_without_a_quorum_come_again_after_a_failover(_, servers):
         subscribe(publisher, cluster, name, f"{options}, copy_data = false")
     # COMMIT PREPARED passes no commit hook, whoever owns the subscription.
     subscribe(publisher, cluster, "owned", "two_phase = on, copy_data = false")
-    cluster.sql("ALTER TABLE owned OWNER TO owner; ALTER SUBSCRIPTION owned OWNER TO owner; ALTER ROLE owner NOSUPERUSER")
+    cluster.sql("ALTER TABLE owned OWNER TO owner; ALTER SUBSCRIPTION owned OWNER TO owner; ALTER ROLE owner NOSUPERUSER;"
+                f"GRANT SELECT ON owned TO {cluster.owner_role}")
     if major_version() >= 16:
         cluster.sql("ALTER SUBSCRIPTION owned SET (password_required = false)")
     names = [*SUBSCRIPTIONS, "owned"]

@@ -50,7 +50,7 @@ def pgbench(test):
     server = test.cluster(FusionServer)
     server.sql("ALTER DATABASE postgres SET default_table_access_method = fusion")
     node = server.nodes["node1"]
-    where = ("-h", node.host, "-p", str(node.port), "-U", server.account, "postgres")
+    where = ("-h", node.host, "-p", str(node.port), "-U", server.owner_role, "postgres")
     run(bindir() / "pgbench", "-i", "-q", *where)
     run(bindir() / "pgbench", "-n", "-c", "4", "-t", "50", *where)
     assert server.value("SELECT count(*) FROM pg_class JOIN pg_am ON pg_am.oid = relam"

@@ -74,7 +74,7 @@ def one_server(test):
 @contextlib.contextmanager
 def session(server):
     """A cursor of a role without superuser rights."""
-    with contextlib.closing(server.connect("node1")) as connection, connection.cursor() as cursor:
+    with contextlib.closing(server.admin("node1")) as connection, connection.cursor() as cursor:
         cursor.execute("SET ROLE app")
         yield cursor
 
@@ -176,9 +176,9 @@ def many_subtransactions_write(_test, server):
                             END;
                           END LOOP; END $$""")
         assert server.value("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'") == 1
-        assert server.value("SELECT count(*) FROM loaded") == 0
+        assert server.value("SET ROLE app; SELECT count(*) FROM loaded") == 0
         cursor.execute("COMMIT")
-    assert server.value("SELECT count(*) FROM loaded") == 100000
+    assert server.value("SET ROLE app; SELECT count(*) FROM loaded") == 100000
 
 
 def rows_of_released_savepoints_are_waited_for(_test, server):
@@ -217,7 +217,7 @@ def crashes_undo_open_subtransactions(_test, server):
 def sequence_values_are_not_repeated_after_a_crash(_test, server):
     for mode in ("on", "off"):
         server.sql(f"CREATE TABLE serial_{mode} (id serial PRIMARY KEY) USING fusion")
-        reserving, inserting = server.connect("node1").cursor(), server.connect("node1").cursor()
+        reserving, inserting = server.admin("node1").cursor(), server.admin("node1").cursor()
         insert = f"INSERT INTO serial_{mode} DEFAULT VALUES"
         flushed = "SELECT durable_to = inserted_to FROM system.fusion_redo"
         # A first round, since reading the catalogs can write WAL. setval() drops the reserved values.

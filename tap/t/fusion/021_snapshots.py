@@ -29,6 +29,7 @@ def one_server(test):
     server.sql("CREATE TABLE gate (); CREATE TABLE earlier (n int) USING heap; INSERT INTO earlier VALUES (0);"
                "CREATE TABLE later (id int PRIMARY KEY, n int) USING fusion; INSERT INTO later VALUES (1, 0), (2, 0);"
                f"ANALYZE later; {STOPPING_KEY}")
+    server.sql(f"GRANT pg_execute_server_program TO {server.owner_role}")
     return server
 
 

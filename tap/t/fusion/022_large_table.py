@@ -26,7 +26,7 @@ def analyze_samples_the_whole_table(test):
     server.sql(f"INSERT INTO big SELECT i, repeat('x', 4100) FROM generate_series(1, {ROWS}) i")
     wait_for(lambda: server.sql(STATISTICS)[0][2], "autovacuum has analyzed the table", timeout=120)
     check_statistics(server)
-    with contextlib.closing(server.connect("node1")) as connection, connection.cursor() as cursor:
+    with contextlib.closing(server.admin("node1")) as connection, connection.cursor() as cursor:
         cursor.execute("SET maintenance_io_concurrency = 7")
         cursor.execute("ANALYZE big")
         check_statistics(server)

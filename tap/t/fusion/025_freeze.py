@@ -16,8 +16,8 @@ DIGEST = "SELECT count(*), md5(string_agg(body, '' ORDER BY id)) FROM old"
 FREEZER = "SELECT query FROM pg_stat_activity WHERE backend_type = 'pgquorum fusion freeze'"
 
 
-def run_in(server, database, query):
-    with contextlib.closing(connect_to(server, database)) as link, link.cursor() as cursor:
+def run_in(server, database, query, user=None):
+    with contextlib.closing(connect_to(server, database, user)) as link, link.cursor() as cursor:
         cursor.execute(query)
         return cursor.fetchall() if cursor.description else None
 
@@ -26,7 +26,8 @@ def rows_of_tables_that_nobody_vacuums_outlast_their_entries(test):
     server = test.cluster(FusionServer, settings=SETTINGS)
     server.sql("CREATE DATABASE closed")
     for database in ("postgres", "closed"):
-        run_in(server, database, "CREATE EXTENSION IF NOT EXISTS pgquorum;" + ROWS)
+        run_in(server, database, f"CREATE EXTENSION IF NOT EXISTS pgquorum; GRANT CREATE ON SCHEMA public TO {server.owner_role}")
+        run_in(server, database, ROWS, server.owner_role)
         run_in(server, database, "DELETE FROM old WHERE id = 1; SELECT FROM old FOR SHARE")
         run_in(server, database, "BEGIN; UPDATE old SET body = body || 'x'; ROLLBACK")
     expected = server.sql(DIGEST)

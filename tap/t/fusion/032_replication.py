@@ -92,7 +92,7 @@ def an_origin_advances_with_fusion_rows(_, servers):
     """As other replication programs use it."""
     _, server = servers
     server.sql("CREATE TABLE applied (a int) USING fusion; SELECT pg_replication_origin_create('program')")
-    with server.connect().cursor() as cursor:
+    with server.admin().cursor() as cursor:
         cursor.execute("SELECT pg_replication_origin_session_setup('program')")
         cursor.execute("SELECT pg_replication_origin_xact_setup('0/1234', now()); INSERT INTO applied VALUES (1)")
     server.kill_all()

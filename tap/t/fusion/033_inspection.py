@@ -19,7 +19,7 @@ INDEX_CALLS = ("pg_prewarm({})", "get_raw_page({}, 0)", "bt_metap({})", "bt_page
 
 
 def one_server(test):
-    server = test.cluster(FusionServer, settings={"wal_level": "logical", "fsync": "off", "autovacuum": "off"})
+    server = test.cluster(FusionServer, own_roles=True, settings={"wal_level": "logical", "fsync": "off", "autovacuum": "off"})
     server.sql("CREATE ROLE alice LOGIN; GRANT CREATE ON SCHEMA public TO alice")
     for method in ("heap", "fusion"):
         server.sql(f"CREATE TABLE {method} (id int PRIMARY KEY, n int) USING {method}; "
@@ -100,7 +100,7 @@ def parameters_without_effect_draw_a_warning(_, server):
 
 def a_new_slot_is_told_what_it_skips(_, server):
     create = "SELECT pg_create_logical_replication_slot('{0}', '{0}', true)"
-    with contextlib.closing(server.connect()) as connection:
+    with contextlib.closing(server.admin()) as connection:
         warning, = warnings_of(connection, create.format("test_decoding"))
         assert "will not receive changes of fusion tables" in warning
         assert warnings_of(connection, create.format("pgoutput")) == []

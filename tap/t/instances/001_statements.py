@@ -84,7 +84,7 @@ def configure(cluster, node, **settings):
 
 def outcomes(cluster, node, schema):
     cluster.sql(SCHEMA.format(schema))
-    connection = cluster.connect(node)
+    connection = cluster.admin(node)
     found = []
     with connection.cursor() as cursor:
         cursor.execute(f"SET ROLE app; SET search_path = {schema}; SET enable_seqscan = off")
@@ -104,7 +104,7 @@ def a_standby_gives_the_primarys_results(test, cluster):
     differences = [row for row in zip(STATEMENTS, expected, found) if row[1] != row[2]]
     assert not differences, "\n".join(map(str, differences))
     assert {"23505", "23503", "21000", "25006", "2200H", "42501"} < set(map(str, expected)), expected
-    query = "SELECT * FROM second.parent ORDER BY id"
+    query = "SET ROLE app; SELECT * FROM second.parent ORDER BY id"
     assert cluster.sql(query, node="node3") == cluster.sql(query.replace("second", "first"))
     cluster.assert_intact()
 
@@ -150,7 +150,7 @@ def copy_fills_columns_from_sequences(test, cluster):
                 " n int, closed int) PARTITION BY LIST (n);"
                 "CREATE TABLE loaded_all PARTITION OF loaded DEFAULT USING fusion;"
                 "GRANT INSERT (n, c) ON loaded TO app; GRANT USAGE ON loaded_a_seq TO app")
-    session = cluster.connect("node2").cursor()
+    session = cluster.admin("node2").cursor()
     session.execute("SET ROLE app")
 
     def copy(columns, rows, source="STDIN"):

@@ -59,10 +59,10 @@ def an_owner_converts_a_table_and_works_through_a_failover(test):
     pgquorum("rac", "init", "--url", cluster.url(), "--storage", make_storage(cluster))
     cluster.sql("SET ROLE app; ALTER TABLE seats SET ACCESS METHOD fusion")
     for turn in (1, 2):
-        with contextlib.closing(cluster.connect(cluster.standbys()[0])) as link, link.cursor() as session:
+        with contextlib.closing(cluster.admin(cluster.standbys()[0])) as link, link.cursor() as session:
             session.execute("SET ROLE app")
             session.copy_expert("COPY seats (n) FROM STDIN", io.StringIO("0\n0\n"))
-        first, second = (cluster.connect().cursor() for _ in range(2))
+        first, second = (cluster.admin().cursor() for _ in range(2))
         for session in (first, second):
             session.execute(f"SET ROLE app; COMMIT; BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM seats WHERE n = -{turn}")
         first.execute(f"INSERT INTO seats (n) VALUES (-{turn}); COMMIT")

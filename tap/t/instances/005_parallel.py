@@ -11,7 +11,7 @@ from pgquorum_tap.instances import Instances
 
 HINT = "/*+ PARALLEL(3) */"
 SCHEMA = """
-CREATE ROLE app; GRANT CREATE ON SCHEMA public TO app; SET ROLE app; SET default_table_access_method = fusion;
+CREATE ROLE app LOGIN; GRANT CREATE ON SCHEMA public TO app; SET ROLE app; SET default_table_access_method = fusion;
 CREATE TABLE sale (id int PRIMARY KEY, shop int, amount numeric, at timestamptz, note text) WITH (fillfactor = 20);
 INSERT INTO sale SELECT i, i % 7, i / 3.0, '2020-01-01 00:00+00'::timestamptz + i * interval '1 hour', 'n' || i
 FROM generate_series(1, 9000) i;
@@ -44,12 +44,13 @@ WORKERS = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'pgquorum 
 def three_instances(test):
     cluster = test.cluster(Instances)
     cluster.sql(SCHEMA)
+    cluster.owner_role = "app"
     return cluster
 
 
 @contextlib.contextmanager
 def session(cluster, node):
-    with contextlib.closing(cluster.connect(node)) as connection, connection.cursor() as cursor:
+    with contextlib.closing(cluster.admin(node)) as connection, connection.cursor() as cursor:
         cursor.execute("SET statement_timeout = '30s'; SET ROLE app; SET timezone = 'Asia/Tokyo'; SET my.shop = 4")
 
         def rows(query):

@@ -189,7 +189,8 @@ def concurrent_index_commands_await_users_elsewhere(_, cluster):
 def nothing_is_published_that_the_quorum_lacks(_, cluster):
     primary, other, _ = roles(cluster)
     cluster.sql("CREATE TABLE here (n int); CREATE TABLE there (n int) USING heap")
-    mixed = begin(cluster, primary, "SET synchronous_commit = local; INSERT INTO here VALUES (1); INSERT INTO there VALUES (1)")
+    mixed = cluster.admin(primary).cursor()
+    mixed.execute("BEGIN; SET synchronous_commit = local; INSERT INTO here VALUES (1); INSERT INTO there VALUES (1)")
     cluster.write_without_standbys(primary, "INSERT INTO there VALUES (2)")
     commit = pool.submit(mixed.execute, "COMMIT")
     await_wait(cluster, primary, "COMMIT")

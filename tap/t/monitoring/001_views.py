@@ -24,7 +24,7 @@ def three_nodes(test):
 
 def rows(cluster, query, node=None):
     """Dictionaries, as a role that may only monitor sees them."""
-    with contextlib.closing(cluster.connect(node)) as connection:
+    with contextlib.closing(cluster.admin(node)) as connection:
         cursor = connection.cursor(cursor_factory=psycopg2.extras.RealDictCursor)
         cursor.execute(f"SET ROLE watcher; {query}")
         return cursor.fetchall()

@@ -198,7 +198,7 @@ def a_commit_that_waits_in_vain_stands(_test, sites):
 
 
 def a_read_sees_what_it_asks_for(_test, sites):
-    writer, reader = sites.connect("node1"), sites.connect("node2")
+    writer, reader = sites.admin("node1"), sites.admin("node2")
     with writer.cursor() as write, reader.cursor() as read:
         write.execute("SELECT system.consistency_token()")
         assert write.fetchone() == (None,)

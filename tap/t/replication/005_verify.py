@@ -30,7 +30,7 @@ def three_sites(test):
 
 def damage(sites, node, statement):
     """Done at one site, and not seen by its guard or its decoder."""
-    connection = sites.connect(node)
+    connection = sites.admin(node)
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_replication_origin_create('damage')"
                        " WHERE NOT EXISTS (SELECT FROM pg_replication_origin WHERE roname = 'damage')")

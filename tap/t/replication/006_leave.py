@@ -178,7 +178,7 @@ def a_worker_finds_its_table_out_of_the_group(test, _shared):
         sites.at(node, f"INSERT INTO u VALUES ({i}, 7)")
     sites.heal()
     sites.settle("u")
-    leaver = sites.connect("node2")
+    leaver = sites.admin("node2")
     leaver.cursor().execute("BEGIN; LOCK TABLE u")
     worker = wait_for(lambda: sites.value("SELECT max(pid) FROM pg_locks WHERE NOT granted", node="node2"), "it waits")
     leaver.cursor().execute(f"SELECT system.leave_replication_group('{GROUP}', force => true); COMMIT")

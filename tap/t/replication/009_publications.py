@@ -163,7 +163,7 @@ def partitions_and_what_came_from_elsewhere(_test, servers):
     subscribe_to_slot(servers, "parts_pub")
     servers.at("node1", "CALL system.copy_publication('parts_pub', 'parts_pub')")
     servers.at("node1", "SELECT pg_replication_origin_create('elsewhere')")
-    connection = servers.connect("node1")
+    connection = servers.admin("node1")
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_replication_origin_session_setup('elsewhere')")
         cursor.execute("INSERT INTO parts VALUES (2, 'two', 2)")

@@ -197,7 +197,7 @@ def rewrites_renames_and_savepoints_work(_test, sites):
 def what_cannot_be_is_refused_everywhere(_test, sites):
     before = columns(sites)
     for statement, state, text in (
-            ("ALTER TABLE t SET SCHEMA system", "55000", "belongs to the system"),
+            ("SET ROLE NONE; ALTER TABLE t SET SCHEMA system", "55000", "belongs to the system"),
             ("ALTER TABLE t DROP CONSTRAINT t_pkey", "55000", "no primary key")):
         sites.refused("node1", statement, state, text)
     sites.at("node3", "SET pgquorum.replicate_ddl = off; ALTER TABLE t ADD CONSTRAINT here CHECK (n < 1000000)")
@@ -214,12 +214,12 @@ def anything_at_all_sites(_test, sites):
     sites.at("node2", "SELECT system.replicate_ddl('CREATE TYPE mood AS ENUM (''good'', ''bad'');"
                       " CREATE TABLE u (id int PRIMARY KEY, m mood)')")
     sites.at("node3", f"SELECT system.add_replicated_table('{GROUP}', 'u')")
-    create = ("SELECT system.replicate_ddl('CREATE TABLE w (id int PRIMARY KEY)');"
+    create = ("SET ROLE NONE; SELECT system.replicate_ddl('CREATE TABLE w (id int PRIMARY KEY)');"
               f" SELECT system.add_replicated_table('{GROUP}', 'w'); INSERT INTO w VALUES (1)")
     sites.refused("node1", create + "; ALTER TABLE w ADD n int", "55000", "commit before")
     sites.at("node1", create)
     sites.settle("w")
-    sites.at("node1", "INSERT INTO u VALUES (1, 'good')")
+    sites.at("node1", "SET ROLE NONE; INSERT INTO u VALUES (1, 'good')")
     sites.settle("u")
     sites.at("node1", "CREATE ROLE clerk; SET pgquorum.replicate_ddl = off; ALTER TABLE u OWNER TO clerk")
     sites.refused("node1", "SET ROLE clerk; ALTER TABLE u ADD w int", "42704", "clerk")  # the others have no such role
@@ -245,7 +245,7 @@ def what_a_crash_leaves_is_ended(_test, sites):
         (lost,) = cursor.fetchone()
         for node, number in (("node2", 2), ("node3", 3)):
             for name, transaction in (("kept", committed), ("lost", lost)):
-                sites.at(node, "SET pgquorum.replicate_ddl = off; BEGIN; CREATE TABLE branch_%s (i int)" % name
+                sites.at(node, "SET ROLE NONE; SET pgquorum.replicate_ddl = off; BEGIN; CREATE TABLE branch_%s (i int)" % name
                          + f"; PREPARE TRANSACTION 'pgquorum branch 1 {transaction} {number} {name}'")
         for node in ("node2", "node3"):
             sites.await_value(node, "SELECT string_agg(gid, '') !~ 'kept' FROM pg_prepared_xacts", True)

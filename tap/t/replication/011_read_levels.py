@@ -86,7 +86,7 @@ def each_level_needs_what_it_says(_test, sites):
     sites.refused("node2", "BEGIN ISOLATION LEVEL REPEATABLE READ; " + read("global"), "25001")
     sites.doors["node3"].open()
     wait_for(lambda: all(sites.streaming(node) for node in sites.names()), "all sites stream again")
-    connection = sites.connect("node3")
+    connection = sites.admin("node3")
     with connection.cursor() as cursor:
         cursor.execute("INSERT INTO t VALUES (3, 3)")
         cursor.execute("SELECT system.consistency_token()")

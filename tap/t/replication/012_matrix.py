@@ -152,7 +152,7 @@ def a_missing_row_is_written_and_deleted_at_once(_test, sites):
     sites.cut()
     for node, statement in (C, "DELETE FROM t"), (B, "UPDATE t SET a = 2"), (A, "DELETE FROM t"):
         run(sites, node, table, f"{statement} WHERE id = 21")
-    blocker = sites.connect(C)
+    blocker = sites.admin(C)
     blocker.autocommit = False
     with blocker.cursor() as cursor:
         cursor.execute("LOCK TABLE pgquorum_internal.tombstone IN SHARE MODE")

@@ -21,6 +21,8 @@ DDL = (("node2", "node1", "PREPARE TRANSACTION", True), ("node2", "node3", "COMM
 def three_sites(test):
     # Commits that are not flushed are lost when their server dies.
     sites = test.cluster(Sites, nodes=3, settings={"max_prepared_transactions": 10, "wal_writer_delay": "10s"}).group()
+    for node in sites.names():
+        sites.at(node, f"GRANT EXECUTE ON FUNCTION system.begin_strong TO {sites.owner_role}")
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY, v int)", "t")
     sites.at("node1", "INSERT INTO t VALUES (1, 0), (2, 0)")
     sites.settle("t")

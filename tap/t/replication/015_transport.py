@@ -110,7 +110,7 @@ def a_backlog_is_one_session(_test, sites):
     """Most batches end inside of a transaction; those before it are acknowledged all the same."""
     size = sites.log_size("node1")
     sites.signal_processes("node1", DECODES, signal.SIGSTOP)
-    with sites.connect("node1").cursor() as cursor:
+    with sites.admin("node1").cursor() as cursor:
         cursor.execute("SET synchronous_commit = off")
         cursor.execute("DO $$ BEGIN FOR i IN 1 .. 5000 LOOP INSERT INTO t VALUES (i, md5(i::text)); COMMIT; END LOOP; END $$")
     sites.at("node1", "INSERT INTO t VALUES (0, 'all before it is on disk')")

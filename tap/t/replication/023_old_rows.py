@@ -85,7 +85,7 @@ def upkeep_has_reached_one_site(test):
 def a_deletion_meets_upkeep(test):
     sites = with_old_rows(test, [])
     sites.at("node1", "DELETE FROM plain WHERE id = 1; INSERT INTO plain VALUES (1)")
-    with contextlib.closing(sites.connect("node1")) as upkeep, concurrent.futures.ThreadPoolExecutor() as pool:
+    with contextlib.closing(sites.admin("node1")) as upkeep, concurrent.futures.ThreadPoolExecutor() as pool:
         upkeep.cursor().execute("BEGIN; SELECT pgquorum_internal.forget_tombstones(now(), NULL)")
         deletion = pool.submit(sites.at, "node1", "DELETE FROM plain WHERE id = 1")
         sites.await_value("node1", "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'transactionid'", 1)

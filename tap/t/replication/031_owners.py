@@ -8,7 +8,7 @@ APP = "SET ROLE app; "
 
 
 def two_sites(test):
-    sites = test.cluster(Sites, settings={"max_prepared_transactions": 10}).group()
+    sites = test.cluster(Sites, own_roles=True, settings={"max_prepared_transactions": 10}).group()
     for node in sites.names():
         sites.at(node, "CREATE ROLE app; GRANT CREATE ON DATABASE postgres TO app")
     return sites

@@ -55,7 +55,7 @@ class Watch:
 
 
 def first_site(test):
-    sites = test.cluster(Sites, settings={"max_prepared_transactions": 10})
+    sites = test.cluster(Sites, own_roles=True, settings={"max_prepared_transactions": 10})
     for node in sites.names():
         sites.at(node, PROBES)
         sites.at(node, PROBED)

@@ -16,7 +16,7 @@ DEFAULTS = {"role": "app", "search_path": "public, pg_catalog", "default_transac
 
 
 def two_sites(test):
-    sites = test.cluster(Sites, settings={"max_prepared_transactions": 10, "log_statement": "all"})
+    sites = test.cluster(Sites, own_roles=True, settings={"max_prepared_transactions": 10, "log_statement": "all"})
     for node in sites.names():
         sites.at(node, "CREATE ROLE app LOGIN; CREATE ROLE auditor IN ROLE pg_read_all_data;"
                        " ALTER DATABASE postgres OWNER TO app")
@@ -160,7 +160,7 @@ def a_prepared_transaction_of_a_user_is_no_branch(_test, sites):
 def the_databases_defaults_stop_nothing(_test, sites):
     """The test's own sessions override them."""
     sites.replicate("CREATE TABLE kinds (id int PRIMARY KEY, day date, list text[], fragment xml)", "kinds")
-    sessions = {node: sites.connect(node).cursor() for node in sites.names()}
+    sessions = {node: sites.admin(node).cursor() for node in sites.names()}
     for node, session in sessions.items():
         session.execute("SET ROLE app;" + "".join(f"ALTER DATABASE postgres SET {name} = '{value}';"
                                                   for name, value in DEFAULTS.items()) + "RESET ROLE")

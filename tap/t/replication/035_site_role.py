@@ -25,7 +25,7 @@ class Restricted(Sites):
 
 def three_sites(test):
     """The first has rows and deletions when the others join."""
-    sites = test.cluster(Restricted, nodes=3, settings={"max_prepared_transactions": 10, "fsync": "off"})
+    sites = test.cluster(Restricted, own_roles=True, nodes=3, settings={"max_prepared_transactions": 10, "fsync": "off"})
     for node in sites.names():
         sites.at(node, SETUP)
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}')")

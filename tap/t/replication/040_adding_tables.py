@@ -62,7 +62,7 @@ def a_failed_add_leaves_no_trace(_test, sites):
     sites.refused("node1", f"{add('one')}; INSERT INTO two VALUES (1)", "P0001", "fired")
     sites.refused("node1", f"BEGIN; {add('one')}; PREPARE TRANSACTION 'p'", "0A000", "cannot be prepared")
     # The last site gets a row between the call and its commit.
-    session = sites.connect("node1")
+    session = sites.admin("node1")
     session.autocommit = False
     session.cursor().execute(add("one"))
     sites.at("node3", "INSERT INTO one VALUES (1)")

@@ -54,7 +54,7 @@ class WithPassword(Sites):
 
 
 def first_site(test):
-    sites = test.cluster(WithPassword, nodes=2, settings={"fsync": "off", "max_prepared_transactions": 4})
+    sites = test.cluster(WithPassword, own_roles=True, nodes=2, settings={"fsync": "off", "max_prepared_transactions": 4})
     for node in sites.names():
         sites.at(node, ROLES)
         hba = sites.nodes[node].data / "pg_hba.conf"

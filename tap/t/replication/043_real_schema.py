@@ -19,7 +19,7 @@ class Application(Sites):
         return f"postgresql://site@127.0.0.1:{self.doors[node].port}/postgres"
 
     def as_owner(self, node, statement):
-        with contextlib.closing(self.connect(node)) as connection, connection.cursor() as cursor:
+        with contextlib.closing(self.admin(node)) as connection, connection.cursor() as cursor:
             cursor.execute("SET ROLE app")
             cursor.execute(statement)
 
@@ -36,9 +36,9 @@ class Application(Sites):
 
 
 def plain_servers(test):
-    sites = test.cluster(Application, nodes=3, settings=PLAIN)
+    sites = test.cluster(Application, own_roles=True, nodes=3, settings=PLAIN)
     for node in sites.names():
-        sites.at(node, "CREATE ROLE app")
+        sites.at(node, "CREATE ROLE app; ALTER DATABASE postgres OWNER TO app")
     sites.at("node1", f"CREATE EXTENSION citext; GRANT CREATE ON SCHEMA public TO app; SET ROLE app; {shop.SCHEMA}")
     sites.as_owner("node1", shop.ROWS)
     return sites

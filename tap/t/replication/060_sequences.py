@@ -7,7 +7,7 @@ APP = "SET ROLE app;"
 
 
 def two_sites(test):
-    sites = test.cluster(Sites, settings={"max_prepared_transactions": 10}).group(doors=False)
+    sites = test.cluster(Sites, own_roles=True, settings={"max_prepared_transactions": 10}).group(doors=False)
     for node in sites.names():
         sites.at(node, "CREATE ROLE app; GRANT CREATE ON SCHEMA public TO app")
     return sites

@@ -26,9 +26,10 @@ LETTERS = "SELECT message, detail FROM system.replication_dead_letters"
 
 
 def one_site_and_a_server(test):
-    sites = test.cluster(Sites, settings={"max_prepared_transactions": 10})
+    sites = test.cluster(Sites, own_roles=True, settings={"max_prepared_transactions": 10})
     for node in sites.names():
-        sites.at(node, "CREATE ROLE app; CREATE ROLE other; GRANT CREATE ON SCHEMA public TO app;"
+        sites.at(node, "ALTER DATABASE postgres OWNER TO postgres;"
+                       "CREATE ROLE app; CREATE ROLE other; GRANT CREATE ON SCHEMA public TO app;"
                        " CREATE SCHEMA shop AUTHORIZATION app; CREATE SCHEMA tools AUTHORIZATION app")
         sites.at(node, FUNCTIONS)
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}')")

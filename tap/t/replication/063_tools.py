@@ -18,7 +18,7 @@ CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'fired'
 
 
 def two_sites(test):
-    sites = test.cluster(Sites, settings={"max_prepared_transactions": 10}).group(doors=False)
+    sites = test.cluster(Sites, own_roles=True, settings={"max_prepared_transactions": 10}).group(doors=False)
     for node in sites.names():
         sites.at(node, "CREATE ROLE app; GRANT CREATE ON SCHEMA public TO app")
         sites.at(node, TABLES)

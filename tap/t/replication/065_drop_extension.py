@@ -16,7 +16,7 @@ def the_drop_waits_before_it_locks_a_table(test):
     def lock_awaited(by_client):
         return dict(server.at("node1", WAITS)).get(by_client)
 
-    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.closing(server.connect("node1")) as holder:
+    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.closing(server.admin("node1")) as holder:
         holder.cursor().execute("BEGIN; LOCK pgquorum_internal.departed_site")
         wait_for(lambda: lock_awaited(by_client=False), "the worker stands between two tables")
         drop = pool.submit(server.at, "node1", "DROP EXTENSION pgquorum")

@@ -43,6 +43,7 @@ def group_of_one(test):
     for node in sites.names():
         sites.at(node, "CREATE ROLE app LOGIN; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
                        " ALTER SCHEMA public OWNER TO app; GRANT CREATE ON DATABASE postgres TO app")
+    sites.owner_role = "app"
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}'), system.add_replicated_schema('{GROUP}', 'public')")
     return sites
 

@@ -19,7 +19,7 @@ TEXTS = (STATE, "SELECT 1 / 0", "SELECT generate_series(1, 3)", "SELEC", "DEALLO
 
 
 def pool_of_two(test):
-    cluster = test.cluster(Routed)
+    cluster = test.cluster(Routed, own_roles=True)
     cluster.sql(SCHEMA)
     cluster.configure(router_pool_size=2)
     return cluster
@@ -160,7 +160,7 @@ def the_unnamed_statement_of_another_client_is_out_of_reach(_, cluster):
 
 def a_literal_has_the_time_zone_of_its_own_client(_, cluster):
     noon = parse("s", "SELECT '2020-01-01 12:00'::timestamptz AT TIME ZONE 'UTC'")
-    first, second = (cluster.client(user="app", options="-c TimeZone=UTC") for _ in range(2))
+    first, second = (cluster.client(user="app", options="-c TimeZone=UTC -c DateStyle=ISO") for _ in range(2))
     first.ask(noon, SYNC)
     second.value("BEGIN; SET LOCAL TimeZone = 'Etc/GMT+4'")
     assert ("D", ("2020-01-01 16:00:00",)) in second.ask(noon, bind("s"), execute(), SYNC)

@@ -18,7 +18,7 @@ CREATE FUNCTION hidden_insert() RETURNS int STABLE LANGUAGE plpgsql AS $$
 
 
 def splitting(test):
-    cluster = test.cluster(Routed)
+    cluster = test.cluster(Routed, own_roles=True)
     cluster.sql(SCHEMA)
     cluster.configure(query_routing="read_write_split")
     return cluster

@@ -69,7 +69,7 @@ def three_nodes(test):
 
 class Session(contextlib.closing):
     def __init__(self, cluster, node=None):
-        self.connection = cluster.connect(node)
+        self.connection = cluster.admin(node)
         super().__init__(self.connection)
 
     def __enter__(self):

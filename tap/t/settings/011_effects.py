@@ -26,7 +26,7 @@ def three_nodes(test):
 
 def alter(cluster, *clauses, node=None):
     """Runs ALTER SYSTEM with each clause; returns the warnings."""
-    with contextlib.closing(cluster.connect(node)) as connection:
+    with contextlib.closing(cluster.admin(node)) as connection:
         for clause in clauses:
             connection.cursor().execute(f"ALTER SYSTEM {clause}")
         return "".join(connection.notices)

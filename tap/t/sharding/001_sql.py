@@ -8,7 +8,7 @@ from pgquorum_tap import main
 from pgquorum_tap.backup import error_of
 from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.runbook import Runbook
-from pgquorum_tap.sharding import Session, Sharded
+from pgquorum_tap.sharding import AdminSession, Session, Sharded
 from pgquorum_tap.twins import Statements, Twins, random_twins
 
 SHOP = """
@@ -277,7 +277,7 @@ def copy_and_dump(test, cluster):
 def the_manual_works_and_keys_keep_their_chunks(test, cluster):
     with Runbook("sharding.md", cluster, "Distribute tables") as manual:
         assert "co-located" in manual.run("Distribute tables", "node1")
-    cluster.sql("SELECT system.distribute_table('orders', 'customer_id', 7)")
+    AdminSession(cluster)("SELECT system.distribute_table('orders', 'customer_id', 7)")
     chunks = cluster.value("SELECT array_agg(system.chunk_of('orders', k)) FROM unnest('{1,2,3,4,-9999999999,NULL}'::text[]) k")
     assert chunks == [1, 3, 4, 0, 6, 0], chunks
 

@@ -3,7 +3,7 @@
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.metrics import await_metrics
-from pgquorum_tap.sharding import Bank, HeldTransfer, Session, Sharded, await_lock_waits, in_background
+from pgquorum_tap.sharding import AdminSession, Bank, HeldTransfer, Session, Sharded, await_lock_waits, in_background
 
 
 def two_sessions(cluster):
@@ -100,7 +100,7 @@ def deadlocks_end_the_youngest(test, cluster):
 
 
 def a_missing_group_fails_only_its_own_queries(test, cluster):
-    bank, session, group = Bank(cluster), Session(cluster), cluster.groups["shard2"]
+    bank, session, group = Bank(cluster), AdminSession(cluster), cluster.groups["shard2"]
     session("SELECT system.create_alert('group_down', 'sharding.unavailable_groups > 0')")
     transfer = HeldTransfer(bank)
     assert session("SELECT state FROM system.distributed_transactions") == [("prepared",)] * 2

@@ -7,7 +7,7 @@ from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import pgquorum, run
 from pgquorum_tap.operating import await_rows
 from pgquorum_tap.runbook import Runbook, environment
-from pgquorum_tap.sharding import PREPARES, Bank, Session, Sharded, in_background
+from pgquorum_tap.sharding import PREPARES, AdminSession, Bank, Session, Sharded, in_background
 
 LEFTOVERS = """SELECT (SELECT count(*) FROM pg_trigger WHERE tgname = 'move')
                  + (SELECT count(*) FROM pgquorum_internal.shard_change)
@@ -33,7 +33,7 @@ def a_group_joins_and_leaves_under_writes(test, cluster):
         listed = json.loads(pgquorum("shard", "list", "--json", "--url", cluster.url()).stdout)
         assert [row["chunks"] for row in listed] == [2] * 3
         assert cluster.value("SET distributed_query_threshold = 0; SELECT count(*) FROM accounts JOIN rates USING (id)") == 200
-        Session(cluster).fails("SELECT system.remove_shard_group('shard3')", "55006")
+        AdminSession(cluster).fails("SELECT system.remove_shard_group('shard3')", "55006")
         book.run("Remove a group", "node1", PGUSER="dba")
         cluster.await_moves()
         assert cluster.sql("SELECT DISTINCT duty_percent FROM system.rebalancing_status") == [(50,)]
@@ -46,7 +46,7 @@ def a_group_joins_and_leaves_under_writes(test, cluster):
 
 
 def a_move_waits_for_readers_and_follows_schema_changes(test, cluster):
-    session, reader = Session(cluster), Session(cluster)
+    session, reader = AdminSession(cluster), AdminSession(cluster)
     session("""CREATE TABLE twin AS SELECT i % 9000 id, repeat('x', 200) c, '{"a":  1}'::json content, 0.1::float8 * (i % 9000) f
                FROM generate_series(1, 18000) i;
                CREATE TABLE wide AS TABLE twin; SELECT system.distribute_table('wide', 'id', 1)""")
@@ -116,7 +116,7 @@ def the_copy_of_a_follower_is_paced(test, _):
     cluster = test.cluster(ByHand, nodes=2)
     node, status = cluster.nodes["node2"], "SELECT chunk_id, target_node, status FROM system.rebalancing_status"
     cluster.sql("CREATE TABLE ballast AS SELECT repeat('x', 1000) FROM generate_series(1, 100000)")
-    session, execute = Session(cluster), "SELECT system.execute(%s)"
+    session, execute = AdminSession(cluster), "SELECT system.execute(%s)"
     (join,), = session(execute, (f"ALTER SYSTEM ADD NODE 'node2' AT '{node.host}:{node.port}' WITH ROLE = 'follower'",))
     session(execute, ("ALTER SYSTEM REBALANCE DATA FROM NODES ('node1') TO NODE 'node2' WITH STRATEGY = 'gradual'",))
     assert "holds all" in session.connection.notices[0] and session(status) == [(None, "node2", "pending")]

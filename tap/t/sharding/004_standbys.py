@@ -3,15 +3,16 @@
 from pgquorum_tap import identifiers, main, wait_for
 from pgquorum_tap.identifiers import quote
 from pgquorum_tap.operating import await_rows
-from pgquorum_tap.sharding import Bank, Session, in_background
+from pgquorum_tap.sharding import AdminSession, Bank, Session, in_background
 
 TOTAL = "SELECT /*+ PARALLEL(4) */ sum(balance), count(*) FROM accounts"
 ACCOUNTS = 3000
 
 
 def three_nodes(test):
-    cluster = test.cluster(settings={"min_parallel_table_scan_size": 0})
-    cluster.sql("CREATE ROLE analyst LOGIN; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO analyst")
+    cluster = test.cluster(settings={"min_parallel_table_scan_size": 0, "shared_preload_libraries": "pg_stat_statements"})
+    cluster.sql("CREATE ROLE analyst LOGIN;"
+                f"ALTER DEFAULT PRIVILEGES FOR ROLE {cluster.owner_role} GRANT ALL ON TABLES TO analyst")
     return cluster
 
 
@@ -162,7 +163,7 @@ def a_schema_that_takes_the_name_is_not_read(test, cluster):
 
 
 def all_nodes_use_one_snapshot(test, cluster):
-    bank, session = Bank(cluster, ACCOUNTS, chunks=None), Session(cluster)
+    bank, session = Bank(cluster, ACCOUNTS, chunks=None), AdminSession(cluster)
     with bank.running(readers=0):
         await_standbys(session, TOTAL, 2)
         for _ in range(8):

@@ -10,7 +10,7 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.metrics import await_metrics
 from pgquorum_tap.operating import await_promotable
 from pgquorum_tap.runbook import Runbook
-from pgquorum_tap.sharding import Bank, HeldTransfer, Session, Sharded, in_background
+from pgquorum_tap.sharding import AdminSession, Bank, HeldTransfer, Session, Sharded, in_background
 
 AWAITS_QUORUM = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE %s"
 
@@ -52,7 +52,7 @@ def standbys_refuse_and_routers_redirect(test, cluster):
     wait_for(lambda: routed("SELECT inet_server_port()") != [(cluster.nodes[cluster.primary()].port,)], "reads go to a standby")
     assert routed("UPDATE accounts SET balance = 1") == "UPDATE 200" and routed("SELECT sum(balance) FROM accounts") == [(200,)]
     through_router = f"host=127.0.0.1 port={cluster.nodes[standby].router_port} dbname=postgres user={cluster.account}"
-    assert Session(cluster).outcome(f"SELECT system.add_shard_group('r', '{through_router}')") in ("55000", "08006")
+    assert AdminSession(cluster).outcome(f"SELECT system.add_shard_group('r', '{through_router}')") in ("55000", "08006")
 
 
 def a_group_fails_at_each_step(test, cluster):
@@ -106,7 +106,7 @@ def the_coordinator_fails_at_each_step(test, cluster):
 
 def a_sequence_value_is_safe_before_its_row_commits(test, cluster):
     cluster.sql("CREATE TABLE numbered (id serial PRIMARY KEY); SELECT system.distribute_table('numbered', 'id', 2)")
-    holder = Session(cluster)
+    holder = AdminSession(cluster)
     senders = cluster.freeze_walsenders(cluster.primary())
     holder("BEGIN; SELECT nextval('numbered_id_seq')")
     done = in_background(cluster.sql, "INSERT INTO numbered DEFAULT VALUES")
@@ -183,7 +183,7 @@ def an_asynchronous_cluster_needs_consent(test, cluster):
     server.sql("ALTER SYSTEM SET replication_mode = 'asynchronous'")
     wait_for(lambda: server.value("SELECT required_acks = 0 FROM system.write_gate"), "commits do not wait")
     call = f"SELECT system.add_shard_group('part', '{server.url()}&dbname=part'"
-    assert "accept_loss" in Session(cluster).fails(call + ")", "55000").message_hint
+    assert "accept_loss" in AdminSession(cluster).fails(call + ")", "55000").message_hint
     cluster.sql(call + ", accept_loss => true)")
 
 

@@ -4,7 +4,7 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp
 from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.runbook import Runbook
-from pgquorum_tap.sharding import PREPARES, Bank, Session
+from pgquorum_tap.sharding import PREPARES, AdminSession, Bank, Session
 
 
 class Restored(ByHand):
@@ -32,8 +32,8 @@ def a_restored_coordinator_adopts_restored_groups(test):
         Runbook("runbooks/shard-groups.md", live, "Restore").run("Restore", "node1")
         bank.await_transfers()
     copy, *copies = (test.cluster(Restored, source=source) for source in (live, *groups))
-    assert "adopt_shard_groups" in Session(copy).fails("UPDATE accounts SET balance = 1", "55000").message_hint
-    Session(copy).fails(f"SELECT system.alter_shard_group('shard1', '{copies[1].url()}')", "55000")
+    assert "adopt_shard_groups" in AdminSession(copy).fails("UPDATE accounts SET balance = 1", "55000").message_hint
+    AdminSession(copy).fails(f"SELECT system.alter_shard_group('shard1', '{copies[1].url()}')", "55000")
     addresses = {f"host=10.1.{n}.1 dbname=shop user=coordinator": group.url() for n, group in enumerate(copies, 1)}
     with Runbook("runbooks/shard-groups.md", copy, "Restore", replace=addresses) as book:
         book.next("Restore")

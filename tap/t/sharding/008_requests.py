@@ -4,7 +4,7 @@ import random
 import re
 
 from pgquorum_tap import main
-from pgquorum_tap.sharding import Session, Sharded
+from pgquorum_tap.sharding import AdminSession, Sharded
 
 
 def damaged_requests_crash_nothing(test):
@@ -18,7 +18,7 @@ def damaged_requests_crash_nothing(test):
     group.sql("ALTER DATABASE postgres RESET ALL")
     samples = [bytes.fromhex(text) for text in re.findall(r"\$1 = '\\x(\w+)'", group.log_since("node1"))]
     assert len(samples) > 8
-    session, chance, outcomes = Session(group), random.Random(1), set()
+    session, chance, outcomes = AdminSession(group), random.Random(1), set()
     session("SET log_min_messages = log; SET ROLE pgquorum_shard; SET statement_timeout = 20")
     for _ in range(10000):
         request = bytearray(chance.choice(samples) + chance.choice(samples)[8:chance.choice((8, 30, 999))])

@@ -27,7 +27,7 @@ def has_in_wal(cluster, text):
 def the_plan_lists_its_shards(_, cluster):
     chosen = keys_by_chunk(cluster)[1:]
     query = f"SELECT * FROM people WHERE region IN ({', '.join(keys[0] for *_, keys in chosen)}) AND name = 'active'"
-    plan = "".join(line for line, in cluster.sql(f"EXPLAIN VERBOSE {query}"))
+    plan = "".join(line for line, in Session(cluster, user="app")(f"EXPLAIN VERBOSE {query}"))
     assert "Shards: " + ", ".join(f"{chunk} at {group}" for chunk, group, _ in chosen) in plan, plan
 
 

@@ -2,7 +2,7 @@
 """Distributed tables whose columns, names and schemas are named after our identifiers behave as ordinary ones do."""
 from pgquorum_tap import main
 from pgquorum_tap.identifiers import AWKWARD, batches, column_names, decoys, literal, quote, schema_names
-from pgquorum_tap.sharding import Session, Sharded, held_move, move_outcome
+from pgquorum_tap.sharding import AdminSession, Session, Sharded, held_move, move_outcome
 from pgquorum_tap.twins import Twins
 
 SOURCES = ("sql/sharding", "bgworkers/sharding")
@@ -110,7 +110,7 @@ def namesakes_of_built_in_objects(test, cluster):
     for server in servers:
         server.sql(decoys(*SOURCES))
         server.sql(f"ALTER ROLE {server.account} SET search_path = decoys, pg_catalog")
-    mover = Session(cluster, options="-c search_path=pg_catalog")
+    mover = AdminSession(cluster, options="-c search_path=pg_catalog")
     for session, schema in ((twins.plain, "shadow_plain"), (twins.spread, "shadow_spread")):
         session(f"SET search_path = {schema}, decoys, pg_catalog")
     distribute(twins, "t", "id", 2)

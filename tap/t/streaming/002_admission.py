@@ -13,7 +13,8 @@ def options(cluster, server, user, name, certificate_of=None):
     chosen = {"host": node.host, "port": node.port, "user": user, "application_name": name, "connect_timeout": 5}
     if certificate_of:
         pki = cluster.nodes[certificate_of].state / "pki"
-        chosen.update(sslmode="require", sslcert=str(pki / "node.crt"), sslkey=str(pki / "node.key"))
+        chosen.update(host=f"{server}.member.pgquorum", hostaddr=node.host, sslmode="require", sslcert=str(pki / "node.crt"),
+                      sslkey=str(pki / "node.key"))
     return chosen
 
 

@@ -10,7 +10,7 @@ from pgquorum_tap.fusion import FusionServer
 from pgquorum_tap.instances import Instances
 from pgquorum_tap.machine import Machine, append, as_account
 from pgquorum_tap.routing import Routed
-from pgquorum_tap.sharding import Session, Sharded, in_background
+from pgquorum_tap.sharding import AdminSession, Session, Sharded, in_background
 from pgquorum_tap.sites import Sites
 from pgquorum_tap.upgrade import newer_installation
 
@@ -42,7 +42,7 @@ def applied_updates_reach_summarizing_indexes(test):
 
 
 def membership_without_rights_distributes_no_table(test):
-    sql = Session(test.cluster(Sharded))
+    sql = AdminSession(test.cluster(Sharded))
     sql("""CREATE ROLE app; CREATE ROLE hirer; GRANT app TO hirer WITH ADMIN true, INHERIT false, SET false;
            CREATE TABLE t (id int); ALTER TABLE t OWNER TO app; SET SESSION AUTHORIZATION hirer""")
     sql.fails("SELECT system.distribute_table('t', 'id')", "42501")
@@ -195,7 +195,7 @@ def the_router_serves_new_clients_and_login_triggers(test):
 
 def decoding_on_a_standby_warns(test):
     cluster = test.cluster(nodes=2, settings={"wal_level": "logical"})
-    sql = Session(cluster, cluster.standbys()[0])
+    sql = AdminSession(cluster, cluster.standbys()[0])
     created = in_background(sql, "SELECT pg_create_logical_replication_slot('near', 'pgoutput')")
     wait_for(lambda: cluster.sql("SELECT pg_log_standby_snapshot()") and created.done(), "the slot is there")
     assert created.result() and "a failover discards" in sql.connection.notices[0]
