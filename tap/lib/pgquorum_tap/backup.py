@@ -130,7 +130,7 @@ class Restored(ByHand):
 
     def __init__(self, source, target):
         super().__init__(nodes=1)
-        self.source, self.target = source, target
+        self.source, self.target, self.owner_role = source, target, source.owner_role
 
     def up(self):
         self.prepare()

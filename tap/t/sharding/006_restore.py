@@ -1,25 +1,9 @@
 #!/usr/bin/python3
 """The backups of a coordinator and its groups agree at a restore point."""
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.backup import BackedUp
-from pgquorum_tap.by_hand import ByHand
+from pgquorum_tap.backup import BackedUp, Restored
 from pgquorum_tap.runbook import Runbook
 from pgquorum_tap.sharding import PREPARES, AdminSession, Bank, Session
-
-
-class Restored(ByHand):
-    def __init__(self, source):
-        super().__init__(nodes=1)
-        self.source = source
-
-    def up(self):
-        self.prepare()
-        node = self.nodes["node1"]
-        self.source.archive_all()
-        self.source.restore("name:nightly", "--cluster", "restored", "--node-id", node.id, *self._addresses(node), data=node.data)
-        self.now_members([node.id])
-        self.start(node.id)
-        self.await_healthy()
 
 
 def a_restored_coordinator_adopts_restored_groups(test):
@@ -31,8 +15,8 @@ def a_restored_coordinator_adopts_restored_groups(test):
         before = set(bank.acknowledged)
         Runbook("runbooks/shard-groups.md", live, "Restore").run("Restore", "node1")
         bank.await_transfers()
-    copy, *copies = (test.cluster(Restored, source=source) for source in (live, *groups))
-    assert "adopt_shard_groups" in AdminSession(copy).fails("UPDATE accounts SET balance = 1", "55000").message_hint
+    copy, *copies = (test.cluster(Restored, source=source, target="name:nightly") for source in (live, *groups))
+    assert "adopt_shard_groups" in Session(copy).fails("UPDATE accounts SET balance = 1", "55000").message_hint
     AdminSession(copy).fails(f"SELECT system.alter_shard_group('shard1', '{copies[1].url()}')", "55000")
     addresses = {f"host=10.1.{n}.1 dbname=shop user=coordinator": group.url() for n, group in enumerate(copies, 1)}
     with Runbook("runbooks/shard-groups.md", copy, "Restore", replace=addresses) as book:
