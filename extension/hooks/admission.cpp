@@ -385,7 +385,10 @@ void CheckStatement() {
   }
   if (AdministratorsOnly(root) && IsTransactionState() && MyProcPort != nullptr && !am_walsender &&
       !FetchesForArchive() && !commit_gate::IsAdministrator()) {
-    Refuse(root, ERROR);
+    AwaitSettling();
+    if (AdministratorsOnly(root)) {
+      Refuse(root, ERROR);
+    }
   }
 }
 

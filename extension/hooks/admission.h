@@ -49,7 +49,7 @@ void MarkSession();
 
 // Before a statement of a session: 57P03 when the node has stopped serving clients since. Sessions
 // outlive the promotion of a standby, and rows that a later failover could take back must not be
-// read.
+// read. On a node that is about to serve, the statement waits as a login does.
 void CheckStatement();
 
 }  // namespace pgquorum::admission

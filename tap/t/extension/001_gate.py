@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The fence inside the committing backend, and the path of a request to the worker: one member, with a stand-in for
 the consensus worker that lets the test open and close the gate."""
+import concurrent.futures
 import contextlib
 import os
 import signal
@@ -253,6 +254,25 @@ def administrators_alone_are_admitted_until_told(test):
         cursor.execute("SELECT 1")
 
 
+def an_older_session_waits_for_a_node_that_is_about_to_serve(test):
+    member = member_of(test)
+    member.sql("SELECT admit(true)")
+    with contextlib.closing(member.connect()) as inside, contextlib.closing(member.connect("app")) as older, \
+            concurrent.futures.ThreadPoolExecutor(1) as pool:
+        worker = inside.cursor()
+
+        def waits():
+            worker.execute("SELECT wait_event = 'Extension' FROM pg_stat_activity WHERE usename = 'app'")
+            return worker.fetchone()[0] or read.done()
+        for admitted, outcome in ((True, None), (False, "57P03")):
+            worker.execute("SELECT admit(false), settle(60000)")
+            read = pool.submit(older.cursor().execute, "TABLE t")
+            wait_for(waits, "the statement waits")
+            assert not read.done(), read.exception()
+            worker.execute("SELECT admit(%s), settle(0)", (admitted,))
+            assert getattr(read.exception(), "pgcode", None) == outcome, read.exception()
+
+
 def requests_reach_the_worker_and_come_back(test):
     member = member_of(test)
     assert member.value("SELECT system.create_join_token('90 s')") == "answer 90"
@@ -304,5 +324,6 @@ main(nothing_is_written_while_the_gate_is_closed, a_primary_without_a_lease_is_n
      a_transaction_that_began_in_time_does_not_commit_late,
      two_phase_commit_is_fenced_at_both_phases, waits_for_the_quorum_cannot_be_cancelled, a_missing_list_closes_the_gate,
      a_late_commit_without_a_quorum_is_not_answered, less_than_the_quorum_needs_a_privilege,
-     administrators_alone_are_admitted_until_told, requests_reach_the_worker_and_come_back,
+     administrators_alone_are_admitted_until_told, an_older_session_waits_for_a_node_that_is_about_to_serve,
+     requests_reach_the_worker_and_come_back,
      a_crash_brings_it_back_as_a_standby)
