@@ -266,7 +266,8 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
     facts_.replay_settled = true;
     failover::Position position = replay_end_.position();
     facts_.history.end = position.lsn;
-    if (!facts_.boot_end && !facts_.receive_lsn) {
+    // After a crash the receiver may have run before this worker. A later end only asks for more.
+    if (!facts_.boot_end) {
       facts_.boot_end = position.lsn;
     }
   } else {

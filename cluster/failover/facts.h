@@ -66,8 +66,8 @@ struct LocalFacts {
   // here can only come out above it.
   Timeline newest_timeline;
   Lsn wal_floor;  // the oldest WAL on disk that a standby can still be sent
-  // Where replay ended when this boot first came to the end of its local WAL, before anything was
-  // received; zero until then.
+  // Where replay ended when this boot first came to the end of its local WAL without an upstream;
+  // zero until then.
   Lsn boot_end;
   uint32_t replay_lag_ms = 0;
   uint32_t apply_delay_ms = 0;  // as configured; it survives a restart

@@ -1,6 +1,12 @@
 #!/usr/bin/python3
 """kill -9 of the primary's node, postmaster and backend, and of a standby, under load."""
-from pgquorum_tap import main
+import os
+import signal
+import time
+
+import psycopg2
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.scenarios import write_through
 
 # Usually half a second (docs/performance.md); this is for a machine that is busy with other tests.
@@ -44,4 +50,28 @@ def a_standby(test, cluster):
     test.note(f"write stall {result.outage_ms:.0f} ms")
 
 
-main(the_whole_node, the_postmaster, a_backend, a_standby, shared=supervised)
+def a_crashed_standby_streams_before_its_worker_looks(test, cluster):
+    """The postmaster keeps primary_conninfo over a crash, so the receiver and the consensus worker race."""
+    def receiver_wins():
+        cluster.await_healthy()
+        standby = cluster.standbys()[0]
+        old = set(cluster.server_processes(standby, "pgquorum consensus"))
+        cluster.signal_processes(standby, "checkpointer", signal.SIGKILL)
+        deadline = time.monotonic() + 60
+        while not (new := set(cluster.server_processes(standby, "pgquorum consensus")) - old):  # a pause would lose the race
+            assert time.monotonic() < deadline, "no new worker"
+        worker = new.pop()
+        os.kill(worker, signal.SIGSTOP)
+        try:
+            written = cluster.value("SELECT pg_logical_emit_message(true, 'test', '')")
+            outcome = ("SELECT CASE WHEN pg_last_wal_receive_lsn() >= %s THEN 'won'"
+                       " WHEN current_setting('primary_conninfo') = '' THEN 'lost' END")
+            won = wait_for(lambda: cluster.value(outcome, (written,), standby), "the race is decided", errors=NOT_YET) == "won"
+            return won and standby
+        finally:
+            os.kill(worker, signal.SIGCONT)
+    crashed = wait_for(receiver_wins, "the receiver is first", 180, (psycopg2.Error,))
+    wait_for(lambda: cluster.value("SELECT true", node=crashed), "it serves an ordinary role", errors=NOT_YET)
+
+
+main(the_whole_node, the_postmaster, a_backend, a_standby, a_crashed_standby_streams_before_its_worker_looks, shared=supervised)
