@@ -27,7 +27,7 @@ def a_mistake_is_undone(_, cluster):
         book.run("Get rows back", "node1")
         xid = cluster.value("DROP TABLE orders; SELECT pg_current_xact_id()::text")
         cluster.archive_all()
-        assert xid in book.run("Find a drop", "node1").splitlines()[-1].split()
+        assert str(int(xid) % 2**32) in book.run("Find a drop", "node1").splitlines()[-1].split()
         book.run("Get a table back", "node1", replace={"7312": xid})
         cluster.sql("DROP SCHEMA billing CASCADE")
         cluster.sql("DROP DATABASE shop")

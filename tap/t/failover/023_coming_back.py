@@ -74,7 +74,7 @@ def a_missing_connect_privilege_is_named_and_waited_out(test, cluster):
     cluster.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC, pgquorum_replicator")
     cluster.sql("ALTER SYSTEM SET pgquorum.rewind_attempts = 1")
     old, new, since = kill_diverged_primary(cluster)
-    asked = cluster.connect(new)
+    asked = cluster.admin(new)
     test.on_end(asked.close)
     cluster.start(old)
     await_reason(cluster, asked, old, "GRANT CONNECT ON DATABASE postgres TO pgquorum_replicator")
@@ -84,11 +84,11 @@ def a_missing_connect_privilege_is_named_and_waited_out(test, cluster):
 
 def full_connection_slots_are_named_and_waited_out(test, cluster):
     old, new, since = kill_diverged_primary(cluster)
-    clients = [wait_for(lambda: cluster.connect(new), "a connection", errors=NOT_YET)]
+    clients = [wait_for(lambda: cluster.admin(new), "a connection", errors=NOT_YET)]
     test.on_end(lambda: [client.close() for client in clients])
     try:
         while True:
-            clients.append(cluster.connect(new))
+            clients.append(cluster.admin(new))
     except psycopg2.OperationalError as error:
         assert "too many clients" in str(error), error
     clients.pop().close()  # left to superusers

@@ -43,7 +43,7 @@ def count(cluster, table):
 
 
 def unmodified_pgbench_uses_every_instance(_, cluster):
-    url = cluster.router_url("node2")
+    url = cluster.router_url("node2", user=cluster.owner_role)
     run(bindir() / "pgbench", "-i", "-q", "-I", "dtgvp", url)
     writer(cluster, cluster.nodes)
     assert "processed: 300/300" in run(bindir() / "pgbench", "-n", "-M", "prepared", "-c", 3, "-j", 3, "-t", 100, url).stdout

@@ -13,7 +13,7 @@ WHERE = "SELECT current_setting('port')"
 
 
 def three_routers(test):
-    return test.cluster(Routed)
+    return test.cluster(Routed, settings={"shared_preload_libraries": "pg_stat_statements"})
 
 
 def user_of(node, port, user, **options):
