@@ -72,7 +72,8 @@ def what_it_is_not(test, made):
     primary = cluster.nodes[cluster.await_primary()]
     try:
         psycopg2.connect(f"host={primary.id}.member.pgquorum hostaddr={primary.host} port={primary.port} dbname=postgres "
-                         f"user=pgquorum_replicator sslmode=require sslcert={pki}/node.crt sslkey={pki}/node.key")
+                         f"user=pgquorum_replicator sslmode=verify-ca sslrootcert={state}/member-{primary.id}.crt "
+                         f"sslcert={pki}/node.crt sslkey={pki}/node.key")
         raise AssertionError("it came in")
     except psycopg2.OperationalError as error:
         assert "is a witness" in str(error), error

@@ -75,7 +75,8 @@ def a_timeline_begun_by_hand_does_not_leave_its_node(test, cluster):
     receiver = subprocess.Popen(
         [bindir() / "pg_receivewal", "--no-loop", "-D", received, "-d",
          f"host={source.id}.member.pgquorum hostaddr={source.host} port={source.port} user=pgquorum_replicator"
-         f" application_name={fetcher}.t0 sslmode=require sslcert={keys}/node.crt sslkey={keys}/node.key"],
+         f" application_name={fetcher}.t0 sslmode=verify-ca sslrootcert={keys}/member-{source.id}.crt"
+         f" sslcert={keys}/node.crt sslkey={keys}/node.key"],
         stderr=subprocess.PIPE, text=True, user=cluster.account, cwd="/")
     test.on_end(receiver.kill)
     wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'", node=twin), "it streams")
