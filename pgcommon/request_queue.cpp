@@ -374,9 +374,7 @@ void Answer(RequestSlot* slot, const Status& status, std::string_view text, int6
   slot->answer.message.Set(status.message());
   slot->answer.detail.Set(status.detail());
   slot->answer.hint.Set(status.hint());
-  if (!text.empty()) {  // the default is a null pointer, which memcpy does not take
-    slot->answer.text.Set(text);
-  }
+  slot->answer.text.Set(text);
   slot->answer.number = number;
   Deliver(slot);
 }

@@ -53,7 +53,7 @@ struct Text {
       }
     }
     std::memset(data, 0, N);
-    std::memcpy(data, value.data(), length);
+    value.copy(data, length);  // unlike memcpy, it takes the null pointer of an empty view
   }
   std::string_view view() const { return {data, ::strnlen(data, N)}; }
   bool empty() const { return data[0] == '\0'; }
