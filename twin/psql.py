@@ -2,11 +2,8 @@
 import re
 from collections.abc import Iterable
 
-TOKEN = re.compile(r"""
-    (?P<comment> --[^\n]* | /\*.*?\*/ )
-  | (?P<meta> \\(?!;)[^\n]* )
-  | \\; | [eE]'(?:\\.|''|[^'\\])*' | '[^']*' | "[^"]*" | (?P<tag> \$(?:[A-Za-z_]\w*)?\$ ).*?(?P=tag) | \w[\w$]* | \S | \n
-""", re.S | re.X)
+from pgquorum_tap.sql_tokens import TOKEN
+
 INLINE_DATA = re.compile(r"\bcopy\b[^;]*\bfrom\s+stdin\b", re.I)
 END_OF_DATA = re.compile(r"^\\\.\n", re.M)
 TEMPORARY_TABLE = re.compile(

@@ -1,9 +1,9 @@
 """Who runs a test's statement: what an application does, a plain owner; administration, the superuser."""
 import re
 
+from .sql_tokens import TOKEN
+
 FLAGS = re.I | re.S | re.X
-TOKEN = re.compile(r"""--[^\n]* | /\*.*?\*/ | E'(?:\\.|''|[^'\\])*' | '[^']*' | "[^"]*"
-    | (\$(?:[A-Z_]\w*)?\$).*?\1 | \w[\w$]* | \S""", FLAGS)
 CONTROL = re.compile(r"""BEGIN|START|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|PREPARE\s+TRANSACTION
     | SET\s+(TRANSACTION|CONSTRAINTS)""", FLAGS)
 # The text picks its own role, or commits without the quorum, which only superusers may.
@@ -27,7 +27,7 @@ def split(text):
         if word == ";" and depth == 0:
             statements += [] if start is None else [text[start:token.start()]]
             start = None
-        elif not word.startswith(("--", "/*")):
+        elif word != "\n" and not token.group("comment"):
             start = token.start() if start is None else start
             depth = max(0, depth + {"(": 1, ")": -1, "ATOMIC": 1, "CASE": 1, "END": -1}.get(word, 0))
     return statements if start is None else statements + [text[start:]]
