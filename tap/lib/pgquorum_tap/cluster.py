@@ -212,18 +212,18 @@ class Cluster:
         return psycopg2.connect(self.url(), **options)
 
     @contextlib.contextmanager
-    def _executed(self, query, parameters, node):
-        """The cursor of a query that has run in a session of its own. logins.py decides whose."""
-        owner = self._owner_at(node)
-        user, query = logins.assign(query, owner, self.account) if owner else (self.account, query)
+    def _executed(self, query, parameters, node, user=None):
+        """The cursor of a query that has run in a session of its own. Without `user`, logins.py decides whose."""
+        owner = None if user else self._owner_at(node)
+        user, query = logins.assign(query, owner, self.account) if owner else (user or self.account, query)
         connection = self.connect(node, user=user, sslmode="allow")  # the TLS handshake would cost more than most queries
         with contextlib.closing(connection), connection.cursor() as cursor:
             cursor.execute(query, parameters)
             yield cursor
 
-    def sql(self, query, parameters=None, node=None):
+    def sql(self, query, parameters=None, node=None, user=None):
         """Rows of a query on a node, or on the primary."""
-        with self._executed(query, parameters, node) as cursor:
+        with self._executed(query, parameters, node, user) as cursor:
             return cursor.fetchall() if cursor.description else None
 
     def value(self, query, parameters=None, node=None):

@@ -45,9 +45,9 @@ class Instances(Cluster):
             self.await_open(node, timeout)
         wait_for(lambda: self.roster() == [(node, "member") for node in nodes], f"the members are {nodes}", timeout, NOT_YET)
 
-    def error(self, query, node=None):
+    def error(self, query, node=None, user=None):
         try:
-            self.sql(query, node=node)
+            self.sql(query, node=node, user=user)
         except psycopg2.Error as error:
             return error
         raise AssertionError(f"no error: {query}")

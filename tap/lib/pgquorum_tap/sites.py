@@ -223,10 +223,10 @@ class Sites(StockCluster):
         with self._executed(statement, None, node) as cursor:
             return "".join(cursor.connection.notices)
 
-    def refused(self, node, query, state, text=""):
+    def refused(self, node, query, state, text="", user=None):
         """Asserts that the statement fails with that SQLSTATE, and says so."""
         try:
-            self.at(node, query)
+            self.sql(query, node=node, user=user)
         except psycopg2.Error as error:
             assert error.pgcode == state and text in str(error), (query, error.pgcode, str(error))
             return
@@ -320,7 +320,7 @@ class Sites(StockCluster):
             door.open()
 
     def contents(self, node, table):
-        return self.at(node, f"SET ROLE NONE; SELECT t::text FROM {table} t ORDER BY 1")
+        return self.sql(f"SELECT t::text FROM {table} t ORDER BY 1", node=node, user=self.account)
 
     def await_value(self, node, query, value, timeout=60):
         """The row itself may still have to come."""

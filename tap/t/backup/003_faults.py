@@ -161,7 +161,7 @@ def a_copy_never_writes_into_a_live_tablespace(test):
     cluster.sql("SELECT system.wait_job(system.verify_backup())")
     tablespace("late")
     cluster.archive_all()
-    cluster.sql("SET ROLE NONE; INSERT INTO late VALUES (2); CHECKPOINT")
+    cluster.sql("INSERT INTO late VALUES (2); CHECKPOINT", user=cluster.account)
     live = {path: path.read_bytes() for path in (cluster.home / "late").glob("*/*/*")}
     assert "--create-tablespaces" in cluster.refusal("latest", "--tablespaces", cluster.new_path())
     assert live == {path: path.read_bytes() for path in live}

@@ -47,7 +47,7 @@ def sql_on_standard_input(test, cluster):
     assert "rolled back" in shell("", input="BEGIN; DELETE FROM notes;", code=1).stderr
     for copy in ("FROM STDIN", "TO STDOUT"):
         assert "psql" in shell("", input=f"COPY notes {copy}", code=1).stderr
-    assert cluster.sql("SET ROLE NONE; SELECT t FROM notes") == [("a;b",)]
+    assert cluster.sql("SELECT t FROM notes", user=cluster.account) == [("a;b",)]
     assert "gradual" in shell("", input="alter system REBALANCE DATA FROM NODES (a) TO NODE b WITH STRATEGY = x;", code=1).stderr
     for nothing in ("", "-- only a comment", "SELECT 1\0", " " * (17 << 20)):
         shell("", input=nothing, code=2)

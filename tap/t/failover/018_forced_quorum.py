@@ -64,7 +64,7 @@ def status(cluster, node):
 
 def takes_no_write(cluster, node):
     try:
-        cluster.sql("SET ROLE NONE; CREATE TABLE written_by_the_lost()", node=node)
+        cluster.sql("CREATE TABLE written_by_the_lost()", node=node, user=cluster.account)
     except psycopg2.Error as error:
         return error.pgcode == "25006"
     return False

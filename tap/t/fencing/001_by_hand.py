@@ -89,7 +89,7 @@ def a_fenced_standby_serves_nobody_and_gets_no_wal(_test, cluster):
     cluster.stop(node)
     cluster.start(node)
     wait_for(lambda: "It is fenced" in refusal(cluster, node), "it is fenced after its restart")
-    assert cluster.value("SET ROLE NONE; SELECT count(*) FROM t", node=node) == 0
+    assert cluster.sql("SELECT count(*) FROM t", node=node, user=cluster.account) == [(0,)]
     unfence(cluster, node)
     wait_for(lambda: not refusal(cluster, node), "it serves again")
     wait_for(lambda: cluster.value("SELECT count(*) FROM t", node=node) == 1, "it has caught up")

@@ -133,7 +133,7 @@ def a_copy_or_a_missing_mount_is_refused(test):
             conf.write(f"pgquorum.fusion_storage = '{directory}'\n")
         cluster.start("node3")
         await_refusal(cluster, "node3", "is not this cluster's")
-        error = cluster.error(f"SET ROLE NONE; {CONTENT}", "node3")
+        error = cluster.error(CONTENT, "node3", cluster.account)
         assert error.pgcode == "RX300" and words in error.diag.message_detail, error
         assert cluster.roster() == [("node1", "member"), ("node2", "member")] and cluster.sql(CONTENT) == content
         cluster.stop("node3")
@@ -283,11 +283,10 @@ def a_standalone_server_brings_its_tables(test):
         frozen = server.signal_processes("node1", "startup", signal.SIGSTOP)
         try:
             wait_for(lambda: server.sql("TABLE system.cluster_settings", node="node1"), "it knows its cluster", errors=NOT_YET)
-            reading = f"SET ROLE NONE; {CONTENT}"  # others are not admitted yet
-            read = pool.submit(server.sql, reading, node="node1")
+            read = pool.submit(server.sql, CONTENT, node="node1", user=server.account)  # others are not admitted yet
             # For longer than replay is given to end: it does not wait for this reader, which must not be cancelled.
             waits = "SELECT 1 FROM pg_stat_activity WHERE query = %s AND wait_event = 'Extension' AND now() - query_start > '.5s'"
-            wait_for(lambda: read.done() or server.sql(waits, (reading,), "node1"), "the reader waits", errors=NOT_YET)
+            wait_for(lambda: read.done() or server.sql(waits, (CONTENT,), "node1"), "the reader waits", errors=NOT_YET)
         finally:
             for pid in frozen:
                 os.kill(pid, signal.SIGCONT)

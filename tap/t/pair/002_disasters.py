@@ -46,7 +46,7 @@ def a_lost_site_returns_and_lists_exactly_its_loss(test):
         assert west.primary() is None
         network.heal_all()
         await_rows(west, "SELECT role, partner_role FROM system.dr_status", [("deposed", "primary")], "node1")
-        assert west.sql("SET ROLE NONE; SELECT n FROM ledger ORDER BY n", node="node1") == [(0,), (1,), (2,)]
+        assert west.sql("SELECT n FROM ledger ORDER BY n", node="node1", user=west.account) == [(0,), (1,), (2,)]
         assert "would give up" in book.run("Return", "sandbox/node1")
         pair.await_roles("standby")
         listed = west.sql("SELECT xid FROM system.lost_transactions ORDER BY lsn", node="node2")

@@ -196,10 +196,8 @@ def rewrites_renames_and_savepoints_work(_test, sites):
 
 def what_cannot_be_is_refused_everywhere(_test, sites):
     before = columns(sites)
-    for statement, state, text in (
-            ("SET ROLE NONE; ALTER TABLE t SET SCHEMA system", "55000", "belongs to the system"),
-            ("ALTER TABLE t DROP CONSTRAINT t_pkey", "55000", "no primary key")):
-        sites.refused("node1", statement, state, text)
+    sites.refused("node1", "ALTER TABLE t SET SCHEMA system", "55000", "belongs to the system", sites.account)
+    sites.refused("node1", "ALTER TABLE t DROP CONSTRAINT t_pkey", "55000", "no primary key")
     sites.at("node3", "SET pgquorum.replicate_ddl = off; ALTER TABLE t ADD CONSTRAINT here CHECK (n < 1000000)")
     sites.refused("node1", "ALTER TABLE t ADD CONSTRAINT here CHECK (n < 1000000)", "42710")  # node3 has one
     sites.at("node3", "SET pgquorum.replicate_ddl = off; ALTER TABLE t DROP CONSTRAINT here")
@@ -214,12 +212,12 @@ def anything_at_all_sites(_test, sites):
     sites.at("node2", "SELECT system.replicate_ddl('CREATE TYPE mood AS ENUM (''good'', ''bad'');"
                       " CREATE TABLE u (id int PRIMARY KEY, m mood)')")
     sites.at("node3", f"SELECT system.add_replicated_table('{GROUP}', 'u')")
-    create = ("SET ROLE NONE; SELECT system.replicate_ddl('CREATE TABLE w (id int PRIMARY KEY)');"
+    create = ("SELECT system.replicate_ddl('CREATE TABLE w (id int PRIMARY KEY)');"
               f" SELECT system.add_replicated_table('{GROUP}', 'w'); INSERT INTO w VALUES (1)")
-    sites.refused("node1", create + "; ALTER TABLE w ADD n int", "55000", "commit before")
-    sites.at("node1", create)
+    sites.refused("node1", create + "; ALTER TABLE w ADD n int", "55000", "commit before", sites.account)
+    sites.sql(create, node="node1", user=sites.account)
     sites.settle("w")
-    sites.at("node1", "SET ROLE NONE; INSERT INTO u VALUES (1, 'good')")
+    sites.sql("INSERT INTO u VALUES (1, 'good')", node="node1", user=sites.account)
     sites.settle("u")
     sites.at("node1", "CREATE ROLE clerk; SET pgquorum.replicate_ddl = off; ALTER TABLE u OWNER TO clerk")
     sites.refused("node1", "SET ROLE clerk; ALTER TABLE u ADD w int", "42704", "clerk")  # the others have no such role
@@ -245,8 +243,9 @@ def what_a_crash_leaves_is_ended(_test, sites):
         (lost,) = cursor.fetchone()
         for node, number in (("node2", 2), ("node3", 3)):
             for name, transaction in (("kept", committed), ("lost", lost)):
-                sites.at(node, "SET ROLE NONE; SET pgquorum.replicate_ddl = off; BEGIN; CREATE TABLE branch_%s (i int)" % name
-                         + f"; PREPARE TRANSACTION 'pgquorum branch 1 {transaction} {number} {name}'")
+                sites.sql(f"SET pgquorum.replicate_ddl = off; BEGIN; CREATE TABLE branch_{name} (i int);"
+                          f" PREPARE TRANSACTION 'pgquorum branch 1 {transaction} {number} {name}'",
+                          node=node, user=sites.account)
         for node in ("node2", "node3"):
             sites.await_value(node, "SELECT string_agg(gid, '') !~ 'kept' FROM pg_prepared_xacts", True)
             assert sites.value("SELECT count(*) FROM pg_prepared_xacts", node=node) == 1, "it is still running there"
