@@ -82,7 +82,7 @@ def a_file_that_is_missing_is_refused(test):
 
 def a_certificate_set_later_survives_failover_rewind_and_clone(test):
     company = pki.company(test.directory())
-    cluster = test.cluster(ByName, settings={"shared_buffers": "16MB"})
+    cluster = test.cluster(ByName, fresh=True, settings={"shared_buffers": "16MB"})  # without a certificate
     cluster.join("node2")
     cluster.join("node3")
     cluster.await_healthy()

@@ -69,7 +69,7 @@ class Balancers:
 
     def _start_poolers(self):
         users = self.directory / "userlist.txt"
-        users.write_text('"postgres" ""\n')
+        users.write_text(f'"postgres" ""\n"{self.cluster.owner_role}" ""\n')
         config = self._configure("pgbouncer/pgbouncer.ini", {
             "10.0.2.10": self.haproxy, "app = ": "postgres = ", "dbname=app": "dbname=postgres", "scram-sha-256": "trust",
             "/etc/pgbouncer/userlist.txt": users})
@@ -128,7 +128,8 @@ def writes_and_reads_follow_the_roles(test):
     first = cluster.await_primary()
     await_routes(balancers, first)
     places = {name: types.SimpleNamespace(id=name, host=host, port=port) for name, (host, port) in balancers.write_ports.items()}
-    load = WriteLoad(types.SimpleNamespace(account=cluster.account, nodes=places, witnesses=set(), sql=cluster.sql), clients=0)
+    balanced = types.SimpleNamespace(owner_role=cluster.owner_role, nodes=places, witnesses=set(), sql=cluster.sql)
+    load = WriteLoad(balanced, clients=0)
     clients = [load.add_client(name, node=name, attributes="", interval=0.05) for name in places]
 
     def await_writes():

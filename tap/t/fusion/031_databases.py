@@ -179,7 +179,7 @@ def ddl_that_waits_for_analyze_finds_its_index(_, server):
 
 
 def a_converted_server_is_upgraded_and_adopted(test, _):
-    old, new = test.cluster(FusionServer), test.cluster(FusionServer)
+    old, new = (test.cluster(FusionServer, fresh=True) for _ in range(2))  # pg_upgrade wants a target as initdb leaves it
     old.sql(TABLE)
     content = old.sql(CONTENT)
     new.sql("DROP EXTENSION pgquorum")

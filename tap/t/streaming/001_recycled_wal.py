@@ -89,8 +89,9 @@ class Disks:
         for node in self._cluster.nodes:
             (self.of(node) / name).mkdir()
             shutil.chown(self.of(node) / name, self._cluster.account)
-        self._cluster.sql(f"CREATE TABLESPACE {name} LOCATION '{self.path / name}'")
-        self._cluster.sql(f"CREATE TABLE in_{name} TABLESPACE {name} AS SELECT generate_series(1, 1000) AS id")
+        owner = self._cluster.owner_role
+        self._cluster.sql(f"CREATE TABLESPACE {name} OWNER {owner} LOCATION '{self.path / name}'")
+        self._cluster.sql(f"CREATE TABLE in_{name} TABLESPACE {name} AS SELECT generate_series(1, 1000) AS id", user=owner)
 
 
 def tablespaces_are_copied_too(test, cluster):
