@@ -38,10 +38,10 @@ def with_setting(cluster, node, setting, says, after_include=False, refused=Fals
 
 
 def settings_out_of_range(test, cluster):
-    """The server refuses to start, as with any setting."""
+    """A wrong value is ignored, as for any library. Values that do not fit together are refused."""
     node = cluster.standbys()[0]
-    with_setting(cluster, node, "pgquorum.election_timeout = 5",
-                 'outside the valid range for parameter "pgquorum.election_timeout"', refused=True)
+    said = with_setting(cluster, node, "pgquorum.election_timeout = 5", "started streaming")
+    assert 'WARNING:  5 ms is outside the valid range for parameter "pgquorum.election_timeout"' in said, said
     for setting, says in (
             ("pgquorum.raft_heartbeat_interval = 501",
              "pgquorum.raft_heartbeat_interval (501 ms) must be at most half of pgquorum.election_timeout (1000 ms)"),
@@ -77,8 +77,8 @@ def one_node_without_tls(test, cluster):
 
 
 def nobody_can_be_reached(test, cluster):
-    """A node whose peers are all down: a standby that serves reads, refuses writes and verbs with a reason, and says
-    so to programs."""
+    """A node whose peers are all down: a standby that serves administrators, refuses writes and verbs with a reason,
+    and says so to programs."""
     alone = cluster.standbys()[0]
     others = [n for n in cluster.nodes if n != alone]
     for node in others:
@@ -93,7 +93,7 @@ def nobody_can_be_reached(test, cluster):
                               ("SELECT system.create_join_token()", ("RX000", "RX007", "08007")),
                               ("CREATE TABLE t ()", ("25006",))):
         try:
-            cluster.sql(statement, node=alone)
+            cluster.sql(statement, node=alone, user=cluster.account)
         except psycopg2.Error as error:
             assert error.pgcode in states, (statement, error.pgcode, error)
         else:
