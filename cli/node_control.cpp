@@ -170,7 +170,7 @@ Status NodeStop(const StopOptions& options) {
   }
   Command command = PgCtl(node.value(), "stop", options.timeout_s);
   command.argv.insert(command.argv.end(), {"-m", options.mode});
-  // A server that is just restarting in place dies of the signal, and leaves its pid file behind.
+  // A server that is killed meanwhile leaves its pid file behind.
   if (Status s = RunOrFail(command, "stop the server").status();
       !s.ok() && FindRunningServer(node.value().directory.data)) {
     return s;

@@ -25,6 +25,7 @@ extern "C" {
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/setting_values.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/own_signal.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -94,7 +95,7 @@ void EndWaiters() {
         LOG,
         (errmsg(
             "pgquorum: commits are waiting for an unreachable quorum; shutting down immediately")));
-    kill(PostmasterPid, SIGQUIT);
+    SendOwnSignal(PostmasterPid, SIGQUIT);
   }
 }
 

@@ -22,6 +22,7 @@ extern "C" {
 #include "extension/boot/repair.h"
 #include "extension/boot/service_manager.h"
 #include "extension/boot/stop_callback.h"
+#include "extension/boot/stop_request.h"
 #include "extension/hooks/hooks.h"
 #include "cluster/identity/copy_check.h"
 #include "cluster/identity/files.h"
@@ -63,11 +64,7 @@ std::string Directory(const char* path) {
 // during the start of the postmaster; the one that is taken here has done its work when the caller
 // ends.
 bool Pause(uint32_t attempts) {
-  sigset_t shutdown;
-  sigemptyset(&shutdown);
-  for (int signal : {SIGTERM, SIGINT, SIGQUIT}) {
-    sigaddset(&shutdown, signal);
-  }
+  const sigset_t shutdown = ShutdownSignals();
   timespec timeout = {static_cast<time_t>(Min(attempts, 30U)), 0};
   return sigtimedwait(&shutdown, nullptr, &timeout) < 0;
 }

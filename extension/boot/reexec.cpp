@@ -17,6 +17,7 @@ extern "C" {
 #include "extension/boot/reexec.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/identity.h"
+#include "extension/boot/stop_request.h"
 
 namespace pgquorum::boot {
 
@@ -58,13 +59,15 @@ void AppendOnce(std::vector<std::string>& arguments, const std::string& option,
 
 void ResetSignals() {
   // A pending signal (a child's end, above all) must not reach a handler of ours once it is
-  // unblocked: discard it by ignoring first, then restore the default.
+  // unblocked: discard it by ignoring first, then restore the default. A shutdown signal stays
+  // pending for the new postmaster.
+  const sigset_t kept = ShutdownSignals();
   for (int signal = 1; signal < NSIG; ++signal) {
-    std::signal(signal, SIG_IGN);
+    if (sigismember(&kept, signal) != 1) {
+      std::signal(signal, SIG_IGN);
+    }
   }
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, nullptr);
+  sigprocmask(SIG_SETMASK, &kept, nullptr);
   for (int signal = 1; signal < NSIG; ++signal) {
     std::signal(signal, SIG_DFL);
   }
@@ -89,6 +92,9 @@ void OnExit(int, Datum) {
   // Obeyed once: should the new program fail early, its supervisor decides.
   if (Status removed = identity::RemoveFileDurably(*g_demote_file); !removed.ok()) {
     write_stderr("pgquorum: %s\n", removed.message().c_str());
+  }
+  if (StopRequested()) {
+    return;
   }
   write_stderr("pgquorum: restarting in place as a standby\n");
   std::string error = Reexec();
@@ -116,6 +122,9 @@ std::string Reexec() {
   if (g_command_line == nullptr || g_command_line->empty()) {
     return "the command line is not known";
   }
+  if (StopRequested()) {
+    return "a shutdown was requested";
+  }
   AppendOnce(*g_command_line, "-D", DataDir);
   if (std::string(DataDir) + "/postgresql.conf" != ConfigFileName) {
     AppendOnce(*g_command_line, "-c", std::string("config_file=") + ConfigFileName);
@@ -140,6 +149,7 @@ std::string Reexec() {
 
 void ArmDemotion(const std::string& state_directory) {
   g_demote_file = new std::string(state_directory + "/" + identity::kDemoteFile);
+  WatchStopRequests();
   on_proc_exit(OnExit, 0);
 }
 

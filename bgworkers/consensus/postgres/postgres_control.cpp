@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "cluster/identity/files.h"
+#include "pgcommon/own_signal.h"
 #include "sqlstates.h"
 
 extern "C" {
@@ -17,7 +18,7 @@ extern "C" {
 namespace pgquorum::consensus {
 
 Status StopServer(StopMode mode) {
-  if (kill(PostmasterPid, mode == StopMode::kFast ? SIGINT : SIGQUIT) != 0) {
+  if (SendOwnSignal(PostmasterPid, mode == StopMode::kFast ? SIGINT : SIGQUIT) != 0) {
     return Status::Error(sqlstate::kInternalError,
                          "could not signal the postmaster: " + identity::ErrnoText(errno));
   }

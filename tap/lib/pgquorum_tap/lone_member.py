@@ -38,6 +38,7 @@ auto_explain.log_min_duration = long
 pgquorum.no_such_parameter = 1
 pgquorum.wal_sender_buffer_size = large
 """
+OWN_SIGNAL_VALUE = 0x7071  # pgcommon/own_signal.h
 ROOT = os.geteuid() == 0
 ACCOUNT = pwd.getpwnam("postgres") if ROOT else pwd.getpwuid(os.geteuid())
 
@@ -189,3 +190,7 @@ class LoneMember(Server):
     def order_restart(self, boot_id):
         self.write(self.state / "demote", record("demote", {
             "postmaster_pid": self.postmaster(), "boot_id": boot_id, "reason": "test"}))
+
+    def signal_as_worker(self, number):
+        subprocess.run(["/bin/kill", "--queue", str(OWN_SIGNAL_VALUE), "--signal", number.name, str(self.postmaster())],
+                       check=True)

@@ -248,7 +248,7 @@ def a_restart_in_place_keeps_the_process(test):
     pid, boot = member.postmaster(), member.value("SELECT boot_id FROM system.node_status")
     for _ in range(3):
         member.order_restart(boot)
-        os.kill(pid, signal.SIGQUIT)
+        member.signal_as_worker(signal.SIGQUIT)
         before = boot
         boot = wait_for(lambda: (lambda now: now if now != before else None)(
             member.value("SELECT boot_id FROM system.node_status")), "a new boot", errors=(psycopg2.Error,))
@@ -257,12 +257,29 @@ def a_restart_in_place_keeps_the_process(test):
         assert len(processes_of(pid, "logger")) == 1, "a logging collector was left behind"
     # An order for another boot is stale: a stop is a stop.
     member.order_restart("00000000deadbeef")
-    member.stop("fast")
-    assert not (member.data / "postmaster.pid").exists()
+    member.signal_as_worker(signal.SIGINT)
+    wait_for(lambda: not (member.data / "postmaster.pid").exists(), "the end of the server")
+
+
+def a_stop_outranks_a_restart_in_place(test):
+    member = LoneMember(test)
+    for mode in ("smart", "fast", "immediate"):
+        member.start()
+        member.order_restart(member.value("SELECT boot_id FROM system.node_status"))
+        # The worker's shutdown lasts until this process goes on.
+        held = member.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+        os.kill(held, signal.SIGSTOP)
+        member.signal_as_worker(signal.SIGINT)
+        wait_for(lambda: "stopping" in (member.data / "postmaster.pid").read_text(), "the shutdown begins")
+        run("pg_ctl", "-D", member.data, "-m", mode, "--no-wait", "stop")
+        os.kill(held, signal.SIGCONT)
+        wait_for(lambda: not (member.data / "postmaster.pid").exists(), f"the end of the server after a {mode} stop")
+    assert "restarting in place" not in member.log.read_text()
 
 
 main(a_member_starts_as_a_standby_and_a_standalone_server_does_not, a_member_without_its_state_directory_is_closed,
      a_copied_data_directory_is_closed_or_refused, an_upstream_that_pgquorum_did_not_choose_closes_the_node,
      a_diverged_member_is_rewound_in_place, an_unreachable_source_leaves_the_server_as_it_was,
      a_half_rewound_directory_is_never_opened, a_kill_in_the_middle_of_a_rewind_is_survived,
-     a_member_is_cloned_anew_in_place, pg_wal_may_be_a_mount_point, a_restart_in_place_keeps_the_process)
+     a_member_is_cloned_anew_in_place, pg_wal_may_be_a_mount_point, a_restart_in_place_keeps_the_process,
+     a_stop_outranks_a_restart_in_place)

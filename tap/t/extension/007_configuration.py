@@ -97,7 +97,7 @@ def systemd_hears_of_no_stop_at_a_restart_in_place(test):
     member.start()
     boot = member.value("SELECT boot_id FROM system.node_status")
     member.order_restart(boot)
-    os.kill(member.postmaster(), signal.SIGQUIT)
+    member.signal_as_worker(signal.SIGQUIT)
     wait_for(lambda: member.value("SELECT boot_id FROM system.node_status") != boot, "a new boot", errors=(psycopg2.Error,))
     systemd.sendto(b"end", systemd.getsockname())
     assert list(iter(lambda: systemd.recv(100), b"end")) == [b"READY=1"]
