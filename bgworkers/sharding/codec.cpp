@@ -1,5 +1,6 @@
 #include "bgworkers/sharding/codec.h"
 
+#include "pgcommon/exact_text.h"
 #include "pgcommon/guard.h"
 
 extern "C" {
@@ -21,6 +22,37 @@ void InDatabaseEncoding(F body) {
   }
   SetClientEncoding(GetDatabaseEncoding());
   pg::Finally(body, [client] { SetClientEncoding(client); });
+}
+
+// Begins a value that is sent as text. No binary format of a type that has xml inside begins so.
+constexpr char kTextMark = '\1';
+
+// The binary format of xml loses what its output does, and outside of UTF-8 adds a declaration.
+// Other values keep that format, which is all that release 0.2.0 reads.
+bool NeedsText(Oid type, Datum value) {
+  Oid output = InvalidOid;
+  bool varlena = false;
+  getTypeOutputInfo(type, &output, &varlena);
+  return GetDatabaseEncoding() != PG_UTF8 ||
+         strcmp(pg::ExactText(type, value), OidOutputFunctionCall(output, value)) != 0;
+}
+
+void WriteMarkedText(StringInfo out, Oid type, Datum value) {
+  const int level = pg::BeginPlainOutput();
+  PutBytes(out, psprintf("%c%s", kTextMark, pg::ExactText(type, value)));
+  pg::EndPlainOutput(level);
+}
+
+Datum ReadMarkedText(const StringInfoData& bytes, Oid type) {
+  pg_verifymbstr(bytes.data, bytes.len, false);
+  Oid input = InvalidOid;
+  Oid parameter = InvalidOid;
+  getTypeInputInfo(type, &input, &parameter);
+  const int level = pg::BeginPlainOutput();
+  const Datum value = OidInputFunctionCall(
+      input, pnstrdup(bytes.data + 1, static_cast<Size>(bytes.len - 1)), parameter, -1);
+  pg::EndPlainOutput(level);
+  return value;
 }
 
 }  // namespace
@@ -56,6 +88,8 @@ ValueCodec::ValueCodec(Oid type) : type_(type < FirstGenbkiObjectId ? type : get
     kind_ = Kind::kDoubleWord;
   } else if (type_ == TEXTOID || type_ == VARCHAROID || type_ == BPCHAROID) {
     kind_ = Kind::kText;
+  } else if (pg::HasLossyOutput(type_)) {
+    kind_ = Kind::kLossy;
   }
 }
 
@@ -68,6 +102,9 @@ void ValueCodec::Write(StringInfo out, Datum value, bool is_null) {
   }
   if (kind_ == Kind::kDoubleWord) {
     return Put(out, 8, DatumGetInt64(value) >> 32, DatumGetInt64(value));
+  }
+  if (kind_ == Kind::kLossy && NeedsText(type_, value)) {
+    return WriteMarkedText(out, type_, value);
   }
   bytea* bytes = nullptr;
   if (kind_ == Kind::kText) {
@@ -97,6 +134,9 @@ Datum ValueCodec::Read(StringInfo in, bool* is_null) {
   if (kind_ == Kind::kText) {
     pg_verifymbstr(bytes.data, bytes.len, false);
     return PointerGetDatum(cstring_to_text_with_len(bytes.data, bytes.len));
+  }
+  if (kind_ == Kind::kLossy && bytes.len > 0 && bytes.data[0] == kTextMark) {
+    return ReadMarkedText(bytes, type_);
   }
   if (kind_ == Kind::kWord) {
     value = Int32GetDatum(Get(&bytes));

@@ -6,6 +6,7 @@
 #include "bgworkers/sharding/session/remote_error.h"
 #include "bgworkers/sharding/shard/server.h"
 #include "bgworkers/sharding/table/access_method.h"
+#include "pgcommon/exact_text.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -165,10 +166,7 @@ PGQUORUM_FUNCTION(pgquorum_stored_missing_value) {
   ValueCodec(type).Write(bytes, value, is_null);
   table_close(table, AccessShareLock);
   value = ValueCodec(StorageType(type)).Read(bytes, &is_null);
-  Oid output = InvalidOid;
-  bool varlena = false;
-  getTypeOutputInfo(StorageType(type), &output, &varlena);
-  return TextOrNull(fcinfo, is_null ? nullptr : OidOutputFunctionCall(output, value));
+  return TextOrNull(fcinfo, is_null ? nullptr : pg::ExactText(StorageType(type), value));
 }
 
 }  // namespace pgquorum::sharding

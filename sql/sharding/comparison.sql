@@ -7,11 +7,13 @@ CREATE FUNCTION pgquorum_internal.chunk_digests(group_id integer, chunk integer,
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_object_agg(relid, pgquorum_internal.at_group(group_id, format($query$
     SELECT jsonb_build_array(coalesce(sum(weight), 0), coalesce(sum(weight * ('x' || left(md5(content), 15))::bit(60)::bigint), 0))
-    FROM (SELECT 1, (c.*)::text FROM %1$s c WHERE %2$L
+    FROM (SELECT 1, %3$s FROM %1$s c WHERE %2$L
           UNION ALL SELECT CASE WHEN inserted THEN -1 ELSE 1 END, content
           FROM pgquorum_internal.shard_change WHERE chunk_table = %1$L::regclass) rows (weight, content)$query$,
-    format('%I.%I', pgquorum_internal.shard_schema(chunk), pgquorum_internal.chunk_name(t)), with_rows))::jsonb)
-  FROM pgquorum_internal.shard_table t WHERE CASE chunk WHEN -1 THEN key = 0 ELSE chunk < chunks END
+    format('%I.%I', pgquorum_internal.shard_schema(chunk), pgquorum_internal.chunk_name(t)), with_rows,
+    CASE WHEN exact IS NULL THEN '(c.*)::text' ELSE 'pgquorum_internal.exact_text(c.*)' END))::jsonb)
+  FROM pgquorum_internal.at_group(group_id, 'SELECT to_regproc(''pgquorum_internal.exact_text'')') exact,
+       pgquorum_internal.shard_table t WHERE CASE chunk WHEN -1 THEN key = 0 ELSE chunk < chunks END
 $$;
 
 -- Raises unless two results of chunk_digests() are equal.

@@ -14,10 +14,10 @@ CREATE FUNCTION pgquorum_internal.shard_log_change() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF TG_OP <> 'INSERT' THEN
-    INSERT INTO pgquorum_internal.shard_change VALUES (TG_RELID, DEFAULT, OLD.ctid, false, OLD::text);
+    INSERT INTO pgquorum_internal.shard_change VALUES (TG_RELID, DEFAULT, OLD.ctid, false, pgquorum_internal.exact_text(OLD));
   END IF;
   IF TG_OP <> 'DELETE' THEN
-    INSERT INTO pgquorum_internal.shard_change VALUES (TG_RELID, DEFAULT, NEW.ctid, true, NEW::text);
+    INSERT INTO pgquorum_internal.shard_change VALUES (TG_RELID, DEFAULT, NEW.ctid, true, pgquorum_internal.exact_text(NEW));
   END IF;
   RETURN NULL;
 END
@@ -66,7 +66,8 @@ DECLARE
 BEGIN
   next := CASE WHEN next >= blocks AND bytes > 0 THEN 4294967295 ELSE next END;
   EXECUTE format($query$
-    WITH range AS NOT MATERIALIZED (SELECT (c.*)::text AS content FROM %s c WHERE c.ctid >= $5 AND c.ctid < $6),
+    WITH range AS NOT MATERIALIZED (
+      SELECT pgquorum_internal.exact_text(c.*) AS content FROM %s c WHERE c.ctid >= $5 AND c.ctid < $6),
     log AS NOT MATERIALIZED (SELECT * FROM pgquorum_internal.shard_change WHERE chunk_table = $1),
     cut AS (SELECT coalesce(max(position), 0) AS last
             FROM (SELECT position, sum(octet_length(content)) OVER (ORDER BY position) - octet_length(content) AS before
@@ -101,7 +102,8 @@ BEGIN
     EXECUTE format($query$
       WITH gone AS MATERIALIZED (SELECT content, content::%1$s AS parsed, count(*)::int AS copies FROM unnest($1) content GROUP BY 1)
       DELETE FROM %1$s WHERE ctid = ANY (ARRAY(
-        SELECT unnest((array_agg(c.ctid))[1:gone.copies]) FROM gone JOIN %1$s c ON (c.*)::text = gone.content %2$s
+        SELECT unnest((array_agg(c.ctid))[1:gone.copies])
+        FROM gone JOIN %1$s c ON pgquorum_internal.exact_text(c.*) = gone.content %2$s
         GROUP BY gone.content, gone.copies))$query$, target, same_key) USING removed;
     GET DIAGNOSTICS deleted = ROW_COUNT;
     IF deleted <> cardinality(removed) THEN

@@ -17,6 +17,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/execution.h"
+#include "pgcommon/exact_text.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {
@@ -71,10 +72,7 @@ void TakeResult(Call& call, Relation table, Datum row) {
     bool is_null = false;
     Datum value = heap_getattr(&tuple, i + 1, descriptor, &is_null);
     if (place != 0 && !is_null) {
-      Oid function = InvalidOid;
-      bool is_varlena = false;
-      getTypeOutputInfo(column->atttypid, &function, &is_varlena);
-      call.result[place - 1] = OidOutputFunctionCall(function, value);
+      call.result[place - 1] = pg::ExactText(column->atttypid, value);
     }
   }
 }

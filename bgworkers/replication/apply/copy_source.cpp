@@ -16,6 +16,7 @@ extern "C" {
 #include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/exact_text.h"
 
 namespace pgquorum::replication::server {
 
@@ -28,7 +29,8 @@ constexpr std::size_t kFetchBytes = std::size_t{2} << 20;
 // Static: an error jumps over frames.
 struct CopySource {
   PGconn* link = nullptr;
-  bool updated = false;  // false: it has the functions of release 0.1.0
+  bool updated = false;         // false: it has the functions of release 0.1.0
+  bool has_exact_text = false;  // false: release 0.2.0 or older
   PGresult* rows = nullptr;
   std::map<Oid, std::string> enum_labels;
 };
@@ -97,6 +99,8 @@ void BeginReadingSource(PGconn* link) {
   g_source.link = link;
   g_source.updated =
       AskForText(link, "SELECT to_regproc('pgquorum_internal.commit_time_of')") != nullptr;
+  g_source.has_exact_text =
+      AskForText(link, "SELECT to_regproc('pgquorum_internal.exact_text')") != nullptr;
   SendStatement(link, "SELECT oid, enumlabel FROM pg_enum");
   AwaitSourceRows();
   pg::Boundary([] {
@@ -106,6 +110,13 @@ void BeginReadingSource(PGconn* link) {
           PQgetvalue(g_source.rows, i, 1);
     }
   });
+}
+
+const char* SourceColumn(const char* name, Oid type) {
+  const char* quoted = quote_identifier(name);
+  return g_source.has_exact_text && pg::HasLossyOutput(type)
+             ? psprintf("pgquorum_internal.exact_text(t.%s) AS %s", quoted, quoted)
+             : psprintf("t.%s", quoted);
 }
 
 void ReadCatalogRows(const char* columns, const char* from, Oid table, TakeResult take) {

@@ -15,6 +15,9 @@ using TakeResult = void (*)(pg_result* rows, Oid table);
 // Finds out what the other site's release can do. Call it before the others.
 void BeginReadingSource(pg_conn* link);
 
+// What to select for a column of a user's table.
+const char* SourceColumn(const char* name, Oid type);
+
 // Each passes the rows to `take` in batches. `from` names one of pgquorum's tables as t.
 void ReadCatalogRows(const char* columns, const char* from, Oid table, TakeResult take);
 // Of a user's table, planned as its owner. `by_stamp`: a transaction's rows come together.

@@ -311,8 +311,8 @@ bool PrepareTable(Oid table, MemoryContext memory, TableNames& names) {
   StringInfo columns = makeStringInfo();
   for (int i = 0; i < RelationGetDescr(relation)->natts; ++i) {
     if (Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), i); Travels(column)) {
-      appendStringInfo(columns, "%st.%s", columns->len == 0 ? "" : ", ",
-                       quote_identifier(NameStr(column->attname)));
+      appendStringInfo(columns, "%s%s", columns->len == 0 ? "" : ", ",
+                       SourceColumn(NameStr(column->attname), column->atttypid));
     }
   }
   names.columns = columns->data;

@@ -21,6 +21,7 @@ extern "C" {
 #include "bgworkers/replication/settings.h"
 #include "pgcommon/folds.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/exact_text.h"
 #include "bgworkers/replication/signed_message.h"
 
 namespace pgquorum::replication::server {
@@ -79,10 +80,10 @@ void TakeTuple(const TableRules& rules, Relation relation, HeapTuple tuple, Tabl
   // What two sites have of a column is compared, and what they began with.
   bool texts = rules.column_level || rules.strategy == Strategy::kCustom;
   bool settings = texts && rules.text_needs_settings;
-  int level = settings ? BeginPlainOutput() : 0;
+  int level = settings ? pg::BeginPlainOutput() : 0;
   TakeRow(rules, descriptor, values, nulls, texts, out);
   if (settings) {
-    EndPlainOutput(level);
+    pg::EndPlainOutput(level);
   }
 }
 

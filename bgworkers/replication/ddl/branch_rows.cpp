@@ -33,6 +33,7 @@ extern "C" {
 #include "bgworkers/replication/remote/site_branches.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_storage.h"
+#include "pgcommon/exact_text.h"
 
 namespace pgquorum::replication::server {
 
@@ -230,10 +231,7 @@ class RowSender {
   const char* TextOf(HeapTuple row, int i) const {
     bool is_null = false;
     Datum value = heap_getattr(row, i + 1, RelationGetDescr(leaf_), &is_null);
-    Oid function = InvalidOid;
-    bool is_varlena = false;
-    getTypeOutputInfo(Column(i)->atttypid, &function, &is_varlena);
-    return is_null ? nullptr : OidOutputFunctionCall(function, value);
+    return is_null ? nullptr : pg::ExactText(Column(i)->atttypid, value);
   }
 
   Oid table_;
@@ -379,11 +377,11 @@ PGQUORUM_FUNCTION(pgquorum_send_rows) {
   using namespace pgquorum::replication::server;
   Oid table = PG_GETARG_OID(0);
   CommandId since = PG_ARGISNULL(1) ? FirstCommandId : static_cast<CommandId>(PG_GETARG_INT64(1));
-  int level = BeginPlainOutput();
+  int level = pgquorum::pg::BeginPlainOutput();
   // Deletions first, so that no unique value is there twice in between.
   bool sent = (PG_ARGISNULL(1) || SendChanges(table, OwnChange::kDeleted, since)) &&
               SendChanges(table, OwnChange::kInserted, since);
-  EndPlainOutput(level);
+  pgquorum::pg::EndPlainOutput(level);
   PG_RETURN_BOOL(sent);
 }
 

@@ -32,6 +32,7 @@ extern "C" {
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/metadata/knowledge.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/exact_text.h"
 
 namespace pgquorum::replication::server {
 
@@ -236,9 +237,9 @@ void TakeFresh(Relation table, TableRow& fresh, std::vector<bool>& gone) {
   for (int i = 0; i < descriptor->natts; ++i) {
     values[i] = getmissingattr(descriptor, i + 1, &nulls[i]);
   }
-  int level = BeginPlainOutput();
+  int level = pg::BeginPlainOutput();
   TakeRow(RulesOf(table), descriptor, values, nulls, true, fresh);
-  EndPlainOutput(level);
+  pg::EndPlainOutput(level);
   pg::Boundary([&] {
     gone.assign(count, false);
     for (std::size_t i = 0; i < count; ++i) {
@@ -259,10 +260,10 @@ void ReshapeOne(Relation table, const KeptRow& kept, bytea* key, Snapshot snapsh
   if (work.live) {
     slot_getallattrs(row);
     work.row.writer = WriterOf(row);
-    int level = BeginPlainOutput();
+    int level = pg::BeginPlainOutput();
     TakeRow(RulesOf(leaf), RelationGetDescr(leaf), row->tts_values, row->tts_isnull, true,
             work.row);
-    EndPlainOutput(level);
+    pg::EndPlainOutput(level);
     ExecDropSingleTupleTableSlot(row);
     table_close(leaf, NoLock);
   }

@@ -17,6 +17,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/exact_text.h"
 
 namespace pgquorum::replication::server {
 
@@ -49,10 +50,7 @@ Piece PieceOf(const TableRules& rules, Form_pg_attribute column, Datum value, bo
     piece.data = VARDATA_ANY(bytes);
     piece.size = VARSIZE_ANY_EXHDR(bytes);
   } else if (texts) {
-    Oid function = InvalidOid;
-    bool is_varlena = false;
-    getTypeOutputInfo(column->atttypid, &function, &is_varlena);
-    piece.data = OidOutputFunctionCall(function, value);
+    piece.data = pg::ExactText(column->atttypid, value);
     piece.size = strlen(piece.data);
   }
   piece.is_null = piece.data == nullptr;
@@ -117,25 +115,6 @@ void PutKept(const KeptRow& old, Oid relation, bytea* key, TransactionId writer,
   Datum values[] = {ObjectIdGetDatum(relation), PointerGetDatum(key), TransactionIdGetDatum(writer),
                     PointerGetDatum(bytes), BoolGetDatum(settled)};
   PutEntry(Catalogue::kRowState, relation, old.found ? &old.place : nullptr, values);
-}
-
-int BeginPlainOutput() {
-  static const char* const kSettings[][2] = {
-      {"bytea_output", "hex"},       {"datestyle", "ISO"},
-      {"extra_float_digits", "3"},   {"lc_monetary", "C"},
-      {"intervalstyle", "postgres"}, {"search_path", "pg_catalog, pg_temp"},
-      {"timezone", "UTC"},
-  };
-  int level = NewGUCNestLevel();
-  for (const auto& setting : kSettings) {
-    set_config_option(setting[0], setting[1], PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
-                      false);
-  }
-  return level;
-}
-
-void EndPlainOutput(int level) {
-  AtEOXact_GUC(true, level);
 }
 
 void TakeRow(const TableRules& rules, TupleDesc descriptor, const Datum* values, const bool* nulls,

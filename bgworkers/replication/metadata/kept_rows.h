@@ -54,11 +54,6 @@ void EndKeptScan(const KeptScan& scan);
 // For the cores. `own_transaction`: the stamp of what this transaction has written.
 void TakeKept(const KeptRow& kept, uint16_t own_site, const Stamp& own_transaction, Kept& out);
 
-// Text output that does not depend on the session: as in the decoder's. Ends with the transaction
-// when an error comes between.
-int BeginPlainOutput();
-void EndPlainOutput(int level);
-
 // The parts of a row that the cores want. With `texts`, plain columns as text; without, nulls.
 void TakeRow(const TableRules& rules, TupleDesc descriptor, const Datum* values, const bool* nulls,
              bool texts, TableRow& out);

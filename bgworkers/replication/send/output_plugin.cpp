@@ -30,6 +30,7 @@ extern "C" {
 #include "bgworkers/replication/signed_message.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/compat_replication.h"
+#include "pgcommon/exact_text.h"
 
 namespace pgquorum::replication::server {
 
@@ -211,13 +212,10 @@ void OnCommit(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, XLogRecPtr) {
 }
 
 Text TextOf(Form_pg_attribute column, Datum value) {
-  Oid function = InvalidOid;
-  bool is_varlena = false;
-  getTypeOutputInfo(column->atttypid, &function, &is_varlena);
-  if (is_varlena) {
+  if (column->attlen == -1) {
     value = PointerGetDatum(PG_DETOAST_DATUM(value));
   }
-  return {Value::Kind::kData, OidOutputFunctionCall(function, value)};
+  return {Value::Kind::kData, pg::ExactText(column->atttypid, value)};
 }
 
 bool IsUnseen(Form_pg_attribute column, Datum value) {

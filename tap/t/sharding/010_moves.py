@@ -2,7 +2,7 @@
 """A move compares its copy with the source, also while the SQL objects are of different releases."""
 import contextlib
 
-from pgquorum_tap import main, wait_for
+from pgquorum_tap import fragile_values, main, wait_for
 from pgquorum_tap.sharding import Session, Sharded, held_move, move_outcome
 
 ROWS = "SELECT t::text FROM {} t ORDER BY 1"
@@ -81,6 +81,22 @@ def clients_write_during_the_comparison_and_that_is_compared_too(test, cluster):
         assert not keeper("SELECT 1 FROM pg_trigger WHERE tgname = 'move' UNION SELECT 1 FROM pgquorum_internal.shard_change")
 
 
+def values_stay_as_they_are(test, cluster):
+    app = Session(cluster, user="app")
+    app(f"""{fragile_values.TYPES}; CREATE TABLE plain {fragile_values.COLUMNS}; INSERT INTO plain {fragile_values.ROWS};
+            CREATE TABLE things {fragile_values.COLUMNS}; SELECT system.distribute_table('things', 'id', 1)""")
+    expected = app(fragile_values.CONTENT.format("plain"))
+    app("INSERT INTO things TABLE plain")
+    assert app(fragile_values.CONTENT.format("things")) == expected
+    source = cluster.value("SELECT shard_group FROM system.chunks WHERE chunk_id = 0")
+    with held_move(cluster, "things", 0, (set(cluster.groups) - {source}).pop()):
+        app("UPDATE things SET n = 1 WHERE id IN (1, 4)")
+    assert move_outcome(cluster) == ("complete", None)
+    assert app(fragile_values.CONTENT.format("things")) == expected
+    await_cleanup(cluster)
+    app("DROP TABLE things, plain")
+
+
 def moves_go_on_while_the_extension_is_updated(test, cluster):
     """The export of 0.2.0 leaves out the rows whose column "pending" is not 0."""
     server = cluster.groups["shard1"]
@@ -131,4 +147,4 @@ def moves_go_on_while_the_extension_is_updated(test, cluster):
 
 
 main(a_difference_fails_the_move_and_loses_nothing, clients_write_during_the_comparison_and_that_is_compared_too,
-     moves_go_on_while_the_extension_is_updated, shared=unlike_groups)
+     values_stay_as_they_are, moves_go_on_while_the_extension_is_updated, shared=unlike_groups)
