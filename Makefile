@@ -13,7 +13,6 @@ BUILD ?= build
 OPTIMIZE ?= 1
 VERSION := 0.3.0
 JOBS ?= $(shell nproc)
-SEEDS ?= 2000
 
 .DEFAULT_GOAL := all
 # Fragments add verbs (bench-…, demo-…, check-…) without editing this file.

@@ -15,7 +15,7 @@ sim: deps
 	@cmake -S . -B $(BUILD)-sim $(CMAKE_FLAGS) -DPGQUORUM_OPTIMIZE=2 -DPGQUORUM_PURE_ONLY=ON >/dev/null
 	@scripts/compile $(BUILD)-sim $(JOBS) $(addsuffix _sim,$(SIM))
 	@status=0; $(foreach sim,$(SIM),echo "== $(sim)"; \
-	$(SIM_PROGRAM_$(sim)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(SEEDS) --all) || status=1;) exit $$status
+	$(SIM_PROGRAM_$(sim)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(or $(SEEDS),2000) --all) || status=1;) exit $$status
 
 SIM_PARTS = $(addprefix check-sim-,$(SIM) instances)
 PATTERN_PARTS += $(SIM_PARTS)
