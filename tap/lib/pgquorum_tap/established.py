@@ -44,8 +44,13 @@ def _create(home):
     pki.company(home)
     for path in (home, *home.iterdir()):
         os.chown(path, ACCOUNT.pw_uid, -1)
-    run("initdb", "-D", data, "-A", "trust", "-k", "-E", "UTF8", "--locale=C.UTF-8", "--locale-provider=icu",
-        "--icu-locale=en-US", "--no-sync")
+    initdb = ("initdb", "-D", data, "-A", "trust", "-k", "-E", "UTF8", "--locale=C.UTF-8", "--no-sync")
+    try:
+        run(*initdb, "--locale-provider=icu", "--icu-locale=en-US")
+    except subprocess.CalledProcessError as error:
+        if "ICU is not supported" not in error.stdout:
+            raise
+        run(*initdb)
     run("pg_resetwal", *AGE, data)
     with open(data / "postgresql.conf", "a", encoding="ascii") as conf:
         conf.write(f"{SETTINGS}ssl = on\nssl_cert_file = '{home}/server.crt'\nssl_key_file = '{home}/server.key'\n")
