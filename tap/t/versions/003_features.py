@@ -145,7 +145,7 @@ def a_site_changes_no_schema_without_event_triggers(test):
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
     sites.at("node1", """CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'no'; END$$;
                          CREATE EVENT TRIGGER broken ON login EXECUTE FUNCTION refuse()""")
-    sql = Session(sites, "node1", options="-c event_triggers=off")
+    sql = AdminSession(sites, "node1", options="-c event_triggers=off")
     sql.fails("DROP TABLE t", "55000")
     sql("DROP EVENT TRIGGER broken; SET event_triggers = on; DROP FUNCTION refuse")
 
