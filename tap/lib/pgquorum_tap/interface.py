@@ -199,7 +199,7 @@ def describe_cluster(test, source=ROOT):
 
 
 def describe_backups(test):
-    cluster = test.cluster(BackedUp, nodes=1).configure()
+    cluster = test.cluster(BackedUp, fresh=True, nodes=1).configure()  # release 0.2.0 takes none with an own certificate
     cluster.sql("CREATE TABLE mined ()")
     cluster.archive_all()
     places = {"url": cluster.url(), "data": cluster.nodes["node1"].data, "home": cluster.home,
