@@ -39,6 +39,10 @@ def major_version():
     return int(run(bindir() / "postgres", "--version").stdout.split()[2][:2])
 
 
+def is_debians_server():
+    return bindir().match("usr/lib/postgresql/15/bin")
+
+
 def kill_and_await(*pids):
     """kill -9; returns when they are reaped. Until then a postmaster takes connections, as if it had recovered already."""
     for pid in pids:

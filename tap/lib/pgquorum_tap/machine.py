@@ -8,7 +8,7 @@ import tempfile
 
 import psycopg2
 
-from .cluster import bindir, pgquorum, run
+from .cluster import bindir, is_debians_server, pgquorum, run
 from .ports import free_ports
 from .tap import Unfit
 from .waiting import wait_for
@@ -35,7 +35,7 @@ def snapshot(directory):
 
 
 def require_debians_server():
-    if not bindir().match("usr/lib/postgresql/15/bin"):
+    if not is_debians_server():
         raise Unfit("it is not Debian's PostgreSQL 15")
 
 

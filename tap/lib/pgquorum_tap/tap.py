@@ -26,7 +26,7 @@ import sys
 import time
 import traceback
 
-from .cluster import Cluster, major_version
+from .cluster import Cluster, is_debians_server
 from .network import Network
 
 
@@ -40,7 +40,7 @@ class Unfit(Skip):
     MARK = "not with this server"
 
     def __init__(self, reason):
-        assert major_version() != 15, reason
+        assert not is_debians_server(), reason
         super().__init__(f"{self.MARK}: {reason}")
 
 
