@@ -419,7 +419,6 @@ RowOutcome ApplyKeptRow(const ApplyContext& context, const TableRules& rules, co
   if (!row.known.before.empty()) {
     FillSlot(remote, row.known.before, relation, run.remote);
     TakeRow(rules, descriptor, run.remote->tts_values, run.remote->tts_isnull, true, work.before);
-    ExecClearTuple(run.remote);
   }
   FillSlot(remote, row.image, relation, run.remote);
   bytea* bytes = KeyBytes(relation, key, run.remote->tts_values);

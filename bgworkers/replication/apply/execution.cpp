@@ -266,6 +266,7 @@ void FillSlot(const RelationRecord& remote, const Image& image, Relation relatio
                     errmsg("the number of values in a received row does not match table \"%s\"",
                            remote.name.c_str())));
   }
+  ExecClearTuple(slot);
   // A column that is newer than the row has what the others' rows got when it was added.
   for (int i = 0; i < slot->tts_tupleDescriptor->natts; ++i) {
     slot->tts_values[i] = getmissingattr(slot->tts_tupleDescriptor, i + 1, &slot->tts_isnull[i]);
@@ -277,6 +278,7 @@ void FillSlot(const RelationRecord& remote, const Image& image, Relation relatio
 }
 
 void FillKey(Relation relation, const Key& key, const bytea* bytes, TupleTableSlot* slot) {
+  ExecClearTuple(slot);
   for (int i = 0; i < slot->tts_tupleDescriptor->natts; ++i) {
     slot->tts_isnull[i] = !key.Has(static_cast<AttrNumber>(i + 1));
   }
