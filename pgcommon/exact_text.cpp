@@ -16,6 +16,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <initializer_list>
 #include <span>
 #include <string_view>
 
@@ -125,30 +126,43 @@ char* RowText(Oid type, Datum value) {
   return OidOutputFunctionCall(F_RECORD_OUT, HeapTupleGetDatum(text_row));
 }
 
-bool HasLossyColumn(Oid row_type) {
+using Types = std::initializer_list<Oid>;
+
+bool Contains(Oid type, Types built_in);
+
+bool HasColumnWith(Oid row_type, Types built_in) {
   TupleDesc columns = lookup_rowtype_tupdesc(row_type, -1);
-  bool lossy = false;
-  for (int i = 0; i < columns->natts && !lossy; ++i) {
+  bool found = false;
+  for (int i = 0; i < columns->natts && !found; ++i) {
     Form_pg_attribute column = TupleDescAttr(columns, i);
-    lossy = !column->attisdropped && HasLossyOutput(column->atttypid);
+    found = !column->attisdropped && Contains(column->atttypid, built_in);
   }
   ReleaseTupleDesc(columns);
-  return lossy;
+  return found;
+}
+
+bool Contains(Oid type, Types built_in) {
+  if (type >= FirstGenbkiObjectId) {
+    type = getBaseType(type);
+  }
+  if (type < FirstGenbkiObjectId) {
+    return std::ranges::find(built_in, type) != built_in.end();
+  }
+  check_stack_depth();
+  const Oid element = get_element_type(type);
+  return OidIsValid(element)
+             ? Contains(element, built_in)
+             : get_typtype(type) == TYPTYPE_COMPOSITE && HasColumnWith(type, built_in);
 }
 
 }  // namespace
 
 bool HasLossyOutput(Oid type) {
-  if (type >= FirstGenbkiObjectId) {
-    type = getBaseType(type);
-  }
-  if (type < FirstGenbkiObjectId) {
-    return type == XMLOID || type == XMLARRAYOID || type == TSQUERYOID || type == TSQUERYARRAYOID;
-  }
-  check_stack_depth();
-  const Oid element = get_element_type(type);
-  return OidIsValid(element) ? HasLossyOutput(element)
-                             : get_typtype(type) == TYPTYPE_COMPOSITE && HasLossyColumn(type);
+  return Contains(type, {XMLOID, XMLARRAYOID, TSQUERYOID, TSQUERYARRAYOID});
+}
+
+bool ContainsXml(Oid type) {
+  return Contains(type, {XMLOID, XMLARRAYOID});
 }
 
 ExactOutput::ExactOutput(Oid type) : type_(type), lossy_(HasLossyOutput(type)) {

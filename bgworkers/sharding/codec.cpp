@@ -5,10 +5,14 @@
 
 extern "C" {
 #include "mb/pg_wchar.h"
+#include "utils/builtins.h"
 #include "utils/syscache.h"
+#include "utils/xml.h"
 }
 
+#include <algorithm>
 #include <span>
+#include <utility>
 
 namespace pgquorum::sharding {
 namespace {
@@ -27,20 +31,51 @@ void InDatabaseEncoding(F body) {
 // Begins a value that is sent as text. No binary format of a type that has xml inside begins so.
 constexpr char kTextMark = '\1';
 
-// The binary format of xml loses what its output does, and outside of UTF-8 adds a declaration.
-// Other values keep that format, which is all that release 0.2.0 reads.
-bool NeedsText(Oid type, Datum value) {
-  Oid output = InvalidOid;
-  bool varlena = false;
-  getTypeOutputInfo(type, &output, &varlena);
-  return GetDatabaseEncoding() != PG_UTF8 ||
-         strcmp(pg::ExactText(type, value), OidOutputFunctionCall(output, value)) != 0;
+// The encoding in which xml_recv() reads this text; -1 if that is not certain.
+int DeclaredEncoding(std::string_view xml) {
+  if (!xml.starts_with("<?xml")) {
+    return PG_UTF8;
+  }
+  if (!xml.starts_with("<?xml version=\"1.0\"") && !xml.starts_with("<?xml version='1.0'")) {
+    return -1;
+  }
+  const std::string_view declaration = xml.substr(0, xml.find("?>"));
+  const std::size_t attribute = declaration.find("encoding");
+  if (attribute == std::string_view::npos) {
+    return PG_UTF8;
+  }
+  const std::string_view name = declaration.substr(declaration.find_first_of("'\"", attribute) + 1);
+  return pg_char_to_encoding(
+      pnstrdup(name.data(), std::min(name.find_first_of("'\""), name.size())));
 }
 
 void WriteMarkedText(StringInfo out, Oid type, Datum value) {
   const int level = pg::BeginPlainOutput();
   PutBytes(out, psprintf("%c%s", kTextMark, pg::ExactText(type, value)));
   pg::EndPlainOutput(level);
+}
+
+// xml_send() drops or rewrites the declaration, but xml_recv() keeps what it gets. Marked text is
+// the last resort, because release 0.2.0 cannot read it.
+void WriteXml(StringInfo out, Datum value) {
+  char* xml = TextDatumGetCString(value);
+  const int encoding = DeclaredEncoding(xml);
+  if (encoding == PG_UTF8 || encoding == GetDatabaseEncoding()) {
+    PutBytes(out, pg_server_to_any(xml, static_cast<int>(strlen(xml)), encoding));
+  } else {
+    WriteMarkedText(out, XMLOID, value);
+  }
+  pfree(xml);
+}
+
+// Whether xml_send() would change a part of this array or row. Outside of UTF-8 it adds a
+// declaration.
+bool SendIsLossy(Oid type, Datum value) {
+  Oid output = InvalidOid;
+  bool varlena = false;
+  getTypeOutputInfo(type, &output, &varlena);
+  return GetDatabaseEncoding() != PG_UTF8 ||
+         strcmp(pg::ExactText(type, value), OidOutputFunctionCall(output, value)) != 0;
 }
 
 Datum ReadMarkedText(const StringInfoData& bytes, Oid type) {
@@ -88,8 +123,8 @@ ValueCodec::ValueCodec(Oid type) : type_(type < FirstGenbkiObjectId ? type : get
     kind_ = Kind::kDoubleWord;
   } else if (type_ == TEXTOID || type_ == VARCHAROID || type_ == BPCHAROID) {
     kind_ = Kind::kText;
-  } else if (pg::HasLossyOutput(type_)) {
-    kind_ = Kind::kLossy;
+  } else if (pg::ContainsXml(type_)) {
+    kind_ = Kind::kXml;
   }
 }
 
@@ -103,7 +138,10 @@ void ValueCodec::Write(StringInfo out, Datum value, bool is_null) {
   if (kind_ == Kind::kDoubleWord) {
     return Put(out, 8, DatumGetInt64(value) >> 32, DatumGetInt64(value));
   }
-  if (kind_ == Kind::kLossy && NeedsText(type_, value)) {
+  if (type_ == XMLOID) {
+    return WriteXml(out, value);
+  }
+  if (kind_ == Kind::kXml && SendIsLossy(type_, value)) {
     return WriteMarkedText(out, type_, value);
   }
   bytea* bytes = nullptr;
@@ -135,7 +173,7 @@ Datum ValueCodec::Read(StringInfo in, bool* is_null) {
     pg_verifymbstr(bytes.data, bytes.len, false);
     return PointerGetDatum(cstring_to_text_with_len(bytes.data, bytes.len));
   }
-  if (kind_ == Kind::kLossy && bytes.len > 0 && bytes.data[0] == kTextMark) {
+  if (kind_ == Kind::kXml && bytes.len > 0 && bytes.data[0] == kTextMark) {
     return ReadMarkedText(bytes, type_);
   }
   if (kind_ == Kind::kWord) {
@@ -151,7 +189,17 @@ Datum ValueCodec::Read(StringInfo in, bool* is_null) {
     // Receive functions write to their input, and expect it to be terminated.
     bytes.data = static_cast<char*>(
         memcpy(NewArray<char>(bytes.len + 1), bytes.data, static_cast<Size>(bytes.len)));
-    InDatabaseEncoding([&] { value = ReceiveFunctionCall(&receive_, &bytes, io_parameter_, -1); });
+    const auto receive = [&] {
+      InDatabaseEncoding(
+          [&] { value = ReceiveFunctionCall(&receive_, &bytes, io_parameter_, -1); });
+    };
+    if (kind_ == Kind::kXml) {
+      // A stored fragment stays readable in a session that takes only documents.
+      const int option = std::exchange(xmloption, XMLOPTION_CONTENT);
+      pg::Finally(receive, [option] { xmloption = option; });
+    } else {
+      receive();
+    }
   }
   pq_getmsgend(&bytes);
   return value;

@@ -20,7 +20,7 @@ class ValueCodec {
   Datum Read(StringInfo in, bool* is_null);
 
  private:
-  enum class Kind { kWord, kDoubleWord, kText, kLossy, kOther };
+  enum class Kind { kWord, kDoubleWord, kText, kXml, kOther };
 
   Kind kind_ = Kind::kOther;
   Oid type_;

@@ -6,7 +6,9 @@ SELECT i, 0, x, ('[0:1]=' || ARRAY[x::text, NULL]::text)::xml[], l, ARRAY[l, NUL
 FROM (VALUES (1, E'<?xml version="1.0" encoding="UTF-8"?>\n<a/>'::xml, 'a & (b & c)'::tsquery),
              (2, E'\n\n\n<a/>', $$!'it''s':*AC | ('x\\y':D | !(b <2> (c <-> d)))$$),
              (3, '<?xml version="1.0" encoding="ISO-8859-1"?><a>ü</a>', 'a & b & c'),
-             (4, 'NULL', NULL), (5, '', 'a'), (6, NULL, 'a | b')) v (i, x, q),
+             (4, 'NULL', NULL), (5, '', 'a'), (6, NULL, 'a | b'),
+             (7, $$<?xml version='1.0' encoding = 'utf-16'?><a>ü</a>$$, 'ü'), (8, '<?xml version="1.0"?><a>ü</a>', NULL),
+             (9, '<?xml-stylesheet encoding="LATIN1"?><a>ü</a>', NULL)) v (i, x, q),
      LATERAL (SELECT ROW('2030-01-02', x)::letter AS l) made"""
 CONTENT = """SELECT id, x::text, xs[0]::text, xs[1] IS NULL, (l).sent, (l).body::text, (ls[1]).body::text,
                     tsquerysend(q)::text, tsquerysend(qs[1])::text FROM {} ORDER BY id"""

@@ -92,9 +92,23 @@ def values_stay_as_they_are(test, cluster):
     with held_move(cluster, "things", 0, (set(cluster.groups) - {source}).pop()):
         app("UPDATE things SET n = 1 WHERE id IN (1, 4)")
     assert move_outcome(cluster) == ("complete", None)
+    app("SET xmloption = document")
     assert app(fragile_values.CONTENT.format("things")) == expected
     await_cleanup(cluster)
     app("DROP TABLE things, plain")
+
+
+def values_stay_as_they_are_outside_of_utf8(test, cluster):
+    server = cluster.groups["shard1"]
+    for owner in (cluster, server):
+        owner.sql("CREATE DATABASE latin TEMPLATE template0 ENCODING LATIN1 LOCALE 'C'")
+        Session(owner, dbname="latin")("CREATE EXTENSION pgquorum")
+    latin = Session(cluster, dbname="latin")
+    latin(f"SELECT system.add_shard_group('latin', '{server.url()}&dbname=latin')")
+    latin(f"""{fragile_values.TYPES}; CREATE TABLE plain {fragile_values.COLUMNS}; INSERT INTO plain {fragile_values.ROWS};
+              CREATE TABLE things {fragile_values.COLUMNS}; SELECT system.distribute_table('things', 'id', 1)""")
+    latin("INSERT INTO things TABLE plain")
+    assert latin(fragile_values.CONTENT.format("things")) == latin(fragile_values.CONTENT.format("plain"))
 
 
 def moves_go_on_while_the_extension_is_updated(test, cluster):
@@ -147,4 +161,5 @@ def moves_go_on_while_the_extension_is_updated(test, cluster):
 
 
 main(a_difference_fails_the_move_and_loses_nothing, clients_write_during_the_comparison_and_that_is_compared_too,
-     values_stay_as_they_are, moves_go_on_while_the_extension_is_updated, shared=unlike_groups)
+     values_stay_as_they_are, values_stay_as_they_are_outside_of_utf8, moves_go_on_while_the_extension_is_updated,
+     shared=unlike_groups)

@@ -31,11 +31,18 @@ def chunk_on_the_move(bank):
     bank.await_transfers()
 
 
+def documents_pass(cluster):
+    """Release 0.2.0 drops the declaration of what it sends, so only the XML output is compared."""
+    cluster.sql("""INSERT INTO documents VALUES (1, '<?xml version="1.0" encoding="UTF-8"?><a>ü</a>', 'a & (b & c)')""")
+    assert cluster.sql("DELETE FROM documents RETURNING body, words = 'a & (b & c)'") == [("<a>ü</a>", True)]
+
+
 def upgrade_in_order(test, *names):
     cluster = test.cluster(UpgradableSharded)
     servers = [cluster.groups.get(name, cluster) for name in names]
     bank = Bank(cluster)
     cluster.sql("CREATE TABLE rates AS SELECT generate_series(1, 200) id, 2 rate; SELECT system.create_reference_table('rates')")
+    cluster.sql("CREATE TABLE documents (id int, body xml, words tsquery); SELECT system.distribute_table('documents', 'id', 1)")
     with bank.running(writers=1):
         for server in servers:
             with chunk_on_the_move(bank):
@@ -43,6 +50,7 @@ def upgrade_in_order(test, *names):
                 server.upgrade("node1", "immediate" if server is cluster else "fast")
                 server.await_healthy()
                 assert not server.runs_release("node1")
+            documents_pass(cluster)
         for name, server in zip(names, servers):
             with chunk_on_the_move(bank):
                 server.update_extension()
