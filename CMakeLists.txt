@@ -32,6 +32,10 @@ if(CCACHE)
       CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_DEPEND=true ${CCACHE})
 endif()
 
+if(PGQUORUM_FUZZ)
+  # The parsers are in the libraries: without their coverage a fuzzer only guesses.
+  add_compile_options(-fsanitize=fuzzer-no-link)
+endif()
 if(PGQUORUM_SANITIZE)
   add_compile_options(-fsanitize=${PGQUORUM_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${PGQUORUM_SANITIZE})

@@ -128,6 +128,8 @@ function(pgquorum_program target)
   target_link_libraries(${target} PRIVATE ${ARG_LIBS} Threads::Threads)
 endfunction()
 
+add_custom_target(pgquorum_fuzzers)
+
 # A libFuzzer target: with -DPGQUORUM_FUZZ=ON and clang the fuzzer itself (`make fuzz` runs them all), else a
 # unit test that gives it a fixed sample of inputs.
 function(pgquorum_fuzzer target)
@@ -142,10 +144,9 @@ function(pgquorum_fuzzer target)
   endif()
   add_executable(${target} ${ARG_UNPARSED_ARGUMENTS})
   pgquorum_common(${target})
-  target_compile_options(${target} PRIVATE -fsanitize=fuzzer)
   target_link_options(${target} PRIVATE -fsanitize=fuzzer)
   target_link_libraries(${target} PRIVATE ${ARG_LIBS})
-  set_property(GLOBAL APPEND PROPERTY PGQUORUM_FUZZERS ${target})
+  add_dependencies(pgquorum_fuzzers ${target})
 endfunction()
 
 if(NOT PGQUORUM_PURE_ONLY)

@@ -361,7 +361,7 @@ template <typename K, typename V>
 void Read(ByteReader& in, std::map<K, V>& values) {
   values.clear();
   for (std::size_t count = in.Count(kMaxElements, 1); count > 0; --count) {
-    std::pair<K, V> v{};
+    std::pair<K, V> v{K{}, V{}};  // clang finds no default constructor if V is a nested class
     Read(in, v);
     values.insert(std::move(v));
   }
