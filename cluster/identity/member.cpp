@@ -19,6 +19,8 @@ namespace pgquorum::boot {
 
 namespace {
 
+int g_lock_file = -1;
+
 namespace fs = std::filesystem;
 using identity::FileExists;
 
@@ -165,7 +167,14 @@ bool LockStateDirectory(const std::string& state_directory, std::string* error) 
     close(fd);
     return false;
   }
+  g_lock_file = fd;
   return true;  // the descriptor stays open on purpose
+}
+
+void UnlockStateDirectory() {
+  if (g_lock_file >= 0) {
+    flock(g_lock_file, LOCK_UN);
+  }
 }
 
 std::optional<std::string> FindUnfinishedRepair(const std::string& data_directory,

@@ -28,6 +28,9 @@ Membership FindMembership(const std::string& data_directory, std::string_view st
 // Takes the state directory's lock for the life of this process and of every process forked from it
 // (an orphaned backend holds it too). False: another server has it. Closes on exec.
 bool LockStateDirectory(const std::string& state_directory, std::string* error);
+// Releases it for all of those processes. The logging collector outlives every postmaster by a
+// moment, and would keep the next one out.
+void UnlockStateDirectory();
 
 // Why a forced quorum went on without this node; nothing: none did. A file that cannot be read
 // counts.

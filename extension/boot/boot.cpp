@@ -307,6 +307,7 @@ void PrepareMember() {
   if (!LockStateDirectory(state, &error)) {
     Report(FATAL, Status::Error(sqlstate::kForeignIdentity, error).WithHint(DetachHint()));
   }
+  on_proc_exit([](int, Datum) { UnlockStateDirectory(); }, 0);
   RefuseCopy(state);
   if (std::optional<std::string> why = WhyShutOut(state)) {
     CloseShutOut(state, *why);

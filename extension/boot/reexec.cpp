@@ -17,6 +17,7 @@ extern "C" {
 #include "extension/boot/reexec.h"
 #include "cluster/identity/files.h"
 #include "cluster/identity/identity.h"
+#include "cluster/identity/member.h"
 #include "extension/boot/stop_request.h"
 
 namespace pgquorum::boot {
@@ -134,6 +135,7 @@ std::string Reexec() {
     arguments.push_back(argument.data());
   }
   arguments.push_back(nullptr);
+  UnlockStateDirectory();
   StopTimers();
   ResetSignals();
   if (g_stdout >= 0) {

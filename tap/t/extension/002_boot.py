@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What the postmaster does for a member before it opens anything: role, identity, repair, restart in place."""
+import contextlib
 import os
 import shutil
 import signal
@@ -254,11 +255,32 @@ def a_restart_in_place_keeps_the_process(test):
             member.value("SELECT boot_id FROM system.node_status")), "a new boot", errors=(psycopg2.Error,))
         assert member.postmaster() == pid
         assert member.value("SELECT pg_is_in_recovery()")
-        assert len(processes_of(pid, "logger")) == 1, "a logging collector was left behind"
+        wait_for(lambda: len(processes_of(pid, "logger")) == 1, "the end of the earlier logging collector")
     # An order for another boot is stale: a stop is a stop.
     member.order_restart("00000000deadbeef")
     member.signal_as_worker(signal.SIGINT)
     wait_for(lambda: not (member.data / "postmaster.pid").exists(), "the end of the server")
+
+
+def a_late_logging_collector_does_not_prevent_a_restart(test):
+    member = LoneMember(test, "logging_collector = on")
+    member.start()
+    boot = member.value("SELECT boot_id FROM system.node_status")
+
+    def hold_collectors():
+        for collector in processes_of(member.postmaster(), "logger"):
+            os.kill(collector, signal.SIGSTOP)
+            resume.callback(os.kill, collector, signal.SIGCONT)
+    with contextlib.ExitStack() as resume:
+        hold_collectors()
+        member.order_restart(boot)
+        member.signal_as_worker(signal.SIGINT)
+        wait_for(lambda: member.value("SELECT boot_id FROM system.node_status") != boot, "a new boot", errors=(psycopg2.Error,))
+    wait_for(lambda: len(processes_of(member.postmaster(), "logger")) == 1, "the end of the first collector")
+    with contextlib.ExitStack() as resume:
+        hold_collectors()
+        member.stop("fast")
+        member.start()
 
 
 def a_stop_outranks_a_restart_in_place(test):
@@ -282,4 +304,4 @@ main(a_member_starts_as_a_standby_and_a_standalone_server_does_not, a_member_wit
      a_diverged_member_is_rewound_in_place, an_unreachable_source_leaves_the_server_as_it_was,
      a_half_rewound_directory_is_never_opened, a_kill_in_the_middle_of_a_rewind_is_survived,
      a_member_is_cloned_anew_in_place, pg_wal_may_be_a_mount_point, a_restart_in_place_keeps_the_process,
-     a_stop_outranks_a_restart_in_place)
+     a_late_logging_collector_does_not_prevent_a_restart, a_stop_outranks_a_restart_in_place)
