@@ -172,6 +172,9 @@ std::string_view FindIndexPageFault(const char* page) {
   if (!LooksLikeIndexPage(page)) {
     return "no page of an index";
   }
+  if (HeaderOf(page).upper % 8 != 0) {
+    return "the free space ends where no entry can begin";
+  }
   const IndexSpecial& special = SpecialOf(page);
   std::vector<Slot> used;
   for (unsigned i = 0; i <= EntryCount(page); ++i) {

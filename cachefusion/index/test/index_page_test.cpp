@@ -131,6 +131,7 @@ TEST(IndexPage, FaultsAreFound) {
   EXPECT_NE(spoil(0, [](char* p) { HeaderOf(p).kind = PageKind::kTable; }), "");
   EXPECT_NE(spoil(0, [](char* p) { HeaderOf(p).lower += 2; }), "");
   EXPECT_NE(spoil(0, [](char* p) { HeaderOf(p).upper = kPageBytes; }), "");
+  EXPECT_NE(spoil(0, [](char* p) { HeaderOf(p).upper -= 4; }), "");
   EXPECT_NE(spoil(0, [&](char* p) { slot(p, 1)[0] += 1; }), "");
   EXPECT_NE(spoil(0, [&](char* p) { slot(p, 1)[0] = 64; }), "");
   EXPECT_NE(spoil(0, [&](char* p) { slot(p, 1)[1] = 4; }), "");
