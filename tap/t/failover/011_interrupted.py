@@ -155,8 +155,9 @@ def the_survivor_of_two_deaths_takes_no_write(test, cluster):
     """11, 1: neither its vote nor its acknowledgement is enough, whichever node it is; reads go on where they were served."""
     with WriteLoad(cluster) as load:
         load.await_acknowledged(100)
-        survivor = cluster.standbys()[0]
-        lost = [n for n in cluster.nodes if n != survivor]
+        survivor, standby = cluster.standbys()
+        # The primary last: between the deaths the survivor would be appointed, and show nothing before its barrier.
+        lost = [standby, cluster.await_primary()]
         for node in lost:
             cluster.kill(node)
         alone_since = time.monotonic()
@@ -168,7 +169,6 @@ def the_survivor_of_two_deaths_takes_no_write(test, cluster):
             test.note(f"asked for a failover it says {error.pgcode}: {str(error).splitlines()[0]}")
         else:
             raise AssertionError("it became primary without a majority")
-        # It may have been made primary between the two deaths; then it has nobody to acknowledge with.
         assert cluster.value(f"SELECT count(*) FROM {load.table}", node=survivor) >= 100
         late = [a for a in load.attempts() if a.outcome == "acknowledged" and a.began > alone_since]
         assert not late, f"{len(late)} rows were acknowledged without a majority"
