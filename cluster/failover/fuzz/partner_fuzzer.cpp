@@ -9,7 +9,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
     PGQUORUM_CHECK(DecodePartnerStatus(Encode(status.value())).ok());
   }
   if (const auto request = DecodePartnerRequest(input); request.ok()) {
-    PGQUORUM_CHECK(input.starts_with(Encode(request.value())));
+    // Not the input itself: the keys of a map may come in any order, and repeat.
+    const std::string encoded = Encode(request.value());
+    const auto again = DecodePartnerRequest(encoded);
+    PGQUORUM_CHECK(again.ok() && Encode(again.value()) == encoded);
     ClusterState state;
     const CreateCluster own{"own", 1, 1, 1, {"node1", "host", 1, "host", 2}, Timeline(1)};
     state.Apply(1, CreateStandbyCluster{own, request.value().cluster});
