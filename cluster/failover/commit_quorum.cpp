@@ -148,6 +148,28 @@ QuorumTarget ChooseQuorum(const ClusterState& cluster, std::vector<QuorumCandida
   return target;
 }
 
+Status CheckRemoval(const ClusterState& cluster, NodeId node) {
+  const Rule& rule = cluster.rule();
+  const Settings& settings = cluster.settings();
+  if (node == rule.primary || !rule.IsVoter(node) || settings.async()) {
+    return Status::Ok();
+  }
+  const bool remote = NeedsRemoteAck(cluster);
+  const auto others = std::ranges::count_if(cluster.members(), [&](const auto& entry) {
+    const auto& [id, member] = entry;
+    return id != node && id != rule.primary && member.data() && member.info.voting &&
+           member.state != MemberState::kLeaving &&
+           !(remote && KeptOutByRegion(cluster, rule.primary, id));
+  });
+  // The default, which is negative, follows the number of members.
+  if (others >= std::min<int64_t>(settings.min_acks, rule.n)) {
+    return Status::Ok();
+  }
+  return Status::Error("55000", "without node \"" + cluster.NameOf(node) + "\" too few standbys " +
+                                    (remote ? "in other regions " : "") + "can acknowledge commits")
+      .WithHint("Add a node first, or lower pgquorum.minimum_acks.");
+}
+
 std::optional<ChangeRule> NextRule(const Rule& rule, const QuorumTarget& target, bool confirmed) {
   ChangeRule change;
   change.epoch = rule.epoch;

@@ -46,6 +46,9 @@ bool IsPreferred(const ClusterState& cluster, NodeId node);
 
 QuorumTarget ChooseQuorum(const ClusterState& cluster, std::vector<QuorumCandidate> candidates);
 
+// Refuses a standby that V could not let go: minimum_acks keeps it there until another replaces it.
+Status CheckRemoval(const ClusterState& cluster, NodeId node);
+
 // The next safe step from `rule` towards `target`, or nothing when it is there or the list must be
 // confirmed first. The order is the point: V grows and n falls in the entry that changes the list;
 // V shrinks and n rises only after the list is in force everywhere.

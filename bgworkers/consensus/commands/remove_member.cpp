@@ -2,6 +2,7 @@
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "bgworkers/consensus/registry.h"
 #include "cluster/archive/handover.h"
+#include "cluster/failover/commit_quorum.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -30,6 +31,9 @@ Result<CommandPlan> RemoveMember(const FunctionCall& call, const NodeState& stat
       state.SpareCopies() < 1) {
     return Status::Error("55000", "without node \"" + name + "\" the cluster has too few copies")
         .WithHint("Add a node first, or lower replication_factor.");
+  }
+  if (Status removable = failover::CheckRemoval(state.cluster, member->id); !removable.ok()) {
+    return removable;
   }
   const auto gone = [id = member->id](const NodeState& now) {
     return now.cluster.FindMember(id) == nullptr ? Outcome(std::string()) : std::nullopt;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/sim/world.h"
 
 namespace pgquorum::failover::sim {
@@ -329,7 +330,7 @@ bool World::FaultSetting(Node&, Node&) {
 
 bool World::FaultMemberRemoved(Node&, Node& other) {
   bool spared = other.id == NodeId(1) || removed_ || nodes_.size() < 4 ||
-                global_.FindMember(other.id) == nullptr;
+                global_.FindMember(other.id) == nullptr || !CheckRemoval(global_, other.id).ok();
   for (Node& node : nodes_) {
     if (!spared && IsLeader(node)) {
       removed_ = true;

@@ -52,6 +52,7 @@ TEST(FailoverSimulation, SeedsThatFoundAMistake) {
            95734,  // a standby received a timeline that its upstream had begun by hand
            2643,   // a promotion by hand arrived at the appointed id and passed for the ordered one
            18723,  // asynchronous: the most advanced node could not lead and was waited for
+           96084,  // the only standby of a synchronous region was removed, and could never leave
        }) {
     ASSERT_EQ(World(seed, WorldBugs(), coverage, false).Run(), "")
         << "failover_sim --seed " << seed;

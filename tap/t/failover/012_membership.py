@@ -5,6 +5,7 @@ import threading
 import psycopg2
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
+from pgquorum_tap.backup import error_of
 from pgquorum_tap.by_hand import ByHand
 
 
@@ -44,7 +45,12 @@ def from_one_node_to_three_and_back(test):
         cluster.remove(gone)
         await_voters(cluster, 2)
         more(load)
-        cluster.remove(cluster.standbys()[0])
+        standby = cluster.standbys()[0]
+        cluster.sql("ALTER SYSTEM SET pgquorum.minimum_acks = 1")
+        refused = error_of(cluster.sql, "SELECT system.remove_member(%s, '5 s')", (standby,))
+        assert refused.pgcode == "55000" and "minimum_acks" in refused.diag.message_hint, refused
+        cluster.sql("ALTER SYSTEM SET pgquorum.minimum_acks = 0")
+        cluster.remove(standby)
         await_voters(cluster, 1)
         more(load)
         # The last one alone: it dies and comes back.
