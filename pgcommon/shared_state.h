@@ -33,7 +33,7 @@ namespace pgquorum::shared {
 
 inline constexpr uint32_t kMagic = 0x5047514d;  // "PGQM"
 // Raised with every change of the layout: the two libraries of a half-done upgrade must not mix.
-inline constexpr uint32_t kLayout = 9;
+inline constexpr uint32_t kLayout = 10;
 
 inline constexpr std::size_t kMaxMembers = 16;
 inline constexpr std::size_t kRequestSlots = 32;

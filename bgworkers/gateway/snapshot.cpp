@@ -156,7 +156,7 @@ http::Member ReadMember(const shared::NodeView& view, const shared::MemberView& 
   return member;
 }
 
-// The last consistent copy: a writer that is preempted while it publishes must not fail a probe.
+// Copies only what has changed.
 template <typename T>
 const T& LastPublished(const shared::SeqLocked<T>& source) {
   static T copy;

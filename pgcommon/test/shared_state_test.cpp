@@ -47,10 +47,27 @@ TEST(SeqLocked, NeverShowsHalfOfAPublication) {
   writer.join();
 }
 
-TEST(SeqLocked, RecoversFromAWriterThatDiedHalfWay) {
-  // What a killed writer leaves: an odd sequence number in front of the words.
+// What a writer leaves that is descheduled or killed: an odd sequence number in front of the words.
+void InterruptPublication(SeqLocked<Pair>& shared) {
+  reinterpret_cast<std::atomic<uint64_t>*>(&shared)->fetch_or(1);
+}
+
+TEST(SeqLocked, ShowsTheLastPublicationWhileTheWriterIsInterrupted) {
   SeqLocked<Pair> shared;
-  reinterpret_cast<std::atomic<uint64_t>*>(&shared)->store(7);
+  for (uint64_t i = 1; i <= 3; ++i) {
+    shared.Publish(Pair{{i}});
+    const uint64_t sequence = shared.sequence();
+    InterruptPublication(shared);
+    Pair pair;
+    ASSERT_TRUE(shared.Read(pair));
+    EXPECT_EQ(pair.values[0], i);
+    EXPECT_EQ(shared.sequence(), sequence);
+  }
+}
+
+TEST(SeqLocked, RecoversFromAWriterThatDiedHalfWay) {
+  SeqLocked<Pair> shared;
+  InterruptPublication(shared);
   Pair pair;
   EXPECT_FALSE(shared.Read(pair));
   pair.values[3] = 9;
