@@ -226,7 +226,10 @@ class ConditionParser {
   }
 
   void ReadNullTest(const Subject& subject) {
-    condition_.postfix_.push_back({Operator::kIsNull, &subject});
+    // In place: g++ 12 takes the move of an empty literal for a read of an uninitialised string.
+    Condition::Operation& test = condition_.postfix_.emplace_back();
+    test.kind = Operator::kIsNull;
+    test.subject = &subject;
     if (Accept("NOT")) {
       condition_.postfix_.push_back({Operator::kNot});
     }
