@@ -92,6 +92,11 @@ std::vector<NodeId> PreferredSyncSet(const ClusterState& cluster, Candidates sta
 
 }  // namespace
 
+bool IsVotingStandby(const ClusterState& cluster, const Member& member) {
+  return member.data() && member.info.voting && member.state != MemberState::kLeaving &&
+         member.id != cluster.rule().primary;
+}
+
 bool IsReserve(const ClusterState& cluster, NodeId node) {
   return CascadeSource(cluster, node) ||
          (HasTag(cluster, node, kNoSyncTag) && !cluster.settings().async());
@@ -157,8 +162,7 @@ Status CheckRemoval(const ClusterState& cluster, NodeId node) {
   const bool remote = NeedsRemoteAck(cluster);
   const auto others = std::ranges::count_if(cluster.members(), [&](const auto& entry) {
     const auto& [id, member] = entry;
-    return id != node && id != rule.primary && member.data() && member.info.voting &&
-           member.state != MemberState::kLeaving &&
+    return id != node && IsVotingStandby(cluster, member) &&
            !(remote && KeptOutByRegion(cluster, rule.primary, id));
   });
   // The default, which is negative, follows the number of members.

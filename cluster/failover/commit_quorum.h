@@ -24,6 +24,9 @@ struct QuorumTarget {
   std::vector<NodeId> sync;  // sorted; at least n of the voters, and none if n is zero
 };
 
+// A follower with data that may be in V, and stays.
+bool IsVotingStandby(const ClusterState& cluster, const Member& member);
+
 // A follower that its tags keep out of V, unless minimum_acks cannot be met without it.
 bool IsReserve(const ClusterState& cluster, NodeId node);
 

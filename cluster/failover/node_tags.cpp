@@ -123,9 +123,7 @@ Result<std::string> BuiltInValue(const ClusterState& cluster, const Member& memb
 
 uint32_t CountRegularStandbys(const ClusterState& cluster) {
   return static_cast<uint32_t>(std::ranges::count_if(cluster.members(), [&](const auto& entry) {
-    const Member& member = entry.second;
-    return member.data() && member.info.voting && member.state != MemberState::kLeaving &&
-           member.id != cluster.rule().primary && !IsReserve(cluster, member.id);
+    return IsVotingStandby(cluster, entry.second) && !IsReserve(cluster, entry.first);
   }));
 }
 

@@ -5,8 +5,8 @@ import threading
 import psycopg2
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
-from pgquorum_tap.backup import error_of
 from pgquorum_tap.by_hand import ByHand
+from pgquorum_tap.topology import refused
 
 
 def await_voters(cluster, count):
@@ -47,8 +47,7 @@ def from_one_node_to_three_and_back(test):
         more(load)
         standby = cluster.standbys()[0]
         cluster.sql("ALTER SYSTEM SET pgquorum.minimum_acks = 1")
-        refused = error_of(cluster.sql, "SELECT system.remove_member(%s, '5 s')", (standby,))
-        assert refused.pgcode == "55000" and "minimum_acks" in refused.diag.message_hint, refused
+        assert "minimum_acks" in refused(cluster, "55000", "SELECT system.remove_member(%s, '5 s')", (standby,))
         cluster.sql("ALTER SYSTEM SET pgquorum.minimum_acks = 0")
         cluster.remove(standby)
         await_voters(cluster, 1)
