@@ -301,13 +301,20 @@ void RecoverQuickly() {
   SetConfigOption("recovery_init_sync_method", "syncfs", PGC_SIGHUP, PGC_S_DYNAMIC_DEFAULT);
 }
 
+// A postmaster that fails may leave children behind, which keep the lock until they end.
+void UnlockAfterShutdown(int code, Datum /*argument*/) {
+  if (code == 0) {
+    UnlockStateDirectory();
+  }
+}
+
 void PrepareMember() {
   const std::string& state = g_membership->marker.state_directory;
   std::string error;
   if (!LockStateDirectory(state, &error)) {
     Report(FATAL, Status::Error(sqlstate::kForeignIdentity, error).WithHint(DetachHint()));
   }
-  on_proc_exit([](int, Datum) { UnlockStateDirectory(); }, 0);
+  on_proc_exit(UnlockAfterShutdown, 0);
   RefuseCopy(state);
   if (std::optional<std::string> why = WhyShutOut(state)) {
     CloseShutOut(state, *why);
