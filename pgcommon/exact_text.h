@@ -9,6 +9,7 @@ namespace pgquorum::pg {
 
 // Whether the type is one of those two, or has one inside.
 bool HasLossyOutput(Oid type);
+// The same for xml alone.
 bool ContainsXml(Oid type);
 
 // Plain memory; it may raise. Like any output, the text depends on settings such as datestyle.

@@ -4,6 +4,7 @@ import contextlib
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sharding import Bank, Session
+from pgquorum_tap.topology import refused
 from pgquorum_tap.upgrade import UpgradableCluster, UpgradableSharded
 
 WAITING = "SELECT bool_or(status = 'moving' AND progress = 99) FROM system.rebalancing_status"
@@ -37,6 +38,12 @@ def documents_pass(cluster):
     assert cluster.sql("DELETE FROM documents RETURNING body, words = 'a & (b & c)'") == [("<a>ü</a>", True)]
 
 
+def rare_documents_are_refused(cluster):
+    for body in ('<?xml version="1.1"?><a/>', '<?xml-stylesheet href="a"?><a/>', '<?xml version="1.0" encoding="LATIN1"?><a/>'):
+        refused(cluster, "2200N", "INSERT INTO documents VALUES (1, %s)", (body,))
+    assert cluster.sql("TABLE documents") == []
+
+
 def upgrade_in_order(test, *names):
     cluster = test.cluster(UpgradableSharded)
     servers = [cluster.groups.get(name, cluster) for name in names]
@@ -51,6 +58,8 @@ def upgrade_in_order(test, *names):
                 server.await_healthy()
                 assert not server.runs_release("node1")
             documents_pass(cluster)
+            if server is cluster and server is servers[0]:
+                rare_documents_are_refused(cluster)
         for name, server in zip(names, servers):
             with chunk_on_the_move(bank):
                 server.update_extension()
