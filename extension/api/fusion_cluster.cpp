@@ -1,5 +1,5 @@
 // SQL area "fusion": the views of instances.
-#include "extension/fusion/instance/member.h"
+#include "pgcommon/pg.h"
 
 extern "C" {
 #include "storage/proc.h"
@@ -8,6 +8,7 @@ extern "C" {
 #include "cachefusion/storage/frame_access.h"
 #include "extension/api/rows.h"
 #include "extension/fusion/engine/engine.h"
+#include "extension/fusion/instance/member.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::api {

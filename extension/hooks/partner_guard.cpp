@@ -8,8 +8,10 @@ extern "C" {
 #include "pgstat.h"
 #include "port/pg_bswap.h"
 #include "replication/syncrep.h"
+#include "replication/walsender.h"
 #include "replication/walsender_private.h"
 #include "storage/latch.h"
+#include "storage/lwlock.h"
 }
 
 #include <algorithm>

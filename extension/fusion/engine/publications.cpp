@@ -13,6 +13,7 @@ extern "C" {
 #include "catalog/pg_publication.h"
 #include "commands/defrem.h"
 #include "nodes/parsenodes.h"
+#include "utils/fmgrprotos.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
