@@ -340,6 +340,17 @@ std::vector<NodeDisk::Range> NodeDisk::ProvenRanges() {
   return ranges;
 }
 
+bool NodeDisk::SpoilLastRecords(Random& random) {
+  constexpr uint64_t kBytes = 256;
+  std::vector<Range> ranges = ProvenRanges();
+  if (ranges.empty() || ranges.back().end < kSegmentHeaderBytes + kBytes) {
+    return false;
+  }
+  fs_.FlipBit(ranges.back().path, ranges.back().end * 8 - 1 - random.Below(kBytes * 8));
+  spoiled_ = true;
+  return true;
+}
+
 Damage NodeDisk::Spoil(Random& random, bool& dies) {
   Damage damage = random.Chance(1, 2) ? Damage::kBitFlip : Damage::kLostWrite;
   if (snapshot_index_ && random.Chance(1, 4)) {

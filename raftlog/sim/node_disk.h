@@ -92,6 +92,8 @@ class NodeDisk {
   // Spoils something that the log itself proves durable, so that it must be noticed. With `dies`
   // the process has to end at once.
   Damage Spoil(Random& random, bool& dies);
+  // Flips a bit in the last records that are known to be durable; false if there are none.
+  bool SpoilLastRecords(Random& random);
 
   // --- what is durable, for the checker ---
   Index last() const { return terms_.last(); }

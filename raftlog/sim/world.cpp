@@ -72,6 +72,7 @@ Plan World::DrawPlan() {
   plan.disk_errors = random_.Chance(1, 2);
   plan.disk_damage = random_.Chance(2, 3);
   plan.spare_segments = static_cast<uint32_t>(random_.Below(3));
+  plan.spoil_replaced = seed_ % 8 == 2;
   plan.apply_early = seed_ % 4 == 1;
   if (plan.read_heavy) {
     // Answers that outlive their asker: quick restarts, late messages, many reads under way.

@@ -59,8 +59,9 @@ struct Plan {
   bool pauses = false;
   bool lasting_cut = false;  // one node stays cut off, one way, through the liveness phase
   bool small_limits = false;
-  bool disk_errors = false;  // writes and syncs fail: the node dies
-  bool disk_damage = false;  // what was durable is damaged
+  bool disk_errors = false;     // writes and syncs fail: the node dies
+  bool disk_damage = false;     // what was durable is damaged
+  bool spoil_replaced = false;  // soon after a tail was replaced
   uint32_t spare_segments = 1;
   bool apply_early = false;  // what a majority has, though this node's own disk has not
 };
@@ -94,6 +95,7 @@ class World {
     bool snapshot_busy = false;
     bool refilling = false;   // as the log store was last told
     bool spoiled = false;     // its disk was damaged, and that is not made up for
+    uint64_t truncated = 0;   // entries, when that was last looked at
     uint32_t idle_ticks = 0;  // of the disk
     uint64_t disk_stuck_until = 0;
     uint64_t piece_done_at = 0;                  // pieces of snapshots are written in order
@@ -154,7 +156,9 @@ class World {
   bool JobDone(Node& node, DiskJob& job);
   void IdleDisk(Node& node);
   void DiskFailed(Node& node, const Status& status);
+  bool MaySpoil() const;
   void SpoilSome(Node* node);
+  void SpoilReplacedTail(Node& node);
   void SendSnapshot(Node& node, SnapshotSend& send);
   bool WritePiece(Node& node, const SnapshotWrite& piece);
   bool Restore(Node& node, const SnapshotMeta& meta);

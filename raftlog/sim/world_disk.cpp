@@ -143,10 +143,14 @@ void World::DiskFailed(Node& node, const Status& status) {
 }
 
 // One disk at a time, and none where no other could make up for it.
-void World::SpoilSome(Node* node) {
+bool World::MaySpoil() const {
   bool one_is = std::any_of(nodes_.begin(), nodes_.end(),
                             [](const auto& item) { return item.second->spoiled; });
-  if (node == nullptr || one_is || plan_.founders < 3) {
+  return !one_is && plan_.founders >= 3;
+}
+
+void World::SpoilSome(Node* node) {
+  if (node == nullptr || !MaySpoil()) {
     return;
   }
   // What is left of a log that has replaced a tail may end in the old one: the hardest case.
@@ -169,6 +173,22 @@ void World::SpoilSome(Node* node) {
   if (dies) {
     Crash(*node);
   }
+}
+
+// While the new tail is the last that was written, damage is likely to bring the old one back.
+void World::SpoilReplacedTail(Node& node) {
+  const uint64_t truncated = node.core->metrics().entries_truncated;
+  if (std::exchange(node.truncated, truncated) >= truncated || !plan_.spoil_replaced) {
+    return;
+  }
+  OnNode(node.id, now_ + random_.Below(60'000), [this](Node& victim) {
+    if (chaos_ && MaySpoil() && victim.disk->SpoilLastRecords(random_)) {
+      victim.spoiled = true;
+      coverage_.Hit(Point::kBitFlip);
+      Trace("spoiled " + std::to_string(victim.id.value()));
+      Crash(victim);
+    }
+  });
 }
 
 void World::SendSnapshot(Node& node, SnapshotSend& send) {

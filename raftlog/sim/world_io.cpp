@@ -43,6 +43,7 @@ void World::Pump(Node& node) {
       return;
     }
     checker_.OnStep(*node.core);
+    SpoilReplacedTail(node);
     if (idle) {
       return;
     }
