@@ -348,14 +348,17 @@ bool World::FaultForeignTail(Node&, Node&) {
 // A node is promoted by hand and dies before its worker has noticed: a standby, or the primary
 // after a crash, with a standby that still follows it. The others give the same id to their next
 // primary, which dies when that standby is back.
-bool World::FaultTimelineTwice(Node& twin, Node& standby) {
-  if (SettledPrimary() == nullptr || standby.pg.state != PgState::kStandby) {
+bool World::FaultTimelineTwice(Node& drawn_twin, Node& drawn) {
+  if (SettledPrimary() == nullptr || Standbys().empty()) {
     return false;
   }
-  if (&twin != SettledPrimary()) {
+  Node& standby = drawn.pg.state == PgState::kStandby ? drawn : *Standbys().front();
+  // Of five, the other three go on without the primary and its follower.
+  if (&drawn_twin != SettledPrimary() && Standbys().size() < 4) {
     PromoteUnnoticed(standby, standby);
     return true;
   }
+  Node& twin = *SettledPrimary();
   CutRaftPort(twin, 2000 * kMs);
   CutRaftPort(standby, 2000 * kMs);
   for (Node* other : Standbys()) {
