@@ -50,7 +50,8 @@ class Recovery {
   std::vector<Link> chain_;          // ascending
   std::vector<uint64_t> evidence_;   // segments behind a damaged one, ascending
   std::vector<uint64_t> in_chain_;
-  bool any_header_ = false;  // among the evidence
+  bool any_header_ = false;         // among the evidence
+  std::optional<Term> lowest_end_;  // the oldest term in which the log ended behind the damage
 };
 
 Status Recovery::ListSegments() {
@@ -310,6 +311,9 @@ void Recovery::Collect(std::string_view content, uint64_t from, uint32_t seed) {
       continue;
     }
     Reached(record->header.term, record->header.index);
+    if (record->header.type == RecordType::kBatch || record->header.type == RecordType::kEntry) {
+      lowest_end_ = std::min(lowest_end_.value_or(record->header.term), record->header.term);
+    }
     if (record->header.type == RecordType::kBatch) {
       if (std::optional<BatchHead> head = DecodeBatchHead(record->payload)) {
         Remember(head->hard_state);
@@ -376,7 +380,10 @@ Result<LogImage> Recovery::Run() {
   }
   if (!image_.damage.empty()) {
     image_.needs_segment = true;
-    Reached(image_.index.last_term(), image_.index.last());
+    // A tail that gave way to entries of an older term would pass for refilled. The leader that
+    // replaced it has a higher term still, so the refill can go beyond it.
+    const bool replaced = lowest_end_ && *lowest_end_ < image_.index.last_term();
+    Reached(image_.index.last_term(), image_.index.last() + (replaced ? 1 : 0));
     // The record that held a vote of this term may be among the lost: vote for nobody in it.
     if (!image_.hard_state.vote) {
       image_.hard_state.vote = node_;

@@ -317,6 +317,26 @@ TEST_F(LogStoreTest, AReplacedTailIsNotPutUnderASnapshot) {
   EXPECT_EQ(found.refill_index, Index(12));
 }
 
+// A new leader may replace a tail with entries of an older term. The tail then looks more
+// up-to-date than what was lost.
+TEST_F(LogStoreTest, AReplacedTailOfAHigherTermDoesNotCountAsRefilled) {
+  Open();
+  Fill(1, 3, 2);
+  Fill(4, 10, 5);
+  uint64_t replacement = store_->log->stats().bytes_written;
+  Fill(4, 8, 3);
+  store_.reset();
+  fs().PowerCycle(random_, MemoryLoss::kAll);
+  fs().FlipBit(Segment(1), (replacement + 80) * 8);
+  for (int round = 0; round < 2; ++round) {
+    Reopen();
+    const RecoveredState& found = store_->log->recovered();
+    EXPECT_EQ(found.last, Index(10));
+    EXPECT_EQ(found.refill_term, Term(5));
+    EXPECT_EQ(found.refill_index, Index(11));
+  }
+}
+
 TEST_F(LogStoreTest, AMissingSnapshotIsDamageOnceTheLogIsReleased) {
   Open();
   Fill(1, 500, 1);
