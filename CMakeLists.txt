@@ -51,6 +51,7 @@ include(rooms)
 include(generated)
 
 # From the bottom up: a folder includes only those before it (scripts/lint.d/20_includes).
-foreach(folder base raftlog cachefusion multimaster cluster transport pgcommon bgworkers extension cli)
+foreach(folder base raftlog cachefusion multimaster cluster router sharding backup monitoring upgrade transport pgcommon
+        bgworkers extension cli)
   add_subdirectory(${folder})
 endforeach()

@@ -8,15 +8,15 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/backup/work.h"
-#include "cli/commands.h"
-#include "cli/console.h"
-#include "cli/grammar.h"
-#include "cli/node_address.h"
-#include "cli/node_detach.h"
-#include "cli/sandbox.h"
-#include "cli/site_init.h"
-#include "cli/verb.h"
-#include "cli/verb_grammar.h"
+#include "cli/grammar/commands.h"
+#include "cli/common/console.h"
+#include "cli/grammar/grammar.h"
+#include "cli/node/node_address.h"
+#include "cli/node/node_detach.h"
+#include "cli/sandbox/sandbox.h"
+#include "cli/setup/site_init.h"
+#include "cli/grammar/verb.h"
+#include "cli/grammar/verb_grammar.h"
 #include "pgcommon/version.h"
 
 namespace pgquorum::cli {

@@ -1,17 +1,9 @@
 # Cluster state, failover policy and identity, without PostgreSQL.
 add_subdirectory(identity)
 add_subdirectory(failover)
-add_subdirectory(archive)
-add_subdirectory(backup)
 add_subdirectory(stats)
 add_subdirectory(fencing)
-add_subdirectory(alerts)
-add_subdirectory(http)
-add_subdirectory(statements)
-add_subdirectory(router)
-add_subdirectory(sharding)
 add_subdirectory(stream)
-add_subdirectory(upgrade)
 
 pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_base)
 pgquorum_pure_library(pgquorum_cluster_machine cluster_machine.cpp raft_options.cpp

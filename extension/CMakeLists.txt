@@ -10,11 +10,11 @@ if(PGQUORUM_PURE_ONLY)
   return()
 endif()
 
-file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp api/*.cpp boot/*.cpp crdt/*.cpp fusion/*/*.cpp hooks/*.cpp
-     router/*.cpp)
+file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp api/*.cpp backup/*.cpp boot/*.cpp crdt/*.cpp fusion/*/*.cpp
+     hooks/*.cpp member/*.cpp replication/*.cpp router/*.cpp settings/*.cpp sharding/preload/*.cpp)
 list(REMOVE_ITEM SOURCES ${BOOT_SOURCES})
 pgquorum_pg_module(pgquorum ${SOURCES}
-                   LIBS pgquorum_statements pgquorum_guc pgquorum_fusion_table pgquorum_fusion_index pgquorum_fusion_service
+                   LIBS pgquorum_statements pgquorum_calls pgquorum_guc pgquorum_fusion_table pgquorum_fusion_index pgquorum_fusion_service
                         pgquorum_failover pgquorum_crdt pgquorum_shmem pgquorum_wal_codec
                         pgquorum_boot pgquorum_raft_settings pgquorum_identity pgquorum_base lz4)
 # The server's own OpenSSL, for the fusion interconnect.
@@ -24,4 +24,5 @@ target_link_libraries(pgquorum PRIVATE PkgConfig::SERVER_SSL)
 
 # Loaded by tap/t/extension in place of the worker; never installed.
 pgquorum_pg_module(pgquorum_stand_in_worker test/stand_in_worker.cpp LIBS pgquorum_shmem pgquorum_base)
-add_subdirectory(flashback)
+add_subdirectory(backup/flashback)
+add_subdirectory(sharding)

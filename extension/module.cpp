@@ -1,7 +1,7 @@
 // Entry point of the preloaded library.
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
-#include "extension/hooks/setting_names.h"
+#include "extension/settings/setting_names.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -18,10 +18,10 @@ extern "C" {
 #include "extension/boot/reexec.h"
 #include "extension/hooks/function_calls.h"
 #include "extension/hooks/hooks.h"
-#include "extension/hooks/parameter_boot.h"
-#include "extension/hooks/raft_settings.h"
-#include "extension/hooks/slot_warning.h"
-#include "extension/hooks/stream_compression.h"
+#include "extension/settings/parameter_boot.h"
+#include "extension/settings/raft_settings.h"
+#include "extension/fusion/statements/slot_warning.h"
+#include "extension/member/stream_compression.h"
 #include "extension/resources.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);

@@ -1,6 +1,6 @@
 #include "extension/resources.h"
 
-#include "cluster/router/control.h"
+#include "router/control.h"
 #include "pgcommon/memory_policy.h"
 
 #include "extension/fusion/engine/memory.h"

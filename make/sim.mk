@@ -7,8 +7,8 @@ SIM_PROGRAM_pair = $(BUILD)-sim/cluster/failover/pair_sim/pair_sim
 SIM_PROGRAM_multimaster = $(BUILD)-sim/multimaster/sim/multimaster_sim
 SIM_PROGRAM_fusion = $(BUILD)-sim/cachefusion/sim/fusion_sim
 SIM_PROGRAM_instances = $(BUILD)-sim/cachefusion/service/sim/instances_sim
-SIM_PROGRAM_router = $(BUILD)-sim/cluster/router/sim/router_sim
-SIM_PROGRAM_sharding = $(BUILD)-sim/cluster/sharding/sharding_sim
+SIM_PROGRAM_router = $(BUILD)-sim/router/sim/router_sim
+SIM_PROGRAM_sharding = $(BUILD)-sim/sharding/sharding_sim
 
 .PHONY: sim
 sim: deps

@@ -8,7 +8,7 @@ extern "C" {
 #include "storage/proc.h"
 }
 
-#include "cluster/archive/task.h"
+#include "backup/archive/task.h"
 #include "pgcommon/attach.h"
 #include "pgcommon/shared_state.h"
 

@@ -1,7 +1,7 @@
 // Shared memory between the consensus worker and the backends that serve routers.
 #pragma once
 
-#include "cluster/router/control.h"
+#include "router/control.h"
 #include "pgcommon/seqlock.h"
 
 #include "pgcommon/pg.h"

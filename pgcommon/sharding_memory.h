@@ -4,7 +4,7 @@
 #include <array>
 #include <atomic>
 
-#include "cluster/sharding/group_set.h"
+#include "sharding/group_set.h"
 #include "pgcommon/attach.h"
 
 namespace pgquorum::sharding {

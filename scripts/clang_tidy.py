@@ -14,6 +14,7 @@ SCRIPTS = pathlib.Path(__file__).resolve().parent
 CONFIG = SCRIPTS.parent / ".clang-tidy"
 PROGRAM = "clang-tidy-14"
 BATCH_SIZE = 40
+OWN_MODULES = ("bgworkers/", "extension/sharding/", "extension/backup/", "router/program/")
 FUZZER = "LLVMFuzzerTestOneInput"
 WORK = lintlib.ROOT / os.environ.get("BUILD", "build") / "clang-tidy"
 
@@ -38,7 +39,7 @@ def compiler_flags() -> list[str]:
 def group_of(name: str) -> str:
     """Files of one group may share a batch. Most of the time goes into the standard headers, once for each batch."""
     parts = name.split("/")
-    module = "/".join(parts[:2]) if parts[0] == "bgworkers" else parts[0]
+    module = "/".join(parts[:2]) if name.startswith(OWN_MODULES) else parts[0]
     return f"{module} tests" if {"test", "sim", "fuzz"} & set(parts) else module
 
 

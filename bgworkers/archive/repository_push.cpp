@@ -5,9 +5,9 @@ extern "C" {
 }
 
 #include "bgworkers/archive/archiver_process.h"
-#include "bgworkers/consensus/child_process.h"
-#include "cluster/backup/repository.h"
-#include "cluster/backup/text.h"
+#include "base/runtime/child_process.h"
+#include "backup/repository.h"
+#include "backup/text.h"
 
 namespace pgquorum::archiver {
 

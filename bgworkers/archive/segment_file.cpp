@@ -18,7 +18,7 @@ extern "C" {
 #include <string>
 
 #include "bgworkers/archive/archiver_process.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "pgcommon/shmem.h"
 #include "sqlstates.h"
 

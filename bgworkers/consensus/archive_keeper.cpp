@@ -13,8 +13,8 @@ extern "C" {
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/archive/quorum_replay.h"
-#include "cluster/backup/records.h"
+#include "backup/archive/quorum_replay.h"
+#include "backup/records.h"
 #include "cluster/failover/feature_level.h"
 #include "sqlstates.h"
 

@@ -10,7 +10,7 @@
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_facts.h"
 #include "bgworkers/consensus/registry.h"
-#include "cluster/archive/policy.h"
+#include "backup/archive/policy.h"
 #include "cluster/policy/mark_policy.h"
 
 namespace pgquorum::shared {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "bgworkers/consensus/registry.h"
-#include "cluster/backup/scheduler.h"
+#include "backup/scheduler.h"
 
 namespace pgquorum::consensus {
 

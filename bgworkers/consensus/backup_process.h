@@ -6,9 +6,9 @@
 #include <string>
 #include <utility>
 
-#include "bgworkers/consensus/child_process.h"
+#include "base/runtime/child_process.h"
 #include "bgworkers/consensus/task.h"
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 
 namespace pgquorum::consensus {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 #include "cluster/failover/regions.h"
 #include "cluster/identity/identity.h"
 

@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "bgworkers/consensus/child_process.h"
+#include "base/runtime/child_process.h"
 #include "cluster/fencing/fence_agent.h"
 
 namespace pgquorum::consensus {

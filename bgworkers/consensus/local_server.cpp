@@ -16,7 +16,7 @@ extern "C" {
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/readiness.h"
 #include "cluster/policy/probe_policy.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/repair_failure.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"

@@ -12,7 +12,7 @@ extern "C" {
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_archive.h"
-#include "cluster/archive/handover.h"
+#include "backup/archive/handover.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "cluster/failover/accepted_loss.h"
 #include "cluster/failover/key_records.h"

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "bgworkers/consensus/node.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/force_order.h"
 #include "cluster/identity/text_record.h"
 

@@ -12,7 +12,7 @@
 #include "cluster/failover/key_records.h"
 #include "cluster/failover/node_role.h"
 #include "cluster/failover/topology.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "transport/pki.h"
 #include "transport/token.h"
 

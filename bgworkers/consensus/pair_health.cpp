@@ -6,7 +6,7 @@
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 #include "cluster/failover/topology.h"
 #include "cluster/policy/health_policy.h"
 

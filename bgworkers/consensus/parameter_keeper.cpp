@@ -5,7 +5,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/policy/parameter_policy.h"
 #include "pgcommon/compat.h"

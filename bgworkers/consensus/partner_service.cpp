@@ -5,7 +5,7 @@
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/pair_health.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 #include "cluster/failover/key_records.h"
 #include "cluster/policy/failover_slots.h"
 #include "cluster/policy/health_policy.h"

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {

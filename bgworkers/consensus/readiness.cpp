@@ -5,7 +5,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/policy/listen_policy.h"
 #include "pgcommon/pg.h"
 #include "pgcommon/standby_limits.h"

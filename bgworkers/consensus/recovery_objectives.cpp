@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "bgworkers/consensus/pair_health.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 #include "cluster/failover/region_status.h"
 #include "cluster/failover/regions.h"
 

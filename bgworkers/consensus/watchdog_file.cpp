@@ -9,7 +9,7 @@
 #include <cerrno>
 #include <csignal>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 #include "pgcommon/pg.h"
 #include "pgcommon/postmaster.h"

@@ -3,8 +3,7 @@ find_package(PkgConfig REQUIRED)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd gnutls)
 
 # The part that needs no server.
-set(SERVER_SOURCES http_server.cpp listeners.cpp tls.cpp)
-pgquorum_pure_library(pgquorum_listeners listeners.cpp LIBS pgquorum_base)
+set(SERVER_SOURCES http_server.cpp tls.cpp)
 pgquorum_pure_library(pgquorum_http_server http_server.cpp tls.cpp LIBS pgquorum_listeners pgquorum_http PkgConfig::MICROHTTPD)
 pgquorum_fuzzer(http_fuzzer fuzz/http_fuzzer.cpp LIBS pgquorum_http_server)
 if(PGQUORUM_PURE_ONLY)

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "bgworkers/gateway/http_server.h"
-#include "bgworkers/gateway/listeners.h"
-#include "cluster/http/view_cache.h"
+#include "base/runtime/listeners.h"
+#include "monitoring/http/view_cache.h"
 
 namespace pgquorum::gateway {
 

@@ -13,8 +13,8 @@
 
 #include "base/status.h"
 #include "bgworkers/gateway/tls.h"
-#include "cluster/http/counters.h"
-#include "cluster/http/routes.h"
+#include "monitoring/http/counters.h"
+#include "monitoring/http/routes.h"
 
 namespace pgquorum::gateway {
 

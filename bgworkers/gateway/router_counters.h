@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "cluster/router/control.h"
+#include "router/control.h"
 
 namespace pgquorum::gateway {
 

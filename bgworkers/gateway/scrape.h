@@ -4,10 +4,10 @@
 #include <string>
 #include <vector>
 
-#include "cluster/http/counters.h"
-#include "cluster/http/node.h"
-#include "cluster/http/probes.h"
-#include "cluster/http/view_cache.h"
+#include "monitoring/http/counters.h"
+#include "monitoring/http/node.h"
+#include "monitoring/http/probes.h"
+#include "monitoring/http/view_cache.h"
 
 namespace pgquorum::gateway {
 

@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "cluster/http/node.h"
+#include "monitoring/http/node.h"
 
 namespace pgquorum::gateway {
 

@@ -4,7 +4,7 @@
 #include <map>
 #include <string>
 
-#include "cluster/http/view_cache.h"
+#include "monitoring/http/view_cache.h"
 #include "pgcommon/async_rows.h"
 #include "pgcommon/row_codec.h"
 

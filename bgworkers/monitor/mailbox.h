@@ -12,7 +12,7 @@ extern "C" {
 #include <array>
 #include <atomic>
 
-#include "cluster/alerts/job.h"
+#include "monitoring/alerts/job.h"
 #include "pgcommon/shared_state.h"
 
 namespace pgquorum::monitor {

@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
-#include "cluster/alerts/job.h"
-#include "cluster/alerts/message.h"
+#include "monitoring/alerts/job.h"
+#include "monitoring/alerts/message.h"
 
 namespace pgquorum::monitor {
 

@@ -10,7 +10,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
-#include "bgworkers/replication/pinned_settings.h"
+#include "pgcommon/pinned_settings.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {

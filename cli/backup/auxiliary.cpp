@@ -8,12 +8,12 @@
 #include <algorithm>
 #include <csignal>
 
-#include "cli/await.h"
-#include "cli/config_text.h"
-#include "cli/console.h"
-#include "cli/process.h"
-#include "cluster/backup/text.h"
-#include "cluster/identity/files.h"
+#include "cli/common/await.h"
+#include "cli/config/config_text.h"
+#include "cli/common/console.h"
+#include "cli/common/process.h"
+#include "backup/text.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "cli/server.h"
-#include "cli/single_user.h"
-#include "cluster/backup/flashback_server.h"
+#include "cli/common/server.h"
+#include "cli/common/single_user.h"
+#include "backup/flashback_server.h"
 
 namespace pgquorum::cli {
 

@@ -8,8 +8,8 @@
 
 #include "cli/backup/progress_line.h"
 #include "cli/backup/sealed_file.h"
-#include "cli/nodes.h"
-#include "cluster/identity/files.h"
+#include "cli/common/nodes.h"
+#include "base/storage/files.h"
 #include "cli/backup/file_chain.h"
 #include "cli/backup/scratch.h"
 

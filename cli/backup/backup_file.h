@@ -4,8 +4,8 @@
 #include <optional>
 
 #include "cli/backup/pgbackrest.h"
-#include "cli/server.h"
-#include "cli/verb.h"
+#include "cli/common/server.h"
+#include "cli/grammar/verb.h"
 
 namespace pgquorum::cli {
 

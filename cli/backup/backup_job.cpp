@@ -6,14 +6,14 @@
 #include <fstream>
 #include <map>
 
-#include "cli/await.h"
+#include "cli/common/await.h"
 #include "cli/backup/outside_configuration.h"
 #include "cli/backup/work.h"
-#include "cli/console.h"
-#include "cli/node_config.h"
-#include "cli/sql.h"
-#include "cluster/backup/fusion_session.h"
-#include "cluster/backup/pgbackrest_output.h"
+#include "cli/common/console.h"
+#include "cli/setup/node_config.h"
+#include "cli/common/sql.h"
+#include "backup/fusion_session.h"
+#include "backup/pgbackrest_output.h"
 
 namespace pgquorum::cli {
 namespace {

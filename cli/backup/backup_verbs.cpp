@@ -2,14 +2,14 @@
 #include <array>
 #include <ctime>
 
-#include "cli/await.h"
+#include "cli/common/await.h"
 #include "cli/backup/backup_file.h"
 #include "cli/backup/progress_line.h"
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
 #include "cli/backup/verbs.h"
-#include "cli/nodes.h"
-#include "cluster/backup/retention.h"
+#include "cli/common/nodes.h"
+#include "backup/retention.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "cli/backup/sealed_file.h"
-#include "cli/console.h"
-#include "cluster/identity/files.h"
+#include "cli/common/console.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "cli/backup/pgbackrest.h"
-#include "cli/server.h"
+#include "cli/common/server.h"
 
 namespace pgquorum::cli {
 

@@ -1,9 +1,9 @@
 // A restored copy that answers queries until the consensus worker ends this process.
-#include "cli/await.h"
+#include "cli/common/await.h"
 #include "cli/backup/recovery.h"
 #include "cli/backup/work.h"
-#include "cli/console.h"
-#include "cluster/backup/text.h"
+#include "cli/common/console.h"
+#include "backup/text.h"
 
 namespace pgquorum::cli {
 

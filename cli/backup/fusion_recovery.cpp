@@ -4,9 +4,9 @@
 #include <random>
 
 #include "cachefusion/service/archive_recovery.h"
-#include "cli/console.h"
-#include "cluster/backup/retention.h"
-#include "cluster/identity/files.h"
+#include "cli/common/console.h"
+#include "backup/retention.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "cli/backup/recovery.h"
-#include "cluster/backup/noop_records.h"
+#include "backup/noop_records.h"
 
 namespace pgquorum::cli {
 

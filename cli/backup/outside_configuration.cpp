@@ -1,7 +1,7 @@
 #include "cli/backup/outside_configuration.h"
 
-#include "cli/console.h"
-#include "cli/join_source.h"
+#include "cli/common/console.h"
+#include "cli/setup/join_source.h"
 
 namespace pgquorum::cli {
 

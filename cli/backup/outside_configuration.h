@@ -4,7 +4,7 @@
 #include <string>
 
 #include "base/status.h"
-#include "cli/files.h"
+#include "cli/common/files.h"
 
 namespace pgquorum::cli {
 

@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <fstream>
 
-#include "cli/console.h"
+#include "cli/common/console.h"
 #include "cli/text/display.h"
-#include "cluster/backup/pgbackrest_output.h"
-#include "cluster/backup/text.h"
+#include "backup/pgbackrest_output.h"
+#include "backup/text.h"
 
 namespace pgquorum::cli {
 namespace {

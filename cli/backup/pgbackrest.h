@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "cli/backup/secrets.h"
-#include "cli/process.h"
-#include "cluster/backup/catalog.h"
-#include "cluster/backup/repository.h"
+#include "cli/common/process.h"
+#include "backup/catalog.h"
+#include "backup/repository.h"
 
 namespace pgquorum::cli {
 

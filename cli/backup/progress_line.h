@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "cli/console.h"
+#include "cli/common/console.h"
 
 namespace pgquorum::cli {
 

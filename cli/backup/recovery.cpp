@@ -5,10 +5,10 @@
 
 #include "cli/backup/fusion_recovery.h"
 #include "cli/backup/scratch.h"
-#include "cli/console.h"
+#include "cli/common/console.h"
 #include "cli/text/display.h"
-#include "cluster/backup/text.h"
-#include "cluster/identity/files.h"
+#include "backup/text.h"
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {

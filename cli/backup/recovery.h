@@ -5,7 +5,7 @@
 
 #include "cli/backup/auxiliary.h"
 #include "cli/backup/pgbackrest.h"
-#include "cluster/backup/recovery_plan.h"
+#include "backup/recovery_plan.h"
 
 namespace pgquorum::cli {
 

@@ -3,7 +3,7 @@
 #include "cli/backup/progress_line.h"
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
-#include "cli/setup_directories.h"
+#include "cli/setup/setup_directories.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "cli/backup/secrets.h"
-#include "cli/node_setup.h"
+#include "cli/setup/node_setup.h"
 
 namespace pgquorum::cli {
 

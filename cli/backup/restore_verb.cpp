@@ -7,11 +7,11 @@
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
 #include "cli/backup/verbs.h"
-#include "cli/config_text.h"
-#include "cli/configuration.h"
-#include "cli/node_detach.h"
-#include "cli/setup_options.h"
-#include "cli/undo_log.h"
+#include "cli/config/config_text.h"
+#include "cli/config/configuration.h"
+#include "cli/node/node_detach.h"
+#include "cli/setup/setup_options.h"
+#include "cli/setup/undo_log.h"
 #include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "cli/console.h"
+#include "cli/common/console.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/status.h"
-#include "cli/files.h"
+#include "cli/common/files.h"
 
 namespace pgquorum::cli {
 

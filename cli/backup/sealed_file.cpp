@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "cli/backup/secrets.h"
-#include "cli/console.h"
+#include "cli/common/console.h"
 
 namespace pgquorum::cli {
 namespace {

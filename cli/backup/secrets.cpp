@@ -2,9 +2,9 @@
 
 #include <argon2.h>
 
-#include "cli/console.h"
-#include "cluster/backup/text.h"
-#include "cluster/identity/files.h"
+#include "cli/common/console.h"
+#include "backup/text.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::cli {
 namespace {

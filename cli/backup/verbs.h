@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "cli/verb.h"
+#include "cli/grammar/verb.h"
 
 namespace pgquorum::cli {
 

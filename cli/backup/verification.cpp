@@ -1,10 +1,10 @@
 // The jobs that verify a backup.
 #include "cli/backup/recovery.h"
 #include "cli/backup/work.h"
-#include "cli/config_text.h"
-#include "cli/console.h"
-#include "cli/sql.h"
-#include "cluster/backup/pgbackrest_output.h"
+#include "cli/config/config_text.h"
+#include "cli/common/console.h"
+#include "cli/common/sql.h"
+#include "backup/pgbackrest_output.h"
 
 namespace pgquorum::cli {
 namespace {

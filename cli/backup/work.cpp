@@ -8,10 +8,10 @@
 
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
-#include "cli/console.h"
+#include "cli/common/console.h"
 #include "cli/text/display.h"
-#include "cluster/backup/scheduler.h"
-#include "cluster/identity/files.h"
+#include "backup/scheduler.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -5,8 +5,8 @@
 
 #include "cli/backup/auxiliary.h"
 #include "cli/backup/pgbackrest.h"
-#include "cluster/backup/records.h"
-#include "cluster/backup/recovery_plan.h"
+#include "backup/records.h"
+#include "backup/recovery_plan.h"
 
 namespace pgquorum::cli {
 

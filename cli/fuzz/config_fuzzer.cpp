@@ -6,8 +6,8 @@
 #include <string>
 
 #include "base/check.h"
-#include "cli/config_file.h"
-#include "cli/config_text.h"
+#include "cli/config/config_file.h"
+#include "cli/config/config_text.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   using namespace pgquorum::cli;

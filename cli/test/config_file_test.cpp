@@ -1,9 +1,9 @@
-#include "cli/config_file.h"
+#include "cli/config/config_file.h"
 
 #include <gtest/gtest.h>
 
-#include "cli/config_carry.h"
-#include "cli/config_text.h"
+#include "cli/config/config_carry.h"
+#include "cli/config/config_text.h"
 
 namespace pgquorum::cli {
 namespace {

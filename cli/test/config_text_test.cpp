@@ -1,4 +1,4 @@
-#include "cli/config_text.h"
+#include "cli/config/config_text.h"
 
 #include <gtest/gtest.h>
 

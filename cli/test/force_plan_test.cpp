@@ -1,4 +1,4 @@
-#include "cli/force_plan.h"
+#include "cli/cluster/force_plan.h"
 
 #include <gtest/gtest.h>
 

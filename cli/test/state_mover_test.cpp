@@ -1,4 +1,4 @@
-#include "cli/state_mover.h"
+#include "cli/node/state_mover.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -9,9 +9,9 @@
 #include <map>
 
 #include "base/test/scratch.h"
-#include "cli/config_text.h"
+#include "cli/config/config_text.h"
 #include "cluster/identity/member.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -1,9 +1,9 @@
 #include "cli/upgrade/carried_settings.h"
 
-#include "cli/config_text.h"
-#include "cli/configuration.h"
-#include "cli/join_source.h"
-#include "cli/setup_checks.h"
+#include "cli/config/config_text.h"
+#include "cli/config/configuration.h"
+#include "cli/setup/join_source.h"
+#include "cli/setup/setup_checks.h"
 #include "cluster/policy/parameter_policy.h"
 
 namespace pgquorum::cli {

@@ -1,7 +1,7 @@
 // Gives an upgraded node the configuration that it had, less what the new version does not know.
 #pragma once
 
-#include "cli/config_carry.h"
+#include "cli/config/config_carry.h"
 #include "cli/upgrade/old_node.h"
 
 namespace pgquorum::cli {

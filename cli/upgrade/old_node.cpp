@@ -1,11 +1,11 @@
 #include "cli/upgrade/old_node.h"
 
-#include "cli/join_source.h"
-#include "cli/nodes.h"
-#include "cli/setup_checks.h"
-#include "cli/setup_directories.h"
+#include "cli/setup/join_source.h"
+#include "cli/common/nodes.h"
+#include "cli/setup/setup_checks.h"
+#include "cli/setup/setup_directories.h"
 #include "cluster/failover/orders.h"
-#include "cluster/upgrade/inheritance.h"
+#include "upgrade/inheritance.h"
 
 namespace pgquorum::cli {
 namespace {

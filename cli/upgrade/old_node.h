@@ -1,8 +1,8 @@
 // The running member that a major upgrade replaces, and whether it can be upgraded.
 #pragma once
 
-#include "cli/node_rejoin.h"
-#include "cli/node_setup.h"
+#include "cli/node/node_rejoin.h"
+#include "cli/setup/node_setup.h"
 #include "cluster/failover/cluster_state.h"
 
 namespace pgquorum::cli {

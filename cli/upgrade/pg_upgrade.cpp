@@ -5,8 +5,8 @@
 
 #include <unistd.h>
 
-#include "cli/await.h"
-#include "cli/setup_directories.h"
+#include "cli/common/await.h"
+#include "cli/setup/setup_directories.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <cstdio>
 
-#include "cli/await.h"
-#include "cli/commands.h"
+#include "cli/common/await.h"
+#include "cli/grammar/commands.h"
 #include "cluster/identity/peers.h"
-#include "cli/member_status.h"
+#include "cli/common/member_status.h"
 
 namespace pgquorum::cli {
 namespace {

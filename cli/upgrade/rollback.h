@@ -2,8 +2,8 @@
 // start.
 #pragma once
 
-#include "cli/node_rejoin.h"
-#include "cli/server.h"
+#include "cli/node/node_rejoin.h"
+#include "cli/common/server.h"
 #include "cli/upgrade/upgrade_record.h"
 
 namespace pgquorum::cli {

@@ -1,16 +1,16 @@
 // pgquorum cluster upgrade: takes this machine's node to another major version of PostgreSQL
 // (docs/design/0055-major-upgrades.md).
-#include "cli/cluster_join.h"
-#include "cli/commands.h"
-#include "cli/join_source.h"
-#include "cli/nodes.h"
-#include "cli/setup_directories.h"
+#include "cli/setup/cluster_join.h"
+#include "cli/grammar/commands.h"
+#include "cli/setup/join_source.h"
+#include "cli/common/nodes.h"
+#include "cli/setup/setup_directories.h"
 #include "cli/upgrade/carried_settings.h"
 #include "cli/upgrade/pg_upgrade.h"
 #include "cli/upgrade/rollback.h"
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 #include "cluster/identity/member.h"
-#include "cluster/upgrade/inheritance.h"
+#include "upgrade/inheritance.h"
 #include "transport/pki.h"
 
 namespace pgquorum::cli {

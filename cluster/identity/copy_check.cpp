@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/mark.h"
 

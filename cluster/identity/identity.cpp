@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/failover/node_name.h"
 #include "cluster/identity/text_record.h"
 

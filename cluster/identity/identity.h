@@ -25,7 +25,7 @@
 #include <vector>
 
 #include "base/status.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/text_record.h"
 
 namespace pgquorum::identity {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/text_record.h"
 

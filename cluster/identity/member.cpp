@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <vector>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/force_order.h"
 #include "cluster/identity/move_order.h"
 #include "cluster/identity/start_guard.h"

@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <string_view>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::boot {
 

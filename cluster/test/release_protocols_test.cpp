@@ -5,9 +5,9 @@
 #include <string>
 
 #include "base/test/release_golden.h"
-#include "cluster/alerts/sender.h"
-#include "cluster/router/control.h"
-#include "cluster/sharding/branch.h"
+#include "monitoring/alerts/sender.h"
+#include "router/control.h"
+#include "sharding/branch.h"
 #include "cluster/stats/node_stats.h"
 #include "cluster/stream/wal_codec.h"
 

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "base/test/release_golden.h"
-#include "cluster/alerts/catalog.h"
-#include "cluster/archive/progress.h"
-#include "cluster/backup/records.h"
+#include "monitoring/alerts/catalog.h"
+#include "backup/archive/progress.h"
+#include "backup/records.h"
 #include "cluster/failover/expected_nodes.h"
 #include "cluster/failover/failover_attempts.h"
 #include "cluster/failover/fence_records.h"
@@ -22,7 +22,7 @@
 #include "cluster/policy/failover_slots.h"
 #include "cluster/policy/parameter_policy.h"
 #include "cluster/policy/stream_events.h"
-#include "cluster/upgrade/inheritance.h"
+#include "upgrade/inheritance.h"
 
 namespace pgquorum::failover::release_records {
 namespace {

@@ -7,7 +7,7 @@ extern "C" {
 #include "miscadmin.h"
 }
 
-#include "extension/api/rows.h"
+#include "pgcommon/rows.h"
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/shmem.h"
 

@@ -1,5 +1,5 @@
 // system.execute(statement): runs an administration statement as the caller.
-#include "cluster/statements/parser.h"
+#include "base/statements/parser.h"
 
 #include "pgcommon/pg.h"
 

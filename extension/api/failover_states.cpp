@@ -2,7 +2,7 @@
 #include "cluster/failover/agent.h"
 #include "pgcommon/pg.h"
 
-#include "extension/api/rows.h"
+#include "pgcommon/rows.h"
 #include "pgcommon/boundary.h"
 
 namespace {

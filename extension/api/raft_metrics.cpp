@@ -1,6 +1,6 @@
 // SQL area "raft metrics": what the Raft library of this node counts and measures.
 #include "extension/api/cluster.h"
-#include "extension/api/rows.h"
+#include "pgcommon/rows.h"
 #include "pgcommon/raft_metrics.h"
 
 namespace pgquorum::api {

@@ -5,7 +5,7 @@ extern "C" {
 #include "storage/proc.h"
 }
 
-#include "extension/api/rows.h"
+#include "pgcommon/rows.h"
 
 PGQUORUM_FUNCTION(pgquorum_send_buffers) {
   ReturnSetInfo* result = pgquorum::api::BeginRows(fcinfo);

@@ -3,7 +3,7 @@
 #include "pgcommon/stats_memory.h"
 
 #include "extension/api/cluster.h"
-#include "extension/api/rows.h"
+#include "pgcommon/rows.h"
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/shmem.h"
 

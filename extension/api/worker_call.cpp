@@ -10,7 +10,7 @@ extern "C" {
 }
 
 #include "extension/api/cluster.h"
-#include "extension/api/rows.h"
+#include "pgcommon/rows.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/port.h"
 #include "pgcommon/row_codec.h"

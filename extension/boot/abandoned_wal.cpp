@@ -5,10 +5,10 @@
 #include <map>
 #include <set>
 
-#include "cluster/archive/wal_file.h"
-#include "cluster/backup/text.h"
-#include "cluster/backup/wal_dump.h"
-#include "cluster/identity/files.h"
+#include "backup/archive/wal_file.h"
+#include "backup/text.h"
+#include "backup/wal_dump.h"
+#include "base/storage/files.h"
 #include "extension/boot/clone_spaces.h"
 #include "extension/boot/data_layout.h"
 #include "extension/boot/program.h"

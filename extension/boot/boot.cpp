@@ -25,7 +25,7 @@ extern "C" {
 #include "extension/boot/stop_request.h"
 #include "extension/hooks/hooks.h"
 #include "cluster/identity/copy_check.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/mark.h"
 #include "cluster/identity/start_guard.h"
 #include "pgcommon/compat.h"

@@ -3,7 +3,7 @@
 #include <filesystem>
 
 #include "extension/boot/repair.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::boot {
 

@@ -14,7 +14,7 @@
 #include "extension/boot/clone_spaces.h"
 #include "extension/boot/data_layout.h"
 #include "extension/boot/repair.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 
 namespace pgquorum::boot {

@@ -15,7 +15,7 @@ extern "C" {
 #include <vector>
 
 #include "extension/boot/reexec.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/member.h"
 #include "extension/boot/stop_request.h"

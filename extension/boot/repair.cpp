@@ -19,7 +19,7 @@
 #include "extension/boot/program.h"
 #include "extension/boot/rewind.h"
 #include "extension/boot/rewind_target.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/mark.h"
 #include "cluster/identity/repair_failure.h"
 #include "cluster/identity/start_guard.h"

@@ -6,7 +6,7 @@
 #include <cstdio>
 #include <optional>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/repair_failure.h"
 #include "cluster/identity/start_guard.h"
 #include "extension/boot/abandoned_wal.h"

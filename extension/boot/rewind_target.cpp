@@ -1,6 +1,6 @@
 #include "extension/boot/rewind_target.h"
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "extension/boot/clone_spaces.h"
 #include "extension/boot/data_layout.h"
 

@@ -11,13 +11,13 @@ extern "C" {
 
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
-#include "extension/hooks/admission.h"
+#include "extension/member/admission.h"
 #include "extension/hooks/hooks.h"
-#include "extension/hooks/member_tls.h"
-#include "extension/hooks/replication_login.h"
+#include "extension/member/member_tls.h"
+#include "extension/replication/replication_login.h"
 #include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
-#include "extension/hooks/stream_compression.h"
+#include "extension/member/stream_compression.h"
 
 namespace pgquorum::hooks {
 

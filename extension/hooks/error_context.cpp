@@ -4,7 +4,7 @@
 // administration statement directly about system.execute().
 #include <string_view>
 
-#include "extension/hooks/setting_names.h"
+#include "extension/settings/setting_names.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -13,7 +13,7 @@ extern "C" {
 #include "utils/elog.h"
 }
 
-#include "cluster/statements/parser.h"
+#include "base/statements/parser.h"
 #include "extension/hooks/hooks.h"
 #include "pgcommon/boundary.h"
 

@@ -8,8 +8,8 @@ extern "C" {
 
 #include "extension/fusion/instance/advisory_locks.h"
 #include "extension/fusion/standby/standby_plans.h"
-#include "extension/hooks/relation_files.h"
-#include "extension/hooks/relation_sizes.h"
+#include "extension/fusion/statements/relation_files.h"
+#include "extension/fusion/statements/relation_sizes.h"
 
 namespace pgquorum::hooks {
 namespace {

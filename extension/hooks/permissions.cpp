@@ -6,7 +6,7 @@ extern "C" {
 #include "executor/executor.h"
 }
 
-#include "extension/hooks/capture_trigger.h"
+#include "extension/replication/capture_trigger.h"
 #include "extension/hooks/hooks.h"
 #include "pgcommon/compat_executor.h"
 

@@ -14,10 +14,10 @@ extern "C" {
 #include "access/xact.h"
 }
 
-#include "extension/hooks/commit_gate.h"
+#include "extension/member/commit_gate.h"
 #include "extension/hooks/hooks.h"
-#include "extension/hooks/query_latency.h"
-#include "extension/hooks/sharding.h"
+#include "extension/member/query_latency.h"
+#include "extension/sharding/preload/bridge.h"
 #include "extension/router/pooled_session.h"
 
 namespace pgquorum::hooks {

@@ -4,7 +4,7 @@
 // fusion commit number, the access method of fusion indexes, the hook that was there before, rows
 // that COPY brought. COMMIT PREPARED and ROLLBACK PREPARED have no transaction id of their own, so
 // no transaction callback sees them: they are fenced here.
-#include "extension/hooks/setting_names.h"
+#include "extension/settings/setting_names.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -17,16 +17,16 @@ extern "C" {
 }
 
 #include "extension/fusion/standby/standby_writes.h"
-#include "extension/hooks/admission.h"
-#include "extension/hooks/capture_trigger.h"
-#include "extension/hooks/commit_gate.h"
-#include "extension/hooks/fusion_utility.h"
+#include "extension/member/admission.h"
+#include "extension/replication/capture_trigger.h"
+#include "extension/member/commit_gate.h"
+#include "extension/fusion/statements/fusion_utility.h"
 #include "extension/hooks/hooks.h"
-#include "extension/hooks/managed_settings.h"
-#include "extension/hooks/query_latency.h"
-#include "extension/hooks/read_level.h"
-#include "extension/hooks/replicated_ddl.h"
-#include "extension/hooks/sharding.h"
+#include "extension/settings/managed_settings.h"
+#include "extension/member/query_latency.h"
+#include "extension/replication/read_level.h"
+#include "extension/replication/replicated_ddl.h"
+#include "extension/sharding/preload/bridge.h"
 #include "extension/router/pooled_session.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"

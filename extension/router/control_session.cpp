@@ -24,7 +24,7 @@ extern "C" {
 #include <algorithm>
 #include <utility>
 
-#include "extension/hooks/commit_gate.h"
+#include "extension/member/commit_gate.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"

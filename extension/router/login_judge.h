@@ -1,7 +1,7 @@
 // What a server answers when a router asks about a client's login.
 #pragma once
 
-#include "cluster/router/control.h"
+#include "router/control.h"
 #include "pgcommon/port.h"
 
 namespace pgquorum::router::server {

@@ -1,7 +1,7 @@
 #include "extension/router/proxy_login.h"
 
 #include "base/text_codes.h"
-#include "cluster/router/runtime/local_socket.h"
+#include "router/runtime/local_socket.h"
 #include "extension/router/login_judge.h"
 #include "pgcommon/port.h"
 #include "pgcommon/router_memory.h"
@@ -17,7 +17,7 @@ extern "C" {
 #include "utils/ps_status.h"
 }
 
-#include "extension/hooks/admission.h"
+#include "extension/member/admission.h"
 #include "extension/router/control_session.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"

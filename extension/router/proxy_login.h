@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "cluster/router/control.h"
+#include "router/control.h"
 
 struct Port;
 

@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "cluster/router/control.h"
+#include "router/control.h"
 
 namespace pgquorum::router::server {
 

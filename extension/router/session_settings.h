@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "cluster/router/control.h"
+#include "router/control.h"
 
 namespace pgquorum::router::server {
 

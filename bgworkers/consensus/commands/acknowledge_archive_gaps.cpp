@@ -1,6 +1,6 @@
 // system.acknowledge_archive_gaps(): the gaps recorded so far no longer degrade the primary.
 #include "bgworkers/consensus/registry.h"
-#include "cluster/archive/progress.h"
+#include "backup/archive/progress.h"
 
 namespace pgquorum::consensus {
 namespace {

@@ -3,7 +3,7 @@
 #include "bgworkers/consensus/tasks/alert_task.h"
 
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/alerts/text.h"
+#include "monitoring/alerts/text.h"
 
 namespace pgquorum::consensus {
 namespace {

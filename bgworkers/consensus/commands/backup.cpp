@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/backup/text.h"
+#include "backup/text.h"
 
 namespace pgquorum::consensus {
 namespace {

@@ -1,7 +1,7 @@
 // system.remove_member(node, timeout): marks a member as leaving and waits until it is gone.
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "bgworkers/consensus/registry.h"
-#include "cluster/archive/handover.h"
+#include "backup/archive/handover.h"
 #include "cluster/failover/commit_quorum.h"
 
 namespace pgquorum::consensus {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/status.h"
-#include "cluster/archive/policy.h"
+#include "backup/archive/policy.h"
 
 namespace pgquorum::consensus {
 

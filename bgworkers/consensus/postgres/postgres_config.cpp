@@ -6,7 +6,7 @@
 #include <cstring>
 #include <utility>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "sqlstates.h"
 
 #include "pgcommon/pg.h"

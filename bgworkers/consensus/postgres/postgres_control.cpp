@@ -5,7 +5,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "pgcommon/own_signal.h"
 #include "sqlstates.h"
 

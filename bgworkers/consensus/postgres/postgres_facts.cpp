@@ -12,7 +12,7 @@
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/postgres/postgres_timeline.h"
 #include "bgworkers/consensus/postgres/postgres_wal.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/standby_limits.h"
 #include "sqlstates.h"

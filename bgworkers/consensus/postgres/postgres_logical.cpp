@@ -4,7 +4,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "pgcommon/compat.h"
 
 extern "C" {

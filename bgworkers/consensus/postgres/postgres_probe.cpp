@@ -13,7 +13,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_control.h"
 #include "cluster/policy/probe_policy.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 #include "pgcommon/pg.h"
 

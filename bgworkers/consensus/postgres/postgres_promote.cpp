@@ -9,7 +9,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/postgres/postgres_timeline.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "sqlstates.h"
 
 extern "C" {

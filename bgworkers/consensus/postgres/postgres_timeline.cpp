@@ -13,7 +13,7 @@
 #include <optional>
 #include <utility>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {

@@ -8,7 +8,7 @@
 #include <memory>
 #include <set>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "bgworkers/consensus/registry.h"
-#include "cluster/alerts/subjects.h"
+#include "monitoring/alerts/subjects.h"
 
 namespace pgquorum::consensus {
 

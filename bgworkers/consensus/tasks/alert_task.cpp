@@ -7,7 +7,7 @@
 
 #include "bgworkers/consensus/tasks/alert_facts.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "pgcommon/stats_memory.h"
 #include "raftlog/runtime/host.h"
 

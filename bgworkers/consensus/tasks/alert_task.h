@@ -8,7 +8,7 @@
 
 #include "bgworkers/consensus/task.h"
 #include "bgworkers/consensus/tasks/monitor_link.h"
-#include "cluster/alerts/engine.h"
+#include "monitoring/alerts/engine.h"
 
 namespace pgquorum::consensus {
 

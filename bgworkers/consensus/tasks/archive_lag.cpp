@@ -9,8 +9,8 @@ extern "C" {
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/archive/lag_tracker.h"
-#include "cluster/archive/progress.h"
+#include "backup/archive/lag_tracker.h"
+#include "backup/archive/progress.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
 

@@ -12,7 +12,7 @@
 #include "bgworkers/consensus/task.h"
 #include "cluster/failover/node_role.h"
 #include "cluster/failover/state_helpers.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "pgcommon/pg.h"
 #include "transport/pki.h"
 #include "transport/transport.h"

@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <vector>
 
-#include "bgworkers/consensus/child_process.h"
+#include "base/runtime/child_process.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/wall_clock.h"

@@ -4,7 +4,7 @@
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_sessions.h"
 #include "cluster/failover/node_records.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::consensus {
 namespace {

@@ -2,10 +2,10 @@
 // pgquorum.fusion_fence_command for evicted instances that nobody has proved dead.
 #include <sys/eventfd.h>
 
-#include "bgworkers/consensus/child_process.h"
+#include "base/runtime/child_process.h"
 #include "bgworkers/consensus/order_support.h"
 #include "cachefusion/service/roster.h"
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "bgworkers/monitor/mailbox.h"
-#include "cluster/alerts/job.h"
+#include "monitoring/alerts/job.h"
 #include "cluster/failover/ids.h"
 
 struct BackgroundWorkerHandle;

@@ -2,13 +2,13 @@
 #include <algorithm>
 #include <charconv>
 
-#include "bgworkers/consensus/child_process.h"
+#include "base/runtime/child_process.h"
 #include "bgworkers/consensus/order_support.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/regions.h"
 #include "cluster/failover/routing_records.h"
 #include "cluster/failover/topology.h"
-#include "cluster/router/control.h"
+#include "router/control.h"
 
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_router.h"

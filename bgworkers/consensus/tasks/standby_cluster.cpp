@@ -3,7 +3,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "bgworkers/consensus/task.h"
-#include "cluster/backup/records.h"
+#include "backup/records.h"
 #include "cluster/policy/failover_slots.h"
 
 namespace pgquorum::consensus {

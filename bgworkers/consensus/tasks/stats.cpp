@@ -9,7 +9,7 @@
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/task.h"
-#include "cluster/archive/progress.h"
+#include "backup/archive/progress.h"
 #include "cluster/stats/lag_tracker.h"
 #include "raftlog/runtime/host.h"
 #include "transport/transport.h"

@@ -8,7 +8,7 @@
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/wall_clock.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::consensus {
 namespace {

@@ -1,6 +1,6 @@
 # The operations on the own server (../postgres/postgres_*): what is pure as a unit test; the rest in a worker of
 # real servers, driven by ops_servers.py (make check-ops).
-pgquorum_test(postgres_ops_test child_process_test.cpp ../child_process.cpp pledge_file_test.cpp postgres_settings_test.cpp release_formats_test.cpp
+pgquorum_test(postgres_ops_test pledge_file_test.cpp postgres_settings_test.cpp release_formats_test.cpp
               postgres_timeline_test.cpp postgres_wal_test.cpp ../pledge_file.cpp
               ../postgres/postgres_settings.cpp ../postgres/postgres_timeline.cpp ../postgres/postgres_wal.cpp
               LIBS pgquorum_failover pgquorum_identity)

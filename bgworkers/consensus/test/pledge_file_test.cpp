@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/test/scratch.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::consensus {
 namespace {

@@ -8,7 +8,7 @@
 #include "base/test/scratch.h"
 #include "bgworkers/consensus/pledge_file.h"
 #include "bgworkers/consensus/restart_order.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::consensus::release {
 namespace {

@@ -1,6 +1,6 @@
 // system.wal_archive and system.wal_archive_gaps: the progress that the primary has recorded.
 #include "bgworkers/consensus/registry.h"
-#include "cluster/archive/progress.h"
+#include "backup/archive/progress.h"
 
 namespace pgquorum::consensus {
 namespace {

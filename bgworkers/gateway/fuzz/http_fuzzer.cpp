@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "bgworkers/gateway/http_server.h"
-#include "cluster/http/test/fixture.h"
+#include "monitoring/http/test/fixture.h"
 
 namespace {
 

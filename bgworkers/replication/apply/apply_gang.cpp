@@ -31,7 +31,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_transaction.h"
 #include "bgworkers/replication/apply/apply_turns.h"
 #include "bgworkers/replication/settings.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/worker.h"
 

@@ -14,7 +14,7 @@
 #include "bgworkers/replication/apply/apply_state.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/spi_work.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
 

@@ -24,7 +24,7 @@ extern "C" {
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/missing_rows.h"
 #include "bgworkers/replication/spi_work.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
 

@@ -12,7 +12,7 @@
 #include "multimaster/change/record.h"
 
 #include "bgworkers/replication/apply/apply_log.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/pg.h"
 
 extern "C" {

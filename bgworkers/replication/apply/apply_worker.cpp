@@ -43,7 +43,7 @@ extern "C" {
 #include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/apply/received.h"
 #include "bgworkers/replication/send/standbys.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"

@@ -18,7 +18,7 @@ extern "C" {
 #include "bgworkers/replication/send/peer_positions.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/send/spool_place.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::replication::server {

@@ -31,7 +31,7 @@ extern "C" {
 #include "bgworkers/replication/launcher/promoted_standby.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/send/spool_state.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/ask.h"
 
 namespace pgquorum::replication::server {

@@ -15,7 +15,7 @@ extern "C" {
 
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/spi_work.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {

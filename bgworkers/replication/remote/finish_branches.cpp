@@ -1,6 +1,6 @@
 #include "bgworkers/replication/remote/finish_branches.h"
 #include "bgworkers/replication/spi_work.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"

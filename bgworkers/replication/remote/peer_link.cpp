@@ -18,7 +18,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/row_facts.h"
-#include "bgworkers/replication/remote/conninfo.h"
+#include "pgcommon/remote/conninfo.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
 

@@ -2,7 +2,7 @@
 // errors, waits can be interrupted, and whoever opened a link closes it.
 #pragma once
 
-#include "bgworkers/replication/remote/connect.h"
+#include "pgcommon/remote/connect.h"
 
 struct pg_result;
 

@@ -19,7 +19,7 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
-#include "bgworkers/replication/remote/conninfo.h"
+#include "pgcommon/remote/conninfo.h"
 #include "bgworkers/replication/remote/peer_link.h"
 #include "pgcommon/guard.h"
 

@@ -27,7 +27,7 @@ extern "C" {
 #include "bgworkers/replication/capture/eager_rows.h"
 #include "bgworkers/replication/send/output_plugin.h"
 #include "bgworkers/replication/remote/peer_link.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "bgworkers/replication/table_owner.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/branch_origin.h"

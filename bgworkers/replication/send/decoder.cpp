@@ -50,7 +50,7 @@ extern "C" {
 #include "bgworkers/replication/send/spool_place.h"
 #include "bgworkers/replication/send/spool_state.h"
 #include "bgworkers/replication/send/standbys.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat_replication.h"

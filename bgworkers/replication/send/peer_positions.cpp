@@ -19,7 +19,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/send/output_plugin.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::server {

@@ -49,10 +49,10 @@ extern "C" {
 }
 
 #include "bgworkers/replication/send/peer_positions.h"
-#include "bgworkers/replication/pinned_settings.h"
+#include "pgcommon/pinned_settings.h"
 #include "bgworkers/replication/shown_numbers.h"
 #include "bgworkers/replication/send/spool_place.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"

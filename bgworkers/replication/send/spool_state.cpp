@@ -1,7 +1,7 @@
 #include "bgworkers/replication/send/spool_state.h"
 
 #include "pgcommon/memory_policy.h"
-#include "bgworkers/replication/stopwatch.h"
+#include "pgcommon/stopwatch.h"
 
 extern "C" {
 #include "access/htup_details.h"

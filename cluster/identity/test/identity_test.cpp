@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/test/scratch.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/peers.h"
 #include "cluster/identity/text_record.h"
 

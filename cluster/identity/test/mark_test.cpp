@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <string>
 
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 
 namespace pgquorum::identity {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "base/test/scratch.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 #include "cluster/identity/force_order.h"
 #include "cluster/identity/move_order.h"
 

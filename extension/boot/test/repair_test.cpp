@@ -10,7 +10,7 @@
 
 #include "base/test/scratch.h"
 #include "cluster/identity/member.h"
-#include "cluster/identity/files.h"
+#include "base/storage/files.h"
 
 namespace pgquorum::boot {
 namespace {

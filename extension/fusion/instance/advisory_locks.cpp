@@ -27,7 +27,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
-#include "extension/hooks/internal_function.h"
+#include "pgcommon/internal_function.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/tree_walk.h"

@@ -23,7 +23,7 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
-#include "extension/hooks/commit_gate.h"
+#include "extension/member/commit_gate.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"

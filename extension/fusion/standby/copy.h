@@ -3,7 +3,7 @@
 // using them. So such a statement is run here, from PostgreSQL's parts.
 #pragma once
 
-#include "extension/hooks/utility_call.h"
+#include "pgcommon/utility_call.h"
 
 namespace pgquorum::fusion::server {
 

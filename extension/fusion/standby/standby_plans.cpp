@@ -13,7 +13,7 @@ extern "C" {
 #include "utils/fmgroids.h"
 }
 
-#include "extension/hooks/internal_function.h"
+#include "pgcommon/internal_function.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::fusion::server {

@@ -1,0 +1,102 @@
+#include "backup/catalog.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/pure.h"
+
+namespace pgquorum::backup {
+namespace {
+
+bool IsAbandoned(const History& history, const BackupSet& backup) {
+  return backup.timeline != history.timeline && !history.Contains({backup.timeline, backup.stop});
+}
+
+}  // namespace
+
+void Catalog::TraceWal() {
+  std::set<Lsn> present;
+  bool history_is_missing = false;  // then the archive goes on where no recovery can follow
+  for (const auto& [name, path] : wal_files) {
+    const archive::WalFile file = archive::ParseWalFile(name, segment_size);
+    if (file.kind == archive::WalFile::Kind::kSegment &&
+        name == archive::SegmentFileName(history, file.start, segment_size)) {
+      present.insert(file.start);
+    }
+    history_is_missing = history_is_missing || file.timeline > history.timeline;
+  }
+  history.end = present.empty() ? Lsn() : *present.rbegin() + segment_size;
+  for (BackupSet& backup : backups) {
+    Lsn end = archive::SegmentStart(backup.start, segment_size);
+    while (present.contains(end)) {
+      end = end + segment_size;
+    }
+    backup.wal_end = end >= backup.stop && !IsAbandoned(history, backup) ? end : Lsn();
+    backup.wal_open = backup.restorable() && end == history.end && !history_is_missing;
+  }
+}
+
+const BackupSet* Catalog::Find(const std::string& label) const {
+  const auto found = std::ranges::find(backups, label, &BackupSet::label);
+  return found == backups.end() ? nullptr : &*found;
+}
+
+std::vector<std::string> Catalog::Segments(Lsn from, Lsn end) const {
+  std::vector<std::string> names;
+  for (Lsn at = archive::SegmentStart(from, segment_size); at < end; at = at + segment_size) {
+    names.push_back(archive::SegmentFileName(history, at, segment_size));
+  }
+  return names;
+}
+
+void BackupSet::EndAtFusionGap(Lsn since) {
+  if (start < since) {
+    wal_end = stop <= since ? std::min(wal_end, since) : Lsn();
+    wal_open = false;
+  }
+}
+
+void FollowArchive(const archive::Progress& progress, BackupSet& backup) {
+  const History& history = progress.history;
+  // The record lists only the newest ancestors.
+  const bool listed = history.ancestors.size() < archive::Progress::kMaxAncestors ||
+                      backup.timeline >= history.ancestors.front().timeline;
+  if (backup.timeline < history.timeline && listed && IsAbandoned(history, backup)) {
+    backup.wal_end = Lsn();
+    backup.wal_open = false;
+  }
+  if (!backup.wal_open) {
+    return;
+  }
+  for (const archive::Gap& gap : progress.gaps) {
+    if (gap.end > backup.wal_end) {
+      backup.wal_end = std::max(backup.wal_end, gap.start);
+      backup.wal_open = false;
+      return;
+    }
+  }
+  backup.wal_end = std::max(backup.stop, progress.position());
+}
+
+std::vector<RecoveryWindow> RecoveryWindows(const std::vector<BackupSet>& backups) {
+  std::vector<RecoveryWindow> windows;
+  for (const BackupSet& backup : backups) {
+    if (!backup.restorable()) {
+      continue;
+    }
+    if (windows.empty() ||
+        (!windows.back().last->wal_open && windows.back().last->wal_end < backup.stop)) {
+      windows.push_back({&backup, &backup});
+    }
+    windows.back().last = &backup;
+  }
+  return windows;
+}
+
+const char* NameOf(BackupKind kind) {
+  return kind == BackupKind::kFull           ? "full"
+         : kind == BackupKind::kDifferential ? "differential"
+                                             : "incremental";
+}
+
+}  // namespace pgquorum::backup

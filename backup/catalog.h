@@ -1,0 +1,77 @@
+// What a repository holds, and how far each of its backups can be recovered.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "backup/archive/progress.h"
+
+namespace pgquorum::backup {
+
+using failover::History;
+using failover::Lsn;
+using failover::Timeline;
+
+// Stored in the cluster state: append only.
+enum class BackupKind : uint8_t {
+  kFull,
+  kDifferential,  // the changes since the last full backup
+  kIncremental,   // the changes since the last backup of any kind
+};
+
+struct BackupSet {
+  std::string label;
+  BackupKind kind = BackupKind::kFull;
+  std::string parent;  // empty for a full backup
+  std::string job;     // Job::Token() of the job that took it
+  Timeline timeline;
+  Lsn start;
+  Lsn stop;  // recovery is consistent from here on
+  int64_t started_us = 0;
+  int64_t finished_us = 0;
+  int64_t verified_us = 0;  // by a restore; zero: never
+  uint64_t database_bytes = 0;
+  uint64_t stored_bytes = 0;
+  // The end of the unbroken WAL from `start` on; zero if the backup cannot be restored.
+  Lsn wal_end;
+  bool wal_open = false;  // that is the end of the archive
+  bool operator==(const BackupSet&) const = default;
+
+  bool restorable() const { return static_cast<bool>(wal_end); }
+  // The WAL carries all redo of fusion tables only from `since` on.
+  void EndAtFusionGap(Lsn since);
+};
+
+struct Catalog {
+  uint64_t segment_size = 0;
+  History history;  // the newest that was archived; `end` is that of its last segment
+  std::map<std::string, std::string> wal_files;  // by name: its path in the stanza's archive
+  std::vector<BackupSet> backups;                // oldest first
+  bool chain_has_standby_backup = false;         // the newest full backup, or a later one
+  std::set<std::string> with_fusion;             // labels of the backups that hold fusion tables
+
+  // Sets history.end, and wal_end and wal_open of each backup.
+  void TraceWal();
+  const BackupSet* Find(const std::string& label) const;
+  // The segments from that of `from` up to `end`.
+  std::vector<std::string> Segments(Lsn from, Lsn end) const;
+};
+
+// Brings wal_end and wal_open up to date with what was archived since they were traced.
+void FollowArchive(const archive::Progress& progress, BackupSet& backup);
+
+// A stretch of WAL in which every point can be recovered.
+struct RecoveryWindow {
+  const BackupSet* first = nullptr;  // it begins at this backup's end
+  const BackupSet* last = nullptr;
+};
+std::vector<RecoveryWindow> RecoveryWindows(const std::vector<BackupSet>& backups);
+
+const char* NameOf(BackupKind kind);
+
+}  // namespace pgquorum::backup
+
+#include "base/pure.h"

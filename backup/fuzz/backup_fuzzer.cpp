@@ -1,0 +1,50 @@
+// Every reader of cluster/backup against any bytes: no crash, and no location adds a line to
+// pgBackRest's configuration.
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "base/check.h"
+#include "backup/noop_records.h"
+#include "backup/pgbackrest_output.h"
+#include "backup/records.h"
+#include "backup/recovery_plan.h"
+#include "backup/text.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
+  using namespace pgquorum::backup;
+  const std::string input(bytes, bytes + size);
+  for (const char* prefix : {"", "/", "s3://b", "s3://b/p?endpoint="}) {
+    const auto options = ParseLocation(prefix + input);
+    if (const auto text = options.ok() ? FormatConfig(options.value()) : options.status();
+        text.ok()) {
+      PGQUORUM_CHECK(std::ranges::count(text.value(), '\n') == std::ssize(options.value()) + 2);
+    }
+  }
+  for (const char* prefix : {"", "lsn:", "xid:", "name:"}) {
+    static_cast<void>(ParseTarget(prefix + input));
+  }
+  for (const char* description : {"", "COMMIT", "ABORT_PREPARED", "RESTORE_POINT "}) {
+    ParseWalDump(std::string("rmgr: lsn: 0/1, desc: ") + description + input);
+  }
+  static_cast<void>(ParseInfo(input));
+  static_cast<void>(ParseHistoryFile(Timeline(9), input));
+  Catalog catalog;
+  catalog.segment_size = uint64_t{16} << 20;
+  AddWalListing(input, catalog);
+  catalog.TraceWal();
+  std::string page = input;
+  page.resize(8192);
+  page.replace(8, 8, 8, '\0');
+  NoopReader reader([](Lsn, std::string_view) { return pgquorum::Status::Ok(); });
+  static_cast<void>(reader.Read(page, Lsn()).ok() && reader.Read(page, Lsn()).ok());
+  VerifyFindings(input);
+  LastPercent(input);
+  ErrorLine(input);
+  Decode<WorkOrder>("\1" + input);
+  Decode<WorkReport>("\1" + input);
+  Decode<RepositoryChange>("\1" + input);
+  Decode<Job>("\1" + input);
+  return 0;
+}

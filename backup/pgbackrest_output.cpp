@@ -1,0 +1,168 @@
+#include "backup/pgbackrest_output.h"
+
+#include <algorithm>
+#include <bit>
+#include <nlohmann/json.hpp>
+
+#include "base/text.h"
+#include "backup/retention.h"
+#include "backup/text.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::backup {
+namespace {
+
+using Json = nlohmann::json;
+
+constexpr uint64_t kDefaultSegmentSize = 16 << 20;
+constexpr uint64_t kStanzaOk = 0;
+constexpr uint64_t kStanzaWithoutBackups = 2;
+
+Status Unreadable(const std::string& what) {
+  return Status::Error("XX001", "could not understand " + what);
+}
+
+// Throws what nlohmann::json throws.
+std::optional<BackupSet> ReadBackup(const Json& json, uint64_t& segment_size) {
+  const Json notes = json.value("annotation", Json::object());
+  const auto number_note = [&notes](const char* name) {
+    return ParseUnsigned(notes.value(name, "")).value_or(0);
+  };
+  const auto microseconds = [&json](const char* which) {
+    return json.at("timestamp").at(which).get<uint32_t>() * kSecondUs;
+  };
+  BackupSet backup;
+  backup.label = json.at("label");
+  backup.kind = json.at("type") == "full"   ? BackupKind::kFull
+                : json.at("type") == "diff" ? BackupKind::kDifferential
+                                            : BackupKind::kIncremental;
+  backup.parent = json.at("prior").is_null() ? "" : json.at("prior");
+  backup.job = notes.value(kJobNote, "");
+  backup.started_us = microseconds("start");
+  backup.finished_us = microseconds("stop");
+  backup.verified_us = static_cast<int64_t>(number_note(kVerifiedNote));
+  backup.database_bytes = json.at("info").at("size");
+  backup.stored_bytes = json.at("info").at("repository").at("delta");
+  const uint64_t size = number_note(kSegmentSizeNote);
+  segment_size =
+      std::has_single_bit(size) && size >= 1 << 20 && size <= 1 << 30 ? size : segment_size;
+  backup.timeline =
+      archive::ParseWalFile(json.at("archive").at("start").get<std::string>(), segment_size)
+          .timeline;
+  backup.start = ParseLsn(json.at("lsn").at("start").get<std::string>()).value_or(Lsn());
+  backup.stop = ParseLsn(json.at("lsn").at("stop").get<std::string>()).value_or(Lsn());
+  return backup.timeline && backup.start && backup.stop >= backup.start ? std::optional(backup)
+                                                                        : std::nullopt;
+}
+
+Result<Catalog> ReadStanza(const Json& stanza) {
+  const Json& status = stanza.at("repo").at(0).at("status");
+  if (status.at("code") != kStanzaOk && status.at("code") != kStanzaWithoutBackups) {
+    const std::string message = status.at("message");
+    std::string_view lines = message;
+    std::string detail(TakeLine(lines));
+    detail.append(" ").append(TakeLine(lines));
+    return Status::Error("58030", "could not read the backup repository")
+        .WithDetail(PrintableAscii(detail));
+  }
+  Catalog catalog;
+  catalog.segment_size = kDefaultSegmentSize;
+  for (const Json& json : stanza.at("backup")) {
+    const std::optional<BackupSet> backup = ReadBackup(json, catalog.segment_size);
+    if (!backup) {
+      return Unreadable("pgBackRest's description of a backup");
+    }
+    catalog.backups.push_back(*backup);
+    if (json.value("annotation", Json::object()).contains(kFusionNote)) {
+      catalog.with_fusion.insert(backup->label);
+    }
+    catalog.chain_has_standby_backup =
+        json.value("annotation", Json::object()).contains(kStandbyNote) ||
+        (catalog.chain_has_standby_backup && backup->kind != BackupKind::kFull);
+    catalog.history.timeline = std::max(catalog.history.timeline, backup->timeline);
+  }
+  return catalog;
+}
+
+}  // namespace
+
+Result<Catalog> ParseInfo(std::string_view json) {
+  try {
+    return ReadStanza(Json::parse(json).at(0));
+  } catch (const Json::exception& error) {
+    return Unreadable("the output of pgbackrest info").WithDetail(PrintableAscii(error.what()));
+  }
+}
+
+// A segment is stored as NAME-CHECKSUM.EXTENSION, and gets that name only when it is complete.
+void AddWalListing(std::string_view listing, Catalog& catalog) {
+  using Kind = archive::WalFile::Kind;
+  while (!listing.empty()) {
+    const std::string_view path = TakeLine(listing);
+    std::string_view name = path.substr(path.rfind('/') + 1);
+    if (name.ends_with(".tmp")) {
+      continue;
+    }
+    name = name.substr(0, name.find('-'));
+    const archive::WalFile file = archive::ParseWalFile(name, catalog.segment_size);
+    if (file.kind == Kind::kSegment || file.kind == Kind::kHistory) {
+      catalog.wal_files.emplace(name, path);
+    }
+    if (file.kind == Kind::kHistory) {
+      catalog.history.timeline = std::max(catalog.history.timeline, file.timeline);
+    }
+  }
+}
+
+Result<History> ParseHistoryFile(Timeline timeline, std::string_view text) {
+  History history = {{}, timeline, Lsn()};
+  while (!text.empty()) {
+    std::string_view line = TakeLine(text);
+    line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
+    if (line.empty() || line.front() == '#') {
+      continue;
+    }
+    const std::size_t tab = std::min(line.find('\t'), line.size() - 1);
+    const uint64_t id = ParseUnsigned(line.substr(0, tab)).value_or(0);
+    line.remove_prefix(tab + 1);
+    const std::optional<Lsn> end = ParseLsn(line.substr(0, line.find('\t')));
+    const uint64_t previous =
+        history.ancestors.empty() ? 0 : history.ancestors.back().timeline.value();
+    if (!end || id <= previous || id >= timeline.value()) {
+      return Unreadable("the history file of timeline " + failover::IdText(timeline));
+    }
+    history.ancestors.push_back({Timeline(static_cast<uint32_t>(id)), *end});
+  }
+  if (history.ancestors.empty()) {
+    return Unreadable("the empty history file of timeline " + failover::IdText(timeline));
+  }
+  return history;
+}
+
+std::string VerifyFindings(std::string_view output) {
+  const std::size_t status = output.find("status: ");
+  if (status == std::string_view::npos) {
+    return "pgbackrest verify gave no status";
+  }
+  output.remove_prefix(status);
+  if (TakeLine(output) == "status: ok") {
+    return "";
+  }
+  std::string findings = "pgbackrest verify found errors:";
+  while (!output.empty()) {
+    const std::string_view line = TakeLine(output);
+    findings.append(" ").append(line.substr(std::min(line.find_first_not_of(' '), line.size())));
+  }
+  return PrintableAscii(findings);
+}
+
+std::optional<uint32_t> LastPercent(std::string_view log) {
+  const std::size_t end = log.rfind("%)");
+  log = log.substr(0, end == std::string_view::npos ? 0 : end);
+  log.remove_prefix(log.rfind(' ') + 1);
+  const std::optional<uint64_t> percent = ParseUnsigned(log.substr(0, log.find('.')));
+  return percent && *percent <= 100 ? std::optional(static_cast<uint32_t>(*percent)) : std::nullopt;
+}
+
+}  // namespace pgquorum::backup

@@ -1,0 +1,280 @@
+#include "cli/common/sql.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+#include <string_view>
+
+#include <poll.h>
+
+#include "cli/config/config_text.h"
+#include "cli/common/console.h"
+#include "cli/setup/node_config.h"
+#include "cli/common/server.h"
+
+namespace pgquorum::cli {
+namespace {
+
+std::string Field(const PGresult* result, int code) {
+  const char* text = PQresultErrorField(result, code);
+  return text == nullptr ? "" : text;
+}
+
+Status ErrorOf(const PGresult* result, PGconn* conn) {
+  const std::string state = Field(result, PG_DIAG_SQLSTATE);
+  if (state.size() != 5) {
+    return Status::Error(kConnectionFailure, "lost the connection to the server")
+        .WithDetail(OneLine(PQerrorMessage(conn)));
+  }
+  Status status = Status::Error(state, Field(result, PG_DIAG_MESSAGE_PRIMARY));
+  if (const std::string detail = Field(result, PG_DIAG_MESSAGE_DETAIL); !detail.empty()) {
+    static_cast<void>(std::move(status).WithDetail(detail));
+  }
+  if (const std::string hint = Field(result, PG_DIAG_MESSAGE_HINT); !hint.empty()) {
+    static_cast<void>(std::move(status).WithHint(hint));
+  }
+  return status;
+}
+
+void PrintNotice(void* /*context*/, const char* message) {
+  std::fputs(Printable(message).c_str(), stderr);
+}
+
+// Takes the options, and returns them as a connection string to which more can be appended.
+std::string Keywords(PQconninfoOption* options) {
+  std::string conninfo;
+  for (const PQconninfoOption* option = options; option != nullptr && option->keyword != nullptr;
+       ++option) {
+    if (option->val != nullptr) {
+      conninfo.append(option->keyword).append("=").append(QuoteConninfo(option->val)).append(" ");
+    }
+  }
+  PQconninfoFree(options);
+  return conninfo;
+}
+
+using ResultPointer = std::unique_ptr<PGresult, decltype(&PQclear)>;
+
+// The last result of the statement that was sent, or its first error.
+ResultPointer AwaitResult(PGconn* conn, const std::function<void()>& while_waiting) {
+  constexpr int kTickMs = 200;
+  while (while_waiting && PQconsumeInput(conn) == 1 && PQisBusy(conn) == 1) {
+    pollfd socket{PQsocket(conn), POLLIN, 0};
+    if (poll(&socket, 1, kTickMs) == 0) {
+      while_waiting();
+    }
+  }
+  ResultPointer last(nullptr, &PQclear);
+  while (ResultPointer next{PQgetResult(conn), &PQclear}) {
+    if (PQresultStatus(next.get()) == PGRES_COPY_IN) {
+      PQputCopyEnd(conn, "pgquorum sends no COPY data; use psql");
+    } else if (PQresultStatus(next.get()) == PGRES_COPY_OUT) {
+      return next;  // an error to the caller, who does not use the connection again
+    } else if (!last || PQresultStatus(last.get()) != PGRES_FATAL_ERROR) {
+      last = std::move(next);
+    }
+    if (PQstatus(conn) == CONNECTION_BAD) {
+      break;
+    }
+  }
+  return last;
+}
+
+}  // namespace
+
+std::size_t Rows::ColumnIndex(const std::string& name) const {
+  return static_cast<std::size_t>(std::find(columns.begin(), columns.end(), name) -
+                                  columns.begin());
+}
+
+std::string Rows::Text(std::size_t row, const std::string& column) const {
+  const std::size_t at = ColumnIndex(column);
+  return row < values.size() && at < columns.size() ? values[row][at].value_or("") : "";
+}
+
+Result<Connection> Connection::Open(const std::string& conninfo) {
+  // Later values win: defaults first, then what the string says, which expand_dbname splits up.
+  const char* const keywords[] = {"connect_timeout", "fallback_application_name", "dbname",
+                                  nullptr};
+  const char* const values[] = {"5", "pgquorum", conninfo.c_str(), nullptr};
+  Connection connection(PQconnectdbParams(keywords, values, 1));
+  if (PQstatus(connection.conn_.get()) != CONNECTION_OK) {
+    return Status::Error(kConnectionFailure, "could not connect to the server")
+        .WithDetail(OneLine(PQerrorMessage(connection.conn_.get())));
+  }
+  PQsetNoticeProcessor(connection.conn_.get(), PrintNotice, nullptr);
+  // Our statements must not find a user's function or operator in place of a built-in one.
+  if (const Result<Rows> set = connection.Query("SET search_path = pg_catalog, pg_temp");
+      !set.ok()) {
+    return Status::Error(kConnectionFailure, "could not connect to the server")
+        .WithDetail(set.status().message());
+  }
+  return connection;
+}
+
+Result<Connection> Connection::OpenElsewhere(const std::string& host,
+                                             const std::string& port) const {
+  return Open(Keywords(PQconninfo(conn_.get())) + "hostaddr='' target_session_attrs=any host=" +
+              QuoteConninfo(host) + " port=" + QuoteConninfo(port));
+}
+
+std::string Connection::ServerSetting(const char* name) const {
+  const char* value = PQparameterStatus(conn_.get(), name);
+  return value == nullptr ? "" : value;
+}
+
+std::string Connection::Conninfo() const {
+  return Keywords(PQconninfo(conn_.get())) + "hostaddr=" + QuoteConninfo(PQhostaddr(conn_.get())) +
+         " host=" + QuoteConninfo(PQhost(conn_.get())) +
+         " port=" + QuoteConninfo(PQport(conn_.get())) +
+         " password=" + QuoteConninfo(PQpass(conn_.get())) + " target_session_attrs=any";
+}
+
+std::vector<std::pair<std::string, std::string>> ConninfoEnvironment(const std::string& conninfo) {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfoParse(conninfo.c_str(), nullptr), &PQconninfoFree);
+  std::vector<std::pair<std::string, std::string>> environment;
+  for (const PQconninfoOption* option = options.get();
+       option != nullptr && option->keyword != nullptr; ++option) {
+    if (option->envvar != nullptr && option->val != nullptr) {
+      environment.emplace_back(option->envvar, option->val);
+    }
+  }
+  return environment;
+}
+
+bool Connection::InTransaction() const {
+  return PQtransactionStatus(conn_.get()) == PQTRANS_INTRANS;
+}
+
+bool Connection::HasSeveralHosts() const {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfo(conn_.get()), &PQconninfoFree);
+  for (const PQconninfoOption* option = options.get();
+       option != nullptr && option->keyword != nullptr; ++option) {
+    if (std::string_view(option->keyword).starts_with("host") && option->val != nullptr &&
+        std::string_view(option->val).find(',') != std::string_view::npos) {
+      return true;
+    }
+  }
+  return false;
+}
+
+Result<Rows> Connection::Query(const std::string& sql, const std::vector<std::string>& parameters,
+                               const std::function<void()>& while_waiting) {
+  std::vector<const char*> values;
+  for (const std::string& parameter : parameters) {
+    values.push_back(parameter.c_str());
+  }
+  PQsendQueryParams(conn_.get(), sql.c_str(), static_cast<int>(values.size()), nullptr,
+                    values.data(), nullptr, nullptr, 0);
+  const ResultPointer result = AwaitResult(conn_.get(), while_waiting);
+  const ExecStatusType status = PQresultStatus(result.get());
+  if (status == PGRES_COPY_OUT) {
+    return Status::Error("0A000", "pgquorum reads no COPY data").WithHint("Use psql.");
+  }
+  if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK) {
+    return ErrorOf(result.get(), conn_.get());
+  }
+  Rows rows;
+  rows.command = PQcmdStatus(result.get());
+  const int columns = PQnfields(result.get());
+  for (int c = 0; c < columns; ++c) {
+    rows.columns.emplace_back(PQfname(result.get(), c));
+    rows.types.push_back(PQftype(result.get(), c));
+  }
+  for (int r = 0; r < PQntuples(result.get()); ++r) {
+    std::vector<std::optional<std::string>> row;
+    for (int c = 0; c < columns; ++c) {
+      row.push_back(PQgetisnull(result.get(), r, c) == 1
+                        ? std::nullopt
+                        : std::optional<std::string>(PQgetvalue(result.get(), r, c)));
+    }
+    rows.values.push_back(std::move(row));
+  }
+  return rows;
+}
+
+bool SessionEnded(const Status& status) {
+  return status.sqlstate().substr(0, 3) == "57P" || status.sqlstate() == kConnectionFailure;
+}
+
+namespace {
+
+Result<std::string> LocalConninfo(const std::string& data) {
+  const fs::path directory = Absolute(data);
+  const Result<Account> account = ServerAccount(directory);
+  if (!account.ok()) {
+    return account.status();
+  }
+  if (Status s = BecomeAccount(account.value()); !s.ok()) {
+    return s;
+  }
+  const auto server = FindRunningServer(directory);
+  if (!server) {
+    return WrongState("no server runs in " + directory.string())
+        .WithHint("Start it with: pgquorum node start --data " + directory.string());
+  }
+  const std::string host =
+      server->socket_directory.empty() ? server->listen_host : server->socket_directory;
+  return "host=" + QuoteConninfo(host) + " port=" + std::to_string(server->port) +
+         " dbname=" + kServiceDatabase + " ";
+}
+
+Result<std::string> BaseConninfo(const ConnectionTarget& target) {
+  if (!target.url.empty()) {
+    PQconninfoOption* options = PQconninfoParse(target.url.c_str(), nullptr);
+    return options != nullptr ? Result<std::string>(Keywords(options))
+                              : InvalidArgument("--url is not a valid connection string");
+  }
+  if (!target.data.empty()) {
+    return (target.host + target.port).empty()
+               ? LocalConninfo(target.data)
+               : InvalidArgument("--data cannot be combined with --host or --port");
+  }
+  const bool chosen = std::getenv("PGDATABASE") != nullptr || std::getenv("PGSERVICE") != nullptr;
+  return chosen ? std::string() : std::string("dbname=") + kServiceDatabase + " ";
+}
+
+Result<std::string> ConninfoOf(const ConnectionTarget& target) {
+  std::string overrides = target.host.empty() ? "" : "hostaddr='' ";
+  for (const auto& [keyword, value] :
+       {std::pair("host", target.host), std::pair("port", target.port),
+        std::pair("user", target.user), std::pair("dbname", target.dbname)}) {
+    overrides += value.empty() ? "" : keyword + ("=" + QuoteConninfo(value)) + " ";
+  }
+  if (!target.url.empty() && overrides.empty()) {
+    return target.url;
+  }
+  const Result<std::string> base = BaseConninfo(target);
+  return base.ok() ? Result<std::string>(base.value() + overrides) : base;
+}
+
+}  // namespace
+
+Result<Connection> ConnectTo(const ConnectionTarget& target) {
+  const Result<std::string> conninfo = ConninfoOf(target);
+  Result<Connection> connection =
+      conninfo.ok() ? Connection::Open(conninfo.value()) : conninfo.status();
+  // Without any option, release 0.1.0 took libpq's default database, which has the role's name.
+  if (!connection.ok() &&
+      (target.url + target.data + target.host + target.port + target.user + target.dbname)
+          .empty()) {
+    if (Result<Connection> other = Connection::Open(""); other.ok()) {
+      return other;
+    }
+  }
+  return connection;
+}
+
+bool ServerIsStarting(const ConnectionTarget& target) {
+  const Result<std::string> conninfo = ConninfoOf(target);
+  if (!conninfo.ok()) {
+    return false;
+  }
+  const char* const keywords[] = {"connect_timeout", "dbname", nullptr};
+  const char* const values[] = {"5", conninfo.value().c_str(), nullptr};
+  return PQpingParams(keywords, values, 1) == PQPING_REJECT;
+}
+
+}  // namespace pgquorum::cli

@@ -1,0 +1,118 @@
+// The commands for the cluster's settings.
+#include "cli/common/nodes.h"
+#include "cli/grammar/verb.h"
+
+namespace pgquorum::cli {
+namespace {
+
+// The statement that sets $1 to $2 on every node, or with $3 resets it. The server does the
+// quoting. A name that it does not know goes to ALTER SYSTEM, whose error suggests another.
+constexpr char kSettingStatement[] = R"(
+SELECT CASE WHEN own AND $3::boolean THEN format('SELECT system.reset_parameter(%L)', $1::text)
+            WHEN own THEN format('SELECT system.set_parameter(%L, %L)', $1::text, $2::text)
+            WHEN $3::boolean THEN format('ALTER SYSTEM RESET %s', quoted)
+            ELSE format('ALTER SYSTEM SET %s = %L', quoted, $2::text) END AS statement
+FROM (SELECT string_agg(quote_ident(part), '.') FROM unnest(string_to_array(lower($1), '.')) part) q (quoted),
+     (SELECT count(*) > 0 FROM pg_catalog.pg_settings WHERE lower(name) = lower($1)) k (known),
+     LATERAL (SELECT known AND $1 !~* '^(pgquorum\.|synchronous_standby_names$)') o (own))";
+
+// A row if ALTER SYSTEM changes the setting $1 on one node only.
+constexpr char kNodeSetting[] = R"(
+SELECT FROM system.settings WHERE (name || aliases) && ARRAY[lower($1), 'pgquorum.' || lower($1)]
+HAVING bool_and(scope <> 'cluster'))";
+
+// Each yields statements, in an order in which they can be run.
+constexpr const char* kSavedParts[] = {
+    R"(SELECT format('-- cluster %s, pgquorum %s, saved %s', cluster_name, system.version(),
+                     date_trunc('second', now())) FROM system.node_status)",
+    R"(SELECT format('-- member %s: %s at %s:%s, Raft at %s:%s', node_id, role, host, port, raft_host,
+                     raft_port) FROM system.cluster_members ORDER BY node_id)",
+    R"(SELECT CASE WHEN value = '********' OR value IS NULL THEN format('-- %s is secret', name)
+                   ELSE format('ALTER SYSTEM SET %s = %L;', name, value || coalesce(unit, '')) END
+       FROM system.cluster_settings WHERE changed ORDER BY name)",
+    R"(SELECT DISTINCT format('SELECT system.set_parameter(%L, %L);', name, cluster_value)
+       FROM system.cluster_parameters WHERE cluster_value IS NOT NULL ORDER BY 1)",
+    R"(SELECT format('SELECT system.set_priority(%L, %s);', node_id, priority)
+       FROM system.cluster_members WHERE data_voter ORDER BY node_id)",
+    R"(SELECT format('SELECT system.set_node_tag(%L, %L, %L);', node_id, tag, value)
+       FROM system.node_tags ORDER BY node_id, tag)",
+    R"(SELECT format('SELECT system.create_alert(%L, %L, %L, %L, %L, %L, %L, or_replace => true);',
+                     name, condition, notify, severity, pending_for, resolve_after, message)
+       FROM system.alert_rules ORDER BY name)"};
+
+Result<Output> ChangeSetting(const Arguments& arguments) {
+  const std::string& name = arguments["name"].text;
+  const bool reset = !arguments["value"].given;
+  Result<Connection> connection = arguments.Connect();
+  const Result<Rows> plan =
+      connection.ok() ? connection.value().Query(kSettingStatement, {name, arguments["value"].text,
+                                                                     reset ? "on" : "off"})
+                      : connection.status();
+  if (!plan.ok()) {
+    return plan.status();
+  }
+  const std::string statement = plan.value().Text(0, "statement");
+  if (arguments["dry_run"].flag) {
+    return Message("would run: " + statement, {{"dry_run", true}});
+  }
+  const Status changed = AskMember(connection.value(), statement).status();
+  if (!changed.ok()) {
+    return changed;
+  }
+  const Result<Rows> local = connection.value().Query(kNodeSetting, {name});
+  const bool everywhere = local.ok() && local.value().values.empty();
+  if (!everywhere && !connection.value().Query("SELECT pg_catalog.pg_reload_conf()").ok()) {
+    Warn("this role may not reload the server's configuration");
+  }
+  const char* where = everywhere ? " for the cluster" : local.ok() ? " on this node only" : "";
+  return Message(name + (reset ? " is reset" : " is set") + where, {{"dry_run", false}});
+}
+
+Result<Output> SaveConfiguration(const Arguments& arguments) {
+  Result<Connection> connection = arguments.Connect();
+  // The views are empty while the node has not applied the cluster's state.
+  const Result<bool> current =
+      connection.ok() ? KnowsLeader(connection.value()) : connection.status();
+  if (!current.ok() || !current.value()) {
+    return current.ok() ? WrongState("this node knows no Raft leader, so its state may be old")
+                              .WithHint("Ask a member that is part of the majority.")
+                        : current.status();
+  }
+  std::string script;
+  for (const char* part : kSavedParts) {
+    const Result<Rows> rows = AskMember(connection.value(), part);
+    if (NeedsNewerExtension(rows.status())) {
+      continue;  // such a cluster has nothing of that kind
+    }
+    if (!rows.ok()) {
+      return rows.status();
+    }
+    for (const auto& row : rows.value().values) {
+      script += row[0].value_or("") + "\n";
+    }
+  }
+  return Output(StdoutIsTerminal() ? Printable(script) : script, {{"script", script}});
+}
+
+}  // namespace
+
+std::vector<Verb> ConfigVerbs() {
+  const Parameter setting = TextParameter("name", "Name of the setting").Required();
+
+  return {
+      ViewVerb(
+          "config show", "Show the settings, their sources and pending restarts",
+          "SELECT * FROM system.settings WHERE strpos(lower(name), lower($1)) > 0 ORDER BY name",
+          {"name", "setting", "unit", "scope", "source", "pending_restart"},
+          {TextParameter("text", "Only names that contain it")}),
+      ActionVerb("config set", "Change a setting of pgquorum or a parameter of PostgreSQL",
+                 {setting, TextParameter("value", "Its new value").Required(), DryRunParameter()},
+                 ChangeSetting),
+      ActionVerb("config reset", "Return a setting to its default", {setting, DryRunParameter()},
+                 ChangeSetting),
+      ActionVerb("config save", "Print the cluster's configuration as an SQL script", {},
+                 SaveConfiguration),
+  };
+}
+
+}  // namespace pgquorum::cli

@@ -1,9 +1,0 @@
-#pragma once
-
-#include "cli/grammar.h"
-
-namespace pgquorum::cli {
-
-void AddSiteVerbs(CLI::App& app, Action& action);
-
-}  // namespace pgquorum::cli

@@ -1,0 +1,129 @@
+#include "extension/fusion/statements/fusion_utility.h"
+
+#include "extension/fusion/engine/database_copy.h"
+#include "extension/fusion/engine/mixed.h"
+#include "extension/fusion/engine/publications.h"
+#include "extension/fusion/engine/statements.h"
+#include "extension/fusion/engine/storage_parameters.h"
+#include "extension/fusion/engine/snapshots.h"
+#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/lockers.h"
+#include "extension/fusion/standby/copy.h"
+#include "extension/fusion/standby/standby_plans.h"
+#include "extension/fusion/standby/standby_writes.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "nodes/parsenodes.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+}
+
+#include "pgcommon/guard.h"
+
+namespace pgquorum::hooks::fusion_utility {
+
+namespace {
+
+bool ImportsSnapshot(Node* node) {
+  if (!IsA(node, VariableSetStmt)) {
+    return false;
+  }
+  auto* set = castNode(VariableSetStmt, node);
+  return set->kind == VAR_SET_MULTI && strcmp(set->name, "TRANSACTION SNAPSHOT") == 0;
+}
+
+// The row stays in the cache until the end: who reads it anew gets another copy.
+void RebuildIndexes(const UtilityCall& c) {
+  HeapTuple method = fusion::server::NameBtree();
+  PG_TRY();
+  { c.Run(); }
+  PG_FINALLY();
+  { fusion::server::NameFusionBtree(method); }
+  PG_END_TRY();
+  if (method != nullptr) {
+    ReleaseSysCache(method);
+  }
+}
+
+void RefreshView(const UtilityCall& c) {
+  bool before = fusion::server::SetRefreshing(true);
+  PG_TRY();
+  { c.Run(); }
+  PG_FINALLY();
+  { fusion::server::SetRefreshing(before); }
+  PG_END_TRY();
+}
+
+void RunStatement(UtilityCall call) {
+  Node* node = call.statement->utilityStmt;
+  if (IsA(node, CreatedbStmt)) {
+    fusion::server::NoteTemplate(castNode(CreatedbStmt, node));
+  } else if (IsA(node, RuleStmt)) {
+    fusion::server::RefuseConversionToView(castNode(RuleStmt, node));
+  }
+  call.statement = fusion::server::PassingAsHeap(fusion::server::SayBtree(call.statement));
+  fusion::server::ShowIndexesAsBtree(node);
+  if (fusion::server::RebuildsIndexes(node)) {
+    RebuildIndexes(call);
+  } else if (fusion::server::RefreshesBesideReaders(node)) {
+    RefreshView(call);
+  } else {
+    call.Run();
+  }
+  fusion::server::RefusePublishedFusionTables(node);
+  fusion::server::WarnOfIgnoredParameters(node);
+  if (IsA(node, CopyStmt)) {
+    // Nobody counts where there is no completion.
+    fusion::server::NoteCopiedRows(castNode(CopyStmt, node),
+                                   call.completion != nullptr ? call.completion->nprocessed : 1);
+  }
+}
+
+// With the flag off, PostgreSQL would skip its checks of what a standby cannot do.
+void RunOnStandby(UtilityCall call) {
+  const bool before = XactReadOnly;
+  XactReadOnly = !fusion::server::MayRunUtilityOnStandby(call.statement->utilityStmt);
+  const bool changed = XactReadOnly != before;
+  const auto run = [&] {
+    if (!XactReadOnly && fusion::server::CopyDrawsFromSequence(call.statement->utilityStmt)) {
+      call.next = fusion::server::RunCopyWithSequences;
+    }
+    RunStatement(call);
+  };
+  pg::Finally(run, [&] { XactReadOnly = changed ? before : XactReadOnly; });
+}
+
+}  // namespace
+
+void Before(const UtilityCall& call) {
+  if (ImportsSnapshot(call.statement->utilityStmt)) {
+    fusion::server::NoteImportedSnapshot();
+  } else if (ActiveSnapshotSet()) {
+    fusion::server::NoteSnapshot(GetActiveSnapshot());
+  }
+}
+
+void Run(UtilityCall call) {
+  Node* node = call.statement->utilityStmt;
+  if (IsA(node, TransactionStmt)) {
+    call.Run();
+  } else if (fusion::server::WritesOnStandby()) {
+    RunOnStandby(call);
+  } else if (fusion::server::MayChangeCatalogs(node)) {
+    fusion::server::AwaitLockersElsewhere(node);
+    fusion::server::FenceBeforeReindex(node);
+    fusion::server::EnterCatalogStatement();
+    pg::Finally([&] { RunStatement(call); }, [] { fusion::server::LeaveCatalogStatement(); });
+    fusion::server::FenceLockedTables();
+  } else {
+    RunStatement(call);
+  }
+  if (IsA(node, DiscardStmt) && (castNode(DiscardStmt, node)->target == DISCARD_ALL ||
+                                 castNode(DiscardStmt, node)->target == DISCARD_SEQUENCES)) {
+    fusion::server::ForgetDrawnValues();
+  }
+}
+
+}  // namespace pgquorum::hooks::fusion_utility

@@ -1,0 +1,86 @@
+#include "extension/fusion/statements/upgrade_guard.h"
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/pg_class.h"
+#include "commands/dbcommands.h"
+#include "commands/defrem.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+}
+
+#include <string_view>
+
+namespace pgquorum::hooks {
+namespace {
+
+ExecutorStart_hook_type g_next_in_upgrade = nullptr;
+bool g_database_upgradable = false;
+
+[[noreturn]] void RaiseNotUpgradable(const FormData_pg_class& table) {
+  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                  errmsg("pg_upgrade cannot upgrade fusion tables"),
+                  errdetail("Database \"%s\" has fusion table %s.", get_database_name(MyDatabaseId),
+                            quote_qualified_identifier(get_namespace_name(table.relnamespace),
+                                                       NameStr(table.relname))),
+                  errhint("Convert each one with ALTER TABLE ... SET ACCESS METHOD heap before the "
+                          "upgrade and back after it, or use pg_dump.")));
+  pg_unreachable();
+}
+
+void RefuseFusionTables() {
+  const Oid method = get_table_am_oid("fusion", true);
+  if (!OidIsValid(method)) {
+    return;
+  }
+  Relation catalog = table_open(RelationRelationId, AccessShareLock);
+  SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, nullptr, 0, nullptr);
+  while (HeapTuple row = systable_getnext(scan)) {
+    const auto* form = reinterpret_cast<Form_pg_class>(GETSTRUCT(row));
+    if (form->relam == method) {
+      RaiseNotUpgradable(*form);
+    }
+  }
+  systable_endscan(scan);
+  table_close(catalog, AccessShareLock);
+}
+
+void OnQueryInUpgrade(QueryDesc* query, int flags) {
+  if (!g_database_upgradable) {
+    RefuseFusionTables();
+    g_database_upgradable = true;
+  }
+  auto* next = g_next_in_upgrade != nullptr ? g_next_in_upgrade : standard_ExecutorStart;
+  next(query, flags);
+}
+
+}  // namespace
+
+void RefuseLiveUpgradeCheck(const char* query) {
+  // pg_upgrade sets no application_name. This is how its list of a database's relations begins.
+  constexpr std::string_view kRelationList = "WITH regular_heap (reloid, indtable, toastheap) AS";
+  // The pg_upgrade of 18 sends this first, in the same message, to servers of any version.
+  constexpr std::string_view kPreamble = "SELECT pg_catalog.set_config('search_path', '', false);;";
+  if (query == nullptr) {
+    return;
+  }
+  if (strncmp(query, kPreamble.data(), kPreamble.size()) == 0) {
+    query += kPreamble.size();
+  }
+  if (strncmp(query, kRelationList.data(), kRelationList.size()) == 0) {
+    RefuseFusionTables();
+  }
+}
+
+void InstallUpgradeGuard() {
+  g_next_in_upgrade = ExecutorStart_hook;
+  ExecutorStart_hook = OnQueryInUpgrade;
+}
+
+}  // namespace pgquorum::hooks

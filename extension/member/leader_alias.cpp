@@ -1,0 +1,132 @@
+#include "extension/member/leader_alias.h"
+
+extern "C" {
+#include "catalog/pg_collation.h"
+#include "catalog/pg_type.h"
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
+#include "parser/parsetree.h"
+#include "utils/fmgroids.h"
+}
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+#include "pgcommon/internal_function.h"
+#include "pgcommon/compat.h"
+
+namespace pgquorum::hooks::leader_alias {
+namespace {
+
+// The functions behind the views. node_id is their first column.
+constexpr std::array<std::string_view, 3> kAliased = {"node_stats", "network_latency",
+                                                      "memory_usage"};
+
+struct Scope {
+  const Query* query;
+  const Scope* outer;
+};
+
+bool IsAliasedFunction(const RangeTblEntry& entry) {
+  const char* name = entry.eref->aliasname;
+  if (entry.rtekind != RTE_FUNCTION || std::ranges::count(kAliased, name) == 0) {
+    return false;
+  }
+  const Node* call = linitial_node(RangeTblFunction, entry.functions)->funcexpr;
+  return IsA(call, FuncExpr) &&
+         reinterpret_cast<const FuncExpr*>(call)->funcid == FindInternalFunction(name, 0);
+}
+
+// Follows a column down through views and subqueries.
+bool IsNodeId(const Node* node, const Scope* scope) {
+  if (!IsA(node, Var)) {
+    return false;
+  }
+  const auto* var = reinterpret_cast<const Var*>(node);
+  for (Index level = 0; level < var->varlevelsup && scope != nullptr; ++level) {
+    scope = scope->outer;
+  }
+  if (scope == nullptr) {
+    return false;
+  }
+  const RangeTblEntry* entry = rt_fetch(var->varno, scope->query->rtable);
+  if (entry->rtekind != RTE_SUBQUERY) {
+    return var->varattno == 1 && IsAliasedFunction(*entry);
+  }
+  const TargetEntry* column = get_tle_by_resno(entry->subquery->targetList, var->varattno);
+  const Scope inner{entry->subquery, scope};
+  return column != nullptr && IsNodeId(reinterpret_cast<const Node*>(column->expr), &inner);
+}
+
+void WrapValue(ListCell* cell) {
+  auto* value = static_cast<Node*>(lfirst(cell));
+  // Drivers send parameters as varchar.
+  const Node* bare = strip_implicit_coercions(value);
+  if (!IsA(bare, Const) && !IsA(bare, Param)) {
+    return;
+  }
+  if (const Oid function = FindInternalFunction("resolve_node", 1); OidIsValid(function)) {
+    lfirst(cell) = makeFuncExpr(function, TEXTOID, lappend(NIL, value), DEFAULT_COLLATION_OID,
+                                DEFAULT_COLLATION_OID, COERCE_EXPLICIT_CALL);
+  }
+}
+
+void ResolveComparison(Oid function, List* arguments, const Scope* scope) {
+  if (function != F_TEXTEQ && function != F_TEXTNE) {
+    return;
+  }
+  for (const int side : {0, 1}) {
+    if (!IsNodeId(static_cast<Node*>(list_nth(arguments, side)), scope)) {
+      continue;
+    }
+    ListCell* other = list_nth_cell(arguments, 1 - side);
+    if (IsA(lfirst(other), ArrayExpr)) {
+      const auto* array = lfirst_node(ArrayExpr, other);
+      for (int i = 0; !array->multidims && i < list_length(array->elements); ++i) {
+        WrapValue(list_nth_cell(array->elements, i));
+      }
+    } else if (exprType(static_cast<Node*>(lfirst(other))) == TEXTOID) {
+      WrapValue(other);
+    }
+  }
+}
+
+bool ResolveIn(Node* node, void* context) {
+  if (node == nullptr) {
+    return false;
+  }
+  auto* walker = compat::Walker(ResolveIn);
+  const auto* scope = static_cast<const Scope*>(context);
+  if (IsA(node, Query)) {
+    Scope inner{castNode(Query, node), scope};
+    return query_tree_walker(castNode(Query, node), walker, &inner, 0);
+  }
+  if (IsA(node, OpExpr)) {
+    ResolveComparison(castNode(OpExpr, node)->opfuncid, castNode(OpExpr, node)->args, scope);
+  } else if (IsA(node, ScalarArrayOpExpr)) {
+    const auto* comparison = castNode(ScalarArrayOpExpr, node);
+    ResolveComparison(comparison->opfuncid, comparison->args, scope);
+  }
+  return expression_tree_walker(node, walker, context);
+}
+
+// Most statements name tables only, and pay for nothing more than this.
+bool MayReadView(const Query& query) {
+  for (int i = 0; i < list_length(query.rtable); ++i) {
+    if (list_nth_node(RangeTblEntry, query.rtable, i)->rtekind == RTE_SUBQUERY) {
+      return true;
+    }
+  }
+  return query.hasSubLinks || query.cteList != NIL;
+}
+
+}  // namespace
+
+void Resolve(Query* query) {
+  if (MayReadView(*query)) {
+    ResolveIn(reinterpret_cast<Node*>(query), nullptr);
+  }
+}
+
+}  // namespace pgquorum::hooks::leader_alias

@@ -1,0 +1,33 @@
+// Adds the objects that a statement names to its Scope. An object that does not exist adds nothing.
+#pragma once
+
+#include "extension/replication/ddl_scope.h"
+
+extern "C" {
+#include "nodes/parsenodes.h"
+}
+
+namespace pgquorum::hooks::replicated_ddl {
+
+void AddSchema(Scope& scope, Oid schema);
+void AddNewRelation(Scope& scope, const RangeVar* name, bool if_not_exists = false);
+void AddNewObject(Scope& scope, List* name);
+// `lock` is what the statement takes on the relation or, for an index, on its table.
+void AddRelation(Scope& scope, const RangeVar* name, LOCKMODE lock);
+// A table that the statement locks although it is about another object.
+void AddLock(Scope& scope, const RangeVar* name, LOCKMODE lock);
+// The tables that depend on a relation.
+void AddDependents(Scope& scope, const RangeVar* name);
+// `object` as in DROP or COMMENT; a type may also be a list of names. With a `lock` that blocks
+// writers, the statement changes the tables that depend on the object.
+void AddObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock);
+
+// The replicated table that a table, partition or index belongs to, if any.
+Oid ReplicatedRoot(Oid relation);
+// Raises if dropping the schema would drop the extension.
+void RefuseDropOfOwnSchema(const char* name);
+bool HasReplicatedSchema();
+// Whether the sites take turns at the values of a sequence.
+bool IsSpreadSequence(const RangeVar* name);
+
+}  // namespace pgquorum::hooks::replicated_ddl

@@ -1,0 +1,279 @@
+#include "extension/replication/replicated_ddl.h"
+
+extern "C" {
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
+#include "commands/extension.h"
+#include "commands/trigger.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+}
+
+#include "extension/replication/ddl_scope.h"
+#include "extension/replication/schema_change.h"
+#include "pgcommon/ask.h"
+#include "pgcommon/compat.h"
+
+namespace pgquorum::hooks::replicated_ddl {
+
+namespace {
+
+constexpr char kGuardTrigger[] =
+    "zz_pgquorum_guard";  // of every replicated table and its partitions
+
+// Outside of replicated schemas, what each site decides for itself (storage, triggers, owners,
+// partitions) stays there.
+bool Defines(const AlterTableStmt* statement) {
+  ListCell* cell = nullptr;
+  foreach (cell, statement->cmds) {
+    const AlterTableType command = static_cast<const AlterTableCmd*>(lfirst(cell))->subtype;
+    if (compat::SetsGenerationExpression(command)) {
+      return true;
+    }
+    switch (command) {
+      case AT_AddColumn:
+      case AT_DropColumn:
+      case AT_AlterColumnType:
+      case AT_ColumnDefault:
+      case AT_SetNotNull:
+      case AT_DropNotNull:
+      case AT_DropExpression:
+      case AT_AddIdentity:
+      case AT_DropIdentity:
+      case AT_AddConstraint:
+      case AT_AlterConstraint:
+      case AT_ValidateConstraint:
+      case AT_DropConstraint:
+        return true;
+      default:
+        break;
+    }
+  }
+  return false;
+}
+
+// What its owner changes at all sites. Partitions are each site's own, and others than the owner
+// are refused by the server itself.
+Oid Shared(Oid table) {
+  bool shared = OidIsValid(table) && !get_rel_relispartition(table) && IsReplicated(table) &&
+                compat::OwnsRelation(table);
+  return shared ? table : InvalidOid;
+}
+
+Oid Shared(const RangeVar* name) {
+  return Shared(RangeVarGetRelid(name, NoLock, true));
+}
+
+Oid SharedInSchema(const char* name) {
+  Oid schema = get_namespace_oid(name, true);
+  if (!OidIsValid(schema) || !pg::IsInstalled() || !compat::OwnsSchema(schema)) {
+    return InvalidOid;
+  }
+  const char* table =
+      pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.replicated_in(%u)", schema));
+  return table == nullptr ? InvalidOid : atooid(table);
+}
+
+// Rows under way bear the table's name.
+Oid Moved(const Node* node) {
+  if (IsA(node, RenameStmt)) {
+    const auto* rename = reinterpret_cast<const RenameStmt*>(node);
+    if (rename->renameType == OBJECT_SCHEMA) {
+      return SharedInSchema(rename->subname);
+    }
+    // ALTER INDEX renames a table too.
+    return rename->renameType == OBJECT_TABLE || rename->renameType == OBJECT_INDEX
+               ? Shared(rename->relation)
+               : InvalidOid;
+  }
+  if (IsA(node, AlterObjectSchemaStmt)) {
+    const auto* move = reinterpret_cast<const AlterObjectSchemaStmt*>(node);
+    return move->objectType == OBJECT_TABLE ? Shared(move->relation) : InvalidOid;
+  }
+  return InvalidOid;
+}
+
+// A unique index decides which rows a table has, so all sites have the same. `by_itself`: the
+// statement can run in a transaction, and is about nothing else.
+Oid OfUniqueIndex(Oid table, bool by_itself) {
+  if (OidIsValid(table) && !by_itself) {
+    ereport(
+        ERROR,
+        (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+         errmsg("a unique index of replicated table \"%s\" must be created or dropped at all sites",
+                get_rel_name(table)),
+         errdetail("Use a separate statement for the index, without CONCURRENTLY."),
+         errhint("Or SET pgquorum.replicate_ddl = off, and run it at every site.")));
+  }
+  return table;
+}
+
+Oid LosesUniqueIndex(const DropStmt* statement) {
+  ListCell* cell = nullptr;
+  foreach (cell, statement->objects) {
+    RangeVar* name = makeRangeVarFromNameList(static_cast<List*>(lfirst(cell)));
+    HeapTuple tuple =
+        SearchSysCache1(INDEXRELID, ObjectIdGetDatum(RangeVarGetRelid(name, NoLock, true)));
+    if (tuple == nullptr) {
+      continue;
+    }
+    const auto* index = reinterpret_cast<Form_pg_index>(GETSTRUCT(tuple));
+    Oid table = index->indisunique && index->indisvalid ? index->indrelid : InvalidOid;
+    ReleaseSysCache(tuple);
+    if (OidIsValid(Shared(table))) {
+      return OfUniqueIndex(table, !statement->concurrent && list_length(statement->objects) == 1);
+    }
+  }
+  return InvalidOid;
+}
+
+// The replicated table whose definition a statement changes.
+Oid Changed(const Node* node) {
+  switch (nodeTag(node)) {
+    case T_AlterTableStmt: {
+      const auto* alter = reinterpret_cast<const AlterTableStmt*>(node);
+      return alter->objtype == OBJECT_TABLE && Defines(alter) ? Shared(alter->relation)
+                                                              : InvalidOid;
+    }
+    case T_RenameStmt: {
+      const auto* rename = reinterpret_cast<const RenameStmt*>(node);
+      // The server also takes ALTER VIEW and ALTER TYPE for a table's column.
+      return rename->renameType == OBJECT_COLUMN || rename->renameType == OBJECT_ATTRIBUTE
+                 ? Shared(rename->relation)
+                 : InvalidOid;
+    }
+    case T_IndexStmt: {
+      const auto* index = reinterpret_cast<const IndexStmt*>(node);
+      return index->unique ? OfUniqueIndex(Shared(index->relation), !index->concurrent)
+                           : InvalidOid;
+    }
+    case T_DropStmt: {
+      const auto* drop = reinterpret_cast<const DropStmt*>(node);
+      return drop->removeType == OBJECT_INDEX ? LosesUniqueIndex(drop) : InvalidOid;
+    }
+    default:
+      return InvalidOid;
+  }
+}
+
+bool IsOn() {
+  const char* value = GetConfigOption("pgquorum.replicate_ddl", true, false);
+  return value != nullptr && strcmp(value, "on") == 0;
+}
+
+// Statements on event triggers fire none, so a broken one can still be removed.
+bool EscapesEventTriggers(Node* node) {
+  return compat::IsSwitchedOff("event_triggers") &&
+         command_tag_event_trigger_ok(CreateCommandTag(node));
+}
+
+[[noreturn]] void RefuseRename(Oid table) {
+  ereport(
+      ERROR,
+      (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+       errmsg("cannot rename replicated table \"%s\" or change its schema", get_rel_name(table)),
+       errhint("Take it out of the group with system.remove_replicated_table(), rename it at "
+               "every site and add it again.")));
+  pg_unreachable();
+}
+
+// With the SQL functions of release 0.1.0, until ALTER EXTENSION UPDATE.
+void RunBeforeUpdate(const UtilityCall& call, Executor execute) {
+  if (Oid moved = Moved(call.statement->utilityStmt)) {
+    RefuseRename(moved);
+  }
+  Oid table = Changed(call.statement->utilityStmt);
+  if (!OidIsValid(table)) {
+    execute(call);
+    return;
+  }
+  if (GetCurrentTransactionNestLevel() > 1) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("the definition of replicated table \"%s\" cannot be changed after a "
+                           "savepoint or in an exception block",
+                           get_rel_name(table)),
+                    errhint("Run the statement in the top-level transaction.")));
+  }
+  const char* begun = pg::AskAsSuperuser(psprintf(
+      "SELECT pgquorum_internal.begin_ddl(%u, %s, %s, %s)", table, quote_literal_cstr(TextOf(call)),
+      quote_literal_cstr(GetUserNameFromId(GetUserId(), false)),
+      quote_literal_cstr(GetConfigOption("search_path", false, false))));
+  execute(call);
+  if (begun != nullptr) {
+    CommandCounterIncrement();
+    pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.end_ddl(%s)", quote_literal_cstr(begun)));
+  }
+}
+
+// A migration that adds a table beside replicated ones probably expects it to be replicated too.
+void NoticeLocalTable(const Node* node) {
+  const RangeVar* name = nullptr;
+  if (IsA(node, CreateStmt) && reinterpret_cast<const CreateStmt*>(node)->partbound == nullptr) {
+    name = reinterpret_cast<const CreateStmt*>(node)->relation;
+  } else if (IsA(node, CreateTableAsStmt)) {
+    name = reinterpret_cast<const CreateTableAsStmt*>(node)->into->rel;
+  }
+  if (name == nullptr || name->relpersistence != RELPERSISTENCE_PERMANENT) {
+    return;
+  }
+  Oid schema = RangeVarGetCreationNamespace(name);
+  if (!OidIsValid(get_relname_relid(name->relname, schema)) &&
+      pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.replicated_in(%u)", schema))) {
+    ereport(
+        NOTICE,
+        (errmsg("\"%s\" is created at this site only", name->relname),
+         errdetail("Schema \"%s\" has replicated tables, but is not replicated itself.",
+                   get_namespace_name(schema)),
+         errhint("After system.add_replicated_schema(), new tables are created at all sites.")));
+  }
+}
+
+// Statements that take no snapshot, such as SET and LOCK, must not get one here.
+bool MayChangeSchema(Node* node) {
+  return !IsA(node, ExecuteStmt) && !IsA(node, PrepareStmt) &&
+         GetCommandLogLevel(node) == LOGSTMT_DDL;
+}
+
+}  // namespace
+
+bool IsReplicated(Oid table) {
+  return OidIsValid(get_trigger_oid(table, kGuardTrigger, true)) && pg::IsInstalled();
+}
+
+void Run(const UtilityCall& call, Executor execute) {
+  Node* node = call.statement->utilityStmt;
+  if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
+      !IsInGroup()) {
+    execute(call);
+  } else if (!IsOn()) {
+    RunLocally(call, execute);
+  } else if (EscapesEventTriggers(node)) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("cannot change the schema of a site while event_triggers is off"),
+                    errdetail("Event triggers keep the sites' tables alike."),
+                    errhint("SET event_triggers = on, and disable single ones with ALTER EVENT "
+                            "TRIGGER.")));
+  } else if (!HasMigrationFunctions()) {
+    RunBeforeUpdate(call, execute);
+  } else if (Scope scope = ScopeOf(node); scope.shared) {
+    RunAtAllSites(call, execute, scope, ChangeKind::kObject);
+  } else if (Oid moved = Moved(node); OidIsValid(moved) && moved != scope.table) {
+    RefuseRename(moved);  // with its schema
+  } else if (OidIsValid(moved) || OidIsValid(Changed(node))) {
+    RunAtAllSites(call, execute, scope,
+                  OidIsValid(moved) ? ChangeKind::kObject : ChangeKind::kTable);
+  } else {
+    NoticeLocalTable(node);
+    execute(call);
+  }
+}
+
+}  // namespace pgquorum::hooks::replicated_ddl

@@ -1,0 +1,123 @@
+#include "extension/replication/replication_login.h"
+
+#include <string_view>
+
+#include "pgcommon/login_setting.h"
+
+extern "C" {
+#include "access/xlog_internal.h"
+#include "miscadmin.h"
+#include "replication/decode.h"
+#include "replication/slot.h"
+#include "replication/walsender.h"
+#include "tcop/pquery.h"
+#include "utils/acl.h"
+#include "utils/guc.h"
+}
+
+namespace pgquorum::hooks::replication_login {
+
+namespace {
+
+constexpr char kCopyOutResponse = 'H';
+constexpr char kCopyBothResponse = 'W';
+constexpr char kReadyForQuery = 'Z';
+
+// PostgreSQL has no hook for replication commands. But every command that sends files or WAL starts
+// a copy first, so a subscriber's outgoing messages are checked instead.
+const PQcommMethods* g_socket = nullptr;
+PQcommMethods g_checked;
+// An error caught in PL/pgSQL can leave a slot acquired, which the next command has not asked for.
+bool g_slot_left_over = false;
+
+bool IsMember(const char* user, const char* group_name) {
+  Oid group = get_role_oid(group_name, true);
+  Oid role = get_role_oid(user, true);
+  return OidIsValid(group) && OidIsValid(role) && !superuser_arg(role) &&
+         is_member_of_role_nosuper(role, group);
+}
+
+void Refuse(int level, const char* user) {
+  ereport(level, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                  errmsg("role \"%s\" may only stream masked publications", user),
+                  errdetail("It is a member of pgquorum_subscriber. Base backups, WAL and other "
+                            "output plugins would show it unmasked data."),
+                  errhint("Use another role for backups and standbys.")));
+}
+
+bool HasPublicationSlot() {
+  return MyReplicationSlot != nullptr &&
+         strcmp(NameStr(MyReplicationSlot->data.plugin), "pgquorum_publication") == 0;
+}
+
+int PutCheckedMessage(char type, const char* data, size_t size) {
+  // An SQL COPY runs in a portal, and table privileges decide about it.
+  if ((type == kCopyOutResponse && ActivePortal == nullptr) ||
+      (type == kCopyBothResponse && (g_slot_left_over || !HasPublicationSlot()))) {
+    Refuse(ERROR, MyProcPort->user_name);
+  }
+  if (type == kReadyForQuery) {
+    g_slot_left_over = MyReplicationSlot != nullptr;
+  }
+  return g_socket->putmessage(type, data, size);
+}
+
+// SQL functions decode too, and only later minor releases have output_plugin_libraries.
+template <RmgrId kManager>
+void GuardDecoder() {
+  static const auto kDecode = RmgrTable[kManager].rm_decode;
+  RmgrTable[kManager].rm_decode = [](LogicalDecodingContext* context, XLogRecordBuffer* record) {
+    if (!context->fast_forward && !HasPublicationSlot()) {
+      Refuse(ERROR, MyProcPort->user_name);
+    }
+    kDecode(context, record);
+  };
+}
+
+void RestrictSubscriber(const char* user) {
+  if (!am_db_walsender) {
+    Refuse(FATAL, user);
+  }
+  g_socket = PqCommMethods;
+  g_checked = *g_socket;
+  g_checked.putmessage = PutCheckedMessage;
+  PqCommMethods = &g_checked;
+}
+
+// With target_session_attrs, another site finds the primary by this setting. It must say whether
+// the server takes writes, whatever default the database's owner has chosen.
+void IgnoreReadOnlyDefault() {
+  constexpr char kName[] = "default_transaction_read_only";
+  pg::SetAtLogin(kName, GetConfigOption(kName, false, false));
+}
+
+// By what OpenLink() sends. Pretending gains a client nothing: it can change the setting itself.
+bool IsSite(const Port& port) {
+  return port.application_name != nullptr &&
+         std::string_view(port.application_name).starts_with("pgquorum") &&
+         port.cmdline_options != nullptr &&
+         strstr(port.cmdline_options, "pgquorum.eager_transactions=off") != nullptr;
+}
+
+}  // namespace
+
+void RestrictDecoding(const Port& port) {
+  if (IsMember(port.user_name, "pgquorum_subscriber")) {
+    GuardDecoder<RM_HEAP_ID>();
+    GuardDecoder<RM_HEAP2_ID>();
+    GuardDecoder<RM_LOGICALMSG_ID>();
+  }
+}
+
+void Prepare(const Port& port) {
+  if (am_walsender && IsMember(port.user_name, "pgquorum_subscriber")) {
+    RestrictSubscriber(port.user_name);
+  } else if (IsSite(port)) {
+    IgnoreReadOnlyDefault();
+    if (IsMember(port.user_name, "pgquorum_site")) {  // it sends connection strings as parameters
+      pg::SetAtLogin("log_parameter_max_length", "0", PGC_SUSET);
+    }
+  }
+}
+
+}  // namespace pgquorum::hooks::replication_login

@@ -1,0 +1,274 @@
+#include "extension/replication/schema_change.h"
+
+#include <string_view>
+
+extern "C" {
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_index.h"
+#include "commands/tablecmds.h"
+#include "lib/stringinfo.h"
+#include "miscadmin.h"
+#include "parser/parse_utilcmd.h"
+#include "parser/scanner.h"
+#include "utils/memutils.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+}
+
+#include "extension/replication/replicated_ddl.h"
+#include "pgcommon/ask.h"
+
+namespace pgquorum::hooks::replicated_ddl {
+
+namespace {
+
+constexpr const char* kKindNames[] = {"table", "object", "any"};
+
+const char* OidArray(List* oids) {
+  StringInfoData text;
+  initStringInfo(&text);
+  ListCell* cell = nullptr;
+  foreach (cell, oids) {
+    appendStringInfo(&text, "%s%u", text.len > 0 ? "," : "", lfirst_oid(cell));
+  }
+  return text.data;
+}
+
+// The arguments that all SQL functions begin with.
+const char* Arguments(const char* statement, Oid table) {
+  return psprintf("%s, %s, %s, '%u'", quote_literal_cstr(statement),
+                  quote_literal_cstr(GetUserNameFromId(GetUserId(), false)),
+                  quote_literal_cstr(GetConfigOption("search_path", false, false)), table);
+}
+
+void SetForStatement(const char* name, const char* value) {
+  set_config_option(name, value, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+}
+
+// Returns the level that restores the settings. DDL that the statement causes, as through an event
+// trigger, is not replicated: the other sites cause it themselves.
+int BeginLocalPart() {
+  int level = NewGUCNestLevel();
+  SetForStatement("pgquorum.replicate_ddl", "off");
+  SetForStatement("track_counts", "on");  // shows which tables it writes
+  if (strcmp(GetConfigOption("lock_timeout", false, false), "0") == 0) {
+    SetForStatement("lock_timeout", "30s");  // the other sites hold locks meanwhile
+  }
+  return level;
+}
+
+const char* Begin(const char* statement, const Scope& scope, ChangeKind kind) {
+  return pg::AskAsSuperuser(psprintf(
+      "SELECT pgquorum_internal.begin_schema_change(%s, '%s', '{%s}', '{%s}', %s, '{%s}', '%u')",
+      Arguments(statement, scope.table), kKindNames[static_cast<int>(kind)],
+      OidArray(scope.exclusive), OidArray(scope.blocked), scope.locks_references ? "true" : "false",
+      OidArray(scope.objects), scope.attached));
+}
+
+// `remote`: what the other sites run in place of the user's statement, or null.
+void End(const char* begun, const char* remote) {
+  CommandCounterIncrement();
+  pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.end_schema_change(%s, %s)",
+                              quote_literal_cstr(begun),
+                              remote == nullptr ? "NULL" : quote_literal_cstr(remote)));
+}
+
+// Also of indexes that a site lacks: it may have failed to build one.
+const char* DropIndexText(const DropStmt* drop, bool concurrently) {
+  StringInfoData text;
+  initStringInfo(&text);
+  appendStringInfo(&text, "DROP INDEX %sIF EXISTS ", concurrently ? "CONCURRENTLY " : "");
+  ListCell* cell = nullptr;
+  foreach (cell, drop->objects) {
+    appendStringInfo(&text, "%s%s", foreach_current_index(cell) > 0 ? ", " : "",
+                     NameListToQuotedString(static_cast<List*>(lfirst(cell))));
+  }
+  appendStringInfoString(&text, drop->behavior == DROP_CASCADE ? " CASCADE" : "");
+  return text.data;
+}
+
+bool DropsIndex(Node* node) {
+  return IsA(node, DropStmt) && castNode(DropStmt, node)->removeType == OBJECT_INDEX;
+}
+
+bool IsConcurrent(Node* node) {
+  return IsA(node, IndexStmt) ? castNode(IndexStmt, node)->concurrent
+                              : DropsIndex(node) && castNode(DropStmt, node)->concurrent;
+}
+
+// Of a statement for which IsConcurrent() holds.
+bool IsAboutUniqueIndex(Node* node) {
+  if (IsA(node, IndexStmt)) {
+    return castNode(IndexStmt, node)->unique;
+  }
+  auto* name = static_cast<List*>(linitial(castNode(DropStmt, node)->objects));
+  Oid index = RangeVarGetRelid(makeRangeVarFromNameList(name), NoLock, true);
+  HeapTuple row = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
+  if (row == nullptr) {
+    return false;
+  }
+  bool unique = reinterpret_cast<Form_pg_index>(GETSTRUCT(row))->indisunique;
+  ReleaseSysCache(row);
+  return unique;
+}
+
+UtilityCall WithOwnTree(UtilityCall call) {
+  call.statement = static_cast<PlannedStmt*>(copyObjectImpl(call.statement));
+  return call;
+}
+
+// A unique index decides which rows a table has, so all sites get or lose it at the same moment.
+UtilityCall WithoutConcurrently(const UtilityCall& original) {
+  UtilityCall call = WithOwnTree(original);
+  Node* node = call.statement->utilityStmt;
+  (IsA(node, IndexStmt) ? castNode(IndexStmt, node)->concurrent
+                        : castNode(DropStmt, node)->concurrent) = false;
+  ereport(NOTICE, (errmsg("a unique index in a replicated schema is not changed concurrently"),
+                   errdetail("Writes to the table wait at all sites until this statement ends.")));
+  return call;
+}
+
+// Outside of any transaction, and so one site after the other.
+void RunConcurrently(const UtilityCall& call, Executor execute, Oid table) {
+  Node* node = call.statement->utilityStmt;
+  // The statement ends the transaction, and its memory with it.
+  MemoryContext caller = MemoryContextSwitchTo(PortalContext);
+  const char* arguments = Arguments(TextOf(call), table);
+  const char* remote = quote_literal_cstr(
+      IsA(node, IndexStmt) ? TextOf(call) : DropIndexText(castNode(DropStmt, node), true));
+  MemoryContextSwitchTo(caller);
+  pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.check_index_change(%s)", arguments));
+  execute(call);
+  pg::AskAsSuperuser(
+      psprintf("SELECT pgquorum_internal.finish_index_change(%s, %s)", arguments, remote));
+}
+
+// By the server's scanner: names, literals and comments may have the word too.
+const char* TextWithoutConcurrently(const UtilityCall& call) {
+  constexpr std::string_view kKeyword = "concurrently";
+  char* text = TextOf(call);
+  core_yy_extra_type extra;
+  core_yyscan_t scanner = scanner_init(text, &extra, &ScanKeywords, ScanKeywordTokens);
+  core_YYSTYPE value;
+  // Only keywords come before it.
+  for (YYLTYPE at = 0; core_yylex(&value, &at, scanner) != 0;) {
+    if (pg_strncasecmp(text + at, kKeyword.data(), kKeyword.size()) == 0) {
+      memset(text + at, ' ', kKeyword.size());
+      break;
+    }
+  }
+  scanner_finish(scanner);
+  return text;
+}
+
+// Called after the statement has run here.
+const char* RemoteText(const UtilityCall& call, ChangeKind kind) {
+  Node* node = call.statement->utilityStmt;
+  if (DropsIndex(node) && kind == ChangeKind::kObject) {
+    return DropIndexText(castNode(DropStmt, node), false);
+  }
+  if (IsA(node, CreateTableAsStmt) && castNode(CreateTableAsStmt, node)->objtype == OBJECT_TABLE) {
+    const RangeVar* name = castNode(CreateTableAsStmt, node)->into->rel;
+    CommandCounterIncrement();
+    return pg::AskAsSuperuser(
+        psprintf("SELECT pgquorum_internal.create_table_statement('%u')",
+                 get_relname_relid(name->relname, RangeVarGetCreationNamespace(name))));
+  }
+  // A branch is a transaction, and cannot use temporary tables.
+  if (IsConcurrent(node) ||
+      (IsA(node, RefreshMatViewStmt) && castNode(RefreshMatViewStmt, node)->concurrent)) {
+    return TextWithoutConcurrently(call);
+  }
+  return nullptr;
+}
+
+}  // namespace
+
+char* TextOf(const UtilityCall& call) {
+  const PlannedStmt* statement = call.statement;
+  int start = Max(statement->stmt_location, 0);
+  int length =
+      statement->stmt_len > 0 ? statement->stmt_len : static_cast<int>(strlen(call.query)) - start;
+  return pnstrdup(call.query + start, static_cast<Size>(length));
+}
+
+void RunAtAllSites(const UtilityCall& call, Executor execute, const Scope& scope, ChangeKind kind) {
+  Node* node = call.statement->utilityStmt;
+  if (XactReadOnly || RecoveryInProgress()) {
+    execute(call);  // for the server's own error
+    return;
+  }
+  if (IsConcurrent(node)) {
+    PreventInTransactionBlock(
+        call.context == PROCESS_UTILITY_TOPLEVEL,
+        IsA(node, IndexStmt) ? "CREATE INDEX CONCURRENTLY" : "DROP INDEX CONCURRENTLY");
+    if (!IsAboutUniqueIndex(node)) {
+      RunConcurrently(call, execute, scope.table);
+      return;
+    }
+  }
+  UtilityCall local = IsConcurrent(node) ? WithoutConcurrently(call) : WithOwnTree(call);
+  const char* begun = Begin(TextOf(call), scope, kind);
+  // The statement must see the rows that other sites have sent meanwhile.
+  PushActiveSnapshot(GetTransactionSnapshot());
+  int level = BeginLocalPart();
+  execute(local);
+  AtEOXact_GUC(true, level);
+  PopActiveSnapshot();
+  End(begun, RemoteText(call, kind));
+}
+
+// Another site builds an index here with SET ROLE. Analyzing its expressions can call the owner's
+// functions, which must not be able to undo that; the server restricts the rest of the build.
+void RunLocally(const UtilityCall& call, Executor execute) {
+  Node* node = call.statement->utilityStmt;
+  if (!IsA(node, IndexStmt) || !IsConcurrent(node) || GetUserId() == GetSessionUserId()) {
+    execute(call);
+    return;
+  }
+  UtilityCall analyzed = WithOwnTree(call);
+  auto* index = castNode(IndexStmt, analyzed.statement->utilityStmt);
+  Oid table = RangeVarGetRelidExtended(index->relation, ShareUpdateExclusiveLock, 0,
+                                       RangeVarCallbackOwnsRelation, nullptr);
+  Oid user = InvalidOid;
+  int context = 0;
+  GetUserIdAndSecContext(&user, &context);
+  SetUserIdAndSecContext(user, context | SECURITY_RESTRICTED_OPERATION);
+  // The build commits, so the result must outlive the transaction.
+  MemoryContext caller = MemoryContextSwitchTo(PortalContext);
+  analyzed.statement->utilityStmt =
+      reinterpret_cast<Node*>(transformIndexStmt(table, index, call.query));
+  MemoryContextSwitchTo(caller);
+  SetUserIdAndSecContext(user, context);
+  execute(analyzed);
+}
+
+}  // namespace pgquorum::hooks::replicated_ddl
+
+// pgquorum_internal.has_capture_trigger(relation oid): now, whatever the transaction's snapshot is.
+PGQUORUM_FUNCTION(pgquorum_has_capture_trigger) {
+  PG_RETURN_BOOL(pgquorum::hooks::replicated_ddl::IsReplicated(PG_GETARG_OID(0)));
+}
+
+// system.replicate_ddl(statement text)
+PGQUORUM_FUNCTION(pgquorum_replicate_ddl) {
+  using namespace pgquorum::hooks::replicated_ddl;
+  if (PG_ARGISNULL(0)) {
+    ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("the statement is null")));
+  }
+  const char* statement = text_to_cstring(PG_GETARG_TEXT_PP(0));
+  const char* begun = IsInGroup() ? Begin(statement, {}, ChangeKind::kAny) : nullptr;
+  int level = BeginLocalPart();
+  pgquorum::pg::RunSchemaChange(statement);
+  AtEOXact_GUC(true, level);
+  if (begun != nullptr) {
+    End(begun, nullptr);
+  }
+  PG_RETURN_VOID();
+}

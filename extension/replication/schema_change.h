@@ -1,0 +1,23 @@
+// Runs a statement at every site, through the functions of sql/replication/replicated_ddl*.sql.
+#pragma once
+
+#include <cstdint>
+
+#include "extension/replication/ddl_scope.h"
+#include "extension/replication/replicated_ddl.h"
+
+namespace pgquorum::hooks::replicated_ddl {
+
+enum class ChangeKind : uint8_t {
+  kTable,   // of a table's definition, which sites of release 0.1.0 can take too
+  kObject,  // any other statement that Scope describes
+  kAny,     // given to system.replicate_ddl()
+};
+
+void RunAtAllSites(const UtilityCall& call, Executor execute, const Scope& scope, ChangeKind kind);
+// With pgquorum.replicate_ddl = off.
+void RunLocally(const UtilityCall& call, Executor execute);
+
+char* TextOf(const UtilityCall& call);
+
+}  // namespace pgquorum::hooks::replicated_ddl

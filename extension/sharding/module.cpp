@@ -1,0 +1,82 @@
+// Entry point of the module of distributed tables.
+#include "extension/sharding/plan/paths.h"
+#include "extension/sharding/plan/pushdown.h"
+#include "extension/sharding/plan/scan_node.h"
+#include "extension/sharding/session/participant.h"
+#include "extension/sharding/session/snapshot.h"
+#include "extension/sharding/session/transaction.h"
+#include "extension/sharding/shard/server.h"
+#include "extension/sharding/table/ddl.h"
+#include "extension/sharding/table/indexes.h"
+#include "extension/sharding/table/row_versions.h"
+#include "extension/sharding/table/rows.h"
+#include "pgcommon/compat_module.h"
+
+namespace pgquorum::sharding {
+namespace {
+
+bool BeforeGate(XactEvent event) {
+  EndServedTransaction(true);
+  SyncRewrittenTables();
+  ForgetRows(true);
+  return PrepareParticipants(event);
+}
+
+void AfterGate(XactEvent event) {
+  if (event == XACT_EVENT_PRE_COMMIT) {
+    CommitSoleWriter();
+  } else if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT) {
+    EndParticipants(event == XACT_EVENT_COMMIT);
+    ResetTransactionSnapshot();
+    ResetRowState();
+  }
+  if (event == XACT_EVENT_ABORT) {
+    EndServedTransaction(false);
+    ForgetRows(false);
+    ForgetUpsert();
+    AbortDdl();
+  }
+}
+
+void AtSubtransaction(SubXactEvent event) {
+  for (const int group : Participants()) {
+    if (event == SUBXACT_EVENT_PRE_COMMIT_SUB) {
+      At(group).CommitSubtransaction();
+    } else if (event == SUBXACT_EVENT_ABORT_SUB) {
+      At(group).AbortSubtransaction();
+    }
+  }
+  if (event == SUBXACT_EVENT_ABORT_SUB) {
+    ForgetUpsert();
+    AbortDdl();
+  }
+}
+
+constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,
+                                      .set_paths = SetDistributedPaths,
+                                      .after_start = AfterExecutorStart,
+                                      .after_run = FlushInserts,
+                                      .before_ddl = BeforeDdl,
+                                      .after_ddl = AfterDdl,
+                                      .has_changes = [] { return !Writers().empty(); },
+                                      .prepare = BeforeGate,
+                                      .on_transaction = AfterGate,
+                                      .on_subtransaction = AtSubtransaction};
+
+}  // namespace
+
+}  // namespace pgquorum::sharding
+
+PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
+  static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
+  return &magic;
+}
+
+// Single-user mode and pg_upgrade load it without the hooks. Using a table then raises.
+PGQUORUM_EXPORT void _PG_init(void) {
+  using namespace pgquorum;
+  if (sharding::Bridge* bridge = sharding::FindBridge();
+      bridge != nullptr && strcmp(bridge->version, kVersion) == 0) {
+    bridge->module = &sharding::kModuleHooks;
+  }
+}

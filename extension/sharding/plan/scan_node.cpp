@@ -1,0 +1,305 @@
+#include "extension/sharding/plan/scan_node.h"
+
+#include "extension/sharding/plan/scan_plan.h"
+#include "extension/sharding/session/standby_cursor.h"
+#include "extension/sharding/table/indexes.h"
+#include "extension/sharding/table/row_versions.h"
+#include "extension/sharding/table/scan.h"
+
+extern "C" {
+#include "commands/explain.h"
+#include "tcop/pquery.h"
+#include "utils/array.h"
+}
+
+#include "pgcommon/compat_executor.h"
+
+namespace pgquorum::sharding {
+namespace {
+
+class DistributedScan {
+ public:
+  static DistributedScan& Of(void* node) { return *static_cast<DistributedScan*>(node); }
+  static Node* Create(CustomScan* node);
+
+  void Begin(EState* executor, int flags) {
+    PlanState* self = &state_.ss.ps;
+    codec_ = RowCodec(slot()->tts_tupleDescriptor, plan_.columns);
+    parameters_ = ExecInitExprList(plan_.parameters, self);
+    route_ = plan_.route == NIL ? nullptr : ExecInitExpr(AsExpr(linitial(plan_.route)), self);
+    for (SubPlan* input : Each<SubPlan>(plan_.inputs)) {
+      ExecInitExpr(AsExpr(input), self);
+      inputs_ = lappend(inputs_, llast_node(SubPlanState, self->subPlan)->planstate);
+    }
+    recheck_ = executor->es_epq_active != nullptr ? ExecInitQual(plan_.recheck, self) : nullptr;
+    late_route_ = AnyInTree(plan_.route, 0, [](Node* node, int) {
+      return IsA(node, Param) && castNode(Param, node)->paramkind == PARAM_EXEC;
+    });
+    if (OidIsValid(plan_.spec.split)) {
+      standbys_ = New<StandbyCursor>();
+    } else if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0) {
+      snapshot_ = GroupSnapshot::Of(executor, true);
+      placement_ = plan_.spec.chunks == 0
+                       ? Placement::OfReference(plan_.spec.first_copy ? ActiveGroups().front()
+                                                                      : snapshot_->AnyGroup())
+                   : route_ == nullptr || late_route_ ? Placement::OfAllChunks(plan_.spec.chunks)
+                                                      : Placement::OfChunks(RoutedChunks());
+      snapshot_->Need(placement_.groups);
+    }
+  }
+
+  TupleTableSlot* Next() {
+    ExecClearTuple(slot());
+    InContext(context()->ecxt_per_tuple_memory, [this] {
+      if (!std::exchange(open_, true)) {
+        Open();
+      }
+      if (std::string_view row; standbys_ != nullptr ? standbys_->Next(row) : cursor_.Next(row)) {
+        Store(row);
+      }
+    });
+    return slot();
+  }
+
+  bool Recheck(TupleTableSlot* row) {
+    context()->ecxt_scantuple = row;
+    return ExecQual(recheck_, context());
+  }
+
+  void Close() { standbys_ != nullptr ? standbys_->Close() : cursor_.Close(); }
+
+  void Rescan() {
+    for (PlanState* input : Each<PlanState>(std::exchange(open_, false) ? inputs_ : NIL)) {
+      ExecReScan(input);
+    }
+    ExecScanReScan(&state_.ss);
+  }
+
+  void Explain(ExplainState* output) {
+    ExplainPropertyText("Strategy", Strategy(), output);
+    List* joins = NIL;
+    for (const auto& [kind, name] :
+         {std::pair(kColocatedJoin, "co-located"), std::pair(kBroadcastJoin, "broadcast"),
+          std::pair(kShuffleJoin, "shuffle"), std::pair(kNestedLoopJoin, "nested loop")}) {
+      joins = (plan_.spec.joins & kind) != 0 ? lappend(joins, pstrdup(name)) : joins;
+    }
+    if (joins != NIL) {
+      ExplainPropertyList("Join", joins, output);
+    }
+    if (output->verbose) {
+      ExplainPropertyText("Remote SQL", plan_.sql, output);
+      ExplainChunks(output);
+    }
+    if (output->analyze) {
+      const ScanCounters& counters =
+          standbys_ != nullptr ? standbys_->counters() : cursor_.counters();
+      standbys_ != nullptr
+          ? ExplainPropertyInteger("Standbys", nullptr, standbys_->standbys(), output)
+          : ExplainPropertyInteger("Chunks", nullptr,
+                                   static_cast<int64>(cursor_.placement().chunks.count()), output);
+      ExplainPropertyInteger("Rows Scanned", nullptr, counters.scanned, output);
+      ExplainPropertyInteger("Network Trips", nullptr, counters.trips, output);
+    }
+  }
+
+  // A row's tid is valid only while its snapshot is held.
+  bool reads_once() const { return !plan_.spec.keeps_rows; }
+
+ private:
+  TupleTableSlot* slot() const { return state_.ss.ss_ScanTupleSlot; }
+  ExprContext* context() const { return state_.ss.ps.ps_ExprContext; }
+
+  // Never empty: an aggregate over no rows still has a result.
+  ChunkSet RoutedChunks() {
+    bool is_null = false;
+    Datum value = ExecEvalExprSwitchContext(route_, context(), &is_null);
+    ChunkSet chunks;
+    if (!plan_.spec.route_is_array) {
+      chunks.set(static_cast<Size>(
+          KeyHash(exprType(AsNode(route_->expr)), plan_.spec.chunks).ChunkOf(value, is_null)));
+    } else if (!is_null) {
+      ArrayType* keys = DatumGetArrayTypeP(value);
+      const KeyHash hash(ARR_ELEMTYPE(keys), plan_.spec.chunks);
+      for (ArrayIterator each = array_create_iterator(keys, 0, nullptr);
+           array_iterate(each, &value, &is_null);) {
+        chunks.set(static_cast<Size>(hash.ChunkOf(value, is_null)));
+      }
+    }
+    return chunks.any() ? chunks : ChunkSet(1);
+  }
+
+  void ExplainChunks(ExplainState* output) {
+    if (route_ == nullptr || !IsA(route_->expr, Const)) {
+      return;
+    }
+    const ChunkSet chunks = RoutedChunks();
+    List* shards = NIL;
+    for (int chunk = 0; chunk < plan_.spec.chunks; ++chunk) {
+      if (chunks.test(static_cast<Size>(chunk))) {
+        shards = lappend(shards, psprintf("%d at %s", chunk, AddressOf(GroupOfChunk(chunk)).name));
+      }
+    }
+    ExplainPropertyList("Shards", shards, output);
+  }
+
+  const char* Strategy() {
+    constexpr Size kFewChunks = 5;
+    if (route_ == nullptr) {
+      return standbys_ != nullptr     ? "BlockRanges"
+             : plan_.spec.chunks == 0 ? "SingleShard"
+                                      : "ScatterGather";
+    }
+    if (late_route_ || (plan_.spec.route_is_array && !IsA(route_->expr, Const))) {
+      return "PartitionAware";
+    }
+    const Size chunks = plan_.spec.route_is_array ? RoutedChunks().count() : 1;
+    return chunks == 1 ? "SingleShard" : chunks <= kFewChunks ? "MultiShard" : "PartitionAware";
+  }
+
+  void Open() {
+    EState* executor = state_.ss.ps.state;
+    Fragment fragment = {
+        .sql = plan_.sql,
+        .parameters = makeParamList(list_length(parameters_)),
+        .column_types = ColumnTypes(slot()->tts_tupleDescriptor, plan_.columns),
+        .command = plan_.spec.writes ? executor->es_output_cid : executor->es_snapshot->curcid,
+        .workers = plan_.spec.parallel,
+        .writes = plan_.spec.writes,
+        .counts_rows = state_.ss.ps.instrument != nullptr,
+        .ordinary_tables = standbys_ != nullptr ? executor->es_plannedstmt->relationOids : NIL};
+    fragment.column_types =
+        plan_.spec.keeps_rows ? lcons_oid(TIDOID, fragment.column_types) : fragment.column_types;
+    ParamExternData* parameter = fragment.parameters->params;
+    for (ExprState* value : Each<ExprState>(parameters_)) {
+      parameter->ptype = exprType(AsNode(value->expr));
+      parameter->value = ExecEvalExpr(value, context(), &parameter->isnull);
+      ++parameter;
+    }
+    if (standbys_ != nullptr) {
+      return standbys_->Run(fragment, plan_.spec.split, plan_.spec.parallel, executor->es_snapshot);
+    }
+    cursor_.Begin(late_route_ ? Placement::OfChunks(RoutedChunks()) : placement_);
+    for (int i = 0; i < list_length(inputs_); ++i) {
+      cursor_.SendInput(i, static_cast<PlanState*>(list_nth(inputs_, i)),
+                        plan_.spec.input_keys[static_cast<Size>(i)], plan_.spec.chunks);
+    }
+    cursor_.Open(fragment, *snapshot_);
+    executor->es_processed += plan_.spec.writes && plan_.columns == NIL
+                                  ? static_cast<uint64>(cursor_.counters().processed)
+                                  : 0;
+  }
+
+  void Store(std::string_view row) {
+    ItemPointerData tid = {};
+    if (plan_.spec.keeps_rows) {
+      StringInfoData in = Reader(row);
+      StringInfoData value = Reader(GetBytes(&in));
+      const auto* remote = reinterpret_cast<ItemPointer>(
+          DatumGetPointer(DirectFunctionCall1(tidrecv, PointerGetDatum(&value))));
+      row.remove_prefix(static_cast<Size>(in.cursor));
+      tid = KeepRow({placement_.groups.front(), *remote, row});
+    }
+    codec_.Read(row, slot());
+    slot()->tts_tid = tid;
+    slot()->tts_tableOid =
+        state_.ss.ss_currentRelation == nullptr ? InvalidOid : state_.ss.ss_currentRelation->rd_id;
+    // SPI expects as many as it has received.
+    state_.ss.ps.state->es_processed += plan_.spec.writes ? 1 : 0;
+  }
+
+  CustomScanState state_ = {};
+  ScanPlan plan_;
+  RowCodec codec_;
+  List* parameters_ = NIL;
+  List* inputs_ = NIL;
+  ExprState* route_ = nullptr;
+  ExprState* recheck_ = nullptr;
+  bool late_route_ = false;  // the key comes from another node
+  bool open_ = false;
+  GroupSnapshot* snapshot_ = nullptr;
+  Placement placement_;
+  FragmentCursor cursor_;
+  StandbyCursor* standbys_ = nullptr;
+};
+
+constexpr CustomScanMethods kScanMethods = {"Distributed Scan", DistributedScan::Create};
+
+constexpr CustomExecMethods kExecMethods = [] {
+  CustomExecMethods methods = {};
+  methods.CustomName = kScanMethods.CustomName;
+  methods.BeginCustomScan = [](CustomScanState* node, EState* executor, int flags) {
+    DistributedScan::Of(node).Begin(executor, flags);
+  };
+  methods.ExecCustomScan = [](CustomScanState* node) {
+    return ExecScan(
+        &node->ss, [](ScanState* scan) { return DistributedScan::Of(scan).Next(); },
+        [](ScanState* scan, TupleTableSlot* row) {
+          return DistributedScan::Of(scan).Recheck(row);
+        });
+  };
+  methods.EndCustomScan = [](CustomScanState* node) { DistributedScan::Of(node).Close(); };
+  methods.ReScanCustomScan = [](CustomScanState* node) { DistributedScan::Of(node).Rescan(); };
+  methods.ExplainCustomScan = [](CustomScanState* node, List*, ExplainState* output) {
+    DistributedScan::Of(node).Explain(output);
+  };
+  return methods;
+}();
+
+Node* DistributedScan::Create(CustomScan* node) {
+  auto* scan = New<DistributedScan>();
+  NodeSetTag(scan, T_CustomScanState);
+  scan->state_.methods = &kExecMethods;
+  scan->plan_ = ScanPlan::From(node);
+  return AsNode(scan);
+}
+
+// No node scans its outer side again by itself. A named portal may be fetched much later.
+bool BeginsWithOnlyRead(PlanState* node) {
+  while (outerPlanState(node) != nullptr) {
+    node = outerPlanState(node);
+  }
+  return IsA(node, CustomScanState) && castNode(CustomScanState, node)->methods == &kExecMethods &&
+         DistributedScan::Of(node).reads_once() &&
+         (ActivePortal == nullptr || ActivePortal->name[0] == '\0');
+}
+
+}  // namespace
+
+ScanPlan ScanPlan::From(const CustomScan* node) {
+  const auto part = [node](int index) {
+    return static_cast<List*>(list_nth(node->custom_exprs, index));
+  };
+  return {*reinterpret_cast<ScanSpec*>(
+              DatumGetPointer(linitial_node(Const, node->custom_private)->constvalue)),
+          strVal(lsecond(node->custom_private)),
+          static_cast<List*>(lthird(node->custom_private)),
+          part(0),
+          part(1),
+          part(2),
+          part(3)};
+}
+
+CustomScan* ScanPlan::ToNode(List* targets, List* conditions) const {
+  CustomScan* node = makeNode(CustomScan);
+  node->methods = &kScanMethods;
+  node->flags = CUSTOMPATH_SUPPORT_PROJECTION;
+  node->scan.plan.targetlist = targets;
+  node->scan.plan.qual = conditions;
+  Const* bytes = makeConst(INTERNALOID, -1, InvalidOid, sizeof spec,
+                           PointerGetDatum(&(*New<ScanSpec>() = spec)), false, false);
+  node->custom_private = list_make3(bytes, makeString(sql), columns);
+  node->custom_exprs = list_make4(parameters, route, inputs, recheck);
+  return node;
+}
+
+void AfterExecutorStart(QueryDesc* query) {
+  if (query->operation == CMD_INSERT || query->plannedstmt->hasModifyingCTE) {
+    PrepareUpserts(query->estate);
+  }
+  if (GroupSnapshot* snapshot = GroupSnapshot::Of(query->estate, false)) {
+    InContext(query->estate->es_query_cxt,
+              [&] { snapshot->Take(BeginsWithOnlyRead(query->planstate)); });
+  }
+}
+
+}  // namespace pgquorum::sharding

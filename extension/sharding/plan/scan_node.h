@@ -1,0 +1,11 @@
+// The executor node "Distributed Scan".
+#pragma once
+
+#include "extension/sharding/nodes.h"
+
+namespace pgquorum::sharding {
+
+// Takes the statement's snapshots at the groups that its scans can need.
+void AfterExecutorStart(QueryDesc* query);
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,327 @@
+#include "extension/sharding/plan/shipping.h"
+
+#include "extension/sharding/catalog.h"
+#include "extension/sharding/codec.h"
+
+extern "C" {
+#include "catalog/pg_proc.h"
+#include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
+#include "parser/parsetree.h"
+#include "rewrite/rewriteManip.h"
+#include "utils/fmgroids.h"
+#include "utils/ruleutils.h"
+}
+
+#include <algorithm>
+#include <array>
+
+namespace pgquorum::sharding {
+namespace {
+
+bool IsPlain(Node* expression) {
+  const Oid type = exprType(expression);
+  const bool leaf = IsA(expression, Var) || IsA(expression, Param);
+  return StorageType(type) == (leaf ? getBaseType(type) : type) &&
+         exprCollation(expression) < FirstNormalObjectId;
+}
+
+bool IsStoredLeaf(Node* node) {
+  return ((IsA(node, Var) && castNode(Var, node)->varattno > 0) ||
+          (IsA(node, Param) && castNode(Param, node)->paramkind != PARAM_MULTIEXPR)) &&
+         OidIsValid(StorageType(exprType(node)));
+}
+
+bool IsEnumLeaf(void* node) {
+  return IsStoredLeaf(AsNode(node)) && type_is_enum(exprType(AsNode(node)));
+}
+
+bool CallsForeignFunction(Node* node) {
+  return check_functions_in_node(
+      node,
+      [](Oid function, void*) {
+        return function >= FirstGenbkiObjectId || func_volatile(function) != PROVOLATILE_IMMUTABLE;
+      },
+      nullptr);
+}
+
+// A group can tell enums apart, but not order them.
+bool CanCompare(List* clauses, List* targets, bool orders) {
+  for (SortGroupClause* clause : Each<SortGroupClause>(clauses)) {
+    Node* expression = get_sortgroupclause_expr(clause, targets);
+    if (Max(clause->eqop, clause->sortop) >= FirstGenbkiObjectId ||
+        (!IsPlain(expression) && (orders || !IsEnumLeaf(expression)))) {
+      return false;
+    }
+  }
+  return true;
+}
+
+bool Ships(Node* node);
+
+bool QueryShips(Query* query) {
+  List* targets = query->targetList;
+  bool ships = CanCompare(query->sortClause, targets, true) &&
+               CanCompare(query->groupClause, targets, false) &&
+               CanCompare(query->distinctClause, targets, false);
+  for (const WindowClause* window : Each<WindowClause>(query->windowClause)) {
+    ships = ships && CanCompare(window->partitionClause, targets, false) &&
+            CanCompare(window->orderClause, targets, true);
+  }
+  for (const TargetEntry* target :
+       Each<TargetEntry>(list_concat_copy(targets, query->returningList))) {
+    ships = ships && (IsStoredLeaf(AsNode(target->expr)) || Ships(AsNode(target->expr)));
+  }
+  return ships && !AnyChild(AsNode(query), 0, [query](Node* child, int) {
+           return child != AsNode(query->targetList) && child != AsNode(query->returningList) &&
+                  !Ships(child);
+         });
+}
+
+bool IsKnownExpression(Node* node) {
+  switch (nodeTag(node)) {
+    case T_Var:
+    case T_Param:
+      return IsStoredLeaf(node);
+    case T_OpExpr:
+    case T_DistinctExpr:
+    case T_NullIfExpr:
+      return reinterpret_cast<OpExpr*>(node)->opno < FirstGenbkiObjectId;
+    case T_ScalarArrayOpExpr:
+      return castNode(ScalarArrayOpExpr, node)->opno < FirstGenbkiObjectId;
+    case T_ArrayCoerceExpr:
+      return IsA(castNode(ArrayCoerceExpr, node)->elemexpr, RelabelType);
+    case T_SubscriptingRef:
+      return castNode(SubscriptingRef, node)->refassgnexpr == nullptr;
+    case T_Aggref:
+      return castNode(Aggref, node)->agglevelsup == 0 &&
+             CanCompare(castNode(Aggref, node)->aggorder, castNode(Aggref, node)->args, true);
+    case T_FuncExpr:
+    case T_BoolExpr:
+    case T_RelabelType:
+    case T_CaseExpr:
+    case T_CaseTestExpr:
+    case T_CoalesceExpr:
+    case T_MinMaxExpr:
+    case T_NullTest:
+    case T_BooleanTest:
+    case T_ArrayExpr:
+    case T_WindowFunc:
+    case T_SubLink:
+    case T_RowCompareExpr:
+    case T_CollateExpr:
+    case T_CoerceViaIO:
+      return true;
+    default:
+      return false;
+  }
+}
+
+// Of a parameterized tree.
+bool Ships(Node* node) {
+  if (IsA(node, Query)) {
+    return QueryShips(castNode(Query, node));
+  }
+  if (IsA(node, NullTest) && !castNode(NullTest, node)->argisrow &&
+      IsStoredLeaf(AsNode(castNode(NullTest, node)->arg))) {
+    return true;
+  }
+  if (const auto* call = reinterpret_cast<OpExpr*>(node);
+      IsA(node, OpExpr) && (call->opfuncid == F_ENUM_EQ || call->opfuncid == F_ENUM_NE)) {
+    return IsEnumLeaf(linitial(call->args)) && IsEnumLeaf(lsecond(call->args));
+  }
+  const bool structure = IsA(node, List) || IsA(node, TargetEntry) || IsA(node, FromExpr) ||
+                         IsA(node, JoinExpr) || IsA(node, RangeTblRef) ||
+                         IsA(node, SortGroupClause);
+  return (structure || (IsKnownExpression(node) && IsPlain(node) && !CallsForeignFunction(node))) &&
+         !AnyChild(node, 0, [](Node* child, int) { return !Ships(child); });
+}
+
+bool IsLeaf(Node* node) {
+  return IsA(node, Const) || IsA(node, Param) || IsA(node, Var) || IsA(node, SQLValueFunction);
+}
+
+// A branch that is not taken must not raise, so there a call stays where it is.
+bool IsWorthHoisting(Node* node, bool conditional) {
+  if (IsLeaf(node) || (IsA(node, FuncExpr) && castNode(FuncExpr, node)->args == NIL)) {
+    return true;
+  }
+  return !conditional && (IsA(node, CoerceToDomain) || IsA(node, ArrayExpr) ||
+                          (IsKnownExpression(node) && CallsForeignFunction(node)));
+}
+
+// A printed query leaves implicit casts out, and special syntax needs constants.
+bool SpellOut(Node* node, int /*depth*/) {
+  if (IsA(strip_implicit_coercions(node), CaseTestExpr)) {
+    return false;
+  }
+  if (IsA(node, FuncExpr)) {
+    castNode(FuncExpr, node)->funcformat = COERCE_EXPLICIT_CALL;
+  } else if (IsA(node, CoerceViaIO)) {
+    castNode(CoerceViaIO, node)->coerceformat = COERCE_EXPLICIT_CAST;
+  } else if (IsA(node, RelabelType)) {
+    castNode(RelabelType, node)->relabelformat = COERCE_EXPLICIT_CAST;
+  }
+  return false;
+}
+
+Node* ParameterFor(Shipment& shipment, Node* value, int depth) {
+  value = Copy(value);
+  IncrementVarSublevelsUp(value, -depth, 1);
+  int index = 0;
+  while (index < list_length(shipment.parameters) &&
+         !equal(list_nth(shipment.parameters, index), value)) {
+    ++index;
+  }
+  shipment.parameters = index < list_length(shipment.parameters)
+                            ? shipment.parameters
+                            : lappend(shipment.parameters, value);
+  Param* parameter = makeNode(Param);
+  parameter->paramkind = PARAM_EXTERN;
+  parameter->paramid = index + 1;
+  parameter->paramtype = exprType(value);
+  parameter->paramtypmod = -1;
+  parameter->paramcollid = exprCollation(value);
+  if (parameter->paramcollid == get_typcollation(getBaseType(parameter->paramtype))) {
+    return AsNode(parameter);
+  }
+  // Nothing can give a parameter an implicit collation, and Ships() refuses a constant.
+  return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
+}
+
+Node* Hoist(Shipment& shipment, Node* tree, int top_depth, bool conditional) {
+  return Substitute(tree, top_depth, [&](Node* node, int depth) -> Node* {
+    if (!conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr))) {
+      return Hoist(shipment, node, depth, true);
+    }
+    return IsWorthHoisting(node, conditional) && shipment.IsValue(node, depth)
+               ? ParameterFor(shipment, node, depth)
+               : nullptr;
+  });
+}
+
+// The planner turns COLLATE into a relabeling, which prints as a mere cast.
+bool HidesCollation(Node* node, int /*depth*/) {
+  if (!IsA(node, RelabelType)) {
+    return false;
+  }
+  const RelabelType* cast = castNode(RelabelType, node);
+  const Oid before = exprCollation(AsNode(cast->arg));
+  return cast->resultcollid != (OidIsValid(before) ? before : get_typcollation(cast->resulttype));
+}
+
+// The output function of a type can obey a setting although it is immutable, as that of float8
+// does. These are known not to.
+bool HasFixedText(Oid type) {
+  constexpr std::array<Oid, 9> kFixed = {INT2OID, INT4OID, INT8OID,  NUMERICOID, OIDOID,
+                                         UUIDOID, JSONOID, JSONBOID, CHAROID};
+  const TYPCATEGORY category = TypeCategory(type);
+  return category == TYPCATEGORY_STRING || category == TYPCATEGORY_BOOLEAN ||
+         category == TYPCATEGORY_NETWORK || std::ranges::find(kFixed, type) != kFixed.end();
+}
+
+bool MayReadSettings(Node* node, int /*depth*/) {
+  return IsA(node, CoerceViaIO)
+             ? !HasFixedText(getBaseType(exprType(AsNode(castNode(CoerceViaIO, node)->arg))))
+             : IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_QUOTE_IDENT;
+}
+
+List* ColumnNames(Oid relation) {
+  Relation table = table_open(relation, NoLock);
+  List* names = NIL;
+  for (int i = 0; i < table->rd_att->natts; ++i) {
+    const FormData_pg_attribute* column = TupleDescAttr(table->rd_att, i);
+    names =
+        lappend(names, makeString(pstrdup(column->attisdropped ? "" : NameStr(column->attname))));
+  }
+  table_close(table, NoLock);
+  return names;
+}
+
+}  // namespace
+
+bool Shipment::IsValue(void* expression, int depth) const {
+  return !AnyInTree(expression, depth,
+                    [this](Node* node, int level) {
+                      if (const auto* column = reinterpret_cast<Var*>(node); IsA(node, Var)) {
+                        return relation != 0 ? static_cast<Index>(column->varno) == relation
+                                             : static_cast<int>(column->varlevelsup) <= level;
+                      }
+                      return (IsA(node, Param) && castNode(Param, node)->paramkind > PARAM_EXEC) ||
+                             IsA(node, SubLink) || IsA(node, SubPlan) || IsA(node, Aggref) ||
+                             IsA(node, GroupingFunc) || IsA(node, WindowFunc) ||
+                             IsA(node, PlaceHolderVar) || IsA(node, CaseTestExpr);
+                    }) &&
+         !contain_volatile_functions(AsNode(expression)) &&
+         !expression_returns_set(AsNode(expression));
+}
+
+Node* Shipment::Parameterize(void* node) {
+  Node* copy = Hoist(*this, AsNode(node), IsA(node, Query) ? -1 : 0, false);
+  AnyInTree(copy, 0, SpellOut);
+  return copy;
+}
+
+bool Shipment::Accepts(void* node) const {
+  Node* copy = Shipment{relation}.Parameterize(node);
+  return Ships(copy) && !AnyInTree(copy, 0, HidesCollation) &&
+         (has_settings || !AnyInTree(copy, 0, MayReadSettings));
+}
+
+bool Shipment::AcceptsOutput(void* expression) const {
+  return IsStoredLeaf(Shipment{relation}.Parameterize(expression)) || Accepts(expression);
+}
+
+void NameEntry(RangeTblEntry* entry, char* name, List* columns) {
+  RangeTblEntry* named = makeNode(RangeTblEntry);
+  named->rtekind = RTE_CTE;
+  named->ctename = name;
+  named->eref = makeAlias(entry->eref->aliasname, columns);
+  named->inFromCl = true;
+  *entry = *named;
+}
+
+char* PrintQuery(Query* query, Shipment& shipment) {
+  query = castNode(Query, shipment.Parameterize(query));
+  RangeTblEntry* target =
+      query->resultRelation == 0 ? nullptr : rt_fetch(query->resultRelation, query->rtable);
+  bool ordinary = target == nullptr;
+  ForEachRangeEntry(query, [&](RangeTblEntry* entry) {
+    entry->inFromCl = true;  // or the printer would skip the tables of rules
+    if (entry->rtekind == RTE_SUBQUERY) {
+      entry->alias = entry->eref;  // a view has none
+    } else if (const std::optional<Table> table = FindTable(entry->relid);
+               table && entry != target) {
+      NameEntry(entry, table->ChunkName(), ColumnNames(entry->relid));
+      ordinary = false;
+    }
+  });
+  if (target != nullptr) {
+    // The printer needs the real table here, so its name is cut out afterwards.
+    target->alias = makeAlias("pgquorum target", NIL);
+    target->inFromCl = false;
+    target->inh = true;
+    const char* verb = query->commandType == CMD_UPDATE ? "UPDATE " : "DELETE FROM ";
+    const char* text = strstr(pg_get_querydef(query, false), verb) + strlen(verb);
+    for (bool quoted = false; quoted || *text != ' '; ++text) {
+      quoted = quoted != (*text == '"');
+    }
+    return psprintf("%s%s%s", verb, FindTable(target->relid)->ChunkName(), text);
+  }
+  // The printer qualifies columns only if there are several entries. In ORDER BY and DISTINCT ON, a
+  // bare name would mean an output of that name.
+  RangeTblEntry* unused = makeNode(RangeTblEntry);
+  unused->rtekind = RTE_RESULT;
+  unused->eref = makeAlias("unused", NIL);
+  query->rtable = lappend(list_copy(query->rtable), unused);
+  const int level = NewGUCNestLevel();
+  if (ordinary) {
+    set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
+                      GUC_ACTION_SAVE, true, 0, false);
+  }
+  char* text = pg_get_querydef(query, false);
+  AtEOXact_GUC(true, level);
+  return text;
+}
+
+}  // namespace pgquorum::sharding

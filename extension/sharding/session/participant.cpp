@@ -1,0 +1,325 @@
+#include "extension/sharding/session/participant.h"
+
+#include "extension/sharding/codec.h"
+#include "extension/sharding/session/remote_error.h"
+
+namespace pgquorum::sharding {
+namespace {
+
+constexpr long kRetryMs = 50;
+constexpr long kDeadlockPollMs = 200;
+constexpr long kRollbackMs = 10'000;
+
+std::array<Participant, kMaxGroups> g_participants;
+GroupSet g_joined;
+
+const char* BeginStatement() {
+  return IsolationIsSerializable()     ? "BEGIN ISOLATION LEVEL SERIALIZABLE;"
+         : IsolationUsesXactSnapshot() ? "BEGIN ISOLATION LEVEL REPEATABLE READ;"
+                                       : "BEGIN;";
+}
+
+void RaiseIfVictim() {
+  CoordinatorSlot& slot = OwnSlot();
+  if (slot.victim_pid == MyProcPid &&
+      slot.victim_began_us == GetCurrentTransactionStartTimestamp()) {
+    slot.victim_pid = 0;
+    ++slot.deadlocks;
+    ereport(ERROR, (errcode(ERRCODE_T_R_DEADLOCK_DETECTED), errmsg("deadlock detected"),
+                    errdetail("The transactions wait for each other across shard groups."),
+                    errhint("Run the transaction again.")));
+  }
+}
+
+}  // namespace
+
+void Participant::Join(int group) {
+  RequirePrimary();
+  if (IsolationIsSerializable() && !g_joined.empty()) {
+    Unsupported(
+        "a SERIALIZABLE transaction cannot use several shard groups",
+        "Use REPEATABLE READ, or restrict each statement to one value of the distribution key.");
+  }
+  const GroupAddress address = AddressOf(group);
+  if (!link_.LeadsTo(address) || link_.timeline() < SlotOfGroup(group).timeline) {
+    link_.Close();
+  }
+  group_ = group;
+  namestrcpy(&name_, address.name);
+  for (StringInfo buffer : {&queue_, &sent_, &releases_}) {
+    if (buffer->data == nullptr) {
+      InContext(TopMemoryContext, [buffer] { initStringInfo(buffer); });
+    }
+  }
+}
+
+// An interrupt can leave a connection that the group has not accepted yet.
+bool Participant::Open(StringInfo failures) {
+  return link_.timeline() != 0 || link_.OpenGroup(AddressOf(group_), failures);
+}
+
+void Participant::Connect() {
+  for (const Stopwatch waited = Stopwatch::Started(); link_.timeline() == 0;) {
+    StringInfo failures = makeStringInfo();
+    if (Open(failures)) {
+      return;
+    }
+    if (const char* code = PQresultErrorField(link_.result(), PG_DIAG_SQLSTATE);
+        code != nullptr && strcmp(code, "55000") == 0) {
+      RaiseRemoteError(link_.result(), name());
+    }
+    if (waited.HasRun(*Preloaded().timeout_ms)) {
+      ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
+                      errmsg("could not reach the primary of shard group \"%s\"", name()),
+                      errdetail_log("%s", pchomp(failures->data)),
+                      errhint("See system.shard_groups and the server log.")));
+    }
+    Nap(kRetryMs);
+  }
+}
+
+void Participant::AwaitSettled() {
+  for (const Stopwatch waited = Stopwatch::Started(); !IsSettled(group_); Nap(kRetryMs)) {
+    WakeResolver();
+    if (!in_block()) {
+      Connect();  // its error says more
+    }
+    if (waited.HasRun(*Preloaded().timeout_ms)) {
+      ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
+                      errmsg("the commits of shard group \"%s\" are not resolved yet", name()),
+                      errhint(OwnSlot().resolver_pid == 0
+                                  ? "The resolver does not run: increase max_worker_processes."
+                                  : "See system.shard_groups.")));
+    }
+  }
+}
+
+bool Participant::TryBegin() {
+  // The first attempt may find a connection that the group has closed.
+  for (int attempts = link_.is_open() ? 2 : 1; !in_block() && attempts > 0; --attempts) {
+    depth_ = Open(makeStringInfo()) && link_.Run(BeginStatement(), kRollbackMs) ? 1 : 0;
+  }
+  return in_block();
+}
+
+void Participant::Abandon() {
+  link_.Close();
+  depth_ = wrote_ ? depth_ : 0;
+}
+
+void Participant::RaiseLost() {
+  ereport(
+      ERROR,
+      (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+       errmsg("shard group \"%s\" has lost its part of the transaction", name()),
+       errdetail("Its primary changed, the connection broke, or an earlier write failed there."),
+       errhint("Run the transaction again.")));
+  pg_unreachable();
+}
+
+void Participant::RequireIntact() {
+  if (in_block() && link_.state() != PQTRANS_INTRANS) {
+    RaiseLost();
+  }
+}
+
+void Participant::OpenSavepoints(int level) {
+  StringInfo sql = makeStringInfo();
+  for (int next = depth_ + 1; next <= level; ++next) {
+    appendStringInfoString(sql, next == 1 ? BeginStatement() : psprintf("SAVEPOINT s%d;", next));
+  }
+  Send(sql->data);
+  depth_ = level;
+  Receive();
+}
+
+StringInfo Participant::Queue(Access access) {
+  const int level = GetCurrentTransactionNestLevel();
+  if (has_queue() && queue_level_ != level) {
+    Call(group_);
+  }
+  if (depth_ < level &&
+      (in_block() || IsolationUsesXactSnapshot() || (access == Access::kWrite && level > 1))) {
+    OpenSavepoints(level);
+  }
+  if (access == Access::kWrite && !wrote_) {
+    AwaitSettled();
+    wrote_ = true;
+  }
+  queue_level_ = level;
+  return &queue_;
+}
+
+void Participant::Release(int number) {
+  if (in_block()) {
+    Put(&releases_, Op::kRelease, number);
+  }
+}
+
+void Participant::Transmit() {
+  if (sent_sql_ != nullptr) {
+    return link_.SendSql(sent_sql_);
+  }
+  link_.SendRequest(BytesOf(releases_), BytesOf(sent_));
+  resetStringInfo(&releases_);
+}
+
+void Participant::Send(const char* sql) {
+  RequireIntact();
+  Connect();
+  repeatable_ = !in_block();
+  sent_sql_ = sql;
+  if (sql == nullptr) {
+    std::swap(queue_, sent_);
+    resetStringInfo(&queue_);
+    depth_ = Max(depth_, wrote_ ? 1 : 0);
+  }
+  Transmit();
+}
+
+void Participant::AwaitAnswer() {
+  while (!link_.Await(kDeadlockPollMs)) {
+    RaiseIfVictim();
+    // A frozen primary keeps its connections open.
+    if (link_.timeline() < SlotOfGroup(group_).timeline) {
+      link_.Close();
+    }
+  }
+}
+
+void Participant::Receive() {
+  AwaitAnswer();
+  for (const Stopwatch waited = Stopwatch::Started(); !link_.is_open(); AwaitAnswer()) {
+    if (!repeatable_ || waited.HasRun(*Preloaded().timeout_ms)) {
+      RaiseLost();
+    }
+    Connect();
+    Transmit();
+  }
+  if (!link_.succeeded()) {
+    RaiseRemoteError(link_.result(), name());
+  }
+  depth_ = link_.state() == PQTRANS_IDLE ? 0 : Max(depth_, 1);
+}
+
+void Participant::CommitSubtransaction() {
+  const int level = GetCurrentTransactionNestLevel();
+  queue_level_ = Min(queue_level_, level - 1);
+  if (depth_ >= level) {
+    depth_ = level - 1;
+    // No interrupt may come between the groups: some would keep what the others roll back.
+    HOLD_INTERRUPTS();
+    link_.Run(psprintf("RELEASE s%d", level), kRollbackMs);
+    RESUME_INTERRUPTS();
+  }
+}
+
+void Participant::AbortSubtransaction() {
+  const int level = GetCurrentTransactionNestLevel();
+  if (queue_level_ >= level) {
+    resetStringInfo(&queue_);
+  }
+  if (!in_block() && link_.state() != PQTRANS_IDLE) {
+    link_.Close();
+  }
+  if (!link_.Await(kRetryMs)) {
+    link_.Cancel();
+    link_.Finish(kRollbackMs);
+  }
+  if (depth_ >= level) {
+    depth_ = level - 1;
+    if (!link_.Run(psprintf("ROLLBACK TO s%d; RELEASE s%d", level, level), kRollbackMs)) {
+      link_.Close();
+    }
+  }
+}
+
+void Participant::BeginReset() {
+  link_.Finish(kRetryMs);
+  if (link_.is_open() && link_.state() != PQTRANS_IDLE) {
+    link_.SendSql("ROLLBACK");
+  }
+}
+
+void Participant::FinishReset() {
+  link_.Finish(kSilenceMs);
+  if (link_.state() != PQTRANS_IDLE) {
+    link_.Close();
+  }
+  resetStringInfo(&queue_);
+  resetStringInfo(&releases_);
+  depth_ = 0;
+  wrote_ = false;
+}
+
+Participant& At(int group) {
+  Participant& participant = g_participants[static_cast<Size>(group)];
+  if (!g_joined.Has(group)) {
+    participant.Join(group);
+    g_joined.Add(group);
+  }
+  return participant;
+}
+
+GroupSet Participants() {
+  return g_joined;
+}
+
+GroupSet Writers() {
+  GroupSet writers;
+  for (const int group : g_joined) {
+    if (At(group).wrote()) {
+      writers.Add(group);
+    }
+  }
+  return writers;
+}
+
+void ResetParticipants() {
+  for (const int group : g_joined) {
+    At(group).BeginReset();
+  }
+  for (const int group : g_joined) {
+    At(group).FinishReset();
+  }
+  g_joined = {};
+}
+
+void Exchange(GroupSet groups) {
+  GroupSet asked;
+  for (const int group : groups) {
+    if (At(group).has_queue()) {
+      At(group).Send();
+      asked.Add(group);
+    }
+  }
+  for (const int group : asked) {
+    At(group).Receive();
+  }
+}
+
+StringInfoData Call(int group) {
+  Exchange(GroupSet::Of(group));
+  return At(group).link().Reply();
+}
+
+char* RunSql(int group, const char* sql, Access access) {
+  StringInfo request = At(group).Queue(access);
+  Put(request, Op::kSql, access == Access::kWrite);
+  PutBytes(request, sql);
+  StringInfoData reply = Call(group);
+  char* value = GetText(&reply);
+  // Later statements read the group's rows with this server's command id.
+  for (const auto next = Get<CommandId>(&reply);
+       access == Access::kWrite && GetCurrentCommandId(true) <= next;) {
+    CommandCounterIncrement();
+  }
+  return *value == '\0' ? nullptr : value;
+}
+
+int NextNumber() {
+  static int number = 0;
+  return number = number % PG_INT32_MAX + 1;
+}
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,84 @@
+// The part of the session's transaction that runs at one group. Operations wait in a queue until
+// an answer is needed. The group opens a transaction block by itself when it has something to keep.
+#pragma once
+
+#include "extension/sharding/session/link.h"
+
+namespace pgquorum::sharding {
+
+// kWrite includes row locks: they must last until the commit.
+enum class Access { kRead, kWrite };
+
+class Participant {
+ public:
+  // The buffer for operations of the current subtransaction.
+  StringInfo Queue(Access access);
+  bool has_queue() const { return queue_.len > 0; }
+  // Goes with the next request, if there is one. Does not raise.
+  void Release(int number);
+
+  // Sends the queue, or else `sql`, which must stay valid until Receive() returns.
+  void Send(const char* sql = nullptr);
+  // Raises the group's error. Sends again to a new primary if the transaction had nothing there.
+  void Receive();
+  // Until the answer has come or the connection is lost.
+  void AwaitAnswer();
+  // Both wait for pgquorum.shard_timeout at most.
+  void Connect();
+  void AwaitSettled();
+  // Connects and begins the block without waiting for a failover. False if that fails.
+  bool TryBegin();
+  // After TryBegin() or a lost answer, for a transaction that can do without the group.
+  void Abandon();
+
+  // Raises unless all that was sent can still commit.
+  void RequireIntact();
+  void CommitSubtransaction();
+  void AbortSubtransaction();
+  // Ends what is left of the block, in two steps so that all groups do it at once.
+  void BeginReset();
+  void FinishReset();
+
+  Link& link() { return link_; }
+  const char* name() const { return NameStr(name_); }
+  bool wrote() const { return wrote_; }
+  bool in_block() const { return depth_ > 0; }
+
+ private:
+  friend Participant& At(int group);
+
+  void Join(int group);
+  bool Open(StringInfo failures);
+  void Transmit();
+  void OpenSavepoints(int level);
+  [[noreturn]] void RaiseLost();
+
+  int group_ = 0;
+  NameData name_ = {};
+  Link link_;
+  StringInfoData queue_ = {};
+  StringInfoData sent_ = {};
+  StringInfoData releases_ = {};
+  const char* sent_sql_ = nullptr;
+  int queue_level_ = 0;      // the nesting level that the queue belongs to
+  int depth_ = 0;            // the nesting level at the group; 0 outside a block
+  bool repeatable_ = false;  // the request under way is the first of its block
+  bool wrote_ = false;
+};
+
+// Adds the group to the transaction. Raises only when it is new to it.
+Participant& At(int group);
+GroupSet Participants();
+GroupSet Writers();
+void ResetParticipants();
+
+// Sends the queues of these groups at once, and waits for all.
+void Exchange(GroupSet groups);
+StringInfoData Call(int group);
+// Runs a statement in the transaction, and returns its first value or null.
+char* RunSql(int group, const char* sql, Access access = Access::kWrite);
+
+// A number for a snapshot or cursor.
+int NextNumber();
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,15 @@
+// Commits the session's transaction at its groups.
+#pragma once
+
+#include "extension/sharding/nodes.h"
+
+namespace pgquorum::sharding {
+
+// Before the write gate. True: the groups have prepared, and the local commit decides.
+bool PrepareParticipants(XactEvent event);
+// After the write gate, at the last moment before the local commit.
+void CommitSoleWriter();
+// Does not raise.
+void EndParticipants(bool committed);
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,224 @@
+#include "extension/sharding/shard/chunk_writer.h"
+
+#include "extension/sharding/shard/cursor.h"
+#include "pgcommon/compat_executor.h"
+
+extern "C" {
+#include "access/heapam.h"
+#include "commands/trigger.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/snapmgr.h"
+}
+
+#include "pgcommon/compat.h"
+
+namespace pgquorum::sharding {
+namespace {
+
+void PutOutcome(StringInfo out, TM_Result result, const TM_FailureData& failure) {
+  Put(out, result, failure.cmax, failure.traversed);
+}
+
+bool IsOwnVersion(TupleTableSlot* row) {
+  bool is_null = false;
+  return TransactionIdIsCurrentTransactionId(
+      DatumGetTransactionId(slot_getsysattr(row, MinTransactionIdAttributeNumber, &is_null)));
+}
+
+Relation OpenChunk(int table, int chunk) {
+  Relation relation =
+      table_openrv(makeRangeVar(ChunkSchema(chunk), ChunkName(table, chunk == kReferenceChunk), -1),
+                   RowExclusiveLock);
+  if (relation->rd_rel->relowner != GetUserId() ||
+      relation->rd_tableam != GetHeapamTableAmRoutine()) {
+    aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, RelationGetRelationName(relation));
+  }
+  return relation;
+}
+
+}  // namespace
+
+ChunkWriter::ChunkWriter(EState* executor, int table, int chunk)
+    : executor_(executor),
+      table_(table),
+      chunk_(chunk),
+      relation_(OpenChunk(table, chunk)),
+      codec_(relation_->rd_att),
+      old_(table_slot_create(relation_, &executor->es_tupleTable)),
+      new_(table_slot_create(relation_, &executor->es_tupleTable)) {
+  InitResultRelInfo(target_, relation_, 0, nullptr, 0);
+  ExecOpenIndices(target_, true);
+  executor->es_opened_result_relations = lappend(executor->es_opened_result_relations, target_);
+}
+
+ItemPointerData ChunkWriter::FetchVersion(ItemPointerData tid) {
+  if (!BlockNumberIsValid(ItemPointerGetBlockNumberNoCheck(&tid)) ||
+      !table_tuple_fetch_row_version(relation_, &tid, SnapshotAny, old_)) {
+    elog(ERROR, "the chunk has no such row version");
+  }
+  return tid;
+}
+
+TupleTableSlot* ChunkWriter::Append(std::string_view row) {
+  if (appended_count_ == appended_.size()) {
+    Flush();
+  }
+  TupleTableSlot*& slot = appended_[appended_count_++];
+  slot = slot != nullptr ? slot : table_slot_create(relation_, &executor_->es_tupleTable);
+  codec_.Read(row, slot);
+  return slot;
+}
+
+void ChunkWriter::Flush() {
+  const Size count = std::exchange(appended_count_, 0);
+  if (count > 0) {
+    table_multi_insert(relation_, appended_.data(), static_cast<int>(count), command_, 0, nullptr);
+  }
+  for (Size i = 0; i < count; ++i) {
+    compat::AfterInsert(target_, appended_[i], executor_);
+  }
+}
+
+void ChunkWriter::Upsert(StringInfo in, StringInfo out, Snapshot transaction_snapshot) {
+  codec_.Read(GetBytes(in), new_);
+  target_->ri_onConflictArbiterIndexes = NIL;
+  for (int left = GetBetween(in, 1, in->len); left > 0; --left) {
+    const char* prefix = psprintf("i%u_", Get<Oid>(in));
+    for (int i = 0; i < target_->ri_NumIndices; ++i) {
+      if (Relation index = target_->ri_IndexRelationDescs[i];
+          std::string_view(RelationGetRelationName(index)).starts_with(prefix)) {
+        target_->ri_onConflictArbiterIndexes =
+            lappend_oid(target_->ri_onConflictArbiterIndexes, index->rd_id);
+      }
+    }
+  }
+  ItemPointerData conflict = {};
+  while (compat::HasNoConflict(target_, new_, executor_, &conflict,
+                               target_->ri_onConflictArbiterIndexes)) {
+    CHECK_FOR_INTERRUPTS();
+    const uint32 token = SpeculativeInsertionLockAcquire(GetCurrentTransactionId());
+    table_tuple_insert_speculative(relation_, new_, command_, 0, nullptr, token);
+    const bool inserted = compat::InsertArbiterEntries(target_, new_, executor_);
+    table_tuple_complete_speculative(relation_, new_, token, inserted);
+    SpeculativeInsertionLockRelease(GetCurrentTransactionId());
+    if (inserted) {
+      ExecARInsertTriggers(executor_, target_, new_, NIL, nullptr);
+      PutTid(out, new_->tts_tid);
+      return PutBytes(out, {});
+    }
+  }
+  PutTid(out, FetchVersion(conflict));
+  if (transaction_snapshot != nullptr && !IsOwnVersion(old_) &&
+      !table_tuple_satisfies_snapshot(relation_, old_, transaction_snapshot)) {
+    ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                    errmsg("could not serialize access due to concurrent update")));
+  }
+  codec_.WriteSized(out, old_);
+}
+
+TM_Result ChunkWriter::Change(ItemPointerData tid, std::string_view row, Snapshot crosscheck,
+                              TM_FailureData& failure, LockTupleMode& mode) {
+  if (row.data() == nullptr) {
+    return compat::DeleteRow(target_, &tid, executor_, command_, crosscheck, &failure);
+  }
+  codec_.Read(row, new_);
+  return compat::UpdateRow(target_, &tid, new_, executor_, command_, crosscheck, &failure, &mode);
+}
+
+void ChunkWriter::Lock(StringInfo in, StringInfo out) {
+  ItemPointerData tid = FetchVersion(GetTid(in));
+  const auto mode =
+      static_cast<LockTupleMode>(GetBetween(in, LockTupleKeyShare, LockTupleExclusive));
+  const auto policy = static_cast<LockWaitPolicy>(GetBetween(in, LockWaitBlock, LockWaitError));
+  TM_FailureData failure = {};
+  const TM_Result result = table_tuple_lock(relation_, &tid, GetActiveSnapshot(), old_, command_,
+                                            mode, policy, Get<uint8>(in), &failure);
+  PutOutcome(out, result, failure);
+  if (result == TM_Ok && failure.traversed) {
+    PutTid(out, tid);
+    codec_.WriteSized(out, old_);
+  }
+}
+
+// By its bytes: a type may have no equality, or one for values that differ.
+bool ChunkWriter::FindImage(std::string_view row) {
+  SnapshotData dirty = {};
+  InitDirtySnapshot(dirty);
+  StringInfo image = makeStringInfo();
+  TableScanDesc scan = table_beginscan(relation_, &dirty, 0, nullptr);
+  bool found = false;
+  while (!found && table_scan_getnextslot(scan, ForwardScanDirection, old_)) {
+    resetStringInfo(image);
+    codec_.Write(image, old_);
+    found =
+        BytesOf(*image) == row &&
+        (!IsOwnVersion(old_) ||
+         HeapTupleHeaderGetCmin(ExecFetchSlotHeapTuple(old_, false, nullptr)->t_data) < command_);
+    if (found && TransactionIdIsValid(dirty.xmin)) {
+      XactLockTableWait(dirty.xmin, nullptr, nullptr, XLTW_None);
+      table_rescan(scan, nullptr);
+      found = false;
+    }
+  }
+  table_endscan(scan);
+  return found;
+}
+
+// The search waits for a transaction that has committed at the first group but not yet here.
+void ChunkWriter::Mirror(StringInfo in) {
+  const std::string_view before = GetBytes(in);
+  const std::string_view after = GetBytes(in);
+  const Oid key = RelationGetReplicaIndex(relation_);
+  LockTupleMode mode = LockTupleNoKeyExclusive;
+  TM_FailureData failure = {};
+  do {
+    CHECK_FOR_INTERRUPTS();
+    codec_.Read(before, new_);
+    if (OidIsValid(key) ? !RelationFindReplTupleByIndex(relation_, key, mode, new_, old_)
+                        : !FindImage(before)) {
+      ereport(ERROR,
+              (errcode(ERRCODE_DATA_CORRUPTED), errmsg("the copies of a reference table differ"),
+               errhint("Copy it anew with VACUUM FULL.")));
+    }
+  } while (Change(old_->tts_tid, after, InvalidSnapshot, failure, mode) != TM_Ok);
+}
+
+void ChunkWriter::Run(Op op, StringInfo in, StringInfo out, Snapshot transaction_snapshot) {
+  if (const auto command = Get<CommandId>(in);
+      op != Op::kAppend || command != command_ || appended_count_ == 0) {
+    Flush();
+    AdvanceCommandPast(command_ = command);
+  }
+  switch (op) {
+    case Op::kAppend:
+      Append(GetBytes(in));
+      return;
+    case Op::kInsert: {
+      const TupleTableSlot* row = Append(GetBytes(in));
+      Flush();
+      return PutTid(out, row->tts_tid);
+    }
+    case Op::kUpsert:
+      return Upsert(in, out, transaction_snapshot);
+    case Op::kChange: {
+      const ItemPointerData tid = FetchVersion(GetTid(in));
+      Snapshot crosscheck = Get<bool>(in) && !IsOwnVersion(old_) ? transaction_snapshot : nullptr;
+      TM_FailureData failure = {};
+      LockTupleMode mode = LockTupleExclusive;
+      PutOutcome(out, Change(tid, GetBytes(in), crosscheck, failure, mode), failure);
+      Put(out, mode);
+      return PutTid(out, new_->tts_tid);
+    }
+    case Op::kLock:
+      return Lock(in, out);
+    case Op::kMirror:
+      return Mirror(in);
+    default:
+      FetchVersion(GetTid(in));
+      return Put(out, table_tuple_satisfies_snapshot(relation_, old_, SnapshotSelf),
+                 IsOwnVersion(old_));
+  }
+}
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,239 @@
+// Drives cluster/sharding/resolver.h and deadlocks.h, and starts the mover when it has work.
+#include "extension/sharding/locks.h"
+#include "extension/sharding/session/link.h"
+#include "extension/sharding/workers/worker.h"
+#include "sharding/deadlocks.h"
+#include "pgcommon/ask.h"
+#include "pgcommon/boundary.h"
+
+extern "C" {
+#include "executor/spi.h"
+#include "replication/message.h"
+}
+
+#include <map>
+#include <sstream>
+#include <string>
+
+namespace pgquorum::sharding {
+namespace {
+
+constexpr long kRoundMs = 1000;
+constexpr long kAnswerMs = 3000;
+constexpr long kMembersMs = 10'000;
+
+// The first value of a statement here; empty for null.
+std::optional<std::string> AskHere(const std::string& sql) {
+  char* value = nullptr;
+  MemoryContext caller = CurrentMemoryContext;
+  const Status status =
+      InTransaction([&] { InContext(caller, [&] { value = pg::AskAsSuperuser(sql.c_str()); }); });
+  if (!status.ok()) {
+    ereport(LOG, (errmsg("the resolver's statement failed: %s", status.message().c_str())));
+    return std::nullopt;
+  }
+  return value == nullptr ? "" : value;
+}
+
+class Resolver final : public ResolverHost {
+ public:
+  // False when the database has no shard groups and no moves.
+  bool RunRound() {
+    GroupSet groups;
+    bool installed = true;
+    const Status read = InTransaction([&] {
+      installed = OidIsValid(InternalTable("shard_group"));
+      groups = KnownGroups();
+    });
+    if (!read.ok() || !installed || !Preloaded().gate_is_open()) {
+      return installed;
+    }
+    CoordinatorSlot& slot = OwnSlot();
+    const RoundResult result = Resolve(*this, Self(), groups);
+    slot.unreachable = (groups - result.reached).bits;
+    slot.unavailable_groups = (groups - result.reached).size();
+    slot.undecidable_branches = result.undecidable;
+    slot.decisions = result.decisions;
+    slot.resolved_branches += result.resolved;
+    for (const int group : std::exchange(known_, groups) - groups) {
+      links_[group].Close();
+    }
+    FindDeadlock(result.reached);
+    RecordMembers(result.reached);
+    WatchMoves();
+    return !groups.empty() || AskHere("SELECT pgquorum_internal.retire_resolver()") != "t";
+  }
+
+  // A wait that is seen once is worth a second look soon.
+  long PauseMs() const {
+    return ChooseVictim(waits_, waits_) ? 20 : Min(kRoundMs, Max(DeadlockTimeout, 50));
+  }
+
+  std::optional<uint64_t> Doubt(int group) override {
+    const uint64_t doubts = SlotOfGroup(group).doubts;
+    return SlotOfGroup(group).settled > doubts ? std::nullopt : std::optional(doubts);
+  }
+  void Settle(int group, uint64_t doubt) override { SlotOfGroup(group).settled = doubt + 1; }
+
+  bool IsRunning(uint64_t transaction) override {
+    const LOCKTAG tag = RunningTag(transaction);
+    bool running = true;
+    if (!InTransaction([&] {
+           running = LockAcquire(&tag, ShareLock, false, true) == LOCKACQUIRE_NOT_AVAIL;
+         }).ok()) {
+      ereport(
+          FATAL,
+          (errmsg(
+              "could not tell whether a distributed transaction is running")));  // neither guess is
+                                                                                 // safe
+    }
+    return running;
+  }
+
+  std::optional<Decisions> ReadDecisions() override {
+    const std::optional<std::string> text = AskHere(
+        "SELECT string_agg(concat_ws(' ', transaction, groups, commits::int), ' ') FROM "
+        "pgquorum_internal.shard_decision");
+    std::istringstream rows(text.value_or(""));
+    Decisions decisions;
+    for (int64_t transaction = 0, groups = 0, commits = 0;
+         rows >> transaction >> groups >> commits;) {
+      decisions[static_cast<uint64_t>(transaction)] = {{static_cast<uint64_t>(groups)},
+                                                       commits != 0};
+    }
+    return text ? std::optional(decisions) : std::nullopt;
+  }
+
+  void Forget(const std::vector<uint64_t>& transactions) override {
+    std::string list;
+    for (const uint64_t transaction : transactions) {
+      list += (list.empty() ? "" : ",") + std::to_string(static_cast<int64_t>(transaction));
+    }
+    AskHere("DELETE FROM pgquorum_internal.shard_decision WHERE transaction = ANY ('{" + list +
+            "}')");
+  }
+
+  bool WriteWithQuorum() override { return AskHere(kQuorumWrite).has_value(); }
+  bool WriteWithQuorum(int group) override { return Ask(group, kQuorumWrite).has_value(); }
+
+  std::optional<std::vector<Branch>> ListBranches(int group) override {
+    Connect(group);
+    const std::optional<std::string> text = Ask(group, "SELECT pgquorum_internal.shard_branches()");
+    std::istringstream names(text.value_or(""));
+    std::vector<Branch> branches;
+    for (std::string name; names >> name;) {
+      if (const std::optional<Branch> branch = ParseBranch(name)) {
+        branches.push_back(*branch);
+      }
+    }
+    return text ? std::optional(branches) : std::nullopt;
+  }
+
+  bool EndBranch(int group, const Branch& branch, bool commit) override {
+    const std::string name = NameOf(branch).data();
+    // Under load most have ended since the listing, and the group would log an error for each.
+    const std::optional<std::string> names =
+        Ask(group, "SELECT pgquorum_internal.shard_branches()");
+    return names &&
+           (names->find(name) == std::string::npos ||
+            Ask(group, (commit ? "COMMIT PREPARED '" : "ROLLBACK PREPARED '") + name + "'"));
+  }
+
+ private:
+  static constexpr char kQuorumWrite[] =
+      "SELECT pg_logical_emit_message(true, 'pgquorum resolver', '')";
+
+  void Connect(int group) {
+    Link& link = links_[group];
+    std::ignore = InTransaction([&] {
+      const GroupAddress address = AddressOf(group);
+      if (link.LeadsTo(address)) {
+        return;
+      }
+      if (StringInfo failures = makeStringInfo(); link.OpenGroup(address, failures)) {
+        SlotOfGroup(group).timeline = link.timeline();
+      } else if (!GroupSet{OwnSlot().unreachable}.Has(group)) {
+        ereport(WARNING, (errmsg("could not reach shard group \"%s\"", address.name),
+                          errdetail_internal("%s", pchomp(failures->data))));
+      }
+    });
+  }
+
+  std::optional<std::string> Ask(int group, const std::string& sql) {
+    Link& link = links_[group];
+    if (link.timeline() == 0 || !pg::Try([&] { link.Run(sql.c_str(), kAnswerMs); }).ok() ||
+        !link.succeeded()) {
+      return std::nullopt;
+    }
+    return PQntuples(link.result()) > 0 ? PQgetvalue(link.result(), 0, 0) : "";
+  }
+
+  void FindDeadlock(GroupSet groups) {
+    std::string remote;
+    for (const int group : groups) {
+      std::istringstream pids(Ask(group, "SELECT pgquorum_internal.shard_waits()").value_or(""));
+      for (int waiter = 0, holder = 0; pids >> waiter >> holder;) {
+        remote += (remote.empty() ? "{" : ",{") + std::to_string(waiter) + "," +
+                  std::to_string(holder) + "}";
+      }
+    }
+    std::istringstream edges(
+        remote.empty()
+            ? ""
+            : AskHere("SELECT pgquorum_internal.wait_edges('{" + remote + "}')").value_or(""));
+    const WaitGraph earlier = std::exchange(waits_, {});
+    for (WaitEdge edge; edges >> edge.waiter.began_us >> edge.waiter.pid >> edge.holder.began_us >>
+                        edge.holder.pid >> edge.remote;) {
+      waits_.insert(edge);
+    }
+    const Waiter victim = ChooseVictim(earlier, waits_).value_or(Waiter());
+    OwnSlot().victim_began_us = victim.began_us;
+    OwnSlot().victim_pid = victim.pid;
+  }
+
+  void RecordMembers(GroupSet groups) {
+    for (const int group : since_members_.Lap(kMembersMs) ? groups : GroupSet()) {
+      if (const std::optional<std::string> facts =
+              Ask(group, "SELECT pgquorum_internal.shard_facts()")) {
+        AskHere("SELECT pgquorum_internal.record_shard_facts(" + std::to_string(group) + ", " +
+                quote_literal_cstr(facts->c_str()) + ")");
+      }
+    }
+  }
+
+  static void WatchMoves() {
+    std::istringstream row(AskHere("SELECT pgquorum_internal.move_figures()").value_or(""));
+    CoordinatorSlot& slot = OwnSlot();
+    if (int64_t work = 0, open = 0, failed = 0, changes = 0;
+        row >> work >> open >> failed >> changes) {
+      slot.open_moves = open;
+      slot.failed_moves = failed;
+      slot.pending_changes = changes;
+      if (work > 0 && slot.mover_pid == 0) {
+        std::ignore = pg::Try([] { StartWorker("mover", MyDatabaseId); });
+      }
+    }
+  }
+
+  std::map<int, Link> links_;
+  GroupSet known_;
+  WaitGraph waits_;
+  Stopwatch since_members_;
+};
+
+}  // namespace
+
+}  // namespace pgquorum::sharding
+
+PGQUORUM_EXPORT void pgquorum_sharding_resolver_main(Datum database) {
+  using namespace pgquorum;
+  sharding::BecomeWorker(DatumGetObjectId(database), &sharding::CoordinatorSlot::resolver_pid);
+  pg::Boundary([] {
+    Status status;
+    for (sharding::Resolver resolver; status.ok() && resolver.RunRound();) {
+      const long pause_ms = resolver.PauseMs();
+      status = pg::Try([pause_ms] { sharding::IdleFor(pause_ms); });
+    }
+    return status;
+  });
+}

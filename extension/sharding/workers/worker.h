@@ -1,0 +1,37 @@
+// What the resolver and the mover share. Each database with shard groups has one of each at most.
+#pragma once
+
+#include "extension/sharding/coordinator.h"
+#include "pgcommon/guard.h"
+
+extern "C" {
+#include "utils/snapmgr.h"
+}
+
+namespace pgquorum::sharding {
+
+void StartWorker(const char* role, Oid database);
+// Connects, and exits if another process has the role.
+void BecomeWorker(Oid database, std::atomic<int32_t> CoordinatorSlot::*pid);
+// Until the latch is set, at most.
+void IdleFor(long timeout_ms);
+
+// An error aborts the transaction and is returned. `body` owns no C++ object.
+template <typename F>
+Status InTransaction(F body) {
+  MemoryContext caller = CurrentMemoryContext;
+  Status status = pg::Try([&] {
+    SetCurrentStatementStartTimestamp();
+    StartTransactionCommand();
+    PushActiveSnapshot(GetTransactionSnapshot());
+    body();
+    PopActiveSnapshot();
+    CommitTransactionCommand();
+    CHECK_FOR_INTERRUPTS();  // by which the write gate ends a process whose commit is not confirmed
+  });
+  AbortOutOfAnyTransaction();
+  MemoryContextSwitchTo(caller);
+  return status;
+}
+
+}  // namespace pgquorum::sharding

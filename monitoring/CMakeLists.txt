@@ -1,0 +1,2 @@
+add_subdirectory(alerts)
+add_subdirectory(http)

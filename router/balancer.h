@@ -1,0 +1,42 @@
+// Chooses the node for a read.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <span>
+#include <vector>
+
+#include "router/control.h"
+
+namespace pgquorum::router {
+
+// A node that admits clients now.
+struct Candidate {
+  const DataNode* node = nullptr;
+  bool primary = false;
+  WalPosition position;
+  uint64_t busy_backends = 0;
+  bool remote = false;  // in another region than the router
+};
+
+struct ReadRequest {
+  Workload workload = Workload::kAuto;
+  WalPosition min_position;   // what the node must have replayed
+  bool with_primary = false;  // also if no policy names it
+};
+
+class Balancer {
+ public:
+  // Null if no node qualifies: the read then goes to the primary.
+  const DataNode* Choose(const Topology& topology, std::span<const Candidate> candidates,
+                         const ReadRequest& request);
+
+ private:
+  // Smooth weighted round robin: each choice credits all, and debits the chosen one.
+  std::map<uint64_t, int64_t> credit_;
+  std::vector<const Candidate*> qualified_;
+};
+
+}  // namespace pgquorum::router
+
+#include "base/pure.h"

@@ -1,0 +1,399 @@
+#include "router/exchange.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/text_codes.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::router {
+namespace {
+
+// More than the server's send buffer holds of the shortest responses.
+constexpr std::size_t kMaxPending = 8192;
+constexpr std::string_view kNoStatement = "pgquorum_statement_none";
+
+std::string SetState(std::string_view value) {
+  return std::string("SET ") + kStateSetting + " = '" + std::string(value) + "'";
+}
+
+std::string AboutStatement(char type, std::string_view name) {
+  return Frame(type, 'S' + Terminated(name));
+}
+
+std::string ParseMessage(const Statement& statement) {
+  return Frame('P', Terminated(statement.server_name) + statement.definition);
+}
+
+// `name` is a part of the request.
+std::string Renamed(const Message& request, std::string_view name, std::string_view new_name) {
+  const auto at = static_cast<std::size_t>(name.data() - request.bytes.data());
+  const std::size_t length = request.size() - 1 - name.size() + new_name.size();
+  std::string bytes;
+  bytes.reserve(request.bytes.size() + new_name.size());
+  bytes.append(1, request.type).append(Int32(static_cast<uint32_t>(length)));
+  bytes.append(request.bytes.substr(kHeaderBytes, at - kHeaderBytes)).append(new_name);
+  return std::move(bytes.append(request.bytes.substr(at + name.size())));
+}
+
+// Other clients' statements do not exist for this one.
+std::string_view UnknownName(std::string_view name) {
+  return name.starts_with(kStatementPrefix) ? kNoStatement : name;
+}
+
+}  // namespace
+
+void Exchange::Send(std::string_view bytes, Pending pending) {
+  backend_.Send(bytes);
+  flushed_ = pending.type == 'S' || pending.type == 'Q';
+  unsynced_ = !flushed_;
+  pending_.push_back(std::move(pending));
+}
+
+Exchange::Forwarded Exchange::Wait() {
+  if (!std::exchange(flushed_, true)) {
+    backend_.Send(Frame('H'));
+  }
+  return Forwarded::kLater;
+}
+
+void Exchange::SendHidden(std::string_view sql) {
+  backend_.contents().unnamed = nullptr;
+  Send(Frame('Q', Terminated(sql)), {.type = 'Q', .hidden = true});
+}
+
+void Exchange::Restore(const SessionRestore& session) {
+  SendHidden(SetState(ToHex(Encode(session))));
+  backend_.contents().application_name = session.application_name;
+}
+
+void Exchange::BeginLostTransaction() {
+  SendHidden("BEGIN; " + SetState(kLostTransaction));
+}
+
+bool Exchange::in_doubt() const {
+  return unsynced_ || std::any_of(pending_.begin(), pending_.end(),
+                                  [](const Pending& pending) { return !pending.hidden; });
+}
+
+Exchange::Forwarded Exchange::Forward(const Message& request, std::string_view settings) {
+  const char type = request.type;
+  if (pending_.empty()) {
+    names_in_doubt_ = unnamed_in_doubt_ = false;
+  }
+  if (awaiting_copy_ || pending_.size() >= kMaxPending ||
+      (names_in_doubt_ && (type == 'P' || type == 'B' || type == 'D' || type == 'C'))) {
+    return Wait();
+  }
+  // The server ignores Sync during COPY FROM, but answers it if the COPY has just failed.
+  if ((skipping_ && type != 'S') || (copying_ && (type == 'S' || type == 'H'))) {
+    return Forwarded::kDropped;
+  }
+  switch (type) {
+    case 'Q':
+      return ForwardQuery(request);
+    case 'P':
+      return ForwardParse(request, settings);
+    case 'B':
+    case 'D':
+      return ForwardUse(request);
+    case 'C':
+      return ForwardClose(request);
+    case 'E':
+      awaiting_copy_ = copy_bound_;
+      names_in_doubt_ = names_in_doubt_ || deallocate_bound_;
+      Send(request.bytes, {type});
+      break;
+    case 'S':
+      skipping_ = false;
+      unnamed_in_doubt_ = std::exchange(batch_sets_unnamed_, false) || unnamed_in_doubt_;
+      names_in_doubt_ = std::exchange(batch_changes_names_, false) || names_in_doubt_;
+      Send(request.bytes, {type});
+      break;
+    case 'F':
+      Send(request.bytes, {'Q'});
+      break;
+    default:
+      copying_ = copying_ && type != 'c' && type != 'f';
+      backend_.Send(request.bytes);
+  }
+  return Forwarded::kSent;
+}
+
+// If the request fails or is skipped, the client has no unnamed statement.
+std::function<void()> Exchange::ReplaceUnnamed(const std::shared_ptr<const Statement>& statement) {
+  backend_.contents().unnamed = statement;
+  batch_sets_unnamed_ = true;
+  statements_.Put("", {statement, nullptr});
+  if (statement == nullptr) {
+    return [this] { backend_.contents().unnamed.reset(); };  // needs no memory
+  }
+  return [this, statement] {
+    backend_.contents().unnamed.reset();
+    if (const Prepared* own = statements_.Find(""); own != nullptr && own->statement == statement) {
+      statements_.Put("", {});
+    }
+  };
+}
+
+Exchange::Forwarded Exchange::ForwardQuery(const Message& request) {
+  const std::string_view sql = FieldReader(request.body()).String();
+  const QueryClass kind = Classify(sql);
+  names_in_doubt_ = names_in_doubt_ || kind == QueryClass::kDeallocate;
+  Pending pending{.type = 'Q', .undo = ReplaceUnnamed(nullptr)};
+  const std::optional<std::string> call =
+      kind == QueryClass::kDefinition ? AsExecuteCall(sql) : std::nullopt;
+  call ? Send(Frame('Q', Terminated(*call)), std::move(pending))
+       : Send(request.bytes, std::move(pending));
+  return Forwarded::kSent;
+}
+
+void Exchange::Parse(const Prepared& prepared, Pending pending) {
+  const auto put_in_doubt = [this](const std::shared_ptr<const Statement>& statement) {
+    return [this, statement] { backend_.contents().statements.Put({statement, nullptr}); };
+  };
+  const std::string& name = prepared.statement->server_name;
+  backend_.contents().statements.Put(prepared);
+  if (const std::optional<Prepared> evicted = backend_.contents().statements.Evict()) {
+    Send(AboutStatement('C', evicted->statement->server_name),
+         {.type = 'C', .hidden = true, .undo = put_in_doubt(evicted->statement)});
+  }
+  Send(AboutStatement('C', name), {.type = 'C', .hidden = true});
+  Send(ParseMessage(*prepared.statement), std::move(pending));
+  Send(AboutStatement('D', name), {.type = 'D',
+                                   .hidden = true,
+                                   .description = prepared.description,
+                                   .undo = put_in_doubt(prepared.statement)});
+}
+
+Exchange::Forwarded Exchange::ForwardParse(const Message& request, std::string_view settings) {
+  FieldReader fields(request.body());
+  const std::string_view name = fields.String();
+  std::string_view definition = fields.rest();
+  std::string rewritten;
+  if (const std::optional<std::string> call = AsExecuteCall(fields.String())) {
+    rewritten = Terminated(*call).append(fields.rest());
+    definition = rewritten;
+  }
+  if (name.empty()) {
+    const auto unnamed = std::make_shared<const Statement>(Statement{"", std::string(definition)});
+    Send(ParseMessage(*unnamed), {.type = 'P', .undo = ReplaceUnnamed(unnamed)});
+    return Forwarded::kSent;
+  }
+  if (const Prepared* existing = statements_.Find(name)) {
+    if (!existing->description->known) {
+      return Wait();
+    }
+    // The server refuses the second of these as it would refuse the client's.
+    Parse({existing->statement, std::make_shared<Description>()}, {.type = 'P', .hidden = true});
+    Send(ParseMessage({existing->statement->server_name, std::string(definition)}), {'P'});
+    return Forwarded::kSent;
+  }
+  const Prepared prepared{registry_.Intern(definition, settings), std::make_shared<Description>()};
+  statements_.Put(name, prepared);
+  batch_changes_names_ = true;
+  Parse(prepared, {'P'});
+  // The statement counts once it is described.
+  pending_.back().undo = [this, on_backend = std::move(pending_.back().undo), prepared,
+                          own_name = std::string(name)] {
+    on_backend();
+    const Prepared* own = statements_.Find(own_name);
+    if (own != nullptr && own->description == prepared.description) {
+      statements_.Put(own_name, {});
+    }
+  };
+  return Forwarded::kSent;
+}
+
+void Exchange::ProvideUnnamed() {
+  const Prepared* own = statements_.Find("");
+  const std::shared_ptr<const Statement> wanted = own == nullptr ? nullptr : own->statement;
+  if (backend_.contents().unnamed == wanted) {
+    return;
+  }
+  backend_.contents().unnamed = wanted;
+  batch_sets_unnamed_ = true;
+  Send(wanted == nullptr ? AboutStatement('C', "") : ParseMessage(*wanted),
+       {.type = wanted == nullptr ? 'C' : 'P', .hidden = true, .undo = [this] {
+          backend_.contents().unnamed.reset();
+        }});
+}
+
+// Bind or Describe.
+Exchange::Forwarded Exchange::ForwardUse(const Message& request) {
+  FieldReader fields(request.body());
+  const bool binds = request.type == 'B';
+  const bool of_statement = binds ? (fields.String(), true) : fields.Bytes(1) == "S";
+  const std::string_view name = fields.String();
+  if (!of_statement || !fields.ok()) {
+    reusable_ = reusable_ && fields.ok();
+    Send(request.bytes, {request.type});
+    return Forwarded::kSent;
+  }
+  const Prepared* own = statements_.Find(name);
+  if (own != nullptr && binds) {
+    const QueryClass kind = Classify(own->statement->sql());
+    copy_bound_ = copy_bound_ || kind == QueryClass::kCopy;
+    deallocate_bound_ = deallocate_bound_ || kind == QueryClass::kDeallocate;
+  }
+  if (name.empty()) {
+    // If the earlier batch fails, the backend may still have another client's statement.
+    if (unnamed_in_doubt_ && !batch_sets_unnamed_) {
+      return Wait();
+    }
+    ProvideUnnamed();
+    Send(request.bytes, {request.type});
+    return Forwarded::kSent;
+  }
+  if (own == nullptr) {
+    reparsed_ = {};
+    Send(Renamed(request, name, UnknownName(name)), {request.type});
+    return Forwarded::kSent;
+  }
+  const Prepared* copy = backend_.contents().statements.Find(own->statement->server_name);
+  bool stale = false;
+  if (copy == nullptr || !own->IsServedBy(*copy)) {
+    // The client may have kept the description, so the new one is compared before anything runs.
+    if (reparsed_.statement != own->statement) {
+      reparsed_ = {own->statement, std::make_shared<Description>()};
+      Parse(reparsed_, {.type = 'P', .hidden = true});
+    }
+    if (!reparsed_.description->known) {
+      return Wait();
+    }
+    stale = reparsed_.description->shape != own->description->shape;
+    if (!stale) {
+      statements_.Put(name, reparsed_);
+    }
+  }
+  reparsed_ = {};
+  Send(Renamed(request, name, stale ? kNoStatement : own->statement->server_name),
+       {.type = request.type, .stale = stale});
+  return Forwarded::kSent;
+}
+
+Exchange::Forwarded Exchange::ForwardClose(const Message& request) {
+  FieldReader fields(request.body());
+  const bool of_statement = fields.Bytes(1) == "S";
+  const std::string_view name = fields.String();
+  if (!of_statement || !fields.ok()) {
+    Send(request.bytes, {'C'});
+    return Forwarded::kSent;
+  }
+  if (name.empty()) {
+    Send(request.bytes, {.type = 'C', .undo = ReplaceUnnamed(nullptr)});
+    return Forwarded::kSent;
+  }
+  const Prepared closed = statements_.Put(name, {});
+  const auto undo = [this, closed, own_name = std::string(name)] {
+    if (statements_.Find(own_name) == nullptr) {
+      statements_.Put(own_name, closed);
+    }
+  };
+  batch_changes_names_ = true;
+  const bool shared = closed.statement != nullptr;
+  Send(Renamed(request, name, shared ? kNoStatement : UnknownName(name)),
+       {.type = 'C', .undo = undo});
+  return Forwarded::kSent;
+}
+
+void Exchange::OnParseContext(uint64_t settings) {
+  if (!pending_.empty() && pending_.front().description != nullptr) {
+    pending_.front().description->settings = settings;
+  }
+}
+
+void Exchange::NoteShape(const Message& response) {
+  if (pending_.empty() || pending_.front().description == nullptr) {
+    return;
+  }
+  std::string shape(response.type == 't' ? response.body() : "");
+  FieldReader columns(response.type == 'T' ? response.body() : "");
+  for (columns.Bytes(2); !columns.rest().empty(); columns.Bytes(2)) {
+    shape += Terminated(columns.String());
+    columns.Bytes(6);  // the table and column that it comes from
+    shape += columns.Bytes(10);
+  }
+  Description& description = *pending_.front().description;
+  description.shape = description.shape * 31 + std::hash<std::string>()(shape);
+  description.known = response.type != 't';
+}
+
+Exchange::Response Exchange::Complete(std::string_view request_types) {
+  if (pending_.empty() || request_types.find(pending_.front().type) == std::string_view::npos) {
+    return Response::kUnexpected;
+  }
+  const bool hidden = pending_.front().hidden;
+  pending_.pop_front();
+  awaiting_copy_ = awaiting_copy_ && !pending_.empty();
+  return hidden ? Response::kHidden : Response::kForClient;
+}
+
+Exchange::Response Exchange::OnError() {
+  copying_ = false;
+  if (pending_.empty() || pending_.front().type == 'S' || pending_.front().type == 'Q') {
+    return !pending_.empty() && pending_.front().hidden ? Response::kUnexpected
+                                                        : Response::kForClient;
+  }
+  const bool stale = pending_.front().stale;
+  const auto sync = std::find_if(pending_.begin(), pending_.end(),
+                                 [](const Pending& pending) { return pending.type == 'S'; });
+  for (auto skipped = sync; skipped != pending_.begin();) {
+    if (--skipped; skipped->undo) {
+      skipped->undo();
+    }
+  }
+  if (sync == pending_.end()) {
+    skipping_ = unsynced_ = true;
+    awaiting_copy_ = false;
+    reparsed_ = {};
+  }
+  pending_.erase(pending_.begin(), sync);
+  return stale ? Response::kStaleStatement : Response::kForClient;
+}
+
+Exchange::Response Exchange::OnResponse(const Message& response) {
+  const char type = response.type;
+  const bool hidden = !pending_.empty() && pending_.front().hidden;
+  if (type == 'E') {
+    return OnError();
+  }
+  if (type == 'Z') {
+    status_ = response.body().empty() ? 'E' : response.body()[0];
+    return Complete("SQ");
+  }
+  if (type == 'G') {
+    // Requests behind a COPY FROM are taken for its data, or ignored.
+    reusable_ = reusable_ && pending_.size() == 1;
+    copying_ = true;
+    awaiting_copy_ = false;
+  }
+  if (type == 'A' || (!pending_.empty() && pending_.front().type == 'Q')) {
+    return hidden && type != 'A' ? Response::kHidden : Response::kForClient;
+  }
+  switch (type) {
+    case '1':
+      return Complete("P");
+    case '2':
+      return Complete("B");
+    case '3':
+      return Complete("C");
+    case 'T':
+    case 'n':
+      NoteShape(response);
+      return Complete("D");
+    case 't':
+      NoteShape(response);
+      break;
+    case 'C':
+    case 'I':
+    case 's':
+      return Complete("E");
+    default:
+      break;
+  }
+  return hidden ? Response::kHidden : Response::kForClient;
+}
+
+}  // namespace pgquorum::router

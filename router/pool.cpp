@@ -1,0 +1,150 @@
+#include "router/pool.h"
+
+#include <algorithm>
+
+#include "base/pure.h"
+
+namespace pgquorum::router {
+namespace {
+
+constexpr int64_t kLoginTimeoutMs = 15'000;
+constexpr int64_t kIdleLifetimeMs = 60'000;
+constexpr int64_t kRetryWriterMs = 100;
+// Reads go to the primary meanwhile.
+constexpr int64_t kRetryReaderMs = 1000;
+
+}  // namespace
+
+void Pool::Open(const DataNode& node, uint64_t boot_id) {
+  const ProxyLogin login{kControlVersion, purpose_, boot_id, identity_->role_oid,
+                         identity_->database_oid};
+  entries_.push_back({std::make_unique<Backend>(platform_, *this, node, login, *identity_),
+                      Use::kConnecting, platform_.NowMs(), boot_id});
+  ++use_.backends;
+}
+
+Pool::Entry& Pool::EntryOf(const Backend& backend) {
+  const auto found = std::find_if(entries_.begin(), entries_.end(), [&backend](const Entry& entry) {
+    return entry.backend.get() == &backend;
+  });
+  PGQUORUM_CHECK(found != entries_.end());
+  return *found;
+}
+
+void Pool::SetUse(Entry& entry, Use use) {
+  if (entry.use == Use::kIdle) {
+    std::erase(idle_, entry.backend.get());
+  }
+  if (use == Use::kIdle) {
+    idle_.push_back(entry.backend.get());
+  }
+  use_.lent -= entry.use == Use::kLent ? 1 : 0;
+  use_.lent += use == Use::kLent ? 1 : 0;
+  entry.use = use;
+  entry.since_ms = platform_.NowMs();
+}
+
+Backend* Pool::Lend(uint64_t last_lease) {
+  if (idle_.empty()) {
+    return nullptr;
+  }
+  const auto own = std::find_if(idle_.begin(), idle_.end(), [last_lease](Backend* backend) {
+    return backend->contents().last_lease == last_lease;
+  });
+  Backend* backend = own == idle_.end() ? idle_.back() : *own;
+  SetUse(EntryOf(*backend), Use::kLent);
+  ++(IsReader(purpose_) ? use_.read_transactions : use_.write_transactions);
+  return backend;
+}
+
+// A cancel that is under way would hit the next client.
+void Pool::Release(Backend& backend) {
+  backend.Attach(nullptr);
+  backend.SetReading(true);
+  SetUse(EntryOf(backend), backend.cancelling() ? Use::kCancelling : Use::kIdle);
+}
+
+void Pool::Close(Backend& backend) {
+  Entry& entry = EntryOf(backend);
+  SetUse(entry, Use::kConnecting);
+  backend.Close();
+  closed_.push_back(std::move(entry.backend));
+  std::erase_if(entries_, [](const Entry& other) { return other.backend == nullptr; });
+  --use_.backends;
+}
+
+void Pool::SetPinned(Backend& backend, bool pinned) {
+  SetUse(EntryOf(backend), pinned ? Use::kPinned : Use::kLent);
+}
+
+void Pool::OnAvailable(Backend& backend) {
+  login_error_ = Status::Ok();
+  SetUse(EntryOf(backend), Use::kIdle);
+}
+
+void Pool::OnLost(Backend& backend, const Status& why) {
+  if (!backend.logged_in()) {
+    login_error_ = why;
+    retry_ms_ =
+        platform_.NowMs() + (purpose_ == Purpose::kReadWrite ? kRetryWriterMs : kRetryReaderMs);
+  }
+  Close(backend);
+}
+
+std::size_t Pool::CountOf(Use use) const {
+  return static_cast<std::size_t>(std::count_if(
+      entries_.begin(), entries_.end(), [use](const Entry& entry) { return entry.use == use; }));
+}
+
+std::vector<Backend*> Pool::InUse(std::initializer_list<Use> uses, int64_t before_ms) const {
+  std::vector<Backend*> backends;
+  for (const Entry& entry : entries_) {
+    if (entry.since_ms < before_ms && std::count(uses.begin(), uses.end(), entry.use) != 0) {
+      backends.push_back(entry.backend.get());
+    }
+  }
+  return backends;
+}
+
+bool Pool::CloseIdle(int64_t before_ms) {
+  if (idle_.empty() || EntryOf(*idle_.front()).since_ms >= before_ms) {
+    return false;
+  }
+  Close(*idle_.front());
+  return true;
+}
+
+void Pool::CloseUnused() {
+  for (Backend* backend : InUse({Use::kIdle, Use::kConnecting, Use::kCancelling})) {
+    Close(*backend);
+  }
+}
+
+void Pool::CutLent(const Status& why) {
+  for (Backend* backend : InUse({Use::kLent, Use::kPinned})) {
+    if (backend->connected()) {
+      backend->Cut(why);
+    }
+  }
+}
+
+void Pool::CutOtherBoots(uint64_t boot_id) {
+  const auto outdated = [boot_id](const Entry& entry) { return entry.boot_id != boot_id; };
+  // A cut changes the entries.
+  for (auto found = std::ranges::find_if(entries_, outdated); found != entries_.end();
+       found = std::ranges::find_if(entries_, outdated)) {
+    found->backend->Cut(Status::Error("08006", "the server has restarted"));
+  }
+}
+
+void Pool::Tick() {
+  closed_.clear();
+  const int64_t now = platform_.NowMs();
+  for (Backend* backend : InUse({Use::kConnecting, Use::kCancelling}, now - kLoginTimeoutMs)) {
+    backend->Cut(Status::Error("08006", "the server does not answer"));
+  }
+  while (CloseIdle(now - kIdleLifetimeMs)) {
+  }
+}
+
+}  // namespace pgquorum::router

@@ -1,0 +1,22 @@
+// A look at a client's next request, before a backend is chosen for it.
+#pragma once
+
+#include <optional>
+#include <string_view>
+
+#include "router/prepared.h"
+
+namespace pgquorum::router {
+
+struct RequestOutline {
+  std::string_view sql;  // of its first statement; empty if unknown
+  // It is all in the buffer, and the client expects nothing before its end: it can be sent again.
+  bool repeatable = false;
+};
+
+// `input` begins with a message.
+RequestOutline OutlineRequest(std::string_view input, const ClientStatements& statements);
+
+}  // namespace pgquorum::router
+
+#include "base/pure.h"

@@ -1,0 +1,66 @@
+// One router between model clients and model servers. After random faults it checks what the
+// clients were told against what the servers stored.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "router/router.h"
+#include "router/sim/servers.h"
+
+namespace pgquorum::router::sim {
+
+enum class Faults : uint8_t { kSwitchovers, kCrashes };
+
+class World {
+ public:
+  World(uint64_t seed, Faults faults);
+
+  // The first violation; empty if there is none.
+  std::string Run();
+  // How often clients were told each outcome: "ok", an SQLSTATE, or "closed".
+  const std::map<std::string, int>& outcomes() const { return outcomes_; }
+
+  // For tests with a client of their own.
+  std::shared_ptr<Pipe> Connect();
+  void Step();
+
+ private:
+  struct Client {
+    std::shared_ptr<Pipe> pipe;
+    std::deque<std::string> script;  // its front awaits the answer
+    std::vector<std::string> numbers;
+    std::string tenant;
+    std::string error;
+    uint64_t min_rows = 0;
+    int64_t asked_ms = 0;
+  };
+
+  void StepClient(Client& client, bool begins_more);
+  void BeginTransaction(Client& client);
+  void OnAnswer(Client& client, const Message& answer);
+  void Conclude(Client& client, const std::string& outcome);
+  void InjectFault();
+  void CheckRows();
+  void Violate(const std::string& what);
+
+  Random random_;
+  Faults faults_;
+  Servers servers_;
+  Network network_;
+  Router router_{network_, Servers::NodeOf(2)};
+  std::vector<Client> clients_;
+  struct Write {
+    std::string tenant;
+    std::string outcome;
+  };
+  std::map<std::string, Write> writes_;  // by number
+  std::map<std::string, int> outcomes_;
+  std::string violation_;
+};
+
+}  // namespace pgquorum::router::sim

@@ -1,0 +1,129 @@
+#include <gtest/gtest.h>
+
+#include "base/text_codes.h"
+#include "router/balancer.h"
+#include "router/query_class.h"
+#include "router/scram.h"
+#include "router/sim/network.h"
+
+namespace pgquorum::router {
+namespace {
+
+TEST(TextCodes, MatchTheVectorsOfRfc4648) {
+  for (const auto& [bytes, text] : std::map<std::string, std::string>{
+           {"", ""}, {"f", "Zg=="}, {"fo", "Zm8="}, {"foo", "Zm9v"}, {"foobar", "Zm9vYmFy"}}) {
+    EXPECT_EQ(ToBase64(bytes), text);
+    EXPECT_EQ(FromBase64(text), bytes);
+    EXPECT_EQ(FromHex(ToHex(bytes)), bytes);
+  }
+  EXPECT_EQ(ToHex("fo\xff"), "666fff");
+  EXPECT_FALSE(FromHex("666") || FromHex("6g") || FromBase64("Z") || FromBase64("Z=g="));
+}
+
+TEST(QueryClass, ReadsAreKnownByTheirFirstWords) {
+  for (const char* sql : {"select 1", " /* a /* b */ */ -- c\n(WITH x", "TABLE t", "VALUES (1)",
+                          "BEGIN READ ONLY", "start transaction deferrable, read only;"}) {
+    EXPECT_EQ(Classify(sql), QueryClass::kRead) << sql;
+  }
+  for (const char* sql : {"", "/* select", "selection", "BEGIN", "BEGIN READ ONLY, READ WRITE",
+                          "BEGIN; SET TRANSACTION READ ONLY", "INSERT INTO t SELECT 1"}) {
+    EXPECT_EQ(Classify(sql), QueryClass::kOther) << sql;
+  }
+}
+
+TEST(QueryClass, OnlyALoneBeginCanBeRepeated) {
+  EXPECT_TRUE(OnlyBegins("BEGIN") && OnlyBegins("start transaction read only, deferrable; -- c"));
+  EXPECT_FALSE(OnlyBegins("BEGIN; DELETE FROM t") || OnlyBegins("SELECT") ||
+               OnlyBegins("BEGIN;;x"));
+}
+
+TEST(QueryClass, OnlyOwnStatementsBecomeCalls) {
+  const std::string call = AsExecuteCall("alter node 'a''b' set weight 1").value_or("");
+  EXPECT_NE(call.find(ToHex("'a''b'")), std::string::npos);
+  for (const char* sql :
+       {"ALTER SYSTEM SET a = 1", "ALTER TABLE t ADD n int", "CREATE TABLE workload ()"}) {
+    EXPECT_FALSE(AsExecuteCall(sql)) << sql;
+  }
+}
+
+class ScramTest : public testing::Test {
+ protected:
+  sim::Network crypto_{1, nullptr};
+};
+
+TEST_F(ScramTest, ARemovedChannelBindingIsNoticed) {
+  EXPECT_TRUE(ScramServer(crypto_, "", "", "").Begin("SCRAM-SHA-256", "y,,n=,r=a").ok());
+  ScramServer with_tls(crypto_, "", "", "hash");
+  EXPECT_EQ(with_tls.Begin("SCRAM-SHA-256", "y,,n=,r=a").status().sqlstate(), "28000");
+  EXPECT_EQ(with_tls.Begin("SCRAM-SHA-256-PLUS", "n,,n=,r=a").status().sqlstate(), "08P01");
+}
+
+TEST_F(ScramTest, AnUnknownRoleHasAStableSaltAndFailsAtTheEnd) {
+  const auto first = [](ScramServer& server) {
+    return server.Begin("SCRAM-SHA-256-PLUS", "p=tls-server-end-point,,n=,r=a").value();
+  };
+  ScramServer server(crypto_, "", "nobody", "hash");
+  ScramServer again(crypto_, "", "nobody", "other hash");
+  const std::string answer = first(server);
+  EXPECT_EQ(answer, first(again));
+  const std::string last = "c=" + ToBase64("p=tls-server-end-point,,hash") + "," +
+                           answer.substr(0, answer.find(',')) +
+                           ",p=" + ToBase64(std::string(32, 'x'));
+  EXPECT_EQ(server.Finish(last).status().sqlstate(), "28P01");
+  EXPECT_EQ(again.Finish(last).status().message(), "SCRAM channel binding check failed");
+}
+
+class BalancerTest : public testing::Test {
+ protected:
+  BalancerTest() {
+    for (uint32_t id = 1; id <= 4; ++id) {
+      DataNode& node = topology_.nodes.emplace_back();
+      node.id = node.weight = id;
+      node.health_score = 100;
+      node.takes_reads = true;
+    }
+    for (const DataNode& node : topology_.nodes) {
+      candidates_.push_back({&node, node.id == 1, {2, 100}, 0});
+    }
+  }
+
+  // By node; 0 is the fallback to the primary.
+  std::map<uint64_t, int> Shares(int reads, const ReadRequest& request = {}) {
+    Balancer balancer;
+    std::map<uint64_t, int> shares;
+    for (int i = 0; i < reads; ++i) {
+      const DataNode* node = balancer.Choose(topology_, candidates_, request);
+      ++shares[node == nullptr ? 0 : node->id];
+    }
+    return shares;
+  }
+
+  Topology topology_;
+  std::vector<Candidate> candidates_;
+};
+using Counts = std::map<uint64_t, int>;
+
+TEST_F(BalancerTest, HealthBasedNeedsAScoreAboveTheMinimum) {
+  topology_.mode = BalanceMode::kHealthBased;
+  topology_.min_health_score = 80;
+  topology_.nodes[1].health_score = 90;
+  topology_.nodes[2].health_score = 80;
+  EXPECT_EQ(Shares(58), (Counts{{2, 18}, {4, 40}}));
+}
+
+TEST_F(BalancerTest, OnlyStandbysOfThePrimarysTimelineWithTheClientsCommitsServe) {
+  candidates_[1].position = {1, 500};
+  candidates_[2].position = {2, 99};
+  EXPECT_EQ(Shares(4, {.min_position = {1, 400}}), (Counts{{3, 2}, {4, 2}}));
+  EXPECT_EQ(Shares(4, {.min_position = {2, 100}}), (Counts{{4, 4}}));
+  EXPECT_EQ(Shares(4, {.min_position = {2, 101}}), (Counts{{0, 4}}));
+}
+
+TEST_F(BalancerTest, AnOlapPolicyReservesItsNodes) {
+  topology_.nodes[3].olap = true;
+  EXPECT_EQ(Shares(4), (Counts{{2, 2}, {3, 2}}));
+  EXPECT_EQ(Shares(4, {.workload = Workload::kOlap, .min_position = {}}), (Counts{{4, 4}}));
+}
+
+}  // namespace
+}  // namespace pgquorum::router

@@ -1,0 +1,19 @@
+#include <gtest/gtest.h>
+
+#include "sharding/bug.h"
+#include "sharding/sim/world.h"
+
+namespace pgquorum::sharding {
+
+TEST(ShardingSim, CatchesEveryDefect) {
+  for (int bug = 1; bug < static_cast<int>(Bug::kCount); ++bug) {
+    g_injected_bug = static_cast<Bug>(bug);
+    bool caught = false;
+    for (uint64_t seed = 0; seed < 20'000 && !caught; ++seed) {
+      caught = !sim::Simulate(seed).violation.empty();
+    }
+    EXPECT_TRUE(caught) << "defect " << bug;
+  }
+}
+
+}  // namespace pgquorum::sharding
