@@ -1,4 +1,5 @@
-// Marks pgBackRest's session when a backup includes fusion tables (extension/hooks/backup_calls.h).
+// Marks pgBackRest's session when a backup includes fusion tables
+// (extension/backup/backup_calls.h).
 #pragma once
 
 namespace pgquorum::backup {

@@ -31,7 +31,7 @@ const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
 }
 
 // The program reads this from the file: a server of another version fails at the first symbol that
-// it lacks, before it looks at the magic block (cli/setup_checks.cpp).
+// it lacks, before it looks at the magic block (cli/setup/setup_checks.cpp).
 [[gnu::used]] static constexpr char kBuiltFor[] = "pgquorum built for PostgreSQL " PG_MAJORVERSION;
 
 PGQUORUM_EXPORT void _PG_init(void);

@@ -11,7 +11,7 @@
 
 namespace pgquorum::shared {
 
-// A struct of cluster/router/control.h, encoded.
+// A struct of router/control.h, encoded.
 class EncodedCell {
  public:
   // One writer at a time. What does not fit is published as empty.

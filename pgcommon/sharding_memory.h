@@ -1,4 +1,4 @@
-// What the sessions and workers of a coordinator share (bgworkers/sharding).
+// What the sessions and workers of a coordinator share (extension/sharding).
 #pragma once
 
 #include <array>

@@ -143,7 +143,7 @@ struct Gate {
   // 1: the worker has read that the WAL which this boot found has no timeline begun by hand.
   std::atomic<uint32_t> wal_vouched;
   std::atomic<uint32_t> ordered_timeline;  // the only one that this server may have begun since
-  // In a pair of clusters (extension/hooks/partner_guard.h).
+  // In a pair of clusters (extension/member/partner_guard.h).
   std::atomic<uint32_t> offers_tail;     // 1: a recruit of a demoted cluster
   std::atomic<uint32_t> partner_digest;  // changes with the partner's keys
 };

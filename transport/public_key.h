@@ -28,7 +28,7 @@ bool IsSignedBy(const std::string& public_key, const std::string& text,
                 const std::string& signature);
 
 // Writes the root certificates with which libpq accepts only a server that holds one of these keys
-// (extension/hooks/member_tls.h is the server's half). A file that has them is left alone.
+// (extension/member/member_tls.h is the server's half). A file that has them is left alone.
 Status WriteTrustAnchors(const std::string& path, const std::vector<std::string>& public_keys);
 
 }  // namespace pgquorum::transport

@@ -1,4 +1,4 @@
-// Every reader of cluster/backup against any bytes: no crash, and no location adds a line to
+// Every reader of backup/ against any bytes: no crash, and no location adds a line to
 // pgBackRest's configuration.
 #include <algorithm>
 #include <cstddef>

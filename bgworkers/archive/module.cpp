@@ -1,5 +1,5 @@
 // The archive module of a member. It decides nothing: for each file that PostgreSQL offers, it
-// carries out the consensus worker's tasks until that releases the file (cluster/archive/policy.h).
+// carries out the consensus worker's tasks until that releases the file (backup/archive/policy.h).
 // With archive_mode = off a background worker runs the same loop, for the backup repository alone.
 #include "pgcommon/archive_mailbox.h"
 

@@ -1,4 +1,4 @@
-// Runs the archive policy (cluster/archive/policy.h) on this server: answers the archiver process,
+// Runs the archive policy (backup/archive/policy.h) on this server: answers the archiver process,
 // and keeps the WAL that is not archived yet. It never waits for the archiver. Main thread only.
 #pragma once
 

@@ -227,7 +227,7 @@ bool ParameterKeeper::PendingRestart() const {
                      [](const ParameterState& state) { return state.pending_restart; });
 }
 
-// extension/hooks/parameter_boot.cpp has begun it.
+// extension/settings/parameter_boot.cpp has begun it.
 void ParameterKeeper::EndTrial() {
   if (std::exchange(trial_ended_, true)) {
     return;

@@ -94,7 +94,7 @@ void ReadFusion(http::Node& node) {
   }
 }
 
-// The conditions of the commit hook (extension/hooks/commit_gate.cpp) and of the login hook.
+// The conditions of the commit hook (extension/member/commit_gate.cpp) and of the login hook.
 void ReadGate(const shared::Gate& gate, http::Node& node) {
   node.gate_open = gate.open.load() != 0 && shmem::BootTimeNs() < gate.lease_deadline_ns.load() &&
                    (gate.required_acks.load() == 0 || compat::SyncStandbysDefined());

@@ -231,7 +231,7 @@ Result<bool> CanKeepFiles(const Planner& planner, const fs::path& data,
   return true;
 }
 
-// Members need none of the user's TLS settings (extension/hooks/member_tls.h). A server without a
+// Members need none of the user's TLS settings (extension/member/member_tls.h). A server without a
 // certificate gets the node's.
 Status PlanTls(Planner& planner, const NodePlan& plan, const fs::path& data) {
   const bool in_use = IsOn(planner.Now("ssl")) || planner.IsGiven("ssl_cert_file");

@@ -43,7 +43,7 @@ struct PartnerStatus {
   BootId primary_boot;
   std::string obstacle;  // what the other cluster does not get, and a switchover would leave behind
   bool has_repository = false;
-  std::string archive_progress;  // the record of cluster/archive/progress.h
+  std::string archive_progress;  // the record of backup/archive/progress.h
   NodeReport report;
 };
 

@@ -9,8 +9,8 @@
 namespace pgquorum::boot {
 
 // A session parameter by which the target asks the source for a filtered file list
-// (extension/hooks/rewind_source.cpp): the last 16 digits of the name of the first WAL segment that
-// it needs. A source without that hook ignores it.
+// (extension/member/rewind_source.cpp): the last 16 digits of the name of the first WAL segment
+// that it needs. A source without that hook ignores it.
 inline constexpr char kFirstSegmentSetting[] = "pgquorum_rewind.first_segment";
 
 struct RewindRun {

@@ -74,7 +74,7 @@ COMMENT ON COLUMN system.cluster_status.quorum_members IS 'Raft voters that this
 COMMENT ON COLUMN system.cluster_status.leader IS 'the Raft leader';
 COMMENT ON COLUMN system.cluster_status.elections IS 'changes of the Raft leader since this node''s consensus worker started';
 
--- The planner hook calls it for what node_id is compared with (extension/hooks/leader_alias.h). The body is parsed
+-- The planner hook calls it for what node_id is compared with (extension/member/leader_alias.h). The body is parsed
 -- here, because callers may not look into the schema. It spells = as texteq(), or the hook would make it call itself.
 CREATE FUNCTION pgquorum_internal.resolve_node(name text) RETURNS text
 LANGUAGE sql STABLE STRICT PARALLEL RESTRICTED SET search_path = pg_catalog, pg_temp

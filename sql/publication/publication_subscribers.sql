@@ -1,6 +1,6 @@
 -- Publications: who subscribes, and the rows that exist already.
 
--- Its members get no base backup and no WAL (extension/hooks/replication_login.h). Roles belong to the server, so it may exist,
+-- Its members get no base backup and no WAL (extension/replication/replication_login.h). Roles belong to the server, so it may exist,
 -- and so may subscribers that release 0.1.0 has set up.
 DO $$
 DECLARE

@@ -1,4 +1,4 @@
--- Multi-master: a schema change at the site where it is issued (docs/design/0033-migrations.md). extension/hooks/schema_change.cpp
+-- Multi-master: a schema change at the site where it is issued (docs/design/0033-migrations.md). extension/replication/schema_change.cpp
 -- calls begin_schema_change(), runs the statement and calls end_schema_change(); finish_schema_change() precedes the commit.
 
 -- Tables that the running transaction has quiesced: locked against writers at all sites, with none of their changes in transit.
@@ -246,7 +246,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   WHERE in_branches;
 $$;
 
--- `kind` and the arguments after it are described in extension/hooks/schema_change.h and ddl_scope.h. Returns what
+-- `kind` and the arguments after it are described in extension/replication/schema_change.h and ddl_scope.h. Returns what
 -- end_schema_change() needs.
 CREATE FUNCTION pgquorum_internal.begin_schema_change(statement text, role text, search_path text, target oid, kind text,
   exclusive oid[], blocked oid[], locks_references boolean, objects oid[], attached oid) RETURNS jsonb

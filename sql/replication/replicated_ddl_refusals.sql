@@ -6,7 +6,7 @@ CREATE FUNCTION pgquorum_internal.sites_would_differ() RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT EXISTS (SELECT FROM pgquorum_internal.replication_site) AND current_setting('pgquorum.replicate_ddl', true) = 'on' $$;
 
--- One of the replicated tables of a schema, which then keeps its name (extension/hooks/replicated_ddl.cpp).
+-- One of the replicated tables of a schema, which then keeps its name (extension/replication/replicated_ddl.cpp).
 CREATE FUNCTION pgquorum_internal.replicated_in(schema oid) RETURNS oid
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT min(c.oid) FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation WHERE c.relnamespace = schema $$;

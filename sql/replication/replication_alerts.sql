@@ -2,7 +2,7 @@
 
 -- ---- what does not reach the other sites ---------------------------------------------------------------------
 
--- Tables from which a statement has taken a capture trigger (extension/hooks/capture_trigger.cpp).
+-- Tables from which a statement has taken a capture trigger (extension/replication/capture_trigger.cpp).
 CREATE TABLE pgquorum_internal.capture_gap (
   relation oid PRIMARY KEY REFERENCES pgquorum_internal.replicated_table ON DELETE CASCADE,
   noted_at timestamptz NOT NULL

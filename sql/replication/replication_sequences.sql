@@ -250,7 +250,7 @@ CREATE EVENT TRIGGER pgquorum_sequences ON ddl_command_end WHEN TAG IN ('ALTER S
   EXECUTE FUNCTION pgquorum_internal.watch_sequences();
 ALTER EVENT TRIGGER pgquorum_sequences ENABLE ALWAYS;
 
--- What setval() stores in place of `value` (extension/hooks/own_setval.cpp). It rejects a value out of bounds itself.
+-- What setval() stores in place of `value` (extension/replication/own_setval.cpp). It rejects a value out of bounds itself.
 CREATE FUNCTION pgquorum_internal.rounded_for_setval(seq oid, value bigint) RETURNS bigint
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT coalesce((SELECT pgquorum_internal.own_value(r, value)::bigint

@@ -1,4 +1,4 @@
--- Distributed tables: what the coordinator stores, and the functions of bgworkers/sharding/functions.cpp.
+-- Distributed tables: what the coordinator stores, and the functions of extension/sharding/functions.cpp.
 
 DO $$
 BEGIN

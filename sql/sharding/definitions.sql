@@ -1,4 +1,4 @@
--- Distributed tables: keeps the chunks' columns and indexes like the table's. bgworkers/sharding/table/ddl.cpp calls these.
+-- Distributed tables: keeps the chunks' columns and indexes like the table's. extension/sharding/table/ddl.cpp calls these.
 
 -- A group stores such a column as bytes, or cannot compare it as the coordinator does.
 CREATE FUNCTION pgquorum_internal.is_opaque(a pg_attribute) RETURNS boolean

@@ -35,7 +35,7 @@ END
 $$;
 COMMENT ON FUNCTION system.resolve_transaction(text, text) IS 'decides an undecided distributed transaction: commit or rollback';
 
--- Joins the groups' pairs of waiter and holder with this server's own, for cluster/sharding/deadlocks.h.
+-- Joins the groups' pairs of waiter and holder with this server's own, for sharding/deadlocks.h.
 CREATE FUNCTION pgquorum_internal.wait_edges(remote_pairs integer[]) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   WITH sessions AS (SELECT pid, wait_event_type, (extract(epoch FROM xact_start - '2000-01-01 UTC') * 1e6)::bigint || ' ' || pid AS name

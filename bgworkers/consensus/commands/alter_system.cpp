@@ -1,4 +1,4 @@
-// ALTER SYSTEM. Names and privileges are checked in extension/hooks/cluster_settings.cpp.
+// ALTER SYSTEM. Names and privileges are checked in extension/settings/cluster_settings.cpp.
 #include <algorithm>
 #include <string>
 #include <utility>

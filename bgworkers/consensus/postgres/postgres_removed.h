@@ -1,5 +1,5 @@
 // Ends the connections that a node still has to this server when it is removed from the cluster,
-// or one of its keys is. New ones are refused at login (extension/hooks/admission.h).
+// or one of its keys is. New ones are refused at login (extension/member/admission.h).
 #pragma once
 
 #include <cstdint>

@@ -20,7 +20,7 @@ bool OwnRouterConnected();
 // Without those that wait for a command: a switchover does not wait for its caller.
 bool AnyPooledBackend();
 
-// The program and its arguments (bgworkers/router/options.h).
+// The program and its arguments (router/program/options.h).
 std::vector<std::string> RouterCommandLine();
 
 }  // namespace pgquorum::consensus

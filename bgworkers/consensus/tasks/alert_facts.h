@@ -1,4 +1,4 @@
-// The values of the alert subjects (cluster/alerts/subjects.h), as this node sees them.
+// The values of the alert subjects (monitoring/alerts/subjects.h), as this node sees them.
 #pragma once
 
 #include <string>

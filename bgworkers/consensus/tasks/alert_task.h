@@ -1,4 +1,4 @@
-// Runs the alert engine (cluster/alerts/engine.h) in the consensus worker.
+// Runs the alert engine (monitoring/alerts/engine.h) in the consensus worker.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Each data node checks the repository and runs the job that names it. The primary also schedules
-// (cluster/backup/scheduler.h).
+// (backup/scheduler.h).
 #include <filesystem>
 
 #include "bgworkers/consensus/backup_gossip.h"

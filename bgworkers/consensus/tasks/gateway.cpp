@@ -1,4 +1,5 @@
-// What the gateway worker needs beyond shared memory (cluster/http), and its address for the peers.
+// What the gateway worker needs beyond shared memory (monitoring/http), and its address for the
+// peers.
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/task.h"
 #include "cluster/failover/node_records.h"

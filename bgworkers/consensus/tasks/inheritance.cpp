@@ -1,4 +1,4 @@
-// Both ends of a major upgrade's hand-over of the configuration (cluster/upgrade/inheritance.h).
+// Both ends of a major upgrade's hand-over of the configuration (upgrade/inheritance.h).
 #include "bgworkers/consensus/order_support.h"
 #include "upgrade/inheritance.h"
 

@@ -30,7 +30,7 @@ const char* Name(Point point) {
   return kNames.at(static_cast<std::size_t>(point));
 }
 
-// Null unless that node sends data to this one now (extension/hooks/partner_guard.cpp).
+// Null unless that node sends data to this one now (extension/member/partner_guard.cpp).
 const Server* World::SourceOf(Side& side, const Server& server, NodeId node) {
   Side& home = IsPartnerNode(node) ? Other(side) : side;
   const Server& source = home.At(node);

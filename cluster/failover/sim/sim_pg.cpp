@@ -165,7 +165,7 @@ void World::PgDisconnect(Node& node) {
   }
 }
 
-// extension/hooks/timeline_guard.h
+// extension/member/timeline_guard.h
 bool World::PgGivesData(const Node& node) const {
   const Pg& pg = node.pg;
   bool foreign =

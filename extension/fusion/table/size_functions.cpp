@@ -1,5 +1,5 @@
 // The sizes of fusion tables and indexes, alone and added to what PostgreSQL's functions count
-// (extension/hooks/relation_sizes.h).
+// (extension/fusion/statements/relation_sizes.h).
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/table/table_am.h"
 

@@ -1,4 +1,4 @@
-// What the dispatchers do for distributed tables (bgworkers/sharding).
+// What the dispatchers do for distributed tables (extension/sharding).
 #pragma once
 
 #include "pgcommon/utility_call.h"

@@ -1,4 +1,4 @@
-// Drives cluster/sharding/resolver.h and deadlocks.h, and starts the mover when it has work.
+// Drives sharding/resolver.h and deadlocks.h, and starts the mover when it has work.
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/link.h"
 #include "extension/sharding/workers/worker.h"

@@ -1,6 +1,6 @@
 """Names for users' columns, tables, schemas, types and roles that could collide with the SQL that pgquorum generates.
 
-    for names in batches(column_names("sql/sharding", "bgworkers/sharding"), 200):
+    for names in batches(column_names("sql/sharding", "extension/sharding"), 200):
         session("CREATE TABLE t (" + ", ".join(f"{quote(name)} int" for name in names) + ")")
 
 Some names contain "%": give psycopg2 no parameters with a statement that has them in its text.

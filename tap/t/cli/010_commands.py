@@ -54,7 +54,7 @@ def sql_on_standard_input(test, cluster):
 
 
 def the_search_path_counts_only_for_scripts(test, cluster):
-    cluster.sql(decoys("cli/config_verbs.cpp"))
+    cluster.sql(decoys("cli/config/config_verbs.cpp"))
     shell = Shell(cluster, cluster.await_primary(), PGOPTIONS="-c search_path=decoys,pg_catalog")
     assert "system.set_priority" in shell("config save").stdout
     assert shell.json("sql -c", "SHOW search_path")[0]["rows"] == [{"search_path": "decoys,pg_catalog"}]

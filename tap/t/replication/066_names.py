@@ -7,7 +7,7 @@ from pgquorum_tap.identifiers import AWKWARD, batches, literal, quote
 from pgquorum_tap.migrations import OwnedSchema
 from pgquorum_tap.sites import GROUP
 
-SOURCES = ("sql/replication", "bgworkers/replication", "extension/hooks")
+SOURCES = ("sql/replication", "bgworkers/replication", "extension/replication")
 COLUMNS = identifiers.column_names(*SOURCES)
 # Our aliases, and keywords that may stand where a table does.
 ALIASES = ("t", "p", "k", "r", "d", "n", "c", "rows", "key", "row_state", "set", "if", "schema", "only", "text", "citext")

@@ -5,7 +5,7 @@ from pgquorum_tap.identifiers import AWKWARD, batches, column_names, decoys, lit
 from pgquorum_tap.sharding import AdminSession, Session, Sharded, held_move, move_outcome
 from pgquorum_tap.twins import Twins
 
-SOURCES = ("sql/sharding", "bgworkers/sharding")
+SOURCES = ("sql/sharding", "extension/sharding")
 # What the harvest sees only in parts.
 COMPOSED = ("pgquorum target", "t1", "t2", "r1", "r2", "i0", "i1", "c1", "c2")
 COLUMNS = list(dict.fromkeys((*column_names(*SOURCES), *COMPOSED)))
