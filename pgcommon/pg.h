@@ -19,12 +19,19 @@ extern "C" {
 // two libraries loaded with RTLD_GLOBAL never see each other's symbols.
 #define PGQUORUM_EXPORT extern "C" __attribute__((visibility("default")))
 
-// Declares a version-1 SQL function; its body goes through pg::Boundary (pgcommon/boundary.h).
-#define PGQUORUM_FUNCTION(name)                                 \
-  PGQUORUM_EXPORT const Pg_finfo_record* pg_finfo_##name(void); \
-  PGQUORUM_EXPORT Datum name(PG_FUNCTION_ARGS);                 \
-  const Pg_finfo_record* pg_finfo_##name(void) {                \
-    static const Pg_finfo_record info = {1};                    \
-    return &info;                                               \
-  }                                                             \
-  Datum name(PG_FUNCTION_ARGS)
+#include "pgcommon/entry.h"  // IWYU pragma: export
+
+// Defines a version-1 SQL function, which no exception leaves. A body that owns C++ objects also
+// needs pg::Boundary (pgcommon/boundary.h).
+#define PGQUORUM_FUNCTION(name)                                             \
+  PGQUORUM_EXPORT const Pg_finfo_record* pg_finfo_##name(void);             \
+  PGQUORUM_EXPORT Datum name(PG_FUNCTION_ARGS);                             \
+  const Pg_finfo_record* pg_finfo_##name(void) {                            \
+    static const Pg_finfo_record info = {1};                                \
+    return &info;                                                           \
+  }                                                                         \
+  static Datum name##_body(PG_FUNCTION_ARGS);                               \
+  Datum name(PG_FUNCTION_ARGS) {                                            \
+    return ::pgquorum::pg::Entry([fcinfo] { return name##_body(fcinfo); }); \
+  }                                                                         \
+  static Datum name##_body([[maybe_unused]] PG_FUNCTION_ARGS)

@@ -64,5 +64,11 @@ Result<Datum> Fail(std::string_view how) {
 // wall_test(how text) -> integer; with 'count', how many C++ objects earlier failures left behind.
 PGQUORUM_FUNCTION(pgquorum_wall_test) {
   const char* how = text_to_cstring(PG_GETARG_TEXT_PP(0));
+  if (strcmp(how, "unguarded") == 0) {
+    throw std::runtime_error("thrown outside pg::Boundary");
+  }
+  if (strcmp(how, "across") == 0) {
+    pgquorum::pg::Finally([] { throw std::runtime_error("thrown across PG_TRY"); }, [] {});
+  }
   return pgquorum::pg::Boundary([&] { return pgquorum::api::Fail(how); });
 }
