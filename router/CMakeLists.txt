@@ -2,6 +2,6 @@
 file(GLOB SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp)
 pgquorum_pure_library(pgquorum_router_core ${SOURCES} LIBS pgquorum_statements pgquorum_base)
 add_subdirectory(sim)
-pgquorum_test(router_test test/parts_test.cpp test/sim_test.cpp LIBS pgquorum_router_sim)
+pgquorum_test(router_test test/client_state_test.cpp test/parts_test.cpp test/sim_test.cpp LIBS pgquorum_router_sim)
 pgquorum_fuzzer(router_fuzzer fuzz/router_fuzzer.cpp LIBS pgquorum_router_sim)
 add_subdirectory(program)

@@ -31,11 +31,29 @@ Pool::Entry& Pool::EntryOf(const Backend& backend) {
   return *found;
 }
 
+bool Pool::MayBecome(Use from, Use to) {
+  switch (from) {
+    case Use::kConnecting:
+    case Use::kCancelling:
+      return to == Use::kIdle || to == Use::kClosed;
+    case Use::kIdle:
+      return to == Use::kLent || to == Use::kClosed;
+    case Use::kLent:
+    case Use::kPinned:
+      return to != from && to != Use::kConnecting;
+    case Use::kClosed:
+      break;
+  }
+  return false;
+}
+
 void Pool::SetUse(Entry& entry, Use use) {
+  PGQUORUM_CHECK(MayBecome(entry.use, use));
   if (entry.use == Use::kIdle) {
     std::erase(idle_, entry.backend.get());
   }
   if (use == Use::kIdle) {
+    PGQUORUM_CHECK(entry.backend->logged_in() && !entry.backend->cancelling());
     idle_.push_back(entry.backend.get());
   }
   use_.lent -= entry.use == Use::kLent ? 1 : 0;
@@ -66,7 +84,7 @@ void Pool::Release(Backend& backend) {
 
 void Pool::Close(Backend& backend) {
   Entry& entry = EntryOf(backend);
-  SetUse(entry, Use::kConnecting);
+  SetUse(entry, Use::kClosed);
   backend.Close();
   closed_.push_back(std::move(entry.backend));
   std::erase_if(entries_, [](const Entry& other) { return other.backend == nullptr; });

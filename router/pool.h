@@ -86,7 +86,14 @@ class Pool final : public BackendOwner {
   const std::list<Waiter>& waiters() const { return waiters_; }
 
  private:
-  enum class Use : uint8_t { kConnecting, kIdle, kLent, kPinned, kCancelling };
+  enum class Use : uint8_t {
+    kConnecting,
+    kIdle,        // listed in idle_
+    kLent,        // for a transaction; counted in NodeUse::lent
+    kPinned,      // lent for as long as it holds the state of a session
+    kCancelling,  // released, but a cancel request for it is under way
+    kClosed,
+  };
   struct Entry {
     std::unique_ptr<Backend> backend;
     Use use = Use::kConnecting;
@@ -97,6 +104,7 @@ class Pool final : public BackendOwner {
   void OnAvailable(Backend& backend) override;
   void OnLost(Backend& backend, const Status& why) override;
   Entry& EntryOf(const Backend& backend);
+  static bool MayBecome(Use from, Use to);
   void SetUse(Entry& entry, Use use);
   std::size_t CountOf(Use use) const;
   std::vector<Backend*> InUse(std::initializer_list<Use> uses, int64_t before_ms = INT64_MAX) const;

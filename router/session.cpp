@@ -38,7 +38,8 @@ void Session::Begin(std::string_view input) {
 }
 
 void Session::Greet() {
-  state_ = client_.identity->initial_state;
+  state_.Greet();
+  reported_ = client_.identity->initial_state;
   parameters_ = client_.identity->initial_parameters;
   if (client_.application_name) {
     parameters_ = WithParameter(parameters_, "application_name", *client_.application_name);
@@ -62,14 +63,10 @@ void Session::OnDrained() {
   Advance();
 }
 
-void Session::OnClosed(const std::string& /*reason*/) {
-  Close();
-}
-
 void Session::Advance() {
-  while (client_.socket != nullptr && !input_.unread().empty() && Step()) {
+  while (open() && !input_.unread().empty() && Step()) {
   }
-  if (client_.socket == nullptr) {
+  if (!open()) {
     return;
   }
   const std::optional<Message> next = input_.inside_message() ? std::nullopt : input_.Peek();
@@ -79,13 +76,13 @@ void Session::Advance() {
 }
 
 bool Session::Step() {
-  if (lease_ == nullptr ? waiting_ || client_.socket->congested()
+  if (lease_ == nullptr ? state_.queued() || client_.socket->congested()
                         : lease_->HoldsInput(input_.inside_message())) {
     return false;
   }
   if (input_.inside_message()) {
     const std::string_view rest = input_.TakeRest();
-    if (!drop_rest_) {
+    if (state_.forwards_message()) {
       lease_->backend.Send(rest);
     }
     return true;
@@ -114,11 +111,9 @@ bool Session::Handle(const Message& request) {
     Close();
     return false;
   }
-  drop_rest_ = true;
-  if (lease_ == nullptr && (rejected_ || IsOneOf(type, "SHdcf"))) {
+  if (state_.phase() == Phase::kRejecting || (lease_ == nullptr && IsOneOf(type, "SHdcf"))) {
     if (type == 'S') {
-      rejected_ = false;
-      client_.socket->Send(Frame('Z', {&status_, 1}));
+      Ready();
     }
     input_.Consume(request);
     return true;
@@ -131,11 +126,11 @@ bool Session::Handle(const Message& request) {
   if (lease_->only_begins && !lease_->attempt) {
     BeginAttempt();
   }
-  const Exchange::Forwarded forwarded = lease_->exchange.Forward(request, state_->settings);
+  const Exchange::Forwarded forwarded = lease_->exchange.Forward(request, reported_->settings);
   if (forwarded == Exchange::Forwarded::kLater) {
     return false;
   }
-  drop_rest_ = forwarded == Exchange::Forwarded::kDropped;
+  state_.NoteMessage(forwarded == Exchange::Forwarded::kSent);
   if (lease_->attempt && IsOneOf(type, "QS")) {
     lease_->attempt->sent = true;
   }
@@ -146,13 +141,14 @@ bool Session::Handle(const Message& request) {
 // ---- borrowing ---------------------------------------------------------------------------------
 
 Wish Session::NextWish() {
-  const bool chooses = !transaction_lost_ && placement_.RoutingOf(*state_) != Routing::kPrimary;
+  const bool chooses =
+      !state_.transaction_lost() && placement_.RoutingOf(*reported_) != Routing::kPrimary;
   const auto request = chooses ? OutlineRequest(input_.unread(), statements_) : RequestOutline();
-  return placement_.ForRequest(*state_, request, status_ == 'I' ? request.sql : begin_);
+  return placement_.ForRequest(*reported_, request, state_.in_transaction() ? begin_ : request.sql);
 }
 
 void Session::Borrow(Wish wish) {
-  waiting_ = true;
+  state_.Wait();
   wish.last_lease = last_lease_;
   wish.since_ms = active_ms_;
   if (Backend* backend = context_.pools.Request(*this, std::move(wish))) {
@@ -166,27 +162,28 @@ void Session::OnGranted(Backend& backend) {
 }
 
 void Session::Take(Backend& backend) {
-  waiting_ = false;
-  if (parameters_ == nullptr) {
+  if (state_.phase() == Phase::kAwaitingLogin) {
+    state_.StopWaiting();
     context_.pools.Release(backend);
     return Greet();
   }
+  state_.Lease();
   lease_ = std::make_unique<Lease>(backend, statements_, context_.statements);
   backend.Attach(this);
   Backend::Contents& contents = backend.contents();
   const bool own_sequences = contents.last_lease == last_lease_;
-  if ((backend.state()->settings != state_->settings && !PGQUORUM_ROUTER_BUG(kSettingsKept)) ||
+  if ((backend.state()->settings != reported_->settings && !PGQUORUM_ROUTER_BUG(kSettingsKept)) ||
       contents.application_name != client_.application_name ||
       (backend.state()->used_sequences && !own_sequences)) {
-    lease_->exchange.Restore({state_->settings, client_.application_name, own_sequences});
+    lease_->exchange.Restore({reported_->settings, client_.application_name, own_sequences});
   }
   if (!IsReader(backend.purpose())) {
     contents.last_lease = last_lease_ = ++context_.leases;
   }
-  if (transaction_lost_) {
+  if (state_.transaction_lost()) {
     return lease_->exchange.BeginLostTransaction();
   }
-  if (status_ != 'I') {
+  if (state_.in_transaction()) {
     lease_->exchange.SendHidden(begin_);
   }
   BeginAttempt();
@@ -202,7 +199,7 @@ void Session::BeginAttempt() {
   if (!request.repeatable) {
     return;
   }
-  if (status_ == 'I' && input_.unread()[0] == 'Q' && OnlyBegins(request.sql)) {
+  if (!state_.in_transaction() && input_.unread()[0] == 'Q' && OnlyBegins(request.sql)) {
     lease_->only_begins = true;
     begin_ = request.sql;
   }
@@ -212,8 +209,8 @@ void Session::BeginAttempt() {
 }
 
 void Session::OnRefused(const Status& why) {
-  waiting_ = false;
-  if (parameters_ == nullptr || status_ != 'I' || why.sqlstate() != "53300") {
+  state_.StopWaiting();
+  if (state_.phase() == Phase::kStarting || state_.in_transaction() || why.sqlstate() != "53300") {
     return Terminate(why);
   }
   Reject(why);
@@ -224,23 +221,31 @@ void Session::Reject(const Status& error) {
   client_.socket->Send(ErrorMessage("ERROR", error));
   placement_.NoteAnswer(true);
   const std::optional<Message> request = input_.Peek();
-  rejected_ = !request || !IsOneOf(request->type, "QF");
-  if (request && !rejected_) {
+  state_.Reject();
+  if (request && IsOneOf(request->type, "QF")) {
     input_.Consume(*request);
-    client_.socket->Send(Frame('Z', "I"));
+    Ready();
   }
   Advance();
 }
 
+// ReadyForQuery without a backend.
+void Session::Ready() {
+  if (state_.phase() == Phase::kRejecting) {
+    state_.EndRejection();
+  }
+  client_.socket->Send(Frame('Z', std::string(1, state_.status())));
+}
+
 void Session::Cancel(uint32_t secret) {
-  if (secret != client_.secret || parameters_ == nullptr || client_.socket == nullptr) {
+  if (secret != client_.secret) {
     return;
   }
   if (lease_ != nullptr) {
     lease_->backend.Cancel();
-  } else if (waiting_ && status_ == 'I') {
+  } else if (state_.phase() == Phase::kWaiting && !state_.in_transaction()) {
     context_.pools.Withdraw(*this);
-    waiting_ = false;
+    state_.StopWaiting();
     Reject(Status::Error("57014", "canceling statement due to user request"));
   }
 }
@@ -311,7 +316,8 @@ void Session::OnError(const Message& error, Exchange::Response response) {
                                          : lease_->redirect || (reader && sqlstate != "57014");
   if (lease_->attempt && (repeats || lease_->attempt->failed)) {
     lease_->attempt->failed = true;
-  } else if (std::exchange(transaction_lost_, false)) {
+  } else if (state_.transaction_lost()) {
+    state_.NoteLossTold();
     Deliver(ErrorMessage("ERROR", LostTransaction()));
   } else if (const auto target = std::exchange(lease_->redirect, std::nullopt)) {
     placement_.NoteRedirect(*target);
@@ -350,23 +356,22 @@ void Session::OnReady() {
   SettleAttempt();
   Deliver(ChangedParameters(parameters_, backend.parameters()));
   parameters_ = backend.parameters();
-  status_ = lease_->exchange.transaction_status();
-  const char ready[] = {'Z', 0, 0, 0, 5, status_};
+  state_.NoteReady(lease_->exchange.transaction_status());
+  const char ready[] = {'Z', 0, 0, 0, 5, state_.status()};
   Deliver({ready, sizeof ready});
   placement_.NoteAnswer(backend.purpose() == Purpose::kReadWrite);
-  if (status_ != 'I') {
+  if (state_.in_transaction()) {
     return;
   }
-  transaction_lost_ = false;
   lease_->redirect.reset();
-  state_ = backend.state();
+  reported_ = backend.state();
   active_ms_ = context_.platform.NowMs();
-  const bool moves = Redirects(backend.purpose()) && state_->pin_is_setting;
-  const bool pinned = (!state_->pin.empty() && !moves) || !lease_->exchange.reusable();
+  const bool moves = Redirects(backend.purpose()) && reported_->pin_is_setting;
+  const bool pinned = (!reported_->pin.empty() && !moves) || !lease_->exchange.reusable();
   if (std::exchange(lease_->pinned, pinned) != pinned) {
     context_.pools.SetPinned(backend, pinned);
   }
-  if (!pinned && lease_->exchange.settled() && (!input_.inside_message() || drop_rest_)) {
+  if (!pinned && lease_->exchange.settled() && !ForwardsRest()) {
     EndLease();
   }
   if (context_.draining || pinned) {
@@ -395,10 +400,11 @@ void Session::EndLease() {
   if (backend.connected()) {
     const bool clean = exchange.settled() && exchange.reusable() &&
                        exchange.transaction_status() == 'I' && backend.state()->pin.empty() &&
-                       (!input_.inside_message() || drop_rest_);
+                       !ForwardsRest();
     clean ? context_.pools.Release(backend) : context_.pools.Discard(backend);
   }
   lease_.reset();
+  state_.EndLease();
 }
 
 void Session::OnBackendLost(bool inside_message) {
@@ -412,7 +418,7 @@ void Session::OnBackendLost(bool inside_message) {
   if (inside_message) {
     Close();
   } else if ((lease_->exchange.in_doubt() && !PGQUORUM_ROUTER_BUG(kDoubtIgnored)) ||
-             (input_.inside_message() && !drop_rest_)) {
+             ForwardsRest()) {
     Terminate(reader ? LostTransaction() : UnknownOutcome());
   } else if (lease_->paused) {
     Terminate(
@@ -420,8 +426,7 @@ void Session::OnBackendLost(bool inside_message) {
   } else if (lease_->pinned || !lease_->backend.state()->pin.empty()) {
     Terminate(Shutdown("The server that held the state of this session is gone."));
   } else {
-    status_ = PGQUORUM_ROUTER_BUG(kLossNotTold) ? 'I' : status_;
-    transaction_lost_ = status_ != 'I';
+    PGQUORUM_ROUTER_BUG(kLossNotTold) ? state_.NoteReady('I') : state_.NoteBackendLost();
     EndLease();
     Advance();
   }
@@ -430,13 +435,14 @@ void Session::OnBackendLost(bool inside_message) {
 // ---- the end -----------------------------------------------------------------------------------
 
 void Session::Check() {
-  if (client_.socket == nullptr) {
+  if (!open()) {
     return;
   }
   if (lease_ != nullptr && context_.pools.IsPaused(lease_->backend.node().id)) {
     lease_->paused = true;
   }
-  if (waiting_ || status_ != 'I' || (lease_ != nullptr && !lease_->exchange.settled()) ||
+  if (state_.queued() || state_.in_transaction() ||
+      (lease_ != nullptr && !lease_->exchange.settled()) ||
       (lease_ == nullptr && !input_.unread().empty())) {
     return;
   }
@@ -444,8 +450,8 @@ void Session::Check() {
     Terminate(Shutdown("The router of this node stops serving clients."));
   } else if (lease_ != nullptr && context_.pools.IsPaused(lease_->backend.node().id)) {
     Terminate(Shutdown("The session is pinned to a server that hands over or restarts."));
-  } else if (state_->idle_timeout_ms > 0 &&
-             context_.platform.NowMs() - active_ms_ > state_->idle_timeout_ms) {
+  } else if (reported_->idle_timeout_ms > 0 &&
+             context_.platform.NowMs() - active_ms_ > reported_->idle_timeout_ms) {
     Terminate(Status::Error("57P05", "terminating connection due to idle-session timeout"));
   }
 }
@@ -456,21 +462,23 @@ void Session::Terminate(const Status& why) {
 }
 
 void Session::Close() {
-  if (std::exchange(waiting_, false)) {
+  if (state_.queued()) {
     context_.pools.Withdraw(*this);
+    state_.StopWaiting();
   }
   if (lease_ != nullptr) {
     EndLease();
   }
+  state_.Close();
   client_.socket.reset();
   closed_();
 }
 
 std::vector<std::string> Session::Row() const {
   const PeerInfo peer = client_.socket->Peer();
-  const char* state = waiting_                                           ? "waiting"
+  const char* state = state_.queued()                                    ? "waiting"
                       : lease_ != nullptr && !lease_->exchange.settled() ? "active"
-                      : status_ != 'I'                                   ? "idle in transaction"
+                      : state_.in_transaction()                          ? "idle in transaction"
                                                                          : "idle";
   return {std::to_string(client_.pid),
           client_.identity->user,
@@ -483,7 +491,7 @@ std::vector<std::string> Session::Row() const {
           state,
           lease_ == nullptr ? "" : lease_->backend.node().name,
           lease_ == nullptr ? "" : std::to_string(lease_->backend.pid()),
-          state_ == nullptr ? "" : state_->pin};
+          reported_ == nullptr ? "" : reported_->pin};
 }
 
 }  // namespace pgquorum::router

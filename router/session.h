@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "router/client_state.h"
 #include "router/exchange.h"
 #include "router/placement.h"
 
@@ -34,11 +35,13 @@ class Session final : public Receiver, public Borrower, public BackendUser {
   void Cancel(uint32_t secret);
   // Ends a client that is idle for too long, or in the way of a switchover or drain.
   void Check();
-  bool open() const { return client_.socket != nullptr; }
+  bool open() const { return state_.phase() != Phase::kClosed; }
   // Of system.router_clients, while it is open.
   std::vector<std::string> Row() const;
 
  private:
+  using Phase = ClientState::Phase;
+
   // A request on a standby. It can run again while the client has got nothing.
   struct Attempt {
     uint64_t text_key = 0;
@@ -67,7 +70,7 @@ class Session final : public Receiver, public Borrower, public BackendUser {
 
   void OnReceived(std::string_view bytes) override;
   void OnDrained() override;
-  void OnClosed(const std::string& reason) override;
+  void OnClosed(const std::string& /*reason*/) override { Close(); }
   void OnGranted(Backend& backend) override;
   void OnRefused(const Status& why) override;
   void OnBackendMessage(const Message& message) override;
@@ -75,6 +78,8 @@ class Session final : public Receiver, public Borrower, public BackendUser {
   void OnBackendDrained() override { Advance(); }
   void OnBackendLost(bool inside_message) override;
 
+  // The backend has got a part of a message, and waits for the rest.
+  bool ForwardsRest() const { return input_.inside_message() && state_.forwards_message(); }
   void Advance();
   bool Step();
   bool Handle(const Message& request);
@@ -84,6 +89,7 @@ class Session final : public Receiver, public Borrower, public BackendUser {
   void BeginAttempt();
   void Greet();
   void Reject(const Status& error);
+  void Ready();
 
   void OnReport(std::string_view report);
   void OnError(const Message& error, Exchange::Response response);
@@ -96,23 +102,19 @@ class Session final : public Receiver, public Borrower, public BackendUser {
   void Close();
 
   Context& context_;
-  SessionStart client_;
+  SessionStart client_;  // without a socket in kClosed
+  ClientState state_;
   std::function<void()> closed_;
   Placement placement_{context_, client_.identity, client_.read_port, client_.position};
   MessageBuffer input_;
   ClientStatements statements_;
-  ReportedParameters parameters_;              // as told to the client; null before the greeting
-  std::shared_ptr<const SessionState> state_;  // as of its last transaction
-  std::unique_ptr<Lease> lease_;
+  ReportedParameters parameters_;                 // as told to the client; null before the greeting
+  std::shared_ptr<const SessionState> reported_;  // as of its last transaction
+  std::unique_ptr<Lease> lease_;                  // in kLeased
   uint64_t last_lease_ = 0;
   int64_t active_ms_ = 0;  // when it began to wait, or became idle
   // If the transaction has done nothing but this statement, it can begin again elsewhere.
   std::string begin_;
-  char status_ = 'I';              // as told to the client
-  bool waiting_ = false;           // for a backend
-  bool rejected_ = false;          // the request is dropped up to its end
-  bool drop_rest_ = false;         // ... and so is the rest of this message
-  bool transaction_lost_ = false;  // the client has not been told yet
 };
 
 }  // namespace pgquorum::router

@@ -1,5 +1,5 @@
 // A session's side of two-phase commit. The decision is a row that commits with the session's own
-// transaction, so the caller runs: PrepareCommit(), its own commit, FinishCommit().
+// transaction, so the caller runs: Prepare(), its own commit, Finish().
 #pragma once
 
 #include "sharding/group_set.h"
@@ -24,11 +24,33 @@ class CommitHost {
   ~CommitHost() = default;
 };
 
-bool PrepareCommit(CommitHost& host, GroupSet groups);
-// `confirmed`: the coordinator's quorum has the decision. Returns the groups left to the resolver.
-GroupSet FinishCommit(CommitHost& host, GroupSet groups, bool confirmed);
-// After PrepareCommit() has begun, if the session's own transaction did not commit.
-void AbortCommit(CommitHost& host, GroupSet groups);
+// One commit at a time. A transition from another state than the one named fails a check.
+class TwoPhaseCommit {
+ public:
+  enum class State : uint8_t {
+    kIdle,
+    // Running. Any of the groups may have a branch, and there is no decision.
+    kPreparing,
+    // Running, with the commit lock. Each group has its branch, and the decision is inserted.
+    kPrepared,
+  };
+
+  State state() const { return state_; }
+
+  // kIdle to kPrepared. It stays in kPreparing if it returns false or the host jumps out.
+  bool Prepare(CommitHost& host, GroupSet groups);
+  // kPrepared to kIdle, after the session's own transaction has committed. `confirmed`: the
+  // coordinator's quorum has the decision. Returns the groups left to the resolver.
+  GroupSet Finish(CommitHost& host, bool confirmed);
+  // kPreparing or kPrepared to kIdle, if the session's own transaction did not commit.
+  void Abort(CommitHost& host);
+
+ private:
+  GroupSet BecomeIdle();
+
+  State state_ = State::kIdle;
+  GroupSet groups_;  // empty exactly in kIdle
+};
 
 }  // namespace pgquorum::sharding
 

@@ -47,6 +47,14 @@ void Servers::CutOneBackend() {
   }
 }
 
+void Servers::SayOnOneBackend(std::string_view bytes) {
+  if (!connections_.empty()) {
+    const auto chosen = static_cast<long>(random_.Below(connections_.size()));
+    const Connection& connection = *std::next(connections_.begin(), chosen);
+    connection.pipe->to_router += connection.purpose == Purpose::kControl ? "" : bytes;
+  }
+}
+
 void Servers::FailPrimary(bool frozen) {
   if (primary_ == 0) {
     return;

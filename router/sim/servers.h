@@ -31,6 +31,8 @@ class Servers {
   void Step();
 
   void CutOneBackend();
+  // Bytes that no server would send, on a connection that is no control connection.
+  void SayOnOneBackend(std::string_view bytes);
   // The next node takes over after a moment. A frozen primary's connections stay open.
   void FailPrimary(bool frozen);
   void BeginSwitchover() { paused_ = primary_ != 0; }

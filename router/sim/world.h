@@ -28,6 +28,7 @@ class World {
   // For tests with a client of their own.
   std::shared_ptr<Pipe> Connect();
   void Step();
+  Servers& servers() { return servers_; }
 
  private:
   struct Client {

@@ -81,12 +81,13 @@ class Process final : public CommitHost, public ResolverHost {
     const GroupSet groups = kAllGroups - GroupSet::Of(static_cast<int>(world_.random.Below(4)));
     id_ = world_.begun.size() + 1;
     world_.begun[id_] = groups;
-    if (!PrepareCommit(*this, groups) || world_.random.Chance(1, 20)) {
-      return AbortCommit(*this, groups);
+    TwoPhaseCommit commit;
+    if (!commit.Prepare(*this, groups) || world_.random.Chance(1, 20)) {
+      return commit.Abort(*this);
     }
     decisions_[id_] = inserted_;
     const bool confirmed = WriteWithQuorum();
-    FinishCommit(*this, groups, confirmed);
+    commit.Finish(*this, confirmed);
     world_.Delay();
     SetRunning(false);  // the end of a transaction releases its locks
     if (confirmed) {

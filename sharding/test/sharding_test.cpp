@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "sharding/branch.h"
+#include "sharding/commit.h"
 #include "sharding/deadlocks.h"
 #include "sharding/sim/world.h"
 
@@ -22,6 +23,26 @@ TEST(Deadlocks, TheYoungestRemoteWaiterOfALastingCycleEnds) {
   EXPECT_FALSE(ChooseVictim(cycle, {{a, b, true}, {b, c, true}}));
   const WaitGraph others = {{a, b, false}, {b, a, false}, {c, c, true}};
   EXPECT_FALSE(ChooseVictim(others, others));
+}
+
+struct RefusingHost final : CommitHost {
+  void SetRunning(bool /*running*/) override {}
+  void SetCommitLock(bool /*held*/) override {}
+  bool Prepare(GroupSet /*groups*/) override { return false; }
+  void InsertDecision(GroupSet /*groups*/) override {}
+  GroupSet EndBranches(GroupSet groups, bool /*commit*/) override { return groups; }
+  void MarkInDoubt(GroupSet /*groups*/) override {}
+};
+
+TEST(TwoPhaseCommitDeathTest, WhatIsNotPreparedCanOnlyAbort) {
+  RefusingHost host;
+  TwoPhaseCommit commit;
+  ASSERT_FALSE(commit.Prepare(host, GroupSet::Of(1)));
+  EXPECT_DEATH(commit.Finish(host, true), "invariant violated");
+  EXPECT_DEATH(commit.Prepare(host, GroupSet::Of(1)), "invariant violated");
+  commit.Abort(host);
+  EXPECT_EQ(commit.state(), TwoPhaseCommit::State::kIdle);
+  EXPECT_DEATH(commit.Abort(host), "invariant violated");
 }
 
 TEST(ShardingSim, CommitsAreAtomic) {

@@ -34,6 +34,7 @@ void RaiseIfVictim() {
 }  // namespace
 
 void Participant::Join(int group) {
+  PGQUORUM_CHECK(part_ == Part::kNone && !in_block() && !has_queue());
   RequirePrimary();
   if (IsolationIsSerializable() && !g_joined.empty()) {
     Unsupported(
@@ -51,6 +52,7 @@ void Participant::Join(int group) {
       InContext(TopMemoryContext, [buffer] { initStringInfo(buffer); });
     }
   }
+  part_ = Part::kReader;
 }
 
 // An interrupt can leave a connection that the group has not accepted yet.
@@ -104,7 +106,7 @@ bool Participant::TryBegin() {
 
 void Participant::Abandon() {
   link_.Close();
-  depth_ = wrote_ ? depth_ : 0;
+  depth_ = wrote() ? depth_ : 0;
 }
 
 void Participant::RaiseLost() {
@@ -134,6 +136,7 @@ void Participant::OpenSavepoints(int level) {
 }
 
 StringInfo Participant::Queue(Access access) {
+  PGQUORUM_CHECK(part_ != Part::kNone);
   const int level = GetCurrentTransactionNestLevel();
   if (has_queue() && queue_level_ != level) {
     Call(group_);
@@ -142,9 +145,9 @@ StringInfo Participant::Queue(Access access) {
       (in_block() || IsolationUsesXactSnapshot() || (access == Access::kWrite && level > 1))) {
     OpenSavepoints(level);
   }
-  if (access == Access::kWrite && !wrote_) {
+  if (access == Access::kWrite && !wrote()) {
     AwaitSettled();
-    wrote_ = true;
+    part_ = Part::kWriter;
   }
   queue_level_ = level;
   return &queue_;
@@ -165,6 +168,7 @@ void Participant::Transmit() {
 }
 
 void Participant::Send(const char* sql) {
+  PGQUORUM_CHECK(part_ != Part::kNone);
   RequireIntact();
   Connect();
   repeatable_ = !in_block();
@@ -172,9 +176,14 @@ void Participant::Send(const char* sql) {
   if (sql == nullptr) {
     std::swap(queue_, sent_);
     resetStringInfo(&queue_);
-    depth_ = Max(depth_, wrote_ ? 1 : 0);
+    depth_ = Max(depth_, wrote() ? 1 : 0);
   }
   Transmit();
+}
+
+void Participant::SendLast(const char* sql) {
+  PGQUORUM_CHECK(!has_queue() && (wrote() || IsolationIsSerializable()));
+  Send(sql);
 }
 
 void Participant::AwaitAnswer() {
@@ -249,7 +258,7 @@ void Participant::FinishReset() {
   resetStringInfo(&queue_);
   resetStringInfo(&releases_);
   depth_ = 0;
-  wrote_ = false;
+  part_ = Part::kNone;
 }
 
 Participant& At(int group) {

@@ -19,6 +19,8 @@ class Participant {
 
   // Sends the queue, or else `sql`, which must stay valid until Receive() returns.
   void Send(const char* sql = nullptr);
+  // Sends COMMIT or PREPARE TRANSACTION, after the queue.
+  void SendLast(const char* sql);
   // Raises the group's error. Sends again to a new primary if the transaction had nothing there.
   void Receive();
   // Until the answer has come or the connection is lost.
@@ -41,11 +43,18 @@ class Participant {
 
   Link& link() { return link_; }
   const char* name() const { return NameStr(name_); }
-  bool wrote() const { return wrote_; }
+  bool wrote() const { return part_ == Part::kWriter; }
   bool in_block() const { return depth_ > 0; }
 
  private:
   friend Participant& At(int group);
+
+  // kNone --Join--> kReader --Queue(kWrite)--> kWriter, and from each --FinishReset--> kNone.
+  enum class Part : uint8_t {
+    kNone,    // not among Participants()
+    kReader,  // the transaction commits without it, unless it is SERIALIZABLE
+    kWriter,  // it takes part in the commit, even if a subtransaction has rolled its writes back
+  };
 
   void Join(int group);
   bool Open(StringInfo failures);
@@ -53,6 +62,7 @@ class Participant {
   void OpenSavepoints(int level);
   [[noreturn]] void RaiseLost();
 
+  Part part_ = Part::kNone;
   int group_ = 0;
   NameData name_ = {};
   Link link_;
@@ -63,7 +73,6 @@ class Participant {
   int queue_level_ = 0;      // the nesting level that the queue belongs to
   int depth_ = 0;            // the nesting level at the group; 0 outside a block
   bool repeatable_ = false;  // the request under way is the first of its block
-  bool wrote_ = false;
 };
 
 // Adds the group to the transaction. Raises only when it is new to it.

@@ -24,21 +24,19 @@ class SessionCommit final : public CommitHost {
     if (!pg_strong_random(&branch_.transaction, sizeof branch_.transaction)) {
       elog(ERROR, "could not generate a transaction identifier");
     }
-    groups_ = groups;
-    PrepareCommit(*this, groups);
+    commit_.Prepare(*this, groups);
   }
-  bool active() const { return !groups_.empty(); }
+  bool active() const { return commit_.state() != TwoPhaseCommit::State::kIdle; }
 
   void End(bool committed) {
-    const GroupSet groups = std::exchange(groups_, {});
     if (!committed) {
-      return AbortCommit(*this, groups);
+      return commit_.Abort(*this);
     }
     ++OwnSlot().two_phase_commits;
     // The write gate ends a session whose lease ran out during the commit.
     const bool confirmed =
         ProcDiePending == 0 && pg::QuorumFlushLsn(XactLastCommitEnd) == XactLastCommitEnd;
-    for (const int group : FinishCommit(*this, groups, confirmed)) {
+    for (const int group : commit_.Finish(*this, confirmed)) {
       ereport(WARNING,
               (errmsg("shard group \"%s\" has not confirmed the commit yet", At(group).name()),
                errdetail("The transaction is committed. Its rows there are read only after it has "
@@ -55,7 +53,7 @@ class SessionCommit final : public CommitHost {
 
   bool Prepare(GroupSet groups) override {
     for (const int group : groups) {
-      At(group).Send(Command("PREPARE TRANSACTION", group));
+      At(group).SendLast(Command("PREPARE TRANSACTION", group));
     }
     for (const int group : groups) {
       At(group).Receive();
@@ -104,7 +102,7 @@ class SessionCommit final : public CommitHost {
   }
 
   Branch branch_;
-  GroupSet groups_;
+  TwoPhaseCommit commit_;
 };
 
 SessionCommit g_two_phase;
@@ -167,8 +165,9 @@ void CommitSoleWriter() {
   if (g_two_phase.active() || Committers().empty()) {
     return;
   }
+  PGQUORUM_CHECK(Committers().size() == 1);
   Participant& writer = At(Committers().front());
-  writer.Send("COMMIT");
+  writer.SendLast("COMMIT");
   const bool answered = pg::Try([&] { writer.AwaitAnswer(); }).ok();
   if (!answered || !writer.link().is_open()) {
     ereport(ERROR,
