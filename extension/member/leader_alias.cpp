@@ -6,6 +6,7 @@ extern "C" {
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/parsetree.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 }
 
@@ -59,17 +60,35 @@ bool IsNodeId(const Node* node, const Scope* scope) {
   return column != nullptr && IsNodeId(reinterpret_cast<const Node*>(column->expr), &inner);
 }
 
-void WrapValue(ListCell* cell) {
-  auto* value = static_cast<Node*>(lfirst(cell));
+// Null if this database has no such function.
+Node* ResolvedName(Node* name) {
+  const Oid function = FindInternalFunction("resolve_node", 1);
+  return OidIsValid(function) ? reinterpret_cast<Node*>(makeFuncExpr(
+                                    function, TEXTOID, lappend(NIL, name), DEFAULT_COLLATION_OID,
+                                    DEFAULT_COLLATION_OID, COERCE_EXPLICIT_CALL))
+                              : nullptr;
+}
+
+Node* ResolveValue(Node* value) {
   // Drivers send parameters as varchar.
   const Node* bare = strip_implicit_coercions(value);
-  if (!IsA(bare, Const) && !IsA(bare, Param)) {
-    return;
-  }
-  if (const Oid function = FindInternalFunction("resolve_node", 1); OidIsValid(function)) {
-    lfirst(cell) = makeFuncExpr(function, TEXTOID, lappend(NIL, value), DEFAULT_COLLATION_OID,
-                                DEFAULT_COLLATION_OID, COERCE_EXPLICIT_CALL);
-  }
+  Node* resolved = IsA(bare, Const) || IsA(bare, Param) ? ResolvedName(value) : nullptr;
+  return resolved == nullptr ? value : resolved;
+}
+
+// array_replace(array, 'leader', resolve_node('leader'))
+Node* ResolveArray(Node* array) {
+  const auto alias = [] {
+    return reinterpret_cast<Node*>(makeConst(TEXTOID, -1, DEFAULT_COLLATION_OID, -1,
+                                             CStringGetTextDatum("leader"), false, false));
+  };
+  Node* leader = ResolvedName(alias());
+  return leader == nullptr
+             ? array
+             : reinterpret_cast<Node*>(makeFuncExpr(
+                   F_ARRAY_REPLACE, TEXTARRAYOID,
+                   lappend(lappend(lappend(NIL, array), alias()), leader), DEFAULT_COLLATION_OID,
+                   DEFAULT_COLLATION_OID, COERCE_EXPLICIT_CALL));
 }
 
 void ResolveComparison(Oid function, List* arguments, const Scope* scope) {
@@ -77,17 +96,15 @@ void ResolveComparison(Oid function, List* arguments, const Scope* scope) {
     return;
   }
   for (const int side : {0, 1}) {
+    ListCell* other = list_nth_cell(arguments, 1 - side);
+    auto* value = static_cast<Node*>(lfirst(other));
     if (!IsNodeId(static_cast<Node*>(list_nth(arguments, side)), scope)) {
       continue;
     }
-    ListCell* other = list_nth_cell(arguments, 1 - side);
-    if (IsA(lfirst(other), ArrayExpr)) {
-      const auto* array = lfirst_node(ArrayExpr, other);
-      for (int i = 0; !array->multidims && i < list_length(array->elements); ++i) {
-        WrapValue(list_nth_cell(array->elements, i));
-      }
-    } else if (exprType(static_cast<Node*>(lfirst(other))) == TEXTOID) {
-      WrapValue(other);
+    if (const Oid type = exprType(value); type == TEXTOID) {
+      lfirst(other) = ResolveValue(value);
+    } else if (type == TEXTARRAYOID) {
+      lfirst(other) = ResolveArray(value);
     }
   }
 }
@@ -102,8 +119,9 @@ bool ResolveIn(Node* node, void* context) {
     Scope inner{castNode(Query, node), scope};
     return query_tree_walker(castNode(Query, node), walker, &inner, 0);
   }
-  if (IsA(node, OpExpr)) {
-    ResolveComparison(castNode(OpExpr, node)->opfuncid, castNode(OpExpr, node)->args, scope);
+  if (IsA(node, OpExpr) || IsA(node, DistinctExpr)) {
+    const auto* comparison = reinterpret_cast<OpExpr*>(node);
+    ResolveComparison(comparison->opfuncid, comparison->args, scope);
   } else if (IsA(node, ScalarArrayOpExpr)) {
     const auto* comparison = castNode(ScalarArrayOpExpr, node);
     ResolveComparison(comparison->opfuncid, comparison->args, scope);

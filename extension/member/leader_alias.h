@@ -10,8 +10,8 @@ extern "C" {
 
 namespace pgquorum::hooks::leader_alias {
 
-// Where the column is compared with a constant or parameter by =, <> or IN, wraps that value in
-// pgquorum_internal.resolve_node().
+// Where the column is tested for equality with a constant, a parameter or the elements of an array,
+// passes those through pgquorum_internal.resolve_node().
 void Resolve(Query* query);
 
 }  // namespace pgquorum::hooks::leader_alias

@@ -71,6 +71,13 @@ def leader_is_a_name_for_the_leader(test, cluster):
                   "SELECT node_id FROM system.node_stats s WHERE 'leader' = s.node_id",
                   "SELECT node_id FROM system.node_stats WHERE node_id IN ('leader', 'nobody')",
                   "PREPARE p (varchar) AS SELECT node_id FROM system.node_stats WHERE node_id = $1; EXECUTE p ('leader')",
+                  "SELECT node_id FROM system.node_stats WHERE node_id = ANY ('{leader,NULL}')",
+                  "SELECT node_id FROM system.node_stats WHERE node_id = ANY (ARRAY[['leader'], ['nobody']]::varchar[])",
+                  "SELECT node_id FROM system.node_stats WHERE node_id = ANY (string_to_array('leader nobody', ' '))",
+                  "SELECT node_id FROM system.node_stats WHERE NOT node_id <> ALL ('{leader}')",
+                  "SELECT node_id FROM system.node_stats WHERE node_id IS NOT DISTINCT FROM 'leader'",
+                  "SET plan_cache_mode = force_generic_plan; PREPARE a (varchar[]) AS "
+                  "SELECT node_id FROM system.node_stats WHERE node_id = ANY ($1); EXECUTE a ('{leader}')",
                   "SELECT node_id FROM system.node_stats EXCEPT SELECT node_id FROM system.node_stats WHERE node_id <> 'leader'",
                   "SELECT (SELECT n FROM (SELECT node_id AS n FROM system.node_stats) s WHERE n = 'leader') AS node_id",
                   "SELECT DISTINCT node_id FROM system.network_latency WHERE node_id = 'leader'",
