@@ -1,5 +1,4 @@
 // Entry point of the preloaded library.
-#include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
 #include "extension/settings/setting_names.h"
 #include "pgcommon/pg.h"
@@ -14,15 +13,26 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_module.h"
 #include "pgcommon/guc.h"
+#include "extension/api/handlers.h"
+#include "extension/backup/handlers.h"
 #include "extension/boot/boot.h"
 #include "extension/boot/reexec.h"
-#include "extension/hooks/function_calls.h"
+#include "extension/fusion/statements/access_mode.h"
+#include "extension/fusion/statements/handlers.h"
 #include "extension/hooks/hooks.h"
+#include "extension/member/handlers.h"
+#include "extension/member/member_tls.h"
+#include "extension/member/name_guard.h"
+#include "extension/member/start_guard.h"
+#include "extension/member/stream_compression.h"
+#include "extension/member/subscriber_gate.h"
+#include "extension/replication/handlers.h"
+#include "extension/resources.h"
+#include "extension/router/handlers.h"
+#include "extension/settings/handlers.h"
 #include "extension/settings/parameter_boot.h"
 #include "extension/settings/raft_settings.h"
-#include "extension/fusion/statements/slot_warning.h"
-#include "extension/member/stream_compression.h"
-#include "extension/resources.h"
+#include "extension/sharding/preload/handlers.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
@@ -44,11 +54,14 @@ void _PG_init(void) {
   }
   guc::Define();
   hooks::InstallStartGuard();
-  hooks::InstallRedoStart();
   compat::DefaultOriginsToSlots();
   // Single-user mode (pg_rewind uses it), binary upgrade and `postgres -C` get the settings and
-  // nothing else.
+  // little else.
   if (!IsPostmasterEnvironment || IsBinaryUpgrade) {
+    hooks::Capabilities few = {};
+    few.member = hooks::RecoveryHandlers();
+    few.fusion = IsBinaryUpgrade ? hooks::FusionUpgradeHandlers() : hooks::Handlers();
+    hooks::Install(few);
     return;
   }
   boot::PrepareReexec();
@@ -65,31 +78,17 @@ void _PG_init(void) {
   compat::DefaultOriginsToSlots();
   hooks::setting_names::DefineMirrors(member);
   resources::RegisterWorkers(member);
-  hooks::InstallMemory();
-  hooks::InstallTransaction();
-  hooks::InstallExecutor();
-  hooks::InstallUtility();
-  // Without the setting, the catalogs may still hold fusion tables, which need their guards.
-  const bool fusion_tables = fusion::server::Configured() || fusion::server::HasHadStorage();
-  hooks::InstallQueryPlanner(fusion_tables);
-  hooks::InstallPermissions();
-  hooks::InstallSharding();
-  hooks::InstallErrorContext();
-  if (fusion_tables || member) {
-    hooks::InstallObjectAccess(fusion_tables);
-  }
-  if (fusion_tables) {
-    hooks::InstallPlanner();
-    hooks::InstallFunctionCalls();
-  }
-  if (fusion::server::Configured()) {
-    hooks::InstallSlotWarning();
-  }
-  hooks::InstallAuthentication();
-  hooks::InstallRewindSource();
+  hooks::Install({.api = hooks::ApiHandlers(),
+                  .member = hooks::MemberHandlers(member),
+                  .settings = hooks::SettingsHandlers(),
+                  .router = hooks::RouterHandlers(member),
+                  .replication = hooks::ReplicationHandlers(),
+                  .sharding = hooks::ShardingHandlers(),
+                  .fusion = hooks::FusionHandlers(),
+                  .backup = hooks::BackupHandlers()});
+  member_tls::Install();
   if (member) {
     hooks::InstallNameGuard();
-    hooks::InstallDecodingGate();
     hooks::InstallSubscriberGate();
     hooks::stream_compression::InstallReceiver();
   }

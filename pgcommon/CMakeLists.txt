@@ -10,6 +10,6 @@ pgquorum_pg_library(pgquorum_shmem request_queue.cpp router_memory.cpp send_buff
                     LIBS pgquorum_pgcommon)
 # The settings' variables exist once, in the preloaded module.
 pgquorum_pg_library(pgquorum_guc guc.cpp LIBS pgquorum_shmem)
-pgquorum_pg_library(pgquorum_calls internal_function.cpp rows.cpp LIBS pgquorum_pgcommon)
+pgquorum_pg_library(pgquorum_calls internal_function.cpp query_hint.cpp rows.cpp LIBS pgquorum_guc pgquorum_fusion_service)
 # For the modules that link libpq.
 set(PGQUORUM_REMOTE_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/remote/connect.cpp ${CMAKE_CURRENT_SOURCE_DIR}/remote/conninfo.cpp PARENT_SCOPE)

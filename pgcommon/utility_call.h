@@ -20,6 +20,15 @@ struct UtilityCall {
   DestReceiver* dest;
   QueryCompletion* completion;
 
+  bool EndsPrepared() const {
+    const Node* node = statement->utilityStmt;
+    if (!IsA(node, TransactionStmt)) {
+      return false;
+    }
+    const TransactionStmtKind kind = reinterpret_cast<const TransactionStmt*>(node)->kind;
+    return kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED;
+  }
+
   void Run() const {
     next(statement, query, read_only_tree, context, params, environment, dest, completion);
   }

@@ -1,33 +1,27 @@
-// One dispatcher for each PostgreSQL hook that pgquorum uses, in a file of its own in this folder.
-// Nobody sets a PostgreSQL hook elsewhere. A dispatcher calls the capabilities in a fixed order
-// (see README.md: fence before capture before fusion commit), then the hook that was there before.
+// One dispatcher for each PostgreSQL hook that pgquorum uses. It turns the hook into events
+// (events.h), and calls the hook that was there before. A hook without handlers is not set.
 #pragma once
+
+#include "extension/hooks/events.h"
 
 namespace pgquorum::hooks {
 
-void InstallMemory();          // shmem_request_hook, shmem_startup_hook
-void InstallTransaction();     // transaction callbacks
-void InstallExecutor();        // ExecutorStart_hook, ExecutorRun_hook, ExecutorFinish_hook
-void InstallUtility();         // ProcessUtility_hook
-void InstallPlanner();         // get_relation_info_hook
-void InstallAuthentication();  // ClientAuthentication_hook
-void InstallRewindSource();    // post_parse_analyze_hook
-void InstallPermissions();     // ExecutorCheckPerms_hook
-void InstallSharding();        // set_rel_pathlist_hook
-void InstallErrorContext();    // emit_log_hook
+struct Capabilities {
+  Handlers api, member, settings, router, replication, sharding, fusion, backup;
+};
 
-void InstallQueryPlanner(bool fusion_tables);  // planner_hook
-void InstallObjectAccess(bool fusion_tables);  // object_access_hook
+// Once, in _PG_init: puts the handlers in order, and sets the hooks.
+void Install(const Capabilities& capabilities);
 
-void InstallDecodingGate();    // the decoders of RmgrTable; members only
-void InstallSubscriberGate();  // the functions of libpqwalreceiver; members only
-void InstallListGuard();       // check hook of synchronous_standby_names; members only
-void InstallNameGuard();       // check hook of application_name; members only
-void InstallAccessMode();      // check hook of transaction_read_only; members with fusion storage
-void InstallStartGuard();  // check hook of wal_consistency_checking; in every mode of the server
-void InstallRedoStart();   // rm_startup of RmgrTable; in every mode of the server
-// Check hooks of the parameters that failover depends on; members only. After InstallListGuard(),
-// which is to judge the replaced value, and before the configuration is read again.
-void InstallSettingOverrides();
+void InstallMemory();            // shmem_request_hook, shmem_startup_hook
+void InstallAuthentication();    // ClientAuthentication_hook
+void InstallLog();               // emit_log_hook
+void InstallPlanner();           // from post_parse_analyze_hook to set_rel_pathlist_hook
+void InstallExecutor();          // ExecutorStart_hook, ExecutorRun_hook, ExecutorFinish_hook
+void InstallPermissions();       // ExecutorCheckPerms_hook
+void InstallUtility();           // ProcessUtility_hook
+void InstallObjectAccess();      // object_access_hook, needs_fmgr_hook, fmgr_hook
+void InstallTransaction();       // transaction callbacks
+void InstallResourceManagers();  // RmgrTable
 
 }  // namespace pgquorum::hooks

@@ -1,20 +1,10 @@
 // Dispatcher of shmem_request_hook and shmem_startup_hook.
-#include "extension/fusion/engine/memory.h"
-#include "pgcommon/stats_memory.h"
+#include "extension/hooks/hooks.h"
 
 extern "C" {
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/lwlock.h"
-#include "storage/shmem.h"
 }
-
-#include <new>
-
-#include "extension/boot/archive_module.h"
-#include "extension/boot/boot.h"
-#include "extension/hooks/hooks.h"
-#include "extension/resources.h"
 
 namespace pgquorum::hooks {
 
@@ -23,23 +13,11 @@ namespace {
 shmem_request_hook_type g_next_request = nullptr;
 shmem_startup_hook_type g_next_startup = nullptr;
 
-void CreateStatsMemory() {
-  bool found = false;
-  LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-  void* bytes = ShmemInitStruct(shmem::kStatsName, sizeof(shared::StatsMemory), &found);
-  LWLockRelease(AddinShmemInitLock);
-  auto* memory = new (bytes) shared::StatsMemory();
-  memory->size = sizeof(shared::StatsMemory);
-  *find_rendezvous_variable(shmem::kStatsName) = memory;
-}
-
 void OnRequest() {
   if (g_next_request != nullptr) {
     g_next_request();
   }
-  resources::RequestSharedMemory();
-  boot::RequestArchiveMemory();
-  RequestAddinShmemSpace(sizeof(shared::StatsMemory));
+  Notify<&Handlers::request_memory>();
 }
 
 void OnStartup() {
@@ -47,15 +25,16 @@ void OnStartup() {
     g_next_startup();
   }
   if (IsPostmasterEnvironment && !IsUnderPostmaster) {
-    boot::InitializeSharedMemory();
-    fusion::server::CreateMemory();
-    CreateStatsMemory();
+    Notify<&Handlers::create_memory>();
   }
 }
 
 }  // namespace
 
 void InstallMemory() {
+  if (!IsHandled<&Handlers::create_memory>()) {
+    return;
+  }
   g_next_request = shmem_request_hook;
   shmem_request_hook = OnRequest;
   g_next_startup = shmem_startup_hook;

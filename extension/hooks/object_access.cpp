@@ -1,71 +1,48 @@
-// Dispatcher of object_access_hook: what is created, altered or dropped.
-#include "extension/fusion/index/index_am.h"
-#include "extension/fusion/engine/database_copy.h"
-#include "extension/fusion/engine/publications.h"
-#include "extension/fusion/engine/segments.h"
-#include "extension/fusion/engine/statements.h"
-#include "extension/fusion/instance/advisory_locks.h"
-#include "pgcommon/pg.h"
-
-extern "C" {
-#include "catalog/objectaccess.h"
-#include "catalog/pg_class.h"
-#include "catalog/pg_database.h"
-#include "catalog/pg_inherits.h"
-}
-
+// Dispatchers of object_access_hook, needs_fmgr_hook and fmgr_hook.
 #include "extension/hooks/hooks.h"
-#include "extension/router/pooled_session.h"
 
 namespace pgquorum::hooks {
 
 namespace {
 
 object_access_hook_type g_next = nullptr;
-bool g_guards_fusion = false;
+needs_fmgr_hook_type g_next_needs = nullptr;
+fmgr_hook_type g_next_call = nullptr;
 
 void OnAccess(ObjectAccessType access, Oid catalog, Oid object, int part, void* argument) {
   if (g_next != nullptr) {
     g_next(access, catalog, object, part, argument);
   }
-  if (access == OAT_FUNCTION_EXECUTE) {
-    router::server::BeforeFunction(object);
+  Notify<&Handlers::access_object>(access, catalog, object, part);
+}
+
+bool NeedsHook(Oid function) {
+  return (g_next_needs != nullptr && g_next_needs(function)) ||
+         Any<&Handlers::watches_function>(function);
+}
+
+void OnCall(FmgrHookEventType event, FmgrInfo* function, Datum* state) {
+  if (g_next_call != nullptr) {
+    g_next_call(event, function, state);
   }
-  if (!g_guards_fusion) {
-    return;
-  }
-  if (access == OAT_FUNCTION_EXECUTE) {
-    fusion::server::RefuseLocalAdvisoryLock(object);
-  }
-  if (access == OAT_POST_CREATE && catalog == RelationRelationId && part == 0) {
-    fusion::server::AdoptIndex(object);
-    fusion::server::TableMade(object);
-  }
-  if (access == OAT_POST_ALTER && catalog == RelationRelationId && part == 0) {
-    fusion::server::TableAltered(object);
-  }
-  if (access == OAT_POST_ALTER && catalog == InheritsRelationId) {
-    fusion::server::NoteMaybePublished(object);
-  }
-  if (access == OAT_POST_CREATE && catalog == DatabaseRelationId) {
-    fusion::server::CopyTemplate(object);
-  }
-  if (access != OAT_DROP || part != 0) {
-    return;
-  }
-  if (catalog == RelationRelationId) {
-    fusion::server::RelationDropped(object);
-  } else if (catalog == DatabaseRelationId) {
-    fusion::server::DatabaseDropped(object);
+  if (event == FHET_START) {
+    Notify<&Handlers::before_function>(function);
   }
 }
 
 }  // namespace
 
-void InstallObjectAccess(bool fusion_tables) {
-  g_guards_fusion = fusion_tables;
-  g_next = object_access_hook;
-  object_access_hook = OnAccess;
+void InstallObjectAccess() {
+  if (IsHandled<&Handlers::access_object>()) {
+    g_next = object_access_hook;
+    object_access_hook = OnAccess;
+  }
+  if (IsHandled<&Handlers::watches_function>()) {
+    g_next_needs = needs_fmgr_hook;
+    needs_fmgr_hook = NeedsHook;
+    g_next_call = fmgr_hook;
+    fmgr_hook = OnCall;
+  }
 }
 
 }  // namespace pgquorum::hooks

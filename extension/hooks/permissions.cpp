@@ -1,12 +1,10 @@
-// Dispatcher of ExecutorCheckPerms_hook, which sees the tables of every query and COPY: writes that
-// would bypass the capture trigger, then the hook that was there before.
+// Dispatcher of ExecutorCheckPerms_hook, which sees the tables of every query and COPY.
 #include "pgcommon/pg.h"
 
 extern "C" {
 #include "executor/executor.h"
 }
 
-#include "extension/replication/capture_trigger.h"
 #include "extension/hooks/hooks.h"
 #include "pgcommon/compat_executor.h"
 
@@ -22,7 +20,7 @@ bool OnCheckPermissions(auto... arguments) {
     const auto* entry = static_cast<compat::Permission*>(lfirst(cell));
     // SELECT … FOR UPDATE needs ACL_UPDATE too.
     if ((entry->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 || entry->updatedCols != nullptr) {
-      capture_trigger::RefuseBypass(entry->relid);
+      Notify<&Handlers::before_table_write>(entry->relid);
     }
   }
   return g_next_check == nullptr || g_next_check(arguments...);
@@ -31,6 +29,9 @@ bool OnCheckPermissions(auto... arguments) {
 }  // namespace
 
 void InstallPermissions() {
+  if (!IsHandled<&Handlers::before_table_write>()) {
+    return;
+  }
   g_next_check = ExecutorCheckPerms_hook;
   ExecutorCheckPerms_hook = OnCheckPermissions;
 }

@@ -1,68 +1,68 @@
-// Dispatcher of planner_hook: plans of standby instances, setval() on servers with multi-master
-// sites, the size functions on servers with fusion tables, the name 'leader', distributed queries,
-// then the hook that was there before, under a PARALLEL hint if there is one.
-#include "extension/fusion/instance/member.h"
-#include "pgcommon/pg.h"
+// Dispatchers of post_parse_analyze_hook, planner_hook, get_relation_info_hook and
+// set_rel_pathlist_hook.
+#include "extension/hooks/hooks.h"
 
 extern "C" {
-#include "optimizer/planner.h"
+#include "optimizer/plancat.h"
+#include "parser/analyze.h"
 }
-
-#include "extension/fusion/instance/advisory_locks.h"
-#include "extension/fusion/parallel/parallel_hint.h"
-#include "extension/fusion/standby/standby_plans.h"
-#include "extension/fusion/standby/standby_writes.h"
-#include "extension/hooks/hooks.h"
-#include "extension/member/leader_alias.h"
-#include "extension/replication/own_setval.h"
-#include "extension/fusion/statements/relation_sizes.h"
-#include "extension/sharding/preload/bridge.h"
-#include "extension/router/pooled_session.h"
-#include "pgcommon/guc.h"
 
 namespace pgquorum::hooks {
 
 namespace {
 
+post_parse_analyze_hook_type g_next_analyze = nullptr;
 planner_hook_type g_next_planner = nullptr;
-bool g_has_sites = false;
-bool g_has_fusion_tables = false;
+get_relation_info_hook_type g_next_relation = nullptr;
+set_rel_pathlist_hook_type g_next_paths = nullptr;
+
+void OnAnalyzed(ParseState* state, Query* query, JumbleState* jumble) {
+  if (g_next_analyze != nullptr) {
+    g_next_analyze(state, query, jumble);
+  }
+  Notify<&Handlers::after_analysis>(state, query);
+}
 
 PlannedStmt* PlanLocally(Query* query, const char* text, int options, ParamListInfo parameters) {
   auto* next = g_next_planner != nullptr ? g_next_planner : standard_planner;
-  return g_has_fusion_tables
-             ? fusion::server::PlanWithParallelHint(next, query, text, options, parameters)
-             : next(query, text, options, parameters);
+  return next(query, text, options, parameters);
 }
 
 PlannedStmt* OnPlan(Query* query, const char* text, int options, ParamListInfo parameters) {
-  router::server::BeforePlan(text);
-  if (fusion::server::WritesOnStandby()) {
-    fusion::server::RefuseFunctionsOfPrimary(query);
+  Notify<&Handlers::before_plan>(query, text);
+  return Around<&Handlers::plan, PlanLocally>(query, text, options, parameters);
+}
+
+void OnRelation(PlannerInfo* root, Oid relation, bool inherits, RelOptInfo* info) {
+  if (g_next_relation != nullptr) {
+    g_next_relation(root, relation, inherits, info);
   }
-  if (fusion::server::IsStandbyTransaction()) {
-    query = fusion::server::RewriteForStandby(query);
-  } else {
-    fusion::server::RewriteAfterPromotion(query);
+  Notify<&Handlers::describe_relation>(root, relation, info);
+}
+
+void OnPaths(PlannerInfo* root, RelOptInfo* rel, Index index, RangeTblEntry* entry) {
+  if (g_next_paths != nullptr) {
+    g_next_paths(root, rel, index, entry);
   }
-  fusion::server::RedirectAdvisoryLocks(query);
-  if (g_has_sites) {
-    own_setval::ReplaceCalls(query);
-  }
-  if (g_has_fusion_tables) {
-    relation_sizes::ReplaceCalls(query);
-  }
-  leader_alias::Resolve(query);
-  return PlanDistributed(PlanLocally, query, text, options, parameters);
+  // Last: any other path would read a distributed table's empty local indexes.
+  Notify<&Handlers::set_paths>(root, rel, index, entry);
 }
 
 }  // namespace
 
-void InstallQueryPlanner(bool fusion_tables) {
-  g_has_sites = guc::replication_databases[0] != '\0';
-  g_has_fusion_tables = fusion_tables;
-  g_next_planner = planner_hook;
-  planner_hook = OnPlan;
+void InstallPlanner() {
+  if (IsHandled<&Handlers::before_plan>()) {
+    g_next_analyze = post_parse_analyze_hook;
+    post_parse_analyze_hook = OnAnalyzed;
+    g_next_planner = planner_hook;
+    planner_hook = OnPlan;
+    g_next_paths = set_rel_pathlist_hook;
+    set_rel_pathlist_hook = OnPaths;
+  }
+  if (IsHandled<&Handlers::describe_relation>()) {
+    g_next_relation = get_relation_info_hook;
+    get_relation_info_hook = OnRelation;
+  }
 }
 
 }  // namespace pgquorum::hooks

@@ -20,7 +20,7 @@ extern "C" {
 #include <csignal>
 #include <string_view>
 
-#include "extension/router/pooled_session.h"
+#include "extension/hooks/events.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
 
@@ -86,7 +86,8 @@ const char* Explain(Verdict verdict) {
   bool known =
       root.node.Read(view) && view.primary_id != 0 && view.primary_id != root.boot.raft_node_id;
   // A router sends the retry to the next primary.
-  bool retry = verdict == Verdict::kSwitchover || router::server::IsPooledWriter();
+  bool retry =
+      verdict == Verdict::kSwitchover || hooks::Any<&hooks::Handlers::retries_on_primary>();
   ereport(ERROR,
           (errcode(retry ? ERRCODE_T_R_SERIALIZATION_FAILURE : ERRCODE_READ_ONLY_SQL_TRANSACTION),
            errmsg("this node may not write now"), errdetail_internal("%s", Explain(verdict)),

@@ -1,13 +1,8 @@
 // Logical decoding on a primary reads only WAL that a failover keeps, so no consumer runs ahead.
-//
-// PostgreSQL has no hook between reading a record and decoding it, but it calls the decoders
-// through the table of resource managers. Replacing them there covers walsenders and the SQL
-// functions alike, and also the positions that keepalive messages report.
 #include "pgcommon/pg.h"
 
 extern "C" {
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
 #include "miscadmin.h"
 #include "replication/decode.h"
 #include "storage/latch.h"
@@ -15,11 +10,10 @@ extern "C" {
 }
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "extension/member/commit_gate.h"
-#include "extension/hooks/hooks.h"
+#include "extension/member/decoding_gate.h"
 #include "pgcommon/quorum_flush.h"
 #include "pgcommon/shmem.h"
 
@@ -30,7 +24,6 @@ namespace {
 constexpr uint64_t kClosedGateTimeoutNs = 2'000'000'000;
 constexpr int64_t kLongestPollMs = 16;
 
-std::array<decltype(RmgrData::rm_decode), RM_MAX_ID + 1> g_decoders;
 XLogRecPtr g_confirmed = InvalidXLogRecPtr;
 
 void AwaitQuorum(XLogRecPtr lsn) {
@@ -66,29 +59,14 @@ void WarnOfStandbyDecoding() {
   }
 }
 
-void Decode(LogicalDecodingContext* context, XLogRecordBuffer* record) {
+}  // namespace
+
+void GateDecoding(LogicalDecodingContext* context, XLogRecordBuffer* record) {
   if (RecoveryInProgress()) {
     WarnOfStandbyDecoding();
   } else if (record->endptr > g_confirmed &&
              strcmp(NameStr(context->slot->data.plugin), "pgquorum_replication") != 0) {
     AwaitQuorum(record->endptr);  // multi-master's decoder limits its reading itself
-  }
-  if (const auto decoder = g_decoders[XLogRecGetRmid(record->record)]) {
-    decoder(context, record);
-  } else {
-    // What LogicalDecodingProcessRecord() does where there is no decoder.
-    ReorderBufferProcessXid(context->reorder, XLogRecGetXid(record->record), record->origptr);
-  }
-}
-
-}  // namespace
-
-void InstallDecodingGate() {
-  for (int id = 0; id <= RM_MAX_ID; ++id) {
-    if (RmgrIdExists(static_cast<RmgrId>(id))) {
-      g_decoders[static_cast<std::size_t>(id)] = RmgrTable[id].rm_decode;
-      RmgrTable[id].rm_decode = Decode;
-    }
   }
 }
 

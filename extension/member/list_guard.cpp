@@ -12,7 +12,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
-#include "extension/hooks/hooks.h"
+#include "extension/member/list_guard.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
 

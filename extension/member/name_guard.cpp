@@ -13,7 +13,7 @@ extern "C" {
 }
 
 #include "extension/member/admission.h"
-#include "extension/hooks/hooks.h"
+#include "extension/member/name_guard.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::hooks {

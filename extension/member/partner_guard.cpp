@@ -16,6 +16,7 @@ extern "C" {
 
 #include <algorithm>
 
+#include "extension/hooks/messages.h"
 #include "extension/member/member_tls.h"
 #include "extension/member/node_certificate.h"
 #include "pgcommon/shmem.h"
@@ -29,7 +30,7 @@ constexpr std::size_t kWalHeaderBytes = 1 + 3 * sizeof(uint64);
 constexpr uint64_t kQuorumTimeoutNs = 5'000'000'000;
 constexpr long kLongestPauseMs = 20;
 
-const PQcommMethods* g_unguarded = nullptr;
+bool g_partner_session = false;
 uint32_t g_checked_digest = 0;
 
 void EndSession(const char* why) {
@@ -86,7 +87,7 @@ int PutConfirmed(char type, const char* data, size_t size) {
     memcpy(&start, data + 1, sizeof start);
     AwaitQuorum(pg_ntoh64(start) + size - kWalHeaderBytes);
   }
-  return g_unguarded->putmessage(type, data, size);
+  return hooks::PassMessage(hooks::MessageFilter::kPartner, type, data, size);
 }
 
 }  // namespace
@@ -96,16 +97,13 @@ bool Admit(const Port& connection) {
     return false;
   }
   CheckSource();
-  static PQcommMethods guarded;
-  g_unguarded = PqCommMethods;
-  guarded = *g_unguarded;
-  guarded.putmessage = PutConfirmed;
-  PqCommMethods = &guarded;
+  hooks::FilterMessages(hooks::MessageFilter::kPartner, PutConfirmed);
+  g_partner_session = true;
   return true;
 }
 
 bool IsPartnerSession() {
-  return g_unguarded != nullptr;
+  return g_partner_session;
 }
 
 }  // namespace pgquorum::partner_guard

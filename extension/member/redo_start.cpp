@@ -4,17 +4,12 @@
 
 extern "C" {
 #include "access/transam.h"
-#include "access/xlog_internal.h"
 #include "storage/fd.h"
 }
 
-#include "extension/hooks/hooks.h"
-#include "pgcommon/compat_storage.h"
+#include "extension/member/redo_start.h"
 
 namespace pgquorum::hooks {
-namespace {
-
-void (*g_next_redo_start)() = nullptr;
 
 // Such a transaction began after the checkpoint, so the WAL has all of it.
 void RemoveFutureTwoPhaseFiles() {
@@ -30,22 +25,6 @@ void RemoveFutureTwoPhaseFiles() {
     }
   }
   FreeDir(directory);
-}
-
-void OnRedoStart() {
-  RemoveFutureTwoPhaseFiles();
-  if (g_next_redo_start != nullptr) {
-    g_next_redo_start();
-  }
-}
-
-}  // namespace
-
-void InstallRedoStart() {
-  if (compat::kLeavesFutureTwoPhaseFiles) {
-    g_next_redo_start = RmgrTable[RM_XACT_ID].rm_startup;
-    RmgrTable[RM_XACT_ID].rm_startup = OnRedoStart;
-  }
 }
 
 }  // namespace pgquorum::hooks

@@ -1,4 +1,4 @@
-// Dispatcher of post_parse_analyze_hook: the source's part of a rewind, and backup_calls.h.
+// The source's part of a rewind.
 //
 // pg_rewind copies every file that its source lists and that is not a relation: all retained and
 // preallocated WAL, and the source's logs and keys. It has no option against that. So in a session
@@ -21,15 +21,12 @@ extern "C" {
 
 #include "extension/boot/data_layout.h"
 #include "extension/boot/rewind.h"
-#include "extension/backup/backup_calls.h"
-#include "extension/hooks/hooks.h"
+#include "extension/member/rewind_source.h"
 #include "pgcommon/compat_replication.h"
 
 namespace pgquorum::hooks {
 
 namespace {
-
-post_parse_analyze_hook_type g_next_analyze = nullptr;
 
 // If a release of pg_rewind words it otherwise, the rewind is still correct but copies everything.
 constexpr char kRewindListing[] = "WITH RECURSIVE files (path, filename, size, isdir)";
@@ -73,13 +70,9 @@ void FlushWalForTarget(int /*code*/, Datum /*argument*/) {
   }
 }
 
-void OnAnalyzed(ParseState* state, Query* query, JumbleState* jumble) {
-  if (g_next_analyze != nullptr) {
-    g_next_analyze(state, query, jumble);
-  }
-  if (state->p_sourcetext == debug_query_string) {
-    RedirectBackupCalls(*query);
-  }
+}  // namespace
+
+void FilterRewindListing(ParseState* state, Query* query) {
   if (state->p_sourcetext == nullptr ||
       strncmp(state->p_sourcetext, kRewindListing, sizeof(kRewindListing) - 1) != 0) {
     return;
@@ -99,13 +92,6 @@ void OnAnalyzed(ParseState* state, Query* query, JumbleState* jumble) {
   filtered->stmt_location = query->stmt_location;
   filtered->stmt_len = query->stmt_len;
   *query = *filtered;
-}
-
-}  // namespace
-
-void InstallRewindSource() {
-  g_next_analyze = post_parse_analyze_hook;
-  post_parse_analyze_hook = OnAnalyzed;
 }
 
 }  // namespace pgquorum::hooks

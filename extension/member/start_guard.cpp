@@ -12,8 +12,7 @@ extern "C" {
 #include <unistd.h>
 
 #include "cluster/identity/start_guard.h"
-#include "extension/hooks/hooks.h"
-#include "extension/fusion/statements/upgrade_guard.h"
+#include "extension/member/start_guard.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::hooks {
@@ -56,7 +55,6 @@ void InstallStartGuard() {
   setting->check_hook = AcceptStartGuard;
   if (IsBinaryUpgrade) {
     LetPgUpgradeOpenStoppedPrimary();
-    InstallUpgradeGuard();
   }
 }
 

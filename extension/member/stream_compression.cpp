@@ -10,6 +10,7 @@ extern "C" {
 #include "replication/walsender_private.h"
 }
 
+#include "extension/hooks/messages.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
@@ -20,7 +21,6 @@ namespace {
 // Any server takes it, as a custom parameter. The value names the format.
 constexpr char kOffer[] = "-c pgquorum_link.wal_codec=1";
 
-const PQcommMethods* g_socket = nullptr;
 const WalReceiverFunctionsType* g_libpq = nullptr;
 
 bool ShouldCompress() {
@@ -34,9 +34,9 @@ std::string_view Compress(std::string_view message) {
   return pg::Boundary([&] { return compressor.Compress(message); });
 }
 
-int PutMessage(char type, const char* data, size_t size) {
+int PutCompressed(char type, const char* data, size_t size) {
   if (type != 'd' || size == 0 || data[0] != 'w') {  // CopyData with WAL
-    return g_socket->putmessage(type, data, size);
+    return PassMessage(MessageFilter::kCompression, type, data, size);
   }
   const std::string_view plain(data, size);
   const std::string_view sent = ShouldCompress() ? Compress(plain) : plain;
@@ -44,10 +44,10 @@ int PutMessage(char type, const char* data, size_t size) {
   shown.wal_bytes += size;
   shown.sent_bytes += sent.size();
   if (sent.size() <= size) {
-    return g_socket->putmessage(type, sent.data(), sent.size());
+    return PassMessage(MessageFilter::kCompression, type, sent.data(), sent.size());
   }
   // The sender must not block, and has made room only for its own message.
-  g_socket->putmessage_noblock(type, sent.data(), sent.size());
+  pq_putmessage_noblock(type, sent.data(), sent.size());
   return 0;
 }
 
@@ -90,10 +90,7 @@ void InstallSender(const Port& port) {
       strcmp(port.cmdline_options, kOffer) != 0) {
     return;
   }
-  g_socket = PqCommMethods;
-  static PQcommMethods methods = *g_socket;
-  methods.putmessage = PutMessage;
-  PqCommMethods = &methods;
+  FilterMessages(MessageFilter::kCompression, PutCompressed);
 }
 
 }  // namespace pgquorum::hooks::stream_compression

@@ -22,7 +22,7 @@ extern "C" {
 #include <algorithm>
 
 #include "extension/member/commit_gate.h"
-#include "extension/hooks/hooks.h"
+#include "extension/member/subscriber_gate.h"
 #include "pgcommon/quorum_flush.h"
 
 namespace pgquorum::hooks {

@@ -6,6 +6,7 @@ extern "C" {
 #include "access/xlog.h"
 }
 
+#include "extension/hooks/messages.h"
 #include "extension/member/copy_pace.h"
 #include "pgcommon/shmem.h"
 
@@ -15,8 +16,6 @@ namespace {
 
 constexpr char kCopyData = 'd';
 constexpr char kDataRow = 'D';
-
-const PQcommMethods* g_next = nullptr;
 
 void RefuseIfForeign() {
   const shared::Gate& gate = shmem::Attach()->gate;
@@ -33,7 +32,7 @@ int PutMessage(char type, const char* data, size_t size) {
     hooks::PaceCopy();
     RefuseIfForeign();
   }
-  return g_next->putmessage(type, data, size);
+  return hooks::PassMessage(hooks::MessageFilter::kTimeline, type, data, size);
 }
 
 }  // namespace
@@ -42,11 +41,7 @@ int PutMessage(char type, const char* data, size_t size) {
 // pass no hook. All that it sends goes through putmessage (pqcomm.c), without waiting too.
 void GuardConnection() {
   RefuseIfForeign();
-  static PQcommMethods guarded;
-  g_next = PqCommMethods;
-  guarded = *g_next;
-  guarded.putmessage = PutMessage;
-  PqCommMethods = &guarded;
+  hooks::FilterMessages(hooks::MessageFilter::kTimeline, PutMessage);
 }
 
 }  // namespace pgquorum::timeline_guard

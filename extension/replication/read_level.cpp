@@ -14,7 +14,6 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_executor.h"
 #include "pgcommon/guc.h"
-#include "extension/member/leader_reads.h"
 #include "extension/replication/replicated_ddl.h"
 #include "pgcommon/ask.h"
 
@@ -75,7 +74,6 @@ void TakeNewSnapshot(QueryDesc* query) {
 }  // namespace
 
 void BeforeQuery(QueryDesc* query) {
-  leader_reads::Confirm();
   if (!IsToBeReached() || !ReadsReplicated(query->plannedstmt)) {
     return;
   }
@@ -86,7 +84,6 @@ void BeforeQuery(QueryDesc* query) {
 }
 
 void BeforeCopy(const CopyStmt* statement) {
-  leader_reads::Confirm();
   if (statement->is_from || statement->relation == nullptr || !IsToBeReached()) {
     return;
   }

@@ -15,6 +15,8 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include "extension/hooks/messages.h"
+
 namespace pgquorum::hooks::replication_login {
 
 namespace {
@@ -25,10 +27,9 @@ constexpr char kReadyForQuery = 'Z';
 
 // PostgreSQL has no hook for replication commands. But every command that sends files or WAL starts
 // a copy first, so a subscriber's outgoing messages are checked instead.
-const PQcommMethods* g_socket = nullptr;
-PQcommMethods g_checked;
 // An error caught in PL/pgSQL can leave a slot acquired, which the next command has not asked for.
 bool g_slot_left_over = false;
+bool g_decoding_restricted = false;
 
 bool IsMember(const char* user, const char* group_name) {
   Oid group = get_role_oid(group_name, true);
@@ -59,29 +60,14 @@ int PutCheckedMessage(char type, const char* data, size_t size) {
   if (type == kReadyForQuery) {
     g_slot_left_over = MyReplicationSlot != nullptr;
   }
-  return g_socket->putmessage(type, data, size);
-}
-
-// SQL functions decode too, and only later minor releases have output_plugin_libraries.
-template <RmgrId kManager>
-void GuardDecoder() {
-  static const auto kDecode = RmgrTable[kManager].rm_decode;
-  RmgrTable[kManager].rm_decode = [](LogicalDecodingContext* context, XLogRecordBuffer* record) {
-    if (!context->fast_forward && !HasPublicationSlot()) {
-      Refuse(ERROR, MyProcPort->user_name);
-    }
-    kDecode(context, record);
-  };
+  return PassMessage(MessageFilter::kSubscriber, type, data, size);
 }
 
 void RestrictSubscriber(const char* user) {
   if (!am_db_walsender) {
     Refuse(FATAL, user);
   }
-  g_socket = PqCommMethods;
-  g_checked = *g_socket;
-  g_checked.putmessage = PutCheckedMessage;
-  PqCommMethods = &g_checked;
+  FilterMessages(MessageFilter::kSubscriber, PutCheckedMessage);
 }
 
 // With target_session_attrs, another site finds the primary by this setting. It must say whether
@@ -102,10 +88,15 @@ bool IsSite(const Port& port) {
 }  // namespace
 
 void RestrictDecoding(const Port& port) {
-  if (IsMember(port.user_name, "pgquorum_subscriber")) {
-    GuardDecoder<RM_HEAP_ID>();
-    GuardDecoder<RM_HEAP2_ID>();
-    GuardDecoder<RM_LOGICALMSG_ID>();
+  g_decoding_restricted = IsMember(port.user_name, "pgquorum_subscriber");
+}
+
+// SQL functions decode too, and only later minor releases have output_plugin_libraries.
+void CheckDecoding(LogicalDecodingContext* context, XLogRecordBuffer* record) {
+  const RmgrId manager = XLogRecGetRmid(record->record);
+  if (g_decoding_restricted && !context->fast_forward && !HasPublicationSlot() &&
+      (manager == RM_HEAP_ID || manager == RM_HEAP2_ID || manager == RM_LOGICALMSG_ID)) {
+    Refuse(ERROR, MyProcPort->user_name);
   }
 }
 

@@ -3,6 +3,9 @@
 
 #include "pgcommon/port.h"
 
+struct LogicalDecodingContext;
+struct XLogRecordBuffer;
+
 namespace pgquorum::hooks::replication_login {
 
 // Call after authentication. Restricts a member of pgquorum_subscriber to logical streaming through
@@ -11,5 +14,6 @@ void Prepare(const Port& port);
 
 // Also for routed sessions: no other plugin gets to decode a row for such a member.
 void RestrictDecoding(const Port& port);
+void CheckDecoding(LogicalDecodingContext* context, XLogRecordBuffer* record);
 
 }  // namespace pgquorum::hooks::replication_login

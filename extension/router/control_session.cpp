@@ -1,8 +1,6 @@
 #include "extension/router/control_session.h"
 
 #include "base/text.h"
-#include "extension/fusion/engine/memory.h"
-#include "extension/fusion/instance/member.h"
 #include "extension/router/login_judge.h"
 #include "pgcommon/router_memory.h"
 
@@ -24,6 +22,7 @@ extern "C" {
 #include <algorithm>
 #include <utility>
 
+#include "extension/hooks/events.h"
 #include "extension/member/commit_gate.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
@@ -89,8 +88,7 @@ NodeStatus ReadNodeStatus() {
   status.paused = memory.paused.load();
   status.connection_slots = static_cast<uint32_t>(compat::UnreservedConnections());
   status.vacate = memory.vacate.load();
-  status.instance = fusion::server::IsInstance() &&
-                    fusion::server::Memory()->state.load() == fusion::server::OpenState::kOpen;
+  status.instance = hooks::Any<&hooks::Handlers::is_open_instance>();
   return status;
 }
 

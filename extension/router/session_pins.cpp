@@ -8,7 +8,7 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
-#include "extension/fusion/standby/standby_plans.h"
+#include "extension/hooks/events.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
@@ -81,7 +81,7 @@ void NoteSequenceUse() {
 
 void ForgetSequences() {
   ResetSequenceCaches();
-  fusion::server::ForgetDrawnValues();
+  hooks::Notify<&hooks::Handlers::discard_sequences>();
   g_used_sequences = false;
 }
 

@@ -15,6 +15,7 @@ extern "C" {
 
 #include <utility>
 
+#include "extension/hooks/messages.h"
 #include "extension/router/control_session.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/session_pins.h"
@@ -23,9 +24,6 @@ extern "C" {
 
 namespace pgquorum::router::server {
 namespace {
-
-const PQcommMethods* g_socket_methods = nullptr;
-PQcommMethods g_watched_methods;
 
 void ReportCommit() {
   static XLogRecPtr reported = InvalidXLogRecPtr;
@@ -90,7 +88,7 @@ int PutWatchedMessage(char type, const char* body, size_t size) {
       SendToRouter(ControlBody(Topic::kParseContext, uint64_t{std::hash<std::string>()(settings)}));
     });
   }
-  const int result = g_socket_methods->putmessage(type, body, size);
+  const int result = hooks::PassMessage(hooks::MessageFilter::kRouter, type, body, size);
   // The next client's request is on its way, and must not run with the last one's settings.
   if (type == 'E' && !proc_exit_inprogress && IsRestoreStatement(debug_query_string)) {
     pq_flush();
@@ -103,14 +101,11 @@ int PutWatchedMessage(char type, const char* body, size_t size) {
 }  // namespace
 
 void WatchMessages() {
-  g_socket_methods = PqCommMethods;
-  g_watched_methods = *g_socket_methods;
-  g_watched_methods.putmessage = PutWatchedMessage;
-  PqCommMethods = &g_watched_methods;
+  hooks::FilterMessages(hooks::MessageFilter::kRouter, PutWatchedMessage);
 }
 
 void SendToRouter(std::string_view body) {
-  g_socket_methods->putmessage(kControlMessage, body.data(), body.size());
+  hooks::PassMessage(hooks::MessageFilter::kRouter, kControlMessage, body.data(), body.size());
 }
 
 WalPosition CurrentPosition() {

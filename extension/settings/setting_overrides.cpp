@@ -20,7 +20,7 @@ extern "C" {
 
 #include "cluster/identity/identity.h"
 #include "cluster/identity/start_guard.h"
-#include "extension/hooks/hooks.h"
+#include "extension/settings/setting_overrides.h"
 #include "extension/settings/managed_settings.h"
 #include "pgcommon/compat.h"
 

@@ -14,4 +14,6 @@ SELECT pg_temp.wall('finally') AS cleaned_up;
 SELECT pg_temp.wall('count') AS left_behind;
 -- The session goes on, also without a subtransaction around it.
 SELECT pg_temp.wall('exception');
+-- A function that lacks pg::Boundary.
+SELECT pg_temp.wall('unguarded');
 SELECT pg_temp.wall('count') AS left_behind;

@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/table_owner.h"
 #include "bgworkers/replication/metadata/key_values.h"
 #include "pgcommon/ask.h"
+#include "bgworkers/replication/transaction_events.h"
 
 namespace pgquorum::replication::server {
 
@@ -166,7 +167,7 @@ void NoteEagerRow(const TriggerData* data, const TableRules& rules, bool first) 
   }
   MemoryContext before = MemoryContextSwitchTo(TopTransactionContext);
   if (g_rows.list == nullptr) {
-    RegisterBranches();
+    FollowTransactions();
     g_rows.list = makeStringInfo();
   }
   if (key.count == 0) {  // it conflicts with no row, but the commit waits for all sites

@@ -33,6 +33,7 @@ extern "C" {
 #include "bgworkers/replication/send/spool_state.h"
 #include "pgcommon/stopwatch.h"
 #include "pgcommon/ask.h"
+#include "bgworkers/replication/transaction_events.h"
 
 namespace pgquorum::replication::server {
 
@@ -187,7 +188,25 @@ void RefuseIfOutOfReach() {
   }
 }
 
-void OnTransaction(XactEvent event, void*) {
+// The first moment at which the transaction has no locks any more.
+void OnRelease(ResourceReleasePhase phase, bool, bool is_top_level, void*) {
+  if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level) {
+    return;
+  }
+  if (g_write.waits_for != InvalidXLogRecPtr) {
+    CountQuorumWrite(AwaitSites());
+    g_write.waits_for = InvalidXLogRecPtr;
+  }
+  if (g_write.committed) {
+    g_write.committed = false;
+    DelayWriter();
+    AwaitEndOfPause();
+  }
+}
+
+}  // namespace
+
+void EndReplicatedWrite(XactEvent event) {
   switch (event) {
     case XACT_EVENT_PRE_COMMIT:
       if (g_write.wrote) {
@@ -231,24 +250,6 @@ void OnTransaction(XactEvent event, void*) {
   }
 }
 
-// The first moment at which the transaction has no locks any more.
-void OnRelease(ResourceReleasePhase phase, bool, bool is_top_level, void*) {
-  if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !is_top_level) {
-    return;
-  }
-  if (g_write.waits_for != InvalidXLogRecPtr) {
-    CountQuorumWrite(AwaitSites());
-    g_write.waits_for = InvalidXLogRecPtr;
-  }
-  if (g_write.committed) {
-    g_write.committed = false;
-    DelayWriter();
-    AwaitEndOfPause();
-  }
-}
-
-}  // namespace
-
 bool NoteReplicatedWrite() {
   if (g_write.wrote) {
     return false;
@@ -264,7 +265,7 @@ bool NoteReplicatedWrite() {
              errhint("Check system.replication_alerts for the site that has not connected.")));
   }
   if (!g_write.registered) {
-    RegisterXactCallback(OnTransaction, nullptr);  // lint: allow(xact_callback) another library
+    FollowTransactions();
     RegisterResourceReleaseCallback(OnRelease, nullptr);
     g_write.registered = true;
   }

@@ -9,8 +9,8 @@ extern "C" {
 #include "access/xact.h"
 }
 
-#include "bgworkers/replication/remote/site_branches.h"
 #include "pgcommon/ask.h"
+#include "bgworkers/replication/transaction_events.h"
 
 namespace pgquorum::replication::server {
 
@@ -18,7 +18,9 @@ namespace {
 
 bool g_has_additions = false;
 
-void OnAddingTransaction(XactEvent event, void*) {
+}  // namespace
+
+void DistributeAdditions(XactEvent event) {
   if (!std::exchange(g_has_additions, false)) {
     return;
   }
@@ -30,19 +32,11 @@ void OnAddingTransaction(XactEvent event, void*) {
   }
 }
 
-}  // namespace
-
 }  // namespace pgquorum::replication::server
 
 PGQUORUM_FUNCTION(pgquorum_distribute_at_commit) {
   namespace server = pgquorum::replication::server;
-  static bool registered = false;
-  if (!std::exchange(registered, true)) {
-    // The newest callback runs first, so this one runs before the branches are prepared.
-    server::RegisterBranches();
-    // lint: allow(xact_callback) another library
-    RegisterXactCallback(server::OnAddingTransaction, nullptr);
-  }
+  server::FollowTransactions();
   server::g_has_additions = true;
   PG_RETURN_VOID();
 }

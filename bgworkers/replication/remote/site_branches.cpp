@@ -32,6 +32,7 @@ extern "C" {
 #include "pgcommon/ask.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/compat_replication.h"
+#include "bgworkers/replication/transaction_events.h"
 
 namespace pgquorum::replication::server {
 
@@ -187,27 +188,6 @@ void RollBackTo(Branch& branch, int level) {
   }
 }
 
-void OnSubtransaction(SubXactEvent event, SubTransactionId, SubTransactionId, void*) {
-  int level = GetCurrentTransactionNestLevel();
-  if (event != SUBXACT_EVENT_COMMIT_SUB && event != SUBXACT_EVENT_ABORT_SUB) {
-    return;
-  }
-  if (level == g_schema_change_level) {
-    g_schema_change_level = event == SUBXACT_EVENT_COMMIT_SUB ? level - 1 : 0;
-  }
-  if (level > g_saved_level) {
-    return;
-  }
-  if (event == SUBXACT_EVENT_ABORT_SUB && level == g_opened_level) {
-    CloseBranches();
-  }
-  for (int i = 0; event == SUBXACT_EVENT_ABORT_SUB && i < g_branch_count; ++i) {
-    RollBackTo(g_branches[i], level);
-  }
-  g_saved_level = level - 1;
-  g_opened_level = Min(g_opened_level, g_saved_level);
-}
-
 // Sends the last rows. Returns whether the branches have any.
 bool FinishSchemaChange() {
   if (!HasChangedSchema() ||
@@ -235,7 +215,19 @@ void BeforeCommit() {
   }
 }
 
-void OnTransaction(XactEvent event, void*) {
+void Open(const char* conninfo, const char* name) {
+  Branch& branch = g_branches[g_branch_count];
+  branch = {};
+  strlcpy(branch.name, name, sizeof(branch.name));
+  ++g_branch_count;
+  g_opened_level = g_saved_level = GetCurrentTransactionNestLevel();
+  OpenLink(&branch.link, conninfo, "pgquorum");
+  PQclear(Ask(branch.link, "BEGIN", PGRES_COMMAND_OK));
+}
+
+}  // namespace
+
+void EndTransactionOfBranches(XactEvent event) {
   if (HasChangedSchema() && (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)) {
     g_schema_change_level = 0;
     pg::EndSchemaChangeCommit();
@@ -262,26 +254,25 @@ void OnTransaction(XactEvent event, void*) {
   }
 }
 
-void Open(const char* conninfo, const char* name) {
-  Branch& branch = g_branches[g_branch_count];
-  branch = {};
-  strlcpy(branch.name, name, sizeof(branch.name));
-  ++g_branch_count;
-  g_opened_level = g_saved_level = GetCurrentTransactionNestLevel();
-  OpenLink(&branch.link, conninfo, "pgquorum");
-  PQclear(Ask(branch.link, "BEGIN", PGRES_COMMAND_OK));
-}
-
-}  // namespace
-
-void RegisterBranches() {
-  static bool registered = false;
-  if (!registered) {
-    RegisterXactCallback(OnTransaction, nullptr);  // lint: allow(xact_callback) another library
-    // lint: allow(xact_callback) another library
-    RegisterSubXactCallback(OnSubtransaction, nullptr);
-    registered = true;
+void EndSubtransactionOfBranches(SubXactEvent event) {
+  int level = GetCurrentTransactionNestLevel();
+  if (event != SUBXACT_EVENT_COMMIT_SUB && event != SUBXACT_EVENT_ABORT_SUB) {
+    return;
   }
+  if (level == g_schema_change_level) {
+    g_schema_change_level = event == SUBXACT_EVENT_COMMIT_SUB ? level - 1 : 0;
+  }
+  if (level > g_saved_level) {
+    return;
+  }
+  if (event == SUBXACT_EVENT_ABORT_SUB && level == g_opened_level) {
+    CloseBranches();
+  }
+  for (int i = 0; event == SUBXACT_EVENT_ABORT_SUB && i < g_branch_count; ++i) {
+    RollBackTo(g_branches[i], level);
+  }
+  g_saved_level = level - 1;
+  g_opened_level = Min(g_opened_level, g_saved_level);
 }
 
 bool HasChangedSchema() {
@@ -304,7 +295,7 @@ void RunInBranches(const char* statement) {
 // Opens branches at other sites, under names that are unique in their servers.
 PGQUORUM_FUNCTION(pgquorum_open_branches) {
   using namespace pgquorum::replication::server;
-  RegisterBranches();
+  FollowTransactions();
   Datum* places = nullptr;
   Datum* names = nullptr;
   int count = 0;
@@ -326,7 +317,7 @@ PGQUORUM_FUNCTION(pgquorum_open_branches) {
 // Has pgquorum_internal.finish_schema_change() called before this transaction commits.
 PGQUORUM_FUNCTION(pgquorum_note_schema_change) {
   using namespace pgquorum::replication::server;
-  RegisterBranches();
+  FollowTransactions();
   if (!HasChangedSchema()) {
     g_schema_change_level = GetCurrentTransactionNestLevel();
   }

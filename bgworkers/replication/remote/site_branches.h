@@ -3,10 +3,6 @@
 
 namespace pgquorum::replication::server {
 
-// Has the branches of this session's transactions end with them; also those that are opened while
-// one commits. May be called again.
-void RegisterBranches();
-
 // Whether this transaction has, so that its rows go through its branches instead of the stream.
 bool HasChangedSchema();
 

@@ -17,6 +17,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/remote/peer_link.h"
+#include "bgworkers/replication/transaction_events.h"
 
 namespace pgquorum::replication::server {
 
@@ -33,21 +34,6 @@ struct SiteLink {
 SiteLink g_links[kMaxLinks];
 int g_link_count = 0;
 int g_asked = 0;  // how many of them owe an answer
-
-void CloseLinks(XactEvent event, void*) {
-  if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE) {
-    return;
-  }
-  for (int i = 0; i < g_link_count; ++i) {
-    CloseLink(&g_links[i].link);
-    if (g_links[i].conninfo != nullptr) {
-      pfree(g_links[i].conninfo);
-      g_links[i].conninfo = nullptr;
-    }
-  }
-  g_link_count = 0;
-  g_asked = 0;
-}
 
 void CheckSuperuser() {
   if (!superuser()) {
@@ -89,16 +75,27 @@ int Texts(ArrayType* array, Datum** out) {
 
 }  // namespace
 
+void CloseSiteLinks(XactEvent event) {
+  if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE) {
+    return;
+  }
+  for (int i = 0; i < g_link_count; ++i) {
+    CloseLink(&g_links[i].link);
+    if (g_links[i].conninfo != nullptr) {
+      pfree(g_links[i].conninfo);
+      g_links[i].conninfo = nullptr;
+    }
+  }
+  g_link_count = 0;
+  g_asked = 0;
+}
+
 }  // namespace pgquorum::replication::server
 
 PGQUORUM_FUNCTION(pgquorum_send_to_sites) {
   using namespace pgquorum::replication::server;
   CheckSuperuser();
-  static bool registered = false;
-  if (!registered) {
-    RegisterXactCallback(CloseLinks, nullptr);  // lint: allow(xact_callback) another library
-    registered = true;
-  }
+  FollowTransactions();
   Datum* places = nullptr;
   Datum* statements = nullptr;
   int count = Texts(PG_GETARG_ARRAYTYPE_P(0), &places);

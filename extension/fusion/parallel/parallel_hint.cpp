@@ -7,12 +7,10 @@ extern "C" {
 #include "access/transam.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type_d.h"
-#include "common/keywords.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/cost.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/paths.h"
-#include "parser/scanner.h"
 #include "utils/lsyscache.h"
 }
 
@@ -22,34 +20,11 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/query_hint.h"
 #include "pgcommon/tree_walk.h"
 
 namespace pgquorum::fusion::server {
 namespace {
-
-// What follows the statement's first keyword SELECT that has a hint; null: there is none.
-const char* FindHint(const Query* query, const char* text) {
-  if (text == nullptr || query->commandType != CMD_SELECT || strstr(text, "/*+") == nullptr) {
-    return nullptr;
-  }
-  const int begin = std::max(query->stmt_location, 0);
-  const int end = query->stmt_len > 0 ? begin + query->stmt_len : INT_MAX;
-  core_yy_extra_type extra = {};
-  core_yyscan_t scanner = scanner_init(text, &extra, &ScanKeywords, ScanKeywordTokens);
-  extra.escape_string_warning = false;
-  core_YYSTYPE value = {};
-  const char* hint = nullptr;
-  for (YYLTYPE token = 0; hint == nullptr && core_yylex(&value, &token, scanner) != 0;) {
-    constexpr std::string_view kSelect = "select";
-    if (token >= begin && token < end &&
-        pg_strncasecmp(text + token, kSelect.data(), kSelect.size()) == 0 &&
-        BeginsWithHint(text + token + kSelect.size())) {
-      hint = text + token + kSelect.size();
-    }
-  }
-  scanner_finish(scanner);
-  return hint;
-}
 
 // The planner's settings that decide on a parallel plan.
 struct Parallelism {
@@ -101,19 +76,24 @@ bool IsServerCall(Node* node) {
   return check_functions_in_node(node, DependsOnServer, nullptr);
 }
 
-bool ReadsFusionTablesOnly(const PlannedStmt* statement) {
-  bool only = true;
+struct TablesRead {
+  bool fusion = false;
+  bool other = false;
+};
+
+TablesRead TablesOf(const PlannedStmt* statement) {
+  TablesRead read;
   ListCell* cell = nullptr;
   foreach (cell, statement->rtable) {
     const auto* entry = lfirst_node(RangeTblEntry, cell);
     if (entry->rtekind == RTE_RELATION && entry->relkind != RELKIND_PARTITIONED_TABLE &&
         entry->relkind != RELKIND_VIEW) {
       Relation table = table_open(entry->relid, NoLock);
-      only = only && IsFusionTable(table);
+      (IsFusionTable(table) ? read.fusion : read.other) = true;
       table_close(table, NoLock);
     }
   }
-  return only;
+  return read;
 }
 
 // Calls `visit` with the place of each child.
@@ -173,14 +153,6 @@ void SetDop(Plan*& plan, int dop, bool spread) {
 
 }  // namespace
 
-int HintedDop(const Query* query, const char* text) {
-  const char* hint = FindHint(query, text);
-  return hint == nullptr ? 0 : pg::Boundary([&]() -> Result<int> {
-    const Result<int> asked = ParseParallelHint(hint, guc::default_dop);
-    return asked.ok() ? std::min(asked.value(), guc::max_dop) : 0;
-  });
-}
-
 PlannedStmt* PlanWithParallelHint(planner_hook_type planner, Query* query, const char* text,
                                   int options, ParamListInfo parameters) {
   if (g_displaced != nullptr) {  // the query of a function that the planner evaluates
@@ -188,18 +160,21 @@ PlannedStmt* PlanWithParallelHint(planner_hook_type planner, Query* query, const
       return PlanWithParallelHint(planner, query, text, options, parameters);
     });
   }
-  const char* hint = FindHint(query, text);
-  const int asked =
-      hint == nullptr ? 0 : pg::Boundary([&] { return ParseParallelHint(hint, guc::default_dop); });
-  if (asked == 0) {
-    return planner(query, text, options, parameters);
+  const int dop = pg::HintedDop(query, text);
+  if (dop == 0) {
+    const char* hint = pg::FindHint(query, text);
+    PlannedStmt* statement = planner(query, text, options, parameters);
+    // On other tables, a hint that we cannot read is another product's, and only a comment.
+    if (hint != nullptr && TablesOf(statement).fusion) {
+      pg::Boundary([&] { return ParseParallelHint(hint, guc::default_dop); });
+    }
+    return statement;
   }
-  const int dop = std::min(asked, guc::max_dop);
   const bool portable = IsInstance() && !pg::AnyNode(reinterpret_cast<Node*>(query), IsServerCall);
   Parallelism settings = {dop - 1, 0, 0, 0, false, false, false};
   PlannedStmt* statement =
       PlanSwapped(settings, &settings, [&] { return planner(query, text, options, parameters); });
-  SetDop(statement->planTree, dop, portable && ReadsFusionTablesOnly(statement));
+  SetDop(statement->planTree, dop, portable && !TablesOf(statement).other);
   return statement;
 }
 

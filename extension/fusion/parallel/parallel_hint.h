@@ -10,10 +10,8 @@ extern "C" {
 
 namespace pgquorum::fusion::server {
 
-// The n of the query's hint; 0 if it has none, or one that is malformed.
-int HintedDop(const Query* query, const char* text);
-
-// Without the hint, the planner's own plan. 22023 for a hint that is malformed.
+// Without the hint, the planner's own plan. 22023 for a malformed hint in a query that reads a
+// fusion table.
 PlannedStmt* PlanWithParallelHint(planner_hook_type planner, Query* query, const char* text,
                                   int options, ParamListInfo parameters);
 

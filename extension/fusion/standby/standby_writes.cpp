@@ -20,7 +20,7 @@ extern "C" {
 }
 
 #include "extension/fusion/standby/standby_plans.h"
-#include "extension/router/pooled_session.h"
+#include "extension/hooks/events.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/tree_walk.h"
 
@@ -60,7 +60,7 @@ bool RefuseCall(Node* node) {
 }  // namespace
 
 void RaiseNeedsPrimary(const char* action) {
-  router::server::BeforeRefusalOfInstance();
+  hooks::Notify<&hooks::Handlers::needs_primary>();
   g_refused = true;
   ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
                   errmsg("cannot %s on a standby instance", action), errhint("%s", PrimaryHint())));

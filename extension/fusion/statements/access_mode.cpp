@@ -8,7 +8,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
-#include "extension/hooks/hooks.h"
+#include "extension/fusion/statements/access_mode.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::hooks {

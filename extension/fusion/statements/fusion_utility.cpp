@@ -35,10 +35,10 @@ bool ImportsSnapshot(Node* node) {
 }
 
 // The row stays in the cache until the end: who reads it anew gets another copy.
-void RebuildIndexes(const UtilityCall& c) {
+void RebuildIndexes(RunUtility next, const UtilityCall& c) {
   HeapTuple method = fusion::server::NameBtree();
   PG_TRY();
-  { c.Run(); }
+  { next(c); }
   PG_FINALLY();
   { fusion::server::NameFusionBtree(method); }
   PG_END_TRY();
@@ -47,16 +47,16 @@ void RebuildIndexes(const UtilityCall& c) {
   }
 }
 
-void RefreshView(const UtilityCall& c) {
+void RefreshView(RunUtility next, const UtilityCall& c) {
   bool before = fusion::server::SetRefreshing(true);
   PG_TRY();
-  { c.Run(); }
+  { next(c); }
   PG_FINALLY();
   { fusion::server::SetRefreshing(before); }
   PG_END_TRY();
 }
 
-void RunStatement(UtilityCall call) {
+void RunStatement(RunUtility next, UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, CreatedbStmt)) {
     fusion::server::NoteTemplate(castNode(CreatedbStmt, node));
@@ -66,11 +66,11 @@ void RunStatement(UtilityCall call) {
   call.statement = fusion::server::PassingAsHeap(fusion::server::SayBtree(call.statement));
   fusion::server::ShowIndexesAsBtree(node);
   if (fusion::server::RebuildsIndexes(node)) {
-    RebuildIndexes(call);
+    RebuildIndexes(next, call);
   } else if (fusion::server::RefreshesBesideReaders(node)) {
-    RefreshView(call);
+    RefreshView(next, call);
   } else {
-    call.Run();
+    next(call);
   }
   fusion::server::RefusePublishedFusionTables(node);
   fusion::server::WarnOfIgnoredParameters(node);
@@ -82,7 +82,7 @@ void RunStatement(UtilityCall call) {
 }
 
 // With the flag off, PostgreSQL would skip its checks of what a standby cannot do.
-void RunOnStandby(UtilityCall call) {
+void RunOnStandby(RunUtility next, UtilityCall call) {
   const bool before = XactReadOnly;
   XactReadOnly = !fusion::server::MayRunUtilityOnStandby(call.statement->utilityStmt);
   const bool changed = XactReadOnly != before;
@@ -90,7 +90,7 @@ void RunOnStandby(UtilityCall call) {
     if (!XactReadOnly && fusion::server::CopyDrawsFromSequence(call.statement->utilityStmt)) {
       call.next = fusion::server::RunCopyWithSequences;
     }
-    RunStatement(call);
+    RunStatement(next, call);
   };
   pg::Finally(run, [&] { XactReadOnly = changed ? before : XactReadOnly; });
 }
@@ -105,20 +105,20 @@ void Before(const UtilityCall& call) {
   }
 }
 
-void Run(UtilityCall call) {
+void Run(RunUtility next, UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, TransactionStmt)) {
-    call.Run();
+    next(call);
   } else if (fusion::server::WritesOnStandby()) {
-    RunOnStandby(call);
+    RunOnStandby(next, call);
   } else if (fusion::server::MayChangeCatalogs(node)) {
     fusion::server::AwaitLockersElsewhere(node);
     fusion::server::FenceBeforeReindex(node);
     fusion::server::EnterCatalogStatement();
-    pg::Finally([&] { RunStatement(call); }, [] { fusion::server::LeaveCatalogStatement(); });
+    pg::Finally([&] { RunStatement(next, call); }, [] { fusion::server::LeaveCatalogStatement(); });
     fusion::server::FenceLockedTables();
   } else {
-    RunStatement(call);
+    RunStatement(next, call);
   }
   if (IsA(node, DiscardStmt) && (castNode(DiscardStmt, node)->target == DISCARD_ALL ||
                                  castNode(DiscardStmt, node)->target == DISCARD_SEQUENCES)) {

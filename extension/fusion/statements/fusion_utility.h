@@ -1,7 +1,7 @@
 // Utility statements as they concern fusion tables and indexes.
 #pragma once
 
-#include "pgcommon/utility_call.h"
+#include "extension/hooks/events.h"
 
 namespace pgquorum::hooks::fusion_utility {
 
@@ -9,6 +9,6 @@ namespace pgquorum::hooks::fusion_utility {
 void Before(const UtilityCall& call);
 
 // Executes the statement.
-void Run(UtilityCall call);
+void Run(RunUtility next, UtilityCall call);
 
 }  // namespace pgquorum::hooks::fusion_utility

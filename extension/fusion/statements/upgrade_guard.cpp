@@ -9,7 +9,6 @@ extern "C" {
 #include "catalog/pg_class.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
-#include "executor/executor.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -20,7 +19,6 @@ extern "C" {
 namespace pgquorum::hooks {
 namespace {
 
-ExecutorStart_hook_type g_next_in_upgrade = nullptr;
 bool g_database_upgradable = false;
 
 [[noreturn]] void RaiseNotUpgradable(const FormData_pg_class& table) {
@@ -51,16 +49,14 @@ void RefuseFusionTables() {
   table_close(catalog, AccessShareLock);
 }
 
-void OnQueryInUpgrade(QueryDesc* query, int flags) {
+}  // namespace
+
+void RefuseUpgradeOfFusionTables() {
   if (!g_database_upgradable) {
     RefuseFusionTables();
     g_database_upgradable = true;
   }
-  auto* next = g_next_in_upgrade != nullptr ? g_next_in_upgrade : standard_ExecutorStart;
-  next(query, flags);
 }
-
-}  // namespace
 
 void RefuseLiveUpgradeCheck(const char* query) {
   // pg_upgrade sets no application_name. This is how its list of a database's relations begins.
@@ -76,11 +72,6 @@ void RefuseLiveUpgradeCheck(const char* query) {
   if (strncmp(query, kRelationList.data(), kRelationList.size()) == 0) {
     RefuseFusionTables();
   }
-}
-
-void InstallUpgradeGuard() {
-  g_next_in_upgrade = ExecutorStart_hook;
-  ExecutorStart_hook = OnQueryInUpgrade;
 }
 
 }  // namespace pgquorum::hooks

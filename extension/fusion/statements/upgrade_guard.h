@@ -3,9 +3,9 @@
 
 namespace pgquorum::hooks {
 
-// For a server that pg_upgrade has started, in which no other hook is installed: queries fail in a
+// For a server that pg_upgrade has started, before each query: raises in a
 // database that has fusion tables. pg_upgrade queries every database during its checks.
-void InstallUpgradeGuard();
+void RefuseUpgradeOfFusionTables();
 
 // The same for `pg_upgrade --check` against a running server, before a query with this text starts.
 void RefuseLiveUpgradeCheck(const char* query);

@@ -114,7 +114,7 @@ def the_degree_has_a_default_and_limits(_, cluster):
     assert workers("SET pgquorum.default_dop = 2", "parallel") == (1, 1)
     assert workers("SET pgquorum.max_dop = 3", "PARALLEL(99)") == (2, 2)
     assert workers("", "PARALLEL(1)") is None
-    assert cluster.error("SELECT /*+ PARALLEL(0) */ 1").pgcode == "22023"
+    assert cluster.error("SELECT /*+ PARALLEL(0) */ 1 FROM sale").pgcode == "22023"
     await_no_workers(cluster)
 
 

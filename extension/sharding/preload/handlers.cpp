@@ -1,6 +1,4 @@
-// Also the dispatcher of set_rel_pathlist_hook.
-#include "extension/router/proxy_login.h"
-#include "extension/sharding/preload/bridge.h"
+#include "extension/sharding/preload/handlers.h"
 
 extern "C" {
 #include "access/table.h"
@@ -12,25 +10,23 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
-#include "extension/fusion/parallel/parallel_hint.h"
 #include "extension/member/commit_gate.h"
-#include "extension/hooks/hooks.h"
-#include "extension/router/pooled_session.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/query_hint.h"
+#include "pgcommon/sharding_hooks.h"
 
 namespace pgquorum::hooks {
 namespace {
 
-set_rel_pathlist_hook_type g_next_paths = nullptr;
 const config_generic* g_parallel_workers = nullptr;
 
 sharding::Bridge g_bridge = {.version = kVersion,
                              .refuse_writes = commit_gate::RefuseWrites,
                              .gate_is_open = commit_gate::IsOpen,
-                             .redirect_to_primary = router::server::BeforeRefusalOfInstance,
-                             .is_routed = [] { return router::server::g_purpose.has_value(); },
-                             .serves_primary = [] { return router::server::g_serves_primary; },
+                             .redirect_to_primary = Notify<&Handlers::needs_primary>,
+                             .is_routed = Any<&Handlers::is_routed>,
+                             .serves_primary = Any<&Handlers::serves_primary>,
                              .distributed_query = &guc::distributed_query,
                              .atomic_reads = &guc::distributed_atomic_reads,
                              .adaptive_dop = &guc::adaptive_dop,
@@ -39,14 +35,11 @@ sharding::Bridge g_bridge = {.version = kVersion,
                              .timeout_ms = &guc::shard_timeout,
                              .module = nullptr};
 
-void OnPaths(PlannerInfo* root, RelOptInfo* rel, Index index, RangeTblEntry* entry) {
-  if (g_next_paths != nullptr) {
-    g_next_paths(root, rel, index, entry);
-  }
-  // Last: any other path would read the table's empty local indexes.
-  if (g_bridge.module != nullptr) {
-    g_bridge.module->set_paths(root, rel, index, entry);
-  }
+// A process that has not loaded the module has nothing for it to do.
+template <auto kHook, typename... Arguments>
+auto Forward(Arguments... arguments) -> decltype((g_bridge.module->*kHook)(arguments...)) {
+  using Returned = decltype((g_bridge.module->*kHook)(arguments...));
+  return g_bridge.module != nullptr ? (g_bridge.module->*kHook)(arguments...) : Returned();
 }
 
 // Only the extension can have made the access method, and then it owns the schema.
@@ -99,16 +92,9 @@ void RestoreAsOrdinaryTable(UtilityCall& call) {
   }
 }
 
-}  // namespace
-
-const sharding::ModuleHooks* ShardingModule() {
-  return g_bridge.module;
-}
-
 PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char* text, int options,
                              ParamListInfo parameters) {
-  sharding::PlanRequest request = {planner, text, options, parameters,
-                                   fusion::server::HintedDop(query, text)};
+  sharding::PlanRequest request = {planner, text, options, parameters, pg::HintedDop(query, text)};
   if (request.parallel == 0) {
     request.parallel = ParallelWorkers();
   }
@@ -118,6 +104,7 @@ PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char
   return g_bridge.module != nullptr ? g_bridge.module->plan(query, request) : request.Plan(query);
 }
 
+// True: the module is to be called when the statement has run.
 bool BeforeDistributedDdl(UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, CreateStmt) && strcmp(default_table_access_method, sharding::kAccessMethod) == 0) {
@@ -132,11 +119,57 @@ bool BeforeDistributedDdl(UtilityCall& call) {
   return true;
 }
 
-void InstallSharding() {
+void RunDistributed(RunUtility next, UtilityCall call) {
+  Node* node = call.statement->utilityStmt;
+  const bool distributed = !IsA(node, TransactionStmt) && BeforeDistributedDdl(call);
+  next(call);
+  if (distributed) {
+    g_bridge.module->after_ddl(node);
+  } else if (IsA(node, CopyStmt)) {
+    Forward<&sharding::ModuleHooks::after_run>();
+  }
+}
+
+void SendQueuedInserts(FinishQuery next, QueryDesc* query) {
+  next(query);
+  if (Writes(query)) {
+    Forward<&sharding::ModuleHooks::after_run>();
+  }
+}
+
+void RefuseFusionChanges(const Commit& /*commit*/) {
+  if (Forward<&sharding::ModuleHooks::has_changes>() && Any<&Handlers::changes_fusion_tables>()) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("a transaction cannot change both fusion tables and distributed tables"),
+                    errhint("Use two transactions.")));
+  }
+}
+
+}  // namespace
+
+Handlers ShardingHandlers() {
+  using sharding::ModuleHooks;
   *find_rendezvous_variable(sharding::kModule) = &g_bridge;
   g_parallel_workers = compat::FindSetting("pgquorum.parallel_workers");
-  g_next_paths = set_rel_pathlist_hook;
-  set_rel_pathlist_hook = OnPaths;
+  Handlers handlers = {};
+  handlers.plan = PlanDistributed;
+  handlers.set_paths = Forward<&ModuleHooks::set_paths>;
+  handlers.after_query_start = [](const QueryStart& start) {
+    Forward<&ModuleHooks::after_start>(start.query);
+  };
+  handlers.finish_query = SendQueuedInserts;
+  handlers.run_utility = RunDistributed;
+  handlers.check_commit = RefuseFusionChanges;
+  handlers.prepare_commit = [](Commit& commit) {
+    commit.needs_quorum |= Forward<&ModuleHooks::prepare>(commit.event());
+  };
+  handlers.decide_commit = [](const Commit& commit) {
+    Forward<&ModuleHooks::on_transaction>(commit.event());
+  };
+  handlers.end_transaction = Forward<&ModuleHooks::on_transaction>;
+  handlers.subtransaction = Forward<&ModuleHooks::on_subtransaction>;
+  handlers.changes_distributed_tables = Forward<&ModuleHooks::has_changes>;
+  return handlers;
 }
 
 }  // namespace pgquorum::hooks

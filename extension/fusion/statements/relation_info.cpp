@@ -1,7 +1,5 @@
-// Dispatcher of get_relation_info_hook, on servers with fusion storage.
-//
 // A query of a transaction that has changed fusion tables gets no parallel plan: a worker does not
-// know the transaction's words (executor.cpp sees to plans that were made before). And the planner
+// know the transaction's words (handlers.cpp sees to plans that were made before). And the planner
 // learns the sizes of fusion indexes. Conditions on xmin of a fusion table are refused.
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/table/table_am.h"
@@ -12,17 +10,14 @@ extern "C" {
 #include "catalog/heap.h"
 #include "nodes/pathnodes.h"
 #include "optimizer/optimizer.h"
-#include "optimizer/plancat.h"
 #include "utils/relcache.h"
 }
 
-#include "extension/hooks/hooks.h"
+#include "extension/fusion/statements/relation_info.h"
 
 namespace pgquorum::hooks {
 
 namespace {
-
-get_relation_info_hook_type g_next = nullptr;
 
 // Optimistic locking and incremental exports compare xmin, which is the same in all fusion rows.
 // They would lose updates without an error.
@@ -49,10 +44,9 @@ void RefuseConditionsOnXmin(PlannerInfo* root, Index relid, Relation rel) {
   bms_free(columns);
 }
 
-void OnRelation(PlannerInfo* root, Oid relation, bool inherits, RelOptInfo* info) {
-  if (g_next != nullptr) {
-    g_next(root, relation, inherits, info);
-  }
+}  // namespace
+
+void DescribeFusionTable(PlannerInfo* root, Oid relation, RelOptInfo* info) {
   Relation rel = RelationIdGetRelation(relation);
   if (!RelationIsValid(rel)) {
     return;
@@ -65,13 +59,6 @@ void OnRelation(PlannerInfo* root, Oid relation, bool inherits, RelOptInfo* info
     fusion::server::DescribeIndexes(root->parse, info);
   }
   RelationClose(rel);
-}
-
-}  // namespace
-
-void InstallPlanner() {
-  g_next = get_relation_info_hook;
-  get_relation_info_hook = OnRelation;
 }
 
 }  // namespace pgquorum::hooks

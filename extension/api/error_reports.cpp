@@ -1,20 +1,24 @@
-// Dispatcher of emit_log_hook: removes pgquorum's own PL/pgSQL functions and their statements from
-// the CONTEXT of an error, before the server log and the client get it. Internal errors keep them,
-// and so does every error under log_error_verbosity = verbose. Also tells who sends an
-// administration statement directly about system.execute().
+// Removes pgquorum's own PL/pgSQL functions and their statements from the CONTEXT of an error,
+// before the server log and the client get it. Internal errors keep them, and so does every error
+// under log_error_verbosity = verbose. Also tells who sends an administration statement directly
+// about system.execute().
 #include <string_view>
+#include <utility>
 
-#include "extension/settings/setting_names.h"
+#include "base/statements/parser.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
 #include "mb/pg_wchar.h"
 #include "tcop/tcopprot.h"
+#include "miscadmin.h"
 #include "utils/elog.h"
+#include "utils/inval.h"
+#include "utils/syscache.h"
 }
 
-#include "base/statements/parser.h"
-#include "extension/hooks/hooks.h"
+#include "extension/api/handlers.h"
+#include "pgcommon/ask.h"
 #include "pgcommon/boundary.h"
 
 namespace pgquorum::hooks {
@@ -23,7 +27,23 @@ namespace {
 
 constexpr std::size_t kNowhere = std::string_view::npos;
 
-emit_log_hook_type g_next_log = nullptr;
+// Without the extension, schemas with our names are the user's. The catalogs cannot be read while
+// an error is reported, so each statement looks beforehand, if a schema has come or gone.
+bool g_has_extension = false;
+bool g_schemas_changed = true;
+
+void LookForExtension() {
+  static bool follows = false;
+  if (!g_schemas_changed || !IsTransactionState() || !OidIsValid(MyDatabaseId)) {
+    return;
+  }
+  if (!std::exchange(follows, true)) {
+    CacheRegisterSyscacheCallback(
+        NAMESPACEOID, [](Datum, int, uint32) { g_schemas_changed = true; }, 0);
+  }
+  g_schemas_changed = false;
+  g_has_extension = pg::IsInstalled();
+}
 
 // The offset after the line that contains `offset`.
 std::size_t EndOfLine(std::string_view text, std::size_t offset) {
@@ -91,26 +111,25 @@ void HintAtExecute(ErrorData& error) {
   }
 }
 
-void OnLog(ErrorData* error) {
+void AmendError(ErrorData* error) {
   if (error->sqlerrcode == ERRCODE_SYNTAX_ERROR && error->hint == nullptr && error->cursorpos > 0 &&
       debug_query_string != nullptr) {
     HintAtExecute(*error);
   }
-  if (error->context != nullptr && Log_error_verbosity < PGERROR_VERBOSE &&
+  if (g_has_extension && error->context != nullptr && Log_error_verbosity < PGERROR_VERBOSE &&
       ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_INTERNAL_ERROR) {
     RemoveInternalFrames(*error);
-  }
-  setting_names::AmendReport(error);
-  if (g_next_log != nullptr) {
-    g_next_log(error);
   }
 }
 
 }  // namespace
 
-void InstallErrorContext() {
-  g_next_log = emit_log_hook;
-  emit_log_hook = OnLog;
+Handlers ApiHandlers() {
+  Handlers handlers = {};
+  handlers.report = AmendError;
+  handlers.admit = LookForExtension;
+  handlers.before_plan = [](Query*&, const char*) { LookForExtension(); };
+  return handlers;
 }
 
 }  // namespace pgquorum::hooks

@@ -1,0 +1,10 @@
+// How errors of pgquorum's SQL functions and statements are reported.
+#pragma once
+
+#include "extension/hooks/events.h"
+
+namespace pgquorum::hooks {
+
+Handlers ApiHandlers();
+
+}  // namespace pgquorum::hooks

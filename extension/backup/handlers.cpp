@@ -1,0 +1,22 @@
+#include "extension/backup/handlers.h"
+
+extern "C" {
+#include "parser/parse_node.h"
+#include "tcop/tcopprot.h"
+}
+
+#include "extension/backup/backup_calls.h"
+
+namespace pgquorum::hooks {
+
+Handlers BackupHandlers() {
+  Handlers handlers = {};
+  handlers.after_analysis = [](ParseState* state, Query* query) {
+    if (state->p_sourcetext == debug_query_string) {
+      RedirectBackupCalls(*query);
+    }
+  };
+  return handlers;
+}
+
+}  // namespace pgquorum::hooks

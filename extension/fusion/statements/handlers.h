@@ -1,0 +1,14 @@
+// Statements on fusion tables.
+#pragma once
+
+#include "extension/hooks/events.h"
+
+namespace pgquorum::hooks {
+
+// Next to none on a server that has never had fusion storage.
+Handlers FusionHandlers();
+
+// For a server that pg_upgrade has started.
+Handlers FusionUpgradeHandlers();
+
+}  // namespace pgquorum::hooks

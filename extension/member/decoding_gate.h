@@ -1,0 +1,11 @@
+#pragma once
+
+struct LogicalDecodingContext;
+struct XLogRecordBuffer;
+
+namespace pgquorum::hooks {
+
+// Before a record is decoded: waits until a quorum has it.
+void GateDecoding(LogicalDecodingContext* context, XLogRecordBuffer* record);
+
+}  // namespace pgquorum::hooks

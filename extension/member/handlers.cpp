@@ -1,0 +1,165 @@
+#include "pgcommon/stats_memory.h"
+
+#include "extension/member/handlers.h"
+#include "pgcommon/port.h"
+
+extern "C" {
+#include "storage/lwlock.h"
+#include "storage/shmem.h"
+}
+
+#include <new>
+
+#include "extension/boot/archive_module.h"
+#include "extension/boot/boot.h"
+#include "extension/member/admission.h"
+#include "extension/member/commit_gate.h"
+#include "extension/member/decoding_gate.h"
+#include "extension/member/leader_alias.h"
+#include "extension/member/leader_reads.h"
+#include "extension/member/query_latency.h"
+#include "extension/member/redo_start.h"
+#include "extension/member/rewind_source.h"
+#include "extension/member/stream_compression.h"
+#include "extension/resources.h"
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_storage.h"
+#include "pgcommon/guard.h"
+#include "pgcommon/guc.h"
+#include "pgcommon/send_buffer.h"
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::hooks {
+namespace {
+
+void RequestMemberMemory() {
+  resources::RequestSharedMemory();
+  boot::RequestArchiveMemory();
+  RequestAddinShmemSpace(sizeof(shared::StatsMemory));
+}
+
+void CreateMemberMemory() {
+  boot::InitializeSharedMemory();
+  bool found = false;
+  LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
+  void* bytes = ShmemInitStruct(shmem::kStatsName, sizeof(shared::StatsMemory), &found);
+  LWLockRelease(AddinShmemInitLock);
+  auto* memory = new (bytes) shared::StatsMemory();
+  memory->size = sizeof(shared::StatsMemory);
+  *find_rendezvous_variable(shmem::kStatsName) = memory;
+}
+
+void AdmitLogin(const Login& login) {
+  // A new process has the setting from the postmaster, without its assign hook having run here.
+  shmem::NoteSyncGeneration(static_cast<uint64_t>(guc::sync_generation));
+  if (login.authenticated && !login.routed) {
+    admission::AwaitSettling();
+    stream_compression::InstallSender(login.port);
+    admission::CheckLogin(login.port.user_name);
+    admission::MarkSession();
+    send_buffer::Apply(guc::wal_sender_buffer_size);
+  }
+  // Our own connections cannot name a setting that an older server would refuse.
+  if (login.port.cmdline_options != nullptr &&
+      strstr(login.port.cmdline_options, "pgquorum_link.internal=on") != nullptr) {
+    compat::DisableTransactionTimeout();
+  }
+}
+
+void GateWrites() {
+  if (!Any<&Handlers::writes_on_standby>()) {
+    commit_gate::RefuseWrites();
+  }
+}
+
+void GateQuery(const QueryStart& start) {
+  if (start.writes) {
+    GateWrites();
+  }
+  if (start.runs) {
+    leader_reads::Confirm();
+  }
+}
+
+bool GateUtility(UtilityCall& call) {
+  Node* node = call.statement->utilityStmt;
+  const LogStmtLevel level = GetCommandLogLevel(node);
+  // ALTER SYSTEM writes no WAL, and repairs what may have closed the gate.
+  if ((level == LOGSTMT_DDL || level == LOGSTMT_MOD) && !IsA(node, AlterSystemStmt)) {
+    GateWrites();
+  }
+  if (IsA(node, CopyStmt)) {
+    leader_reads::Confirm();
+  }
+  return false;
+}
+
+// COMMIT PREPARED and ROLLBACK PREPARED have no transaction id of their own, so the gate would not
+// see them at pre-commit.
+void GatePrepared(RunUtility next, UtilityCall call) {
+  if (!call.EndsPrepared()) {
+    next(call);
+    return;
+  }
+  commit_gate::BeginCommit();
+  bool done = false;
+  pg::Finally(
+      [&] {
+        next(call);
+        done = true;
+      },
+      [&] { done ? commit_gate::EndCommit() : commit_gate::AbortCommit(); });
+}
+
+// Without an id, nothing that the transaction wrote to the WAL will be seen by anybody.
+void GateCommit(Commit& commit) {
+  if (commit.needs_gate || TransactionIdIsValid(GetTopTransactionIdIfAny())) {
+    commit_gate::BeginCommit(commit.needs_quorum);
+  }
+}
+
+void LeaveGate(XactEvent event) {
+  if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE) {
+    commit_gate::EndCommit();
+    query_latency::EndTransaction(true);
+  } else if (event == XACT_EVENT_ABORT) {
+    commit_gate::AbortCommit();
+    query_latency::EndTransaction(false);
+  }
+}
+
+}  // namespace
+
+Handlers RecoveryHandlers() {
+  Handlers handlers = {};
+  if (compat::kLeavesFutureTwoPhaseFiles) {
+    handlers.before_redo = RemoveFutureTwoPhaseFiles;
+  }
+  return handlers;
+}
+
+Handlers MemberHandlers(bool member) {
+  Handlers handlers = RecoveryHandlers();
+  handlers.request_memory = RequestMemberMemory;
+  handlers.create_memory = CreateMemberMemory;
+  handlers.login = AdmitLogin;
+  handlers.admit = admission::CheckStatement;
+  handlers.after_analysis = FilterRewindListing;
+  handlers.before_plan = [](Query*& query, const char*) { leader_alias::Resolve(query); };
+  handlers.before_query = GateQuery;
+  handlers.run_query = [](RunQuery next, QueryRun run) {
+    next(run);
+    query_latency::NoteWork();
+  };
+  handlers.before_utility = GateUtility;
+  handlers.run_utility = GatePrepared;
+  handlers.after_utility = [](Node*) { query_latency::NoteWork(); };
+  handlers.prepare_commit = GateCommit;
+  handlers.end_transaction = LeaveGate;
+  if (member) {
+    handlers.before_decode = GateDecoding;
+  }
+  return handlers;
+}
+
+}  // namespace pgquorum::hooks

@@ -1,0 +1,94 @@
+#include "extension/replication/handlers.h"
+
+extern "C" {
+#include "miscadmin.h"
+#include "utils/acl.h"
+}
+
+#include "extension/replication/capture_trigger.h"
+#include "extension/replication/own_setval.h"
+#include "extension/replication/read_level.h"
+#include "extension/replication/replicated_ddl.h"
+#include "extension/replication/replication_login.h"
+#include "pgcommon/branch_origin.h"
+#include "pgcommon/guard.h"
+#include "pgcommon/guc.h"
+#include "pgcommon/site_transactions.h"
+
+namespace pgquorum::hooks {
+namespace {
+
+replication::SiteTransactions g_site = {};
+
+void TellSite(XactEvent event) {
+  if (g_site.transaction != nullptr) {
+    g_site.transaction(event);
+  }
+}
+
+void RestrictLogin(const Login& login) {
+  if (login.authenticated && !login.routed) {
+    replication_login::Prepare(login.port);
+  }
+  if (login.authenticated) {
+    replication_login::RestrictDecoding(login.port);
+  }
+}
+
+bool ProtectCapture(UtilityCall& call) {
+  Node* node = call.statement->utilityStmt;
+  if (capture_trigger::SkipsStatement(node, call.context)) {
+    return true;
+  }
+  call.statement = capture_trigger::Protect(call.statement);
+  if (IsA(node, CopyStmt)) {
+    read_level::BeforeCopy(castNode(CopyStmt, node));
+  }
+  return false;
+}
+
+// Any role can choose such a name, but only a site may keep its rows out of the stream with it.
+bool EndsBranchWithRows(const UtilityCall& call) {
+  return call.EndsPrepared() &&
+         pg::IsBranchWithRows(castNode(TransactionStmt, call.statement->utilityStmt)->gid) &&
+         (superuser() || is_member_of_role(GetUserId(), get_role_oid("pgquorum_site", true)));
+}
+
+void RunAtSites(RunUtility next, UtilityCall call) {
+  if (EndsBranchWithRows(call)) {
+    pg::BeginSchemaChangeCommit();
+    pg::Finally([&] { next(call); }, [] { pg::EndSchemaChangeCommit(); });
+  } else {
+    replicated_ddl::Run(call, next);
+  }
+}
+
+}  // namespace
+
+Handlers ReplicationHandlers() {
+  *find_rendezvous_variable(replication::kSiteTransactions) = &g_site;
+  Handlers handlers = {};
+  handlers.login = RestrictLogin;
+  if (guc::replication_databases[0] != '\0') {
+    handlers.before_plan = [](Query*& query, const char*) { own_setval::ReplaceCalls(query); };
+  }
+  handlers.before_table_write = capture_trigger::RefuseBypass;
+  handlers.before_query = [](const QueryStart& start) {
+    if (start.runs) {
+      read_level::BeforeQuery(start.query);
+    }
+  };
+  handlers.before_utility = ProtectCapture;
+  handlers.run_utility = RunAtSites;
+  handlers.check_commit = [](const Commit& commit) { TellSite(commit.event()); };
+  handlers.end_transaction = TellSite;
+  handlers.subtransaction = [](SubXactEvent event) {
+    if (g_site.subtransaction != nullptr) {
+      g_site.subtransaction(event);
+    }
+  };
+  handlers.before_decode = replication_login::CheckDecoding;
+  return handlers;
+}
+
+}  // namespace pgquorum::hooks

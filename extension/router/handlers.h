@@ -1,0 +1,10 @@
+// The sessions of routers.
+#pragma once
+
+#include "extension/hooks/events.h"
+
+namespace pgquorum::hooks {
+
+Handlers RouterHandlers(bool member);
+
+}  // namespace pgquorum::hooks

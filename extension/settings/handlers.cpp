@@ -1,0 +1,34 @@
+#include "extension/settings/setting_names.h"
+
+#include "extension/settings/handlers.h"
+#include "extension/settings/managed_settings.h"
+
+namespace pgquorum::hooks {
+namespace {
+
+bool AlterSystem(UtilityCall& call) {
+  const bool handled = managed_settings::Handle(call.statement->utilityStmt,
+                                                call.context == PROCESS_UTILITY_TOPLEVEL);
+  if (handled && call.completion != nullptr) {
+    SetQueryCompletion(call.completion, CMDTAG_ALTER_SYSTEM, 0);
+  }
+  return handled;
+}
+
+}  // namespace
+
+Handlers SettingsHandlers() {
+  Handlers handlers = {};
+  handlers.report = setting_names::AmendReport;
+  handlers.expand_utility = [](PlannedStmt* statement, List*& parts) {
+    parts = setting_names::Expand(statement);
+  };
+  handlers.rewrite_utility = [](UtilityCall& call) {
+    call.statement = setting_names::Translate(call.statement);
+  };
+  handlers.before_utility = AlterSystem;
+  handlers.after_utility = managed_settings::AfterStatement;
+  return handlers;
+}
+
+}  // namespace pgquorum::hooks
