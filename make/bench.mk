@@ -18,3 +18,7 @@ bench-cluster: temp-install
 .PHONY: bench-targets
 bench-targets: temp-install
 	@/usr/bin/python3 bench/targets.py $(BUILD) $(if $(JSON),--json)
+
+.PHONY: bench-unused
+bench-unused: temp-install
+	@/usr/bin/python3 bench/unused.py $(BUILD)

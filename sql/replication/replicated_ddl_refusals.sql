@@ -16,6 +16,10 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   gone record;
 BEGIN
+  -- Each event trigger returns early where nothing is replicated: every schema change pays for it.
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table UNION ALL SELECT FROM pgquorum_internal.replicated_schema) THEN
+    RETURN;
+  END IF;
   -- A statement that names an object of a replicated schema runs at all sites, unless the object is this site's own.
   SELECT d.object_identity INTO gone FROM pg_event_trigger_dropped_objects() d
   JOIN pgquorum_internal.replicated_schema s ON s.schema_name = d.schema_name
@@ -66,6 +70,9 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   reserved name;
 BEGIN
+  IF TG_TAG = 'ALTER TABLE' AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table) THEN
+    RETURN;
+  END IF;
   SELECT t.tgname INTO reserved
   FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_trigger'::regclass AND t.oid = c.objid JOIN pg_proc f ON f.oid = t.tgfoid
   WHERE t.tgname ~ '^zz_pgquorum_' AND f.pronamespace NOT IN ('pgquorum_internal'::regnamespace, 'crdt'::regnamespace)

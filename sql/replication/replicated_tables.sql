@@ -140,6 +140,9 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   part regclass;
 BEGIN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table) THEN
+    RETURN;
+  END IF;
   -- The extension's own statements, which may find a table half prepared.
   IF current_setting('session_replication_role') = 'replica' AND current_setting('pgquorum.replicate_ddl', true) IS DISTINCT FROM 'on' THEN
     RETURN;

@@ -232,6 +232,9 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   s record;
 BEGIN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_sequence) THEN
+    RETURN;
+  END IF;
   FOR s IN SELECT r.sequence::regclass, q.seqincrement > 0 AND q.seqincrement::numeric NOT IN (r.block, r.block::numeric * pgquorum_internal.sequence_step()) AS resized
            FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence q ON q.seqrelid = r.sequence
            WHERE r.sequence IN (SELECT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_class'::regclass) LOOP
