@@ -57,13 +57,7 @@ raft_settings::Values RaftSettingsInForce(raft_settings::Values own,
   if (!cluster.election_timeout_ms && cluster.heartbeat_interval_ms) {
     own.election_timeout_ms = std::max(own.election_timeout_ms, 2 * own.heartbeat_ms);
   }
-  if (own.heartbeat_ms > own.election_timeout_ms / 2) {
-    own.heartbeat_ms = own.election_timeout_ms / 3;
-  }
-  if (own.longest_ms() <= own.election_timeout_ms) {
-    own.election_timeout_max_ms = -1;
-  }
-  return own;
+  return raft_settings::Fitted(own);
 }
 
 raft_settings::Values RaftTuner::Step(const raft_settings::Values& own,

@@ -17,6 +17,20 @@ void Apply(const raft_settings::Values& values, raft::Options& options);
 raft_settings::Values RaftSettingsInForce(raft_settings::Values own,
                                           const failover::Settings& cluster);
 
+// `settings` with a value for each one that has no default. `raft` is what Raft runs with.
+inline failover::Settings WithFallbacks(failover::Settings settings,
+                                        const raft_settings::Values& raft) {
+  settings.election_timeout_ms = raft.election_timeout_ms * failover::kMs;
+  settings.election_timeout_max_ms = raft.longest_ms() * failover::kMs;
+  settings.heartbeat_interval_ms = raft.heartbeat_ms * failover::kMs;
+  settings.append_batch_size = raft.max_entries_per_append;
+  settings.snapshot_interval_s = failover::kMs * 1000 * raft.snapshot_interval_s;
+  settings.snapshot_threshold = raft.snapshot_entries;
+  settings.retention_logs = raft.log_retention;
+  settings.read_from_followers = settings.FollowersServeReads();
+  return settings;
+}
+
 // A cluster whose election timeout is too short for its network elects no leader, and so could
 // never correct it. A node that has known no leader for long uses its own timings for a while.
 class RaftTuner {

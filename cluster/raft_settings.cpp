@@ -40,4 +40,14 @@ Status Check(const Values& v) {
   return Status::Ok();
 }
 
+Values Fitted(Values values) {
+  if (values.heartbeat_ms > values.election_timeout_ms / 2) {
+    values.heartbeat_ms = values.election_timeout_ms / 3;
+  }
+  if (values.longest_ms() <= values.election_timeout_ms) {
+    values.election_timeout_max_ms = -1;
+  }
+  return values;
+}
+
 }  // namespace pgquorum::raft_settings

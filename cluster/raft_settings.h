@@ -1,5 +1,5 @@
-// The settings that Raft's clock and messages go by, and how they must fit together. The preloaded
-// library refuses to start with values that do not, and ALTER SYSTEM refuses to write them.
+// The settings that Raft's clock and messages go by, and how they must fit together. ALTER SYSTEM
+// refuses to write values that do not; those of a file are adapted.
 #pragma once
 
 #include <string_view>
@@ -37,6 +37,9 @@ inline constexpr Timing kTimings[] = {
 
 // 22023 with what to change. The range of each value alone is the server's business.
 Status Check(const Values& values);
+
+// Passes Check(): the longest timeout and the heartbeat give way to the shortest timeout.
+Values Fitted(Values values);
 
 }  // namespace pgquorum::raft_settings
 

@@ -9,10 +9,11 @@ add_custom_command(
   # Files that do not change keep their time; the build must look at them again all the same.
   BYPRODUCTS ${GENERATED}/settings.h ${GENERATED}/settings_calls.inc ${GENERATED}/settings_definitions.inc
              ${GENERATED}/sqlstates.h ${GENERATED}/cluster_settings_members.inc ${GENERATED}/cluster_settings_table.inc
+             ${GENERATED}/setting_names.inc
              ${GENERATED}/sample/cluster_settings_members.inc ${GENERATED}/sample/cluster_settings_table.inc
   COMMAND ${CMAKE_SOURCE_DIR}/scripts/generate code ${GENERATED}
   COMMAND ${CMAKE_COMMAND} -E touch ${GENERATED}/.stamp
   DEPENDS ${REGISTRY} ${CMAKE_SOURCE_DIR}/scripts/generate ${CMAKE_SOURCE_DIR}/scripts/sqlscripts.py
-          ${CMAKE_SOURCE_DIR}/scripts/cluster_settings.py
+          ${CMAKE_SOURCE_DIR}/scripts/cluster_settings.py ${CMAKE_SOURCE_DIR}/scripts/setting_names.py
   COMMENT "Generating code from the registries")
 add_custom_target(pgquorum_generated DEPENDS ${GENERATED}/.stamp)

@@ -101,11 +101,8 @@ void RegisterReplicationManager(const char* database) {
 
 List* ReplicationDatabases() {
   List* databases = NIL;
-  if (!SplitIdentifierString(pstrdup(guc::replication_databases), ',', &databases)) {
-    ereport(FATAL, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-                    errmsg("invalid list in pgquorum.replication_databases"),
-                    errhint("Separate names of databases by commas.")));
-  }
+  // The setting's check hook has accepted the list.
+  SplitIdentifierString(pstrdup(guc::replication_databases), ',', &databases);
   return databases;
 }
 
@@ -122,7 +119,9 @@ int WorkersNeeded(bool member) {
 void RegisterWorkers(bool member) {
   int needed = WorkersNeeded(member);
   if (max_worker_processes < needed) {
-    ereport(member ? FATAL : WARNING,
+    // The managers of sites come last, and the cluster works without them.
+    const bool cluster_fits = max_worker_processes >= needed - list_length(ReplicationDatabases());
+    ereport(member && !cluster_fits ? FATAL : WARNING,
             (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
              errmsg("max_worker_processes is too low for pgquorum"),
              errdetail("pgquorum needs %d of them, the setting allows %d.", needed,

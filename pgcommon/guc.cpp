@@ -2,6 +2,7 @@
 
 extern "C" {
 #include "utils/guc.h"
+#include "utils/varlena.h"
 }
 
 #include "pgcommon/guc.h"
@@ -20,6 +21,19 @@ void AssignSyncGeneration(int value, void*) {
 
 void AssignSendBufferSize(int value, void*) {
   send_buffer::Apply(value);
+}
+
+bool CheckNameList(char** value, void**, GucSource) {
+  char* text = pstrdup(*value);
+  List* names = NIL;
+  const bool valid = SplitIdentifierString(text, ',', &names);
+  list_free(names);
+  pfree(text);
+  if (!valid) {
+    GUC_check_errdetail("List syntax is invalid.");
+    GUC_check_errhint("Separate names by commas, and put double quotes around one with spaces.");
+  }
+  return valid;
 }
 
 }  // namespace

@@ -19,6 +19,9 @@ namespace pgquorum::shared {
 // Name (without the prefix) and value of each setting, both terminated; an empty name ends them.
 using ShownSettings = std::array<char, 32768>;
 
+// SettingInfo::NumberOf() of each of failover::ListedSettings().
+using SettingNumbers = std::array<double, 192>;
+
 // A backend draws a ticket from `asked`. One Raft read index serves all tickets drawn before it.
 // Always confirmed <= answered <= asked.
 struct LeaderReads {
@@ -37,7 +40,9 @@ struct SendBuffer {
 };
 
 struct SettingsMemory {
-  SeqLocked<ShownSettings> shown;  // by the consensus worker
+  // Both by the consensus worker.
+  SeqLocked<ShownSettings> shown;
+  SeqLocked<SettingNumbers> numbers;
   LeaderReads reads;
 };
 

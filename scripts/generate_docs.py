@@ -28,6 +28,7 @@ def node_setting(s):
     allowed = ", ".join(s.get("values", [])) or (f"{s['min']} to {s['max']}" if "min" in s else "")
     default = str(s["default"]).lower() if s["type"] == "bool" else f"{s['default']} {s.get('unit', '')}".strip()
     meaning = " ".join(part.rstrip(".") + "." for part in (s["short"], s.get("long", "")) if part)
+    meaning += "".join(f" Alias: `{alias.removeprefix('pgquorum.')}`." for alias in s.get("aliases", []) if alias != s["name"])
     return f"`{s['name']}`", s["type"], cell(default) or "empty", allowed, EFFECT[s["context"]], cell(meaning)
 
 

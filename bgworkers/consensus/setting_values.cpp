@@ -3,7 +3,6 @@
 #include <array>
 #include <cstdlib>
 #include <memory>
-#include <span>
 #include <utility>
 
 #include "bgworkers/consensus/cluster_facts.h"
@@ -24,24 +23,25 @@ int OwnNumber(const char* setting) {
   return static_cast<int>(std::strtol(SettingInForce(setting).c_str(), nullptr, 10));
 }
 
-failover::Settings WithFallbacks(failover::Settings settings) {
-  const raft_settings::Values raft = RaftSettingsInForce(OwnRaftSettings(), settings);
-  settings.election_timeout_ms = raft.election_timeout_ms * failover::kMs;
-  settings.election_timeout_max_ms = raft.longest_ms() * failover::kMs;
-  settings.heartbeat_interval_ms = raft.heartbeat_ms * failover::kMs;
-  settings.append_batch_size = raft.max_entries_per_append;
-  settings.snapshot_interval_s = failover::kMs * 1000 * raft.snapshot_interval_s;
-  settings.snapshot_threshold = raft.snapshot_entries;
-  settings.retention_logs = raft.log_retention;
-  settings.read_from_followers = settings.FollowersServeReads();
-  return settings;
+bool g_own_timings = false;
+uint64_t g_published_index = 0;
+
+raft_settings::Values RaftValues(const failover::Settings& settings) {
+  raft_settings::Values values = RaftSettingsInForce(OwnRaftSettings(), settings);
+  if (g_own_timings) {
+    for (const raft_settings::Timing& timing : raft_settings::kTimings) {
+      values.*timing.field = OwnRaftSettings().*timing.field;
+    }
+  }
+  return values;
 }
 
 SettingInEffect MinQuorumSize(const failover::ClusterState& cluster) {
   const auto nodes = static_cast<uint32_t>(cluster.DataMembers());
   const bool is_set = cluster.setting_values().contains("pgquorum.minimum_acks");
   SettingInEffect size;
-  size.name = std::string(kSettingPrefix).append(failover::kMinQuorumSize);
+  size.info = failover::ListedSettings().back();
+  size.name = size.info->name;
   size.value = std::to_string(cluster.MinAcks() + 1);
   size.allowed = "1 to " + std::to_string(nodes);
   size.source = is_set ? "cluster" : "default";
@@ -80,8 +80,7 @@ std::string ShownAs(std::string_view name, const SettingInEffect& setting) {
   if (name == "pgquorum.connection_load_balancing") {
     return setting.value == "all_instances" ? "on" : "off";
   }
-  const bool name_has_unit = name.ends_with("_ms") || name.ends_with("_s");
-  return name_has_unit ? setting.value : WithLargestUnit(setting.value, setting.unit);
+  return failover::NameHasUnit(name) ? setting.value : WithLargestUnit(setting.value, setting.unit);
 }
 
 class ShownSettingsWriter {
@@ -110,14 +109,15 @@ const raft_settings::Values& OwnRaftSettings() {
     values.snapshot_interval_s = OwnNumber("pgquorum.snapshot_interval");
     values.snapshot_entries = OwnNumber("pgquorum.snapshot_entries");
     values.log_retention = OwnNumber("pgquorum.log_retention");
-    return values;
+    return raft_settings::Fitted(values);
   }();
   return kValues;
 }
 
 std::vector<SettingInEffect> SettingsInEffect(const failover::ClusterState& cluster) {
   std::vector<SettingInEffect> settings;
-  for (failover::SettingText& text : WithFallbacks(cluster.settings()).List()) {
+  for (failover::SettingText& text :
+       WithFallbacks(cluster.settings(), RaftValues(cluster.settings())).List()) {
     const failover::SettingInfo* info = failover::Settings::All()[settings.size()];
     std::string source(info->fallback.empty() ? "default" : info->fallback);
     if (cluster.setting_values().contains(text.name)) {
@@ -134,22 +134,30 @@ std::vector<SettingInEffect> SettingsInEffect(const failover::ClusterState& clus
   return settings;
 }
 
+void NoteOwnTimings(bool in_use) {
+  if (std::exchange(g_own_timings, in_use) != in_use) {
+    g_published_index = 0;
+  }
+}
+
 void PublishSettings(const NodeState& state) {
-  static uint64_t published_index = 0;
-  if (std::exchange(published_index, state.cluster.applied_index()) ==
+  if (std::exchange(g_published_index, state.cluster.applied_index()) ==
       state.cluster.applied_index()) {
     return;
   }
   ShownSettingsWriter shown;
+  shared::SettingNumbers numbers = {};
+  std::size_t count = 0;
   for (const SettingInEffect& setting : SettingsInEffect(state.cluster)) {
+    PGQUORUM_CHECK(count < numbers.size());
+    numbers[count++] = setting.info->NumberOf(setting.value);
     shown.Add(setting.name.substr(kSettingPrefix.size()), ShownAs(setting.name, setting));
-    for (const std::string_view alias :
-         setting.info == nullptr ? std::span<const std::string_view>() : setting.info->aliases) {
+    for (const std::string_view alias : setting.info->aliases) {
       shown.Add(alias.substr(kSettingPrefix.size()), ShownAs(alias, setting));
     }
   }
-  for (const failover::DocumentedName& name : failover::DocumentedNames()) {
-    if (name.kind == failover::DocumentedName::Kind::kAlwaysOn) {
+  for (const failover::SettingName& name : failover::SettingNames()) {
+    if (name.kind == failover::SettingName::Kind::kAlwaysOn) {
       shown.Add(name.name, "on");
     }
   }
@@ -159,6 +167,7 @@ void PublishSettings(const NodeState& state) {
   const auto padded = std::make_unique<shared::ShownSettings>();
   shown.text().copy(padded->data(), padded->size());
   shmem::SettingsMemory().shown.Publish(*padded);
+  shmem::SettingsMemory().numbers.Publish(numbers);
 }
 
 }  // namespace pgquorum::consensus

@@ -14,14 +14,19 @@ namespace pgquorum::consensus {
 const raft_settings::Values& OwnRaftSettings();
 
 struct SettingInEffect : failover::SettingText {
-  const failover::SettingInfo* info = nullptr;  // null for min_quorum_size
-  std::string source;                           // "cluster", "default" or the setting that decides
+  const failover::SettingInfo* info = nullptr;
+  std::string source;  // "cluster", "default" or the setting that decides
 };
 
-// The cluster's settings, with what their fallbacks give where they are not set.
+// In the order of failover::ListedSettings(), with what their fallbacks give where they are not
+// set.
 std::vector<SettingInEffect> SettingsInEffect(const failover::ClusterState& cluster);
 
-// Puts them into shared memory for SHOW. Cheap while the cluster's state is the same.
+// Whether Raft runs with this node's timings in place of the cluster's (RaftTuner).
+void NoteOwnTimings(bool in_use);
+
+// Puts the settings in effect into shared memory for SHOW. Cheap while the cluster's state is the
+// same.
 void PublishSettings(const NodeState& state);
 
 }  // namespace pgquorum::consensus

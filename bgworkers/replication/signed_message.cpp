@@ -1,22 +1,17 @@
 #include "bgworkers/replication/signed_message.h"
 
 extern "C" {
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_control.h"
-#include "catalog/pg_extension.h"
 #include "common/hmac.h"
 #include "common/sha2.h"
 #include "replication/message.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
-#include "utils/rel.h"
 }
 
 #include "pgcommon/compat_replication.h"
+#include "pgcommon/installed_version.h"
 
 namespace pgquorum::replication {
 
@@ -46,22 +41,7 @@ const uint8* SignatureOf(TransactionId xid) {
 
 // During decoding the catalog is read as of the message's position in the WAL.
 bool ExtensionPredatesSignatures() {
-  Relation extensions = table_open(ExtensionRelationId, AccessShareLock);
-  ScanKeyData name;
-  ScanKeyInit(&name, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ,
-              CStringGetDatum("pgquorum"));
-  SysScanDesc scan = systable_beginscan(extensions, ExtensionNameIndexId, true, nullptr, 1, &name);
-  HeapTuple row = systable_getnext(scan);
-  bool predates = false;
-  if (HeapTupleIsValid(row)) {
-    bool is_null = false;
-    Datum version =
-        heap_getattr(row, Anum_pg_extension_extversion, RelationGetDescr(extensions), &is_null);
-    predates = !is_null && strcmp(TextDatumGetCString(version), "0.1.0") == 0;
-  }
-  systable_endscan(scan);
-  table_close(extensions, AccessShareLock);
-  return predates;
+  return pg::InstalledVersion() == "0.1.0";
 }
 
 }  // namespace

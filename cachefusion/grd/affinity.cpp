@@ -22,6 +22,8 @@ void Affinity::Count(Bucket bucket, InstanceId user) {
 void Affinity::Hear(InstanceId master, MasterLoad load) {
   if (load.capacity != 0) {
     masters_.try_emplace(master, Master{load, load.requests}).first->second.load = load;
+  } else {
+    masters_.erase(master);
   }
 }
 
@@ -35,6 +37,9 @@ bool Affinity::WouldStay(Bucket bucket, InstanceId master) const {
 // The busiest bucket whose new master would have less to do than this one has now. So no bucket
 // comes back while the load stays.
 std::optional<BucketMove> Affinity::Rebalance() const {
+  if (options_.capacity == 0) {
+    return std::nullopt;
+  }
   double own = 0;
   for (const auto& [bucket, use] : counts_) {
     own += use.recent;

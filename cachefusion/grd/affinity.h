@@ -17,7 +17,7 @@ struct AffinityOptions {
   double remote_accesses = 100.0;  // a bucket moves above as many accesses of one other instance
   double lead = 2.0;               // and when they are as many times those of its master
   double imbalance = 0.2;          // above its share by so much a master is overloaded; 0: never
-  uint64_t capacity = 1;           // of this instance; shares are in proportion to it
+  uint64_t capacity = 1;           // shares are in proportion to it; 0: no part in balancing
   bool follow_users = true;        // or else only overload moves a bucket
 };
 
@@ -28,7 +28,7 @@ struct BucketMove {
 
 struct MasterLoad {
   uint64_t requests = 0;  // that it has got, ever
-  uint64_t capacity = 0;  // 0: not known yet
+  uint64_t capacity = 0;  // 0: not known yet, or it takes no part in balancing
 
   bool operator==(const MasterLoad&) const = default;
 };

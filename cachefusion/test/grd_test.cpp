@@ -111,6 +111,21 @@ TEST(Affinity, AnOverloadedMasterGivesABucketAway) {
   EXPECT_TRUE(MovesBeside({0, 1}, {0, 1}, 0).empty());
 }
 
+TEST(Affinity, AnInstanceWithoutCapacityTakesNoPartInBalancing) {
+  const auto moves = [](uint64_t own_capacity, uint64_t other_capacity) {
+    Affinity affinity{AffinityOptions{.capacity = own_capacity}};
+    for (int i = 0; i < 900; ++i) {
+      affinity.Count(Bucket(i < 600 ? 5 : 6), InstanceId(static_cast<uint8_t>(1 + i % 3)));
+    }
+    affinity.Hear(InstanceId(2), {0, 1});
+    affinity.Hear(InstanceId(2), {0, other_capacity});
+    return affinity.Interval(InstanceId(1)).size();
+  };
+  EXPECT_EQ(moves(1, 1), 1U);
+  EXPECT_EQ(moves(0, 1), 0U);
+  EXPECT_EQ(moves(1, 0), 0U);
+}
+
 TEST(Affinity, FollowsNoUserWhileItIsOff) {
   Affinity affinity({.follow_users = false});
   for (int i = 0; i < 900; ++i) {

@@ -10,7 +10,9 @@
 #include "cli/doctor/rules.h"
 #include "cli/common/files.h"
 #include "cli/common/nodes.h"
+#include "cli/config/faulty_lines.h"
 #include "cli/grammar/verb.h"
+#include "cli/text/display.h"
 #include "cluster/fencing/agent_command.h"
 #include "cluster/identity/identity.h"
 #include "transport/pki.h"
@@ -35,6 +37,12 @@ constexpr char kTrustedNetworks[] =
     "SELECT 'trusted_networks', string_agg(DISTINCT address, ', ') FROM "
     "pg_catalog.pg_hba_file_rules "
     "WHERE auth_method = 'trust' AND address NOT IN ('127.0.0.1', '::1', 'localhost')";
+
+// The last column: PostgreSQL would not start with the line.
+constexpr char kFileLines[] =
+    "SELECT name, sourcefile || ':' || sourceline, "
+    "CASE WHEN error IN ('syntax error', 'unrecognized configuration parameter') THEN error END "
+    "FROM pg_catalog.pg_file_settings ORDER BY seqno";
 
 constexpr char kLastChange[] =
     "SELECT extract(epoch FROM now() - finished_at) / 86400, duration_ms "
@@ -123,11 +131,37 @@ Result<doctor::Settings> AskPairs(Connection& connection, const std::string& que
   return pairs;
 }
 
-Result<doctor::Settings> AskServerSettings(Connection& connection) {
+Result<FaultyLines> AskFaultyLines(Connection& connection) {
+  const Result<Rows> rows = AskMember(connection, kFileLines);
+  if (!rows.ok()) {
+    return rows.status();
+  }
+  FaultyLines lines;
+  for (const auto& row : rows.value().values) {
+    const std::size_t known = lines.fatal.size();
+    lines.Check(row[0].value_or(""), row[1].value_or(""));
+    if (row[2] && lines.fatal.size() == known) {
+      lines.fatal.push_back(row[1].value_or("") + ": " + *row[2] + ".");
+    }
+  }
+  return lines;
+}
+
+// `data` is the server's data directory, or empty. It serves a role that may not read the view.
+Result<doctor::Settings> AskServerSettings(Connection& connection, const std::string& data) {
   Result<doctor::Settings> settings = AskPairs(connection, kServerSettings);
   Result<doctor::Settings> trusted = AskPairs(connection, kTrustedNetworks);
   if (settings.ok() && trusted.ok()) {
     settings.value().merge(trusted.value());
+  }
+  Result<FaultyLines> lines = AskFaultyLines(connection);
+  if (!lines.ok() && !data.empty()) {
+    const Result<ServerDirectory> directory = FindServerDirectory(Absolute(data));
+    lines = directory.ok() ? FindFaultyLines(directory.value()) : directory.status();
+  }
+  if (settings.ok() && lines.ok()) {
+    settings.value()["fatal_lines"] = JoinWords(lines.value().fatal, " ");
+    settings.value()["ignored_lines"] = JoinWords(lines.value().ignored, " ");
   }
   return settings;
 }
@@ -246,11 +280,12 @@ void GatherNodes(const Arguments& arguments, Connection& connection,
                              node.voter, !tag("apply_delay").empty(), node.pending_restart,
                              node.lag_ms});
     if (node.is_self) {
-      facts.servers.push_back({node.name, node.role == "witness", AskServerSettings(connection)});
+      facts.servers.push_back({node.name, node.role == "witness",
+                               AskServerSettings(connection, arguments.target.data)});
     } else if (arguments.asked_node.empty()) {
       Result<Connection> other = ConnectToNode(connection, node);
       facts.servers.push_back({node.name, node.role == "witness",
-                               other.ok() ? AskServerSettings(other.value()) : other.status()});
+                               other.ok() ? AskServerSettings(other.value(), "") : other.status()});
     }
   }
 }
@@ -322,10 +357,21 @@ Cell LevelCell(doctor::Level level) {
   return {"failure", Tone::kBad};
 }
 
+// They may be why the server does not answer.
+Status WithFatalLines(Status failure, const std::string& data) {
+  if (data.empty()) {
+    return failure;
+  }
+  const Result<ServerDirectory> directory = FindServerDirectory(Absolute(data));
+  const Status lines = directory.ok() ? CheckNoFatalLines(directory.value()) : Status::Ok();
+  return lines.ok() ? failure
+                    : std::move(failure).WithHint(lines.message() + ":\n" + lines.detail());
+}
+
 Result<Output> Doctor(const Arguments& arguments) {
   const Result<doctor::Facts> facts = GatherFacts(arguments);
   if (!facts.ok()) {
-    return facts.status();
+    return WithFatalLines(facts.status(), arguments.target.data);
   }
   std::vector<doctor::Finding> findings = doctor::Examine(facts.value());
   for (const std::string& check : arguments["skip"].list) {

@@ -38,7 +38,7 @@ struct Server {
   bool witness = false;
   // pg_settings, and: "version" of the library, "extension_version", "client_connections",
   // "election_timeout_ms" in force, "fusion_storage_problem" and, for a superuser,
-  // "trusted_networks".
+  // "trusted_networks", and the "fatal_lines" and "ignored_lines" of its configuration files.
   Result<Settings> settings = NotGathered();
 };
 

@@ -95,6 +95,31 @@ Finding Authentication(const Facts& facts) {
                        "Replace trust with scram-sha-256 or cert.");
 }
 
+Finding ConfigurationFiles(const Facts& facts) {
+  for (const auto& [key, level] :
+       {std::pair("fatal_lines", Level::kFailure), {"ignored_lines", Level::kWarning}}) {
+    const auto fault = [name = key](const Server&, const Settings& settings) {
+      return SettingOf(settings, name);
+    };
+    Finding finding = OnEveryServer(facts, fault, level, "",
+                                    level == Level::kFailure
+                                        ? "Correct these lines: the server would not start again."
+                                        : "Correct these lines: their values are not in force.");
+    if (finding.level == level) {
+      return finding;
+    }
+  }
+  for (const Server& server : facts.servers) {
+    if (server.settings.ok() && !server.settings.value().contains("fatal_lines")) {
+      return Found(Level::kUnchecked, "only a superuser may read pg_file_settings",
+                   "Run pgquorum doctor as a superuser once.");
+    }
+  }
+  const auto none = [](const Server&, const Settings&) { return ""; };
+  return OnEveryServer(facts, none, Level::kWarning,
+                       "the configuration files have no name that is wrong for a file", "");
+}
+
 Finding Versions(const Facts& facts) {
   std::set<std::string> versions;
   for (const Server& server : facts.servers) {
@@ -247,6 +272,7 @@ std::vector<Rule> ServerRules() {
           {"checksums", Checksums},
           {"tls", Encryption},
           {"authentication", Authentication},
+          {"configuration-files", ConfigurationFiles},
           {"versions", Versions},
           {"pending-restart", PendingRestart},
           {"timeouts", Timeouts},

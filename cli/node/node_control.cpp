@@ -9,6 +9,7 @@
 #include "cli/grammar/commands.h"
 #include "cli/common/console.h"
 #include "cli/common/server.h"
+#include "cli/config/faulty_lines.h"
 #include "cli/setup/setup_checks.h"
 #include "cli/upgrade/rollback.h"
 #include "cluster/identity/member.h"
@@ -95,6 +96,9 @@ Status DiagnoseStart(const Node& node) {
         .WithHint(
             "Start the node's other data directory, or see pgquorum cluster upgrade --rollback.");
   }
+  if (Status lines = CheckNoFatalLines(node.directory); !lines.ok()) {
+    return lines;
+  }
   const Status version =
       CheckVersion(node.installation, std::to_string(MajorVersionOf(data)), data.string());
   return version.ok() ? CheckInstallation(node.installation) : version;
@@ -146,6 +150,9 @@ Status NodeStart(const StartOptions& options) {
     }
     return Status::Error(started.sqlstate(), started.message())
         .WithDetail("The last lines of " + log.string() + ":\n" + LastLines(log, 8));
+  }
+  if (const Result<FaultyLines> lines = FindFaultyLines(node.value().directory); lines.ok()) {
+    std::ranges::for_each(lines.value().ignored, Warn);
   }
   const auto running = FindRunningServer(node.value().directory.data);
   Say("server started" + (running ? ", process " + std::to_string(running->pid) : "") +

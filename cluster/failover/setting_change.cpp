@@ -50,7 +50,8 @@ std::string MainSpelling(const SettingInfo& setting, std::string_view value) {
                                       {"1", "on"},      {"no", "off"}, {"f", "off"}, {"n", "off"},
                                       {"false", "off"}, {"0", "off"}};
   const std::string word = FoldCase(value);
-  const std::string_view plain = setting.is_bool ? Meaning(kBooleans, word).value_or(word) : word;
+  const std::string_view plain =
+      setting.type == SettingType::kBool ? Meaning(kBooleans, word).value_or(word) : word;
   return std::string(Meaning(setting.synonyms, word).value_or(plain));
 }
 
@@ -60,8 +61,8 @@ Result<std::string> NormalizeValue(const SettingInfo& setting, std::string_view 
     return Status::Error("22023", "the value of a cluster setting may have " +
                                       std::to_string(kMaxSettingBytes) + " bytes at most");
   }
-  std::string normalized =
-      setting.is_bool || setting.is_enum ? MainSpelling(setting, value) : std::string(value);
+  const bool is_word = setting.type == SettingType::kBool || setting.type == SettingType::kEnum;
+  std::string normalized = is_word ? MainSpelling(setting, value) : std::string(value);
   if (const auto capability = Meaning(setting.planned, normalized)) {
     return Status::Error("0A000", "value \"" + normalized + "\" of parameter \"" +
                                       std::string(name.substr(kSettingPrefix.size())) +
@@ -75,6 +76,11 @@ Result<std::string> NormalizeValue(const SettingInfo& setting, std::string_view 
       allowed.append(", ").append(synonym);
     }
     return BadValue(name, value).WithHint("Available values: " + allowed + ".");
+  }
+  if (setting.name == "pgquorum.failover_slots" &&
+      value.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_, \t") != std::string::npos) {
+    return BadValue(name, value)
+        .WithHint("Names of slots have only lower case letters, digits and underscores.");
   }
   return normalized;
 }

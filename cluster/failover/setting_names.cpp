@@ -2,169 +2,158 @@
 
 #include <algorithm>
 #include <array>
-#include <string>
 
 #include "cluster/failover/setting_table.h"
 #include "cluster/failover/settings.h"
 
-#include "base/pure.h"
-
 namespace pgquorum::failover {
 namespace {
 
-using NameKind = DocumentedName::Kind;
+using NameKind = SettingName::Kind;
 
-constexpr std::string_view kReplicationPassword = "replication_password";
-constexpr std::string_view kNewAddress =
-    "Give the address to \"pgquorum node init\" or \"pgquorum cluster join\".";
-constexpr std::string_view kNewMembers =
-    "Add a node with \"pgquorum cluster join\", remove one with system.remove_member().";
-constexpr std::string_view kNewPrimary = "Choose another primary with system.failover().";
-constexpr std::string_view kByCertificate =
-    "Members connect as pgquorum_replicator, authenticated by their certificates.";
-constexpr std::string_view kPkiFiles =
-    "A node uses pki/node.crt, pki/node.key and pki/ca.crt in pgquorum.state_directory.";
-
-constexpr auto kClusterNames = std::to_array<DocumentedName>({
-    {"batch_size", NameKind::kParameter, "pgquorum.replication_batch_changes"},
-    {"batch_timeout", NameKind::kParameter, "pgquorum.replication_batch_timeout"},
-    {"default_consistency", NameKind::kParameter, "pgquorum.read_level"},
-    {"distributed_query", NameKind::kParameter, "pgquorum.distributed_query"},
-    {"distributed_query_threshold", NameKind::kParameter, "pgquorum.distributed_query_threshold"},
-    {"enable_encryption", NameKind::kParameter, "pgquorum.tls"},
-    {"enable_tls", NameKind::kParameter, "pgquorum.tls"},
-    {"parallel_workers", NameKind::kParameter, "max_parallel_workers_per_gather"},
-    {"read_from_leader", NameKind::kParameter, "pgquorum.read_from_leader"},
-    {"read_your_writes", NameKind::kParameter, "pgquorum.read_your_writes"},
-    {"trigger_file", NameKind::kParameter, "pgquorum.trigger_file"},
-    {"wal_sender_buffer_size", NameKind::kParameter, "pgquorum.wal_sender_buffer_size"},
-    {"wal_stream_compression", NameKind::kParameter, "pgquorum.wal_stream_compression"},
-
-    {"lag_monitoring", NameKind::kAlwaysOn, "system.regions shows the lag of every region."},
-    {"enable_batching", NameKind::kAlwaysOn, "Raft sends the entries that wait in one message."},
-    {"heartbeat_enabled", NameKind::kAlwaysOn, "Failure detection needs the heartbeats."},
-    {"log_all_failovers", NameKind::kAlwaysOn, "system.failover_history records every failover."},
-    {"log_topology_changes", NameKind::kAlwaysOn, "The audit log records every change."},
-    {"raft_enabled", NameKind::kAlwaysOn, "Every member takes part in Raft."},
-    {"require_client_cert", NameKind::kAlwaysOn, "TLS between members is always mutual."},
-    {"wal_receiver_enabled", NameKind::kAlwaysOn, "Every standby streams WAL."},
-    {"wal_sender_enabled", NameKind::kAlwaysOn, "Every primary streams WAL."},
-
-    {"node_address", NameKind::kShown, kNewAddress},
-    {"node_id", NameKind::kShown, "A node keeps the name that it joined with (--node-id)."},
-    {"peers", NameKind::kShown, kNewMembers},
-    {"primary_host", NameKind::kShown, kNewPrimary},
-    {"primary_port", NameKind::kShown, kNewPrimary},
-    {"raft_address", NameKind::kShown, kNewAddress},
-    {"raft_port", NameKind::kShown, kNewAddress},
-    {"replication_user", NameKind::kShown, kByCertificate},
-    {"standby_nodes", NameKind::kShown, kNewMembers},
-
-    {"ca_cert_path", NameKind::kElsewhere, kPkiFiles},
-    {"conflict_resolution", NameKind::kElsewhere,
-     "Give conflict_strategy to system.create_replication_group() or "
-     "system.add_replicated_table()."},
-    {"encryption_algorithm", NameKind::kElsewhere,
-     "OpenSSL's configuration chooses that of TLS (deploy/openssl), and --encryption-algorithm "
-     "that of a backup file."},
-    {kReplicationPassword, NameKind::kElsewhere, kByCertificate},
-    {"tls_cert_path", NameKind::kElsewhere, kPkiFiles},
-    {"tls_key_path", NameKind::kElsewhere, kPkiFiles},
-    {"virtual_ip", NameKind::kElsewhere, "Let keepalived hold the address, by the check /primary."},
-    {"wal_directory", NameKind::kElsewhere,
-     "Give --waldir to \"pgquorum node init\" or \"pgquorum cluster join\"."},
+constexpr auto kSettingNames = std::to_array<SettingName>({
+#include "setting_names.inc"
 });
 
-constexpr auto kFusionNames = std::to_array<DocumentedName>({
-    {"affinity_enabled", NameKind::kParameter, "pgquorum.fusion_affinity"},
-    {"auto_load_balance", NameKind::kParameter, "pgquorum.fusion_balancing"},
-    {"auto_remaster", NameKind::kParameter, "pgquorum.fusion_auto_remaster"},
-    {"block_transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
-    {"checkpoint_interval", NameKind::kParameter, "pgquorum.fusion_checkpoint_timeout"},
-    {"cpu_cores", NameKind::kParameter, "pgquorum.fusion_capacity"},
-    {"enable_adaptive_dop", NameKind::kParameter, "pgquorum.adaptive_dop"},
-    {"heartbeat_timeout", NameKind::kParameter, "pgquorum.fusion_heartbeat_timeout"},
-    {"load_balance_interval", NameKind::kParameter, "pgquorum.fusion_remaster_interval"},
-    {"master_nodes", NameKind::kParameter, "pgquorum.fusion_master_nodes"},
-    {"max_block_transfers_per_sec", NameKind::kParameter, "pgquorum.fusion_max_transfer_rate"},
-    {"network_bandwidth_mbps", NameKind::kParameter, "pgquorum.fusion_bandwidth"},
-    {"parallel_recovery_threads", NameKind::kParameter, "pgquorum.fusion_recovery_parallelism"},
-    {"proactive_balancing", NameKind::kParameter, "pgquorum.fusion_balancing"},
-    {"protocol", NameKind::kParameter, "pgquorum.fusion_protocol"},
-    {"recovery_timeout", NameKind::kParameter, "pgquorum.fusion_recovery_timeout"},
-    {"remaster_threshold", NameKind::kParameter, "pgquorum.fusion_remaster_threshold"},
-    {"shared_storage_path", NameKind::kParameter, "pgquorum.fusion_storage"},
-    {"transfer_timeout", NameKind::kParameter, "pgquorum.fusion_transfer_timeout"},
-    {"virtual_nodes", NameKind::kParameter, "pgquorum.fusion_virtual_nodes"},
-    {"ocr_location", NameKind::kParameter, "pgquorum.ocr_location"},
-    {"voting_disk_location", NameKind::kParameter, "pgquorum.voting_disk_location"},
-    {"affinity_decay", NameKind::kParameter, "pgquorum.fusion_affinity_decay", 100},
-    {"cache_size_mb", NameKind::kParameter, "pgquorum.fusion_cache", 1024},
-    {"global_cache_size", NameKind::kParameter, "pgquorum.fusion_cache", 1.0 / 1024},
-    {"load_imbalance_threshold", NameKind::kParameter, "pgquorum.fusion_imbalance_threshold", 100},
-    {"max_message_size", NameKind::kParameter, "pgquorum.fusion_max_message_size", 1.0 / 1024},
+const SettingName* FirstNameFrom(std::string_view name) {
+  return std::ranges::lower_bound(kSettingNames, name, {}, &SettingName::name);
+}
 
-    {"consistent_hashing", NameKind::kAlwaysOn, "A hash ring places the masters of pages."},
-    {"tcp_nodelay", NameKind::kAlwaysOn, "No connection between members delays small packets."},
-    {"enable_automatic_recovery", NameKind::kAlwaysOn, "The other instances recover a dead one."},
+const SettingName* SettingOfKey(const SettingName& key) {
+  return FindSettingName(key.text.substr(kSettingPrefix.size()));
+}
 
-    {"node_count", NameKind::kShown, kNewMembers},
-    {"rac.cluster_name", NameKind::kShown,
-     "A cluster keeps the name that it was made with (--cluster)."},
+// Any of our names in any of our sections, such as ha.failover_mode.
+const SettingName* FindInSection(std::string_view name) {
+  const std::string_view section = name.substr(0, name.find('.') + 1);
+  const SettingName* first = FirstNameFrom(section);
+  const bool ours = first != kSettingNames.end() && first->name.starts_with(section);
+  return ours ? FindSettingName(name.substr(name.rfind('.') + 1)) : nullptr;
+}
 
-    {"rdma_enabled", NameKind::kPlanned, "an RDMA transport", 1, "off"},
-});
+constexpr char kOfCluster[] =
+    "It is a setting of the cluster: remove the line, and use ALTER SYSTEM.";
 
-constexpr std::string_view kNewRepository = "Call system.configure_backup().";
-constexpr std::string_view kNewSite =
-    "Use system.add_region(), or \"pgquorum dr init\" for a standby cluster.";
-constexpr std::string_view kNewPrimarySite = "Use \"pgquorum dr switchover\".";
+std::string AdviceForLine(const SettingName& name) {
+  const std::string parameter = "\"" + std::string(name.text) + "\"";
+  if (name.IsOfNode()) {
+    return name.scale == 1 && name.form == SettingName::Form::kSame
+               ? "Name it " + parameter + "."
+               : "Set " + parameter + " instead, or use ALTER SYSTEM, which converts the value.";
+  }
+  const bool fixed = name.kind >= NameKind::kAlwaysOn;
+  return fixed ? "Remove the line: the parameter cannot be changed." : kOfCluster;
+}
 
-constexpr auto kRecoveryNames = std::to_array<DocumentedName>({
-    {"backup_dir", NameKind::kShown, kNewRepository, 1, nullptr, true},
-    {"encryption_enabled", NameKind::kShown, kNewRepository, 1, nullptr, true},
-    {"key_derivation", NameKind::kShown, "Keys are always derived with Argon2id.", 1, "argon2"},
+bool EqualsFolded(std::string_view given, std::string_view lower) {
+  return std::ranges::equal(given, lower, [](char c, char wanted) {
+    return c == wanted || (c >= 'A' && c <= 'Z' && c - 'A' + 'a' == wanted);
+  });
+}
 
-    {"dr_endpoint", NameKind::kShown, kNewSite},
-    {"dr_region", NameKind::kShown, kNewSite},
-    {"geo_replication.mode", NameKind::kShown, kNewPrimarySite},
-    {"local_dc", NameKind::kShown, kNewSite},
-    {"primary_address", NameKind::kShown, kNewPrimarySite},
-    {"primary_endpoint", NameKind::kShown, kNewPrimarySite},
-    {"primary_region", NameKind::kShown, kNewPrimarySite},
-    {"standby_address", NameKind::kShown, kNewSite},
-    {"standby_name", NameKind::kShown, kNewSite},
-});
-
-constexpr auto kDocumentedNames = [] {
-  std::array<DocumentedName, kClusterNames.size() + kFusionNames.size() + kRecoveryNames.size()>
-      all{};
-  auto* end = std::ranges::copy(kClusterNames, all.begin()).out;
-  std::ranges::copy(kRecoveryNames, std::ranges::copy(kFusionNames, end).out);
-  return all;
-}();
-
-// The offset behind the first `word` at or after `from`, in any letter case; else the text's size.
-std::size_t EndOfWord(std::string_view text, std::size_t from, std::string_view word) {
-  const auto same = [](char given, char lower) {
-    return given == lower || (given >= 'A' && given <= 'Z' && given - 'A' + 'a' == lower);
+bool IsSecretName(std::string_view word) {
+  const auto is_word = [word](std::string_view name) {
+    return EqualsFolded(word, name.substr(kSettingPrefix.size()));
   };
-  const auto* found = std::search(text.begin() + from, text.end(), word.begin(), word.end(), same);
-  return std::min(text.size(), static_cast<std::size_t>(found - text.begin()) + word.size());
+  return EqualsFolded(word, "replication_password") ||
+         std::ranges::any_of(Settings::All(), [&](const SettingInfo* setting) {
+           return setting->secret &&
+                  (is_word(setting->name) || std::ranges::any_of(setting->aliases, is_word));
+         });
+}
+
+// The words of a statement that may itself stand in a literal or a message, so quotes mean nothing.
+class StatementWords {
+ public:
+  StatementWords(std::string_view text, std::size_t offset) : text_(text), at_(offset) {}
+
+  // Empty at the statement's end.
+  std::string_view Next() {
+    while (at_ < text_.size() && text_[at_] != ';' && !InWord(text_[at_])) {
+      const std::string_view rest = text_.substr(at_);
+      const std::size_t end = rest.starts_with("--")   ? rest.find('\n')
+                              : rest.starts_with("/*") ? rest.find("*/", 2)
+                                                       : 0;
+      at_ += std::min(end, rest.size() - 1) + 1;
+    }
+    const std::size_t start = at_;
+    while (at_ < text_.size() && InWord(text_[at_])) {
+      ++at_;
+    }
+    return text_.substr(start, at_ - start);
+  }
+
+  // The last part of a name that may have dots.
+  std::string_view NextName() {
+    for (std::string_view word = Next();; word = Next()) {
+      const std::size_t next = text_.find_first_not_of("\" \t\r\n", at_);
+      if (word.empty() || next == std::string_view::npos || text_[next] != '.') {
+        return word;
+      }
+    }
+  }
+
+  std::size_t offset() const { return at_; }
+
+ private:
+  static bool InWord(char c) {
+    return c == '_' || (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
+  }
+
+  std::string_view text_;
+  std::size_t at_;
+};
+
+// `words` stand behind ALTER.
+bool SetsSecret(StatementWords& words) {
+  const std::string_view object = words.Next();
+  const auto is_object = [object](std::string_view one) { return EqualsFolded(object, one); };
+  if (std::ranges::none_of(std::array{"system", "role", "user", "database"}, is_object)) {
+    return false;
+  }
+  for (std::string_view word = words.Next(); !word.empty(); word = words.Next()) {
+    if (EqualsFolded(word, "set") && IsSecretName(words.NextName())) {
+      return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace
 
-std::span<const DocumentedName> DocumentedNames() {
-  return kDocumentedNames;
+bool SettingName::IsOfNode() const {
+  return kind == Kind::kNodeSetting || kind == Kind::kParameter ||
+         (kind == Kind::kKeyOf && SettingOfKey(*this)->names_parameter);
 }
 
-const DocumentedName* FindDocumentedName(std::string_view name) {
-  const auto* found = std::ranges::find(kDocumentedNames, name, &DocumentedName::name);
-  return found == kDocumentedNames.end() ? nullptr : found;
+std::span<const SettingName> SettingNames() {
+  return kSettingNames;
 }
 
-Status CheckDocumentedName(const DocumentedName& name, bool unchanged) {
+const SettingName* FindSettingName(std::string_view name) {
+  const SettingName* found = FirstNameFrom(name);
+  return found != kSettingNames.end() && found->name == name ? found : nullptr;
+}
+
+const std::vector<const SettingInfo*>& ListedSettings() {
+  static const SettingInfo kQuorumSize = [] {
+    SettingInfo size;
+    size.name = "pgquorum.min_quorum_size";
+    size.description = FindSettingName(kMinQuorumSize)->text;
+    size.type = SettingType::kInt;
+    size.min = 1;
+    size.max = Settings::Find("pgquorum.minimum_acks")->max + 1;
+    return size;
+  }();
+  static const std::vector<const SettingInfo*> kListed = [] {
+    std::vector<const SettingInfo*> listed = Settings::All();
+    listed.push_back(&kQuorumSize);
+    return listed;
+  }();
+  return kListed;
+}
+
+Status CheckFixedName(const SettingName& name, bool unchanged) {
   if (unchanged && (name.kind == NameKind::kAlwaysOn || name.in_force != nullptr)) {
     return Status::Ok();
   }
@@ -180,19 +169,39 @@ Status CheckDocumentedName(const DocumentedName& name, bool unchanged) {
   return Status::Error("55P02", parameter + " is always on").WithDetail(text);
 }
 
-std::size_t LoggableLength(std::string_view text) {
-  const std::size_t statement = EndOfWord(text, 0, "alter");
-  std::size_t length = EndOfWord(text, statement, kReplicationPassword);
-  const auto stop_at = [&](std::string_view name) {
-    length = std::min(length, EndOfWord(text, statement, name.substr(kSettingPrefix.size())));
-  };
-  for (const SettingInfo* setting : Settings::All()) {
-    if (setting->secret) {
-      stop_at(setting->name);
-      std::ranges::for_each(setting->aliases, stop_at);
-    }
+std::optional<LineFault> CheckFileLine(std::string_view name) {
+  // PostgreSQL's files allow one dot in a name, and need it in one that they do not know.
+  const bool prevents_start = std::ranges::count(name, '.') != 1;
+  const bool prefixed = name.starts_with(kSettingPrefix);
+  name.remove_prefix(prefixed ? kSettingPrefix.size() : 0);
+  if (name.starts_with(kRegionKeyPrefix)) {
+    return LineFault{prevents_start, kOfCluster};
   }
-  return length;
+  const SettingName* found = FindSettingName(name);
+  found = found != nullptr ? found : FindInSection(name);
+  if (found == nullptr || (prefixed && found->names_parameter && found->name == name)) {
+    return std::nullopt;
+  }
+  found = found->kind == NameKind::kSameAs ? FindSettingName(found->text) : found;
+  return LineFault{prevents_start, AdviceForLine(*found)};
+}
+
+std::size_t LoggableLength(std::string_view text) {
+  constexpr std::string_view kAlter = "alter";
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if ((text[at] | 0x20) != kAlter[0] || !EqualsFolded(text.substr(at, kAlter.size()), kAlter)) {
+      continue;
+    }
+    StatementWords words(text, at + kAlter.size());
+    if (SetsSecret(words)) {
+      return words.offset();
+    }
+    // The last word may begin a statement: "SELECT 'alter', $$ALTER SYSTEM".
+    at = std::max(at + 1, words.offset() - kAlter.size()) - 1;
+  }
+  return text.size();
 }
 
 }  // namespace pgquorum::failover
+
+#include "base/pure.h"

@@ -2,6 +2,7 @@
 
 #include <array>
 #include <charconv>
+#include <cstdlib>
 #include <span>
 
 #include "cluster/failover/ids.h"
@@ -119,6 +120,19 @@ std::string EnumSetting::Allowed() const {
     text.append(text.empty() ? "" : ", ").append(word);
   }
   return text;
+}
+
+double SettingInfo::NumberOf(const std::string& text) const {
+  switch (type) {
+    case SettingType::kBool:
+      return text == "on" ? 1 : 0;
+    case SettingType::kEnum:
+      return static_cast<double>(std::ranges::find(words, text) - words.begin());
+    case SettingType::kString:
+      return 0;
+    default:
+      return std::strtod(text.c_str(), nullptr);
+  }
 }
 
 }  // namespace pgquorum::failover

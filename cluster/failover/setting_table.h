@@ -8,16 +8,17 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
 namespace pgquorum::failover {
 
 enum class SettingUnit { kNone, kMilliseconds, kSeconds, kBytes };
+enum class SettingType { kBool, kInt, kReal, kString, kEnum };
 
 // Each type parses a value (nullopt: not allowed), formats one, and describes what it allows.
 struct BoolSetting {
+  static constexpr SettingType kType = SettingType::kBool;
   using Value = bool;
   static std::optional<bool> Parse(std::string_view text);
   static std::string Format(bool value) { return value ? "on" : "off"; }
@@ -26,6 +27,7 @@ struct BoolSetting {
 
 // The text of a time is in its unit, its value in nanoseconds.
 struct IntSetting {
+  static constexpr SettingType kType = SettingType::kInt;
   using Value = int64_t;
   int64_t min;
   int64_t max;
@@ -37,6 +39,7 @@ struct IntSetting {
 };
 
 struct RealSetting {
+  static constexpr SettingType kType = SettingType::kReal;
   using Value = double;
   double min;
   double max;
@@ -46,6 +49,7 @@ struct RealSetting {
 };
 
 struct StringSetting {
+  static constexpr SettingType kType = SettingType::kString;
   using Value = std::string;
   static std::optional<std::string> Parse(std::string_view text) { return std::string(text); }
   static std::string Format(const std::string& value) { return value; }
@@ -54,6 +58,7 @@ struct StringSetting {
 
 // The value is the index of the word.
 struct EnumSetting {
+  static constexpr SettingType kType = SettingType::kEnum;
   using Value = std::size_t;
   std::vector<std::string_view> words;
   std::optional<std::size_t> Parse(std::string_view text) const;
@@ -76,8 +81,13 @@ struct SettingInfo {
   // From the type.
   std::string_view unit = {};
   std::string allowed = {};
-  bool is_bool = false;
-  bool is_enum = false;
+  SettingType type = SettingType::kString;
+  double min = 0;  // of a number, in its unit
+  double max = 0;
+  std::vector<std::string_view> words = {};  // of an enum
+
+  // A value as formatted by its type: 1 for on, the index of an enum's word, 0 for a string.
+  double NumberOf(const std::string& text) const;
 };
 
 template <typename Struct>
@@ -111,8 +121,14 @@ SettingDefinition<Struct> DefineSetting(SettingInfo info, Member Struct::*member
     info.unit = type.UnitName();
   }
   info.allowed = type.Allowed();
-  info.is_bool = std::is_same_v<Type, BoolSetting>;
-  info.is_enum = std::is_same_v<Type, EnumSetting>;
+  info.type = Type::kType;
+  if constexpr (requires { type.min; }) {
+    info.min = static_cast<double>(type.min);
+    info.max = static_cast<double>(type.max);
+  }
+  if constexpr (requires { type.words; }) {
+    info.words = type.words;
+  }
   return {std::move(info), set, get};
 }
 

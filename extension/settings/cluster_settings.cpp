@@ -190,6 +190,13 @@ void AlterSetting(AlterSystemStmt* statement, const char* name, bool top_level) 
                        top_level);
   }
   const char* value = NewValue(statement);
+  // For the worker, an empty value is the default.
+  if (value != nullptr && *value == '\0' &&
+      (info == nullptr || info->type != failover::SettingType::kString)) {
+    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+                    errmsg("invalid value for parameter \"%s\": \"\"", statement->setstmt->name),
+                    errhint("ALTER SYSTEM RESET restores the default.")));
+  }
   StoreSetting(name, value == nullptr ? "" : value, secret);
 }
 

@@ -6,58 +6,16 @@ extern "C" {
 }
 
 #include <algorithm>
-#include <array>
 #include <string_view>
 
 namespace pgquorum::hooks {
 namespace {
 
-using Form = ConfigurationKey::Form;
+using failover::SettingName;
+using Form = SettingName::Form;
 
-constexpr const char* kHaMode = "pgquorum.ha_mode";
-constexpr const char* kPlainMode = "active_active";
-constexpr const char* kInterconnectHost = "pgquorum.fusion_address";
 constexpr const char* kInterconnectPort = "pgquorum.fusion_port";
 constexpr double kCacheKbPerGb = 1 << 18;
-
-constexpr auto kConfigurationKeys = std::to_array<ConfigurationKey>({
-    {"backup.parallel_workers", "pgquorum.backup_parallel_workers"},
-    {"compression_enabled", "pgquorum.backup_compression_level", Form::kSwitch, "6", "0"},
-    {"max_backup_rate_mbps", "pgquorum.backup_max_rate", Form::kMegabytes},
-
-    {"geo_replication", kHaMode, Form::kMode, "multi_region", kPlainMode},
-    {"geo_replication.auto_failover", "pgquorum.region_failover", Form::kSwitch, "automatic",
-     "manual"},
-    {"geo_replication.enable_compression", "pgquorum.replication_compression", Form::kSwitch,
-     "zstd", "none"},
-    {"geo_replication.enabled", kHaMode, Form::kMode, "multi_region", kPlainMode},
-    {"geo_replication.replication_mode", "pgquorum.inter_region_replication"},
-    {"health_check_interval_seconds", "pgquorum.health_check_interval", Form::kSeconds},
-    {"rpo.target_seconds", "pgquorum.rpo_target", Form::kSeconds},
-    {"rto.target_seconds", "pgquorum.rto_target", Form::kSeconds},
-    {"standby.auto_failover_enabled", "pgquorum.region_failover", Form::kSwitch, "automatic",
-     "manual"},
-    {"standby.replication_mode", "pgquorum.inter_region_replication"},
-    {"switchover_timeout_seconds", "pgquorum.switchover_timeout", Form::kSeconds},
-
-    {"rac.cache_fusion.enabled", kHaMode, Form::kMode, "rac", kPlainMode},
-    {"rac.enabled", kHaMode, Form::kMode, "rac", kPlainMode},
-    {"rac.grd.enabled", kHaMode, Form::kMode, "rac", kPlainMode},
-    {"rac.interconnect.address", kInterconnectHost, Form::kEndpoint},
-    {"rac.interconnect.bandwidth", "pgquorum.fusion_bandwidth", Form::kBitRate},
-    {"rac.interconnect.enable_compression", "pgquorum.fusion_compression"},
-    {"rac.interconnect.heartbeat_interval", "pgquorum.fusion_heartbeat_interval"},
-    {"rac.interconnect.listen_address", kInterconnectHost, Form::kEndpoint},
-    {"rac.listen_address", kInterconnectHost, Form::kEndpoint},
-    {"total_memory_gb", "pgquorum.fusion_cache", Form::kHostMemory},
-
-    {"load_balancing.mode", "pgquorum.load_balance_mode"},
-    {"pgpool_max_connections", "pgquorum.router_max_clients"},
-    {"replication.enable_compression", "pgquorum.wal_stream_compression", Form::kSwitch, "all",
-     "off"},
-    {"replication.mode", "pgquorum.replication_mode"},
-    {"replication_timeout", "pgquorum.dead_voter_timeout"},
-});
 
 // Empty on a server that is no member, and on a member that is starting.
 const char* CurrentValue(const char* setting) {
@@ -65,39 +23,40 @@ const char* CurrentValue(const char* setting) {
   return value == nullptr ? "" : value;
 }
 
-bool IsSwitchedOn(const ConfigurationKey& key, std::string_view value) {
+bool IsSwitchedOn(const SettingName& key, std::string_view value) {
   return key.form == Form::kMode ? value == key.on : value != key.off;
 }
 
-[[noreturn]] void RejectValue(const ConfigurationKey& key, const char* value, const char* form) {
+[[noreturn]] void RejectValue(const SettingName& key, const char* value, const char* form) {
   ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-                  errmsg("invalid value for parameter \"%s\": \"%s\"", key.name, value),
+                  errmsg("invalid value for parameter \"%s\": \"%s\"", key.name.data(), value),
                   errhint("Give %s.", form)));
 }
 
 // A switch that is already in position keeps the setting's finer value.
-const char* SwitchedValue(const ConfigurationKey& key, const char* value) {
+const char* SwitchedValue(const SettingName& key, const char* value) {
   bool on = false;
   if (!parse_bool(value, &on)) {
     RejectValue(key, value, "on or off");
   }
-  const char* current = CurrentValue(key.setting);
+  const char* current = CurrentValue(key.text.data());
   if (*current == '\0') {
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("parameter \"%s\" needs a working member of a cluster", key.name)));
+    ereport(ERROR,
+            (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+             errmsg("parameter \"%s\" needs a working member of a cluster", key.name.data())));
   }
   if (IsSwitchedOn(key, current) == on) {
     return current;
   }
   if (on && strcmp(current, key.off) != 0) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("parameter \"%s\" would end the mode \"%s\"", key.name, current),
-                    errhint("If you want that, set %s to %s.", key.setting, key.on)));
+                    errmsg("parameter \"%s\" would end the mode \"%s\"", key.name.data(), current),
+                    errhint("If you want that, set %s to %s.", key.text.data(), key.on)));
   }
   return on ? key.on : key.off;
 }
 
-const char* InMegabits(const ConfigurationKey& key, const char* value) {
+const char* InMegabits(const SettingName& key, const char* value) {
   char* unit = nullptr;
   const double number = strtod(value, &unit);
   const bool has_number = unit != value;
@@ -112,7 +71,7 @@ const char* InMegabits(const ConfigurationKey& key, const char* value) {
   return psprintf("%.0f", megabits);
 }
 
-const char* ConvertedValue(const ConfigurationKey& key, const char* value) {
+const char* ConvertedValue(const SettingName& key, const char* value) {
   const bool lacks_unit = parse_real(value, nullptr, 0, nullptr);
   switch (key.form) {
     case Form::kMode:
@@ -148,7 +107,7 @@ VariableSetStmt* SetClause(const VariableSetStmt* model, const char* name, const
   return set;
 }
 
-List* ExpandEndpoint(const ConfigurationKey& key, const VariableSetStmt* set, const char* value) {
+List* ExpandEndpoint(const SettingName& key, const VariableSetStmt* set, const char* value) {
   const char* host = nullptr;
   const char* port = nullptr;
   if (value != nullptr) {
@@ -167,7 +126,7 @@ List* ExpandEndpoint(const ConfigurationKey& key, const VariableSetStmt* set, co
     port = colon + 1;
   }
   return lappend(lappend(NIL, SetClause(set, kInterconnectPort, port)),
-                 SetClause(set, kInterconnectHost, host));
+                 SetClause(set, key.text.data(), host));
 }
 
 const char* InUnit(const char* value, int base_unit, double size) {
@@ -177,19 +136,8 @@ const char* InUnit(const char* value, int base_unit, double size) {
 
 }  // namespace
 
-std::span<const ConfigurationKey> ConfigurationKeys() {
-  return kConfigurationKeys;
-}
-
-const ConfigurationKey* FindConfigurationKey(const char* name) {
-  const auto* found = std::ranges::find_if(kConfigurationKeys, [name](const ConfigurationKey& key) {
-    return pg_strcasecmp(key.name, name) == 0;
-  });
-  return found == kConfigurationKeys.end() ? nullptr : found;
-}
-
-const char* ShowKey(const ConfigurationKey& key) {
-  const char* value = CurrentValue(key.setting);
+const char* ShowKey(const SettingName& key) {
+  const char* value = CurrentValue(key.text.data());
   switch (key.form) {
     case Form::kMode:
     case Form::kSwitch:
@@ -210,7 +158,7 @@ const char* ShowKey(const ConfigurationKey& key) {
   }
 }
 
-List* ExpandKey(const ConfigurationKey& key, VariableSetStmt* set) {
+List* ExpandKey(const SettingName& key, VariableSetStmt* set) {
   // Resetting one mode's switch must not end another mode.
   const char* value = set->kind == VAR_SET_VALUE ? ExtractSetVariableArgs(set)
                       : key.form == Form::kMode  ? "off"
@@ -218,8 +166,8 @@ List* ExpandKey(const ConfigurationKey& key, VariableSetStmt* set) {
   if (key.form == Form::kEndpoint) {
     return ExpandEndpoint(key, set, value);
   }
-  return lappend(
-      NIL, SetClause(set, key.setting, value == nullptr ? nullptr : ConvertedValue(key, value)));
+  return lappend(NIL, SetClause(set, key.text.data(),
+                                value == nullptr ? nullptr : ConvertedValue(key, value)));
 }
 
 }  // namespace pgquorum::hooks

@@ -144,9 +144,9 @@ bool Handle(Node* statement, bool top_level) {
   if (name == nullptr) {
     return false;
   }
-  if (constexpr std::string_view kRegions = "cluster.regions.";
-      std::string_view(name).starts_with(kRegions)) {
-    hooks::cluster_settings::AlterRegion(alter, name + kRegions.size(), top_level);
+  if (OnMember() && std::string_view(name).starts_with(failover::kRegionKeyPrefix)) {
+    hooks::cluster_settings::AlterRegion(alter, name + failover::kRegionKeyPrefix.size(),
+                                         top_level);
     return true;
   }
   const hooks::setting_names::Target target = hooks::setting_names::Resolve(name);
@@ -155,8 +155,8 @@ bool Handle(Node* statement, bool top_level) {
   }
   if (target.cluster_setting != nullptr) {
     hooks::cluster_settings::AlterSetting(alter, target.cluster_setting, top_level);
-  } else if (target.documented != nullptr) {
-    hooks::setting_names::CheckDocumented(*target.documented, alter->setstmt);
+  } else if (target.fixed != nullptr) {
+    hooks::setting_names::CheckFixed(*target.fixed, alter->setstmt);
   } else if (OnMember()) {
     ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
                     errmsg("unrecognized configuration parameter \"%s\"", name)));

@@ -37,12 +37,18 @@ void Set(Values& values, const Timing& timing, const char* text) {
   }
 }
 
-void Refuse(int level, const Values& values) {
+void ReportMisfit(int level, const Values& values) {
   pg::ErrorText text = {};
   {
     Status checked = raft_settings::Check(values);
     if (checked.ok()) {
       return;
+    }
+    if (level < ERROR) {
+      const Values used = raft_settings::Fitted(values);
+      checked = Status(checked).WithDetail(
+          psprintf("This node uses an election timeout of %d to %d ms and a heartbeat of %d ms.",
+                   used.election_timeout_ms, used.longest_ms(), used.heartbeat_ms));
     }
     pg::FillErrorText(text, checked);
   }
@@ -76,7 +82,7 @@ void CheckRaftSettings() {
   values.election_timeout_ms = guc::election_timeout;
   values.election_timeout_max_ms = guc::election_timeout_max;
   values.heartbeat_ms = guc::raft_heartbeat_interval;
-  Refuse(FATAL, values);
+  ReportMisfit(WARNING, values);
 }
 
 void CheckRaftSettingsWith(const char* name, const char* value) {
@@ -88,7 +94,7 @@ void CheckRaftSettingsWith(const char* name, const char* value) {
   }
   Values values = ReadFiles(name);
   Set(values, *timing, value);
-  Refuse(ERROR, values);
+  ReportMisfit(ERROR, values);
 }
 
 }  // namespace pgquorum::hooks

@@ -3,11 +3,11 @@
 
 namespace pgquorum::hooks {
 
-// At the postmaster's start: FATAL when the values in force do not fit together.
+// At the postmaster's start: warns when the configured values do not fit together.
 void CheckRaftSettings();
 
 // ALTER SYSTEM SET or RESET (`value` null) of `name`: raises when the values of the configuration
-// files, with this change, would keep the server from starting.
+// files, with this change, would not fit together.
 void CheckRaftSettingsWith(const char* name, const char* value);
 
 }  // namespace pgquorum::hooks

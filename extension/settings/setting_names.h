@@ -1,7 +1,7 @@
-// The documented names of settings in a backend (docs/design/0038-documented-settings.md).
+// The names of settings in statements (docs/design/0038-documented-settings.md).
 //
-// Each name that has a value gets a *mirror*: a read-only parameter of the server that SHOW and
-// current_setting() can read. SET, RESET and ALTER SYSTEM never reach a mirror.
+// A name with the prefix is always ours. A *short* name, without it, is ours only where pgquorum is
+// in use: on a member, on a server that configures it, or in a database that has the extension.
 #pragma once
 
 #include "cluster/failover/setting_names.h"
@@ -17,18 +17,21 @@ namespace pgquorum::hooks::setting_names {
 // In _PG_init. Only a `member` gets mirrors of the cluster's settings.
 void DefineMirrors(bool member);
 
+// After parse analysis, because the server resolves the name of SHOW before any utility hook runs.
+void PrepareShow(const Query* query);
+
 // What a name stands for. With no member set, it is unknown.
 struct Target {
-  const char* parameter = nullptr;        // of this server
-  const char* cluster_setting = nullptr;  // as typed, in lower case and with the prefix
-  const failover::DocumentedName* documented = nullptr;  // never of kind kParameter
+  const char* parameter = nullptr;               // of this server
+  const char* cluster_setting = nullptr;         // as typed, in lower case and with the prefix
+  const failover::SettingName* fixed = nullptr;  // a name that sets nothing
 };
 Target Resolve(const char* name);
 
-// Raises unless `set` leaves the documented name as it is.
-void CheckDocumented(const failover::DocumentedName& name, VariableSetStmt* set);
+// Raises unless `set` leaves the name as it is.
+void CheckFixed(const failover::SettingName& name, VariableSetStmt* set);
 
-// The PlannedStmts to run in place of one that sets a ConfigurationKey or parallel_workers; NIL for
+// The PlannedStmts to run in place of one that sets a key or parallel_workers; NIL for
 // any other. They are not to be expanded again.
 List* Expand(PlannedStmt* statement);
 

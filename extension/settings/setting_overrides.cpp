@@ -11,17 +11,21 @@ extern "C" {
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/formatting.h"
 #include "utils/guc.h"
 }
 
 #include <array>
+#include <optional>
 #include <string>
 #include <utility>
 
+#include "cluster/failover/setting_names.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/start_guard.h"
 #include "extension/settings/setting_overrides.h"
 #include "extension/settings/managed_settings.h"
+#include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::hooks {
@@ -139,10 +143,25 @@ const char* Location(const ConfigVariable& line) {
 }
 
 // Warns once, and not at each of the reloads that the worker asks for.
-void WarnOnce(const char* message, std::string& now, const std::string& before) {
+void WarnOnce(const char* message, std::string& now, const std::string& before,
+              const char* hint = nullptr) {
   now.append(message).append("\n");
   if (before.find(message) == std::string::npos) {
-    ereport(WARNING, (errmsg_internal("pgquorum: %s", message)));
+    ereport(WARNING,
+            (errmsg_internal("pgquorum: %s", message), hint == nullptr ? 0 : errhint("%s", hint)));
+  }
+}
+
+// For a line that names a setting of pgquorum in a way that a file cannot.
+void WarnOfFault(const ConfigVariable& line, std::string& now, const std::string& before) {
+  static std::optional<failover::LineFault> fault;  // static: the calls below may raise
+  const char* name = asc_tolower(line.name, strlen(line.name));
+  pg::ErrorText ignored;
+  if (pg::Attempt([name] { fault = failover::CheckFileLine(name); }, ignored) && fault) {
+    const char* outcome =
+        fault->prevents_start ? "will keep this server from starting" : "has no effect";
+    WarnOnce(psprintf("parameter %s %s", Location(line), outcome), now, before,
+             fault->advice.c_str());
   }
 }
 
@@ -161,6 +180,7 @@ void ReportOverriddenLines() {
         std::string_view(line->filename).ends_with(std::string("/") + identity::kNodeConfigFile)) {
       continue;
     }
+    WarnOfFault(*line, now, reported);
     if (pg_strcasecmp(line->name, "shared_preload_libraries") == 0) {
       libraries = line;
     }

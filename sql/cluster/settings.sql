@@ -69,13 +69,16 @@ RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_P
 COMMENT ON FUNCTION pgquorum_internal.settings_in_effect() IS 'settings of the cluster, with this node''s values for those that are not set';
 
 CREATE VIEW system.settings AS
+WITH shared AS (SELECT * FROM pgquorum_internal.settings_in_effect())
 SELECT name, setting, unit, 'cluster' AS scope, source, false AS pending_restart, default_value, allowed, aliases, description
-FROM pgquorum_internal.settings_in_effect()
+FROM shared
 UNION ALL
 SELECT s.name, s.setting, s.unit,
        CASE WHEN s.name IN ('pgquorum.wal_sender_buffer_size', 'pgquorum.wal_stream_compression', 'wal_compression') THEN 'cluster'
             WHEN s.context IN ('user', 'superuser') THEN 'session' ELSE 'node' END AS scope,
-       CASE WHEN s.source = 'configuration file' AND p.name IS NOT NULL THEN 'cluster' ELSE s.source END AS source,
+       CASE WHEN s.source = 'configuration file' AND p.name IS NOT NULL THEN 'cluster'
+            WHEN EXISTS (SELECT FROM shared c WHERE c.source = 'cluster' AND substr(s.name, 10) = ANY (c.aliases)) THEN 'cluster'
+            ELSE s.source END AS source,
        s.pending_restart, s.boot_val,
        coalesce(array_to_string(s.enumvals, ', '), s.min_val || ' to ' || s.max_val,
                 CASE s.vartype WHEN 'bool' THEN 'on, off' ELSE 'any text' END) AS allowed,
@@ -83,7 +86,7 @@ SELECT s.name, s.setting, s.unit,
 FROM pg_catalog.pg_settings s
 LEFT JOIN pgquorum_internal.parameters() p
   ON p.name = s.name AND p.node_id = current_setting('node_id', true) AND p.cluster_value IS NOT NULL AND p.problem IS NULL
-WHERE s.name LIKE 'pgquorum.%' OR s.name = 'wal_compression';
+WHERE (s.name LIKE 'pgquorum.%' AND s.name NOT IN (SELECT c.name FROM shared c)) OR s.name = 'wal_compression';
 COMMENT ON VIEW system.settings IS 'every setting of pgquorum as it is in force on this node, and where its value comes from';
 COMMENT ON COLUMN system.settings.setting IS 'in the unit of the next column; ******** for a secret';
 COMMENT ON COLUMN system.settings.scope IS 'what ALTER SYSTEM or SET changes: cluster, node or session';

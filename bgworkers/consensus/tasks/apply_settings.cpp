@@ -18,9 +18,10 @@ class ApplySettings : public Task {
     host.RefuseClients(
         shared::Refusal::kNoFollowerReads,
         !settings.FollowersServeReads() && state.cluster.appointment().node != state.self);
-    PublishSettings(state);
     const raft_settings::Values values = tuner_.Step(
         OwnRaftSettings(), settings, static_cast<bool>(state.raft->leader), state.Now());
+    NoteOwnTimings(values != RaftSettingsInForce(OwnRaftSettings(), settings));
+    PublishSettings(state);
     if (values != applied_.value_or(OwnRaftSettings())) {
       applied_ = values;
       raft::Options options = state.raft->options;

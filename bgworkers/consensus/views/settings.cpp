@@ -19,11 +19,8 @@ void SettingRows(const FunctionCall& /*call*/, const NodeState& state, shared::R
 
 void SettingInEffectRows(const FunctionCall& /*call*/, const NodeState& state,
                          shared::RowWriter& rows) {
-  failover::SettingInfo quorum_size;
-  quorum_size.description =
-      "Lowest number of data nodes, the primary included, that hold an acknowledged commit.";
   for (const SettingInEffect& setting : SettingsInEffect(state.cluster)) {
-    const failover::SettingInfo& info = setting.info == nullptr ? quorum_size : *setting.info;
+    const failover::SettingInfo& info = *setting.info;
     std::string aliases;
     for (const std::string_view alias : info.aliases) {
       aliases.append(aliases.empty() ? "" : ",")

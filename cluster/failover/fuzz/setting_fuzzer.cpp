@@ -13,6 +13,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   using namespace pgquorum::failover;
   const std::string value(bytes, bytes + size);
   PGQUORUM_CHECK(LoggableLength("alter" + value) <= size + 5);
+  (void)CheckFileLine(value);
   Log log;
   log.Group();
   const auto& settings = Settings::All();

@@ -46,6 +46,7 @@ TEST_F(SettingChanges, BadInputIsRefused) {
   EXPECT_EQ(Alter("no_such", "1"), "42704");
   EXPECT_EQ(Alter("ha_mode", "true"), "22023");
   EXPECT_EQ(Alter("min_quorum_size", "4"), "22023");
+  EXPECT_EQ(Alter("failover_slots", "orders, Orders-2"), "22023");
   for (const char* list : {",", "node2,", " ", "a b", "a\nb", "node2.t7"}) {
     EXPECT_EQ(Alter("preferred_standbys", list), "22023") << list;
   }
@@ -103,15 +104,48 @@ TEST_F(SettingChanges, NoSecretIsShown) {
     }
   }
   EXPECT_EQ(LoggableLength("Alter System Set \"Replication_Password\" to x"), 38U);
-  for (const std::string_view text : {"", "alter", "SHOW replication_password;", "ALTER TABLE t"}) {
-    EXPECT_EQ(LoggableLength(text), text.size());
+  for (const std::string start :
+       {"statement: alter/* ; */SYSTEM -- ;\n set pgquorum . replication_password",
+        "SELECT 'alter', system.execute($$ALTER SYSTEM SET replication.replication_password",
+        "ALTER TABLE t ADD c int; ALTER ROLE \"set\" IN DATABASE d SET replication_password"}) {
+    EXPECT_EQ(LoggableLength(start + " = 'hunter2'"), start.size()) << start;
   }
 }
 
-TEST(DocumentedNames, NoneHidesBehindASetting) {
-  for (const DocumentedName& name : DocumentedNames()) {
-    EXPECT_EQ(Settings::Find(std::string(kSettingPrefix).append(name.name)), nullptr) << name.name;
-    EXPECT_EQ(FindDocumentedName(name.name), &name);
+TEST(SettingNames, OtherStatementsAreLoggedWhole) {
+  for (const std::string_view text :
+       {"", "alter", "alter /*", "SHOW replication_password;",
+        "ALTER TABLE t ADD replication_password text, ADD more text",
+        "ALTER ROLE r SET work_mem = 1; UPDATE altered SET replication_password = NULL",
+        "ALTER SYSTEM SET replication_password_file = 'x'",
+        "ALTER ROLE replication_password LOGIN"}) {
+    EXPECT_EQ(LoggableLength(text), text.size()) << text;
+  }
+}
+
+TEST(SettingNames, HaveEverySettingAndAlias) {
+  for (const SettingName& name : SettingNames()) {
+    EXPECT_EQ(FindSettingName(name.name), &name);
+    const SettingInfo* setting = Settings::Find(std::string(kSettingPrefix).append(name.name));
+    EXPECT_EQ(setting != nullptr, name.kind == SettingName::Kind::kClusterSetting) << name.name;
+  }
+  for (const SettingInfo* setting : ListedSettings()) {
+    EXPECT_NE(FindSettingName(setting->name.substr(kSettingPrefix.size())), nullptr);
+  }
+}
+
+TEST(SettingNames, OnlyTheFullNameOfANodeSettingWorksInAFile) {
+  for (const SettingName& name : SettingNames()) {
+    const std::string bare(name.name);
+    ASSERT_TRUE(CheckFileLine(bare)) << bare;
+    EXPECT_EQ(CheckFileLine(bare)->prevents_start, std::ranges::count(bare, '.') != 1) << bare;
+    EXPECT_EQ(!CheckFileLine("pgquorum." + bare), name.names_parameter) << bare;
+  }
+  EXPECT_EQ(CheckFileLine("pgquorum.cpu_cores")->advice, "Name it \"pgquorum.fusion_capacity\".");
+  EXPECT_FALSE(CheckFileLine("ha.failover_mode")->prevents_start);
+  EXPECT_TRUE(CheckFileLine("cluster.regions.west")->prevents_start);
+  for (const char* other : {"", ".", "work_mem", "ha.mine", "app.ha_mode", "pgquorum.no_such"}) {
+    EXPECT_FALSE(CheckFileLine(other)) << other;
   }
 }
 

@@ -113,9 +113,8 @@ std::string AddressFileOf(uint32_t node) {
 
 // The roster has no room for names, so the storage holds them.
 Status Listen(Links& links, uint32_t node) {
-  if (pg_strcasecmp(guc::fusion_protocol, "tcp") != 0) {
-    return Status::Error("0A000", "the fusion interconnect has no transport \"" +
-                                      std::string(guc::fusion_protocol) + "\"")
+  if (guc::fusion_protocol != guc::fusion_protocol_tcp) {
+    return Status::Error("0A000", "the fusion interconnect has no transport \"rdma\"")
         .WithDetail("RDMA is not built.")
         .WithHint("Set pgquorum.fusion_protocol to tcp, which InfiniBand carries as IPoIB.");
   }

@@ -114,8 +114,8 @@ InstanceOptions OptionsHere() {
   options.affinity.remote_accesses = guc::fusion_remaster_threshold;
   options.affinity.follow_users = guc::fusion_affinity;
   options.affinity.imbalance = guc::fusion_balancing ? guc::fusion_imbalance_threshold / 100.0 : 0;
-  options.affinity.capacity =
-      static_cast<uint64_t>(guc::fusion_capacity != 0 ? guc::fusion_capacity : cores);
+  const long capacity = guc::fusion_capacity != 0 ? guc::fusion_capacity : cores;
+  options.affinity.capacity = guc::fusion_auto_balance ? static_cast<uint64_t>(capacity) : 0;
   options.affinity_interval_ticks =
       guc::fusion_auto_remaster
           ? static_cast<uint64_t>(guc::fusion_remaster_interval) * 1000 / kTickMs

@@ -8,6 +8,7 @@ import contextlib
 import json
 import pathlib
 import re
+import tomllib
 
 import psycopg2
 
@@ -147,6 +148,10 @@ def _setting_keys(cluster, source):
     """What SHOW accepts, and pg_settings does not list."""
     short = cluster.value("SELECT array_agg(replace(n, 'pgquorum.', '')) FROM system.settings, unnest(aliases || name) n")
     listed = cluster.value("SELECT array_agg(lower(name)) FROM pg_settings")
+    for path in (source / "registry/settings").glob("*.toml"):
+        registry = tomllib.loads(path.read_text())
+        short += registry.get("names", {})
+        short += [alias.removeprefix("pgquorum.") for entry in registry.get("setting", []) for alias in entry.get("aliases", [])]
     names = _literals(source, r"(?!pgquorum)[a-z][a-z0-9_.]*").union(short).difference(listed, UNLISTED_PARAMETERS)
     with contextlib.closing(cluster.admin()) as connection, connection.cursor() as cursor:
         for name in names:

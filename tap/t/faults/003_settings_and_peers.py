@@ -12,7 +12,7 @@ def three_nodes(test):
     return test.cluster()
 
 
-def with_setting(cluster, node, setting, says, after_include=False, refused=False):
+def with_setting(cluster, node, setting, says, after_include=False):
     """The node is restarted with a line more in postgresql.conf, before the line that includes pgquorum.conf or after
     it: its log `says` what is wrong. Then as before. Returns what its log said."""
     conf = cluster.nodes[node].data / "postgresql.conf"
@@ -28,17 +28,14 @@ def with_setting(cluster, node, setting, says, after_include=False, refused=Fals
         cluster.await_log(node, says, since, 30)
         return cluster.log_since(node, since)
     finally:
-        if refused:  # its log says so before it has ended
-            wait_for(lambda: not cluster.runs(node), f"the end of {node}")
-        else:
-            cluster.stop(node, "immediate")
+        cluster.stop(node, "immediate")
         conf.write_text(kept)
         cluster.start(node)
         cluster.await_healthy()
 
 
 def settings_out_of_range(test, cluster):
-    """A wrong value is ignored, as for any library. Values that do not fit together are refused."""
+    """A wrong value is ignored, as for any library. Values that do not fit together are adapted."""
     node = cluster.standbys()[0]
     said = with_setting(cluster, node, "pgquorum.election_timeout = 5", "started streaming")
     assert 'WARNING:  5 ms is outside the valid range for parameter "pgquorum.election_timeout"' in said, said
@@ -47,7 +44,7 @@ def settings_out_of_range(test, cluster):
              "pgquorum.raft_heartbeat_interval (501 ms) must be at most half of pgquorum.election_timeout (1000 ms)"),
             ("pgquorum.election_timeout_max = 1000",
              "pgquorum.election_timeout_max (1000 ms) must be above pgquorum.election_timeout (1000 ms)")):
-        with_setting(cluster, node, setting, says, refused=True)
+        assert f"WARNING:  {says}" in with_setting(cluster, node, setting, "started streaming")
 
 
 def too_few_workers(test, cluster):

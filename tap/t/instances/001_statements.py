@@ -316,8 +316,15 @@ def an_overloaded_master_hands_shared_buckets_over(test, cluster):
         use_all()
         quiet[:] = quiet if moved() == quiet[0] else [moved(), time.monotonic()]
         return time.monotonic() > quiet[1] + 4
+    for node in ("node2", "node3"):
+        configure(cluster, node, auto_balance="off")
     wait_for(affinity_has_settled, "no bucket moves to a main user any more", 120)
     configure(cluster, "node1", balancing="on", affinity="off")
+    before, quiet[1] = quiet[0], time.monotonic()
+    wait_for(affinity_has_settled, "node1 finds nobody to take its buckets", 120)
+    assert quiet[0] == before
+    for node in ("node2", "node3"):
+        configure(cluster, node, auto_balance="on")
     wait_for(lambda: use_all() or moved() > quiet[0] + 2, "node1 hands buckets over", 60)
 
 

@@ -158,7 +158,7 @@ def keys_of_cache_fusion_and_backups(_, cluster):
                 ("shared_storage_path", "'/mnt/shared'", "storage = '/mnt/shared'"), ("cache_size_mb", 4096, "cache = '4194304'"),
                 ("global_cache_size", 10737418240, "cache = '10485760'"), ("global_cache_size", "'2GB'", "cache = '2GB'"),
                 ("affinity_decay", 0.9, "affinity_decay = '90'"), ("max_message_size", 32768, "max_message_size = '32'"),
-                ("affinity_enabled", "off", "affinity = 'off'"), ("auto_load_balance", "off", "balancing = 'off'"),
+                ("affinity_enabled", "off", "affinity = 'off'"), ("auto_load_balance", "off", "auto_balance = 'off'"),
                 ("auto_remaster", "off", "auto_remaster = 'off'"), ("proactive_balancing", "off", "balancing = 'off'"),
                 ("cpu_cores", 16, "capacity = '16'"), ("network_bandwidth_mbps", 10000, "bandwidth = '10000'"),
                 ("parallel_recovery_threads", 8, "recovery_parallelism = '8'"), ("protocol", "'TCP'", "protocol = 'TCP'"),
@@ -226,11 +226,14 @@ def mistakes_are_explained(test, cluster):
 def a_password_stays_out_of_the_server_log(test, cluster):
     node = cluster.await_primary()
     since = cluster.log_size(node)
+    column = "ALTER TABLE IF EXISTS accounts ADD replication_password text, ADD note text"
     with Session(cluster, node) as session:
         session.run("SET log_statement = 'all'")
+        session.run(column)
         session.error("alter system\nset REPLICATION_PASSWORD = 'hunter2'")
     log = cluster.log_since(node, since)
     assert "set REPLICATION_PASSWORD" in log and "hunter2" not in log, log
+    assert column in log, log
 
 
 def session_settings(test, cluster):

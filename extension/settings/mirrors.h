@@ -1,0 +1,25 @@
+// A *mirror* is a parameter of the server that only shows something: a cluster setting, a fact of
+// the cluster, or another parameter (docs/design/0038-documented-settings.md). Nothing can set it.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "nodes/plannodes.h"
+}
+
+namespace pgquorum::hooks::mirrors {
+
+// Of the names of this server's own settings. Also in a backend.
+void DefineForNode();
+// Of all other names. In the postmaster of a member.
+void DefineForCluster();
+
+// Before a statement: gives the parameters that pg_settings lists the values in force. `plan` is
+// null for a utility statement.
+void Refresh(const PlannedStmt* plan);
+
+// The server's own spelling. Null for mirrors and placeholders too.
+const char* RealParameter(const char* name);
+
+}  // namespace pgquorum::hooks::mirrors
