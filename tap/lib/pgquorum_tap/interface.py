@@ -139,7 +139,7 @@ def _command_keys(command, *more, **places):
 
 def _literals(source, pattern):
     """No query lists the routes or the keys of settings, so every string in the source that may be one is tried."""
-    files = (path for folder in ("cluster", "extension", "monitoring") for path in (source / folder).rglob("*.[ch]*")
+    files = (path for folder in ("backup", "cluster", "extension", "monitoring") for path in (source / folder).rglob("*.[ch]*")
              if not {"test", "sim", "fuzz"} & set(path.relative_to(source).parts))
     return {found for path in files for found in re.findall(f'"({pattern})"', path.read_text())}
 
