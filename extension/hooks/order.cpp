@@ -46,7 +46,7 @@ struct Orders {
   }
 
   void OfQueries() const {
-    ORDER(after_analysis, backup, member);
+    ORDER(after_analysis, settings, backup, member);
     // A standby instance refuses setval() before multi-master replaces the call.
     ORDER(before_plan, api, router, fusion, replication, member);
     // Sharding plans the parts that stay here, and fusion's hint applies to those.
@@ -56,7 +56,7 @@ struct Orders {
     ORDER(before_table_write, replication);
     // The router redirects a write before the gate refuses it. The wait for other sites replaces
     // the snapshot, so fusion numbers it last.
-    ORDER(before_query, router, member, replication, fusion);
+    ORDER(before_query, settings, router, member, replication, fusion);
     ORDER(start_query, fusion);
     ORDER(after_query_start, sharding, fusion);
     ORDER(run_query, member, fusion);       // the latency covers everything

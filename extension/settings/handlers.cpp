@@ -2,6 +2,7 @@
 
 #include "extension/settings/handlers.h"
 #include "extension/settings/managed_settings.h"
+#include "extension/settings/mirrors.h"
 
 namespace pgquorum::hooks {
 namespace {
@@ -20,7 +21,12 @@ bool AlterSystem(UtilityCall& call) {
 Handlers SettingsHandlers() {
   Handlers handlers = {};
   handlers.report = setting_names::AmendReport;
+  handlers.after_analysis = [](ParseState*, Query* query) { setting_names::PrepareShow(query); };
+  handlers.before_query = [](const QueryStart& start) {
+    mirrors::Refresh(start.query->plannedstmt);
+  };
   handlers.expand_utility = [](PlannedStmt* statement, List*& parts) {
+    mirrors::Refresh(nullptr);
     parts = setting_names::Expand(statement);
   };
   handlers.rewrite_utility = [](UtilityCall& call) {
