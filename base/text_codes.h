@@ -1,4 +1,4 @@
-// Hexadecimal and Base64 (RFC 4648), for code that links no cryptographic library.
+// Hexadecimal and Base64 (RFC 4648).
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,8 @@ namespace text_codes {
 inline constexpr std::string_view kHexDigits = "0123456789abcdef";
 inline constexpr std::string_view kBase64Digits =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+inline constexpr std::string_view kBase64UrlDigits =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 // Each digit stands for `width` bits.
 inline std::string ToDigits(std::string_view bytes, std::string_view digits, unsigned width) {
@@ -63,9 +65,22 @@ inline std::string ToBase64(std::string_view bytes) {
   return text.append((4 - text.size() % 4) % 4, '=');
 }
 
+// Only with its padding, and without white space.
 inline std::optional<std::string> FromBase64(std::string_view text) {
-  return text_codes::FromDigits(text.substr(0, text.find_last_not_of('=') + 1),
-                                text_codes::kBase64Digits, 6);
+  const std::string_view digits = text.substr(0, text.find_last_not_of('=') + 1);
+  if (text.size() % 4 != 0 || text.size() - digits.size() > 2) {
+    return std::nullopt;
+  }
+  return text_codes::FromDigits(digits, text_codes::kBase64Digits, 6);
+}
+
+// The alphabet for URLs and file names, without padding.
+inline std::string ToBase64Url(std::string_view bytes) {
+  return text_codes::ToDigits(bytes, text_codes::kBase64UrlDigits, 6);
+}
+
+inline std::optional<std::string> FromBase64Url(std::string_view text) {
+  return text_codes::FromDigits(text, text_codes::kBase64UrlDigits, 6);
 }
 
 }  // namespace pgquorum

@@ -3,12 +3,12 @@
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET libssl libcrypto)
 # Certificates and tokens need no gRPC: `pgquorum node init` links this alone.
-pgquorum_pure_library(pgquorum_pki pki.cpp pki_files.cpp public_key.cpp reissue.cpp token.cpp LIBS pgquorum_base)
+pgquorum_pure_library(pgquorum_pki pki.cpp pki_files.cpp public_key.cpp reissue.cpp token.cpp LIBS pgquorum_files)
 target_link_libraries(pgquorum_pki PUBLIC PkgConfig::OPENSSL)
 
 # Connections until they are streams of frames.
 pgquorum_pure_library(pgquorum_door door.cpp frame_tls.cpp loop.cpp prober.cpp
-                      LIBS pgquorum_pki pgquorum_raft_stream Threads::Threads)
+                      LIBS pgquorum_pki pgquorum_listeners pgquorum_raft_stream Threads::Threads)
 
 pgquorum_test(transport_pki_test test/pki_test.cpp test/public_key_test.cpp test/token_test.cpp LIBS pgquorum_pki)
 pgquorum_test(transport_door_test test/door_test.cpp LIBS pgquorum_door)

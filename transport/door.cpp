@@ -1,6 +1,5 @@
 #include "transport/door.h"
 
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
@@ -13,6 +12,8 @@
 #include <limits>
 #include <utility>
 
+#include "base/runtime/listeners.h"
+
 #include "base/pure.h"
 
 namespace pgquorum::transport {
@@ -20,13 +21,6 @@ namespace pgquorum::transport {
 namespace {
 
 constexpr int64_t kAcceptPauseNs = 100'000'000;
-constexpr int kBacklog = 128;
-
-uint16_t PortOf(const sockaddr_storage& address) {
-  return ntohs(address.ss_family == AF_INET6
-                   ? reinterpret_cast<const sockaddr_in6&>(address).sin6_port
-                   : reinterpret_cast<const sockaddr_in&>(address).sin_port);
-}
 
 // Whom to count a connection to: the address without the port.
 std::string AddressOf(const sockaddr_storage& address) {
@@ -51,50 +45,17 @@ std::string OpensslReason(const char* otherwise) {
 Status Door::Listen(const std::string& host, uint16_t port, Callbacks callbacks) {
   callbacks_ = std::move(callbacks);
   port_ = port;
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE;
-  addrinfo* found = nullptr;
-  // Every address of the machine: those of both families, as far as the machine has them.
   bool all = host == "0.0.0.0" || host == "::";
-  int error = getaddrinfo(all ? nullptr : host.c_str(), "0", &hints, &found);
-  Status problem = error == 0 ? Status::Ok() : Status::Error("08006", gai_strerror(error));
-  for (const addrinfo* address = found; address != nullptr; address = address->ai_next) {
-    Status one = ListenOn(*address);
-    problem = one.ok() ? problem : one;
-  }
-  if (found != nullptr) {
-    freeaddrinfo(found);
-  }
-  if (!listeners_.empty()) {
+  Result<HostSockets> opened = ListenOnHost(all ? "*" : host, port);
+  if (opened.ok()) {
+    listeners_ = std::move(opened.value().sockets);
+    port_ = opened.value().port;
     return Status::Ok();
   }
   bool v6 = host.find(':') != std::string::npos;
   return Status::Error("08006", "could not listen on " + (v6 ? "[" + host + "]" : host) + ":" +
                                     std::to_string(port))
-      .WithDetail(problem.message());
-}
-
-Status Door::ListenOn(const addrinfo& address) {
-  UniqueFd fd(::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  sockaddr_storage name{};
-  std::memcpy(&name, address.ai_addr, address.ai_addrlen);
-  // The first address may have picked the port for all.
-  reinterpret_cast<sockaddr_in&>(name).sin_port = htons(port_);
-  int on = 1;
-  bool good = fd.get() >= 0 &&
-              ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
-              (address.ai_family != AF_INET6 ||
-               ::setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on) == 0) &&
-              ::bind(fd.get(), reinterpret_cast<sockaddr*>(&name), address.ai_addrlen) == 0 &&
-              ::listen(fd.get(), kBacklog) == 0;
-  socklen_t size = sizeof name;
-  if (!good || ::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&name), &size) != 0) {
-    return Status::Error("08006", std::strerror(errno));
-  }
-  port_ = PortOf(name);
-  listeners_.push_back(std::move(fd));
-  return Status::Ok();
+      .WithDetail(opened.status().message());
 }
 
 void Door::Close() {

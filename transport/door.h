@@ -80,7 +80,6 @@ class Door {
   };
   enum class Progress { kWaits, kOpened, kOther, kFailed };
 
-  Status ListenOn(const struct addrinfo& address);
   void Accept(int listener);
   void Admit(UniqueFd fd, std::string address);
   Progress Advance(Opening& opening, std::string& why);

@@ -1,11 +1,5 @@
 // The certificates as files of a state directory.
-#include <fcntl.h>
-#include <sys/stat.h>
-#include <unistd.h>
-
-#include <cerrno>
-#include <cstring>
-
+#include "base/storage/files.h"
 #include "transport/pki.h"
 
 namespace pgquorum::transport {
@@ -14,39 +8,8 @@ namespace {
 
 constexpr std::size_t kMaxPemBytes = 64 << 10;
 
-Status FileError(const std::string& what, const std::string& path, int error) {
-  return Status::Error(error == ENOENT ? "58P01" : "58030",
-                       "could not " + what + " file \"" + path + "\": " + std::strerror(error));
-}
-
 Result<std::string> ReadPem(const std::string& path) {
-  int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) {
-    return FileError("open", path, errno);
-  }
-  std::string text(kMaxPemBytes + 1, '\0');
-  std::size_t size = 0;
-  ssize_t got = 0;
-  while (size < text.size()) {
-    got = read(fd, text.data() + size, text.size() - size);
-    if (got < 0 && errno == EINTR) {
-      continue;
-    }
-    if (got <= 0) {
-      break;
-    }
-    size += static_cast<std::size_t>(got);
-  }
-  int error = got < 0 ? errno : 0;
-  close(fd);
-  if (error != 0) {
-    return FileError("read", path, error);
-  }
-  if (size > kMaxPemBytes) {
-    return Status::Error("58030", "file \"" + path + "\" is too long for a certificate or key");
-  }
-  text.resize(size);
-  return text;
+  return identity::ReadFile(path, kMaxPemBytes);
 }
 
 // The same error, but it names the directory whose files it is about.
@@ -57,43 +20,13 @@ Status InDirectory(const Status& error, const std::string& directory) {
       .WithHint(error.hint());
 }
 
-Status WriteAll(int fd, std::string_view content) {
-  while (!content.empty()) {
-    ssize_t written = write(fd, content.data(), content.size());
-    if (written < 0 && errno != EINTR) {
-      return Status::Error("58030", std::strerror(errno));
-    }
-    content.remove_prefix(written > 0 ? static_cast<std::size_t>(written) : 0);
-  }
-  return fsync(fd) == 0 ? Status::Ok() : Status::Error("58030", std::strerror(errno));
-}
-
-Status SyncDirectoryOf(const std::string& path) {
-  std::size_t slash = path.rfind('/');
-  std::string directory = slash == std::string::npos ? "." : path.substr(0, slash + 1);
-  int fd = open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) {
-    return FileError("open", directory, errno);
-  }
-  int error = fsync(fd) == 0 ? 0 : errno;
-  close(fd);
-  return error == 0 ? Status::Ok() : FileError("sync", directory, error);
-}
-
-Status MakePkiDirectory(const std::string& directory) {
-  if (mkdir(directory.c_str(), S_IRWXU) != 0 && errno != EEXIST) {
-    return FileError("create", directory, errno);
-  }
-  return SyncDirectoryOf(directory);
-}
-
 struct NamedPem {
   const char* name;
   const std::string& content;
 };
 
 Status WriteAllPem(const std::string& directory, std::initializer_list<NamedPem> files) {
-  Status status = MakePkiDirectory(directory);
+  Status status = identity::MakeDirectory(directory);
   for (const NamedPem& file : files) {
     if (status.ok()) {
       status = WritePemFile(directory + "/" + file.name, file.content);
@@ -105,24 +38,7 @@ Status WriteAllPem(const std::string& directory, std::initializer_list<NamedPem>
 }  // namespace
 
 Status WritePemFile(const std::string& path, const std::string& content) {
-  std::string temporary = path + ".tmp";
-  // A left-over may have other permissions: never reuse it.
-  unlink(temporary.c_str());
-  int fd = open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
-  if (fd < 0) {
-    return FileError("create", temporary, errno);
-  }
-  Status written = WriteAll(fd, content);
-  close(fd);
-  if (!written.ok()) {
-    unlink(temporary.c_str());
-    return Status::Error("58030",
-                         "could not write file \"" + temporary + "\": " + written.message());
-  }
-  if (rename(temporary.c_str(), path.c_str()) != 0) {
-    return FileError("rename", temporary, errno);
-  }
-  return SyncDirectoryOf(path);
+  return identity::WriteFileDurably(path, content);
 }
 
 Result<TlsIdentity> LoadIdentity(const std::string& directory, const std::string& node_name) {

@@ -162,21 +162,6 @@ Resolver::Outcome Resolver::Resolve(const std::string& host, uint16_t port,
   return FromCache(host, port, out);
 }
 
-UniqueFd& UniqueFd::operator=(UniqueFd&& other) noexcept {
-  UniqueFd before(std::exchange(fd_, other.Release()));
-  return *this;
-}
-
-UniqueFd::~UniqueFd() {
-  if (fd_ >= 0) {
-    ::close(fd_);
-  }
-}
-
-int UniqueFd::Release() {
-  return std::exchange(fd_, -1);
-}
-
 void Prober::Start(const std::string& host, uint16_t port, int64_t timeout_ns, Done done) {
   Probe& probe = probes_.emplace_back();
   probe.host = host;

@@ -14,30 +14,13 @@
 #include <string>
 #include <vector>
 
+#include "base/storage/unique_fd.h"
 #include "transport/transport.h"
 
 namespace pgquorum::transport {
 
 // Now, CLOCK_BOOTTIME.
 int64_t BootTimeNs();
-
-// A descriptor that is closed with its owner.
-class UniqueFd {
- public:
-  UniqueFd() = default;
-  explicit UniqueFd(int fd) : fd_(fd) {}
-  UniqueFd(UniqueFd&& other) noexcept : fd_(other.Release()) {}
-  UniqueFd& operator=(UniqueFd&& other) noexcept;
-  ~UniqueFd();
-  UniqueFd(const UniqueFd&) = delete;
-  UniqueFd& operator=(const UniqueFd&) = delete;
-
-  int get() const { return fd_; }
-  int Release();
-
- private:
-  int fd_ = -1;
-};
 
 struct Address {
   sockaddr_storage storage{};

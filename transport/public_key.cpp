@@ -4,6 +4,7 @@
 
 #include <fstream>
 
+#include "base/text_codes.h"
 #include "transport/openssl_handles.h"
 #include "transport/pki.h"
 
@@ -22,24 +23,8 @@ unsigned char* BufferOf(std::string& text) {
   return reinterpret_cast<unsigned char*>(text.data());
 }
 
-std::string ToBase64(const std::string& bytes) {
-  std::string text(bytes.size() / 3 * 4 + 5, '\0');
-  text.resize(static_cast<std::size_t>(
-      EVP_EncodeBlock(BufferOf(text), BytesOf(bytes), static_cast<int>(bytes.size()))));
-  return text;
-}
-
-// Empty for a text that is not base64.
-std::string FromBase64(const std::string& text) {
-  std::string bytes(text.size(), '\0');
-  const int padded = EVP_DecodeBlock(BufferOf(bytes), BytesOf(text), static_cast<int>(text.size()));
-  const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
-  bytes.resize(padded > padding ? static_cast<std::size_t>(padded - padding) : 0);
-  return bytes;
-}
-
 KeyPtr ParsePublicKey(const std::string& public_key) {
-  const std::string der = FromBase64(public_key);
+  const std::string der = FromBase64(public_key).value_or("");
   const unsigned char* next = BytesOf(der);
   KeyPtr key(d2i_PUBKEY(nullptr, &next, static_cast<long>(der.size())));
   ERR_clear_error();
@@ -116,7 +101,7 @@ std::string PublicKeyOfX509(const X509* certificate) {
 }
 
 std::string KeyFingerprint(const std::string& public_key) {
-  const std::string der = FromBase64(public_key);
+  const std::string der = FromBase64(public_key).value_or("");
   std::string digest(SHA256_DIGEST_LENGTH, '\0');
   SHA256(BytesOf(der), der.size(), BufferOf(digest));
   return digest;
@@ -140,7 +125,7 @@ bool IsSignedBy(const std::string& public_key, const std::string& text,
                 const std::string& signature) {
   const KeyPtr key = ParsePublicKey(public_key);
   const DigestPtr context(EVP_MD_CTX_new());
-  const std::string raw = FromBase64(signature);
+  const std::string raw = FromBase64(signature).value_or("");
   const bool valid =
       key && context &&
       EVP_DigestVerifyInit(context.get(), nullptr, nullptr, nullptr, key.get()) == 1 &&

@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
+#include "base/text_codes.h"
 #include "transport/pki.h"
 #include "transport/public_key.h"
 
@@ -22,45 +23,7 @@ constexpr std::string_view kPrefixWithKeys = "pgq2.";
 constexpr uint8_t kVersionWithKeys = 2;
 constexpr std::size_t kKeyBytes = 16;
 constexpr std::size_t kTokenBytes = 1 + kFingerprintBytes + kSecretBytes + 4;
-constexpr std::string_view kAlphabet =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 constexpr std::size_t kMaxCertificateBytes = 64 << 10;
-
-std::string EncodeBase64Url(std::string_view bytes) {
-  std::string text;
-  uint32_t bits = 0;
-  int count = 0;
-  for (char byte : bytes) {
-    bits = (bits << 8) | static_cast<unsigned char>(byte);
-    for (count += 8; count >= 6; count -= 6) {
-      text.push_back(kAlphabet[(bits >> (count - 6)) & 63]);
-    }
-  }
-  if (count > 0) {
-    text.push_back(kAlphabet[(bits << (6 - count)) & 63]);
-  }
-  return text;
-}
-
-// Empty when a character is none of the alphabet's.
-std::string DecodeBase64Url(std::string_view text) {
-  std::string bytes;
-  uint32_t bits = 0;
-  int count = 0;
-  for (char c : text) {
-    std::size_t value = kAlphabet.find(c);
-    if (value == std::string_view::npos) {
-      return "";
-    }
-    bits = (bits << 6) | static_cast<uint32_t>(value);
-    count += 6;
-    if (count >= 8) {
-      count -= 8;
-      bytes.push_back(static_cast<char>(bits >> count));
-    }
-  }
-  return bytes;
-}
 
 Status BadToken(const char* what) {
   return Status::Error("22023", std::string("the join token ") + what)
@@ -127,7 +90,7 @@ std::string JoinToken::Format() const {
     out.Raw(fingerprint);
   }
   out.U32(Crc32c(out.data()));
-  return std::string(with_keys ? kPrefixWithKeys : kPrefix) + EncodeBase64Url(out.data());
+  return std::string(with_keys ? kPrefixWithKeys : kPrefix) + ToBase64Url(out.data());
 }
 
 Result<JoinToken> JoinToken::Parse(std::string_view text) {
@@ -144,10 +107,15 @@ Result<JoinToken> JoinToken::Parse(std::string_view text) {
                         ? "was made by another version of pgquorum"
                         : "does not begin with \"pgq1.\" or \"pgq2.\"");
   }
-  std::string bytes = DecodeBase64Url(text.substr(kPrefix.size()));
-  if (bytes.empty()) {
+  const std::string_view digits = text.substr(kPrefix.size());
+  if (digits.find_first_not_of(text_codes::kBase64UrlDigits) != std::string_view::npos) {
     return BadToken("has a character that no token has");
   }
+  const std::optional<std::string> decoded = FromBase64Url(digits);
+  if (!decoded) {
+    return BadToken("is cut off, or has a character too many");
+  }
+  const std::string& bytes = *decoded;
   if (bytes.size() < kTokenBytes || (with_keys && (bytes.size() - kTokenBytes) % kKeyBytes != 0)) {
     return BadToken("is cut off");
   }

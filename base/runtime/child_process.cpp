@@ -1,25 +1,26 @@
 #include "base/runtime/child_process.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <csignal>
-#include <string_view>
+#include <cstring>
 #include <utility>
 
+#include "base/runtime/spawn.h"
 #include "base/text.h"
-#include "base/storage/files.h"
 
-namespace pgquorum::consensus {
+namespace pgquorum {
 namespace {
 
-constexpr int kNotExecuted = 127;
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
 
 // Killed programs. One that hangs in the kernel, or runs as another user, may outlive the signal.
 std::vector<pid_t>& Unreaped() {
@@ -31,64 +32,40 @@ void ReapKilled() {
   std::erase_if(Unreaped(), [](pid_t pid) { return waitpid(pid, nullptr, WNOHANG) != 0; });
 }
 
-std::vector<std::string> EnvironmentOf(const ChildCommand& command) {
-  const std::map<std::string, std::string>& added = command.environment;
-  const std::string& hidden = command.hidden_environment;
-  std::vector<std::string> entries;
-  for (char** entry = environ; *entry != nullptr; ++entry) {
-    const std::string_view text = *entry;
-    if (!added.contains(std::string(text.substr(0, text.find('=')))) &&
-        (hidden.empty() || !text.starts_with(hidden))) {
-      entries.emplace_back(text);
-    }
+struct Channel {
+  UniqueFd ours;
+  UniqueFd childs;
+};
+
+// These two return false with errno.
+bool OpenInput(const ChildCommand& command, Channel& channel) {
+  if (command.more_input) {
+    // Unlike a pipe, a socket can be written without the risk of SIGPIPE.
+    std::array<int, 2> ends = {-1, -1};
+    socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data());
+    channel = {UniqueFd(ends[0]), UniqueFd(ends[1])};
+    return channel.childs.valid();
   }
-  for (const auto& [name, value] : added) {
-    entries.emplace_back(name).append("=").append(value);
-  }
-  return entries;
+  // A file in memory takes any amount without a reader.
+  const std::string& text = command.input;
+  channel.childs = UniqueFd(text.empty() ? open("/dev/null", O_RDONLY | O_CLOEXEC)
+                                         : memfd_create("pgquorum input", MFD_CLOEXEC));
+  return channel.childs.valid() &&
+         (text.empty() ||
+          std::cmp_equal(pwrite(channel.childs.get(), text.data(), text.size(), 0), text.size()));
 }
 
-std::vector<char*> NullTerminated(std::vector<std::string>& texts) {
-  std::vector<char*> pointers(texts.size() + 1, nullptr);
-  std::ranges::transform(texts, pointers.begin(), [](std::string& text) { return text.data(); });
-  return pointers;
-}
-
-// A file in memory: unlike a pipe it takes any amount without a reader. -1 on an error.
-int InputFile(const std::string& text) {
-  const int fd = memfd_create("pgquorum input", MFD_CLOEXEC);
-  if (fd >= 0 && pwrite(fd, text.data(), text.size(), 0) != static_cast<ssize_t>(text.size())) {
-    close(fd);
-    return -1;
+bool OpenOutput(Channel& channel) {
+  std::array<int, 2> ends = {};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) {
+    return false;
   }
-  return fd;
-}
-
-// Between fork and exec of a process with threads: no allocation, no lock.
-[[noreturn]] void ExecuteChild(char* const* argv, char* const* environment, int input, int output,
-                               pid_t parent) {
-  setpgid(0, 0);
-  prctl(PR_SET_PDEATHSIG, SIGKILL);
-  if (getppid() == parent) {
-    for (int number = 1; number < NSIG; ++number) {
-      (void)std::signal(number, SIG_DFL);
-    }
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, nullptr);
-    dup2(input, STDIN_FILENO);
-    dup2(output, STDOUT_FILENO);
-    dup2(output, STDERR_FILENO);
-    closefrom(STDERR_FILENO + 1);
-    execvpe(argv[0], argv, environment);
-    constexpr std::string_view kMessage = "the program does not exist or is not executable\n";
-    [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, kMessage.data(), kMessage.size());
-  }
-  _exit(kNotExecuted);
+  channel = {UniqueFd(ends[0]), UniqueFd(ends[1])};
+  return fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0;
 }
 
 Status NoProcess(int error) {
-  return Status::Error("58000", "could not create a process: " + identity::ErrnoText(error));
+  return Status::Error("58000", std::string("could not create a process: ") + std::strerror(error));
 }
 
 }  // namespace
@@ -106,63 +83,73 @@ std::string ChildResult::LastLine() const {
   return PrintableAscii(trimmed.substr(trimmed.rfind('\n') + 1, kMaxBytes));
 }
 
-Status ChildProcess::Start(const ChildCommand& command) {
+Status ChildProcess::Start(ChildCommand command) {
   Kill();
   if (command.argv.empty()) {
     return NoProcess(EINVAL);
   }
-  std::vector<std::string> arguments = command.argv;
-  std::vector<std::string> environment = EnvironmentOf(command);
-  const std::vector<char*> argv = NullTerminated(arguments);
-  const std::vector<char*> envp = NullTerminated(environment);
-  const int input = InputFile(command.input);
-  if (input < 0) {
+  const bool captured = command.output != ChildCommand::Output::kPassThrough;
+  const bool separate = command.output == ChildCommand::Output::kSeparate;
+  Channel input;
+  Channel output;
+  Channel errors;
+  if (!OpenInput(command, input) || (captured && !OpenOutput(output)) ||
+      (separate && !OpenOutput(errors))) {
     return NoProcess(errno);
   }
-  std::array<int, 2> ends = {};
-  if (pipe2(ends.data(), O_CLOEXEC) != 0) {
-    const int error = errno;
-    close(input);
-    return NoProcess(error);
-  }
-  // The child must not run the caller's signal handlers.
-  sigset_t all;
-  sigset_t before;
-  sigfillset(&all);
-  pthread_sigmask(SIG_SETMASK, &all, &before);
-  const pid_t parent = getpid();
-  const pid_t child = fork();
-  if (child == 0) {
-    ExecuteChild(argv.data(), envp.data(), input, ends[1], parent);
-  }
-  const int error = errno;
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  close(input);
-  close(ends[1]);
+  const int out = captured ? output.childs.get() : STDERR_FILENO;
+  const pid_t child =
+      Spawn(command, {input.childs.get(), out, separate ? errors.childs.get() : out});
   if (child < 0) {
-    close(ends[0]);
-    return NoProcess(error);
+    return NoProcess(errno);
   }
-  setpgid(child, child);  // on both sides, so that the group exists before either goes on
-  fcntl(ends[0], F_SETFL, O_NONBLOCK);
+  command_ = std::move(command);
   pid_ = child;
-  output_fd_ = ends[0];
-  timeout_ = command.timeout;
-  started_ = std::chrono::steady_clock::now();
+  input_ = std::move(input.ours);
+  input_written_ = 0;
+  output_ = {std::move(output.ours), captured, ""};
+  errors_ = {std::move(errors.ours), separate, ""};
+  started_ = steady_clock::now();
   return Status::Ok();
 }
 
-// Takes at most a pipe's capacity, so that a program that never stops writing cannot hold us.
-void ChildProcess::ReadOutput() {
-  constexpr int kMaxReads = 16;
-  std::array<char, kMaxOutputBytes> buffer = {};
-  for (int i = 0; i < kMaxReads; ++i) {
-    const ssize_t size = read(output_fd_, buffer.data(), buffer.size());
+// Takes at most the capacity of the largest pipe, so that a program that never stops writing cannot
+// hold us.
+void ChildProcess::Read(Stream& stream, const std::function<bool(std::string_view)>& sink) const {
+  constexpr int kMaxReads = 64;
+  constexpr std::size_t kReadBytes = 16'384;
+  std::array<char, kReadBytes> buffer = {};
+  for (int i = 0; i < kMaxReads && stream.open; ++i) {
+    const ssize_t size = read(stream.fd.get(), buffer.data(), buffer.size());
     if (size <= 0) {
+      stream.open = size < 0 && (errno == EAGAIN || errno == EINTR);
       return;
     }
-    output_.append(buffer.data(), static_cast<std::size_t>(size));
-    output_.erase(0, output_.size() - std::min(output_.size(), kMaxOutputBytes));
+    const std::string_view piece(buffer.data(), static_cast<std::size_t>(size));
+    if (!sink) {
+      std::string& text = stream.text.append(piece);
+      text.erase(0, text.size() - std::min(text.size(), command_.max_output_bytes));
+    } else if (!sink(piece)) {
+      stream = {};
+    }
+  }
+}
+
+void ChildProcess::WriteInput() {
+  if (!input_.valid()) {
+    return;
+  }
+  if (input_written_ == command_.input.size()) {
+    command_.input = command_.more_input();
+    input_written_ = 0;
+  }
+  const std::string_view rest = std::string_view(command_.input).substr(input_written_);
+  const ssize_t size =
+      rest.empty() ? 0 : send(input_.get(), rest.data(), rest.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  if (size > 0) {
+    input_written_ += static_cast<std::size_t>(size);
+  } else if (size == 0 || errno != EAGAIN) {
+    input_ = UniqueFd();
   }
 }
 
@@ -171,17 +158,23 @@ std::optional<ChildResult> ChildProcess::Poll() {
   if (!running()) {
     return std::nullopt;
   }
+  WriteInput();
+  // Until it is reaped, no other process group can get its number.
+  const bool awaited = command_.await_descendants && (output_.open || errors_.open);
   int status = 0;
-  const pid_t ended = waitpid(pid_, &status, WNOHANG);
-  ReadOutput();
-  if (ended == 0 && std::chrono::steady_clock::now() - started_ < timeout_) {
+  const pid_t ended = awaited ? 0 : waitpid(pid_, &status, WNOHANG);
+  Read(output_, command_.on_output);
+  Read(errors_, nullptr);
+  const std::optional<milliseconds> timeout = command_.timeout;
+  if (ended == 0 && (!timeout || steady_clock::now() - started_ < *timeout)) {
     return std::nullopt;
   }
   ChildResult result;
-  result.output = std::move(output_);
+  result.output = std::move(output_.text);
+  result.errors = std::move(errors_.text);
   if (ended == 0) {
     result.timed_out = true;
-    result.ending = "timed out after " + std::to_string(timeout_.count()) + " ms";
+    result.ending = "timed out after " + std::to_string(timeout->count()) + " ms";
     Kill();
     return result;
   }
@@ -191,31 +184,75 @@ std::optional<ChildResult> ChildProcess::Poll() {
     result.exit_code = WEXITSTATUS(status);
     result.ending = "exit status " + std::to_string(result.exit_code);
   } else {
-    result.ending = "signal " + std::to_string(WTERMSIG(status));
+    result.signal = WTERMSIG(status);
+    result.ending = "signal " + std::to_string(result.signal);
   }
-  Forget();
+  Release();
   return result;
 }
 
-void ChildProcess::Interrupt() const {
+ChildResult ChildProcess::Wait(const std::function<void()>& on_tick, milliseconds tick) {
+  PGQUORUM_CHECK(running());
+  // No descriptor tells of the exit. It mostly follows the end of the output at once.
+  constexpr milliseconds kLongestPause(20);
+  milliseconds pause(1);
+  steady_clock::time_point next_tick = steady_clock::now() + tick;
+  for (;;) {
+    if (std::optional<ChildResult> result = Poll()) {
+      return std::move(*result);
+    }
+    if (const auto now = steady_clock::now(); now >= next_tick) {
+      next_tick = now + tick;
+      if (on_tick) {
+        on_tick();
+      }
+    }
+    const auto watch = [](const Stream& stream) {
+      return pollfd{stream.open ? stream.fd.get() : -1, POLLIN, 0};
+    };
+    std::array fds = {watch(output_), watch(errors_), pollfd{input_.get(), POLLOUT, 0}};
+    const milliseconds left = std::chrono::ceil<milliseconds>(next_tick - steady_clock::now());
+    const auto timeout_ms = static_cast<int>(std::clamp(left, milliseconds(0), pause).count());
+    const bool silent = poll(fds.data(), fds.size(), timeout_ms) == 0;
+    pause = silent ? std::min(2 * pause, kLongestPause) : milliseconds(1);
+  }
+}
+
+void ChildProcess::Signal(int number) const {
   if (running()) {
-    kill(pid_, SIGTERM);
+    kill(pid_, number);
+  }
+}
+
+void ChildProcess::SignalGroup(int number) const {
+  // The group of a new session exists only once the child has run.
+  if (running() && (command_.group == ChildCommand::Group::kCallers || kill(-pid_, number) != 0)) {
+    kill(pid_, number);
   }
 }
 
 void ChildProcess::Kill() {
   if (running()) {
-    kill(-pid_, SIGKILL);
-    Unreaped().push_back(pid_);
-    Forget();
+    SignalGroup(SIGKILL);
+    Unreaped().push_back(Release());
   }
   ReapKilled();
 }
 
-void ChildProcess::Forget() {
-  close(std::exchange(output_fd_, -1));
-  pid_ = 0;
-  output_.clear();
+pid_t ChildProcess::Release() {
+  command_ = {};
+  input_ = UniqueFd();
+  output_ = {};
+  errors_ = {};
+  return std::exchange(pid_, 0);
 }
 
-}  // namespace pgquorum::consensus
+Result<ChildResult> RunChild(ChildCommand command) {
+  ChildProcess child;
+  if (Status started = child.Start(std::move(command)); !started.ok()) {
+    return started;
+  }
+  return child.Wait();
+}
+
+}  // namespace pgquorum

@@ -9,31 +9,95 @@
 #include <netinet/in.h>
 #include <unistd.h>
 
-namespace pgquorum::gateway {
+namespace pgquorum {
 namespace {
 
-// -1 with errno on failure.
-int Listen(const sockaddr_storage& address, socklen_t size) {
-  const int fd = socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  if (fd < 0) {
-    return -1;
-  }
-  const int on = 1;
-  setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-  if (address.ss_family == AF_INET6) {
-    setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
-  }
-  if (bind(fd, reinterpret_cast<const sockaddr*>(&address), size) == 0 &&
-      listen(fd, SOMAXCONN) == 0) {
+const sockaddr* Generic(const ListenAddress& address) {
+  return reinterpret_cast<const sockaddr*>(&address.bytes);
+}
+
+// It lies at the same place for both families.
+in_port_t& PortOf(ListenAddress& address) {
+  return reinterpret_cast<sockaddr_in&>(address.bytes).sin_port;
+}
+
+UniqueFd BoundSocket(const sockaddr* address, socklen_t size) {
+  UniqueFd fd(socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (!fd.valid()) {
     return fd;
   }
-  const int error = errno;
-  close(fd);
-  errno = error;
-  return -1;
+  const int on = 1;
+  setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  if (address->sa_family == AF_INET6) {
+    setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
+  }
+  return bind(fd.get(), address, size) == 0 ? std::move(fd) : UniqueFd();
+}
+
+// Of two addresses' errors. A name often has an IPv6 address that the machine lacks.
+int MoreTelling(int earlier, int later) {
+  return earlier == EADDRINUSE ? earlier : later;
 }
 
 }  // namespace
+
+Result<std::vector<ListenAddress>> ResolveListenAddresses(const std::string& host, uint16_t port) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
+  addrinfo* list = nullptr;
+  if (const int error = getaddrinfo(host == "*" ? nullptr : host.c_str(),
+                                    std::to_string(port).c_str(), &hints, &list);
+      error != 0) {
+    return Status::Error("58000", gai_strerror(error));
+  }
+  std::vector<ListenAddress> addresses;
+  for (const addrinfo* info = list; info != nullptr; info = info->ai_next) {
+    ListenAddress address{{}, info->ai_addrlen};
+    std::memcpy(&address.bytes, info->ai_addr, info->ai_addrlen);
+    // A hosts file may name an address twice.
+    if (std::ranges::none_of(addresses, [&](const ListenAddress& other) {
+          return std::memcmp(&other.bytes, &address.bytes, address.size) == 0;
+        })) {
+      addresses.push_back(address);
+    }
+  }
+  freeaddrinfo(list);
+  return addresses;
+}
+
+UniqueFd ListenOn(const sockaddr* address, socklen_t size) {
+  UniqueFd fd = BoundSocket(address, size);
+  return fd.valid() && listen(fd.get(), SOMAXCONN) == 0 ? std::move(fd) : UniqueFd();
+}
+
+int ProbeListenAddress(const ListenAddress& address) {
+  return BoundSocket(Generic(address), address.size).valid() ? 0 : errno;
+}
+
+Result<HostSockets> ListenOnHost(const std::string& host, uint16_t port) {
+  const Result<std::vector<ListenAddress>> addresses = ResolveListenAddresses(host, port);
+  if (!addresses.ok()) {
+    return addresses.status();
+  }
+  HostSockets opened{{}, port};
+  int error = 0;
+  for (ListenAddress address : addresses.value()) {
+    PortOf(address) = htons(opened.port);
+    UniqueFd fd = ListenOn(Generic(address), address.size);
+    if (fd.valid() &&
+        getsockname(fd.get(), reinterpret_cast<sockaddr*>(&address.bytes), &address.size) == 0) {
+      opened.port = ntohs(PortOf(address));
+      opened.sockets.push_back(std::move(fd));
+    } else {
+      error = MoreTelling(error, errno);
+    }
+  }
+  if (opened.sockets.empty()) {
+    return Status::Error("58000", std::strerror(error));
+  }
+  return opened;
+}
 
 Status Listeners::CannotListen(const std::string& host, const char* why) const {
   return Status::Error("58000", std::string("could not listen for ") + purpose_ + " on \"" + host +
@@ -78,36 +142,21 @@ Listeners::Progress Listeners::Open() {
 }
 
 Status Listeners::Resolve(Host& host) const {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
-  addrinfo* list = nullptr;
-  if (const int error = getaddrinfo(host.name == "*" ? nullptr : host.name.c_str(),
-                                    std::to_string(port_).c_str(), &hints, &list);
-      error != 0) {
-    return CannotListen(host.name, gai_strerror(error));
+  Result<std::vector<ListenAddress>> addresses = ResolveListenAddresses(host.name, port_);
+  if (!addresses.ok()) {
+    return CannotListen(host.name, addresses.status().message().c_str());
   }
-  for (const addrinfo* info = list; info != nullptr; info = info->ai_next) {
-    Address address{{}, info->ai_addrlen};
-    std::memcpy(&address.bytes, info->ai_addr, info->ai_addrlen);
-    // A hosts file may name an address twice.
-    if (std::none_of(host.missing.begin(), host.missing.end(), [&](const Address& other) {
-          return std::memcmp(&other.bytes, &address.bytes, address.size) == 0;
-        })) {
-      host.missing.push_back(address);
-    }
-  }
-  freeaddrinfo(list);
+  host.missing = std::move(addresses).value();
   host.resolved = true;
   return Status::Ok();
 }
 
 Status Listeners::Bind(Host& host, std::vector<int>& opened) {
   int error = 0;
-  std::erase_if(host.missing, [&](const Address& address) {
-    const int fd = Listen(address.bytes, address.size);
+  std::erase_if(host.missing, [&](const ListenAddress& address) {
+    const int fd = ListenOn(Generic(address), address.size).Release();
     if (fd < 0) {
-      error = error == EADDRINUSE ? error : errno;
+      error = MoreTelling(error, errno);
       return false;
     }
     host.listens = true;
@@ -115,9 +164,8 @@ Status Listeners::Bind(Host& host, std::vector<int>& opened) {
     opened.push_back(fd);
     return true;
   });
-  // A name often has an IPv6 address that the machine lacks.
   const bool harmless = error == 0 || (host.listens && error != EADDRINUSE);
   return harmless ? Status::Ok() : CannotListen(host.name, std::strerror(error));
 }
 
-}  // namespace pgquorum::gateway
+}  // namespace pgquorum

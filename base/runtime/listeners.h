@@ -1,4 +1,5 @@
-// The listening sockets of the gateway and of the router.
+// The one place where sockets begin to listen. All are non-blocking and closed on exec, and can
+// take a port whose former connections linger. An IPv6 socket takes no IPv4 connections.
 #pragma once
 
 #include <cstdint>
@@ -8,9 +9,35 @@
 #include <sys/socket.h>
 
 #include "base/status.h"
+#include "base/storage/unique_fd.h"
 
-namespace pgquorum::gateway {
+namespace pgquorum {
 
+struct ListenAddress {
+  sockaddr_storage bytes;
+  socklen_t size;
+};
+
+// The addresses of `host`, each once; "*" stands for all of this machine. May block. An error's
+// message is only the reason.
+Result<std::vector<ListenAddress>> ResolveListenAddresses(const std::string& host, uint16_t port);
+
+// Invalid, with errno, on failure.
+UniqueFd ListenOn(const sockaddr* address, socklen_t size);
+
+// Why ListenOn() would fail now, as an errno; 0 if it would not.
+int ProbeListenAddress(const ListenAddress& address);
+
+struct HostSockets {
+  std::vector<UniqueFd> sockets;
+  uint16_t port = 0;
+};
+
+// On every address of `host` that can be had now; as for PostgreSQL, one is enough. Port 0 picks a
+// free one for all. An error's message is only the reason.
+Result<HostSockets> ListenOnHost(const std::string& host, uint16_t port);
+
+// For a service that goes on without the addresses that it cannot have yet.
 class Listeners {
  public:
   // `hosts` as in listen_addresses. The two literals go into errors.
@@ -30,16 +57,12 @@ class Listeners {
   const std::vector<int>& sockets() const { return sockets_; }
 
  private:
-  struct Address {
-    sockaddr_storage bytes;
-    socklen_t size;
-  };
   struct Host {
     std::string name;
     bool resolved = false;
     bool listens = false;
     bool reported = false;
-    std::vector<Address> missing = {};
+    std::vector<ListenAddress> missing = {};
   };
 
   Status CannotListen(const std::string& host, const char* why) const;
@@ -53,4 +76,4 @@ class Listeners {
   std::vector<int> sockets_;
 };
 
-}  // namespace pgquorum::gateway
+}  // namespace pgquorum

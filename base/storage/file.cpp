@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/storage/errors.h"
+#include "base/storage/replace_file.h"
 
 #include "base/pure.h"
 
@@ -62,21 +63,9 @@ Status WriteAtomically(FileSystem& fs, const std::string& directory, const std::
                        std::string_view content) {
   std::string path = JoinPath(directory, name);
   std::string temporary = path + ".partial";
-  {
-    Result<std::unique_ptr<File>> file = fs.Open(temporary, OpenMode::kCreate);
-    if (!file.ok()) {
-      return file.status();
-    }
-    Status status = file.value()->Write(0, content);
-    if (status.ok()) {
-      status = file.value()->Sync();
-    }
-    if (!status.ok()) {
-      return status;
-    }
-  }
-  Status status = fs.Rename(temporary, path);
-  return status.ok() ? fs.SyncDirectory(directory) : status;
+  Result<std::unique_ptr<File>> file = fs.Open(temporary, OpenMode::kCreate);
+  Status status = file.ok() ? file.value()->Write(0, content) : file.status();
+  return status.ok() ? InstallFile(fs, std::move(file).value(), temporary, path) : status;
 }
 
 }  // namespace pgquorum

@@ -8,6 +8,9 @@
 #include <cstring>
 #include <utility>
 
+#include "base/storage/replace_file.h"
+#include "base/storage/unique_fd.h"
+
 namespace pgquorum::identity {
 
 namespace {
@@ -18,72 +21,25 @@ Status Failed(const char* what, const std::string& path, int error) {
       std::string("could not ") + what + " \"" + path + "\": " + std::strerror(error));
 }
 
-// Closes on every way out.
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  ~Descriptor() {
-    if (fd_ >= 0) {
-      ::close(fd_);
-    }
+// Hands the file's content to `take`, piece by piece, until that fails.
+Status ReadPieces(const std::string& path, const std::function<Status(std::string_view)>& take) {
+  const UniqueFd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (!file.valid()) {
+    return Failed("open file", path, errno);
   }
-  int get() const { return fd_; }
-  bool valid() const { return fd_ >= 0; }
-
- private:
-  int fd_;
-};
-
-std::string DirectoryOf(const std::string& path) {
-  std::size_t slash = path.rfind('/');
-  if (slash == std::string::npos) {
-    return ".";
-  }
-  return slash == 0 ? "/" : path.substr(0, slash);
-}
-
-Status WriteAll(int fd, const std::string& path, std::string_view content) {
-  while (!content.empty()) {
-    ssize_t written = ::write(fd, content.data(), content.size());
-    if (written < 0 && errno == EINTR) {
+  char buffer[8192];
+  for (;;) {
+    ssize_t got = ::read(file.get(), buffer, sizeof(buffer));
+    if (got < 0 && errno == EINTR) {
       continue;
     }
-    if (written <= 0) {
-      return Failed("write file", path, written == 0 ? ENOSPC : errno);
+    if (got <= 0) {
+      return got == 0 ? Status::Ok() : Failed("read file", path, errno);
     }
-    content.remove_prefix(static_cast<std::size_t>(written));
-  }
-  return Status::Ok();
-}
-
-Status WriteWithMode(const std::string& path, std::string_view content, mode_t mode) {
-  std::string temporary = path + ".tmp";
-  Status status;
-  {
-    Descriptor file(
-        ::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, mode));
-    if (!file.valid()) {
-      return Failed("create file", temporary, errno);
-    }
-    status = WriteAll(file.get(), temporary, content);
-    // A left-over temporary file of another owner's umask must not lend its mode.
-    if (status.ok() && ::fchmod(file.get(), mode) != 0) {
-      status = Failed("set permissions of file", temporary, errno);
-    }
-    if (status.ok() && ::fsync(file.get()) != 0) {
-      status = Failed("fsync file", temporary, errno);
+    if (Status taken = take({buffer, static_cast<std::size_t>(got)}); !taken.ok()) {
+      return taken;
     }
   }
-  if (status.ok() && ::rename(temporary.c_str(), path.c_str()) != 0) {
-    status = Failed("rename file", temporary, errno);
-  }
-  if (!status.ok()) {
-    ::unlink(temporary.c_str());
-    return status;
-  }
-  return SyncDirectory(DirectoryOf(path));
 }
 
 }  // namespace
@@ -93,36 +49,19 @@ std::string ErrnoText(int error) {
 }
 
 Status SyncDirectory(const std::string& path) {
-  Descriptor directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!directory.valid() || ::fsync(directory.get()) != 0) {
-    return Failed("fsync directory", path, errno);
-  }
-  return Status::Ok();
+  return PosixFileSystem().SyncDirectory(path);
 }
 
 Result<std::string> ReadFile(const std::string& path, std::size_t max_bytes) {
-  Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (!file.valid()) {
-    return Failed("open file", path, errno);
-  }
   std::string content;
-  char buffer[8192];
-  for (;;) {
-    ssize_t got = ::read(file.get(), buffer, sizeof(buffer));
-    if (got < 0 && errno == EINTR) {
-      continue;
-    }
-    if (got < 0) {
-      return Failed("read file", path, errno);
-    }
-    if (got == 0) {
-      return content;
-    }
-    content.append(buffer, static_cast<std::size_t>(got));
-    if (content.size() > max_bytes) {
-      return Failed("read file", path, EFBIG);
-    }
+  Status read = ReadPieces(path, [&](std::string_view piece) {
+    return content.append(piece).size() > max_bytes ? Failed("read file", path, EFBIG)
+                                                    : Status::Ok();
+  });
+  if (!read.ok()) {
+    return read;
   }
+  return content;
 }
 
 Result<std::optional<std::string>> ReadFileIfThere(const std::string& path, std::size_t max_bytes) {
@@ -137,14 +76,14 @@ Result<std::optional<std::string>> ReadFileIfThere(const std::string& path, std:
 }
 
 Status WriteFileDurably(const std::string& path, std::string_view content) {
-  return WriteWithMode(path, content, 0600);
+  return ReplaceFile(path, content);
 }
 
 Status RemoveFileDurably(const std::string& path) {
   if (::unlink(path.c_str()) != 0) {
     return errno == ENOENT ? Status::Ok() : Failed("remove file", path, errno);
   }
-  return SyncDirectory(DirectoryOf(path));
+  return SyncDirectory(ParentDirectory(path));
 }
 
 bool FileExists(const std::string& path) {
@@ -161,7 +100,7 @@ Status MakeDirectory(const std::string& path) {
     }
     return Failed("create directory", path, error);
   }
-  return SyncDirectory(DirectoryOf(path));
+  return SyncDirectory(ParentDirectory(path));
 }
 
 Status CopyFileDurably(const std::string& from, const std::string& to) {
@@ -169,11 +108,13 @@ Status CopyFileDurably(const std::string& from, const std::string& to) {
   if (::stat(from.c_str(), &info) != 0) {
     return Failed("read file", from, errno);
   }
-  Result<std::string> content = ReadFile(from, std::size_t{16} << 20);
-  if (!content.ok()) {
-    return content.status();
-  }
-  return WriteWithMode(to, content.value(), info.st_mode & 0777);
+  const auto copy = [&from](File& file) {
+    uint64_t size = 0;
+    return ReadPieces(from, [&](std::string_view piece) {
+      return file.Write(std::exchange(size, size + piece.size()), piece);
+    });
+  };
+  return ReplaceFileWith(to, copy, {.mode = info.st_mode & 0777, .suffix = kOwnTemporarySuffix});
 }
 
 }  // namespace pgquorum::identity

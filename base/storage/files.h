@@ -10,7 +10,7 @@
 
 namespace pgquorum::identity {
 
-// Errors of all: 58P01 (does not exist), 58030 (anything else), with the path and strerror.
+// Errors of all: 58P01 (does not exist), 53100 (disk full) or 58030, with the path and strerror.
 
 // The whole file; at most `max_bytes` (58030 beyond).
 Result<std::string> ReadFile(const std::string& path, std::size_t max_bytes = 1 << 20);

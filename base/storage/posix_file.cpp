@@ -16,6 +16,8 @@
 #include "base/storage/direct_memory.h"
 #include "base/storage/errors.h"
 #include "base/storage/file.h"
+#include "base/storage/replace_file.h"
+#include "base/storage/unique_fd.h"
 
 #include "base/pure.h"
 
@@ -33,33 +35,13 @@ Status ErrnoStatus(const char* what, const std::string& path, int error) {
                                      "\": " + std::generic_category().message(error));
 }
 
-// A file descriptor that closes itself.
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  ~Descriptor() {
-    if (fd_ >= 0) {
-      ::close(fd_);  // nothing unsynced is ever promised, so an error here changes nothing
-    }
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  Descriptor(Descriptor&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  Descriptor& operator=(Descriptor&&) = delete;
-
-  int get() const { return fd_; }
-
- private:
-  int fd_;
-};
-
 // Makes a network file system ask its server. An error comes again from the call that follows.
 void RefreshAttributes(int fd, const char* path = "") {
   struct statx info {};
   ::statx(fd, path, AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE | STATX_MTIME, &info);
 }
 
-Result<Descriptor> OpenOnce(const std::string& path, int flags) {
+Result<UniqueFd> OpenOnce(const std::string& path, int flags) {
   int fd;
   do {
     fd = ::open(path.c_str(), flags | O_CLOEXEC, 0600);
@@ -67,12 +49,12 @@ Result<Descriptor> OpenOnce(const std::string& path, int flags) {
   if (fd < 0) {
     return ErrnoStatus("open", path, errno);
   }
-  return Descriptor(fd);
+  return UniqueFd(fd);
 }
 
 // NFS remembers that a name was missing until it sees the directory change.
-Result<Descriptor> OpenDescriptor(const std::string& path, int flags) {
-  Result<Descriptor> fd = OpenOnce(path, flags);
+Result<UniqueFd> OpenDescriptor(const std::string& path, int flags) {
+  Result<UniqueFd> fd = OpenOnce(path, flags);
   if (fd.ok() || fd.status().sqlstate() != kErrFileMissing) {
     return fd;
   }
@@ -83,7 +65,7 @@ Result<Descriptor> OpenDescriptor(const std::string& path, int flags) {
 class PosixFile : public File {
  public:
   // Reads begin at multiples of `unit`: a part of one is the file's end.
-  PosixFile(Descriptor fd, std::string path, std::size_t unit = 1)
+  PosixFile(UniqueFd fd, std::string path, std::size_t unit = 1)
       : fd_(std::move(fd)), path_(std::move(path)), unit_(unit) {}
 
   Result<std::size_t> Read(uint64_t offset, char* buffer, std::size_t size) override {
@@ -158,8 +140,12 @@ class PosixFile : public File {
     return static_cast<uint64_t>(info.st_size);
   }
 
+ protected:
+  const std::string& path() const { return path_; }
+  int fd() const { return fd_.get(); }
+
  private:
-  Descriptor fd_;
+  UniqueFd fd_;
   std::string path_;
   std::size_t unit_;
 };
@@ -167,7 +153,7 @@ class PosixFile : public File {
 // Opened with O_DIRECT.
 class DirectFile : public PosixFile {
  public:
-  DirectFile(Descriptor fd, std::string path)
+  DirectFile(UniqueFd fd, std::string path)
       : PosixFile(std::move(fd), std::move(path), kDirectBytes) {}
 
   Result<std::size_t> Read(uint64_t offset, char* buffer, std::size_t size) override {
@@ -211,10 +197,20 @@ class DurableFile : public DirectFile {
 
 class PosixLock : public FileLock {
  public:
-  explicit PosixLock(Descriptor fd) : fd_(std::move(fd)) {}
+  explicit PosixLock(UniqueFd fd) : fd_(std::move(fd)) {}
 
  private:
-  Descriptor fd_;  // flock() ends with the descriptor, also when the process is killed
+  UniqueFd fd_;  // flock() ends with the descriptor, also when the process is killed
+};
+
+// fdatasync() does not promise the mode.
+class NewFile final : public PosixFile {
+ public:
+  using PosixFile::PosixFile;
+
+  Status Sync() override {
+    return ::fsync(fd()) == 0 ? Status::Ok() : ErrnoStatus("fsync", path(), errno);
+  }
 };
 
 int FlagsOf(OpenMode mode) {
@@ -238,7 +234,7 @@ int FlagsOf(OpenMode mode) {
 // Null: not here. Some file systems refuse to open such a file, others to use it in blocks of this
 // size. Every other error comes again when the file is opened as an ordinary one, or used.
 std::unique_ptr<File> OpenDurable(const std::string& path) {
-  Result<Descriptor> fd = OpenDescriptor(path, O_RDWR | O_DIRECT | O_DSYNC);
+  Result<UniqueFd> fd = OpenDescriptor(path, O_RDWR | O_DIRECT | O_DSYNC);
   DirectMemory block(kDirectBytes);
   if (!fd.ok() || ::pread(fd.value().get(), block.bytes(), block.size(), 0) < 0) {
     return nullptr;
@@ -254,7 +250,7 @@ class PosixFs : public FileSystem {
         return file;
       }
     }
-    Result<Descriptor> fd = OpenDescriptor(path, FlagsOf(mode));
+    Result<UniqueFd> fd = OpenDescriptor(path, FlagsOf(mode));
     if (!fd.ok()) {
       return fd.status();
     }
@@ -271,7 +267,7 @@ class PosixFs : public FileSystem {
   }
 
   Status SyncDirectory(const std::string& directory) override {
-    Result<Descriptor> fd = OpenDescriptor(directory, O_RDONLY | O_DIRECTORY);
+    Result<UniqueFd> fd = OpenDescriptor(directory, O_RDONLY | O_DIRECTORY);
     if (!fd.ok()) {
       return fd.status();
     }
@@ -309,7 +305,7 @@ class PosixFs : public FileSystem {
   }
 
   Result<std::unique_ptr<FileLock>> Lock(const std::string& path) override {
-    Result<Descriptor> fd = OpenDescriptor(path, O_RDWR | O_CREAT);
+    Result<UniqueFd> fd = OpenDescriptor(path, O_RDWR | O_CREAT);
     if (!fd.ok()) {
       return fd.status();
     }
@@ -337,7 +333,7 @@ class DirectFs : public PosixFs {
     if (mode == OpenMode::kDirect) {
       return PosixFs::Open(path, mode);
     }
-    Result<Descriptor> fd = OpenDescriptor(path, FlagsOf(mode) | O_DIRECT);
+    Result<UniqueFd> fd = OpenDescriptor(path, FlagsOf(mode) | O_DIRECT);
     if (fd.ok()) {
       return std::unique_ptr<File>(std::make_unique<DirectFile>(std::move(fd).value(), path));
     }
@@ -347,6 +343,24 @@ class DirectFs : public PosixFs {
 };
 
 }  // namespace
+
+Result<std::unique_ptr<File>> CreateNewFile(const std::string& path, uint32_t mode) {
+  UniqueFd fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
+  if (!fd.valid()) {
+    const int error = errno;
+    const Status failure = ErrnoStatus("create", path, error);
+    return error == EEXIST ? Status::Error(kErrFileExists, failure.message()) : failure;
+  }
+  // The umask only takes rights away, and some file systems refuse every fchmod().
+  struct stat info {};
+  const bool narrowed = ::fstat(fd.get(), &info) != 0 || (mode & ~info.st_mode) != 0;
+  if (::fchmod(fd.get(), mode) != 0 && narrowed) {
+    const int error = errno;
+    ::unlink(path.c_str());
+    return ErrnoStatus("set the permissions of", path, error);
+  }
+  return std::unique_ptr<File>(std::make_unique<NewFile>(std::move(fd), path));
+}
 
 FileSystem& PosixFileSystem() {
   static PosixFs fs;

@@ -7,6 +7,7 @@
 #include <fstream>
 #include <string>
 
+#include "base/storage/replace_file.h"
 #include "base/test/scratch.h"
 
 namespace pgquorum::identity {
@@ -41,6 +42,45 @@ TEST_F(Files, WriteOverLeftoverOfACrash) {
   Put(Path("f.tmp"), "a longer leftover");
   ASSERT_TRUE(WriteFileDurably(Path("f"), "x").ok());
   EXPECT_EQ(Get(Path("f")), "x");
+}
+
+TEST_F(Files, ALeftoverLinkIsNotFollowed) {
+  Put(Path("other"), "kept");
+  std::filesystem::create_symlink(Path("other"), Path("f.pgquorum-tmp"));
+  Put(Path("f.tmp"), "somebody else's");
+  ASSERT_TRUE(ReplaceFile(Path("f"), "x", {.suffix = kOwnTemporarySuffix}).ok());
+  EXPECT_EQ(Get(Path("f")), "x");
+  EXPECT_EQ(Get(Path("other")), "kept");
+  EXPECT_EQ(Get(Path("f.tmp")), "somebody else's");
+}
+
+TEST_F(Files, TheModeDoesNotDependOnTheUmask) {
+  const mode_t before = umask(077);
+  const Status status = ReplaceFile(Path("f"), "x", {.mode = 0644, .durable = false});
+  umask(before);
+  ASSERT_TRUE(status.ok());
+  EXPECT_EQ(std::filesystem::status(Path("f")).permissions(), std::filesystem::perms{0644});
+}
+
+TEST_F(Files, AFailedRenameLeavesNoTemporaryFile) {
+  std::filesystem::create_directory(Path("f"));
+  EXPECT_EQ(ReplaceFile(Path("f"), "x").sqlstate(), "58030");
+  EXPECT_FALSE(FileExists(Path("f.tmp")));
+}
+
+TEST_F(Files, ACopyHasAnySizeAndKeepsTheMode) {
+  const std::string content = std::string(std::size_t{16} << 20, 'x') + "end";
+  Put(Path("f"), content);
+  std::filesystem::permissions(Path("f"), std::filesystem::perms{0440});
+  ASSERT_TRUE(CopyFileDurably(Path("f"), Path("g")).ok());
+  EXPECT_TRUE(ReadFile(Path("g"), content.size()).value() == content);
+  EXPECT_EQ(std::filesystem::status(Path("g")).permissions(), std::filesystem::perms{0440});
+}
+
+TEST_F(Files, ANewFileReplacesNone) {
+  Put(Path("f"), "old");
+  EXPECT_EQ(CreateNewFile(Path("f")).status().sqlstate(), "58P02");
+  EXPECT_EQ(Get(Path("f")), "old");
 }
 
 TEST_F(Files, ErrorsNameTheFile) {

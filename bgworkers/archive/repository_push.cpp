@@ -12,16 +12,16 @@ extern "C" {
 namespace pgquorum::archiver {
 
 Status PushToRepository(const shared::ArchiveTask& task, const std::string& path) {
-  consensus::ChildCommand command = {
-      {"pgbackrest", std::string("--config=") + task.repository_config.data,
-       std::string("--stanza=") + task.stanza.data, "archive-push", DataDir + ("/" + path)}};
+  ChildCommand command = {{"pgbackrest", std::string("--config=") + task.repository_config.data,
+                           std::string("--stanza=") + task.stanza.data, "archive-push",
+                           DataDir + ("/" + path)}};
   command.hidden_environment = backup::kPgBackRestEnvironment;
   command.timeout = std::chrono::minutes(10);
-  consensus::ChildProcess push;
+  ChildProcess push;
   if (Status started = push.Start(command); !started.ok()) {
     return started;
   }
-  std::optional<consensus::ChildResult> result;
+  std::optional<ChildResult> result;
   while (!(result = push.Poll())) {
     Wait(push.output_fd());
   }

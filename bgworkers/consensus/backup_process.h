@@ -30,7 +30,7 @@ class BackupProcess {
   // What the running process has reported so far.
   backup::WorkReport Peek() const;
   // It removes its files, and then ends.
-  void Interrupt() const { child_.Interrupt(); }
+  void Interrupt() const { child_.Signal(SIGTERM); }
   void Kill();
 
   // Until Poll() has returned the report.

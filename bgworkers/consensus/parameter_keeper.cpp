@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/quoting.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "base/storage/files.h"

@@ -1,10 +1,5 @@
 #include "cli/backup/auxiliary.h"
 
-#include <fcntl.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <csignal>
 
@@ -27,23 +22,12 @@ bool IsReady(const fs::path& data, pid_t pid) {
          file.value().find("\nready") != std::string::npos;
 }
 
-[[noreturn]] void ExecServer(const Command& command, const fs::path& log, pid_t parent) {
-  setpgid(0, 0);
-  prctl(PR_SET_PDEATHSIG, SIGQUIT);
-  const int output = open(log.c_str(), O_WRONLY | O_CREAT | O_TRUNC, 0600);
-  if (getppid() == parent && PrepareChild(command) && dup2(output, STDOUT_FILENO) >= 0 &&
-      dup2(output, STDERR_FILENO) >= 0) {
-    execl(command.argv[0].c_str(), command.argv[0].c_str(), "-D", command.argv[1].c_str(), nullptr);
-  }
-  _exit(1);
-}
-
 }  // namespace
 
 AuxiliaryServer::~AuxiliaryServer() {
-  if (pid_ != 0) {
-    kill(pid_, SIGQUIT);
-    waitpid(pid_, nullptr, 0);
+  if (process_.running()) {
+    process_.Signal(SIGQUIT);
+    process_.Wait();
   }
   if (sockets_ != home_ && !sockets_.empty()) {
     RemoveQuietly(sockets_, true);
@@ -100,19 +84,19 @@ Status AuxiliaryServer::Start(const Settings& settings, const Environment& envir
   if (Status written = WriteSettings(all); !written.ok()) {
     return written;
   }
-  Command command;
-  command.argv = {installation_.Program("postgres"), home_};
-  command.environment = environment;
-  const pid_t parent = getpid();
-  pid_ = fork();
-  if (pid_ == 0) {
-    ExecServer(command, home_ / "server.log", parent);
+  ChildCommand command{{installation_.Program("postgres"), "-D", home_}};
+  for (const auto& [name, value] : environment) {
+    command.environment[name] = value;
   }
-  if (pid_ < 0) {
-    pid_ = 0;
-    return SystemErrorErrno("could not start a server");
+  command.timeout.reset();
+  command.log_file = home_ / "server.log";
+  command.death_signal = SIGQUIT;
+  Status started = WriteFile(command.log_file, "");
+  started = started.ok() ? process_.Start(std::move(command)) : started;
+  if (!started.ok()) {
+    return started;
   }
-  while (!IsReady(data_, pid_)) {
+  while (!IsReady(data_, process_.pid())) {
     if (Status status = Runs() ? while_waiting() : Failure(); !status.ok()) {
       return status;
     }
@@ -138,7 +122,7 @@ Status AuxiliaryServer::RunToTarget(const Settings& settings, const Environment&
   if (status.ok()) {
     return SystemError("the recovery has promoted the copy");
   }
-  return exit_status_ == 0 && Log().find("shutdown at recovery target") != std::string::npos
+  return ended_well_ && Log().find("shutdown at recovery target") != std::string::npos
              ? Status::Ok()
              : status;
 }
@@ -152,19 +136,15 @@ SingleUser AuxiliaryServer::single_user() const {
 }
 
 bool AuxiliaryServer::Runs() {
-  pid_ = pid_ != 0 && waitpid(pid_, &exit_status_, WNOHANG) == 0 ? pid_ : 0;
-  return pid_ != 0;
+  if (const std::optional<ChildResult> result = process_.Poll()) {
+    ended_well_ = result->ok();
+  }
+  return process_.running();
 }
 
 Status AuxiliaryServer::Stop() {
-  int status = 1;
-  if (pid_ != 0) {
-    kill(pid_, SIGINT);
-    while (waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
-    }
-  }
-  pid_ = 0;
-  if (status != 0) {
+  process_.Signal(SIGINT);
+  if (!process_.running() || !process_.Wait().ok()) {
     return Failure();
   }
   return has_fusion() ? WriteSettings({}) : Status::Ok();  // for single_user()

@@ -2,13 +2,12 @@
 // directory's configuration, no listener, no archiver and no workers.
 #pragma once
 
-#include <sys/types.h>
-
 #include <functional>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "base/runtime/child_process.h"
 #include "cli/common/server.h"
 #include "cli/common/single_user.h"
 #include "backup/flashback_server.h"
@@ -57,8 +56,8 @@ class AuxiliaryServer {
   fs::path sockets_;
   fs::path fusion_storage_;
   ReplayLimits limits_;  // of the backup
-  pid_t pid_ = 0;
-  int exit_status_ = -1;  // of a server that has ended by itself
+  ChildProcess process_;
+  bool ended_well_ = false;  // of a server that has ended by itself
 };
 
 }  // namespace pgquorum::cli

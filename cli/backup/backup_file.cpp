@@ -1,11 +1,11 @@
 #include "cli/backup/backup_file.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <fstream>
 
+#include "base/storage/replace_file.h"
 #include "cli/backup/progress_line.h"
 #include "cli/backup/sealed_file.h"
 #include "cli/common/nodes.h"
@@ -127,9 +127,9 @@ Result<Output> ExportBackup(const Arguments& arguments, const std::optional<std:
   if (!size.ok()) {
     return size.status();
   }
-  const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-  if (fd < 0) {
-    return SystemErrorErrno("could not create " + path.string());
+  const Result<std::unique_ptr<File>> created = CreateNewFile(path);
+  if (!created.ok()) {
+    return created.status();
   }
   CatchInterrupts();
   const FileCipher cipher = arguments["encryption_algorithm"].text == "chacha20-poly1305"
@@ -138,11 +138,8 @@ Result<Output> ExportBackup(const Arguments& arguments, const std::optional<std:
   std::ofstream file(path, std::ios::binary);
   Status status = WriteBackup(installation.value(), connection.value(), base, size.value(),
                               secrets.value(), cipher, file);
-  if (status.ok()) {
-    status = fsync(fd) == 0 ? identity::SyncDirectory(path.parent_path())
-                            : SystemErrorErrno("could not write " + path.string());
-  }
-  close(fd);
+  status = status.ok() ? created.value()->Sync() : status;
+  status = status.ok() ? identity::SyncDirectory(path.parent_path()) : status;
   if (!status.ok()) {
     RemoveQuietly(path, true);
     return status;

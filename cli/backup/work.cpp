@@ -6,6 +6,7 @@
 #include <fstream>
 #include <iostream>
 
+#include "base/storage/replace_file.h"
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
 #include "cli/common/console.h"
@@ -20,10 +21,7 @@ using backup::WorkOrder;
 
 // Not durable: it means nothing once the worker is gone.
 void Publish(const WorkOrder& order, const backup::WorkReport& report) {
-  const std::string temporary = order.report_file + ".tmp";
-  if (std::ofstream(temporary) << Encode(report) << std::flush) {
-    std::rename(temporary.c_str(), order.report_file.c_str());
-  }
+  (void)ReplaceFile(order.report_file, Encode(report), {.durable = false});
 }
 
 backup::Options MemberOptions(const WorkOrder& order) {

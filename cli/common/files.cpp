@@ -4,66 +4,20 @@
 #include <cstring>
 #include <system_error>
 
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/storage/replace_file.h"
 #include "cli/common/console.h"
 
 namespace pgquorum::cli {
-namespace {
-
-Status SyncDirectory(const fs::path& directory) {
-  const int fd = open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) {
-    return SystemErrorErrno("could not open directory " + directory.string());
-  }
-  const int result = fsync(fd);
-  close(fd);
-  if (result != 0) {
-    return SystemErrorErrno("could not sync directory " + directory.string());
-  }
-  return Status::Ok();
-}
-
-bool WriteAll(int fd, std::string_view content) {
-  while (!content.empty()) {
-    const ssize_t n = write(fd, content.data(), content.size());
-    if (n < 0 && errno == EINTR) {
-      continue;
-    }
-    if (n <= 0) {
-      return false;
-    }
-    content.remove_prefix(static_cast<std::size_t>(n));
-  }
-  return true;
-}
-
-}  // namespace
 
 Status WriteFile(const fs::path& path, std::string_view content, mode_t mode) {
   struct stat old {};
   if (stat(path.c_str(), &old) == 0) {
     mode = old.st_mode & 07777;
   }
-  const std::string temporary = path.string() + ".pgquorum-tmp";
-  const int fd = open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
-  if (fd < 0) {
-    return SystemErrorErrno("could not create file " + temporary);
-  }
-  const bool written = fchmod(fd, mode) == 0 && WriteAll(fd, content) && fsync(fd) == 0;
-  const Status failed =
-      written ? Status::Ok() : SystemErrorErrno("could not write file " + temporary);
-  close(fd);
-  if (!written) {
-    unlink(temporary.c_str());
-    return failed;
-  }
-  if (rename(temporary.c_str(), path.c_str()) != 0) {
-    return SystemErrorErrno("could not rename " + temporary + " to " + path.string());
-  }
-  return SyncDirectory(path.parent_path());
+  return ReplaceFile(path, content, {.mode = mode, .suffix = kOwnTemporarySuffix});
 }
 
 fs::path Absolute(const std::string& path) {

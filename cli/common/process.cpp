@@ -1,23 +1,17 @@
 #include "cli/common/process.h"
 
-#include <array>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
-#include <cstring>
 #include <system_error>
 
-#include <fcntl.h>
 #include <grp.h>
-#include <poll.h>
 #include <pwd.h>
-#include <sched.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/runtime/child_process.h"
 #include "cli/common/console.h"
 
 namespace pgquorum::cli {
@@ -43,32 +37,6 @@ void OnInterrupt(int /*signal*/) {
   errno = saved;
 }
 
-// The child leads a process group, so that only this process decides when a signal reaches it, and
-// does not outlive this process.
-pid_t ForkShielded() {
-  sigset_t blocked;
-  sigset_t before;
-  sigfillset(&blocked);
-  sigprocmask(SIG_BLOCK, &blocked, &before);
-  const pid_t pid = fork();
-  if (pid == 0) {
-    setpgid(0, 0);
-    prctl(PR_SET_PDEATHSIG, SIGTERM);
-    signal(SIGTERM, SIG_DFL);
-    signal(SIGTTOU, SIG_IGN);  // it may show progress on the terminal
-    return 0;                  // PrepareChild() unblocks the signals
-  }
-  if (pid > 0) {
-    setpgid(pid, pid);
-    child_group = pid;
-    if (interrupted) {
-      kill(-pid, SIGTERM);
-    }
-  }
-  sigprocmask(SIG_SETMASK, &before, nullptr);
-  return pid;
-}
-
 Result<Account> Lookup(const passwd* entry, const std::string& who) {
   if (entry == nullptr) {
     return SystemError("there is no account " + who)
@@ -79,33 +47,8 @@ Result<Account> Lookup(const passwd* entry, const std::string& who) {
   return Account{entry->pw_uid, entry->pw_gid, entry->pw_name, entry->pw_dir};
 }
 
-struct Pipe {
-  int read = -1;
-  int write = -1;
-  ~Pipe() { Close(); }
-  bool Open() {
-    std::array<int, 2> ends{};
-    if (pipe2(ends.data(), O_CLOEXEC) != 0) {
-      return false;
-    }
-    read = ends[0];
-    write = ends[1];
-    return true;
-  }
-  void CloseEnd(int& end) {
-    if (end >= 0) {
-      close(end);
-      end = -1;
-    }
-  }
-  void Close() {
-    CloseEnd(read);
-    CloseEnd(write);
-  }
-};
-
 // The saved ids, which `keep_root` leaves, do not pass through exec.
-bool ChangeTo(const Account& account, bool keep_root = false) {
+bool ChangeTo(const Account& account, bool keep_root) {
   return initgroups(account.name.c_str(), account.gid) == 0 &&
          setresgid(account.gid, account.gid, keep_root ? 0 : account.gid) == 0 &&
          setresuid(account.uid, account.uid, keep_root ? 0 : account.uid) == 0 &&
@@ -128,63 +71,37 @@ Status SwitchAccount(const Account& account, bool keep_root) {
   return Status::Ok();
 }
 
-[[noreturn]] void ExecChild(const Command& command, int in, int out, int err) {
-  std::vector<char*> argv;
-  for (const std::string& word : command.argv) {
-    argv.push_back(const_cast<char*>(word.c_str()));
+// A child gets what a shell would pass on, such as the effect of nohup. A shielded one leads a
+// process group, so that only this process decides when a signal reaches it, and does not outlive
+// this process.
+ChildCommand ToChildCommand(const Command& command) {
+  ChildCommand child{command.argv, command.input, command.more_input};
+  for (const auto& [name, value] : command.environment) {
+    child.environment[name] = value;
   }
-  argv.push_back(nullptr);
-  if (PrepareChild(command) && dup2(in, STDIN_FILENO) >= 0 && dup2(out, STDOUT_FILENO) >= 0 &&
-      dup2(err, STDERR_FILENO) >= 0) {
-    execv(argv[0], argv.data());
-  }
-  dprintf(err, "could not run %s: %s\n", argv[0], std::strerror(errno));
-  _exit(127);
-}
-
-// Feeds the input and collects both outputs until the child has closed them.
-void Exchange(const Command& command, Pipe& in, Pipe& out, Pipe& err, Outcome& outcome) {
-  std::string_view input = command.input;
-  std::array<pollfd, 3> fds{};
-  std::string more;
-  while (out.read >= 0 || err.read >= 0) {
-    if (input.empty() && in.write >= 0 && command.more_input) {
-      input = more = command.more_input();
-    }
-    if (input.empty()) {
-      in.CloseEnd(in.write);
-    }
-    fds = {pollfd{out.read, POLLIN, 0}, pollfd{err.read, POLLIN, 0}, pollfd{in.write, POLLOUT, 0}};
-    const int ready = poll(fds.data(), fds.size(),
-                           command.while_waiting ? static_cast<int>(command.tick.count()) : -1);
-    if (ready < 0 && errno != EINTR) {
-      return;
-    }
-    if (ready == 0) {
-      command.while_waiting();
-    }
-    for (std::size_t i = 0; i < 2; ++i) {
-      if (fds[i].fd < 0 || fds[i].revents == 0) {
-        continue;
-      }
-      std::array<char, 8192> buffer{};
-      const ssize_t n = read(fds[i].fd, buffer.data(), buffer.size());
-      if (n > 0 && i == 0 && command.on_output) {
-        if (!command.on_output({buffer.data(), static_cast<std::size_t>(n)})) {
-          out.CloseEnd(out.read);
-        }
-      } else if (n > 0) {
-        (i == 0 ? outcome.out : outcome.err).append(buffer.data(), static_cast<std::size_t>(n));
-      } else if (n == 0 || errno != EINTR) {
-        Pipe& ended = i == 0 ? out : err;
-        ended.CloseEnd(ended.read);
-      }
-    }
-    if (fds[2].fd >= 0 && fds[2].revents != 0) {
-      const ssize_t n = write(in.write, input.data(), input.size());
-      input.remove_prefix(n > 0 ? static_cast<std::size_t>(n) : input.size());
+  child.timeout.reset();
+  child.output =
+      command.show_output ? ChildCommand::Output::kPassThrough : ChildCommand::Output::kSeparate;
+  child.max_output_bytes = SIZE_MAX;
+  child.on_output = command.on_output;
+  child.await_descendants = true;
+  child.group = shielding ? ChildCommand::Group::kOwn : ChildCommand::Group::kCallers;
+  child.death_signal = shielding ? SIGTERM : 0;
+  for (const int number : {SIGHUP, SIGINT, SIGQUIT}) {
+    struct sigaction action {};
+    if (sigaction(number, nullptr, &action) == 0 && action.sa_handler == SIG_IGN) {
+      child.ignored_signals.push_back(number);
     }
   }
+  if (shielding) {
+    child.ignored_signals.push_back(SIGTTOU);  // it may show progress on the terminal
+  }
+  child.inherit_descriptors = true;
+  child.network_namespace = command.network_namespace;
+  if (command.account) {
+    RunAs(*command.account, child);
+  }
+  return child;
 }
 
 }  // namespace
@@ -235,58 +152,34 @@ bool WasInterrupted() {
   return interrupted;
 }
 
-bool PrepareChild(const Command& command) {
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, nullptr);
-  signal(SIGPIPE, SIG_DFL);
-  if (!command.network_namespace.empty()) {
-    const std::string path = "/run/netns/" + command.network_namespace;
-    const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || setns(fd, CLONE_NEWNET) != 0) {
-      return false;
-    }
+void RunAs(const Account& account, ChildCommand& command) {
+  if (geteuid() == 0) {
+    command.account = {account.uid, account.gid, account.name};
+    command.environment["HOME"] = account.home;
+    command.environment["USER"] = command.environment["LOGNAME"] = account.name;
   }
-  for (const auto& [name, value] : command.environment) {
-    setenv(name.c_str(), value.c_str(), 1);
-  }
-  if (command.account && geteuid() == 0) {
-    return ChangeTo(*command.account) && (access(".", X_OK) == 0 || chdir("/") == 0);
-  }
-  return true;
 }
 
 Result<Outcome> Run(const Command& command) {
-  Pipe in;
-  Pipe out;
-  Pipe err;
-  if (!in.Open() || !out.Open() || !err.Open()) {
-    return SystemErrorErrno("could not create a pipe");
-  }
-  // A child that ends without reading all its input must not end us.
+  // A reader of our output that goes away must not end us half way.
   signal(SIGPIPE, SIG_IGN);
-  const pid_t pid = shielding ? ForkShielded() : fork();
-  if (pid < 0) {
-    return SystemErrorErrno("could not start " + command.argv[0]);
+  ChildProcess child;
+  if (const Status started = child.Start(ToChildCommand(command)); !started.ok()) {
+    return SystemError("could not start " + command.argv[0]).WithDetail(started.message());
   }
-  if (pid == 0) {
-    ExecChild(command, in.read, command.show_output ? STDERR_FILENO : out.write,
-              command.show_output ? STDERR_FILENO : err.write);
+  if (shielding) {
+    child_group = child.pid();
+    if (interrupted) {
+      child.SignalGroup(SIGTERM);
+    }
   }
-  in.CloseEnd(in.read);
-  out.CloseEnd(out.write);
-  err.CloseEnd(err.write);
   if (command.on_start) {
-    command.on_start(pid);
+    command.on_start(child.pid());
   }
-  Outcome outcome;
-  Exchange(command, in, out, err, outcome);
-  int status = 0;
-  while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-  }
+  ChildResult result = child.Wait(command.while_waiting, command.tick);
   child_group = 0;
-  outcome.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
-  return outcome;
+  return Outcome{result.signal == 0 ? result.exit_code : 128 + result.signal,
+                 std::move(result.output), std::move(result.errors)};
 }
 
 Result<Outcome> RunOrFail(const Command& command, const std::string& what) {

@@ -13,6 +13,10 @@
 #include "base/status.h"
 #include "cli/common/files.h"
 
+namespace pgquorum {
+struct ChildCommand;
+}
+
 namespace pgquorum::cli {
 
 struct Account {
@@ -51,6 +55,9 @@ void CatchInterrupts();
 bool IgnoreInterrupts();
 bool WasInterrupted();
 
+// Makes the program run as the account, if we are root.
+void RunAs(const Account& account, ChildCommand& command);
+
 struct Command {
   std::vector<std::string> argv;                                 // argv[0] is the program's path
   std::vector<std::pair<std::string, std::string>> environment;  // added to ours
@@ -58,7 +65,7 @@ struct Command {
   bool show_output = false;        // the child writes to our standard error; nothing is captured
   std::string network_namespace;   // as in /run/netns; empty: ours. Needs root
   std::optional<Account> account;  // runs as this account; needs root
-  std::function<void()> while_waiting;  // called at each tick while the child is silent
+  std::function<void()> while_waiting;  // called at each tick
   std::chrono::milliseconds tick = std::chrono::milliseconds(200);
   std::function<void(pid_t)> on_start;
   // For streams that do not fit into memory. The first continues `input` until it returns nothing.
@@ -80,10 +87,6 @@ Result<Outcome> Run(const Command& command);
 // Run(), and an error with the program's own words unless it succeeded. `what` completes "could
 // not".
 Result<Outcome> RunOrFail(const Command& command, const std::string& what);
-
-// In a child between fork and exec: enters the namespace, becomes the account, resets signals.
-// Returns false with errno set.
-bool PrepareChild(const Command& command);
 
 // The absolute path of this program.
 fs::path OwnProgram();

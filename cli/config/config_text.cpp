@@ -122,17 +122,6 @@ std::string MoveInBlock(std::string_view text, std::string_view from, std::strin
   return result;
 }
 
-std::string QuoteSetting(std::string_view value) {
-  std::string quoted = "'";
-  for (char c : value) {
-    if (c == '\'' || c == '\\') {
-      quoted += c;
-    }
-    quoted += c;
-  }
-  return quoted + "'";
-}
-
 bool RemoveSetting(std::string& text, std::string_view name) {
   std::string rest;
   bool found = false;
@@ -165,17 +154,6 @@ std::string AddLibrary(std::string_view list, std::string_view library) {
   }
   return TrimEnd(list).empty() ? std::string(library)
                                : std::string(list) + ", " + std::string(library);
-}
-
-std::string QuoteConninfo(std::string_view value) {
-  std::string quoted = "'";
-  for (char c : value) {
-    if (c == '\'' || c == '\\') {
-      quoted += '\\';
-    }
-    quoted += c;
-  }
-  return quoted + "'";
 }
 
 }  // namespace pgquorum::cli

@@ -6,6 +6,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/quoting.h"
+
 namespace pgquorum::cli {
 
 inline constexpr char kBlockBegin[] =
@@ -23,9 +25,6 @@ std::string SetBlock(std::string_view text, const std::vector<std::string>& line
                      BlockPlace place);
 bool HasBlock(std::string_view text);
 
-// 'value' as postgresql.conf reads it: quoted, with quotes and backslashes doubled.
-std::string QuoteSetting(std::string_view value);
-
 // In the block, paths at and below directory `from` become those below `to`.
 std::string MoveInBlock(std::string_view text, std::string_view from, std::string_view to);
 
@@ -35,9 +34,6 @@ bool RemoveSetting(std::string& text, std::string_view name);
 
 // shared_preload_libraries with one more library; unchanged when it is there already.
 std::string AddLibrary(std::string_view list, std::string_view library);
-
-// A value for a libpq connection string: quoted where it must be.
-std::string QuoteConninfo(std::string_view value);
 
 }  // namespace pgquorum::cli
 

@@ -24,7 +24,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   ParseHbaIncludes(text);
   HbaLineError(text.substr(0, text.find('\n')));
   WildcardAddresses(AddListenAddress(text, "10.0.0.1"));
-  std::erase(text, '\n');
   PGQUORUM_CHECK(ParseConfig("name = " + QuoteSetting(text)).at(0).value == text);
   return 0;
 }

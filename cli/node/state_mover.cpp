@@ -1,6 +1,5 @@
 #include "cli/node/state_mover.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -19,8 +18,6 @@ namespace {
 
 using identity::MoveOrder;
 using Phase = identity::MoveOrder::Phase;
-
-constexpr std::size_t kPiece = std::size_t{1} << 20;
 
 fs::path MovingFile(const fs::path& state) {
   return state / identity::kMovingFile;
@@ -42,22 +39,6 @@ bool IsInside(const fs::path& path, const fs::path& directory) {
 Status ErrorOf(const std::string& what, const std::error_code& error) {
   return SystemError("could not " + what + ": " + error.message());
 }
-
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  ~Descriptor() {
-    if (fd_ >= 0) {
-      close(fd_);
-    }
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  int get() const { return fd_; }
-
- private:
-  const int fd_;
-};
 
 }  // namespace
 
@@ -297,7 +278,8 @@ Status StateMover::CopyInto(const fs::path& from, const fs::path& to, bool top) 
         copied = CopyInto(entry.path(), to / name, false);
       }
     } else if (entry.is_regular_file()) {
-      copied = CopyFile(entry.path(), to / name);
+      copied = identity::CopyFileDurably(entry.path(), to / name);
+      Point();
     } else {
       copied = WrongState(entry.path().string() + " is neither a file nor a directory");
     }
@@ -306,38 +288,6 @@ Status StateMover::CopyInto(const fs::path& from, const fs::path& to, bool top) 
     }
   }
   return error ? ErrorOf("read directory " + from.string(), error) : identity::SyncDirectory(to);
-}
-
-Status StateMover::CopyFile(const fs::path& from, const fs::path& to) {
-  const Descriptor in(open(from.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
-  struct stat info {};
-  if (in.get() < 0 || fstat(in.get(), &info) != 0) {
-    return SystemErrorErrno("could not read file " + from.string());
-  }
-  const mode_t mode = info.st_mode & 0777;
-  const Descriptor out(open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
-  if (out.get() < 0) {
-    return SystemErrorErrno("could not create file " + to.string());
-  }
-  std::string piece(kPiece, '\0');
-  for (ssize_t got = 1; got > 0;) {
-    got = read(in.get(), piece.data(), piece.size());
-    if (got < 0) {
-      return SystemErrorErrno("could not read file " + from.string());
-    }
-    for (ssize_t put = 0; put < got;) {
-      const ssize_t n = write(out.get(), piece.data() + put, static_cast<std::size_t>(got - put));
-      if (n <= 0) {
-        return SystemErrorErrno("could not write file " + to.string());
-      }
-      put += n;
-    }
-  }
-  if (fchmod(out.get(), mode) != 0 || fsync(out.get()) != 0) {
-    return SystemErrorErrno("could not sync file " + to.string());
-  }
-  Point();
-  return Status::Ok();
 }
 
 // The copy failed: as if nothing had been asked. Best effort; what is left of the copy is marked.

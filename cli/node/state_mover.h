@@ -54,7 +54,6 @@ class StateMover {
   Status Begin();
   Status Copy();
   Status CopyInto(const fs::path& from, const fs::path& to, bool top);
-  Status CopyFile(const fs::path& from, const fs::path& to);
   void Undo();
   Status SealCopy();
   Status HandOver();

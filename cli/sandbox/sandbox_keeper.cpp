@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/runtime/child_process.h"
 #include "cli/common/await.h"
 #include "cli/common/console.h"
 #include "cli/common/process_tree.h"
@@ -51,25 +52,16 @@ sigset_t KeeperSignals() {
   return set;
 }
 
+// 0 if there is no process. It runs as under a service manager: the terminal's signals are not the
+// server's.
 pid_t StartServer(const Sandbox& sandbox, const SandboxNode& node) {
-  const pid_t pid = fork();
-  if (pid != 0) {
-    return pid;
-  }
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, nullptr);
-  setsid();  // as under a service manager: the terminal's signals are not the server's
-  const int log = open(sandbox.Log(node).c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
-  if (log >= 0) {
-    dup2(log, STDOUT_FILENO);
-    dup2(log, STDERR_FILENO);
-  }
-  const std::string program = (sandbox.bindir / "postgres").string();
-  const std::string data = sandbox.Data(node).string();
-  execl(program.c_str(), program.c_str(), "-D", data.c_str(), static_cast<char*>(nullptr));
-  dprintf(STDERR_FILENO, "could not run %s: errno %d\n", program.c_str(), errno);
-  _exit(127);
+  ChildCommand command{{sandbox.bindir / "postgres", "-D", sandbox.Data(node)}};
+  command.output = ChildCommand::Output::kPassThrough;
+  command.log_file = sandbox.Log(node);
+  command.group = ChildCommand::Group::kSession;
+  command.death_signal = 0;
+  ChildProcess server;
+  return server.Start(std::move(command)).ok() ? server.Release() : 0;
 }
 
 // Reaps everybody who has ended; true when `server` is among them. *children: somebody is left.
@@ -161,31 +153,16 @@ Status StartKeeper(const Sandbox& sandbox, const SandboxNode& node) {
   if (!account.ok()) {
     return account.status();
   }
-  Command command;
-  command.network_namespace = node.network_namespace;
-  command.account = account.value();
   const fs::path log = sandbox.Home(node) / "keeper.log";
-  const std::string program = OwnProgram().string();
-  const std::string dir = sandbox.dir.string();
-  const pid_t child = fork();
-  if (child == 0) {
-    // Detached twice over: no terminal, no inherited descriptor, and no parent that must reap it.
-    setsid();
-    const bool ready = PrepareChild(command);
-    const int out = ready ? open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0640) : -1;
-    const int in = open("/dev/null", O_RDONLY);
-    if (!ready || out < 0 || dup2(in, 0) < 0 || dup2(out, 1) < 0 || dup2(out, 2) < 0 ||
-        fork() != 0) {
-      _exit(ready && out >= 0 ? 0 : 1);
-    }
-    close_range(3, ~0U, 0);
-    execl(program.c_str(), program.c_str(), "sandbox", "keep", "--dir", dir.c_str(),
-          node.id.c_str(), static_cast<char*>(nullptr));
-    _exit(127);
-  }
-  int status = 0;
-  if (child < 0 || waitpid(child, &status, 0) != child || status != 0) {
+  ChildCommand command{{OwnProgram(), "sandbox", "keep", "--dir", sandbox.dir, node.id}};
+  command.log_file = log;
+  command.group = ChildCommand::Group::kDaemon;
+  command.network_namespace = node.network_namespace;
+  RunAs(account.value(), command);
+  if (const Result<ChildResult> started = RunChild(std::move(command));
+      !started.ok() || !started.value().ok()) {
     return SystemError("could not start the keeper of node " + node.id)
+        .WithDetail(started.ok() ? started.value().LastLine() : started.status().message())
         .WithHint(node.network_namespace.empty()
                       ? "See " + log.string() + "."
                       : "Does network namespace " + node.network_namespace + " exist?");

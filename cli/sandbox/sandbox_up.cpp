@@ -4,11 +4,10 @@
 #include <cstdlib>
 #include <functional>
 
-#include <netdb.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/runtime/listeners.h"
 #include "cli/common/await.h"
 #include "cli/config/config_file.h"
 #include "cli/common/console.h"
@@ -50,24 +49,15 @@ Status CheckOptions(const SandboxUpOptions& options) {
 
 // A port that somebody uses would make a node fail later, with less to say.
 Status CheckPortFree(const std::string& host, uint16_t port) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE;
-  addrinfo* list = nullptr;
-  if (const int error = getaddrinfo(host.c_str(), std::to_string(port).c_str(), &hints, &list);
-      error != 0) {
-    return InvalidArgument("host \"" + host + "\" is unknown").WithDetail(gai_strerror(error));
+  const Result<std::vector<ListenAddress>> addresses = ResolveListenAddresses(host, port);
+  if (!addresses.ok()) {
+    return InvalidArgument("host \"" + host + "\" is unknown")
+        .WithDetail(addresses.status().message());
   }
-  const int fd = socket(list->ai_family, list->ai_socktype | SOCK_CLOEXEC, list->ai_protocol);
-  const int on = 1;
-  setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-  const bool free = bind(fd, list->ai_addr, list->ai_addrlen) == 0;
-  const Status taken =
-      free ? Status::Ok()
-           : SystemErrorErrno("cannot use port " + std::to_string(port) + " of " + host);
-  close(fd);
-  freeaddrinfo(list);
-  return taken;
+  const int error = ProbeListenAddress(addresses.value().front());
+  return error == 0 ? Status::Ok()
+                    : SystemError("cannot use port " + std::to_string(port) + " of " + host + ": " +
+                                  identity::ErrnoText(error));
 }
 
 // The value of the last --set NAME=VALUE.

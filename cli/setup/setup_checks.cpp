@@ -5,10 +5,9 @@
 #include <sstream>
 #include <system_error>
 
-#include <netdb.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/runtime/listeners.h"
 #include "cli/common/console.h"
 #include "cli/setup/setup_directories.h"
 
@@ -17,20 +16,12 @@ namespace {
 
 // An address that is not up yet is no error: the server may be started later, or elsewhere.
 Status CheckPortFree(const identity::Endpoint& endpoint, const std::string& option) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* list = nullptr;
-  if (getaddrinfo(endpoint.host.c_str(), std::to_string(endpoint.port).c_str(), &hints, &list) !=
-      0) {
+  const auto addresses = ResolveListenAddresses(endpoint.host, endpoint.port);
+  if (!addresses.ok()) {
     Warn("the host of " + option + ", \"" + endpoint.host + "\", is unknown on this machine");
     return Status::Ok();
   }
-  const int fd = socket(list->ai_family, list->ai_socktype | SOCK_CLOEXEC, list->ai_protocol);
-  const int on = 1;
-  setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-  const int error = bind(fd, list->ai_addr, list->ai_addrlen) == 0 ? 0 : errno;
-  close(fd);
-  freeaddrinfo(list);
+  const int error = ProbeListenAddress(addresses.value().front());
   if (error == EADDRNOTAVAIL) {
     Warn("the host of " + option + ", \"" + endpoint.host + "\", is no address of this machine");
   }

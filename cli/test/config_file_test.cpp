@@ -8,6 +8,13 @@
 namespace pgquorum::cli {
 namespace {
 
+TEST(ParseConfig, ReadsAQuotedValueOfSeveralLinesAsOneSetting) {
+  const std::string value = "it's\nport = 1\r\n\\n";
+  const std::vector<ConfigLine> lines = ParseConfig("a = " + QuoteSetting(value) + "\n");
+  ASSERT_EQ(lines.size(), 1U);
+  EXPECT_EQ(lines[0].value, value);
+}
+
 TEST(ParseConfig, ReadsEveryFormOfALine) {
   const std::vector<ConfigLine> lines =
       ParseConfig("#port = 1\n\tWork_Mem 4MB# why\r\nbroken = 'open\na.b='it''s \\\\ \\101\\t#'\n" +

@@ -30,10 +30,6 @@ TEST(SetBlock, ABlockWithoutEndReachesToTheEnd) {
   EXPECT_EQ(SetBlock(kOwn + kBlockBegin + "\nhalf", {}, BlockPlace::kBottom), kOwn);
 }
 
-TEST(QuoteSetting, DoublesQuotesAndBackslashes) {
-  EXPECT_EQ(QuoteSetting("it's \\ so"), "'it''s \\\\ so'");
-}
-
 TEST(MoveInBlock, MovesPathsOfTheBlockAlone) {
   const std::string outside = "data_directory = '/a/b'\n";
   const std::string text =
@@ -61,10 +57,6 @@ TEST(AddLibrary, KeepsWhatIsThere) {
   EXPECT_EQ(AddLibrary("pgquorum, x", "pgquorum"), "pgquorum, x");
   EXPECT_EQ(AddLibrary("x,\"pgquorum\"", "pgquorum"), "x,\"pgquorum\"");
   EXPECT_EQ(AddLibrary("pgquorum_other", "pgquorum"), "pgquorum_other, pgquorum");
-}
-
-TEST(QuoteConninfo, EscapesForLibpq) {
-  EXPECT_EQ(QuoteConninfo("a'b\\c"), "'a\\'b\\\\c'");
 }
 
 }  // namespace

@@ -5,9 +5,6 @@
 // global/pg_control and its configuration file; these stay in place until their successor takes
 // their name in one rename, so that after a crash at any point the next start gets as far as the
 // intent.
-#include <fcntl.h>
-#include <unistd.h>
-
 #include <filesystem>
 #include <string>
 
@@ -49,19 +46,6 @@ Status ReplaceWal(const fs::path& fresh, const fs::path& present) {
   return status.ok() ? MoveWal(fresh, present) : status;
 }
 
-Status SyncDirectory(const fs::path& path) {
-  int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0 || ::fsync(fd) != 0) {
-    std::error_code error(errno, std::generic_category());
-    if (fd >= 0) {
-      ::close(fd);
-    }
-    return FileFailed("fsync", path, error);
-  }
-  ::close(fd);
-  return Status::Ok();
-}
-
 }  // namespace
 
 Status SwapInClone(const std::string& data_directory) {
@@ -86,10 +70,10 @@ Status SwapInClone(const std::string& data_directory) {
                          data / kGlobalDirectory / kControlFile);
   }
   if (status.ok()) {
-    status = SyncDirectory(data / "global");
+    status = identity::SyncDirectory(data / "global");
   }
   if (status.ok()) {
-    status = SyncDirectory(data);
+    status = identity::SyncDirectory(data);
   }
   if (!status.ok()) {
     return status;

@@ -19,10 +19,8 @@ struct ProgramResult {
 using OnLine = std::function<void(const char* line)>;
 
 struct ProgramOptions {
-  std::string session_options;   // more of PGOPTIONS
-  std::string stop_after;        // the program is killed after a line with this text; empty: never
-  int timeout_ms = 0;            // its process group is killed after this time; 0: never
-  bool own_environment = false;  // it gets this process's environment unchanged
+  std::string session_options;  // more of PGOPTIONS
+  std::string stop_after;       // the program is killed after a line with this text; empty: never
 };
 
 // `argv[0]` is a path. The program runs in the C locale, with default signal handling, without the

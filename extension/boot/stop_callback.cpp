@@ -9,8 +9,8 @@ extern "C" {
 
 #include <unistd.h>
 
+#include "base/runtime/child_process.h"
 #include "cluster/identity/callback_state.h"
-#include "extension/boot/program.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::boot {
@@ -31,16 +31,15 @@ void RunStopCallback(int /*code*/, Datum /*argument*/) {
   }
   const auto told = identity::Load<identity::CallbackState>(g_stop_callback->state_file);
   const std::string role = told.ok() ? told.value().role : g_stop_callback->role;
-  ProgramOptions options;
-  options.timeout_ms = guc::callback_timeout;
-  options.own_environment = true;
-  const ProgramResult result = RunProgram({"/bin/sh", "-c", identity::CallbackScript(guc::on_stop),
-                                           "sh", "on_stop", role, g_stop_callback->cluster},
-                                          nullptr, options);
-  const std::string said = result.output.substr(0, result.output.find_last_not_of('\n') + 1);
-  ereport(LOG, (errmsg_internal("pgquorum: callback on_stop (%s) %s: %s%s%.200s", role.c_str(),
-                                result.success ? "succeeded" : "failed", result.ending.c_str(),
-                                said.empty() ? "" : ": ", said.c_str() + (said.rfind('\n') + 1))));
+  ChildCommand command = ChildCommand::Shell(identity::CallbackScript(guc::on_stop),
+                                             {"on_stop", role, g_stop_callback->cluster});
+  command.timeout = std::chrono::milliseconds(guc::callback_timeout);
+  const Result<ChildResult> result = RunChild(std::move(command));
+  const std::string ending = result.ok() ? result.value().ending : result.status().message();
+  const std::string said = result.ok() ? result.value().LastLine() : "";
+  ereport(LOG, (errmsg_internal("pgquorum: callback on_stop (%s) %s: %s%s%s", role.c_str(),
+                                result.ok() && result.value().ok() ? "succeeded" : "failed",
+                                ending.c_str(), said.empty() ? "" : ": ", said.c_str())));
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 
 #include "pgcommon/port.h"
 
+#include "base/text_codes.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/member_keys.h"
 #include "extension/member/member_tls.h"
@@ -56,9 +57,7 @@ namespace {
 std::string PublicKeyText(const X509* certificate) {
   unsigned char* der = nullptr;
   const int size = std::max(0, i2d_X509_PUBKEY(X509_get_X509_PUBKEY(certificate), &der));
-  std::string text(static_cast<std::size_t>(size) / 3 * 4 + 5, '\0');
-  text.resize(static_cast<std::size_t>(
-      EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()), der, size)));
+  std::string text = ToBase64({reinterpret_cast<char*>(der), static_cast<std::size_t>(size)});
   OPENSSL_free(der);
   return text;
 }

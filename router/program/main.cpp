@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "base/runtime/listeners.h"
 #include "router/program/service.h"
 #include "router/runtime/local_socket.h"
 
@@ -43,17 +44,15 @@ int ClaimStatusSocket(const Options& options) {
   const std::string name = StatusSocketName(options.cluster_id, options.node_id);
   sockaddr_un address{};
   const socklen_t size = UnixAddress(name, address);
-  const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   for (int attempt = 0; attempt < kClaimAttempts; ++attempt) {
-    if (bind(fd, reinterpret_cast<const sockaddr*>(&address), size) == 0) {
-      return listen(fd, SOMAXCONN) == 0 ? fd : -1;
+    if (UniqueFd fd = ListenOn(reinterpret_cast<const sockaddr*>(&address), size); fd.valid()) {
+      return fd.Release();
     }
     if (AskRouter(name, std::string(kReplaceRequest) + options.fingerprint) == kSameRouter) {
       break;
     }
     poll(nullptr, 0, kPollMs);
   }
-  close(fd);
   return -1;
 }
 

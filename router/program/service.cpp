@@ -119,15 +119,15 @@ void RouterService::Listen(Port& port, uint16_t number, bool read_port) {
     port.acceptors.clear();
     port.number = number;
     port.hosts = config_->listen_addresses;
-    port.listeners = number == 0 ? nullptr
-                                 : std::make_unique<gateway::Listeners>(
-                                       port.hosts, number, "clients",
-                                       "Check listen_addresses and the router's ports.");
+    port.listeners =
+        number == 0 ? nullptr
+                    : std::make_unique<Listeners>(port.hosts, number, "clients",
+                                                  "Check listen_addresses and the router's ports.");
   }
   if (port.listeners == nullptr) {
     return;
   }
-  const gateway::Listeners::Progress progress = port.listeners->Open();
+  const Listeners::Progress progress = port.listeners->Open();
   for (const Status& problem : progress.problems) {
     Log(problem.message());
   }

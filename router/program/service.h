@@ -34,7 +34,7 @@ class RouterService {
   struct Port {
     uint16_t number = 0;
     std::string hosts;
-    std::unique_ptr<gateway::Listeners> listeners;
+    std::unique_ptr<Listeners> listeners;
     std::list<Acceptor> acceptors;
   };
 

@@ -37,6 +37,7 @@ TEST(JoinToken, SaysWhatIsWrong) {
       {"pgq2." + text.substr(5), "another version"},
       {text.substr(0, 9) + "%", "character"},
       {cut, "cut off"},
+      {text.substr(0, 10), "cut off"},
       {text + "AAAA", "too long"},
       {mistyped, "mistyped"}};
   for (const auto& [typed, message] : cases) {

@@ -6,6 +6,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/quoting.h"
 #include "base/storage/files.h"
 #include "sqlstates.h"
 

@@ -64,9 +64,6 @@ Result<std::string> BuildSynchronousStandbyNames(uint32_t g, const std::vector<s
 // The file's text; pure.
 std::string FormatSettings(const PostgresSettings& settings);
 
-// `value` between single quotes as postgresql.conf reads it.
-std::string QuoteSetting(std::string_view value);
-
 class SettingsFile {
  public:
   explicit SettingsFile(std::string data_directory);

@@ -1,4 +1,5 @@
 // The text of the settings: postgres_config.h without the server.
+#include "base/quoting.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 
 #include "cluster/policy/parameter_policy.h"
@@ -11,20 +12,13 @@ namespace pgquorum::consensus {
 
 namespace {
 
-// libpq's conninfo: single quotes, backslash before quote and backslash.
 void AppendOption(std::string* conninfo, const char* key, std::string_view value) {
   if (!conninfo->empty()) {
     *conninfo += ' ';
   }
   *conninfo += key;
-  *conninfo += "='";
-  for (char c : value) {
-    if (c == '\'' || c == '\\') {
-      *conninfo += '\\';
-    }
-    *conninfo += c;
-  }
-  *conninfo += '\'';
+  *conninfo += '=';
+  *conninfo += QuoteConninfo(value);
 }
 
 void AppendLine(std::string* text, const char* name, std::string_view value) {
@@ -106,20 +100,6 @@ Result<std::string> BuildSynchronousStandbyNames(uint32_t g,
     text += '"';
   }
   return text + ")";
-}
-
-std::string QuoteSetting(std::string_view value) {
-  std::string text = "'";
-  for (char c : value) {
-    if (c == '\n' || c == '\r' || c == '\0') {
-      continue;  // cannot stand in a setting; no value of ours has one
-    }
-    text += c;
-    if (c == '\'' || c == '\\') {
-      text += c;
-    }
-  }
-  return text + "'";
 }
 
 std::string FormatSettings(const PostgresSettings& settings) {

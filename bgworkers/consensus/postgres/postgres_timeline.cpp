@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/storage/files.h"
+#include "base/storage/replace_file.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {
@@ -77,23 +78,12 @@ std::optional<uint32_t> HistoryId(std::string_view name) {
 }
 
 Status CreateEmpty(const std::string& path) {
-  // O_EXCL: never truncates a history that appeared meanwhile.
-  const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-  if (fd < 0) {
-    if (errno == EEXIST) {
-      return Status::Ok();
-    }
-    return Status::Error(sqlstate::kIoError,
-                         "could not create file \"" + path + "\": " + std::strerror(errno));
+  // Never truncates a history that appeared meanwhile.
+  const Result<std::unique_ptr<File>> file = CreateNewFile(path);
+  if (!file.ok()) {
+    return file.status().sqlstate() == kErrFileExists ? Status::Ok() : file.status();
   }
-  const bool synced = fsync(fd) == 0;
-  const int error = errno;
-  close(fd);
-  if (!synced) {
-    return Status::Error(sqlstate::kIoError,
-                         "could not fsync file \"" + path + "\": " + std::strerror(error));
-  }
-  return Status::Ok();
+  return file.value()->Sync();
 }
 
 // Creates the missing ones of [first, end). Counts them in `created`.

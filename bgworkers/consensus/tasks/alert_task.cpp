@@ -1,10 +1,10 @@
 #include "bgworkers/consensus/tasks/alert_task.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
 
+#include "base/storage/replace_file.h"
 #include "bgworkers/consensus/tasks/alert_facts.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "base/storage/files.h"
@@ -32,20 +32,6 @@ bool HearsMajority(const NodeState& state) {
     return AnsweredLately(state, node);
   });
   return 2 * static_cast<std::size_t>(heard) > voters.size();
-}
-
-// Not flushed, because the worker's loop must not wait for the disk. What a power failure leaves
-// fails its checksum.
-bool ReplaceUnflushed(const std::string& path, const std::string& content) {
-  const std::string temporary = path + ".tmp";
-  const int file = open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (file < 0) {
-    return false;
-  }
-  errno = ENOSPC;  // for a short write
-  const bool written =
-      write(file, content.data(), content.size()) == static_cast<ssize_t>(content.size());
-  return close(file) == 0 && written && rename(temporary.c_str(), path.c_str()) == 0;
 }
 
 const RegisteredTask<AlertTask> kAlertTask;
@@ -90,8 +76,13 @@ void AlertTask::Load(const TaskHost& host) {
 void AlertTask::Save() {
   if (engine_->local().empty()) {
     unlink(path_.c_str());
-  } else if (!ReplaceUnflushed(path_, alerts::Encode(engine_->local()))) {
-    Complain("could not write \"" + path_ + "\": " + identity::ErrnoText(errno));
+    return;
+  }
+  // Not flushed, because the worker's loop must not wait for the disk. What a power failure leaves
+  // fails its checksum.
+  const Status saved = ReplaceFile(path_, alerts::Encode(engine_->local()), {.durable = false});
+  if (!saved.ok()) {
+    Complain(saved.message());
   }
 }
 

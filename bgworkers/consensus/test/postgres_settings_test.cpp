@@ -7,12 +7,6 @@
 namespace pgquorum::consensus {
 namespace {
 
-TEST(PostgresSettings, QuotesAsPostgresqlConfReads) {
-  EXPECT_EQ(QuoteSetting(""), "''");
-  EXPECT_EQ(QuoteSetting("a 'b' \\ c"), "'a ''b'' \\\\ c'");
-  EXPECT_EQ(QuoteSetting("one\ntwo"), "'onetwo'");  // a line end would end the setting
-}
-
 TEST(PostgresSettings, StandbyNamesCarryTheTimeline) {
   EXPECT_EQ(StandbyName("node2", failover::Timeline(7)), "node2.t7");
 }

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdlib>
 #include <filesystem>
 #include <string>
@@ -350,6 +351,20 @@ TEST_F(RepairTest, AFailedCopyLeavesTheOldContent) {
   Program("pg_basebackup", "echo 'no such host'; exit 1");
   EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kUntouched);
   EXPECT_TRUE(Exists("/data/base/1"));
+}
+
+TEST_F(RepairTest, AShutdownEndsTheCopyAndItsChildren) {
+  Order(Intent::Kind::kReclone);
+  Program("pg_basebackup", "(sleep 20; touch " + root_ + "/outlived) & kill -TERM $PPID; wait");
+  sigset_t shutdown;
+  sigemptyset(&shutdown);
+  sigaddset(&shutdown, SIGTERM);
+  sigprocmask(SIG_BLOCK, &shutdown, nullptr);
+  EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kStopped);
+  const timespec at_once = {};
+  EXPECT_EQ(sigtimedwait(&shutdown, nullptr, &at_once), SIGTERM);
+  sigprocmask(SIG_UNBLOCK, &shutdown, nullptr);
+  EXPECT_FALSE(Exists("/outlived"));
 }
 
 TEST_F(RepairTest, WithoutRoomForBothTheOldContentIsGivenUp) {

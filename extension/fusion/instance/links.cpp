@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "base/little_endian.h"
+#include "base/runtime/listeners.h"
 #include "cachefusion/wire/codec.h"
 
 namespace pgquorum::fusion::server {
@@ -78,38 +79,23 @@ bool MayRetry(SSL* ssl, int result, bool& wants_write) {
 
 Links::~Links() {
   SetPeers(self_, {});
-  if (listener_ >= 0) {
-    close(listener_);
-  }
 }
 
 Status Links::Listen(const std::string& host, uint16_t port) {
-  if (listener_ >= 0) {
+  if (!listeners_.empty()) {
     return Status::Ok();
   }
   if (Status generated = key_.Generate(); !generated.ok()) {
     return generated;
   }
-  const Addresses address = Resolve(host, port);
-  const int fd = address ? NewSocket(*address) : -1;
-  sockaddr_in6 bound = {};  // the port lies at the same place for IPv4
-  socklen_t length = sizeof(bound);
-  if (fd >= 0) {
-    Enable(fd, SOL_SOCKET, SO_REUSEADDR);
-  }
-  if (fd < 0 || bind(fd, address->ai_addr, address->ai_addrlen) != 0 ||
-      listen(fd, SOMAXCONN) != 0 ||
-      getsockname(fd, reinterpret_cast<sockaddr*>(&bound), &length) != 0) {
-    const std::string reason = address ? std::strerror(errno) : "the name is not known";
-    if (fd >= 0) {
-      close(fd);
-    }
+  Result<HostSockets> opened = ListenOnHost(host, port);
+  if (!opened.ok()) {
     return Status::Error("08006", "could not listen for fusion instances on " + host + ", port " +
-                                      std::to_string(port) + ": " + reason)
+                                      std::to_string(port) + ": " + opened.status().message())
         .WithHint("Check pgquorum.fusion_address and pgquorum.fusion_port.");
   }
-  listener_ = fd;
-  port_ = ntohs(bound.sin6_port);
+  listeners_ = std::move(opened.value().sockets);
+  port_ = opened.value().port;
   return Status::Ok();
 }
 
@@ -277,11 +263,13 @@ void Links::Flush() {
 void Links::Poll(std::vector<pollfd>& others, int timeout_ms, const Handlers& handlers) {
   DropBroken();
   std::vector<pollfd> all;
-  all.reserve(links_.size() + others.size() + 1);
+  all.reserve(links_.size() + listeners_.size() + others.size());
   for (const Link& link : links_) {
     all.push_back({link.fd, static_cast<short>(POLLIN | (link.wants_write ? POLLOUT : 0)), 0});
   }
-  all.push_back({listener_, POLLIN, 0});
+  for (const UniqueFd& listener : listeners_) {
+    all.push_back({listener.get(), POLLIN, 0});
+  }
   all.insert(all.end(), others.begin(), others.end());
   poll(all.data(), all.size(), timeout_ms);
   handlers.awoke();
@@ -298,8 +286,11 @@ void Links::Poll(std::vector<pollfd>& others, int timeout_ms, const Handlers& ha
       Read(link, handlers);
     }
   }
-  if ((polled++)->revents != 0) {
-    if (const int fd = accept4(listener_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+  for (const UniqueFd& listener : listeners_) {
+    if ((polled++)->revents == 0) {
+      continue;
+    }
+    if (const int fd = accept4(listener.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
         fd >= 0) {
       Add(fd, nullptr);
     }

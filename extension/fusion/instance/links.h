@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/storage/unique_fd.h"
 #include "cachefusion/service/peers.h"
 #include "extension/fusion/instance/life_key.h"
 
@@ -70,7 +71,7 @@ class Links final : public Network {
   void DropBroken();
 
   LifeKey key_;
-  int listener_ = -1;
+  std::vector<UniqueFd> listeners_;
   uint16_t port_ = 0;
   bool compresses_ = false;
   Incarnation self_;

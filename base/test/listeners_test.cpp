@@ -1,0 +1,38 @@
+#include "base/runtime/listeners.h"
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+
+#include <cstring>
+
+namespace pgquorum {
+namespace {
+
+constexpr char kLoopback[] = "127.0.0.1";
+
+TEST(Listening, SocketsNeitherBlockNorPassToPrograms) {
+  const Result<HostSockets> opened = ListenOnHost(kLoopback, 0);
+  ASSERT_TRUE(opened.ok());
+  ASSERT_EQ(opened.value().sockets.size(), 1U);
+  EXPECT_NE(opened.value().port, 0);
+  const int fd = opened.value().sockets.front().get();
+  EXPECT_NE(fcntl(fd, F_GETFL) & O_NONBLOCK, 0);
+  EXPECT_NE(fcntl(fd, F_GETFD) & FD_CLOEXEC, 0);
+}
+
+TEST(Listening, ATakenPortIsReportedAndHadLater) {
+  HostSockets first = ListenOnHost(kLoopback, 0).value();
+  const ListenAddress address = ResolveListenAddresses(kLoopback, first.port).value().front();
+  EXPECT_EQ(ProbeListenAddress(address), EADDRINUSE);
+  EXPECT_EQ(ListenOnHost(kLoopback, first.port).status().message(), std::strerror(EADDRINUSE));
+  Listeners second(kLoopback, first.port, "tests", "");
+  EXPECT_EQ(second.Open().problems.size(), 1U);
+  EXPECT_TRUE(second.Open().problems.empty());
+
+  first.sockets.clear();
+  EXPECT_EQ(ProbeListenAddress(address), 0);
+  EXPECT_EQ(second.Open().opened.size(), 1U);
+}
+
+}  // namespace
+}  // namespace pgquorum
