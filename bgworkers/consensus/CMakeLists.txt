@@ -1,6 +1,6 @@
 # The consensus worker. A new .cpp file here is picked up by the next configure.
 if(NOT PGQUORUM_PURE_ONLY)
-  file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp commands/*.cpp postgres/*.cpp tasks/*.cpp views/*.cpp)
+  file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp commands/*.cpp node/*.cpp postgres/*.cpp tasks/*.cpp views/*.cpp)
   pgquorum_pg_module(pgquorum_worker ${SOURCES}
                      LIBS $<TARGET_NAME_IF_EXISTS:pgquorum_alerts> $<TARGET_NAME_IF_EXISTS:pgquorum_fencing> $<TARGET_NAME_IF_EXISTS:pgquorum_stats>
                           pgquorum_cluster_machine pgquorum_raft_runtime pgquorum_transport pgquorum_health pgquorum_inheritance pgquorum_failover

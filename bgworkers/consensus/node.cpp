@@ -1,21 +1,12 @@
 #include "pgcommon/pg.h"
 
-extern "C" {
-#include "miscadmin.h"
-#include "storage/latch.h"
-}
-
 #include <algorithm>
-#include <span>
 #include <utility>
 
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/partner_service.h"
-#include "bgworkers/consensus/readiness.h"
+#include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
-#include "cluster/raft_options.h"
-#include "bgworkers/consensus/wall_clock.h"
-#include "transport/pki.h"
 
 namespace pgquorum::consensus {
 
@@ -34,17 +25,7 @@ constexpr TimeNs kBusyInterval = 5 * kMs;
 // Facts of a settled node that arrive without an event: positions, health.
 constexpr TimeNs kCalmInterval = 100 * kMs;
 constexpr TimeNs kSlotsInterval = 1000 * kMs;
-constexpr TimeNs kInspectionInterval = 1000 * kMs;
-// A main loop that has not turned for so long hangs: another node shall lead.
-constexpr TimeNs kHangingLoop = 5000 * kMs;
 constexpr int kMaxSteps = 8;
-// A request of a backend waits for so many halves of the longest election timeout before it is told
-// that nobody leads.
-constexpr uint64_t kHalfElectionsWaitedFor = 3;
-// A member that stays away for more WAL than this comes back by a new base backup.
-constexpr uint64_t kMaxRetainedBytes = uint64_t{16} << 30;
-// The log holds decisions, not data: small segments keep an idle node small.
-constexpr uint64_t kSegmentBytes = uint64_t{1} << 20;
 
 bool IsCalm(failover::AgentState state) {
   return state == failover::AgentState::kPrimary || state == failover::AgentState::kFollowing ||
@@ -54,41 +35,12 @@ bool IsCalm(failover::AgentState state) {
 }  // namespace
 
 Node::Node(Options options)
-    : options_(std::move(options)),
-      self_(options_.identity.raft_node_id),
-      random_(shmem::BootTimeNs() ^ (uint64_t{static_cast<uint32_t>(MyProcPid)} << 32) ^
-              options_.identity.raft_node_id),
-      server_({options_.data_directory, options_.state_directory}, options_.identity, options_.tls,
-              peers_),
-      parameters_(options_.data_directory, options_.state_directory, self_),
-      keys_(options_.state_directory, options_.identity.cluster_id),
-      agent_(self_),
-      coordinator_(self_),
-      lease_(self_),
-      cluster_(machine_.published()),
-      worker_id_(random_.Next()),
-      session_(
-          kHalfElectionsWaitedFor * static_cast<uint64_t>(options_.raft.longest_ms()) / 2 * kMs,
-          [this](const raft::SessionCommand& command, raft::SessionClient::Answer answer) {
-            host_->ProposeSession(
-                command, [this, answer = std::move(answer)](const Status& status, raft::Index index,
-                                                            const std::string& result) {
-                  inbox_.Post(Inbox::Kind::kAnswer,
-                              [answer, status, index, result] { answer(status, index, result); });
-                });
-          }) {}
+    : node_(std::move(options)),
+      server_({node_.options().data_directory, node_.options().state_directory}, node_.identity(),
+              node_.options().tls, node_.peers()) {}
 
 Node::~Node() {
-  inbox_.Close();
-  // Both call into each other from their threads: end both before either is destroyed.
-  if (transport_) {
-    transport_->Stop();
-  }
-  if (host_) {
-    host_->Stop();
-  }
-  transport_.reset();
-  host_.reset();
+  node_.Stop();  // its threads call into the other members
 }
 
 Result<std::unique_ptr<Node>> Node::Start(Options options) {
@@ -100,7 +52,7 @@ Result<std::unique_ptr<Node>> Node::Start(Options options) {
   }
   // The host first: the transport delivers into it from its first moment on. Until there is a
   // transport, what the host sends is dropped, as if the network were slow.
-  Status started = node->StartRaft();
+  Status started = node->forced_quorum_.StartRaft();
   if (started.ok()) {
     started = node->StartTransport();
   }
@@ -109,10 +61,17 @@ Result<std::unique_ptr<Node>> Node::Start(Options options) {
   }
   // Alone it need not wait for anybody's silence. With others the core ignores this where it must.
   // A forced membership's heir has voted for itself already.
-  if (node->peers_file_.members.size() <= 1 || node->forced_) {
-    node->host_->Campaign();
+  if (node->links_.saved().members.size() <= 1 || node->forced_quorum_.forced()) {
+    node->node_.raft_host().Campaign();
   }
   return node;
+}
+
+Status Node::StartTransport() {
+  node_.CreateTransport(TransportCallbacks());
+  links_.Load();
+  const Status loaded = keys_.LoadKeys();
+  return loaded.ok() ? node_.StartTransport() : loaded;
 }
 
 transport::TransportCallbacks Node::TransportCallbacks() {
@@ -120,195 +79,150 @@ transport::TransportCallbacks Node::TransportCallbacks() {
   callbacks.on_frame = [this](uint64_t from, transport::Channel channel, transport::Urgency urgency,
                               std::string payload) {
     if (channel == transport::Channel::kRaft) {
-      host_->Receive(raft::NodeId(from), payload);
+      node_.raft_host().Receive(raft::NodeId(from), payload);
       return;
     }
     // A routine report is read at the next turn, which is never far.
-    inbox_.Post(
+    node_.inbox().Post(
         urgency == transport::Urgency::kRoutine ? Inbox::Kind::kRoutine : Inbox::Kind::kDroppable,
         [this, from, channel, payload = std::move(payload)] {
           OnFrame(NodeId(from), channel, payload);
         });
   };
   callbacks.on_peer_event = [this](const transport::PeerEvent& event) {
-    inbox_.Post(Inbox::Kind::kAnswer, [this, event] { OnPeerEvent(event); });
+    node_.inbox().Post(Inbox::Kind::kAnswer, [this, event] { OnPeerEvent(event); });
   };
   callbacks.on_announcement = [this](std::string announcement) {
-    inbox_.Post(Inbox::Kind::kDroppable,
-                [this, announcement = std::move(announcement)] { OnAnnouncement(announcement); });
+    node_.inbox().Post(Inbox::Kind::kDroppable, [this, announcement = std::move(announcement)] {
+      keys_.OnAnnouncement(announcement);
+    });
   };
   callbacks.on_join = [this](transport::JoinRequest request, transport::JoinAnswer answer) {
-    inbox_.Post(Inbox::Kind::kDroppable,
-                [this, request = std::move(request), answer] { OnJoin(request, answer); });
+    node_.inbox().Post(Inbox::Kind::kDroppable, [this, request = std::move(request), answer] {
+      joins_.OnJoin(request, answer);
+    });
   };
   callbacks.on_status = [this](const std::string&, transport::TransportCallbacks::Answer answer) {
-    AnswerStatus(answer);
+    forced_quorum_.AnswerStatus(answer);
   };
   callbacks.on_forward = [this](const std::string& caller, std::string request,
                                 transport::TransportCallbacks::Answer answer) {
-    inbox_.Post(Inbox::Kind::kDroppable,
-                [this, caller, request = std::move(request), answer = std::move(answer)] {
-                  const Outcome outcome = tasks_.Answer(State(), caller, request);
-                  outcome ? answer(*outcome) : OnRestart(caller, request, answer);
-                });
+    node_.inbox().Post(Inbox::Kind::kDroppable,
+                       [this, caller, request = std::move(request), answer = std::move(answer)] {
+                         const Outcome outcome = tasks_.Answer(node_.State(), caller, request);
+                         outcome ? answer(*outcome) : restarter_.OnRestart(caller, request, answer);
+                       });
   };
   callbacks.on_partner = [this](const std::string&, const std::string& request,
                                 const transport::TransportCallbacks::Answer& answer) {
-    inbox_.Post(Inbox::Kind::kDroppable, [this, request, answer] {
-      const failover::RaftView raft = ViewRaft();
-      cluster_ = machine_.published();
+    node_.inbox().Post(Inbox::Kind::kDroppable, [this, request, answer] {
+      const failover::RaftView raft = coordinator_.ViewRaft();
+      node_.Refresh();
       ServePartner(
-          request, [this] { return State(); }, raft.caught_up ? raft.term : 0, *this, answer);
+          request, [this] { return node_.State(); }, raft.caught_up ? raft.term : 0, task_host_,
+          answer);
     });
   };
   return callbacks;
 }
 
-Status Node::StartTransport() {
-  const identity::NodeIdentity& me = options_.identity;
-  transport::TransportOptions options;
-  options.cluster_id = me.cluster_id;
-  options.node_id = me.raft_node_id;
-  options.node_name = me.node_name;
-  options.listen_host = me.raft.host;
-  options.listen_port = me.raft.port;
-  options.advertise_host = me.raft.host;
-  options.pki_directory = PkiDirectory();
-  options.insecure = !options_.tls;
-  if (options_.tls) {
-    certificates_.emplace(options.pki_directory, me.node_name);
+void Node::OnFrame(NodeId from, transport::Channel channel, const std::string& payload) {
+  TimeNs now = static_cast<TimeNs>(shmem::BootTimeNs());
+  if (std::optional<identity::ForceOrder> order = node_.machine().OrderAgainst(from)) {
+    if (channel == transport::Channel::kReport) {
+      forced_quorum_.TellShutOut(from, *order);
+    }
+    return;
   }
-  transport_ = std::make_unique<transport::Transport>(std::move(options), TransportCallbacks());
-  Result<identity::Peers> peers =
-      identity::Load<identity::Peers>(options_.state_directory + "/" + identity::kPeersFile);
-  if (peers.ok()) {
-    peers_file_ = peers.value();
-    transport_->SetPeers(PeersToDial(peers_file_));
+  if (channel == transport::Channel::kReport) {
+    links_.OnReport(from, payload, now);
+    return;
   }
-  Status started = LoadKeys();
-  if (started.ok()) {
-    started = transport_->Start();
+  if (channel != transport::Channel::kLease || payload.empty()) {
+    return;
   }
-  if (started.ok()) {
-    raft_transport_.SetReady();
+  std::string_view body = std::string_view(payload).substr(1);
+  if (payload[0] == kLeaseRequest) {
+    lease_.OnRequest(from, body);
+  } else if (payload[0] == kLeaseGrant) {
+    lease_.OnGrant(from, body, now);
+  } else if (payload[0] == kShutOut) {
+    forced_quorum_.OnShutOut(from, body);
   }
-  return started;
 }
 
-Status Node::StartRaft() {
-  Result<std::optional<identity::ForceOrder>> order = ReadForceOrder();
-  if (!order.ok()) {
-    return order.status();
+void Node::OnPeerEvent(const transport::PeerEvent& event) {
+  const NodeId node(event.peer);
+  const std::optional<identity::ForceOrder> order = node_.machine().OrderAgainst(node);
+  if (!order) {
+    links_.OnPeerEvent(event);
+  } else if (event.kind == transport::PeerEventKind::kConnected) {
+    forced_quorum_.TellShutOut(node, *order);
   }
-  host_ = MakeHost(order.value());
-  Status started = host_->Start();
-  if (!order.value() || (!started.ok() && started.sqlstate() != raft::kErrBadChange)) {
-    return started;
-  }
-  forced_ = started.ok();
-  if (Status forgotten = ForgetForceOrder(*order.value(), started); !forgotten.ok()) {
-    return forgotten;
-  }
-  if (!started.ok()) {
-    host_ = MakeHost(std::nullopt);
-    started = host_->Start();
-  }
-  return started;
-}
-
-std::unique_ptr<raft::Host> Node::MakeHost(const std::optional<identity::ForceOrder>& order) {
-  raft::HostOptions options;
-  options.raft.id = raft::NodeId(self_.value());
-  options.raft.seed = random_.Next();
-  Apply(options_.raft, options.raft);
-  options.directory = options_.state_directory + "/" + identity::kRaftDirectory;
-  options.cluster_id = options_.identity.cluster_id;
-  options.log.segment_bytes = kSegmentBytes;
-  if (options_.identity.join_addresses.empty()) {
-    options.bootstrap = raft::Configuration();
-    options.bootstrap->voters = {options.raft.id};
-  }
-  if (order) {
-    Force(*order, options);
-  }
-  options.admit = [this](raft::NodeId from) { return machine_.Admits(FromRaft(from)); };
-  options.fit_to_lead = [this] {
-    const TimeNs turned_at = turned_at_.load();
-    return turned_at == 0 || static_cast<TimeNs>(shmem::BootTimeNs()) - turned_at < kHangingLoop;
-  };
-  raft::HostObservers observers;
-  observers.on_appended = [this](const raft::Entry& entry) { machine_.NoteAppended(entry); };
-  observers.on_truncated = [this](raft::Index from) { machine_.NoteTruncated(from); };
-  observers.on_applied = [this](std::span<const raft::Entry> entries) {
-    machine_.NoteApplied(entries.back());
-    inbox_.Poke();
-  };
-  observers.on_leadership_change = [this](const raft::Leadership& leadership) {
-    machine_.NoteLeadership(leadership);
-    inbox_.Poke();
-  };
-  observers.on_restored = [this](const raft::SnapshotMeta&) { inbox_.Poke(); };
-  observers.on_fatal = [this](const pgquorum::Status& status) {
-    inbox_.Post(Inbox::Kind::kAnswer, [this, status] { fatal_ = status; });
-  };
-  return std::make_unique<raft::Host>(std::move(options), raft_transport_, machine_,
-                                      std::move(observers));
 }
 
 TimeNs Node::Turn() {
   TimeNs now = static_cast<TimeNs>(shmem::BootTimeNs());
-  turned_at_.store(now);
+  node_.NoteTurn(now);
   stalls_.Begin(now, turn_due_);
   server_.SetStalled(stalls_.LongestMs(now));
-  inbox_.Run();
-  CatchUp(now);
-  ProposeAgain(now);
-  TakeRequests();
-  ConfirmLeaderReads();
-  InspectServer(now);
+  node_.inbox().Run();
+  node_.CatchUp(now);
+  proposer_.ProposeAgain(now);
+  requests_.TakeRequests();
+  leader_reads_.ConfirmLeaderReads(node_.raft_host());
+  maintenance_.InspectServer(now);
   for (int step = 0; step < kMaxSteps && StepAgent(now); ++step) {
     now = static_cast<TimeNs>(shmem::BootTimeNs());
   }
-  StepCoordinator(now);
-  RunLease(now);
-  UpdatePeers();
-  FollowKeys();
-  const TimeNs partner_due = partner_link_.Step(State(), own_key_);
-  AnswerFinished();
-  KeepFailoverSlots(now);
-  KeepArchive(now);
-  const TimeNs tasks_due = tasks_.Run(State(), *this);
-  if (const Status ended = removed_members_.Disconnect(*cluster_, keys_.list()); !ended.ok()) {
+  coordinator_.StepCoordinator(now);
+  lease_.RunLease(now);
+  links_.UpdatePeers();
+  keys_.FollowKeys();
+  const TimeNs partner_due = partner_link_.Step(node_.State(), keys_.own_key());
+  requests_.AnswerFinished();
+  maintenance_.KeepFailoverSlots(now);
+  maintenance_.KeepArchive(now, agent_.state(), lease_.deadline());
+  const TimeNs tasks_due = tasks_.Run(node_.State(), task_host_);
+  if (const Status ended = removed_members_.Disconnect(node_.cluster(), keys_.list());
+      !ended.ok()) {
     ereport(LOG, (errmsg("pgquorum: %s", ended.message().c_str())));
   }
   if (now >= slots_due_) {
     slots_due_ = now + kSlotsInterval;
-    ReconcileSlots();
-    WatchCertificates();
-    MaintainKeys();
-    PinUpstream();
-    RecordNewAddresses();
+    maintenance_.ReconcileSlots();
+    keys_.WatchCertificates();
+    keys_.MaintainKeys();
+    agent_.PinUpstream();
+    coordinator_.RecordNewAddresses();
   }
-  if (report_now_ || now >= report_due_) {
-    SendReport(now);
-    publish_due_ = now;
-  }
-  if (now >= publish_due_ || published_index_ != cluster_->applied_index()) {
-    publish_due_ = now + kCalmInterval;
-    Publish(now);
-  }
+  const bool reported = links_.SendReportIfDue(now);
+  publisher_.Step(now, reported);
   turn_due_ =
-      std::min({now + LookInterval(now), report_due_, agent_due_, coordinator_due_, publish_due_,
-                tasks_due, partner_due, lease_.wanted() ? lease_.next_poll() : failover::kNever});
+      std::min({now + LookInterval(now), links_.report_due(), agent_.due(), coordinator_.due(),
+                publisher_.due(), tasks_due, partner_due, lease_.due()});
   return turn_due_;
+}
+
+// True when something was asked for, so that another look at the facts is due.
+bool Node::StepAgent(TimeNs now) {
+  node_.Refresh();
+  // First: a switchover's caller needs its answer before this server stops.
+  requests_.AnswerFinished();
+  const bool acted = agent_.StepAgent(now);
+  if (agent_.report_now()) {
+    links_.ReportNow();
+  }
+  return acted;
 }
 
 // Until the next look at the facts.
 TimeNs Node::LookInterval(TimeNs now) {
   // A delayed or fenced standby may wait for hours.
-  const bool held = server_.facts().apply_delay_ms != 0 || failover::IsFenced(*cluster_, self_);
+  const bool held =
+      server_.facts().apply_delay_ms != 0 || failover::IsFenced(node_.cluster(), node_.self());
   if (((IsCalm(agent_.state()) || held) && Settled()) ||
-      cluster_->pair().role == failover::PairRole::kDeposed) {
+      node_.cluster().pair().role == failover::PairRole::kDeposed) {
     busy_since_ = 0;
     return kCalmInterval;
   }
@@ -320,101 +234,16 @@ TimeNs Node::LookInterval(TimeNs now) {
 
 // Nothing of the leadership or of a change of its rule is under way.
 bool Node::Settled() const {
-  if (!cluster_->created() || cluster_->recruiting() || !cluster_->appointment().settled) {
+  if (!node_.cluster().created() || node_.cluster().recruiting() ||
+      !node_.cluster().appointment().settled) {
     return false;
   }
   const failover::LocalFacts& facts = server_.facts();
-  bool list_pending = facts.pg == failover::PgState::kPrimary &&
-                      (facts.list_version != cluster_->rule().version || !facts.list_confirmed);
-  return !list_pending && cluster_->PendingRequest() == nullptr && !cluster_->pair().switching;
-}
-
-// Configuration, parameters and slots: what would get in the way of a change of the primary.
-void Node::InspectServer(TimeNs now) {
-  if (options_.identity.witness) {
-    server_.SetWarning(certificate_warning_);
-    return;
-  }
-  if (server_.postgres().hot_standby_active || !server_.postgres().in_recovery) {
-    parameters_.EndTrial();
-  }
-  if (current_) {
-    parameters_.Apply(*cluster_, server_.facts().boot);
-  }
-  if (now < inspection_due_ && !parameters_.Reloaded()) {
-    return;
-  }
-  inspection_due_ = now + kInspectionInterval;
-  const ConfigFiles files = ReadConfigFiles();
-  parameters_.Refresh(files);
-  const std::string obstacle =
-      FindObstacle(files, server_.postgres(), options_.identity.listen, options_.tls);
-  server_.SetObstacle(obstacle.empty() ? CertificateObstacle() : obstacle);
-  const std::string warning =
-      certificate_warning_.empty() ? FindStaleSlot(server_.postgres()) : certificate_warning_;
-  server_.SetWarning(warning.empty() ? archive_.warning() : warning);
-  if (current_ && !server_.stopping() &&
-      parameters_.FollowPrimary(*cluster_, peers_, server_.postgres(), now)) {
-    ObeyRestart("pgquorum, to adopt the primary's higher limits");
-  }
-}
-
-void Node::WatchCertificates() {
-  if (!certificates_) {
-    return;
-  }
-  CertificateFinding finding = certificates_->Look(UnixMicroseconds() / 1'000'000);
-  if (!finding.problem.empty()) {
-    ereport(WARNING, (errmsg("pgquorum: the new certificate files are not used: %s",
-                             finding.problem.c_str())));
-  }
-  if (finding.warning != certificate_warning_) {
-    certificate_warning_ = finding.warning;
-    if (!finding.warning.empty()) {
-      ereport(WARNING, (errmsg("pgquorum: %s", finding.warning.c_str())));
-    }
-  }
-  if (finding.replaced || !finding.problem.empty()) {
-    NoteNewCertificate(finding.replaced);
-  }
-}
-
-void Node::KeepFailoverSlots(TimeNs now) {
-  SlotKeeper& keeper = server_.failover_slots();
-  if (const auto write = current_ ? keeper.Step(*cluster_, now) : std::nullopt) {
-    ProposeOnce(
-        *write, [] { return true; },
-        [&keeper](const Result<failover::ApplyResult>& done) { keeper.Written(done.status()); });
-  }
-}
-
-void Node::ReconcileSlots() {
-  // An old state would drop the slots of nodes that came later.
-  if (!cluster_->created() || !current_) {
-    return;
-  }
-  SlotPlan plan;
-  plan.self = options_.identity.node_name;
-  plan.own_end = server_.facts().history.end;
-  plan.retain_bytes_max = kMaxRetainedBytes;
-  const auto keep_for = [&](NodeId id, const std::string& name) {
-    auto peer = peers_.find(id);
-    bool known = peer != peers_.end() && peer->second.report;
-    plan.members[name] =
-        known ? std::max(peer->second.report->receive_lsn, peer->second.report->replay_lsn)
-              : failover::Lsn();
-  };
-  for (const auto& [id, member] : cluster_->members()) {
-    if (member.data()) {
-      keep_for(id, member.info.name);
-    }
-  }
-  for (const auto& [id, node] : cluster_->partner().nodes) {
-    if (node.data) {
-      keep_for(id, PartnerAlias(id, node.name));
-    }
-  }
-  server_.ReconcileSlots(std::move(plan), *cluster_);
+  bool list_pending =
+      facts.pg == failover::PgState::kPrimary &&
+      (facts.list_version != node_.cluster().rule().version || !facts.list_confirmed);
+  return !list_pending && node_.cluster().PendingRequest() == nullptr &&
+         !node_.cluster().pair().switching;
 }
 
 }  // namespace pgquorum::consensus

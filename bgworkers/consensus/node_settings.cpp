@@ -3,14 +3,14 @@
 
 #include <memory>
 
-#include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/leader_reads.h"
 
 namespace pgquorum::consensus {
 
 // A later primary acknowledges nothing before its appointment is committed. So if the state after
 // a read index still names this node, no other one had acknowledged a commit when the tickets were
 // drawn. Unlike the lease, this rests on no clock.
-void Node::ConfirmLeaderReads() {
+void LeaderReadConfirmer::ConfirmLeaderReads(raft::Host& host) {
   shared::LeaderReads& reads = shmem::SettingsMemory().reads;
   const uint64_t ticket = reads.asked.load();
   if (confirming_reads_ || ticket == reads.answered.load()) {
@@ -28,7 +28,7 @@ void Node::ConfirmLeaderReads() {
     confirming_reads_ = false;
     ConditionVariableBroadcast(&reads.changed);
   };
-  host_->ReadIndex(raft::ReadMode::kQuorum, [this, answer](const Status& status, raft::Index) {
+  host.ReadIndex(raft::ReadMode::kQuorum, [this, answer](const Status& status, raft::Index) {
     inbox_.Post(Inbox::Kind::kAnswer, [answer, ok = status.ok()] { answer(ok); });
   });
 }

@@ -1,4 +1,3 @@
-// What the SQL views see: the applied state and the newest reports, copied to shared memory.
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -7,20 +6,22 @@ extern "C" {
 
 #include <algorithm>
 
+#include "bgworkers/consensus/node/publisher.h"
+#include "bgworkers/consensus/raft_metrics.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/policy/health_policy.h"
-#include "bgworkers/consensus/node.h"
-#include "bgworkers/consensus/raft_metrics.h"
 #include "pgcommon/stats_memory.h"
 
 namespace pgquorum::consensus {
 
-using failover::NodeId;
+using failover::kMs;
 using failover::PeerView;
 using failover::TimeNs;
 
 namespace {
+
+constexpr TimeNs kPublishInterval = 100 * kMs;
 
 // Wall-clock time of a reading of this node's boot clock.
 int64_t WallTime(TimeNs then, TimeNs now) {
@@ -77,14 +78,22 @@ void PublishStats(const HealthInputs& in, const HealthVerdict& verdict) {
 
 }  // namespace
 
-void Node::FillMember(shared::MemberView& out, const failover::Member& member, TimeNs now) const {
-  const failover::Rule& rule = cluster_->rule();
-  const failover::Appointment& appointment = cluster_->appointment();
-  auto found = peers_.find(member.id);
-  const PeerView* view = found == peers_.end() ? nullptr : &found->second;
-  auto primary = peers_.find(appointment.node);
-  const HealthInputs inputs{*cluster_, member.id, view,
-                            primary == peers_.end() ? nullptr : &primary->second, now};
+void Publisher::Step(TimeNs now, bool reported) {
+  if (reported || now >= publish_due_ || published_index_ != node_.cluster().applied_index()) {
+    publish_due_ = now + kPublishInterval;
+    Publish(now);
+  }
+}
+
+void Publisher::FillMember(shared::MemberView& out, const failover::Member& member,
+                           TimeNs now) const {
+  const failover::Rule& rule = node_.cluster().rule();
+  const failover::Appointment& appointment = node_.cluster().appointment();
+  auto found = node_.peers().find(member.id);
+  const PeerView* view = found == node_.peers().end() ? nullptr : &found->second;
+  auto primary = node_.peers().find(appointment.node);
+  const HealthInputs inputs{node_.cluster(), member.id, view,
+                            primary == node_.peers().end() ? nullptr : &primary->second, now};
   const HealthVerdict verdict = JudgeHealth(inputs);
   PublishStats(inputs, verdict);
   out.raft_node_id = member.id.value();
@@ -96,8 +105,8 @@ void Node::FillMember(shared::MemberView& out, const failover::Member& member, T
   out.priority = static_cast<int32_t>(member.info.priority);
   out.data_voter = rule.IsVoter(member.id) ? 1 : 0;
   out.synchronous = rule.IsSync(member.id) ? 1 : 0;
-  out.fenced = failover::IsFenced(*cluster_, member.id) ? 1 : 0;
-  out.is_self = member.id == self_ ? 1 : 0;
+  out.fenced = failover::IsFenced(node_.cluster(), member.id) ? 1 : 0;
+  out.is_self = member.id == node_.self() ? 1 : 0;
   out.connected = out.is_self != 0 || (view != nullptr && view->connected) ? 1 : 0;
   out.status = StatusOf(verdict.health);
   out.health_score = verdict.score;
@@ -112,11 +121,12 @@ void Node::FillMember(shared::MemberView& out, const failover::Member& member, T
                : member.info.voting                                 ? shared::MemberRole::kStandby
                                                                     : shared::MemberRole::kObserver;
   }
-  bool leads = server_.facts().pg == failover::PgState::kPrimary ||
-               (appointment.node == self_ && !cluster_->recruiting());  // or is about to
+  bool leads =
+      server_.facts().pg == failover::PgState::kPrimary ||
+      (appointment.node == node_.self() && !node_.cluster().recruiting());  // or is about to
   if (leads && view != nullptr && view->report) {
     out.admission = static_cast<shared::Admission>(
-        JudgeAdmission(*cluster_, server_.facts().history, &*view->report));
+        JudgeAdmission(node_.cluster(), server_.facts().history, &*view->report));
   }
   if (view == nullptr || !view->report) {
     return;
@@ -141,42 +151,43 @@ void Node::FillMember(shared::MemberView& out, const failover::Member& member, T
   out.started_us = out.last_seen_us - static_cast<int64_t>(report.uptime_s) * USECS_PER_SEC;
 }
 
-void Node::Publish(TimeNs now) {
+void Publisher::Publish(TimeNs now) {
   shared::NodeView view{};
   view.published_us = GetCurrentTimestamp();
-  const std::shared_ptr<const raft::HostStatus> published = host_->status();
+  const std::shared_ptr<const raft::HostStatus> published = node_.raft_status();
   const raft::HostStatus& raft = *published;
   view.agent_state.Set(failover::ToString(agent_.state()));
+  const std::string& waiting_for = coordinator_.waiting_for();
   view.coordinator_state.Set(
-      raft.role == raft::Role::kLeader ? (waiting_for_.empty() ? "idle" : waiting_for_) : "");
-  view.lease_deadline_ns = static_cast<uint64_t>(std::max<TimeNs>(0, lease_deadline_));
-  view.lease_renewals = lease_renewals_;
-  view.lease_lapses = lease_lapses_;
-  if (cluster_->created()) {
-    const failover::Appointment& appointment = cluster_->appointment();
-    const failover::Rule& rule = cluster_->rule();
-    view.phase = cluster_->recruiting() ? shared::EpochPhase::kRevoked
-                 : appointment.settled  ? shared::EpochPhase::kSettled
-                                        : shared::EpochPhase::kAppointed;
-    view.has_quorum = State().HasQuorum() ? 1 : 0;
+      raft.role == raft::Role::kLeader ? (waiting_for.empty() ? "idle" : waiting_for) : "");
+  view.lease_deadline_ns = static_cast<uint64_t>(std::max<TimeNs>(0, lease_.deadline()));
+  view.lease_renewals = lease_.renewals();
+  view.lease_lapses = lease_.lapses();
+  if (node_.cluster().created()) {
+    const failover::Appointment& appointment = node_.cluster().appointment();
+    const failover::Rule& rule = node_.cluster().rule();
+    view.phase = node_.cluster().recruiting() ? shared::EpochPhase::kRevoked
+                 : appointment.settled        ? shared::EpochPhase::kSettled
+                                              : shared::EpochPhase::kAppointed;
+    view.has_quorum = node_.State().HasQuorum() ? 1 : 0;
     view.timeline = appointment.timeline.value();
-    view.epoch_generation = cluster_->highest_epoch().generation;
-    view.epoch_number = cluster_->highest_epoch().number;
+    view.epoch_generation = node_.cluster().highest_epoch().generation;
+    view.epoch_number = node_.cluster().highest_epoch().number;
     view.rule_version = rule.version;
     view.required_acks = rule.n;
     view.sync_acks = rule.g;
     view.sync_generation = server_.list_generation();
-    if (const failover::Member* primary = cluster_->FindMember(appointment.node);
-        primary != nullptr && appointment.settled && !cluster_->recruiting()) {
+    if (const failover::Member* primary = node_.cluster().FindMember(appointment.node);
+        primary != nullptr && appointment.settled && !node_.cluster().recruiting()) {
       view.primary_id = primary->id.value();
       view.primary_name.Set(primary->info.name);
       view.primary_host.Set(primary->info.listen_host);
       view.primary_port = primary->info.listen_port;
     }
-    const failover::Settings& settings = cluster_->settings();
+    const failover::Settings& settings = node_.cluster().settings();
     view.failover_paused = settings.automatic_failover ? 0 : 1;
     view.lease_duration_ms = static_cast<uint32_t>(settings.lease_duration / failover::kMs);
-    for (const auto& [id, member] : cluster_->members()) {
+    for (const auto& [id, member] : node_.cluster().members()) {
       if (view.member_count == shared::kMaxMembers) {
         break;
       }
@@ -185,9 +196,9 @@ void Node::Publish(TimeNs now) {
       out.raft_voter = raft.configuration.IsVoter(raft::NodeId(id.value())) ? 1 : 0;
     }
   }
-  shmem::PublishRaftMetrics(RaftMetrics(raft, machine_.leader_changes()));
+  shmem::PublishRaftMetrics(RaftMetrics(raft, node_.machine().leader_changes()));
   shmem::PublishNode(view);
-  published_index_ = cluster_->applied_index();
+  published_index_ = node_.cluster().applied_index();
 }
 
 }  // namespace pgquorum::consensus

@@ -1,19 +1,19 @@
-// Join tokens, and nodes that want to join (through the transport).
 #include "pgcommon/pg.h"
 
 #include <algorithm>
 #include <memory>
 
+#include "base/storage/files.h"
 #include "bgworkers/consensus/authority_key.h"
 #include "bgworkers/consensus/join_token.h"
-#include "bgworkers/consensus/node.h"
+#include "bgworkers/consensus/node/join_service.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/feature_level.h"
 #include "cluster/failover/key_records.h"
 #include "cluster/failover/node_role.h"
 #include "cluster/failover/topology.h"
-#include "base/storage/files.h"
 #include "transport/pki.h"
+#include "transport/public_key.h"
 #include "transport/token.h"
 
 namespace pgquorum::consensus {
@@ -57,14 +57,14 @@ Status CheckTokenRequest(int64_t seconds, int64_t uses, const failover::ClusterS
 
 }  // namespace
 
-void Node::CreateJoinToken(shared::RequestSlot* slot) {
+void JoinService::CreateJoinToken(shared::RequestSlot* slot) {
   int64_t seconds = slot->arguments.number;
   const int64_t uses = CallOf(slot->arguments).Integer("uses").value_or(1);
-  if (const Status valid = CheckTokenRequest(seconds, uses, *cluster_); !valid.ok()) {
+  if (const Status valid = CheckTokenRequest(seconds, uses, node_.cluster()); !valid.ok()) {
     shmem::Answer(slot, valid);
     return;
   }
-  const Result<transport::JoinToken> token = NewJoinToken(*cluster_);
+  const Result<transport::JoinToken> token = NewJoinToken(node_.cluster());
   if (!token.ok()) {
     shmem::Answer(slot, token.status());
     return;
@@ -80,7 +80,7 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
   const auto progress = std::make_shared<Progress>(Progress{uses, Status::Ok()});
   for (int use = 0; use < uses; ++use) {
     issue.token_hash = transport::HashOfUse(token.value().secret, use);
-    ProposeOnce(
+    proposer_.ProposeOnce(
         issue, [slot] { return !shmem::IsAbandoned(slot); },
         [slot, progress, text = token.value().Format()](const Result<failover::ApplyResult>& done) {
           if (!done.ok()) {
@@ -96,13 +96,14 @@ void Node::CreateJoinToken(shared::RequestSlot* slot) {
 // A node with a token asks to become a member. Runs on any member: the proposal finds the
 // leader, and the answer is signed with the cluster's key, which every voting data member holds. A
 // witness or an observer sends to one that does.
-void Node::OnJoin(const transport::JoinRequest& request, const transport::JoinAnswer& answer) {
-  const failover::Member* self = cluster_->FindMember(self_);
+void JoinService::OnJoin(const transport::JoinRequest& request,
+                         const transport::JoinAnswer& answer) {
+  const failover::Member* self = node_.cluster().FindMember(node_.self());
   if ((self != nullptr && RoleOf(self->info) != failover::NodeRole::kFollower) ||
-      !identity::FileExists(PkiDirectory() + "/" + transport::kCaKeyFile)) {
+      !identity::FileExists(node_.PkiDirectory() + "/" + transport::kCaKeyFile)) {
     return SendJoinerOn(answer);
   }
-  if (request.feature_level < failover::RequiredFeatureLevel(*cluster_)) {
+  if (request.feature_level < failover::RequiredFeatureLevel(node_.cluster())) {
     return answer(Status::Error("0A000", "the joining node's version cannot join this cluster")
                       .WithHint("Install the version of pgquorum that the cluster runs."));
   }
@@ -114,11 +115,11 @@ void Node::OnJoin(const transport::JoinRequest& request, const transport::JoinAn
             .WithDetail("All members need the same major version. The token has not been used.")
             .WithHint("Give the directory of that version's programs with --bindir."));
   }
-  if (Status room = CheckMemberLimit(cluster_->members().size()); !room.ok()) {
+  if (Status room = CheckMemberLimit(node_.cluster().members().size()); !room.ok()) {
     return answer(room);
   }
   failover::AddMember add;
-  add.token_hash = UnusedTokenHash(*cluster_, request.secret);
+  add.token_hash = UnusedTokenHash(node_.cluster(), request.secret);
   add.system_identifier = request.system_identifier;
   add.info.name = request.node_name;
   add.info.listen_host = request.listen_host;
@@ -134,30 +135,30 @@ void Node::OnJoin(const transport::JoinRequest& request, const transport::JoinAn
   }
   add.now_us = UnixMicroseconds();
   TimeNs until = static_cast<TimeNs>(shmem::BootTimeNs()) + kJoinPatience;
-  ProposeOnce(
+  proposer_.ProposeOnce(
       add, [until] { return static_cast<TimeNs>(shmem::BootTimeNs()) < until; },
       [this, request, answer,
        tried = add.token_hash](const Result<failover::ApplyResult>& applied) {
         // Another node may have taken this use of the token first.
-        const std::string next = UnusedTokenHash(*cluster_, request.secret);
+        const std::string next = UnusedTokenHash(node_.cluster(), request.secret);
         if (applied.status().sqlstate() == "42501" && next != tried &&
-            cluster_->tokens().contains(next)) {
+            node_.cluster().tokens().contains(next)) {
           return OnJoin(request, answer);
         }
         AnswerJoin(request, answer, applied);
       });
 }
 
-void Node::SendJoinerOn(const transport::JoinAnswer& answer) {
+void JoinService::SendJoinerOn(const transport::JoinAnswer& answer) {
   // Release 0.1.0 does not report whether it has the key.
-  const auto rank = [state = State()](const failover::Member& member) {
+  const auto rank = [state = node_.State()](const failover::Member& member) {
     return std::pair(HoldsAuthorityKey(state, member),
                      member.id == state.cluster.appointment().node);
   };
   const failover::Member* best = nullptr;
-  for (const auto& [id, member] : cluster_->members()) {
-    auto peer = peers_.find(id);
-    bool connected = id != self_ && peer != peers_.end() && peer->second.connected;
+  for (const auto& [id, member] : node_.cluster().members()) {
+    auto peer = node_.peers().find(id);
+    bool connected = id != node_.self() && peer != node_.peers().end() && peer->second.connected;
     if (RoleOf(member.info) == failover::NodeRole::kFollower && connected &&
         (best == nullptr || rank(member) > rank(*best))) {
       best = &member;
@@ -174,35 +175,37 @@ void Node::SendJoinerOn(const transport::JoinAnswer& answer) {
   answer(std::move(there));
 }
 
-void Node::AnswerJoin(const transport::JoinRequest& request, const transport::JoinAnswer& answer,
-                      const Result<failover::ApplyResult>& applied) {
+void JoinService::AnswerJoin(const transport::JoinRequest& request,
+                             const transport::JoinAnswer& answer,
+                             const Result<failover::ApplyResult>& applied) {
   if (!applied.ok()) {
     answer(applied.status());
     return;
   }
   transport::JoinResponse response;
-  response.cluster_name = cluster_->name();
-  response.cluster_id = cluster_->cluster_id();
+  response.cluster_name = node_.cluster().name();
+  response.cluster_id = node_.cluster().cluster_id();
   response.raft_node_id = applied.value().node.value();
-  response.system_identifier = cluster_->system_identifier();
+  response.system_identifier = node_.cluster().system_identifier();
   // The joining node copies the data of whomever this names. An adopted standby copies nothing.
-  const failover::NodeId source = request.system_identifier == 0
-                                      ? CloneSource(*cluster_, peers_, State().Now())
-                                      : failover::NodeId();
+  const failover::NodeId source =
+      request.system_identifier == 0
+          ? CloneSource(node_.cluster(), node_.peers(), node_.State().Now())
+          : failover::NodeId();
   const failover::NodeId fallback =
-      cluster_->IsPrimaryCluster() ? cluster_->appointment().node : self_;
+      node_.cluster().IsPrimaryCluster() ? node_.cluster().appointment().node : node_.self();
   response.primary_node_id = (source ? source : fallback).value();
-  for (const auto& [id, member] : cluster_->members()) {
+  for (const auto& [id, member] : node_.cluster().members()) {
     response.members.push_back({id.value(), member.info.name, member.info.listen_host,
                                 member.info.listen_port, member.info.raft_host,
                                 member.info.raft_port});
   }
   transport::JoinRequest certified = request;
-  if (!HasKeyRecords(*cluster_)) {
+  if (!HasKeyRecords(node_.cluster())) {
     certified.listen_host.clear();  // the command line of 0.1.0 refuses a second DNS name
   }
   Result<transport::SignedNode> signed_node =
-      transport::SignJoiner(PkiDirectory(), certified, cluster_->cluster_id());
+      transport::SignJoiner(node_.PkiDirectory(), certified, node_.cluster().cluster_id());
   if (!signed_node.ok()) {
     answer(signed_node.status());
     return;
@@ -215,6 +218,32 @@ void Node::AnswerJoin(const transport::JoinRequest& request, const transport::Jo
   const TimeNs until = static_cast<TimeNs>(shmem::BootTimeNs()) + kJoinPatience;
   RecordJoinerKey(std::move(response), answer,
                   [until] { return static_cast<TimeNs>(shmem::BootTimeNs()) < until; });
+}
+
+// A cluster that has recorded no keys yet learns this one with the others.
+void JoinService::RecordJoinerKey(transport::JoinResponse response,
+                                  const transport::JoinAnswer& answer,
+                                  std::function<bool()> wanted) {
+  if (!HasKeyRecords(node_.cluster())) {
+    return answer(std::move(response));
+  }
+  const Result<std::string> key = transport::PublicKeyOf(response.node_certificate);
+  if (!key.ok()) {
+    return answer(key.status());
+  }
+  const failover::NodeId joiner(response.raft_node_id);
+  proposer_.ProposeOnce(
+      failover::RecordKeys(node_.cluster(), joiner, {key.value()}), std::move(wanted),
+      [this, response = std::move(response),
+       answer](const Result<failover::ApplyResult>& applied) mutable {
+        if (!applied.ok()) {
+          return answer(applied.status().WithHint(
+              "The cluster has admitted the node already: remove it before the next try."));
+        }
+        keys_.FollowKeys();
+        response.member_keys = keys_.SignedList();
+        answer(std::move(response));
+      });
 }
 
 }  // namespace pgquorum::consensus

@@ -1,0 +1,232 @@
+#include "pgcommon/pg.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "bgworkers/consensus/node/peer_links.h"
+
+namespace pgquorum::consensus {
+
+using failover::NodeId;
+using failover::TimeNs;
+
+namespace {
+
+constexpr int kProbeTimeoutMs = 250;
+
+// A peer that cannot be reached is told of once for each reason, and not oftener than this.
+constexpr TimeNs kPeerLogInterval = 10'000 * failover::kMs;
+
+const char* ToText(transport::PeerEventKind kind) {
+  switch (kind) {
+    case transport::PeerEventKind::kConnected:
+      return "connected";
+    case transport::PeerEventKind::kDisconnected:
+      return "the connection ended";
+    case transport::PeerEventKind::kRefused:
+      return "nobody listens there";
+    case transport::PeerEventKind::kUnreachable:
+      break;
+  }
+  return "not reachable";
+}
+
+}  // namespace
+
+failover::MemberInfo ReportedInfo(const NodeState& state, const failover::Member& member) {
+  failover::MemberInfo info = member.info;
+  // However old: each refusal at the former address makes the last report stale.
+  const failover::PeerView* peer = state.FindPeer(member.id);
+  const failover::NodeReport* report = peer != nullptr && peer->report ? &*peer->report : nullptr;
+  if (report == nullptr || report->addresses.raft_host.empty()) {
+    return info;
+  }
+  info.raft_host = report->addresses.raft_host;
+  info.raft_port = report->addresses.raft_port;
+  if (!info.listen_host.empty()) {  // a witness may have none
+    info.listen_host = report->addresses.listen_host;
+    info.listen_port = report->addresses.listen_port;
+  }
+  return info;
+}
+
+void PeerLinks::Load() {
+  Result<identity::Peers> peers =
+      identity::Load<identity::Peers>(node_.options().state_directory + "/" + identity::kPeersFile);
+  if (peers.ok()) {
+    peers_file_ = peers.value();
+    node_.peer_transport().SetPeers(PeersToDial(peers_file_));
+  }
+}
+
+void PeerLinks::OnReport(NodeId from, const std::string& payload, TimeNs now) {
+  Result<failover::NodeReport> report = failover::DecodeNodeReport(payload);
+  // A member may speak for itself only.
+  if (report.ok() && report.value().node == from) {
+    failover::PeerView& peer = node_.mutable_peers()[from];
+    if (!peer.report || peer.report->addresses != report.value().addresses) {
+      peers_index_ = 0;  // UpdatePeers() looks again
+    }
+    failover::Accept(peer, std::move(report).value(), now);
+  }
+}
+
+bool PeerLinks::SendReportIfDue(TimeNs now) {
+  const bool due = report_now_ || now >= report_due_;
+  if (due) {
+    SendReport(now);
+  }
+  return due;
+}
+
+void PeerLinks::SendReport(TimeNs now) {
+  transport::Urgency urgency =
+      report_now_ ? transport::Urgency::kNow : transport::Urgency::kRoutine;
+  report_now_ = false;
+  report_due_ = now + node_.cluster().settings().heartbeat_interval;
+  const failover::PeerView& self = node_.mutable_peers()[node_.self()];
+  if (!self.report) {
+    return;
+  }
+  std::string payload = failover::Encode(*self.report);
+  for (const auto& [id, member] : node_.cluster().members()) {
+    if (id != node_.self()) {
+      node_.peer_transport().Send(id.value(), transport::Channel::kReport, payload, urgency);
+    }
+  }
+}
+
+// For people: a wrong certificate or a closed port shows nowhere else.
+void PeerLinks::LogPeer(const transport::PeerEvent& event, TimeNs now) {
+  PeerLog& told = peer_logs_[NodeId(event.peer)];
+  std::string text = ToText(event.kind);
+  if (!event.detail.empty()) {
+    text += ": " + event.detail;
+  }
+  bool connected = event.kind == transport::PeerEventKind::kConnected;
+  if (text == told.text || (!connected && now - told.at < kPeerLogInterval && told.at != 0)) {
+    return;
+  }
+  told = {text, connected ? 0 : now};
+  ereport(LOG, (errmsg("pgquorum: node %s: %s", NameOfPeer(event.peer).c_str(), text.c_str())));
+}
+
+// A node that starts alone has applied nothing yet, but knows whom it dials.
+std::string PeerLinks::NameOfPeer(uint64_t id) const {
+  if (node_.cluster().FindMember(NodeId(id)) == nullptr) {
+    for (const identity::Peer& peer : peers_file_.members) {
+      if (peer.raft_node_id == id) {
+        return peer.name;
+      }
+    }
+  }
+  return node_.cluster().NameOf(NodeId(id));
+}
+
+void PeerLinks::OnPeerEvent(const transport::PeerEvent& event) {
+  NodeId node(event.peer);
+  TimeNs now = static_cast<TimeNs>(shmem::BootTimeNs());
+  LogPeer(event, now);
+  failover::PeerView& peer = node_.mutable_peers()[node];
+  switch (event.kind) {
+    case transport::PeerEventKind::kConnected:
+      peer.Connected();
+      // What it missed while it was away it should not wait for.
+      report_now_ = true;
+      return;
+    case transport::PeerEventKind::kDisconnected:
+    case transport::PeerEventKind::kUnreachable:
+      node_.raft_host().ReportUnreachable(raft::NodeId(event.peer));
+      break;
+    case transport::PeerEventKind::kRefused:
+      // Its kernel answers and nobody listens: the worker, and with it the Raft node, is gone.
+      node_.raft_host().ReportPeerDead(raft::NodeId(event.peer));
+      break;
+  }
+  peer.connected = false;
+  if (peer.reset_at == 0 && event.kind != transport::PeerEventKind::kUnreachable) {
+    peer.reset_at = now;
+  }
+  if (event.kind != transport::PeerEventKind::kUnreachable && !peer.listener_refused) {
+    ProbePeer(node);
+  }
+}
+
+// Tells a dead server from a worker that is being restarted: only the postmaster holds the
+// listener.
+void PeerLinks::ProbePeer(NodeId node) {
+  const failover::Member* member = node_.cluster().FindMember(node);
+  if (member == nullptr || member->info.listen_host.empty()) {
+    return;
+  }
+  node_.peer_transport().ProbeTcp(
+      member->info.listen_host, member->info.listen_port, kProbeTimeoutMs,
+      [this, node](transport::ProbeResult result) {
+        node_.inbox().Post(Inbox::Kind::kAnswer, [this, node, result] {
+          failover::PeerView& peer = node_.mutable_peers()[node];
+          peer.listener_refused = !peer.connected && result == transport::ProbeResult::kRefused;
+        });
+      });
+}
+
+std::vector<transport::Peer> PeerLinks::PeersToDial(const identity::Peers& file) const {
+  std::vector<transport::Peer> peers;
+  for (const identity::Peer& peer : file.members) {
+    if (peer.raft_node_id != node_.self().value()) {
+      peers.push_back({peer.raft_node_id, peer.name, peer.raft.host, peer.raft.port});
+    }
+  }
+  AddShutOut(peers);
+  return peers;
+}
+
+// Lost nodes are dialled as long as nobody has taken their place, to tell them when they come back.
+void PeerLinks::AddShutOut(std::vector<transport::Peer>& peers) const {
+  for (const identity::ForceOrder& order : node_.machine().orders()) {
+    for (const identity::Peer& lost : order.lost) {
+      bool replaced = std::any_of(peers.begin(), peers.end(), [&lost](const transport::Peer& p) {
+        return p.id == lost.raft_node_id || p.name == lost.name ||
+               (p.host == lost.raft.host && p.port == lost.raft.port);
+      });
+      replaced = replaced || lost.name == node_.identity().node_name;
+      if (!replaced && peers.size() < transport::kMaxPeers) {
+        peers.push_back({lost.raft_node_id, lost.name, lost.raft.host, lost.raft.port});
+      }
+    }
+  }
+}
+
+// The transport talks to whom the applied state names; before there is one, to whom the file names.
+void PeerLinks::UpdatePeers() {
+  if (!node_.cluster().created() || peers_index_ == node_.cluster().applied_index()) {
+    return;
+  }
+  peers_index_ = node_.cluster().applied_index();
+  identity::Peers file;
+  file.cluster_id = node_.cluster().cluster_id();
+  for (const auto& [id, member] : node_.cluster().members()) {
+    const failover::MemberInfo info = ReportedInfo(node_.State(), member);
+    file.members.push_back({id.value(),
+                            info.name,
+                            {info.listen_host, info.listen_port},
+                            {info.raft_host, info.raft_port}});
+  }
+  failover::PeerViews& views = node_.mutable_peers();
+  for (auto peer = views.begin(); peer != views.end();) {
+    bool gone = peer->first != node_.self() && !IsPartnerNode(peer->first) &&
+                node_.cluster().FindMember(peer->first) == nullptr;
+    peer = gone ? views.erase(peer) : std::next(peer);
+  }
+  if (file == peers_file_) {
+    return;
+  }
+  node_.peer_transport().SetPeers(PeersToDial(file));
+  Status saved = identity::Save(node_.options().state_directory + "/" + identity::kPeersFile, file);
+  if (!saved.ok()) {
+    ereport(LOG, (errmsg("pgquorum: could not save the addresses of the members: %s",
+                         saved.message().c_str())));
+  }
+  peers_file_ = file;
+}
+
+}  // namespace pgquorum::consensus

@@ -1,0 +1,47 @@
+// Keeps the local server fit beside its role: parameters, replication slots and the WAL archive.
+#pragma once
+
+#include "bgworkers/consensus/archive_keeper.h"
+#include "bgworkers/consensus/local_server.h"
+#include "bgworkers/consensus/node/key_keeper.h"
+#include "bgworkers/consensus/node/proposer.h"
+#include "bgworkers/consensus/node/restarter.h"
+#include "bgworkers/consensus/node/runtime.h"
+#include "bgworkers/consensus/parameter_keeper.h"
+#include "cluster/failover/agent.h"
+
+namespace pgquorum::consensus {
+
+class ServerMaintenance {
+ public:
+  ServerMaintenance(const NodeRuntime& node, LocalServer& server, Proposer& proposer,
+                    const KeyKeeper& keys, Restarter& restarter)
+      : node_(node),
+        server_(server),
+        proposer_(proposer),
+        keys_(keys),
+        restarter_(restarter),
+        parameters_(node.options().data_directory, node.options().state_directory, node.self()) {}
+
+  // Every turn.
+  void InspectServer(failover::TimeNs now);
+  void KeepFailoverSlots(failover::TimeNs now);
+  void KeepArchive(failover::TimeNs now, failover::AgentState state,
+                   failover::TimeNs lease_deadline);
+  // Once a second.
+  void ReconcileSlots();
+
+  const ParameterKeeper& parameters() const { return parameters_; }
+
+ private:
+  const NodeRuntime& node_;
+  LocalServer& server_;
+  Proposer& proposer_;
+  const KeyKeeper& keys_;
+  Restarter& restarter_;
+  ParameterKeeper parameters_;
+  ArchiveKeeper archive_;
+  failover::TimeNs inspection_due_ = 0;
+};
+
+}  // namespace pgquorum::consensus
