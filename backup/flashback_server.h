@@ -4,9 +4,6 @@
 namespace pgquorum::backup {
 
 inline constexpr char kAuxiliaryPort[] = "5432";  // only names its socket
-// The restored defaults of databases and roles must not disturb a session.
-inline constexpr char kAuxiliarySession[] =
-    "-c role=none -c statement_timeout=0 -c idle_session_timeout=0";
 // It reads every table, and has no other right.
 inline constexpr char kFlashbackRole[] = "pgquorum_flashback";
 

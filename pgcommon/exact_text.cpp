@@ -20,6 +20,8 @@ extern "C" {
 #include <span>
 #include <string_view>
 
+#include "base/pinned_settings.h"
+
 namespace pgquorum::pg {
 namespace {
 
@@ -191,16 +193,11 @@ char* ExactOutput::operator()(Datum value) {
 }
 
 int BeginPlainOutput() {
-  static constexpr const char* kSettings[][2] = {
-      {"array_nulls", "on"},         {"bytea_output", "hex"},
-      {"datestyle", "ISO"},          {"extra_float_digits", "3"},
-      {"intervalstyle", "postgres"}, {"lc_monetary", "C"},
-      {"timezone", "UTC"},           {"search_path", "pg_catalog, pg_temp"},
-      {"xmloption", "content"},
-  };
   const int level = NewGUCNestLevel();
-  for (const auto& [name, value] : kSettings) {
-    set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+  for (const auto& [groups, name, value] : pinned::kSettings) {
+    if ((groups & pinned::kValueText) != 0) {
+      set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+    }
   }
   return level;
 }

@@ -1,6 +1,7 @@
-// Settings that are made while a client logs in.
+// Settings that are made while a client logs in, or a worker starts.
 #pragma once
 
+#include "base/pinned_settings.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -14,6 +15,15 @@ namespace pgquorum::pg {
 inline void SetAtLogin(const char* name, const char* value, GucContext context = PGC_USERSET) {
   (void)set_config_option_ext(name, value, context, PGC_S_CLIENT, BOOTSTRAP_SUPERUSERID,
                               GUC_ACTION_SET, true, 0, false);
+}
+
+// For a worker of multi-master or of distributed tables.
+inline void PinWorkerSettings() {
+  for (const auto& [groups, name, value] : pinned::kSettings) {
+    if ((groups & pinned::kBetweenClusters) != 0) {
+      SetConfigOption(name, value, PGC_SUSET, PGC_S_OVERRIDE);
+    }
+  }
 }
 
 }  // namespace pgquorum::pg

@@ -40,14 +40,10 @@ bool WorkerIsGone() {
 
 }  // namespace
 
-void Wait(pgsocket socket) {
+void HandleInterrupts() {
   if (ShutdownRequestPending || WorkerIsGone()) {
     proc_exit(0);
   }
-  const int readable = socket == PGINVALID_SOCKET ? 0 : WL_SOCKET_READABLE;
-  WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | readable, socket,
-                    kLookMs, PG_WAIT_EXTENSION);
-  ResetLatch(MyLatch);
   if (ProcSignalBarrierPending) {
     ProcessProcSignalBarrier();
   }
@@ -55,6 +51,14 @@ void Wait(pgsocket socket) {
     ConfigReloadPending = false;
     ProcessConfigFile(PGC_SIGHUP);
   }
+}
+
+void Wait(pgsocket socket) {
+  HandleInterrupts();
+  const int readable = socket == PGINVALID_SOCKET ? 0 : WL_SOCKET_READABLE;
+  WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | readable, socket,
+                    kLookMs, PG_WAIT_EXTENSION);
+  ResetLatch(MyLatch);
 }
 
 void EndWithWorker(int pid) {

@@ -5,9 +5,10 @@
 
 namespace pgquorum::archiver {
 
-// Waits a moment, or until the latch is set or `socket` is readable. Handles reloads. Ends the
-// process when the consensus worker is gone, which is how a shutdown shows: the next primary goes
-// on, and the postmaster starts a new archiver if it needs one.
+// Handles reloads. Ends the process when the consensus worker is gone, which is how a shutdown
+// shows: the next primary goes on, and the postmaster starts a new archiver if it needs one.
+void HandleInterrupts();
+// Does that, and waits a moment, or until the latch is set or `socket` is readable.
 void Wait(pgsocket socket = PGINVALID_SOCKET);
 
 void WakeWorker();

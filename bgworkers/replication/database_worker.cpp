@@ -10,7 +10,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
-#include "pgcommon/pinned_settings.h"
+#include "pgcommon/login_setting.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
@@ -27,10 +27,7 @@ void BeginDatabaseWorker() {
 }
 
 void PinSettings() {
-  for (const PinnedSetting& setting : kPinnedSettings) {
-    SetConfigOption(setting.name, setting.value, PGC_USERSET, PGC_S_OVERRIDE);
-  }
-  SetConfigOption("default_transaction_read_only", "off", PGC_USERSET, PGC_S_OVERRIDE);
+  pg::PinWorkerSettings();
 }
 
 }  // namespace pgquorum::replication::server

@@ -86,10 +86,8 @@ Status AwaitPrivileges(const std::string& conninfo) {
 // Defaults of the database must not end the session that holds the backup open.
 std::string BackupConninfo(const backup::WorkOrder& order) {
   return order.conninfo + " dbname=" + kServiceDatabase +
-         " options='-c role=none -c statement_timeout=0 "
-         "-c pgquorum_link.internal=on -c idle_session_timeout=0 -c "
-         "lock_timeout=0" +
-         (order.fusion ? std::string(" -c ") + backup::kFusionSessionSetting + "=on'" : "'");
+         OwnLoginOptions(order.fusion ? std::string("-c ") + backup::kFusionSessionSetting + "=on"
+                                      : "");
 }
 
 // pgBackRest's options for both ends differ only in their prefix.

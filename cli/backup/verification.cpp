@@ -29,8 +29,7 @@ Status CheckFusionTables(const AuxiliaryServer& server) {
     Result<Connection> connection =
         Connection::Open("host=" + QuoteConninfo(server.socket_directory().string()) +
                          " port=" + backup::kAuxiliaryPort + " user=" + kVerifierRole +
-                         " dbname=" + QuoteConninfo(database) +
-                         " options=" + QuoteConninfo(backup::kAuxiliarySession));
+                         " dbname=" + QuoteConninfo(database) + OwnLoginOptions());
     const Result<Rows> installed =
         connection.ok() ? connection.value().Query(
                               "SELECT FROM pg_catalog.pg_extension WHERE extname = 'pgquorum'")
@@ -82,8 +81,9 @@ Status CheckCopy(const Work& work, AuxiliaryServer& server) {
                   "--host=" + server.socket_directory().string(),
                   std::string("--port=") + backup::kAuxiliaryPort,
                   std::string("--username=") + kVerifierRole};
-  amcheck.environment = {{"PGOPTIONS", std::string(backup::kAuxiliarySession) +
-                                           " -c default_transaction_read_only=off"}};
+  amcheck.environment = {
+      {"PGOPTIONS", std::string(pinned::LoginOptions(pinned::kUndisturbed).c_str()) +
+                        " -c default_transaction_read_only=off"}};
   return RunOrFail(amcheck, "verify the tables and indexes of the restored copy").status();
 }
 

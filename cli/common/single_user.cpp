@@ -3,22 +3,18 @@
 #include <sstream>
 #include <string_view>
 
+#include "base/pinned_settings.h"
 #include "cli/common/console.h"
 
 namespace pgquorum::cli {
 namespace {
 
+// They outrank those of base/pinned_settings.h.
 constexpr const char* kSettings[] = {
     // Nothing waits for long. A prepared transaction may hold locks that nobody can release now.
     "synchronous_standby_names=", "synchronous_commit=local", "lock_timeout=3s",
-    "post_auth_delay=0",
-    // Nothing else ends or refuses a statement.
-    "statement_timeout=0", "idle_in_transaction_session_timeout=0", "idle_session_timeout=0",
-    "default_transaction_read_only=off", "default_transaction_isolation=read committed",
-    "session_preload_libraries=", "local_preload_libraries=", "plpgsql.extra_errors=none",
-    // Statements mean what they say.
-    "search_path=pg_catalog", "standard_conforming_strings=on", "array_nulls=on",
-    "transform_null_equals=off",
+    "post_auth_delay=0", "session_preload_libraries=",
+    // Objects are ordinary.
     "default_tablespace=", "temp_tablespaces=", "default_table_access_method=heap",
     "session_replication_role=origin",
     // Errors come in English on standard error, and in the exit code.
@@ -34,6 +30,11 @@ Result<std::string> Execute(const SingleUser& server, const std::string& databas
   Command command;
   command.argv = {server.installation.Program("postgres"), "--single", "-D",
                   server.directory.config.string()};
+  for (const auto& [groups, name, value] : pinned::kSettings) {
+    if ((groups & (pinned::kOwnStatements | pinned::kWritable)) != 0) {
+      command.argv.insert(command.argv.end(), {"-c", std::string(name) + "=" + value});
+    }
+  }
   for (const char* setting : kSettings) {
     command.argv.insert(command.argv.end(), {"-c", setting});
   }

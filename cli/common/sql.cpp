@@ -53,6 +53,24 @@ std::string Keywords(PQconninfoOption* options) {
   return conninfo;
 }
 
+// What the string, a service file or the environment gives. libpq combines them only for a
+// connection, so this starts one that it refuses before it opens anything.
+std::string EffectiveOption(const std::string& conninfo, std::string_view keyword) {
+  const char* const keywords[] = {"dbname", "password", "sslmode", nullptr};
+  const char* const values[] = {conninfo.c_str(), "none", "invalid", nullptr};
+  const std::unique_ptr<PGconn, decltype(&PQfinish)> refused(
+      PQconnectStartParams(keywords, values, 1), &PQfinish);
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfo(refused.get()), &PQconninfoFree);
+  for (const PQconninfoOption* option = options.get();
+       option != nullptr && option->keyword != nullptr; ++option) {
+    if (option->keyword == keyword && option->val != nullptr) {
+      return option->val;
+    }
+  }
+  return "";
+}
+
 using ResultPointer = std::unique_ptr<PGresult, decltype(&PQclear)>;
 
 // The last result of the statement that was sent, or its first error.
@@ -92,24 +110,74 @@ std::string Rows::Text(std::size_t row, const std::string& column) const {
   return row < values.size() && at < columns.size() ? values[row][at].value_or("") : "";
 }
 
-Result<Connection> Connection::Open(const std::string& conninfo) {
+// An empty value leaves the choice to the string or the environment.
+Connection Connection::LogIn(const std::string& conninfo, const std::string& options,
+                             const std::string& encoding) {
   // Later values win: defaults first, then what the string says, which expand_dbname splits up.
   const char* const keywords[] = {"connect_timeout", "fallback_application_name", "dbname",
-                                  nullptr};
-  const char* const values[] = {"5", "pgquorum", conninfo.c_str(), nullptr};
-  Connection connection(PQconnectdbParams(keywords, values, 1));
+                                  "options",         "client_encoding",           nullptr};
+  const char* const values[] = {
+      "5", "pgquorum", conninfo.c_str(), options.c_str(), encoding.c_str(), nullptr};
+  return Connection(PQconnectdbParams(keywords, values, 1));
+}
+
+// What the options of a login cannot do.
+Status Connection::FinishPinning(bool keeps_role) {
+  std::string statements;
+  for (const auto& [groups, name, value] : pinned::kSettings) {
+    // Our statements must not find a user's function or operator in place of a built-in one, even
+    // behind a pooler that drops the options.
+    const char* reported = PQparameterStatus(conn_.get(), name);
+    if (std::string_view(name) == "search_path") {
+      statements.append("SET search_path = ").append(value).append(";");
+    } else if ((groups & (pinned::kOwnStatements | pinned::kWritable)) != 0 &&
+               reported != nullptr && !std::string_view(reported).starts_with(value)) {
+      statements.append("SET ").append(name).append(" = '").append(value).append("';");
+    }
+  }
+  // Another login may have its privileges from its default role. A superuser only loses by one.
+  if (!keeps_role && ServerSetting("is_superuser") != "on") {
+    statements +=
+        "SELECT set_config('role', 'none', false) FROM pg_roles WHERE rolname = session_user AND "
+        "rolsuper";
+  }
+  PQsendQuery(conn_.get(), statements.c_str());
+  const ResultPointer result = AwaitResult(conn_.get(), {});
+  return PQresultStatus(result.get()) == PGRES_FATAL_ERROR ? ErrorOf(result.get(), conn_.get())
+                                                           : Status::Ok();
+}
+
+Result<Connection> Connection::Open(const std::string& conninfo, Statements statements) {
+  const bool pins = statements == Statements::kOurs;
+  const std::string given = pins ? EffectiveOption(conninfo, "options") : "";
+  const std::string options =
+      pinned::LoginOptions(pinned::kLimits).c_str() + (" " + given) +
+      pinned::LoginOptions(pinned::kOwnStatements & ~(pinned::kLimits | pinned::kRole)).c_str();
+  // SQL_ASCII converts nothing: it stands for the database's encoding.
+  const bool pins_encoding = pins && EffectiveOption(conninfo, "client_encoding").empty();
+  Connection connection = LogIn(conninfo, pins ? options : "", pins_encoding ? "SQL_ASCII" : "");
+  // PgBouncer's refusal of `options`.
+  if (pins && std::string_view(PQerrorMessage(connection.conn_.get()))
+                      .find("unsupported startup parameter") != std::string_view::npos) {
+    connection = LogIn(conninfo, "", "");
+  }
   if (PQstatus(connection.conn_.get()) != CONNECTION_OK) {
     return Status::Error(kConnectionFailure, "could not connect to the server")
         .WithDetail(OneLine(PQerrorMessage(connection.conn_.get())));
   }
   PQsetNoticeProcessor(connection.conn_.get(), PrintNotice, nullptr);
-  // Our statements must not find a user's function or operator in place of a built-in one.
-  if (const Result<Rows> set = connection.Query("SET search_path = pg_catalog, pg_temp");
+  if (const Status set =
+          pins ? connection.FinishPinning(given.find("role=") != std::string::npos) : Status::Ok();
       !set.ok()) {
     return Status::Error(kConnectionFailure, "could not connect to the server")
-        .WithDetail(set.status().message());
+        .WithDetail(set.message());
   }
   return connection;
+}
+
+std::string OwnLoginOptions(const std::string& more) {
+  return " options=" +
+         QuoteConninfo(pinned::LoginOptions(pinned::kOwnStatements).c_str() + (" " + more));
 }
 
 Result<Connection> Connection::OpenElsewhere(const std::string& host,
@@ -252,15 +320,15 @@ Result<std::string> ConninfoOf(const ConnectionTarget& target) {
 
 }  // namespace
 
-Result<Connection> ConnectTo(const ConnectionTarget& target) {
+Result<Connection> ConnectTo(const ConnectionTarget& target, Statements statements) {
   const Result<std::string> conninfo = ConninfoOf(target);
   Result<Connection> connection =
-      conninfo.ok() ? Connection::Open(conninfo.value()) : conninfo.status();
+      conninfo.ok() ? Connection::Open(conninfo.value(), statements) : conninfo.status();
   // Without any option, release 0.1.0 took libpq's default database, which has the role's name.
   if (!connection.ok() &&
       (target.url + target.data + target.host + target.port + target.user + target.dbname)
           .empty()) {
-    if (Result<Connection> other = Connection::Open(""); other.ok()) {
+    if (Result<Connection> other = Connection::Open("", statements); other.ok()) {
       return other;
     }
   }

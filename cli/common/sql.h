@@ -9,6 +9,7 @@
 
 #include <libpq-fe.h>
 
+#include "base/pinned_settings.h"
 #include "base/status.h"
 
 namespace pgquorum::cli {
@@ -25,10 +26,18 @@ struct Rows {
   std::string Text(std::size_t row, const std::string& column) const;
 };
 
+// Whose statements a connection runs.
+enum class Statements : uint8_t {
+  kOurs,   // under the settings of base/pinned_settings.h
+  kUsers,  // under the defaults of the role and the database, as in psql
+};
+
 class Connection {
  public:
-  // `conninfo`: a libpq string or URI. connect_timeout is 5 s unless it sets another.
-  static Result<Connection> Open(const std::string& conninfo);
+  // `conninfo`: a libpq string or URI. connect_timeout is 5 s unless it sets another. A role or a
+  // timeout among its `options` counts.
+  static Result<Connection> Open(const std::string& conninfo,
+                                 Statements statements = Statements::kOurs);
 
   // To another server, with this connection's role, database and credentials.
   Result<Connection> OpenElsewhere(const std::string& host, const std::string& port) const;
@@ -46,8 +55,15 @@ class Connection {
 
  private:
   explicit Connection(PGconn* conn) : conn_(conn, &PQfinish) {}
+  static Connection LogIn(const std::string& conninfo, const std::string& options,
+                          const std::string& encoding);
+  Status FinishPinning(bool keeps_role);
+
   std::unique_ptr<PGconn, decltype(&PQfinish)> conn_;
 };
+
+// For the connection string of a login of our own, which a child program may use too.
+std::string OwnLoginOptions(const std::string& more = "");
 
 // The variables with which a child program connects, so that no password is among its arguments.
 std::vector<std::pair<std::string, std::string>> ConninfoEnvironment(const std::string& conninfo);
@@ -67,7 +83,8 @@ struct ConnectionTarget {
   std::string dbname;
 };
 
-Result<Connection> ConnectTo(const ConnectionTarget& target);
+Result<Connection> ConnectTo(const ConnectionTarget& target,
+                             Statements statements = Statements::kOurs);
 // It runs, but accepts no connections now.
 bool ServerIsStarting(const ConnectionTarget& target);
 

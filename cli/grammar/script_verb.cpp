@@ -70,11 +70,9 @@ Result<Output> RunScript(const Arguments& arguments) {
     return InvalidArgument("there is neither a command nor an SQL statement to run")
         .WithHint("pgquorum --help lists the commands.");
   }
-  Result<Connection> opened = arguments.Connect();
-  Status ready = opened.status();
-  for (const char* statement : {"SET client_encoding = 'UTF8'", "RESET search_path"}) {
-    ready = ready.ok() ? opened.value().Query(statement).status() : ready;
-  }
+  Result<Connection> opened = ConnectTo(arguments.target, Statements::kUsers);
+  const Status ready =
+      opened.ok() ? opened.value().Query("SET client_encoding = 'UTF8'").status() : opened.status();
   if (!ready.ok()) {
     return ready;
   }

@@ -45,9 +45,7 @@ std::string Conninfo(const SetupPlan& plan, const identity::Peer& primary) {
          " sslcert=" + QuoteConninfo((pki / "node.crt").string()) +
          " sslkey=" + QuoteConninfo((pki / "node.key").string()) +
          " connect_timeout=10 target_session_attrs=any client_encoding=SQL_ASCII" +
-         " options='-c statement_timeout=0 "
-         "-c pgquorum_link.internal=on -c idle_session_timeout=0 -c search_path=pg_catalog'" +
-         " application_name=" + QuoteConninfo(plan.node.node_name + ".join");
+         OwnLoginOptions() + " application_name=" + QuoteConninfo(plan.node.node_name + ".join");
 }
 
 // pg_basebackup writes only into empty directories.

@@ -56,8 +56,7 @@ Status RunPgUpgrade(const OldNode& old, const SetupPlan& plan, const ServerDirec
   if (chdir(plan.state.c_str()) != 0 || mkdtemp(sockets.data()) == nullptr) {
     return SystemErrorErrno("could not prepare the directories of pg_upgrade");
   }
-  const std::string server =
-      "-c hba_file=" + sockets + "/hba -c archive_mode=off -c statement_timeout=0";
+  const std::string server = "-c hba_file=" + sockets + "/hba -c archive_mode=off";
   Command command;
   command.argv = {plan.installation.Program("pg_upgrade"),
                   "--old-bindir=" + old.Setting("bindir"),
@@ -70,6 +69,7 @@ Status RunPgUpgrade(const OldNode& old, const SetupPlan& plan, const ServerDirec
                   "--old-options=" + server,
                   "--new-options=" + server};
   command.argv.insert(command.argv.end(), options.begin(), options.end());
+  command.environment.emplace_back("PGOPTIONS", pinned::LoginOptions(pinned::kUndisturbed).c_str());
   std::string output;
   command.on_output = [&output](std::string_view text) {
     output += text;

@@ -4,6 +4,7 @@
 #include <csignal>
 #include <cstring>
 
+#include "base/pinned_settings.h"
 #include "base/runtime/child_process.h"
 
 namespace pgquorum::boot {
@@ -12,13 +13,9 @@ namespace {
 
 constexpr std::size_t kMaxOutput = 16 * 1024;
 
-// What a connection asks for outranks the defaults of its database and role.
+constexpr pinned::LoginOptions kPinnedOptions(pinned::kUndisturbed | pinned::kInput);
 constexpr char kSessionOptions[] =
-    "-c role=none -c search_path= -c statement_timeout=0 "
-    "-c pgquorum_link.internal=on -c lock_timeout=0 "
-    "-c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0 "
-    "-c default_transaction_isolation=read\\ committed -c local_preload_libraries= "
-    "-c client_min_messages=error -c max_parallel_workers_per_gather=0 -c jit=off ";
+    " -c client_min_messages=error -c max_parallel_workers_per_gather=0 -c jit=off ";
 
 bool ShutdownRequested() {
   sigset_t pending;
@@ -69,7 +66,9 @@ ProgramResult RunProgram(const std::vector<std::string>& argv, const OnLine& on_
   ChildCommand command{argv};
   // libpq settings of the service's environment must not redirect the program.
   command.hidden_environment = "PG";
-  command.environment = {{"LC_ALL", "C"}, {"PGOPTIONS", kSessionOptions + options.session_options}};
+  command.environment = {
+      {"LC_ALL", "C"},
+      {"PGOPTIONS", kPinnedOptions.c_str() + (kSessionOptions + options.session_options)}};
   command.timeout.reset();
   command.await_descendants = true;
   command.on_output = [&](std::string_view piece) {

@@ -1,3 +1,4 @@
+#include "base/pinned_settings.h"
 #include "pgcommon/stats_memory.h"
 
 #include "extension/member/handlers.h"
@@ -22,10 +23,10 @@ extern "C" {
 #include "extension/member/rewind_source.h"
 #include "extension/member/stream_compression.h"
 #include "extension/resources.h"
-#include "pgcommon/compat.h"
 #include "pgcommon/compat_storage.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/login_setting.h"
 #include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
 
@@ -49,6 +50,14 @@ void CreateMemberMemory() {
   *find_rendezvous_variable(shmem::kStatsName) = memory;
 }
 
+void PinServerSettings() {
+  for (const auto& [groups, name, value] : pinned::kSettings) {
+    if ((groups & pinned::kSetByServer) != 0 && GetConfigOption(name, true, false) != nullptr) {
+      pg::SetAtLogin(name, value);
+    }
+  }
+}
+
 void AdmitLogin(const Login& login) {
   // A new process has the setting from the postmaster, without its assign hook having run here.
   shmem::NoteSyncGeneration(static_cast<uint64_t>(guc::sync_generation));
@@ -59,10 +68,9 @@ void AdmitLogin(const Login& login) {
     admission::MarkSession();
     send_buffer::Apply(guc::wal_sender_buffer_size);
   }
-  // Our own connections cannot name a setting that an older server would refuse.
   if (login.port.cmdline_options != nullptr &&
-      strstr(login.port.cmdline_options, "pgquorum_link.internal=on") != nullptr) {
-    compat::DisableTransactionTimeout();
+      strstr(login.port.cmdline_options, pinned::kOwnLogin) != nullptr) {
+    PinServerSettings();
   }
 }
 

@@ -73,7 +73,7 @@ PGQUORUM_FUNCTION(pgquorum_ask_group) {
                             "member of pgquorum_shard.")));
   }
   const bool succeeded = link.Run(TextArgument(fcinfo, 4), timeout_ms);
-  link.Close();
+  link.Disconnect();
   if (!succeeded) {
     RaiseRemoteError(link.result(), address.name);
   }
@@ -82,9 +82,8 @@ PGQUORUM_FUNCTION(pgquorum_ask_group) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_normal_conninfo) {
-  List* options = replication::server::ParseConninfo(TextArgument(fcinfo, 0));
-  return TextOrNull(fcinfo,
-                    options == NIL ? nullptr : replication::server::FormatConninfo(options));
+  List* options = remote::ParseConninfo(TextArgument(fcinfo, 0));
+  return TextOrNull(fcinfo, options == NIL ? nullptr : remote::FormatConninfo(options));
 }
 
 PGQUORUM_FUNCTION(pgquorum_coordinator_state) {

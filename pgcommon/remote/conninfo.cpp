@@ -10,10 +10,9 @@ extern "C" {
 #include "lib/stringinfo.h"
 #include "nodes/makefuncs.h"
 #include "nodes/value.h"
-#include "utils/builtins.h"
 }
 
-namespace pgquorum::replication::server {
+namespace pgquorum::remote {
 
 namespace {
 
@@ -36,6 +35,13 @@ List* SplitAtCommas(const char* text) {
 }
 
 }  // namespace
+
+bool IsValidConninfo(const char* conninfo) {
+  PQconninfoOption* parsed = PQconninfoParse(conninfo, nullptr);
+  const bool valid = parsed != nullptr;
+  PQconninfoFree(parsed);
+  return valid;
+}
 
 List* ParseConninfo(const char* conninfo) {
   PQconninfoOption* parsed = PQconninfoParse(conninfo, nullptr);
@@ -73,6 +79,10 @@ char* FormatConninfo(List* options) {
   return text.data;
 }
 
+char* ConninfoOption(const char* keyword, const char* value) {
+  return FormatConninfo(list_make1(MakeOption(keyword, value)));
+}
+
 HostList HostsOf(const char* conninfo) {
   List* options = ParseConninfo(conninfo);
   const char* timeout = ConninfoValue(options, "connect_timeout");
@@ -102,20 +112,4 @@ HostList HostsOf(const char* conninfo) {
   return hosts;
 }
 
-}  // namespace pgquorum::replication::server
-
-// A URI in keyword form, to which more options can be appended. The error does not quote it, as it
-// may contain a password.
-PGQUORUM_FUNCTION(pgquorum_uri_as_keywords) {
-  namespace server = pgquorum::replication::server;
-  const char* uri = text_to_cstring(PG_GETARG_TEXT_PP(0));
-  PQconninfoOption* parsed = PQconninfoParse(uri, nullptr);
-  const bool valid = parsed != nullptr;
-  PQconninfoFree(parsed);
-  if (!valid) {
-    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid connection URI"),
-                    errhint("The form is postgresql://user:password@host:5432/database. "
-                            "Percent-encode special characters.")));
-  }
-  PG_RETURN_TEXT_P(cstring_to_text(server::FormatConninfo(server::ParseConninfo(uri))));
-}
+}  // namespace pgquorum::remote

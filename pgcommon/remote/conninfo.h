@@ -1,5 +1,4 @@
-// Connection strings of other sites, taken apart by libpq. Results are in the current memory
-// context.
+// Connection strings, taken apart by libpq. Results are in the current memory context.
 #pragma once
 
 #include "pgcommon/pg.h"
@@ -8,13 +7,15 @@ extern "C" {
 #include "nodes/pg_list.h"
 }
 
-namespace pgquorum::replication::server {
+namespace pgquorum::remote {
 
+bool IsValidConninfo(const char* conninfo);
 // The options that the string or URI sets, as DefElem nodes with a string; NIL if it is invalid.
 List* ParseConninfo(const char* conninfo);
 // Null if it is not set.
 const char* ConninfoValue(List* options, const char* keyword);
 // In keyword form.
+char* ConninfoOption(const char* keyword, const char* value);
 char* FormatConninfo(List* options);
 
 struct HostList {
@@ -24,4 +25,4 @@ struct HostList {
 // A string that libpq would refuse is returned whole, so that libpq says why.
 HostList HostsOf(const char* conninfo);
 
-}  // namespace pgquorum::replication::server
+}  // namespace pgquorum::remote

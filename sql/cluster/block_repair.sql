@@ -40,9 +40,6 @@ RETURNS TABLE (node_id text, is_self boolean, state text, detail text, page byte
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   file CONSTANT record := pgquorum_internal.lock_block(relation, block);
-  -- What a connection asks for outranks the defaults of its database and role.
-  session CONSTANT text := E' dbname=postgres connect_timeout=10 options=''-c role=none -c statement_timeout=0 -c pgquorum_link.internal=on'
-    ' -c search_path=pg_catalog -c default_transaction_isolation=read\\\\ committed -c local_preload_libraries=''';
   conninfo text;
 BEGIN
   -- The own block comes first, as the preferred source.
@@ -56,7 +53,7 @@ BEGIN
       ELSIF conninfo IS NULL THEN
         detail := 'it is delayed, or does not answer';
       ELSE
-        page := decode(pgquorum_internal.member_fetch(conninfo || session, format(
+        page := decode(pgquorum_internal.member_fetch(conninfo || ' dbname=postgres connect_timeout=10', format(
           'SELECT encode(system.read_block(%L, %L, %L, %L, %L, %L), ''hex'')',
           file.tablespace, file.database, file.filenode, block, file.timeline, as_of)), 'hex');
       END IF;

@@ -1,6 +1,4 @@
 // How a worker finds its place: the catalogue here, the site at the other end, the slot there.
-#include <libpq-fe.h>
-
 #include <cstdlib>
 
 #include "bgworkers/replication/apply/apply_state.h"
@@ -45,8 +43,8 @@ void RememberSlot() {
 // The peer keeps what this site has not applied yet, from a position on that it gives once. When
 // that is gone later, changes are gone.
 XLogRecPtr PlaceAtPeer() {
-  char* place = AskForText(g->link, psprintf("SELECT pgquorum_internal.peer_position(%u, %s)::text",
-                                             g->own_site, g->has_slot ? "false" : "true"));
+  char* place = g->link.AskForText(psprintf("SELECT pgquorum_internal.peer_position(%u, %s)::text",
+                                            g->own_site, g->has_slot ? "false" : "true"));
   if (place == nullptr) {
     SetState(kSlotLost);
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -73,9 +71,9 @@ void ForgetIfJoinFailed() {
 
 void CheckPeer() {
   char* text =
-      AskForText(g->link, psprintf("SELECT site_id::text FROM pgquorum_internal.replication_group"
-                                   " WHERE name = %s",
-                                   quote_literal_cstr(g->group)));
+      g->link.AskForText(psprintf("SELECT site_id::text FROM pgquorum_internal.replication_group"
+                                  " WHERE name = %s",
+                                  quote_literal_cstr(g->group)));
   if (text == nullptr && !g->has_slot) {
     ForgetIfJoinFailed();
   }
@@ -84,9 +82,9 @@ void CheckPeer() {
                     errmsg("the server at the address of site %u is another site", g->site),
                     errdetail("It is site %s of the group.", text == nullptr ? "none" : text)));
   }
-  char* time = AskForText(g->link,
-                          "SELECT (extract(epoch FROM pg_catalog.clock_timestamp())"
-                          " * 1000000 - 946684800000000)::bigint::text");
+  char* time = g->link.AskForText(
+      "SELECT (extract(epoch FROM pg_catalog.clock_timestamp())"
+      " * 1000000 - 946684800000000)::bigint::text");
   NoteClock(time == nullptr ? GetCurrentTimestamp() : strtoll(time, nullptr, 10));
 }
 
@@ -94,7 +92,7 @@ void CheckPeer() {
 // a failover its rows are taken anew: it has no place for this site, and what it decodes begins
 // later (docs/design/0024).
 void FollowPrimary() {
-  char* primaries = AskForText(g->link, "SELECT pgquorum_internal.site_primaries()::text");
+  char* primaries = g->link.AskForText("SELECT pgquorum_internal.site_primaries()::text");
   MemoryContext memory = CurrentMemoryContext;
   BeginOwnWork();
   SPI_execute(psprintf("SELECT pgquorum_internal.follow_primary(%u, %s)", g->site,
@@ -124,8 +122,8 @@ void FollowPrimary() {
 
 // After a failover inside of this site, the place there may be ahead of the tables here.
 void InheritAcknowledgements() {
-  char* relied_on = AskForText(
-      g->link, psprintf("SELECT pgquorum_internal.peer_relies_on(%u)::text", g->own_site));
+  char* relied_on = g->link.AskForText(
+      psprintf("SELECT pgquorum_internal.peer_relies_on(%u)::text", g->own_site));
   BeginOwnWork();
   SPI_execute(psprintf("SELECT pgquorum_internal.inherit_acknowledgements(%u, %s)", g->site,
                        relied_on == nullptr ? "NULL" : quote_literal_cstr(relied_on)),
@@ -207,10 +205,9 @@ void Connect() {
   BeginReceived(Max(place, applied));
   g->told = 0;
   g->since_heard.Start();
-  PQclear(Ask(g->link,
-              psprintf("CALL pgquorum_internal.send_changes(%u, %u, %u, '%s')", kRecordVersion,
-                       g->site, g->own_site, LsnText(g->received)),
-              PGRES_COPY_BOTH));
+  g->link.Execute(psprintf("CALL pgquorum_internal.send_changes(%u, %u, %u, '%s')", kRecordVersion,
+                           g->site, g->own_site, LsnText(g->received)),
+                  PGRES_COPY_BOTH);
 }
 
 }  // namespace pgquorum::replication::server

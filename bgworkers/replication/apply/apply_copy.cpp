@@ -1,7 +1,5 @@
 #include "bgworkers/replication/apply/apply_copy.h"
 
-#include <libpq-fe.h>
-
 #include <map>
 #include <string>
 #include <vector>
@@ -40,7 +38,7 @@ struct PlannedTable {
 
 // Static: an error jumps over frames.
 struct Copy {
-  pg_conn* link = nullptr;
+  remote::Connection link;
   std::vector<std::string> peers;  // connection strings of the sites that are neither end
   std::vector<PlannedTable> tables;
   bool everything = false;  // else only the tables that the peer has added
@@ -109,10 +107,9 @@ void AwaitPeer() {
   AwaitTrue("bool_and(has_slot) FROM pgquorum_internal.replication_site");
   for (const std::string& conninfo : g_copy.peers) {
     OpenLink(&g_copy.link, conninfo.c_str(), "pgquorum copy");
-    char* passed = AskForText(
-        g_copy.link,
+    char* passed = g_copy.link.AskForText(
         psprintf("SELECT pgquorum_internal.others_have_applied('10 seconds', %u)", g->site));
-    CloseLink(&g_copy.link);
+    g_copy.link.Close();
     if (passed == nullptr || passed[0] != 't') {
       ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                       errmsg("site %u has not yet applied the changes of the other sites", g->site),
@@ -147,7 +144,7 @@ namespace {
 
 // Rows that a failover there takes away were seen here all the same.
 void RememberCopied() {
-  char* seen = AskForText(g_copy.link, "SELECT pgquorum_internal.snapshot_end()::text");
+  char* seen = g_copy.link.AskForText("SELECT pgquorum_internal.snapshot_end()::text");
   BeginOwnWork();
   SPI_execute(psprintf("UPDATE pgquorum_internal.replication_site"
                        " SET copied_lsn = greatest(copied_lsn, %s) WHERE site_id = %u",
@@ -161,9 +158,10 @@ void RememberCopied() {
 void AwaitAddedTables() {
   for (const PlannedTable& table : g_copy.tables) {
     if (table.added) {
-      AskForText(g_copy.link, psprintf("SELECT pgquorum_internal.query_as_owner(%s,"
-                                       " 'SELECT 1 FROM', 'LIMIT 0')",
-                                       quote_literal_cstr(table.name.c_str())));
+      g_copy.link.AskForText(
+          psprintf("SELECT pgquorum_internal.query_as_owner(%s,"
+                   " 'SELECT 1 FROM', 'LIMIT 0')",
+                   quote_literal_cstr(table.name.c_str())));
     }
   }
 }
@@ -183,9 +181,9 @@ void CopyAll() {
   }
   OpenLink(&g_copy.link, g->conninfo, "pgquorum copy");
   AwaitAddedTables();
-  PQclear(Ask(g_copy.link, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", PGRES_COMMAND_OK));
+  g_copy.link.Execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
   RememberCopied();
-  BeginReadingSource(g_copy.link);
+  BeginReadingSource(&g_copy.link);
   for (const PlannedTable& table : g_copy.tables) {
     const CopyKind kind = table.added ? CopyKind::kAddedTable : CopyKind::kMissedChanges;
     CopyTable(table.id, joins ? CopyKind::kJoin : kind);
@@ -229,7 +227,7 @@ bool FullCopyIsPending() {
 
 void CopyTables() {
   SetState("copying");
-  pg::Finally([] { CopyAll(); }, [] { CloseLink(&g_copy.link); });
+  pg::Finally([] { CopyAll(); }, [] { g_copy.link.Close(); });
   MemoryContextSwitchTo(TopMemoryContext);
 }
 

@@ -1,7 +1,5 @@
 #include "bgworkers/replication/apply/apply_lost.h"
 
-#include <libpq-fe.h>
-
 #include "multimaster/change/record.h"
 
 #include "bgworkers/replication/apply/apply_state.h"
@@ -43,14 +41,14 @@ void Run(const char* statement) {
 // worker copies them, and only then this site has what it lacked.
 void TakeRowsInstead() {
   char* complete =
-      AskForText(g->link, psprintf("SELECT (until_lsn IS NULL)::text"
-                                   " FROM pgquorum_internal.departed_site WHERE site_id = %u",
-                                   g->site));
+      g->link.AskForText(psprintf("SELECT (until_lsn IS NULL)::text"
+                                  " FROM pgquorum_internal.departed_site WHERE site_id = %u",
+                                  g->site));
   if (complete == nullptr || complete[0] != 't') {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("waits until another site has all changes of site %u", g->site)));
   }
-  CloseLink(&g->link);
+  g->link.Close();
   Run(psprintf("SELECT pgquorum_internal.copy_instead(%u)", g->site));
   while (IsTrue("EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending)")) {
     PauseApplying(kCopyLookMs);
@@ -95,23 +93,22 @@ void ConnectToKeeper() {
                     errmsg("the site that has more changes of site %u is gone as well", g->site)));
   }
   OpenLink(&g->link, g->conninfo, psprintf("pgquorum site %u", g->own_site));
-  char* kept = AskForText(
-      g->link, psprintf("SELECT pgquorum_internal.received_of(%u, false)::text", g->site));
+  char* kept = g->link.AskForText(
+      psprintf("SELECT pgquorum_internal.received_of(%u, false)::text", g->site));
   if (kept == nullptr || LsnFrom(kept) > g->applied) {
     TakeRowsInstead();
   }
   g->told = 0;
   g->since_heard.Start();
-  PQclear(Ask(g->link,
-              psprintf("CALL pgquorum_internal.forward_changes(%u, %u, %u, '%s')", kRecordVersion,
-                       g->site, g->own_site, LsnText(g->received)),
-              PGRES_COPY_BOTH));
+  g->link.Execute(psprintf("CALL pgquorum_internal.forward_changes(%u, %u, %u, '%s')",
+                           kRecordVersion, g->site, g->own_site, LsnText(g->received)),
+                  PGRES_COPY_BOTH);
 }
 
 // The others are told first: a site that ends in between does it all again.
 void FinishLost() {
   BeginStream();
-  CloseLink(&g->link);
+  g->link.Close();
   Run(
       psprintf("SELECT pgquorum_internal.ask_others("
                "'SELECT pgquorum_internal.has_completed(%u, %u)')",

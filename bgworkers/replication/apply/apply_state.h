@@ -14,14 +14,13 @@
 #include "bgworkers/replication/apply/apply_log.h"
 #include "pgcommon/stopwatch.h"
 #include "pgcommon/pg.h"
+#include "pgcommon/remote/connection.h"
 
 extern "C" {
 #include "access/xlogdefs.h"
 #include "datatype/timestamp.h"
 #include "replication/origin.h"
 }
-
-struct pg_conn;
 
 namespace pgquorum::replication::server {
 
@@ -37,7 +36,7 @@ struct Worker {
   XLogRecPtr until = 0;
   RepOriginId origin = InvalidRepOriginId;
 
-  pg_conn* link = nullptr;
+  remote::Connection link;
   char* message = nullptr;  // libpq's memory
   std::string parts;        // of a large batch that is being received
   BatchCodec codec;

@@ -65,7 +65,7 @@ void CheckClocks(TimestampTz time) {
 void AwaitClock(TimestampTz time) {
   const char* before = g->state;
   if (strcmp(before, kParked) == 0 || strcmp(before, kClockAhead) == 0) {
-    before = g->link == nullptr ? "connecting" : "streaming";
+    before = g->link.is_open() ? "streaming" : "connecting";
   }
   while (!ClockIsPast(time)) {
     CheckClocks(time);
@@ -313,7 +313,7 @@ void TakeCommit(const CommitRecord& commit) {
     g->activity_changed = true;
     if (!g->last_error.empty()) {
       g->last_error.clear();
-      g->state = g->link == nullptr ? "connecting" : "streaming";
+      g->state = g->link.is_open() ? "streaming" : "connecting";
     }
   }
   g->in_transaction = g->headless = false;

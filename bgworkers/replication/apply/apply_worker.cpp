@@ -6,8 +6,6 @@
 // by row, and the rows that fail become dead letters.
 #include "bgworkers/replication/apply/apply_worker.h"
 
-#include <libpq-fe.h>
-
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -136,7 +134,7 @@ void Acknowledge(bool more) {
   if (g->local_end != 0) {
     XLogFlush(g->local_end);
   }
-  if (g->link == nullptr) {
+  if (!g->link.is_open()) {
     return;
   }
   XLogRecPtr applied = WhatSurvives();
@@ -152,7 +150,7 @@ void Acknowledge(bool more) {
   pq_sendint64(&out, Max(g->durable, applied));
   pq_sendint64(&out, applied);
   pq_sendint64(&out, std::min(g->local_end, SurvivingEnd()));
-  bool sent = PQputCopyData(g->link, out.data, out.len) == 1 && PQflush(g->link) >= 0;
+  bool sent = g->link.PutCopyData(out);
   pfree(out.data);
   if (!sent) {
     ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
@@ -166,7 +164,7 @@ void Acknowledge(bool more) {
 
 void ReportWhenDue() {
   Report(false);
-  if (g->link != nullptr && g->since_told.HasRun(kReportMs)) {
+  if (g->link.is_open() && g->since_told.HasRun(kReportMs)) {
     Acknowledge(true);  // a batch of slow transactions is no stall
   }
 }
@@ -182,15 +180,14 @@ namespace {
 
 void TakeWhatCame() {
   while (MayReceive()) {
-    int length = PQgetCopyData(g->link, &g->message, 1);
+    int length = g->link.GetCopyData(&g->message);
     if (length == 0) {
       return;
     }
     if (length < 0) {
-      PQclear(PQgetResult(g->link));
       ereport(ERROR,
               (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("the stream of site %u ended", g->site),
-               errdetail_internal("%s", pchomp(PQerrorMessage(g->link)))));
+               errdetail_internal("%s", pchomp(PQresultErrorMessage(g->link.result())))));
     }
     g->since_heard.Start();
     TakeMessage(length);
@@ -214,10 +211,10 @@ void NoteStreamStatus() {
   if (std::exchange(applied, g->applied) != g->applied || !GangIsBusy()) {
     NoteProgress();
   }
-  if (g->link == nullptr) {
+  if (!g->link.is_open()) {
     return;
   }
-  const char* decoder = PQparameterStatus(g->link, kDecoderStallParameter);
+  const char* decoder = g->link.Parameter(kDecoderStallParameter);
   if (MayReceive() && g->since_heard.HasRun(kStallMs)) {
     NoteStall("no message comes from that site");
   } else if (decoder != nullptr && decoder[0] != '\0') {
@@ -227,31 +224,14 @@ void NoteStreamStatus() {
   }
 }
 
-// For a session's stream: making it anew for each wait is ten system calls.
-WaitEventSet* WaitsOfStream() {
-  static WaitEventSet* waits = nullptr;  // the one before is left behind by an error
-  if (waits != nullptr) {
-    FreeWaitEventSet(std::exchange(waits, nullptr));
-  }
-  waits = compat::CreateSessionWaitSet(3);
-  AddWaitEventToSet(waits, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, nullptr);
-  AddWaitEventToSet(waits, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, nullptr, nullptr);
-  AddWaitEventToSet(waits, WL_SOCKET_READABLE, PQsocket(g->link), nullptr, nullptr);
-  return waits;
-}
-
 // `more`: something is left to apply, so only looks.
-void AwaitPeer(WaitEventSet* waits, bool more) {
+void AwaitPeer(bool more) {
   if (!more && !MayReceive()) {
     Pause(kAcknowledgeMs);
-  } else if (!more) {
-    bool soon = GangIsBusy() || g->told != g->applied;  // standbys lack something
-    WaitEvent event;
-    WaitEventSetWait(waits, soon ? kAcknowledgeMs : kReportMs, &event, 1, PG_WAIT_EXTENSION);
-    ResetLatch(MyLatch);
   }
   CHECK_FOR_INTERRUPTS();
-  if (MayReceive() && PQconsumeInput(g->link) == 0) {
+  bool soon = GangIsBusy() || g->told != g->applied;  // standbys lack something
+  if (MayReceive() && !g->link.AwaitInput(more ? 0 : soon ? kAcknowledgeMs : kReportMs)) {
     ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),
                     errmsg("the connection to site %u was lost", g->site)));
   }
@@ -267,7 +247,6 @@ void EndIfCopyIsWanted() {
 }
 
 [[noreturn]] void Stream(MemoryContext memory) {
-  WaitEventSet* waits = WaitsOfStream();
   g_stream_age.Start();
   while (true) {
     MemoryContextSwitchTo(memory);  // the end of a transaction leaves another
@@ -301,7 +280,7 @@ void EndIfCopyIsWanted() {
     if (g->until != 0 && g->applied >= g->until) {
       FinishLost();
     }
-    AwaitPeer(waits, more);
+    AwaitPeer(more);
   }
 }
 
@@ -317,7 +296,7 @@ void Session() {
   Connect();
   ClearStall();
   while (CopyIsPending()) {  // now that the slot there holds what is written from here on
-    CloseLink(&g->link);
+    g->link.Close();
     CopyTables();
     MemoryContextSwitchTo(memory);
     Connect();
@@ -343,7 +322,7 @@ void CleanUp(const Status& status) {
     PQfreemem(g->message);
     g->message = nullptr;
   }
-  CloseLink(&g->link);
+  g->link.Close();
   std::string().swap(g->parts);
   g->relations.clear();
   g->activity.repeats += in_transaction ? 1 : 0;

@@ -1,7 +1,5 @@
 #include "bgworkers/replication/apply/copy_source.h"
 
-#include <libpq-fe.h>
-
 #include <algorithm>
 #include <map>
 #include <string>
@@ -13,7 +11,6 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/row_facts.h"
-#include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/exact_text.h"
@@ -28,7 +25,7 @@ constexpr std::size_t kFetchBytes = std::size_t{2} << 20;
 
 // Static: an error jumps over frames.
 struct CopySource {
-  PGconn* link = nullptr;
+  remote::Connection* link = nullptr;
   bool updated = false;         // false: it has the functions of release 0.1.0
   bool has_exact_text = false;  // false: release 0.2.0 or older
   PGresult* rows = nullptr;
@@ -47,13 +44,14 @@ const char* StampColumns() {
 void RequestRows(const char* cursor, std::size_t count) {
   char statement[2 * NAMEDATALEN];
   snprintf(statement, sizeof(statement), "FETCH %zu FROM %s", count, cursor);
-  SendStatement(g_source.link, statement);
+  g_source.link->Start(statement);
 }
 
 void AwaitSourceRows() {
   PQclear(g_source.rows);
   g_source.rows = nullptr;
-  g_source.rows = AwaitRows(g_source.link);
+  g_source.link->Expect(PGRES_TUPLES_OK);
+  g_source.rows = g_source.link->TakeResult();
   NoteProgress();
 }
 
@@ -74,12 +72,11 @@ void ReadCursor(const char* cursor, Oid table, TakeResult take) {
   }
   char statement[2 * NAMEDATALEN];
   snprintf(statement, sizeof(statement), "CLOSE %s", cursor);
-  PQclear(Ask(g_source.link, statement, PGRES_COMMAND_OK));
+  g_source.link->Execute(statement);
 }
 
 void ReadQuery(const char* query, Oid table, TakeResult take) {
-  PQclear(
-      Ask(g_source.link, psprintf("DECLARE c NO SCROLL CURSOR FOR %s", query), PGRES_COMMAND_OK));
+  g_source.link->Execute(psprintf("DECLARE c NO SCROLL CURSOR FOR %s", query));
   ReadCursor("c", table, take);
 }
 
@@ -95,13 +92,13 @@ Oid LocalEnumValue(Oid remote, Oid type) {
 
 }  // namespace
 
-void BeginReadingSource(PGconn* link) {
+void BeginReadingSource(remote::Connection* link) {
   g_source.link = link;
   g_source.updated =
-      AskForText(link, "SELECT to_regproc('pgquorum_internal.commit_time_of')") != nullptr;
+      link->AskForText("SELECT to_regproc('pgquorum_internal.commit_time_of')") != nullptr;
   g_source.has_exact_text =
-      AskForText(link, "SELECT to_regproc('pgquorum_internal.exact_text')") != nullptr;
-  SendStatement(link, "SELECT oid, enumlabel FROM pg_enum");
+      link->AskForText("SELECT to_regproc('pgquorum_internal.exact_text')") != nullptr;
+  link->Start("SELECT oid, enumlabel FROM pg_enum");
   AwaitSourceRows();
   pg::Boundary([] {
     g_source.enum_labels.clear();
@@ -131,11 +128,10 @@ void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid tab
     ReadQuery(psprintf("%s %s %s", head, name, tail), table, take);
     return;
   }
-  char* cursors =
-      AskForText(g_source.link, psprintf("SELECT string_agg(quote_ident(c), ',')"
-                                         " FROM pgquorum_internal.plan_as_owner(%s, %s, %s) c",
-                                         quote_literal_cstr(name), quote_literal_cstr(head),
-                                         quote_literal_cstr(tail)));
+  char* cursors = g_source.link->AskForText(
+      psprintf("SELECT string_agg(quote_ident(c), ',')"
+               " FROM pgquorum_internal.plan_as_owner(%s, %s, %s) c",
+               quote_literal_cstr(name), quote_literal_cstr(head), quote_literal_cstr(tail)));
   while (const char* cursor = strsep(&cursors, ",")) {
     ReadCursor(cursor, table, take);
   }

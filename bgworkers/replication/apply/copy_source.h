@@ -1,10 +1,7 @@
 // Reading rows from the site that is being copied, in the transaction that is open on its link.
 #pragma once
 
-#include "pgcommon/pg.h"
-
-struct pg_conn;
-struct pg_result;
+#include "pgcommon/remote/connection.h"
 
 namespace pgquorum::replication::server {
 
@@ -13,7 +10,7 @@ inline constexpr int kStampColumns = 2;
 using TakeResult = void (*)(pg_result* rows, Oid table);
 
 // Finds out what the other site's release can do. Call it before the others.
-void BeginReadingSource(pg_conn* link);
+void BeginReadingSource(remote::Connection* link);
 
 // What to select for a column of a user's table.
 const char* SourceColumn(const char* name, Oid type);

@@ -1,6 +1,4 @@
 // Running a user's schema change at a site other than the one where it was issued.
-#include <libpq-fe.h>
-
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -67,15 +65,14 @@ PGQUORUM_FUNCTION(pgquorum_run_as_issuer) {
 // prepares the session at the other site and returns the role to run as.
 PGQUORUM_FUNCTION(pgquorum_run_outside_transaction) {
   using namespace pgquorum::replication::server;
-  static PGconn* link = nullptr;  // an error leaves this frame by a jump
+  static pgquorum::remote::Connection link;  // an error leaves this frame by a jump
   pgquorum::pg::Finally(
       [&] {
         OpenLink(&link, text_to_cstring(PG_GETARG_TEXT_PP(0)), "pgquorum");
-        const char* role = AskForText(link, text_to_cstring(PG_GETARG_TEXT_PP(1)));
-        PQclear(Ask(link, psprintf("SET ROLE %s", quote_identifier(role == nullptr ? "" : role)),
-                    PGRES_COMMAND_OK));
-        PQclear(Ask(link, text_to_cstring(PG_GETARG_TEXT_PP(2)), PGRES_COMMAND_OK));
+        const char* role = link.AskForText(text_to_cstring(PG_GETARG_TEXT_PP(1)));
+        link.Execute(psprintf("SET ROLE %s", quote_identifier(role == nullptr ? "" : role)));
+        link.Execute(text_to_cstring(PG_GETARG_TEXT_PP(2)));
       },
-      [] { CloseLink(&link); });
+      [] { link.Close(); });
   PG_RETURN_VOID();
 }

@@ -20,7 +20,7 @@ extern "C" {
 }
 
 #include "pgcommon/remote/conninfo.h"
-#include "bgworkers/replication/remote/peer_link.h"
+#include "base/pinned_settings.h"
 #include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {
@@ -47,13 +47,14 @@ char* DumpCommand(List* options, ArrayType* excluded, File errors) {
   char* directory = pstrdup(my_exec_path);
   get_parent_directory(directory);
   StringInfo command = makeStringInfo();
-  AppendShellWord(command, "PGCONNECT_TIMEOUT=15 PGOPTIONS=", PinnedOptions());
+  AppendShellWord(command, "PGCONNECT_TIMEOUT=15 PGOPTIONS=",
+                  pinned::LoginOptions(pinned::kBetweenClusters).c_str());
   AppendShellWord(command, "", psprintf("%s/pg_dump", directory));
   appendStringInfoString(command,
                          " --schema-only --use-set-session-authorization --no-password"
                          " --no-publications --no-subscriptions --no-tablespaces");
   AppendShellWord(command, "--encoding=", GetDatabaseEncodingName());
-  AppendShellWord(command, "--dbname=", FormatConninfo(shown));
+  AppendShellWord(command, "--dbname=", pgquorum::remote::FormatConninfo(shown));
   Datum* patterns = nullptr;
   int count = 0;
   deconstruct_array(excluded, TEXTOID, -1, false, TYPALIGN_INT, &patterns, nullptr, &count);
@@ -81,10 +82,10 @@ FILE* StartDump(const char* command, const char* password) {
 }
 
 char* RunDump(const char* conninfo, ArrayType* excluded) {
-  List* options = ParseConninfo(conninfo);
+  List* options = pgquorum::remote::ParseConninfo(conninfo);
   File errors = OpenTemporaryFile(false);
-  FILE* pipe =
-      StartDump(DumpCommand(options, excluded, errors), ConninfoValue(options, "password"));
+  FILE* pipe = StartDump(DumpCommand(options, excluded, errors),
+                         pgquorum::remote::ConninfoValue(options, "password"));
   StringInfo script = makeStringInfo();
   char buffer[8192];
   while (std::size_t size = fread(buffer, 1, sizeof(buffer), pipe)) {

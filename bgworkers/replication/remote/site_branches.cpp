@@ -6,8 +6,6 @@
 // (finish_branches.cpp, pgquorum_internal.outcome_of).
 #include "bgworkers/replication/remote/site_branches.h"
 
-#include <libpq-fe.h>
-
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -17,11 +15,9 @@ extern "C" {
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "replication/message.h"
-#include "storage/latch.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/wait_event.h"
 }
 
 #include "bgworkers/replication/capture/eager_rows.h"
@@ -44,7 +40,7 @@ constexpr int kPatienceMs = 10'000;
 constexpr int kCancelAfterMs = 200;
 
 struct Branch {
-  PGconn* link;
+  remote::Connection link;
   char name[kNameSize];
   bool holds;     // what is to last as long as this transaction: locks, changes
   bool prepared;  // and cannot be lost
@@ -61,19 +57,9 @@ int g_schema_change_level = 0;  // the one that has changed the schema; 0: none
 
 void CloseBranches() {
   for (int i = 0; i < g_branch_count; ++i) {
-    CloseLink(&g_branches[i].link);
+    g_branches[i].link.Close();
   }
   g_branch_count = 0;
-}
-
-void Send(const Branch& branch, const char* statement) {
-  if (branch.link == nullptr || PQsendQuery(branch.link, statement) == 0) {
-    ereport(
-        ERROR,
-        (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("the connection to the other site was lost"),
-         branch.link == nullptr ? errdetail("The site did not roll back to a savepoint.")
-                                : errdetail_internal("%s", pchomp(PQerrorMessage(branch.link)))));
-  }
 }
 
 // Gives the branches a savepoint for each subtransaction that has begun since they were last used.
@@ -82,10 +68,10 @@ void FollowSubtransactions() {
   while (g_branch_count > 0 && g_saved_level < GetCurrentTransactionNestLevel()) {
     const char* statement = psprintf("SAVEPOINT level_%d", ++g_saved_level);
     for (int i = 0; i < g_branch_count; ++i) {
-      Send(g_branches[i], statement);
+      g_branches[i].link.Start(statement);
     }
     for (int i = 0; i < g_branch_count; ++i) {
-      AwaitCommand(g_branches[i].link);
+      g_branches[i].link.Expect(PGRES_COMMAND_OK);
     }
   }
 }
@@ -109,12 +95,12 @@ void PrepareBranches() {
   ForceSyncCommit();  // they end as this transaction did, and a crash must not change that
   for (int i = 0; i < g_branch_count; ++i) {
     if (g_branches[i].holds) {
-      Send(g_branches[i], psprintf("PREPARE TRANSACTION '%s'", g_branches[i].name));
+      g_branches[i].link.Start(psprintf("PREPARE TRANSACTION '%s'", g_branches[i].name));
     }
   }
   for (int i = 0; i < g_branch_count; ++i) {
     if (g_branches[i].holds) {
-      AwaitCommand(g_branches[i].link);
+      g_branches[i].link.Expect(PGRES_COMMAND_OK);
       g_branches[i].prepared = true;
     }
   }
@@ -122,69 +108,30 @@ void PrepareBranches() {
 
 // This transaction has ended: nothing may be raised any more, and who does not answer finds out by
 // itself.
-void AwaitQuietly(PGconn* link, Stopwatch waited, int timeout_ms = kPatienceMs) {
-  while (PQstatus(link) == CONNECTION_OK && PQisBusy(link) != 0 && !waited.HasRun(timeout_ms)) {
-    int woken = WaitLatchOrSocket(
-        MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_POSTMASTER_DEATH,
-        PQsocket(link), 100, PG_WAIT_EXTENSION);
-    if ((woken & WL_LATCH_SET) != 0) {
-      ResetLatch(MyLatch);
-    }
-    if ((woken & WL_POSTMASTER_DEATH) != 0 || PQconsumeInput(link) == 0) {
-      return;
-    }
-  }
-}
-
 void EndBranches(const char* verb) {
   for (int i = 0; i < g_branch_count; ++i) {
     if (g_branches[i].prepared) {
       char statement[kNameSize + 32];
       snprintf(statement, sizeof(statement), "%s '%s'", verb, g_branches[i].name);
-      PQsendQuery(g_branches[i].link, statement);
+      g_branches[i].link.Send(statement);
     }
   }
   Stopwatch waited = Stopwatch::Started();
   for (int i = 0; i < g_branch_count; ++i) {
     if (g_branches[i].prepared) {
-      AwaitQuietly(g_branches[i].link, waited);
+      g_branches[i].link.Await(waited.LeftOf(kPatienceMs));
     }
   }
   CloseBranches();
 }
 
-// Reads what is left of a statement's results. False: they did not all come in time.
-bool DiscardResults(PGconn* link, int timeout_ms) {
-  Stopwatch waited = Stopwatch::Started();
-  while (true) {
-    AwaitQuietly(link, waited, timeout_ms);
-    if (PQstatus(link) != CONNECTION_OK || PQisBusy(link) != 0) {
-      return false;
-    }
-    PGresult* result = PQgetResult(link);
-    if (result == nullptr) {
-      return true;
-    }
-    PQclear(result);
-  }
-}
-
 // Does not raise. A branch that fails is closed, and the transaction can then no longer commit.
 void RollBackTo(Branch& branch, int level) {
-  if (branch.link == nullptr) {
-    return;
-  }
-  char text[256];
-  if (!DiscardResults(branch.link, kCancelAfterMs)) {
-    PGcancel* cancel = PQgetCancel(branch.link);
-    PQcancel(cancel, text, sizeof(text));
-    PQfreeCancel(cancel);
-  }
+  char text[64];
   snprintf(text, sizeof(text), "ROLLBACK TO level_%d", level);
-  if (!DiscardResults(branch.link, kPatienceMs) || PQsendQuery(branch.link, text) == 0 ||
-      !DiscardResults(branch.link, kPatienceMs) ||
-      PQtransactionStatus(branch.link) != PQTRANS_INTRANS) {
-    CloseLink(&branch.link);
+  branch.link.Cancel(kCancelAfterMs, kPatienceMs);
+  if (!branch.link.Run(text, kPatienceMs) || branch.link.transaction_status() != PQTRANS_INTRANS) {
+    branch.link.Disconnect();
   }
 }
 
@@ -222,7 +169,7 @@ void Open(const char* conninfo, const char* name) {
   ++g_branch_count;
   g_opened_level = g_saved_level = GetCurrentTransactionNestLevel();
   OpenLink(&branch.link, conninfo, "pgquorum");
-  PQclear(Ask(branch.link, "BEGIN", PGRES_COMMAND_OK));
+  branch.link.Execute("BEGIN");
 }
 
 }  // namespace
@@ -283,10 +230,10 @@ void RunInBranches(const char* statement) {
   FollowSubtransactions();
   for (int i = 0; i < g_branch_count; ++i) {
     g_branches[i].holds = true;
-    Send(g_branches[i], statement);
+    g_branches[i].link.Start(statement);
   }
   for (int i = 0; i < g_branch_count; ++i) {
-    TextOfAnswer(g_branches[i].link);
+    g_branches[i].link.ExpectText();
   }
 }
 
@@ -344,10 +291,10 @@ PGQUORUM_FUNCTION(pgquorum_run_in_branches) {
   FollowSubtransactions();
   for (int i = 0; i < count; ++i) {
     g_branches[i].holds = g_branches[i].holds || !PG_GETARG_BOOL(2);
-    Send(g_branches[i], statement);
+    g_branches[i].link.Start(statement);
   }
   for (int i = 0; i < count; ++i) {
-    char* answer = TextOfAnswer(g_branches[i].link);
+    char* answer = g_branches[i].link.ExpectText();
     nulls[i] = answer == nullptr;
     answers[i] = answer == nullptr ? Datum(0) : CStringGetTextDatum(answer);
   }

@@ -3,8 +3,6 @@
 //
 // Two calls, so that the caller can work while the others do: pgquorum_send_to_sites() and
 // pgquorum_answers_of_sites().
-#include <libpq-fe.h>
-
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -26,7 +24,7 @@ namespace {
 constexpr int kMaxLinks = 64;
 
 struct SiteLink {
-  PGconn* link;
+  remote::Connection link;
   char* conninfo;  // in TopMemoryContext
 };
 
@@ -43,12 +41,12 @@ void CheckSuperuser() {
 }
 
 // The place's link, opened when another or none was there.
-PGconn* LinkAt(int place, char* conninfo) {
+remote::Connection& LinkAt(int place, char* conninfo) {
   SiteLink& entry = g_links[place];
   if (entry.conninfo != nullptr && strcmp(entry.conninfo, conninfo) == 0) {
     return entry.link;
   }
-  CloseLink(&entry.link);
+  entry.link.Close();
   if (entry.conninfo != nullptr) {
     pfree(entry.conninfo);
     entry.conninfo = nullptr;
@@ -80,7 +78,7 @@ void CloseSiteLinks(XactEvent event) {
     return;
   }
   for (int i = 0; i < g_link_count; ++i) {
-    CloseLink(&g_links[i].link);
+    g_links[i].link.Close();
     if (g_links[i].conninfo != nullptr) {
       pfree(g_links[i].conninfo);
       g_links[i].conninfo = nullptr;
@@ -108,12 +106,7 @@ PGQUORUM_FUNCTION(pgquorum_send_to_sites) {
              kMaxLinks)));
   }
   for (int i = 0; i < count; ++i) {
-    PGconn* link = LinkAt(i, TextDatumGetCString(places[i]));
-    if (PQsendQuery(link, TextDatumGetCString(statements[i])) == 0) {
-      ereport(ERROR,
-              (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("could not send to the other site"),
-               errdetail_internal("%s", pchomp(PQerrorMessage(link)))));
-    }
+    LinkAt(i, TextDatumGetCString(places[i])).Start(TextDatumGetCString(statements[i]));
   }
   g_asked = count;
   PG_RETURN_VOID();
@@ -126,7 +119,7 @@ PGQUORUM_FUNCTION(pgquorum_answers_of_sites) {
   auto* values = static_cast<Datum*>(palloc0(sizeof(Datum) * static_cast<Size>(Max(count, 1))));
   auto* nulls = static_cast<bool*>(palloc0(sizeof(bool) * static_cast<Size>(Max(count, 1))));
   for (int i = 0; i < count; ++i) {
-    char* answer = TextOfAnswer(g_links[i].link);
+    char* answer = g_links[i].link.ExpectText();
     nulls[i] = answer == nullptr;
     values[i] = answer == nullptr ? Datum(0) : CStringGetTextDatum(answer);
   }

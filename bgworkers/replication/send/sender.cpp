@@ -49,7 +49,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/send/peer_positions.h"
-#include "pgcommon/pinned_settings.h"
+#include "base/pinned_settings.h"
 #include "bgworkers/replication/shown_numbers.h"
 #include "bgworkers/replication/send/spool_place.h"
 #include "pgcommon/stopwatch.h"
@@ -434,7 +434,7 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
                                                      SpoolIdentityOf(origin), origin, 1);
   });
   g_sender->start = start;
-  g_sender->in_parts = GetConfigOption(kBatchPartsSetting, true, false) != nullptr;
+  g_sender->in_parts = GetConfigOption(pinned::kBatchPartsSetting, true, false) != nullptr;
   g_sender->since_heard = g_sender->since_said = Stopwatch::Started();
   BeginCopy();
   SendDecoderStall();

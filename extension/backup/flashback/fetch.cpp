@@ -5,130 +5,82 @@
 extern "C" {
 #include "commands/dbcommands.h"
 #include "funcapi.h"
-#include "libpq-fe.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/pg_locale.h"
-#include "utils/wait_event.h"
 }
 
-#include <array>
+#include <new>
 
 #include "backup/flashback_server.h"
 #include "pgcommon/compat_module.h"
+#include "pgcommon/remote/connection.h"
+#include "pgcommon/remote/conninfo.h"
 
 namespace pgquorum::flashback {
 namespace {
 
 // Lives in a memory context, and ends with it.
 struct Session {
-  const char* server;  // for error messages
-  PGconn* connection;
-  PGresult* result;
-  MemoryContextCallback cleanup;
+  remote::Connection connection;
+  MemoryContextCallback cleanup = {};
 };
 
-void EndSession(void* argument) {
-  auto* session = static_cast<Session*>(argument);
-  PQclear(session->result);
-  PQfinish(session->connection);
-  session->result = nullptr;
-  session->connection = nullptr;
+remote::Connection& NewConnection() {
+  auto* session = new (palloc(sizeof(Session))) Session();
+  session->cleanup = {[](void* own) { static_cast<Session*>(own)->connection.Close(); }, session,
+                      nullptr};
+  MemoryContextRegisterResetCallback(CurrentMemoryContext, &session->cleanup);
+  return session->connection;
 }
 
-[[noreturn]] void RaiseRemoteError(const Session& session) {
-  const char* code = PQresultErrorField(session.result, PG_DIAG_SQLSTATE);
-  const char* message = PQresultErrorField(session.result, PG_DIAG_MESSAGE_PRIMARY);
-  ereport(ERROR,
-          (errcode(code == nullptr ? ERRCODE_CONNECTION_FAILURE
-                                   : MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
-           errmsg("%s", message == nullptr ? pchomp(PQerrorMessage(session.connection)) : message),
-           errcontext("on %s", session.server)));
+// The user's query keeps the restored database's search_path and time zone. Its values travel as
+// text, in forms that this session reads whatever its settings.
+remote::Login LoginAtCopy(const char* socket_directory) {
+  return {.conninfo =
+              psprintf("%s %s port=%s user=%s", remote::ConninfoOption("host", socket_directory),
+                       remote::ConninfoOption("dbname", get_database_name(MyDatabaseId)),
+                       backup::kAuxiliaryPort, backup::kFlashbackRole),
+          .settings = pinned::kUndisturbed | pinned::kOutput,
+          .options = psprintf("-c lc_monetary=%s -c client_connection_check_interval=1s "
+                              "-c default_transaction_read_only=on",
+                              locale_monetary),
+          .peer = "the flashback server"};
+}
+
+// As the query itself would have raised it.
+[[noreturn]] void RaiseRemoteError(int code, const char* message, const remote::Login& login) {
+  ereport(ERROR, (errcode(code), errmsg("%s", message), errcontext("on %s", login.peer)));
   pg_unreachable();
 }
 
-Session& NewSession(const char* server) {
-  auto* session = static_cast<Session*>(palloc0(sizeof(Session)));
-  session->cleanup = {EndSession, session, nullptr};
-  MemoryContextRegisterResetCallback(CurrentMemoryContext, &session->cleanup);
-  session->server = server;
-  return *session;
-}
-
-Session& ConnectToCopy(const char* socket_directory) {
-  Session& session = NewSession("the flashback server");
-  // Values travel as text, in forms that this session reads whatever its settings.
-  const char* options = psprintf(
-      "%s -c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c lc_monetary=%s "
-      "-c client_connection_check_interval=1s -c default_transaction_read_only=on",
-      backup::kAuxiliarySession, locale_monetary);
-  const std::array<const char*, 7> keywords = {
-      "host", "port", "user", "dbname", "client_encoding", "options", nullptr};
-  const std::array<const char*, 7> values = {socket_directory,
-                                             backup::kAuxiliaryPort,
-                                             backup::kFlashbackRole,
-                                             get_database_name(MyDatabaseId),
-                                             GetDatabaseEncodingName(),
-                                             options,
-                                             nullptr};
-  session.connection = PQconnectdbParams(keywords.data(), values.data(), 0);
-  return session;
-}
-
-Session& ConnectToMember(const char* conninfo) {
-  Session& session = NewSession("another member");
-  session.connection = PQconnectdb(conninfo);
-  return session;
-}
-
-// False after the last row.
-bool NextRow(Session& session) {
-  PQclear(session.result);
-  session.result = nullptr;
-  CHECK_FOR_INTERRUPTS();
-  while (PQisBusy(session.connection) != 0) {
-    WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_EXIT_ON_PM_DEATH,
-                      PQsocket(session.connection), -1, PG_WAIT_EXTENSION);
-    ResetLatch(MyLatch);
-    CHECK_FOR_INTERRUPTS();
-    if (PQconsumeInput(session.connection) == 0) {
-      RaiseRemoteError(session);
-    }
-  }
-  session.result = PQgetResult(session.connection);
-  const ExecStatusType status = PQresultStatus(session.result);
-  if (status == PGRES_FATAL_ERROR) {
-    RaiseRemoteError(session);
-  }
-  if ((status != PGRES_SINGLE_TUPLE && status != PGRES_TUPLES_OK) ||
-      PQnfields(session.result) != 1) {
-    ereport(ERROR, (errcode(ERRCODE_DATATYPE_MISMATCH), errmsg("the query must return one column"),
-                    errhint("For whole rows, select to_jsonb(alias).")));
-  }
-  return status == PGRES_SINGLE_TUPLE;
-}
-
-void Fetch(FunctionCallInfo fcinfo, Session& (*connect)(const char*)) {
+void Fetch(FunctionCallInfo fcinfo, const remote::Login& login) {
   InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
   const auto* out = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
-  Session& session = connect(text_to_cstring(PG_GETARG_TEXT_PP(0)));
-  const char* query = text_to_cstring(PG_GETARG_TEXT_PP(1));
-  if (PQstatus(session.connection) != CONNECTION_OK ||
-      PQsendQueryParams(session.connection, query, 0, nullptr, nullptr, nullptr, nullptr, 0) == 0 ||
-      PQsetSingleRowMode(session.connection) == 0) {
-    RaiseRemoteError(session);
+  remote::Connection& server = NewConnection();
+  if (StringInfo failures = makeStringInfo(); !server.TryOpen(login, failures)) {
+    RaiseRemoteError(ERRCODE_CONNECTION_FAILURE, pchomp(failures->data), login);
   }
-  while (NextRow(session)) {
-    text* value = cstring_to_text(PQgetvalue(session.result, 0, 0));
-    pg_verifymbstr(VARDATA(value), PQgetlength(session.result, 0, 0), false);
+  server.Send(text_to_cstring(PG_GETARG_TEXT_PP(1)), {});
+  server.ReadRowByRow();
+  while (server.NextRow() && PQnfields(server.result()) == 1) {
+    text* value = cstring_to_text(PQgetvalue(server.result(), 0, 0));
+    pg_verifymbstr(VARDATA(value), PQgetlength(server.result(), 0, 0), false);
     Datum datum = PointerGetDatum(value);
-    bool is_null = PQgetisnull(session.result, 0, 0) != 0;
+    bool is_null = PQgetisnull(server.result(), 0, 0) != 0;
     tuplestore_putvalues(out->setResult, out->setDesc, &datum, &is_null);
     pfree(value);
   }
-  EndSession(&session);
+  if (!server.succeeded()) {
+    RaiseRemoteError(remote::ErrorCode(server.result()), remote::ErrorMessage(server.result()),
+                     login);
+  }
+  if (PQresultStatus(server.result()) != PGRES_TUPLES_OK || PQnfields(server.result()) != 1) {
+    ereport(ERROR, (errcode(ERRCODE_DATATYPE_MISMATCH), errmsg("the query must return one column"),
+                    errhint("For whole rows, select to_jsonb(alias).")));
+  }
+  server.Close();
 }
 
 }  // namespace
@@ -141,11 +93,13 @@ const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_flashback_fetch) {
-  pgquorum::flashback::Fetch(fcinfo, pgquorum::flashback::ConnectToCopy);
+  pgquorum::flashback::Fetch(
+      fcinfo, pgquorum::flashback::LoginAtCopy(text_to_cstring(PG_GETARG_TEXT_PP(0))));
   return 0;
 }
 
 PGQUORUM_FUNCTION(pgquorum_member_fetch) {
-  pgquorum::flashback::Fetch(fcinfo, pgquorum::flashback::ConnectToMember);
+  pgquorum::flashback::Fetch(
+      fcinfo, {.conninfo = text_to_cstring(PG_GETARG_TEXT_PP(0)), .peer = "another member"});
   return 0;
 }

@@ -43,7 +43,7 @@ void Participant::Join(int group) {
   }
   const GroupAddress address = AddressOf(group);
   if (!link_.LeadsTo(address) || link_.timeline() < SlotOfGroup(group).timeline) {
-    link_.Close();
+    link_.Disconnect();
   }
   group_ = group;
   namestrcpy(&name_, address.name);
@@ -66,8 +66,7 @@ void Participant::Connect() {
     if (Open(failures)) {
       return;
     }
-    if (const char* code = PQresultErrorField(link_.result(), PG_DIAG_SQLSTATE);
-        code != nullptr && strcmp(code, "55000") == 0) {
+    if (remote::ErrorCode(link_.result()) == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE) {
       RaiseRemoteError(link_.result(), name());
     }
     if (waited.HasRun(*Preloaded().timeout_ms)) {
@@ -105,7 +104,7 @@ bool Participant::TryBegin() {
 }
 
 void Participant::Abandon() {
-  link_.Close();
+  link_.Disconnect();
   depth_ = wrote() ? depth_ : 0;
 }
 
@@ -120,7 +119,7 @@ void Participant::RaiseLost() {
 }
 
 void Participant::RequireIntact() {
-  if (in_block() && link_.state() != PQTRANS_INTRANS) {
+  if (in_block() && link_.transaction_status() != PQTRANS_INTRANS) {
     RaiseLost();
   }
 }
@@ -161,7 +160,7 @@ void Participant::Release(int number) {
 
 void Participant::Transmit() {
   if (sent_sql_ != nullptr) {
-    return link_.SendSql(sent_sql_);
+    return link_.Send(sent_sql_);
   }
   link_.SendRequest(BytesOf(releases_), BytesOf(sent_));
   resetStringInfo(&releases_);
@@ -191,7 +190,7 @@ void Participant::AwaitAnswer() {
     RaiseIfVictim();
     // A frozen primary keeps its connections open.
     if (link_.timeline() < SlotOfGroup(group_).timeline) {
-      link_.Close();
+      link_.Disconnect();
     }
   }
 }
@@ -208,7 +207,7 @@ void Participant::Receive() {
   if (!link_.succeeded()) {
     RaiseRemoteError(link_.result(), name());
   }
-  depth_ = link_.state() == PQTRANS_IDLE ? 0 : Max(depth_, 1);
+  depth_ = link_.transaction_status() == PQTRANS_IDLE ? 0 : Max(depth_, 1);
 }
 
 void Participant::CommitSubtransaction() {
@@ -228,32 +227,29 @@ void Participant::AbortSubtransaction() {
   if (queue_level_ >= level) {
     resetStringInfo(&queue_);
   }
-  if (!in_block() && link_.state() != PQTRANS_IDLE) {
-    link_.Close();
+  if (!in_block() && link_.transaction_status() != PQTRANS_IDLE) {
+    link_.Disconnect();
   }
-  if (!link_.Await(kRetryMs)) {
-    link_.Cancel();
-    link_.Finish(kRollbackMs);
-  }
+  link_.Cancel(kRetryMs, kRollbackMs);
   if (depth_ >= level) {
     depth_ = level - 1;
     if (!link_.Run(psprintf("ROLLBACK TO s%d; RELEASE s%d", level, level), kRollbackMs)) {
-      link_.Close();
+      link_.Disconnect();
     }
   }
 }
 
 void Participant::BeginReset() {
   link_.Finish(kRetryMs);
-  if (link_.is_open() && link_.state() != PQTRANS_IDLE) {
-    link_.SendSql("ROLLBACK");
+  if (link_.is_open() && link_.transaction_status() != PQTRANS_IDLE) {
+    link_.Send("ROLLBACK");
   }
 }
 
 void Participant::FinishReset() {
   link_.Finish(kSilenceMs);
-  if (link_.state() != PQTRANS_IDLE) {
-    link_.Close();
+  if (link_.transaction_status() != PQTRANS_IDLE) {
+    link_.Disconnect();
   }
   resetStringInfo(&queue_);
   resetStringInfo(&releases_);

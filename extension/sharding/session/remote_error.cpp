@@ -37,13 +37,9 @@ int SetField(int field, const char* value) {
 
 void RaiseRemoteError(const PGresult* result, const char* group) {
   const auto field = [result](int name) -> const char* { return PQresultErrorField(result, name); };
-  const char* state = field(PG_DIAG_SQLSTATE);
-  const char* message = field(PG_DIAG_MESSAGE_PRIMARY);
-  if (state == nullptr || strlen(state) != 5 || message == nullptr) {
-    state = "08006";
-    message = "lost the connection to a shard group";
-  }
-  const int code = MAKE_SQLSTATE(state[0], state[1], state[2], state[3], state[4]);
+  const int code = remote::ErrorCode(result);
+  const char* message = field(PG_DIAG_SQLSTATE) == nullptr ? "lost the connection to a shard group"
+                                                           : remote::ErrorMessage(result);
   const Oid table = OwnRelation(field(PG_DIAG_TABLE_NAME));
   const char* detail = field(PG_DIAG_MESSAGE_DETAIL);
   // The detail of a constraint shows values.

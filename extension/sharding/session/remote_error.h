@@ -1,8 +1,7 @@
 #pragma once
 
 #include "extension/sharding/nodes.h"
-
-#include <libpq-fe.h>
+#include "pgcommon/remote/connection.h"
 
 namespace pgquorum::sharding {
 

@@ -33,20 +33,19 @@ std::array<Standby, shared::kMaxMembers> g_standbys;
 // Null if it cannot be reached.
 Standby* ConnectStandby(Standby& standby, const char* name) {
   if (namestrcmp(&standby.name, name) != 0) {
-    standby.link.Close();
+    standby.link.Disconnect();
     standby.since_failure = {};
     namestrcpy(&standby.name, name);
   }
-  if (standby.link.state() == PQTRANS_IDLE || !standby.since_failure.HasRun(kShunMs)) {
+  if (standby.link.transaction_status() == PQTRANS_IDLE || !standby.since_failure.HasRun(kShunMs)) {
     return standby.link.is_open() ? &standby : nullptr;
   }
   const char* member = pg::AskAsSuperuser(
       psprintf("SELECT pgquorum_internal.member_conninfo(%s)", quote_literal_cstr(name)));
-  const char* database = replication::server::FormatConninfo(list_make1(
-      makeDefElem(pstrdup("dbname"), AsNode(makeString(get_database_name(MyDatabaseId))), -1)));
-  if (member != nullptr && standby.link.Open(psprintf("%s %s user=%s connect_timeout=2", member,
-                                                      database, router::kRouterUser),
-                                             router::kQueryShareName, "", makeStringInfo())) {
+  const char* database = remote::ConninfoOption("dbname", get_database_name(MyDatabaseId));
+  if (member != nullptr && standby.link.OpenServer(psprintf("%s %s user=%s connect_timeout=2",
+                                                            member, database, router::kRouterUser),
+                                                   router::kQueryShareName, "", makeStringInfo())) {
     return &standby;
   }
   standby.since_failure.Start();
@@ -113,14 +112,14 @@ bool StandbyCursor::Collect(Link& link, const char* node) {
   for (;; link.SendRequest(BytesOf(*fetch))) {
     while (!link.Await(kSilenceMs)) {
       if (!list_member(ReadyStandbys(), makeString(pstrdup(node)))) {
-        link.Close();
+        link.Disconnect();
       }
     }
     if (!link.succeeded()) {
       return false;
     }
     if (!Keep(link.Reply())) {
-      return link.state() == PQTRANS_IDLE || link.Run("ROLLBACK", kSilenceMs);
+      return link.transaction_status() == PQTRANS_IDLE || link.Run("ROLLBACK", kSilenceMs);
     }
   }
 }
@@ -159,7 +158,7 @@ void StandbyCursor::Run(const Fragment& fragment, Oid table, int nodes, Snapshot
           if (const int64 before = batches_.end(); Collect(helper->link, NameStr(helper->name))) {
             ++standbys_;
           } else {
-            helper->link.Close();
+            helper->link.Disconnect();
             helper->since_failure.Start();
             batches_.Truncate(before);
             RunHere(range(number), snapshot);

@@ -73,8 +73,9 @@ class SessionCommit final : public CommitHost {
   GroupSet EndBranches(GroupSet groups, bool commit) override {
     GroupSet open;
     for (const int group : groups) {
-      if (Link& link = At(group).link(); link.Finish(kSilenceMs) && link.state() == PQTRANS_IDLE) {
-        link.SendSql(Command(commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED", group));
+      if (Link& link = At(group).link();
+          link.Finish(kSilenceMs) && link.transaction_status() == PQTRANS_IDLE) {
+        link.Send(Command(commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED", group));
       } else {
         open.Add(group);
       }

@@ -1,6 +1,6 @@
 #include "extension/sharding/workers/worker.h"
 
-#include "pgcommon/pinned_settings.h"
+#include "pgcommon/login_setting.h"
 #include "pgcommon/worker.h"
 
 extern "C" {
@@ -102,10 +102,7 @@ void BecomeWorker(Oid database, std::atomic<int32_t> CoordinatorSlot::*pid) {
         *reinterpret_cast<std::atomic<int32_t>*>(DatumGetPointer(place)) = 0;
       },
       PointerGetDatum(&(OwnSlot().*pid)));
-  for (const auto& [name, value] : replication::server::kPinnedSettings) {
-    SetConfigOption(name, value, PGC_SUSET, PGC_S_OVERRIDE);
-  }
-  SetConfigOption("default_transaction_read_only", "off", PGC_SUSET, PGC_S_OVERRIDE);
+  pg::PinWorkerSettings();
   MemoryContextSwitchTo(NewContext(TopMemoryContext));
 }
 
