@@ -122,7 +122,9 @@ Connection Connection::LogIn(const std::string& conninfo, const std::string& opt
 }
 
 // What the options of a login cannot do.
-Status Connection::FinishPinning(bool keeps_role) {
+Status Connection::FinishPinning(const std::string& given) {
+  const bool chose_access = given.find("default_transaction_read_only") != std::string::npos;
+  const pinned::Groups pins = pinned::kOwnStatements | (chose_access ? 0 : pinned::kWritable);
   std::string statements;
   for (const auto& [groups, name, value] : pinned::kSettings) {
     // Our statements must not find a user's function or operator in place of a built-in one, even
@@ -130,29 +132,37 @@ Status Connection::FinishPinning(bool keeps_role) {
     const char* reported = PQparameterStatus(conn_.get(), name);
     if (std::string_view(name) == "search_path") {
       statements.append("SET search_path = ").append(value).append(";");
-    } else if ((groups & (pinned::kOwnStatements | pinned::kWritable)) != 0 &&
-               reported != nullptr && !std::string_view(reported).starts_with(value)) {
+    } else if ((groups & pins) != 0 && reported != nullptr &&
+               !std::string_view(reported).starts_with(value)) {
       statements.append("SET ").append(name).append(" = '").append(value).append("';");
     }
   }
-  // Another login may have its privileges from its default role. A superuser only loses by one.
-  if (!keeps_role && ServerSetting("is_superuser") != "on") {
-    statements +=
-        "SELECT set_config('role', 'none', false) FROM pg_roles WHERE rolname = session_user AND "
-        "rolsuper";
+  const auto run = [this](const char* sql) {
+    PQsendQuery(conn_.get(), sql);
+    return AwaitResult(conn_.get(), {});
+  };
+  if (const ResultPointer result = run(statements.c_str());
+      PQresultStatus(result.get()) == PGRES_FATAL_ERROR) {
+    return ErrorOf(result.get(), conn_.get());
   }
-  PQsendQuery(conn_.get(), statements.c_str());
-  const ResultPointer result = AwaitResult(conn_.get(), {});
-  return PQresultStatus(result.get()) == PGRES_FATAL_ERROR ? ErrorOf(result.get(), conn_.get())
-                                                           : Status::Ok();
+  // Another login may have its privileges from its default role. A superuser only loses by one.
+  // If pg_roles is closed to the role, it stays.
+  if (given.find("role=") == std::string::npos && ServerSetting("is_superuser") != "on") {
+    run("SELECT set_config('role', 'none', false) FROM pg_roles WHERE rolname = session_user AND "
+        "rolsuper");
+  }
+  return Status::Ok();
 }
 
 Result<Connection> Connection::Open(const std::string& conninfo, Statements statements) {
-  const bool pins = statements == Statements::kOurs;
+  const bool pins = statements != Statements::kUsers;
   const std::string given = pins ? EffectiveOption(conninfo, "options") : "";
   const std::string options =
-      pinned::LoginOptions(pinned::kLimits).c_str() + (" " + given) +
-      pinned::LoginOptions(pinned::kOwnStatements & ~(pinned::kLimits | pinned::kRole)).c_str();
+      statements == Statements::kShowsSettings
+          ? given + pinned::LoginOptions(pinned::kTransactions).c_str()
+          : pinned::LoginOptions(pinned::kLimits).c_str() + (" " + given) +
+                pinned::LoginOptions(pinned::kOwnStatements & ~(pinned::kLimits | pinned::kRole))
+                    .c_str();
   // SQL_ASCII converts nothing: it stands for the database's encoding.
   const bool pins_encoding = pins && EffectiveOption(conninfo, "client_encoding").empty();
   Connection connection = LogIn(conninfo, pins ? options : "", pins_encoding ? "SQL_ASCII" : "");
@@ -165,10 +175,9 @@ Result<Connection> Connection::Open(const std::string& conninfo, Statements stat
     return Status::Error(kConnectionFailure, "could not connect to the server")
         .WithDetail(OneLine(PQerrorMessage(connection.conn_.get())));
   }
+  connection.statements_ = statements;
   PQsetNoticeProcessor(connection.conn_.get(), PrintNotice, nullptr);
-  if (const Status set =
-          pins ? connection.FinishPinning(given.find("role=") != std::string::npos) : Status::Ok();
-      !set.ok()) {
+  if (const Status set = pins ? connection.FinishPinning(given) : Status::Ok(); !set.ok()) {
     return Status::Error(kConnectionFailure, "could not connect to the server")
         .WithDetail(set.message());
   }
@@ -183,7 +192,8 @@ std::string OwnLoginOptions(const std::string& more) {
 Result<Connection> Connection::OpenElsewhere(const std::string& host,
                                              const std::string& port) const {
   return Open(Keywords(PQconninfo(conn_.get())) + "hostaddr='' target_session_attrs=any host=" +
-              QuoteConninfo(host) + " port=" + QuoteConninfo(port));
+                  QuoteConninfo(host) + " port=" + QuoteConninfo(port),
+              statements_);
 }
 
 std::string Connection::ServerSetting(const char* name) const {

@@ -28,8 +28,9 @@ struct Rows {
 
 // Whose statements a connection runs.
 enum class Statements : uint8_t {
-  kOurs,   // under the settings of base/pinned_settings.h
-  kUsers,  // under the defaults of the role and the database, as in psql
+  kOurs,           // under the settings of base/pinned_settings.h
+  kShowsSettings,  // ours too, but pgquorum's own settings stay as they are configured
+  kUsers,          // under the defaults of the role and the database, as in psql
 };
 
 class Connection {
@@ -57,7 +58,9 @@ class Connection {
   explicit Connection(PGconn* conn) : conn_(conn, &PQfinish) {}
   static Connection LogIn(const std::string& conninfo, const std::string& options,
                           const std::string& encoding);
-  Status FinishPinning(bool keeps_role);
+  Status FinishPinning(const std::string& given);
+
+  Statements statements_ = Statements::kOurs;
 
   std::unique_ptr<PGconn, decltype(&PQfinish)> conn_;
 };

@@ -94,17 +94,25 @@ Result<Output> SaveConfiguration(const Arguments& arguments) {
   return Output(StdoutIsTerminal() ? Printable(script) : script, {{"script", script}});
 }
 
+Verb ShowingSettings(Verb verb) {
+  verb.run = [run = std::move(verb.run)](Arguments arguments) {
+    arguments.statements = Statements::kShowsSettings;
+    return run(arguments);
+  };
+  return verb;
+}
+
 }  // namespace
 
 std::vector<Verb> ConfigVerbs() {
   const Parameter setting = TextParameter("name", "Name of the setting").Required();
 
   return {
-      ViewVerb(
+      ShowingSettings(ViewVerb(
           "config show", "Show the settings, their sources and pending restarts",
           "SELECT * FROM system.settings WHERE strpos(lower(name), lower($1)) > 0 ORDER BY name",
           {"name", "setting", "unit", "scope", "source", "pending_restart"},
-          {TextParameter("text", "Only names that contain it")}),
+          {TextParameter("text", "Only names that contain it")})),
       ActionVerb("config set", "Change a setting of pgquorum or a parameter of PostgreSQL",
                  {setting, TextParameter("value", "Its new value").Required(), DryRunParameter()},
                  ChangeSetting),

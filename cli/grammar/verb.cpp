@@ -142,7 +142,7 @@ const Arguments::Value& Arguments::operator[](const std::string& key) const {
 }
 
 Result<Connection> Arguments::Connect() const {
-  Result<Connection> connection = ConnectTo(target);
+  Result<Connection> connection = ConnectTo(target, statements);
   if (!connection.ok() || asked_node.empty()) {
     return connection;
   }

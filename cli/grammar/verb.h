@@ -64,6 +64,7 @@ struct Arguments {
   std::map<std::string, Value> values;
   ConnectionTarget target;
   std::string asked_node;
+  Statements statements = Statements::kOurs;
   bool json = false;
 };
 

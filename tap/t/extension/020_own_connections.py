@@ -41,14 +41,14 @@ def with_roles(test):
 
 def commands_ignore_defaults(_, cluster):
     standby = cluster.standbys()[0]
-    pgquorum("node", "tag", standby, "city", "Köln", "--url", cluster.url(user="dba"))
+    pgquorum("node", "tag", standby, "city", "Bonn", "--url", cluster.url(user="dba"))
     cluster.await_caught_up()
     for user in ("dba", "chief"):
         for url in (cluster.node_url(standby, user), cluster.router_url(user=user), cluster.router_url(user=user, read=True)):
             status = pgquorum("cluster", "status", "--url", url)
             assert standby in status.stdout and status.stderr == "", status
     url = cluster.url(user="dba")
-    wait_for(lambda: "Köln" in pgquorum("cluster", "tags", "--node", standby, "--url", url).stdout, "the tag shows")
+    wait_for(lambda: "Bonn" in pgquorum("cluster", "tags", "--node", standby, "--url", url).stdout, "the tag shows")
     audit = pgquorum("cluster", "audit", "--json", "--url", url, env=os.environ | {"PGDATESTYLE": "SQL"}).stdout
     assert re.search(r'"\d{4}-\d\d-\d\d \d\d:', audit), audit
 
@@ -60,6 +60,18 @@ def the_users_own_choices_count(test, cluster):
     script = pgquorum("sql", "--json", "-c", "SELECT date '2020-01-31' AS day, current_setting('search_path') AS path",
                       "--url", cluster.url(user="deputy"))
     assert json.loads(script.stdout)[0]["rows"] == [{"day": "31.01.2020", "path": "mine"}]
+
+    give_defaults(cluster, "deputy", {"pgquorum.read_level": "strong"})
+    for node in cluster.nodes:
+        shown = pgquorum("config", "show", "read_", "--json", "--node", node, "--url", cluster.url(user="deputy")).stdout
+        settings = {row["name"]: (row["setting"], row["source"]) for row in json.loads(shown)}
+        assert settings["pgquorum.read_level"] == ("strong", "user"), settings
+        assert settings["pgquorum.read_from_leader"] == ("off", "default"), settings
+
+    as_superuser(cluster, "REVOKE SELECT ON pg_roles FROM PUBLIC")
+    status = pgquorum("cluster", "status", "--url", cluster.url(user="deputy"), check=False)
+    as_superuser(cluster, "GRANT SELECT ON pg_roles TO PUBLIC")
+    assert status.returncode == 0, status
 
     services = test.directory() / "services"
     services.write_text("[humble]\noptions=-c role=nobody\n")
