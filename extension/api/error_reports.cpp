@@ -127,6 +127,7 @@ void AmendError(ErrorData* error) {
 Handlers ApiHandlers() {
   Handlers handlers = {};
   handlers.report = AmendError;
+  handlers.has_extension = [] { return g_has_extension; };
   handlers.admit = LookForExtension;
   handlers.before_plan = [](Query*&, const char*) { LookForExtension(); };
   return handlers;

@@ -21,6 +21,11 @@ bool AlterSystem(UtilityCall& call) {
 Handlers SettingsHandlers() {
   Handlers handlers = {};
   handlers.report = setting_names::AmendReport;
+  handlers.admit = [] {
+    if (Any<&Handlers::has_extension>()) {
+      setting_names::UseShortNames();
+    }
+  };
   handlers.after_analysis = [](ParseState*, Query* query) { setting_names::PrepareShow(query); };
   handlers.before_query = [](const QueryStart& start) {
     mirrors::Refresh(start.query->plannedstmt);

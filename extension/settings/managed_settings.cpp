@@ -149,6 +149,14 @@ bool Handle(Node* statement, bool top_level) {
                                          top_level);
     return true;
   }
+  // PostgreSQL 17 would store it as a custom parameter, which sets nothing.
+  if (!OnMember() && alter->setstmt->kind == VAR_SET_VALUE &&
+      hooks::setting_names::IsClusterKey(name)) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("parameter \"%s\" is a setting of a cluster", name),
+                    errdetail("This server is not a member of a cluster."),
+                    errhint("Make it one with pgquorum node init.")));
+  }
   const hooks::setting_names::Target target = hooks::setting_names::Resolve(name);
   if (target.parameter != nullptr) {
     return OnMember() && HandleParameter(alter, top_level);

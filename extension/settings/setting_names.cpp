@@ -4,6 +4,7 @@
 #include "cluster/identity/identity.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
@@ -210,6 +211,21 @@ void DefineMirrors(bool member) {
   }
 }
 
+void UseShortNames() {
+  if (!g_short_names && !IsInParallelMode()) {
+    EnableShortNames();
+  }
+}
+
+bool IsClusterKey(const char* name) {
+  if (!g_short_names || strchr(name, '.') == nullptr) {
+    return false;
+  }
+  const SettingName* own = failover::FindSettingName(name);
+  return own != nullptr ? !own->IsOfNode()
+                        : std::string_view(name).starts_with(failover::kRegionKeyPrefix);
+}
+
 void PrepareShow(const Query* query) {
   if (!g_short_names && query->utilityStmt != nullptr &&
       IsA(query->utilityStmt, VariableShowStmt)) {
@@ -285,7 +301,8 @@ PlannedStmt* Translate(PlannedStmt* statement) {
 }
 
 void AmendReport(ErrorData* report) {
-  if (g_short_names && debug_query_string != nullptr &&
+  if (debug_query_string != nullptr &&
+      (g_short_names || strcasestr(debug_query_string, kSettingPrefix.data()) != nullptr) &&
       debug_query_string[failover::LoggableLength(debug_query_string)] != '\0') {
     report->hide_stmt = true;
     for (char* text : {report->message, report->context, report->internalquery}) {

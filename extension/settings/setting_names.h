@@ -20,6 +20,12 @@ void DefineMirrors(bool member);
 // After parse analysis, because the server resolves the name of SHOW before any utility hook runs.
 void PrepareShow(const Query* query);
 
+// From now on, in a session of a standalone server: its database has the extension.
+void UseShortNames();
+
+// Whether pgquorum is in use, and this is a dotted key that only a cluster can set.
+bool IsClusterKey(const char* name);
+
 // What a name stands for. With no member set, it is unknown.
 struct Target {
   const char* parameter = nullptr;               // of this server

@@ -283,7 +283,12 @@ def a_server_that_only_preloads_is_plain_postgresql(test, _member):
     # With the extension, its short names work.
     server.pg_ctl("start", "-o", "-c shared_preload_libraries=pgquorum")
     server.sql("CREATE EXTENSION pgquorum")
-    assert server.sql("SHOW cache_size_mb") == "128"
+    assert server.sql("SHOW cache_size_mb") == server.sql("SELECT current_setting('cache_size_mb')") == "128"
+    with Session(server, "postgres") as session:
+        assert session.outcome("ALTER SYSTEM SET pgquorum.replication_password = 'hidden'")[0] == "55P02"
+        for key in ("cluster.regions.west", "rac.grd.enabled"):
+            assert session.outcome(f"ALTER SYSTEM SET {key} = 'on'")[0] == "55000"
+    assert "hidden" not in (server.home / "log").read_text()
     assert server.sql("SET parallel_workers = 3", "SHOW pgquorum.parallel_workers", "SHOW rac.enabled").split() == ["3", "mine"]
 
 
