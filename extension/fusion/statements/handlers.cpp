@@ -184,6 +184,8 @@ Handlers FusionHandlers() {
   handlers.before_query = [](const QueryStart& start) {
     RefuseLiveUpgradeCheck(start.query->sourceText);
   };
+  // A standby learns of fusion tables by WAL alone, and may be promoted.
+  handlers.run_utility = fusion_utility::Run;
   // Without the setting, the catalogs may still hold fusion tables, which need their guards.
   if (!server::Configured() && !server::HasHadStorage()) {
     return handlers;
@@ -195,7 +197,6 @@ Handlers FusionHandlers() {
     fusion_utility::Before(call);
     return false;
   };
-  handlers.run_utility = fusion_utility::Run;
   handlers.access_object = FollowObject;
   handlers.watches_function = WatchesFunction;
   handlers.before_function = DivertFileReader;

@@ -5,7 +5,7 @@
 
 namespace pgquorum::hooks {
 
-// Next to none on a server that has never had fusion storage.
+// Few on a server that has never had fusion storage.
 Handlers FusionHandlers();
 
 // For a server that pg_upgrade has started.
