@@ -137,7 +137,8 @@ bool Connection::Connect(const Login& login, const char* host, long timeout_ms) 
   const std::array<const char*, 5> names = {"dbname", "application_name", "client_encoding",
                                             "options", nullptr};
   const std::array<const char*, 5> values = {
-      host, login.application_name, GetDatabaseEncodingName(),
+      host, login.application_name,
+      login.encoding != nullptr ? login.encoding : GetDatabaseEncodingName(),
       psprintf("%s %s", pinned::LoginOptions(login.settings).c_str(), login.options), nullptr};
   connection_ = PQconnectStartParams(names.data(), values.data(), 1);
   if (connection_ == nullptr) {

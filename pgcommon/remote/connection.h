@@ -28,6 +28,7 @@ struct Login {
   pinned::Groups settings = pinned::kOwnStatements;
   const char* options = "";                // more, which outrank those
   const char* application_name = nullptr;  // null: that of `conninfo`
+  const char* encoding = nullptr;          // null: this database's
   const char* setup = nullptr;             // a statement; a host where it fails is skipped
   const char* peer = "the other server";   // for error messages; a literal
   // True for a result after which the server is of no more use. The connection is then lost.
@@ -48,7 +49,7 @@ class Connection {
 
   // ---- These raise only for an interrupt, so they also serve after a commit and in an abort. ----
 
-  // The client encoding is the database's. On failure it appends the reasons, and keeps result().
+  // On failure it appends the reasons, and keeps result().
   bool TryOpen(const Login& login, StringInfo failures);
   // Keeps result().
   void Disconnect();

@@ -98,8 +98,10 @@ PGQUORUM_FUNCTION(pgquorum_flashback_fetch) {
   return 0;
 }
 
+// It logs in to another database, whose encoding may have no conversion to this one's.
 PGQUORUM_FUNCTION(pgquorum_member_fetch) {
-  pgquorum::flashback::Fetch(
-      fcinfo, {.conninfo = text_to_cstring(PG_GETARG_TEXT_PP(0)), .peer = "another member"});
+  pgquorum::flashback::Fetch(fcinfo, {.conninfo = text_to_cstring(PG_GETARG_TEXT_PP(0)),
+                                      .encoding = "SQL_ASCII",
+                                      .peer = "another member"});
   return 0;
 }
