@@ -89,6 +89,9 @@ Result<HostSockets> ListenOnHost(const std::string& host, uint16_t port) {
         getsockname(fd.get(), reinterpret_cast<sockaddr*>(&address.bytes), &address.size) == 0) {
       opened.port = ntohs(PortOf(address));
       opened.sockets.push_back(std::move(fd));
+    } else if (errno == EADDRINUSE && port != 0 && opened.sockets.empty()) {
+      // Peers dial the first address, and would reach whoever has it.
+      return Status::Error("58000", std::strerror(errno));
     } else {
       error = MoreTelling(error, errno);
     }
