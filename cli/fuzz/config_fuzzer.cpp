@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/check.h"
+#include "base/quoting.h"
 #include "cli/config/config_file.h"
 #include "cli/config/config_text.h"
 
@@ -24,6 +25,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   ParseHbaIncludes(text);
   HbaLineError(text.substr(0, text.find('\n')));
   WildcardAddresses(AddListenAddress(text, "10.0.0.1"));
-  PGQUORUM_CHECK(ParseConfig("name = " + QuoteSetting(text)).at(0).value == text);
+  PGQUORUM_CHECK(ParseConfig("name = " + pgquorum::QuoteSetting(text)).at(0).value == text);
   return 0;
 }

@@ -5,6 +5,7 @@
 #include "bgworkers/consensus/node/peer_links.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/partner_status.h"
+#include "cluster/identity/member_keys.h"
 
 namespace pgquorum::consensus {
 

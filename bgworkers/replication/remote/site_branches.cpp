@@ -131,7 +131,7 @@ void RollBackTo(Branch& branch, int level) {
   snprintf(text, sizeof(text), "ROLLBACK TO level_%d", level);
   branch.link.Cancel(kCancelAfterMs, kPatienceMs);
   if (!branch.link.Run(text, kPatienceMs) || branch.link.transaction_status() != PQTRANS_INTRANS) {
-    branch.link.Disconnect();
+    branch.link.Close();
   }
 }
 
