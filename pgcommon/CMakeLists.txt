@@ -4,8 +4,8 @@ if(PGQUORUM_PURE_ONLY)
   return()
 endif()
 
-pgquorum_pg_library(pgquorum_pgcommon ask.cpp exact_text.cpp folds.cpp guard.cpp raise.cpp setting_transfer.cpp
-                    standby_limits.cpp wal_files.cpp LIBS pgquorum_crdt pgquorum_parameters pgquorum_base)
+pgquorum_pg_library(pgquorum_pgcommon ask.cpp exact_text.cpp extension_presence.cpp folds.cpp guard.cpp raise.cpp
+                    setting_transfer.cpp standby_limits.cpp wal_files.cpp LIBS pgquorum_crdt pgquorum_parameters pgquorum_base)
 pgquorum_pg_library(pgquorum_shmem request_queue.cpp router_memory.cpp send_buffer.cpp settings_memory.cpp shmem.cpp
                     LIBS pgquorum_pgcommon)
 # The settings' variables exist once, in the preloaded module.

@@ -21,12 +21,8 @@ bool AlterSystem(UtilityCall& call) {
 Handlers SettingsHandlers() {
   Handlers handlers = {};
   handlers.report = setting_names::AmendReport;
-  handlers.admit = [] {
-    if (Any<&Handlers::has_extension>()) {
-      setting_names::UseShortNames();
-    }
-  };
-  handlers.after_analysis = [](ParseState*, Query* query) { setting_names::PrepareShow(query); };
+  handlers.admit = setting_names::FollowExtension;
+  handlers.after_analysis = [](ParseState*, Query*) { setting_names::FollowExtension(); };
   handlers.before_query = [](const QueryStart& start) {
     mirrors::Refresh(start.query->plannedstmt);
   };

@@ -129,9 +129,15 @@ std::pair<Mirror*, GucShowHook> NewMirror(const SettingName& name) {
 
 // Takes the place of a placeholder, which would show a value that is not in force.
 void DefineHidden(const char* spelling, const SettingName& given) {
-  if (GetConfigOption(spelling, true, false) != nullptr &&
-      (GetConfigOptionFlags(spelling, true) & GUC_CUSTOM_PLACEHOLDER) == 0) {
-    return;
+  if (GetConfigOption(spelling, true, false) != nullptr) {
+    if ((GetConfigOptionFlags(spelling, true) & GUC_CUSTOM_PLACEHOLDER) == 0) {
+      return;
+    }
+    // The server warns that the value is lost. Sessions get that warning; workers would repeat it.
+    if (IsUnderPostmaster && MyProcPort == nullptr) {
+      auto& placeholder = As<config_string>(FindRecord(spelling));
+      *placeholder.variable = placeholder.reset_val = nullptr;
+    }
   }
   const SettingName& name =
       given.kind == SettingName::Kind::kSameAs ? *failover::FindSettingName(given.text) : given;

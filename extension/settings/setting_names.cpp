@@ -4,7 +4,6 @@
 #include "cluster/identity/identity.h"
 
 extern "C" {
-#include "access/xact.h"
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
@@ -21,9 +20,9 @@ extern "C" {
 
 #include "extension/settings/configuration_keys.h"
 #include "extension/settings/mirrors.h"
-#include "pgcommon/ask.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/extension_presence.h"
 
 namespace pgquorum::hooks::setting_names {
 namespace {
@@ -57,7 +56,20 @@ void EnableShortNames() {
   mirrors::DefineForNode();
 }
 
-// Null if the name is not ours on this server. Reads the catalog only for a short name of ours.
+// The server sets server_encoding when a process has opened its database. No event comes as early:
+// a statement is logged, and may fail to parse, before any hook sees it.
+void FollowExtensionFromLogin() {
+  static GucStringCheckHook next = nullptr;
+  auto* encoding = reinterpret_cast<config_string*>(
+      const_cast<config_generic*>(compat::FindSetting("server_encoding")));
+  next = encoding->check_hook;
+  encoding->check_hook = [](char** value, void** extra, GucSource source) {
+    FollowExtension();
+    return next == nullptr || next(value, extra, source);
+  };
+}
+
+// Null if the name is not ours on this server.
 const SettingName* FindOwnName(const char* name) {
   const std::string_view typed = WithoutPrefix(name);
   std::array<char, NAMEDATALEN> lower;
@@ -73,9 +85,7 @@ const SettingName* FindOwnName(const char* name) {
   if (typed.find('.') != std::string_view::npos && !found->IsOfNode()) {
     return nullptr;
   }
-  if (!g_short_names && pg::IsInstalled()) {
-    EnableShortNames();
-  }
+  FollowExtension();
   return g_short_names ? found : nullptr;
 }
 
@@ -205,14 +215,16 @@ void DefineMirrors(bool member) {
   };
   if (g_in_cluster || std::ranges::any_of(AllParameters(), is_configured)) {
     EnableShortNames();
+  } else {
+    FollowExtensionFromLogin();
   }
   if (member) {
     mirrors::DefineForCluster();
   }
 }
 
-void UseShortNames() {
-  if (!g_short_names && !IsInParallelMode()) {
+void FollowExtension() {
+  if (!g_short_names && pg::LookForExtension() == pg::Presence::kPresent) {
     EnableShortNames();
   }
 }
@@ -224,13 +236,6 @@ bool IsClusterKey(const char* name) {
   const SettingName* own = failover::FindSettingName(name);
   return own != nullptr ? !own->IsOfNode()
                         : std::string_view(name).starts_with(failover::kRegionKeyPrefix);
-}
-
-void PrepareShow(const Query* query) {
-  if (!g_short_names && query->utilityStmt != nullptr &&
-      IsA(query->utilityStmt, VariableShowStmt)) {
-    FindOwnName(castNode(VariableShowStmt, query->utilityStmt)->name);
-  }
 }
 
 Target Resolve(const char* name) {
@@ -301,8 +306,10 @@ PlannedStmt* Translate(PlannedStmt* statement) {
 }
 
 void AmendReport(ErrorData* report) {
+  // Unknown: another session may just have created the extension.
+  const bool in_use = g_short_names || pg::KnownPresence() != pg::Presence::kAbsent;
   if (debug_query_string != nullptr &&
-      (g_short_names || strcasestr(debug_query_string, kSettingPrefix.data()) != nullptr) &&
+      (in_use || strcasestr(debug_query_string, kSettingPrefix.data()) != nullptr) &&
       debug_query_string[failover::LoggableLength(debug_query_string)] != '\0') {
     report->hide_stmt = true;
     for (char* text : {report->message, report->context, report->internalquery}) {

@@ -17,11 +17,9 @@ namespace pgquorum::hooks::setting_names {
 // In _PG_init. Only a `member` gets mirrors of the cluster's settings.
 void DefineMirrors(bool member);
 
-// After parse analysis, because the server resolves the name of SHOW before any utility hook runs.
-void PrepareShow(const Query* query);
-
-// From now on, in a session of a standalone server: its database has the extension.
-void UseShortNames();
+// Gives this process the short names if its database has got the extension since the login. Also
+// after parse analysis: SHOW and the planner read settings before the statement is admitted.
+void FollowExtension();
 
 // Whether pgquorum is in use, and this is a dotted key that only a cluster can set.
 bool IsClusterKey(const char* name);

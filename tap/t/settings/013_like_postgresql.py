@@ -271,6 +271,11 @@ def a_server_that_only_preloads_is_plain_postgresql(test, _member):
         server.sql("DROP ROLE IF EXISTS app", "CREATE ROLE app LOGIN", "ALTER ROLE postgres RESET ALL")
         (server.home / "log").write_text("")
         outcomes = []
+        for first in ("= 'logged'", "'in a syntax error'"):
+            with Session(server) as session, Session(server) as other:
+                outcomes.append(session.outcome(f"ALTER SYSTEM SET replication_password {first}"))
+                other.rows("CREATE SCHEMA mine; DROP SCHEMA mine")
+                outcomes.append(session.outcome(f"ALTER SYSTEM SET replication_password {first}"))
         for user in ("postgres", "app"):
             with Session(server, user) as session:
                 outcomes += [session.outcome(s) for s in statements if user == "postgres" or "TABLE" not in s]
@@ -280,19 +285,53 @@ def a_server_that_only_preloads_is_plain_postgresql(test, _member):
 
     for plain, preloaded in zip(observed("''"), observed("pgquorum")):
         assert plain and plain == preloaded, [pair for pair in zip(plain, preloaded) if pair[0] != pair[1]]
-    # With the extension, its short names work.
-    server.pg_ctl("start", "-o", "-c shared_preload_libraries=pgquorum")
-    server.sql("CREATE EXTENSION pgquorum")
+
+
+def short_names_come_with_the_extension(test, _member):
+    server = Machine(test).initdb()
+    append(server.data / "postgresql.conf", "rac.enabled = mine\nrac.listen_address = mine\nlog_statement = all\n"
+                                            "shared_preload_libraries = pgquorum\n")
+    server.pg_ctl("start")
+    server.sql("CREATE ROLE app LOGIN")
+    force = "force_parallel_mode" if int(server.sql("SHOW server_version_num")) < 160000 else "debug_parallel_query"
+    estimated = "SELECT count(*) FROM pg_am WHERE amname = current_setting('cache_size_mb')"  # the planner reads it
+
+    def check_worker(session):
+        query = "SELECT current_setting('parallel_workers', true), current_setting('rac.listen_address')"
+        session.rows("SET parallel_workers = 3")
+        expected = [("3", session.show("rac.listen_address"))]
+        del session.connection.notices[:]
+        assert session.rows(f"SET {force} = on; {query}") == expected and not session.connection.notices
+        assert ("  Workers Launched: 1",) in session.rows(f"EXPLAIN ANALYZE {query}")
+
+    with Session(server) as creator, Session(server) as older, Session(server, "app") as planning:
+        assert older.outcome(estimated)[0] == planning.outcome(estimated)[0] == "42704"
+        creator.rows("BEGIN; CREATE EXTENSION pgquorum")
+        check_worker(creator)
+        creator.rows("COMMIT")
+        assert older.outcome("ALTER SYSTEM SET replication_password = 'hidden'")[0] == "55P02"
+        assert planning.rows(estimated) == [(0,)]
+    for user in ("postgres", "app"):
+        for first in ("replication_password = 'hidden'", "replication_password = 'hidden' twice",
+                      "pgquorum.replication_password = 'hidden'"):
+            with Session(server, user) as session:
+                assert session.outcome(f"ALTER SYSTEM SET {first}")[0] in ("55P02", "42501", "42601")
+        with Session(server, user) as session:
+            assert session.rows(estimated) == [(0,)]
+            check_worker(session)
+    log = (server.home / "log").read_text()
+    assert "statement: ALTER SYSTEM SET replication_password" in log and "hidden" not in log, log
+
     assert server.sql("SHOW cache_size_mb") == server.sql("SELECT current_setting('cache_size_mb')") == "128"
-    with Session(server, "postgres") as session:
-        assert session.outcome("ALTER SYSTEM SET pgquorum.replication_password = 'hidden'")[0] == "55P02"
+    with Session(server) as session:
         for key in ("cluster.regions.west", "rac.grd.enabled"):
             assert session.outcome(f"ALTER SYSTEM SET {key} = 'on'")[0] == "55000"
-    assert "hidden" not in (server.home / "log").read_text()
     assert server.sql("SET parallel_workers = 3", "SHOW pgquorum.parallel_workers", "SHOW rac.enabled").split() == ["3", "mine"]
+    with Session(server, database="template1") as session:
+        assert session.outcome("SHOW cache_size_mb")[0] == "42704"
 
 
 main(pg_settings_has_every_cluster_setting, the_view_has_each_setting_once_in_either_release,
      seven_names_keep_their_scope_and_show_what_is_in_force, wrong_values_are_refused, a_key_with_its_section_is_the_setting,
      a_dotted_line_is_reported_and_not_shown, a_wrong_value_in_a_file_stops_no_server, a_bare_name_in_a_file_is_named,
-     a_server_that_only_preloads_is_plain_postgresql, shared=one_member)
+     a_server_that_only_preloads_is_plain_postgresql, short_names_come_with_the_extension, shared=one_member)
