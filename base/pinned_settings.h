@@ -38,6 +38,11 @@ inline constexpr char kOwnLogin[] = "pgquorum_link.internal=on";
 // placeholder without meaning.
 inline constexpr char kBatchPartsSetting[] = "pgquorum_link.batch_parts";
 
+// Begins a connection string that we compose for one server. libpq would otherwise take these from
+// the environment, and go to another server or refuse this one.
+inline constexpr char kNamedServer[] =
+    "hostaddr='' target_session_attrs=any channel_binding=prefer gssencmode=disable ";
+
 struct Setting {
   Groups groups;
   const char* name;  // spelled as the server reports it

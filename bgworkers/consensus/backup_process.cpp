@@ -60,6 +60,7 @@ void BackupProcess::Start(backup::WorkOrder order, std::chrono::milliseconds tim
       {std::filesystem::path(my_exec_path).replace_filename("pgquorum"), backup::kWorkArgument},
       Encode(order)};
   command.timeout = timeout;
+  command.hidden_environment = "PG";  // libpq's variables would redirect pgBackRest and pg_amcheck
   start_error_ = child_.Start(command).message();
 }
 

@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/pinned_settings.h"
 #include "cli/common/await.h"
 #include "cli/config/config_text.h"
 #include "cli/common/console.h"
@@ -100,8 +101,9 @@ std::string Sandbox::Url() const {
 }
 
 std::string Sandbox::NodeConninfo(const SandboxNode& node) const {
-  return "host=" + QuoteConninfo(node.host) + " port=" + std::to_string(node.port) +
-         " user=" + QuoteConninfo(account) + " dbname=postgres";
+  return pinned::kNamedServer + ("host=" + QuoteConninfo(node.host)) +
+         " port=" + std::to_string(node.port) + " user=" + QuoteConninfo(account) +
+         " dbname=postgres";
 }
 
 Status Sandbox::Save() const {

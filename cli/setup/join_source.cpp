@@ -40,12 +40,12 @@ std::string VerifiedAddress(const fs::path& pki, const identity::Peer& primary) 
 // Its options win over the server's configuration and over defaults of databases and roles.
 std::string Conninfo(const SetupPlan& plan, const identity::Peer& primary) {
   const fs::path pki = plan.state / identity::kPkiDirectory;
-  return VerifiedAddress(pki, primary) + " user=" + kReplicatorRole +
-         " dbname=" + kServiceDatabase + " sslmode=verify-ca gssencmode=disable" +
+  return pinned::kNamedServer + VerifiedAddress(pki, primary) + " user=" + kReplicatorRole +
+         " dbname=" + kServiceDatabase + " sslmode=verify-ca" +
          " sslcert=" + QuoteConninfo((pki / "node.crt").string()) +
          " sslkey=" + QuoteConninfo((pki / "node.key").string()) +
-         " connect_timeout=10 target_session_attrs=any client_encoding=SQL_ASCII" +
-         OwnLoginOptions() + " application_name=" + QuoteConninfo(plan.node.node_name + ".join");
+         " connect_timeout=10 client_encoding=SQL_ASCII" + OwnLoginOptions() +
+         " application_name=" + QuoteConninfo(plan.node.node_name + ".join");
 }
 
 // pg_basebackup writes only into empty directories.

@@ -31,6 +31,11 @@ constexpr int kSocketEvent = 2;  // its position in the wait set
 
 constexpr char kHint[] = "Try the same connection string with psql on this server.";
 
+// The server reports DateStyle with the order of the fields after a comma.
+bool IsReportOf(std::string_view reported, std::string_view value) {
+  return reported == value || reported.substr(0, reported.find(',')) == value;
+}
+
 }  // namespace
 
 int ErrorCode(const PGresult* result) {
@@ -165,7 +170,7 @@ bool Connection::Connect(const Login& login, const char* host, long timeout_ms) 
 bool Connection::SetUp(const Login& login, long timeout_ms) {
   for (const auto& [groups, name, value] : pinned::kSettings) {
     const char* reported = (groups & login.settings) != 0 ? Parameter(name) : nullptr;
-    if (reported != nullptr && !std::string_view(reported).starts_with(value) &&
+    if (reported != nullptr && !IsReportOf(reported, value) &&
         !Run(psprintf("SET %s = %s", name, quote_literal_cstr(value)), timeout_ms)) {
       return false;
     }
