@@ -34,5 +34,17 @@ TEST(Listening, ATakenPortIsReportedAndHadLater) {
   EXPECT_EQ(second.Open().opened.size(), 1U);
 }
 
+TEST(Listening, OnlyTheFirstAddressOfAHostMustBeFree) {
+  HostSockets taken = ListenOnHost("*", 0).value();
+  // One socket for each address family that the machine has.
+  if (taken.sockets.size() > 1) {
+    taken.sockets.front() = UniqueFd();
+    EXPECT_EQ(ListenOnHost("*", taken.port).value().sockets.size(), 1U);
+  }
+  taken = ListenOnHost("*", 0).value();
+  taken.sockets.resize(1);
+  EXPECT_EQ(ListenOnHost("*", taken.port).status().message(), std::strerror(EADDRINUSE));
+}
+
 }  // namespace
 }  // namespace pgquorum

@@ -81,6 +81,46 @@ def the_users_own_choices_count(test, cluster):
         assert "permission denied" in refused.stderr, refused
 
 
+def read_only_is_obeyed_as_an_option_and_not_as_a_default(_, cluster):
+    url = cluster.node_url(cluster.await_primary(), "dba")
+    read_only = os.environ | {"PGOPTIONS": "-c default_transaction_read_only=on"}
+    pgquorum("shard", "cancel", "--url", url)
+    pgquorum("cluster", "status", "--url", url, env=read_only)
+    refused = pgquorum("shard", "cancel", "--url", url, env=read_only, check=False)
+    assert "read-only transaction" in refused.stderr, refused
+
+
+def create_database(cluster, name, encoding):
+    """Returns its address on the primary."""
+    as_superuser(cluster, f"CREATE DATABASE {name} ENCODING {encoding} LOCALE 'C' LOCALE_PROVIDER libc TEMPLATE template0")
+    place = psycopg2.extensions.make_dsn(cluster.node_url(cluster.await_primary(), cluster.account), dbname=name)
+    with contextlib.closing(psycopg2.connect(place)) as session, session, session.cursor() as cursor:
+        cursor.execute("CREATE EXTENSION pgquorum")
+    return place
+
+
+def commands_print_names_in_utf8(_, cluster):
+    def check(url, **variables):
+        show = ("config", "show", "write_sites", "--url", url)
+        assert "Köln" in pgquorum(*show, env=os.environ | variables, encoding="utf-8").stdout
+        assert json.loads(pgquorum(*show, "--json", env=os.environ | variables).stdout)[0]["setting"] == "Köln"
+
+    as_superuser(cluster, "CREATE ROLE reader LOGIN IN ROLE pgquorum_admin")
+    give_defaults(cluster, "reader", {"client_encoding": "LATIN1", "pgquorum.write_sites": "Köln"})
+    check(cluster.url(user="reader"))
+    western = create_database(cluster, "western", "LATIN1")
+    with contextlib.closing(psycopg2.connect(western)) as session, session, session.cursor() as cursor:
+        cursor.execute("ALTER DATABASE western SET pgquorum.write_sites = 'Köln'")
+    check(western, PGCLIENTENCODING="UTF8")
+
+
+def members_fetch_across_encodings_without_a_conversion(_, cluster):
+    here, there = create_database(cluster, "greek", "ISO_8859_7"), create_database(cluster, "cyrillic", "KOI8R")
+    with contextlib.closing(psycopg2.connect(here)) as session, session.cursor() as cursor:
+        cursor.execute(CLIENTS["member"], (there, "SELECT current_database()"))
+        assert cursor.fetchall() == [("cyrillic",)]
+
+
 def servers_ignore_defaults(_, cluster):
     as_superuser(cluster, "CREATE TABLE blocks AS SELECT 1 AS n")
     give_defaults(cluster, "pgquorum_replicator", DEFAULTS)
@@ -138,11 +178,26 @@ def a_cancel_does_not_wait_for_a_frozen_server(_, cluster):
         assert outcome(session, f"ROLLBACK TO s; {run(1)}") == "08006"
 
 
+def a_failed_rollback_of_a_branch_is_not_the_next_error(_, cluster):
+    run = "SELECT pgquorum_internal.run_in_branches('{}', NULL, true)".format
+    with contextlib.closing(cluster.admin()) as session, session.cursor() as cursor:
+        cursor.execute("BEGIN; SELECT pgquorum_internal.open_branches(%s, '{branch}')", ([cluster.node_url(cluster.standbys()[0])],))
+        cursor.execute(f"SAVEPOINT s; {run('RELEASE level_2; SELECT 1')}; ROLLBACK TO s")
+        try:
+            cursor.execute(run("SELECT 1"))
+        except psycopg2.errors.ConnectionFailure as error:
+            assert "level_2" not in error.pgerror, error.pgerror
+        else:
+            raise AssertionError("the branch goes on")
+
+
 def a_switchover_is_reported(_, cluster):
     cluster.await_healthy()
     old, new = cluster.await_primary(), cluster.standbys()[1]
     assert f"{new} is the primary" in pgquorum("cluster", "failover", "--to", new, "--url", cluster.node_url(old, "dba")).stdout
 
 
-main(commands_ignore_defaults, the_users_own_choices_count, servers_ignore_defaults, a_connect_can_be_interrupted,
-     a_cancel_does_not_wait_for_a_frozen_server, a_switchover_is_reported, shared=with_roles)
+main(commands_ignore_defaults, the_users_own_choices_count, read_only_is_obeyed_as_an_option_and_not_as_a_default,
+     commands_print_names_in_utf8, members_fetch_across_encodings_without_a_conversion, servers_ignore_defaults,
+     a_connect_can_be_interrupted, a_cancel_does_not_wait_for_a_frozen_server, a_failed_rollback_of_a_branch_is_not_the_next_error,
+     a_switchover_is_reported, shared=with_roles)

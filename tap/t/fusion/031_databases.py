@@ -126,6 +126,23 @@ def nothing_is_copied_or_moved_while_the_storage_is_unset(_, server):
     assert sql(server, "unset", CONTENT) == content and sql(server, "unset", CHECK) == []
 
 
+def a_server_that_never_had_storage_keeps_its_guards(_, server):
+    """As a standby that has learnt of the tables by WAL, and was promoted."""
+    make_database(server, "inherited")
+    marker = server.nodes["node1"].data / "pgquorum_fusion"
+    server.sql("ALTER SYSTEM SET pgquorum.fusion_storage = ''")
+    server.stop("node1")
+    marker.rename(server.directory / "marker")
+    server.start("node1")
+    try:
+        for statement in ("CREATE PUBLICATION p FOR TABLE t", "CREATE PUBLICATION p FOR TABLES IN SCHEMA public"):
+            assert error_of(server, "inherited", statement).pgcode == "0A000", statement
+    finally:
+        (server.directory / "marker").rename(marker)
+        server.sql("ALTER SYSTEM RESET pgquorum.fusion_storage")
+        restart(server)
+
+
 def a_database_moves_to_another_tablespace(_, server):
     make_database(server, "moving")
     content = sql(server, "moving", CONTENT)
@@ -221,6 +238,6 @@ def a_converted_server_is_upgraded_and_adopted(test, _):
 
 
 main(a_template_is_copied_with_its_rows, no_segment_outlives_its_database, no_copy_is_made_without_the_storage,
-     nothing_is_copied_or_moved_while_the_storage_is_unset,
+     nothing_is_copied_or_moved_while_the_storage_is_unset, a_server_that_never_had_storage_keeps_its_guards,
      a_database_moves_to_another_tablespace, the_extension_is_dropped, an_owner_asks_for_sizes,
      ddl_that_waits_for_analyze_finds_its_index, a_converted_server_is_upgraded_and_adopted, shared=one_server)
