@@ -1,14 +1,20 @@
 // A stand-in for pgquorum_worker.so: a consensus worker without a cluster, and SQL functions that
 // do to the gate what the real one would. tap/t/extension loads it in place of the real module.
+#include <unistd.h>
+
+#include <csignal>
 #include <string>
+#include <utility>
 
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
+#include "postmaster/postmaster.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "utils/builtins.h"
@@ -16,6 +22,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "pgcommon/compat.h"
 #include "pgcommon/compat_module.h"
 #include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
@@ -24,6 +31,17 @@ PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
   static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
+}
+
+// If it is preloaded, SIGWINCH makes the postmaster close its end of the pipe, and freeze.
+PGQUORUM_EXPORT void _PG_init(void);
+void _PG_init(void) {
+  if (process_shared_preload_libraries_in_progress) {
+    pqsignal(SIGWINCH, [](int) {
+      close(postmaster_alive_fds[POSTMASTER_FD_OWN]);
+      kill(PostmasterPid, SIGSTOP);
+    });
+  }
 }
 
 namespace {
@@ -173,4 +191,21 @@ PGQUORUM_FUNCTION(pgquorum_test_accept) {
 PGQUORUM_FUNCTION(pgquorum_test_in_force) {
   PG_RETURN_BOOL(
       shmem::SyncGenerationInForce(static_cast<uint64_t>(PG_GETARG_INT32(0)), PG_GETARG_BOOL(1)));
+}
+
+// watch_commit() -> text: the local transaction id at the callbacks of the last watched commit
+PGQUORUM_FUNCTION(pgquorum_test_watch_commit) {
+  static bool watches = false;
+  static bool before = false;
+  static bool after = false;
+  if (!std::exchange(watches, true)) {
+    RegisterXactCallback(
+        [](XactEvent event, void*) {
+          (event == XACT_EVENT_PRE_COMMIT ? before : after) =
+              compat::CountsAsInTransaction(static_cast<uint32_t>(compat::MyProcNumber()));
+        },
+        nullptr);
+  }
+  PG_RETURN_TEXT_P(cstring_to_text(
+      psprintf("%s, then %s", before ? "set" : "cleared", after ? "set" : "cleared")));
 }

@@ -11,7 +11,10 @@
 #include "bgworkers/consensus/test/ops_json.h"
 
 extern "C" {
+#include "miscadmin.h"
 #include "storage/lwlock.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
 }
 
 namespace pgquorum::consensus {
@@ -285,8 +288,24 @@ Table Promoting() {
   };
 }
 
+// Whether this worker has an entry of ProcGlobal->statusFlags that no other process uses.
+std::string OwnsFlags(Machine&, const Arguments&) {
+  LWLockAcquire(ProcArrayLock, LW_SHARED);
+  bool owns = BackendPidGetProcWithLock(MyProcPid) == MyProc;
+  for (uint32 i = 0; i < ProcGlobal->allProcCount; ++i) {
+    const PGPROC* other = &ProcGlobal->allProcs[i];
+    if (other != MyProc && BackendPidGetProcWithLock(other->pid) == other) {
+      owns = owns && other->pgxactoff != MyProc->pgxactoff &&
+             other->statusFlags == ProcGlobal->statusFlags[other->pgxactoff];
+    }
+  }
+  LWLockRelease(ProcArrayLock);
+  return Json().Add("owns", owns).Take();
+}
+
 Table Slots() {
   return {
+      {"owns_flags", OwnsFlags},
       {"slots", [](Machine&, const Arguments&) { return SlotsJson(); }},
       {"slot_ensure", [](Machine&, const Arguments& a) { return Of(EnsureSlot(a[1])); }},
       {"slot_drop", [](Machine&, const Arguments& a) { return Of(DropSlot(a[1])); }},

@@ -160,6 +160,7 @@ def test_slots_on_standby():
     n2.ok("reconcile", "n2", end, 1024, f"n1={end},n3=0")
     slots = {s["name"]: s["restart"] for s in n2.ok("slots")["slots"]}
     check(slots["pgquorum_n3"] >= end - 1024, (slots, end))
+    check(n2.op("owns_flags")["owns"], "releasing a slot writes the flags of another process")
     # A restart keeps them.
     n2.sql("CHECKPOINT")
     n2.stop("fast")
@@ -168,7 +169,6 @@ def test_slots_on_standby():
     check({s["name"]: s["restart"] for s in n2.ok("slots")["slots"]} == slots, "slots after restart")
     n2.follow(n1, 1)
     await_("streaming", lambda: n2.streaming_from(n1))
-    # The worker's flags: no other process's were overwritten (EnterProcArray).
     check(n2.sql("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'walreceiver'") == 1, "")
 
 

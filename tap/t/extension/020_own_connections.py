@@ -180,8 +180,9 @@ def a_cancel_does_not_wait_for_a_frozen_server(_, cluster):
 
 def a_failed_rollback_of_a_branch_is_not_the_next_error(_, cluster):
     run = "SELECT pgquorum_internal.run_in_branches('{}', NULL, true)".format
+    other = cluster.node_url(cluster.standbys()[0])
     with contextlib.closing(cluster.admin()) as session, session.cursor() as cursor:
-        cursor.execute("BEGIN; SELECT pgquorum_internal.open_branches(%s, '{branch}')", ([cluster.node_url(cluster.standbys()[0])],))
+        cursor.execute("BEGIN; SELECT pgquorum_internal.open_branches(%s, '{branch}')", ([other],))
         cursor.execute(f"SAVEPOINT s; {run('RELEASE level_2; SELECT 1')}; ROLLBACK TO s")
         try:
             cursor.execute(run("SELECT 1"))
@@ -199,5 +200,5 @@ def a_switchover_is_reported(_, cluster):
 
 main(commands_ignore_defaults, the_users_own_choices_count, read_only_is_obeyed_as_an_option_and_not_as_a_default,
      commands_print_names_in_utf8, members_fetch_across_encodings_without_a_conversion, servers_ignore_defaults,
-     a_connect_can_be_interrupted, a_cancel_does_not_wait_for_a_frozen_server, a_failed_rollback_of_a_branch_is_not_the_next_error,
-     a_switchover_is_reported, shared=with_roles)
+     a_connect_can_be_interrupted, a_cancel_does_not_wait_for_a_frozen_server,
+     a_failed_rollback_of_a_branch_is_not_the_next_error, a_switchover_is_reported, shared=with_roles)
