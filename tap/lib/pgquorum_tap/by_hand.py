@@ -89,7 +89,8 @@ class ByHand(Cluster):
         return f"{node.host}:{node.port + self.size}"
 
     def _addresses(self, node):
-        return ["--listen", f"{node.host}:{node.port}", "--raft", self.raft_address(node), "--socket-directory", ""]
+        # In a shared directory, the lock file of a killed server would stop a later one on its port.
+        return ["--listen", f"{node.host}:{node.port}", "--raft", self.raft_address(node), "--socket-directory", node.data.parent]
 
     def join(self, node, contact=None, name=None, witness=False, observer=False):
         """Makes the node a member through another one, and starts it. `name`: what it is called, when not as its

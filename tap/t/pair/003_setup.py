@@ -23,7 +23,8 @@ def the_manual_makes_a_pair_and_wrong_input_does_not(test):
     place = ["--node-id", "e1", "--data", first.data, "--listen", f"{first.host}:{first.port}",
              "--raft", east.raft_address(first),
              "--cluster-address", contact]
-    addresses = {"10.0.0.11:7432": contact, "10.1.0.11:5432": place[5], "10.1.0.11:7432": place[7] + " --socket-directory ''"}
+    addresses = {"10.0.0.11:7432": contact, "10.1.0.11:5432": place[5],
+                 "10.1.0.11:7432": f"{place[7]} --socket-directory {first.data.parent}"}
     with Runbook("standby-cluster.md", west, "Set up", "Switch over", replace=addresses) as book:
         token = book.run("Set up", "node1", PGUSER="admin", PGDATABASE="postgres").strip()
         join_token = pgquorum("cluster", "token", "--url", west.url()).stdout.strip()

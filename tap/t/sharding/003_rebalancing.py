@@ -120,7 +120,8 @@ def the_copy_of_a_follower_is_paced(test, _):
     (join,), = session(execute, (f"ALTER SYSTEM ADD NODE 'node2' AT '{node.host}:{node.port}' WITH ROLE = 'follower'",))
     session(execute, ("ALTER SYSTEM REBALANCE DATA FROM NODES ('node1') TO NODE 'node2' WITH STRATEGY = 'gradual'",))
     assert "holds all" in session.connection.notices[0] and session(status) == [(None, "node2", "pending")]
-    joined = in_background(lambda: run("bash", "-c", join + " --socket-directory ''", env=environment(cluster, "node1", "node2")))
+    join += f" --socket-directory {node.data.parent}"
+    joined = in_background(lambda: run("bash", "-c", join, env=environment(cluster, "node1", "node2")))
     wait_for(lambda: session("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'BaseBackupThrottle'"), "the copy rests")
     await_rows(cluster, status, [(None, "node2", "moving")])
     joined.result(300)

@@ -29,7 +29,7 @@ def expected(cluster):
 
 def shell(cluster, node, command, check=True):
     environment = {**os.environ, "PGDATA": str(cluster.nodes[node].data), "PATH": f"{bindir()}:{os.environ['PATH']}"}
-    return run("bash", "-c", command + " --socket-directory ''", env=environment, check=check)
+    return run("bash", "-c", f"{command} --socket-directory {cluster.nodes[node].data.parent}", env=environment, check=check)
 
 
 def join(cluster, node, command):
