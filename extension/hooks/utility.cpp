@@ -72,7 +72,8 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
   for (int i = 0; i < list_length(parts); ++i) {
     call.statement = list_nth_node(PlannedStmt, parts, i);
     DispatchStatement(call);
-    CommandCounterIncrement();  // the parts of ALTER ROLE change the same row
+    CommandCounterIncrement();            // the parts of ALTER ROLE change the same row
+    call.next = standard_ProcessUtility;  // other libraries see one statement
   }
 }
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Rules of the router that only unusual roles, certificates and members meet."""
+import contextlib
 import socket
 import threading
 
@@ -10,6 +11,9 @@ from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.routing import Routed
 
 WHERE = "SELECT current_setting('port')"
+ORDER = {"after_analysis": "settings backup member", "before_plan": "api router member",
+         "before_query": "settings router member replication fusion", "after_utility": "settings router member",
+         "check_commit": "replication router sharding", "end_transaction": "replication member router sharding"}
 
 
 def three_routers(test):
@@ -110,6 +114,30 @@ def a_removed_member_loses_its_backends(_, cluster):
              errors=NOT_YET)
 
 
+def the_router_has_its_place_in_the_order_of_events(_, cluster):
+    """regress/sql/event_order.sql shows the order on a server that is no member."""
+    with contextlib.closing(cluster.admin()) as session, session.cursor() as cursor:
+        cursor.execute("CREATE FUNCTION pg_temp.trace(boolean) RETURNS text LANGUAGE c"
+                       " AS '$libdir/pgquorum', 'pgquorum_trace_events'")
+        for statement in ("SELECT pg_temp.trace(true)", "CREATE TEMP TABLE traced AS SELECT 1", "SELECT pg_temp.trace(false)"):
+            cursor.execute(statement)
+        order = {}
+        for event, capability in map(str.split, dict.fromkeys(cursor.fetchone()[0].splitlines())):
+            order[event] = f"{order.get(event, '')} {capability}".lstrip()
+    order = {event: order[event] for event in ORDER}
+    assert order == ORDER, order
+
+
+def other_libraries_see_one_statement_for_an_alias_of_two_settings(_, cluster):
+    with contextlib.closing(cluster.admin()) as session, session.cursor() as cursor:
+        cursor.execute("CREATE EXTENSION IF NOT EXISTS pg_stat_statements")
+        cursor.execute("SET parallel_workers = 3")
+        cursor.execute("SELECT current_setting('max_parallel_workers_per_gather'), sum(calls) FROM pg_stat_statements"
+                       " WHERE query LIKE 'SET parallel_workers%'")
+        assert cursor.fetchall() == [("3", 1)]
+
+
 main(ldap_decides_as_it_does_directly, the_clusters_authority_admits_no_client, a_reused_name_gets_no_backend_of_the_old_role,
      a_loaded_library_stays_with_its_client, a_delayed_standby_gets_no_reads, a_removed_member_loses_its_backends,
+     the_router_has_its_place_in_the_order_of_events, other_libraries_see_one_statement_for_an_alias_of_two_settings,
      shared=three_routers)
