@@ -29,7 +29,7 @@ void CountChange(Datum ours, int /*cache*/, uint32 changed) {
 }  // namespace
 
 Presence LookForExtension() {
-  if (g_looked_at != g_changes && IsTransactionState() && OidIsValid(MyDatabaseId)) {
+  while (g_looked_at != g_changes && IsTransactionState() && OidIsValid(MyDatabaseId)) {
     if (!g_follows) {
       const uint32 ours =
           GetSysCacheHashValue1(NAMESPACENAME, CStringGetDatum("pgquorum_internal"));

@@ -39,8 +39,7 @@ const char* FindHint(const Query* query, const char* text) {
   return hint;
 }
 
-int HintedDop(const Query* query, const char* text) {
-  const char* hint = FindHint(query, text);
+int HintedDop(const char* hint) {
   return hint == nullptr ? 0 : Boundary([&]() -> Result<int> {
     const Result<int> asked = fusion::ParseParallelHint(hint, guc::default_dop);
     return asked.ok() ? std::min(asked.value(), guc::max_dop) : 0;

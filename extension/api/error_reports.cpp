@@ -3,7 +3,6 @@
 // under log_error_verbosity = verbose. Also tells who sends an administration statement directly
 // about system.execute().
 #include <string_view>
-#include <utility>
 
 #include "base/statements/parser.h"
 #include "pgcommon/pg.h"
@@ -11,15 +10,12 @@
 extern "C" {
 #include "mb/pg_wchar.h"
 #include "tcop/tcopprot.h"
-#include "miscadmin.h"
 #include "utils/elog.h"
-#include "utils/inval.h"
-#include "utils/syscache.h"
 }
 
 #include "extension/api/handlers.h"
-#include "pgcommon/ask.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/extension_presence.h"
 
 namespace pgquorum::hooks {
 
@@ -28,21 +24,11 @@ namespace {
 constexpr std::size_t kNowhere = std::string_view::npos;
 
 // Without the extension, schemas with our names are the user's. The catalogs cannot be read while
-// an error is reported, so each statement looks beforehand, if a schema has come or gone.
+// an error is reported, so each statement looks beforehand.
 bool g_has_extension = false;
-bool g_schemas_changed = true;
 
-void LookForExtension() {
-  static bool follows = false;
-  if (!g_schemas_changed || !IsTransactionState() || !OidIsValid(MyDatabaseId)) {
-    return;
-  }
-  if (!std::exchange(follows, true)) {
-    CacheRegisterSyscacheCallback(
-        NAMESPACEOID, [](Datum, int, uint32) { g_schemas_changed = true; }, 0);
-  }
-  g_schemas_changed = false;
-  g_has_extension = pg::IsInstalled();
+void NoteExtension() {
+  g_has_extension = pg::LookForExtension() == pg::Presence::kPresent;
 }
 
 // The offset after the line that contains `offset`.
@@ -113,7 +99,7 @@ void HintAtExecute(ErrorData& error) {
 
 void AmendError(ErrorData* error) {
   if (error->sqlerrcode == ERRCODE_SYNTAX_ERROR && error->hint == nullptr && error->cursorpos > 0 &&
-      debug_query_string != nullptr) {
+      debug_query_string != nullptr && pg::KnownPresence() != pg::Presence::kAbsent) {
     HintAtExecute(*error);
   }
   if (g_has_extension && error->context != nullptr && Log_error_verbosity < PGERROR_VERBOSE &&
@@ -127,9 +113,8 @@ void AmendError(ErrorData* error) {
 Handlers ApiHandlers() {
   Handlers handlers = {};
   handlers.report = AmendError;
-  handlers.has_extension = [] { return g_has_extension; };
-  handlers.admit = LookForExtension;
-  handlers.before_plan = [](Query*&, const char*) { LookForExtension(); };
+  handlers.admit = NoteExtension;
+  handlers.before_plan = [](Query*&, const char*) { NoteExtension(); };
   return handlers;
 }
 

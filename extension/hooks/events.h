@@ -112,7 +112,6 @@ struct Handlers {
   void (*after_decode)(LogicalDecodingContext*, XLogRecordBuffer*);
 
   // What capabilities ask and tell each other.
-  bool (*has_extension)();  // this database had it when the statement was admitted
   bool (*changes_fusion_tables)();
   bool (*changes_distributed_tables)();
   bool (*writes_on_standby)();  // this standby takes writes, for fusion tables

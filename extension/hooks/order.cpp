@@ -40,9 +40,9 @@ struct Orders {
     ORDER(create_memory, member, fusion);  // fusion reads whether the server is a member
     ORDER(before_redo, member);
     ORDER(identify, router);
-    ORDER(login, member, replication);    // a refused login needs no restrictions
-    ORDER(report, api, settings);         // secrets are removed from what is left
-    ORDER(admit, member, api, settings);  // settings asks api for the extension
+    ORDER(login, member, replication);  // a refused login needs no restrictions
+    ORDER(report, api, settings);       // secrets are removed from what is left
+    ORDER(admit, member, api, settings);
   }
 
   void OfQueries() const {
@@ -94,7 +94,6 @@ struct Orders {
   }
 
   void OfQuestions() const {
-    ORDER(has_extension, api);
     ORDER(changes_fusion_tables, fusion);
     ORDER(changes_distributed_tables, sharding);
     ORDER(writes_on_standby, fusion);

@@ -18,6 +18,7 @@ extern "C" {
 #include "extension/fusion/parallel/parallel_hint.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/extension_presence.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/query_hint.h"
@@ -160,9 +161,10 @@ PlannedStmt* PlanWithParallelHint(planner_hook_type planner, Query* query, const
       return PlanWithParallelHint(planner, query, text, options, parameters);
     });
   }
-  const int dop = pg::HintedDop(query, text);
+  const bool in_use = pg::LookForExtension() == pg::Presence::kPresent;
+  const char* hint = in_use ? pg::FindHint(query, text) : nullptr;
+  const int dop = pg::HintedDop(hint);
   if (dop == 0) {
-    const char* hint = pg::FindHint(query, text);
     PlannedStmt* statement = planner(query, text, options, parameters);
     // On other tables, a hint that we cannot read is another product's, and only a comment.
     if (hint != nullptr && TablesOf(statement).fusion) {

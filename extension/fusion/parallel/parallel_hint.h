@@ -10,8 +10,8 @@ extern "C" {
 
 namespace pgquorum::fusion::server {
 
-// Without the hint, the planner's own plan. 22023 for a malformed hint in a query that reads a
-// fusion table.
+// Without the hint or the extension, the planner's own plan. 22023 for a malformed hint in a query
+// that reads a fusion table.
 PlannedStmt* PlanWithParallelHint(planner_hook_type planner, Query* query, const char* text,
                                   int options, ParamListInfo parameters);
 

@@ -29,6 +29,7 @@ extern "C" {
 #include "catalog/pg_class.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_inherits.h"
+#include "executor/executor.h"
 #include "utils/guc.h"
 }
 

@@ -94,7 +94,8 @@ void RestoreAsOrdinaryTable(UtilityCall& call) {
 
 PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char* text, int options,
                              ParamListInfo parameters) {
-  sharding::PlanRequest request = {planner, text, options, parameters, pg::HintedDop(query, text)};
+  sharding::PlanRequest request = {planner, text, options, parameters,
+                                   pg::HintedDop(pg::FindHint(query, text))};
   if (request.parallel == 0) {
     request.parallel = ParallelWorkers();
   }

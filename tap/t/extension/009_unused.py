@@ -25,6 +25,10 @@ ORDINARY = [
     "INSERT INTO parts VALUES (2)", "SELECT pg_relation_size('orders'), pg_try_advisory_lock(1)", "SELEKT 1",
     "BEGIN; SAVEPOINT a; TRUNCATE orders; ROLLBACK TO a; COMMIT", "DROP TABLE parts, missing", "DROP TABLE orders, parts"]
 
+# With the extension, these mean something to us.
+OURS = ["CREATE TABLE items AS SELECT generate_series(1, 1000) i",
+        "EXPLAIN (COSTS OFF) SELECT /*+ PARALLEL(4) */ count(*) FROM items", "ALTER SYSTEM ADD NODE 'n' AT 'localhost:1'"]
+
 
 def servers(test):
     plain = test.cluster(StockCluster, nodes=1)
@@ -75,7 +79,7 @@ def assert_alike(pair, database, statements, extension=False):
 
 
 def a_database_without_the_extension_is_plain(_, pair):
-    assert_alike(pair, "without", OWN_SCHEMAS + ORDINARY)
+    assert_alike(pair, "without", OWN_SCHEMAS + ORDINARY + OURS)
 
 
 def ordinary_tables_beside_the_extension_are_plain(_, pair):
