@@ -17,6 +17,13 @@ inline void SetAtLogin(const char* name, const char* value, GucContext context =
                               GUC_ACTION_SET, true, 0, false);
 }
 
+// target_session_attrs finds the primary by this setting. It must say whether the server takes
+// writes, whatever default the role or the database has.
+inline void IgnoreReadOnlyDefault() {
+  constexpr const char* kName = "default_transaction_read_only";
+  SetAtLogin(kName, GetConfigOption(kName, false, false));
+}
+
 // For a worker of multi-master or of distributed tables.
 inline void PinWorkerSettings() {
   for (const auto& [groups, name, value] : pinned::kSettings) {

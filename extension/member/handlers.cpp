@@ -51,9 +51,7 @@ void CreateMemberMemory() {
 }
 
 void PinServerSettings() {
-  // target_session_attrs finds the primary by it, so no default of the role or database may count.
-  constexpr const char* kReadOnly = "default_transaction_read_only";
-  pg::SetAtLogin(kReadOnly, GetConfigOption(kReadOnly, false, false));
+  pg::IgnoreReadOnlyDefault();
   for (const auto& [groups, name, value] : pinned::kSettings) {
     if ((groups & pinned::kSetByServer) != 0 && GetConfigOption(name, true, false) != nullptr) {
       pg::SetAtLogin(name, value);

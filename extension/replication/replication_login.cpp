@@ -70,13 +70,6 @@ void RestrictSubscriber(const char* user) {
   FilterMessages(MessageFilter::kSubscriber, PutCheckedMessage);
 }
 
-// With target_session_attrs, another site finds the primary by this setting. It must say whether
-// the server takes writes, whatever default the database's owner has chosen.
-void IgnoreReadOnlyDefault() {
-  constexpr char kName[] = "default_transaction_read_only";
-  pg::SetAtLogin(kName, GetConfigOption(kName, false, false));
-}
-
 // By what OpenLink() sends. Pretending gains a client nothing: it can change the setting itself.
 bool IsSite(const Port& port) {
   return port.application_name != nullptr &&
@@ -104,7 +97,7 @@ void Prepare(const Port& port) {
   if (am_walsender && IsMember(port.user_name, "pgquorum_subscriber")) {
     RestrictSubscriber(port.user_name);
   } else if (IsSite(port)) {
-    IgnoreReadOnlyDefault();
+    pg::IgnoreReadOnlyDefault();
     if (IsMember(port.user_name, "pgquorum_site")) {  // it sends connection strings as parameters
       pg::SetAtLogin("log_parameter_max_length", "0", PGC_SUSET);
     }
