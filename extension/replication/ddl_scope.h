@@ -28,8 +28,11 @@ struct Scope {
 // Locks no relation that the statement changes. May raise what the statement itself would.
 Scope ScopeOf(Node* statement);
 
-// Whether this database is a site of a group.
+// Whether this database, which has the extension, is a site of a group.
 bool IsInGroup();
+// The same in any database, before a schema change. If not, it enters no group until the
+// transaction has ended: the statement runs without our event triggers.
+bool IsInGroupFor(Node* statement);
 // False until ALTER EXTENSION UPDATE from release 0.1.0.
 bool HasMigrationFunctions();
 bool IsReplicatedSchema(const char* name);

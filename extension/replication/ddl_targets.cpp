@@ -14,9 +14,11 @@ extern "C" {
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -25,13 +27,16 @@ extern "C" {
 #include "extension/replication/replicated_ddl.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/extension_presence.h"
+#include "pgcommon/guc.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
 namespace {
 
+// Only where the extension is installed: elsewhere the schema would be a user's.
 Oid InternalTable(const char* name) {
-  Oid schema = pg::IsInstalled() ? get_namespace_oid("pgquorum_internal", true) : InvalidOid;
+  Oid schema = get_namespace_oid("pgquorum_internal", true);
   return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
 }
 
@@ -188,6 +193,25 @@ void AddCast(Scope& scope, List* types) {
 
 bool IsInGroup() {
   return HasRow("replication_group");
+}
+
+bool IsInGroupFor(Node* statement) {
+  AcceptInvalidationMessages();  // the transaction may have been idle since before the extension
+  if (pg::LookForExtension() != pg::Presence::kPresent) {
+    return false;
+  }
+  const bool may_join = guc::replication_databases[0] != '\0' &&
+                        command_tag_event_trigger_ok(CreateCommandTag(statement));
+  const Oid group = may_join ? InternalTable("replication_group") : InvalidOid;
+  if (!OidIsValid(group)) {
+    return IsInGroup();
+  }
+  LockRelationOid(group, RowExclusiveLock);
+  const bool in_group = IsInGroup();
+  if (in_group) {
+    UnlockRelationOid(group, RowExclusiveLock);
+  }
+  return in_group;
 }
 
 bool HasMigrationFunctions() {

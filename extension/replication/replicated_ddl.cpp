@@ -186,7 +186,7 @@ bool EscapesEventTriggers(Node* node) {
 }
 
 // With the SQL functions of release 0.1.0, until ALTER EXTENSION UPDATE.
-void RunBeforeUpdate(const UtilityCall& call, Executor execute) {
+void RunBeforeUpdate(const UtilityCall& call, RunUtility execute) {
   if (Oid moved = Moved(call.statement->utilityStmt)) {
     RefuseRename(moved);
   }
@@ -248,10 +248,10 @@ bool IsReplicated(Oid table) {
   return OidIsValid(get_trigger_oid(table, kGuardTrigger, true)) && pg::IsInstalled();
 }
 
-void Run(const UtilityCall& call, Executor execute) {
+void Run(const UtilityCall& call, RunUtility execute) {
   Node* node = call.statement->utilityStmt;
   if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
-      !IsInGroup()) {
+      !IsInGroupFor(node)) {
     execute(call);
   } else if (!IsOn()) {
     RunLocally(call, execute);

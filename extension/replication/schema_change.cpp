@@ -135,7 +135,7 @@ UtilityCall WithoutConcurrently(const UtilityCall& original) {
 }
 
 // Outside of any transaction, and so one site after the other.
-void RunConcurrently(const UtilityCall& call, Executor execute, Oid table) {
+void RunConcurrently(const UtilityCall& call, RunUtility execute, Oid table) {
   Node* node = call.statement->utilityStmt;
   // The statement ends the transaction, and its memory with it.
   MemoryContext caller = MemoryContextSwitchTo(PortalContext);
@@ -198,7 +198,8 @@ char* TextOf(const UtilityCall& call) {
   return pnstrdup(call.query + start, static_cast<Size>(length));
 }
 
-void RunAtAllSites(const UtilityCall& call, Executor execute, const Scope& scope, ChangeKind kind) {
+void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& scope,
+                   ChangeKind kind) {
   Node* node = call.statement->utilityStmt;
   if (XactReadOnly || RecoveryInProgress()) {
     execute(call);  // for the server's own error
@@ -226,7 +227,7 @@ void RunAtAllSites(const UtilityCall& call, Executor execute, const Scope& scope
 
 // Another site builds an index here with SET ROLE. Analyzing its expressions can call the owner's
 // functions, which must not be able to undo that; the server restricts the rest of the build.
-void RunLocally(const UtilityCall& call, Executor execute) {
+void RunLocally(const UtilityCall& call, RunUtility execute) {
   Node* node = call.statement->utilityStmt;
   if (!IsA(node, IndexStmt) || !IsConcurrent(node) || GetUserId() == GetSessionUserId()) {
     execute(call);

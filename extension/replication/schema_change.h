@@ -14,9 +14,10 @@ enum class ChangeKind : uint8_t {
   kAny,     // given to system.replicate_ddl()
 };
 
-void RunAtAllSites(const UtilityCall& call, Executor execute, const Scope& scope, ChangeKind kind);
+void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& scope,
+                   ChangeKind kind);
 // With pgquorum.replicate_ddl = off.
-void RunLocally(const UtilityCall& call, Executor execute);
+void RunLocally(const UtilityCall& call, RunUtility execute);
 
 char* TextOf(const UtilityCall& call);
 

@@ -16,7 +16,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   gone record;
 BEGIN
-  -- Each event trigger returns early where nothing is replicated: every schema change pays for it.
+  -- The event triggers stay enabled in a database that has left its group.
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table UNION ALL SELECT FROM pgquorum_internal.replicated_schema) THEN
     RETURN;
   END IF;
@@ -63,24 +63,33 @@ $$;
 CREATE EVENT TRIGGER pgquorum_rewrites ON table_rewrite EXECUTE FUNCTION pgquorum_internal.watch_rewrites();
 ALTER EVENT TRIGGER pgquorum_rewrites ENABLE ALWAYS;
 
--- A guard is ours, as its name makes a table a replicated one; it fires last, and for what users write alone. Any trigger with its
--- prefix stays at one site, and is dropped with it.
+-- A guard is ours, as its name makes a table a replicated one. Any trigger with its prefix stays at one site, and is dropped with it.
+CREATE FUNCTION pgquorum_internal.check_trigger_names(triggers oid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  reserved record;
+BEGIN
+  SELECT t.tgname, t.tgrelid::regclass INTO reserved
+  FROM unnest(triggers) given JOIN pg_trigger t ON t.oid = given JOIN pg_proc f ON f.oid = t.tgfoid
+  WHERE t.tgname ~ '^zz_pgquorum_' AND f.pronamespace NOT IN ('pgquorum_internal'::regnamespace, 'crdt'::regnamespace)
+     OR t.tgname = 'zz_pgquorum_guard' AND t.tgfoid <> 'pgquorum_internal.replication_guard()'::regprocedure;
+  IF FOUND THEN
+    RAISE EXCEPTION 'trigger name "%" is reserved', reserved.tgname USING ERRCODE = '42939',
+      DETAIL = 'system.add_replicated_table() makes the triggers whose names begin with "zz_pgquorum_".',
+      HINT = format('Choose another name for this trigger on table %s.', reserved.tgrelid);
+  END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.check_trigger_names(oid[]) FROM PUBLIC;
+
+-- A guard fires last, and for what users write alone.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  reserved name;
 BEGIN
   IF TG_TAG = 'ALTER TABLE' AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table) THEN
     RETURN;
   END IF;
-  SELECT t.tgname INTO reserved
-  FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_trigger'::regclass AND t.oid = c.objid JOIN pg_proc f ON f.oid = t.tgfoid
-  WHERE t.tgname ~ '^zz_pgquorum_' AND f.pronamespace NOT IN ('pgquorum_internal'::regnamespace, 'crdt'::regnamespace)
-     OR t.tgname = 'zz_pgquorum_guard' AND t.tgfoid <> 'pgquorum_internal.replication_guard()'::regprocedure;
-  IF FOUND THEN
-    RAISE EXCEPTION 'trigger name "%" is reserved', reserved USING ERRCODE = '42939',
-      DETAIL = 'system.add_replicated_table() makes the triggers whose names begin with "zz_pgquorum_".', HINT = 'Choose another name.';
-  END IF;
+  PERFORM pgquorum_internal.check_trigger_names(ARRAY(SELECT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_trigger'::regclass));
   IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_class'::regclass AND t.tgrelid = c.objid
              WHERE t.tgname ~ '^zz_pgquorum_' AND t.tgenabled IN ('A', 'R')) THEN
     RAISE EXCEPTION 'triggers of pgquorum do not fire for what other sites have written' USING ERRCODE = '0A000',

@@ -195,6 +195,7 @@ BEGIN
     RAISE EXCEPTION 'invalid name of a replication group: "%"', coalesce(name, 'NULL')
       USING ERRCODE = '22023', HINT = 'Use up to 32 lower-case letters, digits and underscores, a letter first.';
   END IF;
+  LOCK TABLE pgquorum_internal.replication_group IN SHARE ROW EXCLUSIVE MODE;  -- waits for schema changes (event_triggers.sql)
   PERFORM pgquorum_internal.check_group_free();
   INSERT INTO pgquorum_internal.replication_group (name, conflict_strategy, primary_site, write_quorum, read_quorum, conflict_function,
                                                    inserts, deletions, site_id)
@@ -310,7 +311,7 @@ DECLARE
 BEGIN
   PERFORM pgquorum_internal.hide_statement();
   PERFORM pgquorum_internal.check_replication_server();
-  LOCK TABLE pgquorum_internal.replication_group IN SHARE ROW EXCLUSIVE MODE;  -- tells join_has_failed() that it goes on
+  LOCK TABLE pgquorum_internal.replication_group IN SHARE ROW EXCLUSIVE MODE;  -- also tells join_has_failed() that it goes on
   PERFORM pgquorum_internal.check_group_free();
   IF copy_schema THEN
     PERFORM pgquorum_internal.require_empty_database();
