@@ -8,7 +8,7 @@
 namespace pgquorum::cli {
 
 void FaultyLines::Check(const std::string& name, const std::string& place) {
-  if (const auto fault = failover::CheckFileLine(Lower(name))) {
+  if (const auto fault = failover::CheckFileLine(Lower(name), place.substr(0, place.rfind(':')))) {
     (fault->prevents_start ? fatal : ignored)
         .push_back(place + ": \"" + name + "\" " +
                    (fault->prevents_start ? "is not allowed in a file. " : "has no effect. ") +

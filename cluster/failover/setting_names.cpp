@@ -11,6 +11,8 @@ namespace {
 
 using NameKind = SettingName::Kind;
 
+constexpr char kRemoveLine[] = "remove the line";
+
 constexpr auto kSettingNames = std::to_array<SettingName>({
 #include "setting_names.inc"
 });
@@ -23,26 +25,25 @@ const SettingName* SettingOfKey(const SettingName& key) {
   return FindSettingName(key.text.substr(kSettingPrefix.size()));
 }
 
-// Any of our names in any of our sections, such as ha.failover_mode.
-const SettingName* FindInSection(std::string_view name) {
-  const std::string_view section = name.substr(0, name.find('.') + 1);
-  const SettingName* first = FirstNameFrom(section);
-  const bool ours = first != kSettingNames.end() && first->name.starts_with(section);
-  return ours ? FindSettingName(name.substr(name.rfind('.') + 1)) : nullptr;
+// `removal` is how to be rid of the line.
+std::string AdviceForCluster(std::string_view name, const std::string& removal) {
+  return "It is a setting of the cluster: " + removal + ", and use ALTER SYSTEM SET " +
+         std::string(name) + ".";
 }
 
-constexpr char kOfCluster[] =
-    "It is a setting of the cluster: remove the line, and use ALTER SYSTEM.";
-
-std::string AdviceForLine(const SettingName& name) {
-  const std::string parameter = "\"" + std::string(name.text) + "\"";
-  if (name.IsOfNode()) {
-    return name.scale == 1 && name.form == SettingName::Form::kSame
-               ? "Name it " + parameter + "."
-               : "Set " + parameter + " instead, or use ALTER SYSTEM, which converts the value.";
+std::string AdviceForLine(const SettingName& name, const std::string& removal) {
+  if (name.kind >= NameKind::kAlwaysOn) {
+    return "The parameter cannot be changed: " + removal + ".";
   }
-  const bool fixed = name.kind >= NameKind::kAlwaysOn;
-  return fixed ? "Remove the line: the parameter cannot be changed." : kOfCluster;
+  if (!name.IsOfNode()) {
+    return AdviceForCluster(name.name, removal);
+  }
+  const std::string parameter = "\"" + std::string(name.text) + "\"";
+  if (removal == kRemoveLine && name.scale == 1 && name.form == SettingName::Form::kSame) {
+    return "Name it " + parameter + ".";
+  }
+  return "It stands for " + parameter + ": " + removal + ", and use ALTER SYSTEM SET " +
+         std::string(name.name) + ".";
 }
 
 bool EqualsFolded(std::string_view given, std::string_view lower) {
@@ -135,6 +136,13 @@ const SettingName* FindSettingName(std::string_view name) {
   return found != kSettingNames.end() && found->name == name ? found : nullptr;
 }
 
+const SettingName* FindInSection(std::string_view name) {
+  const std::string_view section = name.substr(0, name.find('.') + 1);
+  const SettingName* first = FirstNameFrom(section);
+  const bool ours = first != kSettingNames.end() && first->name.starts_with(section);
+  return ours ? FindSettingName(name.substr(name.rfind('.') + 1)) : nullptr;
+}
+
 const std::vector<const SettingInfo*>& ListedSettings() {
   static const SettingInfo kQuorumSize = [] {
     SettingInfo size;
@@ -169,13 +177,16 @@ Status CheckFixedName(const SettingName& name, bool unchanged) {
   return Status::Error("55P02", parameter + " is always on").WithDetail(text);
 }
 
-std::optional<LineFault> CheckFileLine(std::string_view name) {
+std::optional<LineFault> CheckFileLine(std::string_view name, std::string_view file) {
   // PostgreSQL's files allow one dot in a name, and need it in one that they do not know.
   const bool prevents_start = std::ranges::count(name, '.') != 1;
+  const std::string removal = !prevents_start && file.ends_with("/postgresql.auto.conf")
+                                  ? "run ALTER SYSTEM RESET " + std::string(name) + " on this node"
+                                  : kRemoveLine;
   const bool prefixed = name.starts_with(kSettingPrefix);
   name.remove_prefix(prefixed ? kSettingPrefix.size() : 0);
   if (name.starts_with(kRegionKeyPrefix)) {
-    return LineFault{prevents_start, kOfCluster};
+    return LineFault{prevents_start, AdviceForCluster(name, removal)};
   }
   const SettingName* found = FindSettingName(name);
   found = found != nullptr ? found : FindInSection(name);
@@ -183,7 +194,7 @@ std::optional<LineFault> CheckFileLine(std::string_view name) {
     return std::nullopt;
   }
   found = found->kind == NameKind::kSameAs ? FindSettingName(found->text) : found;
-  return LineFault{prevents_start, AdviceForLine(*found)};
+  return LineFault{prevents_start, AdviceForLine(*found, removal)};
 }
 
 std::size_t LoggableLength(std::string_view text) {

@@ -63,6 +63,9 @@ struct SettingName {
 // Sorted by name.
 std::span<const SettingName> SettingNames();
 const SettingName* FindSettingName(std::string_view name);
+// What is meant by any of our names in any of our sections, such as ha.failover_mode. Unless
+// FindSettingName() knows that spelling, it sets nothing.
+const SettingName* FindInSection(std::string_view name);
 
 // Settings::All(), and then min_quorum_size.
 const std::vector<const SettingInfo*>& ListedSettings();
@@ -82,8 +85,8 @@ struct LineFault {
 };
 
 // For a line of a configuration file that is meant for pgquorum and cannot take effect. `name` is
-// as in the line, in lower case.
-std::optional<LineFault> CheckFileLine(std::string_view name);
+// as in the line, in lower case, and `file` is its path.
+std::optional<LineFault> CheckFileLine(std::string_view name, std::string_view file = {});
 
 // The length of the start of `text` that may be logged: ALTER SYSTEM, ROLE or DATABASE ends after
 // the name of a secret setting. Allocates nothing once Settings::All() has been called.

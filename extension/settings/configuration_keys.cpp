@@ -14,7 +14,6 @@ namespace {
 using failover::SettingName;
 using Form = SettingName::Form;
 
-constexpr const char* kInterconnectPort = "pgquorum.fusion_port";
 constexpr double kCacheKbPerGb = 1 << 18;
 
 // Empty on a server that is no member, and on a member that is starting.

@@ -11,6 +11,9 @@ extern "C" {
 
 namespace pgquorum::hooks {
 
+// What a key of the form kEndpoint sets besides its own setting.
+inline constexpr const char* kInterconnectPort = "pgquorum.fusion_port";
+
 const char* ShowKey(const failover::SettingName& key);
 
 // The VariableSetStmts that `set` stands for; only the first can have a wrong value.

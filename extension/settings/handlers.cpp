@@ -3,9 +3,14 @@
 #include "extension/settings/handlers.h"
 #include "extension/settings/managed_settings.h"
 #include "extension/settings/mirrors.h"
+#include "extension/settings/parameter_grants.h"
+#include "extension/settings/stale_entries.h"
 
 namespace pgquorum::hooks {
 namespace {
+
+// Of the statement as it was typed: its parts name real settings, whatever is stored.
+bool g_resets_stale_entry = false;
 
 bool AlterSystem(UtilityCall& call) {
   const bool handled = managed_settings::Handle(call.statement->utilityStmt,
@@ -28,12 +33,20 @@ Handlers SettingsHandlers() {
   };
   handlers.expand_utility = [](PlannedStmt* statement, List*& parts) {
     mirrors::Refresh(nullptr);
-    parts = setting_names::Expand(statement);
+    g_resets_stale_entry = stale_entries::IsResetBy(statement->utilityStmt);
+    parts = g_resets_stale_entry ? NIL : setting_names::Expand(statement);
   };
   handlers.rewrite_utility = [](UtilityCall& call) {
-    call.statement = setting_names::Translate(call.statement);
+    if (g_resets_stale_entry) {
+      stale_entries::AllowReset(call);
+    } else {
+      call.statement = parameter_grants::Translate(setting_names::Translate(call.statement));
+    }
   };
-  handlers.before_utility = AlterSystem;
+  handlers.before_utility = [](UtilityCall& call) {
+    return parameter_grants::IsEmpty(call.statement->utilityStmt) ||
+           (!g_resets_stale_entry && AlterSystem(call));
+  };
   handlers.after_utility = managed_settings::AfterStatement;
   return handlers;
 }

@@ -7,11 +7,13 @@ extern "C" {
 #include "access/xlog.h"
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
+#include "utils/formatting.h"
 #include "utils/guc.h"
 #include "utils/varlena.h"
 }
 
 #include "extension/settings/cluster_settings.h"
+#include "extension/settings/mirrors.h"
 #include "extension/settings/raft_settings.h"
 #include "pgcommon/shmem.h"
 
@@ -96,6 +98,16 @@ void RefuseDanger(const char* name, const char* value) {
   }
 }
 
+// As a custom parameter it would set nothing, and SHOW would give its value.
+void RefuseMisplacedName(const char* name) {
+  const failover::SettingName* meant = failover::FindInSection(asc_tolower(name, strlen(name)));
+  if (meant != nullptr && hooks::mirrors::RealParameter(name) == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
+                    errmsg("unrecognized configuration parameter \"%s\"", name),
+                    errhint("Perhaps you meant \"%s\".", meant->name.data())));
+  }
+}
+
 bool OnMember() {
   const shared::Root* root = shmem::Attach();
   return root != nullptr && root->boot.mode != shared::Mode::kStandalone;
@@ -113,6 +125,7 @@ bool HandleParameter(AlterSystemStmt* statement, bool top_level) {
   }
   const char* value = set->kind == VAR_SET_VALUE ? ExtractSetVariableArgs(set) : nullptr;
   if (value != nullptr) {
+    RefuseMisplacedName(set->name);
     RefuseManaged(set->name);
     RefuseDanger(set->name, value);
   }

@@ -325,6 +325,15 @@ void Refresh(const PlannedStmt* plan) {
   }
 }
 
+config_generic* RecordOf(const char* name) {
+  if (FindRecord(name) == nullptr) {
+    auto* variable = static_cast<char**>(MemoryContextAllocZero(TopMemoryContext, sizeof(char*)));
+    DefineCustomStringVariable(name, "Has no effect.", nullptr, variable, "", PGC_INTERNAL,
+                               kMirrorFlags | GUC_NO_SHOW_ALL, nullptr, nullptr, nullptr);
+  }
+  return FindRecord(name);
+}
+
 const char* RealParameter(const char* name) {
   int count = 0;
   config_generic** settings = compat::AllSettings(&count);

@@ -6,6 +6,7 @@
 
 extern "C" {
 #include "nodes/plannodes.h"
+struct config_generic;
 }
 
 namespace pgquorum::hooks::mirrors {
@@ -18,6 +19,9 @@ void DefineForCluster();
 // Before a statement: gives the parameters that pg_settings lists the values in force. `plan` is
 // null for a utility statement.
 void Refresh(const PlannedStmt* plan);
+
+// Of a name in lower case. Defines an empty mirror in this process if the server has no record.
+config_generic* RecordOf(const char* name);
 
 // The server's own spelling. Null for mirrors and placeholders too.
 const char* RealParameter(const char* name);

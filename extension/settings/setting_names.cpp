@@ -31,9 +31,6 @@ using failover::kSettingPrefix;
 using failover::SettingName;
 using NameKind = SettingName::Kind;
 
-// The one name that sets two parameters: ours, and the one in its SettingName.
-constexpr std::string_view kParallelWorkers = "parallel_workers";
-
 bool g_in_cluster = false;   // a member, or a closed node
 bool g_short_names = false;  // they have their mirrors
 
@@ -69,44 +66,10 @@ void FollowExtensionFromLogin() {
   };
 }
 
-// Null if the name is not ours on this server.
-const SettingName* FindOwnName(const char* name) {
-  const std::string_view typed = WithoutPrefix(name);
-  std::array<char, NAMEDATALEN> lower;
-  if (typed.size() > lower.size()) {
-    return nullptr;
-  }
-  std::ranges::transform(typed, lower.begin(), pg_ascii_tolower);
-  const SettingName* found = failover::FindSettingName({lower.data(), typed.size()});
-  if (found == nullptr || g_in_cluster || HasPrefix(name)) {
-    return found;
-  }
-  // Anybody may use a dotted name, and here it would set nothing.
-  if (typed.find('.') != std::string_view::npos && !found->IsOfNode()) {
-    return nullptr;
-  }
-  FollowExtension();
-  return g_short_names ? found : nullptr;
-}
-
-VariableSetStmt* SetClauseOf(Node* node) {
-  switch (nodeTag(node)) {
-    case T_VariableSetStmt:
-      return castNode(VariableSetStmt, node);
-    case T_AlterSystemStmt:
-      return castNode(AlterSystemStmt, node)->setstmt;
-    case T_AlterRoleSetStmt:
-      return castNode(AlterRoleSetStmt, node)->setstmt;
-    case T_AlterDatabaseSetStmt:
-      return castNode(AlterDatabaseSetStmt, node)->setstmt;
-    default:
-      return nullptr;
-  }
-}
-
-// The VariableSetStmts that `set` stands for; NIL if it stands for itself. As two statements,
+// The VariableSetStmts that its clause stands for; NIL if it stands for itself. As two statements,
 // parallel_workers leaves scopes, rollback and RESET of both parameters to PostgreSQL.
-List* ExpandClause(VariableSetStmt* set) {
+List* ExpandClause(Node* statement) {
+  VariableSetStmt* set = SetClauseOf(statement);
   const auto renamed = [set](const SettingName& name) {
     auto* copy = static_cast<VariableSetStmt*>(copyObjectImpl(set));
     copy->name = pstrdup(name.text.data());
@@ -114,7 +77,9 @@ List* ExpandClause(VariableSetStmt* set) {
   };
   const SettingName* name = FindOwnName(set->name);
   if (name != nullptr && name->name == kParallelWorkers) {
-    return lappend(lappend(NIL, set), renamed(*name));
+    // A dump restores a role's or database's values one by one, under their full names.
+    const bool dumped = IsA(statement, AlterRoleSetStmt) || IsA(statement, AlterDatabaseSetStmt);
+    return dumped && HasPrefix(set->name) ? NIL : lappend(lappend(NIL, set), renamed(*name));
   }
   if (name != nullptr && name->kind == NameKind::kSameAs) {
     set = renamed(*name);
@@ -207,6 +172,40 @@ bool IsInForce(const SettingName& name, VariableSetStmt* set) {
 
 }  // namespace
 
+const SettingName* FindOwnName(const char* name) {
+  const std::string_view typed = WithoutPrefix(name);
+  std::array<char, NAMEDATALEN> lower;
+  if (typed.size() > lower.size()) {
+    return nullptr;
+  }
+  std::ranges::transform(typed, lower.begin(), pg_ascii_tolower);
+  const SettingName* found = failover::FindSettingName({lower.data(), typed.size()});
+  if (found == nullptr || g_in_cluster || HasPrefix(name)) {
+    return found;
+  }
+  // Anybody may use a dotted name, and here it would set nothing.
+  if (typed.find('.') != std::string_view::npos && !found->IsOfNode()) {
+    return nullptr;
+  }
+  FollowExtension();
+  return g_short_names ? found : nullptr;
+}
+
+VariableSetStmt* SetClauseOf(Node* node) {
+  switch (nodeTag(node)) {
+    case T_VariableSetStmt:
+      return castNode(VariableSetStmt, node);
+    case T_AlterSystemStmt:
+      return castNode(AlterSystemStmt, node)->setstmt;
+    case T_AlterRoleSetStmt:
+      return castNode(AlterRoleSetStmt, node)->setstmt;
+    case T_AlterDatabaseSetStmt:
+      return castNode(AlterDatabaseSetStmt, node)->setstmt;
+    default:
+      return nullptr;
+  }
+}
+
 void DefineMirrors(bool member) {
   failover::Settings::All();  // AmendReport() must find the table built
   g_in_cluster = access(psprintf("%s/%s", DataDir, identity::kMarkerFile), F_OK) == 0;
@@ -265,7 +264,8 @@ void CheckFixed(const SettingName& name, VariableSetStmt* set) {
 
 List* Expand(PlannedStmt* statement) {
   VariableSetStmt* set = SetClauseOf(statement->utilityStmt);
-  const List* clauses = set == nullptr || set->name == nullptr ? NIL : ExpandClause(set);
+  const List* clauses =
+      set == nullptr || set->name == nullptr ? NIL : ExpandClause(statement->utilityStmt);
   List* statements = NIL;
   for (int i = 0; i < list_length(clauses); ++i) {
     auto* copy = static_cast<PlannedStmt*>(copyObjectImpl(statement));

@@ -14,6 +14,15 @@ extern "C" {
 
 namespace pgquorum::hooks::setting_names {
 
+// Sets two parameters: ours, and the one in its SettingName.
+inline constexpr std::string_view kParallelWorkers = "parallel_workers";
+
+// Null if the name is not ours on this server.
+const failover::SettingName* FindOwnName(const char* name);
+
+// Of SET, RESET and ALTER ROLE, DATABASE or SYSTEM; null for any other statement.
+VariableSetStmt* SetClauseOf(Node* node);
+
 // In _PG_init. Only a `member` gets mirrors of the cluster's settings.
 void DefineMirrors(bool member);
 

@@ -157,7 +157,8 @@ void WarnOfFault(const ConfigVariable& line, std::string& now, const std::string
   static std::optional<failover::LineFault> fault;  // static: the calls below may raise
   const char* name = asc_tolower(line.name, strlen(line.name));
   pg::ErrorText ignored;
-  if (pg::Attempt([name] { fault = failover::CheckFileLine(name); }, ignored) && fault) {
+  if (pg::Attempt([&] { fault = failover::CheckFileLine(name, line.filename); }, ignored) &&
+      fault) {
     const char* outcome =
         fault->prevents_start ? "will keep this server from starting" : "has no effect";
     WarnOnce(psprintf("parameter %s %s", Location(line), outcome), now, before,

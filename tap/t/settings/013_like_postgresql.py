@@ -10,8 +10,9 @@ import tomllib
 import psycopg2
 
 from pgquorum_tap import main
-from pgquorum_tap.cluster import pgquorum
-from pgquorum_tap.machine import Machine, append
+from pgquorum_tap.cluster import bindir, pgquorum
+from pgquorum_tap.machine import Machine, append, as_account
+from pgquorum_tap.ports import free_ports
 from pgquorum_tap.waiting import wait_for
 
 REGISTRY = pathlib.Path(__file__).resolve().parents[3] / "registry/settings"
@@ -226,7 +227,8 @@ def a_wrong_value_in_a_file_stops_no_server(_, member):
     for databases, says in (("a b", "List syntax is invalid"), (",".join(f"d{n}" for n in range(99)), "too low for pgquorum")):
         stop(member)
         with lines_in_file(member, "pgquorum.raft_heartbeat_interval = 900", "pgquorum.election_timeout_max = 0",
-                           "pgquorum.fusion_protocol = tpc", f"pgquorum.replication_databases = '{databases}'") as log:
+                           "pgquorum.fusion_protocol = tpc", f"pgquorum.replication_databases = '{databases}'",
+                           f"pgquorum.http_port = {free_ports(1)}", "max_worker_processes = 1") as log:
             member.start()
             assert says in log() and "election timeout of 1000 to 2000 ms and a heartbeat of 333 ms" in log(), log()
             assert member.sql("SHOW pgquorum.raft_heartbeat_interval", "SHOW protocol").split() == ["333ms", "tcp"]
@@ -250,6 +252,117 @@ def a_bare_name_in_a_file_is_named(_, member):
     with lines_in_file(member, "auto_failover = off") as log:
         member.sql("SELECT pg_reload_conf()")
         wait_for(lambda: "will keep this server from starting" in log(), "the reload warns")
+
+
+def a_name_in_the_wrong_section_is_refused(_, member):
+    with lines_in_file(member, "ha.failover_mode = manual") as log, Session(member) as admin:
+        admin.reload()
+        for key, name, value in (("ha.failover_mode", "failover_mode", "manual"), ("HA.failure_timeout", "failure_timeout", "3s"),
+                                 ("replication.replication_mode", "replication_mode", "semi_sync")):
+            admin.rows(f"SET {key} = '{value}'")  # before PostgreSQL 17, ALTER SYSTEM needs a placeholder
+            code, message = admin.outcome(f"ALTER SYSTEM SET {key} = '{value}'") or (0, "")
+            assert code == "42704" and f'you meant "{name}"' in message, key
+        assert "remove the line, and use ALTER SYSTEM SET failover_mode." in log(), log()
+        assert "failover_mode" not in (member.data / "postgresql.auto.conf").read_text()
+
+
+def reset_removes_a_stale_line(_, member):
+    auto_conf = member.data / "postgresql.auto.conf"
+    names = "ha.auto_failover", "pgquorum.automatic_failover", "ha.failover_mode", "cluster.enabled", "pgquorum.cpu_cores"
+    with Session(member) as admin, Session(member, "dba") as dba:
+        dba.rows("ALTER SYSTEM SET automatic_failover = off")
+        admin.rows("ALTER SYSTEM SET cpu_cores = 3")
+        kept = auto_conf.read_text()
+        append(auto_conf, "".join(f"{name} = 'false'\n" for name in names))
+        admin.reload()
+        hints = re.findall(r"run (ALTER SYSTEM RESET \S+) on this node", doctor(member)[1])
+        assert hints == [f"ALTER SYSTEM RESET {name}" for name in names], doctor(member)
+        for hint in hints:
+            assert hint in (member.state / "server.log").read_text()
+            assert dba.outcome(hint)[0] == "42501", hint
+            admin.rows(hint)
+        assert "The setting keeps its value" in admin.connection.notices[-1]
+        assert (auto_conf.read_text(), admin.show("ha.auto_failover")) == (kept, "off")
+        assert admin.listed("automatic_failover", "context") == ("sighup",)
+        dba.rows("ALTER SYSTEM RESET ha.auto_failover")
+        assert dba.show("ha.auto_failover") == "on"
+        admin.rows("ALTER SYSTEM RESET cpu_cores")
+
+
+DEFAULTS = "SELECT setdatabase, setrole, setconfig FROM pg_db_role_setting ORDER BY 1, 2"
+
+
+def reset_removes_a_stale_default(_, member):
+    targets = "ROLE somebody", "DATABASE postgres", "ROLE somebody IN DATABASE postgres", "ROLE ALL"
+    names = "replication.mode", "Cluster.Enabled", "geo_replication.enable_compression", "ha.auto_failover", "pgquorum.batch_size"
+    with Session(member) as admin, Session(member, "somebody") as owner:
+        for target in targets:
+            admin.rows(f"ALTER {target} SET work_mem = '5MB'")
+        before = admin.rows(DEFAULTS)
+        admin.rows(f"UPDATE pg_db_role_setting SET setconfig = setconfig || ARRAY{[f'{name}=theirs' for name in names]}")
+        assert owner.outcome("ALTER ROLE somebody RESET replication.mode")[0] == "42501"  # as for any custom parameter
+        assert owner.outcome("SELECT set_config('replication.mode', 'mine', false)")[0] == "55P02"
+        for target in targets:
+            admin.rows(f"ALTER {target} SET {names[0]} TO DEFAULT")
+            for name in names[1:]:
+                admin.rows(f'ALTER {target} RESET "{name}"')
+        assert admin.rows(DEFAULTS) == before
+        for target in targets:
+            admin.rows(f"ALTER {target} RESET work_mem")
+
+
+def a_dump_restores_the_same_defaults(_, member):
+    with Session(member) as admin, Session(member, "somebody") as owner:
+        owner.rows("ALTER ROLE somebody SET max_parallel_workers_per_gather = 2; ALTER ROLE somebody SET parallel_workers = 4;"
+                   "ALTER ROLE somebody SET max_parallel_workers_per_gather = 0")
+        admin.rows("CREATE DATABASE shop")
+        admin.rows("ALTER DATABASE shop SET parallel_workers = 3; ALTER DATABASE shop RESET max_parallel_workers_per_gather")
+        before = admin.rows(DEFAULTS)
+        dump = as_account(bindir() / "pg_dumpall", "-h", member.home, "-p", member.port, "--schema-only").stdout
+        clear = "ALTER ROLE somebody RESET ALL; ALTER DATABASE shop RESET ALL"
+        admin.rows(clear)
+        admin.rows("".join(re.findall(r"^ALTER (?:ROLE|DATABASE) \w+ SET .*", dump, re.MULTILINE)))
+        assert admin.rows(DEFAULTS) == before
+        admin.rows(clear)
+
+
+GRANTED = "SELECT parname FROM pg_parameter_acl ORDER BY 1"
+
+
+def a_grant_counts_under_every_name(_, member):
+    values = {"cpu_cores": 2, "pgquorum.cache_size_mb": 64, "fusion_protocol": "tcp", "parallel_workers": 2,
+              "rac.listen_address": "127.0.0.1:7000", "replication.max_wal_senders": 20}
+    with Session(member) as admin, Session(member, "somebody") as other:
+        admin.rows(f"GRANT ALTER SYSTEM ON PARAMETER {', '.join(values)}, ha_mode TO somebody")
+        for name, value in values.items():
+            other.rows(f"ALTER SYSTEM SET {name} = '{value}'")
+            other.rows(f"ALTER SYSTEM RESET {name}")
+        admin.rows(f"REVOKE ALL ON PARAMETER {', '.join(values)}, pgquorum.fusion_capacity FROM somebody")
+        for name, hint in (("pgquorum.failure_timeout", "pgquorum_admin"), ("election_timeout", "pgquorum_admin"),
+                           ("ha.auto_failover", "pgquorum_admin"), ("cluster.regions.west", "pgquorum_admin"),
+                           ("fusion_fence_command", "superusers"), ("node_id", "Nobody")):
+            admin.rows(f"GRANT ALL ON PARAMETER {name} TO somebody")
+            warning = admin.connection.notices.pop()
+            assert f'no privileges were granted for "{name}"' in warning and hint in warning, warning
+        assert admin.rows(GRANTED) == []
+        assert other.outcome("GRANT ALL ON PARAMETER cpu_cores TO somebody")[0] == "42501"
+
+
+def grants_of_the_former_release_are_restored_and_revoked(test, member):
+    names = "cpu_cores", "ha_mode", "pgquorum.failure_timeout", "read_from_leader"
+    with Session(member) as admin:
+        for name in names:
+            admin.rows(f"GRANT ALL ON PARAMETER my.own TO somebody; UPDATE pg_parameter_acl SET parname = '{name}' "
+                       "WHERE parname = 'my.own'")
+        dump = as_account(bindir() / "pg_dumpall", "-h", member.home, "-p", member.port, "--globals-only").stdout
+        admin.rows(f"REVOKE ALL ON PARAMETER {', '.join(names)} FROM somebody")
+        assert admin.rows(GRANTED) == []
+    server = Machine(test).initdb()
+    server.pg_ctl("start", "-o", "-c shared_preload_libraries=pgquorum")
+    with Session(server) as admin:
+        admin.rows("CREATE ROLE somebody;" + "".join(re.findall(r"^GRANT .* ON PARAMETER .*", dump, re.MULTILINE)))
+        assert admin.rows(GRANTED) == [("pgquorum.fusion_capacity",), ("pgquorum.read_from_leader",)]
+    server.pg_ctl("stop")
 
 
 def a_server_that_only_preloads_is_plain_postgresql(test, _member):
@@ -333,5 +446,8 @@ def short_names_come_with_the_extension(test, _member):
 
 main(pg_settings_has_every_cluster_setting, the_view_has_each_setting_once_in_either_release,
      seven_names_keep_their_scope_and_show_what_is_in_force, wrong_values_are_refused, a_key_with_its_section_is_the_setting,
-     a_dotted_line_is_reported_and_not_shown, a_wrong_value_in_a_file_stops_no_server, a_bare_name_in_a_file_is_named,
+     a_dotted_line_is_reported_and_not_shown, a_wrong_value_in_a_file_stops_no_server,
+     a_bare_name_in_a_file_is_named,
+     a_name_in_the_wrong_section_is_refused, reset_removes_a_stale_line, reset_removes_a_stale_default,
+     a_dump_restores_the_same_defaults, a_grant_counts_under_every_name, grants_of_the_former_release_are_restored_and_revoked,
      a_server_that_only_preloads_is_plain_postgresql, short_names_come_with_the_extension, shared=one_member)
