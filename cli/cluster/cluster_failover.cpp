@@ -29,9 +29,8 @@ constexpr char kOutcome[] =
 // Takes the connection, and closes it: an old primary waits for that before it stops.
 Status Ask(Connection connection, const FailoverOptions& options) {
   // That the session may end is this program's own affair: it finds the outcome.
-  const Result<Rows> quiet = connection.Query("SET client_min_messages = warning", {});
-  if (!quiet.ok()) {
-    return quiet.status();
+  if (Status quiet = connection.Set({{"client_min_messages", "warning"}}); !quiet.ok()) {
+    return quiet;
   }
   const std::string timeout = std::to_string(options.timeout_s);
   const Result<Rows> answer =

@@ -296,7 +296,7 @@ class RollingRestart {
     if (!connection.ok()) {
       return connection.status();
     }
-    const Result<Rows> quiet = connection.value().Query("SET client_min_messages = warning");
+    static_cast<void>(connection.value().Set({{"client_min_messages", "warning"}}));
     const Result<Rows> asked =
         connection.value().Query("SELECT system.restart_node($1, make_interval(secs => $2::int))",
                                  {node, std::to_string(options_.timeout_s)});

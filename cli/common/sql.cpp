@@ -53,9 +53,9 @@ std::string Keywords(PQconninfoOption* options) {
   return conninfo;
 }
 
-// What the string, a service file or the environment gives. libpq combines them only for a
-// connection, so this starts one that it refuses before it opens anything.
-std::string EffectiveOption(const std::string& conninfo, std::string_view keyword) {
+// The `options` that the string, a service file or the environment gives. libpq combines them only
+// for a connection, so this starts one that it refuses before it opens anything.
+std::string GivenOptions(const std::string& conninfo) {
   const char* const keywords[] = {"dbname", "password", "sslmode", nullptr};
   const char* const values[] = {conninfo.c_str(), "none", "invalid", nullptr};
   const std::unique_ptr<PGconn, decltype(&PQfinish)> refused(
@@ -64,37 +64,89 @@ std::string EffectiveOption(const std::string& conninfo, std::string_view keywor
       PQconninfo(refused.get()), &PQconninfoFree);
   for (const PQconninfoOption* option = options.get();
        option != nullptr && option->keyword != nullptr; ++option) {
-    if (option->keyword == keyword && option->val != nullptr) {
+    if (std::string_view(option->keyword) == "options" && option->val != nullptr) {
       return option->val;
     }
   }
   return "";
 }
 
+// A session that has this setting has got the options of our login, so it is not a pooler's.
+constexpr char kLoginMark[] = "pgquorum_link.command";
+
+bool IsPgquorums(const pinned::Setting& setting) {
+  return std::string_view(setting.name).starts_with("pgquorum");
+}
+
+// As an option of the login, DateStyle would also replace the default order of day and month.
+bool IsSetAtLogin(const pinned::Setting& setting, Statements statements) {
+  return (setting.groups & pinned::kOwnStatements & ~pinned::kRole) != 0 &&
+         (statements != Statements::kShowsSettings || !IsPgquorums(setting)) &&
+         std::string_view(setting.name) != "DateStyle";
+}
+
+// The `given` options outrank our limits, and nothing else.
+std::string PinningOptions(Statements statements, const std::string& given) {
+  std::string limits;
+  std::string others;
+  for (const pinned::Setting& setting : pinned::kSettings) {
+    if (IsSetAtLogin(setting, statements)) {
+      std::string& options = (setting.groups & pinned::kLimits) != 0 ? limits : others;
+      options.append(" -c ").append(setting.name).append("=");
+      for (const char c : std::string_view(setting.value)) {
+        options.append(c == ' ' ? "\\" : "").push_back(c);
+      }
+    }
+  }
+  return limits + " " + given + others + " -c " + kLoginMark + "=on";
+}
+
+// An empty value leaves the choice to the string or the environment.
+PGconn* LogIn(const std::string& conninfo, const std::string& options, const char* encoding) {
+  // Later values win: defaults first, then what the string says, which expand_dbname splits up.
+  const char* const keywords[] = {"connect_timeout", "fallback_application_name", "dbname",
+                                  "options",         "client_encoding",           nullptr};
+  const char* const values[] = {"5",      "pgquorum", conninfo.c_str(), options.c_str(),
+                                encoding, nullptr};
+  return PQconnectdbParams(keywords, values, 1);
+}
+
 using ResultPointer = std::unique_ptr<PGresult, decltype(&PQclear)>;
 
-// The last result of the statement that was sent, or its first error.
-ResultPointer AwaitResult(PGconn* conn, const std::function<void()>& while_waiting) {
+ResultPointer NextResult(PGconn* conn, const std::function<void()>& while_waiting) {
   constexpr int kTickMs = 200;
-  while (while_waiting && PQconsumeInput(conn) == 1 && PQisBusy(conn) == 1) {
+  while (while_waiting && PQisBusy(conn) == 1) {
     pollfd socket{PQsocket(conn), POLLIN, 0};
     if (poll(&socket, 1, kTickMs) == 0) {
       while_waiting();
     }
-  }
-  ResultPointer last(nullptr, &PQclear);
-  while (ResultPointer next{PQgetResult(conn), &PQclear}) {
-    if (PQresultStatus(next.get()) == PGRES_COPY_IN) {
-      PQputCopyEnd(conn, "pgquorum sends no COPY data; use psql");
-    } else if (PQresultStatus(next.get()) == PGRES_COPY_OUT) {
-      return next;  // an error to the caller, who does not use the connection again
-    } else if (!last || PQresultStatus(last.get()) != PGRES_FATAL_ERROR) {
-      last = std::move(next);
-    }
-    if (PQstatus(conn) == CONNECTION_BAD) {
+    if (PQconsumeInput(conn) == 0) {
       break;
     }
   }
+  return {PQgetResult(conn), &PQclear};
+}
+
+// The last result of the statements that were sent, or their first error.
+ResultPointer AwaitResult(PGconn* conn, const std::function<void()>& while_waiting) {
+  ResultPointer last(nullptr, &PQclear);
+  do {
+    while (ResultPointer next = NextResult(conn, while_waiting)) {
+      const ExecStatusType status = PQresultStatus(next.get());
+      if (status == PGRES_COPY_IN) {
+        PQputCopyEnd(conn, "pgquorum sends no COPY data; use psql");
+      } else if (status == PGRES_COPY_OUT) {
+        return next;  // an error to the caller, who does not use the connection again
+      } else if (status == PGRES_PIPELINE_SYNC) {
+        PQexitPipelineMode(conn);
+      } else if (!last || PQresultStatus(last.get()) != PGRES_FATAL_ERROR) {
+        last = std::move(next);
+      }
+      if (PQstatus(conn) == CONNECTION_BAD) {
+        break;
+      }
+    }
+  } while (PQstatus(conn) == CONNECTION_OK && PQpipelineStatus(conn) != PQ_PIPELINE_OFF);
   return last;
 }
 
@@ -110,66 +162,70 @@ std::string Rows::Text(std::size_t row, const std::string& column) const {
   return row < values.size() && at < columns.size() ? values[row][at].value_or("") : "";
 }
 
-// An empty value leaves the choice to the string or the environment.
-Connection Connection::LogIn(const std::string& conninfo, const std::string& options,
-                             const std::string& encoding) {
-  // Later values win: defaults first, then what the string says, which expand_dbname splits up.
-  const char* const keywords[] = {"connect_timeout", "fallback_application_name", "dbname",
-                                  "options",         "client_encoding",           nullptr};
-  const char* const values[] = {
-      "5", "pgquorum", conninfo.c_str(), options.c_str(), encoding.c_str(), nullptr};
-  return Connection(PQconnectdbParams(keywords, values, 1));
+Status Connection::Set(const std::vector<std::pair<const char*, const char*>>& settings) {
+  std::string rows;
+  for (const auto& [name, value] : settings) {
+    rows.append(rows.empty() ? "('" : ", ('").append(name).append("', '").append(value) += "')";
+  }
+  const bool pooled = !preamble_.empty();
+  const std::string sql = std::string("SELECT pg_catalog.set_config(name, value, ") +
+                          (pooled ? "true" : "false") + ") FROM (VALUES " + rows +
+                          ") s (name, value) "
+                          "WHERE pg_catalog.current_setting(name, true) IS NOT NULL";
+  if (pooled) {
+    preamble_.push_back(sql);
+  }
+  return pooled ? Status::Ok() : Query(sql).status();
 }
 
-// What the options of a login cannot do.
+// What the options of the login have not done.
 Status Connection::FinishPinning(const std::string& given) {
-  const bool chose_access = given.find("default_transaction_read_only") != std::string::npos;
-  const pinned::Groups pins = pinned::kOwnStatements | (chose_access ? 0 : pinned::kWritable);
-  std::string statements;
-  for (const auto& [groups, name, value] : pinned::kSettings) {
-    // Our statements must not find a user's function or operator in place of a built-in one, even
-    // behind a pooler that drops the options.
-    const char* reported = PQparameterStatus(conn_.get(), name);
-    if (std::string_view(name) == "search_path") {
-      statements.append("SET search_path = ").append(value).append(";");
-    } else if ((groups & pins) != 0 && reported != nullptr &&
-               !std::string_view(reported).starts_with(value)) {
-      statements.append("SET ").append(name).append(" = '").append(value).append("';");
+  const Result<Rows> mark = Query("SELECT pg_catalog.current_setting($1, true)", {kLoginMark});
+  if (!mark.ok()) {
+    return mark.status();
+  }
+  const bool pooled = mark.value().Text(0, "current_setting") != "on";
+  if (pooled) {
+    preamble_ = {"SET transaction_isolation = 'read committed'"};  // ends with the transaction
+  }
+  const auto is_given = [&](const std::string& name) {
+    return given.find(name + "=") != std::string::npos;
+  };
+  std::vector<std::pair<const char*, const char*>> settings = {{"DateStyle", "ISO"}};
+  for (const pinned::Setting& setting : pinned::kSettings) {
+    const bool dropped = pooled && IsSetAtLogin(setting, statements_);
+    const bool follows_login = (setting.groups & (pinned::kWritable | pinned::kSetByServer)) != 0 &&
+                               !IsPgquorums(setting) && !is_given(setting.name);
+    if (dropped || follows_login) {
+      settings.emplace_back(setting.name, setting.value);
     }
   }
-  const auto run = [this](const char* sql) {
-    PQsendQuery(conn_.get(), sql);
-    return AwaitResult(conn_.get(), {});
-  };
-  if (const ResultPointer result = run(statements.c_str());
-      PQresultStatus(result.get()) == PGRES_FATAL_ERROR) {
-    return ErrorOf(result.get(), conn_.get());
-  }
+  Status status = Set(settings);
   // Another login may have its privileges from its default role. A superuser only loses by one.
   // If pg_roles is closed to the role, it stays.
-  if (given.find("role=") == std::string::npos && ServerSetting("is_superuser") != "on") {
-    run("SELECT set_config('role', 'none', false) FROM pg_roles WHERE rolname = session_user AND "
-        "rolsuper");
+  if (status.ok() && !is_given("role") && ServerSetting("is_superuser") != "on") {
+    const Result<Rows> superuser =
+        Query("SELECT FROM pg_roles WHERE rolname = session_user AND rolsuper");
+    status = superuser.ok() && !superuser.value().values.empty() ? Set({{"role", "none"}}) : status;
   }
-  return Status::Ok();
+  // These two have no conversion. A pooler keeps the encoding for each client.
+  const std::string stored = ServerSetting("server_encoding");
+  if (status.ok() && statements_ != Statements::kOursInBytes && stored != "UTF8" &&
+      stored != "SQL_ASCII" && stored != "MULE_INTERNAL") {
+    status = Query("SET client_encoding = 'UTF8'").status();
+  }
+  return status;
 }
 
 Result<Connection> Connection::Open(const std::string& conninfo, Statements statements) {
   const bool pins = statements != Statements::kUsers;
-  const std::string given = pins ? EffectiveOption(conninfo, "options") : "";
-  const std::string options =
-      statements == Statements::kShowsSettings
-          ? given + pinned::LoginOptions(pinned::kTransactions).c_str()
-          : pinned::LoginOptions(pinned::kLimits).c_str() + (" " + given) +
-                pinned::LoginOptions(pinned::kOwnStatements & ~(pinned::kLimits | pinned::kRole))
-                    .c_str();
-  // SQL_ASCII converts nothing: it stands for the database's encoding.
-  const bool pins_encoding = pins && EffectiveOption(conninfo, "client_encoding").empty();
-  Connection connection = LogIn(conninfo, pins ? options : "", pins_encoding ? "SQL_ASCII" : "");
+  const std::string given = pins ? GivenOptions(conninfo) : "";
+  const char* encoding = pins ? "SQL_ASCII" : "";  // converts nothing, so every database takes it
+  Connection connection(LogIn(conninfo, pins ? PinningOptions(statements, given) : "", encoding));
   // PgBouncer's refusal of `options`.
   if (pins && std::string_view(PQerrorMessage(connection.conn_.get()))
                       .find("unsupported startup parameter") != std::string_view::npos) {
-    connection = LogIn(conninfo, "", "");
+    connection = Connection(LogIn(conninfo, "", encoding));
   }
   if (PQstatus(connection.conn_.get()) != CONNECTION_OK) {
     return Status::Error(kConnectionFailure, "could not connect to the server")
@@ -238,14 +294,29 @@ bool Connection::HasSeveralHosts() const {
   return false;
 }
 
-Result<Rows> Connection::Query(const std::string& sql, const std::vector<std::string>& parameters,
-                               const std::function<void()>& while_waiting) {
+// A pipeline is one transaction. ALTER SYSTEM must be alone in its own, and names no object.
+void Connection::Send(const std::string& sql, const std::vector<std::string>& parameters) {
+  const bool pipelined = !preamble_.empty() && !sql.starts_with("ALTER SYSTEM ");
+  if (pipelined) {
+    PQenterPipelineMode(conn_.get());
+    for (const std::string& statement : preamble_) {
+      PQsendQueryParams(conn_.get(), statement.c_str(), 0, nullptr, nullptr, nullptr, nullptr, 0);
+    }
+  }
   std::vector<const char*> values;
   for (const std::string& parameter : parameters) {
     values.push_back(parameter.c_str());
   }
   PQsendQueryParams(conn_.get(), sql.c_str(), static_cast<int>(values.size()), nullptr,
                     values.data(), nullptr, nullptr, 0);
+  if (pipelined) {
+    PQpipelineSync(conn_.get());
+  }
+}
+
+Result<Rows> Connection::Query(const std::string& sql, const std::vector<std::string>& parameters,
+                               const std::function<void()>& while_waiting) {
+  Send(sql, parameters);
   const ResultPointer result = AwaitResult(conn_.get(), while_waiting);
   const ExecStatusType status = PQresultStatus(result.get());
   if (status == PGRES_COPY_OUT) {
@@ -295,8 +366,8 @@ Result<std::string> LocalConninfo(const std::string& data) {
   }
   const std::string host =
       server->socket_directory.empty() ? server->listen_host : server->socket_directory;
-  return "host=" + QuoteConninfo(host) + " port=" + std::to_string(server->port) +
-         " dbname=" + kServiceDatabase + " ";
+  return pinned::kNamedServer + ("host=" + QuoteConninfo(host)) +
+         " port=" + std::to_string(server->port) + " dbname=" + kServiceDatabase + " ";
 }
 
 Result<std::string> BaseConninfo(const ConnectionTarget& target) {

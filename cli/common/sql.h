@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <libpq-fe.h>
@@ -28,8 +29,9 @@ struct Rows {
 
 // Whose statements a connection runs.
 enum class Statements : uint8_t {
-  kOurs,           // under the settings of base/pinned_settings.h
-  kShowsSettings,  // ours too, but pgquorum's own settings stay as they are configured
+  kOurs,           // under the settings of base/pinned_settings.h, with text in UTF-8
+  kOursInBytes,    // the same without a conversion, for the names of files and databases
+  kShowsSettings,  // as kOurs, but pgquorum's own settings stay as they are configured
   kUsers,          // under the defaults of the role and the database, as in psql
 };
 
@@ -38,7 +40,7 @@ class Connection {
   // `conninfo`: a libpq string or URI. connect_timeout is 5 s unless it sets another. A role or a
   // timeout among its `options` counts.
   static Result<Connection> Open(const std::string& conninfo,
-                                 Statements statements = Statements::kOurs);
+                                 Statements statements = Statements::kOursInBytes);
 
   // To another server, with this connection's role, database and credentials.
   Result<Connection> OpenElsewhere(const std::string& host, const std::string& port) const;
@@ -46,6 +48,10 @@ class Connection {
   // Errors carry the server's SQLSTATE, detail and hint. `while_waiting` runs five times a second.
   Result<Rows> Query(const std::string& sql, const std::vector<std::string>& parameters = {},
                      const std::function<void()>& while_waiting = {});
+
+  // For the statements that follow. Names and values are constants without quotes; a setting that
+  // the server lacks is left out.
+  Status Set(const std::vector<std::pair<const char*, const char*>>& settings);
 
   // Of the settings that the server reports by itself.
   std::string ServerSetting(const char* name) const;
@@ -56,12 +62,13 @@ class Connection {
 
  private:
   explicit Connection(PGconn* conn) : conn_(conn, &PQfinish) {}
-  static Connection LogIn(const std::string& conninfo, const std::string& options,
-                          const std::string& encoding);
   Status FinishPinning(const std::string& given);
+  void Send(const std::string& sql, const std::vector<std::string>& parameters);
 
   Statements statements_ = Statements::kOurs;
-
+  // Behind a pooler, which may give each transaction another client's session: the statements that
+  // begin each of ours. Otherwise empty.
+  std::vector<std::string> preamble_;
   std::unique_ptr<PGconn, decltype(&PQfinish)> conn_;
 };
 

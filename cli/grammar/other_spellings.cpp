@@ -155,7 +155,9 @@ Result<Output> PatroniList(const Arguments& arguments) {
     return rows.status();
   }
   const Json json = ToJson(rows.value());
-  return Output(arguments["format"].text == "json" ? json.dump(2) + "\n" : FormatRows(rows.value()),
+  return Output(arguments["format"].text == "json"
+                    ? json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n"
+                    : FormatRows(rows.value()),
                 json);
 }
 

@@ -38,7 +38,7 @@ Status CheckDatabaseUpgrade(const OldNode& old, const std::string& name) {
   ConnectionTarget target;
   target.data = old.node.data;
   target.dbname = name;
-  Result<Connection> connection = ConnectTo(target);
+  Result<Connection> connection = ConnectTo(target, Statements::kOursInBytes);
   const Result<Rows> installed =
       connection.ok() ? connection.value().Query(
                             "SELECT FROM pg_catalog.pg_extension WHERE extname = 'pgquorum'")
@@ -80,7 +80,8 @@ Result<OldNode> OldNode::Open(const std::string& data) {
   const Result<LocalNode> node = directory.ok() ? ReadLocalNode(data) : directory.status();
   ConnectionTarget target;
   target.data = data;
-  Result<Connection> connection = node.ok() ? ConnectTo(target) : node.status();
+  Result<Connection> connection =
+      node.ok() ? ConnectTo(target, Statements::kOursInBytes) : node.status();
   const Result<Rows> rows =
       connection.ok() ? connection.value().Query(kOldSettings) : connection.status();
   if (!rows.ok()) {

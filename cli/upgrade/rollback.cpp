@@ -76,7 +76,7 @@ Status RunWhenStarted(const std::string& data, const std::string& statement) {
   target.data = data;
   Status status;
   AwaitUntil(After(std::chrono::minutes(1)), std::chrono::milliseconds(100), [&] {
-    Result<Connection> connection = ConnectTo(target);
+    Result<Connection> connection = ConnectTo(target, Statements::kOursInBytes);
     status = connection.ok() ? connection.value().Query(statement).status() : connection.status();
     return status.ok();
   });

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """The files of deploy/ with Debian's programs, through a crash and a switchover. Only addresses and paths are replaced."""
+import contextlib
 import pathlib
 import re
 import shutil
@@ -11,8 +12,10 @@ import urllib.request
 import psycopg2
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp
-from pgquorum_tap.cluster import run
+from pgquorum_tap.cluster import pgquorum, run
+from pgquorum_tap.identifiers import decoys
 from pgquorum_tap.load import Checker, WriteLoad
+from pgquorum_tap.ports import free_ports
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[3] / "deploy"
 AS_POSTGRES = ["setpriv", "--reuid", "postgres", "--regid", "postgres", "--clear-groups"]
@@ -160,4 +163,64 @@ def writes_and_reads_follow_the_roles(test):
     assert "PGQUORUM_NODE=node" in direct.open(f"http://{balancers.haproxy}:8080/health", timeout=5).headers["Set-Cookie"]
 
 
-main(writes_and_reads_follow_the_roles)
+def start_pooler(test, directory, node, users, more):
+    """A PgBouncer with one session for each user and database. Returns its port."""
+    port = free_ports(1)
+    shutil.chown(directory, "postgres")
+    (directory / "users").write_text("".join(f'"{user}" ""\n' for user in users))
+    (directory / "ini").write_text(
+        f"[databases]\n* = host={node.host} port={node.port}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n"
+        f"unix_socket_dir =\nauth_type = trust\nauth_file = {directory}/users\npool_mode = transaction\n"
+        f"default_pool_size = 1\n{more}\n")
+    process = subprocess.Popen([*AS_POSTGRES, "pgbouncer", "-q", directory / "ini"], stdin=subprocess.DEVNULL)
+    test.on_end(process.wait, 60)
+    test.on_end(process.terminate)
+    wait_for(lambda: ask(("127.0.0.1", port), "SELECT true"), "PgBouncer answers", errors=psycopg2.Error)
+    return port
+
+
+def session_state(url):
+    with contextlib.closing(psycopg2.connect(url, application_name="app")) as session, session, session.cursor() as cursor:
+        cursor.execute("SELECT pg_catalog.pg_backend_pid(), current_user, name, setting FROM pg_catalog.pg_settings")
+        return set(cursor.fetchall())
+
+
+def commands_leave_nothing_in_a_pooled_session(test):
+    cluster, directory = test.cluster(nodes=1), test.directory()
+    with contextlib.closing(cluster.admin()) as session, session.cursor() as cursor:
+        cursor.execute(decoys("cli/config/config_verbs.cpp"))
+        cursor.execute("CREATE ROLE nobody; CREATE ROLE chief LOGIN SUPERUSER; CREATE ROLE dba LOGIN IN ROLE pgquorum_admin")
+        cursor.execute("CREATE DATABASE western ENCODING LATIN1 LOCALE 'C' LOCALE_PROVIDER libc TEMPLATE template0")
+        cursor.execute("ALTER ROLE chief SET role = nobody; ALTER ROLE chief SET default_transaction_read_only = on")
+        for user in ("chief", "dba"):
+            cursor.execute(f"ALTER ROLE {user} SET search_path = decoys, pg_catalog; ALTER ROLE {user} SET datestyle = German; "
+                           f"ALTER ROLE {user} SET default_transaction_isolation = serializable")
+    with contextlib.closing(cluster.admin(dbname="western")) as session, session.cursor() as cursor:
+        cursor.execute("CREATE EXTENSION pgquorum; ALTER DATABASE western SET pgquorum.write_sites = 'Köln'")
+    for more in ("", "ignore_startup_parameters = options"):
+        port = start_pooler(test, directory, cluster.nodes["node1"], ("postgres", "chief", "dba"), more)
+        chief, dba, western = urls = [f"postgresql://{user}@127.0.0.1:{port}/{database}"
+                                      for user, database in (("chief", "postgres"), ("dba", "postgres"), ("dba", "western"))]
+        before = [session_state(url) for url in urls]
+        for url in (chief, dba):
+            status = pgquorum("cluster", "status", "--url", url)
+            assert "primary" in status.stdout and status.stderr == "", status
+            assert re.search(r"saved \d{4}-\d\d-\d\d [^$]*system.set_priority", pgquorum("config", "save", "--url", url).stdout)
+        pgquorum("config", "set", "failure_timeout", "9s", "--url", dba)
+        pgquorum("config", "reset", "failure_timeout", "--url", dba)
+        pgquorum("node", "tag", "node1", "city", "Bonn", "--url", dba)
+        refused = pgquorum("cluster", "failover", "--to", "missing", "--url", dba, check=False)
+        assert "missing" in refused.stderr, refused
+        assert "Köln" in pgquorum("config", "show", "write_sites", "--url", western, encoding="utf-8").stdout
+        for url, state in zip(urls, before):
+            assert not (changed := state - session_state(url)), changed
+
+
+def the_cluster_is_switched_over_through_a_pooler(test):
+    cluster = test.cluster()
+    old, new = cluster.await_primary(), cluster.standbys()[0]
+    url = f"postgresql://postgres@127.0.0.1:{start_pooler(test, test.directory(), cluster.nodes[old], ['postgres'], '')}/postgres"
+    assert f"{new} is the primary" in pgquorum("cluster", "failover", "--to", new, "--url", url).stdout
+
+
+main(writes_and_reads_follow_the_roles, commands_leave_nothing_in_a_pooled_session, the_cluster_is_switched_over_through_a_pooler)

@@ -2,6 +2,7 @@
 """The connections that pgquorum opens do not depend on defaults, and a server process can be interrupted in each."""
 import concurrent.futures
 import contextlib
+import datetime
 import json
 import os
 import re
@@ -47,6 +48,8 @@ def commands_ignore_defaults(_, cluster):
         for url in (cluster.node_url(standby, user), cluster.router_url(user=user), cluster.router_url(user=user, read=True)):
             status = pgquorum("cluster", "status", "--url", url)
             assert standby in status.stdout and status.stderr == "", status
+        shown = pgquorum("config", "show", "read_level", "--url", cluster.node_url(cluster.await_primary(), user))
+        assert "strong" in shown.stdout and shown.stderr == "", shown
     url = cluster.url(user="dba")
     wait_for(lambda: "Bonn" in pgquorum("cluster", "tags", "--node", standby, "--url", url).stdout, "the tag shows")
     audit = pgquorum("cluster", "audit", "--json", "--url", url, env=os.environ | {"PGDATESTYLE": "SQL"}).stdout
@@ -81,6 +84,19 @@ def the_users_own_choices_count(test, cluster):
         assert "permission denied" in refused.stderr, refused
 
 
+def a_date_is_read_in_the_default_order(_, cluster):
+    as_superuser(cluster, "CREATE ROLE planner LOGIN IN ROLE pgquorum_admin")
+    url = cluster.url(user="planner")
+    soon = datetime.date.today() + datetime.timedelta(days=60)
+    day = soon.replace(day=soon.month % 12 + 1)  # could be a month, but is not this one
+    for order, written in (("DMY", f"{day:%d/%m/%Y}"), ("MDY", f"{day:%m/%d/%Y}")):
+        give_defaults(cluster, "planner", {"datestyle": f"SQL, {order}", "timezone": "UTC"})
+        pgquorum("cluster", "failover", "--at", f"{written} 02:00", "--url", url)
+        schedule = pgquorum("cluster", "schedule", "--url", url).stdout
+        as_superuser(cluster, "SELECT system.cancel_switchover()")
+        assert f"{day} 02:00" in schedule, schedule
+
+
 def read_only_is_obeyed_as_an_option_and_not_as_a_default(_, cluster):
     url = cluster.node_url(cluster.await_primary(), "dba")
     read_only = os.environ | {"PGOPTIONS": "-c default_transaction_read_only=on"}
@@ -94,7 +110,7 @@ def create_database(cluster, name, encoding):
     """Returns its address on the primary."""
     as_superuser(cluster, f"CREATE DATABASE {name} ENCODING {encoding} LOCALE 'C' LOCALE_PROVIDER libc TEMPLATE template0")
     place = psycopg2.extensions.make_dsn(cluster.node_url(cluster.await_primary(), cluster.account), dbname=name)
-    with contextlib.closing(psycopg2.connect(place)) as session, session, session.cursor() as cursor:
+    with contextlib.closing(psycopg2.connect(place, client_encoding="SQL_ASCII")) as session, session, session.cursor() as cursor:
         cursor.execute("CREATE EXTENSION pgquorum")
     return place
 
@@ -111,7 +127,18 @@ def commands_print_names_in_utf8(_, cluster):
     western = create_database(cluster, "western", "LATIN1")
     with contextlib.closing(psycopg2.connect(western)) as session, session, session.cursor() as cursor:
         cursor.execute("ALTER DATABASE western SET pgquorum.write_sites = 'Köln'")
-    check(western, PGCLIENTENCODING="UTF8")
+    check(western)
+    for url in (western, cluster.url(user="reader")):
+        check(url, PGCLIENTENCODING="LATIN1")
+    pgquorum("cluster", "status", "--url", create_database(cluster, "emacs", "MULE_INTERNAL"))
+
+
+def bytes_that_are_no_text_do_not_stop_a_report(_, cluster):
+    raw = create_database(cluster, "raw", "SQL_ASCII")
+    with contextlib.closing(psycopg2.connect(raw)) as session, session, session.cursor() as cursor:
+        cursor.execute("ALTER VIEW system.node_status RENAME TO real_status; CREATE VIEW system.node_status AS "
+                       r"SELECT E'K\366ln' AS cluster_name")
+    assert json.loads(pgquorum("list", "--format", "json", "--url", raw).stdout)[0]["Cluster"] == "K\ufffdln"
 
 
 def members_fetch_across_encodings_without_a_conversion(_, cluster):
@@ -198,7 +225,8 @@ def a_switchover_is_reported(_, cluster):
     assert f"{new} is the primary" in pgquorum("cluster", "failover", "--to", new, "--url", cluster.node_url(old, "dba")).stdout
 
 
-main(commands_ignore_defaults, the_users_own_choices_count, read_only_is_obeyed_as_an_option_and_not_as_a_default,
-     commands_print_names_in_utf8, members_fetch_across_encodings_without_a_conversion, servers_ignore_defaults,
+main(commands_ignore_defaults, the_users_own_choices_count, a_date_is_read_in_the_default_order,
+     read_only_is_obeyed_as_an_option_and_not_as_a_default, commands_print_names_in_utf8,
+     bytes_that_are_no_text_do_not_stop_a_report, members_fetch_across_encodings_without_a_conversion, servers_ignore_defaults,
      a_connect_can_be_interrupted, a_cancel_does_not_wait_for_a_frozen_server,
      a_failed_rollback_of_a_branch_is_not_the_next_error, a_switchover_is_reported, shared=with_roles)
