@@ -183,11 +183,16 @@ bool Connection::TryOpen(const Login& login, StringInfo failures) {
   ends_service_ = login.ends_service;
   handle_interrupts_ = login.handle_interrupts;
   const HostList hosts = HostsOf(login.conninfo);
-  for (int i = 0; i < list_length(hosts.conninfos); ++i) {
+  for (List* left = hosts.conninfos; left != NIL;) {
+    const auto* host = static_cast<const char*>(linitial(left));
+    left = list_delete_first(left);
     Close();
-    if (!Connect(login, static_cast<const char*>(list_nth(hosts.conninfos, i)), hosts.timeout_ms)) {
-      appendStringInfo(failures, "%s%s", PQerrorMessage(connection_),
-                       PQstatus(connection_) == CONNECTION_BAD ? "" : "timeout expired\n");
+    if (!Connect(login, host, hosts.timeout_ms)) {
+      appendStringInfoString(failures, PQerrorMessage(connection_));
+      if (PQstatus(connection_) != CONNECTION_BAD) {
+        appendStringInfoString(failures, "timeout expired\n");
+        left = list_concat(OtherAddressesOf(connection_), left);
+      }
     } else if (!SetUp(login, hosts.timeout_ms)) {
       appendStringInfo(failures, "%s\n", ErrorMessage(result_));
     } else {

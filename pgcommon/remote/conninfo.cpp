@@ -1,8 +1,9 @@
 #include "pgcommon/remote/conninfo.h"
 
-#include <libpq-fe.h>
+#include <netdb.h>
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 #include <utility>
 
@@ -11,6 +12,8 @@ extern "C" {
 #include "nodes/makefuncs.h"
 #include "nodes/value.h"
 }
+
+#include "base/quoting.h"
 
 namespace pgquorum::remote {
 
@@ -22,6 +25,17 @@ constexpr long kMostTimeoutS = 86'400;
 
 DefElem* MakeOption(const char* keyword, const char* value) {
   return makeDefElem(pstrdup(keyword), reinterpret_cast<Node*>(makeString(pstrdup(value))), -1);
+}
+
+List* TakeOptions(PQconninfoOption* parsed) {
+  List* options = NIL;
+  for (PQconninfoOption* one = parsed; one != nullptr && one->keyword != nullptr; ++one) {
+    if (one->val != nullptr) {
+      options = lappend(options, MakeOption(one->keyword, one->val));
+    }
+  }
+  PQconninfoFree(parsed);
+  return options;
 }
 
 // Empty items count.
@@ -44,15 +58,7 @@ bool IsValidConninfo(const char* conninfo) {
 }
 
 List* ParseConninfo(const char* conninfo) {
-  PQconninfoOption* parsed = PQconninfoParse(conninfo, nullptr);
-  List* options = NIL;
-  for (PQconninfoOption* one = parsed; one != nullptr && one->keyword != nullptr; ++one) {
-    if (one->val != nullptr) {
-      options = lappend(options, MakeOption(one->keyword, one->val));
-    }
-  }
-  PQconninfoFree(parsed);
-  return options;
+  return TakeOptions(PQconninfoParse(conninfo, nullptr));
 }
 
 const char* ConninfoValue(List* options, const char* keyword) {
@@ -70,11 +76,11 @@ char* FormatConninfo(List* options) {
   initStringInfo(&text);
   for (int i = 0; i < list_length(options); ++i) {
     DefElem* option = list_nth_node(DefElem, options, i);
-    appendStringInfo(&text, "%s%s='", i == 0 ? "" : " ", option->defname);
-    for (const char* c = strVal(option->arg); *c != '\0'; ++c) {
-      appendStringInfo(&text, *c == '\'' || *c == '\\' ? "\\%c" : "%c", *c);
-    }
-    appendStringInfoChar(&text, '\'');
+    appendStringInfo(&text, "%s%s=", i == 0 ? "" : " ", option->defname);
+    const char* value = strVal(option->arg);
+    // With this room, nothing raises while the quoted string lives.
+    enlargeStringInfo(&text, 2 * static_cast<int>(strlen(value)) + 2);
+    appendStringInfoString(&text, QuoteConninfo(value).c_str());
   }
   return text.data;
 }
@@ -110,6 +116,33 @@ HostList HostsOf(const char* conninfo) {
     hosts.conninfos = lappend(hosts.conninfos, FormatConninfo(own));
   }
   return hosts;
+}
+
+List* OtherAddressesOf(PGconn* connection) {
+  List* options = TakeOptions(PQconninfo(connection));
+  const char* given = ConninfoValue(options, "hostaddr");
+  const char* tried = PQhostaddr(connection);  // empty for a Unix socket
+  addrinfo wanted = {};
+  wanted.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  if ((given != nullptr && *given != '\0') || *tried == '\0' ||
+      getaddrinfo(PQhost(connection), nullptr, &wanted, &found) != 0) {
+    return NIL;
+  }
+  List* conninfos = NIL;
+  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
+    std::array<char, NI_MAXHOST> address = {};
+    if (getnameinfo(one->ai_addr, one->ai_addrlen, address.data(), address.size(), nullptr, 0,
+                    NI_NUMERICHOST) == 0 &&
+        strcmp(address.data(), tried) != 0) {
+      List* own =
+          list_make3(MakeOption("host", PQhost(connection)), MakeOption("hostaddr", address.data()),
+                     MakeOption("port", PQport(connection)));
+      conninfos = lappend(conninfos, FormatConninfo(list_concat_copy(options, own)));
+    }
+  }
+  freeaddrinfo(found);
+  return conninfos;
 }
 
 }  // namespace pgquorum::remote

@@ -7,6 +7,8 @@ extern "C" {
 #include "nodes/pg_list.h"
 }
 
+#include <libpq-fe.h>
+
 namespace pgquorum::remote {
 
 bool IsValidConninfo(const char* conninfo);
@@ -24,5 +26,7 @@ struct HostList {
 };
 // A string that libpq would refuse is returned whole, so that libpq says why.
 HostList HostsOf(const char* conninfo);
+// For a connection that is stuck at one address of its host name: a string for each other address.
+List* OtherAddressesOf(PGconn* connection);
 
 }  // namespace pgquorum::remote
