@@ -83,7 +83,8 @@ Status CheckCopy(const Work& work, AuxiliaryServer& server) {
                   std::string("--username=") + kVerifierRole};
   amcheck.environment = {
       {"PGOPTIONS", std::string(pinned::LoginOptions(pinned::kUndisturbed).c_str()) +
-                        " -c default_transaction_read_only=off"}};
+                        " -c default_transaction_read_only=off" +
+                        (MajorVersionOf(work.copy()) >= 17 ? " -c transaction_timeout=0" : "")}};
   return RunOrFail(amcheck, "verify the tables and indexes of the restored copy").status();
 }
 
