@@ -230,6 +230,8 @@ Status CopyData(const SetupPlan& plan, const identity::Peer& primary) {
   Command command;
   command.argv = {plan.installation.Program("pg_basebackup"), "--dbname=" + Conninfo(plan, primary),
                   "--wal-method=stream", "--checkpoint=fast", "--no-password"};
+  // It drops the empty options of its connection string, which would let PGHOSTADDR count.
+  command.environment = ConninfoEnvironment(pinned::kNamedServer);
   CopyProgress progress(plan.node.node_name + ".join");
   if (CopyProgress::Wanted()) {
     progress.AddSource(Connection::Open(Conninfo(plan, primary)));
@@ -297,7 +299,8 @@ Result<ServerDirectory> InstallConfiguration(const fs::path& data, const SourceF
 }
 
 bool PostgresAnswersAt(const identity::Endpoint& endpoint) {
-  const PGPing answer = PQping((Address(endpoint) + " connect_timeout=2").c_str());
+  const PGPing answer =
+      PQping((pinned::kNamedServer + Address(endpoint) + " connect_timeout=2").c_str());
   return answer == PQPING_OK || answer == PQPING_REJECT;
 }
 
