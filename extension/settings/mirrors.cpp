@@ -232,7 +232,7 @@ bool RestoreOwnValues(int* /*value*/, void** /*extra*/, GucSource /*source*/) {
 // An error here ends the postmaster, so no C++ object leaks.
 void DefineListedSettings() {
   std::vector<failover::SettingText> defaults = consensus::WithFallbacks({}, {}).List();
-  defaults.emplace_back().value = "2";  // min_quorum_size, with three data nodes
+  defaults.emplace_back().value = std::to_string(2);  // min_quorum_size, with three data nodes
   for (const SettingInfo* setting : failover::ListedSettings()) {
     PGQUORUM_CHECK(g_listed_count < g_listed.size());
     Listed& listed = g_listed[g_listed_count];
