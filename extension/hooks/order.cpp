@@ -59,8 +59,8 @@ struct Orders {
     ORDER(before_query, settings, router, member, replication, fusion);
     ORDER(start_query, fusion);
     ORDER(after_query_start, sharding, fusion);
-    ORDER(run_query, member, fusion);       // the latency covers everything
-    ORDER(finish_query, sharding, fusion);  // queued inserts go after the AFTER triggers
+    ORDER(run_query, member, settings, fusion);  // the latency covers everything
+    ORDER(finish_query, sharding, fusion);       // queued inserts go after the AFTER triggers
   }
 
   void OfUtilityStatements() const {

@@ -31,6 +31,11 @@ Handlers SettingsHandlers() {
   handlers.before_query = [](const QueryStart& start) {
     mirrors::Refresh(start.query->plannedstmt);
   };
+  // Other statements may have run since a cursor was started.
+  handlers.run_query = [](RunQuery next, QueryRun run) {
+    mirrors::Refresh(run.query->plannedstmt);
+    next(run);
+  };
   handlers.expand_utility = [](PlannedStmt* statement, List*& parts) {
     mirrors::Refresh(nullptr);
     g_resets_stale_entry = stale_entries::IsResetBy(statement->utilityStmt);

@@ -124,7 +124,9 @@ def the_view_has_each_setting_once_in_either_release(_, member):
     with Session(member, database="released") as session:
         for statement in ("CREATE EXTENSION pgquorum VERSION '0.2.0'", "ALTER EXTENSION pgquorum UPDATE"):
             session.rows(statement)
-            assert session.rows("SELECT name FROM system.settings GROUP BY 1 HAVING count(*) > 1") == [], statement
+            twice = "SELECT name FROM system.settings GROUP BY 1 HAVING count(*) > 1"
+            assert session.rows(twice) == [], statement
+            assert session.rows(f"CLOSE ALL; DECLARE c CURSOR FOR {twice}; FETCH ALL c") == [], statement
             assert session.rows("SELECT scope FROM system.settings WHERE name = 'pgquorum.ha_mode'") == [("cluster",)]
             assert session.listed("ha_mode", "setting") == ("active_active",)
 
