@@ -4,6 +4,7 @@ extern "C" {
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xlog.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
@@ -196,21 +197,27 @@ bool IsInGroup() {
 }
 
 bool IsInGroupFor(Node* statement) {
+  static bool stays_outside = false;
+  if (stays_outside) {
+    return false;
+  }
   AcceptInvalidationMessages();  // the transaction may have been idle since before the extension
   if (pg::LookForExtension() != pg::Presence::kPresent) {
     return false;
   }
-  const bool may_join = guc::replication_databases[0] != '\0' &&
-                        command_tag_event_trigger_ok(CreateCommandTag(statement));
-  const Oid group = may_join ? InternalTable("replication_group") : InvalidOid;
-  if (!OidIsValid(group)) {
-    return IsInGroup();
+  const bool may_join = guc::replication_databases[0] != '\0';
+  const Oid group = may_join && command_tag_event_trigger_ok(CreateCommandTag(statement))
+                        ? InternalTable("replication_group")
+                        : InvalidOid;
+  if (OidIsValid(group)) {
+    LockRelationOid(group, RowExclusiveLock);
   }
-  LockRelationOid(group, RowExclusiveLock);
+  const bool settled = !may_join && !RecoveryInProgress();  // WAL can make a standby a site
   const bool in_group = IsInGroup();
-  if (in_group) {
+  if (OidIsValid(group) && in_group) {
     UnlockRelationOid(group, RowExclusiveLock);
   }
+  stays_outside = settled && !in_group;
   return in_group;
 }
 
