@@ -273,8 +273,9 @@ void Store(const Listed& listed, double number) {
 bool ReadsFormerView(const PlannedStmt& plan) {
   for (int i = 0; i < list_length(plan.rtable); ++i) {
     const auto* entry = list_nth_node(RangeTblEntry, plan.rtable, i);
-    if (entry->relkind == RELKIND_VIEW && strcmp(get_rel_name(entry->relid), "settings") == 0 &&
-        strcmp(get_namespace_name(get_rel_namespace(entry->relid)), "system") == 0) {
+    // Compares ids, as a view can be dropped under a cursor.
+    if (entry->relkind == RELKIND_VIEW &&
+        entry->relid == get_relname_relid("settings", get_namespace_oid("system", true))) {
       return pg::InstalledVersion() == "0.2.0";
     }
   }

@@ -129,6 +129,8 @@ def the_view_has_each_setting_once_in_either_release(_, member):
             assert session.rows(f"CLOSE ALL; DECLARE c CURSOR FOR {twice}; FETCH ALL c") == [], statement
             assert session.rows("SELECT scope FROM system.settings WHERE name = 'pgquorum.ha_mode'") == [("cluster",)]
             assert session.listed("ha_mode", "setting") == ("active_active",)
+        dropped = "CREATE TEMP VIEW v AS SELECT 1; DECLARE d CURSOR FOR TABLE v; DROP VIEW v; FETCH d"
+        assert session.rows(dropped) == [(1,)]
 
 
 def seven_names_keep_their_scope_and_show_what_is_in_force(_, member):
