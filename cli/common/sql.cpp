@@ -181,10 +181,11 @@ Status Connection::Set(const std::vector<std::pair<const char*, const char*>>& s
 // What the options of the login have not done.
 Status Connection::FinishPinning(const std::string& given) {
   const Result<Rows> mark = Query("SELECT pg_catalog.current_setting($1, true)", {kLoginMark});
-  if (!mark.ok()) {
+  // 0A000: a standby refuses the default of SERIALIZABLE, which our options would have replaced.
+  if (!mark.ok() && mark.status().sqlstate() != "0A000") {
     return mark.status();
   }
-  const bool pooled = mark.value().Text(0, "current_setting") != "on";
+  const bool pooled = !mark.ok() || mark.value().Text(0, "current_setting") != "on";
   if (pooled) {
     preamble_ = {"SET transaction_isolation = 'read committed'"};  // ends with the transaction
   }

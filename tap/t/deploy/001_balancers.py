@@ -223,4 +223,14 @@ def the_cluster_is_switched_over_through_a_pooler(test):
     assert f"{new} is the primary" in pgquorum("cluster", "failover", "--to", new, "--url", url).stdout
 
 
-main(writes_and_reads_follow_the_roles, commands_leave_nothing_in_a_pooled_session, the_cluster_is_switched_over_through_a_pooler)
+def a_standby_answers_through_a_pooler_under_any_isolation(test):
+    cluster = test.cluster()
+    cluster.sql("CREATE ROLE dba LOGIN IN ROLE pgquorum_admin; ALTER ROLE dba SET default_transaction_isolation = serializable",
+                user=cluster.account)
+    cluster.await_caught_up()
+    port = start_pooler(test, test.directory(), cluster.nodes[cluster.standbys()[0]], ["postgres", "dba"], "")
+    assert "primary" in pgquorum("cluster", "status", "--url", f"postgresql://dba@127.0.0.1:{port}/postgres").stdout
+
+
+main(writes_and_reads_follow_the_roles, commands_leave_nothing_in_a_pooled_session, the_cluster_is_switched_over_through_a_pooler,
+     a_standby_answers_through_a_pooler_under_any_isolation)
