@@ -29,7 +29,7 @@ void CountChange(Datum ours, int /*cache*/, uint32 changed) {
 }  // namespace
 
 Presence LookForExtension() {
-  while (g_looked_at != g_changes && IsTransactionState() && OidIsValid(MyDatabaseId)) {
+  if (g_looked_at != g_changes && IsTransactionState() && OidIsValid(MyDatabaseId)) {
     if (!g_follows) {
       const uint32 ours =
           GetSysCacheHashValue1(NAMESPACENAME, CStringGetDatum("pgquorum_internal"));
@@ -38,7 +38,8 @@ Presence LookForExtension() {
     }
     const uint64 changes = g_changes;
     g_present = IsInstalled();
-    g_looked_at = changes;
+    g_looked_at = changes;  // after a change meanwhile, the next call looks again
+    return g_present ? Presence::kPresent : Presence::kAbsent;
   }
   return KnownPresence();
 }
