@@ -25,11 +25,11 @@ extern "C" {
 
 namespace pgquorum::hooks::capture_trigger {
 
-namespace {
-
 bool IsOurs(const char* trigger) {
   return trigger != nullptr && std::string_view(trigger).starts_with("zz_pgquorum_");
 }
+
+namespace {
 
 Oid TableNamed(const RangeVar* name) {
   return RangeVarGetRelid(name, NoLock, true);

@@ -11,6 +11,9 @@ extern "C" {
 
 namespace pgquorum::hooks::capture_trigger {
 
+// By the name of the trigger, which may be null.
+bool IsOurs(const char* trigger);
+
 // True for a dump's statement about one of these triggers, if its table is not replicated here.
 bool SkipsStatement(Node* statement, ProcessUtilityContext context);
 

@@ -16,6 +16,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/replication/capture_trigger.h"
 #include "extension/replication/ddl_targets.h"
 
 namespace pgquorum::hooks::replicated_ddl {
@@ -31,10 +32,6 @@ T* As(void* node) {
   ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg_internal("%s", message),
                   errhint("%s", hint)));
   pg_unreachable();
-}
-
-bool IsOwnTrigger(const char* name) {
-  return name != nullptr && strncmp(name, "zz_pgquorum_", strlen("zz_pgquorum_")) == 0;
 }
 
 // `element` is a new column, a new constraint or a LIKE clause.
@@ -81,7 +78,7 @@ bool IsLocalCommand(const AlterTableCmd* command) {
     case AT_EnableAlwaysTrig:
     case AT_EnableReplicaTrig:
     case AT_DisableTrig:
-      return IsOwnTrigger(command->name);
+      return capture_trigger::IsOurs(command->name);
     case AT_EnableTrigAll:
     case AT_DisableTrigAll:
     case AT_EnableTrigUser:
@@ -179,7 +176,7 @@ void AddDrop(Scope& scope, const DropStmt* drop) {
   ListCell* cell = nullptr;
   foreach (cell, drop->objects) {
     auto* object = As<Node>(lfirst(cell));
-    if (type == OBJECT_TRIGGER && IsOwnTrigger(strVal(llast(As<List>(object))))) {
+    if (type == OBJECT_TRIGGER && capture_trigger::IsOurs(strVal(llast(As<List>(object))))) {
       continue;
     }
     AddObject(scope, type, object, lock);
@@ -318,7 +315,7 @@ bool AddRelationStatement(Scope& scope, Node* node) {
       AddRelation(scope, As<IndexStmt>(node)->relation, ShareLock);
       break;
     case T_CreateTrigStmt:
-      if (!IsOwnTrigger(As<CreateTrigStmt>(node)->trigname)) {
+      if (!capture_trigger::IsOurs(As<CreateTrigStmt>(node)->trigname)) {
         AddRelation(scope, As<CreateTrigStmt>(node)->relation, ShareRowExclusiveLock);
       }
       break;

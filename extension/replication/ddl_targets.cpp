@@ -4,6 +4,7 @@ extern "C" {
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -212,7 +213,10 @@ bool IsInGroupFor(Node* statement) {
   if (OidIsValid(group)) {
     LockRelationOid(group, RowExclusiveLock);
   }
-  const bool settled = !may_join && !RecoveryInProgress();  // WAL can make a standby a site
+  // WAL can make a standby a site, and so can the rollback of a transaction that has left the
+  // group.
+  const bool settled =
+      !may_join && !RecoveryInProgress() && !TransactionIdIsValid(GetTopTransactionIdIfAny());
   const bool in_group = IsInGroup();
   if (OidIsValid(group) && in_group) {
     UnlockRelationOid(group, RowExclusiveLock);

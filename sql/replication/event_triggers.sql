@@ -7,7 +7,7 @@
 CREATE FUNCTION pgquorum_internal.enable_event_triggers() RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  PERFORM pgquorum_internal.check_trigger_names(ARRAY(SELECT oid FROM pg_trigger WHERE tgname ~ '^zz_pgquorum_'));
+  PERFORM pgquorum_internal.check_trigger_names(0);
   ALTER EVENT TRIGGER pgquorum_drops ENABLE ALWAYS;
   ALTER EVENT TRIGGER pgquorum_rewrites ENABLE ALWAYS;
   ALTER EVENT TRIGGER pgquorum_partitions ENABLE ALWAYS;

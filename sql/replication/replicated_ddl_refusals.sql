@@ -63,24 +63,10 @@ $$;
 CREATE EVENT TRIGGER pgquorum_rewrites ON table_rewrite EXECUTE FUNCTION pgquorum_internal.watch_rewrites();
 ALTER EVENT TRIGGER pgquorum_rewrites ENABLE ALWAYS;
 
--- A guard is ours, as its name makes a table a replicated one. Any trigger with its prefix stays at one site, and is dropped with it.
-CREATE FUNCTION pgquorum_internal.check_trigger_names(triggers oid[]) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  reserved record;
-BEGIN
-  SELECT t.tgname, t.tgrelid::regclass INTO reserved
-  FROM unnest(triggers) given JOIN pg_trigger t ON t.oid = given JOIN pg_proc f ON f.oid = t.tgfoid
-  WHERE t.tgname ~ '^zz_pgquorum_' AND f.pronamespace NOT IN ('pgquorum_internal'::regnamespace, 'crdt'::regnamespace)
-     OR t.tgname = 'zz_pgquorum_guard' AND t.tgfoid <> 'pgquorum_internal.replication_guard()'::regprocedure;
-  IF FOUND THEN
-    RAISE EXCEPTION 'trigger name "%" is reserved', reserved.tgname USING ERRCODE = '42939',
-      DETAIL = 'system.add_replicated_table() makes the triggers whose names begin with "zz_pgquorum_".',
-      HINT = format('Choose another name for this trigger on table %s.', reserved.tgrelid);
-  END IF;
-END
-$$;
-REVOKE ALL ON FUNCTION pgquorum_internal.check_trigger_names(oid[]) FROM PUBLIC;
+-- Raises if that trigger has a name that is reserved for ours; 0 stands for all triggers.
+CREATE FUNCTION pgquorum_internal.check_trigger_names(trigger_id oid) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_check_trigger_names';
+REVOKE ALL ON FUNCTION pgquorum_internal.check_trigger_names(oid) FROM PUBLIC;
 
 -- A guard fires last, and for what users write alone.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
@@ -89,7 +75,7 @@ BEGIN
   IF TG_TAG = 'ALTER TABLE' AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table) THEN
     RETURN;
   END IF;
-  PERFORM pgquorum_internal.check_trigger_names(ARRAY(SELECT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_trigger'::regclass));
+  PERFORM pgquorum_internal.check_trigger_names(objid) FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_trigger'::regclass;
   IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_trigger t ON c.classid = 'pg_class'::regclass AND t.tgrelid = c.objid
              WHERE t.tgname ~ '^zz_pgquorum_' AND t.tgenabled IN ('A', 'R')) THEN
     RAISE EXCEPTION 'triggers of pgquorum do not fire for what other sites have written' USING ERRCODE = '0A000',

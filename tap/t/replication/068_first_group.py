@@ -35,7 +35,8 @@ def a_reserved_trigger_name_does_not_get_into_a_group(test):
     server.sql("CREATE ROLE app LOGIN; CREATE TABLE t (id int); ALTER TABLE t OWNER TO app", None, "node1", "postgres")
     with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.closing(server.admin("node1")) as owner:
         owner.cursor().execute(f"BEGIN; SET LOCAL ROLE app; {FORGED}")
-        refusal = pool.submit(server.refused, "node1", CREATE_GROUP, "42939", "on table public.t")
+        refusal = pool.submit(server.refused, "node1", f"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; {CREATE_GROUP}",
+                              "42939", "on table public.t", "postgres")
         await_waiter(server)
         owner.cursor().execute("COMMIT")
         refusal.result()
@@ -52,5 +53,18 @@ def the_update_leaves_a_site_its_event_triggers(test):
     assert server.at("node1", ENABLED) == [(5, 5)]
 
 
+def a_site_that_has_not_left_stays_a_site(test):
+    server = test.cluster(Sites, nodes=1)
+    server.at("node1", CREATE_GROUP)
+    server.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
+    server.at("node1", "ALTER SYSTEM SET pgquorum.replication_databases = ''")
+    server.stop("node1")
+    server.start("node1")
+    with contextlib.closing(server.admin("node1")) as session, session.cursor() as cursor:
+        cursor.execute(f"BEGIN; SELECT system.leave_replication_group('{GROUP}', true); CREATE TABLE lost (); ROLLBACK")
+        cursor.execute("CREATE TABLE beside ()")
+        assert '"beside" is created at this site only' in session.notices[-1], session.notices
+
+
 main(a_drop_that_began_before_the_group_is_noticed, a_reserved_trigger_name_does_not_get_into_a_group,
-     the_update_leaves_a_site_its_event_triggers)
+     the_update_leaves_a_site_its_event_triggers, a_site_that_has_not_left_stays_a_site)

@@ -1,0 +1,66 @@
+// Keeps the names of multi-master's triggers for it. The guard's name makes a table a replicated
+// one, and any trigger with its prefix stays at one site.
+#include "extension/replication/capture_trigger.h"
+
+extern "C" {
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_trigger.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+}
+
+#include "pgcommon/internal_function.h"
+
+namespace pgquorum::hooks::capture_trigger {
+namespace {
+
+bool HasOurFunction(const FormData_pg_trigger& trigger) {
+  if (strcmp(NameStr(trigger.tgname), "zz_pgquorum_guard") == 0) {
+    return trigger.tgfoid == FindInternalFunction("replication_guard", 0);
+  }
+  const Oid schema = get_func_namespace(trigger.tgfoid);
+  return schema == get_namespace_oid("pgquorum_internal", false) ||
+         schema == get_namespace_oid("crdt", false);
+}
+
+void CheckName(const FormData_pg_trigger& trigger) {
+  if (IsOurs(NameStr(trigger.tgname)) && !HasOurFunction(trigger)) {
+    const char* schema = get_namespace_name(get_rel_namespace(trigger.tgrelid));
+    const char* table = get_rel_name(trigger.tgrelid);
+    ereport(ERROR,
+            (errcode(ERRCODE_RESERVED_NAME),
+             errmsg("trigger name \"%s\" is reserved", NameStr(trigger.tgname)),
+             errdetail("system.add_replicated_table() makes the triggers whose names begin with "
+                       "\"zz_pgquorum_\"."),
+             errhint("Choose another name for this trigger on table %s.",
+                     table == nullptr ? "?" : quote_qualified_identifier(schema, table))));
+  }
+}
+
+// Of one trigger, or of all.
+void CheckNames(Oid only) {
+  const bool one = OidIsValid(only);
+  ScanKeyData key;
+  ScanKeyInit(&key, Anum_pg_trigger_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(only));
+  Relation triggers = table_open(TriggerRelationId, AccessShareLock);
+  SysScanDesc scan =
+      systable_beginscan(triggers, TriggerOidIndexId, one, nullptr, one ? 1 : 0, &key);
+  while (HeapTuple row = systable_getnext(scan)) {
+    CheckName(*reinterpret_cast<Form_pg_trigger>(GETSTRUCT(row)));
+  }
+  systable_endscan(scan);
+  table_close(triggers, AccessShareLock);
+}
+
+}  // namespace
+}  // namespace pgquorum::hooks::capture_trigger
+
+// pgquorum_internal.check_trigger_names(trigger_id): now, whatever the transaction's snapshot is.
+PGQUORUM_FUNCTION(pgquorum_check_trigger_names) {
+  pgquorum::hooks::capture_trigger::CheckNames(PG_GETARG_OID(0));
+  PG_RETURN_VOID();
+}
