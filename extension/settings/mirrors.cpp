@@ -6,6 +6,7 @@
 #include "pgcommon/settings_memory.h"
 
 extern "C" {
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
