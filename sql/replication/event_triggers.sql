@@ -17,13 +17,18 @@ BEGIN
 END
 $$;
 REVOKE ALL ON FUNCTION pgquorum_internal.enable_event_triggers() FROM PUBLIC;
-CREATE TRIGGER enable_event_triggers BEFORE INSERT ON pgquorum_internal.replication_group
-EXECUTE FUNCTION pgquorum_internal.enable_event_triggers();
-ALTER TABLE pgquorum_internal.replication_group ENABLE ALWAYS TRIGGER enable_event_triggers;
 
--- The update script runs this too. It asks for the size, which no snapshot hides, of the tables that a group fills.
+-- The update script runs this too. A site keeps its event triggers, and takes no lock here: it could deadlock with the workers.
+-- Sizes are asked for because no snapshot hides them.
 DO $$
 BEGIN
+  IF pg_catalog.pg_relation_size('pgquorum_internal.replication_group') > 0 THEN
+    RETURN;
+  END IF;
+  CREATE TRIGGER enable_event_triggers BEFORE INSERT ON pgquorum_internal.replication_group
+  EXECUTE FUNCTION pgquorum_internal.enable_event_triggers();
+  ALTER TABLE pgquorum_internal.replication_group ENABLE ALWAYS TRIGGER enable_event_triggers;
+  -- Again, under the lock of those statements.
   IF 0 = ALL (SELECT pg_catalog.pg_relation_size(('pgquorum_internal.' || name)::pg_catalog.regclass)
               FROM pg_catalog.unnest('{replication_group, replicated_table, replicated_sequence}'::text[]) name) THEN
     ALTER EVENT TRIGGER pgquorum_drops DISABLE;

@@ -49,7 +49,9 @@ def the_update_leaves_a_site_its_event_triggers(test):
     server = test.cluster(Sites, nodes=1)
     server.at("node1", "DROP EXTENSION pgquorum; CREATE EXTENSION pgquorum VERSION '0.2.0'")
     server.at("node1", CREATE_GROUP)
-    server.at("node1", "ALTER EXTENSION pgquorum UPDATE")
+    with contextlib.closing(server.admin("node1")) as writer:  # as the worker does, before it reads other tables
+        writer.cursor().execute("BEGIN; LOCK pgquorum_internal.replication_group IN ROW EXCLUSIVE MODE")
+        server.at("node1", "SET lock_timeout = '30s'; ALTER EXTENSION pgquorum UPDATE")
     assert server.at("node1", ENABLED) == [(5, 5)]
 
 
