@@ -21,13 +21,11 @@ extern "C" {
 #include "extension/replication/schema_change.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/guard_trigger.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
 namespace {
-
-constexpr char kGuardTrigger[] =
-    "zz_pgquorum_guard";  // of every replicated table and its partitions
 
 // Outside of replicated schemas, what each site decides for itself (storage, triggers, owners,
 // partitions) stays there.
@@ -245,7 +243,7 @@ bool MayChangeSchema(Node* node) {
 }  // namespace
 
 bool IsReplicated(Oid table) {
-  return OidIsValid(get_trigger_oid(table, kGuardTrigger, true)) && pg::IsInstalled();
+  return OidIsValid(get_trigger_oid(table, replication::kGuardTrigger, true)) && pg::IsInstalled();
 }
 
 void Run(const UtilityCall& call, RunUtility execute) {

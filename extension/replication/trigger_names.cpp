@@ -13,13 +13,14 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
+#include "pgcommon/guard_trigger.h"
 #include "pgcommon/internal_function.h"
 
 namespace pgquorum::hooks::capture_trigger {
 namespace {
 
 bool HasOurFunction(const FormData_pg_trigger& trigger) {
-  if (strcmp(NameStr(trigger.tgname), "zz_pgquorum_guard") == 0) {
+  if (strcmp(NameStr(trigger.tgname), replication::kGuardTrigger) == 0) {
     return trigger.tgfoid == FindInternalFunction("replication_guard", 0);
   }
   const Oid schema = get_func_namespace(trigger.tgfoid);

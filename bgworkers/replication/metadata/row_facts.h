@@ -20,8 +20,6 @@ extern "C" {
 
 namespace pgquorum::replication::server {
 
-// The trigger that makes a table a replicated one.
-inline constexpr char kGuardTrigger[] = "zz_pgquorum_guard";
 // Stamp of a row that a joining site has copied and whose own stamp nobody knows any more.
 inline constexpr TimestampTz kBeforeReplication = 1;
 // Prefix of the messages in which the guard tells the decoder what a statement overwrote.

@@ -23,6 +23,8 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 
+#include "pgcommon/guard_trigger.h"
+
 namespace pgquorum::replication::server {
 
 namespace {
