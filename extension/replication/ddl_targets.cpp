@@ -5,7 +5,6 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "access/xlog.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
@@ -198,10 +197,6 @@ bool IsInGroup() {
 }
 
 bool IsInGroupFor(Node* statement) {
-  static bool stays_outside = false;
-  if (stays_outside) {
-    return false;
-  }
   AcceptInvalidationMessages();  // the transaction may have been idle since before the extension
   if (pg::LookForExtension() != pg::Presence::kPresent) {
     return false;
@@ -213,15 +208,10 @@ bool IsInGroupFor(Node* statement) {
   if (OidIsValid(group)) {
     LockRelationOid(group, RowExclusiveLock);
   }
-  // WAL can make a standby a site, and so can the rollback of a transaction that has left the
-  // group.
-  const bool settled =
-      !may_join && !RecoveryInProgress() && !TransactionIdIsValid(GetTopTransactionIdIfAny());
   const bool in_group = IsInGroup();
   if (OidIsValid(group) && in_group) {
     UnlockRelationOid(group, RowExclusiveLock);
   }
-  stays_outside = settled && !in_group;
   return in_group;
 }
 
