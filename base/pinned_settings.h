@@ -23,6 +23,12 @@ inline constexpr Groups kSites = 1U << 8;       // for writing another cluster's
 // An older server would refuse a login that names one of these. So a server sets those that it has
 // when a login has kOwnLogin.
 inline constexpr Groups kSetByServer = 1U << 9;
+inline constexpr Groups kLimitsOf17 = 1U << 10;
+
+// For a server whose major version is known, and which may run without pgquorum.
+constexpr Groups LimitsOfVersion(int major) {
+  return major >= 17 ? kLimitsOf17 : 0;
+}
 
 // Between servers, values travel in this form.
 inline constexpr Groups kValueText = kOutput | kTimeZone | kInput;
@@ -34,6 +40,9 @@ inline constexpr Groups kOwnStatements = kUndisturbed | kOutput | kInput | kStat
 inline constexpr Groups kBetweenClusters = kOwnStatements | kTimeZone | kWritable | kSites;
 
 inline constexpr char kOwnLogin[] = "pgquorum_link.internal=on";
+// Of the command line. A session that has this setting has got the options of our login, so it is
+// not a pooler's.
+inline constexpr char kCommandMark[] = "pgquorum_link.command";
 // Tells the sender that this site takes a large batch in parts. To release 0.1.0 it is a
 // placeholder without meaning.
 inline constexpr char kBatchPartsSetting[] = "pgquorum_link.batch_parts";
@@ -98,21 +107,26 @@ inline constexpr auto kSettings = std::to_array<Setting>({
     {kSites | kSetByServer, "restrict_nonsystem_relation_kind", ""},
     {kSetByServer, "pgquorum.read_from_leader", "off"},
     {kSetByServer, "pgquorum.read_write_split", "off"},
-    {kSetByServer, "transaction_timeout", "0"},
+    {kSetByServer | kLimitsOf17, "transaction_timeout", "0"},
 });
 
 // libpq's `options`, or PGOPTIONS, for these groups but kWritable. It has no destructor.
 class LoginOptions {
  public:
-  constexpr explicit LoginOptions(Groups groups) {
+  constexpr explicit LoginOptions(Groups groups = 0) {
     for (const Setting& setting : kSettings) {
       if ((setting.groups & groups & ~kWritable) != 0) {
-        Append(" -c ");
-        Append(setting.name);
-        Append("=");
-        Append(setting.value, true);
+        Add(setting);
       }
     }
+  }
+
+  // One of kSettings that it does not have yet.
+  constexpr void Add(const Setting& setting) {
+    Append(" -c ");
+    Append(setting.name);
+    Append("=");
+    Append(setting.value, true);
   }
 
   // Begins with a blank, unless it is empty.

@@ -81,10 +81,10 @@ Status CheckCopy(const Work& work, AuxiliaryServer& server) {
                   "--host=" + server.socket_directory().string(),
                   std::string("--port=") + backup::kAuxiliaryPort,
                   std::string("--username=") + kVerifierRole};
+  const pinned::LoginOptions options(pinned::kUndisturbed |
+                                     pinned::LimitsOfVersion(MajorVersionOf(work.copy())));
   amcheck.environment = {
-      {"PGOPTIONS", std::string(pinned::LoginOptions(pinned::kUndisturbed).c_str()) +
-                        " -c default_transaction_read_only=off" +
-                        (MajorVersionOf(work.copy()) >= 17 ? " -c transaction_timeout=0" : "")}};
+      {"PGOPTIONS", std::string(options.c_str()) + " -c default_transaction_read_only=off"}};
   return RunOrFail(amcheck, "verify the tables and indexes of the restored copy").status();
 }
 

@@ -30,16 +30,15 @@ Result<std::string> Execute(const SingleUser& server, const std::string& databas
   Command command;
   command.argv = {server.installation.Program("postgres"), "--single", "-D",
                   server.directory.config.string()};
+  const pinned::Groups wanted = pinned::kOwnStatements | pinned::kWritable |
+                                pinned::LimitsOfVersion(MajorVersionOf(server.directory.data));
   for (const auto& [groups, name, value] : pinned::kSettings) {
-    if ((groups & (pinned::kOwnStatements | pinned::kWritable)) != 0) {
+    if ((groups & wanted) != 0) {
       command.argv.insert(command.argv.end(), {"-c", std::string(name) + "=" + value});
     }
   }
   for (const char* setting : kSettings) {
     command.argv.insert(command.argv.end(), {"-c", setting});
-  }
-  if (MajorVersionOf(server.directory.data) >= 17) {
-    command.argv.insert(command.argv.end(), {"-c", "transaction_timeout=0"});
   }
   for (const auto& [name, value] : server.limits) {
     command.argv.insert(command.argv.end(), {"-c", name + "=" + std::to_string(value)});

@@ -71,9 +71,6 @@ std::string GivenOptions(const std::string& conninfo) {
   return "";
 }
 
-// A session that has this setting has got the options of our login, so it is not a pooler's.
-constexpr char kLoginMark[] = "pgquorum_link.command";
-
 bool IsPgquorums(const pinned::Setting& setting) {
   return std::string_view(setting.name).starts_with("pgquorum");
 }
@@ -87,18 +84,14 @@ bool IsSetAtLogin(const pinned::Setting& setting, Statements statements) {
 
 // The `given` options outrank our limits, and nothing else.
 std::string PinningOptions(Statements statements, const std::string& given) {
-  std::string limits;
-  std::string others;
+  pinned::LoginOptions limits;
+  pinned::LoginOptions others;
   for (const pinned::Setting& setting : pinned::kSettings) {
     if (IsSetAtLogin(setting, statements)) {
-      std::string& options = (setting.groups & pinned::kLimits) != 0 ? limits : others;
-      options.append(" -c ").append(setting.name).append("=");
-      for (const char c : std::string_view(setting.value)) {
-        options.append(c == ' ' ? "\\" : "").push_back(c);
-      }
+      ((setting.groups & pinned::kLimits) != 0 ? limits : others).Add(setting);
     }
   }
-  return limits + " " + given + others + " -c " + kLoginMark + "=on";
+  return limits.c_str() + (" " + given) + others.c_str() + " -c " + pinned::kCommandMark + "=on";
 }
 
 // An empty value leaves the choice to the string or the environment.
@@ -180,7 +173,8 @@ Status Connection::Set(const std::vector<std::pair<const char*, const char*>>& s
 
 // What the options of the login have not done.
 Status Connection::FinishPinning(const std::string& given) {
-  const Result<Rows> mark = Query("SELECT pg_catalog.current_setting($1, true)", {kLoginMark});
+  const Result<Rows> mark =
+      Query("SELECT pg_catalog.current_setting($1, true)", {pinned::kCommandMark});
   // 0A000: a standby refuses the default of SERIALIZABLE, which our options would have replaced.
   if (!mark.ok() && mark.status().sqlstate() != "0A000") {
     return mark.status();

@@ -69,9 +69,11 @@ void AdmitLogin(const Login& login) {
     admission::MarkSession();
     send_buffer::Apply(guc::wal_sender_buffer_size);
   }
-  if (login.port.cmdline_options != nullptr &&
-      strstr(login.port.cmdline_options, pinned::kOwnLogin) != nullptr) {
+  const char* options = login.port.cmdline_options != nullptr ? login.port.cmdline_options : "";
+  if (strstr(options, pinned::kOwnLogin) != nullptr) {
     PinServerSettings();
+  } else if (strstr(options, pinned::kCommandMark) != nullptr) {
+    pg::IgnoreReadOnlyDefault();
   }
 }
 

@@ -39,18 +39,16 @@ remote::Connection& NewConnection() {
 // The user's query keeps the restored database's search_path and time zone. Its values travel as
 // text, in forms that this session reads whatever its settings.
 remote::Login LoginAtCopy(const char* socket_directory) {
-  // The copy has this server's version.
-  const bool has_transaction_timeout =
-      GetConfigOption("transaction_timeout", true, false) != nullptr;
   return {.conninfo = psprintf("%s%s %s port=%s user=%s", pinned::kNamedServer,
                                remote::ConninfoOption("host", socket_directory),
                                remote::ConninfoOption("dbname", get_database_name(MyDatabaseId)),
                                backup::kAuxiliaryPort, backup::kFlashbackRole),
-          .settings = pinned::kUndisturbed | pinned::kOutput,
-          .options =
-              psprintf("-c lc_monetary=%s -c client_connection_check_interval=1s "
-                       "-c default_transaction_read_only=on%s",
-                       locale_monetary, has_transaction_timeout ? " -c transaction_timeout=0" : ""),
+          // The copy has this server's version.
+          .settings =
+              pinned::kUndisturbed | pinned::kOutput | pinned::LimitsOfVersion(PG_MAJORVERSION_NUM),
+          .options = psprintf("-c lc_monetary=%s -c client_connection_check_interval=1s "
+                              "-c default_transaction_read_only=on",
+                              locale_monetary),
           .peer = "the flashback server"};
 }
 

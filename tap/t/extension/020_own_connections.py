@@ -48,7 +48,7 @@ def commands_ignore_defaults(_, cluster):
         for url in (cluster.node_url(standby, user), cluster.router_url(user=user), cluster.router_url(user=user, read=True)):
             status = pgquorum("cluster", "status", "--url", url)
             assert standby in status.stdout and status.stderr == "", status
-        shown = pgquorum("config", "show", "read_level", "--url", cluster.node_url(cluster.await_primary(), user))
+        shown = pgquorum("config", "show", "read_level", "--url", cluster.url(user=user))
         assert "strong" in shown.stdout and shown.stderr == "", shown
     url = cluster.url(user="dba")
     wait_for(lambda: "Bonn" in pgquorum("cluster", "tags", "--node", standby, "--url", url).stdout, "the tag shows")
