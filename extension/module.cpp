@@ -60,7 +60,10 @@ void _PG_init(void) {
   if (!IsPostmasterEnvironment || IsBinaryUpgrade) {
     hooks::Capabilities few = {};
     few.member = hooks::RecoveryHandlers();
-    few.fusion = IsBinaryUpgrade ? hooks::FusionUpgradeHandlers() : hooks::Handlers();
+    if (IsBinaryUpgrade) {
+      few.settings = hooks::SettingsUpgradeHandlers();
+      few.fusion = hooks::FusionUpgradeHandlers();
+    }
     hooks::Install(few);
     return;
   }

@@ -19,6 +19,7 @@ struct UtilityCall {
   QueryEnvironment* environment;
   DestReceiver* dest;
   QueryCompletion* completion;
+  bool is_part = false;  // of a statement that a handler has expanded
 
   bool EndsPrepared() const {
     const Node* node = statement->utilityStmt;

@@ -69,6 +69,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     DispatchStatement(call);
   }
   call.read_only_tree = false;
+  call.is_part = true;
   for (int i = 0; i < list_length(parts); ++i) {
     call.statement = list_nth_node(PlannedStmt, parts, i);
     DispatchStatement(call);
@@ -80,7 +81,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
 }  // namespace
 
 void InstallUtility() {
-  if (IsHandled<&Handlers::run_utility>()) {
+  if (IsHandled<&Handlers::run_utility>() || IsHandled<&Handlers::rewrite_utility>()) {
     g_next = ProcessUtility_hook;
     ProcessUtility_hook = OnUtility;
   }

@@ -9,9 +9,6 @@
 namespace pgquorum::hooks {
 namespace {
 
-// Of the statement as it was typed: its parts name real settings, whatever is stored.
-bool g_resets_stale_entry = false;
-
 bool AlterSystem(UtilityCall& call) {
   const bool handled = managed_settings::Handle(call.statement->utilityStmt,
                                                 call.context == PROCESS_UTILITY_TOPLEVEL);
@@ -38,11 +35,12 @@ Handlers SettingsHandlers() {
   };
   handlers.expand_utility = [](PlannedStmt* statement, List*& parts) {
     mirrors::Refresh(nullptr);
-    g_resets_stale_entry = stale_entries::IsResetBy(statement->utilityStmt);
-    parts = g_resets_stale_entry ? NIL : setting_names::Expand(statement);
+    parts =
+        stale_entries::IsResetBy(statement->utilityStmt) ? NIL : setting_names::Expand(statement);
   };
   handlers.rewrite_utility = [](UtilityCall& call) {
-    if (g_resets_stale_entry) {
+    // Parts name real settings, whatever is stored.
+    if (!call.is_part && stale_entries::IsResetBy(call.statement->utilityStmt)) {
       stale_entries::AllowReset(call);
     } else {
       call.statement = parameter_grants::Translate(setting_names::Translate(call.statement));
@@ -50,9 +48,20 @@ Handlers SettingsHandlers() {
   };
   handlers.before_utility = [](UtilityCall& call) {
     return parameter_grants::IsEmpty(call.statement->utilityStmt) ||
-           (!g_resets_stale_entry && AlterSystem(call));
+           (!stale_entries::IsAllowed(call) && AlterSystem(call));
   };
   handlers.after_utility = managed_settings::AfterStatement;
+  return handlers;
+}
+
+Handlers SettingsUpgradeHandlers() {
+  Handlers handlers = {};
+  handlers.rewrite_utility = [](UtilityCall& call) {
+    call.statement = parameter_grants::Translate(call.statement);
+  };
+  handlers.before_utility = [](UtilityCall& call) {
+    return parameter_grants::IsEmpty(call.statement->utilityStmt);
+  };
   return handlers;
 }
 

@@ -117,4 +117,8 @@ void AllowReset(UtilityCall& call) {
   g_next = std::exchange(call.next, Reset);
 }
 
+bool IsAllowed(const UtilityCall& call) {
+  return call.next == Reset;
+}
+
 }  // namespace pgquorum::hooks::stale_entries

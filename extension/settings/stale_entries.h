@@ -12,5 +12,6 @@ bool IsResetBy(Node* statement);
 
 // Makes the server accept such a statement, with its rules for custom parameters.
 void AllowReset(UtilityCall& call);
+bool IsAllowed(const UtilityCall& call);
 
 }  // namespace pgquorum::hooks::stale_entries

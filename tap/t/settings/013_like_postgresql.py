@@ -361,11 +361,16 @@ def grants_of_the_former_release_are_restored_and_revoked(test, member):
         dump = as_account(bindir() / "pg_dumpall", "-h", member.home, "-p", member.port, "--globals-only").stdout
         admin.rows(f"REVOKE ALL ON PARAMETER {', '.join(names)} FROM somebody")
         assert admin.rows(GRANTED) == []
+    grants = "".join(re.findall(r"^GRANT .* ON PARAMETER .*", dump, re.MULTILINE))
     server = Machine(test).initdb()
     server.pg_ctl("start", "-o", "-c shared_preload_libraries=pgquorum")
     with Session(server) as admin:
-        admin.rows("CREATE ROLE somebody;" + "".join(re.findall(r"^GRANT .* ON PARAMETER .*", dump, re.MULTILINE)))
-        assert admin.rows(GRANTED) == [("pgquorum.fusion_capacity",), ("pgquorum.read_from_leader",)]
+        admin.rows("CREATE ROLE somebody")
+    for mode in ("", "-b"):  # pg_upgrade restores them in binary upgrade mode
+        server.pg_ctl("restart", "-o", f"-c shared_preload_libraries=pgquorum {mode}")
+        with Session(server) as admin:
+            admin.rows("DROP OWNED BY somebody;" + grants)
+            assert admin.rows(GRANTED) == [("pgquorum.fusion_capacity",), ("pgquorum.read_from_leader",)], mode
     server.pg_ctl("stop")
 
 
