@@ -390,13 +390,15 @@ bool BitmapNextBlock(TableScanDesc desc, const compat::BitmapPage* wanted) {
   scan.block = SegmentSpace::BlockOf(wanted->blockno);
   scan.at = -1;
   scan.count = 0;
-  // Rows behind the end that the scan began with are younger than its snapshot.
-  if (scan.block >= scan.blocks) {
+  // Rows behind the end that the scan began with are younger than its snapshot. A serializable
+  // reader must meet them: their writers may have come before it marked the index.
+  const bool marks = MarksReads(desc->rs_rd, desc->rs_snapshot);
+  if (scan.block >= scan.blocks && !marks) {
     return false;
   }
   OffsetNumber slots[kMaxSlots];
   LoadWanted(scan, *wanted, slots);
-  if (scan.rows && MarksReads(desc->rs_rd, desc->rs_snapshot)) {
+  if (scan.rows && marks) {
     for (int i = 0; i < scan.count; ++i) {
       MarkRow(desc->rs_rd, desc->rs_snapshot, RowAddress::Of(scan.block, scan.shown[i]));
     }

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """SERIALIZABLE under load: each transaction checks a condition over rows that it does not change, by index and by
 sequential scan, on fusion tables and on one of each kind. Snapshots alone would let it be broken."""
+import contextlib
 import itertools
 import random
 import threading
@@ -244,4 +245,21 @@ def a_row_in_the_place_of_another_is_looked_for(test):
     one.close()
     two.close()
 
-main(conditions_hold, histories_are_serial, a_row_in_the_place_of_another_is_looked_for)
+
+def a_row_on_a_page_that_is_younger_than_the_scan_counts(test):
+    """A cursor starts its scan of the table when it is declared, and reads the index at its first FETCH."""
+    server = test.cluster(FusionServer, settings={"fsync": "off"})
+    for method, plan in itertools.product(("heap", "fusion"), PLANS):
+        server.sql(f"DROP TABLE IF EXISTS t; CREATE TABLE t (a int) USING {method}; CREATE INDEX ON t (a)")
+        reader, writer = (server.connect("node1").cursor() for _ in range(2))
+        plans = "; ".join(f"SET {name} = {name == plan}" for name in PLANS)
+        reader.execute(f"{plans}; BEGIN ISOLATION LEVEL SERIALIZABLE; DECLARE rows CURSOR FOR SELECT * FROM t WHERE a = 1")
+        writer.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM t WHERE a = 1; INSERT INTO t VALUES (1); COMMIT")
+        with contextlib.suppress(psycopg2.errors.SerializationFailure), contextlib.closing(reader.connection):
+            reader.execute("FETCH ALL rows; INSERT INTO t VALUES (1); COMMIT")
+        writer.connection.close()
+        assert server.value("SELECT count(*) FROM t") == 1, (method, plan)
+
+
+main(conditions_hold, histories_are_serial, a_row_in_the_place_of_another_is_looked_for,
+     a_row_on_a_page_that_is_younger_than_the_scan_counts)

@@ -188,9 +188,11 @@ def the_primary_keeps_transactions_serializable(test, cluster):
     other.write_text("INSERT INTO turns VALUES (0, false);")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         beside = pool.submit(cluster.pgbench, ["node2"], "-t", 200, "-f", other)
-        cluster.pgbench(["node1"], "-c", 3, "-t", 30, "--max-tries", 1000, "-f", serial)
+        # The others fail again and again while one waits in its commit.
+        cluster.pgbench(["node1"], "-c", 3, "-t", 30, "--max-tries", 10**9, "-f", serial)
         beside.result()
-    assert cluster.sql("SELECT n FROM turns WHERE serial ORDER BY n") == [(n,) for n in range(90)]
+    turns = cluster.sql("SELECT n FROM turns WHERE serial ORDER BY n")
+    assert turns == [(n,) for n in range(90)], turns
 
 
 def upserts_and_sequences_race_without_loss(test, cluster):
