@@ -21,6 +21,7 @@ extern "C" {
 #include <algorithm>
 #include <array>
 
+#include "cluster/failover/pair_state.h"
 #include "cluster/policy/probe_policy.h"
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/compat.h"
@@ -150,6 +151,8 @@ http::Member ReadMember(const shared::NodeView& view, const shared::MemberView& 
   member.pending_restart = from.pending_restart == shared::PendingRestart::kYes;
   member.streaming = from.streaming != 0;
   member.upstream = member.streaming ? MemberName(view, from.upstream_id) : "";
+  member.follows_partner =
+      member.streaming && failover::IsPartnerNode(failover::NodeId(from.upstream_id));
   if (from.lag_us >= 0) {
     member.lag_ms = from.lag_us / 1000;
   }

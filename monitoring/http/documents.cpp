@@ -28,6 +28,8 @@ enum ScheduleColumn : std::size_t { kDueAt, kTarget, kOrderState };
 // clang-format on
 
 constexpr std::size_t kShownChanges = 20;
+// The release of Patroni whose documents these follow. Its clients choose by it what to expect.
+constexpr char kPatroniVersion[] = "4.1.0";
 
 // Users' text need not be valid UTF-8.
 std::string Dump(const Json& json) {
@@ -145,6 +147,9 @@ const char* MemberRole(const Node& node, const Member& member) {
   if (member.name == node.primary) {
     return "leader";
   }
+  if (&member == node.StandbyLeader()) {
+    return "standby_leader";
+  }
   return member.synchronous ? "quorum_standby" : "replica";
 }
 
@@ -159,7 +164,8 @@ void AddLag(Json& json, const Node& node, const Member& member) {
   const auto reports = [](const Member* one) {
     return one != nullptr && one->health != Health::kUnknown && one->health != Health::kFailed;
   };
-  const Member* primary = node.FindMember(node.primary);
+  const Member* primary =
+      node.primary.empty() ? node.StandbyLeader() : node.FindMember(node.primary);
   const auto lag = [&](uint64_t lsn) {
     return reports(&member) && reports(primary)
                ? Json(primary->flush_lsn - std::min(primary->flush_lsn, lsn))
@@ -305,10 +311,14 @@ std::string NodeDocument(const Node& node, const ViewCache& views, const std::st
                {"postmaster_start_time", Timestamp(node.started_us, ' ')},
                {"role", RoleName(node, "primary", "demoted")},
                {"server_version", node.server_version}};
+  const Member* standby_leader = node.StandbyLeader();
+  if (standby_leader == &node.self() && node.in_recovery) {
+    json["role"] = "standby_leader";
+  }
   if (node.running && !node.witness) {
     AddWal(json, node);
   }
-  if (!node.standalone && node.primary.empty()) {
+  if (!node.standalone && node.primary.empty() && standby_leader == nullptr) {
     json["cluster_unlocked"] = true;
   }
   if (node.failover_paused) {
@@ -322,7 +332,8 @@ std::string NodeDocument(const Node& node, const ViewCache& views, const std::st
   if (node.self().pending_restart) {
     json["pending_restart"] = true;
   }
-  json["patroni"] = {{"version", node.version}, {"scope", node.cluster}, {"name", node.name}};
+  json["patroni"] = {{"version", kPatroniVersion}, {"scope", node.cluster}, {"name", node.name}};
+  json["pgquorum"]["version"] = node.version;
   AddHealth(json, node, views);
   if (!refusal.empty()) {
     json["reason"] = refusal;
@@ -359,6 +370,23 @@ std::string HistoryDocument(const ViewCache& views) {
                       TextAt(*change, kNewPrimary)});
     }
   }
+  return Dump(json);
+}
+
+std::string ConfigDocument(const Rows& config) {
+  Json json = Json::object();
+  Json parameters = Json::object();
+  Json settings = Json::object();
+  for (const Row& row : config) {
+    const std::string section = TextAt(row, 0);
+    if (section.empty()) {
+      json[TextAt(row, 1)] = Json::parse(TextAt(row, 2), nullptr, false);
+    } else {
+      (section == "parameter" ? parameters : settings)[TextAt(row, 1)] = TextAt(row, 2);
+    }
+  }
+  json["postgresql"]["parameters"] = parameters;
+  json["pgquorum"] = settings;
   return Dump(json);
 }
 

@@ -16,6 +16,9 @@ inline constexpr char kChannelsView[] = "alert_channels";
 inline constexpr char kScheduleView[] = "scheduled_switchover";
 // A row for each timeline of the cluster's history: its id, its parent, and where it began.
 inline constexpr char kTimelinesView[] = "gateway_timelines";
+// Rows of a section, a name and a value; none until the node has caught up with the cluster. The
+// section "" has Patroni's own keys, and their values are JSON.
+inline constexpr char kConfigView[] = "gateway_config";
 
 // `refusal`: why the request's probe failed; empty if it passed.
 std::string NodeDocument(const Node& node, const ViewCache& views, const std::string& refusal);
@@ -23,6 +26,8 @@ std::string NodeDocument(const Node& node, const ViewCache& views, const std::st
 std::string HealthDocument(const Node& node, const ViewCache& views);
 std::string ClusterDocument(const Node& node, const ViewCache& views);
 std::string HistoryDocument(const ViewCache& views);
+// Equal on all nodes while the configuration is the same: clients compare its hash.
+std::string ConfigDocument(const Rows& config);
 // All that the status page shows.
 std::string StatusDocument(const Node& node, const ViewCache& views);
 std::string ObservabilityDocument(const ViewCache& views, const Counters& counters);

@@ -18,6 +18,14 @@ const Member& Node::self() const {
   return member == nullptr ? unknown : *member;
 }
 
+const Member* Node::StandbyLeader() const {
+  const auto found = std::find_if(members.begin(), members.end(), [](const Member& member) {
+    return member.follows_partner && member.role == Role::kStandby &&
+           (member.health == Health::kHealthy || member.health == Health::kDegraded);
+  });
+  return found == members.end() || !primary.empty() ? nullptr : &*found;
+}
+
 void AddMemberDetails(const Rows& rows, Node& node) {
   for (Member& member : node.members) {
     const auto row = std::find_if(rows.begin(), rows.end(),

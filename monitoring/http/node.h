@@ -31,6 +31,7 @@ struct Member {
   bool synchronous = false;  // its acknowledgements count for commits
   bool streaming = false;
   bool pending_restart = false;
+  bool follows_partner = false;  // it streams from the other cluster of a pair
   std::string upstream;
   std::string application_name;
   uint32_t timeline = 0;
@@ -117,6 +118,9 @@ struct Node {
   const Member* FindMember(std::string_view member_name) const;
   // Everything is unknown until the worker has published this node.
   const Member& self() const;
+  // A standby cluster elects no leader of its data nodes. For Patroni's clients it is the first
+  // working voter that streams from the primary cluster; null if there is none.
+  const Member* StandbyLeader() const;
 };
 
 // A row for each member: name, URL, fenced, drained, and then its tags as pairs of cells.

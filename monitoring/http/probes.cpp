@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/text.h"
+
 #include "base/pure.h"
 
 namespace pgquorum::http {
@@ -142,11 +144,20 @@ std::string WhyNotReady(const Node& node, Filter filter) {
   return WhyBehind(node, filter);
 }
 
-// `why`, or else the first tag that does not match.
+std::string WhyNotStandbyLeader(const Node& node) {
+  const Member* leader = node.StandbyLeader();
+  if (leader == nullptr) {
+    return "no node of this cluster streams from a primary cluster";
+  }
+  return leader->name == node.name ? WhyNotInRole(node, true)
+                                   : "the standby leader is " + leader->name;
+}
+
+// `why`, or else the first tag that does not match. Names are stored in lower case.
 std::string OrTagMismatch(std::string why, const Node& node, const Filter& filter) {
   const auto& tags = node.self().tags;
   for (const auto& [name, value] : filter.tags) {
-    if (const auto tag = tags.find(name);
+    if (const auto tag = tags.find(AsciiLower(name));
         why.empty() && (tag == tags.end() || tag->second != value)) {
       why = "the tag " + name + " does not match";
     }
@@ -186,7 +197,7 @@ std::string WhyNot(Probe probe, const Node& node, const Filter& filter) {
     case Probe::kPrimary:
       return WhyNotInRole(node, false);
     case Probe::kStandbyLeader:
-      return "the cluster is not a standby cluster";
+      return WhyNotStandbyLeader(node);
     case Probe::kReadOnly:
     case Probe::kReadOnlySync:
       return OrTagMismatch(IsPrimary(node) ? "" : WhyNotReplica(node, probe, filter), node, filter);

@@ -15,6 +15,7 @@ enum class Body {
   kHealth,
   kCluster,
   kHistory,
+  kConfig,
   kMetrics,
   kObservability,
   kStatus,
@@ -55,6 +56,7 @@ constexpr Route kRoutes[] = {
     {"/api/v1/health", Probe::kHealth, Body::kHealth},
     {"/cluster", Probe::kNone, Body::kCluster},
     {"/history", Probe::kNone, Body::kHistory},
+    {"/config", Probe::kNone, Body::kConfig},
     {kMetricsPath, Probe::kNone, Body::kMetrics},
     {"/metrics/observability", Probe::kNone, Body::kObservability},
     {"/status", Probe::kNone, Body::kHtml},
@@ -109,6 +111,18 @@ Response RespondToProbe(const Route& route, const Request& request, const Source
                           : NodeDocument(sources.node, sources.views, refusal));
 }
 
+// Never an old configuration, which a client would report as a change.
+Response RespondWithConfig(const Node& node, const ViewCache& views) {
+  if (node.standalone) {
+    return JsonResponse(200, ConfigDocument({}));
+  }
+  const Rows* config = views.Find(kConfigView);
+  return config != nullptr && !config->empty()
+             ? JsonResponse(200, ConfigDocument(*config))
+             : ErrorResponse(503, "this node does not know the cluster's configuration",
+                             "Ask another node.");
+}
+
 Response RespondToRoute(const Route& route, const Request& request, const Sources& sources) {
   const Node& node = sources.node;
   const ViewCache& views = sources.views;
@@ -124,6 +138,8 @@ Response RespondToRoute(const Route& route, const Request& request, const Source
         return ErrorResponse(503, "the consensus worker does not answer", "Ask another node.");
       }
       return JsonResponse(200, HistoryDocument(views));
+    case Body::kConfig:
+      return RespondWithConfig(node, views);
     case Body::kMetrics:
       return {200, "text/plain; version=0.0.4; charset=utf-8", sources.render_metrics()};
     case Body::kObservability:
@@ -160,6 +176,8 @@ std::vector<std::string> ViewsFor(std::string_view path) {
       return {kChannelsView};
     case Body::kHistory:
       return {kHistoryView, kTimelinesView};
+    case Body::kConfig:
+      return {kConfigView};
     case Body::kStatus:
       return {kMembersView, kScheduleView, kHistoryView, kAlertsView};
     default:

@@ -87,7 +87,7 @@ function showSummary(status) {
 
 function roleOf(member) {
   if (member.observer) return "observer";
-  return {leader: "primary", quorum_standby: "sync standby", replica: "standby"}[member.role] ?? member.role;
+  return {leader: "primary", quorum_standby: "sync standby", replica: "standby", standby_leader: "standby"}[member.role] ?? member.role;
 }
 
 function factsOf(member) {

@@ -43,6 +43,20 @@ inline Node Standby() {
   return NodeOfThree("two");
 }
 
+inline Node InStandbyCluster(const std::string& name) {
+  Node node = NodeOfThree(name);
+  node.primary = "";
+  node.gate_open = false;
+  node.in_recovery = node.streaming = true;
+  for (Member& member : node.members) {
+    member.role = Role::kStandby;
+    member.upstream = "";
+    member.synchronous = false;
+    member.streaming = member.follows_partner = true;
+  }
+  return node;
+}
+
 class FakeWorker : public ViewFetcher {
  public:
   bool Start(const std::string& view) override { return !full && asked.insert(view).second; }

@@ -93,6 +93,27 @@ TEST(Probes, TagsSelectAllButThePrimaryPaths) {
   EXPECT_TRUE(Passes(Probe::kPrimary, Primary(), {{"tag_dc", "east"}}));
 }
 
+TEST(Probes, TheNameOfATagHasNoCaseButItsValueHas) {
+  Node standby = Standby();
+  standby.members[1].tags = {{"dc", "East"}};
+  EXPECT_TRUE(Passes(Probe::kReplica, standby, {{"tag_DC", "East"}}));
+  EXPECT_FALSE(Passes(Probe::kReplica, standby, {{"tag_DC", "east"}}));
+  EXPECT_FALSE(Passes(Probe::kReplica, standby, {{"tag_DC", "East"}, {"tag_dc", "West"}}));
+}
+
+TEST(Probes, TheStandbyLeaderIsTheFirstWorkingVoterThatFollowsThePartner) {
+  Node node = InStandbyCluster("two");
+  EXPECT_FALSE(Passes(Probe::kStandbyLeader, node, {}));
+  node.members[0].health = Health::kDrained;
+  EXPECT_TRUE(Passes(Probe::kStandbyLeader, node, {}));
+  EXPECT_TRUE(Passes(Probe::kReplica, node, {}));
+  EXPECT_FALSE(Passes(Probe::kPrimary, node, {}));
+  node.members[1].role = Role::kObserver;
+  EXPECT_FALSE(Passes(Probe::kStandbyLeader, node, {}));
+  node.members[2].follows_partner = false;
+  EXPECT_EQ(node.StandbyLeader(), nullptr);
+}
+
 TEST(Probes, LagIsTheReplayDistanceToThePrimary) {
   Node node = Standby();
   node.replay_lsn -= 2 << 20;

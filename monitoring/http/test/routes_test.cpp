@@ -92,6 +92,28 @@ TEST_F(RoutesTest, AlertChannelsAreShownWithoutTheirEndpoints) {
                       R"([{"channel":"slack","circuit_breaker":"open","queued":3}])"));
 }
 
+TEST_F(RoutesTest, AStandbyClusterHasALeaderAndLags) {
+  node_ = InStandbyCluster("one");
+  node_.members[2].replay_lsn -= 7;
+  EXPECT_TRUE(BodyHas("/patroni", R"("role":"standby_leader")"));
+  EXPECT_FALSE(BodyHas("/patroni", "cluster_unlocked"));
+  EXPECT_TRUE(BodyHas("/cluster", R"("name":"one","role":"standby_leader","state":"streaming")"));
+  EXPECT_TRUE(BodyHas("/cluster", R"("lag":7,)"));
+}
+
+TEST_F(RoutesTest, AnUnknownConfigurationIsNotAnEmptyOne) {
+  EXPECT_EQ(Ask({"GET", "/config"}).code, 503);
+  worker_.views[kConfigView] = {};
+  views_ = ViewCache(&worker_);
+  EXPECT_EQ(Ask({"GET", "/config"}).code, 503);
+  worker_.views[kConfigView] = {
+      {"", "ttl", "2"}, {"parameter", "work_mem", "8"}, {"setting", "ha_mode", "rac"}};
+  views_ = ViewCache(&worker_);
+  EXPECT_EQ(Ask({"GET", "/config"}).body,
+            R"({"ttl":2,"postgresql":{"parameters":{"work_mem":"8"}},"pgquorum":{"ha_mode":"rac"}})"
+            "\n");
+}
+
 TEST_F(RoutesTest, HistoryHasPatronisShape) {
   EXPECT_EQ(Ask({"GET", "/history"}).code, 503);
   const std::nullopt_t null = std::nullopt;

@@ -1,6 +1,7 @@
 """The role paths and the JSON documents, on three data nodes and a witness."""
 import contextlib
 import datetime
+import json
 import os
 import signal
 
@@ -87,6 +88,7 @@ def documents_have_patronis_keys(test, cluster):
                      leader["database_system_identifier"]), leader
     assert (leader["state"], leader["role"], leader["patroni"]["scope"]) == ("running", "primary", "sandbox"), leader
     assert leader["xlog"]["location"] >= before and len(leader["replication"]) == 2, leader
+    assert (leader["patroni"]["version"], leader["pgquorum"]["version"]) == ("4.1.0", cluster.value("SELECT system.version()"))
     replica = request(cluster.nodes[standby], "/patroni").json()
     assert (replica["role"], replica["replication_state"], replica["xlog"]["paused"]) == ("replica", "streaming", False)
     assert replica["timeline"] == leader["timeline"] and replica["patroni"]["name"] == standby, replica
@@ -95,6 +97,35 @@ def documents_have_patronis_keys(test, cluster):
     seen, node = member(cluster, standby, "node4"), cluster.nodes[standby]
     assert (seen["role"], seen["state"], seen["port"], seen["upstream"]) == ("quorum_standby", "streaming", node.port, primary)
     assert seen["api_url"] == f"http://{node.host}:{node.http_port}/patroni" and isinstance(seen["lag"], int), seen
+
+
+def the_configuration_is_the_same_everywhere_and_has_no_secrets(test, cluster):
+    def agreed(other_than=None):
+        def same():
+            answers = {(answer.status, answer.text) for answer in (request(node, "/config") for node in cluster.nodes.values())}
+            status, text = answers.pop()
+            return not answers and status == 200 and text != other_than and text
+        return wait_for(same, "all nodes give one configuration")
+    first = agreed()
+    assert (json.loads(first)["synchronous_mode"], json.loads(first)["postgresql"]) == ("quorum", {"parameters": {}}), first
+    cluster.sql("SELECT system.pause_failover()")
+    assert json.loads(agreed(other_than=first))["pause"] is True
+    cluster.sql("SELECT system.resume_failover()")
+    wait_for(lambda: agreed() == first, "the pause leaves no trace")
+    text = first
+    for change in ("SELECT system.set_parameter('work_mem', '5MB')", "SELECT system.set_parameter('app.pin', '4711')",
+                   "SELECT system.set_parameter('archive_command', 'true hush1')",
+                   "SELECT system.set_parameter('archive_command', 'true hush2')",
+                   "ALTER SYSTEM SET fusion_fence_command = '/bin/true hush'", "ALTER SYSTEM SET switchover_timeout = '7s'"):
+        cluster.sql(change)
+        text = agreed(other_than=text)
+        assert "hush" not in text and '"4711' not in text, text
+    config = json.loads(text)
+    assert (config["postgresql"]["parameters"]["work_mem"], config["pgquorum"]["switchover_timeout"]) == ("5MB", "7000ms"), text
+    cluster.sql("SELECT system.reset_parameter(name) FROM unnest('{work_mem, app.pin, archive_command}'::text[]) name")
+    cluster.sql("ALTER SYSTEM RESET fusion_fence_command")
+    cluster.sql("ALTER SYSTEM RESET switchover_timeout")
+    wait_for(lambda: agreed() == first, "the configuration is as before")
 
 
 def lag_takes_a_standby_out(test, cluster):
@@ -114,8 +145,9 @@ def lag_takes_a_standby_out(test, cluster):
 def tags_select_standbys(test, cluster):
     standby, other = cluster.standbys()
     node = cluster.nodes[standby]
-    cluster.sql("SELECT system.set_node_tag(%s, 'dc', 'a&b \"c\"')", (standby,))
+    cluster.sql("SELECT system.set_node_tag(%s, 'DC', 'a&b \"c\"')", (standby,))
     assert await_status(node, "/replica?tag_dc=a%26b+%22c%22", 200).json()["tags"] == {"dc": 'a&b "c"'}
+    await_status(node, "/replica?tag_DC=a%26b+%22c%22", 200)
     assert request(node, "/replica?tag_dc=a").status == 503
     assert request(cluster.nodes[other], "/replica?tag_dc=a%26b+%22c%22").status == 503
     cluster.sql("SELECT system.set_node_tag(%s, 'noloadbalance', 'on')", (standby,))
@@ -145,6 +177,7 @@ def a_frozen_worker_leaves_no_stale_answers(test, cluster):
     node = cluster.nodes[standby]
     with frozen_worker(cluster, standby):
         await_status(node, "/history", 503)
+        await_status(node, "/config", 503)
         seen = request(node, "/metrics/observability").json()
         assert (seen["status"], seen["circuit_breaker"]["state"]) == ("degraded", "open"), seen
         await_passing(cluster, standby, {"/patroni"})
@@ -189,6 +222,7 @@ def the_gateway_restarts_by_itself(test, cluster):
 
 
 main(each_node_answers_for_its_role, asynchronous_standbys_have_their_own_paths, health_names_the_mode_and_the_components,
-     documents_have_patronis_keys, lag_takes_a_standby_out, tags_select_standbys, a_node_that_refuses_clients_leaves_the_pools,
+     documents_have_patronis_keys, the_configuration_is_the_same_everywhere_and_has_no_secrets,
+     lag_takes_a_standby_out, tags_select_standbys, a_node_that_refuses_clients_leaves_the_pools,
      a_frozen_worker_leaves_no_stale_answers, the_primary_path_closes_with_the_gate, the_gateway_restarts_by_itself,
      shared=lambda test: test.cluster(nodes=4, witness=True))

@@ -9,7 +9,7 @@ from pgquorum_tap.archive import Archive, write_segment
 from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.operating import await_rows, call, refused, staffed
 from pgquorum_tap.pair import dr, paired
-from pgquorum_tap.web import await_status
+from pgquorum_tap.web import await_status, request
 
 
 def two_clusters(test):
@@ -35,6 +35,15 @@ def both_clusters_show_the_pair(_, shared):
         for key, value in shown.items():
             await_rows(side, f"SHOW {key}", [(value,)], "node2")
     assert west.sql("SELECT DISTINCT sync_state FROM pg_stat_replication WHERE application_name LIKE 'standby/%'") == [("async",)]
+
+
+def the_standby_cluster_has_a_leader_for_patronis_clients(_, shared):
+    _, west, east, _ = shared
+    await_status(east.nodes["node1"], "/standby-leader", 200)
+    await_status(east.nodes["node2"], "/standby-leader", 503)
+    await_status(west.nodes["node1"], "/standby-leader", 503)
+    wait_for(lambda: [(m["role"], m["state"], type(m["lag"])) for m in request(east.nodes["node3"], "/cluster").json()["members"]]
+             == [(role, "streaming", int) for role in ("standby_leader", "replica", "replica")], "the members are shown")
 
 
 def every_view_answers_on_the_standby_cluster(_, shared):
@@ -121,6 +130,7 @@ def the_standby_cluster_restarts_node_by_node(_, shared):
     pair.await_roles("sandbox")
 
 
-main(both_clusters_show_the_pair, every_view_answers_on_the_standby_cluster, wrong_orders_change_nothing,
+main(both_clusters_show_the_pair, the_standby_cluster_has_a_leader_for_patronis_clients,
+     every_view_answers_on_the_standby_cluster, wrong_orders_change_nothing,
      wal_that_a_failover_takes_back_stays_at_home, switchovers_lose_nothing, the_standby_cluster_restarts_node_by_node,
      shared=two_clusters)
