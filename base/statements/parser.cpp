@@ -22,7 +22,8 @@ struct Form {
 
 constexpr std::string_view kWaits = "timeout dry_run";
 constexpr std::string_view kForces = "accept_loss timeout dry_run";
-constexpr std::string_view kAlertOptions = "severity pending_for resolve_after message or_replace";
+constexpr std::string_view kAlertOptions =
+    "severity pending_for resolve_after message or_replace repeat_interval";
 
 constexpr Form kForms[] = {
     {"prepare_failover", "ALTER SYSTEM PREPARE FOR FAILOVER TO :target", kWaits},

@@ -20,7 +20,7 @@ namespace pgquorum::monitor {
 inline constexpr char kLibrary[] = "pgquorum_monitor";
 // Raised with every change of Mailbox or of a job's encoding: an upgrade replaces this library
 // under a running consensus worker.
-inline constexpr uint32_t kMailboxLayout = 1;
+inline constexpr uint32_t kMailboxLayout = 2;
 
 // The consensus worker moves a slot from kFree to kPosted and from kDone to kFree. The monitor
 // worker moves it from kPosted to kDone.
@@ -31,6 +31,7 @@ struct JobSlot {
   uint32_t size;
   std::array<char, alerts::kMaxJobBytes> job;
   alerts::JobResult::Kind result;
+  uint16_t retry_after_s;
   shared::Reason error;
 };
 

@@ -92,6 +92,7 @@ class Courier {
   void Answer(std::size_t index, const alerts::JobResult& result) {
     JobSlot& slot = mailbox_.jobs[index];
     slot.result = result.kind;
+    slot.retry_after_s = result.retry_after_s;
     slot.error.Set(result.error);
     slot.state.store(SlotState::kDone);
   }

@@ -106,7 +106,9 @@ JobResult Transfer::Judge(CURLcode code) const {
   const bool mail = service_ == alerts::Service::kEmail;
   // The status counts even if the rest of the answer was too long or too slow.
   if (!mail && status >= 200) {
-    return alerts::JudgeHttpAnswer(service_, status, answer_);
+    curl_off_t retry_after_s = 0;  // libcurl reads both forms: seconds, and a date
+    curl_easy_getinfo(easy_.get(), CURLINFO_RETRY_AFTER, &retry_after_s);
+    return alerts::JudgeHttpAnswer(service_, status, answer_, retry_after_s);
   }
   if (mail && code == CURLE_OK) {
     return {};

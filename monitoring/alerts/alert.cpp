@@ -41,6 +41,10 @@ Phase Delivery::Current() const {
   return ending ? Phase::kResolved : Phase::kFiring;
 }
 
+bool Delivery::OnlyReminds() const {
+  return reminder > 0 && (*this)[Phase::kFiring].reached;
+}
+
 int64_t Alert::ChangedUs() const {
   if (state == State::kPending) {
     return began_us;
@@ -96,6 +100,15 @@ std::string Encode(const Alert& alert) {
       out.Bool(progress.reached);
     }
   }
+  // Release 0.2.0 ignores what follows.
+  if (std::ranges::any_of(alert.deliveries, [](const Delivery& one) {
+        return one.reminder != 0 || one.retry_after_s != 0;
+      })) {
+    for (const Delivery& delivery : alert.deliveries) {
+      out.U32(delivery.reminder);
+      out.U16(delivery.retry_after_s);
+    }
+  }
   return std::move(out).Take();
 }
 
@@ -122,6 +135,12 @@ std::optional<Alert> DecodeAlert(std::string_view bytes) {
       progress.stage = ReadEnum(in, Stage::kNoChannel);
       progress.attempts = in.U8();
       progress.reached = in.Bool();
+    }
+  }
+  if (in.remaining() > 0) {
+    for (Delivery& delivery : alert.deliveries) {
+      delivery.reminder = in.U32();
+      delivery.retry_after_s = in.U16();
     }
   }
   return format == kAlertFormat && in.ok() ? std::optional(std::move(alert)) : std::nullopt;

@@ -34,7 +34,7 @@ enum class Stage : uint8_t {
   kSending,
   kSent,
   kFailed,     // rejected, or out of attempts
-  kDropped,    // the queue was full
+  kDropped,    // the queue was full, or the alert ended before its reminder left
   kSilenced,   // sent if the silence ends while the alert fires
   kNoChannel,  // sent if a channel appears while the alert fires
 };
@@ -53,6 +53,9 @@ struct Delivery {
   std::string target;
   std::array<Progress, 2> phases = {};
   uint32_t claim = 0;  // names the attempt that is in kSending
+  // How often the firing notification has been queued anew; its Progress is that of the last.
+  uint32_t reminder = 0;
+  uint16_t retry_after_s = 0;  // the pause that the service asked for in its answer to `claim`
 
   Progress& operator[](Phase phase) { return phases.at(static_cast<std::size_t>(phase)); }
   const Progress& operator[](Phase phase) const {
@@ -60,6 +63,8 @@ struct Delivery {
   }
   // The end is reported only after the beginning.
   Phase Current() const;
+  // The notification that is open, if any, only repeats what the target has been told.
+  bool OnlyReminds() const;
   bool operator==(const Delivery&) const = default;
 };
 

@@ -18,21 +18,27 @@ void Conclude(const JobResult& result, Alert& alert, Delivery& delivery, Phase p
   progress.reached = progress.reached || result.kind != JobResult::Kind::kUnreachable;
   if (result.kind == JobResult::Kind::kSent) {
     progress.stage = Stage::kSent;
+    delivery.retry_after_s = 0;
     return;
   }
   const bool last = result.kind == JobResult::Kind::kRejected || alert.state == State::kTest ||
                     progress.attempts >= Dispatcher::kMaxAttempts;
   progress.stage = last ? Stage::kFailed : Stage::kQueued;
+  delivery.retry_after_s = last ? 0 : result.retry_after_s;
   alert.error = Printable(delivery.target + ": " + result.error, kMaxErrorBytes);
 }
 
-Job MakeJob(const Catalog& catalog, const Alert& alert, const Delivery& delivery, Phase phase) {
+Job MakeJob(const Dispatcher::Inputs& in, const Alert& alert, const Delivery& delivery,
+            Phase phase) {
+  const Catalog& catalog = in.catalog;
   Job job;
   job.claim = delivery.claim;
   job.channel = *catalog.ChannelOf(delivery.target);
   job.target = delivery.target;
   job.alert = alert;
   job.phase = phase;
+  job.reminder = phase == Phase::kFiring ? delivery.reminder : 0;
+  job.started_us = in.unix_us;
   if (!HasRule(alert)) {
     job.message = std::exchange(job.alert.value, "");
   } else if (const auto rule = catalog.rules.find(alert.rule); rule != catalog.rules.end()) {
@@ -62,8 +68,30 @@ void Dispatcher::FollowChannels(const Inputs& in) {
     if (ChannelState& state = channels_[name]; state.definition != channel) {
       state.definition = channel;
       state.breaker.Reset(in.now);
+      state.changed_at = in.now;
+      state.paused_until = 0;
     }
   }
+}
+
+void Dispatcher::ChannelState::Pause(TimeNs since, uint16_t seconds) {
+  if (since >= changed_at) {
+    paused_until = std::max(paused_until, since + TimeNs{seconds} * 1'000 * kMs);
+  }
+}
+
+// A new sender cannot know how much of a pause has passed, and waits for all of it.
+void Dispatcher::FollowPauses(const Inputs& in, const Alerts& alerts) {
+  for (const auto& [id, alert] : alerts) {
+    for (const Delivery& delivery : alert.deliveries) {
+      const Channel* channel = in.catalog.ChannelOf(delivery.target);
+      if (delivery.retry_after_s > 0 && channel != nullptr && delivery[delivery.Current()].open()) {
+        channels_[channel->name].Pause(pauses_.Since(delivery.claim, in.now),
+                                       delivery.retry_after_s);
+      }
+    }
+  }
+  pauses_.EndRound();
 }
 
 std::vector<Job> Dispatcher::Start(const Inputs& in, const Find& find, bool writing) {
@@ -75,13 +103,14 @@ std::vector<Job> Dispatcher::Start(const Inputs& in, const Find& find, bool writ
     const Delivery* delivery = alert != nullptr && attempt.delivery < alert->deliveries.size()
                                    ? &alert->deliveries[attempt.delivery]
                                    : nullptr;
-    const bool open = delivery != nullptr && (*delivery)[attempt.phase].open();
+    const bool open = delivery != nullptr && (*delivery)[attempt.phase].open() &&
+                      delivery->reminder <= attempt.reminder;
     const bool claimed =
         open && (*delivery)[attempt.phase].stage == Stage::kSending && delivery->claim == claim;
     if (claimed && !std::exchange(attempt.started, true)) {
       if (in.now - attempt.claimed_at <= kClaimValidity &&
           in.catalog.ChannelOf(delivery->target) != nullptr) {
-        jobs.push_back(MakeJob(in.catalog, *alert, *delivery, attempt.phase));
+        jobs.push_back(MakeJob(in, *alert, *delivery, attempt.phase));
       } else {
         attempt.result = {JobResult::Kind::kUnreachable, "the attempt did not start in time"};
       }
@@ -101,6 +130,10 @@ void Dispatcher::Finished(uint32_t claim, JobResult result, TimeNs now) {
   }
   if (const auto channel = channels_.find(attempt->second.channel); channel != channels_.end()) {
     channel->second.breaker.Note(result.kind, now);
+    if (attempt->second.claimed_at < channel->second.changed_at) {
+      result.retry_after_s = 0;  // another service has asked for it
+    }
+    channel->second.Pause(now, result.retry_after_s);
   }
   attempt->second.result = std::move(result);
 }
@@ -123,6 +156,7 @@ void Dispatcher::Dispatch(const Inputs& in, Alerts& alerts) {
   }
   std::stable_sort(oldest_first.begin(), oldest_first.end(),
                    [](const Alert* a, const Alert* b) { return a->began_us < b->began_us; });
+  FollowPauses(in, alerts);
   DropOverflow(oldest_first);
   // A target learns of the alerts of one rule and subject in their order.
   std::set<std::pair<AlertKey, std::string>> blocked;
@@ -184,6 +218,8 @@ bool Dispatcher::Prepare(const Inputs& in, Alert& alert, Delivery& delivery) {
   const Progress& beginning = delivery[Phase::kFiring];
   if (phase == Phase::kResolved && !beginning.reached && beginning.stage != Stage::kFailed) {
     progress.stage = Stage::kNone;  // the target knows nothing of this alert
+  } else if (phase == Phase::kFiring && alert.state == State::kResolved && delivery.OnlyReminds()) {
+    progress.stage = Stage::kDropped;
   } else if (in.catalog.ChannelOf(delivery.target) == nullptr) {
     progress.stage = Stage::kNoChannel;
   } else if (phase == Phase::kFiring && HasRule(alert) &&
@@ -214,14 +250,16 @@ void Dispatcher::ClaimIfDue(const Inputs& in, Alert& alert, std::size_t index) {
     running += attempt.result ? 0 : 1;
     on_channel += !attempt.result && attempt.channel == channel ? 1 : 0;
   }
-  if (running >= kMaxJobs ||
-      (alert.state != State::kTest && on_channel >= breaker.Allowance(in.now))) {
+  const bool held =
+      in.now < channels_[channel].paused_until || on_channel >= breaker.Allowance(in.now);
+  if (running >= kMaxJobs || (alert.state != State::kTest && held)) {
     return;
   }
   delivery.claim = static_cast<uint32_t>(random_.Next());
+  delivery.retry_after_s = 0;
   progress.stage = Stage::kSending;
   ++progress.attempts;
-  attempts_[delivery.claim] = {alert.id, index, phase, channel, in.now};
+  attempts_[delivery.claim] = {alert.id, index, phase, delivery.reminder, channel, in.now};
 }
 
 }  // namespace pgquorum::alerts

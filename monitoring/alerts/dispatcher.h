@@ -2,7 +2,8 @@
 //
 // An attempt is claimed in the alert's record and starts only when the claim is committed. Another
 // node waits for kClaimLease before it tries again, so a change of sender repeats nothing unless
-// the node that holds the claim is lost in between.
+// the node that holds the claim is lost in between. A pause that the service asks for is in the
+// record too, and holds for the whole channel.
 #pragma once
 
 #include <cstddef>
@@ -59,6 +60,7 @@ class Dispatcher {
     uint64_t alert = 0;
     std::size_t delivery = 0;
     Phase phase = Phase::kFiring;
+    uint32_t reminder = 0;
     std::string channel;
     TimeNs claimed_at = 0;
     bool started = false;
@@ -67,9 +69,14 @@ class Dispatcher {
   struct ChannelState {
     Channel definition;
     Breaker breaker;
+    TimeNs changed_at = 0;
+    TimeNs paused_until = 0;  // by Retry-After
+
+    void Pause(TimeNs since, uint16_t seconds);
   };
 
   void FollowChannels(const Inputs& in);
+  void FollowPauses(const Inputs& in, const Alerts& alerts);
   void DropOverflow(const std::vector<Alert*>& oldest_first);
   // Returns whether the delivery's current notification is queued, and has a channel.
   bool Prepare(const Inputs& in, Alert& alert, Delivery& delivery);
@@ -79,6 +86,7 @@ class Dispatcher {
   std::map<uint32_t, Attempt> attempts_;  // by claim
   std::map<std::string, ChannelState> channels_;
   Timers<uint32_t> foreign_claims_;
+  Timers<uint32_t> pauses_;  // by the claim whose answer asked for it
   Timers<std::tuple<uint64_t, std::size_t, Phase, uint8_t>> retries_;
   std::set<uint64_t> dropping_;  // alerts counted in dropped_ whose write may be repeated
   uint64_t dropped_ = 0;

@@ -216,9 +216,10 @@ std::set<AlertKey> Engine::FiringElsewhere(const Inputs& in) const {
   }
   for (const auto& [id, alert] : in.has_leader ? local_ : catalog_.alerts) {
     // Without a quorum nobody sends what the records have queued.
-    const bool stuck =
-        !in.has_leader && alert.OpenNotifications() > 0 &&
-        !AnyBeginning(alert, [](const Progress& one) { return one.stage == Stage::kSent; });
+    const bool stuck = !in.has_leader && alert.OpenNotifications() > 0 &&
+                       std::ranges::none_of(alert.deliveries, [](const Delivery& one) {
+                         return one[Phase::kFiring].stage == Stage::kSent || one.OnlyReminds();
+                       });
     if (alert.state == State::kFiring && !stuck) {
       keys.insert(alert.Key());
     }

@@ -13,6 +13,8 @@ std::string Encode(const Job& job) {
   out.Bytes(Encode(job.alert));
   out.U32(job.claim);
   out.Bool(job.phase == Phase::kResolved);
+  out.U32(job.reminder);
+  out.I64(job.started_us);
   for (const std::string* text : {&job.target, &job.cluster, &job.condition, &job.message}) {
     out.Bytes(*text);
   }
@@ -32,6 +34,8 @@ std::optional<Job> DecodeJob(std::string_view bytes) {
   job.alert = *alert;
   job.claim = in.U32();
   job.phase = in.Bool() ? Phase::kResolved : Phase::kFiring;
+  job.reminder = in.U32();
+  job.started_us = in.I64();
   for (std::string* text : {&job.target, &job.cluster, &job.condition, &job.message}) {
     *text = in.Bytes(kMaxJobBytes);
   }

@@ -14,6 +14,7 @@ namespace pgquorum::alerts {
 inline constexpr std::size_t kMaxJobs = 16;  // under way at a time
 inline constexpr std::size_t kMaxJobBytes = 4096;
 inline constexpr int64_t kAttemptTimeoutMs = 10'000;
+inline constexpr uint16_t kMaxRetryAfterS = 3600;  // no answer silences a channel for longer
 
 struct Job {
   uint32_t claim = 0;
@@ -21,6 +22,8 @@ struct Job {
   std::string target;
   Alert alert;
   Phase phase = Phase::kFiring;
+  uint32_t reminder = 0;  // its number; 0: the first notification, or the end
+  int64_t started_us = 0;
   std::string cluster;
   std::string condition;  // empty if there is no such rule any more
   std::string message;
@@ -39,7 +42,8 @@ struct JobResult {
   };
 
   Kind kind = Kind::kSent;
-  std::string error = {};  // without secrets
+  std::string error = {};      // without secrets
+  uint16_t retry_after_s = 0;  // the service wants no request for this long
 };
 
 }  // namespace pgquorum::alerts

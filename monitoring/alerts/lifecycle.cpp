@@ -39,6 +39,12 @@ void Describe(const Lifecycle::Inputs& in, const Rule& rule, const Instance& ins
   alert.without_quorum = in.without_quorum;
 }
 
+void Remind(Delivery& delivery) {
+  ++delivery.reminder;
+  delivery[Phase::kFiring].stage = Stage::kQueued;
+  delivery[Phase::kFiring].attempts = 0;
+}
+
 }  // namespace
 
 void Lifecycle::Step(const Inputs& in, Alerts& alerts) {
@@ -59,6 +65,7 @@ void Lifecycle::Step(const Inputs& in, Alerts& alerts) {
   if (in.may_raise) {
     Raise(in, taken, alerts);
   }
+  notified_.EndRound();
   pending_.EndRound();
   recovering_.EndRound();
 }
@@ -68,8 +75,12 @@ void Lifecycle::Follow(const Alerts& alerts, TimeNs now) {
     if (alert.state == State::kPending) {
       pending_.Since(id, now);
     }
+    for (std::size_t i = 0; alert.state == State::kFiring && i < alert.deliveries.size(); ++i) {
+      SinceNotified(alert, i, now);
+    }
   }
   overflow_ = 0;
+  notified_.EndRound();
   pending_.EndRound();
   recovering_.EndRound();
 }
@@ -93,6 +104,13 @@ bool Lifecycle::StepPending(const Inputs& in, Alert& alert) {
 
 void Lifecycle::StepFiring(const Inputs& in, Alert& alert) {
   const Match match = MatchOf(in, alert);
+  for (std::size_t i = 0; i < alert.deliveries.size(); ++i) {
+    const TimeNs quiet = SinceNotified(alert, i, in.now);
+    if (match.truth != Truth::kFalse && match.rule->repeat_interval_ms > 0 &&
+        quiet / kMs >= match.rule->repeat_interval_ms) {
+      Remind(alert.deliveries[i]);
+    }
+  }
   if (match.truth != Truth::kFalse) {
     return;
   }
@@ -102,6 +120,13 @@ void Lifecycle::StepFiring(const Inputs& in, Alert& alert) {
     alert.resolved_us = std::max(in.unix_us, alert.fired_us + 1);
     alert.Announce(Phase::kResolved);
   }
+}
+
+TimeNs Lifecycle::SinceNotified(const Alert& alert, std::size_t delivery, TimeNs now) {
+  const Delivery& one = alert.deliveries[delivery];
+  const Stage stage = one[Phase::kFiring].stage;
+  const bool ended = stage == Stage::kSent || stage == Stage::kFailed || stage == Stage::kDropped;
+  return ended ? now - notified_.Since({alert.id, delivery, one.reminder}, now) : -1;
 }
 
 void Lifecycle::Raise(const Inputs& in, const std::set<AlertKey>& taken, Alerts& alerts) {

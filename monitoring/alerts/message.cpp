@@ -58,11 +58,15 @@ std::string StateText(const Job& job) {
 }
 
 int64_t TimeOf(const Job& job) {
+  if (job.reminder > 0) {
+    return job.started_us;
+  }
   return job.phase == Phase::kResolved ? job.alert.resolved_us : job.alert.fired_us;
 }
 
 std::string NotificationId(const Job& job) {
-  return IdText(job.alert.id) + "-" + StateText(job);
+  return IdText(job.alert.id) + "-" + StateText(job) +
+         (job.reminder == 0 ? "" : "-reminder" + std::to_string(job.reminder));
 }
 
 std::string Title(const Job& job) {
@@ -82,6 +86,7 @@ std::string Explanation(const Job& job) {
   line("Condition", job.condition);
   line("Value when it fired", alert.value);
   line("Fired", TimeText(alert.fired_us));
+  line("Reminder", job.reminder == 0 ? "" : std::to_string(job.reminder));
   line("Resolved", job.phase == Phase::kResolved ? TimeText(alert.resolved_us) : "");
   line("Seen by", alert.observer + (alert.without_quorum ? ", without a quorum" : ""));
   return text;
@@ -103,6 +108,7 @@ Json Details(const Job& job) {
   json["message"] = or_null(job.message);
   json["fired_at"] = TimeText(alert.fired_us);
   json["resolved_at"] = or_null(job.phase == Phase::kResolved ? TimeText(alert.resolved_us) : "");
+  json["reminder"] = job.reminder;
   json["seen_by"] = alert.observer;
   json["without_quorum"] = alert.without_quorum;
   return json;
@@ -149,7 +155,7 @@ std::string Mail(const Job& job) {
   header("Subject", Title(job));
   header("Date", TimeText(TimeOf(job), true));
   header("Message-ID", "<" + NotificationId(job) + id_tail);
-  if (job.phase == Phase::kResolved) {
+  if (job.phase == Phase::kResolved || job.reminder > 0) {
     header("In-Reply-To", "<" + IdText(job.alert.id) + "-firing" + id_tail);
   }
   header("Auto-Submitted", "auto-generated");
@@ -229,15 +235,22 @@ Message Render(const Job& job) {
   return message;
 }
 
-JobResult JudgeHttpAnswer(Service service, int64_t status, std::string_view body) {
+JobResult JudgeHttpAnswer(Service service, int64_t status, std::string_view body,
+                          int64_t retry_after_s) {
   if (status / 100 == 2) {
     return service == Service::kSlack ? JudgeSlackAnswer(body) : JobResult();
   }
   // Other errors, such as 401 and 404, end when somebody repairs the channel.
   const bool rejected = status == 400 || status == 413 || status == 422;
-  return {rejected ? JobResult::Kind::kRejected : JobResult::Kind::kFailed,
-          "HTTP status " + std::to_string(status) +
-              (status / 100 == 3 ? "; redirects are not followed" : "")};
+  JobResult result{rejected ? JobResult::Kind::kRejected : JobResult::Kind::kFailed,
+                   "HTTP status " + std::to_string(status)};
+  if (status / 100 == 3) {
+    result.error += "; redirects are not followed";
+  } else if (!rejected && retry_after_s > 0) {
+    result.retry_after_s = static_cast<uint16_t>(std::min<int64_t>(retry_after_s, kMaxRetryAfterS));
+    result.error += "; retry after " + std::to_string(result.retry_after_s) + " s";
+  }
+  return result;
 }
 
 }  // namespace pgquorum::alerts

@@ -18,7 +18,9 @@ struct Message {
 // Text that users wrote appears in bodies only. Bytes that are not UTF-8 are replaced.
 Message Render(const Job& job);
 
-JobResult JudgeHttpAnswer(Service service, int64_t status, std::string_view body);
+// `retry_after_s` is what the header Retry-After amounts to; 0 without one.
+JobResult JudgeHttpAnswer(Service service, int64_t status, std::string_view body,
+                          int64_t retry_after_s = 0);
 
 }  // namespace pgquorum::alerts
 

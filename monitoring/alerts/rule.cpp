@@ -71,6 +71,9 @@ std::string Encode(const Rule& rule) {
   for (const std::string& target : rule.targets) {
     out.Bytes(target);
   }
+  if (rule.repeat_interval_ms != 0) {
+    out.I64(rule.repeat_interval_ms);  // release 0.2.0 ignores it
+  }
   return std::move(out).Take();
 }
 
@@ -90,6 +93,7 @@ std::optional<Rule> DecodeRule(std::string name, std::string_view bytes) {
   for (std::string& target : rule.targets) {
     target = in.Bytes(kMaxTargetBytes);
   }
+  rule.repeat_interval_ms = in.remaining() > 0 ? in.I64() : 0;
   const bool valid = in.ok() && rule.severity <= Severity::kCritical;
   return valid ? std::optional(std::move(rule)) : std::nullopt;
 }

@@ -35,6 +35,7 @@ struct Rule {
   int64_t pending_for_ms = 0;    // the condition holds this long before the alert fires
   int64_t resolve_after_ms = 0;  // and is false this long before the alert is resolved
   std::string message = {};
+  int64_t repeat_interval_ms = 0;  // between the notifications of a firing alert; 0: only one
 };
 
 // Critical for the loss of the quorum, of the primary or of a node, and for a failed failover or

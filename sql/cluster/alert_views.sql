@@ -40,17 +40,18 @@ GRANT SELECT ON system.alert_history TO pgquorum_monitor;
 
 CREATE FUNCTION pgquorum_internal.alert_notifications(
   OUT queued_at timestamptz, OUT name text, OUT subject text, OUT state text, OUT target text, OUT status text,
-  OUT attempts integer, OUT error text, OUT alert_id text)
+  OUT attempts integer, OUT error text, OUT alert_id text, OUT reminder bigint)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
 COMMENT ON FUNCTION pgquorum_internal.alert_notifications() IS 'rows of system.alert_notifications';
 
 CREATE VIEW system.alert_notifications AS
-SELECT queued_at, name, subject, state, target, status, attempts, error, alert_id
+SELECT queued_at, name, subject, state, target, status, attempts, error, alert_id, reminder
 FROM pgquorum_internal.alert_notifications() ORDER BY queued_at DESC;
 COMMENT ON VIEW system.alert_notifications IS 'the notifications of the alerts in system.alert_history, newest first';
 COMMENT ON COLUMN system.alert_notifications.state IS 'that the notification reports';
 COMMENT ON COLUMN system.alert_notifications.status IS 'queued, sending, sent, failed, dropped, silenced or no channel';
 COMMENT ON COLUMN system.alert_notifications.error IS 'of the alert''s last failed attempt, if that went to this target';
+COMMENT ON COLUMN system.alert_notifications.reminder IS 'number of the last reminder, which the row describes; 0 without one';
 REVOKE ALL ON FUNCTION pgquorum_internal.alert_notifications() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.alert_notifications() TO pgquorum_monitor;
 REVOKE ALL ON system.alert_notifications FROM PUBLIC;
@@ -58,16 +59,17 @@ GRANT SELECT ON system.alert_notifications TO pgquorum_monitor;
 
 CREATE FUNCTION pgquorum_internal.alert_rules(
   OUT name text, OUT condition text, OUT notify text[], OUT severity text, OUT pending_for interval,
-  OUT resolve_after interval, OUT message text, OUT scope text, OUT without_channel text[])
+  OUT resolve_after interval, OUT message text, OUT scope text, OUT without_channel text[], OUT repeat_interval interval)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
 COMMENT ON FUNCTION pgquorum_internal.alert_rules() IS 'rows of system.alert_rules';
 
 CREATE VIEW system.alert_rules AS
-SELECT name, condition, notify, severity, pending_for, resolve_after, message, scope, without_channel
+SELECT name, condition, notify, severity, pending_for, resolve_after, message, scope, without_channel, repeat_interval
 FROM pgquorum_internal.alert_rules();
 COMMENT ON VIEW system.alert_rules IS 'the rules of system.create_alert()';
 COMMENT ON COLUMN system.alert_rules.scope IS 'cluster, node or failover: what the rule raises one alert for';
 COMMENT ON COLUMN system.alert_rules.without_channel IS 'the targets that no channel reaches';
+COMMENT ON COLUMN system.alert_rules.repeat_interval IS 'between reminders of a firing alert; NULL: there are none';
 REVOKE ALL ON FUNCTION pgquorum_internal.alert_rules() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.alert_rules() TO pgquorum_monitor;
 REVOKE ALL ON system.alert_rules FROM PUBLIC;

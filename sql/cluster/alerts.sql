@@ -2,15 +2,17 @@
 
 CREATE FUNCTION pgquorum_internal.create_alert(
   name text, condition text, notify text[], severity text, pending_for interval, resolve_after interval, message text,
-  or_replace boolean)
+  or_replace boolean, repeat_interval interval)
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
-COMMENT ON FUNCTION pgquorum_internal.create_alert(text, text, text[], text, interval, interval, text, boolean) IS
+COMMENT ON FUNCTION pgquorum_internal.create_alert(text, text, text[], text, interval, interval, text, boolean, interval) IS
   'stores an alert rule; returns a warning for the caller, if there is one';
-REVOKE ALL ON FUNCTION pgquorum_internal.create_alert(text, text, text[], text, interval, interval, text, boolean) FROM PUBLIC;
+REVOKE ALL ON FUNCTION pgquorum_internal.create_alert(text, text, text[], text, interval, interval, text, boolean, interval)
+  FROM PUBLIC;
 
 CREATE FUNCTION system.create_alert(
   name text, condition text, notify text[] DEFAULT '{}', severity text DEFAULT NULL, pending_for interval DEFAULT '0',
-  resolve_after interval DEFAULT '2 seconds', message text DEFAULT NULL, or_replace boolean DEFAULT false)
+  resolve_after interval DEFAULT '2 seconds', message text DEFAULT NULL, or_replace boolean DEFAULT false,
+  repeat_interval interval DEFAULT NULL)
 RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   problem text;
@@ -19,7 +21,7 @@ BEGIN
     RAISE EXCEPTION 'pending_for and resolve_after must not be negative' USING ERRCODE = 'invalid_parameter_value';
   END IF;
   problem := pgquorum_internal.create_alert(name, condition, notify, severity, nullif(pending_for, '0'),
-                                            nullif(resolve_after, '0'), message, or_replace);
+                                            nullif(resolve_after, '0'), message, or_replace, repeat_interval);
   IF problem IS NOT NULL THEN
     RAISE WARNING '%', problem
       USING DETAIL = 'The alert is created, and its notifications wait for a channel.',
@@ -27,10 +29,11 @@ BEGIN
   END IF;
 END
 $$;
-COMMENT ON FUNCTION system.create_alert(text, text, text[], text, interval, interval, text, boolean) IS
+COMMENT ON FUNCTION system.create_alert(text, text, text[], text, interval, interval, text, boolean, interval) IS
   'creates a rule that raises an alert and notifies the targets when the condition has held for pending_for';
-REVOKE ALL ON FUNCTION system.create_alert(text, text, text[], text, interval, interval, text, boolean) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION system.create_alert(text, text, text[], text, interval, interval, text, boolean) TO pgquorum_admin;
+REVOKE ALL ON FUNCTION system.create_alert(text, text, text[], text, interval, interval, text, boolean, interval) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.create_alert(text, text, text[], text, interval, interval, text, boolean, interval)
+  TO pgquorum_admin;
 
 CREATE FUNCTION system.drop_alert(
   name text, if_exists boolean DEFAULT false)

@@ -38,6 +38,14 @@ Status CheckAlertInterval(const FunctionCall& call, const std::string& name) {
              : Status::Error("22023", name + " must not exceed one year");
 }
 
+Status CheckRepeatInterval(const FunctionCall& call) {
+  constexpr int64_t kMinMs = 1000;
+  return call.Integer("repeat_interval").value_or(kMinMs) >= kMinMs
+             ? CheckAlertInterval(call, "repeat_interval")
+             : Status::Error("22023", "repeat_interval must be at least one second")
+                   .WithHint("With NULL, each target is notified once.");
+}
+
 Status CheckRoom(const NodeState& state, const char* space, const std::string& key,
                  std::size_t limit) {
   const failover::RecordStore::Space& records = state.cluster.records().InSpace(space);
@@ -87,10 +95,11 @@ Result<alerts::Rule> RuleOf(const FunctionCall& call) {
   const auto targets = alerts::ParseTargets(call.Text("notify").value_or("{}"));
   const auto severity = alerts::ParseSeverity(call.Text("severity").value_or("warning"));
   const std::string message = call.Text("message").value_or("");
-  Status valid = FirstError(
-      {RequireArguments(call, {"name", "condition"}), name.status(), condition.status(),
-       targets.status(), severity.status(), alerts::CheckMessage("message", message),
-       CheckAlertInterval(call, "pending_for"), CheckAlertInterval(call, "resolve_after")});
+  Status valid =
+      FirstError({RequireArguments(call, {"name", "condition"}), name.status(), condition.status(),
+                  targets.status(), severity.status(), alerts::CheckMessage("message", message),
+                  CheckAlertInterval(call, "pending_for"),
+                  CheckAlertInterval(call, "resolve_after"), CheckRepeatInterval(call)});
   if (!valid.ok()) {
     return valid;
   }
@@ -101,7 +110,8 @@ Result<alerts::Rule> RuleOf(const FunctionCall& call) {
       call.Text("severity") ? severity.value() : alerts::DefaultSeverity(condition.value()),
       call.Integer("pending_for").value_or(0),
       call.Integer("resolve_after").value_or(0),
-      message};
+      message,
+      call.Integer("repeat_interval").value_or(0)};
 }
 
 // The result is a warning for the caller, if there is one.

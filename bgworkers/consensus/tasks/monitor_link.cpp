@@ -84,7 +84,8 @@ MonitorLink::Results MonitorLink::Step(bool wanted, failover::TimeNs now) {
     monitor::JobSlot& slot = mailbox_->jobs[i];
     const monitor::SlotState state = slot.state.load();
     if (state == monitor::SlotState::kDone) {
-      results.push_back({posted_[i].claim, {slot.result, std::string(slot.error.view())}});
+      results.push_back(
+          {posted_[i].claim, {slot.result, std::string(slot.error.view()), slot.retry_after_s}});
       slot.state.store(monitor::SlotState::kFree);
     } else if (state == monitor::SlotState::kPosted && ended) {
       results.push_back(

@@ -135,6 +135,7 @@ void NotificationRows(const FunctionCall& /*call*/, const NodeState& state,
         rows.TextOrNull(
             troubled && alert->error.starts_with(prefix) ? alert->error.substr(prefix.size()) : "");
         rows.Text(alerts::IdText(alert->id));
+        rows.Number(beginning ? delivery.reminder : 0);
         rows.EndRow();
       }
     }
@@ -163,6 +164,8 @@ void AlertRuleRows(const FunctionCall& /*call*/, const NodeState& state, shared:
     rows.TextOrNull(rule.message);
     rows.Text(alerts::ToString(rule.condition.scope()));
     rows.Text(TargetArray(unreachable));
+    rows.TextOrNull(rule.repeat_interval_ms == 0 ? ""
+                                                 : std::to_string(rule.repeat_interval_ms) + " ms");
     rows.EndRow();
   }
 }

@@ -30,7 +30,9 @@ class EngineTest : public testing::Test {
                     {"webhook:a"},
                     severity,
                     pending_for_ms,
-                    1'000}));
+                    1'000,
+                    "",
+                    repeat_interval_ms_}));
   }
   void SetLag(const Value& lag_ms, std::size_t nodes = 1) {
     seen_.nodes.clear();
@@ -65,7 +67,8 @@ class EngineTest : public testing::Test {
       }
       for (const Job& job : out.jobs) {
         sent.emplace_back(job.phase == Phase::kFiring ? "firing" : "resolved");
-        engine_.Finished(job.claim, {answer_, "no"}, now_);
+        sent.back() += job.reminder == 0 ? "" : " " + std::to_string(job.reminder);
+        engine_.Finished(job.claim, {answer_, "no", retry_after_s_}, now_);
       }
     }
     return sent;
@@ -81,6 +84,8 @@ class EngineTest : public testing::Test {
   TimeNs now_ = 0;
   Observation seen_;
   JobResult::Kind answer_ = JobResult::Kind::kSent;
+  uint16_t retry_after_s_ = 0;
+  int64_t repeat_interval_ms_ = 0;
   Engine engine_{1, {}};
 };
 
@@ -183,6 +188,67 @@ TEST_F(EngineTest, ARepairedChannelGetsTheBeginningBeforeTheEndAtOnce) {
   answer_ = JobResult::Kind::kSent;
   SetChannel("http://b/");
   EXPECT_EQ(Run(1'000), (Sent{"firing", "resolved"}));
+}
+
+TEST_F(EngineTest, RetryAfterHoldsTheWholeChannelAlsoAfterARestart) {
+  answer_ = JobResult::Kind::kFailed;
+  retry_after_s_ = 60;
+  SetLag(6000.0);
+  EXPECT_EQ(Run(1'000), Sent{"firing"});
+  answer_ = JobResult::Kind::kSent;
+  retry_after_s_ = 0;
+  SetLag(6000.0, 2);
+  EXPECT_EQ(Run(30'000), Sent());
+  engine_ = Engine(2, {});
+  EXPECT_EQ(Run(59'000), Sent());
+  EXPECT_EQ(Run(2'000), (Sent{"firing", "firing"}));
+}
+
+TEST_F(EngineTest, AChangeOfTheChannelEndsItsPause) {
+  answer_ = JobResult::Kind::kFailed;
+  retry_after_s_ = 3600;
+  SetLag(6000.0);
+  EXPECT_EQ(Run(10'000), Sent{"firing"});
+  answer_ = JobResult::Kind::kSent;
+  SetChannel("http://b/");
+  EXPECT_EQ(Run(500), Sent{"firing"});
+}
+
+TEST_F(EngineTest, AFiringAlertIsRepeatedUnlessItIsSilenced) {
+  repeat_interval_ms_ = 10'000;
+  SetRule("lag");
+  SetLag(6000.0);
+  EXPECT_EQ(Run(10'000), Sent{"firing"});
+  EXPECT_EQ(Run(15'000), (Sent{"firing 1", "firing 2"}));
+  SilenceFor(60'000);
+  EXPECT_EQ(Run(59'000), Sent());
+  EXPECT_EQ(Run(2'000), Sent{"firing 3"});
+  SetLag(0.0);
+  EXPECT_EQ(Run(60'000), Sent{"resolved"});
+  EXPECT_EQ(alerts().size(), 1U);
+}
+
+TEST_F(EngineTest, AReminderThatWaitsIsDroppedWithTheEndOfItsAlert) {
+  repeat_interval_ms_ = 10'000;
+  SetRule("lag");
+  SetLag(6000.0);
+  EXPECT_EQ(Run(1'000), Sent{"firing"});
+  answer_ = JobResult::Kind::kFailed;
+  retry_after_s_ = 60;
+  EXPECT_EQ(Run(40'000), Sent{"firing 1"});
+  answer_ = JobResult::Kind::kSent;
+  SetLag(0.0);
+  EXPECT_EQ(Run(25'000), Sent());
+  EXPECT_EQ(Run(10'000), Sent{"resolved"});
+  EXPECT_EQ(stage(), Stage::kDropped);
+}
+
+TEST_F(EngineTest, AReminderFollowsANotificationThatFailed) {
+  repeat_interval_ms_ = 10'000;
+  SetRule("lag");
+  answer_ = JobResult::Kind::kRejected;
+  SetLag(6000.0);
+  EXPECT_EQ(Run(15'000), (Sent{"firing", "firing 1"}));
 }
 
 TEST_F(EngineTest, ActiveAlertsTheQueueAndTheHistoryAreBounded) {

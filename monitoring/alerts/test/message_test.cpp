@@ -52,6 +52,26 @@ TEST(Message, ALateNotificationReportsItsOwnState) {
               {R"("state":"resolved")", R"("resolved_at":"2024-03-01T00:00:00.123Z")"});
 }
 
+TEST(Message, AReminderHasItsOwnIdAndDate) {
+  Job job = SampleJob("email:a@example.com");
+  job.reminder = 2;
+  job.started_us = job.alert.fired_us + 3'600'000'000;
+  job = DecodeJob(Encode(job)).value_or(Job());
+  ExpectParts(job, {"Message-ID: <00000000000000ff-firing-reminder2-0@", "Reminder: 2",
+                    "In-Reply-To: <00000000000000ff-firing-0@", "Date: 01 Mar 2024 00:59:59"});
+}
+
+TEST(Message, RetryAfterIsBounded) {
+  for (const auto& [status, asked, granted] : {std::tuple(429, int64_t{7}, 7),
+                                               {503, INT64_MAX, kMaxRetryAfterS},
+                                               {503, -5, 0},
+                                               {200, 7, 0},
+                                               {301, 7, 0},
+                                               {413, 7, 0}}) {
+    EXPECT_EQ(JudgeHttpAnswer(Service::kWebhook, status, "", asked).retry_after_s, granted);
+  }
+}
+
 TEST(Message, AnswersAreJudged) {
   using Kind = JobResult::Kind;
   for (const auto& [status, body, kind] :

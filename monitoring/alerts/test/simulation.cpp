@@ -11,12 +11,15 @@ namespace {
 
 constexpr TimeNs kTick = 100 * kMs;
 constexpr int64_t kQuietMs = 8'000;
+constexpr int64_t kRepeatMs = 2'000;
+constexpr uint16_t kRetryAfterS = 5;
 
 struct Request {
   Job job;
   TimeNs arrives_at = 0;
   TimeNs answered_at = 0;
   bool fails = false;
+  bool throttled = false;
 };
 
 struct SimNode {
@@ -52,13 +55,16 @@ class World {
               {},
               {}});
     }
+    Rule repeated{"backup", Condition::Parse("backup.failing").value(), {"webhook:a"}};
+    repeated.repeat_interval_ms = kRepeatMs;
+    Commit({kRuleSpace, repeated.name, Encode(repeated), {}, {}});
   }
 
   std::string Run() {
     Pass(3'000);
     for (int round = 0; round < 4 && violation_.empty(); ++round) {
       raised_.clear();
-      switch (random_.Below(5)) {
+      switch (random_.Below(6)) {
         case 0:
           ChangeSenders();
           break;
@@ -71,6 +77,9 @@ class World {
         case 3:
           CutOffOneNode();
           break;
+        case 4:
+          RemindAndThrottle();
+          break;
         default:
           Chaos();
       }
@@ -81,9 +90,8 @@ class World {
 
  private:
   // Senders and leaders come and go, some with an old view, and no node is lost.
-  void ChangeSenders() {
-    failing_ = true;
-    for (int i = 0; i < 16; ++i) {
+  void ShuffleSenders(int times) {
+    for (int i = 0; i < times; ++i) {
       SimNode& sender = Sender();
       sender.able = random_.Chance(1, 3);
       sender.lags_until = random_.Chance(1, 2) ? now_ + Millis(2'500) : sender.lags_until;
@@ -92,8 +100,27 @@ class World {
       Pass(static_cast<int64_t>(random_.Below(900)));
     }
     HealNodes();
+  }
+
+  void ChangeSenders() {
+    failing_ = true;
+    ShuffleSenders(16);
     Pass(kQuietMs);
     ExpectRaised("archive", 1);
+  }
+
+  // A rule repeats its alert, and the receiver answers some requests with Retry-After.
+  void RemindAndThrottle() {
+    backup_failing_ = throttles_ = true;
+    ShuffleSenders(60);
+    throttles_ = false;
+    const std::size_t before = received_.size();
+    Pass(6 * kQuietMs);
+    if (received_.size() < before + 2) {
+      Violate("a firing alert is not repeated");
+    }
+    ExpectRaised("backup", 1);
+    backup_failing_ = false;
   }
 
   // The sender dies between two attempts.
@@ -235,6 +262,13 @@ class World {
          DecodeAlert(write.value).value_or(Alert()).without_quorum)) {
       return 0;
     }
+    if (auto alert = DecodeAlert(write.space == kAlertSpace ? write.value : "")) {
+      for (Delivery& delivery : alert->deliveries) {
+        delivery.retry_after_s = bug_ == Bug::kPauseNotStored ? 0 : delivery.retry_after_s;
+        delivery.reminder = bug_ == Bug::kSameReminder ? 0 : delivery.reminder;
+      }
+      write.value = Encode(*alert);
+    }
     if (bug_ == Bug::kNoCompareAndSet) {
       write.expected_version.reset();
     }
@@ -309,6 +343,7 @@ class World {
       Observation seen;
       seen.cluster.Set("cluster.has_quorum", has_quorum);
       seen.cluster.Set("archive.failing", failing_);
+      seen.cluster.Set("backup.failing", backup_failing_);
       return seen;
     };
     Engine::Outputs out =
@@ -319,7 +354,12 @@ class World {
     node.proposals.insert(node.proposals.end(), out.writes.begin(), out.writes.end());
     for (Job& job : out.jobs) {
       const TimeNs arrival = now_ + Millis(500);
-      node.requests.push_back({std::move(job), arrival, arrival + Millis(2'500), !node.online});
+      if (now_ < paused_until_) {
+        Violate("a request does not wait for Retry-After");
+      }
+      const bool throttled = throttles_ && random_.Chance(1, 2);
+      node.requests.push_back(
+          {std::move(job), arrival, arrival + Millis(2'500), !node.online || throttled, throttled});
     }
   }
 
@@ -332,6 +372,12 @@ class World {
       if (request.answered_at > now_) {
         return false;
       }
+      if (request.throttled) {
+        paused_until_ = now_ + kRetryAfterS * 1'000 * kMs;
+        node.engine->Finished(request.job.claim, {JobResult::Kind::kFailed, "", kRetryAfterS},
+                              now_);
+        return true;
+      }
       const auto kind = request.fails ? JobResult::Kind::kUnreachable : JobResult::Kind::kSent;
       node.engine->Finished(request.job.claim, {kind}, now_);
       return true;
@@ -339,9 +385,13 @@ class World {
   }
 
   void Receive(const Job& job) {
-    if (!received_.emplace(job.alert.id, job.phase).second) {
+    if (!received_.emplace(job.alert.id, job.phase, job.reminder).second) {
       if (!may_repeat_) {
         Violate("a notification is repeated");
+      }
+    } else if (job.reminder > 0) {
+      if (!open_.contains(job.alert.id) || now_ - received_at_ < kRepeatMs * kMs) {
+        Violate("a reminder is not due");
       }
     } else if (job.phase == Phase::kFiring) {
       ++raised_[job.alert.rule];
@@ -349,6 +399,7 @@ class World {
     } else if (open_.erase(job.alert.id) == 0) {
       Violate("an end is reported before its beginning");
     }
+    received_at_ = job.alert.rule == "backup" ? now_ : received_at_;
   }
 
   Random random_;
@@ -360,7 +411,11 @@ class World {
   TimeNs now_ = kTick;
   bool failing_ = false;  // the condition of the rule "archive"
   bool may_repeat_ = false;
-  std::set<std::pair<uint64_t, Phase>> received_;
+  bool backup_failing_ = false;
+  bool throttles_ = false;
+  TimeNs paused_until_ = 0;  // by the receiver's last Retry-After
+  TimeNs received_at_ = 0;   // the last notification of the rule "backup"
+  std::set<std::tuple<uint64_t, Phase, uint32_t>> received_;
   std::map<uint64_t, std::string> open_;  // by the receiver's knowledge
   std::map<std::string, int> raised_;     // in this round, by rule
   std::string violation_;

@@ -18,6 +18,8 @@ enum class Bug : uint8_t {
   kHeldNotGossiped,  // nor tell each other what they have raised
   kNoTakeOver,       // the sender is never replaced
   kNoWithdrawal,     // a node that was cut off sends its stale alerts afterwards
+  kPauseNotStored,   // only the node that got Retry-After knows of it
+  kSameReminder,     // reminders are not numbered
 };
 
 // Returns the promise that was broken, or nothing.

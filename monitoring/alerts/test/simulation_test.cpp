@@ -24,7 +24,9 @@ TEST(AlertSimulation, CatchesEachInjectedBug) {
                                        {Bug::kEveryNodeSends, "quorum is reported too often"},
                                        {Bug::kHeldNotGossiped, "too often"},
                                        {Bug::kNoTakeOver, "archive is not reported"},
-                                       {Bug::kNoWithdrawal, "quorum is reported too often"}}) {
+                                       {Bug::kNoWithdrawal, "quorum is reported too often"},
+                                       {Bug::kPauseNotStored, "Retry-After"},
+                                       {Bug::kSameReminder, "is repeated"}}) {
     uint64_t seed = 1;
     while (seed <= kSeeds && Simulate(seed, bug).find(violation) == std::string::npos) {
       ++seed;

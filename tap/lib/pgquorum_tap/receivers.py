@@ -59,10 +59,14 @@ class _HttpHandler(http.server.BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         status, answer = self.server.answers.get(self.path, (200, b"ok"))
+        pauses = self.server.pauses.get(self.path)
+        pause = pauses.pop(0) if pauses else None
         self.server.requests.append(Request(self.path, self.headers, body, time.monotonic()))
         if gate := self.server.gates.get(self.path):
             gate.wait()
-        self.send_response(status)
+        self.send_response(429 if pause else status)
+        if pause:
+            self.send_header("Retry-After", pause)
         self.send_header("Location", self.server.url + "/redirected")
         self.send_header("Content-Length", str(len(answer)))
         self.end_headers()
@@ -73,12 +77,14 @@ class _HttpHandler(http.server.BaseHTTPRequestHandler):
 
 
 class HttpReceiver(_Server):
-    """By path, `answers` has the status and body of the answer, and `gates` an event that the answer waits for."""
+    """By path, `answers` has the status and body of the answer, `gates` an event that the answer waits for, and
+    `pauses` the values of Retry-After with which the next requests are turned away."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         self.tls = tls
         self.requests: list[Request] = []
         self.answers: dict[str, tuple[int, bytes]] = {}
+        self.pauses: dict[str, list[str]] = {}
         self.gates: dict[str, threading.Event] = {}
         super().__init__(_HttpHandler, "https" if tls else "http")
 

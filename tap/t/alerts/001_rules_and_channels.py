@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """Alert rules, their states, and delivery to every service. All addresses are receivers of this test."""
 import datetime
+import email.utils
 import os
 import pathlib
 import socket
 import threading
+import time
 import unittest.mock
 
 from pgquorum_tap import main, pki, wait_for
@@ -166,6 +168,33 @@ def a_broken_channel_trips_its_breaker_and_delays_no_other(test, alerts):
     alerts.drop_rules()
 
 
+def retry_after_is_obeyed(_test, alerts):
+    http = alerts.http
+    alerts.call("set_alert_channel", "webhook:busy", http.url + "/busy")
+    http.pauses["/busy"] = [email.utils.formatdate(time.time() + 86400, usegmt=True)]
+    assert "429; retry after 3600 s" in refused("08001", alerts.call, "test_alert_channel", "webhook:busy").diag.message_detail
+    http.pauses["/moved"] = ["3"]
+    alerts.call("set_alert_channel", "webhook:busy", http.url + "/moved")
+    alerts.call("send_alert", "patient", "hello", ["webhook:busy"])
+    first, second = (http.await_request("/moved", number, name="patient") for number in (1, 2))
+    assert second.received_at - first.received_at >= 3
+    alerts.await_quiet()
+
+
+def a_firing_alert_is_repeated(_test, alerts):
+    cluster = alerts.cluster
+    cluster.sql("SELECT system.execute(%s)",
+                (f"ALTER SYSTEM CREATE ALERT again WHEN {ALWAYS} NOTIFY 'webhook:hook' WITH repeat_interval = '1s'",))
+    assert cluster.value("SELECT repeat_interval FROM system.alert_rules") == datetime.timedelta(seconds=1)
+    got = [alerts.http.await_request("/hook", name="again", state="firing", reminder=number) for number in range(3)]
+    assert len({request.body["id"] for request in got}) == 1
+    assert len({request.headers["Idempotency-Key"] for request in got}) == 3
+    assert got[2].received_at - got[0].received_at >= 2
+    alerts.await_rows("SELECT reminder >= 2 FROM system.alert_notifications WHERE name = 'again'", [(True,)])
+    alerts.drop_rules()
+    assert alerts.states("again")[-1] == "resolved"
+
+
 def a_silence_holds_notifications_back(_test, alerts):
     alerts.call("silence_alert", node="node3", reason="new disk")
     alerts.rule("quiet", "node.name <> 'node1'")
@@ -223,6 +252,7 @@ def bad_input_changes_nothing(_test, alerts):
             ("22004", "a", None, {}), ("42601", "a", "", {}), ("54001", "a", "(" * 100, {}), ("54000", "a", "(" * 10**6, {}),
             ("22023", "a", ALWAYS, {"severity": "grave"}), ("22023", "a", ALWAYS, {"pending_for": "-1s"}),
             ("22023", "a", ALWAYS, {"pending_for": "2 years"}), ("22001", "a", ALWAYS, {"message": "x" * 201}),
+            *(("22023", "a", ALWAYS, {"repeat_interval": bad}) for bad in ("0", "-1h", "999ms", "2 years")),
             ("22023", "a", ALWAYS, {"notify": ["email:a@example.com\r\nBcc: b@example.com"]})):
         refused(sqlstate, alerts.rule, name, condition, **options)
     for sqlstate, *call in (("42704", "drop_alert", "a"), ("42704", "silence_alert", "a"), ("42704", "unsilence_alert"),
@@ -247,6 +277,10 @@ def each_role_may_do_its_part(_test, alerts):
                                ("operator", "admin", "system.drop_alert('theirs')")):
         refused("42501", run, role, query)
         run(above, query)
+    with_file = channel[:-1] + f", ca_file => '{alerts.ca_file}')"
+    assert "ca_file" in str(refused("42501", run, "admin", with_file))
+    alerts.cluster.sql("CREATE ROLE filer IN ROLE pgquorum_admin, pg_read_server_files")
+    alerts.cluster.sql(f"SET ROLE filer; SELECT {with_file}")
     assert run("monitor", "count(*) > 0 FROM system.alert_channels, system.alert_history, system.alert_status") == [(True,)]
 
 
@@ -260,6 +294,7 @@ def the_monitor_worker_ends_with_the_last_channel(_test, alerts):
 main(only_the_monitor_worker_loads_libcurl, an_alert_is_pending_fires_and_is_resolved,
      every_service_gets_the_beginning_and_the_end, secrets_are_shown_nowhere, tls_is_verified_and_never_given_up,
      odd_answers_and_proxies, a_broken_channel_trips_its_breaker_and_delays_no_other, a_silence_holds_notifications_back,
+     retry_after_is_obeyed, a_firing_alert_is_repeated,
      a_rule_without_a_channel_warns_and_waits, a_message_is_sent_by_hand, the_subjects_have_values,
      a_bound_that_is_nearly_reached_raises_an_alert, bad_input_changes_nothing, each_role_may_do_its_part,
      the_monitor_worker_ends_with_the_last_channel, shared=three_nodes)

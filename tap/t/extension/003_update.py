@@ -131,6 +131,19 @@ def commands_that_got_dry_run_keep_their_grants(test, cluster):
     assert len(re.findall(r"GRANT ALL ON FUNCTION system\.(failover|pause_failover)\(.* TO app WITH", dump)) == 2, dump
 
 
+def create_alert_keeps_its_grants(test, cluster):
+    install(cluster, "alerts", "0.2.0")
+    query(cluster, "alerts", """GRANT EXECUTE ON FUNCTION system.create_alert TO app WITH GRANT OPTION;
+                                REVOKE EXECUTE ON FUNCTION system.create_alert FROM pgquorum_admin;
+                                CREATE VIEW mine AS TABLE system.alert_rules""")
+    grants = "SELECT proacl::text FROM pg_proc WHERE oid = 'system.create_alert'::regproc"
+    before = query(cluster, "alerts", grants)
+    query(cluster, "alerts", "ALTER EXTENSION pgquorum UPDATE")
+    assert query(cluster, "alerts", grants) == before
+    dump = run(bindir() / "pg_dump", "--schema-only", cluster.node_url("node1").replace("/postgres?", "/alerts?")).stdout
+    assert re.search(r"GRANT ALL ON FUNCTION system\.create_alert\(.* TO app WITH", dump), dump
+
+
 def every_search_path_ends_with_pg_temp(test, cluster):
     install(cluster, "paths")
     assert query(cluster, "paths", UNSAFE_FUNCTIONS) == []
@@ -145,5 +158,5 @@ def the_update_stops_temporary_objects_from_running_as_superuser(test, cluster):
 
 
 main(updated_and_fresh_catalogs_are_equal, the_update_keeps_the_administrators_grants,
-     commands_that_got_dry_run_keep_their_grants, every_search_path_ends_with_pg_temp,
+     commands_that_got_dry_run_keep_their_grants, create_alert_keeps_its_grants, every_search_path_ends_with_pg_temp,
      the_update_stops_temporary_objects_from_running_as_superuser, shared=server)
