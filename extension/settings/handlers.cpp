@@ -1,5 +1,6 @@
 #include "extension/settings/setting_names.h"
 
+#include "extension/settings/earlier_libraries.h"
 #include "extension/settings/handlers.h"
 #include "extension/settings/managed_settings.h"
 #include "extension/settings/mirrors.h"
@@ -12,10 +13,14 @@ namespace {
 bool AlterSystem(UtilityCall& call) {
   const bool handled = managed_settings::Handle(call.statement->utilityStmt,
                                                 call.context == PROCESS_UTILITY_TOPLEVEL);
-  if (handled && call.completion != nullptr) {
+  if (!handled) {
+    return false;
+  }
+  if (call.completion != nullptr) {
     SetQueryCompletion(call.completion, CMDTAG_ALTER_SYSTEM, 0);
   }
-  return handled;
+  earlier_libraries::Show(call);
+  return true;
 }
 
 }  // namespace
