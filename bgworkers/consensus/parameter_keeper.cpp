@@ -52,12 +52,8 @@ std::string Shortened(std::string text) {
 // one from starting.
 Status Validate(const std::string& name, const std::string& value) {
   return Guarded("not applied", [&] {
-    if (strchr(name.c_str(), '.') == nullptr ||
-        GetConfigOption(name.c_str(), true, false) != nullptr) {
-      (void)set_config_option(name.c_str(), value.c_str(), PGC_POSTMASTER, PGC_S_FILE,
-                              GUC_ACTION_SET,
-                              /*changeVal=*/false, ERROR, false);
-    }
+    (void)set_config_option(name.c_str(), value.c_str(), PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET,
+                            /*changeVal=*/false, ERROR, false);
   });
 }
 

@@ -88,6 +88,14 @@ bool IsListed(std::string_view name, std::span<const std::string_view> patterns)
   });
 }
 
+// What SET takes beyond this, such as "$" or a third part, is a syntax error in a file.
+bool IsFileIdentifier(std::string_view word) {
+  constexpr std::size_t kMaxBytes = 63;
+  const auto is_letter = [](char c) { return (c >= 'a' && c <= 'z') || c == '_'; };
+  return !word.empty() && word.size() <= kMaxBytes && is_letter(word[0]) &&
+         std::ranges::all_of(word, [&](char c) { return is_letter(c) || (c >= '0' && c <= '9'); });
+}
+
 std::string Named(std::string_view name) {
   return "parameter \"" + std::string(name) + "\"";
 }
@@ -122,6 +130,18 @@ Status CheckClusterWide(std::string_view name) {
         .WithDetail("Replication and failover depend on its value.");
   }
   return Status::Ok();
+}
+
+Status CheckCustomName(std::string_view name) {
+  const std::size_t dot = name.find('.');
+  if (dot != std::string_view::npos && IsFileIdentifier(name.substr(0, dot)) &&
+      IsFileIdentifier(name.substr(dot + 1))) {
+    return Status::Ok();
+  }
+  return Status::Error("42602", "invalid name for a custom " + Named(name))
+      .WithHint(
+          "Use two words with a dot between them, each of up to 63 ASCII letters, digits and "
+          "underscores, and with no digit first.");
 }
 
 Status CheckText(std::string_view value) {

@@ -30,6 +30,9 @@ inline constexpr std::size_t kMaxValueBytes = 1000;
 // 55000 for a parameter of one node, or one that pgquorum manages.
 Status CheckClusterWide(std::string_view name);
 
+// 42602 unless a configuration file can set it as a custom parameter.
+Status CheckCustomName(std::string_view name);
+
 // 22023 for what cannot stand in a configuration file.
 Status CheckText(std::string_view value);
 

@@ -1,5 +1,6 @@
 // system.set_parameter() and system.reset_parameter(): privileges and validation, which need a
 // session. The consensus worker stores the value.
+#include "cluster/failover/setting_names.h"
 #include "cluster/policy/parameter_policy.h"
 #include "extension/api/worker_call.h"
 
@@ -33,7 +34,7 @@ const char* NormalizeName(FunctionCallInfo fcinfo) {
   return name;
 }
 
-// Null also for a placeholder: without its library nobody can check a value.
+// Null also for a placeholder.
 const config_generic* FindParameter(const char* name) {
   int count = 0;
   config_generic** settings = compat::AllSettings(&count);
@@ -43,6 +44,20 @@ const config_generic* FindParameter(const char* name) {
     }
   }
   return nullptr;
+}
+
+// A name that no loaded library defines is an application's, or that of a library loaded later.
+void CheckUndefinedName(const char* name) {
+  if (strchr(name, '.') == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
+                    errmsg("unrecognized configuration parameter \"%s\"", name)));
+  }
+  if (const failover::SettingName* meant = failover::FindInSection(name)) {
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
+                    errmsg("unrecognized configuration parameter \"%s\"", name),
+                    errhint("Perhaps you meant ALTER SYSTEM SET %s.", meant->name.data())));
+  }
+  pg::Boundary([&] { return parameters::CheckCustomName(name); });
 }
 
 void CheckPrivilege(const char* name, const config_generic* parameter) {
@@ -58,17 +73,20 @@ void CheckPrivilege(const char* name, const config_generic* parameter) {
   }
 }
 
-void CheckValue(const char* name, const config_generic& parameter, const char* value) {
-  if (parameter.context == PGC_INTERNAL ||
-      (parameter.flags & (GUC_DISALLOW_IN_FILE | GUC_DISALLOW_IN_AUTO_FILE)) != 0) {
+void CheckValue(const char* name, const config_generic* parameter, const char* value) {
+  if (parameter != nullptr &&
+      (parameter->context == PGC_INTERNAL ||
+       (parameter->flags & (GUC_DISALLOW_IN_FILE | GUC_DISALLOW_IN_AUTO_FILE)) != 0)) {
     ereport(ERROR, (errcode(ERRCODE_CANT_CHANGE_RUNTIME_PARAM),
                     errmsg("parameter \"%s\" cannot be changed", name)));
   }
   pg::Boundary([&] { return parameters::CheckText(value); });
+  // Also refuses a custom name whose prefix a library has reserved.
   (void)set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET,
                           /*changeVal=*/false, ERROR, false);
   int number = 0;
-  if (parameter.vartype == PGC_INT && parse_int(value, &number, parameter.flags, nullptr)) {
+  if (parameter != nullptr && parameter->vartype == PGC_INT &&
+      parse_int(value, &number, parameter->flags, nullptr)) {
     pg::Boundary([&] { return parameters::CheckNumber(name, number, wal_segment_size >> 20); });
   }
   if (strcmp(name, "max_connections") == 0 &&
@@ -93,11 +111,10 @@ PGQUORUM_FUNCTION(pgquorum_set_parameter) {
   pg::Boundary([&] { return parameters::CheckClusterWide(name); });
   const config_generic* parameter = api::FindParameter(name);
   if (parameter == nullptr) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
-                    errmsg("unrecognized configuration parameter \"%s\"", name)));
+    api::CheckUndefinedName(name);
   }
   api::CheckPrivilege(name, parameter);
-  api::CheckValue(name, *parameter, value);
+  api::CheckValue(name, parameter, value);
   return api::CallCommand("set_parameter", fcinfo);
 }
 

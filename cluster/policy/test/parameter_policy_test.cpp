@@ -20,6 +20,15 @@ TEST(ParameterPolicy, ParametersOfOneNodeAndManagedOnesAreRefused) {
   EXPECT_TRUE(CheckClusterWide("hot_standby_feedback").ok());
 }
 
+TEST(ParameterPolicy, ACustomNameMustSuitAConfigurationFile) {
+  EXPECT_TRUE(CheckCustomName("_app2.tenant_1").ok());
+  EXPECT_FALSE(CheckCustomName("app." + std::string(64, 'a')).ok());
+  for (const char* name :
+       {"app", "app.", ".a", "a.b.c", "a.b$", "a.1", "a.b c", "a.b=1\nport", "a.\xc3\xa4"}) {
+    EXPECT_EQ(CheckCustomName(name).sqlstate(), "42602") << name;
+  }
+}
+
 TEST(ParameterPolicy, ValuesThatStopAServerAreRefused) {
   EXPECT_FALSE(CheckText("a\nport = 1").ok());
   EXPECT_FALSE(CheckNumber("max_worker_processes", 0, 16).ok());

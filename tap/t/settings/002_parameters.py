@@ -61,18 +61,50 @@ def values_reach_every_node(test, cluster):
 
 def bad_input_changes_nothing(test, cluster):
     for name, value, state in (
-            ("work_mem", "much", "22023"), ("no_such_thing", "1", "42704"), ("some.placeholder", "1", "42704"),
+            ("work_mem", "much", "22023"), ("no_such_thing", "1", "42704"), ("three.part.name", "1", "42602"),
+            ("app.a$", "1", "42602"), ("pg_stat_statements.typo", "1", "42602"), ("ha.failover_mode", "manual", "42704"),
+            ("ha.auto_failover", "off", "55P02"), ("app.text", "a\nport = 1", "22023"),
             ("work_mem", None, "22004"), (None, "1", "22004"), ("block_size", "1", "55P02"), ("PORT", "1", "55000"),
             ("fsync", "off", "55000"), ("shared_preload_libraries", "x", "55000"), ("pgquorum.tls", "off", "55000"),
             ("wal_level", "minimal", "22023"), ("max_wal_senders", "0", "22023"), ("max_wal_size", "16MB", "22023"),
             ("application_name", "a\nport = 1", "22023")):
         assert set_parameter(cluster, name, value, "NONE") == state, (name, value)
-    for name, value in (("archive_command", "true"), ("search_path", "public"), ("lo_compat_privileges", "on")):
+    for name, value in (("archive_command", "true"), ("search_path", "public"), ("lo_compat_privileges", "on"),
+                        ("app.tenant", "1")):
         assert set_parameter(cluster, name, value) == "42501", name
     assert set_parameter(cluster, "work_mem", "1MB", "pgquorum_monitor") == "42501"
     assert cluster.sql("SELECT name FROM system.cluster_parameters WHERE cluster_value IS NOT NULL") == []
     cluster.sql("GRANT ALTER SYSTEM ON PARAMETER archive_command TO operator")
     assert set_parameter(cluster, "archive_command", "") is None
+
+
+def custom_parameters_reach_every_node(test, cluster):
+    cluster.sql("GRANT ALTER SYSTEM ON PARAMETER app.tenant TO operator")
+    assert set_parameter(cluster, "App.Tenant", "it's 7") is None
+    standby = cluster.standbys()[0]
+    cluster.stop(standby)
+    cluster.start(standby)
+    for node in cluster.nodes:
+        wait_for(lambda n=node: cluster.value("SELECT current_setting('app.tenant', true)", node=n) == "it's 7",
+                 f"{node} has it", 30, NOT_YET)
+    cluster.await_healthy()
+    wait_for(lambda: reported(cluster, "app.tenant", "setting, problem") == [("it's 7", None)] * 3, "all report it")
+    cluster.sql("SET ROLE operator; SELECT system.reset_parameter('app.tenant')")
+    wait_for(lambda: not cluster.value("SELECT current_setting('app.tenant', true)"), "it is gone")
+
+
+def earlier_libraries_see_what_changes_the_cluster(test, cluster):
+    """pg_stat_statements stands for pgaudit: it is loaded first, and has a utility hook."""
+    cluster.sql("CREATE EXTENSION pg_stat_statements", user="postgres")
+    cluster.await_caught_up()
+    for node in (cluster.await_primary(), cluster.standbys()[0]):
+        own_file = cluster.nodes[node].data / "postgresql.auto.conf"
+        before = own_file.stat().st_mtime_ns
+        for statement in ("SET rewind_attempts = 4", "RESET rewind_attempts", "SET synchronous_standby_names = '*'"):
+            cluster.sql(f"ALTER SYSTEM {statement}", node=node, user="operator")
+            seen = "SELECT sum(calls) FROM pg_stat_statements WHERE query ^@ %s AND userid = 'operator'::regrole"
+            assert cluster.value(seen, ("ALTER SYSTEM " + statement.split("=")[0],), node) == 1, statement
+        assert own_file.stat().st_mtime_ns == before
 
 
 def limits_are_lowered_and_raised_by_a_rolling_restart(test, cluster):
@@ -133,6 +165,7 @@ def a_single_node_lowers_what_it_can(test, _):
     assert cluster.value("SHOW max_prepared_transactions") == "0"
 
 
-main(values_reach_every_node, bad_input_changes_nothing, limits_are_lowered_and_raised_by_a_rolling_restart,
+main(values_reach_every_node, bad_input_changes_nothing, custom_parameters_reach_every_node,
+     earlier_libraries_see_what_changes_the_cluster, limits_are_lowered_and_raised_by_a_rolling_restart,
      a_value_that_stops_the_start_is_taken_back, standbys_adopt_the_limits_of_a_new_primary, a_single_node_lowers_what_it_can,
      shared=three_nodes)
