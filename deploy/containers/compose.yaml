@@ -15,6 +15,8 @@ x-db-environment: &db-environment
   CLUSTER: db
   PEERS: db1 db2 db3
   BOOTSTRAP: ${DB_BOOTSTRAP:-}
+  POSTGRES_USER: ${POSTGRES_USER:-}
+  POSTGRES_DB: ${POSTGRES_DB:-}
   POSTGRES_PASSWORD_FILE: /run/secrets/db_password
 
 x-metrics: &metrics
@@ -24,6 +26,7 @@ x-metrics-environment: &metrics-environment
   CLUSTER: metrics
   PEERS: metrics1 metrics2 metrics3
   BOOTSTRAP: ${METRICS_BOOTSTRAP:-}
+  POSTGRES_USER: ${METRICS_DB_USER:-}
   POSTGRES_PASSWORD_FILE: /run/secrets/metrics_password
 
 services:
