@@ -6,7 +6,8 @@
 
 namespace pgquorum::hooks::earlier_libraries {
 
-// Passes an ALTER SYSTEM that pgquorum has carried out through their hooks. The server does nothing.
+// Passes an ALTER SYSTEM that pgquorum has carried out through their hooks. The server does
+// nothing.
 void Show(const UtilityCall& call);
 
 }  // namespace pgquorum::hooks::earlier_libraries
