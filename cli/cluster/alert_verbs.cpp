@@ -25,6 +25,7 @@ std::vector<Verb> AlertVerbs() {
                 ListParameter("--notify", "Whom it notifies; may be repeated"),
                 TextParameter("--severity", "How urgent it is"),
                 TextParameter("--pending-for,--for", "How long the condition must hold, as 30s"),
+                TextParameter("--repeat-interval", "Time between reminders while it fires, as 4h"),
                 TextParameter("--message", "Text of its notifications"),
                 FlagParameter("--or-replace", "Replace a rule of that name")},
                "alert {} is created"),

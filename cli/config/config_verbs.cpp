@@ -36,9 +36,11 @@ constexpr const char* kSavedParts[] = {
        FROM system.cluster_members WHERE data_voter ORDER BY node_id)",
     R"(SELECT format('SELECT system.set_node_tag(%L, %L, %L);', node_id, tag, value)
        FROM system.node_tags ORDER BY node_id, tag)",
-    R"(SELECT format('SELECT system.create_alert(%L, %L, %L, %L, %L, %L, %L, or_replace => true);',
-                     name, condition, notify, severity, pending_for, resolve_after, message)
-       FROM system.alert_rules ORDER BY name)"};
+    // Release 0.2.0 has no repeat_interval.
+    R"(SELECT format('SELECT system.create_alert(%L, %L, %L, %L, %L, %L, %L, or_replace => true%s);',
+                     name, condition, notify, severity, pending_for, resolve_after, message,
+                     ', repeat_interval => ' || quote_literal(to_jsonb(r) ->> 'repeat_interval'))
+       FROM system.alert_rules r ORDER BY name)"};
 
 Result<Output> ChangeSetting(const Arguments& arguments) {
   const std::string& name = arguments["name"].text;

@@ -156,8 +156,9 @@ def a_saved_configuration_can_be_restored(test, cluster):
     shell("config set work_mem 9MB")
     shell("node tag node2 zone", "it's; here")
     shell("node priority node3 60")
-    shell("alert create slow", "replication.lag_ms > 500000", "--for", "1min")
+    shell("alert create slow", "replication.lag_ms > 500000", "--for", "1min", "--repeat-interval", "4h")
     saved = shell("config save").stdout
+    assert "repeat_interval => '04:00:00'" in saved
     undo = ("config reset pgquorum.switchover_timeout", "config reset work_mem", "node untag node2 zone",
             "node priority node3 100", "alert drop slow")
 
