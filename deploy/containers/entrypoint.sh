@@ -74,11 +74,14 @@ join() {
   return 1
 }
 
-# A peer that refuses the login, or has no quorum, still proves that the cluster exists.
-a_peer_answers() {
+# A peer that refuses the login, or has no quorum, still proves that the cluster exists. So does an earlier answer.
+answered=
+a_peer_has_answered() {
+  [ -z "$answered" ] || return 0
   for peer in $PEERS; do
     [ "$peer" != "$HOST" ] || continue
-    if pg_isready --quiet --host "$peer" --port "$PORT" --username "$user" --dbname postgres || [ $? -eq 1 ]; then
+    if pg_isready --quiet --timeout 30 --host "$peer" --port "$PORT" --username "$user" --dbname postgres || [ $? -eq 1 ]; then
+      answered=yes
       return 0
     fi
   done
@@ -124,6 +127,6 @@ create() {
 [ -e "$PGDATA/pgquorum.member" ] || read_variables
 unset POSTGRES_PASSWORD
 until [ -e "$PGDATA/pgquorum.member" ] || join; do
-  if [ "${BOOTSTRAP:-}" = "$NODE" ] && ! a_peer_answers; then create; else sleep 1; fi
+  if [ "${BOOTSTRAP:-}" = "$NODE" ] && ! a_peer_has_answered; then create; else sleep 1; fi
 done
 exec postgres

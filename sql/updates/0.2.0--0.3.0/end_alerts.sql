@@ -27,6 +27,11 @@ BEGIN
     -- A grant in an extension's script counts as the extension's own, and pg_dump would leave it out.
     UPDATE pg_catalog.pg_init_privs SET initprivs = moved.initprivs
     WHERE classoid = 'pg_catalog.pg_proc'::pg_catalog.regclass AND objoid = moved.new;
+    -- From PostgreSQL 17, initial privileges also have dependencies, which would keep a role from being dropped.
+    DELETE FROM pg_catalog.pg_shdepend
+    WHERE deptype = 'i' AND classid = 'pg_catalog.pg_proc'::pg_catalog.regclass AND objid = moved.new
+      AND dbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())
+      AND refobjid NOT IN (SELECT grantee FROM pg_catalog.aclexplode(moved.initprivs));
     EXECUTE pg_catalog.format('DROP FUNCTION %s', moved.old);
   END LOOP;
 END

@@ -133,7 +133,7 @@ def commands_that_got_dry_run_keep_their_grants(test, cluster):
 
 def create_alert_keeps_its_grants(test, cluster):
     install(cluster, "alerts", "0.2.0")
-    query(cluster, "alerts", """GRANT EXECUTE ON FUNCTION system.create_alert TO app WITH GRANT OPTION;
+    query(cluster, "alerts", """CREATE ROLE pager; GRANT EXECUTE ON FUNCTION system.create_alert TO pager WITH GRANT OPTION;
                                 REVOKE EXECUTE ON FUNCTION system.create_alert FROM pgquorum_admin;
                                 CREATE VIEW mine AS TABLE system.alert_rules""")
     grants = "SELECT proacl::text FROM pg_proc WHERE oid = 'system.create_alert'::regproc"
@@ -141,7 +141,8 @@ def create_alert_keeps_its_grants(test, cluster):
     query(cluster, "alerts", "ALTER EXTENSION pgquorum UPDATE")
     assert query(cluster, "alerts", grants) == before
     dump = run(bindir() / "pg_dump", "--schema-only", cluster.node_url("node1").replace("/postgres?", "/alerts?")).stdout
-    assert re.search(r"GRANT ALL ON FUNCTION system\.create_alert\(.* TO app WITH", dump), dump
+    assert re.search(r"GRANT ALL ON FUNCTION system\.create_alert\(.* TO pager WITH", dump), dump
+    query(cluster, "alerts", "DROP OWNED BY pager; DROP ROLE pager")
 
 
 def every_search_path_ends_with_pg_temp(test, cluster):
