@@ -35,6 +35,8 @@ enum class Bug {
   kRefillTrustsCommit,         // a damaged log commits what a hint or the leader names
   kRefillingVotes,             // a node with a damaged log votes
   kTrustPageCache,             // what can be read after a failed sync is taken for durable
+  kRevertUnnoticed,            // a node that went back in time does not ask for what it lacks
+  kRevertCommitsTail,          // it commits a tail that had been replaced
 };
 
 #ifdef PGQUORUM_RAFT_BUGS

@@ -246,6 +246,7 @@ class Core {
   void HandleAppend(Message& m);
   void RejectAppend(const Message& m);
   void HandleHeartbeat(const Message& m);
+  void CheckConfirmed(const Message& heartbeat);
   void AskForRefill(NodeId leader);
 
   // transfer.cpp

@@ -105,10 +105,19 @@ void Core::HandleHeartbeat(const Message& m) {
   if (!FollowLeader(m)) {
     return;
   }
+  if (PGQUORUM_RAFT_BUG(kHeartbeatCommitsUnmatched) ||
+      (PGQUORUM_RAFT_BUG(kRevertCommitsTail) && !refilling())) {
+    log_.CommitTo(m.commit);
+  }
+  if (!PGQUORUM_RAFT_BUG(kRevertUnnoticed)) {
+    CheckConfirmed(m);
+  }
   // The leader names at most what this node acknowledged; a log that is shorter nevertheless (lost
-  // to the disk) is refilled, not a reason to stop (etcd #10166). Until then it is not known to
-  // match.
-  if (!refilling() || PGQUORUM_RAFT_BUG(kRefillTrustsCommit)) {
+  // to the disk) is refilled, not a reason to stop (etcd #10166). An index alone proves nothing:
+  // the tail may be one that had been replaced. Older leaders send no term with it.
+  const bool matches =
+      log_.last_term() == term_ || (m.log_term && log_.Matches(m.log_index, m.log_term));
+  if (refilling() ? PGQUORUM_RAFT_BUG(kRefillTrustsCommit) : matches) {
     log_.CommitTo(m.commit);
   }
   if (refilling()) {
@@ -118,6 +127,25 @@ void Core::HandleHeartbeat(const Message& m) {
   reply.context = m.context;
   reply.priority = options_.priority;
   Send(std::move(reply));
+}
+
+// A disk that was put back to an earlier state is intact, so only the leader can tell. The node is
+// then refilled like a damaged one, up to an entry of this term: that covers what it confirmed to
+// earlier leaders. Nothing is written down, for the leader repeats it with every heartbeat.
+void Core::CheckConfirmed(const Message& heartbeat) {
+  const Index confirmed = std::max(heartbeat.log_index, heartbeat.commit);
+  const bool replaced = heartbeat.log_term && heartbeat.log_index > log_.commit() &&
+                        !log_.Matches(heartbeat.log_index, heartbeat.log_term);
+  if ((confirmed <= log_.last() && !replaced) ||
+      std::pair(term_, confirmed) <= std::pair(refill_term_, refill_index_)) {
+    return;
+  }
+  metrics_.reverts_noticed += refilling() ? 0 : 1;
+  refill_term_ = term_;
+  refill_index_ = confirmed;
+  if (!vote_) {
+    vote_ = options_.id;  // it may have forgotten a vote too
+  }
 }
 
 // A leader that has nothing new to send would not notice what was lost: it is told with each

@@ -82,6 +82,8 @@ void Core::BroadcastHeartbeat() {
     m.commit = PGQUORUM_RAFT_BUG(kHeartbeatCommitsUnmatched)
                    ? log_.commit()
                    : std::min(log_.commit(), progress.match);
+    m.log_index = progress.confirmed;
+    m.log_term = log_.TermAt(progress.confirmed);
     m.context = round_;
     Send(std::move(m));
   }
@@ -163,6 +165,7 @@ void Core::HandleAppendReply(const Message& m) {
   }
   bool advanced = m.log_index > progress.match;
   progress.match = std::max(progress.match, m.log_index);
+  progress.confirmed = std::max(progress.confirmed, progress.match);
   progress.next = std::max(progress.next, progress.match + 1);
   progress.inflights.FreeTo(m.log_index);
   if (progress.state == ProgressState::kProbe && m.log_index == progress.match) {

@@ -28,6 +28,7 @@ struct Metrics {
   uint64_t transfers_started = 0;
   uint64_t stalls_noted = 0;
   uint64_t configurations_rolled_back = 0;
+  uint64_t reverts_noticed = 0;  // this node lacked entries that it had confirmed to the leader
 };
 
 }  // namespace pgquorum::raft

@@ -67,6 +67,7 @@ struct Progress {
   uint64_t acked_round_ns = 0;  // and when that round was sent
   uint32_t priority = 0;        // as it last said
   Index match_at_heartbeat;     // to notice appends that got lost
+  Index confirmed;              // the highest `match` of this term; never lowered
 
   // kSnapshot only.
   SnapshotMeta snapshot;

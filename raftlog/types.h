@@ -111,7 +111,8 @@ enum class MessageKind : uint8_t {
   kAppend = 5,          // log_index/log_term precede `entries`; commit
   kAppendReply = 6,     // log_index: matched up to here; reject: log_index is the refused one,
                         // hint_index/hint_term: where to look next
-  kHeartbeat = 7,       // commit (never above what the follower has), context: read round
+  kHeartbeat = 7,       // commit (never above what the follower has), context: read round;
+                        // log_index/log_term: the last entry that the follower has confirmed
   kHeartbeatReply = 8,  // context echoed
   kSnapshotChunk = 9,   // snapshot, offset, chunk
   kSnapshotReply = 10,  // snapshot.index, offset: next wanted; reject: start again

@@ -137,7 +137,7 @@ struct HostStatus {
   SnapshotMeta snapshot;
   Configuration configuration;  // the latest in the log
   Options options;              // of the core that runs
-  bool refilling = false;       // damaged: neither votes nor campaigns
+  bool refilling = false;       // damaged or reverted: neither votes nor campaigns
   NodeId transferring_to;
   std::vector<PeerStatus> peers;  // leader only
   Metrics metrics;

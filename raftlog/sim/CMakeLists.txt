@@ -1,6 +1,6 @@
 set(raftlog_sim_sources
   bugs.cpp checker.cpp coverage.cpp linearizability.cpp machine.cpp node_disk.cpp
-  world.cpp world_clients.cpp world_disk.cpp world_faults.cpp world_io.cpp)
+  world.cpp world_clients.cpp world_disk.cpp world_faults.cpp world_io.cpp world_reverts.cpp)
 
 # The simulator over the core and the stores as they are shipped.
 pgquorum_pure_library(pgquorum_raftlog_sim ${raftlog_sim_sources}

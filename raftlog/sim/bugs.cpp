@@ -50,6 +50,8 @@ constexpr CoreDefect kCore[] = {
     {"refill-trusts-commit", Bug::kRefillTrustsCommit},
     {"refilling-votes", Bug::kRefillingVotes},
     {"trust-page-cache", Bug::kTrustPageCache},
+    {"revert-unnoticed", Bug::kRevertUnnoticed},
+    {"revert-commits-tail", Bug::kRevertCommitsTail},
 };
 #else
 constexpr std::span<const CoreDefect> kCore;

@@ -56,6 +56,15 @@ void Checker::OnSend(const Message& m) {
   }
 }
 
+void Checker::OnReceived(const Core& core, const Message& m) {
+  const bool heard =
+      m.kind == MessageKind::kHeartbeat && m.term == core.term() && m.from == core.leader();
+  if (heard && m.log_index > core.log().last() && !core.refilling()) {
+    Fail("node " + Text(core.id()) + " had confirmed " + Text(m.log_index) +
+         ", was told so, and may vote without it");
+  }
+}
+
 void Checker::OnPersist(const Core& core, const Persist& batch) {
   for (const Entry& entry : batch.entries) {
     Term previous = core.log().TermAt(entry.index - 1);

@@ -26,8 +26,12 @@ class Checker {
   void OnBootstrap(const Entry& entry);
   // A node (re)started with what its disk gave back.
   void OnStart(const Core& core);
+  // A node's disk went back in time: it may start in an older term.
+  void OnRevert(NodeId node) { spoken_.erase(node); }
   // A message goes to the network.
   void OnSend(const Message& message);
+  // A node has taken a message in: it knows now what the message tells it.
+  void OnReceived(const Core& core, const Message& message);
   // Entries are handed to the disk: log matching.
   void OnPersist(const Core& core, const Persist& batch);
   // After any input and its output: election safety, leader completeness, commits.

@@ -56,6 +56,8 @@ constexpr const char* kNames[] = {
     "log-damaged",
     "refilled",
     "refill-asked-for",
+    "reverted",
+    "revert-noticed",
     "segment-recycled",
     "lawfully-stuck",
     "switched-off",

@@ -56,6 +56,8 @@ enum class Point : std::size_t {
   kLogDamaged,
   kRefilled,
   kRefillAskedFor,
+  kReverted,
+  kRevertNoticed,
   kSegmentRecycled,
   kLawfullyStuck,
   kSwitchedOff,

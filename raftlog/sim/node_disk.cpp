@@ -294,7 +294,37 @@ Result<std::string> NodeDisk::ReadPiece(const SnapshotMeta& meta, uint64_t offse
 
 bool NodeDisk::Vouches(Index index, Term term) const {
   return index <= snapshot_index_ || terms_.At(index) == term ||
-         std::pair(term, index) <= std::pair(refill_.term, refill_.index);
+         std::pair(term, index) <= std::pair(refill_.term, refill_.index) ||
+         (behind() &&
+          std::pair(term, index) <= std::pair(reverted_from_.term, reverted_from_.index));
+}
+
+NodeDisk::Image NodeDisk::TakeImage() {
+  Result<std::vector<std::string>> names = fs_.List(path_);
+  PGQUORUM_CHECK(names.ok());
+  Image image;
+  for (const std::string& name : names.value()) {
+    image[name] = fs_.Content(JoinPath(path_, name));
+  }
+  return image;
+}
+
+void NodeDisk::Revert(const Image& image) {
+  for (const auto& [name, content] : TakeImage()) {
+    PGQUORUM_CHECK(fs_.Remove(JoinPath(path_, name)).ok());
+  }
+  for (const auto& [name, content] : image) {
+    Result<std::unique_ptr<File>> file = fs_.Open(JoinPath(path_, name), OpenMode::kCreate);
+    PGQUORUM_CHECK(file.ok() && file.value()->WriteDurably(0, content).ok());
+  }
+  PGQUORUM_CHECK(fs_.SyncDirectory(path_).ok());
+  reverted_from_ = {terms_.last_term(), terms_.last()};
+  hard_state_ = HardState();
+  unsure_ = true;
+}
+
+bool NodeDisk::behind() const {
+  return Position(terms_) < std::pair(reverted_from_.term, reverted_from_.index);
 }
 
 // Parts of the segments of which a later, synced record says that they were durable. The last write

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -94,9 +95,17 @@ class NodeDisk {
   Damage Spoil(Random& random, bool& dies);
   // Flips a bit in the last records that are known to be durable; false if there are none.
   bool SpoilLastRecords(Random& random);
+  // The files by name, as a snapshot of the machine has them.
+  using Image = std::map<std::string, std::string>;
+  Image TakeImage();
+  // Puts an image back while the process is down.
+  void Revert(const Image& image);
+  // The log is less up-to-date than it was before a revert.
+  bool behind() const;
 
   // --- what is durable, for the checker ---
   Index last() const { return terms_.last(); }
+  Term term() const { return hard_state_.term; }
   Index snapshot_index() const { return snapshot_index_; }
   // The durable log or the snapshot includes this entry; or the node has lost it, knows that, and
   // makes up for it: it takes no part in elections before its log is as up-to-date again.
@@ -136,6 +145,7 @@ class NodeDisk {
   Index snapshot_index_;
   HardState hard_state_;
   Refill refill_;
+  Refill reverted_from_;
   std::size_t unnoted_ = 0;  // jobs of the latest group whose fate is not known to all
   bool unsure_ = true;       // writes were under way when the process ended
   bool spoiled_ = false;     // and damage may be found

@@ -73,6 +73,7 @@ Plan World::DrawPlan() {
   plan.disk_damage = random_.Chance(2, 3);
   plan.spare_segments = static_cast<uint32_t>(random_.Below(3));
   plan.spoil_replaced = seed_ % 8 == 2;
+  plan.reverts = seed_ % 8 == 4;
   plan.apply_early = seed_ % 4 == 1;
   if (plan.read_heavy) {
     // Answers that outlive their asker: quick restarts, late messages, many reads under way.
@@ -203,6 +204,7 @@ void World::Start(Node& node) {
   node.forwards.clear();
   Trace("start " + std::to_string(node.id.value()));
   checker_.OnStart(*node.core);
+  PlanRevert(node);
   ScheduleTick(node);
 }
 
@@ -250,6 +252,7 @@ uint64_t World::ClockOf(const Node& node) const {
 
 void World::ScheduleTick(Node& node) {
   OnNode(node.id, now_ + node.tick_us, [this](Node& ticking) {
+    ticking.core->SetFitToLead(!IsReverted(ticking));
     ticking.core->Tick(ClockOf(ticking));
     MaybeSnapshot(ticking);
     if (ticking.core != nullptr) {
@@ -276,8 +279,7 @@ World::Node* World::Leader() {
 bool World::MajorityUsable() {
   auto usable = [this](NodeId id) {
     auto found = nodes_.find(id);
-    return found != nodes_.end() && found->second->core != nullptr &&
-           !found->second->core->refilling();
+    return found != nodes_.end() && found->second->core != nullptr && !LacksEntries(*found->second);
   };
   for (auto& [id, node] : nodes_) {
     if (node->core == nullptr) {

@@ -62,6 +62,7 @@ struct Plan {
   bool disk_errors = false;     // writes and syncs fail: the node dies
   bool disk_damage = false;     // what was durable is damaged
   bool spoil_replaced = false;  // soon after a tail was replaced
+  bool reverts = false;         // disks are put back to how they were at the node's start
   uint32_t spare_segments = 1;
   bool apply_early = false;  // what a majority has, though this node's own disk has not
 };
@@ -98,6 +99,8 @@ class World {
     uint64_t truncated = 0;   // entries, when that was last looked at
     uint32_t idle_ticks = 0;  // of the disk
     uint64_t disk_stuck_until = 0;
+    Term forgotten_term;                         // its term before the last revert
+    std::optional<NodeDisk::Image> image;        // of its start, if it may be reverted
     uint64_t piece_done_at = 0;                  // pieces of snapshots are written in order
     std::vector<std::function<void()>> backlog;  // what arrives while it is paused
     std::map<std::pair<Index, Term>, uint64_t> proposals;  // own and forwarded: operation
@@ -178,6 +181,14 @@ class World {
   void EndChaos();
   bool Cut(NodeId from, NodeId to) const { return cuts_.contains({from, to}); }
   Node* RandomUp();
+
+  // world_reverts.cpp
+  void PlanRevert(Node& node);
+  void ScheduleRevert(Node& node, uint64_t time);
+  void Revert(Node& node);
+  static bool IsReverted(const Node& node);
+  static bool LacksEntries(const Node& node);
+  static bool IsShielded(const Node& node, const Message& message);
 
   // world_clients.cpp
   void ScheduleClient();

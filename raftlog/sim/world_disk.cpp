@@ -144,8 +144,9 @@ void World::DiskFailed(Node& node, const Status& status) {
 
 // One disk at a time, and none where no other could make up for it.
 bool World::MaySpoil() const {
-  bool one_is = std::any_of(nodes_.begin(), nodes_.end(),
-                            [](const auto& item) { return item.second->spoiled; });
+  bool one_is = std::any_of(nodes_.begin(), nodes_.end(), [](const auto& item) {
+    return item.second->spoiled || LacksEntries(*item.second);
+  });
   return !one_is && plan_.founders >= 3;
 }
 
@@ -178,7 +179,11 @@ void World::SpoilSome(Node* node) {
 // While the new tail is the last that was written, damage is likely to bring the old one back.
 void World::SpoilReplacedTail(Node& node) {
   const uint64_t truncated = node.core->metrics().entries_truncated;
-  if (std::exchange(node.truncated, truncated) >= truncated || !plan_.spoil_replaced) {
+  const bool replaced = std::exchange(node.truncated, truncated) < truncated;
+  if (replaced && node.image) {
+    ScheduleRevert(node, now_ + random_.Below(60'000));  // and so is a revert
+  }
+  if (!replaced || !plan_.spoil_replaced) {
     return;
   }
   OnNode(node.id, now_ + random_.Below(60'000), [this](Node& victim) {

@@ -256,7 +256,7 @@ void World::EndChaos() {
   // Any configuration that is still in some log may be the one that has to decide: each must have a
   // majority without this node.
   for (auto& [id, node] : nodes_) {
-    if (node->core == nullptr || node->spoiled) {
+    if (node->core == nullptr || node->spoiled || LacksEntries(*node)) {
       return;
     }
     const Configuration& c = node->core->configuration();

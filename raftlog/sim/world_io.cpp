@@ -142,10 +142,16 @@ void World::Transmit(const Message& message) {
     At(now_ + delay, [this, sent] {
       Node& node = NodeOf(sent->to);
       RunOne(node, node.incarnation, [this, sent](Node& receiver) {
+        if (IsShielded(receiver, *sent)) {
+          return;
+        }
         if (trace_) {
           Trace("got " + Describe(*sent));
         }
+        const uint64_t noticed = receiver.core->metrics().reverts_noticed;
         receiver.core->Step(*sent);
+        checker_.OnReceived(*receiver.core, *sent);
+        coverage_.Hit(Point::kRevertNoticed, receiver.core->metrics().reverts_noticed - noticed);
       });
     });
   }
