@@ -13,6 +13,20 @@ namespace {
 // How far a slot's recorded position may trail the real one.
 constexpr failover::TimeNs kRoundInterval = 1000 * failover::kMs;
 
+void WarnOfLostSlot(const char* kind, const std::string& name, const Status& why) {
+  ereport(WARNING, (errmsg("pgquorum: %s slot \"%s\" does not follow to this node: %s", kind,
+                           name.c_str(), why.message().c_str()),
+                    errhint("Create the slot again and synchronize its consumer anew.")));
+}
+
+// A primary of an older release leaves the records as they are, so the setting has a say too.
+slots::PhysicalSlots FollowedPhysicalSlots(const failover::ClusterState& cluster) {
+  const std::set<std::string> names = slots::ParseSlotNames(cluster.settings().failover_slots);
+  slots::PhysicalSlots followed = slots::RecordedPhysicalSlots(cluster.records());
+  std::erase_if(followed, [&](const auto& slot) { return !names.contains(slot.first); });
+  return followed;
+}
+
 }  // namespace
 
 std::optional<failover::PutRecord> SlotKeeper::Step(const failover::ClusterState& cluster,
@@ -23,7 +37,8 @@ std::optional<failover::PutRecord> SlotKeeper::Step(const failover::ClusterState
   if (!target_) {
     const std::set<std::string> names = slots::ParseSlotNames(cluster.settings().failover_slots);
     // A new slot does not wait for the next round.
-    const std::size_t local_count = ReadLogicalSlots(names).size();
+    const std::size_t local_count =
+        ReadLogicalSlots(names).size() + ReadPhysicalSlots(names).size();
     if (now < round_due_ && local_count == local_count_) {
       return std::nullopt;
     }
@@ -35,10 +50,13 @@ std::optional<failover::PutRecord> SlotKeeper::Step(const failover::ClusterState
       BeginRound(cluster, names);
     } else if (appointment.node != self_ && appointment.settled) {
       Follow(cluster, names);
+      FollowPhysical(cluster);
+    } else {
+      Report(RetainPhysical(FollowedPhysicalSlots(cluster)));
     }
   }
   std::optional<failover::PutRecord> write =
-      target_ ? slots::NextWrite(cluster.records(), *target_) : std::nullopt;
+      target_ ? slots::NextWrite(cluster.records(), *target_, physical_target_) : std::nullopt;
   if (write) {
     write->epoch = target_epoch_;
     writing_ = true;
@@ -76,6 +94,13 @@ void SlotKeeper::BeginRound(const failover::ClusterState& cluster,
       target_->emplace(name, recorded.at(name));
     }
   }
+  // Should this node be replaced, its holder must cover what its successor restores.
+  physical_target_ = ReadPhysicalSlots(names);
+  slots::PhysicalSlots retained = FollowedPhysicalSlots(cluster);
+  for (const auto& [name, restart] : physical_target_) {
+    retained[name] = retained[name] ? std::min(retained[name], restart) : restart;
+  }
+  Report(RetainPhysical(retained));
 }
 
 void SlotKeeper::Follow(const failover::ClusterState& cluster, const std::set<std::string>& names) {
@@ -98,7 +123,58 @@ void SlotKeeper::Follow(const failover::ClusterState& cluster, const std::set<st
   }
 }
 
+void SlotKeeper::FollowPhysical(const failover::ClusterState& cluster) {
+  const slots::PhysicalSlots followed = FollowedPhysicalSlots(cluster);
+  Report(RetainPhysical(followed));
+  const std::size_t needed = followed.size() + slots::RecordedSlots(cluster.records()).size();
+  for (const auto& [name, restart] : followed) {
+    // Left from this node's time as the primary. One that is in use stays.
+    const bool dropped = DropSlot(name).ok();
+    std::string why = WhyNotRestorable(restart);
+    if (why.empty() && dropped && FreeSlots() < static_cast<int>(needed)) {
+      why = "max_replication_slots is too low";
+    }
+    if (!why.empty() && obstacle_.empty()) {
+      obstacle_ = "it could not take over physical slot \"" + name + "\": ";
+      obstacle_ += why;
+    }
+  }
+}
+
+void SlotKeeper::RestorePhysical(const failover::ClusterState& cluster) {
+  const slots::PhysicalSlots followed = FollowedPhysicalSlots(cluster);
+  Report(RetainPhysical(followed));
+  for (const auto& [name, restart] : followed) {
+    if (!ReadPhysicalSlots({name}).empty()) {
+      continue;
+    }
+    // The consumer may have received WAL that the failover discards.
+    const std::string why = WhyNotRestorable(restart);
+    const Status status = why.empty() ? PlaceSlot(name, std::min(restart, facts_.history.end))
+                                      : Status::Error("55000", why);
+    if (!status.ok()) {
+      WarnOfLostSlot("physical", name, status);
+    }
+  }
+}
+
+Status SlotKeeper::RetainPhysical(const slots::PhysicalSlots& slots) const {
+  if (!facts_.history.end) {
+    return Status::Ok();  // not known yet; the holder stays as it is
+  }
+  const failover::Lsn horizon = slots::PhysicalHorizon(slots, facts_.wal_floor, facts_.history.end);
+  return horizon ? PlaceSlot(slots::kPhysicalHolderSlot, horizon)
+                 : DropSlot(slots::kPhysicalHolderSlot);
+}
+
+std::string SlotKeeper::WhyNotRestorable(failover::Lsn physical_restart) const {
+  return physical_restart && physical_restart < facts_.wal_floor
+             ? "the consumer still needs WAL that this node does not have"
+             : "";
+}
+
 void SlotKeeper::Restore(const failover::ClusterState& cluster) {
+  RestorePhysical(cluster);
   const slots::SlotStates recorded = slots::RecordedSlots(cluster.records());
   if (recorded.empty()) {
     return;
@@ -118,9 +194,7 @@ void SlotKeeper::Restore(const failover::ClusterState& cluster) {
       status = CreateLogicalSlot(name, state);
     }
     if (!status.ok()) {
-      ereport(WARNING, (errmsg("pgquorum: logical slot \"%s\" does not follow to this node: %s",
-                               name.c_str(), status.message().c_str()),
-                        errhint("Create the slot again and synchronize its consumer anew.")));
+      WarnOfLostSlot("logical", name, status);
     }
   }
 }

@@ -1,4 +1,4 @@
-// Makes the logical slots named in pgquorum.failover_slots follow the primary
+// Makes the slots named in pgquorum.failover_slots follow the primary
 // (docs/design/0037-failover-slots.md). Main thread of the worker only.
 #pragma once
 
@@ -34,6 +34,10 @@ class SlotKeeper {
  private:
   void BeginRound(const failover::ClusterState& cluster, const std::set<std::string>& names);
   void Follow(const failover::ClusterState& cluster, const std::set<std::string>& names);
+  void FollowPhysical(const failover::ClusterState& cluster);
+  void RestorePhysical(const failover::ClusterState& cluster);
+  Status RetainPhysical(const slots::PhysicalSlots& slots) const;
+  std::string WhyNotRestorable(failover::Lsn physical_restart) const;
   Status Retain(const slots::SlotStates& recorded, const slots::SlotStates& local) const;
   std::string WhyNotRestorable(const slots::SlotState& state, const failover::ClusterState& cluster,
                                bool promoting) const;
@@ -45,6 +49,7 @@ class SlotKeeper {
   std::size_t local_count_ = 0;  // named slots that the last round found on this server
   // What the round under way records, and in which epoch. The holder slot does not move meanwhile.
   std::optional<slots::SlotStates> target_;
+  slots::PhysicalSlots physical_target_;
   failover::Epoch target_epoch_;
   bool writing_ = false;
   std::string obstacle_;

@@ -17,6 +17,8 @@ using failover::RecordStore;
 constexpr char kSlotSpace[] = "failover_slot";
 // Snapshots exceed a record, so they are stored in chunks that are named after their content.
 constexpr char kChunkSpace[] = "failover_slot_snapshot";
+// Of their own, so that an older release neither reads nor removes them.
+constexpr char kPhysicalSpace[] = "failover_slot_physical";
 constexpr std::size_t kChunkBytes = failover::kMaxTextLength;
 constexpr uint8_t kFormat = 1;
 
@@ -69,6 +71,13 @@ std::optional<SlotState> Decode(std::string_view bytes, const RecordStore& recor
   return Crc32c(state.snapshot) == crc ? std::optional(std::move(state)) : std::nullopt;
 }
 
+std::string EncodePhysical(Lsn restart) {
+  ByteWriter out;
+  out.U8(kFormat);
+  out.U64(restart.value());
+  return std::move(out).Take();
+}
+
 using Values = std::map<std::string, std::string>;
 
 std::optional<PutRecord> NextPut(const RecordStore& records, const char* space,
@@ -116,7 +125,25 @@ SlotStates RecordedSlots(const RecordStore& records) {
   return states;
 }
 
-std::optional<PutRecord> NextWrite(const RecordStore& records, const SlotStates& target) {
+PhysicalSlots RecordedPhysicalSlots(const RecordStore& records) {
+  PhysicalSlots slots;
+  for (const auto& [name, record] : records.InSpace(kPhysicalSpace)) {
+    ByteReader in(record.value);
+    const uint8_t format = in.U8();
+    const Lsn restart(in.U64());
+    if (in.ok() && format == kFormat) {
+      slots[name] = restart;
+    }
+  }
+  return slots;
+}
+
+std::optional<PutRecord> NextWrite(const RecordStore& records, const SlotStates& target,
+                                   const PhysicalSlots& physical) {
+  Values positions;
+  for (const auto& [name, restart] : physical) {
+    positions[name] = EncodePhysical(restart);
+  }
   Values states;
   Values chunks;
   for (const auto& [name, state] : target) {
@@ -127,9 +154,20 @@ std::optional<PutRecord> NextWrite(const RecordStore& records, const SlotStates&
     }
   }
   std::optional<PutRecord> write = NextRemoval(records, kSlotSpace, states);
+  write = write ? write : NextRemoval(records, kPhysicalSpace, positions);
+  write = write ? write : NextPut(records, kPhysicalSpace, positions);
   write = write ? write : NextPut(records, kChunkSpace, chunks);
   write = write ? write : NextPut(records, kSlotSpace, states);
   return write ? write : NextRemoval(records, kChunkSpace, chunks);
+}
+
+Lsn PhysicalHorizon(const PhysicalSlots& slots, Lsn floor, Lsn end) {
+  Lsn oldest;
+  for (const auto& [name, restart] : slots) {
+    oldest = restart && (!oldest || restart < oldest) ? restart : oldest;
+  }
+  // Below the floor, max_slot_wal_keep_size would invalidate the holder again and again.
+  return oldest ? std::max(std::min(oldest, end), floor) : Lsn();
 }
 
 bool XidPrecedes(uint32_t a, uint32_t b) {

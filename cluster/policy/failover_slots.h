@@ -1,4 +1,4 @@
-// Logical replication slots that follow the primary (docs/design/0037-failover-slots.md): what the
+// Replication slots that follow the primary (docs/design/0037-failover-slots.md): what the
 // Raft log records of a slot, what every node retains for it, and who can restore it.
 #pragma once
 
@@ -17,6 +17,8 @@ namespace pgquorum::slots {
 
 // The slot on every node that retains WAL, catalog rows and mapping files for the recorded states.
 inline constexpr char kHolderSlot[] = "pgquorum__logical";
+// The same for the WAL of physical slots, which need no wal_level = logical.
+inline constexpr char kPhysicalHolderSlot[] = "pgquorum__physical";
 
 // A state with a larger snapshot is not recorded; the slot's previous state stays in force.
 inline constexpr std::size_t kMaxSnapshotBytes = std::size_t{128} << 10;
@@ -43,16 +45,25 @@ struct SlotState {
 
 using SlotStates = std::map<std::string, SlotState>;
 
+// By name, the start of the oldest WAL segment that the slot retains; zero if it retains none yet.
+using PhysicalSlots = std::map<std::string, failover::Lsn>;
+
 // The names in a value of pgquorum.failover_slots.
 std::set<std::string> ParseSlotNames(std::string_view list);
 
 // Leaves out records that this release cannot read.
 SlotStates RecordedSlots(const failover::RecordStore& records);
+PhysicalSlots RecordedPhysicalSlots(const failover::RecordStore& records);
 
-// The next write that brings the records closer to `target`; none once they match. After every
-// write each slot has its old or its new state, whole.
+// The next write that brings the records closer to `target` and `physical`; none once they match.
+// After every write each slot has its old or its new state, whole.
 std::optional<failover::PutRecord> NextWrite(const failover::RecordStore& records,
-                                             const SlotStates& target);
+                                             const SlotStates& target,
+                                             const PhysicalSlots& physical = {});
+
+// From where on a node that has the WAL from `floor` to `end` retains it for these slots; zero if
+// they need none.
+failover::Lsn PhysicalHorizon(const PhysicalSlots& slots, failover::Lsn floor, failover::Lsn end);
 
 // Transaction ids wrap around.
 bool XidPrecedes(uint32_t a, uint32_t b);

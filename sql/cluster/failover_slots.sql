@@ -1,4 +1,4 @@
--- Logical replication slots that follow the primary.
+-- Replication slots that follow the primary.
 
 CREATE FUNCTION pgquorum_internal.failover_slots(
   OUT slot_name text, OUT synchronized boolean, OUT datoid oid, OUT plugin text, OUT restart_lsn pg_lsn,
@@ -9,11 +9,11 @@ COMMENT ON FUNCTION pgquorum_internal.failover_slots() IS 'the slots of pgquorum
 CREATE VIEW system.failover_slots AS
 SELECT s.slot_name, s.synchronized, d.datname AS database, s.plugin, s.restart_lsn, s.confirmed_flush_lsn
 FROM pgquorum_internal.failover_slots() s LEFT JOIN pg_catalog.pg_database d ON d.oid = s.datoid;
-COMMENT ON VIEW system.failover_slots IS 'the logical replication slots named in pgquorum.failover_slots';
+COMMENT ON VIEW system.failover_slots IS 'the replication slots named in pgquorum.failover_slots';
 COMMENT ON COLUMN system.failover_slots.synchronized IS
-  'the slot follows the primary; false while the primary has no valid, persistent logical slot of this name';
+  'the slot follows the primary; false while the primary has no valid, persistent slot of this name';
 COMMENT ON COLUMN system.failover_slots.restart_lsn IS 'every node retains WAL from here on';
-COMMENT ON COLUMN system.failover_slots.confirmed_flush_lsn IS 'the position with which a new primary would create the slot';
+COMMENT ON COLUMN system.failover_slots.confirmed_flush_lsn IS 'the position with which a new primary would create the slot; NULL for a physical slot';
 
 REVOKE ALL ON FUNCTION pgquorum_internal.failover_slots() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.failover_slots() TO pgquorum_monitor;

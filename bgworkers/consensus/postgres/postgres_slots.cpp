@@ -29,6 +29,7 @@ constexpr std::string_view kPrefix = "pgquorum_";
 struct SlotState {
   bool exists = false;
   bool physical = false;
+  bool persistent = false;
   pid_t active_pid = 0;
   XLogRecPtr restart = InvalidXLogRecPtr;
   bool invalidated = false;
@@ -41,6 +42,7 @@ SlotState StateOf(ReplicationSlot* slot) {
   state.exists = true;
   SpinLockAcquire(&slot->mutex);
   state.physical = SlotIsPhysical(slot);
+  state.persistent = slot->data.persistency == RS_PERSISTENT;
   state.active_pid = slot->active_pid;
   state.restart = slot->data.restart_lsn;
   state.invalidated = compat::IsInvalidated(*slot);
@@ -178,6 +180,48 @@ Result<bool> AdvanceSlot(const std::string& name, Lsn to, Lsn limit) {
     return status;
   }
   return moved;
+}
+
+std::map<std::string, Lsn> ReadPhysicalSlots(const std::set<std::string>& names) {
+  const auto segment_bytes = static_cast<uint64_t>(wal_segment_size);
+  std::map<std::string, Lsn> slots;
+  for (const std::string& name : names) {
+    const SlotState state = Find(name);
+    if (state.physical && state.persistent && !state.invalidated && !name.starts_with(kPrefix)) {
+      slots[name] = Lsn(state.restart - state.restart % segment_bytes);
+    }
+  }
+  return slots;
+}
+
+Status PlaceSlot(const std::string& name, Lsn restart) {
+  const SlotState state = Find(name);
+  const bool create = !state.physical || state.invalidated;
+  if (!create && state.restart == restart.value()) {
+    return Status::Ok();
+  }
+  if (Status dropped = create ? DropSlot(name) : Status::Ok(); !dropped.ok()) {
+    return dropped;
+  }
+  EnterProcArray();
+  return Guarded("could not place the replication slot", [&] {
+    if (create) {
+      compat::CreateSlot(name.c_str(), false, RS_EPHEMERAL);  // an error or a crash removes it
+    } else {
+      compat::AcquireSlot(name.c_str());
+    }
+    SpinLockAcquire(&MyReplicationSlot->mutex);
+    MyReplicationSlot->data.restart_lsn = restart.value();
+    SpinLockRelease(&MyReplicationSlot->mutex);
+    ReplicationSlotMarkDirty();
+    ReplicationSlotsComputeRequiredLSN();
+    if (create) {
+      ReplicationSlotPersist();
+    } else if (restart.value() < state.restart) {
+      ReplicationSlotSave();  // after a crash it may retain too much, but never too little
+    }
+    ReplicationSlotRelease();
+  });
 }
 
 namespace {

@@ -50,6 +50,14 @@ Status DropSlot(const std::string& name);
 // than needed. False when it did not move.
 Result<bool> AdvanceSlot(const std::string& name, failover::Lsn to, failover::Lsn limit);
 
+// The persistent, valid physical slots among `names` that are not pgquorum's, each with the start
+// of the oldest segment that it retains; zero if it has not been used yet.
+std::map<std::string, failover::Lsn> ReadPhysicalSlots(const std::set<std::string>& names);
+
+// Creates a physical slot that retains WAL from `restart` on (zero: none yet), or moves it there in
+// either direction. Replaces an invalidated or logical slot of that name.
+Status PlaceSlot(const std::string& name, failover::Lsn restart);
+
 // Brings the slots in line with the membership: creates missing ones, drops those with our prefix
 // that are not wanted and not in use, replaces invalidated ones that nobody uses, and advances the
 // others to `flushed` where known. `self` is never created. Returns the first error but tries all.

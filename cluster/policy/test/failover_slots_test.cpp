@@ -29,6 +29,30 @@ TEST(FailoverSlots, NamesAreSeparatedByCommasAndSpaces) {
   EXPECT_TRUE(ParseSlotNames(" , ").empty());
 }
 
+TEST(FailoverSlots, PhysicalSlotsAreRecordedBesideLogicalOnes) {
+  failover::RecordStore records;
+  uint64_t index = 0;
+  const auto record = [&](const SlotStates& logical, const PhysicalSlots& physical) {
+    while (const auto write = NextWrite(records, logical, physical)) {
+      ASSERT_TRUE(records.Put(*write, ++index).ok());
+    }
+    EXPECT_EQ(RecordedSlots(records), logical);
+    EXPECT_EQ(RecordedPhysicalSlots(records), physical);
+  };
+  record({{"cdc", StateAt(100, 10)}}, {{"barman", Lsn(4096)}, {"unused", Lsn()}});
+  record({{"barman", StateAt(100, 10)}}, {{"cdc", Lsn(8192)}});
+  record({}, {});
+  EXPECT_TRUE(records.empty());
+}
+
+TEST(FailoverSlots, ANodeRetainsWhatItHasOfThePhysicalSlotsWal) {
+  const PhysicalSlots slots = {{"a", Lsn(300)}, {"b", Lsn(200)}, {"unused", Lsn()}};
+  EXPECT_EQ(PhysicalHorizon(slots, Lsn(100), Lsn(900)), Lsn(200));
+  EXPECT_EQ(PhysicalHorizon(slots, Lsn(250), Lsn(900)), Lsn(250));
+  EXPECT_EQ(PhysicalHorizon(slots, Lsn(100), Lsn(150)), Lsn(150));
+  EXPECT_EQ(PhysicalHorizon({{"unused", Lsn()}}, Lsn(100), Lsn(900)), Lsn());
+}
+
 // A failover can interrupt the writes anywhere.
 TEST(FailoverSlots, EverySlotIsWholeAfterEveryWrite) {
   Random random(1);

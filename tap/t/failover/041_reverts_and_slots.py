@@ -1,0 +1,104 @@
+#!/usr/bin/python3
+"""A machine that is reverted to a snapshot catches up. Physical slots named in pgquorum.failover_slots follow the primary."""
+import subprocess
+
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import NOT_YET, pgquorum
+
+POSITIONS = "SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = ANY(%s) ORDER BY slot_name"
+NAMED = ["barman", "unused"]
+
+
+def three_nodes(test):
+    return test.cluster(settings={"wal_keep_size": "0"})
+
+
+def await_rows(cluster, node, query, parameters, rows):
+    wait_for(lambda: cluster.sql(query, parameters, node) == rows, f"{node} has {rows} for {query}", 60, NOT_YET)
+
+
+def leadership(cluster):
+    query = "SELECT leader, term FROM system.raft_status WHERE leader IS NOT NULL"
+    return wait_for(lambda: cluster.sql(query), "Raft has a leader")[0]
+
+
+def confirmed_by(cluster, node):
+    """The leadership, once the node has confirmed the whole log to it."""
+    leader, term = leadership(cluster)
+    confirmed = cluster.sql("""SELECT 1 FROM system.raft_peers peer, system.raft_status own
+                               WHERE peer.node_id = %s AND match_index = last_index AND term = %s""", (node, term), leader)
+    return (leader, term) if confirmed or leader == node else None
+
+
+def a_reverted_machine_catches_up(_, cluster):
+    cluster.await_healthy()
+    node = next(node for node in cluster.standbys() if node != leadership(cluster)[0])
+    directories = (cluster.nodes[node].data, cluster.nodes[node].state)
+    snapshot = cluster.directory / "snapshot"
+    snapshot.mkdir()
+    cluster.stop(node)
+    subprocess.run(["cp", "-a", *directories, snapshot], check=True)
+    cluster.start(node)
+    cluster.await_healthy()
+    cluster.sql("SELECT system.set_parameter('work_mem', '9MB')")
+    await_rows(cluster, node, "SHOW work_mem", None, [("9MB",)])
+    before = wait_for(lambda: confirmed_by(cluster, node), "the leader knows how far the node is")
+    cluster.stop(node)
+    for directory in directories:  # a reverted disk keeps the inode numbers of its directories
+        subprocess.run(["find", directory, "-type", "f", "-delete"], check=True)
+        subprocess.run(["cp", "-a", snapshot / directory.name, directory.parent], check=True)
+    since = cluster.log_size(node)
+    cluster.start(node)
+    await_rows(cluster, node, "SHOW work_mem", None, [("9MB",)])
+    # A new leader has no confirmation to compare with.
+    wait_for(lambda: "went back in time" in cluster.log_since(node, since) or leadership(cluster) != before, "the node says so")
+    cluster.await_healthy()
+
+
+def await_recorded(cluster):
+    wait_for(lambda: cluster.sql("""SELECT 1 FROM system.failover_slots recorded
+                                    JOIN pg_replication_slots actual USING (slot_name)
+                                    WHERE actual.restart_lsn - recorded.restart_lsn BETWEEN 0 AND 16 * 2 ^ 20 - 1"""),
+             "the slot's segment is recorded")
+    restart = cluster.sql("SELECT restart_lsn FROM system.failover_slots WHERE slot_name = 'barman'")
+    for node in cluster.nodes:
+        await_rows(cluster, node, POSITIONS, [["pgquorum__physical"]], restart)
+    return restart
+
+
+def next_segment(cluster):
+    cluster.sql("SELECT pg_logical_emit_message(true, 'x', ''), pg_switch_wal()")
+    cluster.sql("SELECT pg_logical_emit_message(true, 'x', '')")
+
+
+def physical_slots_follow_the_primary(_, cluster):
+    cluster.await_healthy()
+    cluster.sql("SELECT pg_create_physical_replication_slot('barman', true), pg_create_physical_replication_slot('unused')")
+    cluster.sql("SELECT pg_replication_slot_advance('barman', pg_current_wal_flush_lsn())")
+    cluster.sql("ALTER SYSTEM SET pgquorum.failover_slots = 'barman, unused, pgquorum_node2, pgquorum_node3'")
+    restart = await_recorded(cluster)
+    await_rows(cluster, None, "SELECT slot_name FROM system.failover_slots WHERE synchronized", None, [("barman",), ("unused",)])
+    next_segment(cluster)
+    cluster.await_healthy()
+
+    old = cluster.await_primary()
+    pgquorum("cluster", "switchover", cluster.standbys()[0], "--data", cluster.nodes[old].data)
+    new = cluster.await_primary(other_than=old)
+    assert cluster.sql(POSITIONS, [NAMED], new) == restart + [(None,)]
+    await_rows(cluster, old, POSITIONS, [NAMED], [])
+    cluster.await_healthy()
+
+    next_segment(cluster)
+    cluster.sql("SELECT pg_replication_slot_advance('barman', pg_current_wal_flush_lsn())")
+    assert (later := await_recorded(cluster)) != restart
+    cluster.kill(new)
+    assert cluster.sql(POSITIONS, [NAMED], cluster.await_primary(other_than=new)) == later + [(None,)]
+    cluster.start(new)
+    cluster.await_healthy()
+
+    cluster.sql("SELECT pg_drop_replication_slot('barman')")
+    for node in cluster.nodes:
+        await_rows(cluster, node, POSITIONS, [["barman", "pgquorum__physical"]], [])
+
+
+main(a_reverted_machine_catches_up, physical_slots_follow_the_primary, shared=three_nodes)
