@@ -122,6 +122,12 @@ bool ConfirmsLocalFlush() {
          !std::string_view(MyBgworkerEntry->bgw_library_name).starts_with("pgquorum");
 }
 
+// Every role may set the parameter, so GRANT SET ON PARAMETER has no other meaning for it.
+bool MaySkipQuorum() {
+  return pg_parameter_aclcheck("synchronous_commit", GetUserId(), ACL_SET) == ACLCHECK_OK ||
+         IsAdministrator();
+}
+
 // Below "on" an answer is not backed by what the rule counts: a standby's disk.
 void RaiseSynchronousCommit(shared::Root& root, bool needs_quorum) {
   g_commit.raised = false;
@@ -129,7 +135,7 @@ void RaiseSynchronousCommit(shared::Root& root, bool needs_quorum) {
   if (synchronous_commit >= SYNCHRONOUS_COMMIT_REMOTE_FLUSH) {
     return;
   }
-  if (!needs_quorum && !ConfirmsLocalFlush() && IsAdministrator()) {
+  if (!needs_quorum && !ConfirmsLocalFlush() && MaySkipQuorum()) {
     root.counters.synchronous_commit_lowered.fetch_add(1, std::memory_order_relaxed);
     return;
   }
