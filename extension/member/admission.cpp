@@ -47,9 +47,18 @@ bool IsPrivileged(const char* user) {
          (superuser_arg(role) || strcmp(user, kReplicator) == 0 || HasRole(role, "pgquorum_admin"));
 }
 
+bool IsMonitor(Oid user) {
+  return HasRole(user, "pgquorum_monitor");
+}
+
+// A closed node has no worker that could tell of the cluster, and not all of monitor_guard.h.
+bool MayMonitor(Oid user) {
+  return shmem::Attach()->boot.mode != shared::Mode::kClosed && IsMonitor(user);
+}
+
 // Operators and monitoring still get in: they have to see the node, and to end the refusal.
 void RefuseIfOutOfService(shared::Root* root, const char* user) {
-  const bool exempt = IsPrivileged(user) || HasRole(get_role_oid(user, true), "pgquorum_monitor");
+  const bool exempt = IsPrivileged(user) || IsMonitor(get_role_oid(user, true));
   // Announced before the refusals are read: whoever sets one then finds this session.
   root->processes()[compat::MyProcNumber()].client_pid.store(exempt || am_walsender ? 0
                                                                                     : MyProcPid);
@@ -77,7 +86,8 @@ void Refuse(shared::Root* root, int level) {
           (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("this node does not serve clients now"),
            closed ? errdetail_internal("The node is closed: %s", root->boot.closed_reason.data)
                   : errdetail("It has not joined the current history of its cluster yet."),
-           errhint("Connect to another node, or try again; administrators are admitted.")));
+           errhint("Connect to another node, or try again; administrators are admitted%s.",
+                   closed ? "" : ", and members of pgquorum_monitor to the system views")));
 }
 
 // "node2.t7" in its parts. PostgreSQL compares the names of standbys without regard to case.
@@ -296,7 +306,8 @@ void AwaitSettling() {
 void CheckService(const char* user) {
   shared::Root* root = shmem::Attach();
   RefuseIfOutOfService(root, user);
-  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user)) {
+  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user) &&
+      !MayMonitor(get_role_oid(user, true))) {
     Refuse(root, FATAL);
   }
 }
@@ -360,6 +371,13 @@ bool FetchesForArchive() {
          strcmp(application_name, archive::kFetchApplication) == 0;
 }
 
+// By the session's role: a SECURITY DEFINER function would hand the rows to its caller.
+bool IsHeldBack() {
+  return AdministratorsOnly(shmem::Attach()) && IsTransactionState() && MyProcPort != nullptr &&
+         !am_walsender && !FetchesForArchive() && !HasRole(GetOuterUserId(), "pgquorum_admin") &&
+         !superuser_arg(GetOuterUserId());
+}
+
 // Of the weakest source: what the session or its role asks for itself counts more.
 void SetReadOnly(const char* value) {
   SetConfigOption("default_transaction_read_only", value, PGC_USERSET, PGC_S_DYNAMIC_DEFAULT);
@@ -378,17 +396,24 @@ void MarkSession() {
 }
 
 void CheckStatement() {
-  shared::Root* root = shmem::Attach();
   if (g_marked && !IsInParallelMode() && commit_gate::IsOpen()) {
     g_marked = false;
     SetReadOnly("off");
   }
-  if (AdministratorsOnly(root) && IsTransactionState() && MyProcPort != nullptr && !am_walsender &&
-      !FetchesForArchive() && !commit_gate::IsAdministrator()) {
-    AwaitSettling();
-    if (AdministratorsOnly(root)) {
-      Refuse(root, ERROR);
-    }
+  if (IsHeldBack() && !MayMonitor(GetOuterUserId())) {
+    RefuseUserData();
+  }
+}
+
+bool OnlyMonitors() {
+  return IsHeldBack() && MayMonitor(GetOuterUserId());
+}
+
+void RefuseUserData() {
+  shared::Root* root = shmem::Attach();
+  AwaitSettling();
+  if (AdministratorsOnly(root)) {
+    Refuse(root, ERROR);
   }
 }
 

@@ -12,9 +12,10 @@ namespace pgquorum::admission {
 void AwaitSettling();
 
 // In ClientAuthentication_hook, after a successful authentication of `user`. Raises FATAL 57P03
-// when only administrators are admitted and `user` is none. Replication connections of members
-// pass, as far as timeline_guard.h lets them. A certificate of pgquorum_replicator must be from the
-// cluster's authority, name a member that holds data, and be for that member's key.
+// when only administrators are admitted and `user` is neither one nor a monitoring role.
+// Replication connections of members pass, as far as timeline_guard.h lets them. A certificate of
+// pgquorum_replicator must be from the cluster's authority, name a member that holds data, and be
+// for that member's key.
 void CheckLogin(const char* user);
 
 // For a router's login, on a member: the part of CheckLogin() that is about the role, and the one
@@ -51,5 +52,10 @@ void MarkSession();
 // outlive the promotion of a standby, and rows that a later failover could take back must not be
 // read. On a node that is about to serve, the statement waits as a login does.
 void CheckStatement();
+
+// CheckStatement() lets the statements of a monitoring role pass. Whether the session is such a
+// one now; monitor_guard.h then calls RefuseUserData() before it reads anything but catalogs.
+bool OnlyMonitors();
+void RefuseUserData();
 
 }  // namespace pgquorum::admission

@@ -18,10 +18,13 @@ extern "C" {
 #include "extension/member/decoding_gate.h"
 #include "extension/member/leader_alias.h"
 #include "extension/member/leader_reads.h"
+#include "extension/member/lockout_guard.h"
+#include "extension/member/monitor_guard.h"
 #include "extension/member/query_latency.h"
 #include "extension/member/redo_start.h"
 #include "extension/member/rewind_source.h"
 #include "extension/member/stream_compression.h"
+#include "extension/member/tablespace_guard.h"
 #include "extension/resources.h"
 #include "pgcommon/compat_storage.h"
 #include "pgcommon/guard.h"
@@ -69,6 +72,10 @@ void AdmitLogin(const Login& login) {
     admission::MarkSession();
     send_buffer::Apply(guc::wal_sender_buffer_size);
   }
+  // Only a superuser's login could ask for this. A library that is missing would end the session.
+  if (login.authenticated && strcmp(login.port.user_name, "pgquorum_replicator") == 0) {
+    pg::SetAtLogin("session_preload_libraries", "", PGC_SUSET);
+  }
   const char* options = login.port.cmdline_options != nullptr ? login.port.cmdline_options : "";
   if (strstr(options, pinned::kOwnLogin) != nullptr) {
     PinServerSettings();
@@ -84,6 +91,7 @@ void GateWrites() {
 }
 
 void GateQuery(const QueryStart& start) {
+  monitor_guard::CheckQuery(start.query->plannedstmt);
   if (start.writes) {
     GateWrites();
   }
@@ -94,6 +102,7 @@ void GateQuery(const QueryStart& start) {
 
 bool GateUtility(UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
+  monitor_guard::CheckUtility(node);
   const LogStmtLevel level = GetCommandLogLevel(node);
   // ALTER SYSTEM writes no WAL, and repairs what may have closed the gate.
   if ((level == LOGSTMT_DDL || level == LOGSTMT_MOD) && !IsA(node, AlterSystemStmt)) {
@@ -120,6 +129,20 @@ void GatePrepared(RunUtility next, UtilityCall call) {
         done = true;
       },
       [&] { done ? commit_gate::EndCommit() : commit_gate::AbortCommit(); });
+}
+
+void GuardStatement(RunUtility next, UtilityCall call) {
+  Node* node = call.statement->utilityStmt;
+  if (IsA(node, CreateTableSpaceStmt)) {
+    tablespace_guard::Check(*castNode(CreateTableSpaceStmt, node));
+  }
+  call.EndsPrepared() ? GatePrepared(next, call) : lockout_guard::Run(next, call);
+}
+
+void GuardFunction(ObjectAccessType access, Oid /*catalog*/, Oid object, int /*part*/) {
+  if (access == OAT_FUNCTION_EXECUTE) {
+    monitor_guard::CheckFunction(object);
+  }
 }
 
 // Without an id, nothing that the transaction wrote to the WAL will be seen by anybody.
@@ -168,6 +191,8 @@ Handlers MemberHandlers(bool member) {
   handlers.prepare_commit = GateCommit;
   handlers.end_transaction = LeaveGate;
   if (member) {
+    handlers.run_utility = GuardStatement;
+    handlers.access_object = GuardFunction;
     handlers.before_decode = GateDecoding;
   }
   return handlers;

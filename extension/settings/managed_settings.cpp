@@ -49,6 +49,9 @@ constexpr const char* kManaged[] = {
 // An acknowledged commit is on disk, here and there, and a standby can be made and rewound.
 constexpr const char* kMustBeOn[] = {"fsync", "full_page_writes"};
 
+constexpr const char* kStreamTimeouts[] = {"wal_receiver_timeout", "wal_sender_timeout"};
+constexpr int kShortestStreamTimeoutMs = 1000;
+
 bool IsOneOf(const char* name, const char* const* begin, const char* const* end) {
   for (; begin != end; ++begin) {
     if (pg_strcasecmp(name, *begin) == 0) {
@@ -74,6 +77,7 @@ void RefuseManaged(const char* name) {
 void RefuseDanger(const char* name, const char* value) {
   bool on = true;
   int seconds = 1;
+  int milliseconds = 0;
   const char* why = nullptr;
   const char* hint = nullptr;
   if (IsOneOf(name, kMustBeOn) && parse_bool(value, &on) && !on) {
@@ -86,6 +90,11 @@ void RefuseDanger(const char* name, const char* value) {
   } else if (pg_strcasecmp(name, "wal_receiver_status_interval") == 0 &&
              parse_int(value, &seconds, GUC_UNIT_S, nullptr) && seconds == 0) {
     why = "A standby would never acknowledge a commit.";
+  } else if (IsOneOf(name, kStreamTimeouts) &&
+             parse_int(value, &milliseconds, GUC_UNIT_MS, nullptr) && milliseconds > 0 &&
+             milliseconds < kShortestStreamTimeoutMs) {
+    why = "Standbys would lose their connection again and again.";
+    hint = "Use 0 or at least 1s. A value without a unit is in milliseconds.";
   } else if (pg_strcasecmp(name, "shared_preload_libraries") == 0 && !ListsPgquorum(value)) {
     why = "A member does not work without the library pgquorum.";
     hint = "List the libraries without quotes around the list: pgquorum, pg_stat_statements.";

@@ -71,7 +71,9 @@ def a_rewind_copies_neither_retained_wal_nor_the_sources_files(_test, cluster):
 
 
 def a_missing_connect_privilege_is_named_and_waited_out(test, cluster):
-    cluster.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC, pgquorum_replicator")
+    # REVOKE is refused, but was not in earlier releases.
+    cluster.sql("UPDATE pg_database SET datacl = ARRAY[makeaclitem(datdba, datdba, 'CONNECT', false),"
+                " makeaclitem(datdba, datdba, 'CREATE', false)] WHERE datname = 'postgres'")
     cluster.sql("ALTER SYSTEM SET pgquorum.rewind_attempts = 1")
     old, new, since = kill_diverged_primary(cluster)
     asked = cluster.admin(new)

@@ -121,7 +121,7 @@ def the_degree_has_a_default_and_limits(_, cluster):
 def the_leader_takes_the_shares_that_get_no_worker(_, cluster):
     query = f"SELECT {HINT} count(*) FROM sale"
     with session(cluster, "node1") as rows, contextlib.closing(cluster.connect("node1", dbname="template1")) as other:
-        other.cursor().execute("ALTER DATABASE postgres ALLOW_CONNECTIONS false")
+        other.cursor().execute("UPDATE pg_database SET datallowconn = false WHERE datname = 'postgres'")  # ALTER is refused
         assert rows(query) == [(9000,)] and gather(rows, query)["Workers Launched"] == 0
         with contextlib.suppress(psycopg2.errors.ConfigurationLimitExceeded):
             assert not rows(f"SET pgquorum.adaptive_dop = off; {query}")

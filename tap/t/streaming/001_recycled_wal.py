@@ -7,6 +7,8 @@ import re
 import shutil
 import subprocess
 
+import psycopg2
+
 from pgquorum_tap import main
 from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.waiting import wait_for
@@ -94,6 +96,26 @@ class Disks:
         self._cluster.sql(f"CREATE TABLE in_{name} TABLESPACE {name} AS SELECT generate_series(1, 1000) AS id", user=owner)
 
 
+def refusal_of_space(cluster, location):
+    try:
+        cluster.sql(f"CREATE TABLESPACE refused LOCATION '{location}'")
+    except psycopg2.errors.ObjectNotInPrerequisiteState as error:
+        return error.diag.message_detail
+    raise AssertionError("the tablespace was created")
+
+
+def check_refusals(cluster, disks):
+    """A directory that standbys lack, or that is not theirs, would end them."""
+    lacking, foreign = cluster.standbys()
+    for node in (cluster.await_primary(), foreign):
+        (disks.of(node) / "refused").mkdir()
+    shutil.chown(disks.of(cluster.await_primary()) / "refused", cluster.account)
+    detail = refusal_of_space(cluster, disks.path / "refused")
+    assert f"On {lacking}, it does not exist" in detail and f"On {foreign}, it does not belong" in detail, detail
+    for node in (cluster.await_primary(), foreign):
+        (disks.of(node) / "refused").rmdir()
+
+
 def tablespaces_are_copied_too(test, cluster):
     """One that the standby had, one that was made while it was away, and one that was dropped."""
     if os.geteuid() != 0:
@@ -103,6 +125,7 @@ def tablespaces_are_copied_too(test, cluster):
         cluster.stop(node)
         disks.start(node)
         cluster.await_healthy()
+    check_refusals(cluster, disks)
     disks.create_space("had")
     disks.create_space("dropped")
     away = cluster.standbys()[0]
