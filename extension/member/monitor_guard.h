@@ -1,5 +1,5 @@
-// What a monitoring role may read on a node that serves no clients: the catalogs, and what functions
-// and views make of shared memory. A failover could take any other row back (S3).
+// What a monitoring role may read on a node that serves no clients: the catalogs, and what
+// functions and views make of shared memory. A failover could take any other row back (S3).
 //
 // Each raises 57P03, and does nothing for other sessions or on a node that serves.
 #pragma once

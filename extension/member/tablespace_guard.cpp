@@ -14,9 +14,9 @@ extern "C" {
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "extension/api/worker_call.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
+#include "pgcommon/port.h"
 #include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
 
@@ -33,7 +33,14 @@ bool NeedsCheck(const CreateTableSpaceStmt& statement, const char* location) {
 }
 
 void AskMembers(const char* location, const char* marker) {
-  shared::RequestArguments request = api::Begin(shared::Verb::kCommand);
+  constexpr uint32_t kTimeoutMs = 10'000;
+  shared::RequestArguments request = {};
+  request.verb = shared::Verb::kCommand;
+  request.timeout_ms = kTimeoutMs;
+  request.user.Set(GetUserNameFromId(GetSessionUserId(), false));
+  if (MyProcPort != nullptr && MyProcPort->remote_host != nullptr) {
+    request.client.Set(MyProcPort->remote_host);
+  }
   request.function.Set("check_tablespace");
   pg::Boundary([&] {
     shared::RowWriter rows;

@@ -1,6 +1,6 @@
-// Machines that are reverted to a snapshot: the disk is intact, and lacks what the node has promised
-// since. No protocol keeps such a node from voting before somebody tells it. So the world keeps it
-// out of elections until its log is as up-to-date again, and away from leaders that it had
+// Machines that are reverted to a snapshot: the disk is intact, and lacks what the node has
+// promised since. No protocol keeps such a node from voting before somebody tells it. So the world
+// keeps it out of elections until its log is as up-to-date again, and away from leaders that it had
 // outlived. The rest is the core's job: to commit nothing wrong, and to catch up.
 #include <string>
 
@@ -25,7 +25,8 @@ void World::ScheduleRevert(Node& node, uint64_t time) {
 
 void World::Revert(Node& node) {
   const Node* leader = Leader();
-  if (!chaos_ || !node.image || !MaySpoil() || leader == nullptr || leader->core->term() < node.core->term()) {
+  if (!chaos_ || !node.image || !MaySpoil() || leader == nullptr ||
+      leader->core->term() < node.core->term()) {
     return;
   }
   Trace("reverted " + std::to_string(node.id.value()));

@@ -147,7 +147,8 @@ class TablespaceCheck : public Task {
             return JudgeDirectory(location, marker);
           });
       verdict_ = look.get_future();
-      raft::StartThread("tablespace", std::move(look)).detach();
+      std::thread thread = raft::StartThread("tablespace", std::move(look));
+      thread.detach();  // lint: allow(thread_detach) it may hang, and owns all that it uses
     }
     return std::string(kDirectoryPending);
   }
