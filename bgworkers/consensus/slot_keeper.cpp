@@ -5,6 +5,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_logical.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
+#include "bgworkers/consensus/task.h"
 #include "pgcommon/pg.h"
 
 namespace pgquorum::consensus {
@@ -12,6 +13,30 @@ namespace {
 
 // How far a slot's recorded position may trail the real one.
 constexpr failover::TimeNs kRoundInterval = 1000 * failover::kMs;
+
+// A member of an older release would retain nothing for a physical slot, and as the primary would
+// neither create it nor move its record.
+class PhysicalSlotSupport : public Task {
+ public:
+  failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
+    constexpr char kTopic[] = "physical_slots";
+    host.Gossip(kTopic, "1");
+    everywhere_ = std::ranges::none_of(state.cluster.members(), [&](const auto& member) {
+      const failover::PeerView* peer = state.FindPeer(member.first);
+      return member.second.data() && member.first != state.self && peer != nullptr &&
+             peer->report && !peer->report->gossip.contains(kTopic);
+    });
+    return state.cluster.settings().failover_slots.empty() ? failover::kNever
+                                                           : state.Now() + kRoundInterval;
+  }
+
+  bool everywhere() const { return everywhere_; }
+
+ private:
+  bool everywhere_ = false;
+};
+
+const RegisteredTask<PhysicalSlotSupport> kPhysicalSlotSupport;
 
 void WarnOfLostSlot(const char* kind, const std::string& name, const Status& why) {
   ereport(WARNING, (errmsg("pgquorum: %s slot \"%s\" does not follow to this node: %s", kind,
@@ -94,9 +119,14 @@ void SlotKeeper::BeginRound(const failover::ClusterState& cluster,
       target_->emplace(name, recorded.at(name));
     }
   }
-  // Should this node be replaced, its holder must cover what its successor restores.
   physical_target_ = ReadPhysicalSlots(names);
   slots::PhysicalSlots retained = FollowedPhysicalSlots(cluster);
+  // Recorded ones stay: a member's first reports after a start have no gossip either.
+  if (!TaskOf<PhysicalSlotSupport>().everywhere()) {
+    std::erase_if(physical_target_,
+                  [&](const auto& slot) { return !retained.contains(slot.first); });
+  }
+  // Should this node be replaced, its holder must cover what its successor restores.
   for (const auto& [name, restart] : physical_target_) {
     retained[name] = retained[name] ? std::min(retained[name], restart) : restart;
   }

@@ -4,13 +4,14 @@ import subprocess
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, pgquorum
+from pgquorum_tap.operating import await_promotable
 
 POSITIONS = "SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = ANY(%s) ORDER BY slot_name"
 NAMED = ["barman", "unused"]
 
 
 def three_nodes(test):
-    return test.cluster(settings={"wal_keep_size": "0"})
+    return test.cluster(settings={"wal_keep_size": "16MB", "min_wal_size": "32MB", "max_wal_size": "32MB"})
 
 
 def await_rows(cluster, node, query, parameters, rows):
@@ -79,7 +80,7 @@ def physical_slots_follow_the_primary(_, cluster):
     restart = await_recorded(cluster)
     await_rows(cluster, None, "SELECT slot_name FROM system.failover_slots WHERE synchronized", None, [("barman",), ("unused",)])
     next_segment(cluster)
-    cluster.await_healthy()
+    await_promotable(cluster)
 
     old = cluster.await_primary()
     pgquorum("cluster", "switchover", cluster.standbys()[0], "--data", cluster.nodes[old].data)
