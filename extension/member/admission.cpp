@@ -90,6 +90,14 @@ void Refuse(shared::Root* root, int level) {
                    closed ? "" : ", and members of pgquorum_monitor to the system views")));
 }
 
+void CheckAdmitted(const char* user, bool may_monitor) {
+  shared::Root* root = shmem::Attach();
+  RefuseIfOutOfService(root, user);
+  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user) && !may_monitor) {
+    Refuse(root, FATAL);
+  }
+}
+
 // "node2.t7" in its parts. PostgreSQL compares the names of standbys without regard to case.
 struct CountedName {
   bool counts;
@@ -303,13 +311,9 @@ void AwaitSettling() {
   }
 }
 
+// A router can take its client to another node, so monitoring roles get no exception here.
 void CheckService(const char* user) {
-  shared::Root* root = shmem::Attach();
-  RefuseIfOutOfService(root, user);
-  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user) &&
-      !MayMonitor(get_role_oid(user, true))) {
-    Refuse(root, FATAL);
-  }
+  CheckAdmitted(user, false);
 }
 
 void CheckRouterCertificate(const Port& connection) {
@@ -334,7 +338,7 @@ void CheckLogin(const char* user) {
                     errmsg("this host name is reserved for connections of %s", kReplicator),
                     errhint("Connect by the server's address, or by its name in lower case.")));
   }
-  CheckService(user);
+  CheckAdmitted(user, MayMonitor(get_role_oid(user, true)));
   if (strcmp(user, kReplicator) == 0 && MyProcPort != nullptr) {
     if (!partner_guard::Admit(*MyProcPort)) {
       CheckNodeCertificate(root, *MyProcPort);

@@ -7,8 +7,12 @@ extern "C" {
 #include "catalog/pg_statistic_d.h"
 #include "catalog/pg_statistic_ext_data_d.h"
 #include "nodes/parsenodes.h"
-#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 }
+
+#include <algorithm>
+#include <array>
+#include <string_view>
 
 #include "extension/member/admission.h"
 
@@ -53,6 +57,11 @@ void CheckQuery(const PlannedStmt* plan) {
   if (!admission::OnlyMonitors()) {
     return;
   }
+  // A parallel worker would not check the queries of the functions that it runs.
+  if (plan->parallelModeNeeded) {
+    admission::RefuseUserData();
+    return;
+  }
   for (int i = 0; i < list_length(plan->rtable); ++i) {
     if (HoldsUserData(*list_nth_node(RangeTblEntry, plan->rtable, i))) {
       admission::RefuseUserData();
@@ -68,10 +77,14 @@ void CheckUtility(const Node* statement) {
 }
 
 void CheckFunction(Oid function) {
-  const bool reads_large_object = function == F_LO_OPEN || function == F_LOREAD ||
-                                  function == F_LO_GET_OID || function == F_LO_GET_OID_INT8_INT4 ||
-                                  function == F_LO_EXPORT;
-  if (reads_large_object && admission::OnlyMonitors()) {
+  // They read without a query. By name, as not every version has each.
+  static constexpr auto kReaders =
+      std::to_array<std::string_view>({"lo_export", "lo_get", "lo_open", "loread",
+                                       "pg_get_sequence_data", "pg_sequence_last_value"});
+  const char* name = function < FirstNormalObjectId && admission::OnlyMonitors()
+                         ? get_func_name(function)
+                         : nullptr;
+  if (name != nullptr && std::ranges::find(kReaders, name) != kReaders.end()) {
     admission::RefuseUserData();
   }
 }

@@ -71,10 +71,12 @@ void Check(const CreateTableSpaceStmt& statement) {
   if (!NeedsCheck(statement, location)) {
     return;
   }
-  // A node that sees this file shares the directory. The server, too, first sets the permissions.
+  // A node that sees this file shares the directory.
   const char* marker = psprintf("pgquorum-check-%u", pg_prng_uint32(&pg_global_prng_state));
   const char* path = psprintf("%s/%s", location, marker);
-  if (chmod(location, static_cast<mode_t>(pg_dir_create_mode)) != 0) {
+  // The server would set the permissions too, or fail for the same reason.
+  if (access(location, W_OK | X_OK) != 0 &&
+      chmod(location, static_cast<mode_t>(pg_dir_create_mode)) != 0) {
     return;
   }
   const int file = OpenTransientFile(path, O_WRONLY | O_CREAT | O_EXCL);

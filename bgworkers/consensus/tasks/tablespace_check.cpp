@@ -54,6 +54,11 @@ std::string JudgeDirectory(const std::string& location, const std::string& marke
   return kDirectoryUsable;
 }
 
+// A link may be reconnecting. An older release does not know the request.
+bool IsWorthAskingAgain(const Status& failure, const NodeState& state, failover::NodeId node) {
+  return failure.sqlstate() != "0A000" && state.FreshReport(node) != nullptr;
+}
+
 struct DirectoryCheck {
   std::string location;
   std::string request;
@@ -88,7 +93,9 @@ Result<std::string> ConcludeCheck(const DirectoryCheck& check, const NodeState& 
   if (!problems.empty()) {
     return Status::Error("55000", directory + " would stop standbys")
         .WithDetail(problems)
-        .WithHint("Every data node needs a directory of its own at this path, owned by the server's user.");
+        .WithHint(
+            "Every data node needs a directory of its own at this path, owned by the server's "
+            "user.");
   }
   if (voters_margin <= 0) {
     return Status::Error("55000", directory + " could not be checked on most data nodes")
@@ -168,7 +175,8 @@ class TablespaceCheck : public Task {
       std::future<Result<std::string>>& asked = check.asked[id];
       if (HasArrived(asked)) {
         const Result<std::string> answer = asked.get();
-        if (!answer.ok() || answer.value() != kDirectoryPending) {
+        if (answer.ok() ? answer.value() != kDirectoryPending
+                        : !IsWorthAskingAgain(answer.status(), state, id)) {
           check.answers[id] = answer.ok() ? answer.value() : "";
         }
       } else if (!asked.valid()) {

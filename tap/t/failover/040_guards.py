@@ -10,6 +10,8 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET
 
 MEMBER = "pgquorum_replicator"
+FORCE_PARALLEL = """SELECT set_config(name, 'on', true) FROM pg_settings
+                    WHERE name IN ('force_parallel_mode', 'debug_parallel_query')"""
 LOCKOUTS = {
     f"ALTER ROLE {MEMBER} NOLOGIN": "needs LOGIN",
     "DO $$ DECLARE r name; BEGIN FOR r IN SELECT rolname FROM pg_authid WHERE rolreplication AND NOT rolsuper LOOP"
@@ -113,6 +115,9 @@ def a_grant_lets_a_role_commit_without_the_quorum(_, cluster):
 def monitoring_gets_in_without_a_quorum_and_reads_no_rows(_, cluster):
     cluster.sql("""CREATE VIEW through_a_view AS TABLE t; GRANT SELECT ON through_a_view TO PUBLIC; ANALYZE t;
                    SELECT lo_from_bytea(4242, 'secret'); GRANT SELECT ON LARGE OBJECT 4242 TO PUBLIC;
+                   CREATE SEQUENCE s; SELECT nextval('s'); GRANT SELECT ON s TO PUBLIC;
+                   CREATE FUNCTION in_a_worker() RETURNS int LANGUAGE plpgsql PARALLEL SAFE
+                     AS 'BEGIN RETURN (SELECT min(i) FROM t); END';
                    CREATE FUNCTION as_superuser() RETURNS bigint LANGUAGE sql SECURITY DEFINER RETURN (SELECT count(*) FROM t)""",
                 user=cluster.account)
     cluster.await_caught_up()
@@ -120,7 +125,8 @@ def monitoring_gets_in_without_a_quorum_and_reads_no_rows(_, cluster):
     for node in (survivor, other, cluster.await_primary()):
         cluster.kill(node)
     cluster.start(survivor)
-    wait_for(lambda: cluster.sql("TABLE system.cluster_status", node=survivor), "the survivor answers", errors=NOT_YET)
+    replayed = "SELECT 1 FROM system.cluster_status WHERE to_regproc('as_superuser') IS NOT NULL"
+    wait_for(lambda: cluster.sql(replayed, node=survivor), "the survivor has replayed its WAL", errors=NOT_YET)
     try:
         cluster.connect(survivor, user="app")
         raise AssertionError("a plain role got in")
@@ -135,6 +141,7 @@ def monitoring_gets_in_without_a_quorum_and_reads_no_rows(_, cluster):
                 cursor.execute(f"TABLE {view}")
             for statement in ("TABLE t", "TABLE through_a_view", "COPY t TO STDOUT", "SELECT as_superuser()", "TABLE pg_stats",
                               "SELECT lo_get(4242)", "SELECT query_to_xml('TABLE t', true, true, '')",
+                              "SELECT last_value FROM pg_sequences", f"{FORCE_PARALLEL}; SELECT in_a_worker()",
                               "DO 'BEGIN PERFORM FROM t; END'", "BEGIN; DECLARE c CURSOR FOR TABLE t"):
                 assert error_of(session, statement).pgcode == "57P03", statement
     for node in set(cluster.nodes) - {survivor}:
