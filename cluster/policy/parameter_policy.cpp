@@ -113,6 +113,12 @@ int64_t Minimum(std::string_view name, int64_t wal_segment_mb) {
   return name == "max_replication_slots" ? kMinReplicationSlots : INT64_MIN;
 }
 
+bool IsStreamTimeoutTooShort(std::string_view name, int64_t milliseconds) {
+  constexpr int64_t kShortestMs = 1000;
+  return (name == "wal_sender_timeout" || name == "wal_receiver_timeout") && milliseconds > 0 &&
+         milliseconds < kShortestMs;
+}
+
 }  // namespace
 
 Status CheckClusterWide(std::string_view name) {
@@ -156,6 +162,11 @@ Status CheckNumber(std::string_view name, int64_t number, int64_t wal_segment_mb
   if (const int64_t minimum = Minimum(name, wal_segment_mb); number < minimum) {
     return Status::Error(
         "22023", Named(name) + " must be at least " + std::to_string(minimum) + " in a cluster");
+  }
+  if (IsStreamTimeoutTooShort(name, number)) {
+    return Status::Error("22023", Named(name) + " must be 0 or at least 1s in a cluster")
+        .WithDetail("Every standby would lose its connection again and again.")
+        .WithHint("A value without a unit is in milliseconds.");
   }
   // The server does not start unless it is below max_connections, which may be changed later.
   const int64_t fewest_connections = Minimum("max_connections", wal_segment_mb);

@@ -34,6 +34,9 @@ TEST(ParameterPolicy, ValuesThatStopAServerAreRefused) {
   EXPECT_FALSE(CheckNumber("max_worker_processes", 0, 16).ok());
   EXPECT_FALSE(CheckNumber("min_wal_size", 31, 16).ok());
   EXPECT_FALSE(CheckNumber("superuser_reserved_connections", 10, 16).ok());
+  EXPECT_FALSE(CheckNumber("wal_sender_timeout", 60, 16).ok());
+  EXPECT_FALSE(CheckNumber("wal_receiver_timeout", 999, 16).ok());
+  EXPECT_TRUE(CheckNumber("wal_receiver_timeout", 0, 16).ok());
   EXPECT_TRUE(CheckNumber("temp_file_limit", -1, 16).ok());
 }
 
