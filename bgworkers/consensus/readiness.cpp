@@ -83,11 +83,14 @@ std::string FindStaleSlot(const PostgresFacts& pg) {
   const uint64_t kept_anyway = static_cast<uint64_t>(std::max(max_wal_size_mb, wal_keep_size_mb))
                                << kBytesPerMbShift;
   for (const SlotFact& slot : slots.value()) {
-    if (!slot.physical && !slot.name.starts_with(kOwnSlotPrefix) && slot.restart &&
-        slot.restart.value() + kept_anyway < pg.replay.end.value()) {
+    const bool forgotten = slot.physical
+                               ? !slot.name.starts_with(SlotName("")) && slot.active_pid == 0
+                               : !slot.name.starts_with(kOwnSlotPrefix);
+    if (forgotten && slot.restart && slot.restart.value() + kept_anyway < pg.replay.end.value()) {
       const uint64_t held = pg.replay.end.value() - slot.restart.value();
-      return "logical replication slot \"" + slot.name + "\" holds back " +
-             std::to_string(held >> kBytesPerMbShift) + " MB of WAL on this standby";
+      return std::string(slot.physical ? "physical" : "logical") + " replication slot \"" +
+             slot.name + "\" holds back " + std::to_string(held >> kBytesPerMbShift) +
+             " MB of WAL on this standby";
     }
   }
   return "";

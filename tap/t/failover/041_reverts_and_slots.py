@@ -102,4 +102,15 @@ def physical_slots_follow_the_primary(_, cluster):
         await_rows(cluster, node, POSITIONS, [["barman", "pgquorum__physical"]], [])
 
 
-main(a_reverted_machine_catches_up, physical_slots_follow_the_primary, shared=three_nodes)
+def a_forgotten_physical_slot_is_reported(_, cluster):
+    standby = cluster.standbys()[0]
+    cluster.sql("SELECT pg_create_physical_replication_slot('forgotten', true)", node=standby)
+    for _ in range(3):
+        next_segment(cluster)
+    await_rows(cluster, None, "SELECT node_id FROM system.cluster_health WHERE reason LIKE %s",
+               ['%physical replication slot "forgotten"%'], [(standby,)])
+    cluster.sql("SELECT pg_drop_replication_slot('forgotten')", node=standby)
+
+
+main(a_reverted_machine_catches_up, physical_slots_follow_the_primary, a_forgotten_physical_slot_is_reported,
+     shared=three_nodes)
