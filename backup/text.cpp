@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <charconv>
 
-#include "base/text.h"
-
 #include "base/pure.h"
 
 namespace pgquorum::backup {
@@ -43,18 +41,6 @@ bool HasControlCharacter(std::string_view text) {
 bool IsRestorePointName(std::string_view name) {
   constexpr std::size_t kMaxBytes = 63;
   return !name.empty() && name.size() <= kMaxBytes && !HasControlCharacter(name);
-}
-
-std::string ErrorLine(std::string_view output) {
-  constexpr std::size_t kMaxBytes = 400;
-  const std::size_t error = std::min(output.find("ERROR: "), output.find("FATAL: "));
-  output.remove_prefix(error == std::string_view::npos ? 0 : error);
-  std::string line(TakeLine(output));
-  if (line.ends_with(':')) {
-    output.remove_prefix(std::min(output.find_first_not_of(' '), output.size()));
-    line.append(" ").append(TakeLine(output));
-  }
-  return PrintableAscii(line.substr(0, kMaxBytes));
 }
 
 }  // namespace pgquorum::backup

@@ -18,10 +18,6 @@ std::string_view TakeLine(std::string_view& text);
 bool HasControlCharacter(std::string_view text);
 bool IsRestorePointName(std::string_view name);
 
-// The first line with ERROR or FATAL in a program's output, or else its first line; printable.
-// One that ends with a colon is joined to the next.
-std::string ErrorLine(std::string_view output);
-
 }  // namespace pgquorum::backup
 
 #include "base/pure.h"

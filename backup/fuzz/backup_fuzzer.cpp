@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/check.h"
+#include "base/program_output.h"
 #include "backup/noop_records.h"
 #include "backup/pgbackrest_output.h"
 #include "backup/records.h"
@@ -41,7 +42,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   static_cast<void>(reader.Read(page, Lsn()).ok() && reader.Read(page, Lsn()).ok());
   VerifyFindings(input);
   LastPercent(input);
-  ErrorLine(input);
+  ErrorReason(input);
   Decode<WorkOrder>("\1" + input);
   Decode<WorkReport>("\1" + input);
   Decode<RepositoryChange>("\1" + input);

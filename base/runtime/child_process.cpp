@@ -10,11 +10,13 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
+#include <sstream>
 #include <utility>
 
+#include "base/program_output.h"
 #include "base/runtime/spawn.h"
-#include "base/text.h"
 
 namespace pgquorum {
 namespace {
@@ -77,10 +79,13 @@ ChildCommand ChildCommand::Shell(const std::string& script,
   return command;
 }
 
-std::string ChildResult::LastLine() const {
-  constexpr std::size_t kMaxBytes = 200;
-  const std::string trimmed = output.substr(0, output.find_last_not_of(" \t\r\n") + 1);
-  return PrintableAscii(trimmed.substr(trimmed.rfind('\n') + 1, kMaxBytes));
+std::string ChildResult::Reason() const {
+  return ErrorReason(output);
+}
+
+std::string ChildResult::Describe() const {
+  const std::string reason = Reason();
+  return reason.empty() ? ending : ending + ": " + reason;
 }
 
 Status ChildProcess::Start(ChildCommand command) {
@@ -245,6 +250,32 @@ pid_t ChildProcess::Release() {
   output_ = {};
   errors_ = {};
   return std::exchange(pid_, 0);
+}
+
+std::string ProgramPath() {
+  const char* inherited = std::getenv("PATH");  // NOLINT(concurrency-mt-unsafe)
+  std::string path = inherited == nullptr ? "" : inherited;
+  for (const std::string_view directory :
+       {"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}) {
+    if ((":" + path + ":").find(":" + std::string(directory) + ":") == std::string::npos) {
+      path.append(path.empty() ? "" : ":").append(directory);
+    }
+  }
+  return path;
+}
+
+std::string FindProgram(const std::string& word) {
+  if (word.empty() || word.find('/') != std::string::npos) {
+    return word;
+  }
+  std::istringstream directories(ProgramPath());
+  for (std::string file; std::getline(directories, file, ':');) {
+    file.append(file.empty() ? "./" : "/").append(word);
+    if (access(file.c_str(), X_OK) == 0) {
+      return file;
+    }
+  }
+  return "";
 }
 
 Result<ChildResult> RunChild(ChildCommand command) {

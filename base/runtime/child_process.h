@@ -40,7 +40,7 @@ struct ChildCommand {
     std::string name = {};  // for its supplementary groups
   };
 
-  std::vector<std::string> argv;  // argv[0] is searched in PATH unless it has a slash
+  std::vector<std::string> argv;  // argv[0] is searched in ProgramPath() unless it has a slash
   std::string input = {};         // its standard input
   // Continues `input` until it returns nothing, or the program stops reading.
   std::function<std::string()> more_input = {};
@@ -77,8 +77,10 @@ struct ChildResult {
   std::string errors;
 
   bool ok() const { return exit_code == 0; }
-  // The last line of `output` in printable ASCII, at most 200 bytes: fit for a log or a view.
-  std::string LastLine() const;
+  // ErrorReason() of `output`: fit for a log or a view.
+  std::string Reason() const;
+  // `ending`, and Reason() if there is one.
+  std::string Describe() const;
 };
 
 // The program and its own process group are killed at the timeout, by Kill() and by the destructor;
@@ -130,6 +132,13 @@ class ChildProcess {
   Stream errors_;
   std::chrono::steady_clock::time_point started_;
 };
+
+// The PATH of every program that is run: this process's, and then the system's directories. Service
+// managers clear the variable, and logins leave out /usr/sbin.
+std::string ProgramPath();
+
+// The file that a shell would run for this word; empty if a name without a slash is not found.
+std::string FindProgram(const std::string& word);
 
 // Start() and Wait().
 Result<ChildResult> RunChild(ChildCommand command);

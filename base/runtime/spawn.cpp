@@ -19,7 +19,8 @@ constexpr int kNotExecuted = 127;
 constexpr mode_t kLogMode = 0640;
 
 std::vector<std::string> EnvironmentOf(const ChildCommand& command) {
-  const std::map<std::string, std::string>& added = command.environment;
+  std::map<std::string, std::string> added = command.environment;
+  added.emplace("PATH", ProgramPath());
   const std::string& hidden = command.hidden_environment;
   std::vector<std::string> entries;
   for (char** entry = environ; *entry != nullptr; ++entry) {
@@ -65,7 +66,7 @@ class Launch {
         groups_(command.account ? GroupsOf(*command.account) : std::vector<gid_t>()),
         namespace_file_("/run/netns/" + command.network_namespace) {}
 
-  [[noreturn]] void Execute(StandardDescriptors descriptors) const {
+  [[noreturn]] void Execute(StandardDescriptors descriptors) {
     Require(dup2(descriptors.input, STDIN_FILENO) >= 0 &&
                 dup2(descriptors.output, STDOUT_FILENO) >= 0 &&
                 dup2(descriptors.errors, STDERR_FILENO) >= 0,
@@ -83,7 +84,8 @@ class Launch {
     if (!command_.inherit_descriptors) {
       closefrom(STDERR_FILENO + 1);
     }
-    execvpe(argv_[0], argv_.data(), environment_.data());
+    environ = environment_.data();  // execvpe() would search the PATH of the caller
+    execvp(argv_[0], argv_.data());
     Fail("run", argv_[0]);
   }
 
@@ -170,7 +172,7 @@ class Launch {
 }  // namespace
 
 pid_t Spawn(const ChildCommand& command, StandardDescriptors descriptors) {
-  const Launch launch(command);
+  Launch launch(command);
   // The child must not run the caller's signal handlers.
   sigset_t all;
   sigset_t before;

@@ -58,13 +58,26 @@ TEST(ChildProcess, ReportsAMissingProgramAndASignal) {
   EXPECT_FALSE(ChildProcess().Start({}).ok());
 }
 
+TEST(ChildProcess, FindsTheSystemsProgramsWhateverThePathIs) {
+  const std::string before = ProgramPath();
+  setenv("PATH", "/nonexistent:/sbin", 1);  // NOLINT(concurrency-mt-unsafe)
+  const ChildResult result = RunToEnd({{"printenv", "PATH"}});
+  const std::string found = FindProgram("printenv");
+  setenv("PATH", before.c_str(), 1);  // NOLINT(concurrency-mt-unsafe)
+  EXPECT_EQ(
+      result.Describe(),
+      "exit status 0: /nonexistent:/sbin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/bin");
+  EXPECT_TRUE(found.ends_with("bin/printenv")) << found;
+  EXPECT_EQ(FindProgram("no such program"), "");
+}
+
 TEST(ChildProcess, KeepsTheEndOfLongOutput) {
   ChildCommand command = ChildCommand::Shell("cat; printf '\\nlast\\377\\n' >&2");
   command.input = std::string(1 << 20, 'x');
   const ChildResult result = RunToEnd(command);
   EXPECT_TRUE(result.ok());
   EXPECT_EQ(result.output.size(), command.max_output_bytes);
-  EXPECT_EQ(result.LastLine(), "last?");
+  EXPECT_EQ(result.Reason(), "last?");
 }
 
 TEST(ChildProcess, TimeoutKillsTheWholeGroup) {
@@ -77,7 +90,7 @@ TEST(ChildProcess, TimeoutKillsTheWholeGroup) {
     ASSERT_TRUE(result.timed_out);
   }
   EXPECT_FALSE(result.ok());
-  EXPECT_TRUE(EndsSoon(result.LastLine()));
+  EXPECT_TRUE(EndsSoon(result.Reason()));
 }
 
 TEST(ChildProcess, InheritsNoDescriptor) {
@@ -90,14 +103,14 @@ TEST(ChildProcess, InheritsNoDescriptor) {
 }
 
 TEST(ChildProcess, SaysWhyAProgramDidNotStart) {
-  EXPECT_EQ(RunToEnd({{"/nonexistent/program"}}).LastLine(),
+  EXPECT_EQ(RunToEnd({{"/nonexistent/program"}}).Reason(),
             "could not run /nonexistent/program: No such file or directory");
   ChildCommand command{{"true"}};
   command.log_file = "/nonexistent/log";
   command.group = ChildCommand::Group::kDaemon;
   const ChildResult result = RunToEnd(command);
   EXPECT_EQ(result.exit_code, 127);
-  EXPECT_EQ(result.LastLine(), "could not open /nonexistent/log: No such file or directory");
+  EXPECT_EQ(result.Reason(), "could not open /nonexistent/log: No such file or directory");
 }
 
 // Each piece is more than the channels in both directions hold together.
@@ -127,7 +140,7 @@ TEST(ChildProcess, EitherSideMayStopReading) {
 
 TEST(ChildProcess, AwaitsDescendantsOnlyIfAsked) {
   ChildCommand command = ChildCommand::Shell("sleep 600 & echo $!");
-  const std::string left = RunChild(command).value().LastLine();
+  const std::string left = RunChild(command).value().Reason();
   ASSERT_EQ(kill(std::stoi(left), SIGKILL), 0);
 
   // The subshell writes when the shell has ended.

@@ -7,7 +7,6 @@ extern "C" {
 #include "bgworkers/archive/archiver_process.h"
 #include "base/runtime/child_process.h"
 #include "backup/repository.h"
-#include "backup/text.h"
 
 namespace pgquorum::archiver {
 
@@ -26,8 +25,7 @@ Status PushToRepository(const shared::ArchiveTask& task, const std::string& path
     Wait(push.output_fd());
   }
   return result->ok() ? Status::Ok()
-                      : Status::Error("58030", "pgbackrest ended with " + result->ending + ": " +
-                                                   backup::ErrorLine(result->output));
+                      : Status::Error("58030", "pgbackrest ended with " + result->Describe());
 }
 
 }  // namespace pgquorum::archiver

@@ -82,7 +82,7 @@ std::optional<backup::WorkReport> BackupProcess::Poll() {
   }
   backup::WorkReport report = Peek();
   if (!ended->ok() && report.error.empty()) {
-    report.error = "the program pgquorum ended with " + ended->ending + ": " + ended->LastLine();
+    report.error = "the program pgquorum ended with " + ended->Describe();
   }
   return report;
 }

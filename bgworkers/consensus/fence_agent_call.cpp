@@ -1,9 +1,28 @@
 #include "bgworkers/consensus/fence_agent_call.h"
 
+#include <unistd.h>
+
 #include <chrono>
-#include <string>
+#include <filesystem>
+#include <fstream>
 
 namespace pgquorum::consensus {
+
+bool IsAgentFile(const std::string& word) {
+  constexpr std::streamsize kHeadBytes = 8192;
+  std::error_code error;
+  const std::filesystem::path file = std::filesystem::canonical(FindProgram(word), error);
+  if (error || !std::filesystem::is_regular_file(file, error)) {
+    return false;
+  }
+  if (file.filename().string().starts_with("fence_") && access(file.c_str(), X_OK) == 0) {
+    return true;
+  }
+  // A copy or a hard link: the package's agents share the library that reads their arguments.
+  std::string head(kHeadBytes, '\0');
+  std::ifstream(file, std::ios::binary).read(head.data(), kHeadBytes);
+  return head.find("\nfrom fencing import ") != std::string::npos;
+}
 
 FenceAgentCall::FenceAgentCall(const failover::ClusterState& cluster, failover::NodeId node,
                                fencing::AgentAction action) {
@@ -13,7 +32,7 @@ FenceAgentCall::FenceAgentCall(const failover::ClusterState& cluster, failover::
     return;
   }
   agent_ = *agent;
-  const Result<std::string> script = CommandToRun(agent_);
+  const Result<std::string> script = CommandToRun(agent_, IsAgentFile);
   if (!script.ok()) {
     result_ = {-1, "not run: " + script.status().message() + "; see system.check_fence_agent()"};
     return;
@@ -21,8 +40,6 @@ FenceAgentCall::FenceAgentCall(const failover::ClusterState& cluster, failover::
   const std::string name = cluster.NameOf(node);
   ChildCommand command = ChildCommand::Shell(script.value(), {ToString(action), name});
   command.input = AgentInput(agent_, action, name);
-  // Debian installs the agents in /usr/sbin, which a server's own PATH seldom has.
-  command.environment["PATH"] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
   command.timeout = std::chrono::milliseconds(cluster.settings().fencing_timeout / failover::kMs);
   if (const Status started = process_.Start(command); !started.ok()) {
     result_ = {-1, started.message()};
@@ -30,10 +47,11 @@ FenceAgentCall::FenceAgentCall(const failover::ClusterState& cluster, failover::
 }
 
 const std::optional<fencing::AgentResult>& FenceAgentCall::Poll() {
-  if (std::optional<ChildResult> ended = process_.Poll()) {
-    ended->output = WithoutSecrets(agent_, ended->output);
-    const std::string words = ended->LastLine();
-    result_ = {ended->exit_code, ended->ending + (words.empty() ? "" : ": " + words)};
+  if (const std::optional<ChildResult> ended = process_.Poll()) {
+    const std::string reason = AgentReason(agent_, ended->output);
+    result_ = {ended->exit_code, ended->ending +
+                                     (ended->timed_out ? " (pgquorum.fencing_timeout)" : "") +
+                                     (reason.empty() ? "" : ": " + reason)};
   }
   return result_;
 }

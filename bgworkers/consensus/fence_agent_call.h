@@ -2,11 +2,15 @@
 #pragma once
 
 #include <optional>
+#include <string>
 
 #include "base/runtime/child_process.h"
 #include "cluster/fencing/fence_agent.h"
 
 namespace pgquorum::consensus {
+
+// The fencing::AgentFileTest of this machine.
+bool IsAgentFile(const std::string& word);
 
 // The program is killed after pgquorum.fencing_timeout, and by the destructor.
 class FenceAgentCall {

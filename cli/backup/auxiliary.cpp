@@ -8,6 +8,7 @@
 #include "cli/common/console.h"
 #include "cli/common/process.h"
 #include "backup/text.h"
+#include "base/program_output.h"
 #include "base/storage/files.h"
 
 namespace pgquorum::cli {
@@ -159,7 +160,7 @@ Status AuxiliaryServer::Failure() const {
   const std::string log = Log();
   const std::size_t panic = log.find("PANIC: ");
   return SystemError("the recovery failed")
-      .WithDetail(backup::ErrorLine(panic == std::string::npos ? log : log.substr(panic)));
+      .WithDetail(ErrorReason(panic == std::string::npos ? log : log.substr(panic)));
 }
 
 }  // namespace pgquorum::cli

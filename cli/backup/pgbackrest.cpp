@@ -10,6 +10,7 @@
 #include "cli/text/display.h"
 #include "backup/pgbackrest_output.h"
 #include "backup/text.h"
+#include "base/program_output.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -132,7 +133,7 @@ Result<PgBackRest> PgBackRest::Open(const std::string& location, const std::stri
 
 std::string PgBackRest::Version() {
   Command ask;
-  ask.argv = {"/usr/bin/env", "pgbackrest", "version"};
+  ask.argv = {"pgbackrest", "version"};
   const Result<Outcome> version = Run(ask);
   return version.ok() ? OneLine(version.value().out) : "pgBackRest";
 }
@@ -140,7 +141,7 @@ std::string PgBackRest::Version() {
 Command PgBackRest::Prepare(const std::vector<std::string>& arguments) const {
   ForgetPgBackRestEnvironment();
   Command command;
-  command.argv = {"/usr/bin/env", "pgbackrest", "--config=" + config_.string()};
+  command.argv = {"pgbackrest", "--config=" + config_.string()};
   if (!stanza_.empty()) {
     command.argv.push_back("--stanza=" + stanza_);
   }
@@ -167,7 +168,7 @@ Result<std::string> PgBackRest::Finish(const Command& command, const std::string
         .WithDetail("PostgreSQL 16 needs pgBackRest 2.48, 17 needs 2.54, and 18 needs 2.57.")
         .WithHint("Install a newer one on every data node, or use pgquorum backup --output.");
   }
-  const std::string said = backup::ErrorLine(outcome.value().err);
+  const std::string said = ErrorReason(outcome.value().err);
   return SystemError("could not " + what)
       .WithDetail(said.empty() ? "pgbackrest ended with exit code " +
                                      std::to_string(outcome.value().exit_code) + "."

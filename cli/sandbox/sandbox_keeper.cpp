@@ -162,7 +162,7 @@ Status StartKeeper(const Sandbox& sandbox, const SandboxNode& node) {
   if (const Result<ChildResult> started = RunChild(std::move(command));
       !started.ok() || !started.value().ok()) {
     return SystemError("could not start the keeper of node " + node.id)
-        .WithDetail(started.ok() ? started.value().LastLine() : started.status().message())
+        .WithDetail(started.ok() ? started.value().Reason() : started.status().message())
         .WithHint(node.network_namespace.empty()
                       ? "See " + log.string() + "."
                       : "Does network namespace " + node.network_namespace + " exist?");

@@ -13,6 +13,28 @@ namespace {
 constexpr uint8_t kFenceRecordVersion = 1;
 constexpr TimeNs kWatchdogUnit = 1000 * kMs;
 
+bool GaveUpRole(const Recruiting& recruiting) {
+  return recruiting.reason == Reason::kSwitchover || recruiting.reason == Reason::kStepDown;
+}
+
+// By the last report that this node has of the revoked primary.
+Departure SeenDeparture(const ClusterState& cluster, const PeerViews& peers, bool answers) {
+  const auto peer = peers.find(cluster.recruiting()->from);
+  if (peer == peers.end() || !peer->second.report) {
+    return Departure::kUnseen;
+  }
+  const NodeReport& report = *peer->second.report;
+  if (report.boot == cluster.appointment().boot) {
+    return report.wants_step_down ? Departure::kShutDown : Departure::kFailed;
+  }
+  // Of another start. A standby does not announce its shutdown. A start that breaks off has failed,
+  // unless it came after the revoke: then the node is on its way back.
+  const bool returns = IsFenced(cluster, report.node) || report.known_epoch > cluster.rule().epoch;
+  const bool broke_off =
+      !answers && !returns && !report.wants_step_down && report.pg != PgState::kStandby;
+  return broke_off ? Departure::kFailed : Departure::kUnseen;
+}
+
 }  // namespace
 
 std::string Encode(const Fence& fence) {
@@ -109,6 +131,41 @@ std::string WhyBarred(const ClusterState& cluster, NodeId node) {
   return problem.empty() ? "" : "its required watchdog is not usable: " + problem;
 }
 
+Departure RecordedDeparture(const ClusterState& cluster, NodeId node) {
+  const Record* record = cluster.records().Find(kDepartureSpace, NodeKey(node));
+  ByteReader in(record == nullptr ? std::string_view() : record->value);
+  const uint8_t version = in.U8();
+  const Epoch epoch = {in.U64(), in.U64()};
+  const auto departure = static_cast<Departure>(in.U8());
+  const bool outdated =
+      cluster.recruiting() && cluster.recruiting()->from == node && epoch != cluster.rule().epoch;
+  const bool valid = in.ok() && version == kFenceRecordVersion && departure <= Departure::kShutDown;
+  return valid && !outdated ? departure : Departure::kUnseen;
+}
+
+std::optional<PutRecord> PutDeparture(const ClusterState& cluster, const PeerViews& peers,
+                                      bool answers) {
+  const Recruiting& recruiting = *cluster.recruiting();
+  const Departure seen = SeenDeparture(cluster, peers, answers);
+  if (!FencesByPower(cluster.settings()) || GaveUpRole(recruiting) ||
+      seen <= RecordedDeparture(cluster, recruiting.from)) {
+    return std::nullopt;
+  }
+  ByteWriter out;
+  out.U8(kFenceRecordVersion);
+  out.U64(cluster.rule().epoch.number);
+  out.U64(cluster.rule().epoch.generation);
+  out.U8(static_cast<uint8_t>(seen));
+  const Record* record = cluster.records().Find(kDepartureSpace, NodeKey(recruiting.from));
+  return PutRecord{kDepartureSpace, NodeKey(recruiting.from), std::move(out).Take(),
+                   record == nullptr ? 0 : record->version, recruiting.epoch};
+}
+
+bool MayCutPower(const ClusterState& cluster, NodeId node) {
+  return !FindFence(cluster, node).value_or(Fence()).by.empty() ||
+         RecordedDeparture(cluster, node) == Departure::kFailed;
+}
+
 bool FencesByPower(const Settings& settings) {
   return settings.fencing_mode == Settings::FencingMode::kAutomatic &&
          settings.fencing_method == Settings::FencingMethod::kPowerManagement;
@@ -117,8 +174,12 @@ bool FencesByPower(const Settings& settings) {
 bool OldPrimaryStopped(const ClusterState& cluster, const PeerViews& peers) {
   const Recruiting& recruiting = *cluster.recruiting();
   // Who forces a quorum confirms that the nodes left out are off.
-  if (recruiting.reason == Reason::kSwitchover || recruiting.reason == Reason::kStepDown ||
-      cluster.FindMember(recruiting.from) == nullptr) {
+  if (GaveUpRole(recruiting) || cluster.FindMember(recruiting.from) == nullptr) {
+    return true;
+  }
+  // Its shutdown was over before a revoke could give it as the reason.
+  if (SeenDeparture(cluster, peers, /*answers=*/false) == Departure::kShutDown ||
+      RecordedDeparture(cluster, recruiting.from) == Departure::kShutDown) {
     return true;
   }
   if (const auto fence = FindFence(cluster, recruiting.from);

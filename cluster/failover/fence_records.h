@@ -15,6 +15,7 @@ namespace pgquorum::failover {
 
 // Keys are NodeKey(node).
 inline constexpr char kWatchdogSpace[] = "watchdog";
+inline constexpr char kDepartureSpace[] = "departure";
 
 // Bytes of a reason or an error; with these a record stays within its 1024.
 inline constexpr std::size_t kMaxFenceText = 300;
@@ -43,6 +44,13 @@ struct WatchdogRecord {
   bool operator==(const WatchdogRecord&) const = default;
 };
 
+// How a revoked primary went away. A later value overrules an earlier one.
+enum class Departure : uint8_t {
+  kUnseen,  // no member was there to see it; it may have been shut down
+  kFailed,
+  kShutDown,
+};
+
 // Decoders ignore fields that a later version appends.
 std::string Encode(const Fence& fence);
 std::string Encode(const WatchdogRecord& watchdog);
@@ -65,11 +73,23 @@ std::string WatchdogProblem(const ClusterState& cluster, NodeId node);
 // The part of WhyExcluded() that not even a forced failover overrides.
 std::string WhyBarred(const ClusterState& cluster, NodeId node);
 
+// What the members have recorded of the node's last revoked term as the primary.
+Departure RecordedDeparture(const ClusterState& cluster, NodeId node);
+
+// The record of what this node has seen of the revoked primary, if the cluster lacks it. Reports
+// are in memory only, and the Raft leader may have started after the primary had gone. `answers`:
+// the revoked primary does. Precondition: cluster.recruiting().
+std::optional<PutRecord> PutDeparture(const ClusterState& cluster, const PeerViews& peers,
+                                      bool answers);
+
+// The node's fence was set by hand, or by a failover from a primary that was seen to fail.
+bool MayCutPower(const ClusterState& cluster, NodeId node);
+
 // Failovers power the old primary off.
 bool FencesByPower(const Settings& settings);
 
-// The revoked primary is known not to act as one: it gave the role up itself, has restarted as a
-// standby, or is off. Precondition: cluster.recruiting().
+// The revoked primary is known not to act as one: it gave the role up itself, was shut down, has
+// restarted as a standby, or is off. Precondition: cluster.recruiting().
 bool OldPrimaryStopped(const ClusterState& cluster, const PeerViews& peers);
 
 // How long after the revoke the node's watchdog has reset it for certain; 0 if it has none.

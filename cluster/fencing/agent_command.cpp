@@ -44,7 +44,18 @@ bool IsAssignment(const ShellWord& word) {
 }
 
 bool IsAgent(const ShellWord& word) {
-  return BaseName(word).starts_with(kAgentPrefix) && !IsScript(word) && !IsAssignment(word);
+  return word.is_agent;
+}
+
+ShellScript SplitAndMarkAgents(std::string_view text, const AgentFileTest& is_agent_file) {
+  ShellScript script = SplitShellScript(text);
+  for (std::vector<ShellWord>& words : script.commands) {
+    for (ShellWord& word : words) {
+      const bool named = BaseName(word).starts_with(kAgentPrefix) && !IsScript(word);
+      word.is_agent = !IsAssignment(word) && (named || (is_agent_file && is_agent_file(word.text)));
+    }
+  }
+  return script;
 }
 
 bool IsAction(std::string_view text) {
@@ -82,7 +93,8 @@ Status CheckArguments(Words arguments, bool has_options) {
       return UnsafeArguments("An argument may be the option -o or --action with a fixed action.");
     }
     if (length == 0 && word.has_action) {
-      return UnsafeArguments("A fence_* program takes the action only as -o \"$1\".");
+      return UnsafeArguments(
+          "A fence_* program, also under another name, takes the action only as -o \"$1\".");
     }
     if (word.may_split) {
       return UnsafeArguments("An expansion outside of double quotes may add options.");
@@ -111,28 +123,31 @@ Words WithoutLaunchers(Words words) {
 }
 
 // In a quoted command, as for ssh or sh -c, an agent needs the action first: none can be added.
-bool HidesUnsafeAgent(const ShellWord& word, bool has_options) {
+bool HidesUnsafeAgent(const ShellWord& word, bool has_options, const AgentFileTest& is_agent_file) {
   if (!IsScript(word)) {
     return false;
   }
-  return std::ranges::any_of(SplitShellScript(word.text).commands, [&](Words words) {
-    const auto agent = std::ranges::find_if(words, IsAgent);
-    if (agent == words.end()) {
-      return false;
-    }
-    const Words arguments(agent + 1, words.end());
-    return !word.has_action || arguments.empty() || ActionOptionLength(arguments) == 0 ||
-           !CheckArguments(arguments, has_options).ok();
-  });
+  return std::ranges::any_of(
+      SplitAndMarkAgents(word.text, is_agent_file).commands, [&](Words words) {
+        const auto agent = std::ranges::find_if(words, IsAgent);
+        if (agent == words.end()) {
+          return false;
+        }
+        const Words arguments(agent + 1, words.end());
+        return !word.has_action || arguments.empty() || ActionOptionLength(arguments) == 0 ||
+               !CheckArguments(arguments, has_options).ok();
+      });
 }
 
 // Whether a simple command runs an agent that needs -o "$1" as its first argument. Anywhere else
 // that could be taken as the value of another option.
-Result<bool> LacksActionOption(Words words, bool gets_input, bool has_options) {
+Result<bool> LacksActionOption(Words words, bool gets_input, bool has_options,
+                               const AgentFileTest& is_agent_file) {
   const Status not_first = UnsafeArguments("Here, -o \"$1\" must follow the fence_* program.");
   const auto agent = std::ranges::find_if(words, IsAgent);
-  if (std::any_of(words.begin(), agent,
-                  [&](const ShellWord& word) { return HidesUnsafeAgent(word, has_options); })) {
+  if (std::any_of(words.begin(), agent, [&](const ShellWord& word) {
+        return HidesUnsafeAgent(word, has_options, is_agent_file);
+      })) {
     return not_first;
   }
   if (agent == words.end() || (agent + 1 == words.end() && gets_input)) {
@@ -155,14 +170,15 @@ Result<bool> LacksActionOption(Words words, bool gets_input, bool has_options) {
 
 }  // namespace
 
-Result<std::string> CommandWithAction(std::string_view command, bool has_options) {
-  const ShellScript script = SplitShellScript(command);
+Result<std::string> CommandWithAction(std::string_view command, bool has_options,
+                                      const AgentFileTest& is_agent_file) {
+  const ShellScript script = SplitAndMarkAgents(command, is_agent_file);
   const bool gets_input = script.commands.size() == 1 && !script.diverts_input;
   bool uses_action = false;
   bool all_are_told = !script.commands.empty();
   std::set<std::size_t, std::greater<>> insertions;
   for (const Words words : script.commands) {
-    const Result<bool> lacks = LacksActionOption(words, gets_input, has_options);
+    const Result<bool> lacks = LacksActionOption(words, gets_input, has_options, is_agent_file);
     if (!lacks.ok()) {
       return lacks.status();
     }

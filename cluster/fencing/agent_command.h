@@ -5,6 +5,7 @@
 // for "status" as for "off". What a program of the user does with the action cannot be seen here.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -12,10 +13,14 @@
 
 namespace pgquorum::fencing {
 
+// Whether a word of a command names a link to a fence_* program, or a copy of one.
+using AgentFileTest = std::function<bool(const std::string& word)>;
+
 // The command to run, with the action in "$1" and on standard input: `command`, in which each
 // fence_* program with arguments has -o "$1" first. Applying it to its result changes nothing.
 // 22023, which quotes nothing, if the action or the options (`has_options`) may not arrive.
-Result<std::string> CommandWithAction(std::string_view command, bool has_options);
+Result<std::string> CommandWithAction(std::string_view command, bool has_options,
+                                      const AgentFileTest& is_agent_file = {});
 
 }  // namespace pgquorum::fencing
 

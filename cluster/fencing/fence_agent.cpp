@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/program_output.h"
+#include "base/text.h"
 #include "cluster/failover/node_records.h"
-#include "cluster/fencing/agent_command.h"
 
 #include "base/pure.h"
 
@@ -18,8 +20,9 @@ constexpr std::size_t kMaxAgentBytes = failover::kMaxTextLength;
 constexpr std::string_view kMask = "********";
 // "option" is the agents' old name for "action".
 constexpr std::array<std::string_view, 3> kReservedNames = {"action", "nodename", "option"};
-constexpr std::array<std::string_view, 5> kSecretEndings = {"passwd", "password", "secret",
-                                                            "secret_key", "token"};
+constexpr std::array<std::string_view, 9> kSecretEndings = {
+    "api_key",  "apikey", "community",  "hexadecimal_kg", "passwd",
+    "password", "secret", "secret_key", "token"};
 
 // A one-dimensional array as array_out() writes it.
 std::optional<std::vector<std::string>> SplitArray(std::string_view text) {
@@ -58,10 +61,22 @@ bool IsWellFormed(std::string_view option) {
          std::ranges::none_of(option, control);
 }
 
-bool LooksSecret(std::string name) {
+bool LooksSecret(std::string_view option) {
+  std::string name = AsciiLower(OptionName(option));
   std::ranges::replace(name, '-', '_');
-  return std::ranges::any_of(kSecretEndings,
-                             [&](std::string_view ending) { return name.ends_with(ending); });
+  const bool has_login = name == "proxy" && option.find('@') != std::string_view::npos;
+  return has_login || std::ranges::any_of(kSecretEndings, [&](std::string_view ending) {
+           return name.ends_with(ending);
+         });
+}
+
+// As the agents read it: without the blanks and double quotes around it.
+std::string_view BareValue(std::string_view option) {
+  const std::string_view value = option.substr(option.find('=') + 1);
+  const std::size_t begin = value.find_first_not_of(" \"");
+  return begin == std::string_view::npos
+             ? value
+             : value.substr(begin, value.find_last_not_of(" \"") + 1 - begin);
 }
 
 Result<std::vector<std::string>> ParseOptions(std::string_view literal, const std::string& list) {
@@ -75,11 +90,8 @@ Result<std::vector<std::string>> ParseOptions(std::string_view literal, const st
 }
 
 // The agents that are written in C ignore the case.
-bool IsReserved(std::string name) {
-  for (char& c : name) {
-    c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  }
-  return std::ranges::find(kReservedNames, name) != kReservedNames.end();
+bool IsReserved(std::string_view name) {
+  return std::ranges::find(kReservedNames, AsciiLower(name)) != kReservedNames.end();
 }
 
 }  // namespace
@@ -89,7 +101,7 @@ const char* ToString(AgentAction action) {
   return kNames.at(static_cast<std::size_t>(action));
 }
 
-Result<std::string> CommandToRun(const FenceAgent& agent) {
+Result<std::string> CommandToRun(const FenceAgent& agent, const AgentFileTest& is_agent_file) {
   for (const std::vector<std::string>* list : {&agent.options, &agent.secrets}) {
     for (const std::string& option : *list) {
       if (const std::string name(OptionName(option)); IsReserved(name)) {
@@ -98,11 +110,12 @@ Result<std::string> CommandToRun(const FenceAgent& agent) {
       }
     }
   }
-  return CommandWithAction(agent.command, !agent.options.empty() || !agent.secrets.empty());
+  return CommandWithAction(agent.command, !agent.options.empty() || !agent.secrets.empty(),
+                           is_agent_file);
 }
 
 Result<FenceAgent> MakeAgent(std::string_view command, std::string_view options,
-                             std::string_view secrets) {
+                             std::string_view secrets, const AgentFileTest& is_agent_file) {
   if (command.find_first_not_of(" \t\r\n") == std::string_view::npos) {
     return Status::Error("22023", "the command of a fence agent must not be empty")
         .WithHint("system.drop_fence_agent() removes an agent.");
@@ -113,7 +126,7 @@ Result<FenceAgent> MakeAgent(std::string_view command, std::string_view options,
     return shown.ok() ? hidden.status() : shown.status();
   }
   for (const std::string& option : shown.value()) {
-    if (const std::string name(OptionName(option)); LooksSecret(name)) {
+    if (const std::string name(OptionName(option)); LooksSecret(option)) {
       return Status::Error("22023", "option \"" + name + "\" would be shown in views")
           .WithHint("Pass it in the argument \"secret\".");
     }
@@ -121,7 +134,7 @@ Result<FenceAgent> MakeAgent(std::string_view command, std::string_view options,
   FenceAgent agent{std::string(command), shown.value(), hidden.value()};
   if (command.size() <= kMaxAgentBytes) {
     // Stored with the action, for a member of release 0.2.0 runs the command as it is.
-    const Result<std::string> runnable = CommandToRun(agent);
+    const Result<std::string> runnable = CommandToRun(agent, is_agent_file);
     if (!runnable.ok()) {
       return runnable.status();
     }
@@ -164,7 +177,15 @@ std::optional<FenceAgent> DecodeAgent(std::string_view bytes) {
 
 std::optional<FenceAgent> FindAgent(const failover::ClusterState& cluster, failover::NodeId node) {
   const failover::Record* record = cluster.records().Find(kAgentSpace, failover::NodeKey(node));
-  return record == nullptr ? std::nullopt : DecodeAgent(record->value);
+  std::optional<FenceAgent> agent = record == nullptr ? std::nullopt : DecodeAgent(record->value);
+  if (agent) {
+    // First, so that a secret of the same name still wins.
+    std::vector<std::string> secrets;
+    std::ranges::copy_if(agent->options, std::back_inserter(secrets), LooksSecret);
+    agent->secrets.insert(agent->secrets.begin(), secrets.begin(), secrets.end());
+    std::erase_if(agent->options, LooksSecret);
+  }
+  return agent;
 }
 
 std::string AgentInput(const FenceAgent& agent, AgentAction action, std::string_view node_name) {
@@ -182,7 +203,7 @@ std::string WithoutSecrets(const FenceAgent& agent, std::string_view output) {
   // All are marked before any is replaced: one secret may contain another.
   std::vector<bool> hidden(output.size());
   for (const std::string& secret : agent.secrets) {
-    const std::string value = secret.substr(secret.find('=') + 1);
+    const std::string_view value = BareValue(secret);
     for (std::size_t at = output.find(value); !value.empty() && at != std::string::npos;
          at = output.find(value, at + 1)) {
       std::fill_n(hidden.begin() + static_cast<std::ptrdiff_t>(at), value.size(), true);
@@ -197,6 +218,19 @@ std::string WithoutSecrets(const FenceAgent& agent, std::string_view output) {
     }
   }
   return shown;
+}
+
+std::string AgentReason(const FenceAgent& agent, std::string_view output) {
+  constexpr std::string_view kUnknown = "Ignoring unknown option '";
+  constexpr std::size_t kMaxNameBytes = 40;
+  const std::string shown = WithoutSecrets(agent, output);
+  std::string reason = ErrorReason(shown);
+  if (const std::size_t at = shown.find(kUnknown); at != std::string::npos) {
+    const std::string_view line =
+        std::string_view(shown).substr(at + kUnknown.size(), kMaxNameBytes);
+    reason += " (it does not know the option " + PrintableAscii(OptionName(line)) + ")";
+  }
+  return reason;
 }
 
 std::vector<std::string> SecretNames(const FenceAgent& agent) {

@@ -20,6 +20,8 @@ namespace {
 constexpr failover::TimeNs kRepeatPause = 1000 * failover::kMs;
 // How often a primary with an unusable watchdog tries to switch over.
 constexpr int64_t kSwitchoverPeriodUs = 30'000'000;
+constexpr std::string_view kLeftOn =
+    "its power was left on: no member saw it fail, so it may have been shut down cleanly";
 
 uint64_t FenceVersion(const ClusterState& cluster, NodeId node) {
   const failover::Record* record =
@@ -48,6 +50,12 @@ NodeId StandbyWithWatchdog(const ClusterView& view) {
   return {};
 }
 
+bool NeedsDeparture(const ClusterState& cluster, NodeId node) {
+  const bool revoked = cluster.recruiting() && cluster.recruiting()->from == node;
+  return (revoked || IsFenced(cluster, node)) &&
+         RecordedDeparture(cluster, node) != failover::Departure::kUnseen;
+}
+
 std::string PauseOf(NodeId node) {
   return "attempt " + failover::NodeKey(node);
 }
@@ -60,11 +68,12 @@ FencerOutput Fencer::Step(const FencerInputs& in) {
     term_ = in.term;
   }
   FencerOutput out;
+  std::erase_if(paused_until_, [&](const auto& pause) { return pause.second <= in.view.now; });
+  RecordDeparture(in, out);
   if (in.term == 0) {
     return out;
   }
   const ClusterState& cluster = in.view.cluster;
-  std::erase_if(paused_until_, [&](const auto& pause) { return pause.second <= in.view.now; });
   std::erase_if(attempts_, [&](const auto& attempt) {
     return attempt.second.claim != FenceVersion(cluster, attempt.first) ||
            !AwaitsPowerOff(cluster, attempt.first);
@@ -72,12 +81,50 @@ FencerOutput Fencer::Step(const FencerInputs& in) {
   RemoveBarredPrimary(in, out);
   HandOver(in, out);
   for (const auto& [id, member] : cluster.members()) {
-    if (id != self_ && AwaitsPowerOff(cluster, id)) {
+    if (!ReviseFence(in, id, out) && id != self_ && AwaitsPowerOff(cluster, id)) {
       PowerOff(in, id, out);
     }
   }
-  ForgetFormerMembers(in, out);
+  RemoveUnusedRecords(in, out);
   return out;
+}
+
+void Fencer::RecordDeparture(const In& in, Out& out) {
+  const ClusterState& cluster = in.view.cluster;
+  if (!cluster.recruiting() || cluster.recruiting()->from == self_) {
+    return;
+  }
+  const bool answers = in.view.Answering(cluster.recruiting()->from) != nullptr;
+  if (const auto put = PutDeparture(cluster, in.view.peers, answers)) {
+    Propose(in, out, {*put});
+  }
+}
+
+// A failover's fence that may not cut the power goes when the failover no longer waits for the
+// node, and is tried again when a member reports the failure late. True if either is proposed.
+bool Fencer::ReviseFence(const In& in, NodeId node, Out& out) {
+  const ClusterState& cluster = in.view.cluster;
+  std::optional<Fence> fence = FindFence(cluster, node);
+  if (!fence || !fence->power || fence->verified()) {
+    return false;
+  }
+  const bool awaited = cluster.recruiting() && cluster.recruiting()->from == node &&
+                       !OldPrimaryStopped(cluster, in.view.peers);
+  if (!MayCutPower(cluster, node) && !awaited) {
+    attempts_.erase(node);
+    Propose(in, out,
+            {PutFence(cluster, node, std::nullopt),
+             {cluster.NameOf(node), FenceState(cluster, node), "lifted: it was not seen to fail"}});
+    return true;
+  }
+  if (MayCutPower(cluster, node) && fence->failed && fence->error == kLeftOn) {
+    fence->failed = false;
+    fence->attempts = 0;
+    fence->error.clear();
+    Propose(in, out, {PutFence(cluster, node, fence)});
+    return true;
+  }
+  return false;
 }
 
 // A switchover comes first, because it loses nothing. A fenced primary goes even if that is
@@ -142,7 +189,8 @@ void Fencer::PowerOff(const In& in, NodeId node, Out& out) {
     Advance(in, node, attempt->second, out);
     if (attempt->second.phase == Phase::kEnded) {
       fence.error = attempt->second.error;
-      fence.failed = fence.attempts >= cluster.settings().fencing_attempts;
+      fence.failed =
+          fence.error == kLeftOn || fence.attempts >= cluster.settings().fencing_attempts;
       Conclude(in, node, fence, out);
     }
   } else if (!FindAgent(cluster, node)) {
@@ -150,8 +198,10 @@ void Fencer::PowerOff(const In& in, NodeId node, Out& out) {
     fence.failed = true;
     Conclude(in, node, fence, out);
   } else if (fence.claim_term == in.term) {
+    const bool may_cut = MayCutPower(cluster, node);
     attempts_[node].claim = FenceVersion(cluster, node);
-    out.calls[node] = AgentAction::kOff;
+    attempts_[node].phase = may_cut ? Phase::kOff : Phase::kLook;
+    out.calls[node] = may_cut ? AgentAction::kOff : AgentAction::kStatus;
   } else if (!paused_until_.contains(PauseOf(node))) {
     // The claim commits only if this node still leads and the fence still stands. An attempt that
     // an earlier leader did not finish is taken over, not counted again.
@@ -168,7 +218,15 @@ void Fencer::Advance(const In& in, NodeId node, Attempt& attempt, Out& out) {
   };
   const auto found = in.results.find(node);
   const AgentResult* result = found == in.results.end() ? nullptr : &found->second;
-  if (attempt.phase == Phase::kOff && result != nullptr) {
+  if (attempt.phase == Phase::kLook && result != nullptr) {
+    if (result->exit_code != kPowerIsOff) {
+      return end(result->exit_code == kPowerIsOn ? std::string(kLeftOn)
+                                                 : "action status: " + result->text);
+    }
+    // A shell or an interpreter that cannot run the agent also exits with 2, but never with 0.
+    attempt.phase = Phase::kOff;
+    out.calls[node] = AgentAction::kOff;
+  } else if (attempt.phase == Phase::kOff && result != nullptr) {
     if (result->exit_code != 0) {
       return end("action off: " + result->text);
     }
@@ -211,12 +269,14 @@ void Fencer::Conclude(const In& in, NodeId node, Fence fence, Out& out) {
   Propose(in, out, {PutFence(cluster, node, fence), change});
 }
 
-void Fencer::ForgetFormerMembers(const In& in, Out& out) {
+void Fencer::RemoveUnusedRecords(const In& in, Out& out) {
   const ClusterState& cluster = in.view.cluster;
-  for (const char* space : {failover::kFenceSpace, failover::kWatchdogSpace, kAgentSpace}) {
+  for (const std::string space :
+       {failover::kFenceSpace, failover::kWatchdogSpace, failover::kDepartureSpace, kAgentSpace}) {
     for (const auto& [key, record] : cluster.records().InSpace(space)) {
-      const auto owns = [&key = key](const auto& member) {
-        return failover::NodeKey(member.first) == key;
+      const auto owns = [&, &key = key](const auto& member) {
+        return failover::NodeKey(member.first) == key &&
+               (space != failover::kDepartureSpace || NeedsDeparture(cluster, member.first));
       };
       if (std::ranges::none_of(cluster.members(), owns)) {
         Propose(in, out, {failover::PutRecord{space, key, "", record.version, std::nullopt}});

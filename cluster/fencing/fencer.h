@@ -1,6 +1,6 @@
 // The Raft leader's part of fencing: it takes the primary's role from a node that must not have it,
 // and powers fenced nodes off. All that must last is in the fence records, so the next leader goes
-// on where this one stopped.
+// on where this one stopped. Every member records what it has seen of a revoked primary.
 #pragma once
 
 #include <cstdint>
@@ -42,7 +42,13 @@ class Fencer {
   bool Awaits(failover::NodeId node) const { return attempts_.contains(node); }
 
  private:
-  enum class Phase : uint8_t { kOff, kStatus, kSilence, kEnded };
+  enum class Phase : uint8_t {
+    kLook,  // without the right to cut the power: is it off already?
+    kOff,
+    kStatus,
+    kSilence,
+    kEnded
+  };
   struct Attempt {
     uint64_t claim = 0;  // version of the record that allowed it
     Phase phase = Phase::kOff;
@@ -52,12 +58,14 @@ class Fencer {
   using In = FencerInputs;
   using Out = FencerOutput;
 
+  void RecordDeparture(const In& in, Out& out);
+  bool ReviseFence(const In& in, failover::NodeId node, Out& out);
   void RemoveBarredPrimary(const In& in, Out& out);
   void HandOver(const In& in, Out& out);
   void PowerOff(const In& in, failover::NodeId node, Out& out);
   static void Advance(const In& in, failover::NodeId node, Attempt& attempt, Out& out);
   void Conclude(const In& in, failover::NodeId node, failover::Fence fence, Out& out);
-  void ForgetFormerMembers(const In& in, Out& out);
+  void RemoveUnusedRecords(const In& in, Out& out);
   void Propose(const In& in, Out& out, Out::Proposal proposal);
   // True at most once a second for each name.
   bool Due(const In& in, const std::string& name);

@@ -13,6 +13,7 @@ struct ShellWord {
   std::size_t end = 0;      // offset in the script
   bool has_action = false;  // the shell expands $1, $@ or $* in it
   bool may_split = false;   // it has an unquoted expansion other than $1 and $2
+  bool is_agent = false;    // it names a program of fence-agents; set by agent_command.cpp
 };
 
 struct ShellScript {

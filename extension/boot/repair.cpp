@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -14,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/program_output.h"
 #include "extension/boot/clone_spaces.h"
 #include "cluster/identity/member.h"
 #include "extension/boot/program.h"
@@ -36,20 +36,9 @@ std::string IntentFile(const RepairPaths& paths) {
   return paths.state_directory + "/" + identity::kIntentFile;
 }
 
-// The program's first error: what follows, like tidying up, is its consequence. Without one, what
-// it said last; continuation lines are indented and say less.
 std::string Complaint(const ProgramResult& run) {
-  std::string found;
-  for (std::size_t at = 0; at < run.output.size();) {
-    std::size_t end = std::min(run.output.find('\n', at), run.output.size());
-    if (end > at && !std::isspace(static_cast<unsigned char>(run.output[at]))) {
-      found = run.output.substr(at, end - at);
-      if (found.find(": error: ") != std::string::npos) {
-        break;
-      }
-    }
-    at = end + 1;
-  }
+  constexpr std::size_t kMaxBytes = 1000;  // the cause follows a path, and decides about a retry
+  const std::string found = ErrorReason(run.output, kMaxBytes);
   return found.empty() ? run.ending : found + " (" + run.ending + ")";
 }
 

@@ -35,11 +35,10 @@ void RunStopCallback(int /*code*/, Datum /*argument*/) {
                                              {"on_stop", role, g_stop_callback->cluster});
   command.timeout = std::chrono::milliseconds(guc::callback_timeout);
   const Result<ChildResult> result = RunChild(std::move(command));
-  const std::string ending = result.ok() ? result.value().ending : result.status().message();
-  const std::string said = result.ok() ? result.value().LastLine() : "";
-  ereport(LOG, (errmsg_internal("pgquorum: callback on_stop (%s) %s: %s%s%s", role.c_str(),
+  const std::string ending = result.ok() ? result.value().Describe() : result.status().message();
+  ereport(LOG, (errmsg_internal("pgquorum: callback on_stop (%s) %s: %s", role.c_str(),
                                 result.ok() && result.value().ok() ? "succeeded" : "failed",
-                                ending.c_str(), said.empty() ? "" : ": ", said.c_str())));
+                                ending.c_str())));
 }
 
 }  // namespace

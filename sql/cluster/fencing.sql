@@ -1,12 +1,12 @@
 -- Fences, the agents that switch a node's power, and watchdogs.
 
 CREATE FUNCTION system.fence_node(node text, reason text DEFAULT NULL, method text DEFAULT NULL,
-  timeout interval DEFAULT '5 minutes', dry_run boolean DEFAULT false, force boolean DEFAULT false)
+  timeout interval DEFAULT '20 minutes', dry_run boolean DEFAULT false, force boolean DEFAULT false)
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
 COMMENT ON FUNCTION system.fence_node(text, text, text, interval, boolean, boolean) IS
   'cuts a node off from clients and WAL, or powers it off; a primary fails over first';
 
-CREATE FUNCTION system.unfence_node(node text, timeout interval DEFAULT '90 seconds', dry_run boolean DEFAULT false,
+CREATE FUNCTION system.unfence_node(node text, timeout interval DEFAULT '7 minutes', dry_run boolean DEFAULT false,
   power_on boolean DEFAULT true)
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
 COMMENT ON FUNCTION system.unfence_node(text, interval, boolean, boolean) IS
@@ -17,7 +17,7 @@ RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum
 COMMENT ON FUNCTION system.confirm_fence(text, boolean) IS
   'declares that a fenced node''s machine is off, so that a failover that waits for it goes on';
 
-CREATE FUNCTION system.check_fence_agent(node text, timeout interval DEFAULT '90 seconds')
+CREATE FUNCTION system.check_fence_agent(node text, timeout interval DEFAULT '7 minutes')
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
 COMMENT ON FUNCTION system.check_fence_agent(text, interval) IS
   'asks a node''s fence agent, from this machine, whether the power is on or off';

@@ -120,7 +120,10 @@ Result<CommandPlan> FenceNode(const FunctionCall& call, const NodeState& state) 
   const std::optional<Fence> before = FindFence(state.cluster, node);
   const bool on_again =
       fence.power && before && before->verified() && FencingView(state).Answering(node) != nullptr;
-  if (!before || before->failed || on_again || (fence.power && !before->power)) {
+  const bool stronger =
+      fence.power && before &&
+      (!before->power || (!before->verified() && !MayCutPower(state.cluster, node)));
+  if (!before || before->failed || on_again || stronger) {
     failover::PutRecord put = PutFence(state.cluster, node, fence);
     if (!force) {
       // Two fences that are each harmless can stop all writes together.

@@ -30,7 +30,7 @@ Result<CommandPlan> SetFenceAgent(const FunctionCall& call, const NodeState& sta
   }
   const Result<fencing::FenceAgent> agent =
       fencing::MakeAgent(call.Text("command").value_or(""), call.Text("options").value_or("{}"),
-                         call.Text("secret").value_or("{}"));
+                         call.Text("secret").value_or("{}"), IsAgentFile);
   if (!agent.ok()) {
     return agent.status();
   }
@@ -55,7 +55,12 @@ Outcome PowerStatus(const NodeState& state, failover::NodeId node,
     return std::string("on");
   }
   if (result.exit_code != fencing::kPowerIsOff) {
-    return Status::Error("58000", agent + " failed").WithDetail("It ended with: " + result.text);
+    const bool lacks_plug = result.text.find("enter plug number") != std::string::npos;
+    return Status::Error("58000", agent + " failed")
+        .WithDetail("It ended with: " + result.text)
+        .WithHint(lacks_plug ? "The agent ignores the node's name. Name its machine or outlet in "
+                               "the option \"plug\"."
+                             : "");
   }
   if (state.FreshReport(node) != nullptr) {
     return Status::Error("58000", agent + " reports that the power is off, but the node answers")
@@ -75,7 +80,7 @@ Result<CommandPlan> CheckFenceAgent(const FunctionCall& call, const NodeState& s
   if (!agent) {
     return NoFenceAgent(*member.value());
   }
-  if (const Result<std::string> command = CommandToRun(*agent); !command.ok()) {
+  if (const Result<std::string> command = CommandToRun(*agent, IsAgentFile); !command.ok()) {
     return command.status();
   }
   CommandPlan plan;

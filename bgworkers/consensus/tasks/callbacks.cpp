@@ -128,9 +128,8 @@ class CallbackTask : public Task {
     call.exit_code = result.exit_code;
     call.detail = result.ending;
     // The output may show the command, which only superusers may read: it goes to the log alone.
-    const std::string said = result.LastLine();
     LogLine("callback " + call.action + " (" + call.role + ") " + call.state + ": " +
-            result.ending + (said.empty() ? "" : ": " + said));
+            result.Describe());
   }
 
   identity::CallbackState told_;

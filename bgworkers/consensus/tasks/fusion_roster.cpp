@@ -93,8 +93,7 @@ class FusionRosterTask : public Task {
     if (const std::optional<ChildResult> result = child_.Poll()) {
       stopped_ = result->ok();
       run_at_ = state.Now() + kFenceDelay;
-      LogLine("fusion_fence_command for " + node + ": " + result->ending + " " +
-              result->LastLine());
+      LogLine("fusion_fence_command for " + node + ": " + result->Describe());
     }
     if (stopped_ && !proposing_) {
       roster.value().Fence(fusion::InstanceSet(fusion::InstanceSet::Bit(evicted->instance)));
@@ -102,6 +101,8 @@ class FusionRosterTask : public Task {
     } else if (!stopped_ && !child_.running() && state.Now() >= run_at_) {
       ChildCommand child = ChildCommand::Shell(command);
       child.environment["PGQUORUM_NODE"] = node;
+      child.timeout =
+          std::chrono::milliseconds(state.cluster.settings().fencing_timeout / failover::kMs);
       run_at_ = state.Now() + kFenceDelay;
       if (const Status started = child_.Start(child); !started.ok()) {
         LogLine(started.message());

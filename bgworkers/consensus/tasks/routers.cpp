@@ -37,7 +37,7 @@ class RouterLauncher : public Task {
     }
     host.Gossip(kRouterTopic, port);
     if (const std::optional<ChildResult> result = child_.Poll(); result && !result->ok()) {
-      Complain("could not start pgquorum-router: " + result->ending);
+      Complain("could not start pgquorum-router: " + result->Describe());
     }
     // The program leaves a router alone that is the same as itself, and replaces any other.
     if (state.Now() >= start_at_ && (start_at_ == 0 || !OwnRouterConnected())) {

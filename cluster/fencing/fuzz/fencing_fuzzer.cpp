@@ -36,7 +36,8 @@ void CheckCommand(const std::string& command) {
 void CheckRecords(const std::string& bytes) {
   if (const auto agent = DecodeAgent(bytes)) {
     PGQUORUM_CHECK(bytes.starts_with(Encode(*agent)));
-    WithoutSecrets(*agent, bytes);
+    AgentReason(*agent, bytes);
+    AgentReason(*agent, "Ignoring unknown option '" + bytes);
   }
   if (const auto fence = failover::DecodeFence(bytes)) {
     PGQUORUM_CHECK(bytes.starts_with(Encode(*fence)));

@@ -85,6 +85,17 @@ TEST(AgentCommand, RefusesWhatMayDoAnotherAction) {
   }
 }
 
+TEST(AgentCommand, KnowsAnAgentUnderAnotherName) {
+  const AgentFileTest is_agent = [](const std::string& word) { return word.ends_with("power"); };
+  for (const char* command : {R"(power "$1")", R"(sudo /opt/power -a h "$1" "$2")",
+                              R"(sh -c "power $1")", R"('/my agents/power' "$1")"}) {
+    EXPECT_TRUE(CommandWithAction(command, false).ok()) << command;
+    EXPECT_FALSE(CommandWithAction(command, false, is_agent).ok()) << command;
+  }
+  EXPECT_EQ(TextOf(CommandWithAction("power -a h", false, is_agent)), R"(power -o "$1" -a h)");
+  EXPECT_EQ(TextOf(CommandWithAction("power", true, is_agent)), "power");
+}
+
 TEST(AgentCommand, RefusesOptionsThatWouldBeIgnored) {
   EXPECT_TRUE(MakeAgent("sudo fence_x", "{ip=h}", "{password=p}").ok());
   EXPECT_TRUE(MakeAgent("power $1", "{ip=h}", "{}").ok());

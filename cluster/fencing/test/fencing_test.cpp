@@ -26,7 +26,8 @@ TEST(FenceAgent, ReadsArraysAndWritesLines) {
 TEST(FenceAgent, RefusesBadOptionsWithoutQuotingThem) {
   for (const char* options :
        {"{NULL}", "{hush}", "{=hush}", "{\"a=hush\naction=on\"}", "{{a=hush}}", "[0:0]={a=hush}",
-        "{action=hush}", "{snmp-priv-passwd=hush}"}) {
+        "{action=hush}", "{snmp-priv-passwd=hush}", "{apikey=hush}", "{Community=hush}",
+        "{hexadecimal-kg=hush}", "{proxy=http://u:hush@h}"}) {
     const Status status = MakeAgent("fence_x", options, "{}").status();
     EXPECT_EQ(status.sqlstate(), "22023") << options;
     EXPECT_EQ(status.ToString().find("hush"), std::string::npos);
@@ -40,6 +41,14 @@ TEST(FenceAgent, HidesSecretsThatOverlap) {
   EXPECT_EQ(WithoutSecrets(agent.value(), "x abcde y abc"), "x ******** y ********");
 }
 
+TEST(FenceAgent, GivesItsReasonWithoutSecrets) {
+  const auto agent = MakeAgent("fence_x", "{}", R"({"password=\"hush\""})");
+  EXPECT_EQ(AgentReason(agent.value(),
+                        "WARNING:root:Parse error: Ignoring unknown option 'pulg=7'\n\n"
+                        "12:00 ERROR: Failed: no plug for hush\n\n12:00 ERROR: Please use '-h'\n"),
+            "ERROR: Failed: no plug for ******** (it does not know the option pulg)");
+}
+
 TEST(FenceRecord, FitsWithItsLongestTexts) {
   Fence fence;
   fence.by = fence.verified_by = std::string(63, 'u');
@@ -51,6 +60,7 @@ TEST(FenceRecord, FitsWithItsLongestTexts) {
 struct Fencing : Test, Bench {
   fencing::Fencer fencer{kB};
   fencing::FencerOutput fenced;
+  NodeId called = kC;
 
   void Set(const std::string& name, const std::string& value) {
     ASSERT_TRUE(log.Apply(SetSetting{"pgquorum." + name, value}).status.ok());
@@ -61,6 +71,7 @@ struct Fencing : Test, Bench {
   void FenceIt(NodeId node, bool power) {
     Fence fence;
     fence.power = power;
+    fence.by = "admin";
     Put(fencing::kAgentSpace, NodeKey(node), Encode(fencing::FenceAgent{"agent", {}, {}}));
     Put(kFenceSpace, NodeKey(node), Encode(fence));
   }
@@ -72,12 +83,12 @@ struct Fencing : Test, Bench {
     Pledge(kC, c);
     Step(0);
   }
-  // Steps the fencer, with the end of a call for node 3 if there is one, and commits.
+  // Steps the fencer, with the end of a call for `called` if there is one, and commits.
   void Drive(std::optional<int> exit_code = std::nullopt, TimeNs later = kMs) {
     now += later;
     fencing::FencerInputs in{{log.state, peers, now}, raft.term, 1, {}};
     if (exit_code) {
-      in.results[kC] = {*exit_code, "words"};
+      in.results[called] = {*exit_code, "words"};
     }
     fenced = fencer.Step(in);
     for (const auto& proposal : fenced.proposals) {
@@ -158,6 +169,109 @@ TEST_F(Fencing, APrimaryThatStepsDownKeepsItsPower) {
   log.RevokeIt(Reason::kStepDown);
   Recruit();
   ApplyProposed<Appoint>();
+}
+
+// The primary is revoked, and this node, which leads Raft, has never heard it.
+struct UnseenPrimary : Fencing {
+  PeerViews witnessed = peers;
+
+  UnseenPrimary() {
+    called = kA;
+    Set("fencing_method", "power_management");
+    Put(fencing::kAgentSpace, NodeKey(kA), Encode(fencing::FenceAgent{"agent", {}, {}}));
+    peers.erase(kA);
+    log.RevokeIt();
+  }
+  void CallAgent() {
+    Recruit();
+    Recruit(log.state.settings().fencing_delay);
+    ApplyProposed<PutRecord>();
+    Drive();
+    Drive();
+  }
+  // Node 3 has `witnessed`.
+  void StepFollower() {
+    for (const auto& proposal :
+         fencing::Fencer(kC).Step({{log.state, witnessed, now}, 0, 1, {}}).proposals) {
+      ASSERT_TRUE(log.Apply(proposal.command).status.ok());
+    }
+  }
+};
+
+TEST_F(UnseenPrimary, KeepsItsPowerAndRejoins) {
+  CallAgent();
+  EXPECT_EQ(fenced.calls.at(kA), AgentAction::kStatus);
+  Drive(fencing::kPowerIsOn);
+  Recruit();
+  EXPECT_NE(out.waiting_for.find("its power was left on"), std::string::npos);
+  NodeReport starting = Normal(kA);
+  starting.boot = BootId(99);
+  starting.pg = PgState::kStarting;
+  starting.known_epoch = Epoch();
+  Report(starting);
+  Drive(std::nullopt, 60'000 * kMs);
+  EXPECT_TRUE(fenced.proposals.empty() && fenced.calls.empty());
+  Pledge(kA, kShort);
+  Drive();
+  EXPECT_FALSE(IsFenced(log.state, kA));
+}
+
+TEST_F(UnseenPrimary, IsFencedIfItsPowerIsOff) {
+  CallAgent();
+  Drive(fencing::kPowerIsOff);
+  EXPECT_FALSE(FenceOf(kA).verified()) << "a broken command exits with 2 as well";
+  Drive(0);
+  Drive(fencing::kPowerIsOff);
+  Recruit();
+  ApplyProposed<Appoint>();
+}
+
+TEST_F(UnseenPrimary, LosesItsPowerIfAFollowerSawItFail) {
+  CallAgent();
+  Drive(fencing::kPowerIsOn);
+  StepFollower();
+  Drive();
+  Drive();
+  Drive();
+  EXPECT_EQ(fenced.calls.at(kA), AgentAction::kOff);
+}
+
+TEST_F(UnseenPrimary, IsNotAwaitedIfAFollowerSawItShutDown) {
+  StepFollower();
+  witnessed[kA].report->wants_step_down = true;
+  StepFollower();
+  EXPECT_FALSE(MayCutPower(log.state, kA));
+  Recruit();
+  ApplyProposed<Appoint>();
+  Drive();
+  EXPECT_TRUE(log.state.records().InSpace(kDepartureSpace).empty());
+}
+
+TEST_F(UnseenPrimary, HasFailedIfItsRestartBrokeOff) {
+  NodeReport& report = witnessed[kA].report.value();
+  report.boot = BootId(99);
+  report.pg = PgState::kStandby;
+  now += 60'000 * kMs;
+  StepFollower();
+  EXPECT_FALSE(MayCutPower(log.state, kA));
+  report.pg = PgState::kStarting;
+  StepFollower();
+  EXPECT_TRUE(MayCutPower(log.state, kA));
+}
+
+TEST_F(Fencing, AShutdownThatIsQuickerThanTheRevokeCutsNoPower) {
+  Set("fencing_method", "power_management");
+  peers[kA].report->wants_step_down = true;
+  log.RevokeIt(Reason::kPostmasterGone);
+  Recruit();
+  ApplyProposed<Appoint>();
+}
+
+TEST_F(Fencing, HidesSecretsThatAnOlderReleaseTookAsOptions) {
+  Put(fencing::kAgentSpace, NodeKey(kA),
+      Encode(fencing::FenceAgent{"agent", {"apikey=k", "plug=1"}, {"password=p"}}));
+  EXPECT_EQ(fencing::FindAgent(log.state, kA),
+            (fencing::FenceAgent{"agent", {"plug=1"}, {"apikey=k", "password=p"}}));
 }
 
 TEST_F(Fencing, ManualModeDoesNotWait) {

@@ -63,12 +63,14 @@ struct Worker {
 struct Machine {
   NodeId id;
   bool on = true;
-  bool hung = false;   // nothing runs
-  bool stuck = false;  // the worker runs, but the server cannot be stopped
+  bool hung = false;     // nothing runs
+  bool stuck = false;    // the worker runs, but the server cannot be stopped
+  bool stopped = false;  // its server was shut down cleanly
   bool cut = false;
   bool primary = false;
   bool excused = false;  // it has drained for a switchover
   failover::BootId boot;
+  bool fenced_by_hand = false;  // by its last fence
   TimeNs heard_leader = 0;
   TimeNs impaired_at = 0;      // when it last was hung or stuck
   TimeNs power_fenced_at = 0;  // when the log last held a power fence for it
@@ -76,13 +78,14 @@ struct Machine {
   ModelDevice device;
   std::unique_ptr<Worker> worker;
 
-  bool runs() const { return on && !hung; }
+  bool runs() const { return on && !hung && !stopped; }
   bool reachable() const { return runs() && !cut; }
 };
 
 class World {
  public:
-  World(uint64_t seed, Bug bug) : random_(seed), bug_(bug), by_power_(seed % 2 == 0) {
+  World(uint64_t seed, Bug bug)
+      : random_(seed), bug_(bug), by_power_(seed % 2 == 0), shutdowns_(seed % 4 == 2) {
     log_.Group();
     Commit(by_power_ ? failover::SetSetting{"pgquorum.fencing_method", "power_management"}
                      : failover::SetSetting{"pgquorum.watchdog_mode", "required"});
@@ -174,6 +177,7 @@ class World {
       Restart(primary);
     } else if (draw < 8) {
       Fence fence;
+      fence.by = "admin";
       fence.power = random_.Chance(1, 2);
       const NodeId node = Any().id;
       if (log_.state.records().InSpace(failover::kFenceSpace).empty()) {
@@ -183,12 +187,48 @@ class World {
       Repair(Any());
     } else if (draw < 21) {
       leader_ = NodeId();
+    } else if (shutdowns_) {
+      StopOrStart(primary, draw, all_well);
+    }
+  }
+
+  void StopOrStart(Machine& primary, uint64_t draw, bool all_well) {
+    if (draw < 60 && all_well && Serves() &&
+        log_.state.records().InSpace(failover::kFenceSpace).empty()) {
+      ShutDown(primary);
+    } else if (draw < 26 && primary.stopped) {
+      primary.stopped = false;
+    } else if (draw < 23 && !primary.reachable()) {
+      RestartStandby();
+    }
+  }
+
+  // Its last report says so. A standby that is down at that moment starts again without it.
+  void ShutDown(Machine& primary) {
+    NodeReport last = ReportOf(primary);
+    last.wants_step_down = bug_ != Bug::kShutdownNotAnnounced;
+    for (Machine& peer : machines_) {
+      peer.worker->peers[primary.id] = {last, now_, true, 0, false};
+      if (!peer.primary && random_.Chance(2, 3)) {
+        Restart(peer);
+      }
+    }
+    primary.device.Disarm();
+    Restart(primary);
+    primary.stopped = true;
+    Note("shutdown");
+  }
+
+  // It forgets what it has seen of the primary.
+  void RestartStandby() {
+    if (Machine& machine = Any(); machine.reachable() && !machine.primary) {
+      Restart(machine);
     }
   }
 
   void Repair(Machine& machine) {
     machine.on = true;
-    machine.hung = machine.stuck = machine.cut = false;
+    machine.hung = machine.stuck = machine.stopped = machine.cut = false;
     if (IsFenced(log_.state, machine.id)) {
       proposals_.emplace_back(PutFence(log_.state, machine.id, std::nullopt));
     }
@@ -341,6 +381,11 @@ class World {
   void RunFencer(Machine& machine) {
     Worker& worker = *machine.worker;
     FencerInputs in{{*machine.view, worker.peers, now_}, worker.raft.term, now_ / 1000, {}};
+    const ClusterState& state = *machine.view;
+    if (bug_ == Bug::kUnseenIsFailure && state.recruiting() &&
+        !worker.peers[state.recruiting()->from].report) {
+      worker.peers[state.recruiting()->from].report.emplace().boot = state.appointment().boot;
+    }
     std::erase_if(worker.calls, [&](const auto& call) {
       if (now_ >= call.second.second) {
         in.results[call.first] = CallAgent(At(call.first), call.second.first);
@@ -357,8 +402,11 @@ class World {
       worker.calls[node] = {action, now_ + static_cast<TimeNs>(ticks) * kTick};
     }
     for (FencerOutput::Proposal& proposal : out.proposals) {
-      const bool record = std::holds_alternative<failover::PutRecord>(proposal.command);
-      if (machine.id == leader_ && (record || bug_ != Bug::kFencedPrimaryStays)) {
+      const auto* record = std::get_if<failover::PutRecord>(&proposal.command);
+      const bool forwarded = record != nullptr && record->space == failover::kDepartureSpace &&
+                             worker.raft.term == 0 && machine.reachable();
+      if ((machine.id == leader_ || forwarded) &&
+          (record != nullptr || bug_ != Bug::kFencedPrimaryStays)) {
         Note(proposal.change.new_value.substr(0, proposal.change.new_value.find(':')));
         proposals_.push_back(std::move(proposal.command));
       }
@@ -378,6 +426,8 @@ class World {
       return {random_.Chance(1, 2) ? 0 : 1, "no effect"};
     }
     Require(now_ <= target.power_fenced_at + 2 * kSecond, "powered off without a fence");
+    Require(!target.on || !target.stopped || target.fenced_by_hand,
+            "powered off after a clean shutdown");
     SwitchOff(target);
     return {0, "off"};
   }
@@ -389,6 +439,8 @@ class World {
     for (Machine& machine : machines_) {
       const Fence fence = FindFence(state, machine.id).value_or(Fence());
       machine.power_fenced_at = fence.power ? now_ : machine.power_fenced_at;
+      machine.fenced_by_hand =
+          IsFenced(state, machine.id) ? !fence.by.empty() : machine.fenced_by_hand;
       Require(fence.attempts <= state.settings().fencing_attempts, "too many attempts");
     }
     const bool overdue = Serves() && IsFenced(state, state.rule().primary) &&
@@ -399,7 +451,8 @@ class World {
 
   Random random_;
   Bug bug_;
-  bool by_power_;  // otherwise by a required watchdog
+  bool by_power_;   // otherwise by a required watchdog
+  bool shutdowns_;  // primaries are also shut down cleanly
   TimeNs now_ = 0;
   failover::Log log_;
   std::shared_ptr<const ClusterState> committed_;

@@ -18,6 +18,8 @@ enum class Bug : uint8_t {
   kFeedWithoutLease,
   kPromoteUnarmed,
   kNoDemotion,  // a primary without a lease waits for its watchdog
+  kShutdownNotAnnounced,
+  kUnseenIsFailure,  // a primary that nobody has heard counts as failed
 };
 
 struct Outcome {

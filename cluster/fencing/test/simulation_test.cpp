@@ -23,7 +23,7 @@ TEST(FencingSimulation, KeepsItsPromises) {
     }
   }
   for (const char* what : {"promotion", "promotion refused", "switchover", "reset", "powered off",
-                           "failed", "hand over"}) {
+                           "failed", "hand over", "shutdown", "lifted"}) {
     EXPECT_GT(happened[what], 0) << what;
   }
 }
@@ -36,9 +36,11 @@ TEST(FencingSimulation, CatchesEveryBug) {
         std::pair(Bug::kFencedPrimaryStays, "a fenced primary serves"),
         std::pair(Bug::kFeedWithoutLease, "two primaries"),
         std::pair(Bug::kPromoteUnarmed, "promoted unarmed"),
-        std::pair(Bug::kNoDemotion, "a working machine was reset")}) {
+        std::pair(Bug::kNoDemotion, "a working machine was reset"),
+        std::pair(Bug::kShutdownNotAnnounced, "powered off after a clean shutdown"),
+        std::pair(Bug::kUnseenIsFailure, "powered off after a clean shutdown")}) {
     bool caught = false;
-    for (uint64_t seed = 1; seed <= 1000 && !caught; ++seed) {
+    for (uint64_t seed = 1; seed <= 5000 && !caught; ++seed) {
       caught = sim::Run(seed, bug).violation == violation;
     }
     EXPECT_TRUE(caught) << "bug " << static_cast<int>(bug);

@@ -21,7 +21,7 @@ node=$(echo "$input" | sed -n 's/^nodename=//p')
 echo "$input" >"$node.input"
 echo "$action" >>"$node.calls"
 case "$action $(cat behaviour)" in
-  *" fails") echo "login refused:" $input; exit 3 ;;
+  *" fails") echo "12:00 ERROR: login refused:" $input; echo "12:00 ERROR: Please use '-h' for usage"; exit 3 ;;
   "off lies") ;;
   "off works") until [ -e "$node.off" ]; do sleep 0.05; done ;;
   "on "*) rm -f "$node.off" ;;

@@ -29,10 +29,11 @@ def a_failed_fence_is_an_error_and_shows_no_secret(test, cluster):
     assert cluster.value("SELECT system.check_fence_agent(%s)", (node,)) == "on"
     lines = (switch.directory / f"{node}.input").read_text().splitlines()
     assert lines == ["action=status", f"nodename={node}", f"plug={node}", f"password={switch.PASSWORD}"], lines
-    refused(cluster, f"SELECT system.set_fence_agent('{node}', 'true', '{{password=s3cret}}')", "22023", "secret")
+    for name in ("password", "apikey", "community"):
+        refused(cluster, f"SELECT system.set_fence_agent('{node}', 'true', '{{{name}=s3cret}}')", "22023", "secret")
 
     switch.behave("fails")
-    shown = refused(cluster, f"SELECT system.fence_node('{node}')", "58000", "exit status 3: login refused")
+    shown = refused(cluster, f"SELECT system.fence_node('{node}')", "58000", "exit status 3: ERROR: login refused")
     assert switch.calls(node) == ["status", "off", "off"], switch.calls(node)
     await_fence(cluster, node, None, state="failed", verified=False, attempts=2)
     refused(cluster, f"SELECT system.confirm_fence('{node}')", "55006", "is running")
@@ -43,7 +44,7 @@ def a_failed_fence_is_an_error_and_shows_no_secret(test, cluster):
 
     configure(cluster, fencing_attempts=1, fencing_timeout="300ms")
     switch.behave("works")
-    refused(cluster, f"SELECT system.fence_node('{node}')", "58000", "timed out")
+    refused(cluster, f"SELECT system.fence_node('{node}')", "58000", "timed out after 300 ms (pgquorum.fencing_timeout)")
     configure(cluster, fencing_timeout="60s")
     (switch.directory / f"{node}.off").touch()  # the plug of another machine
     refused(cluster, f"SELECT system.fence_node('{node}')", "58000", "still answers")
@@ -71,6 +72,41 @@ def an_agent_with_arguments_does_only_what_is_asked(test, cluster):
     cluster.sql("SET ROLE pgquorum_admin; SELECT system.unfence_node(%s)", (node,))
     assert set(switch.calls(node)) == {"status", "off", "on"}, switch.calls(node)
     bring_back(cluster, node)
+
+
+def an_agent_under_another_name_is_known(test, cluster):
+    switch = PowerSwitch(test, cluster)
+    node = cluster.standbys()[0]
+    link, copy = switch.directory / "link", switch.directory / "copy"
+    set_agent = f"""SELECT system.set_fence_agent('{node}', '%s -n {node} "$1"')"""
+    check = f"SELECT system.check_fence_agent('{node}')"
+    cluster.sql(set_agent % link)  # nothing is there yet, as on a node that lacks the file
+    link.symlink_to("fence_mock")
+    refused(cluster, check, "22023", "under another name")
+    refused(cluster, set_agent % link, "22023", "under another name")
+    copy.write_text(link.read_text() + "exit\nfrom fencing import *\n")
+    copy.chmod(0o755)
+    refused(cluster, set_agent % copy, "22023", "under another name")
+    assert switch.calls(node) == []
+    cluster.sql("SELECT system.set_fence_agent(%s, %s)", (node, f"{link} -n {node}"))
+    assert cluster.value(check) == "on" and switch.calls(node) == ["status"]
+
+
+def a_cluster_that_was_stopped_cleanly_loses_no_power(test, cluster):
+    switch = PowerSwitch(test, cluster)
+    configure(cluster, fencing_delay=0)
+    old = cluster.await_primary()
+    others = cluster.standbys()
+    for node in (*others, old):
+        cluster.stop(node)
+    for node in others:
+        cluster.start(node)
+    await_fence(cluster, old, others[0], state="failed")
+    assert "its power was left on" in cluster.value("SELECT error FROM system.fences", node=others[0])
+    assert in_recovery(cluster, others)
+    bring_back(cluster, old)
+    wait_for(lambda: cluster.sql("SELECT * FROM system.fences") == [], "the fence is lifted", errors=NOT_YET)
+    assert set(switch.calls(old)) == {"status"}, switch.calls(old)
 
 
 def a_failover_waits_for_the_power_across_a_change_of_leader(test, cluster):
@@ -128,6 +164,7 @@ def a_switchover_and_manual_mode_cut_no_power(test, cluster):
 
 
 main(a_failed_fence_is_an_error_and_shows_no_secret, an_agent_with_arguments_does_only_what_is_asked,
+     an_agent_under_another_name_is_known, a_cluster_that_was_stopped_cleanly_loses_no_power,
      a_failover_waits_for_the_power_across_a_change_of_leader,
      a_failed_fence_holds_the_failover_until_it_is_confirmed, a_switchover_and_manual_mode_cut_no_power,
      shared=three_nodes)

@@ -42,6 +42,12 @@ def a_check_with_arguments_cuts_no_power(test):
         cluster.sql("SELECT system.set_fence_agent('node1', %s)", (command,))
         assert cluster.value("SELECT system.check_fence_agent('node1')") == "on"
         assert power.stat().st_mtime_ns == written, command
+    shutil.copy("/usr/sbin/fence_dummy", directory / "copy")
+    refused(cluster, f"""SELECT system.set_fence_agent('node1', '{directory}/copy --status-file={power} "$1"')""", "22023")
+    cluster.sql("SELECT system.set_fence_agent('node1', 'fence_dummy', %s)",
+                ([f"status_file={power}", "power_timeout=20s", "pulg=1"],))
+    said = refused(cluster, "SELECT system.check_fence_agent('node1')", "58000", "not a valid time in seconds")
+    assert "does not know the option pulg" in said, said
 
 
 main(fence_dummy_powers_the_old_primary_off_and_on, a_check_with_arguments_cuts_no_power)
