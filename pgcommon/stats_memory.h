@@ -149,6 +149,9 @@ struct StatsMemory {
   AlertCounters alerts;
   SeqLocked<FusionStats> fusion;
   std::array<SiteSlot, 32> sites;
+  // Another program has the port.
+  std::atomic<bool> http_port_taken;
+  std::atomic<bool> fusion_port_taken;
 };
 
 }  // namespace pgquorum::shared

@@ -35,6 +35,9 @@ class Router final : public LoginOwner {
   bool serves() const { return !context_.draining && !context_.view.topology().nodes.empty(); }
   bool has_clients() const { return !sessions_.empty(); }
   void SetListening(bool listening) { context_.counters.listening = listening; }
+  void SetPortTaken(bool read_port, bool taken) {
+    (read_port ? context_.counters.read_port_taken : context_.counters.port_taken) = taken;
+  }
 
   // To the server log of the own node. Lines beyond kMaxLogLines in a tick, or while that node is
   // down, are dropped.

@@ -66,6 +66,14 @@ Result<std::vector<ListenAddress>> ResolveListenAddresses(const std::string& hos
   return addresses;
 }
 
+bool IsLoopbackAddress(const ListenAddress& address) {
+  if (address.bytes.ss_family == AF_INET6) {
+    return IN6_IS_ADDR_LOOPBACK(&reinterpret_cast<const sockaddr_in6&>(address.bytes).sin6_addr);
+  }
+  const in_addr_t bits = ntohl(reinterpret_cast<const sockaddr_in&>(address.bytes).sin_addr.s_addr);
+  return bits >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+}
+
 UniqueFd ListenOn(const sockaddr* address, socklen_t size) {
   UniqueFd fd = BoundSocket(address, size);
   return fd.valid() && listen(fd.get(), SOMAXCONN) == 0 ? std::move(fd) : UniqueFd();
@@ -144,6 +152,10 @@ Listeners::Progress Listeners::Open() {
   return progress;
 }
 
+bool Listeners::taken() const {
+  return std::ranges::any_of(hosts_, &Host::taken);
+}
+
 Status Listeners::Resolve(Host& host) const {
   Result<std::vector<ListenAddress>> addresses = ResolveListenAddresses(host.name, port_);
   if (!addresses.ok()) {
@@ -167,6 +179,7 @@ Status Listeners::Bind(Host& host, std::vector<int>& opened) {
     opened.push_back(fd);
     return true;
   });
+  host.taken = error == EADDRINUSE;
   const bool harmless = error == 0 || (host.listens && error != EADDRINUSE);
   return harmless ? Status::Ok() : CannotListen(host.name, std::strerror(error));
 }

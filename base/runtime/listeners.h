@@ -22,6 +22,9 @@ struct ListenAddress {
 // message is only the reason.
 Result<std::vector<ListenAddress>> ResolveListenAddresses(const std::string& host, uint16_t port);
 
+// In 127.0.0.0/8, or ::1.
+bool IsLoopbackAddress(const ListenAddress& address);
+
 // Invalid, with errno, on failure.
 UniqueFd ListenOn(const sockaddr* address, socklen_t size);
 
@@ -53,6 +56,9 @@ class Listeners {
   // Opens the sockets that are missing: an address may come up later, or a port become free.
   Progress Open();
 
+  // At the last Open(), another program had the port on one of the addresses.
+  bool taken() const;
+
   // Non-blocking.
   const std::vector<int>& sockets() const { return sockets_; }
 
@@ -62,6 +68,7 @@ class Listeners {
     bool resolved = false;
     bool listens = false;
     bool reported = false;
+    bool taken = false;
     std::vector<ListenAddress> missing = {};
   };
 

@@ -28,10 +28,19 @@ TEST(Listening, ATakenPortIsReportedAndHadLater) {
   Listeners second(kLoopback, first.port, "tests", "");
   EXPECT_EQ(second.Open().problems.size(), 1U);
   EXPECT_TRUE(second.Open().problems.empty());
+  EXPECT_TRUE(second.taken());
 
   first.sockets.clear();
   EXPECT_EQ(ProbeListenAddress(address), 0);
   EXPECT_EQ(second.Open().opened.size(), 1U);
+  EXPECT_FALSE(second.taken());
+}
+
+TEST(Listening, KnowsLoopbackAddresses) {
+  for (const char* host : {"127.0.1.1", "::1", "128.0.0.1", "::2"}) {
+    EXPECT_EQ(IsLoopbackAddress(ResolveListenAddresses(host, 1).value().front()),
+              std::string_view(host) == "127.0.1.1" || std::string_view(host) == "::1");
+  }
 }
 
 TEST(Listening, OnlyTheFirstAddressOfAHostMustBeFree) {

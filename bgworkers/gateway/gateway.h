@@ -28,6 +28,7 @@ class Gateway final : private HttpServer::Handler {
   // Serves HTTPS with these credentials, or HTTP without. The port opens after the first success.
   Status Serve(std::shared_ptr<const TlsCredentials> tls);
   bool serves() const { return server_ != nullptr; }
+  bool port_taken() const { return listeners_.taken(); }
 
   // Never blocks. True if it has more to do at once. Adds what should be logged to `problems`.
   bool Turn(std::vector<Status>& problems);

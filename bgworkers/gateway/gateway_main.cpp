@@ -20,6 +20,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_module.h"
 #include "pgcommon/shmem.h"
+#include "pgcommon/stats_memory.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
@@ -105,6 +106,7 @@ Status StartGateway(int epoll_fd) {
 Result<bool> TakeTurn() {
   std::vector<Status> problems;
   const bool busy = g_gateway->Turn(problems);
+  shmem::AttachStats()->http_port_taken = g_gateway->port_taken();
   for (const Status& problem : problems) {
     LogProblem(problem);
   }

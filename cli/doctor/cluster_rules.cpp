@@ -132,6 +132,11 @@ Finding Fencing(const Facts& facts) {
                 "See system.fences, system.fence_agents and system.watchdogs.");
 }
 
+Finding Ports(const Facts& facts) {
+  return NoneOf(facts.taken_ports, Level::kFailure, "no other program has a port of pgquorum",
+                "Stop that program (ss -ltnp names it), or choose another port.");
+}
+
 Finding FailureDomains(const Facts& facts) {
   const auto majority_lost_with = [&facts](std::string Member::*domain) -> std::string {
     std::map<std::string, std::size_t> voters;
@@ -308,6 +313,7 @@ std::vector<Rule> ClusterRules() {
           {"automatic-failover", AutomaticFailover},
           {"maintenance", Maintenance},
           {"fencing", Fencing},
+          {"ports", Ports},
           {"failure-domains", FailureDomains},
           {"latency", Latency},
           {"rehearsal", OnPrimaryCluster<Rehearsal>},

@@ -8,10 +8,13 @@
 #include <sys/sysmacros.h>
 
 #include "cli/doctor/rules.h"
+#include "cli/common/await.h"
 #include "cli/common/files.h"
 #include "cli/common/nodes.h"
 #include "cli/config/faulty_lines.h"
 #include "cli/grammar/verb.h"
+#include "cli/node/node_rejoin.h"
+#include "cli/setup/address_checks.h"
 #include "cli/text/display.h"
 #include "cluster/fencing/agent_command.h"
 #include "cluster/identity/identity.h"
@@ -100,6 +103,12 @@ constexpr char kRegionProblems[] =
     "WHERE problem IS NOT NULL "
     "UNION ALL SELECT format('the %s is %s', upper(objective), status) FROM system.dr_objectives "
     "WHERE scenario = 'region' AND status <> 'met'";
+
+constexpr char kTakenPorts[] =
+    "SELECT node_id || ': ' || problem FROM pgquorum_internal.taken_ports() ORDER BY 1";
+
+constexpr char kWithoutWorker[] =
+    "SELECT node_id FROM system.node_status WHERE mode = 'member' AND worker_pid IS NULL";
 
 double ToNumber(const std::optional<std::string>& text) {
   return std::strtod(text.value_or("").c_str(), nullptr);
@@ -290,6 +299,27 @@ void GatherNodes(const Arguments& arguments, Connection& connection,
   }
 }
 
+// The asked node's name if its consensus worker does not run, after a moment for a restart.
+std::string NodeWithoutWorker(Connection& connection) {
+  std::string node;
+  AwaitUntil(After(std::chrono::seconds(3)), std::chrono::milliseconds(100), [&] {
+    const Result<Rows> rows = connection.Query(kWithoutWorker);
+    node = rows.ok() ? rows.value().Text(0, "node_id") : "";
+    return node.empty();
+  });
+  return node;
+}
+
+// A worker that cannot listen tells nobody, so only its own machine shows that.
+Result<doctor::Names> LookAtRaftPort(const std::string& node, const std::string& data) {
+  const Status unknown = WrongState("the consensus worker of " + node + " does not run")
+                             .WithHint("Read its server log, or run on its machine with --data.");
+  const Result<LocalNode> own = data.empty() ? unknown : ReadLocalNode(data);
+  const bool is_own = own.ok() && own.value().identity.node_name == node;
+  const std::string taken = is_own ? TakenRaftPort(own.value().identity) : "";
+  return taken.empty() ? unknown : Result<doctor::Names>(doctor::Names{node + ": " + taken});
+}
+
 Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
   Result<Connection> opened = arguments.Connect();
   const auto nodes = opened.ok() ? ListNodes(opened.value()) : opened.status();
@@ -298,6 +328,13 @@ Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
   }
   Connection& connection = opened.value();
   doctor::Facts facts;
+  if (const std::string node = NodeWithoutWorker(connection); node.empty()) {
+    facts.taken_ports = AskNames(connection, kTakenPorts);
+  } else {
+    facts.taken_ports = LookAtRaftPort(node, arguments.target.data);
+    // Most views would wait ten seconds for the worker.
+    static_cast<void>(connection.Set({{"statement_timeout", "300ms"}}));
+  }
   GatherNodes(arguments, connection, nodes.value(), facts);
   facts.standby_cluster = PairRole(connection) == "standby";
   facts.has_quorum = KnowsLeader(connection);

@@ -69,6 +69,7 @@ struct Facts {
   Result<double> round_trip_ms = NotGathered();  // the slowest between two data voters
   bool failover_blocked = false;                 // by the limit of attempts
   Result<Names> fencing_problems = NotGathered();
+  Result<Names> taken_ports = NotGathered();           // "node2: another program has port …"
   Result<Names> notifying_conditions = NotGathered();  // of the alert rules that notify somebody
   Result<Names> delivery_problems = NotGathered();
   Result<Names> firing_alerts = NotGathered();

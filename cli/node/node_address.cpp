@@ -9,6 +9,7 @@
 #include "cli/config/config_text.h"
 #include "cli/config/configuration.h"
 #include "cli/common/server.h"
+#include "cli/setup/address_checks.h"
 #include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/peers.h"
@@ -155,6 +156,7 @@ Status SetAddress(const AddressOptions& options) {
   }
   status = status.ok() ? identity::Save(state / identity::kIdentityFile, node) : status;
   if (status.ok()) {
+    WarnOfLoopback(node);
     Conclude(node.node_name + " listens on " + node.listen.Format() + ", Raft on " +
              node.raft.Format() + "; the cluster learns it at the next start");
   }

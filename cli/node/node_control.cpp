@@ -10,6 +10,8 @@
 #include "cli/common/console.h"
 #include "cli/common/server.h"
 #include "cli/config/faulty_lines.h"
+#include "cli/node/node_rejoin.h"
+#include "cli/setup/address_checks.h"
 #include "cli/setup/setup_checks.h"
 #include "cli/upgrade/rollback.h"
 #include "cluster/identity/member.h"
@@ -104,6 +106,18 @@ Status DiagnoseStart(const Node& node) {
   return version.ok() ? CheckInstallation(node.installation) : version;
 }
 
+// The server starts all the same, but no other member reaches it.
+void WarnOfAddresses(const fs::path& data) {
+  const Result<LocalNode> own = ReadLocalNode(data);
+  if (!own.ok()) {
+    return;
+  }
+  WarnOfLoopback(own.value().identity);
+  if (const std::string taken = TakenRaftPort(own.value().identity); !taken.empty()) {
+    Warn(taken + "; the node takes part in the cluster once that is free");
+  }
+}
+
 Command PgCtl(const Node& node, const std::string& verb, int timeout_s) {
   Command command;
   command.argv = {node.installation.Program("pg_ctl"), verb, "-D",
@@ -129,6 +143,7 @@ Status NodeStart(const StartOptions& options) {
   if (Status s = AddStartGuard(node.value().directory.data); !s.ok()) {
     return s;
   }
+  WarnOfAddresses(node.value().directory.data);
   const fs::path log =
       options.log.empty() ? LogFile(node.value().directory) : Absolute(options.log);
   Command command = PgCtl(node.value(), "start", options.timeout_s);

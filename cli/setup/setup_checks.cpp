@@ -1,5 +1,6 @@
 #include "cli/setup/setup_checks.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <fstream>
 #include <sstream>
@@ -7,8 +8,8 @@
 
 #include <unistd.h>
 
-#include "base/runtime/listeners.h"
 #include "cli/common/console.h"
+#include "cli/setup/address_checks.h"
 #include "cli/setup/setup_directories.h"
 
 namespace pgquorum::cli {
@@ -16,12 +17,11 @@ namespace {
 
 // An address that is not up yet is no error: the server may be started later, or elsewhere.
 Status CheckPortFree(const identity::Endpoint& endpoint, const std::string& option) {
-  const auto addresses = ResolveListenAddresses(endpoint.host, endpoint.port);
-  if (!addresses.ok()) {
+  const std::optional<int> error = ProbeEndpoint(endpoint);
+  if (!error) {
     Warn("the host of " + option + ", \"" + endpoint.host + "\", is unknown on this machine");
     return Status::Ok();
   }
-  const int error = ProbeListenAddress(addresses.value().front());
   if (error == EADDRNOTAVAIL) {
     Warn("the host of " + option + ", \"" + endpoint.host + "\", is no address of this machine");
   }
@@ -29,6 +29,15 @@ Status CheckPortFree(const identity::Endpoint& endpoint, const std::string& opti
              ? Status::Ok()
              : WrongState("address " + endpoint.Format() + " of " + option + " is in use")
                    .WithHint("Stop the program that listens there, or choose another port.");
+}
+
+// A cluster on one machine works with any name.
+Status CheckReachable(const identity::NodeIdentity& node) {
+  if (std::ranges::any_of(node.join_addresses, IsOnAnotherMachine)) {
+    return CheckNotLoopback(node);
+  }
+  WarnOfLoopback(node);
+  return Status::Ok();
 }
 
 // 0 if the file does not say, as in release 0.1.0.
@@ -120,6 +129,9 @@ Status CheckMachine(const SetupPlan& plan, uint16_t own_port) {
   }
   if (status.ok()) {
     status = CheckSocketDirectory(plan.config.socket_directory);
+  }
+  if (status.ok()) {
+    status = CheckReachable(plan.node);
   }
   if (status.ok() && plan.node.listen.port != own_port) {
     status = CheckPortFree(plan.node.listen, "--listen");

@@ -34,7 +34,7 @@ Facts Exemplary() {
       Names{"cluster.has_quorum = false", "node.status = 'failed'", "replication.lag_ms > 5000"};
   facts.archive_problem = std::string();
   facts.backup_problem = std::string();
-  facts.absent_instances = Names();
+  facts.absent_instances = facts.taken_ports = Names();
   facts.region_problems = Names();
   facts.machine = Machine{3000, 0.5, false, false, 2};
   return facts;
@@ -102,6 +102,7 @@ std::vector<Flaw> ClusterFlaws() {
       {"alert-rules", kWarning, [](Facts& f) { f.notifying_conditions.value().pop_back(); }},
       {"firing-alerts", kWarning, [](Facts& f) { f.firing_alerts = Names{"lag"}; }},
       {"alert-delivery", kWarning, [](Facts& f) { f.delivery_problems = Names{"slack"}; }},
+      {"ports", kFailure, [](Facts& f) { f.taken_ports = Names{"b: port 8008"}; }},
       {"fencing", kFailure, [](Facts& f) { f.fencing_problems = Names{"b has no fence agent"}; }},
       {"automatic-failover", kFailure, [](Facts& f) { f.failover_blocked = true; }},
       {"backups", kFailure, [](Facts& f) { f.backup_problem = std::string("job 3 failed"); }},

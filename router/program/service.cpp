@@ -125,9 +125,10 @@ void RouterService::Listen(Port& port, uint16_t number, bool read_port) {
                                                   "Check listen_addresses and the router's ports.");
   }
   if (port.listeners == nullptr) {
-    return;
+    return router_.SetPortTaken(read_port, false);
   }
   const Listeners::Progress progress = port.listeners->Open();
+  router_.SetPortTaken(read_port, port.listeners->taken());
   for (const Status& problem : progress.problems) {
     Log(problem.message());
   }

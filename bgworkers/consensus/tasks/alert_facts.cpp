@@ -5,6 +5,7 @@
 
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/recovery_objectives.h"
+#include "bgworkers/consensus/tasks/taken_ports.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "monitoring/alerts/alert.h"
 #include "backup/archive/progress.h"
@@ -74,6 +75,8 @@ alerts::Instance ObserveNode(const NodeState& state, const failover::Member& mem
   if (report == nullptr) {
     return node;
   }
+  const std::string taken_ports(state.Gossip(member.id, kTakenPortsTopic));
+  node.Set("node.port_taken", !taken_ports.empty(), taken_ports);
   if (member.data()) {
     const int64_t delay_ms = std::max<int64_t>(verdict.apply_delay_ms, 0);
     if (verdict.staleness_ms >= 0) {

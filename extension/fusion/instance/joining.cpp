@@ -23,6 +23,7 @@ extern "C" {
 
 #include "pgcommon/guc.h"
 #include "pgcommon/shmem.h"
+#include "pgcommon/stats_memory.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -122,6 +123,7 @@ Status Listen(Links& links, uint32_t node) {
   const Status status =
       links.Listen(address.empty() ? shmem::Attach()->boot.raft_host.data : address,
                    static_cast<uint16_t>(guc::fusion_port));
+  shmem::AttachStats()->fusion_port_taken = links.port_taken();
   return status.ok() ? WriteAtomically(PosixFileSystem(), Directory(), AddressFileOf(node), address)
                      : status;
 }

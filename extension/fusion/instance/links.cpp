@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstring>
 #include <utility>
 
@@ -89,6 +90,7 @@ Status Links::Listen(const std::string& host, uint16_t port) {
     return generated;
   }
   Result<HostSockets> opened = ListenOnHost(host, port);
+  port_taken_ = opened.status().message() == std::strerror(EADDRINUSE);
   if (!opened.ok()) {
     return Status::Error("08006", "could not listen for fusion instances on " + host + ", port " +
                                       std::to_string(port) + ": " + opened.status().message())

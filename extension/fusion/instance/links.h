@@ -33,6 +33,8 @@ class Links final : public Network {
   // Port 0 takes a free one.
   Status Listen(const std::string& host, uint16_t port);
   uint16_t port() const { return port_; }
+  // Listen() has failed because another program has the port.
+  bool port_taken() const { return port_taken_; }
   const KeyDigest& key() const { return key_.digest(); }
 
   // Ends the connections of all others.
@@ -73,6 +75,7 @@ class Links final : public Network {
   LifeKey key_;
   std::vector<UniqueFd> listeners_;
   uint16_t port_ = 0;
+  bool port_taken_ = false;
   bool compresses_ = false;
   Incarnation self_;
   std::vector<Peer> peers_;
