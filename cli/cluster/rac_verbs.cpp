@@ -7,12 +7,12 @@
 namespace pgquorum::cli {
 namespace {
 
-constexpr char kStorageNow[] = R"(
-SELECT current_setting('pgquorum.fusion_storage') AS directory,
-       format('ALTER SYSTEM SET pgquorum.fusion_storage = %L', $1::text) AS statement)";
+constexpr char kStorages[] = "SELECT * FROM pgquorum_internal.fusion_storages() ORDER BY 1";
 
-constexpr char kIsDelayed[] =
-    "SELECT true FROM system.topology WHERE node_id = $1 AND apply_delay > '0'";
+// A delayed standby is never an instance.
+constexpr char kNotOpen[] =
+    "SELECT node_id FROM pgquorum_internal.fusion_storages() JOIN system.topology USING (node_id) "
+    "WHERE NOT is_open AND coalesce(apply_delay, '0') <= '0' ORDER BY 1";
 
 constexpr char kInstanceFigures[] = R"(
 SELECT CASE s.state WHEN 'open' THEN 'Active' ELSE 'Inactive' END AS status,
@@ -24,71 +24,61 @@ SELECT CASE s.state WHEN 'open' THEN 'Active' ELSE 'Inactive' END AS status,
 FROM system.fusion_storage s LEFT JOIN system.fusion_cache c ON true
      LEFT JOIN system.fusion_service v ON true LEFT JOIN system.fusion_statistics t ON true)";
 
-// Calls `visit` with a connection to each data node.
-Status OnDataNodes(Connection& through,
-                   const std::function<Status(const NodeInfo&, Connection&)>& visit) {
-  const Result<std::vector<NodeInfo>> nodes = ListNodes(through);
-  if (!nodes.ok()) {
-    return nodes.status();
+// The data nodes that have no storage yet.
+Result<std::vector<std::string>> PlanStorage(Connection& connection, const std::string& directory) {
+  const Status member = ListNodes(connection).status();
+  const Result<Rows> rows = member.ok() ? AskMember(connection, kStorages) : member;
+  if (!rows.ok()) {
+    return rows.status().sqlstate() == "42501" ? rows.status().WithHint("Run it as a superuser.")
+                                               : rows.status();
   }
-  for (const NodeInfo& node : nodes.value()) {
-    if (node.role == "witness") {
-      continue;
+  std::vector<std::string> nodes;
+  for (std::size_t i = 0; i < rows.value().values.size(); ++i) {
+    const std::string node = rows.value().Text(i, "node_id");
+    const std::string has = rows.value().Text(i, "directory");
+    if (rows.value().Text(i, "answers") != "t") {
+      return WrongState(node + " does not answer")
+          .WithHint("Start it, or remove it from the cluster.");
     }
-    Result<Connection> connection = ConnectToNode(through, node);
-    if (Status status = connection.ok() ? visit(node, connection.value()) : connection.status();
-        !status.ok()) {
-      return status;
-    }
-  }
-  return Status::Ok();
-}
-
-// The nodes that have no storage yet, each with the statement that gives it one.
-Result<std::map<std::string, std::string>> PlanStorage(Connection& connection,
-                                                       const std::string& directory) {
-  std::map<std::string, std::string> plan;
-  const Status status = OnDataNodes(connection, [&](const NodeInfo& node, Connection& its) {
-    const Result<Rows> now = its.Query(kStorageNow, {directory});
-    const std::string has = now.ok() ? now.value().Text(0, "directory") : directory;
     if (has.empty()) {
-      plan[node.name] = now.value().Text(0, "statement");
+      nodes.push_back(node);
+    } else if (has != directory) {
+      return WrongState((node + " has another fusion storage, ").append(has))
+          .WithHint("Name that directory, or set pgquorum.fusion_storage on each node.");
     }
-    return has.empty() || has == directory
-               ? now.status()
-               : WrongState(node.name + " has another fusion storage, " + has)
-                     .WithHint("Name that directory, or set pgquorum.fusion_storage on each node.");
-  });
-  return status.ok() ? Result<std::map<std::string, std::string>>(plan) : status;
+  }
+  return nodes;
 }
 
-// A delayed standby is never an instance.
-Status IsOpen(const NodeInfo& node, Connection& connection) {
-  const Result<Rows> delayed = AskMember(connection, kIsDelayed, {node.name});
-  if (!delayed.ok() || !delayed.value().values.empty()) {
-    return delayed.status();
-  }
-  const Result<Rows> rows = AskMember(connection, kInstanceFigures);
-  if (!rows.ok() || (!rows.value().values.empty() && rows.value().Text(0, "storage") == "open")) {
-    return rows.status();
-  }
-  return WrongState(node.name + " has not opened the fusion storage")
-      .WithDetail(rows.value().values.empty() ? "" : rows.value().Text(0, "reason"))
-      .WithHint(
-          "Every data node must mount the same directory, for the server's account. The node's log "
-          "says more.");
+// Empty if the node does not admit this login.
+std::string WhyNotOpen(Arguments arguments, const std::string& node) {
+  arguments.asked_node = node;
+  Result<Connection> connection = arguments.Connect();
+  const Result<Rows> rows =
+      connection.ok() ? AskMember(connection.value(), kInstanceFigures) : connection.status();
+  return rows.ok() ? rows.value().Text(0, "reason") : "";
 }
 
 Status AwaitInstances(const Arguments& arguments) {
-  Status last;
-  AwaitUntil(After(std::chrono::seconds(arguments["timeout"].number)),
-             std::chrono::milliseconds(100), [&] {
-               Result<Connection> connection = arguments.Connect();
-               last =
-                   connection.ok() ? OnDataNodes(connection.value(), IsOpen) : connection.status();
-               return last.ok();
-             });
-  return last;
+  Result<Rows> closed = Rows();
+  const bool open =
+      AwaitUntil(After(std::chrono::seconds(arguments["timeout"].number)),
+                 std::chrono::milliseconds(100), [&] {
+                   Result<Connection> connection = arguments.Connect();
+                   const Status member = connection.ok() ? ListNodes(connection.value()).status()
+                                                         : connection.status();
+                   closed = member.ok() ? AskMember(connection.value(), kNotOpen) : member;
+                   return closed.ok() && closed.value().values.empty();
+                 });
+  if (open || !closed.ok()) {
+    return closed.status();
+  }
+  const std::string node = closed.value().Text(0, "node_id");
+  return WrongState(node + " has not opened the fusion storage")
+      .WithDetail(WhyNotOpen(arguments, node))
+      .WithHint(
+          "Every data node must mount the same directory, for the server's account. "
+          "system.fusion_storage on that node and its log say more.");
 }
 
 Result<Output> InitRac(const Arguments& arguments) {
@@ -97,29 +87,27 @@ Result<Output> InitRac(const Arguments& arguments) {
     return InvalidArgument("--storage needs an absolute path, which is the same on every node");
   }
   Result<Connection> connection = arguments.Connect();
-  const Result<std::map<std::string, std::string>> plan =
+  const Result<std::vector<std::string>> plan =
       connection.ok() ? PlanStorage(connection.value(), directory) : connection.status();
   if (!plan.ok()) {
     return plan.status();
   }
-  RestartOptions restart = {arguments.target, {}, false, arguments["timeout"].number};
-  std::string names;
-  for (const auto& [node, statement] : plan.value()) {
-    restart.nodes.push_back(node);
-    names += " " + node;
-  }
+  const RestartOptions restart = {arguments.target, plan.value(), false,
+                                  arguments["timeout"].number};
+  const std::string names = JoinWords(plan.value(), " ");
   if (arguments["dry_run"].flag) {
     return Message("would set ha_mode to rac" +
-                       (names.empty() ? "" : ", and set the storage of and restart" + names),
+                       (names.empty() ? "" : ", and set the storage of and restart " + names),
                    {{"dry_run", true}});
   }
   Status status =
       AskMember(connection.value(), "ALTER SYSTEM SET pgquorum.ha_mode = 'rac'").status();
-  if (status.ok()) {
-    status = OnDataNodes(connection.value(), [&](const NodeInfo& node, Connection& its) {
-      const auto statement = plan.value().find(node.name);
-      return statement == plan.value().end() ? Status::Ok() : its.Query(statement->second).status();
-    });
+  for (const std::string& node : plan.value()) {
+    if (status.ok()) {
+      status = AskMember(connection.value(), "SELECT pgquorum_internal.set_fusion_storage($1, $2)",
+                         {node, directory})
+                   .status();
+    }
   }
   if (status.ok() && !restart.nodes.empty()) {
     status = ClusterRestart(restart);
@@ -147,9 +135,14 @@ Result<Output> ShowRac(const Arguments& arguments) {
       "SELECT $1::text AS node_name, * FROM (" + std::string(kInstanceFigures) + ") f";
   std::optional<Rows> figures;
   for (const NodeInfo& node : nodes.value()) {
-    Result<Connection> its = node.connected ? ConnectToNode(connection.value(), node)
-                                            : Result<Connection>(WrongState("no answer"));
+    Result<Connection> its = node.is_self     ? arguments.Connect()
+                             : node.connected ? ConnectToNode(connection.value(), node)
+                                              : Result<Connection>(WrongState("no answer"));
     const Result<Rows> rows = its.ok() ? AskMember(its.value(), query, {node.name}) : its.status();
+    if (!rows.ok() && node.connected && node.role != "witness") {
+      Warn("the figures of " + node.name + " are left out: " + rows.status().message() + ". " +
+           rows.status().hint());
+    }
     if (rows.ok() && figures) {
       figures->values.insert(figures->values.end(), rows.value().values.begin(),
                              rows.value().values.end());

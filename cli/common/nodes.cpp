@@ -107,7 +107,10 @@ Result<Connection> ConnectToNode(const Connection& through, const NodeInfo& node
   if (!name.ok()) {
     return Status::Error(name.status().sqlstate(), "could not connect to node " + node.name)
         .WithDetail(name.status().detail().empty() ? name.status().message()
-                                                   : name.status().detail());
+                                                   : name.status().detail())
+        .WithHint(
+            "Run the command on that node's machine with --data, or give --url with a role that "
+            "may log in there, such as a member of pgquorum_monitor or pgquorum_admin.");
   }
   // A member's address can mean another server from here, as 127.0.0.1 does.
   if (name.value().values.empty() || name.value().Text(0, "node_id") != node.name) {
