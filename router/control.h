@@ -288,13 +288,10 @@ struct Counters {
   uint64_t redirects = 0;
   uint64_t lost_transactions = 0;
   std::vector<NodeCounters> nodes;
-  // Another program has it.
-  bool port_taken = false;
-  bool read_port_taken = false;
   static auto Fields(auto& v) {
     return std::tie(v.listening, v.clients, v.max_clients, v.waiting, v.pinned, v.pending_logins,
                     v.logins, v.failed_logins, v.queue_timeouts, v.redirects, v.lost_transactions,
-                    v.nodes, v.port_taken, v.read_port_taken);
+                    v.nodes);
   }
 };
 

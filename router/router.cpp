@@ -174,7 +174,7 @@ void Router::Tick() {
   for (const std::string& line : std::exchange(log_, {})) {
     own.Send(Frame(kControlMessage, ControlBody(Topic::kLog, line)));
   }
-  const std::string counters = ControlBody(Topic::kCounters, Count());
+  const std::string counters = ControlBody(Topic::kCounters, Count()) + Encode(taken_);
   if (!retired_ && std::exchange(reported_counters_, counters) != counters) {
     own.Send(Frame(kControlMessage, counters));
   }

@@ -12,6 +12,7 @@
 
 #include "router/login.h"
 #include "router/session.h"
+#include "router/taken_ports.h"
 
 namespace pgquorum::router {
 
@@ -36,7 +37,7 @@ class Router final : public LoginOwner {
   bool has_clients() const { return !sessions_.empty(); }
   void SetListening(bool listening) { context_.counters.listening = listening; }
   void SetPortTaken(bool read_port, bool taken) {
-    (read_port ? context_.counters.read_port_taken : context_.counters.port_taken) = taken;
+    (read_port ? taken_.read_port : taken_.port) = taken;
   }
 
   // To the server log of the own node. Lines beyond kMaxLogLines in a tick, or while that node is
@@ -73,6 +74,7 @@ class Router final : public LoginOwner {
   uint32_t last_serial_ = 0;
   bool login_ended_ = false;
   bool retired_ = false;
+  TakenPorts taken_;
 };
 
 }  // namespace pgquorum::router

@@ -24,6 +24,19 @@ SELECT CASE s.state WHEN 'open' THEN 'Active' ELSE 'Inactive' END AS status,
 FROM system.fusion_storage s LEFT JOIN system.fusion_cache c ON true
      LEFT JOIN system.fusion_service v ON true LEFT JOIN system.fusion_statistics t ON true)";
 
+constexpr std::chrono::seconds kAnswerWait{20};
+
+// Repeats `ask` while a node is busy or does not answer.
+Status AskAgainWhileBusy(const std::function<Status()>& ask) {
+  Status status;
+  AwaitUntil(After(kAnswerWait), std::chrono::milliseconds(200), [&] {
+    status = ask();
+    return status.sqlstate() != "55006" && status.sqlstate() != "08007" &&
+           status.sqlstate() != kConnectionFailure;
+  });
+  return status;
+}
+
 // The data nodes that have no storage yet.
 Result<std::vector<std::string>> PlanStorage(Connection& connection, const std::string& directory) {
   const Status member = ListNodes(connection).status();
@@ -37,8 +50,8 @@ Result<std::vector<std::string>> PlanStorage(Connection& connection, const std::
     const std::string node = rows.value().Text(i, "node_id");
     const std::string has = rows.value().Text(i, "directory");
     if (rows.value().Text(i, "answers") != "t") {
-      return WrongState(node + " does not answer")
-          .WithHint("Start it, or remove it from the cluster.");
+      return Status::Error(kConnectionFailure, node + " does not answer, or runs an older release")
+          .WithHint("Start or upgrade it, or remove it from the cluster.");
     }
     if (has.empty()) {
       nodes.push_back(node);
@@ -87,8 +100,12 @@ Result<Output> InitRac(const Arguments& arguments) {
     return InvalidArgument("--storage needs an absolute path, which is the same on every node");
   }
   Result<Connection> connection = arguments.Connect();
-  const Result<std::vector<std::string>> plan =
-      connection.ok() ? PlanStorage(connection.value(), directory) : connection.status();
+  if (!connection.ok()) {
+    return connection.status();
+  }
+  Result<std::vector<std::string>> plan = std::vector<std::string>();
+  static_cast<void>(AskAgainWhileBusy(
+      [&] { return (plan = PlanStorage(connection.value(), directory)).status(); }));
   if (!plan.ok()) {
     return plan.status();
   }
@@ -104,9 +121,11 @@ Result<Output> InitRac(const Arguments& arguments) {
       AskMember(connection.value(), "ALTER SYSTEM SET pgquorum.ha_mode = 'rac'").status();
   for (const std::string& node : plan.value()) {
     if (status.ok()) {
-      status = AskMember(connection.value(), "SELECT pgquorum_internal.set_fusion_storage($1, $2)",
+      status = AskAgainWhileBusy([&] {
+        return AskMember(connection.value(), "SELECT pgquorum_internal.set_fusion_storage($1, $2)",
                          {node, directory})
-                   .status();
+            .status();
+      });
     }
   }
   if (status.ok() && !restart.nodes.empty()) {

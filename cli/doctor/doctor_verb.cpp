@@ -105,7 +105,7 @@ constexpr char kRegionProblems[] =
     "WHERE scenario = 'region' AND status <> 'met'";
 
 constexpr char kTakenPorts[] =
-    "SELECT node_id || ': ' || problem FROM pgquorum_internal.taken_ports() ORDER BY 1";
+    "SELECT node_id || ': ' || problem FROM system.taken_ports ORDER BY 1";
 
 constexpr char kWithoutWorker[] =
     "SELECT node_id FROM system.node_status WHERE mode = 'member' AND worker_pid IS NULL";

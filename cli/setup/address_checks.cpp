@@ -21,7 +21,8 @@ bool IsLiteralOrLocalhost(const std::string& host) {
 }  // namespace
 
 Status CheckNotLoopback(const identity::NodeIdentity& node) {
-  for (const auto& [option, endpoint] : {std::pair("--listen", node.listen), {"--raft", node.raft}}) {
+  for (const auto& [option, endpoint] :
+       {std::pair("--listen", node.listen), {"--raft", node.raft}}) {
     if (IsLiteralOrLocalhost(endpoint.host)) {
       continue;
     }
@@ -30,7 +31,8 @@ Status CheckNotLoopback(const identity::NodeIdentity& node) {
       return WrongState(std::string("the host of ") + option + ", \"" + endpoint.host +
                         "\", is a loopback address on this machine")
           .WithDetail("The node would listen only there, and no other machine could reach it.")
-          .WithHint("Give the name its network address in /etc/hosts, or use that address instead.");
+          .WithHint(
+              "Give the name its network address in /etc/hosts, or use that address instead.");
     }
   }
   return Status::Ok();
@@ -51,7 +53,8 @@ bool IsOnAnotherMachine(const identity::Endpoint& endpoint) {
 
 std::optional<int> ProbeEndpoint(const identity::Endpoint& endpoint) {
   const auto addresses = ResolveListenAddresses(endpoint.host, endpoint.port);
-  return addresses.ok() ? std::optional(ProbeListenAddress(addresses.value().front())) : std::nullopt;
+  return addresses.ok() ? std::optional(ProbeListenAddress(addresses.value().front()))
+                        : std::nullopt;
 }
 
 std::string TakenRaftPort(const identity::NodeIdentity& node) {

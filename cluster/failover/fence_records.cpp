@@ -17,6 +17,17 @@ bool GaveUpRole(const Recruiting& recruiting) {
   return recruiting.reason == Reason::kSwitchover || recruiting.reason == Reason::kStepDown;
 }
 
+// A shutdown that has only begun may hang. So it must explain the revoke, which it does not for a
+// primary that was found impaired, and it calls off no power-off that a failure has set going.
+bool ShutdownCounts(const ClusterState& cluster) {
+  const Recruiting& recruiting = *cluster.recruiting();
+  const bool silent = recruiting.reason == Reason::kHeartbeatsMissed ||
+                      recruiting.reason == Reason::kPostmasterGone;
+  const bool going_off = FindFence(cluster, recruiting.from).value_or(Fence()).power &&
+                         RecordedDeparture(cluster, recruiting.from) == Departure::kFailed;
+  return silent && !going_off;
+}
+
 // By the last report that this node has of the revoked primary.
 Departure SeenDeparture(const ClusterState& cluster, const PeerViews& peers, bool answers) {
   const auto peer = peers.find(cluster.recruiting()->from);
@@ -25,7 +36,8 @@ Departure SeenDeparture(const ClusterState& cluster, const PeerViews& peers, boo
   }
   const NodeReport& report = *peer->second.report;
   if (report.boot == cluster.appointment().boot) {
-    return report.wants_step_down ? Departure::kShutDown : Departure::kFailed;
+    return report.wants_step_down && ShutdownCounts(cluster) ? Departure::kShutDown
+                                                             : Departure::kFailed;
   }
   // Of another start. A standby does not announce its shutdown. A start that breaks off has failed,
   // unless it came after the revoke: then the node is on its way back.

@@ -5,6 +5,7 @@
 extern "C" {
 #include "miscadmin.h"
 #include "storage/lwlock.h"
+#include "utils/guc.h"
 }
 
 #include <algorithm>
@@ -23,7 +24,7 @@ namespace pgquorum::consensus {
 namespace {
 
 constexpr char kStorageSetting[] = "pgquorum.fusion_storage";
-// '+' if the storage is open, otherwise '-', and then its directory. Absent without one.
+// '+' if the storage is open, otherwise '-', and then its directory. Older releases say nothing.
 constexpr char kStorageTopic[] = "fusion_storage";
 // The directory follows.
 constexpr std::string_view kSetStorageRequest = "set fusion_storage ";
@@ -84,13 +85,10 @@ class FusionStorageTask final : public Task {
   failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
     transport_ = &host.peer_transport();
     const std::string directory = SettingInForce(kStorageSetting);
-    if (directory.empty()) {
-      return failover::kNever;
-    }
     shared::FusionStats stats;
     const bool open = shmem::AttachStats()->fusion.Read(stats) && stats.open == 1;
     host.Gossip(kStorageTopic, (open ? "+" : "-") + directory);
-    return state.Now() + (open ? 1000 : 100) * failover::kMs;
+    return directory.empty() ? failover::kNever : state.Now() + (open ? 1000 : 100) * failover::kMs;
   }
 
   Outcome Answer(const NodeState& state, const std::string& caller,
@@ -115,8 +113,9 @@ class FusionStorageTask final : public Task {
       const bool ready = answer.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
       return ready ? Outcome(answer.get()) : std::nullopt;
     };
-    transport_->Forward(node.value(), std::string(kSetStorageRequest) + directory, kSetStorageTimeoutMs,
-                        [promise](Result<std::string> answer) { promise->set_value(std::move(answer)); });
+    transport_->Forward(
+        node.value(), std::string(kSetStorageRequest) + directory, kSetStorageTimeoutMs,
+        [promise](Result<std::string> answer) { promise->set_value(std::move(answer)); });
     return plan;
   }
 
@@ -127,7 +126,8 @@ class FusionStorageTask final : public Task {
 Result<CommandPlan> SetFusionStorage(const FunctionCall& call, const NodeState& state) {
   const Result<const failover::Member*> member = state.NamedMember(call, "node");
   const std::string directory = call.Text("directory").value_or("");
-  if (const Status valid = member.ok() ? CheckStoragePath(directory) : member.status(); !valid.ok()) {
+  if (const Status valid = member.ok() ? CheckStoragePath(directory) : member.status();
+      !valid.ok()) {
     return valid;
   }
   if (!member.value()->data()) {
@@ -140,12 +140,13 @@ Result<CommandPlan> SetFusionStorage(const FunctionCall& call, const NodeState& 
   return set.ok() ? Result<CommandPlan>(CommandPlan()) : set.status();
 }
 
-void FusionStorageRows(const FunctionCall& /*call*/, const NodeState& state, shared::RowWriter& rows) {
+void FusionStorageRows(const FunctionCall& /*call*/, const NodeState& state,
+                       shared::RowWriter& rows) {
   for (const auto& [id, member] : state.cluster.members()) {
     if (member.data()) {
       const std::string_view told = state.Gossip(id, kStorageTopic);
       rows.Text(member.info.name);
-      rows.Bool(state.FreshReport(id) != nullptr);
+      rows.Bool(!told.empty());
       rows.TextOrNull(told.substr(told.empty() ? 0 : 1));
       rows.Bool(told.starts_with('+'));
       rows.EndRow();

@@ -8,6 +8,7 @@
 #include "bgworkers/consensus/task.h"
 #include "pgcommon/router_memory.h"
 #include "pgcommon/stats_memory.h"
+#include "router/taken_ports.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -16,14 +17,14 @@ class TakenPortsTask final : public Task {
  public:
   failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
     const shared::StatsMemory& stats = *shmem::AttachStats();
-    const router::Counters router =
-        router::Decode<router::Counters>(OwnRouterConnected() ? shmem::RouterMemory().counters.Read() : "")
-            .value_or(router::Counters());
+    const router::TakenPorts router = router::TakenPortsAfterCounters(
+        OwnRouterConnected() ? shmem::RouterMemory().counters.Read() : "");
     std::string text;
-    for (const auto& [setting, taken] : {std::pair("pgquorum.http_port", stats.http_port_taken.load()),
-                                         {"pgquorum.router_port", router.port_taken},
-                                         {"pgquorum.router_read_port", router.read_port_taken},
-                                         {"pgquorum.fusion_port", stats.fusion_port_taken.load()}}) {
+    for (const auto& [setting, taken] :
+         {std::pair("pgquorum.http_port", stats.http_port_taken.load()),
+          {"pgquorum.router_port", router.port},
+          {"pgquorum.router_read_port", router.read_port},
+          {"pgquorum.fusion_port", stats.fusion_port_taken.load()}}) {
       if (taken) {
         text += (text.empty() ? "another program has port " : ", port ") + SettingInForce(setting) +
                 " (" + setting + ")";

@@ -267,6 +267,24 @@ TEST_F(Fencing, AShutdownThatIsQuickerThanTheRevokeCutsNoPower) {
   ApplyProposed<Appoint>();
 }
 
+TEST_F(Fencing, AShutdownAfterAFailureSparesNothing) {
+  Set("fencing_method", "power_management");
+  peers[kA].report->wants_step_down = true;
+  log.RevokeIt(Reason::kWalNotWritable);
+  Drive();
+  EXPECT_FALSE(OldPrimaryStopped(log.state, peers));
+  EXPECT_TRUE(MayCutPower(log.state, kA));
+}
+
+TEST_F(UnseenPrimary, AShutdownCallsOffNoPowerOff) {
+  StepFollower();
+  CallAgent();
+  witnessed[kA].report->wants_step_down = true;
+  StepFollower();
+  EXPECT_FALSE(OldPrimaryStopped(log.state, witnessed));
+  EXPECT_TRUE(MayCutPower(log.state, kA));
+}
+
 TEST_F(Fencing, HidesSecretsThatAnOlderReleaseTookAsOptions) {
   Put(fencing::kAgentSpace, NodeKey(kA),
       Encode(fencing::FenceAgent{"agent", {"apikey=k", "plug=1"}, {"password=p"}}));

@@ -33,7 +33,7 @@ def await_ports(node, result, *words):
     def found():
         report = pgquorum("doctor", "--json", "--data", node.data, check=False, timeout=90).stdout
         checks = json.loads(report)["checks"] if report else []
-        return any(c["check"] == "ports" and c["result"] == result and all(word in c["message"] for word in words) for c in checks)
+        return any((c["check"], c["result"]) == ("ports", result) and all(w in c["message"] for w in words) for c in checks)
     wait_for(found, f"the doctor's check of the ports: {result} {words}")
 
 
