@@ -42,7 +42,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   static_cast<void>(reader.Read(page, Lsn()).ok() && reader.Read(page, Lsn()).ok());
   VerifyFindings(input);
   LastPercent(input);
-  ErrorReason(input);
+  pgquorum::ErrorReason(input);
   Decode<WorkOrder>("\1" + input);
   Decode<WorkReport>("\1" + input);
   Decode<RepositoryChange>("\1" + input);

@@ -181,7 +181,7 @@ TEST(Doctor, AMissingFactLeavesItsChecksUnchecked) {
   facts.members = Exemplary().members;
   facts.servers = Exemplary().servers;
   const auto objections = Objections(facts);
-  EXPECT_EQ(objections.size(), 22U);
+  EXPECT_EQ(objections.size(), 23U);
   for (const auto& [check, level] : objections) {
     EXPECT_EQ(level, Level::kUnchecked) << check;
   }
