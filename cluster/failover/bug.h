@@ -37,6 +37,17 @@ enum class Bug {
   kFencedInQuorum,           // keeps a fenced node in V
   kPreferenceSticks,         // commits wait for a preferred standby that does not work
   kReserveUnused,            // commits wait for a lost voter rather than for a node with nosync
+  // Of gray failures.
+  kLoginsIgnored,         // keeps a primary that nobody can log in to
+  kOneComplaintSuffices,  // replaces one that a single member cannot reach
+  kBusyIsDead,            // ... or one that is slow or full
+  kCrowdIgnored,          // ... or one whose accept queue overflows
+  kSuccessorUnproven,     // stops a primary for a node that nobody has logged in to
+  kSuccessorWithoutRoom,  // ... or whose disk is as full
+  kReceivedIsReplayed,    // a switchover judges the WAL that was received
+  kAppointeeStays,        // keeps an appointed node that cannot settle
+  kSettledWalIgnored,     // gives up an unreachable node's last timeline although it has served
+  kLagForgotten,          // max_failover_lag rests on reports alone
   // Of regions.
   kRemoteAckDropped,    // commits go on in one region when the synchronous ones fail
   kRegionsTied,         // two regions keep equal votes

@@ -43,6 +43,8 @@ template <>
 inline constexpr uint8_t kLargest<Repair> = 4;
 template <>
 inline constexpr uint8_t kLargest<PairRole> = 3;
+template <>
+inline constexpr uint8_t kLargest<LoginOutcome> = 4;
 
 inline constexpr std::size_t kMaxElements = 4096;
 
@@ -195,6 +197,12 @@ auto Tie(Is<RecoveryPoint::Probe> auto& v) {
 }
 auto Tie(Is<RecoveryPoint> auto& v) {
   return std::tie(v.probe, v.echoes, v.timeline, v.age);
+}
+auto Tie(Is<Login> auto& v) {
+  return std::tie(v.boot, v.outcome, v.lasting, v.proof, v.error);
+}
+auto Tie(Is<Logins> auto& v) {
+  return std::tie(v.last, v.crowded);
 }
 auto Tie(Is<NodeReport> auto& v) {
   return std::tie(v.node, v.boot, v.sequence, v.worker, v.pg, v.repair, v.known_epoch,

@@ -4,6 +4,8 @@
 
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/failover_attempts.h"
+#include "cluster/failover/failover_lag.h"
+#include "cluster/failover/login_evidence.h"
 #include "cluster/failover/region_takeover.h"
 
 #include "base/pure.h"
@@ -11,6 +13,7 @@
 namespace pgquorum::failover {
 namespace {
 constexpr TimeNs kProposalRetry = 500 * kMs;
+constexpr TimeNs kLagRecordInterval = 1000 * kMs;
 }  // namespace
 
 void Coordinator::Reset() {
@@ -66,6 +69,7 @@ CoordinatorOutput Coordinator::Step(const CoordinatorInputs& in) {
     HandleMembership(in, out);
     return out;
   }
+  KeepLagOnRecord(in, out);
   HandleRequest(in, out);
   if (in.cluster.recruiting()) {
     DoRecruit(in, out);
@@ -83,6 +87,17 @@ CoordinatorOutput Coordinator::Step(const CoordinatorInputs& in) {
   }
   HandleMembership(in, out);
   return out;
+}
+
+void Coordinator::KeepLagOnRecord(const In& in, Out& out) {
+  // The last report of a revoked primary is worth an entry at once.
+  if (in.now < lag_record_due_ && !in.cluster.recruiting()) {
+    return;
+  }
+  if (std::optional<PutRecord> put = RecordPrimaryEnd(in)) {
+    lag_record_due_ = in.now + kLagRecordInterval;
+    Propose(in, out, std::move(*put));
+  }
 }
 
 // True if the pair allows this cluster no writer now.
@@ -129,7 +144,7 @@ bool Coordinator::AnotherCanTakeOver(const In& in) const {
          EnoughAnswer(in, /*without_primary=*/true) &&
          std::any_of(voters.begin(), voters.end(), [&in](NodeId voter) {
            const NodeReport* report = FreshReport(in, voter);
-           return report != nullptr && Healthy(*report) && !Obstructed(*report) &&
+           return report != nullptr && Healthy(*report) && ObstacleOf(in, *report).empty() &&
                   WhyNotTarget(in.cluster, voter).empty();
          });
 }

@@ -85,7 +85,7 @@ class Coordinator {
   static std::string WhyNotTarget(const ClusterState& cluster, NodeId target);
   static std::string WhyNotSwitchover(const CoordinatorInputs& in, NodeId target,
                                       bool may_lag = false);
-  static NodeId ChooseTarget(const CoordinatorInputs& in);
+  static NodeId ChooseTarget(const CoordinatorInputs& in, bool may_lag = false);
 
  private:
   struct Evidence {
@@ -98,6 +98,13 @@ class Coordinator {
     Position position;
     bool alive = false;
   };
+  // A switchover before its drain.
+  struct Approach {
+    TimeNs began_at = 0;
+    Lsn goal;      // where the primary's WAL ended then
+    Lsn replayed;  // by the target, and since when
+    TimeNs replayed_at = 0;
+  };
   using In = CoordinatorInputs;
   using Out = CoordinatorOutput;
 
@@ -106,25 +113,31 @@ class Coordinator {
   bool HandlePair(const In& in, Out& out);
   void AnswerResume(const In& in, Out& out);
   bool AnotherCanTakeOver(const In& in) const;
+  void KeepLagOnRecord(const In& in, Out& out);
   // coordinator_detect.cpp
   void Detect(const In& in, Out& out);
   Evidence Judge(const In& in, Out& out);
   bool CounterEvidence(const In& in, NodeId primary) const;
   static bool MayAttemptFailover(const In& in, Out& out);
+  static std::vector<const NodeReport*> ProvenSuccessors(const In& in);
+  static bool HasSuccessor(const In& in);
   // coordinator_recruit.cpp
   void DoRecruit(const In& in, Out& out);
   bool Complete(const In& in, const std::vector<Recruit>& recruits, Out& out);
   const Recruit* Prefer(const In& in, const std::vector<Recruit>& recruits) const;
   static const Recruit& MostAdvanced(const In& in, const std::vector<Recruit>& recruits,
                                      const Recruit& wanted);
+  void AppointWithTail(const In& in, const std::vector<Recruit>& recruits, const Recruit& wanted,
+                       Out& out);
   bool Fetching(const In& in, Out& out);
   bool FetchFirst(const In& in, const Recruit& wanted, const Recruit& best, Out& out);
   bool AwaitsOthers(const In& in, const std::vector<Recruit>& recruits, Out& out) const;
   void AppointOne(const In& in, const std::vector<Recruit>& recruits, const Recruit& winner,
                   Out& out);
+  // coordinator_settle.cpp
   void DoSettle(const In& in, Out& out);
   bool LeasesOver(const In& in, Out& out) const;
-  bool Stuck(const In& in) const;
+  Reason WhyStuck(const In& in) const;
   bool CanStillFlush(const In& in, NodeId node) const;
   // coordinator_rules.cpp
   void Maintain(const In& in, Out& out);
@@ -136,6 +149,8 @@ class Coordinator {
   // coordinator_requests.cpp
   void HandleRequest(const In& in, Out& out);
   void Switchover(const In& in, const FailoverRequest& request, Out& out);
+  void BeginSwitchover(const In& in, const FailoverRequest& request, Out& out);
+  std::string AwaitTarget(const In& in, const NodeReport& target, Out& out);
 
   void Propose(const In& in, Out& out, Command command);
 
@@ -154,6 +169,8 @@ class Coordinator {
   TimeNs appointed_since_ = 0;
   TimeNs not_serving_since_ = 0;  // primary restarted and is not back
   RequestId request_seen_;
+  Approach approach_;
+  TimeNs lag_record_due_ = 0;
   TimeNs drain_since_ = 0;
   TimeNs gate_closed_since_ = 0;
   std::map<NodeId, TimeNs> bad_since_;  // voters that do not stream

@@ -1,14 +1,38 @@
 // Is the primary gone, and would a failover succeed?
 #include <algorithm>
 
+#include "cluster/failover/bug.h"
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/failover_attempts.h"
+#include "cluster/failover/failover_lag.h"
+#include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
 
 #include "base/pure.h"
 
 namespace pgquorum::failover {
+namespace {
+
+// A standby that is no further behind has replayed what made the primary deny logins, if that was a
+// statement.
+constexpr uint32_t kCurrentCatalogMs = 500;
+
+bool DeniesLogins(const CoordinatorInputs& in, NodeId node) {
+  return std::ranges::any_of(AttemptsAt(in, node), [](const Attempt& attempt) {
+    return attempt.login->outcome == LoginOutcome::kDenied ||
+           attempt.login->outcome == LoginOutcome::kClientDenied;
+  });
+}
+
+// The appointed start still runs: to stop it is a loss unless another node does better.
+bool StillRuns(const CoordinatorInputs& in, Reason reason) {
+  const Appointment& app = in.cluster.appointment();
+  return (reason == Reason::kListenerDead || reason == Reason::kWalNotWritable) &&
+         (AnyReport(in, app.node)->boot == app.boot || !app.settled);
+}
+
+}  // namespace
 
 // Missed heartbeats may be the heartbeats' fault: voters still receive new WAL from the primary, or
 // this node was stalled itself.
@@ -58,14 +82,15 @@ Coordinator::Evidence Coordinator::Judge(const In& in, Out& out) {
   if (report == nullptr) {
     return {};
   }
-  if (!report->listener_ok) {
+  if (report->wants_step_down || report->repair != Repair::kNone) {
+    return {Reason::kStepDown, view->received_at};
+  }
+  if (!report->listener_ok ||
+      (MajorityLockedOut(in, /*lasting=*/true) && !PGQUORUM_FAILOVER_BUG(kLoginsIgnored))) {
     return {Reason::kListenerDead, view->received_at};
   }
   if (!report->wal_writable) {
     return {Reason::kWalNotWritable, view->received_at};
-  }
-  if (report->wants_step_down || report->repair != Repair::kNone) {
-    return {Reason::kStepDown, view->received_at};
   }
   bool serving = report->pg == PgState::kPrimary && report->boot == app.boot;
   if (serving || !app.settled) {
@@ -128,6 +153,38 @@ bool Coordinator::MayAttemptFailover(const In& in, Out& out) {
   return blocked_until_us == 0;
 }
 
+// The standbys that could do what the appointed node cannot.
+std::vector<const NodeReport*> Coordinator::ProvenSuccessors(const In& in) {
+  std::vector<const NodeReport*> successors;
+  for (const auto& [id, member] : in.cluster.members()) {
+    const NodeReport* report = FreshReport(in, id);
+    if (id == in.cluster.appointment().node || report == nullptr || !member.data() ||
+        !member.info.voting || member.state != MemberState::kActive ||
+        report->pg != PgState::kStandby) {
+      continue;
+    }
+    if ((Healthy(*report) || PGQUORUM_FAILOVER_BUG(kSuccessorWithoutRoom)) &&
+        !Obstructed(*report) && WhyNotTarget(in.cluster, id).empty() &&
+        !LagsTooFar(in, WalEnd(*report)) && LoginProven(in, id, LoginNeed::kClientsToo)) {
+      successors.push_back(report);
+    }
+  }
+  return successors;
+}
+
+bool Coordinator::HasSuccessor(const In& in) {
+  const NodeId primary = in.cluster.appointment().node;
+  // Nobody could fetch what only it has, and a restart would not open its port.
+  if (AnyReport(in, primary)->listener_ok && MajorityLockedOut(in, /*lasting=*/true) &&
+      !EnoughAnswer(in, /*without_primary=*/true)) {
+    return false;
+  }
+  const bool denied = DeniesLogins(in, primary);
+  return std::ranges::any_of(ProvenSuccessors(in), [denied](const NodeReport* report) {
+    return !denied || report->replay_lag_ms < kCurrentCatalogMs;
+  });
+}
+
 void Coordinator::Detect(const In& in, Out& out) {
   Evidence evidence = Judge(in, out);
   if (evidence.reason == Reason::kNone) {
@@ -143,6 +200,11 @@ void Coordinator::Detect(const In& in, Out& out) {
   if (!EnoughAnswer(in, silent)) {
     out.waiting_for = std::string("primary lost (") + ToString(evidence.reason) +
                       "), but too few voters answer for a failover, or none may be promoted";
+    return;
+  }
+  if (StillRuns(in, evidence.reason) && !HasSuccessor(in)) {
+    out.waiting_for = std::string("the primary is impaired (") + ToString(evidence.reason) +
+                      "), but no standby is proven to do better";
     return;
   }
   if (!MayAttemptFailover(in, out)) {

@@ -1,11 +1,14 @@
-// From the revoke to the settled appointment.
+// From the revoke to the appointment.
 #include <algorithm>
 
+#include "cluster/failover/agent.h"
 #include "cluster/failover/bug.h"
 #include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_exclusions.h"
 #include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/failover_lag.h"
+#include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/region_takeover.h"
 #include "cluster/failover/regions.h"
@@ -15,9 +18,40 @@
 namespace pgquorum::failover {
 namespace {
 
-bool AvoidsOldPrimary(Reason reason) {
-  return reason == Reason::kListenerDead || reason == Reason::kWalNotWritable ||
-         reason == Reason::kStepDown || reason == Reason::kSwitchover || reason == Reason::kForced;
+// The revoked node is to blame for the revoke, or was asked to go.
+bool Avoided(const ClusterState& cluster, const NodeReport& report) {
+  const Reason reason = cluster.recruiting()->reason;
+  const bool never_promoted = reason == Reason::kAppointmentStuck &&
+                              report.history.timeline < cluster.appointment().timeline;
+  return report.node == cluster.recruiting()->from &&
+         (reason == Reason::kListenerDead || reason == Reason::kWalNotWritable ||
+          reason == Reason::kStepDown || reason == Reason::kSwitchover ||
+          reason == Reason::kForced || never_promoted);
+}
+
+bool HasObstacle(const CoordinatorInputs& in, const NodeReport& report) {
+  return !ObstacleOf(in, report).empty();
+}
+
+// Then a node without room is better than none: only a primary can drop a table.
+bool NobodyHasRoom(const CoordinatorInputs& in) {
+  return std::ranges::none_of(in.cluster.members(), [&in](const auto& member) {
+    const NodeReport* report = FreshReport(in, member.first);
+    return in.cluster.MustPledge(member.first) && MayBeChosen(in.cluster, member.first) &&
+           report != nullptr && report->wal_writable;
+  });
+}
+
+// For people: who answers, but cannot pledge yet.
+std::string StillReplaying(const CoordinatorInputs& in) {
+  std::string text;
+  for (const auto& [id, member] : in.cluster.members()) {
+    const NodeReport* report = FreshReport(in, id);
+    if (report != nullptr && report->state == ToString(AgentState::kRecruitSettle)) {
+      text += "; " + member.info.name + " has WAL to replay";
+    }
+  }
+  return text;
 }
 
 std::string Names(const CoordinatorInputs& in, const std::set<NodeId>& nodes) {
@@ -46,14 +80,19 @@ std::optional<Position> LastAppointed(const CoordinatorInputs& in) {
   return counts ? report->pledge_position : std::nullopt;
 }
 
-// What the next primary must have of this recruit's WAL. One that cannot lead itself could
-// otherwise be waited for in vain: with a timeline that nobody else has (where that never settled,
-// nothing was acknowledged or shown on it), or with rows of an old primary that no standby had.
+// What the next primary must have of this recruit's WAL. One that cannot lead itself, or that
+// nobody can reach, could otherwise be waited for in vain: with a timeline that nobody else has
+// (where that never settled, nothing was acknowledged or shown on it), or with rows of an old
+// primary that no standby had.
 Position Needed(const CoordinatorInputs& in, const NodeReport& report) {
   Position needed = *report.pledge_position;
   History rest = report.history;
-  while (!CanLead(in, report) && in.cluster.NeverSettled(needed.timeline) &&
-         !rest.ancestors.empty()) {
+  const bool unreachable = RevokedAsUnreachable(in.cluster, report.node);
+  const auto dispensable = [&](Timeline timeline) {
+    return ((unreachable || !CanLead(in, report)) && in.cluster.NeverSettled(timeline)) ||
+           (unreachable && PGQUORUM_FAILOVER_BUG(kSettledWalIgnored));
+  };
+  while (dispensable(needed.timeline) && !rest.ancestors.empty()) {
     bool reached = rest.timeline == needed.timeline;
     rest.timeline = rest.ancestors.back().timeline;
     rest.end = rest.ancestors.back().end;
@@ -114,39 +153,50 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
     out.waiting_for = "a recruited node that is fit to be the primary" + Exclusions(in.cluster);
     return;
   }
-  if (Obstructed(*wanted->report) && wanted->node != target && AwaitsOthers(in, recruits, out)) {
-    out.waiting_for = "another voter to pledge, because of " + in.cluster.NameOf(wanted->node) +
-                      ": " + wanted->report->readiness.obstacle;
+  if (const std::string obstacle = ObstacleOf(in, *wanted->report);
+      !obstacle.empty() && wanted->node != target && AwaitsOthers(in, recruits, out)) {
+    out.waiting_for =
+        "another voter to pledge, because of " + in.cluster.NameOf(wanted->node) + ": " + obstacle;
     return;
   }
   if (wanted->node != target && AwaitsBetterRegion(in, wanted->node, complete_since_, out)) {
     return;
   }
-  const Recruit* best = &MostAdvanced(in, recruits, *wanted);
-  if (best->position == wanted->position || PGQUORUM_FAILOVER_BUG(kLongestWalWins)) {
-    AppointOne(in, recruits, PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? *best : *wanted, out);
+  AppointWithTail(in, recruits, *wanted, out);
+}
+
+// Appoints `wanted` once it has all the WAL that counts, or else a node that has.
+void Coordinator::AppointWithTail(const In& in, const std::vector<Recruit>& recruits,
+                                  const Recruit& wanted, Out& out) {
+  const Recruit& best = MostAdvanced(in, recruits, wanted);
+  if (best.position == wanted.position || PGQUORUM_FAILOVER_BUG(kLongestWalWins)) {
+    AppointOne(in, recruits, PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? best : wanted, out);
     return;
   }
-  if (!MayBeChosen(in.cluster, best->node) && fetch_tried_.erase(wanted->node) != 0) {
+  if (!MayBeChosen(in.cluster, best.node) && fetch_tried_.erase(wanted.node) != 0) {
     fetch_node_ = NodeId();  // the source cannot lead instead, so the fetch is repeated
   }
-  if (FetchFirst(in, *wanted, *best, out)) {
+  if (FetchFirst(in, wanted, best, out)) {
     return;
   }
-  // The wanted node cannot get the tail: a node that has it.
+  if (LossAccepted(in.cluster) && RevokedAsUnreachable(in.cluster, best.node) &&
+      !LagsTooFar(in, wanted.position.lsn)) {
+    AppointOne(in, recruits, wanted, out);  // the other would only be replaced again
+    return;
+  }
   const Recruit* other = nullptr;
   for (const Recruit& r : recruits) {
-    if (r.alive && r.position == best->position && r.report->wal_writable &&
+    if (r.alive && r.position == best.position && (r.report->wal_writable || NobodyHasRoom(in)) &&
         MayBeChosen(in.cluster, r.node) && CanLead(in, *r.report) &&
         CanBegin(*r.report, HighestReportedTimeline(in)) &&
-        (other == nullptr || !Obstructed(*r.report))) {
+        (other == nullptr || !HasObstacle(in, *r.report))) {
       other = &r;
     }
   }
   if (other != nullptr) {
     AppointOne(in, recruits, *other, out);
   } else {
-    out.waiting_for = "the most advanced node, " + in.cluster.NameOf(best->node) + ", to answer" +
+    out.waiting_for = "the most advanced node, " + in.cluster.NameOf(best.node) + ", to answer" +
                       Exclusions(in.cluster);
   }
 }
@@ -159,7 +209,7 @@ const Coordinator::Recruit& Coordinator::MostAdvanced(const In& in,
   // it, what only it has was never acknowledged.
   std::set<NodeId> others;
   for (const Recruit& r : recruits) {
-    if (!Obstructed(*r.report)) {
+    if (!HasObstacle(in, *r.report)) {
       others.insert(r.node);
     }
   }
@@ -171,7 +221,7 @@ const Coordinator::Recruit& Coordinator::MostAdvanced(const In& in,
     if (LossAccepted(in.cluster) && !CanLead(in, *r.report)) {
       continue;  // what only it has is given up: that is what was accepted
     }
-    if (others_suffice && Obstructed(*r.report)) {
+    if (others_suffice && !others.contains(r.node)) {
       continue;
     }
     bool further = PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? r.position.lsn > best->position.lsn
@@ -207,7 +257,7 @@ bool Coordinator::Complete(const In& in, const std::vector<Recruit>& recruits, O
   }
   if (!complete) {
     out.waiting_for = "recruits for epoch " + ToString(recruiting.epoch) +
-                      ", pledged so far: " + Names(in, pledged);
+                      ", pledged so far: " + Names(in, pledged) + StillReplaying(in);
     return false;
   }
   if (!whoever) {
@@ -236,14 +286,14 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
   const Recruiting& recruiting = *in.cluster.recruiting();
   NodeId target = in.cluster.OrderedTarget();
   auto rank = [&](const Recruit& r) {
-    bool avoided = r.node == recruiting.from && AvoidsOldPrimary(recruiting.reason);
+    bool avoided = Avoided(in.cluster, *r.report);
     const Member& member = *in.cluster.FindMember(r.node);
     uint32_t priority = member.info.priority;
     bool stays = member.state != MemberState::kLeaving;
     bool assigned = in.cluster.IsAssigned(r.report->history.timeline);
     bool included =
         WhyExcluded(in.cluster, r.node).empty() || PGQUORUM_FAILOVER_BUG(kExclusionIgnored);
-    return std::make_tuple(r.node == target, included, assigned, !Obstructed(*r.report), stays,
+    return std::make_tuple(r.node == target, included, assigned, !HasObstacle(in, *r.report), stays,
                            priority > 0, !avoided, ~RegionRank(in.cluster, recruiting.from, r.node),
                            priority, r.position,
                            // The lowest id at last, so that every leader chooses the same.
@@ -254,7 +304,7 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
   for (const Recruit& r : recruits) {
     bool fit = r.alive && r.report->repair == Repair::kNone && CanBegin(*r.report, floor) &&
                MayBeChosen(in.cluster, r.node) && CanLead(in, *r.report) &&
-               (r.report->wal_writable || r.node == target);
+               (r.report->wal_writable || r.node == target || NobodyHasRoom(in));
     if (fit && (best == nullptr || rank(r) > rank(*best))) {
       best = &r;
     }
@@ -369,11 +419,11 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
     }
     n = std::max(n, floor);
   }
-  const NodeReport* old = AnyReport(in, cluster.recruiting()->from);
+  // With what Needed() has left out of it.
+  const Position fork = *winner.report->pledge_position;
   bool forced =
       cluster.recruiting()->reason == Reason::kForced || cluster.recruiting()->accept_loss;
-  if (settings.async() && !forced && old != nullptr &&
-      old->history.end.value() > winner.position.lsn.value() + settings.max_failover_lag) {
+  if (!forced && LagsTooFar(in, fork.lsn)) {
     out.waiting_for = cluster.NameOf(winner.node) + " lags too far for an automatic failover";
     return;
   }
@@ -387,108 +437,12 @@ void Coordinator::AppointOne(const In& in, const std::vector<Recruit>& recruits,
   appoint.epoch = cluster.recruiting()->epoch;
   appoint.node = winner.node;
   appoint.boot = winner.report->boot;
-  appoint.position = winner.position;
+  appoint.position = fork;
   appoint.voters = voters;
   appoint.n = n;
   appoint.timeline_floor = HighestReportedTimeline(in);
   appoint.now_us = in.wall_us;
   Propose(in, out, appoint);
-}
-
-// Commits of an older rule may need no standby: then its primary must have pledged, or every lease
-// that could have been granted before the revoke was committed must have ended.
-bool Coordinator::LeasesOver(const In& in, Out& out) const {
-  const Appointment& app = in.cluster.appointment();
-  if (!app.wait_for_leases || PGQUORUM_FAILOVER_BUG(kNoLeaseWait)) {
-    return true;
-  }
-  bool pledged = true;
-  for (const Rule& rule : in.cluster.rules()) {
-    const NodeReport* report = AnyReport(in, rule.primary);
-    pledged = pledged && (rule.primary == app.node ||
-                          (report != nullptr && report->pledge_epoch >= app.epoch));
-  }
-  const Settings& settings = in.cluster.settings();
-  TimeNs over = epoch_since_ + in.cluster.longest_lease() + settings.clock_drift_margin;
-  if (pledged || in.now >= over) {
-    return true;
-  }
-  WakeAt(out, in.now, over);
-  out.waiting_for = "the old primary's lease to end";
-  return false;
-}
-
-void Coordinator::DoSettle(const In& in, Out& out) {
-  const Appointment& app = in.cluster.appointment();
-  const Rule& rule = in.cluster.rule();
-  if (!app.boot) {
-    out.waiting_for = "the first member to ask for resume";
-    return;
-  }
-  const NodeReport* primary = AnyReport(in, app.node);
-  bool marked = primary != nullptr && primary->boot == app.boot &&
-                primary->marker.timeline == app.timeline && primary->list_epoch == app.epoch;
-  uint32_t flushed = 0;
-  for (NodeId node : rule.sync) {
-    const NodeReport* report = AnyReport(in, node);
-    bool counts = marked && report != nullptr && report->upstream == app.node &&
-                  report->upstream_timeline == app.timeline &&
-                  report->receive_timeline == app.timeline &&
-                  report->receive_lsn >= primary->marker.lsn;
-    flushed += counts ? 1 : 0;
-  }
-  bool barrier = marked && flushed >= rule.n;
-  if (PGQUORUM_FAILOVER_BUG(kSettleWithoutBarrier)) {
-    barrier = primary != nullptr && primary->boot == app.boot && primary->pg == PgState::kPrimary;
-  }
-  if (barrier) {
-    if (LeasesOver(in, out)) {
-      Propose(in, out, Settle{app.epoch, app.boot, app.timeline, in.wall_us});
-    }
-    return;
-  }
-  out.waiting_for = !marked ? in.cluster.NameOf(app.node) + " to promote and write its marker"
-                            : "the marker's flush on " + std::to_string(rule.n) +
-                                  " standbys, so far on " + std::to_string(flushed);
-  WakeAt(out, in.now, appointed_since_ + in.cluster.settings().appointment_timeout);
-  if (Stuck(in) && MayAttemptFailover(in, out)) {
-    Revoke revoke;
-    revoke.current = in.cluster.highest_epoch();
-    revoke.reason = Reason::kAppointmentStuck;
-    revoke.outage_began_us = in.wall_us;
-    revoke.now_us = in.wall_us;
-    Propose(in, out, revoke);
-  }
-}
-
-// Too few of the appointment's own members can take part in its barrier, but another set would do.
-bool Coordinator::Stuck(const In& in) const {
-  if (in.now < appointed_since_ + in.cluster.settings().appointment_timeout) {
-    return false;
-  }
-  const Rule& rule = in.cluster.rule();
-  auto able = [&](NodeId node) { return CanStillFlush(in, node); };
-  if (std::count_if(rule.sync.begin(), rule.sync.end(), able) >= rule.n) {
-    return false;
-  }
-  // A diverged node that waits for its repair is recruited, and appointed with, like any other.
-  return EnoughAnswer(in, FreshReport(in, rule.primary) == nullptr, /*with_diverged=*/true);
-}
-
-// A member that is being repaired does not answer, and is the more able afterwards: to supersede
-// the appointment then would take the source away from it, and it might never end. Unless it takes
-// longer than any voter may.
-bool Coordinator::CanStillFlush(const In& in, NodeId node) const {
-  const NodeReport* report = FreshReport(in, node);
-  if (report != nullptr && report->repair == Repair::kNone) {
-    return true;
-  }
-  const NodeReport* last = AnyReport(in, node);
-  bool repairs =
-      last != nullptr && last->repair != Repair::kNone && last->repair != Repair::kQuarantined;
-  const Settings& settings = in.cluster.settings();
-  TimeNs may_begin = appointed_since_ + settings.appointment_timeout;
-  return repairs && in.now < may_begin + settings.dead_voter_timeout;
 }
 
 }  // namespace pgquorum::failover

@@ -1,9 +1,11 @@
 // Verbs of the administrator: planned switchover and forced failover.
 #include <algorithm>
 
+#include "cluster/failover/bug.h"
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/fence_records.h"
+#include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/regions.h"
 
@@ -11,8 +13,27 @@
 
 namespace pgquorum::failover {
 namespace {
-// The checkpoint before the gate closes may take long; nothing is closed meanwhile.
-constexpr int64_t kCheckpointPatience = 12;  // times switchover_timeout
+
+// In times switchover_timeout. Replay and the checkpoint may take long; nothing is closed
+// meanwhile.
+constexpr int64_t kCheckpointPatience = 12;
+constexpr int64_t kLoginPatience = 3;
+
+// Empty if `reached` is within max_switchover_lag of the primary, which must have reported.
+std::string WhyLags(const CoordinatorInputs& in, NodeId node, Lsn reached) {
+  const Lsn end = AnyReport(in, in.cluster.rule().primary)->history.end;
+  const uint64_t limit = in.cluster.settings().max_switchover_lag;
+  return end.value() <= reached.value() + limit
+             ? ""
+             : "node " + in.cluster.NameOf(node) + " lags by " +
+                   std::to_string(end.value() - reached.value()) + " bytes, more than " +
+                   std::to_string(limit);
+}
+
+Lsn Replayed(const NodeReport& report) {
+  return PGQUORUM_FAILOVER_BUG(kReceivedIsReplayed) ? report.receive_lsn : report.replay_lsn;
+}
+
 }  // namespace
 
 void Coordinator::HandleRequest(const In& in, Out& out) {
@@ -23,6 +44,7 @@ void Coordinator::HandleRequest(const In& in, Out& out) {
   }
   if (request->verb.id != request_seen_) {
     request_seen_ = request->verb.id;
+    approach_ = Approach();
     drain_since_ = 0;
     gate_closed_since_ = 0;
   }
@@ -47,6 +69,58 @@ void Coordinator::HandleRequest(const In& in, Out& out) {
   Propose(in, out, revoke);
 }
 
+// All that can be waited for is waited for here, while the primary still takes writes.
+void Coordinator::BeginSwitchover(const In& in, const FailoverRequest& request, Out& out) {
+  NodeId target = request.verb.target ? request.verb.target : ChooseTarget(in);
+  target = target ? target : ChooseTarget(in, /*may_lag=*/true);
+  std::string why_not = WhyNotSwitchover(in, target, /*may_lag=*/true);
+  if (why_not.empty()) {
+    why_not = WhyLags(in, target, AnyReport(in, target)->receive_lsn);
+  }
+  if (why_not.empty()) {
+    why_not = AwaitTarget(in, *AnyReport(in, target), out);
+  }
+  if (!why_not.empty()) {
+    Propose(in, out, FinishRequest{request.verb.id, RequestOutcome::kRefused, why_not});
+  } else if (out.waiting_for.empty()) {
+    Propose(in, out, BeginDrain{request.verb.id, in.cluster.appointment().epoch, target});
+  }
+}
+
+// Sets out.waiting_for while the target is not ready. Returns why it is given up, if it is.
+std::string Coordinator::AwaitTarget(const In& in, const NodeReport& target, Out& out) {
+  const Settings& settings = in.cluster.settings();
+  const Lsn replayed = Replayed(target);
+  if (approach_.began_at == 0) {
+    approach_ = {in.now, AnyReport(in, in.cluster.rule().primary)->history.end, replayed, in.now};
+  } else if (replayed > approach_.replayed) {
+    approach_.replayed = replayed;
+    approach_.replayed_at = in.now;
+  }
+  const auto waits = [&](TimeNs until, const char* what) {
+    WakeAt(out, in.now, until);
+    out.waiting_for = in.now < until ? what : "";
+    return in.now < until;
+  };
+  if (const std::string lags = WhyLags(in, target.node, replayed); !lags.empty()) {
+    const TimeNs until =
+        std::min(approach_.replayed_at + settings.switchover_timeout,
+                 approach_.began_at + kCheckpointPatience * settings.switchover_timeout);
+    return waits(until, "the target to replay its WAL") ? "" : lags + ", in replay";
+  }
+  if (!LoginProven(in, target.node, LoginNeed::kStandbys)) {
+    const TimeNs until = approach_.began_at + kLoginPatience * settings.switchover_timeout;
+    return waits(until, "other members to log in to the target")
+               ? ""
+               : "too few members could log in to node " + in.cluster.NameOf(target.node);
+  }
+  // Less than the limit is no reason to refuse: a query that holds it back is cancelled later.
+  if (replayed < approach_.goal) {
+    waits(approach_.began_at + settings.switchover_tail_timeout, "the target to replay its WAL");
+  }
+  return "";
+}
+
 void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& out) {
   const ClusterState& cluster = in.cluster;
   const Appointment& app = cluster.appointment();
@@ -55,13 +129,7 @@ void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& 
     out.hand_over = request.verb.target;
   }
   if (!request.draining) {
-    NodeId target = request.verb.target ? request.verb.target : ChooseTarget(in);
-    std::string why_not = WhyNotSwitchover(in, target);
-    if (!why_not.empty()) {
-      Propose(in, out, FinishRequest{id, RequestOutcome::kRefused, why_not});
-    } else {
-      Propose(in, out, BeginDrain{id, app.epoch, target});
-    }
+    BeginSwitchover(in, request, out);
     return;
   }
   if (drain_since_ == 0) {
@@ -75,7 +143,8 @@ void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& 
   }
   bool drained = primary != nullptr && primary->boot == app.boot && primary->drained == id;
   if (drained && target != nullptr && Streams(in, *target) &&
-      target->receive_lsn >= primary->drained_lsn) {
+      target->receive_lsn >= primary->drained_lsn &&
+      WhyLags(in, target->node, Replayed(*target)).empty()) {
     Revoke revoke;
     revoke.current = cluster.highest_epoch();
     revoke.reason = Reason::kSwitchover;
@@ -91,7 +160,8 @@ void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& 
     ends = std::min(ends, gate_closed_since_ + timeout);
   }
   WakeAt(out, in.now, ends);
-  out.waiting_for = drained ? "the target to receive the last WAL" : "the primary to drain";
+  out.waiting_for =
+      drained ? "the target to receive and replay the last WAL" : "the primary to drain";
   std::string failure;
   if (target == nullptr || !Streams(in, *target)) {
     failure = "the target " + cluster.NameOf(request.verb.target) + " stopped streaming";
@@ -132,20 +202,17 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
   if (std::string why_not = WhyNotTarget(cluster, target); !why_not.empty()) {
     return why_not;
   }
-  if (!MaySucceedPrimary(cluster, target)) {
-    return name + " is not a voter";
-  }
   if (cluster.FindMember(target)->state == MemberState::kLeaving) {
     return name + " is leaving the cluster";
   }
   if (report == nullptr) {
-    return name + " does not answer";
+    return name + kDoesNotAnswer;
   }
   if (!Healthy(*report)) {
     return name + " is not healthy";
   }
-  if (Obstructed(*report)) {
-    return name + " cannot be the primary: " + report->readiness.obstacle;
+  if (const std::string obstacle = ObstacleOf(in, *report); !obstacle.empty()) {
+    return name + " cannot be the primary: " + obstacle;
   }
   if (report->readiness.replay_paused) {
     return name + " has paused replay";
@@ -153,11 +220,12 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
   if (!Streams(in, *report)) {
     return name + " does not stream from the primary";
   }
-  uint64_t end = primary->history.end.value();
-  uint64_t received = report->receive_lsn.value();
-  if (!may_lag && end > received && end - received > cluster.settings().max_switchover_lag) {
-    return name + " lags by " + std::to_string(end - received) + " bytes, more than " +
-           std::to_string(cluster.settings().max_switchover_lag);
+  // Last, because each of the above makes a node leave the voters.
+  if (!MaySucceedPrimary(cluster, target)) {
+    return name + " is not a voter";
+  }
+  if (std::string lags = WhyLags(in, target, Replayed(*report)); !may_lag && !lags.empty()) {
+    return lags;
   }
   if (!EnoughAnswer(in, /*without_primary=*/false)) {
     return "too few voters answer";
@@ -165,15 +233,15 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
   return "";
 }
 
-NodeId Coordinator::ChooseTarget(const In& in) {
+NodeId Coordinator::ChooseTarget(const In& in, bool may_lag) {
   NodeId best;
   auto rank = [&in](NodeId node) {
     return std::make_tuple(~RegionRank(in.cluster, in.cluster.rule().primary, node),
                            in.cluster.FindMember(node)->info.priority,
-                           AnyReport(in, node)->receive_lsn);
+                           Replayed(*AnyReport(in, node)));
   };
   for (const auto& [voter, member] : in.cluster.members()) {
-    if (voter == in.cluster.rule().primary || !WhyNotSwitchover(in, voter).empty() ||
+    if (voter == in.cluster.rule().primary || !WhyNotSwitchover(in, voter, may_lag).empty() ||
         member.info.priority == 0) {
       continue;
     }

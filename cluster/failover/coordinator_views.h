@@ -9,6 +9,16 @@
 
 namespace pgquorum::failover {
 
+// Follows "node NAME".
+inline constexpr char kDoesNotAnswer[] = " does not answer: it is down or cut off";
+
+// For the checks that read no Raft state, which every node can make.
+inline CoordinatorInputs WithoutRaft(const ClusterState& cluster, const PeerViews& peers,
+                                     TimeNs now, int64_t wall_us = 0) {
+  static const RaftView kNoRaft;
+  return {cluster, peers, kNoRaft, now, wall_us};
+}
+
 inline const PeerView* FindView(const CoordinatorInputs& in, NodeId node) {
   auto it = in.peers.find(node);
   return it == in.peers.end() ? nullptr : &it->second;
@@ -49,6 +59,16 @@ inline bool Healthy(const NodeReport& report) {
 // choice, but a choice: it may be the only node that has every acknowledged commit.
 inline bool Obstructed(const NodeReport& report) {
   return !report.readiness.obstacle.empty();
+}
+
+inline bool RevokedAsUnreachable(const ClusterState& cluster, NodeId node) {
+  const std::optional<Recruiting>& recruiting = cluster.recruiting();
+  return recruiting && recruiting->from == node && recruiting->reason == Reason::kListenerDead;
+}
+
+// What a standby is known to have on disk. A restart resets the receive position.
+inline Lsn WalEnd(const NodeReport& report) {
+  return std::max(report.receive_lsn, report.history.end);
 }
 
 // How far a leftover history file may lie ahead of every timeline in use. A promotion needs a file

@@ -45,6 +45,9 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
   if (in.ok() && !in.Finished()) {
     codec::Read(in, report.saw_writer);
   }
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.logins.emplace());
+  }
 }
 
 template <typename T>
@@ -90,6 +93,9 @@ std::string Encode(const NodeReport& report) {
     codec::Write(appended, report.gossip);
     codec::Write(appended, report.recovery_point);
     codec::Write(appended, report.saw_writer);
+    if (report.logins) {
+      codec::Write(appended, *report.logins);
+    }
   }
   return EncodeMessage(report) + std::move(appended).Take();
 }

@@ -86,6 +86,30 @@ struct RecoveryPoint {
   bool operator==(const RecoveryPoint&) const = default;
 };
 
+enum class LoginOutcome : uint8_t {
+  kAccepted = 0,
+  kBusy = 1,          // no verdict: the server is slow or full, or a catalog is in the way
+  kClientDenied = 2,  // authentication refuses a client, but not a standby
+  kDenied = 3,        // it refuses a standby
+  kUnreachable = 4,   // no connection, no TLS, or the server accepts nobody
+};
+
+// One member's last attempt to log in to another at its real address (login_prober.h).
+struct Login {
+  BootId boot;  // of the other
+  LoginOutcome outcome = LoginOutcome::kAccepted;
+  bool lasting = false;  // health_check_failures attempts in a row have failed
+  bool proof = false;    // made in both ways, and begun since a successor is looked for
+  std::string error;
+  bool operator==(const Login&) const = default;
+};
+
+struct Logins {
+  std::map<NodeId, Login> last;
+  bool crowded = false;  // connections queue up at the reporting node's own port
+  bool operator==(const Logins&) const = default;
+};
+
 struct NodeReport {
   NodeId node;
   BootId boot;
@@ -154,7 +178,8 @@ struct NodeReport {
   Addresses addresses;
   std::map<std::string, std::string> gossip;  // by topic; no policy of failover reads it
   RecoveryPoint recovery_point;
-  bool saw_writer = false;  // its cluster took commits within kPairMemory (partner_status.h)
+  bool saw_writer = false;       // its cluster took commits within kPairMemory (partner_status.h)
+  std::optional<Logins> logins;  // none from a release that makes no logins
 
   bool operator==(const NodeReport&) const = default;
 };

@@ -2,6 +2,7 @@
 
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 #include "cluster/policy/restart_policy.h"
 
 #include "base/pure.h"
@@ -15,10 +16,8 @@ using failover::RequestKind;
 
 namespace {
 
-// The coordinator's checks read no Raft state, so every node can make them.
 failover::CoordinatorInputs AsCoordinator(const OrderInputs& in) {
-  static const failover::RaftView kNoRaft;
-  return {in.cluster, in.peers, kNoRaft, in.now, in.wall_us};
+  return failover::WithoutRaft(in.cluster, in.peers, in.now, in.wall_us);
 }
 
 Status FailoverRefused(std::string why) {
@@ -29,7 +28,8 @@ Status RehearseRequest(const OrderInputs& in, RequestKind kind, NodeId target, b
   failover::ClusterState copy = in.cluster;
   const failover::RequestFailover request{
       failover::RequestId(UINT64_MAX), kind, target, accept_loss, "", in.wall_us};
-  return copy.Apply(copy.applied_index() + 1, request).status;
+  const Status down = CheckNotDown(in, request);
+  return down.ok() ? copy.Apply(copy.applied_index() + 1, request).status : down;
 }
 
 bool HasSettledPrimary(const failover::ClusterState& cluster) {
@@ -61,6 +61,18 @@ std::string WhoGoesDown(const OrderInputs& in, NodeId node) {
 }
 
 }  // namespace
+
+Status CheckNotDown(const OrderInputs& in, const failover::RequestFailover& request) {
+  const failover::Member* member = in.cluster.FindMember(request.target);
+  const bool left_voters = member != nullptr && member->data() && member->info.voting &&
+                           !in.cluster.IsVoterOfAnyRule(member->id) &&
+                           !MaySucceedPrimary(in.cluster, member->id);
+  if (!left_voters || request.accept_loss ||
+      FreshReport(AsCoordinator(in), member->id) != nullptr) {
+    return Status::Ok();
+  }
+  return FailoverRefused("node " + member->info.name + failover::kDoesNotAnswer);
+}
 
 Result<NodeId> CheckSwitchover(const OrderInputs& in, NodeId target, bool may_lag) {
   if (Status accepted = RehearseRequest(in, RequestKind::kSwitchover, target, false);

@@ -55,6 +55,12 @@ constexpr const char* kNames[] = {
     "node-excluded",
     "standby-lost",
     "revoke-region-lost",
+    "revoke-listener-dead",
+    "primary-impaired",
+    "everybody-impaired",
+    "switchover-to-backlog",
+    "appointee-impaired",
+    "power-lost-while-lagging",
     "kill-node",
     "kill-all",
     "kill-backend",
@@ -89,6 +95,7 @@ constexpr const char* kNames[] = {
     "old-backup",
     "timeline-twice",
     "obstructed",
+    "port-impaired",
 };
 static_assert(std::size(kNames) == static_cast<std::size_t>(Point::kCount));
 
@@ -128,8 +135,9 @@ void HitRevoke(pgquorum::sim::Coverage<Point>& coverage, Reason reason) {
       return coverage.Hit(Point::kRevokeForceQuorum);
     case Reason::kRegionLost:
       return coverage.Hit(Point::kRevokeRegionLost);
-    case Reason::kNone:
     case Reason::kListenerDead:
+      return coverage.Hit(Point::kRevokeListenerDead);
+    case Reason::kNone:
       return;
   }
 }

@@ -58,6 +58,12 @@ enum class Point : std::size_t {
   kNodeExcluded,
   kStandbyLost,
   kRevokeRegionLost,
+  kRevokeListenerDead,
+  kPrimaryImpaired,
+  kEverybodyImpaired,
+  kSwitchoverToBacklog,
+  kAppointeeImpaired,
+  kPowerLostWhileLagging,
   // Faults.
   kKillNode,
   kKillAll,
@@ -93,11 +99,11 @@ enum class Point : std::size_t {
   kOldBackup,
   kTimelineTwice,
   kObstructed,
+  kPortImpaired,
   kCount,
 };
 
 const char* Name(Point point);
-// Nothing for reasons that the model has no cause of.
 void HitRevoke(pgquorum::sim::Coverage<Point>& coverage, Reason reason);
 
 class Coverage : public pgquorum::sim::Coverage<Point> {

@@ -112,6 +112,9 @@ void World::PlanChaos() {
       Carry(Fault{Point::kObstructed, 0, &World::FaultObstructed});
     });
   }
+  for (uint64_t left = gray_ ? rng_.Below(4) : 0; left > 0; --left) {
+    AfterWorld(Ms(100, 8000), [this] { Carry(Fault{Point::kPortImpaired, 0, &World::FaultPort}); });
+  }
   if (reshaped_) {
     PlanTopology();
   }
@@ -365,6 +368,7 @@ void World::Heal() {
     node.quarantine.clear();
     node.promotes_from = 0;
     node.obstructed = false;
+    node.port = Port::kOpen;
   }
 }
 

@@ -39,17 +39,21 @@ bool World::Calm() {
   });
 }
 
+// Once it is calm: the cluster has its default settings, and could do without its primary.
+bool World::CanFailOver() {
+  const bool calm = Calm();
+  const Node* primary = SettledPrimary();
+  return violation_.empty() && calm && primary != nullptr && global_.rule().voters.size() >= 2 &&
+         primary->raft.machine->voters().current.size() >= 3 &&
+         global_.setting_values().size() == global_.setting_values().count(kPreference);
+}
+
 // The fault, then a new primary that clients can use in time, then everybody back.
 void World::CheckFigures() {
-  bool calm = bugs_.figures && Calm();
-  Node* primary = SettledPrimary();
-  bool can_fail_over =
-      calm && primary != nullptr && global_.rule().voters.size() >= 2 &&
-      primary->raft.machine->voters().current.size() >= 3 &&
-      global_.setting_values().size() == global_.setting_values().count(kPreference);
-  if (!violation_.empty() || !can_fail_over) {
+  if (!bugs_.figures || !CanFailOver()) {
     return;
   }
+  Node* primary = SettledPrimary();
   TimeNs began = now_;
   TimeNs allowed = kAfterSilence;
   Point what = Point::kFigureStopped;

@@ -184,7 +184,7 @@ void World::PgConnect(Node& node) {
   const bool early =
       (node.apply_delay_ms != 0 && pg.replayed < pg.wal.size()) ||
       (reshaped_ && upstream.pg.state == PgState::kStandby && upstream.pg.durable < pg.wal.size());
-  if (!serves || early || upstream.obstructed || !PgGivesData(upstream) ||
+  if (!serves || early || !PortAdmits(upstream, node) || !PgGivesData(upstream) ||
       !Reaches(node, upstream) || !Reaches(upstream, node) || upstream.pg_paused_until > now_ ||
       pg.stream_error != StreamError::kNone) {
     After(200 * kMs, node, Domain::kPg, [this, &node] { PgConnect(node); });
@@ -441,7 +441,7 @@ void World::PgRepairEnd(Node& node, NodeId source_id, bool rewind) {
   Pg& pg = node.pg;
   bool reached = (source.pg.state == PgState::kPrimary || source.pg.state == PgState::kStandby) &&
                  Reaches(node, source) && Reaches(source, node) && source.pg_paused_until <= now_ &&
-                 !rng_.Chance(1, 10) && PgGivesData(source);
+                 !rng_.Chance(1, 10) && PgGivesData(source) && source.port != Port::kBlocked;
   pg.recycled = std::min(pg.recycled, CommonPrefix(pg.wal, source.pg.wal));
   Timeline theirs = source.pg.wal.empty() ? Timeline() : source.pg.wal.back().timeline;
   bool blind = rewind && (source.pg.checkpointed != theirs ||

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "cluster/failover/feature_level.h"
 #include "cluster/failover/sim/world.h"
 
 namespace pgquorum::failover::sim {
@@ -19,6 +20,7 @@ void World::WorkerStart(Node& node) {
   node.agent.emplace(node.id);
   node.coordinator.emplace(node.id);
   node.lease.emplace(node.id);
+  node.prober.emplace(node.id);
   node.coordinated_term = 0;
   node.pump_due = false;
   node.wake_at = kNever;
@@ -197,13 +199,16 @@ TimeNs World::StepAgent(Node& node, TimeNs clock) {
           ToString(action));
     Carry(node, action);
   }
+  const bool logins_changed = gray_ && StepLogins(node, clock);
+  out.report.logins = std::move(node.report.logins);
+  out.report.feature_level = gray_ ? kFeatureLevel : 0;
   node.report = out.report;
   node.report.worker = node.worker_id;
   PeerView& self = node.peers[node.id];
   node.report.sequence = ++node.sequence;
   Accept(self, node.report, clock);
   self.connected = true;
-  if (out.report_now) {
+  if (out.report_now || logins_changed) {
     SendReport(node);
   }
   if (out.lease_epoch) {

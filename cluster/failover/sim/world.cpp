@@ -206,6 +206,9 @@ void World::RunCalm() {
   if (reshaped_) {
     CheckStandbyLoss();
   }
+  if (gray_) {
+    CheckGrayFailure();
+  }
   CheckFigures();
   if (violation_.empty()) {
     violation_ = CheckEnd();

@@ -21,6 +21,7 @@
 #include "cluster/failover/agent.h"
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/lease.h"
+#include "cluster/failover/login_prober.h"
 #include "cluster/failover/sim/coverage.h"
 #include "cluster/identity/timelines.h"
 #include "raftlog/core.h"
@@ -118,6 +119,9 @@ struct RaftNode {
   std::optional<uint64_t> read_index;
 };
 
+// What is wrong with a node's PostgreSQL port, without its worker knowing.
+enum class Port : uint8_t { kOpen, kBlocked, kDenies, kBusy, kCrowded };
+
 struct Node {
   NodeId id;
   bool witness = false;
@@ -129,8 +133,10 @@ struct Node {
   bool delayed = false;      // it joins as an observer, and is slow to replay
   TimeNs promotes_from = 0;  // until then a promotion does not begin
   bool obstructed = false;   // it listens on an address where nobody looks for it
-  bool left = false;         // the cluster has forgotten it
-  TimeNs stalled = 0;        // the last pause of the worker, and when it ended
+  Port port = Port::kOpen;
+  NodeId blocked_for;  // this one cannot reach the port
+  bool left = false;   // the cluster has forgotten it
+  TimeNs stalled = 0;  // the last pause of the worker, and when it ended
   TimeNs stalled_at = 0;
   std::size_t region = 0;
   TimeNs worker_paused_until = 0;
@@ -156,6 +162,7 @@ struct Node {
   uint64_t coordinated_term = 0;
   std::string waiting_for;  // the coordinator's last word
   std::optional<LeaseHolder> lease;
+  std::optional<LoginProber> prober;
   PeerViews peers;
   std::set<uint64_t> dead_workers;  // of peers, whose connections were reset
   uint64_t sequence = 0;
@@ -390,7 +397,24 @@ class World {
   void CheckRemoteCopy(const Node& primary, uint64_t row);
   void CheckBoundedLoss(const std::unordered_set<uint64_t>& rows);
 
+  // sim_gray.cpp
+  bool PortAdmits(const Node& server, const Node& client) const;
+  void SetPort(Node& node, Port port);
+  bool StepLogins(Node& node, TimeNs clock);
+  bool FaultPort(Node& node, Node& other);
+  void CheckGrayFailure();
+  void ExpectStays(Node& primary, const char* although);
+  void ExpectReplaced(Node& node, TimeNs within, const char* why);
+  void ImpairPrimary(Node& primary);
+  void LoseHoldersDuringLockout(Node& primary);
+  void ImpairEverybody(Node& primary);
+  void SwitchOverToBacklog(Node& primary);
+  void ImpairAppointee(Node& primary);
+  void LosePowerWhileLagging(Node& primary);
+  void RequestSwitchover(Node& asked, NodeId target);
+
   // sim_figures.cpp
+  bool CanFailOver();
   void CheckFigures();
   bool Calm();
   void DefaultSettings();
@@ -424,6 +448,8 @@ class World {
   bool clients_ = false;
   bool reshaped_ = seed_ % 10 == 2 || seed_ % 10 == 6;  // the run has sim_topology.cpp's changes
   bool stretched_ = seed_ % 10 == 4;                    // ... sim_regions.cpp's
+  // ... and sim_gray.cpp's. In the other runs the members make no logins, as in older releases.
+  bool gray_ = seed_ % 10 == 1 || seed_ % 10 >= 8;
   bool remote_ack_promised_ = false;
   std::map<uint64_t, TimeNs> acknowledged_rows_;
   bool keep_exclusions_ = false;

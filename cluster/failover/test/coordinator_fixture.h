@@ -48,7 +48,7 @@ struct Bench {
       r.receiver_running = true;
       r.upstream = app.node;
       r.upstream_timeline = r.receive_timeline = app.timeline;
-      r.receive_lsn = Lsn(500);
+      r.receive_lsn = r.replay_lsn = Lsn(500);
       r.receive_age_ms = 5000;
     }
     return r;

@@ -216,7 +216,7 @@ TEST(Coordinator, NobodyWaitsForATimelineThatNeverServed) {
   b.log.Apply(b.log.AppointmentOf(kA, {kA, kC}, 1));  // timeline 4
   EXPECT_TRUE(b.log.state.NeverSettled(Timeline(3)));
   EXPECT_FALSE(b.log.state.NeverSettled(Timeline(2)));
-  b.log.RevokeIt(Reason::kAppointmentStuck);
+  b.log.RevokeIt(Reason::kHeartbeatsMissed);
   PledgeWithTailByHand(b);
   ASSERT_NE(b.Proposed<Appoint>(), nullptr) << b.out.waiting_for;
   EXPECT_EQ(b.Proposed<Appoint>()->node, kA);

@@ -28,7 +28,8 @@ TEST(Coordinator, SwitchoverIsRefusedWithAReason) {
     const FinishRequest* finish = b.Proposed<FinishRequest>();
     return finish != nullptr ? finish->detail : "not refused";
   };
-  EXPECT_EQ(refusal([](Switch& b) { b.Kill(kC); }), "node node3 does not answer");
+  EXPECT_EQ(refusal([](Switch& b) { b.Kill(kC); }),
+            "node node3 does not answer: it is down or cut off");
   EXPECT_EQ(refusal([](Switch& b) {
               b.log.Apply(SetMemberState{kC, MemberState::kLeaving});
             }),

@@ -101,6 +101,7 @@ TEST(Report, SurvivesTheWireAndOlderOnesAreDropped) {
   EXPECT_EQ(DecodeNodeReport(bytes).value(), report);
   NodeReport current = report;
   current.feature_level = 1;
+  current.logins.emplace();
   EXPECT_EQ(DecodeNodeReport(Encode(current) + "more").value(), current);  // of a newer version
   EXPECT_FALSE(DecodeNodeReport(bytes.substr(0, bytes.size() - 1)).ok());
   NodeReport older = report;

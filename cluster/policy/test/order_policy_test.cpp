@@ -43,6 +43,17 @@ struct Orders : Bench {
   }
 };
 
+TEST(Switchover, ATargetThatIsDownIsCalledSoAfterItLeftTheVoters) {
+  Orders b;
+  b.log.RevokeIt();
+  b.log.Apply(b.log.AppointmentOf(kA, {kA, kB}, 1));
+  b.log.SettleIt();
+  EXPECT_EQ(CheckSwitchover(b.On(kB), kC).status().detail(), "node node3 is not a voter");
+  b.Kill(kC);
+  EXPECT_EQ(CheckSwitchover(b.On(kB), kC).status().detail(),
+            "node node3 does not answer: it is down or cut off");
+}
+
 TEST(Schedule, WaitsForItsTimeAndForAFitTarget) {
   Orders b;
   b.Give(Order::Kind::kSwitchover, kC);
@@ -70,7 +81,8 @@ TEST(Schedule, IsDroppedWithAReasonAfterItsWindow) {
   EXPECT_TRUE(b.log.state.requests().empty());
   down.Kill(kC);
   ASSERT_TRUE(down.Take(NextScheduleStep(down.On(kA))));
-  EXPECT_EQ(down.Schedule().detail, "dropped 61 s after its time: node node3 does not answer");
+  EXPECT_EQ(down.Schedule().detail,
+            "dropped 61 s after its time: node node3 does not answer: it is down or cut off");
 }
 
 // Former leaders' steps arrive late, twice or never, among a cancellation and failovers.

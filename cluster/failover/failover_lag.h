@@ -1,0 +1,19 @@
+// max_failover_lag in asynchronous mode. The primary's reports end with it, and are forgotten by
+// whoever restarts; so while a standby lags too far, the primary's position is kept in the log.
+#pragma once
+
+#include <optional>
+
+#include "cluster/failover/coordinator.h"
+
+namespace pgquorum::failover {
+
+// The entry to propose if a standby lags too far and the log does not show that yet.
+std::optional<PutRecord> RecordPrimaryEnd(const CoordinatorInputs& in);
+
+// In asynchronous mode, a node whose WAL ends at `end` lacks too much to be promoted automatically.
+bool LagsTooFar(const CoordinatorInputs& in, Lsn end);
+
+}  // namespace pgquorum::failover
+
+#include "base/pure.h"
