@@ -1,10 +1,16 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "miscadmin.h"
 #include "utils/guc.h"
 #include "utils/varlena.h"
 }
 
+#include <cerrno>
+#include <csignal>
+#include <utility>
+
+#include "pgcommon/config_fallback.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
@@ -15,7 +21,30 @@ namespace pgquorum::guc {
 
 namespace {
 
+char* g_regular_config_file = nullptr;
+void (*g_next_sighup)(int) = nullptr;
+
+void ChooseConfigFile(int signal) {
+  const int saved_errno = errno;
+  ConfigFileName = pg::ConfigFileToReload(g_regular_config_file);
+  errno = saved_errno;
+  g_next_sighup(signal);
+}
+
+// The startup process passes no hook between the signal and the reload.
+void FollowConfigFallback() {
+  struct sigaction action {};
+  if (g_next_sighup == nullptr && sigaction(SIGHUP, nullptr, &action) == 0) {
+    g_regular_config_file = ConfigFileName;
+    g_next_sighup = std::exchange(action.sa_handler, ChooseConfigFile);
+    sigaction(SIGHUP, &action, nullptr);
+  }
+}
+
 void AssignSyncGeneration(int value, void*) {
+  if (MyBackendType == B_STARTUP) {
+    FollowConfigFallback();
+  }
   shmem::NoteSyncGeneration(static_cast<uint64_t>(value));
 }
 

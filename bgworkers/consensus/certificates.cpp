@@ -33,6 +33,11 @@ std::string Warn(const char* whose, int64_t ends_s, int64_t now_s) {
 
 }  // namespace
 
+std::string ServedCertificateWarning(const transport::CertificateInfo& served, int64_t now_s) {
+  const bool late = served.not_after_s - now_s <= (served.not_after_s - served.not_before_s) / 10;
+  return late ? Warn("its ssl_cert_file", served.not_after_s, now_s) : "";
+}
+
 CertificateWatch::CertificateWatch(std::string directory, std::string node_name)
     : directory_(std::move(directory)), node_name_(std::move(node_name)), seen_(Fingerprint()) {
   if (Result<transport::TlsIdentity> identity = Load(); identity.ok()) {

@@ -22,6 +22,10 @@ struct CertificateFinding {
   std::string warning;
 };
 
+// The same for the administrator's own ssl_cert_file, which may be meant to live for days only: it
+// warns in the last tenth of its life at the earliest.
+std::string ServedCertificateWarning(const transport::CertificateInfo& served, int64_t now_s);
+
 class CertificateWatch {
  public:
   // `directory` is the state directory's pki/. The files as they are now are the ones in use.

@@ -19,6 +19,7 @@ extern "C" {
 #include "base/storage/files.h"
 #include "cluster/identity/repair_failure.h"
 #include "pgcommon/fusion_register.h"
+#include "pgcommon/postmaster.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -77,6 +78,7 @@ Status LocalServer::Open() {
   settings_.lift_replay_delay = true;
   // The start has kept it, and only a current cluster state may change it.
   facts_.apply_delay_ms = settings_.apply_delay_ms = ApplyDelayInForceMs();
+  config_fallback_.Remove();
   Status applied = ApplySettings();
   if (!applied.ok()) {
     return applied;
@@ -149,6 +151,12 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   if (checkpoint_tag_asked_ != facts_.checkpoint_tag) {
     gatherer_.InvalidateControl();
   }
+  // Disks of one size fill up together: the room here may decide on a failover.
+  if (std::ranges::any_of(peers_, [](const auto& peer) {
+        return peer.second.report && !peer.second.report->wal_writable;
+      })) {
+    gatherer_.InvalidateDisk();
+  }
   const PostgresFacts& pg = gatherer_.Gather();
   RefreshRole(pg);
   RefreshReplay(pg);
@@ -189,6 +197,9 @@ void LocalServer::RefreshRole(const PostgresFacts& pg) {
                                   : obstacle_;
   if (facts_.readiness.obstacle.empty()) {
     facts_.readiness.obstacle = failover_slots_.obstacle();
+  }
+  if (step_down_) {
+    facts_.readiness.obstacle = "it is being shut down";
   }
   facts_.history = pg.history;
   facts_.newest_timeline = pg.newest_known;
@@ -231,6 +242,9 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
     facts_.detail = in_force_status.ok() ? "the startup process has not read its configuration yet"
                                          : in_force_status.message();
   }
+  if (!in_force_status.ok() && pg.in_recovery) {
+    config_fallback_.UseIfBroken();
+  }
   if (in_force) {
     facts_.upstream = wanted_upstream_;
     facts_.upstream_timeline = wanted_upstream_timeline_;
@@ -245,14 +259,8 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
   }
   facts_.receive_age_ms =
       pg.receiver.wal_age_ms < 0 ? 0 : static_cast<uint32_t>(pg.receiver.wal_age_ms);
-  // The age of the last commit says too much after a quiet hour: one new record, not yet replayed,
-  // is no hour's lag. So it counts no longer than this node has not been caught up.
-  TimeNs now = static_cast<TimeNs>(shmem::BootTimeNs());
-  if (pg.replay.lag_ms == 0 || behind_since_ == 0) {
-    behind_since_ = now;
-  }
-  facts_.replay_lag_ms = static_cast<uint32_t>(
-      std::min<int64_t>(pg.replay.lag_ms, (now - behind_since_) / failover::kMs));
+  facts_.replay_lag_ms = static_cast<uint32_t>(std::min<int64_t>(pg.replay.lag_ms, UINT32_MAX));
+  const auto now = static_cast<TimeNs>(shmem::BootTimeNs());
   facts_.replay_settled = false;
   if (!pg.in_recovery) {
     return;
@@ -395,7 +403,8 @@ void LocalServer::RefreshList(const PostgresFacts& pg) {
     return;
   }
   if (!list_.in_force || (list_.of_standby && !pg.in_recovery)) {
-    bool mine = settings_file_.CheckInForce().ok();
+    // The fallback reaches none of the processes that commits depend on.
+    bool mine = settings_file_.CheckInForce().ok() && !config_fallback_.in_use();
     // On a standby nobody waits for the list yet: what this process has read is what counts. Once
     // it is promoted everybody must have read it, the senders that were there before included.
     if (list_.of_standby) {
@@ -446,6 +455,8 @@ void LocalServer::RefreshHealth(const PostgresFacts& pg, TimeNs now) {
   if (now >= process_look_at_) {
     process_look_at_ = now + kProcessLookInterval;
     postmaster_stopped_ = PostmasterIsStopped();
+    // A smart shutdown refuses connections at once, and tells this worker after the last session.
+    step_down_ = step_down_ || (stop_began_ == 0 && pg::PostmasterIsStopping());
   }
   if (health_checks_.Due(now, postmaster_stopped_)) {
     health_checks_.Begin(now);

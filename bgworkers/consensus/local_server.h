@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "bgworkers/consensus/config_fallback.h"
 #include "bgworkers/consensus/disk_probe.h"
 #include "bgworkers/consensus/mark_keeper.h"
 #include "bgworkers/consensus/pledge_file.h"
@@ -83,6 +84,7 @@ class LocalServer {
   using PromotionCheck = std::function<Status(const failover::ClusterState&)>;
   void SetPromotionCheck(PromotionCheck check) { promotion_check_ = std::move(check); }
 
+  ConfigFallback& config_fallback() { return config_fallback_; }
   SlotKeeper& failover_slots() { return failover_slots_; }
 
   // The administrator is stopping the server: others should take over at once.
@@ -163,6 +165,7 @@ class LocalServer {
 
   FactGatherer gatherer_;
   SettingsFile settings_file_;
+  ConfigFallback config_fallback_;
   PostgresSettings settings_;
   PledgeFile pledge_file_;
   MarkKeeper mark_;
@@ -198,7 +201,6 @@ class LocalServer {
   Lsn checkpoint_from_;  // a checkpoint whose redo point is at or after this answers the request
   bool step_down_ = false;
   bool reached_local_end_ = false;       // in this boot, replay came to the end of the local WAL
-  failover::TimeNs behind_since_ = 0;    // when replay was last at the end of what was received
   failover::TimeNs settle_asked_ = 0;    // 0: replay is settled, or nobody asked
   failover::TimeNs conflict_since_ = 0;  // 0: replay does not wait for a query
   failover::TimeNs cancel_due_ = 0;

@@ -295,7 +295,9 @@ Status LocalServer::CloseForGood() {
 
 Status LocalServer::Do(const failover::DemoteRestart&, const ClusterState&) {
   shmem::CloseGate();
-  return Restart("this node is not the primary any more");
+  // The sessions that a smart shutdown waits for could do nothing any more.
+  return step_down_ ? StopServer(StopMode::kFast)
+                    : Restart("this node is not the primary any more");
 }
 
 Status LocalServer::Repair(identity::Intent::Kind kind, NodeId source, Epoch epoch,

@@ -172,6 +172,9 @@ TimeNs Node::Turn() {
   requests_.TakeRequests();
   leader_reads_.ConfirmLeaderReads(node_.raft_host());
   maintenance_.InspectServer(now);
+  if (logins_.Step(now)) {
+    links_.ReportNow();
+  }
   for (int step = 0; step < kMaxSteps && StepAgent(now); ++step) {
     now = static_cast<TimeNs>(shmem::BootTimeNs());
   }

@@ -18,6 +18,7 @@
 #include "bgworkers/consensus/node/join_service.h"
 #include "bgworkers/consensus/node/key_keeper.h"
 #include "bgworkers/consensus/node/lease_keeper.h"
+#include "bgworkers/consensus/node/login_keeper.h"
 #include "bgworkers/consensus/node/peer_links.h"
 #include "bgworkers/consensus/node/proposer.h"
 #include "bgworkers/consensus/node/publisher.h"
@@ -81,7 +82,8 @@ class Node {
   JoinService joins_{node_, proposer_, keys_};
   RequestServer requests_{node_, server_, proposer_, joins_, restarter_};
   ServerMaintenance maintenance_{node_, server_, proposer_, keys_, restarter_};
-  AgentDriver agent_{node_, server_, lease_, maintenance_.parameters()};
+  LoginKeeper logins_{node_};
+  AgentDriver agent_{node_, server_, lease_, maintenance_.parameters(), logins_.logins()};
   Publisher publisher_{node_, server_, agent_, coordinator_, lease_};
   NodeTaskHost task_host_{node_, server_, proposer_, agent_, restarter_};
   LeaderReadConfirmer leader_reads_{node_.self(), node_.machine(), node_.inbox(), server_};

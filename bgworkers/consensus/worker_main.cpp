@@ -21,6 +21,7 @@ extern "C" {
 #include <exception>
 #include <memory>
 
+#include "bgworkers/consensus/config_fallback.h"
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/setting_values.h"
@@ -110,10 +111,7 @@ void Loop(Node& node) {
   while (true) {
     if (ConfigReloadPending) {
       ConfigReloadPending = false;
-      Status reloaded = Guarded("reading the configuration", [] { ProcessConfigFile(PGC_SIGHUP); });
-      if (!reloaded.ok()) {
-        ereport(LOG, (errmsg("pgquorum: %s", reloaded.message().c_str())));
-      }
+      ReadConfiguration();
     }
     if (ProcSignalBarrierPending) {
       ProcessProcSignalBarrier();

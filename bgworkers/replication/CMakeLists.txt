@@ -1,5 +1,5 @@
 # Multi-master in the server: a module of its own, so that neither every connection nor the consensus worker
-# loads libpq and the decoder.
+# loads the decoder.
 if(NOT PGQUORUM_PURE_ONLY)
   file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp apply/*.cpp capture/*.cpp ddl/*.cpp launcher/*.cpp metadata/*.cpp remote/*.cpp send/*.cpp)
   pgquorum_pg_module(pgquorum_replication ${SOURCES}

@@ -6,7 +6,9 @@
 #include <utility>
 
 #include "cluster/failover/commit_quorum.h"
+#include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/fence_records.h"
+#include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
@@ -38,6 +40,14 @@ bool Fresh(const HealthInputs& in, const failover::PeerView& view) {
 std::optional<stats::NodeStats> StatsOf(const NodeReport& report) {
   const auto found = report.gossip.find(stats::kGossipTopic);
   return found == report.gossip.end() ? std::nullopt : stats::DecodeNodeStats(found->second);
+}
+
+// By its own word, or by that of the members that try it.
+std::string Obstacle(const HealthInputs& in, const NodeReport& report) {
+  return failover::Obstructed(report) || in.peers == nullptr
+             ? report.readiness.obstacle
+             : failover::WhyNoLogin(failover::WithoutRaft(in.cluster, *in.peers, in.now), in.node,
+                                    failover::LoginNeed::kClientsToo);
 }
 
 // From the primary, or from another standby.
@@ -88,9 +98,8 @@ HealthVerdict JudgePrimary(const HealthInputs& in, const NodeReport& report) {
   if (!report.wal_writable) {
     return Verdict(Health::kDegraded, kWalNotWritable);
   }
-  HealthVerdict v = report.readiness.obstacle.empty()
-                        ? Verdict(Health::kHealthy, "")
-                        : Verdict(Health::kDegraded, report.readiness.obstacle);
+  const std::string obstacle = Obstacle(in, report);
+  HealthVerdict v = Verdict(obstacle.empty() ? Health::kHealthy : Health::kDegraded, obstacle);
   v.lag_bytes = 0;
   v.lag_ms = 0;
   v.staleness_ms = 0;
@@ -104,8 +113,8 @@ HealthVerdict JudgeStandby(const HealthInputs& in, const NodeReport& report) {
   if (report.repair != failover::Repair::kNone) {
     v.reason = failover::ToString(report.repair);
     v.reason += report.detail.empty() ? "" : ": " + report.detail;
-  } else if (!report.readiness.obstacle.empty()) {
-    v.reason = report.readiness.obstacle;
+  } else if (std::string obstacle = Obstacle(in, report); !obstacle.empty()) {
+    v.reason = std::move(obstacle);
   } else if (!report.listener_ok) {
     v.reason = kListenerDead;
   } else if (!report.wal_writable) {

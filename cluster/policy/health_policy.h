@@ -21,12 +21,13 @@ struct HealthInputs {
   const failover::PeerView* view = nullptr;     // of the node; null: never heard of
   const failover::PeerView* primary = nullptr;  // of the primary; null: none, or never heard of
   failover::TimeNs now = 0;
+  const failover::PeerViews* peers = nullptr;  // for their logins to the node; null: left aside
 };
 
 struct HealthVerdict {
   Health health = Health::kUnknown;
   int64_t lag_bytes = -1;  // WAL that the primary has flushed and this node has not; -1: unknown
-  int64_t lag_ms = -1;     // age of the oldest commit not replayed; -1: unknown
+  int64_t lag_ms = -1;     // since the oldest WAL that is not replayed arrived; -1: unknown
   std::string reason;      // why it is not healthy
   // How old the node's data is. Unlike lag_ms it also counts WAL that does not arrive. -1: unknown.
   int64_t staleness_ms = -1;

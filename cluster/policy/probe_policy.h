@@ -7,6 +7,9 @@
 
 namespace pgquorum::consensus {
 
+// The application_name of the members' logins to each other.
+inline constexpr char kProbeApplication[] = "pgquorum probe";
+
 // An exchange costs the server a process, which is most of what an idle node uses up. So it is rare
 // while nothing speaks against the postmaster, and whether that was stopped is read from the
 // kernel.

@@ -92,6 +92,7 @@ void AgentDriver::PutOwnReport(const failover::LocalFacts& facts, TimeNs now) {
   self.report->sequence = ++report_sequence_;
   self.report->worker = worker_id_;
   self.report->gossip = gossip_;
+  self.report->logins = logins_;
   self.report->feature_level = failover::kFeatureLevel;
   const identity::NodeIdentity& me = node_.identity();
   self.report->addresses = {me.listen.host, me.listen.port, me.raft.host, me.raft.port};

@@ -16,11 +16,12 @@ namespace pgquorum::consensus {
 class AgentDriver {
  public:
   AgentDriver(NodeRuntime& node, LocalServer& server, LeaseKeeper& lease,
-              const ParameterKeeper& parameters)
+              const ParameterKeeper& parameters, const failover::Logins& logins)
       : node_(node),
         server_(server),
         lease_(lease),
         parameters_(parameters),
+        logins_(logins),
         agent_(node.self()),
         worker_id_(node.NextRandom()) {}
 
@@ -43,6 +44,7 @@ class AgentDriver {
   LocalServer& server_;
   LeaseKeeper& lease_;
   const ParameterKeeper& parameters_;
+  const failover::Logins& logins_;
   failover::Agent agent_;
   failover::AgentOutput agent_out_;
   std::string last_detail_;

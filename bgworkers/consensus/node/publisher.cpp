@@ -92,8 +92,12 @@ void Publisher::FillMember(shared::MemberView& out, const failover::Member& memb
   auto found = node_.peers().find(member.id);
   const PeerView* view = found == node_.peers().end() ? nullptr : &found->second;
   auto primary = node_.peers().find(appointment.node);
-  const HealthInputs inputs{node_.cluster(), member.id, view,
-                            primary == node_.peers().end() ? nullptr : &primary->second, now};
+  const HealthInputs inputs{node_.cluster(),
+                            member.id,
+                            view,
+                            primary == node_.peers().end() ? nullptr : &primary->second,
+                            now,
+                            &node_.peers()};
   const HealthVerdict verdict = JudgeHealth(inputs);
   PublishStats(inputs, verdict);
   out.raft_node_id = member.id.value();

@@ -173,6 +173,9 @@ void RequestServer::RequestFailover(shared::RequestSlot* slot, failover::Request
     }
     verb.target = target->id;
   }
+  if (const Status up = CheckNotDown(InputsOf(node_.State()), verb); !up.ok()) {
+    return shmem::Answer(slot, up);
+  }
   ProposeFor(slot, verb, [this, slot, id = verb.id](const failover::ApplyResult&) {
     waiting_.push_back({slot, id});
   });
@@ -264,12 +267,15 @@ bool RequestServer::AnswerIfFailedOver(const Waiting& waiting) {
   const failover::FailoverRequest* request = node_.cluster().FindRequest(waiting.request);
   if (request != nullptr && request->outcome == failover::RequestOutcome::kPending) {
     // The revoke of a switchover is the last that a session on the old primary can learn.
+    const failover::ClusterState& cluster = node_.cluster();
+    const failover::NodeId next =
+        cluster.recruiting() ? request->verb.target : cluster.appointment().node;
     const bool last_word = request->verb.kind == failover::RequestKind::kSwitchover &&
                            request->epoch && server_.facts().pg == failover::PgState::kPrimary &&
-                           request->verb.target != node_.self();
+                           next != node_.self();
     if (last_word) {
       const int32_t backend = waiting.slot->backend_procno.load();
-      shmem::Answer(waiting.slot, Status::Ok(), node_.cluster().NameOf(request->verb.target));
+      shmem::Answer(waiting.slot, Status::Ok(), cluster.NameOf(next));
       AwaitResultDelivered(backend);
     }
     return last_word;

@@ -1,10 +1,17 @@
 #include "pgcommon/pg.h"
 
+extern "C" {
+#include "utils/timestamp.h"
+}
+
 #include <algorithm>
 #include <utility>
 
+#include "base/storage/files.h"
+#include "bgworkers/consensus/certificates.h"
 #include "bgworkers/consensus/node/server_maintenance.h"
 #include "bgworkers/consensus/readiness.h"
+#include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/partner_status.h"
 
 namespace pgquorum::consensus {
@@ -19,12 +26,26 @@ constexpr TimeNs kInspectionInterval = 1000 * kMs;
 // A member that stays away for more WAL than this comes back by a new base backup.
 constexpr uint64_t kMaxRetainedBytes = uint64_t{16} << 30;
 
+// The node's certificate is KeyKeeper's business.
+transport::CertificateInfo ReadOwnCertificate() {
+  const std::string path = SettingInForce("ssl_cert_file");
+  if (SettingInForce("ssl") != "on" || path.ends_with("/pki/node.crt")) {
+    return {};
+  }
+  const Result<std::string> text = identity::ReadFile(path);
+  const Result<transport::CertificateInfo> info =
+      text.ok() ? transport::Inspect(text.value()) : text.status();
+  return info.ok() ? info.value() : transport::CertificateInfo();
+}
+
 }  // namespace
 
 // Configuration, parameters and slots: what would get in the way of a change of the primary.
 void ServerMaintenance::InspectServer(TimeNs now) {
+  const std::string stuck =
+      raft_progress_.Look(failover::WithoutRaft(node_.cluster(), node_.peers(), now));
   if (node_.identity().witness) {
-    server_.SetWarning(keys_.warning());
+    server_.SetWarning(stuck.empty() ? keys_.warning() : stuck);
     return;
   }
   if (server_.postgres().hot_standby_active || !server_.postgres().in_recovery) {
@@ -39,16 +60,32 @@ void ServerMaintenance::InspectServer(TimeNs now) {
   inspection_due_ = now + kInspectionInterval;
   const ConfigFiles files = ReadConfigFiles();
   parameters_.Refresh(files);
-  const std::string obstacle =
+  server_.config_fallback().Note(files);
+  std::string obstacle =
       FindObstacle(files, server_.postgres(), node_.identity().listen, node_.options().tls);
-  server_.SetObstacle(obstacle.empty() ? keys_.CertificateObstacle() : obstacle);
-  const std::string warning =
-      keys_.warning().empty() ? FindStaleSlot(server_.postgres()) : keys_.warning();
-  server_.SetWarning(warning.empty() ? archive_.warning() : warning);
+  obstacle = obstacle.empty() ? keys_.CertificateObstacle() : obstacle;
+  server_.SetObstacle(obstacle.empty() ? stuck : obstacle);
+  server_.SetWarning(FindWarning());
   if (node_.current() && !server_.stopping() &&
       parameters_.FollowPrimary(node_.cluster(), node_.peers(), server_.postgres(), now)) {
     restarter_.ObeyRestart("pgquorum, to adopt the primary's higher limits");
   }
+}
+
+std::string ServerMaintenance::FindWarning() {
+  // The server reads its certificate at a reload: a renewed file alone changes nothing for clients.
+  if (served_as_of_ != PgReloadTime) {
+    served_as_of_ = PgReloadTime;
+    served_ = ReadOwnCertificate();
+  }
+  std::string warning = keys_.warning();
+  if (warning.empty()) {
+    warning = ServedCertificateWarning(served_, UnixMicroseconds() / 1'000'000);
+  }
+  if (warning.empty()) {
+    warning = FindStaleSlot(server_.postgres());
+  }
+  return warning.empty() ? archive_.warning() : warning;
 }
 
 void ServerMaintenance::KeepFailoverSlots(TimeNs now) {

@@ -9,6 +9,8 @@
 #include "bgworkers/consensus/node/runtime.h"
 #include "bgworkers/consensus/parameter_keeper.h"
 #include "cluster/failover/agent.h"
+#include "cluster/policy/raft_progress.h"
+#include "transport/pki.h"
 
 namespace pgquorum::consensus {
 
@@ -34,6 +36,8 @@ class ServerMaintenance {
   const ParameterKeeper& parameters() const { return parameters_; }
 
  private:
+  std::string FindWarning();
+
   const NodeRuntime& node_;
   LocalServer& server_;
   Proposer& proposer_;
@@ -41,6 +45,9 @@ class ServerMaintenance {
   Restarter& restarter_;
   ParameterKeeper parameters_;
   ArchiveKeeper archive_;
+  RaftProgress raft_progress_;
+  transport::CertificateInfo served_;  // all zero without a certificate of the administrator's
+  int64_t served_as_of_ = -1;          // the reload at which it was read
   failover::TimeNs inspection_due_ = 0;
 };
 

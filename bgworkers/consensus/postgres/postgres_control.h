@@ -36,7 +36,7 @@ class ListenerProbe {
   // the first listen address). Asks whether the server speaks TLS: the postmaster must accept and
   // fork to answer, and the session ends without a log line.
   void Start(int64_t now_ns);
-  // kDead: refused, or no answer within `timeout_ns` of Start.
+  // kDead: no answer within `timeout_ns` of Start.
   Result Poll(int64_t now_ns, int64_t timeout_ns);
   const std::string& error() const { return error_; }
 
@@ -47,6 +47,7 @@ class ListenerProbe {
 
   int fd_ = -1;
   bool connected_ = false;
+  bool socket_file_lost_ = false;
   bool sent_ = false;
   int64_t started_at_ = 0;
   Result result_ = Result::kIdle;

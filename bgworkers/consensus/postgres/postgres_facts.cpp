@@ -13,6 +13,7 @@
 #include "bgworkers/consensus/postgres/postgres_timeline.h"
 #include "bgworkers/consensus/postgres/postgres_wal.h"
 #include "base/storage/files.h"
+#include "cluster/policy/probe_policy.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/standby_limits.h"
 #include "sqlstates.h"
@@ -231,11 +232,12 @@ void FactGatherer::GatherReplay() {
   ReplayFact& fact = facts_.replay;
   fact.paused = GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
   fact.delay_ms = recovery_min_apply_delay;
-  const bool caught_up = !facts_.receiver.flushed_moved || facts_.receiver.flushed <= fact.end;
-  // Before the first replayed commit there is no age; the caller then counts the time behind.
-  const TimestampTz last_commit = GetLatestXTime();
-  const int64_t age_ms = last_commit == 0 ? INT32_MAX : std::max<int64_t>(0, AgeMs(last_commit));
-  fact.lag_ms = caught_up ? 0 : age_ms;
+  // By this machine's clock alone: a commit's timestamp is the primary's.
+  if (facts_.receiver.flushed_moved) {
+    arrivals_.NotePrimary(facts_.gathered_at_ns, facts_.receiver.flushed.value());
+  }
+  arrivals_.Forget(fact.end.value());
+  fact.lag_ms = arrivals_.LagMs(facts_.gathered_at_ns, fact.end.value());
 }
 
 void FactGatherer::GatherHistory() {
@@ -367,7 +369,8 @@ void FactGatherer::ReadBackends() {
       sender_names_[entry->st_procpid] = {entry->st_appname, entry->st_proc_start_timestamp};
     } else if (entry->st_backendType == B_STARTUP) {
       startup_pid_ = entry->st_procpid;
-    } else if (entry->st_backendType == B_BACKEND) {
+    } else if (entry->st_backendType == B_BACKEND &&
+               strcmp(entry->st_appname, kProbeApplication) != 0) {
       ++facts_.client_backends;
     }
   }

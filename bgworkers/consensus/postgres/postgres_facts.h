@@ -14,6 +14,7 @@
 #include "base/status.h"
 #include "cluster/failover/ids.h"
 #include "cluster/policy/standby_limits.h"
+#include "cluster/stats/lag_tracker.h"
 
 namespace pgquorum::consensus {
 
@@ -62,7 +63,7 @@ struct ReplayFact {
   Lsn end;            // end of the last record replayed: the node's position once replay has ended
   bool paused = false;   // a pause is in force or requested (administrator or parameter change)
   int32_t delay_ms = 0;  // recovery_min_apply_delay in force in this process
-  int64_t lag_ms = 0;    // 0 when all that was received is replayed, else age of the last commit
+  int64_t lag_ms = 0;    // since the oldest WAL that is not replayed was received
 };
 
 // pg_control, checked by its CRC.
@@ -137,6 +138,7 @@ class FactGatherer {
   void Invalidate();
   // The next Gather() reads the control file: somebody waits for a checkpoint to end.
   void InvalidateControl() { control_read_at_ = 0; }
+  void InvalidateDisk() { disk_read_at_ = 0; }
 
   // Process id of the startup process; 0 when there is none (a primary).
   int32_t startup_pid() const { return startup_pid_; }
@@ -177,6 +179,7 @@ class FactGatherer {
   int64_t timelines_read_at_ = 0;
   int64_t segments_read_at_ = 0;
   Timeline history_of_;
+  stats::LagTracker arrivals_;
   Lsn last_received_;
   int64_t last_received_at_ = 0;
   int32_t connected_pid_ = 0;  // the receiver that was last seen with a connection, and since when

@@ -1,6 +1,8 @@
 #include "bgworkers/consensus/postgres/postgres_files.h"
 
+#include "base/quoting.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "cluster/policy/parameter_policy.h"
 
 extern "C" {
 #include "utils/guc.h"
@@ -12,6 +14,11 @@ namespace {
 std::string FileOf(const ConfigVariable& item) {
   const std::string path = item.filename == nullptr ? "the configuration" : item.filename;
   return path.substr(path.rfind('/') + 1);
+}
+
+bool IsWrittenByProgram(const std::string& file) {
+  return file == "pgquorum.conf" || file == parameters::kParameterFile ||
+         file == PG_AUTOCONF_FILENAME;
 }
 
 std::string ErrorOf(const ConfigVariable& item) {
@@ -52,8 +59,12 @@ ConfigFiles ReadConfigFiles() {
   ConfigFiles files;
   files.error = parsed.message();
   for (const ConfigVariable* item = head; item != nullptr; item = item->next) {
+    const std::string error = ErrorOf(*item);
     if (files.error.empty()) {
-      files.error = ErrorOf(*item);
+      files.error = error;
+    }
+    if (error.empty() && !IsWrittenByProgram(FileOf(*item))) {
+      files.own_settings += std::string(item->name) + " = " + QuoteSetting(item->value) + "\n";
     }
     if (item->errmsg == nullptr) {
       files.lines[LowerCase(item->name)] = {item->value, FileOf(*item)};

@@ -15,6 +15,8 @@ struct ConfigFiles {
   std::map<std::string, ConfigLine>
       lines;          // the last for each parameter, by its name in lower case
   std::string error;  // the first that makes the server ignore a reload; empty: none
+  // The valid lines of postgresql.conf and of what the administrator includes, as one file.
+  std::string own_settings;
 
   const ConfigLine* Find(const std::string& name) const;
 };

@@ -84,9 +84,9 @@ Address TcpAddress(const std::string& listen) {
   return address;
 }
 
-Address OwnAddress() {
+Address OwnAddress(bool by_tcp) {
   const std::string directory = FirstOf(Unix_socket_directories);
-  if (!directory.empty()) {
+  if (!directory.empty() && !by_tcp) {
     const Address address = UnixAddress(directory);
     if (address.length != 0) {
       return address;
@@ -126,12 +126,13 @@ void ListenerProbe::Start(int64_t now_ns) {
   started_at_ = now_ns;
   sent_ = false;
   connected_ = false;
+  socket_file_lost_ = false;
   error_.clear();
   result_ = Result::kPending;
 }
 
 bool ListenerProbe::Connect() {
-  const Address address = OwnAddress();
+  const Address address = OwnAddress(socket_file_lost_);
   if (fd_ < 0) {
     fd_ = socket(address.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd_ < 0) {
@@ -145,8 +146,16 @@ bool ListenerProbe::Connect() {
     return true;
   }
   // EAGAIN: the backlog of a Unix socket is full, which a busy postmaster soon empties.
-  if (errno != EINPROGRESS && errno != EALREADY && errno != EAGAIN && errno != EINTR) {
-    Finish(Result::kDead, "connect: " + identity::ErrnoText(errno));
+  if (errno == EINPROGRESS || errno == EALREADY || errno == EAGAIN || errno == EINTR) {
+    return false;
+  }
+  // The postmaster lives, or this worker would not; and it never closes a listener. So it is the
+  // address that is wrong: the file was removed, or TCP is not served on the loopback address.
+  if (address.storage.ss_family == AF_UNIX) {
+    Close();
+    socket_file_lost_ = true;
+  } else {
+    Finish(Result::kAlive, "");
   }
   return false;
 }

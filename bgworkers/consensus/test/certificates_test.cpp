@@ -96,5 +96,15 @@ TEST_F(Certificates, KeepsTheOldOnesWhenTheNewOnesAreNoUse) {
   EXPECT_TRUE(watch.Look(time(nullptr)).replaced);
 }
 
+TEST(ServedCertificate, WarnsInTheLastTenthOfItsLife) {
+  constexpr int64_t kDayS = int64_t{24} * 3600;
+  transport::CertificateInfo served;
+  EXPECT_EQ(ServedCertificateWarning(served, kDayS), "") << "there is none";
+  served.not_after_s = 20 * kDayS;
+  EXPECT_EQ(ServedCertificateWarning(served, 17 * kDayS), "");
+  EXPECT_NE(ServedCertificateWarning(served, 19 * kDayS).find("expires"), std::string::npos);
+  EXPECT_NE(ServedCertificateWarning(served, 21 * kDayS).find("expired"), std::string::npos);
+}
+
 }  // namespace
 }  // namespace pgquorum::consensus

@@ -9,8 +9,8 @@ void PromotabilityRows(const FunctionCall& /*call*/, const NodeState& state,
                        shared::RowWriter& rows) {
   const failover::PeerView* primary = state.FindPeer(state.cluster.appointment().node);
   for (const auto& [id, member] : state.cluster.members()) {
-    const std::string reason =
-        WhyNotPromotable({state.cluster, id, state.FindPeer(id), primary, state.Now()});
+    const std::string reason = WhyNotPromotable(
+        {state.cluster, id, state.FindPeer(id), primary, state.Now(), &state.peers});
     rows.Text(member.info.name);
     rows.Bool(reason.empty());
     rows.TextOrNull(reason);
