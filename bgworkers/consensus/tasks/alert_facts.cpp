@@ -43,8 +43,9 @@ const char* RoleSubject(const failover::ClusterState& cluster, const failover::M
 HealthVerdict VerdictForAlerts(const NodeState& state, const failover::Member& member,
                                bool judge_unheard) {
   const failover::PeerView* view = state.FindPeer(member.id);
-  const HealthInputs inputs = {state.cluster, member.id, view,
-                               state.FindPeer(state.cluster.appointment().node), state.Now()};
+  const HealthInputs inputs = {state.cluster, member.id,
+                               view,          state.FindPeer(state.cluster.appointment().node),
+                               state.Now(),   &state.peers};
   HealthVerdict verdict = JudgeHealth(inputs);
   // A machine without power refuses no connection, and the failover may have fenced it since.
   // Neither must hide that it is down.
