@@ -435,6 +435,9 @@ void InitializeSharedMemory() {
   }
   if (!standalone && !g_membership->identity.witness) {
     InstallArchiveModule();
+    // A crash restart reads no configuration, and a postmaster that has ignored a reload still has
+    // the upstream from before the node's pledge. The check hook puts in pgquorum.conf's value.
+    SetConfigOption("primary_conninfo", "", PGC_SIGHUP, PGC_S_FILE);
   }
 }
 

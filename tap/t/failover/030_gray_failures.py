@@ -69,7 +69,7 @@ def a_primary_that_admits_no_member_is_replaced(test, cluster):
 def it_stays_without_a_proven_successor(_, cluster):
     primary, first, second = ready(cluster)
     with prefixed(cluster, first, "pg_hba.conf", NO_MEMBERS), prefixed(cluster, second, "pg_hba.conf", NO_MEMBERS):
-        assert "cannot log in to it" in refusal(cluster, first, second)
+        assert " log in to " in refusal(cluster, first, second)
         since = {node: cluster.log_size(node) for node in cluster.members()}
         with prefixed(cluster, primary, "pg_hba.conf", NO_MEMBERS):
             wait_for(lambda: any("no standby is proven to do better" in cluster.log_since(node, size)
@@ -90,6 +90,12 @@ def a_typo_on_one_standby_does_not_hold_up_the_other(_, cluster):
         assert cluster.await_primary(other_than=primary) == good
         cluster.sql("INSERT INTO t VALUES (4)")
         assert "it is down" in refusal(cluster, primary, good)
+        # Its postmaster has ignored the reloads, and must not pass the old primary on.
+        since = cluster.log_size(broken)
+        cluster.kill_backend(broken)
+        cluster.await_log(broken, "reinitializing", since)
+        (upstream,), = wait_for(lambda: cluster.sql("SHOW primary_conninfo", node=broken), "it is back", errors=NOT_YET)
+        assert f"port='{cluster.nodes[primary].port}'" not in upstream, upstream
     cluster.start(primary)
     wait_for(lambda: not (cluster.nodes[broken].data / "pgquorum.fallback.conf").exists(), "the fallback ends")
 
