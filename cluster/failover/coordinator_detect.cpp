@@ -156,6 +156,15 @@ bool Coordinator::MayAttemptFailover(const In& in, Out& out) {
 // The standbys that could do what the appointed node cannot.
 std::vector<const NodeReport*> Coordinator::ProvenSuccessors(const In& in) {
   std::vector<const NodeReport*> successors;
+  const NodeReport* own_word = FreshReport(in, in.cluster.appointment().node);
+  // Logins as a client matter only where they are the evidence. And any primary is better than one
+  // whose postmaster hangs.
+  const bool admits_fault = own_word != nullptr && !Healthy(*own_word);
+  const bool hangs = own_word != nullptr && !own_word->listener_ok;
+  const auto proven = [&](NodeId node) {
+    return LoginProven(in, node, LoginNeed::kClientsToo) ||
+           (admits_fault && LoginProven(in, node, LoginNeed::kStandbys));
+  };
   for (const auto& [id, member] : in.cluster.members()) {
     const NodeReport* report = FreshReport(in, id);
     if (id == in.cluster.appointment().node || report == nullptr || !member.data() ||
@@ -164,8 +173,8 @@ std::vector<const NodeReport*> Coordinator::ProvenSuccessors(const In& in) {
       continue;
     }
     if ((Healthy(*report) || PGQUORUM_FAILOVER_BUG(kSuccessorWithoutRoom)) &&
-        !Obstructed(*report) && WhyNotTarget(in.cluster, id).empty() &&
-        !LagsTooFar(in, WalEnd(*report)) && LoginProven(in, id, LoginNeed::kClientsToo)) {
+        (hangs || !Obstructed(*report)) && WhyNotTarget(in.cluster, id).empty() &&
+        !LagsTooFar(in, WalEnd(*report)) && proven(id)) {
       successors.push_back(report);
     }
   }
@@ -197,7 +206,9 @@ void Coordinator::Detect(const In& in, Out& out) {
   }
   bool silent =
       evidence.reason == Reason::kHeartbeatsMissed || evidence.reason == Reason::kPostmasterGone;
-  if (!EnoughAnswer(in, silent)) {
+  // One that is being shut down does not come back to pledge.
+  const bool leaves = !silent && AnyReport(in, in.cluster.appointment().node)->wants_step_down;
+  if (!EnoughAnswer(in, silent || leaves)) {
     out.waiting_for = std::string("primary lost (") + ToString(evidence.reason) +
                       "), but too few voters answer for a failover, or none may be promoted";
     return;

@@ -98,6 +98,21 @@ TEST(GrayFailure, AFullPrimaryStaysUnlessAnotherHasRoom) {
   EXPECT_TRUE(b.Revokes());
 }
 
+TEST(GrayFailure, AHangingPostmasterNeedsNoPerfectSuccessor) {
+  Gray b;
+  b.Proves(kB, kC, kClientDenied);
+  b.Of(kC).readiness.obstacle = "a slot";
+  b.Of(kA).listener_ok = false;
+  EXPECT_TRUE(b.Revokes());
+}
+
+TEST(GrayFailure, AShutdownIsNotCutShortIfNobodyCanTakeOver) {
+  Gray b;
+  b.Of(kA).wants_step_down = true;
+  b.Kill(kC);
+  EXPECT_FALSE(b.Revokes());
+}
+
 TEST(GrayFailure, AFullStandbyIsBetterThanNoPrimary) {
   Gray b;
   b.log.RevokeIt();
