@@ -356,7 +356,8 @@ class Cluster:
             kill_and_await(*found)
         else:
             for pid in found:
-                os.kill(pid, number)
+                with contextlib.suppress(ProcessLookupError):  # a member's login lasts a moment
+                    os.kill(pid, number)
         return found
 
     def freeze_walsenders(self, node, title="walsender"):

@@ -21,7 +21,7 @@ def members_use_chacha20_alone(test):
     os.environ["OPENSSL_CONF"] = shutil.copy(CONFIGURATION, test.directory())
     cluster = test.cluster(nodes=2)
     del os.environ["OPENSSL_CONF"]
-    assert cluster.sql("SELECT cipher FROM pg_stat_replication JOIN pg_stat_ssl USING (pid)") == [(CHACHA,)]
+    assert cluster.sql("SELECT DISTINCT cipher FROM pg_stat_replication JOIN pg_stat_ssl USING (pid)") == [(CHACHA,)]
     for address, in cluster.sql("SELECT raft_host || ':' || raft_port FROM system.cluster_members"):
         for protocol in ("h2", "pgquorum-frames-1"):
             assert negotiated(address, protocol, f"{AES}:{CHACHA}") == CHACHA, (address, protocol)

@@ -70,6 +70,7 @@ def the_lag_limit_survives_a_power_loss(_, cluster):
     await_any_log(cluster, cluster.members(), "proposing put failover primary_end", since)
     cluster.kill(primary)
     await_any_log(cluster, standbys, "lags too far", since)
+    cluster.sql("SELECT system.set_priority(%s, 90)", (standbys[0],), standbys[1])  # committed after the record
     for node in standbys:
         cluster.kill(node)
     since = {node: cluster.log_size(node) for node in standbys}

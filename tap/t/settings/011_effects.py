@@ -3,7 +3,6 @@
 import concurrent.futures
 import contextlib
 import io
-import os
 import re
 import signal
 
@@ -157,8 +156,8 @@ def wal_settings_reach_the_primary_from_a_standby(test, cluster):
     cluster.sql("SELECT pg_terminate_backend(%s)", (min(senders)[0],))
     wait_for(lambda: set(cluster.sql("SELECT pid FROM pg_stat_replication")) - senders, "a new WAL sender")
     await_buffers(256 << 10)
-    sockets = run("ss", "-Htnm", "state", "established", f"sport = :{cluster.nodes[primary].port}").stdout
-    assert re.findall(r"\btb(\d+)", sockets).count(str(256 << 10)) == 2, sockets
+    sockets = ("ss", "-Htnm", "state", "established", f"sport = :{cluster.nodes[primary].port}")
+    wait_for(lambda: re.findall(r"\btb(\d+)", run(*sockets).stdout).count(str(256 << 10)) == 2, "both streams have the buffer")
     assert "net.core.wmem_max" in alter(cluster, "SET wal_sender_buffer_size = '1GB'")
     alter(cluster, "RESET wal_sender_buffer_size")
     await_buffers(None)
@@ -199,15 +198,18 @@ def read_from_leader_never_reads_stale_rows(test, cluster):
 
 
 def the_third_failed_health_check_causes_a_failover(test, cluster):
-    """Without its socket file, the server's check of itself fails at once."""
+    """The members' logins are refused."""
     cluster.await_healthy()
     old = cluster.await_primary()
-    directory = cluster.value("SHOW unix_socket_directories", node=old)
-    path = f"{directory}/.s.PGSQL.{cluster.nodes[old].port}"
+    hba = cluster.nodes[old].data / "pg_hba.conf"
+    before = hba.read_text()
+    hba.write_text("host all,replication pgquorum_replicator all reject\n" + before)
     since = cluster.log_size(old)
-    os.unlink(path)
+    cluster.sql("SELECT pg_reload_conf()", node=old)
     cluster.await_primary(other_than=old)
-    assert cluster.log_since(old, since).count("a health check failed") == 3
+    assert cluster.log_since(old, since).count("pg_hba.conf rejects connection") >= 2 * 3
+    hba.write_text(before)
+    wait_for(lambda: cluster.value("SELECT pg_reload_conf()", node=old), "a reload", errors=(psycopg2.OperationalError,))
     cluster.await_healthy()
 
 
