@@ -158,9 +158,8 @@ std::vector<const NodeReport*> Coordinator::ProvenSuccessors(const In& in) {
   std::vector<const NodeReport*> successors;
   const NodeReport* own_word = FreshReport(in, in.cluster.appointment().node);
   // Logins as a client matter only where they are the evidence. And any primary is better than one
-  // whose postmaster hangs.
+  // whose postmaster or disk hangs.
   const bool admits_fault = own_word != nullptr && !Healthy(*own_word);
-  const bool hangs = own_word != nullptr && !own_word->listener_ok;
   const auto proven = [&](NodeId node) {
     return LoginProven(in, node, LoginNeed::kClientsToo) ||
            (admits_fault && LoginProven(in, node, LoginNeed::kStandbys));
@@ -173,7 +172,7 @@ std::vector<const NodeReport*> Coordinator::ProvenSuccessors(const In& in) {
       continue;
     }
     if ((Healthy(*report) || PGQUORUM_FAILOVER_BUG(kSuccessorWithoutRoom)) &&
-        (hangs || !Obstructed(*report)) && WhyNotTarget(in.cluster, id).empty() &&
+        (admits_fault || !Obstructed(*report)) && WhyNotTarget(in.cluster, id).empty() &&
         !LagsTooFar(in, WalEnd(*report)) && proven(id)) {
       successors.push_back(report);
     }

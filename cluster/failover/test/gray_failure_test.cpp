@@ -98,12 +98,14 @@ TEST(GrayFailure, AFullPrimaryStaysUnlessAnotherHasRoom) {
   EXPECT_TRUE(b.Revokes());
 }
 
-TEST(GrayFailure, AHangingPostmasterNeedsNoPerfectSuccessor) {
-  Gray b;
-  b.Proves(kB, kC, kClientDenied);
-  b.Of(kC).readiness.obstacle = "a slot";
-  b.Of(kA).listener_ok = false;
-  EXPECT_TRUE(b.Revokes());
+TEST(GrayFailure, AHangingPostmasterOrDiskNeedsNoPerfectSuccessor) {
+  for (bool NodeReport::*works : {&NodeReport::listener_ok, &NodeReport::wal_writable}) {
+    Gray b;
+    b.Proves(kB, kC, kClientDenied);
+    b.Of(kC).readiness.obstacle = "a slot";
+    b.Of(kA).*works = false;
+    EXPECT_TRUE(b.Revokes());
+  }
 }
 
 TEST(GrayFailure, AShutdownIsNotCutShortIfNobodyCanTakeOver) {
