@@ -5,6 +5,7 @@ extern "C" {
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 }
 
 namespace pgquorum::api {
@@ -18,7 +19,7 @@ void HideStatement(void* /*argument*/) {
 // The server opens that file, and the result of a test tells whether it is there and what it holds.
 void CheckMayNameFile(FunctionCallInfo fcinfo) {
   constexpr int kCaFile = 6;
-  if (!PG_ARGISNULL(kCaFile) && VARSIZE_ANY_EXHDR(PG_GETARG_TEXT_PP(kCaFile)) > 0 &&
+  if (!PG_ARGISNULL(kCaFile) && *text_to_cstring(PG_GETARG_TEXT_PP(kCaFile)) != '\0' &&
       !has_privs_of_role(GetUserId(), ROLE_PG_READ_SERVER_FILES)) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
                     errmsg("permission denied to name a file of the server in ca_file"),
