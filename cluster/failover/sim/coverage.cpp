@@ -96,6 +96,7 @@ constexpr const char* kNames[] = {
     "timeline-twice",
     "obstructed",
     "port-impaired",
+    "late-grants",
 };
 static_assert(std::size(kNames) == static_cast<std::size_t>(Point::kCount));
 

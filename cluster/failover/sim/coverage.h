@@ -100,6 +100,7 @@ enum class Point : std::size_t {
   kTimelineTwice,
   kObstructed,
   kPortImpaired,
+  kLateGrants,
   kCount,
 };
 

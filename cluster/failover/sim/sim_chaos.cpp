@@ -107,6 +107,11 @@ void World::PlanChaos() {
       Carry(Fault{Point::kTimelineTwice, 0, &World::FaultTimelineTwice});
     });
   }
+  if (seed_ % 50 == 9) {
+    AfterWorld(Ms(100, 2000), [this] {
+      Carry(Fault{Point::kLateGrants, 0, &World::FaultLateGrants});
+    });
+  }
   if (seed_ % 10 == 7) {
     AfterWorld(Ms(100, 5000), [this] {
       Carry(Fault{Point::kObstructed, 0, &World::FaultObstructed});
@@ -193,6 +198,15 @@ bool World::FaultWorkerKilled(Node& node, Node&) {
 bool World::FaultWorkerStopped(Node& node, Node&) {
   node.worker_paused_until = std::max(node.worker_paused_until, now_ + Ms(200, 6000));
   return true;
+}
+
+// The primary's worker reads its grants long after they were given, and hears nothing else.
+bool World::FaultLateGrants(Node& /*node*/, Node& /*other*/) {
+  Node* primary = SettledPrimary();
+  if (primary != nullptr) {
+    primary->stalls_before_grants = true;
+  }
+  return primary != nullptr;
 }
 
 bool World::FaultNodeStopped(Node& node, Node&) {

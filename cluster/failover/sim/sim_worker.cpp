@@ -2,6 +2,7 @@
 // out.
 #include <algorithm>
 #include <memory>
+#include <utility>
 
 #include "cluster/failover/feature_level.h"
 #include "cluster/failover/sim/world.h"
@@ -286,6 +287,11 @@ void World::SendLease(Node& node, const LeaseRequest& request) {
         PumpSoon(node);
       });
     });
+  }
+  if (std::exchange(node.stalls_before_grants, false) && chaos_) {
+    const TimeNs pause = Ms(1500, 4000);
+    node.worker_paused_until = std::max(node.worker_paused_until, now_ + pause);
+    InChaos(2 * kMs, [this, &node, pause] { CutOff(node, 2 * pause); });
   }
 }
 

@@ -138,6 +138,7 @@ struct Node {
   bool left = false;   // the cluster has forgotten it
   TimeNs stalled = 0;  // the last pause of the worker, and when it ended
   TimeNs stalled_at = 0;
+  bool stalls_before_grants = false;  // once, when it has asked for its lease
   std::size_t region = 0;
   TimeNs worker_paused_until = 0;
   TimeNs pg_paused_until = 0;
@@ -336,6 +337,7 @@ class World {
   bool FaultBackend(Node& node, Node& other);
   bool FaultWorkerKilled(Node& node, Node& other);
   bool FaultWorkerStopped(Node& node, Node& other);
+  bool FaultLateGrants(Node& node, Node& other);
   bool FaultNodeStopped(Node& node, Node& other);
   bool FaultCutOff(Node& node, Node& other);
   bool FaultOneWay(Node& node, Node& other);
