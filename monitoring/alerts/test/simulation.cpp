@@ -373,7 +373,7 @@ class World {
         return false;
       }
       if (request.throttled) {
-        paused_until_ = now_ + kRetryAfterS * 1'000 * kMs;
+        paused_until_ = now_ + TimeNs{kRetryAfterS} * 1'000 * kMs;
         node.engine->Finished(request.job.claim, {JobResult::Kind::kFailed, "", kRetryAfterS},
                               now_);
         return true;
