@@ -17,6 +17,7 @@ extern "C" {
 #include <algorithm>
 #include <array>
 #include <span>
+#include <utility>
 
 #include "extension/settings/configuration_keys.h"
 #include "extension/settings/mirrors.h"
@@ -30,6 +31,8 @@ namespace {
 using failover::kSettingPrefix;
 using failover::SettingName;
 using NameKind = SettingName::Kind;
+
+constexpr char kShortNamesFlag[] = "pgquorum.has_short_names";
 
 bool g_in_cluster = false;   // a member, or a closed node
 bool g_short_names = false;  // they have their mirrors
@@ -49,8 +52,24 @@ std::span<config_generic*> AllParameters() {
 }
 
 void EnableShortNames() {
-  g_short_names = true;
-  mirrors::DefineForNode();
+  if (!std::exchange(g_short_names, true)) {
+    mirrors::DefineForNode();
+  }
+}
+
+// Parameters cannot be undefined, so a session keeps the short names after DROP EXTENSION. Its
+// parallel workers learn of that through a hidden parameter, which the server copies to them.
+void DefineShortNamesFlag() {
+  static bool flag = false;
+  DefineCustomBoolVariable(
+      kShortNamesFlag, "The session has the short names of settings.", nullptr, &flag, false,
+      PGC_BACKEND, GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, nullptr,
+      [](bool on, void* /*extra*/) {
+        if (on) {
+          EnableShortNames();
+        }
+      },
+      nullptr);
 }
 
 // The server sets server_encoding when a process has opened its database. No event comes as early:
@@ -215,6 +234,7 @@ void DefineMirrors(bool member) {
   if (g_in_cluster || std::ranges::any_of(AllParameters(), is_configured)) {
     EnableShortNames();
   } else {
+    DefineShortNamesFlag();
     FollowExtensionFromLogin();
   }
   if (member) {
@@ -224,7 +244,9 @@ void DefineMirrors(bool member) {
 
 void FollowExtension() {
   if (!g_short_names && pg::LookForExtension() == pg::Presence::kPresent) {
-    EnableShortNames();
+    // Of this source it outlasts the transaction; this action is allowed in parallel mode.
+    set_config_option(kShortNamesFlag, "on", PGC_BACKEND, PGC_S_OVERRIDE, GUC_ACTION_SAVE, true, 0,
+                      false);
   }
 }
 

@@ -451,6 +451,10 @@ def short_names_come_with_the_extension(test, _member):
     assert server.sql("SET parallel_workers = 3", "SHOW pgquorum.parallel_workers", "SHOW rac.enabled").split() == ["3", "mine"]
     with Session(server, database="template1") as session:
         assert session.outcome("SHOW cache_size_mb")[0] == "42704"
+    with Session(server) as session:
+        session.rows("DROP EXTENSION pgquorum")
+        session.rows("RESET ALL")
+        check_worker(session)
 
 
 main(pg_settings_has_every_cluster_setting, the_view_has_each_setting_once_in_either_release,
