@@ -5,6 +5,7 @@ extern "C" {
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_event_trigger.h"
 #include "catalog/pg_index.h"
 #include "commands/extension.h"
 #include "commands/trigger.h"
@@ -167,10 +168,40 @@ bool IsOn() {
   return value != nullptr && strcmp(value, "on") == 0;
 }
 
-// Statements on event triggers fire none, so a broken one can still be removed.
-bool EscapesEventTriggers(Node* node) {
-  return compat::IsSwitchedOff("event_triggers") &&
-         command_tag_event_trigger_ok(CreateCommandTag(node));
+bool IsDisabled(const char* event_trigger) {
+  HeapTuple tuple = SearchSysCache1(EVENTTRIGGERNAME, CStringGetDatum(event_trigger));
+  if (!HeapTupleIsValid(tuple)) {
+    return false;  // an older release's objects
+  }
+  const char mode = reinterpret_cast<Form_pg_event_trigger>(GETSTRUCT(tuple))->evtenabled;
+  ReleaseSysCache(tuple);
+  return mode == TRIGGER_DISABLED || mode == TRIGGER_FIRES_ON_REPLICA;
+}
+
+// Statements on event triggers fire none, so a broken one can still be removed, and ours enabled.
+void RequireEventTriggers(Node* node) {
+  if (!command_tag_event_trigger_ok(CreateCommandTag(node))) {
+    return;
+  }
+  if (compat::IsSwitchedOff("event_triggers")) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("cannot change the schema of a site while event_triggers is off"),
+                    errdetail("Event triggers keep the sites' tables alike."),
+                    errhint("SET event_triggers = on, and disable single ones with ALTER EVENT "
+                            "TRIGGER.")));
+  }
+  for (const char* name : {"pgquorum_drops", "pgquorum_rewrites", "pgquorum_partitions",
+                           "pgquorum_sequences", "pgquorum_guards"}) {
+    if (IsDisabled(name)) {
+      ereport(ERROR,
+              (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+               errmsg("cannot change the schema of a site while event trigger \"%s\" is disabled",
+                      name),
+               errdetail("Event triggers keep the sites' tables alike."),
+               errhint("Run ALTER EVENT TRIGGER %s ENABLE%s.", name,
+                       strcmp(name, "pgquorum_guards") == 0 ? "" : " ALWAYS")));
+    }
+  }
 }
 
 [[noreturn]] void RefuseRename(Oid table) {
@@ -251,15 +282,14 @@ void Run(const UtilityCall& call, RunUtility execute) {
   if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
       !IsInGroupFor(node)) {
     execute(call);
-  } else if (!IsOn()) {
+    return;
+  }
+  if (!IsOn()) {
     RunLocally(call, execute);
-  } else if (EscapesEventTriggers(node)) {
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("cannot change the schema of a site while event_triggers is off"),
-                    errdetail("Event triggers keep the sites' tables alike."),
-                    errhint("SET event_triggers = on, and disable single ones with ALTER EVENT "
-                            "TRIGGER.")));
-  } else if (!HasMigrationFunctions()) {
+    return;
+  }
+  RequireEventTriggers(node);
+  if (!HasMigrationFunctions()) {
     RunBeforeUpdate(call, execute);
   } else if (Scope scope = ScopeOf(node); scope.shared) {
     RunAtAllSites(call, execute, scope, ChangeKind::kObject);

@@ -94,6 +94,12 @@ FROM (
   FROM pgquorum_internal.capture_gap g
   WHERE NOT EXISTS (SELECT FROM system.replicated_tables t WHERE NOT t.captured AND t.table_name = g.relation::pg_catalog.regclass::text)
   UNION ALL
+  SELECT 'critical', 'not captured', NULL, NULL,
+         pg_catalog.format('schema changes are refused: run ALTER EVENT TRIGGER %s ENABLE%s', e.evtname COLLATE "default",
+                           CASE WHEN e.evtname <> 'pgquorum_guards' THEN ' ALWAYS' END)
+  FROM pgquorum_internal.replication_group, pg_catalog.pg_event_trigger e
+  WHERE e.evtname ~ '^pgquorum_(drops|rewrites|partitions|sequences|guards)$' AND e.evtenabled IN ('D', 'R')
+  UNION ALL
   SELECT 'warning', 'not captured', NULL, r.relation::pg_catalog.regclass::text, 'rows that a subscription writes to the table stay at this site'
   FROM pgquorum_internal.replicated_table r WHERE r.relation IN (SELECT srrelid FROM pg_catalog.pg_subscription_rel)
   UNION ALL

@@ -29,6 +29,14 @@ def a_drop_that_began_before_the_group_is_noticed(test):
     assert server.at("node1", ENABLED) == [(5, 5)]
     assert server.at("node1", "SELECT relation FROM pgquorum_internal.replicated_table") == []
 
+    alerts = "SELECT message FROM system.replication_alerts WHERE severity = 'critical'"
+    server.at("node1", "ALTER EVENT TRIGGER pgquorum_drops DISABLE")
+    server.refused("node1", "CREATE TABLE u ()", "55000", 'event trigger "pgquorum_drops" is disabled', "postgres")
+    (message,), = server.at("node1", alerts)
+    server.at("node1", message.split(": run ")[1])
+    server.at("node1", "CREATE TABLE u ()")
+    assert server.at("node1", alerts) == []
+
 
 def a_reserved_trigger_name_does_not_get_into_a_group(test):
     server = test.cluster(Sites, nodes=1)
