@@ -45,6 +45,7 @@ void WalFiles::Open(XLogSegNo segment) {
       char path[MAXPGPATH];
       XLogFilePath(path, timelines_[i].timeline.value(), segment, wal_segment_size);
       fd_ = open(path, O_RDONLY | O_CLOEXEC);
+      failed_ = failed_ || (fd_ < 0 && errno != ENOENT);
     }
   }
 }
@@ -57,6 +58,7 @@ int WalFiles::ReadPage(XLogReaderState* reader, XLogRecPtr page, int, XLogRecPtr
   }
   const bool read = files.fd_ >= 0 && pread(files.fd_, buffer, XLOG_BLCKSZ,
                                             static_cast<off_t>(page % size)) == XLOG_BLCKSZ;
+  files.failed_ = files.failed_ || (files.fd_ >= 0 && !read);
   return read ? XLOG_BLCKSZ : -1;
 }
 

@@ -26,6 +26,8 @@ class WalFiles {
 
   // May raise, and so may what is done with it: inside of a guard, with this object outside.
   XLogReaderState* reader();
+  // A file is there but could not be read: where reading stopped is not the end of the WAL.
+  bool failed() const { return failed_; }
 
  private:
   static int ReadPage(XLogReaderState* reader, XLogRecPtr page, int, XLogRecPtr, char* buffer);
@@ -36,6 +38,7 @@ class WalFiles {
   XLogReaderState* reader_ = nullptr;
   int fd_ = -1;
   XLogSegNo segment_ = 0;
+  bool failed_ = false;
 };
 
 }  // namespace pgquorum::pg

@@ -260,15 +260,24 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
   facts_.receive_age_ms =
       pg.receiver.wal_age_ms < 0 ? 0 : static_cast<uint32_t>(pg.receiver.wal_age_ms);
   facts_.replay_lag_ms = static_cast<uint32_t>(std::min<int64_t>(pg.replay.lag_ms, UINT32_MAX));
-  const auto now = static_cast<TimeNs>(shmem::BootTimeNs());
+  backlog_.ReportReceiver(pg, gatherer_.startup_pid(), facts_);
   facts_.replay_settled = false;
-  if (!pg.in_recovery) {
-    return;
-  }
-  if (facts_.upstream || !in_force) {
+  const bool detached = pg.in_recovery && in_force && !facts_.upstream && !backlog_.receiving();
+  if (detached) {
+    RefreshReplayEnd(pg);
+  } else {
     replay_end_.Reset();
-    return;
   }
+  // Whether the directory was restored shows only at the first end of replay.
+  backlog_.Measure(pg,
+                   detached && !facts_.receiver_running && !facts_.replay_settled &&
+                       facts_.apply_delay_ms == 0 && pg.hot_standby_active &&
+                       shmem::Attach()->boot.mark_compared != 0 && facts_.boot_end,
+                   facts_);
+}
+
+void LocalServer::RefreshReplayEnd(const PostgresFacts& pg) {
+  const auto now = static_cast<TimeNs>(shmem::BootTimeNs());
   if (replay_end_.Poll(pg, gatherer_.startup_pid())) {
     settle_asked_ = 0;
     facts_.replay_settled = true;
@@ -350,7 +359,7 @@ void LocalServer::RefreshMark(const PostgresFacts& pg, TimeNs now) {
 void LocalServer::RefreshStreaming(const PostgresFacts& pg) {
   StreamLook look;
   look.now = static_cast<TimeNs>(pg.gathered_at_ns);
-  look.upstream_set = pg.in_recovery && facts_.upstream;
+  look.upstream_set = pg.in_recovery && facts_.upstream && !backlog_.receiving();
   look.segment_size = pg.control.wal_segment_size;
   look.upstream_floor = upstream_floor_;
   look.asked_from = pg.receiver.start;

@@ -22,6 +22,7 @@
 #include "bgworkers/consensus/postgres/postgres_promote.h"
 #include "bgworkers/consensus/postgres/postgres_replay.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
+#include "bgworkers/consensus/replay_backlog.h"
 #include "bgworkers/consensus/slot_keeper.h"
 #include "cluster/policy/health_checks.h"
 #include "cluster/policy/stream_policy.h"
@@ -121,6 +122,7 @@ class LocalServer {
   void RestartLostReplay(const PostgresFacts& pg);
   Status DiscardAbandonedTarget(failover::NodeId source, failover::Timeline next);
   void RefreshReplay(const PostgresFacts& pg);
+  void RefreshReplayEnd(const PostgresFacts& pg);
   void RefreshDelay(failover::TimeNs now);
   void ResolveConflicts(failover::TimeNs now);
   void RefreshMark(const PostgresFacts& pg, failover::TimeNs now);
@@ -149,6 +151,7 @@ class LocalServer {
   Status Do(const failover::Rewind& a, const failover::ClusterState& cluster);
   Status Do(const failover::Reclone& a, const failover::ClusterState& cluster);
   Status Do(const failover::AcceptDataDirectory& a, const failover::ClusterState& cluster);
+  Status Do(const failover::RejectDataDirectory& a, const failover::ClusterState& cluster);
 
   Status PutGate(const failover::Rule& rule);
   Status ApplySettings();
@@ -174,6 +177,7 @@ class LocalServer {
   Promotion promotion_;
   PromotionCheck promotion_check_;
   ReplayEndDetector replay_end_;
+  ReplayBacklog backlog_;
   RewindRetention rewind_retention_;
   ListenerProbe probe_;
   DiskProbe disk_probe_;

@@ -93,6 +93,7 @@ Status LocalServer::Do(const failover::Admit& a, const ClusterState&) {
 }
 
 Status LocalServer::Do(const failover::ClearUpstream&, const ClusterState&) {
+  backlog_.StopReceiver();
   wanted_upstream_ = NodeId();
   wanted_upstream_timeline_ = failover::Timeline();
   settings_.primary_conninfo.clear();
@@ -107,6 +108,7 @@ Status LocalServer::Do(const failover::StopReceiver&, const ClusterState&) {
   // The startup process ends the receiver when it reads the empty upstream; while replay is paused
   // or waits for a conflicting query it does not, so the receiver is told as well.
   EndReceiver(gatherer_.last().receiver);
+  backlog_.StopReceiver();
   WakeReplay();
   return Status::Ok();
 }
@@ -188,6 +190,7 @@ Status LocalServer::Do(const failover::SetUpstream& a, const ClusterState& clust
                    : identity_.node_name);
   settings_.lift_replay_delay = false;
   settings_.wal_retrieve_retry_interval_ms = kRetrieveRetryMs;
+  backlog_.Follow(gatherer_.last(), settings_, paths_.data_directory);
   Status applied = ApplySettings();
   WakeReplay();
   return applied;
@@ -354,6 +357,17 @@ Status LocalServer::Do(const failover::Reclone& a, const ClusterState& cluster) 
     return Status::Ok();
   }
   return Repair(identity::Intent::Kind::kReclone, a.source, a.epoch, cluster);
+}
+
+Status LocalServer::Do(const failover::RejectDataDirectory&, const ClusterState&) {
+  constexpr char kReason[] = "this node went back in time, as after a revert to a snapshot";
+  ereport(LOG, (errmsg("pgquorum: this data directory is not accepted for quorum: %s", kReason)));
+  Status rejected = mark_.Reject(kReason);
+  if (rejected.ok()) {
+    facts_.restored = true;
+    shmem::Attach()->boot.restored = 1;
+  }
+  return rejected;
 }
 
 Status LocalServer::Do(const failover::AcceptDataDirectory&, const ClusterState&) {

@@ -40,6 +40,7 @@ void MarkKeeper::Note(failover::Position survives, failover::TimeNs now) {
     Status saved = identity::Save(path_, mark);
     std::lock_guard lock(mutex_);
     writing_ = false;
+    written_.notify_one();
     if (!saved.ok()) {
       error_ = saved;
     }
@@ -50,6 +51,13 @@ Status MarkKeeper::Accept() {
   mark_.restored.clear();
   mark_.timeline = 0;
   mark_.lsn = 0;
+  return identity::Save(path_, mark_);
+}
+
+Status MarkKeeper::Reject(std::string reason) {
+  std::unique_lock lock(mutex_);
+  written_.wait(lock, [this] { return !writing_; });  // an older mark must not follow this one
+  mark_.restored = std::move(reason);
   return identity::Save(path_, mark_);
 }
 

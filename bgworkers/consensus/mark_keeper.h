@@ -4,6 +4,7 @@
 // Main thread of the worker only.
 #pragma once
 
+#include <condition_variable>
 #include <mutex>
 #include <string>
 
@@ -33,6 +34,9 @@ class MarkKeeper {
   // The directory is this node's own from now on, wherever it ends. Waits for the disk.
   Status Accept();
 
+  // It is restored, whatever its WAL says. Waits for the disk.
+  Status Reject(std::string reason);
+
   // What went wrong since the last call; ok: nothing.
   Status TakeError();
 
@@ -43,6 +47,7 @@ class MarkKeeper {
   std::mutex mutex_;  // of the two below
   bool writing_ = false;
   Status error_;
+  std::condition_variable written_;
   bool started_ = false;
   raft::TaskThread writer_;  // last: ends before what it uses
 };

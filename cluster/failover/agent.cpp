@@ -7,6 +7,7 @@
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/orders.h"
 #include "cluster/failover/partner_status.h"
+#include "cluster/failover/revert_evidence.h"
 
 #include "base/pure.h"
 
@@ -16,7 +17,7 @@ namespace {
 constexpr TimeNs kRetry = 1000 * kMs;
 
 Fit Compare(const LocalFacts& facts, const NodeReport* primary) {
-  if (primary == nullptr || !facts.replay_settled || facts.pg != PgState::kStandby) {
+  if (primary == nullptr || !facts.wal_end_known() || facts.pg != PgState::kStandby) {
     return Fit::kUnknown;
   }
   const History& theirs = primary->history;
@@ -26,7 +27,7 @@ Fit Compare(const LocalFacts& facts, const NodeReport* primary) {
   if (facts.foreign_timeline > facts.history.timeline) {
     return Fit::kIncompatible;  // files of that timeline, but no WAL that a rewind would notice
   }
-  if (!theirs.Compatible(facts.history)) {
+  if (!theirs.Compatible(facts.wal())) {
     return Fit::kIncompatible;
   }
   Position position = facts.position();
@@ -34,7 +35,8 @@ Fit Compare(const LocalFacts& facts, const NodeReport* primary) {
   if (position.timeline == theirs.timeline || theirs.Contains(position)) {
     return Fit::kContained;
   }
-  return Fit::kDiverged;
+  // pg_rewind sees only what was replayed.
+  return facts.replay_settled ? Fit::kDiverged : Fit::kUnknown;
 }
 
 // The report of another node that was appointed, by the start that the appointment names.
@@ -50,8 +52,8 @@ const NodeReport* FindAppointed(const AgentInputs& in, NodeId self) {
 // WAL ends. Who has no more than that can connect already; the stream goes on with the new timeline
 // by itself. An older report of the same start does no harm: within one start WAL is only added.
 bool FitsBeforePromotion(const AgentInputs& in, const NodeReport& appointed) {
-  return in.facts.replay_settled && !in.facts.foreign_timeline &&
-         appointed.pg == PgState::kStandby && appointed.history.Compatible(in.facts.history) &&
+  return in.facts.wal_end_known() && !in.facts.foreign_timeline &&
+         appointed.pg == PgState::kStandby && appointed.history.Compatible(in.facts.wal()) &&
          appointed.history.Contains(in.facts.position());
 }
 
@@ -77,7 +79,7 @@ std::string Agent::DumpTransitions() {
 }
 
 Position EffectivePosition(const ClusterState& cluster, const LocalFacts& facts) {
-  History history = facts.history;
+  History history = PGQUORUM_FAILOVER_BUG(kBacklogUncounted) ? facts.history : facts.wal();
   while (facts.foreign_timeline && history.timeline >= facts.foreign_timeline &&
          !history.ancestors.empty()) {
     history.timeline = history.ancestors.back().timeline;
@@ -96,6 +98,9 @@ void Agent::Interpret(const AgentInputs& in, Context& c) {
   c.mine = usable && c.app.node == self_ && this_start;
   c.resumable = usable && !c.mine && in.cluster.rule().primary == self_;
   c.member = in.cluster.FindMember(self_) != nullptr;
+  c.reverted = (in.log_reverted && !PGQUORUM_FAILOVER_BUG(kRevertedVoterPledges)) ||
+               (in.current && in.facts.replay_settled &&
+                LacksOwnWal(in.cluster, in.peers, self_, in.facts.position()));
   c.must_pledge = in.cluster.MustPledge(self_);
   c.fenced = IsFenced(in.cluster, self_);
   c.reinitialize = in.current && MustReinitialize(in.cluster, self_, in.facts.boot);

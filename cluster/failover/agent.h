@@ -67,6 +67,9 @@ struct AgentInputs {
   // Since this worker started, the applied state reached what a leader had committed. Until then it
   // may be far in the past: nothing irrevocable is concluded from what it lacks.
   bool current = true;
+  // Raft found that this node lacked entries which it had confirmed. Set before any entry that came
+  // afterwards is in `cluster`, and until the directory shows as restored.
+  bool log_reverted = false;
 };
 
 struct AgentOutput {

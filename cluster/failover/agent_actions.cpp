@@ -77,6 +77,9 @@ void Agent::ActDelay(const Context& c, Out& out) const {
 
 void Agent::Act(const Context& c, Out& out) {
   ActDelay(c, out);
+  if (c.reverted && !c.facts.restored) {
+    out.push_back(RejectDataDirectory{});
+  }
   switch (state_) {
     case AgentState::kStarting:
       if (!c.LeaseValid()) {
@@ -317,7 +320,7 @@ bool Agent::MayRepair(const Context& c) const {
 // ids lie.
 bool Agent::NeedsReclone(const Context& c) const {
   bool streaming_failed = reclone_for_ && reclone_for_ == c.app.timeline;
-  return c.reinitialize || c.facts.restored || c.fit == Fit::kIncompatible ||
+  return c.reinitialize || c.facts.restored || c.reverted || c.fit == Fit::kIncompatible ||
          (streaming_failed && (recycled_ || c.fit == Fit::kContained)) ||
          c.facts.repair_attempts >= c.settings.rewind_attempts;
 }

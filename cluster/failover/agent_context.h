@@ -43,6 +43,7 @@ struct Agent::Context {
   bool must_pledge = false;
   bool fenced = false;        // it takes no WAL
   bool reinitialize = false;  // an administrator wants this node's data replaced
+  bool reverted = false;      // others know that this node has had more than it has
   bool member = false;        // of the applied state
   // The appointed primary (another node), promoted on the assigned timeline by the named start.
   const NodeReport* primary = nullptr;
@@ -57,7 +58,7 @@ struct Agent::Context {
   }
   bool Stopped() const { return !facts.upstream && !facts.receiver_running; }
   bool Broken() const {
-    return (facts.repair_running || facts.repair_interrupted || facts.restored) &&
+    return (facts.repair_running || facts.repair_interrupted || facts.restored || reverted) &&
            !PGQUORUM_FAILOVER_BUG(kRepairInSet);
   }
   bool LeaseValid() const { return lease_deadline > now; }

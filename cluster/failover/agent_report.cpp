@@ -19,7 +19,7 @@ NodeReport Agent::MakeReport(const Context& c) const {
     if (PGQUORUM_FAILOVER_BUG(kNoPledge)) {
       r.pledge_epoch = c.recruiting->epoch;
     }
-    bool settled = (c.Stopped() && f.replay_settled) || PGQUORUM_FAILOVER_BUG(kPositionBeforeStop);
+    bool settled = (c.Stopped() && f.wal_end_known()) || PGQUORUM_FAILOVER_BUG(kPositionBeforeStop);
     if (settled && r.pledge_epoch == c.recruiting->epoch && c.position) {
       r.pledge_position = c.position;
       if (PGQUORUM_FAILOVER_BUG(kReceiveLsnAsPosition)) {
@@ -30,7 +30,7 @@ NodeReport Agent::MakeReport(const Context& c) const {
   r.whole = !c.Broken() && f.quarantine.empty();
   r.wants_resume = state_ == AgentState::kResuming && f.replay_settled && c.Stopped() && r.whole;
   r.wants_step_down = f.wants_step_down;
-  r.history = f.history;
+  r.history = f.wal();
   r.newest_timeline = f.newest_timeline;
   r.wal_floor = f.wal_floor;
   r.warning = f.warning;
@@ -79,6 +79,9 @@ NodeReport Agent::MakeReport(const Context& c) const {
 
 // Others act on these at once; everything else can wait for the next heartbeat.
 bool Agent::WorthReporting(const Context& c, const NodeReport& report) const {
+  if (Replays(last_report_) != Replays(report)) {
+    return true;
+  }
   NodeReport before = last_report_;
   bool somebody_waits_for_wal =
       !c.app.settled || c.cluster.PendingRequest() != nullptr || c.cluster.pair().switching;

@@ -97,7 +97,7 @@ struct AgentRules {
            (a.reclone_for_ && a.reclone_for_ == c.app.timeline && !c.mine && !c.resumable);
   }
   static bool TargetChanged(const A& a, const C& c) {
-    return c.fenced || c.reinitialize ||
+    return c.fenced || c.reinitialize || c.Broken() ||
            (!c.recruiting &&
             (c.app.node != a.follow_node_ || c.app.timeline != a.follow_timeline_));
   }
@@ -113,7 +113,7 @@ struct AgentRules {
     return c.Stopped() || PGQUORUM_FAILOVER_BUG(kPositionBeforeStop);
   }
   static bool ReplayEnded(const A&, const C& c) {
-    return c.facts.replay_settled || PGQUORUM_FAILOVER_BUG(kPositionBeforeStop);
+    return c.facts.wal_end_known() || PGQUORUM_FAILOVER_BUG(kPositionBeforeStop);
   }
   static bool PledgeDurable(const A&, const C& c) {
     return c.recruiting != nullptr &&
@@ -224,7 +224,7 @@ const std::vector<AgentRules::Row>& AgentRules::Rows() {
       {{S::kRecruitSettle, "restored, as the end of replay shows", S::kRepairing,
         "its position says too little"},
        R::Broken},
-      {{S::kRecruitSettle, "replay at its end", S::kRecruitPledge, ""}, R::ReplayEnded},
+      {{S::kRecruitSettle, "end of the WAL known", S::kRecruitPledge, ""}, R::ReplayEnded},
       {{S::kRecruitPledge, "appointed meanwhile", S::kWaiting, ""}, R::RecruitingOver},
       {{S::kRecruitPledge, "pledge on disk", S::kPledged, "now the position counts"},
        R::PledgeDurable},

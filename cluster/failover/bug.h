@@ -48,6 +48,10 @@ enum class Bug {
   kAppointeeStays,        // keeps an appointed node that cannot settle
   kSettledWalIgnored,     // gives up an unreachable node's last timeline although it has served
   kLagForgotten,          // max_failover_lag rests on reports alone
+  kBacklogUncounted,      // a standby pledges with what it has replayed, not with what it has
+  kBacklogLeads,          // a node that has WAL to replay is appointed
+  kRevertedVoterPledges,  // a node that lacked confirmed Raft entries stays a data voter
+  kRevertedPrimaryLeads,  // a primary that lacks WAL which it has sent goes on
   // Of regions.
   kRemoteAckDropped,    // commits go on in one region when the synchronous ones fail
   kRegionsTied,         // two regions keep equal votes

@@ -7,6 +7,7 @@
 #include "cluster/failover/failover_lag.h"
 #include "cluster/failover/login_evidence.h"
 #include "cluster/failover/region_takeover.h"
+#include "cluster/failover/revert_evidence.h"
 
 #include "base/pure.h"
 
@@ -14,6 +15,7 @@ namespace pgquorum::failover {
 namespace {
 constexpr TimeNs kProposalRetry = 500 * kMs;
 constexpr TimeNs kLagRecordInterval = 1000 * kMs;
+constexpr TimeNs kProgressInterval = 10'000 * kMs;
 }  // namespace
 
 void Coordinator::Reset() {
@@ -36,6 +38,7 @@ void Coordinator::Track(const In& in) {
   if (in.raft.term != term_) {
     Reset();
     term_ = in.raft.term;
+    progress_due_ = in.now + kProgressInterval;
   }
   std::erase_if(proposed_, [&in](const auto& p) { return p.second <= in.now - kProposalRetry; });
   Epoch epoch = in.cluster.highest_epoch();
@@ -94,7 +97,12 @@ void Coordinator::KeepLagOnRecord(const In& in, Out& out) {
   if (in.now < lag_record_due_ && !in.cluster.recruiting()) {
     return;
   }
-  if (std::optional<PutRecord> put = RecordPrimaryEnd(in)) {
+  std::optional<PutRecord> put = RecordPrimaryEnd(in);
+  if (!put && in.now >= progress_due_ && !in.cluster.recruiting()) {
+    progress_due_ = in.now + kProgressInterval;
+    put = RecordProgress(in);
+  }
+  if (put) {
     lag_record_due_ = in.now + kLagRecordInterval;
     Propose(in, out, std::move(*put));
   }
@@ -154,6 +162,10 @@ void Coordinator::AnswerResume(const In& in, Out& out) {
   const NodeReport* report = FreshReport(in, in.cluster.rule().primary);
   if (report != nullptr && report->wants_resume && report->boot != app.boot &&
       report->known_epoch == app.epoch && report->pledge_epoch <= app.epoch) {
+    if (LacksOwnWal(in.cluster, in.peers, report->node,
+                    {report->history.timeline, report->history.end})) {
+      return;  // it finds that out too, and steps down
+    }
     if (Obstructed(*report) && AnotherCanTakeOver(in)) {
       out.waiting_for = "a failover away from " + in.cluster.NameOf(report->node) + ": " +
                         report->readiness.obstacle;

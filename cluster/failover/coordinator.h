@@ -170,6 +170,7 @@ class Coordinator {
   TimeNs not_serving_since_ = 0;  // primary restarted and is not back
   RequestId request_seen_;
   Approach approach_;
+  TimeNs progress_due_ = 0;
   TimeNs lag_record_due_ = 0;
   TimeNs drain_since_ = 0;
   TimeNs gate_closed_since_ = 0;

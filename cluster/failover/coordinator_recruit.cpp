@@ -12,6 +12,7 @@
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/region_takeover.h"
 #include "cluster/failover/regions.h"
+#include "cluster/failover/revert_evidence.h"
 
 #include "base/pure.h"
 
@@ -42,12 +43,18 @@ bool NobodyHasRoom(const CoordinatorInputs& in) {
   });
 }
 
-// For people: who answers, but cannot pledge yet.
+// It counts as a recruit and can acknowledge, but nobody knows when it could be promoted.
+bool HasBacklog(const NodeReport& report) {
+  return Replays(report) && !PGQUORUM_FAILOVER_BUG(kBacklogLeads);
+}
+
+// For people: who answers, but cannot pledge or lead yet.
 std::string StillReplaying(const CoordinatorInputs& in) {
   std::string text;
   for (const auto& [id, member] : in.cluster.members()) {
     const NodeReport* report = FreshReport(in, id);
-    if (report != nullptr && report->state == ToString(AgentState::kRecruitSettle)) {
+    if (report != nullptr &&
+        (Replays(*report) || report->state == ToString(AgentState::kRecruitSettle))) {
       text += "; " + member.info.name + " has WAL to replay";
     }
   }
@@ -127,7 +134,8 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
     // A pledge and its position last, so an old report counts; to be a candidate the node must
     // answer.
     if (!in.cluster.MustPledge(id) || report == nullptr ||
-        report->pledge_epoch != recruiting.epoch || !report->pledge_position) {
+        report->pledge_epoch != recruiting.epoch || !report->pledge_position ||
+        LacksOwnWal(in.cluster, in.peers, id, *report->pledge_position)) {
       continue;
     }
     recruits.push_back({id, report, Needed(in, *report), FreshReport(in, id) != nullptr});
@@ -140,8 +148,9 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   }
   const Settings& settings = in.cluster.settings();
   NodeId target = in.cluster.OrderedTarget();
-  bool target_here = std::any_of(recruits.begin(), recruits.end(),
-                                 [target](const Recruit& r) { return r.node == target; });
+  bool target_here = std::any_of(recruits.begin(), recruits.end(), [target](const Recruit& r) {
+    return r.node == target && !HasBacklog(*r.report);
+  });
   TimeNs patience_ends = complete_since_ + settings.switchover_tail_timeout;
   if (target && !target_here && in.now < patience_ends && FreshReport(in, target) != nullptr) {
     WakeAt(out, in.now, patience_ends);
@@ -150,7 +159,8 @@ void Coordinator::DoRecruit(const In& in, Out& out) {
   }
   const Recruit* wanted = Prefer(in, recruits);
   if (wanted == nullptr) {
-    out.waiting_for = "a recruited node that is fit to be the primary" + Exclusions(in.cluster);
+    out.waiting_for = "a recruited node that is fit to be the primary" + Exclusions(in.cluster) +
+                      StillReplaying(in);
     return;
   }
   if (const std::string obstacle = ObstacleOf(in, *wanted->report);
@@ -179,15 +189,15 @@ void Coordinator::AppointWithTail(const In& in, const std::vector<Recruit>& recr
   if (FetchFirst(in, wanted, best, out)) {
     return;
   }
-  if (LossAccepted(in.cluster) && RevokedAsUnreachable(in.cluster, best.node) &&
-      !LagsTooFar(in, wanted.position.lsn)) {
-    AppointOne(in, recruits, wanted, out);  // the other would only be replaced again
+  if (LossAccepted(in.cluster) && !LagsTooFar(in, wanted.position.lsn) &&
+      (RevokedAsUnreachable(in.cluster, best.node) || HasBacklog(*best.report))) {
+    AppointOne(in, recruits, wanted, out);  // the other would not serve soon
     return;
   }
   const Recruit* other = nullptr;
   for (const Recruit& r : recruits) {
     if (r.alive && r.position == best.position && (r.report->wal_writable || NobodyHasRoom(in)) &&
-        MayBeChosen(in.cluster, r.node) && CanLead(in, *r.report) &&
+        MayBeChosen(in.cluster, r.node) && CanLead(in, *r.report) && !HasBacklog(*r.report) &&
         CanBegin(*r.report, HighestReportedTimeline(in)) &&
         (other == nullptr || !HasObstacle(in, *r.report))) {
       other = &r;
@@ -197,7 +207,7 @@ void Coordinator::AppointWithTail(const In& in, const std::vector<Recruit>& recr
     AppointOne(in, recruits, *other, out);
   } else {
     out.waiting_for = "the most advanced node, " + in.cluster.NameOf(best.node) + ", to answer" +
-                      Exclusions(in.cluster);
+                      Exclusions(in.cluster) + StillReplaying(in);
   }
 }
 
@@ -205,11 +215,11 @@ void Coordinator::AppointWithTail(const In& in, const std::vector<Recruit>& recr
 const Coordinator::Recruit& Coordinator::MostAdvanced(const In& in,
                                                       const std::vector<Recruit>& recruits,
                                                       const Recruit& wanted) {
-  // An obstructed node may be unable to send its WAL. Where the others are a full recruit without
-  // it, what only it has was never acknowledged.
+  // A node with an obstacle or a backlog may be unable to send its WAL. Where the others are a full
+  // recruit without it, what only it has was never acknowledged.
   std::set<NodeId> others;
   for (const Recruit& r : recruits) {
-    if (!HasObstacle(in, *r.report)) {
+    if (!HasObstacle(in, *r.report) && !HasBacklog(*r.report)) {
       others.insert(r.node);
     }
   }
@@ -304,6 +314,7 @@ const Coordinator::Recruit* Coordinator::Prefer(const In& in,
   for (const Recruit& r : recruits) {
     bool fit = r.alive && r.report->repair == Repair::kNone && CanBegin(*r.report, floor) &&
                MayBeChosen(in.cluster, r.node) && CanLead(in, *r.report) &&
+               !HasBacklog(*r.report) &&
                (r.report->wal_writable || r.node == target || NobodyHasRoom(in));
     if (fit && (best == nullptr || rank(r) > rank(*best))) {
       best = &r;

@@ -41,6 +41,7 @@ struct ActionPrinter {
   std::string operator()(const Rewind& a) const { return "rewind from " + IdText(a.source); }
   std::string operator()(const Reclone& a) const { return "re-clone from " + IdText(a.source); }
   std::string operator()(const AcceptDataDirectory&) const { return "accept data directory"; }
+  std::string operator()(const RejectDataDirectory&) const { return "reject data directory"; }
 };
 
 }  // namespace

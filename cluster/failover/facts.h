@@ -62,6 +62,9 @@ struct LocalFacts {
   // Standby: timeline and end of replay. Primary: timeline and flushed end of the WAL. Ancestors
   // from the timeline history file.
   History history;
+  // Standby whose replay takes long, stopped as for replay_settled: the history up to the last
+  // record on disk. With an upstream set then, it receives WAL without waiting for replay.
+  std::optional<History> unreplayed;
   // The newest id that a history file here has, leftovers of other histories included: a promotion
   // here can only come out above it.
   Timeline newest_timeline;
@@ -96,7 +99,8 @@ struct LocalFacts {
   Timeline ordered_timeline;
   // The data directory is not the one that this node left: a backup_label, a copy from before the
   // last start, or WAL that ends below the state directory's mark. The last shows at the end of
-  // replay: it comes together with the first replay_settled of a boot, never later.
+  // replay: it comes together with the first replay_settled of a boot, never later. What only
+  // others can tell comes at any time (RejectDataDirectory).
   bool restored = false;
   std::string quarantine;  // not empty: why this node must stay closed
 
@@ -111,7 +115,9 @@ struct LocalFacts {
   std::string warning;  // what will be a failure if nobody acts; empty: nothing
   Readiness readiness;
 
-  Position position() const { return {history.timeline, history.end}; }
+  bool wal_end_known() const { return replay_settled || unreplayed; }
+  const History& wal() const { return unreplayed ? *unreplayed : history; }
+  Position position() const { return {wal().timeline, wal().end}; }
 };
 
 // No commit may start from now on. `retryable`: new writes get a retryable error (the router holds
@@ -140,7 +146,7 @@ struct ClearUpstream {
 struct StopReceiver {
   bool operator==(const StopReceiver&) const = default;
 };
-// Lifts a pause, cancels queries that conflict with replay. Fact: replay_settled.
+// Lifts a pause, cancels queries that conflict with replay. Facts: replay_settled, unreplayed.
 struct SettleReplay {
   bool operator==(const SettleReplay&) const = default;
 };
@@ -213,11 +219,15 @@ struct Reclone {
 struct AcceptDataDirectory {
   bool operator==(const AcceptDataDirectory&) const = default;
 };
+// The machine went back in time: its directory counts as restored, durably. Fact: restored.
+struct RejectDataDirectory {
+  bool operator==(const RejectDataDirectory&) const = default;
+};
 
-using Action =
-    std::variant<CloseGate, OpenGate, Admit, ClearUpstream, StopReceiver, SettleReplay, WritePledge,
-                 SetUpstream, SetApplyDelay, SetSyncList, Promote, WriteMarker, NudgeStandbys,
-                 Checkpoint, DemoteRestart, Rewind, Reclone, AcceptDataDirectory>;
+using Action = std::variant<CloseGate, OpenGate, Admit, ClearUpstream, StopReceiver, SettleReplay,
+                            WritePledge, SetUpstream, SetApplyDelay, SetSyncList, Promote,
+                            WriteMarker, NudgeStandbys, Checkpoint, DemoteRestart, Rewind, Reclone,
+                            AcceptDataDirectory, RejectDataDirectory>;
 std::string ToString(const Action& action);
 
 // The application_name of a standby: "node2.t7". It takes this name only when its position lies in

@@ -11,6 +11,11 @@ namespace pgquorum::failover {
 // The entry to propose if a standby lags too far and the log does not show that yet.
 std::optional<PutRecord> RecordPrimaryEnd(const CoordinatorInputs& in);
 
+// The entry to propose if the primary has written since the last one. A machine that is reverted to
+// before it lacks an entry that it has confirmed, which Raft notices.
+std::optional<PutRecord> RecordProgress(const CoordinatorInputs& in);
+bool IsProgressRecord(const Command& command);
+
 // In asynchronous mode, a node whose WAL ends at `end` lacks too much to be promoted automatically.
 bool LagsTooFar(const CoordinatorInputs& in, Lsn end);
 

@@ -121,8 +121,8 @@ struct NodeReport {
   uint64_t applied_index = 0;  // of the Raft log
 
   // Durable promise; `pledge_position` is set only when the pledge for this epoch is on disk, the
-  // receiver has stopped and replay has ended: it counts only *effective* history (assigned
-  // timelines).
+  // receiver has stopped and the end of the WAL is known: it counts only *effective* history
+  // (assigned timelines).
   Epoch pledge_epoch;
   std::optional<Position> pledge_position;
 
@@ -130,7 +130,8 @@ struct NodeReport {
   bool wants_resume = false;
   bool wants_step_down = false;
 
-  // The local history; `history.end` is the flushed end on a primary, the replay end on a standby.
+  // The local history; `history.end` is the flushed end on a primary. On a standby it is the
+  // replay end, or the end of the WAL on disk where that is known (Replays()).
   History history;
   // Of this boot only (a restart resets PostgreSQL's value to the start of a segment).
   bool receiver_running = false;
@@ -183,6 +184,12 @@ struct NodeReport {
 
   bool operator==(const NodeReport&) const = default;
 };
+
+// A standby that knows where its WAL ends, but has not replayed that far.
+inline bool Replays(const NodeReport& report) {
+  return report.pg == PgState::kStandby && !report.upstream && report.replay_lsn &&
+         report.replay_lsn < report.history.end;
+}
 
 std::string Encode(const NodeReport& report);
 // 22P03 for malformed bytes, 0A000 for an unknown version. Fields that a newer minor version

@@ -60,6 +60,9 @@ struct HostObservers {
   std::function<void(const SnapshotMeta&)> on_restored;
   // Once: the host neither votes nor acknowledges any more. Only Stop() is left.
   std::function<void(const Status&)> on_fatal;
+  // This node lacks entries that it had confirmed: its disk went back in time. Before any of them
+  // is applied again.
+  std::function<void()> on_reverted = {};
 };
 
 struct HostOptions {

@@ -188,6 +188,7 @@ class Host::Impl {
   Clock::time_point snapshot_since_;
   uint64_t snapshots_taken_ = 0;
   uint64_t stalls_ = 0;
+  uint64_t reverts_told_ = 0;
   uint64_t ticks_ = 0;
   uint64_t published_at_ = 0;  // tick
   bool stirred_ = true;        // by an input since then

@@ -237,6 +237,10 @@ void Host::Impl::Drain() {
     if (out.empty()) {
       return;
     }
+    if (const uint64_t reverts = core_->metrics().reverts_noticed;
+        std::exchange(reverts_told_, reverts) != reverts && observers_.on_reverted) {
+      observers_.on_reverted();
+    }
     if (out.persist) {
       ObserveEntries(*out.persist);
     }

@@ -52,7 +52,15 @@ bool AgentDriver::StepAgent(TimeNs now) {
     server_.UpdateGate(deadline, node_.cluster());
   }
   failover::AgentState before = agent_.state();
-  agent_out_ = agent_.Step({node_.cluster(), facts, node_.peers(), now, deadline, node_.current()});
+  const uint64_t reverts = node_.reverts();
+  const bool reverted = reverts > reverts_handled_;
+  if (reverted && (facts.restored || facts.witness)) {
+    reverts_handled_ = reverts;
+    ereport(LOG, (errmsg("pgquorum: this node lacked Raft entries that it had confirmed, and gets "
+                         "them again from the leader")));
+  }
+  agent_out_ = agent_.Step({node_.cluster(), facts, node_.peers(), now, deadline, node_.current(),
+                            reverts > reverts_handled_});
   if (agent_.state() != before) {
     ereport(LOG, (errmsg("pgquorum: %s -> %s%s%s", failover::ToString(before),
                          failover::ToString(agent_.state()), agent_.detail().empty() ? "" : ": ",

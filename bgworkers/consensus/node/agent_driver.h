@@ -51,6 +51,7 @@ class AgentDriver {
   failover::TimeNs settling_until_ = 0;  // 0: not about to become the primary
   uint64_t worker_id_;
   uint64_t report_sequence_ = 0;
+  uint64_t reverts_handled_ = 0;
   std::map<std::string, std::string> gossip_;
 };
 

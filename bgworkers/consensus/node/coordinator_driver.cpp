@@ -2,6 +2,7 @@
 
 #include "base/storage/files.h"
 #include "bgworkers/consensus/node/coordinator_driver.h"
+#include "cluster/failover/failover_lag.h"
 #include "bgworkers/consensus/node/peer_links.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/partner_status.h"
@@ -48,7 +49,8 @@ void CoordinatorDriver::StepCoordinator(TimeNs now) {
   failover::CoordinatorOutput out =
       coordinator_.Step({node_.cluster(), node_.peers(), view, now, UnixMicroseconds()});
   for (const failover::Command& command : out.proposals) {
-    ereport(LOG, (errmsg("pgquorum: proposing %s", failover::ToString(command).c_str())));
+    ereport(failover::IsProgressRecord(command) ? DEBUG1 : LOG,
+            (errmsg("pgquorum: proposing %s", failover::ToString(command).c_str())));
     Propose(command);
   }
   for (const failover::RaftChange& change : out.raft_changes) {

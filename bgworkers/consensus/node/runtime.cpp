@@ -91,6 +91,10 @@ std::unique_ptr<raft::Host> NodeRuntime::MakeHost(
     inbox_.Poke();
   };
   observers.on_restored = [this](const raft::SnapshotMeta&) { inbox_.Poke(); };
+  observers.on_reverted = [this] {
+    reverts_.fetch_add(1);
+    inbox_.Poke();
+  };
   observers.on_fatal = [this](const pgquorum::Status& status) {
     inbox_.Post(Inbox::Kind::kAnswer, [this, status] { fatal_ = status; });
   };

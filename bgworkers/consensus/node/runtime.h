@@ -73,6 +73,8 @@ class NodeRuntime {
   const ClusterMachine& machine() const { return machine_; }
   raft::Host& raft_host() { return *host_; }
   std::shared_ptr<const raft::HostStatus> raft_status() const { return host_->status(); }
+  // How often Raft found that this node went back in time.
+  uint64_t reverts() const { return reverts_.load(); }
   transport::Transport& peer_transport() { return *transport_; }
 
   // The applied state as of the last Refresh(), which ends the life of the reference.
@@ -110,6 +112,7 @@ class NodeRuntime {
   // When the main loop turned last. It may hang, for its log can be on a disk that does; the host's
   // threads go on, and would keep a leadership that nobody acts upon.
   std::atomic<failover::TimeNs> turned_at_{0};
+  std::atomic<uint64_t> reverts_{0};
   std::optional<Status> fatal_;
 };
 

@@ -93,10 +93,7 @@ bool RecordFollows(XLogReaderState* reader, XLogRecPtr from) {
   return previous / size + 1 >= from / size;
 }
 
-}  // namespace
-
-Result<bool> WalRecordFollows(const History& history, Lsn from) {
-  const std::vector<TimelineSwitch> chain = ReadableTimelines(history);
+Result<bool> RecordFollowsIn(std::span<const TimelineSwitch> chain, Lsn from) {
   pg::WalFiles files(chain);
   bool follows = false;
   Status status = Guarded("could not read the WAL files",
@@ -105,6 +102,64 @@ Result<bool> WalRecordFollows(const History& history, Lsn from) {
     return status;
   }
   return follows;
+}
+
+// None if replay could take another way, or would go on looking for a later timeline.
+std::optional<History> HistoryUpTo(const History& replayed, Lsn end) {
+  std::vector<TimelineSwitch> chain = ReadableTimelines(replayed);
+  for (std::size_t i = replayed.ancestors.size(); i + 1 < chain.size(); ++i) {
+    const Result<bool> overshoots = RecordFollowsIn(std::span(chain).first(i + 1), chain[i].end);
+    if (end <= chain[i].end || !overshoots.ok() || overshoots.value()) {
+      return std::nullopt;
+    }
+  }
+  const Timeline newest = chain.back().timeline;
+  chain.pop_back();
+  return History{std::move(chain), newest, end};
+}
+
+}  // namespace
+
+Result<bool> WalRecordFollows(const History& history, Lsn from) {
+  return RecordFollowsIn(ReadableTimelines(history), from);
+}
+
+std::optional<History> WalEndScan::Poll(const History& replayed) {
+  // Files behind replay may be removed at any time, so an end counts once replay is seen before it.
+  if (end_ <= replayed.end) {
+    *this = WalEndScan();
+  }
+  if (complete_) {
+    return found_;
+  }
+  if (!ReadOn(replayed).ok()) {
+    *this = WalEndScan();
+  } else if (complete_) {
+    found_ = HistoryUpTo(replayed, end_);
+  }
+  return std::nullopt;
+}
+
+Status WalEndScan::ReadOn(const History& replayed) {
+  constexpr uint64_t kBytesPerCall = 4 << 20;
+  const std::vector<TimelineSwitch> chain = ReadableTimelines(replayed);
+  pg::WalFiles files(chain);
+  const Status status = Guarded("could not read the WAL files", [&] {
+    XLogReaderState* reader = files.reader();
+    const XLogRecPtr from = std::max(end_, replayed.end).value();
+    // From a record that is known on, the reader checks that each is the successor of the last.
+    bool more = last_record_ ? HasRecordAt(reader, last_record_.value())
+                             : RecordFollows(reader, from) && HasRecordAt(reader, from);
+    for (char* error = nullptr; more; more = XLogReadRecord(reader, &error) != nullptr) {
+      last_record_ = Lsn(reader->ReadRecPtr);
+      end_ = Lsn(reader->EndRecPtr);
+      if (reader->EndRecPtr >= from + kBytesPerCall) {
+        return;
+      }
+    }
+    complete_ = true;
+  });
+  return files.failed() ? Status::Error(sqlstate::kIoError, "could not read a WAL file") : status;
 }
 
 // ---- end of replay -----------------------------------------------------------------------------

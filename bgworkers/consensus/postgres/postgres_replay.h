@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "base/status.h"
@@ -52,6 +53,22 @@ class ReplayEndDetector {
 // files are in pg_wal. Reads a few pages. XX001/58030 when the files cannot be read (a missing
 // segment means "no record").
 Result<bool> WalRecordFollows(const failover::History& history, Lsn from);
+
+// Reads the WAL on disk ahead of replay, a few megabytes at each call, to find where replay will
+// end. Valid only as long as nothing is received.
+class WalEndScan {
+ public:
+  // `replayed` is fresh. The result lies beyond it; none while reading, or where it is not certain.
+  std::optional<failover::History> Poll(const failover::History& replayed);
+
+ private:
+  Status ReadOn(const failover::History& replayed);
+
+  Lsn last_record_;
+  Lsn end_;
+  bool complete_ = false;
+  std::optional<failover::History> found_;
+};
 
 // Cancels every query and idle-in-transaction session that could hold replay up, with the error
 // that PostgreSQL itself gives for a recovery conflict (40001). Returns how many were told.

@@ -64,6 +64,9 @@ enum class Point : std::size_t {
   kSwitchoverToBacklog,
   kAppointeeImpaired,
   kPowerLostWhileLagging,
+  kPrimaryLostBesideBacklog,
+  kHolderReverted,
+  kPrimaryReverted,
   // Faults.
   kKillNode,
   kKillAll,

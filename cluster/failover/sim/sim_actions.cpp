@@ -50,8 +50,13 @@ void World::Do(Node& node, const StopReceiver&) {
 
 // Lifts a pause; sometimes a query does not give way at once.
 void World::Do(Node& node, const SettleReplay&) {
+  if (node.pg.replay_slow && node.pg.replay_held_until > now_) {
+    Soon(node, 200'000, 1'200'000, [&node] { node.pg.wal_measured = !node.pg.upstream; });
+    return;
+  }
   Soon(node, 500, chaos_ && rng_.Chance(1, 20) ? 900'000 : 5000, [&node] {
     node.pg.replay_held_until = 0;
+    node.pg.replay_slow = false;
     node.pg.replayed = node.apply_delay_ms == 0 ? node.pg.wal.size() : node.pg.replayed;
   });
 }
@@ -72,6 +77,7 @@ void World::Do(Node& node, const SetUpstream& a) {
   if (a.timeline && a.node != node.cluster->appointment().node) {
     coverage_.Hit(Point::kCascaded);
   }
+  node.pg.wal_measured = false;
   node.pg.upstream = a.node;
   node.pg.upstream_timeline = a.timeline;
   node.pg.name = a.name;
@@ -152,6 +158,10 @@ void World::Do(Node& node, const Reclone& a) {
 
 void World::Do(Node& node, const AcceptDataDirectory&) {
   node.restored = false;
+}
+
+void World::Do(Node& node, const RejectDataDirectory&) {
+  node.restored = node.mark_compared = true;
 }
 
 }  // namespace pgquorum::failover::sim

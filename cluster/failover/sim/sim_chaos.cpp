@@ -331,6 +331,7 @@ bool World::FaultRecycled(Node&, Node& other) {
 // Replay paused, or stopped by a conflict with a long query.
 bool World::FaultReplayHeld(Node&, Node& other) {
   other.pg.replay_held_until = now_ + Ms(500, 8000);
+  other.pg.replay_slow = gray_;
   return !other.witness && other.pg.state == PgState::kStandby;
 }
 

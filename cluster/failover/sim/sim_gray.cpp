@@ -14,6 +14,12 @@ constexpr TimeNs kAppointeeReplacedWithin = 30'000 * kMs;
 constexpr std::size_t kHangs = SIZE_MAX;  // for Sender::sent
 constexpr char kSmallLag[] = "1000";
 
+void StreamOnlyTo(Node& primary, const std::vector<NodeId>& holders) {
+  for (auto& [id, sender] : primary.pg.senders) {
+    sender.sent = Contains(holders, id) ? sender.sent : kHangs;
+  }
+}
+
 }  // namespace
 
 bool World::PortAdmits(const Node& server, const Node& client) const {
@@ -123,9 +129,7 @@ void World::ImpairPrimary(Node& primary) {
 void World::LoseHoldersDuringLockout(Node& primary) {
   std::vector<NodeId> holders = global_.rule().sync;
   holders.resize(global_.rule().n);
-  for (auto& [id, sender] : primary.pg.senders) {
-    sender.sent = Contains(holders, id) ? sender.sent : kHangs;
-  }
+  StreamOnlyTo(primary, holders);
   RunUntil(now_ + 300 * kMs);
   SetPort(primary, Port::kBlocked);
   RunUntil(now_ + kReplacedWithin, [this] { return global_.recruiting().has_value(); });
@@ -191,9 +195,7 @@ void World::LosePowerWhileLagging(Node& primary) {
   SetForAll("pgquorum.replication_mode", "async");
   SetForAll("pgquorum.max_failover_lag", kSmallLag);
   RunUntil(now_ + 1000 * kMs);
-  for (auto& [id, sender] : primary.pg.senders) {
-    sender.sent = kHangs;
-  }
+  StreamOnlyTo(primary, {});
   RunUntil(now_ + 3000 * kMs);
   const uint64_t end = PgEnd(primary);
   for (Node& node : nodes_) {
@@ -205,12 +207,73 @@ void World::LosePowerWhileLagging(Node& primary) {
   }
 }
 
+// A standby has all WAL, perhaps alone, and does not get it replayed.
+void World::LosePrimaryBesideBacklog(Node& primary) {
+  if (global_.rule().sync.size() < 2) {
+    return;
+  }
+  coverage_.Hit(Point::kPrimaryLostBesideBacklog);
+  Node& slow = At(global_.rule().sync.front());
+  slow.pg.replay_held_until = now_ + kWatchedFor;
+  slow.pg.replay_slow = true;
+  if (global_.rule().n == 1 && rng_.Chance(1, 2)) {
+    StreamOnlyTo(primary, {slow.id});
+  }
+  RunUntil(now_ + 300 * kMs);
+  KillNode(primary, kWatchedFor);
+  ExpectReplaced(primary, kReplacedWithin, "because one standby replays slowly");
+}
+
+// The standby that alone has the last commits goes back to before them. The primary dies when the
+// Raft log is repaired, but not the WAL.
+void World::RevertOnlyHolder(Node& primary) {
+  const Rule rule = global_.rule();
+  if (rule.sync.size() < 2 || rule.n != 1 || IsLeader(At(rule.sync.front()))) {
+    return;
+  }
+  coverage_.Hit(Point::kHolderReverted);
+  Node& holder = At(rule.sync.front());
+  StreamOnlyTo(primary, {holder.id});
+  raft::test::ModelDisk snapshot = *holder.raft.disk;
+  snapshot.DropPending();
+  const std::size_t records = holder.pg.durable;
+  SetForAll("pgquorum.max_switchover_lag", kSmallLag);
+  RunUntil(now_ + 400 * kMs);
+  KillNode(holder, 300 * kMs);
+  primary.blocked_for = holder.id;
+  RunUntil(now_ + 100 * kMs);
+  *holder.raft.disk = std::move(snapshot);
+  holder.pg.wal.resize(holder.pg.durable = records);
+  const auto refilled = [&holder] { return holder.up && holder.raft.current; };
+  RunUntil(now_ + kWatchedFor, refilled);
+  RunUntil(now_ + Ms(50, 600));
+  KillNode(primary, Ms(3000, 6000));
+}
+
+// It starts again without commits that it has acknowledged, and with a Raft log that tells nothing.
+void World::RevertPrimary(Node& primary) {
+  if (global_.rule().sync.size() < 2) {
+    return;
+  }
+  coverage_.Hit(Point::kPrimaryReverted);
+  const std::size_t records = primary.pg.durable;
+  RunUntil(now_ + 1000 * kMs);
+  PgCrash(primary, Ms(100, 600));
+  primary.pg.wal.resize(primary.pg.durable = records);
+}
+
 // One gray failure alone, with the default settings; then everybody back.
 void World::CheckGrayFailure() {
-  static constexpr std::array kFailures = {
-      &World::ImpairPrimary,           &World::ImpairPrimary,   &World::ImpairEverybody,
-      &World::SwitchOverToBacklog,     &World::ImpairAppointee, &World::LosePowerWhileLagging,
-      &World::LoseHoldersDuringLockout};
+  static constexpr std::array kFailures = {&World::ImpairPrimary,
+                                           &World::ImpairPrimary,
+                                           &World::ImpairEverybody,
+                                           &World::SwitchOverToBacklog,
+                                           &World::ImpairAppointee,
+                                           &World::LosePowerWhileLagging,
+                                           &World::LoseHoldersDuringLockout,
+                                           &World::LosePrimaryBesideBacklog,
+                                           &World::RevertOnlyHolder,
+                                           &World::RevertPrimary};
   if (!CanFailOver()) {
     return;
   }

@@ -41,6 +41,10 @@ std::size_t CommonPrefix(const std::vector<Record>& a, const std::vector<Record>
 
 }  // namespace
 
+History World::PgWalOnDisk(const Node& node) const {
+  return HistoryOf(node.pg.wal, node.pg.durable);
+}
+
 History World::PgHistory(const Node& node) const {
   const Pg& pg = node.pg;
   bool primary = pg.state == PgState::kPrimary || pg.state == PgState::kStopping;
@@ -76,6 +80,7 @@ void World::PgStop(Node& node) {
   pg.marker = Position();
   pg.checkpoint_tag = 0;
   pg.replay_held_until = 0;
+  pg.replay_slow = pg.wal_measured = false;
   for (const auto& [id, sender] : pg.senders) {
     Node& standby = At(id);
     uint64_t connection = sender.connection;

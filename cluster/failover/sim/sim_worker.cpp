@@ -133,6 +133,10 @@ LocalFacts World::Facts(Node& node) {
   f.history = PgHistory(node);
   f.replay_settled = pg.state == PgState::kStandby && !pg.upstream && pg.connection == 0 &&
                      pg.replayed == pg.wal.size();
+  if (pg.wal_measured && pg.state == PgState::kStandby && !pg.upstream && pg.connection == 0 &&
+      !f.replay_settled && node.mark_compared) {
+    f.unreplayed = PgWalOnDisk(node);
+  }
   f.boot_end = Lsn(pg.boot_end);
   f.apply_delay_ms = node.apply_delay_ms;
   f.readiness.replay_delayed = node.apply_delay_ms != 0 && pg.replayed < pg.wal.size();
@@ -194,6 +198,9 @@ TimeNs World::StepAgent(Node& node, TimeNs clock) {
     node.pg.deadline = std::max(node.pg.deadline, node.lease->Deadline(settings, voters));
   }
   AgentInputs in{*node.cluster, facts, node.peers, clock, node.pg.deadline, node.raft.current};
+  const uint64_t reverts = node.raft.core->metrics().reverts_noticed;
+  node.raft.reverts_handled = facts.restored ? reverts : node.raft.reverts_handled;
+  in.log_reverted = reverts > node.raft.reverts_handled;
   AgentOutput out = node.agent->Step(in);
   for (const Action& action : out.actions) {
     Trace("  " + std::to_string(node.id.value()) + " " + ToString(node.agent->state()) + ": " +

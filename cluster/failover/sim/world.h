@@ -97,6 +97,8 @@ struct Pg {
   std::vector<Record> backup;    // as it was before the last repair
   std::size_t recycled = 0;      // records that it does not have any more
   TimeNs replay_held_until = 0;  // paused, or stopped by a conflict
+  bool replay_slow = false;      // ... or so slow that nothing can be done about it
+  bool wal_measured = false;     // the worker has read the backlog to its end
   // Shared memory.
   bool gate = false;
   TimeNs deadline = 0;  // the node's own clock
@@ -116,6 +118,7 @@ struct RaftNode {
   // Applied what a leader had committed, since the start.
   bool current = false;
   TimeNs read_again = 0;
+  uint64_t reverts_handled = 0;
   std::optional<uint64_t> read_index;
 };
 
@@ -241,6 +244,7 @@ class World {
   void PgStart(Node& node, TimeNs delay);
   void JudgeLastLife(Node& node);
   void PgCrash(Node& node, TimeNs down);
+  History PgWalOnDisk(const Node& node) const;
   History PgHistory(const Node& node) const;
   uint64_t PgEnd(const Node& node) const;
   bool PgGivesData(const Node& node) const;
@@ -288,6 +292,7 @@ class World {
   void Do(Node& node, const Rewind& a);
   void Do(Node& node, const Reclone& a);
   void Do(Node& node, const AcceptDataDirectory& a);
+  void Do(Node& node, const RejectDataDirectory& a);
 
   void SendReport(Node& node);
   void SendLease(Node& node, const LeaseRequest& request);
@@ -413,6 +418,9 @@ class World {
   void SwitchOverToBacklog(Node& primary);
   void ImpairAppointee(Node& primary);
   void LosePowerWhileLagging(Node& primary);
+  void LosePrimaryBesideBacklog(Node& primary);
+  void RevertOnlyHolder(Node& primary);
+  void RevertPrimary(Node& primary);
   void RequestSwitchover(Node& asked, NodeId target);
 
   // sim_figures.cpp

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """A machine that is reverted to a snapshot catches up. Physical slots named in pgquorum.failover_slots follow the primary."""
 import subprocess
+import tempfile
+from pathlib import Path
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, pgquorum
@@ -31,28 +33,53 @@ def confirmed_by(cluster, node):
     return (leader, term) if confirmed or leader == node else None
 
 
-def a_reverted_machine_catches_up(_, cluster):
-    cluster.await_healthy()
-    node = next(node for node in cluster.standbys() if node != leadership(cluster)[0])
-    directories = (cluster.nodes[node].data, cluster.nodes[node].state)
-    snapshot = cluster.directory / "snapshot"
-    snapshot.mkdir()
+def take_snapshot(cluster, node):
+    snapshot = Path(tempfile.mkdtemp(dir=cluster.directory))
     cluster.stop(node)
-    subprocess.run(["cp", "-a", *directories, snapshot], check=True)
+    subprocess.run(["cp", "-a", cluster.nodes[node].data, cluster.nodes[node].state, snapshot], check=True)
     cluster.start(node)
-    cluster.await_healthy()
-    cluster.sql("SELECT system.set_parameter('work_mem', '9MB')")
-    await_rows(cluster, node, "SHOW work_mem", None, [("9MB",)])
-    before = wait_for(lambda: confirmed_by(cluster, node), "the leader knows how far the node is")
+    return snapshot
+
+
+def revert(cluster, node, snapshot):
+    """Returns where the log of the new start begins."""
     cluster.stop(node)
-    for directory in directories:  # a reverted disk keeps the inode numbers of its directories
+    for directory in (cluster.nodes[node].data, cluster.nodes[node].state):  # a reverted disk keeps its directories' inodes
         subprocess.run(["find", directory, "-type", "f", "-delete"], check=True)
         subprocess.run(["cp", "-a", snapshot / directory.name, directory.parent], check=True)
     since = cluster.log_size(node)
     cluster.start(node)
+    return since
+
+
+def a_reverted_machine_catches_up(_, cluster):
+    cluster.await_healthy()
+    node = next(node for node in cluster.standbys() if node != leadership(cluster)[0])
+    snapshot = take_snapshot(cluster, node)
+    cluster.await_healthy()
+    cluster.sql("SELECT system.set_parameter('work_mem', '9MB')")
+    await_rows(cluster, node, "SHOW work_mem", None, [("9MB",)])
+    before = wait_for(lambda: confirmed_by(cluster, node), "the leader knows how far the node is")
+    since = revert(cluster, node, snapshot)
     await_rows(cluster, node, "SHOW work_mem", None, [("9MB",)])
     # A new leader has no confirmation to compare with.
-    wait_for(lambda: "went back in time" in cluster.log_since(node, since) or leadership(cluster) != before, "the node says so")
+    wait_for(lambda: "restored data directory accepted" in cluster.log_since(node, since) or leadership(cluster) != before,
+             "the node has left the voters")
+    cluster.await_healthy()
+
+
+def a_reverted_primary_does_not_resume(test, _):
+    cluster = test.cluster(settings={"wal_keep_size": "64MB"})
+    primary = cluster.await_primary()
+    cluster.sql("SELECT system.pause_failover()")
+    snapshot = take_snapshot(cluster, primary)
+    assert cluster.await_primary() == primary
+    cluster.sql("CREATE TABLE kept AS SELECT 1 AS i")
+    cluster.await_healthy()
+    cluster.await_log(primary, "went back in time", revert(cluster, primary, snapshot))
+    wait_for(lambda: cluster.sql("SELECT system.resume_failover()", node=next(n for n in cluster.nodes if n != primary)),
+             "failover is on again", 60, NOT_YET)
+    assert cluster.sql("TABLE kept", node=cluster.await_primary(other_than=primary)) == [(1,)]
     cluster.await_healthy()
 
 
@@ -113,4 +140,4 @@ def a_forgotten_physical_slot_is_reported(_, cluster):
 
 
 main(a_reverted_machine_catches_up, physical_slots_follow_the_primary, a_forgotten_physical_slot_is_reported,
-     shared=three_nodes)
+     a_reverted_primary_does_not_resume, shared=three_nodes)
