@@ -272,7 +272,7 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
   backlog_.Measure(pg,
                    detached && !facts_.receiver_running && !facts_.replay_settled &&
                        facts_.apply_delay_ms == 0 && pg.hot_standby_active &&
-                       shmem::Attach()->boot.mark_compared != 0 && facts_.boot_end,
+                       shmem::Attach()->boot.mark_compared != 0,
                    facts_);
 }
 

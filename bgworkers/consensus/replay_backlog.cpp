@@ -31,6 +31,9 @@ void ReplayBacklog::Measure(const PostgresFacts& pg, bool stopped, failover::Loc
     end_ = scan_.Poll(pg.history);
   }
   facts.unreplayed = end_;
+  if (end_ && !facts.boot_end) {
+    facts.boot_end = end_->end;  // only the worker has restarted
+  }
 }
 
 void ReplayBacklog::Follow(const PostgresFacts& pg, const PostgresSettings& settings,
@@ -44,6 +47,7 @@ void ReplayBacklog::Follow(const PostgresFacts& pg, const PostgresSettings& sett
                        failover::ToString(pg.history.end).c_str(),
                        failover::ToString(end->end).c_str())));
   flushed_ = {end->timeline, end->end};
+  backlog_end_ = end->end;
   flushed_at_ = receiving_since_ = pg.gathered_at_ns;
   receiver_ = std::make_unique<BacklogReceiver>(
       BacklogReceiver::Options{settings.primary_conninfo, settings.primary_slot_name,
@@ -68,9 +72,12 @@ void ReplayBacklog::ReportReceiver(const PostgresFacts& pg, int32_t startup_pid,
       ereport(LOG, (errmsg("pgquorum: could not receive WAL: %s", error_.c_str())));
     }
     receiver_->NoteReplayed(pg.replay.end);
-    // At the end of an older timeline, replay asks for WAL before it finds the next one here.
-    if (!pg.in_recovery || (pg.replay.timeline >= flushed_.timeline &&
-                            (pg.receiver.running || ReplayAwaitsWal(startup_pid)))) {
+    // PostgreSQL also starts a receiver before that: for a changed upstream, and at the end of an
+    // older timeline.
+    const bool caught_up = pg.replay.end >= backlog_end_ &&
+                           pg.replay.timeline >= flushed_.timeline &&
+                           (pg.receiver.running || ReplayAwaitsWal(startup_pid));
+    if (caught_up || !pg.in_recovery) {
       receiver_->Stop();
     }
     if (!progress.running) {

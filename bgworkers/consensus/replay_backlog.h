@@ -35,6 +35,7 @@ class ReplayBacklog {
 
   std::unique_ptr<BacklogReceiver> receiver_;
   failover::TimeNs receiving_since_ = 0;
+  failover::Lsn backlog_end_;
   failover::Position flushed_;
   failover::TimeNs flushed_at_ = 0;
   std::string error_;

@@ -320,7 +320,7 @@ bool Agent::MayRepair(const Context& c) const {
 // ids lie.
 bool Agent::NeedsReclone(const Context& c) const {
   bool streaming_failed = reclone_for_ && reclone_for_ == c.app.timeline;
-  return c.reinitialize || c.facts.restored || c.reverted || c.fit == Fit::kIncompatible ||
+  return c.reinitialize || c.facts.restored || c.fit == Fit::kIncompatible ||
          (streaming_failed && (recycled_ || c.fit == Fit::kContained)) ||
          c.facts.repair_attempts >= c.settings.rewind_attempts;
 }
@@ -337,6 +337,9 @@ void Agent::ActRepair(const Context& c, Out& out) {
   WantStopped(c.facts, out);
   if (c.facts.pg == PgState::kStandby) {
     WantSettled(c.facts, out);
+  }
+  if (c.reverted && !c.facts.restored) {
+    return;  // until that is on disk
   }
   // A voter's restored directory lacks what it acknowledged: only a new copy makes up for that,
   // unless that loss was accepted and whoever answers is taken as it is.

@@ -31,6 +31,10 @@ NodeReport Agent::MakeReport(const Context& c) const {
   r.wants_resume = state_ == AgentState::kResuming && f.replay_settled && c.Stopped() && r.whole;
   r.wants_step_down = f.wants_step_down;
   r.history = f.wal();
+  r.backlog = f.unreplayed.has_value();
+  if (f.pg == PgState::kStandby && r.whole && !f.foreign_timeline) {
+    r.received_record = c.position;
+  }
   r.newest_timeline = f.newest_timeline;
   r.wal_floor = f.wal_floor;
   r.warning = f.warning;
@@ -79,15 +83,13 @@ NodeReport Agent::MakeReport(const Context& c) const {
 
 // Others act on these at once; everything else can wait for the next heartbeat.
 bool Agent::WorthReporting(const Context& c, const NodeReport& report) const {
-  if (Replays(last_report_) != Replays(report)) {
-    return true;
-  }
   NodeReport before = last_report_;
   bool somebody_waits_for_wal =
       !c.app.settled || c.cluster.PendingRequest() != nullptr || c.cluster.pair().switching;
   before.applied_index = report.applied_index;
   before.receive_age_ms = report.receive_age_ms;
   before.replay_lsn = report.replay_lsn;
+  before.received_record.lsn = report.received_record.lsn;
   before.replay_lag_ms = report.replay_lag_ms;
   before.stalled_ms = report.stalled_ms;
   before.connections = report.connections;

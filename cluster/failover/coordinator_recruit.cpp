@@ -45,7 +45,7 @@ bool NobodyHasRoom(const CoordinatorInputs& in) {
 
 // It counts as a recruit and can acknowledge, but nobody knows when it could be promoted.
 bool HasBacklog(const NodeReport& report) {
-  return Replays(report) && !PGQUORUM_FAILOVER_BUG(kBacklogLeads);
+  return report.backlog && !PGQUORUM_FAILOVER_BUG(kBacklogLeads);
 }
 
 // For people: who answers, but cannot pledge or lead yet.
@@ -54,7 +54,7 @@ std::string StillReplaying(const CoordinatorInputs& in) {
   for (const auto& [id, member] : in.cluster.members()) {
     const NodeReport* report = FreshReport(in, id);
     if (report != nullptr &&
-        (Replays(*report) || report->state == ToString(AgentState::kRecruitSettle))) {
+        (report->backlog || report->state == ToString(AgentState::kRecruitSettle))) {
       text += "; " + member.info.name + " has WAL to replay";
     }
   }
@@ -190,7 +190,8 @@ void Coordinator::AppointWithTail(const In& in, const std::vector<Recruit>& recr
     return;
   }
   if (LossAccepted(in.cluster) && !LagsTooFar(in, wanted.position.lsn) &&
-      (RevokedAsUnreachable(in.cluster, best.node) || HasBacklog(*best.report))) {
+      (RevokedAsUnreachable(in.cluster, best.node) ||
+       (HasBacklog(*best.report) && !in.cluster.recruiting()->accept_loss))) {
     AppointOne(in, recruits, wanted, out);  // the other would not serve soon
     return;
   }

@@ -48,6 +48,10 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
   if (in.ok() && !in.Finished()) {
     codec::Read(in, report.logins.emplace());
   }
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.received_record);
+    codec::Read(in, report.backlog);
+  }
 }
 
 template <typename T>
@@ -95,6 +99,8 @@ std::string Encode(const NodeReport& report) {
     codec::Write(appended, report.saw_writer);
     if (report.logins) {
       codec::Write(appended, *report.logins);
+      codec::Write(appended, report.received_record);
+      codec::Write(appended, report.backlog);
     }
   }
   return EncodeMessage(report) + std::move(appended).Take();

@@ -131,7 +131,7 @@ struct NodeReport {
   bool wants_step_down = false;
 
   // The local history; `history.end` is the flushed end on a primary. On a standby it is the
-  // replay end, or the end of the WAL on disk where that is known (Replays()).
+  // replay end, or the end of the WAL on disk where it has a backlog.
   History history;
   // Of this boot only (a restart resets PostgreSQL's value to the start of a segment).
   bool receiver_running = false;
@@ -181,15 +181,12 @@ struct NodeReport {
   RecoveryPoint recovery_point;
   bool saw_writer = false;       // its cluster took commits within kPairMemory (partner_status.h)
   std::optional<Logins> logins;  // none from a release that makes no logins
+  // Standby: a record that it has, and that an appointed primary wrote. Zero: none is certain.
+  Position received_record;
+  bool backlog = false;  // it knows where its WAL ends, but has not replayed that far
 
   bool operator==(const NodeReport&) const = default;
 };
-
-// A standby that knows where its WAL ends, but has not replayed that far.
-inline bool Replays(const NodeReport& report) {
-  return report.pg == PgState::kStandby && !report.upstream && report.replay_lsn &&
-         report.replay_lsn < report.history.end;
-}
 
 std::string Encode(const NodeReport& report);
 // 22P03 for malformed bytes, 0A000 for an unknown version. Fields that a newer minor version

@@ -7,17 +7,6 @@
 #include "base/pure.h"
 
 namespace pgquorum::failover {
-namespace {
-
-// Never on a timeline that was begun by hand, which may have an assigned one's id.
-Position VouchedEnd(const NodeReport& report, Timeline timeline) {
-  const bool follows =
-      report.pg == PgState::kStandby && report.upstream && report.upstream_timeline == timeline;
-  return follows ? Position{report.history.timeline, report.history.end}
-                 : report.pledge_position.value_or(Position());
-}
-
-}  // namespace
 
 bool LacksOwnWal(const ClusterState& cluster, const PeerViews& peers, NodeId node, Position end) {
   const Appointment& app = cluster.appointment();
@@ -30,7 +19,7 @@ bool LacksOwnWal(const ClusterState& cluster, const PeerViews& peers, NodeId nod
     if (peer.first == node || !peer.second.report || cluster.FindMember(peer.first) == nullptr) {
       return false;
     }
-    const Position theirs = VouchedEnd(*peer.second.report, app.timeline);
+    const Position theirs = peer.second.report->received_record;
     return theirs.timeline == app.timeline && theirs > end;
   };
   return end.timeline < app.timeline || std::ranges::any_of(peers, has_more);

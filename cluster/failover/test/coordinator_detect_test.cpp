@@ -139,6 +139,25 @@ TEST(Coordinator, NoRevokeWithoutEnoughVoters) {
   EXPECT_EQ(off.Proposed<Revoke>(), nullptr);
 }
 
+TEST(Coordinator, APrimaryThatLacksWhatAStandbyHasDoesNotResume) {
+  Bench b;
+  NodeReport restarted = b.Normal(kA);
+  restarted.pg = PgState::kStandby;
+  restarted.boot = BootId(99);
+  restarted.wants_resume = true;
+  b.Report(restarted);
+  NodeReport waiting = b.Normal(kC);
+  waiting.upstream = NodeId();
+  waiting.received_record = {restarted.history.timeline, restarted.history.end + 1};
+  b.Report(waiting);
+  b.Step();
+  EXPECT_EQ(b.Proposed<Resume>(), nullptr);
+  waiting.received_record.lsn = restarted.history.end;
+  b.Report(waiting);
+  b.Step();
+  EXPECT_NE(b.Proposed<Resume>(), nullptr);
+}
+
 TEST(Coordinator, RestartedPrimaryResumes) {
   Bench b;
   NodeReport a = b.Normal(kA);
