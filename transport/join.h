@@ -13,7 +13,7 @@
 namespace pgquorum::transport {
 
 // What this build tells the cluster that it joins (cluster/failover/feature_level.h).
-inline constexpr uint32_t kJoinFeatureLevel = 1;
+inline constexpr uint32_t kJoinFeatureLevel = 2;
 
 struct JoinRequest {
   std::string secret;  // of the token, 16 bytes; filled in by JoinClient

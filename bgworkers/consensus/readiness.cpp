@@ -6,6 +6,7 @@
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
 #include "base/storage/files.h"
+#include "cluster/policy/failover_slots.h"
 #include "cluster/policy/listen_policy.h"
 #include "pgcommon/pg.h"
 #include "pgcommon/standby_limits.h"
@@ -76,21 +77,23 @@ std::string FindStaleSlot(const PostgresFacts& pg) {
   if (!pg.hot_standby_active) {
     return "";
   }
-  const Result<std::vector<SlotFact>> slots = ListSlots();
-  if (!slots.ok()) {
+  const Result<std::vector<SlotFact>> listed = ListSlots();
+  if (!listed.ok()) {
     return "";
   }
   const uint64_t kept_anyway = static_cast<uint64_t>(std::max(max_wal_size_mb, wal_keep_size_mb))
                                << kBytesPerMbShift;
-  for (const SlotFact& slot : slots.value()) {
+  for (const SlotFact& slot : listed.value()) {
     const bool forgotten = slot.physical
                                ? !slot.name.starts_with(SlotName("")) && slot.active_pid == 0
                                : !slot.name.starts_with(kOwnSlotPrefix);
-    if (forgotten && slot.restart && slot.restart.value() + kept_anyway < pg.replay.end.value()) {
+    const bool holder = slot.name == slots::kPhysicalHolderSlot;
+    if ((forgotten || holder) && slot.restart &&
+        slot.restart.value() + kept_anyway < pg.replay.end.value()) {
       const uint64_t held = pg.replay.end.value() - slot.restart.value();
       return std::string(slot.physical ? "physical" : "logical") + " replication slot \"" +
              slot.name + "\" holds back " + std::to_string(held >> kBytesPerMbShift) +
-             " MB of WAL on this standby";
+             " MB of WAL on this standby" + (holder ? " for a slot in system.failover_slots" : "");
     }
   }
   return "";

@@ -5,7 +5,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_logical.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
-#include "bgworkers/consensus/task.h"
+#include "cluster/failover/feature_level.h"
 #include "pgcommon/pg.h"
 
 namespace pgquorum::consensus {
@@ -13,30 +13,6 @@ namespace {
 
 // How far a slot's recorded position may trail the real one.
 constexpr failover::TimeNs kRoundInterval = 1000 * failover::kMs;
-
-// A member of an older release would retain nothing for a physical slot, and as the primary would
-// neither create it nor move its record.
-class PhysicalSlotSupport : public Task {
- public:
-  failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
-    constexpr char kTopic[] = "physical_slots";
-    host.Gossip(kTopic, "1");
-    everywhere_ = std::ranges::none_of(state.cluster.members(), [&](const auto& member) {
-      const failover::PeerView* peer = state.FindPeer(member.first);
-      return member.second.data() && member.first != state.self && peer != nullptr &&
-             peer->report && !peer->report->gossip.contains(kTopic);
-    });
-    return state.cluster.settings().failover_slots.empty() ? failover::kNever
-                                                           : state.Now() + kRoundInterval;
-  }
-
-  bool everywhere() const { return everywhere_; }
-
- private:
-  bool everywhere_ = false;
-};
-
-const RegisteredTask<PhysicalSlotSupport> kPhysicalSlotSupport;
 
 void WarnOfLostSlot(const char* kind, const std::string& name, const Status& why) {
   ereport(WARNING, (errmsg("pgquorum: %s slot \"%s\" does not follow to this node: %s", kind,
@@ -55,6 +31,7 @@ slots::PhysicalSlots FollowedPhysicalSlots(const failover::ClusterState& cluster
 }  // namespace
 
 std::optional<failover::PutRecord> SlotKeeper::Step(const failover::ClusterState& cluster,
+                                                    const failover::PeerViews& peers,
                                                     failover::TimeNs now) {
   if (writing_ || facts_.witness || !SlotsUsable().ok()) {
     return std::nullopt;
@@ -72,7 +49,7 @@ std::optional<failover::PutRecord> SlotKeeper::Step(const failover::ClusterState
     obstacle_.clear();
     const failover::Appointment& appointment = cluster.appointment();
     if (appointment.node == self_ && appointment.settled && facts_.gate_open) {
-      BeginRound(cluster, names);
+      BeginRound(cluster, peers, names);
     } else if (appointment.node != self_ && appointment.settled) {
       Follow(cluster, names);
       FollowPhysical(cluster);
@@ -99,7 +76,7 @@ void SlotKeeper::Written(const Status& outcome) {
   }
 }
 
-void SlotKeeper::BeginRound(const failover::ClusterState& cluster,
+void SlotKeeper::BeginRound(const failover::ClusterState& cluster, const failover::PeerViews& peers,
                             const std::set<std::string>& names) {
   const slots::SlotStates recorded = slots::RecordedSlots(cluster.records());
   Report(Retain(recorded, ReadLogicalSlots(names)));
@@ -121,8 +98,9 @@ void SlotKeeper::BeginRound(const failover::ClusterState& cluster,
   }
   physical_target_ = ReadPhysicalSlots(names);
   slots::PhysicalSlots retained = FollowedPhysicalSlots(cluster);
-  // Recorded ones stay: a member's first reports after a start have no gossip either.
-  if (!TaskOf<PhysicalSlotSupport>().everywhere()) {
+  // A member of an older release would retain nothing for a further slot, and as the primary would
+  // neither create it nor move its record.
+  if (failover::HasDataMemberBelow(failover::kPhysicalSlotsLevel, cluster, peers)) {
     std::erase_if(physical_target_,
                   [&](const auto& slot) { return !retained.contains(slot.first); });
   }

@@ -21,7 +21,7 @@ class SlotKeeper {
   // Call at every turn once `cluster` is current. Returns a write to propose, and then no other
   // until Written().
   std::optional<failover::PutRecord> Step(const failover::ClusterState& cluster,
-                                          failover::TimeNs now);
+                                          const failover::PeerViews& peers, failover::TimeNs now);
   void Written(const Status& outcome);
 
   // Creates the recorded slots. Call after replay has ended and before the promotion, so that no
@@ -32,7 +32,8 @@ class SlotKeeper {
   const std::string& obstacle() const { return obstacle_; }
 
  private:
-  void BeginRound(const failover::ClusterState& cluster, const std::set<std::string>& names);
+  void BeginRound(const failover::ClusterState& cluster, const failover::PeerViews& peers,
+                  const std::set<std::string>& names);
   void Follow(const failover::ClusterState& cluster, const std::set<std::string>& names);
   void FollowPhysical(const failover::ClusterState& cluster);
   void RestorePhysical(const failover::ClusterState& cluster);

@@ -24,6 +24,14 @@ uint32_t LevelOf(const Command& command) {
 
 }  // namespace
 
+bool HasDataMemberBelow(uint32_t level, const ClusterState& cluster, const PeerViews& peers) {
+  return std::ranges::any_of(cluster.members(), [&](const auto& member) {
+    const auto peer = peers.find(member.first);
+    return member.second.data() && peer != peers.end() && peer->second.report &&
+           peer->second.report->feature_level < level;
+  });
+}
+
 uint32_t RequiredFeatureLevel(const ClusterState& cluster) {
   const auto extended = [](const auto& member) { return HasExtendedName(member.second.info); };
   const auto& members = cluster.members();

@@ -12,8 +12,13 @@
 namespace pgquorum::failover {
 
 // Release 0.1.0 reports none, which reads as 0. Level 1 has PutRecord, Audited, and node
-// names with capitals and hyphens.
-inline constexpr uint32_t kFeatureLevel = 1;
+// names with capitals and hyphens. Level 2 has physical failover slots and the virtual IP.
+inline constexpr uint32_t kFeatureLevel = 2;
+inline constexpr uint32_t kPhysicalSlotsLevel = 2;
+inline constexpr uint32_t kVirtualIpLevel = 2;
+
+// Whether a data member's last report had a level below this one.
+bool HasDataMemberBelow(uint32_t level, const ClusterState& cluster, const PeerViews& peers);
 
 // The lowest level at which a node can hold this state.
 uint32_t RequiredFeatureLevel(const ClusterState& cluster);

@@ -90,7 +90,8 @@ std::string ServerMaintenance::FindWarning() {
 
 void ServerMaintenance::KeepFailoverSlots(TimeNs now) {
   SlotKeeper& keeper = server_.failover_slots();
-  if (const auto write = node_.current() ? keeper.Step(node_.cluster(), now) : std::nullopt) {
+  if (const auto write =
+          node_.current() ? keeper.Step(node_.cluster(), node_.peers(), now) : std::nullopt) {
     proposer_.ProposeOnce(
         *write, [] { return true; },
         [&keeper](const Result<failover::ApplyResult>& done) { keeper.Written(done.status()); });

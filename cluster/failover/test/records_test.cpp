@@ -96,5 +96,16 @@ TEST(Records, WaitForEveryMemberToBeUpgraded) {
   EXPECT_TRUE(check().ok());
 }
 
+TEST(FeatureLevel, OnlyAReportShowsAnOlderMember) {
+  Log log;
+  log.Create();
+  PeerViews peers;
+  EXPECT_FALSE(HasDataMemberBelow(kPhysicalSlotsLevel, log.state, peers));
+  peers[kA].report.emplace().feature_level = 1;
+  EXPECT_TRUE(HasDataMemberBelow(kPhysicalSlotsLevel, log.state, peers));
+  peers[kA].report->feature_level = kFeatureLevel;
+  EXPECT_FALSE(HasDataMemberBelow(kPhysicalSlotsLevel, log.state, peers));
+}
+
 }  // namespace
 }  // namespace pgquorum::failover
