@@ -2,8 +2,10 @@
 // database. Their layout is internal and differs between versions.
 #pragma once
 
+#include <cstddef>
 #include <vector>
 
+#include "cluster/policy/cache_policy.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -12,70 +14,86 @@ extern "C" {
 
 namespace pgquorum::compat {
 
-struct RowCounts {
-  Oid database;
-  Oid table;
-  int64 dead;
-  int64 inserted;
-  int64 changed;
+struct RowCounters {
+  PgStat_Counter& live;
+  PgStat_Counter& dead;
+  PgStat_Counter& inserted;
+  PgStat_Counter& changed;
 };
 
-// Adds `more` to the entry's counts, or sets them to 0. Returns what they were.
-inline RowCounts ChangeRowCounts(const PgStatShared_HashEntry& entry, const RowCounts* more) {
-  auto* shared = static_cast<PgStatShared_Relation*>(dsa_get_address(pgStatLocal.dsa, entry.body));
-  PgStat_StatTabEntry& stats = shared->stats;
+inline RowCounters CountersOf(PgStatShared_Common* entry) {
+  PgStat_StatTabEntry& stats = reinterpret_cast<PgStatShared_Relation*>(entry)->stats;
 #if PG_VERSION_NUM >= 160000
-  PgStat_Counter& dead = stats.dead_tuples;
-  PgStat_Counter& inserted = stats.ins_since_vacuum;
-  PgStat_Counter& changed = stats.mod_since_analyze;
+  return {stats.live_tuples, stats.dead_tuples, stats.ins_since_vacuum, stats.mod_since_analyze};
 #else
-  PgStat_Counter& dead = stats.n_dead_tuples;
-  PgStat_Counter& inserted = stats.inserts_since_vacuum;
-  PgStat_Counter& changed = stats.changes_since_analyze;
+  return {stats.n_live_tuples, stats.n_dead_tuples, stats.inserts_since_vacuum,
+          stats.changes_since_analyze};
 #endif
-#if PG_VERSION_NUM >= 180000
-  const auto table = static_cast<Oid>(entry.key.objid);
-#else
-  const Oid table = entry.key.objoid;
-#endif
-  LWLockAcquire(&shared->header.lock, LW_EXCLUSIVE);
-  const RowCounts before = {entry.key.dboid, table, dead, inserted, changed};
-  dead = more != nullptr ? dead + more->dead : 0;
-  inserted = more != nullptr ? inserted + more->inserted : 0;
-  changed = more != nullptr ? changed + more->changed : 0;
-  LWLockRelease(&shared->header.lock);
-  return before;
 }
 
-// Of all tables that have any; they are 0 afterwards.
-inline std::vector<RowCounts> TakeRowCounts() {
-  std::vector<RowCounts> all;
+inline Oid ObjectOf(const PgStat_HashKey& key) {
+#if PG_VERSION_NUM >= 180000
+  return static_cast<Oid>(key.objid);
+#else
+  return key.objoid;
+#endif
+}
+
+struct ScannedCounts {
+  std::vector<caches::TableCounts> tables;  // those that have any count
+  std::size_t entries = 0;
+};
+
+enum class AfterScan : uint8_t { kKeep, kZero };
+
+// May raise. Only zeroing takes an entry's lock: a count that is one report behind does no harm.
+inline void ScanRowCounts(AfterScan after, std::size_t max_entries, ScannedCounts& scanned) {
   dshash_seq_status scan;
   dshash_seq_init(&scan, pgStatLocal.shared_hash, false);
-  while (const auto* entry = static_cast<PgStatShared_HashEntry*>(dshash_seq_next(&scan))) {
-    if (!entry->dropped && entry->key.kind == PGSTAT_KIND_RELATION) {
-      const RowCounts counts = ChangeRowCounts(*entry, nullptr);
-      if (counts.dead != 0 || counts.changed != 0) {
-        all.push_back(counts);
-      }
+  for (; scanned.entries < max_entries; ++scanned.entries) {
+    const auto* entry = static_cast<PgStatShared_HashEntry*>(dshash_seq_next(&scan));
+    if (entry == nullptr) {
+      break;
+    }
+    if (entry->dropped || entry->key.kind != PGSTAT_KIND_RELATION) {
+      continue;
+    }
+    auto* shared = static_cast<PgStatShared_Common*>(dsa_get_address(pgStatLocal.dsa, entry->body));
+    const RowCounters counters = CountersOf(shared);
+    const caches::TableCounts none = {entry->key.dboid, ObjectOf(entry->key)};
+    if (after == AfterScan::kZero) {
+      LWLockAcquire(&shared->lock, LW_EXCLUSIVE);
+    }
+    const caches::TableCounts counts = {none.database, none.table,        counters.live,
+                                        counters.dead, counters.inserted, counters.changed};
+    if (after == AfterScan::kZero) {
+      counters.live = counters.dead = counters.inserted = counters.changed = 0;
+      LWLockRelease(&shared->lock);
+    }
+    if (counts != none) {
+      scanned.tables.push_back(counts);
     }
   }
   dshash_seq_term(&scan);
-  return all;
 }
 
-// Nothing happens for a table without statistics.
-inline void AddRowCounts(const RowCounts& counts) {
-  const PgStat_HashKey key = {PGSTAT_KIND_RELATION, counts.database, counts.table};
-  auto* entry =
-      static_cast<PgStatShared_HashEntry*>(dshash_find(pgStatLocal.shared_hash, &key, false));
-  if (entry == nullptr) {
-    return;
-  }
-  if (!entry->dropped) {
-    ChangeRowCounts(*entry, &counts);
-  }
-  dshash_release_lock(pgStatLocal.shared_hash, entry);
+// May raise. Creates the table's entry, and the database's, without which autovacuum never visits.
+inline void AddRowCounts(const caches::TableCounts& counts) {
+  pgstat_get_entry_ref(PGSTAT_KIND_DATABASE, counts.database, InvalidOid, true, nullptr);
+  PgStat_EntryRef* entry =
+      pgstat_get_entry_ref_locked(PGSTAT_KIND_RELATION, counts.database, counts.table, false);
+  const RowCounters counters = CountersOf(entry->shared_stats);
+  counters.live += counts.live;
+  counters.dead += counts.dead;
+  counters.inserted += counts.inserted;
+  counters.changed += counts.changed;
+  pgstat_unlock_entry(entry);
+}
+
+// May raise. The entry of a dropped table stays allocated until every process that has added to it
+// makes another lookup.
+inline void ReleaseDroppedStatistics() {
+  pgstat_get_entry_ref(PGSTAT_KIND_DATABASE, InvalidOid, InvalidOid, false, nullptr);
 }
 
 }  // namespace pgquorum::compat

@@ -114,7 +114,9 @@ void SendRowCounts(Service& service) {
   const auto capped = [](int64_t count) {
     return static_cast<uint64_t>(std::clamp<int64_t>(count, 0, UINT32_MAX));
   };
-  for (const compat::RowCounts& counts : compat::TakeRowCounts()) {
+  compat::ScannedCounts scanned;
+  compat::ScanRowCounts(compat::AfterScan::kZero, SIZE_MAX, scanned);
+  for (const caches::TableCounts& counts : scanned.tables) {
     service.TellPrimary({kCountRows, uint64_t{counts.database} << 32 | counts.table,
                          capped(counts.dead) << 32 | capped(counts.inserted),
                          capped(counts.changed)});
@@ -143,9 +145,14 @@ void PrimaryCalls::Start(Service& service, std::size_t place) {
 void PrimaryCalls::Add(Service& service, const Service::Call& call) {
   const CallArguments& a = call.arguments;
   if (a[0] == kCountRows) {
-    compat::AddRowCounts({static_cast<Oid>(a[1] >> 32), static_cast<Oid>(a[1]),
-                          static_cast<int64_t>(a[2] >> 32), static_cast<int64_t>(a[2] & UINT32_MAX),
-                          static_cast<int64_t>(a[3])});
+    const caches::TableCounts counts = {.database = static_cast<Oid>(a[1] >> 32),
+                                        .table = static_cast<Oid>(a[1]),
+                                        .dead = static_cast<int64_t>(a[2] >> 32),
+                                        .inserted = static_cast<int64_t>(a[2] & UINT32_MAX),
+                                        .changed = static_cast<int64_t>(a[3])};
+    if (!pg::Try([&] { compat::AddRowCounts(counts); }).ok()) {
+      LWLockReleaseAll();  // out of memory, which costs only these counts
+    }
   } else if (a[0] == kReserveValues) {
     waiting_.push_back(call);
   } else {
