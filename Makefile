@@ -56,7 +56,7 @@ pgxs-files:
 	@scripts/generate code $(BUILD)/generated
 	@mkdir -p $(BUILD)/pgxs
 	@ln -sfr -t $(BUILD)/pgxs extension/pgquorum.control $(BUILD)/generated/pgquorum--*.sql $(BUILD)/bin/pgquorum \
-		$(BUILD)/bin/pgquorum-router $(wildcard $(BUILD)/modules/*.so)
+		$(BUILD)/bin/pgquorum-router $(BUILD)/bin/pgquorum-vip $(wildcard $(BUILD)/modules/*.so)
 
 install: product
 	@$(MAKE) --no-print-directory install-files

@@ -4,6 +4,7 @@ add_subdirectory(failover)
 add_subdirectory(stats)
 add_subdirectory(fencing)
 add_subdirectory(stream)
+add_subdirectory(virtual_ip)
 
 pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_base)
 pgquorum_pure_library(pgquorum_cluster_machine cluster_machine.cpp raft_options.cpp

@@ -4,7 +4,7 @@ EXTENSION = pgquorum
 MODULES = pgquorum pgquorum_worker pgquorum_archive pgquorum_flashback pgquorum_replication pgquorum_publication pgquorum_sharding
 MODULES += $(basename $(wildcard pgquorum_gateway.so pgquorum_monitor.so))
 DATA = $(wildcard pgquorum--*.sql)
-SCRIPTS = pgquorum pgquorum-router
+SCRIPTS = pgquorum pgquorum-router pgquorum-vip
 
 REGRESS = $(shell sed -n 's/^test: //p' $(SOURCE)/regress/schedule.d/*)
 REGRESS_OPTS = --inputdir=$(SOURCE)/regress --load-extension=pgquorum --dbname=regression

@@ -137,6 +137,15 @@ Finding Ports(const Facts& facts) {
                 "Stop that program (ss -ltnp names it), or choose another port.");
 }
 
+Finding VirtualIp(const Facts& facts) {
+  if (facts.cluster_settings.ok() &&
+      SettingOf(facts.cluster_settings.value(), "pgquorum.virtual_ip").empty()) {
+    return Fine("not in use");
+  }
+  return NoneOf(facts.virtual_ip_problems, Level::kFailure, "no node fails to hold the address",
+                "Prepare those machines as the manual's page \"Virtual IP address\" says.");
+}
+
 Finding FailureDomains(const Facts& facts) {
   const auto majority_lost_with = [&facts](std::string Member::*domain) -> std::string {
     std::map<std::string, std::size_t> voters;
@@ -315,6 +324,7 @@ std::vector<Rule> ClusterRules() {
           {"fencing", Fencing},
           {"ports", Ports},
           {"failure-domains", FailureDomains},
+          {"virtual-ip", VirtualIp},
           {"latency", Latency},
           {"rehearsal", OnPrimaryCluster<Rehearsal>},
           {"recovery-time", OnPrimaryCluster<RecoveryTime>},

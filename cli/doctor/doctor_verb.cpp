@@ -107,6 +107,9 @@ constexpr char kRegionProblems[] =
 constexpr char kTakenPorts[] =
     "SELECT node_id || ': ' || problem FROM system.taken_ports ORDER BY 1";
 
+constexpr char kVirtualIpProblems[] =
+    "SELECT node_id || ': ' || problem FROM system.virtual_ip WHERE problem IS NOT NULL ORDER BY 1";
+
 constexpr char kWithoutWorker[] =
     "SELECT node_id FROM system.node_status WHERE mode = 'member' AND worker_pid IS NULL";
 
@@ -351,6 +354,7 @@ Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
   facts.last_automatic_failover = AskLastChange(connection, "{failover}");
   facts.round_trip_ms = AskRoundTrip(connection);
   facts.fencing_problems = AskFencingProblems(connection, facts);
+  facts.virtual_ip_problems = AskNames(connection, kVirtualIpProblems);
   facts.notifying_conditions = AskNames(
       connection, "SELECT lower(condition) FROM system.alert_rules WHERE cardinality(notify) > 0");
   facts.delivery_problems = AskNames(connection, kDeliveryProblems);

@@ -103,6 +103,11 @@ std::vector<Flaw> ClusterFlaws() {
       {"firing-alerts", kWarning, [](Facts& f) { f.firing_alerts = Names{"lag"}; }},
       {"alert-delivery", kWarning, [](Facts& f) { f.delivery_problems = Names{"slack"}; }},
       {"ports", kFailure, [](Facts& f) { f.taken_ports = Names{"b: port 8008"}; }},
+      {"virtual-ip", kFailure,
+       [](Facts& f) {
+         f.cluster_settings.value()["pgquorum.virtual_ip"] = "10.0.2.100";
+         f.virtual_ip_problems = Names{"b: interface eth0 is missing or down"};
+       }},
       {"fencing", kFailure, [](Facts& f) { f.fencing_problems = Names{"b has no fence agent"}; }},
       {"automatic-failover", kFailure, [](Facts& f) { f.failover_blocked = true; }},
       {"backups", kFailure, [](Facts& f) { f.backup_problem = std::string("job 3 failed"); }},
@@ -181,7 +186,7 @@ TEST(Doctor, AMissingFactLeavesItsChecksUnchecked) {
   facts.members = Exemplary().members;
   facts.servers = Exemplary().servers;
   const auto objections = Objections(facts);
-  EXPECT_EQ(objections.size(), 23U);
+  EXPECT_EQ(objections.size(), 24U);
   for (const auto& [check, level] : objections) {
     EXPECT_EQ(level, Level::kUnchecked) << check;
   }

@@ -64,6 +64,8 @@ constexpr Subject kSubjects[] = {
     {"node.status", Scope::kNode, Type::kText,
      "as in system.cluster_health; failed also for a node that does not answer",
      "healthy, degraded, failed, fenced, drained"},
+    {"node.virtual_ip_failed", Scope::kNode, Type::kBoolean,
+     "the node cannot hold pgquorum.virtual_ip"},
     {"regions.failing", Scope::kCluster, Type::kNumber,
      "rows of system.regions and system.dr_status with a problem"},
     {"regions.lag_ms", Scope::kCluster, Type::kNumber, "the largest lag in those views"},

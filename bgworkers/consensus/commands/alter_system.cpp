@@ -7,6 +7,7 @@
 #include "bgworkers/consensus/setting_values.h"
 #include "cluster/failover/feature_level.h"
 #include "cluster/failover/setting_change.h"
+#include "cluster/virtual_ip/addresses.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -32,6 +33,11 @@ Result<CommandPlan> AlterClusterSetting(const FunctionCall& call, const NodeStat
     return planned.status();
   }
   failover::SettingChange& change = planned.value();
+  if (change.entry.key == "pgquorum.virtual_ip") {
+    if (const auto addresses = virtual_ip::ParseAddresses(change.entry.value); !addresses.ok()) {
+      return addresses.status();
+    }
+  }
   if (change.needs_upgraded_members) {
     Status upgraded =
         failover::CheckMembersSupport(failover::PutRecord(), state.cluster, state.peers);

@@ -30,20 +30,20 @@ class Network:
         pid = os.getpid()
         self.size = nodes
         self._prefix = f"10.{128 + (pid >> 8) % 127}.{pid & 255}"
-        self._bridge = f"pq{pid}b"
+        self.bridge = f"pq{pid}b"
         self._links = [f"pq{pid}v{i}" for i in range(1, nodes + 1)]
         self.namespaces = [f"pgquorum-{pid}-node{i}" for i in range(1, nodes + 1)]
         self.addresses = [f"{self._prefix}.{i}" for i in range(1, nodes + 1)]
         self.client_address = f"{self._prefix}.254"
 
     def up(self):
-        _ip("link", "add", self._bridge, "address", BRIDGE, "type", "bridge")
-        _ip("address", "add", f"{self.client_address}/24", "dev", self._bridge)
-        _ip("link", "set", self._bridge, "up")
+        _ip("link", "add", self.bridge, "address", BRIDGE, "type", "bridge")
+        _ip("address", "add", f"{self.client_address}/24", "dev", self.bridge)
+        _ip("link", "set", self.bridge, "up")
         for namespace, link, address in zip(self.namespaces, self._links, self.addresses):
             _ip("netns", "add", namespace)
             _ip("link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", namespace)
-            _ip("link", "set", link, "master", self._bridge, "up")
+            _ip("link", "set", link, "master", self.bridge, "up")
             _ip("-n", namespace, "address", "add", f"{address}/24", "dev", "eth0")
             _ip("-n", namespace, "link", "set", "lo", "up")
             _ip("-n", namespace, "link", "set", "eth0", "up")
@@ -53,11 +53,11 @@ class Network:
         for namespace, link in zip(self.namespaces, self._links):
             _ip("link", "delete", link, check=False)
             _ip("netns", "delete", namespace, check=False)
-        _ip("link", "delete", self._bridge, check=False)
+        _ip("link", "delete", self.bridge, check=False)
 
     def add_client_address(self, address):
         """A further address of our own end."""
-        _ip("address", "add", f"{address}/24", "dev", self._bridge)
+        _ip("address", "add", f"{address}/24", "dev", self.bridge)
 
     def __enter__(self):
         return self.up()
@@ -68,11 +68,11 @@ class Network:
     @contextlib.contextmanager
     def far_away(self, nodes, round_trip_ms):
         """Moves these nodes behind a link with a delay. wirefilter needs no traffic control in the kernel."""
-        bridge, near, far = (self._bridge + suffix for suffix in ("f", "t1", "t2"))
+        bridge, near, far = (self.bridge + suffix for suffix in ("f", "t1", "t2"))
         with contextlib.ExitStack() as stack:
             _ip("link", "add", bridge, "up", "type", "bridge")
             stack.callback(_ip, "link", "delete", bridge)
-            for tap, master in ((near, self._bridge), (far, bridge)):
+            for tap, master in ((near, self.bridge), (far, bridge)):
                 _ip("tuntap", "add", tap, "mode", "tap")
                 stack.callback(_ip, "link", "delete", tap)
                 _ip("link", "set", tap, "master", master, "txqueuelen", 10000, "up")
@@ -83,7 +83,7 @@ class Network:
             for node in nodes:
                 link = self._links[self.nodes().index(node)]
                 _ip("link", "set", link, "master", bridge)
-                stack.callback(_ip, "link", "set", link, "master", self._bridge)
+                stack.callback(_ip, "link", "set", link, "master", self.bridge)
             yield
 
     # ---- cuts --------------------------------------------------------------------------------------------------
@@ -94,7 +94,7 @@ class Network:
     def _place(self, who):
         """Arguments of ip(8) that reach the stack of `who`, and its interface."""
         if who == CLIENT:
-            return [], self._bridge
+            return [], self.bridge
         return ["-n", self.namespaces[int(who.removeprefix("node")) - 1]], "eth0"
 
     def cut_one_way(self, sender, receiver):

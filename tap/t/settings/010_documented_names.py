@@ -193,7 +193,7 @@ def names_that_cannot_be_changed(test, cluster):
                  "replication_user": "pgquorum_replicator", "rac.cluster_name": "sandbox",
                  "key_derivation": "argon2"}
         assert {name: session.show(name) for name in facts} == facts
-        for name in (*facts, "wal_directory", "virtual_ip", "tls_cert_path", "tls_key_path", "ca_cert_path",
+        for name in (*facts, "wal_directory", "tls_cert_path", "tls_key_path", "ca_cert_path",
                      "encryption_algorithm", "replication_password", "conflict_resolution", "backup_dir", "dr_region"):
             error = session.error(f"ALTER SYSTEM SET {name} = 'x'")
             assert error.sqlstate == "55P02" and error.message_hint, name

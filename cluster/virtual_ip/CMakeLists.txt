@@ -1,0 +1,10 @@
+pgquorum_pure_library(pgquorum_virtual_ip addresses.cpp LIBS pgquorum_base)
+pgquorum_test(virtual_ip_test test/addresses_test.cpp LIBS pgquorum_virtual_ip)
+pgquorum_fuzzer(virtual_ip_fuzzer fuzz/virtual_ip_fuzzer.cpp LIBS pgquorum_virtual_ip)
+if(PGQUORUM_PURE_ONLY)
+  return()
+endif()
+
+pgquorum_program(pgquorum_vip interface.cpp main.cpp LIBS pgquorum_virtual_ip)
+set_target_properties(pgquorum_vip PROPERTIES OUTPUT_NAME pgquorum-vip RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
+add_dependencies(pgquorum_product pgquorum_vip)
