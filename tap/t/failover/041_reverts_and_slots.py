@@ -114,10 +114,13 @@ def physical_slots_follow_the_primary(_, cluster):
     new = cluster.await_primary(other_than=old)
     assert cluster.sql(POSITIONS, [NAMED], new) == restart + [(None,)]
     await_rows(cluster, old, POSITIONS, [NAMED], [])
-    cluster.await_healthy()
 
-    next_segment(cluster)
+    for _ in range(2):
+        next_segment(cluster)
+    await_rows(cluster, None, "SELECT count(*) FROM system.cluster_health WHERE reason LIKE %s",
+               ['%"pgquorum__physical" holds back % system.failover_slots%'], [(2,)])
     cluster.sql("SELECT pg_replication_slot_advance('barman', pg_current_wal_flush_lsn())")
+    cluster.await_healthy()
     assert (later := await_recorded(cluster)) != restart
     cluster.kill(new)
     assert cluster.sql(POSITIONS, [NAMED], cluster.await_primary(other_than=new)) == later + [(None,)]
