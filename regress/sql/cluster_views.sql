@@ -45,7 +45,8 @@ WHERE pronamespace IN ('system'::regnamespace, 'pgquorum_internal'::regnamespace
     'fusion_indexes_size', 'pg_relation_size', 'pg_table_size', 'pg_indexes_size', 'pg_total_relation_size', 'fusion_nextval',
     'fusion_currval', 'fusion_lastval', 'fusion_next_identity', 'fusion_arbitrate', 'fusion_advisory_void', 'fusion_advisory_bool',
     'chunk_of', 'create_reference_table', 'distribute_table', 'undistribute_table', 'register_distribution', 'rewrite_table',
-    'is_enforced_foreign_key', 'session_may_act_as', 'advisory_lock_value', 'set_advisory_lock_value', 'exact_text')
+    'is_enforced_foreign_key', 'session_may_act_as', 'advisory_lock_value', 'set_advisory_lock_value', 'exact_text',
+    'folded_sites')
   AND has_function_privilege('public', p.oid, 'EXECUTE');
 CREATE ROLE regress_monitor IN ROLE pgquorum_monitor;
 CREATE ROLE regress_admin IN ROLE pgquorum_admin;

@@ -13,9 +13,6 @@ CREATE TABLE pgquorum_internal.folded_site (
 );
 COMMENT ON COLUMN pgquorum_internal.folded_site.in_use IS 'known to all sites: CRDT values are compacted when next written';
 
--- A dump has values of the generation that it says.
-SELECT pg_catalog.pg_extension_config_dump('pgquorum_internal.folded_site', '');
-
 CREATE TRIGGER has_changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.folded_site
 FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.catalogue_has_changed();
 ALTER TABLE pgquorum_internal.folded_site ENABLE ALWAYS TRIGGER has_changed;

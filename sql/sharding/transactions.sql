@@ -51,7 +51,8 @@ CREATE FUNCTION pgquorum_internal.used_ordinary_table() RETURNS oid
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT c.oid FROM pg_locks JOIN pg_class c ON c.oid = relation
   WHERE pid = pg_backend_pid() AND mode <> 'SIReadLock' AND relation >= 16384 AND relkind = 'r' AND relpersistence <> 't'
-    AND relnamespace <> 'pgquorum_internal'::regnamespace AND c.oid NOT IN (SELECT relid FROM pgquorum_internal.shard_table)
+    AND relnamespace NOT IN ('system'::regnamespace, 'pgquorum_internal'::regnamespace)
+    AND c.oid NOT IN (SELECT relid FROM pgquorum_internal.shard_table)
 $$;
 
 -- Here first, while no commit lies between its decision and its end: then the points agree on every distributed transaction.

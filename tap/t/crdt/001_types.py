@@ -33,8 +33,8 @@ def made(cluster):
     return cluster.nodes["node1"]
 
 
-def dump(node, database):
-    text = subprocess.run([bindir() / "pg_dump", "-h", node.host, "-p", str(node.port), "-U", "postgres", database],
+def dump(node, database, *options, user="postgres"):
+    text = subprocess.run([bindir() / "pg_dump", "-h", node.host, "-p", str(node.port), "-U", user, *options, database],
                           check=True, text=True, stdout=subprocess.PIPE).stdout
     return re.sub(r"^\\(un)?restrict .*$", "", text, flags=re.M)
 
@@ -47,6 +47,28 @@ def a_dump_restores_every_state(test, cluster):
                     "postgres", "-d", "restored", "-o", os.devnull], input=text, check=True, text=True)
     assert dump(node, "restored") == text
     cluster.sql("DROP DATABASE restored")
+
+
+def a_role_without_rights_dumps_its_tables_with_the_folded_sites(test, cluster):
+    def psql(user, database, text):
+        return subprocess.run([bindir() / "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-h", node.host, "-p", str(node.port), "-U", user,
+                               "-d", database], input=text, text=True, capture_output=True)
+    node = made(cluster)
+    cluster.sql("CREATE ROLE shop LOGIN")
+    cluster.sql("CREATE DATABASE shop")
+    assert psql("postgres", "shop", """CREATE EXTENSION pgquorum; CREATE TABLE notes AS SELECT 'keep me' AS note;
+        ALTER TABLE notes OWNER TO shop; INSERT INTO pgquorum_internal.folded_site VALUES (1, 3, 1, true)""").returncode == 0
+    folds = "TABLE pgquorum_internal.folded_site;"
+    for options in ((), ("--inserts",)):
+        text = dump(node, "shop", *options, user="shop")
+        assert "keep me" in text and text == dump(node, "shop", *options)
+        cluster.sql("CREATE DATABASE restored")
+        assert psql("postgres", "restored", text).returncode == 0
+        assert psql("postgres", "restored", folds).stdout == psql("postgres", "shop", folds).stdout != ""
+        cluster.sql("DROP DATABASE restored")
+    for statement in (folds, "INSERT INTO system.folded_site_dump VALUES (2, 4, 1, true, now())"):
+        assert "permission denied for schema pgquorum_internal" in psql("shop", "shop", statement).stderr
+    cluster.sql("DROP DATABASE shop")
 
 
 def a_standby_reads_them(test, cluster):
@@ -79,5 +101,5 @@ def the_extension_goes_and_comes_back(test, cluster):
     assert cluster.value("SELECT (5::crdt.pn_counter - 1)::bigint") == 4
 
 
-main(a_dump_restores_every_state, a_standby_reads_them, operations_after_a_crash_are_new_ones,
-     the_extension_goes_and_comes_back, shared=servers)
+main(a_dump_restores_every_state, a_role_without_rights_dumps_its_tables_with_the_folded_sites, a_standby_reads_them,
+     operations_after_a_crash_are_new_ones, the_extension_goes_and_comes_back, shared=servers)
