@@ -26,6 +26,12 @@ std::string_view ServersPart(std::string_view line) {
   return rest.size() > kSqlstateLength + 1 && rest[kSqlstateLength] == ':' ? rest : "";
 }
 
+// A file that every login needs is missing, unreadable or corrupt.
+bool NamesDamage(std::string_view said) {
+  return said.starts_with("58") || said.starts_with("XX001") || said.starts_with("XX002") ||
+         said.starts_with("3D000") || Has(said, "is not a valid data directory");
+}
+
 template <typename Number>
 bool ReadHexAfterColon(std::string_view field, Number& number) {
   const std::size_t colon = field.find(':');
@@ -53,7 +59,7 @@ LoginResult JudgeLoginError(std::string_view message, bool connected) {
   if (said.starts_with("28000") && said.ends_with("is a witness")) {
     return {};
   }
-  const LoginOutcome outcome = said.starts_with("28")      ? LoginOutcome::kDenied
+  const LoginOutcome outcome = said.starts_with("28") || NamesDamage(said) ? LoginOutcome::kDenied
                                : said.starts_with("57P03") ? LoginOutcome::kUnreachable
                                                            : LoginOutcome::kBusy;
   return {outcome, std::string(said.substr(kSqlstateLength + 2))};

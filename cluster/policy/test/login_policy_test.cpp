@@ -18,6 +18,10 @@ LoginResult AfterConnecting(const std::string& text) {
 TEST(LoginPolicy, OnlyKnownFaultsCountAgainstTheServer) {
   for (const auto& [text, outcome] : std::initializer_list<std::pair<const char*, LoginOutcome>>{
            {"FATAL:  28000: pg_hba.conf rejects connection\nLOCATION:  x", LoginOutcome::kDenied},
+           {"FATAL:  3D000: database \"postgres\" does not exist", LoginOutcome::kDenied},
+           {"FATAL:  22023: \"base/5\" is not a valid data directory", LoginOutcome::kDenied},
+           {"FATAL:  58P01: could not open file \"global/1262\"", LoginOutcome::kDenied},
+           {"FATAL:  XX001: invalid page in block 0", LoginOutcome::kDenied},
            {"fe_sendauth: no password supplied\n", LoginOutcome::kDenied},
            {"FATAL:  57P03: the database system is shutting down", LoginOutcome::kUnreachable},
            {"SSL error: certificate verify failed", LoginOutcome::kUnreachable},
