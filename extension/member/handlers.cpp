@@ -23,6 +23,7 @@ extern "C" {
 #include "extension/member/query_latency.h"
 #include "extension/member/redo_start.h"
 #include "extension/member/rewind_source.h"
+#include "extension/member/sender_reserve.h"
 #include "extension/member/stream_compression.h"
 #include "extension/member/tablespace_guard.h"
 #include "extension/resources.h"
@@ -69,6 +70,7 @@ void AdmitLogin(const Login& login) {
     admission::AwaitSettling();
     stream_compression::InstallSender(login.port);
     admission::CheckLogin(login.port.user_name);
+    sender_reserve::Check(login.port.user_name);
     admission::MarkSession();
     send_buffer::Apply(guc::wal_sender_buffer_size);
   }

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """Who may stream under a name that counts for commits."""
+import contextlib
+
 import psycopg2
 import psycopg2.extras
 
@@ -102,4 +104,28 @@ def a_name_is_judged_wherever_it_comes_from(test, cluster):
     cluster.await_healthy()
 
 
-main(names_that_count, a_name_counts_once, a_name_is_judged_wherever_it_comes_from, shared=three_nodes)
+def other_consumers_leave_the_standbys_their_senders(test, cluster):
+    """They take all that they can get on both standbys, one of which is then promoted."""
+    cluster.await_healthy()
+    primary, standbys = cluster.await_primary(), cluster.standbys()
+    with contextlib.ExitStack() as held:
+        for node in standbys:
+            hba = cluster.nodes[node].data / "pg_hba.conf"
+            hba.write_text(f"host replication {cluster.account} all trust\n" + hba.read_text(), encoding="ascii")
+            cluster.sql("SELECT pg_reload_conf()", node=node)
+            where = options(cluster, node, cluster.account, "consumer")
+            for _ in range(int(cluster.value("SHOW max_wal_senders", node=node)) - 2):
+                held.callback(wait_for(lambda w=where: psycopg2.connect(
+                    connection_factory=psycopg2.extras.PhysicalReplicationConnection, **w), "a sender is free",
+                    errors=(psycopg2.OperationalError,)).close)
+            wait_for(lambda n=node: "reserved for members" in (attempt(cluster, n, cluster.account, "consumer") or ""),
+                     "the next consumer is refused", 30)
+        cluster.kill(primary)
+        cluster.await_primary(other_than=primary)
+        cluster.sql("CREATE TABLE committed ()")
+    cluster.start(primary)
+    cluster.await_healthy()
+
+
+main(names_that_count, a_name_counts_once, a_name_is_judged_wherever_it_comes_from,
+     other_consumers_leave_the_standbys_their_senders, shared=three_nodes)
