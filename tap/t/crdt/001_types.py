@@ -51,8 +51,8 @@ def a_dump_restores_every_state(test, cluster):
 
 def a_role_without_rights_dumps_its_tables_with_the_folded_sites(test, cluster):
     def psql(user, database, text):
-        return subprocess.run([bindir() / "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-h", node.host, "-p", str(node.port), "-U", user,
-                               "-d", database], input=text, text=True, capture_output=True)
+        return subprocess.run([bindir() / "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-h", node.host, "-p", str(node.port),
+                               "-U", user, "-d", database], input=text, text=True, capture_output=True)
     node = made(cluster)
     cluster.sql("CREATE ROLE shop LOGIN")
     cluster.sql("CREATE DATABASE shop")
