@@ -34,6 +34,16 @@ Lsn Replayed(const NodeReport& report) {
   return PGQUORUM_FAILOVER_BUG(kReceivedIsReplayed) ? report.receive_lsn : report.replay_lsn;
 }
 
+bool OthersAreAMajority(const CoordinatorInputs& in, NodeId node) {
+  int surplus = 0;
+  for (const auto& [id, member] : in.cluster.members()) {
+    if (member.info.voting && member.state == MemberState::kActive) {
+      surplus += id != node && FreshReport(in, id) != nullptr ? 1 : -1;
+    }
+  }
+  return surplus > 0;
+}
+
 }  // namespace
 
 void Coordinator::HandleRequest(const In& in, Out& out) {
@@ -125,15 +135,21 @@ void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& 
   const ClusterState& cluster = in.cluster;
   const Appointment& app = cluster.appointment();
   RequestId id = request.verb.id;
-  if (!cluster.recruiting() && cluster.rule().primary == self_) {
-    out.hand_over = request.verb.target;
-  }
+  // Raft takes no proposal during a transfer. One to a node that does not take the lead is
+  // therefore not repeated at every step, or the request could never be ended.
+  const bool leads = !cluster.recruiting() && cluster.rule().primary == self_;
+  const NodeId next_leader = leads ? request.verb.target : NodeId();
   if (!request.draining) {
+    const bool first_look = approach_.began_at == 0;
     BeginSwitchover(in, request, out);
+    if (first_look && approach_.began_at != 0) {
+      out.hand_over = next_leader;
+    }
     return;
   }
   if (drain_since_ == 0) {
     drain_since_ = in.now;
+    out.hand_over = next_leader;
   }
   const NodeReport* primary = FreshReport(in, app.node);
   const NodeReport* target = FreshReport(in, request.verb.target);
@@ -189,11 +205,17 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
   if (!cluster.IsPrimaryCluster()) {
     return kNotPrimaryCluster;
   }
+  const NodeReport* primary = FreshReport(in, cluster.rule().primary);
+  // A switchover restarts the primary, and a fault in its configuration can keep it from starting.
+  if (primary != nullptr && Obstructed(*primary) &&
+      !(OthersAreAMajority(in, primary->node) && EnoughAnswer(in, /*without_primary=*/true))) {
+    return "the others cannot do without node " + cluster.NameOf(primary->node) +
+           ", which may not start again: " + primary->readiness.obstacle;
+  }
   if (!target) {
     return "no standby is fit to become the primary";
   }
   std::string name = "node " + cluster.NameOf(target);
-  const NodeReport* primary = FreshReport(in, cluster.rule().primary);
   const NodeReport* report = FreshReport(in, target);
   if (cluster.recruiting() || !cluster.appointment().settled || primary == nullptr ||
       primary->boot != cluster.appointment().boot || primary->pg != PgState::kPrimary) {

@@ -89,6 +89,40 @@ TEST(Coordinator, SwitchoverRevokesOnlyWhenTheTargetHasEverything) {
   ASSERT_NE(late.Proposed<FinishRequest>(), nullptr);  // everything is undone
 }
 
+TEST(Coordinator, SwitchoverDoesNotBlockRaftWithTransfers) {
+  Switch down;
+  down.coordinator = Coordinator(kA);
+  down.Kill(kC);
+  down.Ask(kC);
+  EXPECT_FALSE(down.out.hand_over);
+  Switch b;
+  b.coordinator = Coordinator(kA);
+  b.Ask(kC);
+  EXPECT_EQ(b.out.hand_over, kC);
+  Switch stalled = b;
+  stalled.Step();
+  EXPECT_FALSE(stalled.out.hand_over);
+  b.ApplyProposed<BeginDrain>();
+  b.Step();
+  b.Kill(kC);
+  b.Step();
+  EXPECT_FALSE(b.out.hand_over);
+}
+
+TEST(Coordinator, SwitchoverKeepsAPrimaryThatIsNeededAndMayNotStartAgain) {
+  Switch b;
+  NodeReport a = b.Normal(kA);
+  a.readiness.obstacle = "a typo";
+  b.Report(a);
+  Switch lacking = b;
+  b.Ask(kC);
+  EXPECT_NE(b.Proposed<BeginDrain>(), nullptr);
+  lacking.Kill(kB);
+  lacking.Ask(kC);
+  ASSERT_NE(lacking.Proposed<FinishRequest>(), nullptr);
+  EXPECT_TRUE(lacking.Proposed<FinishRequest>()->detail.ends_with("may not start again: a typo"));
+}
+
 TEST(Coordinator, SwitchoverFailsWithItsTarget) {
   Switch b;
   b.Ask(kC);
@@ -97,6 +131,29 @@ TEST(Coordinator, SwitchoverFailsWithItsTarget) {
   b.Step();
   ASSERT_NE(b.Proposed<FinishRequest>(), nullptr);
   EXPECT_EQ(b.Proposed<FinishRequest>()->outcome, RequestOutcome::kFailed);
+}
+
+TEST(Coordinator, SwitchoverNamesTheNodeThatTookOverInstead) {
+  Switch b;
+  b.Ask(kC);
+  b.ApplyProposed<BeginDrain>();
+  NodeReport a = b.Normal(kA);
+  a.gate_open = false;
+  a.drained = RequestId(b.ids);
+  b.Report(a);
+  b.Step();
+  b.ApplyProposed<Revoke>();
+  b.Kill(kC);
+  b.Pledge(kA, {Timeline(2), Lsn(500)});
+  b.Pledge(kB, {Timeline(2), Lsn(500)});
+  b.Step();
+  b.ApplyProposed<Appoint>();
+  const Appointment app = b.log.state.appointment();
+  ASSERT_TRUE(b.log.Apply(Settle{app.epoch, app.boot, app.timeline, 0}).status.ok());
+  const FailoverRequest* request = b.log.state.FindRequest(RequestId(b.ids));
+  ASSERT_NE(request, nullptr);
+  EXPECT_EQ(request->outcome, RequestOutcome::kFailed);
+  EXPECT_EQ(request->detail, "node2 became the primary instead");
 }
 
 TEST(Coordinator, ForcedFailoverSkipsTheChecks) {
