@@ -1,9 +1,11 @@
 """What a cluster's servers have used up: processor time by kind of process, and flushes."""
 import contextlib
 import os
+import pathlib
 import re
+import typing
 
-from pgquorum_tap.cluster import children
+from pgquorum_tap.cluster import Cluster, children
 
 # Reading /proc of a process or thread that has ended: before the file was opened, or after.
 ENDED = (FileNotFoundError, ProcessLookupError)
@@ -51,6 +53,36 @@ def processor_seconds(cluster):
         for pid, title in children(postmaster).items():
             seconds[_kind(title)] = seconds.get(_kind(title), 0) + own_seconds(pid)
     return seconds
+
+
+class Thread(typing.NamedTuple):
+    node: str
+    kind: str  # of process, or "postmaster", or "ended" for all of the postmaster's children that have
+    name: str  # "main" for a process's first thread
+    seconds: float
+    sleeps: float
+
+
+def _threads_of(node: str, kind: str, pid: int) -> typing.Iterator[tuple[int, Thread]]:
+    with contextlib.suppress(*ENDED):
+        for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
+            status = dict(line.split(":\t", 1) for line in (task / "status").read_text(errors="replace").splitlines())
+            seconds = int((task / "schedstat").read_text().split()[0]) / 1e9
+            name = "main" if int(task.name) == pid else status["Name"]
+            yield int(task.name), Thread(node, kind, name, seconds, int(status["voluntary_ctxt_switches"]))
+
+
+def threads(cluster: Cluster) -> dict[int, Thread]:
+    """By thread id, since their start. A postmaster's children that have ended stand under the negative of its id."""
+    found = {}
+    for node in cluster.nodes:
+        postmaster = cluster.postmaster(node)
+        found[-postmaster] = Thread(node, "ended", "main", ended_seconds(postmaster), 0)
+        found.update(_threads_of(node, "postmaster", postmaster))
+        for pid, title in children(postmaster).items():
+            worker = re.search(r": (pgquorum \w+)", title)
+            found.update(_threads_of(node, worker[1] if worker else _kind(title), pid))
+    return found
 
 
 def wal(cluster, primary):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""throughput.py BUILD [--rounds N] [--seconds S]: what pgquorum costs a busy primary.
+"""throughput.py BUILD [--rounds N] [--seconds S] [--idle S]: what pgquorum costs a busy primary, and an idle cluster.
 
 pgbench, TPC-B-like, 8 clients, against three pgquorum nodes with quorum commit and against plain PostgreSQL with two
 streaming standbys, the same ANY 1, the same settings and TLS on the same connections. Both clusters are up all the time,
@@ -10,6 +10,9 @@ differ. Reported is the median of such pairs' ratios with the quartiles.
 Beside it: time on processors per transaction, summed over all processes of a side's three nodes, flushes and bytes of WAL,
 and what each side uses at rest. Plain PostgreSQL's turns have idle workers of pgquorum beside them, so the ratio is also
 printed as if it could have made full use of their time; that one is held against the goal.
+
+First of all, both clusters are watched while they have no clients: processor time and wake-ups by kind of thread, and the cost
+of probing. With --rounds 0 that is all.
 """
 import argparse
 import collections
@@ -33,6 +36,7 @@ from pgquorum_tap.stock import StockCluster  # noqa: E402
 
 CLIENTS, THREADS, SCALE, TARGET = 8, 2, 10, 0.97
 PAIRS_A_ROUND, TURN_S, REST_S = 3, 0.2, 2
+PROBING_TARGET = 1  # percent of a processor, for all nodes together
 # On both sides, so that nothing but pgquorum differs. No vacuum and no checkpoint falls into a slice by chance.
 SETTINGS = {"max_wal_senders": "20", "max_replication_slots": "20", "max_worker_processes": "16",
             "wal_keep_size": "512MB", "wal_retrieve_retry_interval": "100ms", "wal_receiver_status_interval": "1s",
@@ -119,6 +123,58 @@ def processors_at_rest(clusters):
     return [(now - then) / REST_S for now, then in zip(used(), before)]
 
 
+def used_since(before: dict[int, cost.Thread], after: dict[int, cost.Thread], seconds: float) -> list[cost.Thread]:
+    """In a second."""
+    def rate(now: cost.Thread, then: cost.Thread | None) -> cost.Thread:
+        return now._replace(seconds=(now.seconds - (then.seconds if then else 0)) / seconds,
+                            sleeps=(now.sleeps - (then.sleeps if then else 0)) / seconds)
+    return [rate(thread, before.get(number)) for number, thread in after.items()]
+
+
+def idle_part(thread: cost.Thread) -> str:
+    """Without clients, only probes make a postmaster work, and only their processes end."""
+    if thread.kind in ("postmaster", "ended", "session"):
+        return "probing: postmasters and their short-lived processes"
+    if thread.name == "pgq-login":
+        return "probing: logins to other members"
+    if thread.kind == "pgquorum consensus":
+        return "consensus worker: " + {"main": "main loop", "raft core": "Raft's clock", "raft stream": "receiving"}.get(
+            thread.name, "other threads")
+    return "other workers of pgquorum" if thread.kind.startswith("pgquorum") else "PostgreSQL's own processes"
+
+
+def report_idle(ours: list[cost.Thread], plain: list[cost.Thread]) -> None:
+    def cells(threads: list[cost.Thread]) -> str:
+        return f"{100 * sum(one.seconds for one in threads):.2f} | {sum(one.sleeps for one in threads):.0f}"
+    print("| three idle nodes | % of a processor | wake-ups a second |\n|---|---|---|")
+    for part in sorted(set(map(idle_part, ours))):
+        print(f"| {part} | {cells([one for one in ours if idle_part(one) == part])} |")
+    print(f"| *pgquorum* | {cells(ours)} |\n| *plain* | {cells(plain)} |")
+    probing: dict[str, float] = collections.defaultdict(float)
+    for one in ours:
+        probing[one.node] += 100 * one.seconds * idle_part(one).startswith("probing")
+    print(f"\nprobing: {sum(probing.values()):.2f} % of one processor (to reach: ≤ {PROBING_TARGET}); "
+          + ", ".join(f"{node} {percent:.2f}" for node, percent in probing.items()) + "\n", flush=True)
+
+
+def measure_idle(seconds: int) -> None:
+    clusters = [Cluster(settings=SETTINGS)]
+    try:
+        clusters[0].up()
+        clusters.append(plain_cluster(clusters[0]))
+        clusters[1].up()
+        for cluster in clusters:
+            await_ready(cluster)
+        time.sleep(REST_S)  # the set-up's sessions end
+        before, began = [cost.threads(cluster) for cluster in clusters], time.monotonic()
+        time.sleep(seconds)
+        took = time.monotonic() - began
+        report_idle(*(used_since(then, cost.threads(cluster), took) for then, cluster in zip(before, clusters)))
+    finally:
+        for cluster in reversed(clusters):
+            cluster.down()
+
+
 def measure_pair(clusters, seconds, at_rest):
     for cluster in clusters:
         cluster.await_caught_up()
@@ -203,10 +259,14 @@ def main():
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--rounds", type=int, default=3, help=f"of {PAIRS_A_ROUND} pairs, each on new clusters")
     parser.add_argument("--seconds", type=int, default=effort(6, 1), help="of each side in a pair")
+    parser.add_argument("--idle", type=int, default=effort(30, 1), help="seconds without clients; all probes recur in 30; 0: none")
     options = parser.parse_args()
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():
         os.environ.setdefault(*line.split("=", 1))
-    report([pair for number in range(1, options.rounds + 1) for pair in measure_round(number, options.seconds)])
+    if options.idle:
+        measure_idle(options.idle)
+    if options.rounds:
+        report([pair for number in range(1, options.rounds + 1) for pair in measure_round(number, options.seconds)])
 
 
 if __name__ == "__main__":
