@@ -22,8 +22,6 @@ namespace {
 constexpr TimeNs kHastyInterval = 1 * kMs;
 constexpr TimeNs kHaste = 1000 * kMs;
 constexpr TimeNs kBusyInterval = 5 * kMs;
-// Facts of a settled node that arrive without an event: positions, health.
-constexpr TimeNs kCalmInterval = 100 * kMs;
 constexpr TimeNs kSlotsInterval = 1000 * kMs;
 constexpr int kMaxSteps = 8;
 
@@ -82,11 +80,18 @@ transport::TransportCallbacks Node::TransportCallbacks() {
       node_.raft_host().Receive(raft::NodeId(from), payload);
       return;
     }
-    // A routine report is read at the next turn, which is never far.
+    if (channel == transport::Channel::kLease && payload.starts_with(kLeaseRequest)) {
+      if (node_.machine().Admits(NodeId(from))) {
+        lease_.OnRequest(NodeId(from), std::string_view(payload).substr(1));
+      }
+      return;
+    }
+    // A routine report is read at the next turn, but silence counts from its arrival.
+    const auto arrived = static_cast<TimeNs>(shmem::BootTimeNs());
     node_.inbox().Post(
         urgency == transport::Urgency::kRoutine ? Inbox::Kind::kRoutine : Inbox::Kind::kDroppable,
-        [this, from, channel, payload = std::move(payload)] {
-          OnFrame(NodeId(from), channel, payload);
+        [this, from, channel, arrived, payload = std::move(payload)] {
+          OnFrame(NodeId(from), channel, payload, arrived);
         });
   };
   callbacks.on_peer_event = [this](const transport::PeerEvent& event) {
@@ -126,8 +131,8 @@ transport::TransportCallbacks Node::TransportCallbacks() {
   return callbacks;
 }
 
-void Node::OnFrame(NodeId from, transport::Channel channel, const std::string& payload) {
-  TimeNs now = static_cast<TimeNs>(shmem::BootTimeNs());
+void Node::OnFrame(NodeId from, transport::Channel channel, const std::string& payload,
+                   TimeNs arrived) {
   if (std::optional<identity::ForceOrder> order = node_.machine().OrderAgainst(from)) {
     if (channel == transport::Channel::kReport) {
       forced_quorum_.TellShutOut(from, *order);
@@ -135,17 +140,15 @@ void Node::OnFrame(NodeId from, transport::Channel channel, const std::string& p
     return;
   }
   if (channel == transport::Channel::kReport) {
-    links_.OnReport(from, payload, now);
+    links_.OnReport(from, payload, arrived);
     return;
   }
   if (channel != transport::Channel::kLease || payload.empty()) {
     return;
   }
   std::string_view body = std::string_view(payload).substr(1);
-  if (payload[0] == kLeaseRequest) {
-    lease_.OnRequest(from, body);
-  } else if (payload[0] == kLeaseGrant) {
-    lease_.OnGrant(from, body, now);
+  if (payload[0] == kLeaseGrant) {
+    lease_.OnGrant(from, body, arrived);
   } else if (payload[0] == kShutOut) {
     forced_quorum_.OnShutOut(from, body);
   }
@@ -203,7 +206,7 @@ TimeNs Node::Turn() {
   publisher_.Step(now, reported);
   turn_due_ =
       std::min({now + LookInterval(now), links_.report_due(), agent_.due(), coordinator_.due(),
-                publisher_.due(), tasks_due, partner_due, lease_.due()});
+                publisher_.due(), tasks_due, partner_due, lease_.due(), logins_.due()});
   return turn_due_;
 }
 

@@ -63,7 +63,8 @@ class Node {
   explicit Node(Options options);
   Status StartTransport();
   transport::TransportCallbacks TransportCallbacks();
-  void OnFrame(failover::NodeId from, transport::Channel channel, const std::string& payload);
+  void OnFrame(failover::NodeId from, transport::Channel channel, const std::string& payload,
+               failover::TimeNs arrived);
   void OnPeerEvent(const transport::PeerEvent& event);
   bool StepAgent(failover::TimeNs now);
   failover::TimeNs LookInterval(failover::TimeNs now);

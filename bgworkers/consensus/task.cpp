@@ -1,6 +1,7 @@
 #include "bgworkers/consensus/task.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace pgquorum::consensus {
 
@@ -17,11 +18,13 @@ failover::TimeNs TaskRunner::Run(const NodeState& state, TaskHost& host) {
   }
   const uint64_t index = state.cluster.applied_index();
   for (Entry& entry : entries_) {
-    if (state.Now() >= entry.due || index != entry.seen_index) {
+    if (std::exchange(entry.task->step_soon_, false) || state.Now() >= entry.due ||
+        index != entry.seen_index) {
       entry.seen_index = index;
       entry.due = entry.task->Step(state, host);
+      entry.punctual = entry.due <= state.Now() + kCalmInterval;
     }
-    next = std::min(next, entry.due);
+    next = entry.punctual ? std::min(next, entry.due) : next;
   }
   return next;
 }

@@ -17,6 +17,9 @@ namespace pgquorum::consensus {
 
 class LocalServer;
 
+// The main loop turns at least this often.
+inline constexpr failover::TimeNs kCalmInterval = 100 * failover::kMs;
+
 // What a task may have the node do.
 class TaskHost {
  public:
@@ -51,7 +54,8 @@ class Task {
   virtual ~Task() = default;
 
   // Called when the time that it last returned has come, and after every applied Raft entry, but
-  // not before the node knows its cluster. Returns the time of the next call.
+  // not before the node knows its cluster. Returns the time of the next call. One that is more than
+  // kCalmInterval away does not wake the worker, and so may be late by that much.
   virtual failover::TimeNs Step(const NodeState& state, TaskHost& host) = 0;
 
   // Answers a peer's Transport::Forward(); nullopt if the request is not this task's. `caller` is
@@ -60,6 +64,14 @@ class Task {
                          const std::string& /*request*/) {
     return std::nullopt;
   }
+
+  // For a command that has given the task work: Step() follows in the same turn.
+  void StepSoon() { step_soon_ = true; }
+
+ private:
+  friend class TaskRunner;
+
+  bool step_soon_ = false;
 };
 
 // The worker's one instance, for the commands and views that belong to the task.
@@ -97,7 +109,7 @@ class TaskRunner {
  public:
   TaskRunner();
 
-  // Steps the tasks that are due. Returns when the next one is.
+  // Steps the tasks that are due. Returns when the next one needs a turn of its own.
   failover::TimeNs Run(const NodeState& state, TaskHost& host);
 
   Outcome Answer(const NodeState& state, const std::string& caller, const std::string& request) {
@@ -113,6 +125,7 @@ class TaskRunner {
   struct Entry {
     Task* task = nullptr;
     failover::TimeNs due = 0;
+    bool punctual = false;
     uint64_t seen_index = 0;
   };
 

@@ -146,6 +146,7 @@ TimeNs LoginProber::Interval(const CoordinatorInputs& in, NodeId node, const Tar
 }
 
 std::vector<LoginOrder> LoginProber::Step(const CoordinatorInputs& in) {
+  due_ = kNever;
   const Member* self = in.cluster.FindMember(self_);
   const bool active = self != nullptr && MakesLogins(in.cluster, *self);
   for (auto& [id, target] : targets_) {
@@ -168,8 +169,14 @@ std::vector<LoginOrder> LoginProber::Step(const CoordinatorInputs& in) {
     }
     Target& target = targets_[id];
     Update(in, id, target);
-    if (!target.boot || target.running ||
-        (!target.due && in.now - target.began_at < Interval(in, id, target))) {
+    if (!target.boot || target.running) {
+      continue;
+    }
+    if (const TimeNs interval = Interval(in, id, target);
+        !target.due && in.now - target.began_at < interval) {
+      if (target.failures > 0 || target.wants_proof) {
+        due_ = std::min(due_, target.began_at + interval);
+      }
       continue;
     }
     target.running = true;

@@ -37,6 +37,9 @@ class LoginProber {
   std::vector<LoginOrder> Step(const CoordinatorInputs& in);
   void Finish(NodeId node, LoginOutcome outcome, std::string error);
 
+  // When Step() repeats an attempt that has failed or proves something; a heartbeat would be late.
+  TimeNs due() const { return due_; }
+
   // For Logins::last.
   std::map<NodeId, Login> Last() const;
 
@@ -64,6 +67,7 @@ class LoginProber {
   NodeId self_;
   std::map<NodeId, Target> targets_;
   int64_t failure_limit_ = 1;
+  TimeNs due_ = kNever;
   Timeline appointment_;
   TimeNs appointed_at_ = 0;
   TimeNs quiet_until_ = 0;  // a change of the primary has better uses for the processor

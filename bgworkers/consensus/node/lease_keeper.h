@@ -24,6 +24,7 @@ class LeaseKeeper {
   void RunLease(failover::TimeNs now);
   failover::TimeNs due() const { return lease_.wanted() ? lease_.next_poll() : failover::kNever; }
 
+  // Any thread.
   void OnRequest(failover::NodeId from, std::string_view body);
   void OnGrant(failover::NodeId from, std::string_view body, failover::TimeNs now);
 

@@ -18,6 +18,7 @@ class LoginKeeper {
 
   // Every turn. True if logins() has changed.
   bool Step(failover::TimeNs now);
+  failover::TimeNs due() const { return prober_.due(); }
   const failover::Logins& logins() const { return logins_; }
 
  private:

@@ -3,11 +3,9 @@
 #include "bgworkers/consensus/authority_key.h"
 
 #include <algorithm>
-#include <chrono>
-#include <future>
-#include <memory>
 #include <vector>
 
+#include "bgworkers/consensus/peer_question.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/task.h"
 #include "cluster/failover/node_role.h"
@@ -15,7 +13,6 @@
 #include "base/storage/files.h"
 #include "pgcommon/pg.h"
 #include "transport/pki.h"
-#include "transport/transport.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -94,24 +91,17 @@ class AuthorityKeyTask final : public Task {
   }
 
   void Fetch(failover::NodeId holder, TaskHost& host) {
-    if (fetched_.valid() || SettingInForce("pgquorum.tls") == "off") {
-      return;
+    if (!fetch_.open() && SettingInForce("pgquorum.tls") != "off") {
+      fetch_.Ask(host.peer_transport(), holder, kAuthorityKeyTopic, kAuthorityKeyTimeoutMs);
     }
-    const auto answer = std::make_shared<std::promise<Result<std::string>>>();
-    fetched_ = answer->get_future().share();
-    pending_ = answer;
-    host.peer_transport().Forward(
-        holder.value(), kAuthorityKeyTopic, kAuthorityKeyTimeoutMs,
-        [answer](Result<std::string> key) { answer->set_value(std::move(key)); });
   }
 
   void StoreFetched(const NodeState& state) {
-    if (!fetched_.valid() ||
-        fetched_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+    const Outcome fetched = fetch_.Take();
+    if (!fetched) {
       return;
     }
-    const Result<std::string> key = std::exchange(fetched_, {}).get();
-    pending_.reset();
+    const Result<std::string>& key = *fetched;
     const Status valid =
         key.ok() ? CheckAuthorityKey(pki_, key.value(), state.cluster.cluster_id()) : key.status();
     Report("fetched", valid.ok() ? transport::WritePemFile(KeyFile(), key.value()) : valid);
@@ -129,9 +119,7 @@ class AuthorityKeyTask final : public Task {
 
   std::string pki_;
   std::size_t turn_ = 0;
-  // Kept, because a promise that is dropped unanswered makes its future throw.
-  std::shared_ptr<std::promise<Result<std::string>>> pending_;
-  std::shared_future<Result<std::string>> fetched_;
+  PeerQuestion fetch_;
   std::string last_error_;
 };
 

@@ -35,7 +35,7 @@ class FlashbackTask : public Task {
     }
     servers_.remove_if(
         [](const Server& server) { return server.closing && !server.process.running(); });
-    return state.Now() + (repository || !servers_.empty() ? kOrderPoll : 10 * kOrderPoll);
+    return servers_.empty() ? failover::kNever : state.Now() + kOrderPoll;
   }
 
   Status Open(const std::string& target, const std::string& user) {
@@ -55,6 +55,7 @@ class FlashbackTask : public Task {
           .WithHint("See system.flashback_servers, and system.flashback_close().");
     }
     servers_.emplace_back(target, user, FreeName());
+    StepSoon();
     return Status::Ok();
   }
 

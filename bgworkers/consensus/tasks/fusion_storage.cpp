@@ -9,16 +9,13 @@ extern "C" {
 }
 
 #include <algorithm>
-#include <chrono>
-#include <future>
-#include <memory>
 
 #include "base/quoting.h"
 #include "base/storage/files.h"
 #include "bgworkers/consensus/order_support.h"
+#include "bgworkers/consensus/peer_question.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "pgcommon/stats_memory.h"
-#include "transport/transport.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -96,8 +93,8 @@ class FusionStorageTask final : public Task {
     if (!request.starts_with(kSetStorageRequest)) {
       return std::nullopt;
     }
-    if (SettingInForce("pgquorum.tls") != "off" && state.cluster.FindMember(caller) == nullptr) {
-      return Status::Error("42501", "\"" + caller + "\" is no member of the cluster");
+    if (const Status allowed = CheckCallerHasData(state, caller); !allowed.ok()) {
+      return allowed;
     }
     return SetOwnStorage(state, request.substr(kSetStorageRequest.size()));
   }
@@ -106,16 +103,11 @@ class FusionStorageTask final : public Task {
     if (transport_ == nullptr) {
       return Status::Error("RX000", "this node does not know its cluster yet");
     }
-    // The completion holds the promise too: one that is dropped unanswered makes its future throw.
-    const auto promise = std::make_shared<std::promise<Result<std::string>>>();
+    PeerQuestion question;
+    question.Ask(*transport_, node, std::string(kSetStorageRequest) + directory,
+                 kSetStorageTimeoutMs);
     CommandPlan plan;
-    plan.completion = [promise, answer = promise->get_future().share()](const NodeState&) {
-      const bool ready = answer.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-      return ready ? Outcome(answer.get()) : std::nullopt;
-    };
-    transport_->Forward(
-        node.value(), std::string(kSetStorageRequest) + directory, kSetStorageTimeoutMs,
-        [promise](Result<std::string> answer) { promise->set_value(std::move(answer)); });
+    plan.completion = [question](const NodeState&) mutable { return question.Take(); };
     return plan;
   }
 

@@ -11,9 +11,9 @@
 #include <memory>
 #include <system_error>
 
+#include "bgworkers/consensus/peer_question.h"
 #include "bgworkers/consensus/task.h"
 #include "raftlog/runtime/threads.h"
-#include "transport/transport.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -25,13 +25,7 @@ constexpr char kDirectoryUsable[] = "usable";
 constexpr char kDirectoryPending[] = "pending";
 
 constexpr failover::TimeNs kDirectoryPoll = 20 * failover::kMs;
-constexpr failover::TimeNs kDirectoryIdlePoll = 2000 * failover::kMs;
 constexpr int kDirectoryTimeoutMs = 5000;
-
-template <typename T>
-bool HasArrived(const std::future<T>& future) {
-  return future.valid() && future.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-}
 
 // What replay needs: it sets the permissions, and creates a directory inside.
 std::string JudgeDirectory(const std::string& location, const std::string& marker) {
@@ -63,7 +57,7 @@ struct DirectoryCheck {
   std::string location;
   std::string request;
   failover::TimeNs deadline = 0;  // zero until it has begun
-  std::map<failover::NodeId, std::future<Result<std::string>>> asked;
+  std::map<failover::NodeId, PeerQuestion> asked;
   std::map<failover::NodeId, std::string> answers;  // empty: the node could not be asked
   Outcome outcome;
 };
@@ -113,12 +107,15 @@ Result<std::string> ConcludeCheck(const DirectoryCheck& check, const NodeState& 
 class TablespaceCheck : public Task {
  public:
   // The request queue bounds them.
-  void Add(const std::shared_ptr<DirectoryCheck>& check) { checks_.push_back(check); }
+  void Add(const std::shared_ptr<DirectoryCheck>& check) {
+    checks_.push_back(check);
+    StepSoon();
+  }
 
-  // One check at a time. The command's entry in the audit log wakes this task.
+  // One check at a time.
   failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
     if (checks_.empty()) {
-      return state.Now() + kDirectoryIdlePoll;
+      return failover::kNever;
     }
     const std::shared_ptr<DirectoryCheck> check = checks_.front().lock();
     if (check == nullptr || Advance(*check, state, host)) {
@@ -135,12 +132,11 @@ class TablespaceCheck : public Task {
     if (!request.starts_with(kDirectoryRequest) || slash == std::string::npos) {
       return std::nullopt;
     }
-    // Without TLS there is no caller. A witness's machine may be trusted less.
-    const failover::Member* member = state.cluster.FindMember(caller);
-    if (!caller.empty() && (member == nullptr || !member->data())) {
-      return Status::Error("42501", "only a data node may ask about a directory");
+    if (const Status allowed = CheckCallerHasData(state, caller); !allowed.ok()) {
+      return allowed;
     }
-    if (HasArrived(verdict_)) {
+    if (verdict_.valid() &&
+        verdict_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
       std::string verdict = verdict_.get();
       if (request == judged_) {
         return verdict;
@@ -172,19 +168,14 @@ class TablespaceCheck : public Task {
         continue;
       }
       complete = false;
-      std::future<Result<std::string>>& asked = check.asked[id];
-      if (HasArrived(asked)) {
-        const Result<std::string> answer = asked.get();
-        if (answer.ok() ? answer.value() != kDirectoryPending
-                        : !IsWorthAskingAgain(answer.status(), state, id)) {
-          check.answers[id] = answer.ok() ? answer.value() : "";
+      PeerQuestion& question = check.asked[id];
+      if (const Outcome answer = question.Take()) {
+        if (answer->ok() ? answer->value() != kDirectoryPending
+                         : !IsWorthAskingAgain(answer->status(), state, id)) {
+          check.answers[id] = answer->ok() ? answer->value() : "";
         }
-      } else if (!asked.valid()) {
-        const auto answer = std::make_shared<std::promise<Result<std::string>>>();
-        asked = answer->get_future();
-        host.peer_transport().Forward(
-            id.value(), check.request, kDirectoryTimeoutMs,
-            [answer](Result<std::string> said) { answer->set_value(std::move(said)); });
+      } else if (!question.open()) {
+        question.Ask(host.peer_transport(), id, check.request, kDirectoryTimeoutMs);
       }
     }
     if (complete || state.Now() >= check.deadline) {

@@ -12,7 +12,7 @@ class VerificationTask : public Task {
   TimeNs Step(const NodeState& state, TaskHost& /*host*/) override {
     const failover::ClusterState& cluster = state.cluster;
     if (!state.current || cluster.history().empty()) {
-      return state.Now() + kOrderPoll;
+      return state.current ? failover::kNever : state.Now() + kOrderPoll;
     }
     const failover::HistoryEntry& last = cluster.history().back();
     const bool done = last.outcome == failover::RequestOutcome::kDone && cluster.IsPrimaryCluster();

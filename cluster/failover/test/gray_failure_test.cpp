@@ -205,6 +205,18 @@ TEST(LoginProber, OneMemberWatchesThePrimary) {
   EXPECT_EQ(AttemptsAtPrimary(b, kC, kAccepted), 2);
 }
 
+TEST(LoginProber, OnlyADoubtNeedsATurnOfItsOwn) {
+  for (const LoginOutcome outcome : {kAccepted, kUnreachable}) {
+    Gray b;
+    LoginProber prober(kB);
+    b.Pass(100 * kMs);
+    prober.Step(WithoutRaft(b.log.state, b.peers, b.now));
+    prober.Finish(kA, outcome, "");
+    prober.Step(WithoutRaft(b.log.state, b.peers, b.now));
+    EXPECT_EQ(prober.due(), outcome == kAccepted ? kNever : b.now + 500 * kMs);
+  }
+}
+
 TEST(LoginProber, ASlowAnswerEndsAComplaint) {
   Gray b;
   LoginProber prober(kB);
