@@ -287,12 +287,12 @@ void Transport::Impl::Send(uint64_t to, Channel channel, std::string payload, Ur
       return;  // whoever put the first one in has seen to it, it can wait, or nobody can take it
     }
   }
-  if (channel != Channel::kRaft || !WriteAtOnce(to)) {
+  if (!WriteAtOnce(to)) {
     loop_.Wake();
   }
 }
 
-// Raft's frames go out on the thread that sends them, which saves waking the loop. False: the links
+// Frames go out on the thread that sends them, which saves waking the loop. False: the links
 // are busy.
 bool Transport::Impl::WriteAtOnce(uint64_t to) {
   std::unique_lock lock(mutex_, std::try_to_lock);

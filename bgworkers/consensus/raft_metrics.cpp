@@ -97,7 +97,10 @@ void FillCounters(const raft::HostStatus& s, shared::RaftNumbers& n) {
   n.segments_recycled = s.log.segments_recycled;
 }
 
-shared::RaftHistogram Copy(const Histogram& from) {
+shared::RaftHistogram Copy(const Histogram& from, const shared::RaftHistogram& previous) {
+  if (from.count() == previous.count) {
+    return previous;
+  }
   shared::RaftHistogram to{};
   to.count = from.count();
   to.sum = from.sum();
@@ -128,17 +131,18 @@ static_assert(static_cast<uint32_t>(raft::ProgressState::kSnapshot) ==
 
 }  // namespace
 
-shared::RaftMetricsView RaftMetrics(const raft::HostStatus& status, uint64_t leader_changes) {
+shared::RaftMetricsView RaftMetrics(const raft::HostStatus& status, uint64_t leader_changes,
+                                    const shared::RaftMetricsView& previous) {
   shared::RaftMetricsView view{};
   FillState(status, view.state);
   view.state.leader_changes = leader_changes;
   FillGauges(status, view.numbers);
   FillCounters(status, view.numbers);
-  view.histograms.commit = Copy(status.commit_us);
-  view.histograms.read = Copy(status.read_us);
-  view.histograms.sync = Copy(status.sync_us);
-  view.histograms.group = Copy(status.group);
-  view.histograms.snapshot = Copy(status.snapshot_us);
+  view.histograms.commit = Copy(status.commit_us, previous.histograms.commit);
+  view.histograms.read = Copy(status.read_us, previous.histograms.read);
+  view.histograms.sync = Copy(status.sync_us, previous.histograms.sync);
+  view.histograms.group = Copy(status.group, previous.histograms.group);
+  view.histograms.snapshot = Copy(status.snapshot_us, previous.histograms.snapshot);
   for (const raft::PeerStatus& peer : status.peers) {
     if (peer.node != status.id && view.peer_count < shared::kMaxRaftPeers) {
       view.peers[view.peer_count++] = Copy(peer);

@@ -6,7 +6,9 @@
 
 namespace pgquorum::consensus {
 
-shared::RaftMetricsView RaftMetrics(const raft::HostStatus& status, uint64_t leader_changes);
+// `previous` is the last result for this host, or empty.
+shared::RaftMetricsView RaftMetrics(const raft::HostStatus& status, uint64_t leader_changes,
+                                    const shared::RaftMetricsView& previous);
 
 }  // namespace pgquorum::consensus
 

@@ -41,7 +41,7 @@ Status Gateway::Serve(std::shared_ptr<const TlsCredentials> tls) {
   return status;
 }
 
-bool Gateway::Turn(std::vector<Status>& problems) {
+bool Gateway::Turn(bool timed_out, std::vector<Status>& problems) {
   if (server_ == nullptr) {
     return false;
   }
@@ -51,8 +51,10 @@ bool Gateway::Turn(std::vector<Status>& problems) {
     server_->ResumeWaiting();
   }
   FollowMembers(now);
-  for (const int listener : listeners_.sockets()) {
-    Accept(listener, now);
+  if (!timed_out) {
+    for (const int listener : listeners_.sockets()) {
+      Accept(listener, now);
+    }
   }
   return server_->Run(now);
 }

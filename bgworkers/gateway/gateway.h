@@ -31,7 +31,8 @@ class Gateway final : private HttpServer::Handler {
   bool port_taken() const { return listeners_.taken(); }
 
   // Never blocks. True if it has more to do at once. Adds what should be logged to `problems`.
-  bool Turn(std::vector<Status>& problems);
+  // `timed_out`: the last wait ended without an event, so no client waits to be accepted.
+  bool Turn(bool timed_out, std::vector<Status>& problems);
 
  private:
   bool Prepare(const http::Request& request, int64_t received) override;

@@ -103,9 +103,9 @@ Status StartGateway(int epoll_fd) {
   return Status::Ok();
 }
 
-Result<bool> TakeTurn() {
+Result<bool> TakeTurn(bool timed_out) {
   std::vector<Status> problems;
-  const bool busy = g_gateway->Turn(problems);
+  const bool busy = g_gateway->Turn(timed_out, problems);
   shmem::AttachStats()->http_port_taken = g_gateway->port_taken();
   for (const Status& problem : problems) {
     LogProblem(problem);
@@ -131,17 +131,19 @@ Result<bool> TakeTurn() {
   MemoryContext turn_context =
       AllocSetContextCreate(TopMemoryContext, "pgquorum gateway turn", ALLOCSET_DEFAULT_SIZES);
   MemoryContextSwitchTo(turn_context);
+  bool timed_out = false;
   while (!ShutdownRequestPending) {
     if (ConfigReloadPending) {
       ConfigReloadPending = false;
       ProcessConfigFile(PGC_SIGHUP);
       pg::Boundary([] { ApplyTlsSettings(); });
     }
-    const bool busy = pg::Boundary([] { return TakeTurn(); });
+    const bool busy = pg::Boundary([timed_out] { return TakeTurn(timed_out); });
     MemoryContextReset(turn_context);
     // Room for all three, so that a busy socket cannot hide the postmaster's death.
     WaitEvent events[3];
-    WaitEventSetWait(set, busy ? 0 : Gateway::kTickMs, events, 3, PG_WAIT_EXTENSION);
+    timed_out =
+        WaitEventSetWait(set, busy ? 0 : Gateway::kTickMs, events, 3, PG_WAIT_EXTENSION) == 0;
     ResetLatch(MyLatch);
   }
   proc_exit(1);

@@ -200,7 +200,8 @@ void Publisher::Publish(TimeNs now) {
       out.raft_voter = raft.configuration.IsVoter(raft::NodeId(id.value())) ? 1 : 0;
     }
   }
-  shmem::PublishRaftMetrics(RaftMetrics(raft, node_.machine().leader_changes()));
+  raft_metrics_ = RaftMetrics(raft, node_.machine().leader_changes(), raft_metrics_);
+  shmem::PublishRaftMetrics(raft_metrics_);
   shmem::PublishNode(view);
   published_index_ = node_.cluster().applied_index();
 }

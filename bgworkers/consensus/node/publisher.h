@@ -6,6 +6,7 @@
 #include "bgworkers/consensus/node/coordinator_driver.h"
 #include "bgworkers/consensus/node/lease_keeper.h"
 #include "bgworkers/consensus/node/runtime.h"
+#include "pgcommon/raft_metrics.h"
 
 namespace pgquorum::consensus {
 
@@ -31,6 +32,7 @@ class Publisher {
   const LeaseKeeper& lease_;
   failover::TimeNs publish_due_ = 0;
   uint64_t published_index_ = 0;
+  shared::RaftMetricsView raft_metrics_ = {};
 };
 
 }  // namespace pgquorum::consensus
