@@ -8,6 +8,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "replication/walsender.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
@@ -15,6 +16,7 @@ extern "C" {
 }
 
 #include "backup/archive/task.h"
+#include "cluster/policy/probe_policy.h"
 #include "extension/member/commit_gate.h"
 #include "extension/member/member_tls.h"
 #include "extension/member/node_certificate.h"
@@ -327,6 +329,23 @@ void CheckRouterCertificate(const Port& connection) {
   }
 }
 
+// A quarter of a probe's time would go into the exit handlers of libraries, which free memory.
+// PostgreSQL's own callbacks have run by then.
+static void ExitQuicklyIfProbe(const Port& port) {
+  if (port.application_name != nullptr &&
+      strcmp(port.application_name, consensus::kProbeApplication) == 0) {
+    on_exit(
+        [](int code, void* /*argument*/) {
+          // Not yet, if somebody has called exit() instead of proc_exit().
+          if (proc_exit_inprogress) {
+            (void)fflush(nullptr);
+            _exit(code);
+          }
+        },
+        nullptr);
+  }
+}
+
 void CheckLogin(const char* user) {
   shared::Root* root = shmem::Attach();
   if (root == nullptr || root->boot.mode == shared::Mode::kStandalone) {
@@ -344,6 +363,7 @@ void CheckLogin(const char* user) {
       CheckNodeCertificate(root, *MyProcPort);
     }
     timeline_guard::GuardConnection();
+    ExitQuicklyIfProbe(*MyProcPort);
   }
 }
 

@@ -2,9 +2,12 @@
 
 #include "pgcommon/port.h"
 
+#include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/member_host.h"
 #include "cluster/identity/member_keys.h"
@@ -15,6 +18,7 @@ namespace pgquorum::member_tls {
 namespace {
 
 bool g_in_use = false;
+bool g_own_authority_only = false;
 
 #ifdef USE_OPENSSL
 
@@ -39,33 +43,71 @@ bool IssueToSelf(X509* certificate, EVP_PKEY* key) {
          X509_sign(certificate, key, nullptr) > 0;
 }
 
-bool PresentNodeKey(SSL* ssl, const std::string& path) {
-  char no_pass_phrase[] = "";
-  BIO* file = BIO_new_file(path.c_str(), "r");
-  EVP_PKEY* key =
-      file == nullptr ? nullptr : PEM_read_bio_PrivateKey(file, nullptr, nullptr, no_pass_phrase);
-  X509* certificate = X509_new();
-  SSL_certs_clear(ssl);
-  const bool presented = key != nullptr && certificate != nullptr &&
-                         IssueToSelf(certificate, key) &&
-                         SSL_use_cert_and_key(ssl, certificate, key, nullptr, 1) == 1;
-  X509_free(certificate);
-  EVP_PKEY_free(key);
-  BIO_free(file);
-  return presented;
-}
+// What a member's connection is served with. Decoding the files costs more than the handshake, so
+// the postmaster does it at a reload, and a backend only if they have changed since.
+class Credentials {
+ public:
+  bool Refresh(const std::string& pki) {
+    const std::string key = pki + "/node.key";
+    const std::string authority = pki + "/ca.crt";
+    const std::string partner = pki + "/" + identity::kPartnerAuthorityFile;
+    std::vector<std::optional<std::string>> sources;
+    for (const std::string& path : {key, authority, partner}) {
+      Result<std::optional<std::string>> text = identity::ReadFileIfThere(path);
+      if (!text.ok()) {
+        return false;
+      }
+      sources.push_back(std::move(text).value());
+    }
+    if (sources == sources_) {
+      return true;
+    }
+    sources_.clear();
+    if (!LoadKey(key) || !LoadStore(authority) ||
+        (sources.back() && X509_STORE_load_locations(store_, partner.c_str(), nullptr) != 1)) {
+      return false;
+    }
+    sources_ = std::move(sources);
+    return true;
+  }
 
-// A store of its own leaves out the user's authorities and revocation lists.
-bool TrustOnly(SSL* ssl, const std::string& authority, const std::string& partner) {
-  X509_STORE* store = X509_STORE_new();
-  const bool trusted = store != nullptr &&
-                       X509_STORE_load_locations(store, authority.c_str(), nullptr) == 1 &&
-                       (!identity::FileExists(partner) ||
-                        X509_STORE_load_locations(store, partner.c_str(), nullptr) == 1) &&
-                       SSL_set1_verify_cert_store(ssl, store) == 1;
-  X509_STORE_free(store);
-  SSL_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_CLIENT_ONCE, nullptr);
-  return trusted;
+  // After Refresh(). A store of its own leaves out the user's authorities and revocation lists.
+  bool Present(SSL* ssl) const {
+    SSL_certs_clear(ssl);
+    SSL_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_CLIENT_ONCE, nullptr);
+    return SSL_use_cert_and_key(ssl, certificate_, key_, nullptr, 1) == 1 &&
+           SSL_set1_verify_cert_store(ssl, store_) == 1;
+  }
+
+  bool trusts_partner() const { return sources_.back().has_value(); }
+
+ private:
+  bool LoadKey(const std::string& path) {
+    char no_pass_phrase[] = "";
+    BIO* file = BIO_new_file(path.c_str(), "r");
+    EVP_PKEY_free(key_);
+    key_ =
+        file == nullptr ? nullptr : PEM_read_bio_PrivateKey(file, nullptr, nullptr, no_pass_phrase);
+    BIO_free(file);
+    X509_free(std::exchange(certificate_, X509_new()));
+    return key_ != nullptr && certificate_ != nullptr && IssueToSelf(certificate_, key_);
+  }
+
+  bool LoadStore(const std::string& path) {
+    X509_STORE_free(std::exchange(store_, X509_STORE_new()));
+    return store_ != nullptr && X509_STORE_load_locations(store_, path.c_str(), nullptr) == 1;
+  }
+
+  std::vector<std::optional<std::string>> sources_;  // the files' contents; empty: none are loaded
+  EVP_PKEY* key_ = nullptr;
+  X509* certificate_ = nullptr;
+  X509_STORE* store_ = nullptr;
+};
+
+Credentials g_credentials;
+
+std::string PkiDirectory(const shared::Root& root) {
+  return std::string(root.boot.state_directory.view()) + "/" + identity::kPkiDirectory;
 }
 
 // The files are read for each connection, so that they need no reload.
@@ -74,14 +116,13 @@ Status ServeIfMember(SSL* ssl, const shared::Root& root) {
   if (g_in_use || name == nullptr || !identity::IsMemberServerName(name)) {
     return Status::Ok();
   }
-  const std::string pki =
-      std::string(root.boot.state_directory.view()) + "/" + identity::kPkiDirectory;
-  if (!PresentNodeKey(ssl, pki + "/node.key") ||
-      !TrustOnly(ssl, pki + "/ca.crt", pki + "/" + identity::kPartnerAuthorityFile)) {
+  const std::string pki = PkiDirectory(root);
+  if (!g_credentials.Refresh(pki) || !g_credentials.Present(ssl)) {
     return Status::Error("F0000", "could not load node.key and ca.crt from \"" + pki + "\"");
   }
   ssl_loaded_verify_locations = true;  // without ssl_ca_file, the method cert would be refused
   g_in_use = true;
+  g_own_authority_only = !g_credentials.trusts_partner();
   return Status::Ok();
 }
 
@@ -102,6 +143,13 @@ void OnTlsInit(SSL_CTX* context, bool server_start) {
   g_next_tls_init(context, server_start);
   SSL_CTX_callback_ctrl(context, SSL_CTRL_SET_TLSEXT_SERVERNAME_CB,
                         reinterpret_cast<void (*)()>(OnServerName));
+  // A server's start comes before shared memory, but its worker orders a reload.
+  const shared::Root* root = shmem::Attach();
+  if (root != nullptr && root->boot.mode != shared::Mode::kStandalone) {
+    pg::ErrorText ignored;  // a connection tries again, and reports it
+    (void)pg::Attempt([&] { (void)g_credentials.Refresh(PkiDirectory(*root)); }, ignored);
+    ERR_clear_error();
+  }
 }
 
 #endif
@@ -116,6 +164,10 @@ void Install() {
 
 bool InUse() {
   return g_in_use;
+}
+
+bool TrustedOwnAuthorityOnly() {
+  return g_own_authority_only;
 }
 
 }  // namespace pgquorum::member_tls

@@ -13,5 +13,7 @@ void Install();
 
 // Whether this backend's client has asked for it.
 bool InUse();
+// And the handshake took no client certificate but one of this cluster's authority.
+bool TrustedOwnAuthorityOnly();
 
 }  // namespace pgquorum::member_tls

@@ -35,7 +35,8 @@ bool HasRecordedKey(const char* member, const char* state_directory) {
 // OpenSSL is the server's own: the library does not link it.
 bool IsFromClusterAuthority(const Port& connection, const char* state_directory) {
   const char* authority = psprintf("%s/pki/ca.crt", state_directory);
-  if (!member_tls::InUse() && strcmp(ssl_ca_file, authority) == 0) {
+  if (member_tls::InUse() ? member_tls::TrustedOwnAuthorityOnly()
+                          : strcmp(ssl_ca_file, authority) == 0) {
     return true;  // the handshake has checked the same
   }
   X509_STORE* store = X509_STORE_new();
