@@ -1,10 +1,19 @@
 #include "bgworkers/consensus/login_attempt.h"
 
 #include <libpq-fe.h>
+#include <netdb.h>
 #include <poll.h>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
+#include <clocale>
 #include <memory>
+#include <vector>
+
+#include "base/pinned_settings.h"
+#include "base/quoting.h"
+#include "transport/prober.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -16,6 +25,64 @@ using failover::LoginOutcome;
 constexpr std::chrono::seconds kAnswerTimeout{60};
 constexpr int kStopCheckMs = 10;
 
+// libpq's errors are judged by their text, which lc_messages would translate.
+class UntranslatedMessages {
+ public:
+  UntranslatedMessages() = default;
+  ~UntranslatedMessages() { uselocale(before_); }
+  UntranslatedMessages(const UntranslatedMessages&) = delete;
+  UntranslatedMessages& operator=(const UntranslatedMessages&) = delete;
+
+ private:
+  static locale_t PlainLocale() {
+    static const locale_t kPlain = newlocale(LC_ALL_MASK, "C", nullptr);
+    return kPlain;
+  }
+
+  locale_t before_ = uselocale(PlainLocale());
+};
+
+// The host that libpq would look up; empty if there is none.
+std::string NameToResolve(const std::string& conninfo) {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfoParse(conninfo.c_str(), nullptr), PQconninfoFree);
+  const auto value_of = [&](std::string_view keyword) -> std::string {
+    const PQconninfoOption* one = options.get();
+    while (one != nullptr && one->keyword != nullptr && one->keyword != keyword) {
+      ++one;
+    }
+    return one == nullptr || one->val == nullptr ? "" : one->val;
+  };
+  const std::string host = value_of("host");
+  return value_of("hostaddr").empty() && !host.starts_with('/') && !host.starts_with('@') ? host
+                                                                                          : "";
+}
+
+// Options that name all addresses of `host`; empty if it has none, or after `stop`. Nothing could
+// end a lookup inside libpq, and the worker's exit would wait for it.
+std::string AddressOptions(const std::string& host, const std::atomic<bool>& stop) {
+  transport::Resolver resolver;  // a new one remembers no former address
+  std::vector<transport::Address> addresses;
+  for (int pause_ms = 1; !stop.load() && resolver.Resolve(host, 0, addresses) ==
+                                             transport::Resolver::Outcome::kPending;
+       pause_ms = std::min(2 * pause_ms, kStopCheckMs)) {
+    poll(nullptr, 0, pause_ms);
+  }
+  std::string names;
+  std::string numbers;
+  for (const transport::Address& address : addresses) {
+    std::array<char, NI_MAXHOST> number = {};
+    if (getnameinfo(reinterpret_cast<const sockaddr*>(&address.storage), address.length,
+                    number.data(), number.size(), nullptr, 0, NI_NUMERICHOST) == 0) {
+      names.append(names.empty() ? "" : ",").append(host);
+      numbers.append(numbers.empty() ? "" : ",").append(number.data());
+    }
+  }
+  return names.empty() ? ""
+                       : " host=" + QuoteConninfo(names) + " hostaddr=" + QuoteConninfo(numbers);
+}
+
+// Not pgcommon/remote's Connection, which waits on the process's latch.
 class Session {
  public:
   Session(const std::string& conninfo, const std::atomic<bool>& stop)
@@ -102,7 +169,17 @@ class Session {
 
 LoginResult TryLogin(const LoginAttempt& attempt, const std::atomic<bool>& stop) {
   const std::chrono::nanoseconds timeout(attempt.connect_timeout);
-  const std::string conninfo = attempt.conninfo + " options='' dbname=postgres";
+  const UntranslatedMessages untranslated;
+  std::string conninfo = attempt.conninfo + " dbname=postgres options=" +
+                         QuoteConninfo(pinned::LoginOptions(pinned::kUndisturbed).c_str());
+  if (const std::string name = NameToResolve(conninfo); !name.empty()) {
+    const std::string addresses = AddressOptions(name, stop);
+    if (addresses.empty()) {
+      return {stop.load() ? LoginOutcome::kBusy : LoginOutcome::kUnreachable,
+              "could not translate host name \"" + name + "\" to address"};
+    }
+    conninfo += addresses;
+  }
   // The empty query goes through the server's main loop, and appears in no statistics of
   // statements.
   LoginResult as_client = Session(conninfo, stop).Run("", timeout);

@@ -16,7 +16,7 @@ struct LoginAttempt {
 };
 
 // As a client; then as a standby, if it is thorough or the client was denied. It returns soon after
-// `stop` is set, unless a host name is being resolved.
+// `stop` is set.
 LoginResult TryLogin(const LoginAttempt& attempt, const std::atomic<bool>& stop);
 
 }  // namespace pgquorum::consensus

@@ -8,6 +8,8 @@ add_dependencies(postgres_ops_test pgquorum_generated)
 pgquorum_test(key_directory_test key_directory_test.cpp ../key_directory.cpp LIBS pgquorum_failover pgquorum_identity pgquorum_pki)
 
 if(NOT PGQUORUM_PURE_ONLY)
+  pgquorum_test(login_attempt_test login_attempt_test.cpp ../login_attempt.cpp LIBS pgquorum_health pgquorum_door pq)
+  target_include_directories(login_attempt_test SYSTEM PRIVATE ${LIBPQ_INCLUDE_DIRS})
   file(GLOB OPERATIONS CONFIGURE_DEPENDS ../postgres/postgres_*.cpp)
   pgquorum_pg_module(pgquorum_ops_test FOR_TESTS ops_module.cpp ops_operations.cpp ${OPERATIONS} ../pledge_file.cpp
                      LIBS pgquorum_shmem pgquorum_health pgquorum_failover pgquorum_identity)
