@@ -12,6 +12,12 @@
 namespace pgquorum {
 namespace {
 
+constexpr char kObjectInUse[] = "55006";
+
+Status ListenError(int error) {
+  return Status::Error(error == EADDRINUSE ? kObjectInUse : "58000", std::strerror(error));
+}
+
 const sockaddr* Generic(const ListenAddress& address) {
   return reinterpret_cast<const sockaddr*>(&address.bytes);
 }
@@ -99,15 +105,19 @@ Result<HostSockets> ListenOnHost(const std::string& host, uint16_t port) {
       opened.sockets.push_back(std::move(fd));
     } else if (errno == EADDRINUSE && port != 0 && opened.sockets.empty()) {
       // Peers dial the first address, and would reach whoever has it.
-      return Status::Error("58000", std::strerror(errno));
+      return ListenError(errno);
     } else {
       error = MoreTelling(error, errno);
     }
   }
   if (opened.sockets.empty()) {
-    return Status::Error("58000", std::strerror(error));
+    return ListenError(error);
   }
   return opened;
+}
+
+bool IsPortTaken(const Status& status) {
+  return status.sqlstate() == kObjectInUse;
 }
 
 Status Listeners::CannotListen(const std::string& host, const char* why) const {

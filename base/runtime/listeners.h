@@ -39,6 +39,8 @@ struct HostSockets {
 // On every address of `host` that can be had now; as for PostgreSQL, one is enough. Port 0 picks a
 // free one for all. An error's message is only the reason.
 Result<HostSockets> ListenOnHost(const std::string& host, uint16_t port);
+// Of its errors, the one for a port that another socket has.
+bool IsPortTaken(const Status& status);
 
 // For a service that goes on without the addresses that it cannot have yet.
 class Listeners {

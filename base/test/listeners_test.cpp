@@ -52,7 +52,7 @@ TEST(Listening, OnlyTheFirstAddressOfAHostMustBeFree) {
   }
   taken = ListenOnHost("*", 0).value();
   taken.sockets.resize(1);
-  EXPECT_EQ(ListenOnHost("*", taken.port).status().message(), std::strerror(EADDRINUSE));
+  EXPECT_TRUE(IsPortTaken(ListenOnHost("*", taken.port).status()));
 }
 
 }  // namespace

@@ -58,7 +58,7 @@ constexpr Subject kSubjects[] = {
      "memory in use on the node's machine or in its container"},
     {"node.name", Scope::kNode, Type::kText, "the node's name"},
     {"node.port_taken", Scope::kNode, Type::kBoolean,
-     "another program has the node's HTTP, router or fusion port"},
+     "another program has the node's HTTP, router, fusion or backup port"},
     {"node.role", Scope::kNode, Type::kText, "the node's role",
      "primary, standby, observer, witness"},
     {"node.status", Scope::kNode, Type::kText,

@@ -7,7 +7,7 @@ REVOKE ALL ON FUNCTION pgquorum_internal.taken_ports() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.taken_ports() TO pgquorum_monitor;
 
 CREATE VIEW system.taken_ports AS SELECT node_id, problem FROM pgquorum_internal.taken_ports();
-COMMENT ON VIEW system.taken_ports IS 'the nodes whose HTTP, router or fusion port another program has';
+COMMENT ON VIEW system.taken_ports IS 'the nodes whose HTTP, router, fusion or backup port another program has';
 COMMENT ON COLUMN system.taken_ports.problem IS 'names the ports and their settings';
 REVOKE ALL ON system.taken_ports FROM PUBLIC;
 GRANT SELECT ON system.taken_ports TO pgquorum_monitor;

@@ -90,7 +90,7 @@ Status Links::Listen(const std::string& host, uint16_t port) {
     return generated;
   }
   Result<HostSockets> opened = ListenOnHost(host, port);
-  port_taken_ = opened.status().message() == std::strerror(EADDRINUSE);
+  port_taken_ = IsPortTaken(opened.status());
   if (!opened.ok()) {
     return Status::Error("08006", "could not listen for fusion instances on " + host + ", port " +
                                       std::to_string(port) + ": " + opened.status().message())

@@ -61,6 +61,9 @@ def a_standby_takes_every_kind(_, cluster):
 def the_primary_steps_in_if_its_port_is_taken(_, cluster):
     with socket.create_server(("127.0.0.1", PORT)):
         cluster.backup()
+        wait_for(lambda: cluster.sql("SELECT problem FROM system.taken_ports")
+                 == [(f"another program has port {PORT} (pgquorum.backup_port)",)] * 3, "all nodes name the port")
+    wait_for(lambda: not cluster.sql("SELECT * FROM system.taken_ports"), "the port is free again")
     assert outcome(cluster) == (True, 2)
     cluster.await_log(cluster.await_primary(), "could not listen on pgquorum.backup_port")
 
