@@ -69,15 +69,21 @@ void Dispatcher::FollowChannels(const Inputs& in) {
       state.definition = channel;
       state.breaker.Reset(in.now);
       state.changed_at = in.now;
-      state.paused_until = 0;
+      state.Resume(in.now);
     }
   }
 }
 
 void Dispatcher::ChannelState::Pause(TimeNs since, uint16_t seconds) {
-  if (since >= changed_at) {
+  if (seconds > 0 && since >= resumed_at) {
+    paused_at = std::max(paused_at, since);
     paused_until = std::max(paused_until, since + TimeNs{seconds} * 1'000 * kMs);
   }
+}
+
+void Dispatcher::ChannelState::Resume(TimeNs now) {
+  resumed_at = now;
+  paused_until = 0;
 }
 
 // A new sender cannot know how much of a pause has passed, and waits for all of it.
@@ -134,6 +140,10 @@ void Dispatcher::Finished(uint32_t claim, JobResult result, TimeNs now) {
       result.retry_after_s = 0;  // another service has asked for it
     }
     channel->second.Pause(now, result.retry_after_s);
+    if (attempt->second.test && result.kind == JobResult::Kind::kSent &&
+        attempt->second.claimed_at >= channel->second.paused_at) {
+      channel->second.Resume(now);
+    }
   }
   attempt->second.result = std::move(result);
 }
@@ -259,7 +269,8 @@ void Dispatcher::ClaimIfDue(const Inputs& in, Alert& alert, std::size_t index) {
   delivery.retry_after_s = 0;
   progress.stage = Stage::kSending;
   ++progress.attempts;
-  attempts_[delivery.claim] = {alert.id, index, phase, delivery.reminder, channel, in.now};
+  attempts_[delivery.claim] = {
+      alert.id, index, phase, delivery.reminder, channel, in.now, alert.state == State::kTest};
 }
 
 }  // namespace pgquorum::alerts

@@ -63,6 +63,7 @@ class Dispatcher {
     uint32_t reminder = 0;
     std::string channel;
     TimeNs claimed_at = 0;
+    bool test = false;
     bool started = false;
     std::optional<JobResult> result = {};
   };
@@ -71,8 +72,11 @@ class Dispatcher {
     Breaker breaker;
     TimeNs changed_at = 0;
     TimeNs paused_until = 0;  // by Retry-After
+    TimeNs paused_at = 0;     // when the last pause was asked for
+    TimeNs resumed_at = 0;    // pauses that were asked for before are over
 
     void Pause(TimeNs since, uint16_t seconds);
+    void Resume(TimeNs now);
   };
 
   void FollowChannels(const Inputs& in);

@@ -173,6 +173,11 @@ def retry_after_is_obeyed(_test, alerts):
     alerts.call("set_alert_channel", "webhook:busy", http.url + "/busy")
     http.pauses["/busy"] = [email.utils.formatdate(time.time() + 86400, usegmt=True)]
     assert "429; retry after 3600 s" in refused("08001", alerts.call, "test_alert_channel", "webhook:busy").diag.message_detail
+    alerts.call("send_alert", "held", "hello", ["webhook:busy"])
+    alerts.call("test_alert_channel", "webhook:busy")
+    http.await_request("/busy", name="held")
+    http.pauses["/busy"] = ["3600"]
+    refused("08001", alerts.call, "test_alert_channel", "webhook:busy")
     http.pauses["/moved"] = ["3"]
     alerts.call("set_alert_channel", "webhook:busy", http.url + "/moved")
     alerts.call("send_alert", "patient", "hello", ["webhook:busy"])
