@@ -113,13 +113,13 @@ int64_t Minimum(std::string_view name, int64_t wal_segment_mb) {
   return name == "max_replication_slots" ? kMinReplicationSlots : INT64_MIN;
 }
 
+}  // namespace
+
 bool IsStreamTimeoutTooShort(std::string_view name, int64_t milliseconds) {
   constexpr int64_t kShortestMs = 1000;
   return (name == "wal_sender_timeout" || name == "wal_receiver_timeout") && milliseconds > 0 &&
          milliseconds < kShortestMs;
 }
-
-}  // namespace
 
 Status CheckClusterWide(std::string_view name) {
   if (name.starts_with("pgquorum.")) {

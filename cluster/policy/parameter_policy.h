@@ -36,6 +36,9 @@ Status CheckCustomName(std::string_view name);
 // 22023 for what cannot stand in a configuration file.
 Status CheckText(std::string_view value);
 
+// Whether it is a timeout of WAL streams that would end each of them again and again.
+bool IsStreamTimeoutTooShort(std::string_view name, int64_t milliseconds);
+
 // 22023 for a number that PostgreSQL accepts but a member cannot start or work with. `number` is
 // in the parameter's base unit.
 Status CheckNumber(std::string_view name, int64_t number, int64_t wal_segment_mb);

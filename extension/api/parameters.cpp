@@ -1,8 +1,8 @@
 // system.set_parameter() and system.reset_parameter(): privileges and validation, which need a
 // session. The consensus worker stores the value.
-#include "cluster/failover/setting_names.h"
 #include "cluster/policy/parameter_policy.h"
 #include "extension/api/worker_call.h"
+#include "extension/settings/managed_settings.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -52,11 +52,7 @@ void CheckUndefinedName(const char* name) {
     ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
                     errmsg("unrecognized configuration parameter \"%s\"", name)));
   }
-  if (const failover::SettingName* meant = failover::FindInSection(name)) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
-                    errmsg("unrecognized configuration parameter \"%s\"", name),
-                    errhint("Perhaps you meant ALTER SYSTEM SET %s.", meant->name.data())));
-  }
+  managed_settings::RefuseMisplacedName(name);
   pg::Boundary([&] { return parameters::CheckCustomName(name); });
 }
 

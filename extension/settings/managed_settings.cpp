@@ -1,5 +1,6 @@
 #include "extension/settings/managed_settings.h"
 
+#include "cluster/policy/parameter_policy.h"
 #include "extension/settings/setting_names.h"
 #include "pgcommon/pg.h"
 
@@ -49,9 +50,6 @@ constexpr const char* kManaged[] = {
 // An acknowledged commit is on disk, here and there, and a standby can be made and rewound.
 constexpr const char* kMustBeOn[] = {"fsync", "full_page_writes"};
 
-constexpr const char* kStreamTimeouts[] = {"wal_receiver_timeout", "wal_sender_timeout"};
-constexpr int kShortestStreamTimeoutMs = 1000;
-
 bool IsOneOf(const char* name, const char* const* begin, const char* const* end) {
   for (; begin != end; ++begin) {
     if (pg_strcasecmp(name, *begin) == 0) {
@@ -90,9 +88,8 @@ void RefuseDanger(const char* name, const char* value) {
   } else if (pg_strcasecmp(name, "wal_receiver_status_interval") == 0 &&
              parse_int(value, &seconds, GUC_UNIT_S, nullptr) && seconds == 0) {
     why = "A standby would never acknowledge a commit.";
-  } else if (IsOneOf(name, kStreamTimeouts) &&
-             parse_int(value, &milliseconds, GUC_UNIT_MS, nullptr) && milliseconds > 0 &&
-             milliseconds < kShortestStreamTimeoutMs) {
+  } else if (parse_int(value, &milliseconds, GUC_UNIT_MS, nullptr) &&
+             parameters::IsStreamTimeoutTooShort(asc_tolower(name, strlen(name)), milliseconds)) {
     why = "Standbys would lose their connection again and again.";
     hint = "Use 0 or at least 1s. A value without a unit is in milliseconds.";
   } else if (pg_strcasecmp(name, "shared_preload_libraries") == 0 && !ListsPgquorum(value)) {
@@ -104,16 +101,6 @@ void RefuseDanger(const char* name, const char* value) {
                     errmsg("parameter \"%s\" may not be set to \"%s\" on a member of a cluster",
                            name, value),
                     errdetail_internal("%s", why), hint == nullptr ? 0 : errhint("%s", hint)));
-  }
-}
-
-// As a custom parameter it would set nothing, and SHOW would give its value.
-void RefuseMisplacedName(const char* name) {
-  const failover::SettingName* meant = failover::FindInSection(asc_tolower(name, strlen(name)));
-  if (meant != nullptr && hooks::mirrors::RealParameter(name) == nullptr) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
-                    errmsg("unrecognized configuration parameter \"%s\"", name),
-                    errhint("Perhaps you meant \"%s\".", meant->name.data())));
   }
 }
 
@@ -143,6 +130,15 @@ bool HandleParameter(AlterSystemStmt* statement, bool top_level) {
 }
 
 }  // namespace
+
+void RefuseMisplacedName(const char* name) {
+  const failover::SettingName* meant = failover::FindInSection(asc_tolower(name, strlen(name)));
+  if (meant != nullptr && hooks::mirrors::RealParameter(name) == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
+                    errmsg("unrecognized configuration parameter \"%s\"", name),
+                    errhint("Perhaps you meant ALTER SYSTEM SET %s.", meant->name.data())));
+  }
+}
 
 bool ListsPgquorum(const char* libraries) {
   List* paths = NIL;
