@@ -42,6 +42,18 @@ class UntranslatedMessages {
   locale_t before_ = uselocale(PlainLocale());
 };
 
+// A library that cannot be loaded keeps every client out, and must keep the probe out too.
+pinned::LoginOptions ProbeOptions() {
+  pinned::LoginOptions options;
+  for (const pinned::Setting& setting : pinned::kSettings) {
+    if ((setting.groups & pinned::kUndisturbed) != 0 &&
+        std::string_view(setting.name) != "local_preload_libraries") {
+      options.Add(setting);
+    }
+  }
+  return options;
+}
+
 // The host that libpq would look up; empty if there is none.
 std::string NameToResolve(const std::string& conninfo) {
   const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
@@ -170,8 +182,8 @@ class Session {
 LoginResult TryLogin(const LoginAttempt& attempt, const std::atomic<bool>& stop) {
   const std::chrono::nanoseconds timeout(attempt.connect_timeout);
   const UntranslatedMessages untranslated;
-  std::string conninfo = attempt.conninfo + " dbname=postgres options=" +
-                         QuoteConninfo(pinned::LoginOptions(pinned::kUndisturbed).c_str());
+  std::string conninfo =
+      attempt.conninfo + " dbname=postgres options=" + QuoteConninfo(ProbeOptions().c_str());
   if (const std::string name = NameToResolve(conninfo); !name.empty()) {
     const std::string addresses = AddressOptions(name, stop);
     if (addresses.empty()) {

@@ -47,6 +47,7 @@ TEST(LoginAttempt, OutranksTheTimeoutsOfItsRole) {
   const std::string startup = LogIn("host=localhost sslmode=disable", "").first_packet;
   EXPECT_NE(startup.find("-c statement_timeout=0"), std::string::npos);
   EXPECT_NE(startup.find("-c idle_session_timeout=0"), std::string::npos);
+  EXPECT_EQ(startup.find("preload_libraries"), std::string::npos);
 }
 
 // NOLINTBEGIN(concurrency-mt-unsafe) no other thread runs then
