@@ -2,7 +2,6 @@
 // session. The consensus worker stores the value.
 #include "cluster/policy/parameter_policy.h"
 #include "extension/api/worker_call.h"
-#include "extension/settings/managed_settings.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -14,6 +13,7 @@ extern "C" {
 
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/misplaced_name.h"
 
 namespace pgquorum::api {
 namespace {
@@ -52,7 +52,7 @@ void CheckUndefinedName(const char* name) {
     ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
                     errmsg("unrecognized configuration parameter \"%s\"", name)));
   }
-  managed_settings::RefuseMisplacedName(name);
+  pg::RefuseMisplacedName(name);
   pg::Boundary([&] { return parameters::CheckCustomName(name); });
 }
 

@@ -16,6 +16,7 @@ extern "C" {
 #include "extension/settings/cluster_settings.h"
 #include "extension/settings/mirrors.h"
 #include "extension/settings/raft_settings.h"
+#include "pgcommon/misplaced_name.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::managed_settings {
@@ -121,7 +122,9 @@ bool HandleParameter(AlterSystemStmt* statement, bool top_level) {
   }
   const char* value = set->kind == VAR_SET_VALUE ? ExtractSetVariableArgs(set) : nullptr;
   if (value != nullptr) {
-    RefuseMisplacedName(set->name);
+    if (hooks::mirrors::RealParameter(set->name) == nullptr) {
+      pg::RefuseMisplacedName(set->name);
+    }
     RefuseManaged(set->name);
     RefuseDanger(set->name, value);
   }
@@ -130,15 +133,6 @@ bool HandleParameter(AlterSystemStmt* statement, bool top_level) {
 }
 
 }  // namespace
-
-void RefuseMisplacedName(const char* name) {
-  const failover::SettingName* meant = failover::FindInSection(asc_tolower(name, strlen(name)));
-  if (meant != nullptr && hooks::mirrors::RealParameter(name) == nullptr) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
-                    errmsg("unrecognized configuration parameter \"%s\"", name),
-                    errhint("Perhaps you meant ALTER SYSTEM SET %s.", meant->name.data())));
-  }
-}
 
 bool ListsPgquorum(const char* libraries) {
   List* paths = NIL;

@@ -22,10 +22,6 @@ bool Handle(Node* statement, bool top_level);
 // After a statement that Handle() has left to the server has succeeded.
 void AfterStatement(Node* statement);
 
-// Raises 42704 for a setting's name under a wrong prefix. As a custom parameter it would set
-// nothing, and SHOW would give its value.
-void RefuseMisplacedName(const char* name);
-
 // Whether a value of shared_preload_libraries names this library.
 bool ListsPgquorum(const char* libraries);
 
