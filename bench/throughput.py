@@ -259,7 +259,7 @@ def main():
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--rounds", type=int, default=3, help=f"of {PAIRS_A_ROUND} pairs, each on new clusters")
     parser.add_argument("--seconds", type=int, default=effort(6, 1), help="of each side in a pair")
-    parser.add_argument("--idle", type=int, default=effort(30, 1), help="seconds without clients; all probes recur in 30; 0: none")
+    parser.add_argument("--idle", type=int, default=effort(30, 1), help="seconds without clients; all probes recur in 30")
     options = parser.parse_args()
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():
         os.environ.setdefault(*line.split("=", 1))
