@@ -81,6 +81,29 @@ void Core::Tick(uint64_t now_ns) {
   }
 }
 
+// MaybeHandOver() may act in one of them: a preference can be late by less than a heartbeat.
+uint32_t Core::QuietTicks() const {
+  if (!leader_ || !fit_ || !outstanding_.empty() || log_.commit() != log_.last() ||
+      !asked_reads_.empty() || !asked_proposals_.empty()) {
+    return 0;
+  }
+  const auto before = [](uint32_t due, uint32_t elapsed) {
+    return due > elapsed ? due - elapsed - 1 : 0;
+  };
+  if (role_ != Role::kLeader) {
+    return campaign_in_ ? 0
+                        : std::min(options_.heartbeat_ticks - 1,
+                                   before(election_timeout_, election_elapsed_));
+  }
+  const bool level = std::ranges::all_of(progress_, [this](const auto& peer) {
+    return peer.first == options_.id || peer.second.match == log_.last();
+  });
+  return !level || transfer_target_ || !reads_.empty()
+             ? 0
+             : std::min(before(options_.heartbeat_ticks, heartbeat_elapsed_),
+                        before(options_.election_ticks, election_elapsed_));
+}
+
 void Core::NoteStall(uint64_t ticks) {
   if (ticks == 0) {
     return;

@@ -59,6 +59,9 @@ class Core {
   // One tick of options.tick_ns has passed; never call it more often to catch up. `now_ns` is any
   // clock that also counts suspended time (CLOCK_BOOTTIME) and never goes backwards.
   void Tick(uint64_t now_ns);
+  // So many of the next ticks only count, unless another input comes first. The caller may put them
+  // off until then; it must make those that have passed before that input. Less than a heartbeat.
+  uint32_t QuietTicks() const;
   // This node itself did not run for about `ticks`: what it missed is its own fault, so its
   // election timer starts afresh and it does not campaign on that evidence.
   void NoteStall(uint64_t ticks);

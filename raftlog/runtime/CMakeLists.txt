@@ -1,6 +1,6 @@
 pgquorum_pure_library(pgquorum_raft_runtime
-  host.cpp host_loop.cpp host_snapshots.cpp host_start.cpp host_status.cpp log_writer.cpp loopback.cpp
-  task_thread.cpp
+  host.cpp host_loop.cpp host_snapshots.cpp host_start.cpp host_status.cpp host_ticks.cpp log_writer.cpp
+  loopback.cpp task_thread.cpp
   LIBS pgquorum_raft_storage Threads::Threads)
 
 # Raft's messages over a socket of their own, plain or TLS.

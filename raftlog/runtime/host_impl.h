@@ -105,7 +105,6 @@ class Host::Impl {
   void Feed(InboxContent& content);
   void FeedProposal(Proposal proposal);
   void AwaitApplied(Waiter waiter);
-  void MaybeTick();
   void Drain();
   void ObserveEntries(const Persist& persist);
   void SubmitPersist(Persist persist);
@@ -122,6 +121,12 @@ class Host::Impl {
   void ExpireWaiters();
   void Fail(Status status);
   void FailAll(const Status& status);
+
+  // host_ticks.cpp
+  Clock::time_point WakeAt() const;
+  uint32_t QuietTicks() const;
+  void MakeQuietTicks();
+  bool MaybeTick();
 
   // host_status.cpp
   void PublishStatus();
@@ -161,6 +166,7 @@ class Host::Impl {
 
   Status fatal_;
   Clock::time_point next_tick_;
+  uint32_t quiet_ticks_ = 0;  // from next_tick_ on: nobody wakes for them
   uint64_t last_boottime_ns_ = 0;
   Index appended_;  // what on_appended was told
   Index applied_;

@@ -14,7 +14,6 @@ namespace {
 
 constexpr std::size_t kMaxRecentResults = 4096;
 constexpr int kTurnsInARow = 4;
-constexpr uint64_t kTicksOfAStatusAtRest = 8;
 // A thread that was woken has had a processor by then, or has nothing more to propose.
 constexpr auto kCallersReturnWithin = std::chrono::microseconds(200);
 // Proposals of one turn: what is on its way to the disk is in memory twice.
@@ -33,20 +32,24 @@ Status Unknown(std::string detail) {
 }  // namespace
 
 void Host::Impl::Loop() {
+  Clock::time_point wake_at;
   {
     std::lock_guard turn(turn_);
-    next_tick_ = Clock::now() + std::chrono::nanoseconds(options_.raft.tick_ns);
+    wake_at = next_tick_ = Clock::now() + std::chrono::nanoseconds(options_.raft.tick_ns);
     last_boottime_ns_ = BootTimeNs();
   }
   while (!inbox_.closed()) {
-    // Only this thread changes next_tick_.
-    inbox_.Wait(next_tick_);
+    // Whoever needs this thread earlier wakes it: see EndTurn().
+    inbox_.Wait(wake_at);
     std::unique_lock turn(turn_);
+    MakeQuietTicks();
     // Proposals are not held back longer than a tick: a stuck disk must not keep them from being
     // refused.
     Turn(Gathering() && Clock::now() < next_tick_);
-    MaybeTick();
+    const bool ticked = MaybeTick();
     Drain();
+    quiet_ticks_ = ticked ? QuietTicks() : quiet_ticks_;
+    wake_at = WakeAt();
     EndTurn(std::move(turn));
     if (inbox_.Ready(Gathering())) {
       inbox_.Wake();
@@ -64,6 +67,10 @@ void Host::Impl::Loop() {
 
 // Lets go of the turn, then tells what it has decided.
 void Host::Impl::EndTurn(std::unique_lock<std::mutex> turn) {
+  if (quiet_ticks_ > 0 && QuietTicks() < quiet_ticks_) {
+    quiet_ticks_ = 0;
+    inbox_.Wake();
+  }
   bool tell = answers_.Release();
   const Log& log = core_->log();
   if (core_->role() == Role::kLeader) {
@@ -100,6 +107,7 @@ void Host::Impl::Turn(bool leave_proposals) {
   inbox_.Take(content_, leave_proposals, kMaxTurnBytes);
   if (!content_.empty()) {
     stirred_ = true;
+    MakeQuietTicks();
     Feed(content_);
     Drain();
   }
@@ -188,41 +196,9 @@ void Host::Impl::Retune(const Options& options) {
   if (fatal_.ok()) {
     options_.raft.Retune(options);
     core_->Retune(options);
+    quiet_ticks_ = 0;
+    inbox_.Wake();
     last_boottime_ns_ = BootTimeNs();  // the rest of a long tick is no stall of short ones
-    PublishStatus();
-  }
-}
-
-// Late ticks are not made up for: timers that run a little slow are safe, a burst of ticks would
-// start elections.
-void Host::Impl::MaybeTick() {
-  Clock::time_point now = Clock::now();
-  if (now < next_tick_ || !fatal_.ok()) {
-    if (now >= next_tick_) {
-      next_tick_ = now + std::chrono::nanoseconds(options_.raft.tick_ns);
-    }
-    return;
-  }
-  uint64_t boottime = BootTimeNs();
-  uint64_t slept = (boottime - std::min(boottime, last_boottime_ns_)) / options_.raft.tick_ns;
-  if (slept > options_.stall_ticks) {
-    ++stalls_;
-    core_->NoteStall(slept);
-  }
-  last_boottime_ns_ = boottime;
-  core_->SetFitToLead(!options_.fit_to_lead || options_.fit_to_lead());
-  core_->Tick(boottime);
-  next_tick_ += std::chrono::nanoseconds(options_.raft.tick_ns);
-  if (next_tick_ <= now) {
-    next_tick_ = now + std::chrono::nanoseconds(options_.raft.tick_ns);
-  }
-  ++ticks_;
-  ExpireWaiters();
-  MaybeSnapshot();
-  PrepareSpares();
-  // A status copies all histograms, and at rest little of it changes.
-  if (std::exchange(stirred_, false) || ticks_ - published_at_ >= kTicksOfAStatusAtRest) {
-    published_at_ = ticks_;
     PublishStatus();
   }
 }

@@ -53,6 +53,34 @@ TEST(Election, DeadLeaderIsReplacedWithinTicks) {
   EXPECT_LE(worst, 6U);  // 60 ms with ticks of 10
 }
 
+TEST(Election, QuietTicksOnlyCount) {
+  Cluster cluster(3, 0, [](Options& options) {
+    options.election_ticks = 15;
+    options.heartbeat_ticks = 4;
+  });
+  cluster.Elect(1);
+  uint32_t quiet = 0;
+  for (uint64_t round = 0; round < 200; ++round) {
+    if (round == 100) {
+      cluster.Isolate(1);
+    }
+    for (uint64_t id = 1; id <= 3; ++id) {
+      const uint32_t ticks = cluster[id].QuietTicks();
+      const Role role = cluster[id].role();
+      quiet += ticks;
+      cluster.Tick(id, ticks);
+      EXPECT_TRUE(cluster.wire().empty());
+      EXPECT_EQ(cluster[id].role(), role);
+      cluster.Tick(id);
+      cluster.Deliver();
+    }
+  }
+  EXPECT_GT(quiet, 1000U);
+  const uint64_t follower = cluster[2].role() == Role::kLeader ? 3 : 2;
+  cluster[follower].ReportPeerDead(cluster[follower].leader());
+  EXPECT_EQ(cluster[follower].QuietTicks(), 0U);
+}
+
 TEST(Election, EvidenceOfOneVoterAloneWaitsForTheOthers) {
   Cluster cluster(3);
   cluster.Elect(1);

@@ -149,6 +149,22 @@ TEST(Host, ASingleFounderLeadsByItself) {
   EXPECT_EQ(cluster.Propose(leader, "alone").result, "1");
 }
 
+// The status is published by a tick, and the next heartbeat is a minute away.
+TEST(Host, AnInputEndsTheQuietTicks) {
+  Cluster cluster(1);
+  const NodeId self(1);
+  HostOptions options = cluster.OptionsFor(self);
+  options.raft.heartbeat_ticks = static_cast<uint32_t>(60'000'000'000 / options.raft.tick_ns);
+  options.raft.election_ticks = 4 * options.raft.heartbeat_ticks;
+  options.raft.disk_stall_ticks = 0;
+  cluster.Start(std::move(options));
+  cluster.host(self).Campaign();
+  for (int round = 0; round < 20; ++round) {
+    const Index index = cluster.ProposeUntilCommitted(self, "x").index;
+    ASSERT_TRUE(cluster.WaitFor(self, [&](const HostStatus& s) { return s.applied >= index; }));
+  }
+}
+
 TEST(Host, FollowerForwardsAndReturnsTheResult) {
   Cluster cluster(3);
   cluster.StartAll();
