@@ -153,7 +153,7 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   }
   // Disks of one size fill up together: the room here may decide on a failover.
   if (std::ranges::any_of(peers_, [](const auto& peer) {
-        return peer.second.report && !peer.second.report->wal_writable;
+        return peer.second.connected && peer.second.report && !peer.second.report->wal_writable;
       })) {
     gatherer_.InvalidateDisk();
   }

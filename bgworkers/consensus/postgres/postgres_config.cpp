@@ -16,6 +16,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
 #include "utils/guc.h"
+#include "utils/timestamp.h"
 }
 
 namespace pgquorum::consensus {
@@ -52,6 +53,7 @@ Status SettingsFile::Apply(const PostgresSettings& settings) {
   if (status.ok()) {
     written_ = settings;
     valid_ = true;
+    in_force_as_of_ = 0;
   }
   return status;
 }
@@ -59,6 +61,9 @@ Status SettingsFile::Apply(const PostgresSettings& settings) {
 Status SettingsFile::CheckInForce() const {
   if (!valid_) {
     return Status::Error(sqlstate::kObjectNotInPrerequisiteState, "nothing was written yet");
+  }
+  if (in_force_as_of_ != 0 && in_force_as_of_ == PgReloadTime) {
+    return Status::Ok();
   }
   const auto check = [](const char* name, const std::string& expected) {
     const std::string actual = SettingInForce(name);
@@ -89,6 +94,7 @@ Status SettingsFile::CheckInForce() const {
   if (status.ok() && written_.lift_replay_delay) {
     status = check("restore_command", "");
   }
+  in_force_as_of_ = status.ok() ? PgReloadTime : 0;
   return status;
 }
 

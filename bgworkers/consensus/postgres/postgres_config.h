@@ -87,6 +87,7 @@ class SettingsFile {
   std::string data_directory_;
   PostgresSettings written_;
   bool valid_ = false;
+  mutable int64_t in_force_as_of_ = 0;  // the reload after which CheckInForce() succeeded
 };
 
 // SIGHUP to the postmaster.
