@@ -89,6 +89,16 @@ inline KeyPtr ParseKey(const std::string& pem) {
   return key;
 }
 
+inline constexpr char kAuthorityNamePrefix[] = "pgquorum cluster ";
+
+// Random, because several members sign.
+inline bool SetRandomSerial(X509* certificate) {
+  constexpr int kSerialBits = 127;
+  const BignumPtr serial(BN_new());
+  return serial && BN_rand(serial.get(), kSerialBits, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
+         BN_to_ASN1_INTEGER(serial.get(), X509_get_serialNumber(certificate)) != nullptr;
+}
+
 inline std::string CertificatePem(X509* certificate) {
   BioPtr bio(BIO_new(BIO_s_mem()));
   return PEM_write_bio_X509(bio.get(), certificate) == 1 ? BioText(bio.get()) : std::string();

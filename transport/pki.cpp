@@ -14,7 +14,6 @@ namespace pgquorum::transport {
 namespace {
 
 constexpr long kDaySeconds = 24L * 3600;
-constexpr int kSerialBits = 127;
 
 Result<std::string> KeyPem(EVP_PKEY* key) {
   BioPtr bio(BIO_new(BIO_s_mem()));
@@ -46,13 +45,9 @@ Status AddExtension(X509* certificate, X509* issuer, int nid, const std::string&
   return Status::Ok();
 }
 
-// What a CA's and a node's certificate have in common. A random serial number: several members
-// sign.
+// What a CA's and a node's certificate have in common.
 Status FillCertificate(X509* certificate, EVP_PKEY* key, const std::string& name, int days) {
-  BignumPtr serial(BN_new());
-  if (X509_set_version(certificate, X509_VERSION_3) != 1 ||
-      BN_rand(serial.get(), kSerialBits, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) != 1 ||
-      BN_to_ASN1_INTEGER(serial.get(), X509_get_serialNumber(certificate)) == nullptr ||
+  if (X509_set_version(certificate, X509_VERSION_3) != 1 || !SetRandomSerial(certificate) ||
       X509_gmtime_adj(X509_getm_notBefore(certificate), -kDaySeconds) == nullptr ||
       X509_time_adj_ex(X509_getm_notAfter(certificate), days, 0, nullptr) == nullptr ||
       X509_set_pubkey(certificate, key) != 1) {
@@ -151,7 +146,7 @@ std::string NodeDnsName(const std::string& node_name, uint64_t cluster_id) {
 }
 
 Result<Authority> CreateAuthority(const std::string& cluster_name, int days) {
-  return SignOwnKey("pgquorum cluster " + cluster_name, days,
+  return SignOwnKey(kAuthorityNamePrefix + cluster_name, days,
                     {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
                      {NID_key_usage, "critical,keyCertSign,cRLSign"},
                      {NID_subject_key_identifier, "hash"}});

@@ -1,5 +1,6 @@
 #include "transport/reissue.h"
 
+#include "base/storage/files.h"
 #include "transport/openssl_handles.h"
 #include "transport/pki.h"
 
@@ -25,6 +26,31 @@ Status ReissueForHost(const std::string& directory, uint64_t cluster_id, const s
   return issued.ok()
              ? WritePemFile(directory + "/" + kNodeCertificateFile, issued.value().node_certificate)
              : issued.status();
+}
+
+bool IsGeneratedAuthority(const std::string& common_name) {
+  return common_name.starts_with(kAuthorityNamePrefix);
+}
+
+Result<std::string> Renew(const std::string& directory, const std::string& certificate) {
+  const Result<std::string> pem = identity::ReadFile(directory + "/" + kCaKeyFile);
+  if (!pem.ok()) {
+    return pem.status();
+  }
+  const KeyPtr key = ParseKey(pem.value());
+  const X509Ptr renewed = ParseCertificate(certificate);
+  if (!key || !renewed || X509_verify(renewed.get(), key.get()) != 1 ||
+      X509_check_ca(renewed.get()) != 0) {
+    ERR_clear_error();
+    return Status::Error("RX004", "it is not a node certificate that was signed with ca.key");
+  }
+  if (!SetRandomSerial(renewed.get()) ||
+      X509_time_adj_ex(X509_getm_notAfter(renewed.get()), kDefaultNodeDays, 0, nullptr) ==
+          nullptr ||
+      X509_sign(renewed.get(), key.get(), EVP_sha256()) == 0) {
+    return OpensslError("could not sign a certificate");
+  }
+  return CertificatePem(renewed.get());
 }
 
 }  // namespace pgquorum::transport

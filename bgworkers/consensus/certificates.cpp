@@ -2,8 +2,12 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <ctime>
 #include <utility>
+
+#include "base/storage/files.h"
+#include "transport/reissue.h"
 
 #include "base/pure.h"
 
@@ -38,6 +42,51 @@ std::string ServedCertificateWarning(const transport::CertificateInfo& served, i
   return late ? Warn("its ssl_cert_file", served.not_after_s, now_s) : "";
 }
 
+bool IsDueForRenewal(const transport::CertificateInfo& node, int64_t now_s) {
+  const int64_t life_s =
+      std::min(node.not_after_s - node.not_before_s, transport::kDefaultNodeDays * kDay);
+  return transport::IsGeneratedAuthority(node.issuer_common_name) &&
+         node.not_after_s - now_s <= life_s / 3;
+}
+
+std::optional<std::string> CertificateToRenew(const std::string& directory, int64_t now_s) {
+  const std::string path = directory + "/" + transport::kNodeCertificateFile;
+  struct stat file = {};
+  if (::lstat(path.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) {
+    return std::nullopt;
+  }
+  const Result<std::string> text = identity::ReadFile(path);
+  const auto info = text.ok() ? transport::Inspect(text.value()) : text.status();
+  return info.ok() && IsDueForRenewal(info.value(), now_s) ? std::optional(text.value())
+                                                           : std::nullopt;
+}
+
+Status InstallRenewed(const std::string& directory, const std::string& old,
+                      const std::string& renewed) {
+  const std::string path = directory + "/" + transport::kNodeCertificateFile;
+  const auto authority = identity::ReadFile(directory + "/" + transport::kCaCertificateFile);
+  const auto key = identity::ReadFile(directory + "/" + transport::kNodeKeyFile);
+  const auto present = identity::ReadFile(path);
+  const auto before = transport::Inspect(old);
+  const auto after = transport::Inspect(renewed);
+  for (const Status& status :
+       {authority.status(), key.status(), present.status(), before.status(), after.status()}) {
+    if (!status.ok()) {
+      return status;
+    }
+  }
+  if (present.value() != old) {
+    return Status::Error("40001", "the file was replaced meanwhile");
+  }
+  if (after.value().not_after_s <= before.value().not_after_s) {
+    return Status::Error("RX004", "the new certificate would end no later")
+        .WithHint("Compare the clocks of the nodes.");
+  }
+  const Status usable = transport::VerifyIdentity(
+      {authority.value(), renewed, key.value(), after.value()}, before.value().common_name);
+  return usable.ok() ? transport::WritePemFile(path, renewed) : usable;
+}
+
 CertificateWatch::CertificateWatch(std::string directory, std::string node_name)
     : directory_(std::move(directory)), node_name_(std::move(node_name)), seen_(Fingerprint()) {
   if (Result<transport::TlsIdentity> identity = Load(); identity.ok()) {
@@ -57,7 +106,8 @@ CertificateFinding CertificateWatch::Look(int64_t now_s) {
       NoteDates(identity.value());
     }
   }
-  finding.warning = Warn("the node's", node_ends_s_, now_s);
+  finding.renewal_due = IsDueForRenewal(node_, now_s);
+  finding.warning = Warn("the node's", node_.not_after_s, now_s);
   if (finding.warning.empty()) {
     finding.warning = Warn("the authority's", authority_ends_s_, now_s);
   }
@@ -83,7 +133,7 @@ Result<transport::TlsIdentity> CertificateWatch::Load() const {
 }
 
 void CertificateWatch::NoteDates(const transport::TlsIdentity& identity) {
-  node_ends_s_ = identity.info.not_after_s;
+  node_ = identity.info;
   Result<transport::CertificateInfo> authority = transport::Inspect(identity.ca_certificate);
   authority_ends_s_ = authority.ok() ? authority.value().not_after_s : 0;
 }

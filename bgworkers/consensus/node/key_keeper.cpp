@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/storage/files.h"
+#include "bgworkers/consensus/authority_key.h"
 #include "bgworkers/consensus/node/key_keeper.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/feature_level.h"
@@ -10,10 +12,14 @@
 #include "cluster/identity/member_keys.h"
 #include "transport/pki.h"
 #include "transport/public_key.h"
+#include "transport/reissue.h"
 
 namespace pgquorum::consensus {
 
 namespace {
+
+constexpr int kRenewalTimeoutMs = 5000;
+constexpr failover::TimeNs kRenewalRetry = 10'000 * failover::kMs;
 
 // Nothing if the files are not usable; whoever needs them says why.
 std::optional<KeyPair> LoadKeyPair(const std::string& pki, const std::string& node_name) {
@@ -37,6 +43,13 @@ uint64_t AppliedForcedQuorums(const std::vector<identity::ForceOrder>& orders,
 // Without the list, the transport would accept any certificate of the authority.
 Status KeyKeeper::LoadKeys() {
   if (node_.options().tls) {
+    // The transport does not start with one that expired while this node was down.
+    const std::string pki = node_.PkiDirectory();
+    const auto old = CertificateToRenew(pki, UnixMicroseconds() / 1'000'000);
+    if (old && identity::FileExists(pki + "/" + transport::kCaKeyFile)) {
+      FinishRenewal(*old, transport::Renew(pki, *old));
+      ReportKeyProblem(ReloadConfiguration());
+    }
     certificates_.emplace(node_.PkiDirectory(), node_.identity().node_name);
   }
   if (Status loaded = keys_.Load(); !loaded.ok()) {
@@ -150,6 +163,56 @@ void KeyKeeper::WatchCertificates() {
   if (finding.replaced || !finding.problem.empty()) {
     NoteNewCertificate(finding.replaced);
   }
+  if (finding.renewal_due && !new_key_) {
+    RenewCertificate();
+  }
+}
+
+// The new file comes into use as any other: the next look finds it.
+void KeyKeeper::RenewCertificate() {
+  const failover::TimeNs now = node_.State().Now();
+  if (now < next_renewal_) {
+    return;
+  }
+  next_renewal_ = now + kRenewalRetry;
+  const std::string pki = node_.PkiDirectory();
+  const auto old = CertificateToRenew(pki, UnixMicroseconds() / 1'000'000);
+  if (old && identity::FileExists(pki + "/" + transport::kCaKeyFile)) {
+    FinishRenewal(*old, transport::Renew(pki, *old));
+  } else if (old) {
+    AskForRenewal(*old);
+  }
+}
+
+// Each holder of the authority's key in turn (tasks/certificate_renewal.cpp).
+void KeyKeeper::AskForRenewal(const std::string& old) {
+  std::vector<failover::NodeId> holders;
+  for (const auto& [id, member] : node_.cluster().members()) {
+    if (id != node_.self() && HoldsAuthorityKey(node_.State(), member)) {
+      holders.push_back(id);
+    }
+  }
+  if (holders.empty()) {
+    return;
+  }
+  node_.peer_transport().Forward(
+      holders[renewals_asked_++ % holders.size()].value(), kRenewalRequest + old, kRenewalTimeoutMs,
+      [this, old](const Result<std::string>& renewed) {
+        node_.inbox().Post(Inbox::Kind::kAnswer,
+                           [this, old, renewed] { FinishRenewal(old, renewed); });
+      });
+}
+
+void KeyKeeper::FinishRenewal(const std::string& old, const Result<std::string>& renewed) {
+  const Status status =
+      renewed.ok() ? InstallRenewed(node_.PkiDirectory(), old, renewed.value()) : renewed.status();
+  if (status.ok()) {
+    ereport(LOG, (errmsg("pgquorum: this node's certificate was renewed")));
+  } else if (status.message() != renewal_problem_) {
+    ereport(WARNING, (errmsg("pgquorum: this node's certificate could not be renewed: %s",
+                             status.ToString().c_str())));
+  }
+  renewal_problem_ = status.message();
 }
 
 void KeyKeeper::NoteNewCertificate(bool usable) {

@@ -1,5 +1,5 @@
 // Members are known by their keys (docs/design/0031-member-keys.md): recording this node's key,
-// rotation, and telling the transport whom to accept.
+// rotation, renewal of its certificate, and telling the transport whom to accept.
 #pragma once
 
 #include <optional>
@@ -46,6 +46,9 @@ class KeyKeeper {
   void ProposeKeyRecord();
   void NoteNewCertificate(bool usable);
   void UseNewCertificate();
+  void RenewCertificate();
+  void AskForRenewal(const std::string& old);
+  void FinishRenewal(const std::string& old, const Result<std::string>& renewed);
 
   NodeRuntime& node_;
   Proposer& proposer_;
@@ -58,7 +61,10 @@ class KeyKeeper {
   std::optional<KeyPair> new_key_;  // of new certificate files that are not in use yet
   uint64_t keys_index_ = 0;         // the applied index that keys_ has seen
   bool key_record_pending_ = false;
-  std::string key_problem_;  // the last one logged
+  std::string key_problem_;            // the last one logged
+  failover::TimeNs next_renewal_ = 0;  // no attempt before
+  std::size_t renewals_asked_ = 0;
+  std::string renewal_problem_;  // the last one logged
 };
 
 }  // namespace pgquorum::consensus

@@ -7,6 +7,8 @@
 
 #include "base/test/scratch.h"
 #include "transport/pki.h"
+#include "transport/public_key.h"
+#include "transport/reissue.h"
 
 #include "base/pure.h"
 
@@ -63,6 +65,59 @@ TEST_F(Certificates, WarnsForTheAuthorityToo) {
   EXPECT_TRUE(watch.Look(time(nullptr)).replaced);
   soon = watch.Look(time(nullptr) + 3625 * kDay).warning;
   EXPECT_NE(soon.find("the authority's certificate expires on "), std::string::npos) << soon;
+}
+
+TEST_F(Certificates, IsDueInTheLastThirdOfItsLife) {
+  const int64_t now = time(nullptr);
+  CertificateWatch watch(directory_, "node1");
+  EXPECT_FALSE(watch.Look(now + 240 * kDay).renewal_due);
+  EXPECT_TRUE(watch.Look(now + 245 * kDay).renewal_due);
+  PutNode(36500);
+  EXPECT_FALSE(watch.Look(now + 35000 * kDay).renewal_due);
+  EXPECT_TRUE(watch.Look(now + 35300 * kDay).renewal_due);
+}
+
+TEST_F(Certificates, AnExpiredOneIsRenewedWithItsKeyNamesAndBeginning) {
+  PutNode(-5);
+  const std::string old = CertificateToRenew(directory_, time(nullptr)).value();
+  EXPECT_EQ(transport::Renew(directory_, old).status().sqlstate(), "58P01");
+  Put("ca.key", authority_.key);
+  const std::string renewed = transport::Renew(directory_, old).value();
+  ASSERT_TRUE(InstallRenewed(directory_, old, renewed).ok());
+  const transport::CertificateInfo info = transport::LoadIdentity(directory_, "node1").value().info;
+  EXPECT_EQ(info.dns_names, transport::Inspect(old).value().dns_names);
+  EXPECT_EQ(info.not_before_s, transport::Inspect(old).value().not_before_s);
+  EXPECT_EQ(transport::PublicKeyOf(renewed).value(), transport::PublicKeyOf(old).value());
+  EXPECT_FALSE(CertificateToRenew(directory_, time(nullptr)));
+  EXPECT_EQ(InstallRenewed(directory_, old, renewed).sqlstate(), "40001");
+}
+
+TEST_F(Certificates, OnlyTheAuthoritysOwnAreRenewed) {
+  Put("ca.key", authority_.key);
+  const auto signed_by = [this](const transport::Authority& authority) {
+    return transport::SignNode(authority, key_.certificate_signing_request, "node1", 9, -5).value();
+  };
+  const std::string namesakes = signed_by(transport::CreateAuthority("c").value());
+  EXPECT_EQ(transport::Renew(directory_, namesakes).status().sqlstate(), "RX004");
+  EXPECT_EQ(transport::Renew(directory_, authority_.certificate).status().sqlstate(), "RX004");
+
+  transport::CertificateInfo users = transport::Inspect(namesakes).value();
+  users.issuer_common_name = "company CA";
+  EXPECT_FALSE(IsDueForRenewal(users, time(nullptr)));
+
+  Put("elsewhere.crt", signed_by(authority_));
+  std::filesystem::remove(directory_ + "/node.crt");
+  std::filesystem::create_symlink("elsewhere.crt", directory_ + "/node.crt");
+  EXPECT_FALSE(CertificateToRenew(directory_, time(nullptr)));
+}
+
+TEST_F(Certificates, AnAnswerForAnotherKeyIsNotInstalled) {
+  PutNode(-5);
+  const std::string old = CertificateToRenew(directory_, time(nullptr)).value();
+  const std::string request = transport::CreateNodeKey("node1").value().certificate_signing_request;
+  const std::string other = transport::SignNode(authority_, request, "node1", 9).value();
+  EXPECT_EQ(InstallRenewed(directory_, old, other).sqlstate(), "RX004");
+  EXPECT_EQ(CertificateToRenew(directory_, time(nullptr)), old);
 }
 
 TEST_F(Certificates, SeesAReplacementOnce) {

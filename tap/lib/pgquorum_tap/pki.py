@@ -28,24 +28,25 @@ def _put(path, content):
     path.write_bytes(content)
 
 
-def renew(pki, begins, ends):
-    """A certificate for the node's own key, with the same names, signed by the authority in `pki`. Times:
-    YYYYMMDDHHMMSSZ."""
+def renew(pki, begins, ends, authority=None):
+    """A certificate for the node's own key, with the same names, signed by the authority in the directory
+    `authority`, or in `pki`. Times: YYYYMMDDHHMMSSZ."""
+    authority = authority or pki
     with tempfile.TemporaryDirectory() as work:
         for name, content in (("index.txt", ""), ("serial", os.urandom(8).hex()), ("ca.cnf", CONFIG.format(work=work))):
             with open(f"{work}/{name}", "w", encoding="ascii") as out:
                 out.write(content)
         _openssl("x509", "-x509toreq", "-in", pki / "node.crt", "-signkey", pki / "node.key", "-copy_extensions", "copy",
                  "-out", f"{work}/request")
-        _openssl("ca", "-batch", "-notext", "-config", f"{work}/ca.cnf", "-cert", pki / "ca.crt", "-keyfile",
-                 pki / "ca.key", "-in", f"{work}/request", "-out", f"{work}/node.crt", "-startdate", begins,
+        _openssl("ca", "-batch", "-notext", "-config", f"{work}/ca.cnf", "-cert", authority / "ca.crt", "-keyfile",
+                 authority / "ca.key", "-in", f"{work}/request", "-out", f"{work}/node.crt", "-startdate", begins,
                  "-enddate", ends)
         with open(f"{work}/node.crt", "rb") as made:
             _put(pki / "node.crt", made.read())
 
 
-def expired(pki):
-    renew(pki, "20200101000000Z", "20210101000000Z")
+def expired(pki, authority=None):
+    renew(pki, "20200101000000Z", "20210101000000Z", authority)
 
 
 def self_made(pki, name):

@@ -137,9 +137,7 @@ def renewal_needs_no_majority(test, cluster):
         pki.expired(files(cluster, node))
         since = cluster.log_size(node)
         cluster.start(node)
-        cluster.await_log(node, "has expired", since)
-    for node in cluster.members():
-        pki.renew(files(cluster, node), "20200101000000Z", "20990101000000Z")
+        cluster.await_log(node, "certificate was renewed", since)
     cluster.await_healthy()
 
 

@@ -141,21 +141,22 @@ def lost_majority(test, cluster):
 
 
 def expired_certificate(test, cluster):
-    """A node whose certificate has expired gets a new one for its own key, signed by the authority that every member
-    holds."""
+    """A node without the authority's key, whose certificate has expired, gets a new one for its own key."""
     node = cluster.standbys()[0]
     pki = cluster.nodes[node].state / "pki"
-    expired(pki)
-    since = cluster.log_size(node)
     cluster.stop(node)
+    expired(pki)
+    (pki / "ca.key").unlink()
+    since = cluster.log_size(node)
     cluster.start(node)
     cluster.await_log(node, "has expired", since)
     seen = run("openssl", "x509", "-in", pki / "node.crt", "-noout", "-subject", "-enddate").stdout
     assert "2021" in seen and node in seen, seen
     text = (RUNBOOKS / "expired-certificate.md").read_text()
-    commands = re.search(r"^ *```\n( *mkdir new.*?)^ *```$", text, re.MULTILINE | re.DOTALL).group(1)
-    commands += re.search(r"`(cat new/node.crt [^`]*)`", text).group(1)
-    as_owner(cluster, "bash", "-euc", f"cd {pki}\n{commands}")
+    ask, sign = re.findall(r"^ *(openssl .* renewal\.\w+)$", text, re.MULTILINE)
+    voter = cluster.nodes[cluster.await_primary()].state / "pki"
+    as_owner(cluster, "bash", "-euc", f"cd {pki}; {ask}; mv renewal.csr {voter}; cd {voter}; {sign}; "
+                                      f"cat renewal.crt > {pki}/node.crt; rm renewal.*")
     as_owner(cluster, bindir() / "pg_ctl", "reload", "-D", cluster.nodes[node].data)
     cluster.await_healthy()
 

@@ -44,7 +44,11 @@ def with_wrong_certificate(test, cluster, make, says, node=None):
 
 
 def an_expired_certificate(test, cluster):
-    with_wrong_certificate(test, cluster, expired, "has expired")
+    """On a node that lacks the authority's key, and so cannot renew it."""
+    def make(pki):
+        expired(pki)
+        (pki / "ca.key").unlink()
+    with_wrong_certificate(test, cluster, make, "has expired")
 
 
 def a_certificate_of_another_authority(test, cluster):
