@@ -5,6 +5,7 @@
 #include "cli/cluster/cluster_verbs.h"
 #include "cli/grammar/commands.h"
 #include "cli/common/nodes.h"
+#include "cli/text/display.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -16,6 +17,29 @@ Json HasQuorum(Connection& connection) {
       connection.Query("SELECT leader IS NOT NULL AND worker_alive FROM system.raft_status");
   bool known = leader.ok() && !leader.value().values.empty() && leader.value().values[0][0];
   return known ? Json(*leader.value().values[0][0] == "t") : Json();
+}
+
+// Without its worker a node would let the query wait.
+constexpr char kWayOut[] =
+    "SELECT problem, action, command FROM system.way_out "
+    "WHERE (SELECT worker_alive FROM system.raft_status) ORDER BY step";
+
+// `down`: by the nodes' health. Empty only if a primary serves.
+Json AskWayOut(Connection& connection, bool down) {
+  const Result<Rows> steps = connection.Query(kWayOut);
+  if (steps.ok() && !steps.value().values.empty()) {
+    return ToJson(steps.value());
+  }
+  Json way = Json::array();
+  if (down || (!steps.ok() && HasQuorum(connection) == false)) {
+    way.push_back(
+        {{"problem", "this node cannot tell what the cluster is waiting for"},
+         {"action",
+          "Start every node that is down, repair the network, and ask another node. Promote no "
+          "node by hand."},
+         {"command", Json()}});
+  }
+  return way;
 }
 
 Result<Rows> AskForToken(const TokenOptions& options) {
@@ -61,6 +85,19 @@ Result<std::string> CreateToken(const TokenOptions& options) {
   return *rows.value().values[0][0];
 }
 
+std::string FormatWayOut(const Json& way) {
+  std::string text = way.empty() ? "" : "\nNo primary serves. The way out that loses no commit:\n";
+  int number = 0;
+  for (const Json& step : way) {
+    text += "  " + std::to_string(++number) + ". " + OneLine(step.value("problem", "")) +
+            "\n     " + OneLine(step.value("action", "")) + "\n";
+    if (step["command"].is_string()) {
+      text += "     $ " + OneLine(step.value("command", "")) + "\n";
+    }
+  }
+  return text;
+}
+
 Result<Output> ClusterStatus(Connection& connection) {
   const Result<Rows> health =
       AskMember(connection, "SELECT * FROM system.cluster_health ORDER BY node_id");
@@ -78,15 +115,19 @@ Result<Output> ClusterStatus(Connection& connection) {
   }
   primary = primary || PairRole(connection) == "standby";
   healthy = healthy && primary;
+  const Json way_out = healthy ? Json::array() : AskWayOut(connection, !primary && !nodes.empty());
+  primary = primary && way_out.empty();  // one that waits for its promotion is "degraded" too
   // What fits on a terminal; the JSON form has every column.
   return Output(FormatRows(health.value(), {"node_id", "role", "status", "health_score", "uptime",
-                                            "timeline", "lag_ms", "host", "port", "reason"}),
+                                            "timeline", "lag_ms", "host", "port", "reason"}) +
+                    FormatWayOut(way_out),
                 {{"healthy", healthy},
                  {"state", healthy   ? "healthy"
                            : primary ? "degraded"
                                      : "down"},
                  {"has_quorum", HasQuorum(connection)},
-                 {"nodes", nodes}},
+                 {"nodes", nodes},
+                 {"way_out", way_out}},
                 healthy ? kExitOk : kExitUnhealthy);
 }
 

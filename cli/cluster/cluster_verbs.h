@@ -13,6 +13,8 @@ Result<Output> RunFailover(const Arguments& arguments);
 
 // The document of `cluster status`, and its table.
 Result<Output> ClusterStatus(Connection& connection);
+// Its key "way_out" for people; empty if there are no steps.
+std::string FormatWayOut(const Json& way);
 
 // With the arguments "timeout" and "dry_run".
 Result<Output> DrainNode(const Arguments& arguments, const std::string& node);

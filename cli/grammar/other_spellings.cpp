@@ -77,7 +77,8 @@ Result<Output> ClusterSummary(const Arguments& arguments) {
   output.value().text =
       "Cluster: " + OneLine(name.value()) + "\nLeader: " + leader + "\nFollowers:\n" + followers +
       "Quorum: " + std::to_string(voters / 2 + 1) + "/" + std::to_string(voters) + " nodes" +
-      (json["has_quorum"] == true ? "" : " - " + Paint("Lost", Tone::kBad, UseColor())) + "\n";
+      (json["has_quorum"] == true ? "" : " - " + Paint("Lost", Tone::kBad, UseColor())) + "\n" +
+      FormatWayOut(json["way_out"]);
   return output;
 }
 
