@@ -3,7 +3,7 @@
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET libssl libcrypto)
 # Certificates and tokens need no gRPC: `pgquorum node init` links this alone.
-pgquorum_pure_library(pgquorum_pki pki.cpp pki_files.cpp public_key.cpp reissue.cpp token.cpp LIBS pgquorum_files)
+pgquorum_pure_library(pgquorum_pki pki.cpp pki_files.cpp public_key.cpp reissue.cpp sha256.cpp token.cpp LIBS pgquorum_files)
 target_link_libraries(pgquorum_pki PUBLIC PkgConfig::OPENSSL)
 
 # Connections until they are streams of frames.

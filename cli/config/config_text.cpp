@@ -5,31 +5,10 @@
 namespace pgquorum::cli {
 namespace {
 
-std::vector<std::string_view> Lines(std::string_view text) {
-  std::vector<std::string_view> lines;
-  while (!text.empty()) {
-    const std::size_t end = text.find('\n');
-    const std::size_t length = end == std::string_view::npos ? text.size() : end + 1;
-    lines.push_back(text.substr(0, length));
-    text.remove_prefix(length);
-  }
-  return lines;
-}
-
-std::string_view TrimEnd(std::string_view line) {
-  while (!line.empty() && std::isspace(static_cast<unsigned char>(line.back()))) {
-    line.remove_suffix(1);
-  }
-  return line;
-}
-
-// Begins like the block's first line, whatever a later version says after the colon.
-bool IsBegin(std::string_view line) {
-  return line.starts_with("# BEGIN pgquorum");
-}
-bool IsEnd(std::string_view line) {
-  return TrimEnd(line) == kBlockEnd;
-}
+using managed_block::IsBegin;
+using managed_block::IsEnd;
+using managed_block::Lines;
+using managed_block::TrimEnd;
 
 bool EqualsIgnoringCase(std::string_view a, std::string_view b) {
   if (a.size() != b.size()) {

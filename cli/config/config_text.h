@@ -6,13 +6,10 @@
 #include <string_view>
 #include <vector>
 
+#include "base/managed_block.h"
 #include "base/quoting.h"
 
 namespace pgquorum::cli {
-
-inline constexpr char kBlockBegin[] =
-    "# BEGIN pgquorum: written by the pgquorum command; your own lines go outside of this block";
-inline constexpr char kBlockEnd[] = "# END pgquorum";
 
 enum class BlockPlace {
   kTop,     // pg_hba.conf: the first line that matches decides

@@ -1,4 +1,5 @@
 // The commands for the cluster's settings.
+#include "base/storage/files.h"
 #include "cli/common/nodes.h"
 #include "cli/grammar/verb.h"
 
@@ -96,6 +97,27 @@ Result<Output> SaveConfiguration(const Arguments& arguments) {
   return Output(StdoutIsTerminal() ? Printable(script) : script, {{"script", script}});
 }
 
+Result<Output> DistributeHba(const Arguments& arguments) {
+  const Result<std::string> content = identity::ReadFile(arguments["file"].text);
+  if (!content.ok()) {
+    return content.status();
+  }
+  if (content.value().find('\0') != std::string::npos) {
+    return InvalidArgument(arguments["file"].text + " is not a text file");
+  }
+  Result<Connection> connection = arguments.Connect();
+  if (!connection.ok()) {
+    return connection.status();
+  }
+  Result<Output> done = CallFunction(connection.value(), "set_hba",
+                                     {{"content", content.value()},
+                                      {"skip_down", arguments["skip_down"].flag ? "on" : "off"},
+                                      {"dry_run", arguments["dry_run"].flag ? "on" : "off"}});
+  return done.status().sqlstate() == "42501" && done.status().detail().empty()
+             ? done.status().WithHint("It needs a superuser, as with --data on a node's machine.")
+             : std::move(done);
+}
+
 Verb ShowingSettings(Verb verb) {
   verb.run = [run = std::move(verb.run)](Arguments arguments) {
     arguments.statements = Statements::kShowsSettings;
@@ -122,6 +144,11 @@ std::vector<Verb> ConfigVerbs() {
                  ChangeSetting),
       ActionVerb("config save", "Print the cluster's configuration as an SQL script", {},
                  SaveConfiguration),
+      ActionVerb("config set-hba", "Check a pg_hba.conf on all data nodes, and install it there",
+                 {TextParameter("file", "The new pg_hba.conf").Required(),
+                  FlagParameter("--skip-down", "Leave out the nodes that do not answer"),
+                  DryRunParameter()},
+                 DistributeHba),
   };
 }
 

@@ -294,6 +294,22 @@ Finding DisasterRecovery(const Facts& facts) {
                 "See pgquorum dr status and dr objectives. Rehearse with pgquorum dr switchover.");
 }
 
+Finding Drift(const Facts& facts) {
+  if (!facts.drift.ok()) {
+    return Unchecked(facts.drift.status());
+  }
+  if (!facts.drift.value().empty()) {
+    return Found(Level::kWarning,
+                 "the data nodes differ in " + JoinWords(facts.drift.value(), "; "),
+                 "A failover would change these. See system.configuration_drift, and use pgquorum "
+                 "config set or pgquorum config set-hba.");
+  }
+  return facts.uncompared.empty()
+             ? Fine("the data nodes agree in parameters, pg_hba.conf and pg_ident.conf")
+             : Found(Level::kUnchecked, "could not compare " + JoinWords(facts.uncompared, "; "),
+                     "");
+}
+
 // What no member can see.
 struct ManualCheck {
   const char* check;
@@ -334,7 +350,8 @@ std::vector<Rule> ClusterRules() {
           {"wal-archive", OnPrimaryCluster<Archive>},
           {"backups", OnPrimaryCluster<Backups>},
           {"cache-fusion", CacheFusion},
-          {"disaster-recovery", DisasterRecovery}};
+          {"disaster-recovery", DisasterRecovery},
+          {"configuration-drift", Drift}};
 }
 
 std::vector<Finding> Examine(const Facts& facts) {

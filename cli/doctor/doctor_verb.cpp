@@ -110,6 +110,15 @@ constexpr char kTakenPorts[] =
 constexpr char kVirtualIpProblems[] =
     "SELECT node_id || ': ' || problem FROM system.virtual_ip WHERE problem IS NOT NULL ORDER BY 1";
 
+// The nodes that agree stand together. The second column: it tells of a node that was not compared.
+constexpr char kDrift[] =
+    "SELECT CASE WHEN kind = 'unknown' THEN string_agg(nodes || ': ' || why, '; ' ORDER BY nodes) "
+    "ELSE format('%s (%s)', CASE WHEN kind = 'parameter' THEN name ELSE kind END, "
+    "string_agg(nodes, ' | ' ORDER BY nodes)) END, kind = 'unknown' "
+    "FROM (SELECT kind, name, string_agg(node_id, ', ' ORDER BY node_id) AS nodes, "
+    "CASE WHEN kind = 'unknown' THEN value END AS why FROM system.configuration_drift "
+    "GROUP BY kind, name, variant, why) sides GROUP BY kind, name ORDER BY 1";
+
 constexpr char kWithoutWorker[] =
     "SELECT node_id FROM system.node_status WHERE mode = 'member' AND worker_pid IS NULL";
 
@@ -230,6 +239,19 @@ Result<doctor::Names> AskRegionProblems(Connection& connection) {
         .WithHint("Keep a copy of the data in another region, and rehearse its use.");
   }
   return AskNames(connection, kRegionProblems);
+}
+
+void GatherDrift(Connection& connection, doctor::Facts& facts) {
+  const Result<Rows> rows = AskMember(connection, kDrift);
+  if (!rows.ok()) {
+    facts.drift = rows.status();
+    return;
+  }
+  doctor::Names differences;
+  for (const auto& row : rows.value().values) {
+    (row[1] == "t" ? facts.uncompared : differences).push_back(row[0].value_or(""));
+  }
+  facts.drift = std::move(differences);
 }
 
 std::optional<int64_t> ReadKernelNumber(const std::string& path) {
@@ -375,6 +397,7 @@ Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
           : Result<std::string>(backups.value().front());
   facts.absent_instances = AskNames(connection, kAbsentInstances);
   facts.region_problems = AskRegionProblems(connection);
+  GatherDrift(connection, facts);
   facts.machine =
       arguments.target.data.empty()
           ? Result<doctor::Machine>(

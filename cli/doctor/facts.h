@@ -76,6 +76,8 @@ struct Facts {
   Result<Names> firing_alerts = NotGathered();
   Result<Names> absent_instances = NotGathered();
   Result<Names> region_problems = NotGathered();
+  Result<Names> drift = NotGathered();                  // "work_mem (node1, node3 | node2)"
+  Names uncompared;                                     // "node2: it is down or cut off"
   Result<std::string> backup_problem = NotGathered();   // empty: there is a backup, and none fails
   Result<std::string> archive_problem = NotGathered();  // empty: the WAL is being archived
   Result<Machine> machine = NotGathered();

@@ -12,6 +12,7 @@
 #include "cli/config/config_text.h"
 #include "cli/config/configuration.h"
 #include "cli/common/console.h"
+#include "cluster/identity/member_rules.h"
 #include "router/control.h"
 
 namespace pgquorum::cli {
@@ -415,19 +416,12 @@ void EditBlock(Editor& editor, const fs::path& file, const std::vector<std::stri
 
 void EditAuthentication(Editor& editor, const ServerDirectory& directory, const Planner& planner,
                         const std::vector<std::string>& hba_lines) {
-  const std::string role = kReplicatorRole;
-  const std::string router = router::kRouterUser;
-  EditBlock(
-      editor, directory.config / planner.Chosen("hba_file").value_or("pg_hba.conf"),
-      {"hostssl replication " + role + " all cert map=pgquorum",
-       "hostssl " + std::string(kServiceDatabase) + " " + role + " all cert map=pgquorum",
-       "host all,replication " + role + " all reject", "local all,replication " + role + " reject",
-       "hostssl all " + router + " all cert map=pgquorum_router",
-       "local all " + router + " peer map=pgquorum_router"},
-      "nodes come in as pgquorum_replicator, with their certificate and in no other way",
-      hba_lines);
+  EditBlock(editor, directory.config / planner.Chosen("hba_file").value_or("pg_hba.conf"),
+            identity::MemberHbaLines(router::kRouterUser),
+            "nodes come in as pgquorum_replicator, with their certificate and in no other way",
+            hba_lines);
   EditBlock(editor, directory.config / planner.Chosen("ident_file").value_or("pg_ident.conf"),
-            {"pgquorum /^[A-Za-z][A-Za-z0-9_-]*$ " + role, "pgquorum_router /. " + router},
+            identity::MemberIdentLines(router::kRouterUser),
             "names of node certificates map to pgquorum_replicator", {});
 }
 

@@ -35,7 +35,7 @@ Facts Exemplary() {
   facts.archive_problem = std::string();
   facts.backup_problem = std::string();
   facts.absent_instances = facts.taken_ports = Names();
-  facts.region_problems = Names();
+  facts.region_problems = facts.drift = Names();
   facts.machine = Machine{3000, 0.5, false, false, 2};
   return facts;
 }
@@ -111,6 +111,8 @@ std::vector<Flaw> ClusterFlaws() {
       {"fencing", kFailure, [](Facts& f) { f.fencing_problems = Names{"b has no fence agent"}; }},
       {"automatic-failover", kFailure, [](Facts& f) { f.failover_blocked = true; }},
       {"backups", kFailure, [](Facts& f) { f.backup_problem = std::string("job 3 failed"); }},
+      {"configuration-drift", kWarning, [](Facts& f) { f.drift = Names{"work_mem (a, c | b)"}; }},
+      {"configuration-drift", kUnchecked, [](Facts& f) { f.uncompared = {"b: it is down"}; }},
       {"wal-archive", kWarning, [](Facts& f) { f.archive_problem = std::string("off"); }}};
 }
 

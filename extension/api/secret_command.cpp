@@ -13,14 +13,23 @@ void KeepStatementOutOfLog(void* /*argument*/) {
   errhidecontext(true);
 }
 
+Datum CallOwnCommand(FunctionCallInfo fcinfo) {
+  return CallCommand(get_func_name(fcinfo->flinfo->fn_oid), fcinfo);
+}
+
 }  // namespace
+
+Datum WithHiddenStatement(PGFunction function, FunctionCallInfo fcinfo) {
+  ErrorContextCallback hide = {error_context_stack, KeepStatementOutOfLog, nullptr};
+  error_context_stack = &hide;
+  const Datum result = function(fcinfo);
+  error_context_stack = hide.previous;
+  return result;
+}
+
 }  // namespace pgquorum::api
 
 // As pgquorum_command, but an error does not bring the statement into the server log.
 PGQUORUM_FUNCTION(pgquorum_secret_command) {
-  ErrorContextCallback hide = {error_context_stack, pgquorum::api::KeepStatementOutOfLog, nullptr};
-  error_context_stack = &hide;
-  const Datum result = pgquorum::api::CallCommand(get_func_name(fcinfo->flinfo->fn_oid), fcinfo);
-  error_context_stack = hide.previous;
-  return result;
+  return pgquorum::api::WithHiddenStatement(pgquorum::api::CallOwnCommand, fcinfo);
 }

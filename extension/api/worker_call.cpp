@@ -89,7 +89,7 @@ shared::RequestArguments BuildRequest(shared::Verb verb, const char* function,
       ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("dry_run must not be null")));
     }
     const char* value = ArgumentText(fcinfo, index++, types[i], names[i]);
-    pg::Boundary([&] { return AppendArgument(request, names[i], value); });
+    AddArgument(request, names[i], value);
   }
   return request;
 }
@@ -170,6 +170,10 @@ shared::RequestArguments Begin(shared::Verb verb) {
     arguments.client.Set(MyProcPort->remote_host);
   }
   return arguments;
+}
+
+void AddArgument(shared::RequestArguments& request, const char* name, const char* value) {
+  pg::Boundary([&] { return AppendArgument(request, name, value); });
 }
 
 int64_t Milliseconds(FunctionCallInfo fcinfo, int index, const char* what) {

@@ -13,6 +13,12 @@ Datum CallCommand(const char* name, FunctionCallInfo fcinfo, uint32_t extra_wait
 // A request of the session user, with the default timeout.
 shared::RequestArguments Begin(shared::Verb verb);
 
+// For a request that is not made from a function's own arguments.
+void AddArgument(shared::RequestArguments& request, const char* name, const char* value);
+
+// Calls `function` so that an error does not bring the statement into the server log.
+Datum WithHiddenStatement(PGFunction function, FunctionCallInfo fcinfo);
+
 // The interval argument at `index`, which must be positive; `what` names it in errors.
 int64_t Milliseconds(FunctionCallInfo fcinfo, int index, const char* what);
 void SetTimeout(shared::RequestArguments& arguments, FunctionCallInfo fcinfo, int index);

@@ -90,6 +90,14 @@ def a_cluster_of_debians_tools(test):
     debian.ctl("node2", "start")
     debian.await_healthy("node1")
 
+    rules = debian.base / "rules"
+    rules.write_text("local all all trust\nhost all all 127.0.0.1/32 trust\n")
+    wait_for(lambda: pgquorum("config", "set-hba", rules, "--data", debian.data("node1"), check=False).returncode == 0,
+             "pg_hba.conf is replaced")
+    for node in debian.nodes:
+        hba = pathlib.Path("/etc/postgresql/15", node, "pg_hba.conf")
+        assert hba.read_text().endswith(rules.read_text()) and not (debian.data(node) / "pg_hba.conf").exists()
+
     # The old primary restarts itself in place, with the configuration where it was.
     pgquorum("cluster", "failover", "--to", "node2", "--data", debian.data("node1"))
     debian.await_healthy("node2")

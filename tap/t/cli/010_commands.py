@@ -211,7 +211,8 @@ def doctor_says_what_to_change(test, cluster):
     watched = findings(Shell(cluster, primary, PGUSER="watcher"))
     unchecked = {check for check in found if watched[check][0] == "unchecked" != found[check][0]}
     assert {"authentication", "certificates"} <= unchecked <= {
-        "authentication", "configuration-files", "certificates", "state-volume", "disk-type", "overcommit"}, unchecked
+        "authentication", "configuration-files", "certificates", "state-volume", "disk-type", "overcommit",
+        "configuration-drift"}, unchecked  # the last: if a busy node answers late
 
 
 def the_extension_of_the_last_release_still_serves(test, cluster):
