@@ -7,6 +7,7 @@
 #include "bgworkers/consensus/partner_service.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/policy/way_out.h"
 
 namespace pgquorum::consensus {
 
@@ -182,6 +183,7 @@ TimeNs Node::Turn() {
     now = static_cast<TimeNs>(shmem::BootTimeNs());
   }
   coordinator_.StepCoordinator(now);
+  agent_.Gossip(kWaitingTopic, coordinator_.waiting_for());
   lease_.RunLease(now);
   links_.UpdatePeers();
   keys_.FollowKeys();
