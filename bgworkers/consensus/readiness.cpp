@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "bgworkers/consensus/postgres/postgres_auth_files.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/postgres/postgres_slots.h"
 #include "base/storage/files.h"
@@ -52,9 +53,10 @@ std::string ConnectionObstacle(const identity::Endpoint& address, bool tls) {
     return "ssl is off, so standbys cannot connect to it";
   }
   const Result<std::string> hba = identity::ReadFile(HbaFileName);
-  return hba.ok() && !MayAdmitStandbys(hba.value())
-             ? "pg_hba.conf has no replication entry, so standbys cannot connect to it"
-             : "";
+  if (hba.ok() && !MayAdmitStandbys(hba.value())) {
+    return "pg_hba.conf has no replication entry, so standbys cannot connect to it";
+  }
+  return hba.ok() ? HbaObstacle(hba.value()) : "";
 }
 
 }  // namespace
