@@ -87,8 +87,12 @@ bool Pause(uint32_t attempts) {
 
 // Carries out the intent, if there is one. Returns only when the directory may be opened as it is.
 void CarryOutIntent(const std::string& state_directory) {
-  RepairPaths paths{DataDir, state_directory, Directory(my_exec_path), ConfigFileName,
-                    static_cast<uint32_t>(wal_segment_size)};
+  RepairPaths paths{DataDir,
+                    state_directory,
+                    Directory(my_exec_path),
+                    ConfigFileName,
+                    static_cast<uint32_t>(wal_segment_size),
+                    SkipCrashRecovery};
   for (uint32_t attempt = 1;; ++attempt) {
     Repair repair = AttemptRepair(paths, LogLine);
     switch (repair.result) {

@@ -192,6 +192,31 @@ Status CompleteFirstSegments(const Control& control, TimeLineID newest) {
   return status;
 }
 
+bool IsCheckpointRecord(XLogReaderState* reader) {
+  const int info = XLogRecGetInfo(reader) & ~XLR_INFO_MASK;
+  return XLogRecGetRmid(reader) == RM_XLOG_ID &&
+         (info == XLOG_CHECKPOINT_SHUTDOWN || info == XLOG_CHECKPOINT_ONLINE);
+}
+
+// The end of the last record. Invalid if another checkpoint follows the control file's: replay
+// might begin there after the rewind, though the pages changed before it are not on disk.
+XLogRecPtr EndOfWalAfterLastCheckpoint(const ControlFileData& control) {
+  const std::vector<TimelineSwitch> history = HistoryOf(control.checkPointCopy.ThisTimeLineID);
+  pg::WalFiles files(history);
+  XLogReaderState* reader = files.reader();
+  XLogBeginRead(reader, control.checkPoint);
+  XLogRecPtr end = InvalidXLogRecPtr;
+  char* error = nullptr;
+  while (XLogReadRecord(reader, &error) != nullptr) {
+    if (IsCheckpointRecord(reader) != (end == InvalidXLogRecPtr)) {
+      return InvalidXLogRecPtr;
+    }
+    end = reader->EndRecPtr;
+  }
+  // Without a complaint about a record, a page could not be read and more WAL may follow.
+  return error != nullptr ? end : InvalidXLogRecPtr;
+}
+
 }  // namespace
 
 Status AccountForLastLife(const std::string& state_directory, bool repair_failed) {
@@ -202,6 +227,29 @@ Status AccountForLastLife(const std::string& state_directory, bool repair_failed
     status = CompleteFirstSegments(control, newest);
   }
   return status.ok() ? RemoveOrphanedSegments(newest) : status;
+}
+
+bool SkipCrashRecovery() {
+  bool intact = false;
+  ControlFileData* control = get_controlfile(DataDir, &intact);
+  // PostgreSQL 15's pg_rewind takes the checkpoint's timeline for the last one.
+  const TimeLineID timeline = control->checkPointCopy.ThisTimeLineID;
+  const bool simple = intact && !identity::FileExists(BACKUP_LABEL_FILE) &&
+                      control->backupStartPoint == InvalidXLogRecPtr &&
+                      control->minRecoveryPointTLI <= timeline &&
+                      findNewestTimeLine(timeline) == timeline;
+  const XLogRecPtr end = simple ? EndOfWalAfterLastCheckpoint(*control) : InvalidXLogRecPtr;
+  const bool skips = end != InvalidXLogRecPtr && end >= control->minRecoveryPoint;
+  if (skips) {
+    control->state = DB_SHUTDOWNED_IN_RECOVERY;
+    control->minRecoveryPoint = end;
+    control->minRecoveryPointTLI = timeline;
+    update_controlfile(DataDir, control, true);
+    ereport(LOG, (errmsg("pgquorum: the WAL ends at %X/%X; rewinding without crash recovery",
+                         static_cast<uint32>(end >> 32), static_cast<uint32>(end))));
+  }
+  pfree(control);
+  return skips;
 }
 
 }  // namespace pgquorum::boot

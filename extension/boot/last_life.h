@@ -15,4 +15,10 @@ namespace pgquorum::boot {
 // file look like a writer's. After an error recovery must not begin.
 Status AccountForLastLife(const std::string& state_directory, bool repair_failed);
 
+// Lets pg_rewind work on a crashed directory without the recovery that it would undo
+// (docs/design/0026-timelines-at-boot.md): reads the WAL to its end, and makes the
+// control file that of a standby which was shut down and is consistent there. False, with nothing
+// changed, if that would not do.
+bool SkipCrashRecovery();
+
 }  // namespace pgquorum::boot

@@ -15,6 +15,7 @@ struct RepairPaths {
   std::string bin_directory;  // of pg_rewind and pg_basebackup
   std::string config_file;    // in force, absolute
   uint32_t wal_segment_size = uint32_t{16} << 20;
+  bool (*skip_recovery)() = nullptr;  // SkipCrashRecovery(), which needs the server
 };
 
 enum class RepairResult {

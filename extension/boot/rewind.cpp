@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 #include <cstdio>
+#include <cstdlib>
 #include <optional>
 
 #include "base/storage/files.h"
@@ -23,6 +24,7 @@ constexpr char kRewindLock[] = "pgquorum: a rewind of this directory is unfinish
 // From pg_rewind's output.
 constexpr char kCommonCheckpoint[] = "rewinding from last common checkpoint at ";
 constexpr char kDiverged[] = "servers diverged at WAL location ";
+constexpr char kOnTimeline[] = "on timeline";
 constexpr char kChangesBegin[] = "need to copy";
 
 constexpr char kAllSegments[] = "0000000000000000";
@@ -50,7 +52,11 @@ std::optional<uint64_t> LeadingLsn(std::string_view text) {
 bool WasShutDownCleanly(const RepairPaths& paths) {
   const ProgramResult run =
       RunProgram({paths.bin_directory + "/pg_controldata", "-D", paths.data_directory});
-  return TextAfter(run.output, "Database cluster state:").starts_with("shut down");
+  const std::string state = TextAfter(run.output, "Database cluster state:");
+  // A stop in the middle of crash recovery does not record how far the pages on disk have got.
+  return state == "shut down" ||
+         (state == "shut down in recovery" &&
+          LeadingLsn(TextAfter(run.output, "Minimum recovery ending location:")).value_or(0) != 0);
 }
 
 std::vector<std::string> RewindCommand(const RepairPaths& paths, const std::string& target,
@@ -95,25 +101,51 @@ ProgramResult RecoverFromCrash(const RepairPaths& paths, const OnLine& log) {
   return run;
 }
 
-// The segment in which recovery begins after the rewind: that of the common checkpoint's redo
-// position. If that cannot be found out, all segments are copied.
-std::string FirstSegment(const RepairPaths& paths, const std::string& probe_output) {
+// The last 16 digits of the name of the segment that holds `lsn`.
+std::string SegmentDigits(const RepairPaths& paths, uint64_t lsn) {
+  char name[sizeof(kAllSegments)];
+  std::snprintf(name, sizeof(name), "%08X%08X", static_cast<uint32_t>(lsn >> 32),
+                static_cast<uint32_t>(lsn) / paths.wal_segment_size);
+  return name;
+}
+
+// The WAL that recovery needs after the rewind.
+struct NeededWal {
+  std::string first_segment = kAllSegments;
+  std::string first_differing = kAllSegments;
+  std::vector<std::string> common;  // the files in between, which are the same on both sides
+};
+
+// It begins at the common checkpoint's redo position. If that cannot be found out, all segments are
+// copied.
+NeededWal FindNeededWal(const RepairPaths& paths, const std::string& probe_output) {
   const std::string checkpoint = TextAfter(probe_output, kCommonCheckpoint);
   if (!LeadingLsn(checkpoint)) {
-    return kAllSegments;
+    return {};
   }
-  const ProgramResult record = RunProgram(
-      {paths.bin_directory + "/pg_waldump", "--path=" + paths.data_directory + "/" + kWalDirectory,
-       "--start=" + checkpoint.substr(0, checkpoint.find(' ')),
-       "--timeline=" + TextAfter(checkpoint, "on timeline"), "--limit=1"});
+  const std::string timeline = TextAfter(checkpoint, kOnTimeline);
+  const ProgramResult record = RunProgram({paths.bin_directory + "/pg_waldump",
+                                           "--path=" + paths.data_directory + "/" + kWalDirectory,
+                                           "--start=" + checkpoint.substr(0, checkpoint.find(' ')),
+                                           "--timeline=" + timeline, "--limit=1"});
   const std::optional<uint64_t> redo = LeadingLsn(TextAfter(record.output, " redo "));
   if (!record.success || !redo) {
-    return kAllSegments;
+    return {};
   }
-  char name[sizeof(kAllSegments)];
-  std::snprintf(name, sizeof(name), "%08X%08X", static_cast<uint32_t>(*redo >> 32),
-                static_cast<uint32_t>(*redo) / paths.wal_segment_size);
-  return name;
+  const std::string diverged = TextAfter(probe_output, kDiverged);
+  const uint64_t fork =
+      TextAfter(diverged, kOnTimeline) == timeline ? LeadingLsn(diverged).value_or(0) : 0;
+  char prefix[sizeof("FFFFFFFF")];
+  std::snprintf(prefix, sizeof(prefix), "%08X",
+                static_cast<uint32_t>(std::strtoul(timeline.c_str(), nullptr, 10)));
+  NeededWal wal{SegmentDigits(paths, *redo), "", {}};
+  const uint64_t size = paths.wal_segment_size;
+  uint64_t segment = *redo / size;
+  for (; segment < fork / size; ++segment) {
+    wal.common.push_back(prefix + SegmentDigits(paths, segment * size));
+  }
+  wal.first_differing = SegmentDigits(paths, segment * size);
+  return wal;
 }
 
 RewindRun FileFailure(const Status& status, bool untouched) {
@@ -123,12 +155,12 @@ RewindRun FileFailure(const Status& status, bool untouched) {
   return run;
 }
 
-RewindRun RewindStopped(const RepairPaths& paths, const std::string& source,
-                        const std::string& first_segment, const OnLine& log) {
+RewindRun RewindStopped(const RepairPaths& paths, const std::string& source, const NeededWal& wal,
+                        const OnLine& log) {
   const std::string& data = paths.data_directory;
   Status status = identity::WriteFileDurably(data + "/backup_label", kRewindLock);
   if (status.ok()) {
-    status = AssembleRewindTarget(data, first_segment);
+    status = AssembleRewindTarget(data, wal.first_segment);
   }
   RewindRun run = FileFailure(status, true);
   if (status.ok()) {
@@ -139,7 +171,9 @@ RewindRun RewindStopped(const RepairPaths& paths, const std::string& source,
         log(line);
       }
     };
-    const std::string options = std::string("-c ") + kFirstSegmentSetting + "=" + first_segment;
+    const std::string options =
+        std::string("-c ") + kFirstSegmentSetting + "=" +
+        (KeepOwnSegments(data, wal.common) ? wal.first_differing : wal.first_segment);
     run.program = RunProgram(RewindCommand(paths, data + "/" + kRewindDirectory, source), watch,
                              {.session_options = options, .stop_after = ""});
     run.untouched = !changed && RewindLeftTargetUntouched(run.program.output);
@@ -175,12 +209,14 @@ RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
     if (!unlocked.ok()) {
       return FileFailure(unlocked, false);
     }
-    const ProgramResult recovery = RecoverFromCrash(paths, log);
-    // It also fails after a complete recovery, if there is no template1.
-    if (recovery.stopped || (!recovery.success && !WasShutDownCleanly(paths))) {
-      RewindRun failed = {recovery, false};
-      failed.program.success = false;
-      return failed;
+    if (paths.skip_recovery == nullptr || !paths.skip_recovery()) {
+      const ProgramResult recovery = RecoverFromCrash(paths, log);
+      // It also fails after a complete recovery, if there is no template1.
+      if (recovery.stopped || (!recovery.success && !WasShutDownCleanly(paths))) {
+        RewindRun failed = {recovery, false};
+        failed.program.success = false;
+        return failed;
+      }
     }
     probe = Probe(paths, source);
   }
@@ -192,7 +228,7 @@ RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
       log(("the abandoned WAL is not kept in full: " + kept.message()).c_str());
     }
   }
-  return RewindStopped(paths, source, FirstSegment(paths, probe.output), log);
+  return RewindStopped(paths, source, FindNeededWal(paths, probe.output), log);
 }
 
 Status RemoveRewindLock(const std::string& data_directory) {

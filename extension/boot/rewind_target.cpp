@@ -1,5 +1,7 @@
 #include "extension/boot/rewind_target.h"
 
+#include <algorithm>
+
 #include "base/storage/files.h"
 #include "extension/boot/clone_spaces.h"
 #include "extension/boot/data_layout.h"
@@ -32,6 +34,21 @@ Status AssembleRewindTarget(const std::string& data_directory, std::string_view 
     }
   }
   return status;
+}
+
+bool KeepOwnSegments(const std::string& data_directory, const std::vector<std::string>& names) {
+  const fs::path wal = fs::path(data_directory) / kWalDirectory;
+  const auto keep = [&wal](const std::string& name) {
+    std::error_code error;
+    fs::create_hard_link(wal / kRewindDirectory / name, wal / name, error);
+    return !error;
+  };
+  return std::ranges::all_of(names, [&keep](const std::string& name) {
+    const std::string status = "archive_status/" + name;
+    keep(status + ".done");
+    keep(status + ".ready");
+    return keep(name);
+  });
 }
 
 Status DissolveRewindTarget(const std::string& data_directory) {

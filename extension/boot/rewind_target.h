@@ -9,6 +9,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/status.h"
 
@@ -18,6 +19,10 @@ inline constexpr char kRewindDirectory[] = "pgquorum.rewind";
 
 // `first_segment`: as for MoveWal().
 Status AssembleRewindTarget(const std::string& data_directory, std::string_view first_segment);
+
+// Gives these segments of the assembled target a second name in DATA/pg_wal: pg_rewind reads them,
+// and removes them unless the source sends them again. False if one could not be kept.
+bool KeepOwnSegments(const std::string& data_directory, const std::vector<std::string>& names);
 
 // Moves the database back, rewound or not. It completes whatever an interruption of either
 // function has left, and does nothing if there is no target.

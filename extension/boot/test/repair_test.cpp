@@ -151,6 +151,27 @@ TEST_F(RepairTest, RewindSeesOnlyTheDatabaseAndTheWalSinceTheCommonRedo) {
   EXPECT_FALSE(Exists("/data/pgquorum.rewind") || Exists("/data/pg_wal/pgquorum.rewind"));
 }
 
+TEST_F(RepairTest, WalThatBothSidesHaveIsNotCopied) {
+  Program("pg_waldump", "echo 'desc: CHECKPOINT_ONLINE redo 1/5FFFF28; tli 1'");
+  Program("pg_rewind", "echo 'servers diverged at WAL location 1/7000100 on timeline 1'" +
+                           std::string(kInTarget) + "echo $PGOPTIONS > " + root_ +
+                           "/seen; rm pg_wal/0*");
+  const auto asked_from = [this](const std::string& segment) {
+    Order(Intent::Kind::kRewind);
+    Write("/data/pg_wal/000000010000000100000007", "diverged");
+    return AttemptRepair(paths_, nullptr).result == RepairResult::kDone &&
+           Read("/seen").ends_with("first_segment=" + segment + "\n");
+  };
+  Write("/data/pg_wal/000000010000000100000005", "common");
+  Write("/data/pg_wal/000000010000000100000006", "common");
+  EXPECT_TRUE(asked_from("0000000100000007")) << Read("/seen");
+  EXPECT_EQ(Read("/data/pg_wal/000000010000000100000005"), "common");
+  EXPECT_EQ(fs::hard_link_count(root_ + "/data/pg_wal/000000010000000100000006"), 1u);
+  EXPECT_FALSE(Exists("/data/pg_wal/000000010000000100000007"));
+  fs::remove(root_ + "/data/pg_wal/000000010000000100000005");
+  EXPECT_TRUE(asked_from("0000000100000005")) << Read("/seen");
+}
+
 TEST_F(RepairTest, ALostSourceNeverTurnsARewindIntoAReclone) {
   Order(Intent::Kind::kRewind);
   Program("pg_rewind", "echo 'need to copy'; echo 'server closed the connection'; exit 1");
@@ -179,6 +200,24 @@ TEST_F(RepairTest, ACrashedTargetIsRecoveredFirstButOnlyForAReachableSource) {
   Program("pg_rewind", "exit 0");
   EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kDone);
   EXPECT_EQ(Read("/single"), "run\n");
+  Order(Intent::Kind::kRewind);
+  paths_.skip_recovery = [] { return true; };
+  EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kDone);
+  EXPECT_EQ(Read("/single"), "run\n");
+}
+
+TEST_F(RepairTest, AStopDuringCrashRecoveryIsNoCleanShutdown) {
+  Program("postgres", "echo run >> " + root_ + "/single");
+  Program("pg_rewind", "exit 0");
+  for (const std::string end : {"0/3000100", "0/0"}) {
+    Order(Intent::Kind::kRewind);
+    Program("pg_controldata",
+            "echo 'Database cluster state:  shut down in recovery';"
+            "echo 'Minimum recovery ending location:  " +
+                end + "'");
+    EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kDone);
+    EXPECT_EQ(Exists("/single"), end == "0/0");
+  }
 }
 
 TEST_F(RepairTest, UntouchedAttemptsAreBounded) {
