@@ -3,11 +3,17 @@
 #include "pgcommon/boundary.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
 #include "storage/lwlock.h"
+#include "storage/proc.h"
+#include "tcop/pquery.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 }
 
@@ -97,6 +103,33 @@ const char* LogicalSlotsLeftBehind() {
   return names.data;
 }
 
+bool IsOneSystemCall(const PlannedStmt* statement) {
+  const Plan* plan = statement->planTree;
+  // invalItems has an entry for each call of a function that is not built in.
+  if (statement->commandType != CMD_SELECT || statement->relationOids != NIL ||
+      list_length(statement->invalItems) != 1 || nodeTag(plan) != T_Result ||
+      plan->lefttree != nullptr || list_length(plan->targetlist) != 1) {
+    return false;
+  }
+  const Expr* target = static_cast<const TargetEntry*>(list_nth(plan->targetlist, 0))->expr;
+  return nodeTag(target) == T_FuncExpr &&
+         get_func_namespace(reinterpret_cast<const FuncExpr*>(target)->funcid) ==
+             get_namespace_oid("system", true);
+}
+
+// A snapshot on a standby holds replay back: the switchover would wait for the statement that waits
+// for it. So the session gives its snapshots up if nothing can use them again.
+void ReleaseIdleSnapshots() {
+  // Only a client's own statement runs in a portal without a name. A pipeline may have others open.
+  const bool alone = ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
+                     list_length(ActivePortal->stmts) == 1 && ThereAreNoReadyPortals();
+  if (RecoveryInProgress() && !IsTransactionBlock() && !IsolationUsesXactSnapshot() && alone &&
+      IsOneSystemCall(static_cast<const PlannedStmt*>(list_nth(ActivePortal->stmts, 0)))) {
+    InvalidateCatalogSnapshot();
+    MyProc->xmin = InvalidTransactionId;  // the next snapshot sets it again
+  }
+}
+
 void SetUses(shared::RequestArguments& arguments, int32 uses) {
   shared::RowWriter row;
   row.Text("uses");
@@ -118,6 +151,7 @@ PGQUORUM_FUNCTION(pgquorum_failover) {
   SetNode(arguments, fcinfo, 0);
   SetTimeout(arguments, fcinfo, 1);
   const char* slots = RecoveryInProgress() ? "" : LogicalSlotsLeftBehind();
+  ReleaseIdleSnapshots();
   text* answer = Send(arguments);
   if (answer == nullptr) {
     PG_RETURN_NULL();
@@ -138,6 +172,7 @@ PGQUORUM_FUNCTION(pgquorum_force_failover) {
   SetNode(arguments, fcinfo, 0);
   arguments.accept_loss = !PG_ARGISNULL(1) && PG_GETARG_BOOL(1) ? 1 : 0;
   SetTimeout(arguments, fcinfo, 2);
+  ReleaseIdleSnapshots();
   text* answer = Send(arguments);
   if (answer == nullptr) {
     PG_RETURN_NULL();
