@@ -164,6 +164,7 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   ResolveConflicts(now);
   RefreshMark(pg, now);
   RestartLostReplay(pg);
+  ResumeZeroFill(now);
   RefreshStreaming(pg);
   RefreshPromotion(pg);
   RefreshList(pg);
@@ -250,7 +251,7 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
     facts_.upstream_timeline = wanted_upstream_timeline_;
   }
   facts_.receiver_running = pg.receiver.running;
-  facts_.receiver_streaming = pg.receiver.streaming;
+  facts_.receiver_streaming = pg.receiver.streaming && pg.receiver.connected;
   facts_.readiness.receiver_connecting = pg.receiver.running && !pg.receiver.connected;
   facts_.readiness.replay_paused = pg.replay.paused;
   if (pg.receiver.flushed_moved) {
@@ -377,33 +378,6 @@ void LocalServer::RefreshStreaming(const PostgresFacts& pg) {
     ereport(LOG, (errmsg("pgquorum: the upstream has removed WAL that this standby needs")));
   } else if (facts_.stream_error == failover::StreamError::kDiverged) {
     ereport(LOG, (errmsg("pgquorum: WAL from the upstream server diverges from the local WAL")));
-  }
-}
-
-void LocalServer::RefreshPromotion(const PostgresFacts& pg) {
-  if (promotion_.state() != Promotion::State::kRunning) {
-    return;
-  }
-  switch (promotion_.Poll()) {
-    case Promotion::State::kDone:
-      gatherer_.Invalidate();
-      facts_.pg = PgState::kPromoting;  // primary with the next look, which reads the new history
-      break;
-    case Promotion::State::kFailed:
-      ereport(LOG,
-              (errmsg("pgquorum: promotion failed: %s", promotion_.error().message().c_str())));
-      facts_.detail = promotion_.error().message();
-      // Out of recovery on a timeline that no entry assigned: a writer that must not be.
-      if (!pg.in_recovery) {
-        shmem::CloseGate();
-        Status stopped = Restart("promoted on a timeline that was not assigned");
-        if (!stopped.ok()) {
-          ereport(LOG, (errmsg("pgquorum: could not stop: %s", stopped.message().c_str())));
-        }
-      }
-      break;
-    default:
-      break;
   }
 }
 

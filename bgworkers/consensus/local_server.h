@@ -120,6 +120,9 @@ class LocalServer {
 
   void RefreshRole(const PostgresFacts& pg);
   void RestartLostReplay(const PostgresFacts& pg);
+  Status BeginPromotion(failover::Timeline timeline);
+  void SuspendZeroFill(const failover::Appointment& appointment);
+  void ResumeZeroFill(failover::TimeNs now);
   Status DiscardAbandonedTarget(failover::NodeId source, failover::Timeline next);
   void RefreshReplay(const PostgresFacts& pg);
   void RefreshReplayEnd(const PostgresFacts& pg);
@@ -203,6 +206,8 @@ class LocalServer {
   failover::TimeNs lease_deadline_ = 0;
   uint64_t checkpoint_tag_asked_ = 0;
   Lsn checkpoint_from_;  // a checkpoint whose redo point is at or after this answers the request
+  failover::TimeNs checkpoint_asked_at_ = 0;
+  failover::TimeNs zero_fill_due_ = 0;
   bool step_down_ = false;
   bool reached_local_end_ = false;       // in this boot, replay came to the end of the local WAL
   failover::TimeNs settle_asked_ = 0;    // 0: replay is settled, or nobody asked

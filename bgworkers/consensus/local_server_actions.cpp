@@ -3,10 +3,12 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "access/xlog.h"
 #include "miscadmin.h"
 }
 
 #include <algorithm>
+#include <csignal>
 #include <utility>
 
 #include "base/bytes.h"
@@ -40,6 +42,8 @@ constexpr uint64_t kRecloneAgainAfterS = 30;
 constexpr uint64_t kHandoverTimeoutS = 600;
 // Between attempts the node runs, votes, and reports why the last one failed.
 constexpr uint64_t kTransientRetryAfterS = 3;
+// A checkpoint that has begun is asked for again only in case it has failed.
+constexpr TimeNs kCheckpointAgainAfter = 20'000 * failover::kMs;
 
 }  // namespace
 
@@ -56,7 +60,13 @@ void LocalServer::Execute(const failover::Action& action, const ClusterState& cl
 
 Status LocalServer::ApplySettings() {
   ++settings_.sync_generation;
-  return settings_file_.Apply(settings_);
+  Status applied = settings_file_.Apply(settings_);
+  if (applied.ok() && gatherer_.startup_pid() != 0) {
+    // A takeover waits for these two, and the postmaster is busy with the clients that look for it.
+    SignalStartupProcess(gatherer_.startup_pid(), SIGHUP);
+    kill(MyProcPid, SIGHUP);
+  }
+  return applied;
 }
 
 Status LocalServer::Do(const failover::CloseGate& a, const ClusterState&) {
@@ -99,6 +109,7 @@ Status LocalServer::Do(const failover::ClearUpstream&, const ClusterState&) {
   settings_.primary_conninfo.clear();
   settings_.primary_slot_name.clear();
   settings_.lift_replay_delay = true;
+  settings_.skip_zero_fill = false;
   // Nothing comes by itself without an upstream: no polling, and no log line for each look.
   settings_.wal_retrieve_retry_interval_ms = 0;
   return ApplySettings();
@@ -191,6 +202,7 @@ Status LocalServer::Do(const failover::SetUpstream& a, const ClusterState& clust
   settings_.lift_replay_delay = false;
   settings_.wal_retrieve_retry_interval_ms = kRetrieveRetryMs;
   backlog_.Follow(gatherer_.last(), settings_, paths_.data_directory);
+  SuspendZeroFill(cluster.appointment());
   Status applied = ApplySettings();
   WakeReplay();
   return applied;
@@ -230,10 +242,7 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState& cluster) 
   }
   TakeTimelines(next);
   failover_slots_.Restore(cluster);
-  promotion_ = Promotion();
-  Status begun = promotion_.Begin(facts_.history.timeline, a.timeline);
-  WakeReplay();
-  return begun;
+  return BeginPromotion(a.timeline);
 }
 
 Status LocalServer::Do(const failover::WriteMarker& a, const ClusterState&) {
@@ -257,14 +266,21 @@ Status LocalServer::Do(const failover::NudgeStandbys&, const ClusterState&) {
 }
 
 Status LocalServer::Do(const failover::Checkpoint& a, const ClusterState&) {
+  // The agent repeats itself each second. Every request would be one more checkpoint.
+  const auto now = static_cast<TimeNs>(shmem::BootTimeNs());
+  const bool repeated = a.tag == checkpoint_tag_asked_;
+  if (repeated && GetRedoRecPtr() >= checkpoint_from_.value() &&
+      now - checkpoint_asked_at_ < kCheckpointAgainAfter) {
+    return Status::Ok();
+  }
   // Not for the first one after a promotion: the fusion worker has the old primary to recover.
   shared::RosterRegister* fusion = shmem::FusionRegister();
-  if (fusion != nullptr && a.tag != checkpoint_tag_asked_ &&
-      gatherer_.last().checkpointed_timeline) {
+  if (fusion != nullptr && !repeated && gatherer_.last().checkpointed_timeline) {
     ++fusion->checkpoint_wanted;
   }
   checkpoint_tag_asked_ = a.tag;
-  checkpoint_from_ = gatherer_.last().insert;
+  checkpoint_asked_at_ = now;
+  checkpoint_from_ = repeated ? checkpoint_from_ : gatherer_.last().insert;
   gatherer_.Invalidate();
   return RequestCheckpointNow();
 }
@@ -285,6 +301,13 @@ Status LocalServer::Restart(const std::string& reason, StopMode mode) {
   }
   ereport(LOG, (errmsg("pgquorum: restarting as a standby: %s", reason.c_str())));
   stop_began_ = static_cast<TimeNs>(shmem::BootTimeNs());
+  if (mode == StopMode::kImmediate) {
+    // The target of a switchover waits for the end of its stream, and the postmaster would come to
+    // the senders after all the sessions.
+    for (const WalSenderFact& sender : gatherer_.last().senders) {
+      kill(sender.pid, SIGTERM);
+    }
+  }
   return StopServer(mode);
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/quoting.h"
 #include "base/storage/files.h"
+#include "base/storage/replace_file.h"
 #include "sqlstates.h"
 
 #include "pgcommon/pg.h"
@@ -18,6 +19,8 @@ extern "C" {
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 }
+
+#include "pgcommon/compat.h"
 
 namespace pgquorum::consensus {
 
@@ -43,10 +46,14 @@ Status SettingsFile::Apply(const PostgresSettings& settings) {
                     " bytes; the server uses at most " + std::to_string(kMaxConninfoLength) + ".")
         .WithHint("Use a state directory with a shorter path.");
   }
+  const bool must_last = !valid_ || settings.apply_delay_ms != written_.apply_delay_ms;
   // If this fails half way the content on disk is unknown: the next call writes again.
   valid_ = false;
-  Status status =
-      identity::WriteFileDurably(data_directory_ + "/" + kFileName, FormatSettings(settings));
+  const auto fill = [&settings, must_last](File& file) {
+    const Status written = file.Write(0, FormatSettings(settings));
+    return written.ok() && !must_last ? file.Sync() : written;
+  };
+  Status status = ReplaceFileWith(data_directory_ + "/" + kFileName, fill, {.durable = must_last});
   if (status.ok()) {
     status = ReloadConfiguration();
   }
@@ -109,6 +116,11 @@ Status ReloadConfiguration() {
 std::string SettingInForce(const char* name) {
   const char* value = GetConfigOption(name, true, false);
   return value == nullptr ? "" : value;
+}
+
+bool IsUnset(const char* name) {
+  const config_generic* setting = compat::FindSetting(name);
+  return setting != nullptr && setting->source == PGC_S_DEFAULT;
 }
 
 }  // namespace pgquorum::consensus

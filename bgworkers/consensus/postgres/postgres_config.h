@@ -27,6 +27,7 @@ struct PostgresSettings {
   // Milliseconds; how soon a standby looks for a new upstream. 0 leaves the server's own setting.
   uint32_t wal_retrieve_retry_interval_ms = 0;
   uint32_t apply_delay_ms = 0;  // of a delayed standby
+  bool skip_zero_fill = false;  // wal_init_zero = off
 
   bool operator==(const PostgresSettings&) const = default;
 };
@@ -68,9 +69,10 @@ class SettingsFile {
  public:
   explicit SettingsFile(std::string data_directory);
 
-  // Writes durably (unless this very content was written last) and sends SIGHUP to the postmaster,
+  // Writes the file (unless this very content was written last) and sends SIGHUP to the postmaster,
   // which passes it on to all. The settings are in force in a process only after it has handled the
-  // signal.
+  // signal. A power loss may bring an earlier file back, but never one with another apply delay: a
+  // start keeps nothing else of it.
   Status Apply(const PostgresSettings& settings);
 
   const PostgresSettings& written() const { return written_; }
@@ -95,5 +97,8 @@ Status ReloadConfiguration();
 
 // The value in force in this process; empty when the parameter does not exist.
 std::string SettingInForce(const char* name);
+
+// No file and no command line sets it.
+bool IsUnset(const char* name);
 
 }  // namespace pgquorum::consensus

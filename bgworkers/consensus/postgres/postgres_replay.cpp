@@ -274,6 +274,12 @@ void EndReceiver(const ReceiverFact& receiver) {
   }
 }
 
+void SignalStartupProcess(int32_t startup_pid, int signal) {
+  if (startup_pid != 0 && RecoveryInProgress() && AuxiliaryPidGetProc(startup_pid) != nullptr) {
+    kill(startup_pid, signal);
+  }
+}
+
 void WakeReplay() {
   WakeupRecovery();
 }

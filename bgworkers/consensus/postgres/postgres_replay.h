@@ -101,6 +101,9 @@ bool ReplayAwaitsWal(int32_t startup_pid);
 // configuration (PostgresSettings::lift_replay_delay).
 Status LiftReplayPause();
 
+// Sends a signal to the startup process, if that is still there.
+void SignalStartupProcess(int32_t startup_pid, int signal);
+
 // Makes the startup process look for WAL now instead of after wal_retrieve_retry_interval.
 void WakeReplay();
 

@@ -120,6 +120,9 @@ std::string FormatSettings(const PostgresSettings& settings) {
     AppendLine(&text, "wal_retrieve_retry_interval",
                std::to_string(settings.wal_retrieve_retry_interval_ms) + "ms");
   }
+  if (settings.skip_zero_fill) {
+    AppendLine(&text, "wal_init_zero", "off");
+  }
   return text + boot::kStartGuardLine;
 }
 

@@ -1,13 +1,17 @@
 #include "bgworkers/consensus/postgres/postgres_wal.h"
 
 #include <dirent.h>
+#include <fcntl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
+#include <cstdio>
 #include <memory>
 #include <set>
 
+#include "base/storage/file.h"
 #include "base/storage/files.h"
 #include "sqlstates.h"
 
@@ -68,6 +72,45 @@ Result<uint64_t> OldestSegment(const std::string& data_directory, uint64_t newes
     --oldest;
   }
   return oldest;
+}
+
+Result<int> HandOverSpareSegments(const std::string& data_directory, uint64_t last_used,
+                                  failover::Timeline next, uint32_t segment_size) {
+  constexpr std::size_t kTimelineDigits = 8;
+  const std::string directory = data_directory + "/pg_wal/";
+  const Result<std::vector<std::string>> names = PosixFileSystem().List(directory);
+  if (!names.ok()) {
+    return names.status();
+  }
+  char prefix[kTimelineDigits + 1];
+  std::snprintf(prefix, sizeof prefix, "%08X", next.value());
+  int renamed = 0;
+  for (const std::string& name : names.value()) {
+    if (SegmentOfName(name, segment_size).value_or(0) <= last_used || name >= prefix) {
+      continue;
+    }
+    const std::string status = directory + "archive_status/" + name;
+    const std::string target = directory + prefix + name.substr(kTimelineDigits);
+    if (identity::FileExists(status + ".ready") || identity::FileExists(status + ".done") ||
+        identity::FileExists(target)) {
+      continue;
+    }
+    // The promotion flushes the directory before it writes any WAL.
+    if (Status moved = PosixFileSystem().Rename(directory + name, target); !moved.ok()) {
+      return moved;
+    }
+    ++renamed;
+  }
+  return renamed;
+}
+
+void WriteOutNewSegment(const std::string& data_directory, int32_t pid) {
+  const std::string path = data_directory + "/pg_wal/xlogtemp." + std::to_string(pid);
+  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (fd >= 0) {
+    sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+    close(fd);
+  }
 }
 
 }  // namespace pgquorum::consensus

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "base/status.h"
+#include "cluster/failover/ids.h"
 
 namespace pgquorum::consensus {
 
@@ -20,5 +21,15 @@ std::optional<uint64_t> SegmentOfName(std::string_view name, uint32_t segment_si
 // 1 when there is none of the row. 58030 when pg_wal cannot be read.
 Result<uint64_t> OldestSegment(const std::string& data_directory, uint64_t newest,
                                uint32_t segment_size);
+
+// Gives `next` the spare segments of older timelines: those after `last_used` that have no archive
+// status. A promotion would rename or remove them one by one, each with its own flushes. No WAL may
+// arrive meanwhile. Returns how many were renamed; 58030 when one could not be.
+Result<int> HandOverSpareSegments(const std::string& data_directory, uint64_t last_used,
+                                  failover::Timeline next, uint32_t segment_size);
+
+// Starts to write out the segment that process `pid` is making, if there is one, so that less is
+// left for that process's own flush.
+void WriteOutNewSegment(const std::string& data_directory, int32_t pid);
 
 }  // namespace pgquorum::consensus

@@ -4,6 +4,7 @@
 
 #include <filesystem>
 #include <fstream>
+#include <set>
 #include <string>
 
 #include "base/test/scratch.h"
@@ -40,6 +41,32 @@ TEST(PostgresWal, OldestIsTheStartOfTheUnbrokenRow) {
   EXPECT_EQ(OldestSegment(root, 6, kSize).value(), 3u) << "not made yet";
   EXPECT_EQ(OldestSegment(root, 7, kSize).value(), 8u);
   EXPECT_EQ(OldestSegment(root, 1, kSize).value(), 1u);
+}
+
+TEST(PostgresWal, OnlySparesGoToTheNextTimeline) {
+  ScratchDirectory scratch;
+  const std::string wal = scratch.path() + "/pg_wal/";
+  std::filesystem::create_directories(wal + "archive_status");
+  const std::set<std::string> kept = {"000000020000000000000005",  // the last with WAL
+                                      "000000020000000000000006",  // archived
+                                      "000000020000000000000009",  // its new name is taken
+                                      "0000000A0000000000000009",        "00000002.history",
+                                      "000000020000000000000007.partial"};
+  std::set<std::string> expected = kept;
+  expected.insert({"archive_status", "0000000A0000000000000007", "0000000A0000000100000000"});
+  for (const std::string& name : kept) {
+    std::ofstream(wal + name) << "x";
+  }
+  for (const char* name : {"000000020000000000000007", "000000010000000100000000",
+                           "archive_status/000000020000000000000006.done"}) {
+    std::ofstream(wal + name) << "x";
+  }
+  EXPECT_EQ(HandOverSpareSegments(scratch.path(), 5, failover::Timeline(10), kSize).value(), 2);
+  std::set<std::string> names;
+  for (const auto& entry : std::filesystem::directory_iterator(wal)) {
+    names.insert(entry.path().filename());
+  }
+  EXPECT_EQ(names, expected);
 }
 
 }  // namespace
