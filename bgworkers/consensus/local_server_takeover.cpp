@@ -39,7 +39,8 @@ void LocalServer::RefreshPromotion(const PostgresFacts& pg) {
   switch (promotion_.Poll()) {
     case Promotion::State::kDone:
       gatherer_.Invalidate();
-      facts_.pg = PgState::kPromoting;  // primary with the next look, which reads the new history
+      // Primary with the next look, which reads the new history.
+      facts_.pg = failover::PgState::kPromoting;
       break;
     case Promotion::State::kFailed:
       ereport(LOG,
