@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""failover.py BUILD [--runs N] [--only NAME,…] [--saturate SECONDS]: write outages of the failover scenarios, medians over runs.
+"""failover.py BUILD [--runs N] [--only NAME,…] [--saturate SECONDS] [--release BUILD]: write outages of the failover
+scenarios, medians over runs.
 
 Three nodes in network namespaces of their own (as root; without root on localhost, and the scenarios with cuts are
 left out), each under a supervisor that restarts a dead server after 100 ms, all settings at their defaults but what
@@ -7,7 +8,10 @@ is printed. Three roaming clients insert a row every 10 ms through the multi-hos
 connect_timeout=2; a statement without answer is abandoned after 2 s by closing the socket. One client sticks to the
 first primary, and a probe writes to every node each 30 ms.
 
-For planned switchovers the times of their single steps follow, from the nodes' logs.
+For kills and planned switchovers the times of their single steps follow, from the nodes' logs.
+
+Kill, switchover and rejoin are then repeated on a large cluster under load (loaded.py): `loaded` without a bulk update,
+`bulk` with one.
 
 Write outage: the longest interval between consecutive acknowledgements of the roaming clients together that ends
 after the fault. Rows are compared on all nodes after each run. Exit code 1 when a row is lost, double or wrongly
@@ -17,8 +21,11 @@ there, when two nodes acknowledged, or when a scenario did not come to its end.
 nothing must fail over. It counts failovers, elections and lapses of the lease on all nodes.
 
 --only rewind compares the return of a diverged primary with and without 1 GB of retained WAL (rewind.py).
+
+--only release alternates kills and switchovers between this build and that of --release, both on localhost.
 """
 import argparse
+import contextlib
 import os
 import pathlib
 import re
@@ -30,6 +37,7 @@ import traceback
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
+import loaded  # noqa: E402
 import rewind  # noqa: E402
 import steps  # noqa: E402
 from pgquorum_tap import Cluster, Network  # noqa: E402
@@ -46,6 +54,7 @@ class Bench:
         self.network = network
         self.failures = []
         self.switchover_steps = steps.Steps(cluster)
+        self.kill_steps = steps.Steps(cluster, "kill", steps.AFTER_A_KILL)
 
     def _judge(self, result):
         if result.problems:
@@ -58,7 +67,11 @@ class Bench:
         return self._judge(write_through(self.cluster, fault, before=300, after=300, prepare=with_everybody, **options))
 
     def node(self):
-        return self._run(self.cluster.kill, recover=self.cluster.start)
+        self.kill_steps.begin()
+        result = write_through(self.cluster, self.cluster.kill, before=300, after=300, prepare=with_everybody,
+                               recover=self.cluster.start)
+        self.kill_steps.end(result.load.outage(result.fault))
+        return self._judge(result)
 
     def postmaster(self):
         return self._run(self.cluster.kill_postmaster)
@@ -169,6 +182,8 @@ SCENARIOS = (("node", "kill -9 of the primary's whole node", 1000, False),
              ("switchover", "planned switchover", 500, False),
              ("rolling", "rolling restart of all nodes, total", 1500, False),
              ("rejoin", "killed node restarted: healthy standby by itself", 3000, False))
+TAKEOVERS = {"node": "kill", "switchover": "switchover"}
+PROFILES = {"loaded": "under load", "bulk": "under load with a bulk update"}
 
 
 def machine():
@@ -184,11 +199,12 @@ def settings(cluster):
     return [f"{name} = {value} {unit}".strip() for name, value, unit in rows]
 
 
-def measure(bench, name, runs):
+def measure(bench, name, runs, around=contextlib.nullcontext):
     values = []
     for _ in range(runs):
         try:
-            values.append(getattr(bench, name)())
+            with around():
+                values.append(getattr(bench, name)())
         except Exception:  # pylint: disable=broad-except
             bench.failures.append(f"{name}: {traceback.format_exc(limit=-2)}")
             return values
@@ -217,19 +233,79 @@ def saturate(cluster, seconds):
     return 1 if problems else 0
 
 
+def use(build):
+    os.environ.update(line.split("=", 1) for line in (build / "tmp_install" / "env").read_text().splitlines())
+
+
+def under_load(cluster, profile, idle, runs):
+    """Prints the figures of one profile; `idle` has the outages without load. Returns the problems."""
+    bench = Bench(cluster, cluster.network)
+    bulk = profile == "bulk"
+    print(f"\n| {PROFILES[profile]}, {runs} runs | median ms | range | to reach | reached |\n|---|---|---|---|---|", flush=True)
+    for name, title in TAKEOVERS.items():
+        outages = measure(bench, name, runs, lambda: loaded.running(cluster, bulk))
+        print(row(title, outages, round(2 * statistics.median(idle[name] or [0]))), flush=True)
+    rejoins, plain, replays = zip(*(loaded.rejoin(cluster, bulk) for _ in range(runs)))
+    print(row("rejoin", rejoins, round(1.5 * statistics.median(plain))))
+    print(f"\nplain crash recovery: {statistics.median(plain):.0f} ms ({min(plain):.0f}–{max(plain):.0f}); rejoin ÷ that: "
+          f"{statistics.median(a / b for a, b in zip(rejoins, plain)):.2f}; whole replays in a rejoin: {max(replays)}")
+    bench.kill_steps.report()
+    bench.switchover_steps.report()
+    return bench.failures
+
+
+def beside_release(build, release, runs):
+    with contextlib.ExitStack() as stack:
+        benches = {}
+        for side in (build, release):
+            use(side)
+            benches[side] = Bench(Cluster(supervise=True, settings={"log_line_prefix": steps.LOG_PREFIX}), None)
+            stack.callback(benches[side].cluster.down)
+            stack.callback(use, side)
+            benches[side].cluster.up()
+        print(f"\n| {runs} rounds | this build, ms | the release, ms | ratio | to reach |\n|---|---|---|---|---|")
+        for name, title in TAKEOVERS.items():
+            times = {side: [] for side in benches}
+            for side in list(benches) * runs:
+                use(side)
+                times[side].append(getattr(benches[side], name)())
+            cells = [f"{statistics.median(ms):.0f} ({min(ms):.0f}–{max(ms):.0f})" for ms in times.values()]
+            ratio = statistics.median(a / b for a, b in zip(*times.values()))
+            print(f"| {title} | {' | '.join(cells)} | {ratio:.2f} | ≤ 0.7 |", flush=True)
+    for bench in benches.values():
+        bench.kill_steps.report()
+        bench.switchover_steps.report()
+    return [failure for bench in benches.values() for failure in bench.failures]
+
+
+def conclude(failures, began):
+    print(f"\n{time.monotonic() - began:.0f} s in all; problems: {len(failures)}")
+    for failure in failures:
+        print(f"  {failure}")
+    sys.exit(1 if failures else 0)
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--only", default="")
     parser.add_argument("--saturate", type=int, default=600, metavar="SECONDS")
+    parser.add_argument("--release", type=pathlib.Path, metavar="BUILD")
     options = parser.parse_args()
     for line in (options.build / "tmp_install" / "env").read_text().splitlines():
         os.environ.setdefault(*line.split("=", 1))
-    network = Network(3).up() if os.geteuid() == 0 else None
-    cluster = Cluster(network=network, supervise=True, settings={"log_line_prefix": steps.LOG_PREFIX})
     print(f"machine: {machine()}", flush=True)
     began = time.monotonic()
+    if options.only == "release":
+        if options.release in (None, options.build):
+            parser.error("--only release needs --release with another build")
+        conclude(beside_release(options.build, options.release, options.runs), began)
+    only = options.only.split(",") if options.only else [name for name, *_ in SCENARIOS] + list(PROFILES)
+    profiles = [name for name in PROFILES if name in only]
+    only += list(TAKEOVERS) if profiles else []
+    network = Network(3).up() if os.geteuid() == 0 else None
+    cluster = Cluster(network=network, supervise=True, settings={"log_line_prefix": steps.LOG_PREFIX})
     try:
         cluster.up()
         print("settings: " + "; ".join(settings(cluster)), flush=True)
@@ -241,16 +317,22 @@ def main():
         bench = Bench(cluster, network)
         print(f"\n| scenario, {options.runs} runs | median ms | range | to reach | reached |\n|---|---|---|---|---|",
               flush=True)
+        idle = {}
         for name, title, target, needs_network in SCENARIOS:
-            if (options.only and name not in options.only.split(",")) or (needs_network and not network):
-                continue
-            print(row(title, measure(bench, name, options.runs), target), flush=True)
+            if name in only and (network or not needs_network):
+                idle[name] = measure(bench, name, options.runs)
+                print(row(title, idle[name], target), flush=True)
+        bench.kill_steps.report()
         bench.switchover_steps.report()
         print(f"\nmemory of the pgquorum workers of an idle node: {memory(cluster):.1f} MiB (to reach: ≤ 64)")
-        print(f"{time.monotonic() - began:.0f} s in all; problems: {len(bench.failures)}")
-        for failure in bench.failures:
-            print(f"  {failure}")
-        sys.exit(1 if bench.failures else 0)
+        if profiles:
+            cluster.down()
+            cluster = Cluster(network=network, supervise=True, settings={"log_line_prefix": steps.LOG_PREFIX, **loaded.SETTINGS})
+            loaded.fill(cluster.up())
+            print("\nsettings: " + "; ".join(settings(cluster)), flush=True)
+        for profile in profiles:
+            bench.failures += under_load(cluster, profile, idle, options.runs)
+        conclude(bench.failures, began)
     finally:
         cluster.down()
         if network:

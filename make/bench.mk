@@ -1,10 +1,12 @@
 # Benchmarks on real servers. RUNS: repetitions of each scenario; ONLY: a list of them; SATURATE: how long
-# ONLY=saturation lasts.
+# ONLY=saturation lasts. ONLY=release compares with release 0.2.0, or with the build in RELEASE_BUILD.
 RUNS ?= 3
 
 .PHONY: bench-failover
 bench-failover: temp-install
-	@/usr/bin/python3 bench/failover.py $(BUILD) --runs $(RUNS) $(if $(ONLY),--only $(ONLY)) $(if $(SATURATE),--saturate $(SATURATE))
+	@$(if $(filter release,$(ONLY)),$(if $(RELEASE_BUILD),,scripts/build-release $(RELEASE_COMMIT_0.2.0) "$(BUILD)/release-0.2.0" "$(PG_CONFIG)"))
+	@/usr/bin/python3 bench/failover.py $(BUILD) --runs $(RUNS) $(if $(ONLY),--only $(ONLY)) $(if $(SATURATE),--saturate $(SATURATE)) \
+	--release "$(or $(RELEASE_BUILD),$(BUILD)/release-0.2.0/build)"
 
 .PHONY: bench-throughput
 bench-throughput: temp-install

@@ -49,6 +49,12 @@ def time_to_rejoin(cluster, node, seen_from):
     return (time.monotonic() - began) * 1000
 
 
+def whole_replays(log):
+    """How many starts in a server log have replayed all WAL that they found. A standby tells it by waiting for more."""
+    starts = log.split("redo starts at")[1:]
+    return sum("redo done at" in start or "waiting for WAL" in start or "consistent recovery state" in start for start in starts)
+
+
 def with_everybody(load, old):
     """The clients of the figures: the roaming ones, a sticky writer at the primary and a probe at every node."""
     load.add_client("sticky", node=old)
