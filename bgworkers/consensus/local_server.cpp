@@ -164,6 +164,7 @@ const failover::LocalFacts& LocalServer::Refresh(TimeNs now) {
   ResolveConflicts(now);
   RefreshMark(pg, now);
   RestartLostReplay(pg);
+  ReadAhead(pg);
   ResumeZeroFill(now);
   RefreshStreaming(pg);
   RefreshPromotion(pg);

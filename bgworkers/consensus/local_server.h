@@ -120,6 +120,7 @@ class LocalServer {
 
   void RefreshRole(const PostgresFacts& pg);
   void RestartLostReplay(const PostgresFacts& pg);
+  void ReadAhead(const PostgresFacts& pg);
   Status BeginPromotion(failover::Timeline timeline);
   void SuspendZeroFill(const failover::Appointment& appointment);
   void ResumeZeroFill(failover::TimeNs now);
@@ -208,6 +209,7 @@ class LocalServer {
   Lsn checkpoint_from_;  // a checkpoint whose redo point is at or after this answers the request
   failover::TimeNs checkpoint_asked_at_ = 0;
   failover::TimeNs zero_fill_due_ = 0;
+  Lsn read_ahead_at_;
   bool step_down_ = false;
   bool reached_local_end_ = false;       // in this boot, replay came to the end of the local WAL
   failover::TimeNs settle_asked_ = 0;    // 0: replay is settled, or nobody asked

@@ -36,6 +36,31 @@ void LocalServer::RestartLostReplay(const PostgresFacts& pg) {
   }
 }
 
+// A start replays all WAL since its last checkpoint before the histories are compared, in vain if a
+// rewind follows. One record at the point where a primary has left this timeline tells as much.
+void LocalServer::ReadAhead(const PostgresFacts& pg) {
+  const failover::Timeline own = pg.history.timeline;
+  // After a repair only replay decides: it may end at a hole before that record.
+  const bool repaired = shmem::Attach()->boot.intent_outcome != shared::IntentOutcome::kNone;
+  if (!pg.in_recovery || facts_.boot_end || repaired || !own || pg.newest_known != own) {
+    facts_.read_ahead = failover::History();
+    return;
+  }
+  for (const auto& [id, peer] : peers_) {
+    const bool later = peer.report && peer.report->pg == failover::PgState::kPrimary &&
+                       peer.report->history.timeline > own;
+    const Lsn fork = later ? peer.report->history.EndOf(own) : Lsn();
+    if (fork <= read_ahead_at_) {
+      continue;
+    }
+    read_ahead_at_ = fork;
+    if (const Result<bool> follows = WalRecordFollows(pg.history, fork);
+        follows.ok() && follows.value()) {
+      facts_.read_ahead = {pg.history.ancestors, own, fork + 1};
+    }
+  }
+}
+
 // Before this standby is promoted (no `source`), or follows the history of `source` into `next`.
 // PostgreSQL can do neither while it aims at another timeline, and only a start chooses anew
 // (docs/design/0026-timelines-at-boot.md). An error means that the action must not go on.

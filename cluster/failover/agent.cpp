@@ -39,6 +39,17 @@ Fit Compare(const LocalFacts& facts, const NodeReport* primary) {
   return facts.replay_settled ? Fit::kDiverged : Fit::kUnknown;
 }
 
+// What a part of the WAL shows holds for the whole, so a rewind need not wait for the end of
+// replay. Not for a node whose position may be needed, or whose replay is held back on purpose.
+bool DivergesAhead(const AgentInputs& in, NodeId self, const NodeReport* primary) {
+  const History& ahead = in.facts.read_ahead;
+  return primary != nullptr && ahead.timeline && in.current && in.cluster.appointment().settled &&
+         !in.cluster.IsVoterOfAnyRule(self) && !in.facts.foreign_timeline && !in.facts.restored &&
+         in.facts.apply_delay_ms == 0 && ahead.timeline != primary->history.timeline &&
+         primary->history.Compatible(ahead) &&
+         !primary->history.Contains({ahead.timeline, ahead.end});
+}
+
 // The report of another node that was appointed, by the start that the appointment names.
 const NodeReport* FindAppointed(const AgentInputs& in, NodeId self) {
   const Appointment& app = in.cluster.appointment();
@@ -111,6 +122,9 @@ void Agent::Interpret(const AgentInputs& in, Context& c) {
   c.primary = promoted ? appointed : nullptr;
   c.fits_early = appointed != nullptr && FitsBeforePromotion(in, *appointed);
   c.fit = Compare(in.facts, c.primary);
+  if (c.fit == Fit::kUnknown && DivergesAhead(in, self_, c.primary)) {
+    c.fit = Fit::kDiverged;
+  }
   c.source = source_chooser_.Choose(in, self_,
                                     state_ == AgentState::kFollowing ? follow_source_ : NodeId());
   if (const auto writer = in.peers.find(c.app.node);

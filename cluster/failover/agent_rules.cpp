@@ -199,6 +199,9 @@ const std::vector<AgentRules::Row>& AgentRules::Rows() {
       {{S::kStarting, "follows the appointed primary", S::kFollowing, "only the worker restarted"},
        R::StillFollowing},
       {{S::kStarting, "consistent standby", S::kWaiting, ""}, R::ReadyStandby},
+      {{S::kStarting, "WAL that is not replayed yet differs from the primary's", S::kRepairing,
+        "the rewind would undo the replay"},
+       R::DoesNotFit},
 
       {{S::kWaiting, "repair interrupted, or directory restored", S::kRepairing,
         "such a directory never serves"},

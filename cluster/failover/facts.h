@@ -72,6 +72,9 @@ struct LocalFacts {
   // Where replay ended when this boot first came to the end of its local WAL without an upstream;
   // zero until then.
   Lsn boot_end;
+  // Before the first end of replay: a history that the local WAL is known to reach, by reading it.
+  // No timeline: nothing is known.
+  History read_ahead;
   uint32_t replay_lag_ms = 0;
   uint32_t apply_delay_ms = 0;  // as configured; it survives a restart
 

@@ -129,6 +129,7 @@ LocalFacts World::Facts(Node& node) {
   f.receive_lsn = Lsn(pg.receive_lsn);
   f.receive_age_ms =
       static_cast<uint32_t>(std::min<TimeNs>((now_ - pg.received_at) / kMs, 1'000'000));
+  f.read_ahead = pg.state == PgState::kStarting ? PgWalOnDisk(node) : History();
   f.stream_error = pg.stream_error;
   f.history = PgHistory(node);
   f.replay_settled = pg.state == PgState::kStandby && !pg.upstream && pg.connection == 0 &&

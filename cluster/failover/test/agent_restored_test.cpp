@@ -59,5 +59,26 @@ TEST(Agent, DirectoryThatTurnsOutRestoredNeitherPledgesNorResumes) {
   EXPECT_FALSE(primary.out.report.wants_resume);
 }
 
+TEST(Agent, RewindsBeforeReplayHasEndedUnlessItsWalMayCount) {
+  Bench b(kA);
+  b.facts.pg = PgState::kStarting;
+  b.facts.replay_settled = false;
+  b.facts.read_ahead = b.facts.history;
+  b.log.RevokeIt();
+  ASSERT_TRUE(b.log.Apply(b.log.AppointmentOf(kB, {kB, kC}, 1)).status.ok());
+  b.PrimaryReports();
+  b.facts.read_ahead.end = Lsn(501);
+  EXPECT_EQ(b.Step(), AgentState::kStarting) << "it is a voter until the appointment has settled";
+  b.log.SettleIt();
+  b.facts.read_ahead.end = Lsn(500);
+  EXPECT_EQ(b.Step(), AgentState::kStarting) << "nothing is known beyond the fork";
+  b.facts.read_ahead.end = Lsn(501);
+  b.facts.apply_delay_ms = 1000;
+  EXPECT_EQ(b.Step(), AgentState::kStarting);
+  b.facts.apply_delay_ms = 0;
+  EXPECT_EQ(b.Step(), AgentState::kRepairing);
+  EXPECT_TRUE(b.Wants<Rewind>());
+}
+
 }  // namespace
 }  // namespace pgquorum::failover
