@@ -3,7 +3,7 @@
 #include <map>
 
 #include "bgworkers/consensus/compared_config.h"
-#include "bgworkers/consensus/peer_call.h"
+#include "bgworkers/consensus/peer_question.h"
 #include "bgworkers/consensus/task.h"
 #include "pgcommon/shmem.h"
 
@@ -53,7 +53,7 @@ class ConfigSurvey final : public Task {
         Note(node, ConfigOfAnswer(*answer));
       }
     }
-    std::erase_if(asked_, [](const auto& entry) { return !entry.second.running(); });
+    std::erase_if(asked_, [](const auto& entry) { return !entry.second.open(); });
     if (asked_.empty() && began_ns_ != finished_ns_) {
       finished_ns_ = began_ns_;
       differences_ = drift::Compare(std::exchange(configs_, {}));
@@ -81,7 +81,7 @@ class ConfigSurvey final : public Task {
       } else if (state.FreshReport(id) == nullptr) {
         failures_[member.info.name] = "it is down or cut off";
       } else {
-        asked_[member.info.name].Start(*transport_, id, kConfigRequest, kSurveyTimeoutMs);
+        asked_[member.info.name].Ask(*transport_, id, kConfigRequest, kSurveyTimeoutMs);
       }
     }
   }
@@ -97,7 +97,7 @@ class ConfigSurvey final : public Task {
   transport::Transport* transport_ = nullptr;
   // Of the survey under way, by node.
   uint64_t began_ns_ = 0;
-  std::map<std::string, PeerCall> asked_;
+  std::map<std::string, PeerQuestion> asked_;
   std::map<std::string, drift::NodeConfig> configs_;
   std::map<std::string, std::string> failures_;
   // Of the last one that is complete: when it began, and what it found.

@@ -8,7 +8,7 @@
 
 #include "base/storage/files.h"
 #include "bgworkers/consensus/hba_change.h"
-#include "bgworkers/consensus/peer_call.h"
+#include "bgworkers/consensus/peer_question.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/task.h"
 #include "cluster/failover/node_role.h"
@@ -18,6 +18,11 @@
 
 namespace pgquorum::consensus {
 namespace {
+
+// The request may not have arrived, as while a link is made again.
+bool IsLinkFailure(const Status& status) {
+  return status.sqlstate() == "08006" || status.sqlstate() == "08007";
+}
 
 // A request is one of these, and the digest of the offer: a salt and the file.
 constexpr std::string_view kHbaCheck = "hba check ";
@@ -55,7 +60,7 @@ Status HbaBusy() {
 struct HbaDistribution {
   struct Target {
     std::string name;
-    PeerCall call;
+    PeerQuestion call;
     std::optional<Status> result;  // of this phase
   };
 
@@ -177,7 +182,7 @@ class HbaTask final : public Task {
     failover::NodeId from;
     std::string digest;
     failover::TimeNs reserved_until = 0;
-    PeerCall fetch;
+    PeerQuestion fetch;
     std::optional<HbaChange> change;
   };
 
@@ -214,8 +219,8 @@ class HbaTask final : public Task {
     Result<std::string> answer = target.call.Take().value_or(std::string(kHbaPending));
     const bool undecided =
         answer.ok() ? answer.value() == kHbaPending : IsLinkFailure(answer.status());
-    if (undecided && !target.call.running()) {
-      target.call.Start(host_->peer_transport(), node, request, kHbaCallTimeoutMs);
+    if (undecided && !target.call.open()) {
+      target.call.Ask(host_->peer_transport(), node, request, kHbaCallTimeoutMs);
     }
     return answer;
   }
@@ -255,9 +260,9 @@ class HbaTask final : public Task {
     const std::shared_ptr<HbaDistribution> own = offer_.from == state.self ? own_.lock() : nullptr;
     const Outcome offer = own != nullptr ? Outcome(own->offer) : offer_.fetch.Take();
     if (!offer || IsLinkFailure(offer->status())) {
-      if (!offer_.fetch.running()) {
-        offer_.fetch.Start(host_->peer_transport(), offer_.from,
-                           std::string(kHbaFetch) + offer_.digest, kHbaCallTimeoutMs);
+      if (!offer_.fetch.open()) {
+        offer_.fetch.Ask(host_->peer_transport(), offer_.from,
+                         std::string(kHbaFetch) + offer_.digest, kHbaCallTimeoutMs);
       }
       return Status::Ok();
     }
