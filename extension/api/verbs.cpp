@@ -3,21 +3,16 @@
 #include "pgcommon/boundary.h"
 
 extern "C" {
-#include "access/xact.h"
 #include "access/xlog.h"
-#include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
 #include "storage/lwlock.h"
-#include "storage/proc.h"
-#include "tcop/pquery.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 }
 
 #include "cluster/policy/failover_slots.h"
+#include "extension/api/idle_snapshot.h"
 #include "extension/api/worker_call.h"
 #include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
@@ -101,33 +96,6 @@ const char* LogicalSlotsLeftBehind() {
     }
   }
   return names.data;
-}
-
-bool IsOneSystemCall(const PlannedStmt* statement) {
-  const Plan* plan = statement->planTree;
-  // invalItems has an entry for each call of a function that is not built in.
-  if (statement->commandType != CMD_SELECT || statement->relationOids != NIL ||
-      list_length(statement->invalItems) != 1 || nodeTag(plan) != T_Result ||
-      plan->lefttree != nullptr || list_length(plan->targetlist) != 1) {
-    return false;
-  }
-  const Expr* target = static_cast<const TargetEntry*>(list_nth(plan->targetlist, 0))->expr;
-  return nodeTag(target) == T_FuncExpr &&
-         get_func_namespace(reinterpret_cast<const FuncExpr*>(target)->funcid) ==
-             get_namespace_oid("system", true);
-}
-
-// A snapshot on a standby holds replay back: the switchover would wait for the statement that waits
-// for it. So the session gives its snapshots up if nothing can use them again.
-void ReleaseIdleSnapshots() {
-  // Only a client's own statement runs in a portal without a name. A pipeline may have others open.
-  const bool alone = ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
-                     list_length(ActivePortal->stmts) == 1 && ThereAreNoReadyPortals();
-  if (RecoveryInProgress() && !IsTransactionBlock() && !IsolationUsesXactSnapshot() && alone &&
-      IsOneSystemCall(static_cast<const PlannedStmt*>(list_nth(ActivePortal->stmts, 0)))) {
-    InvalidateCatalogSnapshot();
-    MyProc->xmin = InvalidTransactionId;  // the next snapshot sets it again
-  }
 }
 
 void SetUses(shared::RequestArguments& arguments, int32 uses) {

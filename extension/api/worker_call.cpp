@@ -10,6 +10,7 @@ extern "C" {
 }
 
 #include "extension/api/cluster.h"
+#include "extension/api/idle_snapshot.h"
 #include "pgcommon/rows.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/port.h"
@@ -146,6 +147,7 @@ Datum CallView(const char* name, FunctionCallInfo fcinfo) {
 Datum CallCommand(const char* name, FunctionCallInfo fcinfo, uint32_t extra_wait_ms) {
   shared::RequestArguments request = BuildRequest(shared::Verb::kCommand, name, fcinfo);
   request.timeout_ms += extra_wait_ms;
+  ReleaseIdleSnapshots();
   char answer[sizeof(shared::RequestAnswer::text)];
   pg::ErrorText error = {};
   if (!shmem::Call(request, answer, sizeof(answer), &error)) {

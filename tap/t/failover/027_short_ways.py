@@ -56,6 +56,22 @@ def a_switchover_needs_one_checkpoint_and_its_caller_holds_no_replay_back(_test,
     cluster.await_healthy()
 
 
+def the_caller_of_a_drain_holds_no_replay_back(_test, cluster):
+    asked, drained = cluster.standbys()
+    waits = "SELECT 1 FROM pg_stat_activity WHERE query ~ '^SELECT system.drain' AND state = 'active' AND backend_xmin IS NULL"
+    cluster.sql("CREATE ROLE reader LOGIN")
+    cluster.await_caught_up()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with contextlib.closing(cluster.connect(drained, user="reader")) as client:
+            client.cursor().execute("BEGIN; SELECT 1")
+            call = pool.submit(cluster.value, "SELECT system.drain_node(%s)", (drained,), asked)
+            wait_for(lambda: cluster.sql("TABLE system.drains", node=asked), "the drain has begun")
+            wait_for(lambda: cluster.sql(waits, node=asked), "its caller has no snapshot")
+        call.result()
+    cluster.sql("SELECT system.undrain_node(%s)", (drained,))
+    cluster.await_healthy()
+
+
 def a_promotion_keeps_every_spare_segment(_test, cluster):
     await_promotable(cluster)
     target = cluster.standbys()[0]
@@ -140,5 +156,6 @@ def a_checkpoint_that_the_control_file_lacks_needs_crash_recovery(_test, cluster
     assert "stand-alone backend" in rewound(cluster, old, since)
 
 
-main(a_switchover_needs_one_checkpoint_and_its_caller_holds_no_replay_back, a_promotion_keeps_every_spare_segment,
+main(a_switchover_needs_one_checkpoint_and_its_caller_holds_no_replay_back,
+     the_caller_of_a_drain_holds_no_replay_back, a_promotion_keeps_every_spare_segment,
      a_diverged_primary_replays_its_wal_once, a_checkpoint_that_the_control_file_lacks_needs_crash_recovery, shared=three_nodes)

@@ -1,0 +1,45 @@
+#include "extension/api/idle_snapshot.h"
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/namespace.h"
+#include "storage/proc.h"
+#include "tcop/pquery.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+}
+
+namespace pgquorum::api {
+namespace {
+
+bool IsOneSystemCall(const PlannedStmt* statement) {
+  const Plan* plan = statement->planTree;
+  // invalItems has an entry for each call of a function that is not built in.
+  if (statement->commandType != CMD_SELECT || statement->relationOids != NIL ||
+      list_length(statement->invalItems) != 1 || nodeTag(plan) != T_Result ||
+      plan->lefttree != nullptr || list_length(plan->targetlist) != 1) {
+    return false;
+  }
+  const Expr* target = static_cast<const TargetEntry*>(list_nth(plan->targetlist, 0))->expr;
+  return nodeTag(target) == T_FuncExpr &&
+         get_func_namespace(reinterpret_cast<const FuncExpr*>(target)->funcid) ==
+             get_namespace_oid("system", true);
+}
+
+}  // namespace
+
+void ReleaseIdleSnapshots() {
+  // Only a client's own statement runs in a portal without a name. A pipeline may have others open.
+  const bool alone = ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
+                     list_length(ActivePortal->stmts) == 1 && ThereAreNoReadyPortals();
+  if (RecoveryInProgress() && !IsTransactionBlock() && !IsolationUsesXactSnapshot() && alone &&
+      IsOneSystemCall(static_cast<const PlannedStmt*>(list_nth(ActivePortal->stmts, 0)))) {
+    InvalidateCatalogSnapshot();
+    MyProc->xmin = InvalidTransactionId;  // the next snapshot sets it again
+  }
+}
+
+}  // namespace pgquorum::api
