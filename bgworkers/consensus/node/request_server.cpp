@@ -284,8 +284,11 @@ bool RequestServer::AnswerIfFailedOver(const Waiting& waiting) {
     shmem::Answer(waiting.slot, Status::Ok(),
                   node_.cluster().NameOf(node_.cluster().appointment().node));
   } else {
-    shmem::Answer(waiting.slot, Status::Error("RX100", "the failover was not carried out")
-                                    .WithDetail(request == nullptr ? "" : request->detail));
+    const bool revoked = request != nullptr && request->epoch;
+    shmem::Answer(waiting.slot,
+                  Status::Error("RX100", revoked ? "the failover did not end as requested"
+                                                 : "the failover was not carried out")
+                      .WithDetail(request == nullptr ? "" : request->detail));
   }
   return true;
 }
