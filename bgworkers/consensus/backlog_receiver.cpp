@@ -138,6 +138,12 @@ BacklogReceiver::~BacklogReceiver() {
   thread_.join();
 }
 
+void BacklogReceiver::Stop() {
+  const std::lock_guard lock(mutex_);
+  stop_.store(true);
+  stopped_.notify_one();
+}
+
 BacklogReceiver::Progress BacklogReceiver::progress() const {
   const std::lock_guard lock(mutex_);
   return progress_;
@@ -146,14 +152,10 @@ BacklogReceiver::Progress BacklogReceiver::progress() const {
 void BacklogReceiver::Run() {
   while (!stop_.load()) {
     const Status ended = ReceiveTimeline();
-    {
-      const std::lock_guard lock(mutex_);
-      progress_.streaming = false;
-      progress_.error = ended.message();
-    }
-    if (!ended.ok() && !stop_.load()) {
-      std::this_thread::sleep_for(kRetryPause);
-    }
+    std::unique_lock lock(mutex_);
+    progress_.streaming = false;
+    progress_.error = stop_.load() ? "" : ended.message();
+    stopped_.wait_for(lock, kRetryPause, [&] { return ended.ok() || stop_.load(); });
   }
   const std::lock_guard lock(mutex_);
   progress_.running = false;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <condition_variable>
 #include <cstdint>
 #include <mutex>
 #include <string>
@@ -39,7 +40,7 @@ class BacklogReceiver {
   BacklogReceiver& operator=(const BacklogReceiver&) = delete;
 
   // Does not wait.
-  void Stop() { stop_.store(true); }
+  void Stop();
   // For the upstream, whose commits may wait for it.
   void NoteReplayed(failover::Lsn end) { replayed_.store(end.value()); }
   Progress progress() const;
@@ -54,6 +55,7 @@ class BacklogReceiver {
   std::atomic<bool> stop_{false};
   std::atomic<uint64_t> replayed_{0};
   mutable std::mutex mutex_;
+  std::condition_variable stopped_;
   Progress progress_;
   std::thread thread_;  // last: it uses the others
 };

@@ -5,6 +5,20 @@
 #include "base/pure.h"
 
 namespace pgquorum::failover {
+namespace {
+
+void ReportReplication(const LocalFacts& f, NodeReport& r) {
+  r.receiver_running = f.receiver_running;
+  r.upstream = f.upstream;
+  r.upstream_timeline = f.upstream_timeline;
+  r.receive_timeline = f.receive_timeline;
+  r.receive_lsn = f.receive_lsn;
+  r.receive_age_ms = f.receive_age_ms;
+  r.replay_lsn = f.history.end;
+  r.replay_lag_ms = f.replay_lag_ms;
+}
+
+}  // namespace
 
 NodeReport Agent::MakeReport(const Context& c) const {
   const LocalFacts& f = c.facts;
@@ -39,14 +53,7 @@ NodeReport Agent::MakeReport(const Context& c) const {
   r.wal_floor = f.wal_floor;
   r.warning = f.warning;
   r.readiness = f.readiness;
-  r.receiver_running = f.receiver_running;
-  r.upstream = f.upstream;
-  r.upstream_timeline = f.upstream_timeline;
-  r.receive_timeline = f.receive_timeline;
-  r.receive_lsn = f.receive_lsn;
-  r.receive_age_ms = f.receive_age_ms;
-  r.replay_lsn = f.history.end;
-  r.replay_lag_ms = f.replay_lag_ms;
+  ReportReplication(f, r);
   if (f.pg == PgState::kPrimary) {
     r.marker = f.marker;
     r.checkpointed = f.checkpointed;

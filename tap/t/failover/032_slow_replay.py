@@ -65,7 +65,7 @@ def the_standby_catches_up_and_streams_again(test):
     with slow_replay(cluster, slow):
         new = fail_over_beside_a_backlog(cluster, slow)
     await_rows(cluster, slow, 600000)
-    wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'", node=slow), "PostgreSQL streams")
+    wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'", node=slow), "it streams")
     cluster.sql("INSERT INTO later VALUES (0)", node=new)
     await_rows(cluster, slow, 600001)
     assert cluster.postmaster(slow) == postmaster and "repairing" not in cluster.log_since(slow)
