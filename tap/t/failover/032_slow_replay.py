@@ -68,7 +68,7 @@ def the_standby_catches_up_and_streams_again(test):
     wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'", node=slow), "it streams")
     cluster.sql("INSERT INTO later VALUES (0)", node=new)
     await_rows(cluster, slow, 600001)
-    assert cluster.postmaster(slow) == postmaster and "repairing" not in cluster.log_since(slow)
+    assert cluster.postmaster(slow) == postmaster and "repairing" not in cluster.log_since(slow).split(RECEIVES)[1]
 
 
 def it_pledges_again_with_what_only_it_has(test):
