@@ -36,7 +36,7 @@ struct CountsStamp {
   uint32_t timeline = 0;  // of the primary that took them
   int64_t taken_us = 0;
   uint32_t tables = 0;
-  auto operator<=>(const CountsStamp&) const = default;
+  auto operator<=>(const CountsStamp&) const = default;  // NOLINT(modernize-use-nullptr)
 };
 
 struct RowCounts {
@@ -59,8 +59,8 @@ struct Block {
   uint32_t file = 0;
   uint8_t fork = 0;
   uint32_t number = 0;
-  uint8_t usage = 0;  // the primary's usage count
-  auto operator<=>(const Block&) const = default;
+  uint8_t usage = 0;                               // the primary's usage count
+  auto operator<=>(const Block&) const = default;  // NOLINT(modernize-use-nullptr)
 };
 
 inline constexpr uint32_t kSliceBuffers = 16'384;

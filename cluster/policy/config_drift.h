@@ -14,7 +14,7 @@ namespace pgquorum::drift {
 struct Value {
   std::string shown;
   std::string digest;
-  auto operator<=>(const Value&) const = default;
+  auto operator<=>(const Value&) const = default;  // NOLINT(modernize-use-nullptr)
 };
 
 // Who may read a value. Each includes the ones before it.
