@@ -3,13 +3,16 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "replication/slot.h"
 #include "replication/walsender.h"
+#include "storage/lwlock.h"
 #include "storage/proc.h"
 #include "utils/acl.h"
 }
 
 #include <algorithm>
 #include <span>
+#include <string_view>
 
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/shmem.h"
@@ -30,6 +33,21 @@ int OtherDataNodes() {
   }));
 }
 
+// Every node keeps a slot for each other data node, also for those of a paired cluster.
+int SlotsOfNodes() {
+  const auto is_of_node = [](const ReplicationSlot& slot) {
+    const std::string_view name = NameStr(slot.data.name);
+    return slot.in_use && slot.data.database == InvalidOid &&
+           slot.data.persistency == RS_PERSISTENT && name.starts_with("pgquorum_") &&
+           !name.starts_with("pgquorum__");
+  };
+  LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+  const ReplicationSlot* slots = ReplicationSlotCtl->replication_slots;
+  const auto count = std::count_if(slots, slots + max_replication_slots, is_of_node);
+  LWLockRelease(ReplicationSlotControlLock);
+  return static_cast<int>(count);
+}
+
 // With this one and others that are still logging in, so that a crowd cannot slip through together.
 // A process that has ended leaves its pid in its entry, but gives up its latch.
 int SendersOfOthers() {
@@ -47,7 +65,7 @@ void Check(const char* user) {
   if (!am_walsender || strcmp(user, kSenderOfMembers) == 0) {
     return;
   }
-  const int reserved = OtherDataNodes();
+  const int reserved = std::max(OtherDataNodes(), max_replication_slots > 0 ? SlotsOfNodes() : 0);
   if (SendersOfOthers() + reserved > max_wal_senders) {
     ereport(FATAL, (errcode(ERRCODE_TOO_MANY_CONNECTIONS),
                     errmsg("the remaining WAL senders are reserved for members of the cluster"),

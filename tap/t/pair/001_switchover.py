@@ -1,8 +1,11 @@
 #!/usr/bin/python3
 """A pair of clusters with three nodes each: following, and switchovers that lose nothing."""
+import contextlib
 import json
 import signal
 import time
+
+import psycopg2
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
 from pgquorum_tap.archive import Archive, write_segment
@@ -35,6 +38,18 @@ def both_clusters_show_the_pair(_, shared):
         for key, value in shown.items():
             await_rows(side, f"SHOW {key}", [(value,)], "node2")
     assert west.sql("SELECT DISTINCT sync_state FROM pg_stat_replication WHERE application_name LIKE 'standby/%'") == [("async",)]
+
+
+def senders_are_kept_for_the_other_cluster_too(_, shared):
+    west = shared[1]
+    with contextlib.ExitStack() as held:
+        def refusal():
+            try:
+                held.callback(west.admin(west.primary(), replication="database").close)
+            except psycopg2.OperationalError as error:
+                return "the other data nodes need 5" in str(error)
+            return False
+        wait_for(refusal, "a consumer is refused for the sake of five nodes")
 
 
 def the_standby_cluster_has_a_leader_for_patronis_clients(_, shared):
@@ -131,6 +146,6 @@ def the_standby_cluster_restarts_node_by_node(_, shared):
 
 
 main(both_clusters_show_the_pair, the_standby_cluster_has_a_leader_for_patronis_clients,
-     every_view_answers_on_the_standby_cluster, wrong_orders_change_nothing,
+     senders_are_kept_for_the_other_cluster_too, every_view_answers_on_the_standby_cluster, wrong_orders_change_nothing,
      wal_that_a_failover_takes_back_stays_at_home, switchovers_lose_nothing, the_standby_cluster_restarts_node_by_node,
      shared=two_clusters)
