@@ -30,6 +30,8 @@ class WayFinder {
         down_.insert(id);
       } else if (report->whole) {
         able_.insert(id);
+      } else if (report->repair != failover::Repair::kRunning) {
+        incomplete_.insert(id);
       }
     }
   }
@@ -47,6 +49,7 @@ class WayFinder {
     } else if (!HaveEveryCommit()) {
       // Nothing that would let a failover begin: in asynchronous mode it would lose those commits.
       StartDownNodes("it may have commits that no running node has");
+      PutDirectoriesBack();
       MendNodes();
     } else {
       AllowFailover();
@@ -99,6 +102,15 @@ class WayFinder {
   void StartDownNodes(const std::string& why) {
     for (const NodeId node : down_) {
       Start(*cluster_.FindMember(node), why);
+    }
+  }
+
+  void PutDirectoriesBack() {
+    for (const NodeId node : incomplete_) {
+      steps_.push_back({cluster_.NameOf(node) + " has a data directory that may lack commits",
+                        "If its original data directory and state directory still exist, stop it "
+                        "and put both back.",
+                        ""});
     }
   }
 
@@ -208,6 +220,12 @@ class WayFinder {
                         "pgquorum node unfence " + cluster_.NameOf(node)});
     }
     StartDownNodes(why);
+    // The others can be repaired only from a primary.
+    if (const std::size_t nodes = serving + fenced.size() + down_.size();
+        nodes > 0 && nodes <= cluster_.MinAcks() && !cluster_.recruiting()) {
+      steps_.push_back({why, "Allow fewer copies until all nodes are healthy again.",
+                        "pgquorum config set minimum_acks " + std::to_string(nodes - 1)});
+    }
   }
 
   void ConfirmFence() {
@@ -252,9 +270,10 @@ class WayFinder {
 
   const failover::CoordinatorInputs& in_;
   const failover::ClusterState& cluster_;
-  // The data voters that do not answer, and those that answer and can pledge.
+  // The data voters that do not answer, those that can pledge, and those that need a repair first.
   std::set<NodeId> down_;
   std::set<NodeId> able_;
+  std::set<NodeId> incomplete_;
   NodeId unfenced_;  // by an earlier step
   std::vector<WayOutStep> steps_;
 };

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "cluster/failover/feature_level.h"
 #include "cluster/failover/test/coordinator_fixture.h"
 
 namespace pgquorum::failover {
@@ -156,6 +157,25 @@ TEST(Coordinator, APrimaryThatLacksWhatAStandbyHasDoesNotResume) {
   b.Report(waiting);
   b.Step();
   EXPECT_NE(b.Proposed<Resume>(), nullptr);
+}
+
+TEST(Coordinator, TheLogGrowsWithTheWalAndRestsWithIt) {
+  Bench b;
+  const auto entry_after_ten_seconds = [&b](Lsn end) {
+    b.now += 10'000 * kMs;
+    for (const NodeId node : {kA, kB, kC}) {
+      NodeReport report = b.Normal(node);
+      report.feature_level = kFeatureLevel;
+      report.history.end = report.receive_lsn = end;
+      b.Report(report);
+    }
+    b.Step();
+    return b.Proposed<PutRecord>() != nullptr && b.log.Apply(*b.Proposed<PutRecord>()).status.ok();
+  };
+  b.Step();
+  EXPECT_TRUE(entry_after_ten_seconds(Lsn(600)));
+  EXPECT_FALSE(entry_after_ten_seconds(Lsn(600)));
+  EXPECT_TRUE(entry_after_ten_seconds(Lsn(601)));
 }
 
 TEST(Coordinator, RestartedPrimaryResumes) {

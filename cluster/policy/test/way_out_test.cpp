@@ -68,8 +68,23 @@ TEST(WayOut, TooFewRecruitsNeedTheNodesThatAreDown) {
   Stranded b;
   b.Kill(kA);
   b.peers[kC].report->whole = false;
-  EXPECT_EQ(b.Commands(), Lines{kStartCommand});
+  EXPECT_EQ(b.Commands(), (Lines{kStartCommand, ""}));
   EXPECT_NE(b.Way()[0].problem.find("may have commits"), std::string::npos);
+  EXPECT_TRUE(b.Way()[1].problem.starts_with("node3 has a data directory"));
+}
+
+TEST(WayOut, ARevertedPrimaryIsReplacedWithFewerCopies) {
+  Stranded b;
+  b.Set("minimum_acks", "2");
+  NodeReport& reverted = *b.peers[kA].report;
+  reverted.pg = PgState::kStandby;
+  reverted.boot = BootId(99);
+  reverted.whole = false;
+  reverted.repair = Repair::kNeedsReclone;
+  EXPECT_FALSE(b.FailsOver());
+  EXPECT_EQ(b.Commands(), Lines{"pgquorum config set minimum_acks 1"});
+  b.Set("minimum_acks", "1");
+  EXPECT_TRUE(b.FailsOver());
 }
 
 TEST(WayOut, EveryObstacleIsNamedAndTheCoordinatorGoesOnWithoutThem) {

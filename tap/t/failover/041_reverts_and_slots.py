@@ -7,6 +7,7 @@ from pathlib import Path
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, pgquorum
 from pgquorum_tap.operating import await_promotable
+from pgquorum_tap.way_out import follow_way_out
 
 POSITIONS = "SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = ANY(%s) ORDER BY slot_name"
 NAMED = ["barman", "unused"]
@@ -71,14 +72,14 @@ def a_reverted_machine_catches_up(_, cluster):
 def a_reverted_primary_does_not_resume(test, _):
     cluster = test.cluster(settings={"wal_keep_size": "64MB"})
     primary = cluster.await_primary()
-    cluster.sql("SELECT system.pause_failover()")
+    cluster.await_healthy()
+    cluster.sql("ALTER SYSTEM SET minimum_acks = 2")  # so that no failover hides the question
     snapshot = take_snapshot(cluster, primary)
     assert cluster.await_primary() == primary
     cluster.sql("CREATE TABLE kept AS SELECT 1 AS i")
     cluster.await_healthy()
     cluster.await_log(primary, "went back in time", revert(cluster, primary, snapshot))
-    wait_for(lambda: cluster.sql("SELECT system.resume_failover()", node=next(n for n in cluster.nodes if n != primary)),
-             "failover is on again", 60, NOT_YET)
+    follow_way_out(cluster, next(node for node in cluster.nodes if node != primary), "pgquorum config set minimum_acks 1")
     assert cluster.sql("TABLE kept", node=cluster.await_primary(other_than=primary)) == [(1,)]
     cluster.await_healthy()
 
