@@ -42,14 +42,18 @@ def both_clusters_show_the_pair(_, shared):
 
 def senders_are_kept_for_the_other_cluster_too(_, shared):
     west = shared[1]
+    primary, away = west.await_primary(), west.standbys()[0]
+    west.stop(away)
     with contextlib.ExitStack() as held:
         def refusal():
             try:
-                held.callback(west.admin(west.primary(), replication="database").close)
+                held.callback(west.admin(primary, replication="database").close)
             except psycopg2.OperationalError as error:
                 return "the other data nodes need 5" in str(error)
             return False
         wait_for(refusal, "a consumer is refused for the sake of five nodes")
+        west.start(away)
+        west.await_healthy()
 
 
 def the_standby_cluster_has_a_leader_for_patronis_clients(_, shared):
