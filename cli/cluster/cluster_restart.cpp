@@ -17,6 +17,8 @@ namespace pgquorum::cli {
 namespace {
 
 constexpr std::chrono::milliseconds kInterval{100};
+// A standby that connects anew, as after a change of keys, is not healthy for a moment.
+constexpr std::chrono::seconds kReconnectTime{3};
 
 constexpr char kMembers[] =
     "SELECT h.node_id, h.role, h.status, coalesce(h.reason, ''), coalesce(m.boot_id, ''), "
@@ -117,7 +119,12 @@ class RollingRestart {
   explicit RollingRestart(const RestartOptions& options) : options_(options) {}
 
   Status Plan() {
-    const Result<Members> members = Look(options_);
+    standby_cluster_ = IsStandbyCluster(options_);
+    Result<Members> members = Members();
+    AwaitUntil(std::chrono::steady_clock::now() + kReconnectTime, kInterval, [&] {
+      members = Look(options_);
+      return !members.ok() || Complaint(members.value(), standby_cluster_).empty();
+    });
     if (!members.ok()) {
       return members.status();
     }
@@ -131,7 +138,6 @@ class RollingRestart {
       return WrongState("no other node can serve during the restart")
           .WithHint("Restart the server with: pgquorum node stop, pgquorum node start");
     }
-    standby_cluster_ = IsStandbyCluster(options_);
     if (const std::string complaint = Complaint(members.value(), standby_cluster_);
         !complaint.empty()) {
       return WrongState("not every node is healthy")
