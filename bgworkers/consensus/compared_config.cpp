@@ -67,7 +67,8 @@ drift::Parameter ComparedParameter(const std::string& name, const config_generic
                            (setting.context == PGC_BACKEND || setting.context == PGC_SU_BACKEND);
   const std::string value = WithoutOwnPaths(per_session ? ValueForNewSessions(setting, line)
                                                         : SettingInForce(setting.name));
-  const bool secret = setting.vartype == PGC_STRING && !value.empty() && drift::MayHoldSecret(name);
+  const bool secret =
+      setting.vartype == PGC_STRING && !value.empty() && drift::MayHoldSecret(name, value);
   drift::Parameter parameter;
   parameter.value =
       secret ? drift::Value{"********", transport::Sha256Hex(value)} : drift::Value{value, ""};

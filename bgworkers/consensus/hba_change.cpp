@@ -122,7 +122,8 @@ std::optional<Status> HbaChange::Check() {
 Status HbaChange::BeginCheck() {
   const std::string real = RealHbaFile();
   if (access(real.c_str(), W_OK) != 0 && errno != ENOENT) {
-    return Status::Error("42501", "the server's account may not write " + real);
+    return Status::Error("42501", "the server's account may not write " + real)
+        .WithHint("Change the owner or the permissions of that file.");
   }
   const std::string staged = StagedHbaFile();
   if (Status written = ReplaceFile(staged, file_.text, {.durable = false}); !written.ok()) {
@@ -141,8 +142,9 @@ Status HbaChange::JudgeRules(const std::string& staged) const {
   }
   const Status members = hba::CheckMembersAdmitted(
       file_, rules.value(), identity::MemberHbaLines(router::kRouterUser), ident.value());
-  return members.ok() && session_ ? hba::CheckSessionAdmitted(file_, rules.value(), *session_)
-                                  : members;
+  return members.ok() && session_
+             ? hba::CheckSessionAdmitted(file_, rules.value(), ident.value(), *session_)
+             : members;
 }
 
 Status HbaChange::ReadVerdict() const {

@@ -165,7 +165,11 @@ bool IsCompared(std::string_view parameter) {
          });
 }
 
-bool MayHoldSecret(std::string_view parameter) {
+bool MayHoldSecret(std::string_view parameter, std::string_view value) {
+  if (value.find("://") != std::string_view::npos ||
+      value.find("password") != std::string_view::npos) {
+    return true;
+  }
   return std::ranges::any_of(kSecretWords, [parameter](std::string_view word) {
     return parameter.find(word) != std::string_view::npos;
   });

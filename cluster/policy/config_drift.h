@@ -42,7 +42,7 @@ std::optional<NodeConfig> DecodeNodeConfig(std::string_view bytes);
 
 // Both take a name in lower case. False for what rightly differs: addresses, paths, and roles.
 bool IsCompared(std::string_view parameter);
-bool MayHoldSecret(std::string_view parameter);
+bool MayHoldSecret(std::string_view parameter, std::string_view value);
 
 // One node's side of a difference.
 struct Difference {

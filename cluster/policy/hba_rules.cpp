@@ -140,11 +140,35 @@ Match MatchAddress(const Rule& rule, const Session& session) {
   return MatchIf(inside);
 }
 
-bool Rejects(const Rule& rule) {
+bool HasMethod(const Rule& rule, std::string_view method) {
   if (WordAt(rule, 0) == "local") {
-    return WordAt(rule, 3) == "reject";
+    return WordAt(rule, 3) == method;
   }
-  return WordAt(rule, 4) == "reject" || WordAt(rule, 5) == "reject";  // after a netmask
+  return WordAt(rule, 4) == method || WordAt(rule, 5) == method;  // after a netmask
+}
+
+bool LacksMap(const Rule& rule, const std::vector<Rule>& ident) {
+  constexpr std::string_view kOption = "map=";
+  for (std::size_t field = 4; field < rule.fields.size(); ++field) {
+    if (const std::string_view word = WordAt(rule, field); word.starts_with(kOption)) {
+      return std::ranges::none_of(ident, [&](const Rule& entry) {
+        return WordAt(entry, 0) == word.substr(kOption.size());
+      });
+    }
+  }
+  return false;
+}
+
+// What the rule does to a session that it matches; null if it may admit it.
+const char* Refusal(const Rule& rule, const std::vector<Rule>& ident, const Session& session) {
+  if (HasMethod(rule, "reject")) {
+    return " rejects";
+  }
+  if (!session.has_password &&
+      (HasMethod(rule, "scram-sha-256") || HasMethod(rule, "md5") || HasMethod(rule, "password"))) {
+    return " wants a password, which its role lacks, of";
+  }
+  return LacksMap(rule, ident) ? " names a map that pg_ident.conf lacks for" : nullptr;
 }
 
 }  // namespace
@@ -188,6 +212,9 @@ Result<ManagedFile> WithManagedLines(std::string_view given,
           .WithHint("Move it below \"" + std::string(kBlockEnd) + "\", or leave the block out.");
     }
   }
+  if (!file.text.ends_with('\n')) {
+    file.text += '\n';  // or a rule that is appended later would continue the last
+  }
   return file;
 }
 
@@ -228,7 +255,7 @@ Status CheckMembersAdmitted(const ManagedFile& file, const std::vector<Rule>& ru
 }
 
 Status CheckSessionAdmitted(const ManagedFile& file, const std::vector<Rule>& rules,
-                            const Session& session) {
+                            const std::vector<Rule>& ident, const Session& session) {
   std::string verdict = "no line admits";
   for (const Rule& rule : rules) {
     if (rule.fields.size() < 4) {
@@ -238,11 +265,12 @@ Status CheckSessionAdmitted(const ManagedFile& file, const std::vector<Rule>& ru
         {MatchType(WordAt(rule, 0), session), MatchAny(rule.fields[1], MatchDatabase, session),
          MatchAny(rule.fields[2], MatchUser, session),
          session.address.empty() ? Match::kYes : MatchAddress(rule, session)});
-    if (match != Match::kNo && !Rejects(rule)) {
+    const char* refusal = Refusal(rule, ident, session);
+    if (match != Match::kNo && refusal == nullptr) {
       return Status::Ok();
     }
     if (match == Match::kYes) {
-      verdict = file.Place(rule.line, rule.included_file) + " rejects";
+      verdict = file.Place(rule.line, rule.included_file) + refusal;
       break;
     }
   }

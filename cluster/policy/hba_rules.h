@@ -57,12 +57,14 @@ struct Session {
   std::string database;
   std::string address;  // numeric; empty: a Unix socket
   bool tls = false;
+  bool has_password = true;  // the role has one that is valid
 };
 
 // 55000 if it is certain that no rule lets the session log in again. A rule that depends on a role
-// membership, a host name or a regular expression may match.
+// membership, a host name or a regular expression may match. One that needs a password or a map of
+// `ident` which does not exist rejects.
 Status CheckSessionAdmitted(const ManagedFile& file, const std::vector<Rule>& rules,
-                            const Session& session);
+                            const std::vector<Rule>& ident, const Session& session);
 
 }  // namespace pgquorum::hba
 

@@ -8,6 +8,7 @@
 extern "C" {
 #include "catalog/pg_authid_d.h"
 #include "common/ip.h"
+#include "libpq/crypt.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
@@ -122,6 +123,9 @@ void AddLogin(shared::RequestArguments& request) {
   AddArgument(request, "database", MyProcPort->database_name);
   AddArgument(request, "address", address);
   AddArgument(request, "tls", MyProcPort->ssl_in_use ? "t" : "f");
+  const char* why_not = nullptr;
+  AddArgument(request, "has_password",
+              get_role_password(MyProcPort->user_name, &why_not) != nullptr ? "t" : "f");
 }
 
 // The content is too long for a request, so the worker reads it from a file.

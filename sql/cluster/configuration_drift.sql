@@ -9,7 +9,8 @@ GRANT EXECUTE ON FUNCTION pgquorum_internal.configuration_drift() TO pgquorum_mo
 
 CREATE VIEW system.configuration_drift AS
 SELECT d.kind, d.name, d.node_id, d.variant::integer AS variant, d.value, s.unit
-FROM pgquorum_internal.configuration_drift() d LEFT JOIN pg_catalog.pg_settings s ON lower(s.name COLLATE "C") = d.name;
+FROM pgquorum_internal.configuration_drift() d LEFT JOIN pg_catalog.pg_settings s ON lower(s.name COLLATE "C") = d.name
+ORDER BY d.kind, d.name, d.node_id;
 COMMENT ON VIEW system.configuration_drift IS
   'where the data nodes differ in parameters, pg_hba.conf or pg_ident.conf: a row for each difference and node; empty if they agree';
 COMMENT ON COLUMN system.configuration_drift.kind IS 'parameter, pg_hba.conf, pg_ident.conf, or unknown for a node that could not be asked';

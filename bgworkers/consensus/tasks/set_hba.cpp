@@ -311,7 +311,7 @@ Result<CommandPlan> SetHba(const FunctionCall& call, const NodeState& state) {
   own->check_only = call.Bool("check_only").value_or(true);
   if (const std::optional<std::string> login = call.Text("login")) {
     own->session = {*login, call.Text("database").value_or(""), call.Text("address").value_or(""),
-                    call.Bool("tls").value_or(false)};
+                    call.Bool("tls").value_or(false), call.Bool("has_password").value_or(true)};
   }
   for (const auto& [id, member] : state.cluster.members()) {
     if (member.data() && state.FreshReport(id) != nullptr) {

@@ -30,6 +30,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
   }
   hba::SpellWithoutSecrets(rule);
   static_cast<void>(hba::CheckMembersAdmitted(file.value(), {rule}, managed, {rule}));
-  static_cast<void>(hba::CheckSessionAdmitted(file.value(), {rule}, {"u", "d", "10.0.0.1", true}));
+  static_cast<void>(
+      hba::CheckSessionAdmitted(file.value(), {rule}, {rule}, {"u", "d", "10.0.0.1", true}));
   return 0;
 }

@@ -54,8 +54,9 @@ TEST(ConfigDrift, ParametersDifferIfSomebodyHasChosenOne) {
 TEST(ConfigDrift, SecretsAreComparedByTheirDigests) {
   EXPECT_EQ(Drift({{"a", WithParameter({{"*", "1"}})}, {"b", WithParameter({{"*", "2"}})}}),
             "p a1=*;p b2=*;");
-  EXPECT_TRUE(MayHoldSecret("archive_command") && MayHoldSecret("app.api_key"));
-  EXPECT_FALSE(MayHoldSecret("search_path"));
+  EXPECT_TRUE(MayHoldSecret("archive_command", "x") && MayHoldSecret("app.api_key", "x"));
+  EXPECT_TRUE(MayHoldSecret("app.db", "postgres://u:p@h") && MayHoldSecret("app.db", "password=p"));
+  EXPECT_FALSE(MayHoldSecret("search_path", "public"));
 }
 
 TEST(ConfigDrift, WhatBelongsToOneNodeIsNotCompared) {

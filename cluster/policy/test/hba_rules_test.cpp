@@ -45,7 +45,7 @@ Status MembersBy(const std::string& given, const std::string& ident) {
 
 Status SessionBy(const std::string& given, const Session& session) {
   const ManagedFile file = WithManagedLines(given, Managed()).value();
-  return CheckSessionAdmitted(file, Lex(file.text), session);
+  return CheckSessionAdmitted(file, Lex(file.text), Lex("staff ann app\n"), session);
 }
 
 TEST(HbaRules, OnlyQuotesThatMatterAreSpelled) {
@@ -63,7 +63,7 @@ TEST(HbaRules, SecretsAreLeftOut) {
 TEST(HbaRules, TheBlockComesFirstAndLinesKeepTheirNumbers) {
   const std::string block = WithManagedLines("", Managed()).value().text;
   const ManagedFile file = WithManagedLines("one\n" + block + "ten", Managed()).value();
-  EXPECT_EQ(file.text, block + "one\nten");
+  EXPECT_EQ(file.text, block + "one\nten\n");
   EXPECT_EQ(file.Place(2, ""), "a line of pgquorum");
   EXPECT_EQ(file.Place(9, ""), "line 1");
   EXPECT_EQ(file.Place(10, ""), "line 10");
@@ -84,6 +84,20 @@ TEST(HbaRules, MembersMustGetIn) {
   EXPECT_EQ(MembersBy(Managed()[0], ident).sqlstate(), "55000") << "as include pg_hba.conf reads";
   const Status named = MembersBy("#\nhost all a,pgquorum_replicator all reject", ident);
   EXPECT_TRUE(named.message().starts_with("line 2 is for role")) << named.message();
+}
+
+TEST(HbaRules, AMethodThatCannotSucceedAdmitsNobody) {
+  const auto admits = [](const char* rules, bool has_password) {
+    const ManagedFile file = WithManagedLines(rules, {}).value();
+    EXPECT_TRUE(file.text.ends_with('\n'));
+    return CheckSessionAdmitted(file, Lex(file.text), Lex("staff ann app\n"),
+                                {"app", "shop", "", false, has_password})
+        .ok();
+  };
+  EXPECT_TRUE(admits("local all all scram-sha-256", true));
+  EXPECT_FALSE(admits("local all all scram-sha-256\nlocal all all trust", false));
+  EXPECT_TRUE(admits("local all all peer map=staff", false));
+  EXPECT_FALSE(admits("local all all peer map=other", false));
 }
 
 TEST(HbaRules, TheSessionIsRefusedOnlyIfThatIsCertain) {

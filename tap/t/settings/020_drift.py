@@ -138,6 +138,7 @@ def a_bad_file_changes_no_node(test, cluster):
     is_refused("55000", "line 1 is for role pgquorum_replicator", "host replication pgquorum_replicator all reject\n" + OPEN)
     is_refused("55000", "line 1 rejects this session", "host all all 0.0.0.0/0 reject\n" + OPEN)
     is_refused("55000", "no line admits this session", "")
+    is_refused("55000", "wants a password, which its role lacks", "local all all md5\nhost all all all md5\n")
     is_refused("55000", "includes pg_hba.conf itself",
                OPEN + ("include pg_hba.conf\n" if major_version() >= 16 else "local @pg_hba.conf all trust\n"))
     is_refused("22023", "line 2 is inside the block", "# BEGIN pgquorum\n" + OPEN)
