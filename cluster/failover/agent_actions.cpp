@@ -4,6 +4,7 @@
 
 #include "cluster/failover/agent.h"
 #include "cluster/failover/agent_context.h"
+#include "cluster/failover/failover_lag.h"
 #include "cluster/failover/partner_status.h"
 #include "cluster/failover/topology.h"
 
@@ -243,7 +244,7 @@ void Agent::ActPrimary(const Context& c, Out& out) {
     case AgentState::kDraining:
       if (c.facts.checkpoint_tag != c.draining->verb.id.value()) {
         out.push_back(Checkpoint{c.draining->verb.id.value()});
-      } else if (!c.facts.routers_busy) {
+      } else if (!c.facts.routers_busy && TargetKeepsUp(c.cluster, c.peers, *c.draining)) {
         WantClosed(c.facts, out, /*retryable=*/true);
       }
       break;

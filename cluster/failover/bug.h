@@ -45,6 +45,9 @@ enum class Bug {
   kSuccessorUnproven,     // stops a primary for a node that nobody has logged in to
   kSuccessorWithoutRoom,  // ... or whose disk is as full
   kReceivedIsReplayed,    // a switchover judges the WAL that was received
+  kDrainIgnoresLag,       // ... or closes the gate although its target has fallen behind since
+  kTransferRepeated,      // ... or offers Raft's lead to its target at every step
+  kNeededPrimaryStopped,  // ... or restarts an obstructed primary that the others need
   kAppointeeStays,        // keeps an appointed node that cannot settle
   kSettledWalIgnored,     // gives up an unreachable node's last timeline although it has served
   kLagForgotten,          // max_failover_lag rests on reports alone

@@ -4,6 +4,7 @@
 #include "cluster/failover/bug.h"
 #include "cluster/failover/coordinator.h"
 #include "cluster/failover/coordinator_views.h"
+#include "cluster/failover/failover_lag.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
@@ -32,6 +33,13 @@ std::string WhyLags(const CoordinatorInputs& in, NodeId node, Lsn reached) {
 
 Lsn Replayed(const NodeReport& report) {
   return PGQUORUM_FAILOVER_BUG(kReceivedIsReplayed) ? report.receive_lsn : report.replay_lsn;
+}
+
+std::string Positions(const NodeReport* primary, const NodeReport& target) {
+  return primary == nullptr
+             ? ""
+             : " (written " + ToString(primary->history.end) + ", received " +
+                   ToString(target.receive_lsn) + ", replayed " + ToString(target.replay_lsn) + ")";
 }
 
 bool OthersAreAMajority(const CoordinatorInputs& in, NodeId node) {
@@ -142,7 +150,7 @@ void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& 
   if (!request.draining) {
     const bool first_look = approach_.began_at == 0;
     BeginSwitchover(in, request, out);
-    if (first_look && approach_.began_at != 0) {
+    if ((first_look && approach_.began_at != 0) || PGQUORUM_FAILOVER_BUG(kTransferRepeated)) {
       out.hand_over = next_leader;
     }
     return;
@@ -176,13 +184,14 @@ void Coordinator::Switchover(const In& in, const FailoverRequest& request, Out& 
     ends = std::min(ends, gate_closed_since_ + timeout);
   }
   WakeAt(out, in.now, ends);
-  out.waiting_for =
-      drained ? "the target to receive and replay the last WAL" : "the primary to drain";
+  out.waiting_for = drained ? "the target to receive and replay the last WAL"
+                    : TargetKeepsUp(cluster, in.peers, request) ? "the primary to drain"
+                                                                : "the target to replay its WAL";
   std::string failure;
   if (target == nullptr || !Streams(in, *target)) {
     failure = "the target " + cluster.NameOf(request.verb.target) + " stopped streaming";
   } else if (in.now >= ends) {
-    failure = "timed out waiting for " + out.waiting_for;
+    failure = "timed out waiting for " + out.waiting_for + Positions(primary, *target);
   }
   if (!failure.empty()) {
     Propose(in, out, FinishRequest{id, RequestOutcome::kFailed, failure});
@@ -207,7 +216,7 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
   }
   const NodeReport* primary = FreshReport(in, cluster.rule().primary);
   // A switchover restarts the primary, and a fault in its configuration can keep it from starting.
-  if (primary != nullptr && Obstructed(*primary) &&
+  if (primary != nullptr && Obstructed(*primary) && !PGQUORUM_FAILOVER_BUG(kNeededPrimaryStopped) &&
       !(OthersAreAMajority(in, primary->node) && EnoughAnswer(in, /*without_primary=*/true))) {
     return "the others cannot do without node " + cluster.NameOf(primary->node) +
            ", which may not start again: " + primary->readiness.obstacle;

@@ -92,4 +92,13 @@ bool LagsTooFar(const CoordinatorInputs& in, Lsn end) {
   return settings.async() && reached > end.value() + settings.max_failover_lag;
 }
 
+bool TargetKeepsUp(const ClusterState& cluster, const PeerViews& peers,
+                   const FailoverRequest& request) {
+  const CoordinatorInputs in = WithoutRaft(cluster, peers, 0);
+  const NodeReport* primary = AnyReport(in, cluster.appointment().node);
+  const NodeReport* target = AnyReport(in, request.verb.target);
+  return primary == nullptr || target == nullptr || PGQUORUM_FAILOVER_BUG(kDrainIgnoresLag) ||
+         primary->history.end <= target->replay_lsn + cluster.settings().max_switchover_lag;
+}
+
 }  // namespace pgquorum::failover

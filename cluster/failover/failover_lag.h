@@ -1,5 +1,6 @@
-// max_failover_lag in asynchronous mode. The primary's reports end with it, and are forgotten by
-// whoever restarts; so while a standby lags too far, the primary's position is kept in the log.
+// The limits of lag. For max_failover_lag, in asynchronous mode: the primary's reports end with it,
+// and are forgotten by whoever restarts; so while a standby lags too far, the primary's position is
+// kept in the log.
 #pragma once
 
 #include <optional>
@@ -18,6 +19,10 @@ bool IsProgressRecord(const Command& command);
 
 // In asynchronous mode, a node whose WAL ends at `end` lacks too much to be promoted automatically.
 bool LagsTooFar(const CoordinatorInputs& in, Lsn end);
+
+// The target of a draining switchover is still within max_switchover_lag, so writes may pause.
+bool TargetKeepsUp(const ClusterState& cluster, const PeerViews& peers,
+                   const FailoverRequest& request);
 
 }  // namespace pgquorum::failover
 

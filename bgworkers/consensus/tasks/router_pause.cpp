@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "bgworkers/consensus/task.h"
+#include "cluster/failover/failover_lag.h"
 
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_router.h"
@@ -51,8 +52,8 @@ class RouterPause : public Task {
     const bool draining = request != nullptr && request->draining && !request->epoch &&
                           state.cluster.appointment().node == state.self;
     server.SetRoutersBusy(draining && MustWait(state, switchover_at_));
-    if (!draining) {
-      // After the revoke it lasts until the server restarts.
+    if (!draining || !failover::TargetKeepsUp(state.cluster, state.peers, *request)) {
+      // Behind a closed gate it lasts until the server restarts.
       switchover_at_ = server.facts().gate_open ? 0 : switchover_at_;
     } else if (switchover_at_ == 0 && server.facts().checkpoint_tag == request->verb.id.value()) {
       switchover_at_ = state.Now();

@@ -133,7 +133,7 @@ void World::Do(Node& node, const NudgeStandbys&) {
 
 void World::Do(Node& node, const Checkpoint& a) {
   Soon(node, 20'000, 200'000, [this, &node, a] {
-    if (node.pg.state == PgState::kPrimary) {
+    if (node.pg.state == PgState::kPrimary && now_ >= node.checkpoints_from) {
       PgWrite(node, 0);
       PgFlush(node);
       node.pg.checkpointed = node.pg.wal.back().timeline;

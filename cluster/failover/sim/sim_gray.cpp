@@ -156,16 +156,47 @@ void World::ImpairEverybody(Node& primary) {
   ExpectStays(primary, "no other node can do better");
 }
 
+// The backlog is there from the start, or grows during the primary's checkpoint.
 void World::SwitchOverToBacklog(Node& primary) {
   coverage_.Hit(Point::kSwitchoverToBacklog);
   Node& target = *Standbys().front();
   SetForAll("pgquorum.max_switchover_lag", kSmallLag);
+  const bool drains_first = rng_.Chance(1, 2);
+  if (drains_first) {
+    primary.checkpoints_from = kNever;
+    RequestSwitchover(primary, target.id);
+    RunUntil(now_ + 2000 * kMs);
+  }
   target.pg.replay_held_until = now_ + 2000 * kMs + kWatchedFor;
   RunUntil(now_ + 2000 * kMs);
-  RequestSwitchover(primary, target.id);
+  primary.checkpoints_from = 0;
+  if (!drains_first) {
+    RequestSwitchover(primary, target.id);
+  }
   const auto pauses = [&] { return !primary.pg.gate; };
   if (RunUntil(target.pg.replay_held_until, pauses)) {
     Fail("writes pause for a target that has not replayed its WAL: " + Describe());
+  }
+}
+
+// The dead node is the target, or makes the others depend on a primary that may not start again.
+void World::SwitchOverBesideDeadNode(Node& primary) {
+  if (global_.members().size() != 3 || global_.rule().sync.size() != 2) {
+    return;
+  }
+  const std::vector<NodeId> standbys = global_.rule().sync;
+  KillNode(At(standbys.front()), 2 * kWatchedFor);
+  primary.obstructed = rng_.Chance(1, 2);
+  RunUntil(now_ + kReplacedWithin);
+  if (Node& other = At(standbys.back()); IsLeader(other)) {
+    [[maybe_unused]] const Status status =
+        other.raft.core->TransferLeadership(consensus::ToRaft(primary.id));
+    RunUntil(now_ + 1000 * kMs);
+  }
+  RequestSwitchover(primary, primary.obstructed ? standbys.back() : standbys.front());
+  ExpectStays(primary, "a switchover would leave no majority");
+  if (global_.PendingRequest() != nullptr) {
+    Fail("a switchover beside a dead node is not refused: " + Describe());
   }
 }
 
@@ -268,6 +299,7 @@ void World::CheckGrayFailure() {
                                            &World::ImpairPrimary,
                                            &World::ImpairEverybody,
                                            &World::SwitchOverToBacklog,
+                                           &World::SwitchOverBesideDeadNode,
                                            &World::ImpairAppointee,
                                            &World::LosePowerWhileLagging,
                                            &World::LoseHoldersDuringLockout,

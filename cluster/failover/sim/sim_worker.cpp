@@ -243,6 +243,12 @@ TimeNs World::StepCoordinator(Node& node, TimeNs clock) {
     node.waiting_for = out.waiting_for;
     Trace("  " + std::to_string(node.id.value()) + " coordinator waits for " + out.waiting_for);
   }
+  // It overtakes the proposals, as it can in Raft's host.
+  if (out.hand_over) {
+    [[maybe_unused]] Status status =
+        node.raft.core->TransferLeadership(consensus::ToRaft(out.hand_over));
+    RaftPump(node);
+  }
   for (const Command& command : out.proposals) {
     if (const auto* appoint = std::get_if<Appoint>(&command)) {
       CheckAppointment(*node.cluster, *appoint);
@@ -251,11 +257,6 @@ TimeNs World::StepCoordinator(Node& node, TimeNs clock) {
   }
   for (const RaftChange& change : out.raft_changes) {
     RaftChangeMembers(node, change);
-  }
-  if (out.hand_over) {
-    [[maybe_unused]] Status status =
-        node.raft.core->TransferLeadership(consensus::ToRaft(out.hand_over));
-    RaftPump(node);
   }
   return out.wake_at;
 }

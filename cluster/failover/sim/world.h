@@ -133,9 +133,10 @@ struct Node {
   uint64_t worker_id = 0;
   Pg pg;
   RaftNode raft;
-  bool delayed = false;      // it joins as an observer, and is slow to replay
-  TimeNs promotes_from = 0;  // until then a promotion does not begin
-  bool obstructed = false;   // it listens on an address where nobody looks for it
+  bool delayed = false;         // it joins as an observer, and is slow to replay
+  TimeNs promotes_from = 0;     // until then a promotion does not begin
+  TimeNs checkpoints_from = 0;  // ... and no checkpoint ends
+  bool obstructed = false;      // it listens on an address where nobody looks for it
   Port port = Port::kOpen;
   NodeId blocked_for;  // this one cannot reach the port
   bool left = false;   // the cluster has forgotten it
@@ -416,6 +417,7 @@ class World {
   void LoseHoldersDuringLockout(Node& primary);
   void ImpairEverybody(Node& primary);
   void SwitchOverToBacklog(Node& primary);
+  void SwitchOverBesideDeadNode(Node& primary);
   void ImpairAppointee(Node& primary);
   void LosePowerWhileLagging(Node& primary);
   void LosePrimaryBesideBacklog(Node& primary);
