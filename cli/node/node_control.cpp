@@ -18,6 +18,7 @@
 #include "base/storage/files.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/start_guard.h"
+#include "raftlog/storage/state_directory.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -107,7 +108,7 @@ Status DiagnoseStart(const Node& node) {
 }
 
 // The server starts all the same, but no other member reaches it.
-void WarnOfAddresses(const fs::path& data) {
+void WarnOfIsolation(const fs::path& data) {
   const Result<LocalNode> own = ReadLocalNode(data);
   if (!own.ok()) {
     return;
@@ -115,6 +116,18 @@ void WarnOfAddresses(const fs::path& data) {
   WarnOfLoopback(own.value().identity);
   if (const std::string taken = TakenRaftPort(own.value().identity); !taken.empty()) {
     Warn(taken + "; the node takes part in the cluster once that is free");
+  }
+  const identity::NodeIdentity& node = own.value().identity;
+  const fs::path raft = fs::path(own.value().state) / identity::kRaftDirectory;
+  if (!Exists(raft / "identity")) {
+    return;  // opening would make one
+  }
+  const Status opened =
+      raft::StateDirectory::Open(PosixFileSystem(), raft.string(),
+                                 {node.cluster_id, raft::NodeId(node.raft_node_id)}, false)
+          .status();
+  if (!opened.ok()) {
+    Warn(opened.message() + ", so the node cannot take part in the cluster. " + opened.hint());
   }
 }
 
@@ -143,7 +156,7 @@ Status NodeStart(const StartOptions& options) {
   if (Status s = AddStartGuard(node.value().directory.data); !s.ok()) {
     return s;
   }
-  WarnOfAddresses(node.value().directory.data);
+  WarnOfIsolation(node.value().directory.data);
   const fs::path log =
       options.log.empty() ? LogFile(node.value().directory) : Absolute(options.log);
   Command command = PgCtl(node.value(), "start", options.timeout_s);

@@ -12,6 +12,7 @@ using failover::TimeNs;
 
 namespace {
 
+constexpr failover::TimeNs kProbeAgainAfter = 5000 * failover::kMs;
 constexpr int kProbeTimeoutMs = 250;
 
 // A peer that cannot be reached is told of once for each reason, and not oftener than this.
@@ -147,7 +148,10 @@ void PeerLinks::OnPeerEvent(const transport::PeerEvent& event) {
   if (peer.reset_at == 0 && event.kind != transport::PeerEventKind::kUnreachable) {
     peer.reset_at = now;
   }
-  if (event.kind != transport::PeerEventKind::kUnreachable && !peer.listener_refused) {
+  // Also later: a server can come back without a worker that could say so.
+  if (event.kind != transport::PeerEventKind::kUnreachable &&
+      (!peer.listener_refused || now >= probe_due_[node])) {
+    probe_due_[node] = now + kProbeAgainAfter;
     ProbePeer(node);
   }
 }

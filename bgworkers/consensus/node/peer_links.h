@@ -53,6 +53,7 @@ class PeerLinks {
   identity::Peers peers_file_;
   uint64_t peers_index_ = 0;  // the applied index that UpdatePeers() has seen
   std::map<failover::NodeId, PeerLog> peer_logs_;
+  std::map<failover::NodeId, failover::TimeNs> probe_due_;
   failover::TimeNs report_due_ = 0;
   bool report_now_ = false;
 };

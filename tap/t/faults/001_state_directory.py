@@ -8,7 +8,7 @@ import subprocess
 import psycopg2
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import CommandFailed
+from pgquorum_tap.cluster import CommandFailed, pgquorum
 from pgquorum_tap.lone_member import run as initialise
 from pgquorum_tap.scenarios import write_through
 
@@ -144,9 +144,12 @@ def a_copy_of_its_own_state_directory(test, cluster):
         subprocess.run(["cp", "-a", node.state.with_name("state.own"), node.state], check=True)
 
     def back(node):
+        started = pgquorum("node", "start", "--data", node.data)
+        assert "is a copy of this node's directory, so the node cannot take part" in started.stderr
+        pgquorum("node", "stop", "--data", node.data, "--mode", "immediate")
         shutil.rmtree(node.state)
         node.state.with_name("state.own").rename(node.state)
-    go_wrong(cluster, copy, back, "is a copy of this node's directory")
+    go_wrong(cluster, copy, back, "is a copy of this node's directory", status=("unknown",))
 
 
 def a_state_directory_that_cannot_be_written(test, cluster):
