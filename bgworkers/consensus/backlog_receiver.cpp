@@ -1,22 +1,20 @@
 #include "bgworkers/consensus/backlog_receiver.h"
 
-#include <endian.h>
 #include <libpq-fe.h>
 #include <poll.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
-#include <cstdio>
 #include <cstdlib>
 #include <memory>
 #include <utility>
 #include <vector>
 
-#include "base/bytes.h"
+#include "backup/archive/wal_file.h"
 #include "base/storage/files.h"
 #include "bgworkers/consensus/postgres/postgres_timeline.h"
 #include "bgworkers/consensus/wal_segment_writer.h"
+#include "cluster/stream/wal_message.h"
 #include "raftlog/runtime/threads.h"
 #include "sqlstates.h"
 
@@ -88,9 +86,7 @@ Result<std::string> Ask(const ReplicationSession& session, const std::string& co
 Status FetchHistories(const ReplicationSession& session, const std::string& data_directory,
                       Timeline own, Timeline theirs) {
   for (uint32_t id = own.value() + 1; id <= theirs.value(); ++id) {
-    std::array<char, 32> name{};
-    std::snprintf(name.data(), name.size(), "/pg_wal/%08X.history", id);
-    const std::string path = data_directory + name.data();
+    const std::string path = data_directory + "/pg_wal/" + archive::HistoryFileName(Timeline(id));
     if (identity::FileExists(path)) {
       continue;
     }
@@ -103,28 +99,15 @@ Status FetchHistories(const ReplicationSession& session, const std::string& data
   return Status::Ok();
 }
 
-// Of XLogData and keepalive messages.
 Status TakeMessage(std::string_view message, WalSegmentWriter& writer) {
-  constexpr std::size_t kDataHeaderBytes = 25;
-  if (message.starts_with('k')) {
-    return Status::Ok();
-  }
-  ByteReader in(message);
-  if (in.U8() != 'w' || Lsn(be64toh(in.U64())) != writer.next() ||
-      message.size() < kDataHeaderBytes) {
-    return Status::Error(sqlstate::kConnectionFailure, "unexpected message in the WAL stream");
-  }
-  return writer.Append(message.substr(kDataHeaderBytes));
+  const std::optional<std::string_view> wal = stream::WalOfMessage(message, writer.next().value());
+  return wal ? writer.Append(*wal)
+             : Status::Error(sqlstate::kConnectionFailure, "unexpected message in the WAL stream");
 }
 
 bool SendStatusUpdate(const ReplicationSession& session, Lsn flushed, Lsn replayed) {
-  ByteWriter out;
-  out.U8('r');
-  for (const Lsn lsn : {flushed, flushed, replayed, Lsn()}) {  // the last is the time, unknown
-    out.U64(htobe64(lsn.value()));
-  }
-  out.Bool(false);
-  return PQputCopyData(session.get(), out.data().data(), static_cast<int>(out.size())) == 1 &&
+  const std::string update = stream::StatusUpdate(flushed.value(), replayed.value());
+  return PQputCopyData(session.get(), update.data(), static_cast<int>(update.size())) == 1 &&
          PQflush(session.get()) == 0;
 }
 

@@ -68,8 +68,11 @@ void ReplayBacklog::ReportReceiver(const PostgresFacts& pg, int32_t startup_pid,
       flushed_ = progress.flushed;
       flushed_at_ = pg.gathered_at_ns;
     }
-    if (std::exchange(error_, progress.error) != progress.error && !error_.empty()) {
-      ereport(LOG, (errmsg("pgquorum: could not receive WAL: %s", error_.c_str())));
+    if (std::exchange(error_, progress.error) != progress.error) {
+      facts.detail = error_.empty() ? "" : "could not receive WAL: " + error_;
+      if (!error_.empty()) {
+        ereport(LOG, (errmsg("pgquorum: %s", facts.detail.c_str())));
+      }
     }
     receiver_->NoteReplayed(pg.replay.end);
     // PostgreSQL also starts a receiver before that: for a changed upstream, and at the end of an

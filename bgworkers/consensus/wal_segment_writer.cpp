@@ -3,30 +3,18 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
-#include <cstdio>
 #include <utility>
 
+#include "backup/archive/wal_file.h"
 #include "base/storage/files.h"
 #include "sqlstates.h"
 
 #include "base/pure.h"
 
 namespace pgquorum::consensus {
-namespace {
 
 using failover::Lsn;
-
-std::string SegmentName(failover::Timeline timeline, Lsn lsn, uint64_t segment_size) {
-  std::array<char, 25> name{};
-  std::snprintf(name.data(), name.size(), "%08X%08X%08X", timeline.value(),
-                static_cast<uint32_t>(lsn.value() >> 32),
-                static_cast<uint32_t>(static_cast<uint32_t>(lsn.value()) / segment_size));
-  return name.data();
-}
-
-}  // namespace
 
 WalSegmentWriter::WalSegmentWriter(std::string directory, uint64_t segment_size,
                                    failover::Position from)
@@ -42,7 +30,9 @@ std::string WalSegmentWriter::TemporaryPath() const {
 
 Status WalSegmentWriter::Open() {
   FileSystem& files = PosixFileSystem();
-  std::string path = JoinPath(directory_, SegmentName(from_.timeline, next_, segment_size_));
+  failover::History timeline;
+  timeline.timeline = from_.timeline;
+  std::string path = JoinPath(directory_, archive::SegmentFileName(timeline, next_, segment_size_));
   if (!identity::FileExists(path)) {
     final_path_ = std::exchange(path, TemporaryPath());
     // A leftover may be a second name of a segment.

@@ -1,3 +1,5 @@
 pgquorum_pure_library(pgquorum_wal_codec wal_codec.cpp LIBS pgquorum_base zstd)
 pgquorum_test(wal_codec_test test/wal_codec_test.cpp LIBS pgquorum_wal_codec)
 pgquorum_fuzzer(wal_codec_fuzzer fuzz/wal_codec_fuzzer.cpp LIBS pgquorum_wal_codec)
+pgquorum_pure_library(pgquorum_wal_message wal_message.cpp LIBS pgquorum_base)
+pgquorum_fuzzer(wal_message_fuzzer fuzz/wal_message_fuzzer.cpp LIBS pgquorum_wal_message)

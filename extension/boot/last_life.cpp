@@ -214,7 +214,7 @@ XLogRecPtr EndOfWalAfterLastCheckpoint(const ControlFileData& control) {
     end = reader->EndRecPtr;
   }
   // Without a complaint about a record, a page could not be read and more WAL may follow.
-  return error != nullptr ? end : InvalidXLogRecPtr;
+  return error != nullptr && !files.failed() ? end : InvalidXLogRecPtr;
 }
 
 }  // namespace
