@@ -11,6 +11,7 @@
 #include "base/storage/replace_file.h"
 #include "bgworkers/consensus/postgres/postgres_auth_files.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "bgworkers/consensus/postgres/postgres_helper.h"
 #include "cluster/identity/member_rules.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/shmem.h"
@@ -18,40 +19,18 @@
 #include "raftlog/runtime/threads.h"
 #include "router/control.h"
 
-extern "C" {
-#include "utils/memutils.h"
-}
-
 namespace pgquorum::consensus {
 namespace {
 
-// Of the last process that was started to parse a file.
-BackgroundWorkerHandle* g_hba_parser = nullptr;
-
-bool HbaParserRuns() {
-  pid_t pid = 0;
-  if (g_hba_parser != nullptr && GetBackgroundWorkerPid(g_hba_parser, &pid) == BGWH_STOPPED) {
-    pfree(std::exchange(g_hba_parser, nullptr));
-  }
-  return g_hba_parser != nullptr;
-}
+HelperProcess g_hba_parser;  // outlives a change that is given up
 
 Status StartHbaParser(uint32_t check_id) {
-  MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-  const Status status = Guarded("could not start the check", [check_id] {
-    BackgroundWorker worker =
-        pg::Helper("pgquorum_worker", "pgquorum_hba_check_main", "pgquorum hba check");
-    worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
-    worker.bgw_start_time = BgWorkerStart_PostmasterStart;
-    worker.bgw_main_arg = UInt32GetDatum(check_id);
-    worker.bgw_notify_pid = 0;  // only a process with a database connection can be notified
-    RegisterDynamicBackgroundWorker(&worker, &g_hba_parser);
-  });
-  MemoryContextSwitchTo(caller);
-  return status.ok() && g_hba_parser == nullptr
-             ? Status::Error("53400", "no background worker is free for the check")
-                   .WithHint("Try again, or raise max_worker_processes.")
-             : status;
+  BackgroundWorker worker =
+      pg::Helper("pgquorum_worker", "pgquorum_hba_check_main", "pgquorum hba check");
+  worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
+  worker.bgw_start_time = BgWorkerStart_PostmasterStart;
+  worker.bgw_main_arg = UInt32GetDatum(check_id);
+  return g_hba_parser.Start(worker);
 }
 
 // A symbolic link stays one.
@@ -101,9 +80,9 @@ std::optional<Status> HbaChange::Check() {
   if (checked_) {
     return checked_;
   }
-  if (HbaParserRuns()) {
+  if (g_hba_parser.Runs()) {
     if (check_id_ == 0) {
-      TerminateBackgroundWorker(g_hba_parser);  // that of a change which was given up
+      g_hba_parser.Terminate();  // that of a change which was given up
     }
     return std::nullopt;
   }

@@ -14,13 +14,12 @@ extern "C" {
 #include <span>
 #include <string_view>
 
+#include "cluster/identity/member_rules.h"
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::sender_reserve {
 namespace {
-
-constexpr char kSenderOfMembers[] = "pgquorum_replicator";
 
 int OtherDataNodes() {
   static shared::NodeView view;  // too large for the stack
@@ -51,7 +50,7 @@ int SlotsOfNodes() {
 // With this one and others that are still logging in, so that a crowd cannot slip through together.
 // A process that has ended leaves its pid in its entry, but gives up its latch.
 int SendersOfOthers() {
-  const Oid members = get_role_oid(kSenderOfMembers, true);
+  const Oid members = get_role_oid(identity::kMemberRole, true);
   const std::span<const PGPROC> processes(ProcGlobal->allProcs, ProcGlobal->allProcCount);
   return static_cast<int>(std::ranges::count_if(processes, [members](const PGPROC& process) {
     return process.procgloballist == MyProc->procgloballist && process.procLatch.owner_pid != 0 &&
@@ -62,7 +61,7 @@ int SendersOfOthers() {
 }  // namespace
 
 void Check(const char* user) {
-  if (!am_walsender || strcmp(user, kSenderOfMembers) == 0) {
+  if (!am_walsender || strcmp(user, identity::kMemberRole) == 0) {
     return;
   }
   const int reserved = std::max(OtherDataNodes(), max_replication_slots > 0 ? SlotsOfNodes() : 0);

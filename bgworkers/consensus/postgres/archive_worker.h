@@ -3,9 +3,8 @@
 #pragma once
 
 #include "base/status.h"
+#include "bgworkers/consensus/postgres/postgres_helper.h"
 #include "cluster/failover/ids.h"
-
-struct BackgroundWorkerHandle;
 
 namespace pgquorum::consensus {
 
@@ -15,7 +14,7 @@ class ArchiveWorker {
   Status Keep(bool wanted, failover::TimeNs now);
 
  private:
-  BackgroundWorkerHandle* handle_ = nullptr;
+  HelperProcess process_;
   failover::TimeNs start_due_ = 0;
   Status last_start_;
 };

@@ -134,39 +134,26 @@ Status BlockLoader::Start(const std::vector<caches::Block>& blocks) {
 }
 
 Status BlockLoader::Continue() {
-  pid_t pid = 0;
-  if (worker_ != nullptr && GetBackgroundWorkerPid(worker_, &pid) != BGWH_STOPPED) {
+  if (worker_.Runs()) {
     return Status::Ok();
-  }
-  if (worker_ != nullptr) {
-    pfree(std::exchange(worker_, nullptr));
   }
   if (databases_.empty()) {
     Stop();
     return Status::Ok();
   }
   batch().database = databases_.extract(databases_.begin()).value();
-  MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-  const Status started = Guarded("could not start its worker", [this] {
-    BackgroundWorker worker = pg::Helper("pgquorum", "pgquorum_prewarm_main", "pgquorum prewarm");
-    worker.bgw_start_time = BgWorkerStart_ConsistentState;
-    worker.bgw_main_arg = UInt32GetDatum(dsm_segment_handle(segment_));
-    worker.bgw_notify_pid = 0;  // only a process with a database connection can be notified
-    RegisterDynamicBackgroundWorker(&worker, &worker_);
-  });
-  MemoryContextSwitchTo(caller);
-  if (worker_ != nullptr) {
-    return Status::Ok();
+  BackgroundWorker worker = pg::Helper("pgquorum", "pgquorum_prewarm_main", "pgquorum prewarm");
+  worker.bgw_start_time = BgWorkerStart_ConsistentState;
+  worker.bgw_main_arg = UInt32GetDatum(dsm_segment_handle(segment_));
+  Status started = worker_.Start(worker);
+  if (!started.ok()) {
+    Stop();
   }
-  Stop();
-  return started.ok() ? Status::Error("53400", "its worker needs a higher max_worker_processes")
-                      : started;
+  return started;
 }
 
 void BlockLoader::Stop() {
-  if (worker_ != nullptr) {
-    pfree(std::exchange(worker_, nullptr));
-  }
+  worker_.Forget();
   if (running()) {
     batch().cancelled = true;
     loaded_ = batch().loaded;

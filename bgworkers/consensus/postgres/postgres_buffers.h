@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "base/status.h"
+#include "bgworkers/consensus/postgres/postgres_helper.h"
 #include "cluster/policy/cache_policy.h"
 
-struct BackgroundWorkerHandle;
 struct dsm_segment;
 
 namespace pgquorum::shared {
@@ -49,7 +49,7 @@ class BlockLoader {
   shared::PrewarmBatch& batch() const;
 
   dsm_segment* segment_ = nullptr;
-  BackgroundWorkerHandle* worker_ = nullptr;
+  HelperProcess worker_;
   std::set<uint32_t> databases_;  // that wait for their worker
   uint32_t loaded_ = 0;
 };

@@ -32,48 +32,45 @@ void MonitorLink::CreateMailbox() {
 
 void MonitorLink::Start() {
   MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-  const Status status = Guarded("starting it", [this] {
-    if (mailbox_ == nullptr) {
-      CreateMailbox();
-    }
+  Status status = mailbox_ != nullptr
+                      ? Status::Ok()
+                      : Guarded("could not create its mailbox", [this] { CreateMailbox(); });
+  MemoryContextSwitchTo(caller);
+  if (status.ok()) {
     BackgroundWorker worker =
         pg::Helper(monitor::kLibrary, "pgquorum_monitor_main", "pgquorum monitor");
     worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
     worker.bgw_start_time = BgWorkerStart_PostmasterStart;
     worker.bgw_main_arg = UInt32GetDatum(segment_);
-    worker.bgw_notify_pid = 0;  // only a process with a database connection can be notified
-    RegisterDynamicBackgroundWorker(&worker, &worker_);
-  });
-  MemoryContextSwitchTo(caller);
-  if (!std::exchange(warned_, worker_ == nullptr) && worker_ == nullptr) {
+    status = worker_.Start(worker);
+  }
+  started_ = status.ok();
+  if (!std::exchange(warned_, !started_) && !started_) {
     ereport(WARNING,
             (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
              errmsg("pgquorum: could not start the monitor worker, so this node sends no alerts"),
-             errdetail("%s", status.ok() ? "All background worker slots are in use."
-                                         : status.message().c_str()),
-             status.ok() ? errhint("Increase max_worker_processes.") : 0));
+             errdetail("%s", status.message().c_str())));
   }
 }
 
 void MonitorLink::Stop() {
-  if (worker_ != nullptr) {
+  if (started_) {
     mailbox_->monitor_latch.store(nullptr);
-    TerminateBackgroundWorker(worker_);
+    worker_.Terminate();
   }
 }
 
 bool MonitorLink::Ended() {
-  pid_t pid = 0;
-  if (worker_ == nullptr || GetBackgroundWorkerPid(worker_, &pid) != BGWH_STOPPED) {
+  if (!started_ || worker_.Runs()) {
     return false;
   }
-  pfree(std::exchange(worker_, nullptr));
+  started_ = false;
   mailbox_->monitor_latch.store(nullptr);
   return true;
 }
 
 bool MonitorLink::running() const {
-  return worker_ != nullptr && mailbox_->monitor_latch.load() != nullptr;
+  return started_ && mailbox_->monitor_latch.load() != nullptr;
 }
 
 MonitorLink::Results MonitorLink::Step(bool wanted, failover::TimeNs now) {
@@ -97,7 +94,7 @@ MonitorLink::Results MonitorLink::Step(bool wanted, failover::TimeNs now) {
   }
   if (!wanted || stuck) {
     Stop();
-  } else if (worker_ == nullptr && now >= next_start_) {
+  } else if (!started_ && now >= next_start_) {
     next_start_ = now + kMonitorRestartTime;
     Start();
   }

@@ -5,11 +5,10 @@
 #include <utility>
 #include <vector>
 
+#include "bgworkers/consensus/postgres/postgres_helper.h"
 #include "bgworkers/monitor/mailbox.h"
 #include "monitoring/alerts/job.h"
 #include "cluster/failover/ids.h"
-
-struct BackgroundWorkerHandle;
 
 namespace pgquorum::consensus {
 
@@ -37,7 +36,8 @@ class MonitorLink {
 
   monitor::Mailbox* mailbox_ = nullptr;
   dsm_handle segment_ = 0;
-  BackgroundWorkerHandle* worker_ = nullptr;
+  HelperProcess worker_;
+  bool started_ = false;  // and Ended() has not said otherwise
   failover::TimeNs next_start_ = 0;
   bool warned_ = false;
   std::array<Posted, alerts::kMaxJobs> posted_;
