@@ -113,10 +113,12 @@ Result<Output> ClusterStatus(Connection& connection) {
     primary = primary || (node.value("role", "") == "primary" &&
                           (status == "healthy" || status == "degraded"));
   }
-  primary = primary || PairRole(connection) == "standby";
+  const bool follows = PairRole(connection) == "standby";
+  primary = primary || follows;
   healthy = healthy && primary;
   const Json way_out = healthy ? Json::array() : AskWayOut(connection, !primary && !nodes.empty());
-  primary = primary && way_out.empty();  // one that waits for its promotion is "degraded" too
+  // One that waits for its promotion is "degraded" too.
+  primary = follows || (primary && way_out.empty());
   // What fits on a terminal; the JSON form has every column.
   return Output(FormatRows(health.value(), {"node_id", "role", "status", "health_score", "uptime",
                                             "timeline", "lag_ms", "host", "port", "reason"}) +

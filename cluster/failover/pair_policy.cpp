@@ -171,7 +171,9 @@ std::string WhyNoWriter(const CoordinatorInputs& in) {
     return "it waits for " + other + " to take over";
   }
   if (!cluster.IsPrimaryCluster() || FindSuccessor(in) != nullptr) {
-    return other + " was promoted; pgquorum dr reinstate makes this one its standby";
+    return other +
+           " was promoted, and may lack this one's last commits; copy what you need before "
+           "pgquorum dr reinstate discards them";
   }
   const NodeReport* primary = FreshReport(in, cluster.rule().primary);
   if ((cluster.recruiting() || (primary != nullptr && primary->wants_resume)) &&

@@ -9,6 +9,7 @@
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/partner_status.h"
 #include "cluster/failover/regions.h"
 
 #include "base/pure.h"
@@ -43,11 +44,16 @@ class WayFinder {
     if (!has_quorum) {
       RestoreMajority();
     } else if (cluster_.paired() && cluster_.pair().role == failover::PairRole::kStandby) {
-      return {};
+      if (PartnerSilence(in_.peers, in_.now) <=
+          failover::kPartnerTimeout + PartnerGrace(cluster_.settings())) {
+        return {};
+      }
+      TurnToPartner("it follows cluster " + cluster_.partner().name + ", which does not answer");
     } else if (const std::string why = WhyNoWriter(in_); !why.empty()) {
       TurnToPartner(why);
     } else if (!HaveEveryCommit()) {
       // Nothing that would let a failover begin: in asynchronous mode it would lose those commits.
+      HoldTakeover();
       StartDownNodes("it may have commits that no running node has");
       PutDirectoriesBack();
       MendNodes();
@@ -55,6 +61,7 @@ class WayFinder {
       AllowFailover();
       FindCandidate();
       FindStandbys();
+      GoOnInOneRegion();
       ConfirmFence();
       MendNodes();
     }
@@ -129,6 +136,26 @@ class WayFinder {
                           " has a primary, send the clients there. Otherwise start its "
                           "nodes, or repair the network to it.",
                       ""});
+  }
+
+  void HoldTakeover() {
+    const failover::Settings& settings = cluster_.settings();
+    if (settings.multi_region() && !settings.sync_regions() && settings.automatic_failover &&
+        settings.region_failover == failover::Settings::RegionFailover::kAutomatic) {
+      steps_.push_back(
+          {"another region takes over after region_failover_timeout, and may lose commits",
+           "To keep them, pause automatic failover first.", "pgquorum cluster pause"});
+    }
+  }
+
+  void GoOnInOneRegion() {
+    const auto remote = [this](NodeId node) { return IsRemote(cluster_, *able_.begin(), node); };
+    if (cluster_.settings().sync_regions() && able_.size() > cluster_.MinAcks() &&
+        std::ranges::none_of(able_, remote)) {
+      steps_.push_back({"commits need a second region, and only one answers",
+                        "Start the other region's nodes, or go on in this one alone.",
+                        "pgquorum config set inter_region_replication async"});
+    }
   }
 
   void AllowFailover() {

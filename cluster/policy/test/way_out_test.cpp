@@ -148,6 +148,17 @@ TEST(WayOut, NoAsynchronousFailoverIsProposed) {
   EXPECT_EQ(b.Commands(), Lines{kStartCommand});
 }
 
+TEST(WayOut, ATakeoverThatLosesCommitsIsHeldFirst) {
+  Stranded b;
+  b.Set("ha_mode", "multi_region");
+  b.Set("region_failover", "automatic");
+  b.Kill(kA);
+  b.peers[kC].report->whole = false;
+  EXPECT_EQ(b.Commands().front(), "pgquorum cluster pause");
+  b.Set("automatic_failover", "off");
+  EXPECT_EQ(b.Commands().front(), kStartCommand);
+}
+
 TEST(WayOut, AStateThatIsNotListedGetsTheSafeAdvice) {
   Stranded b;
   b.Kill(kA);

@@ -63,6 +63,7 @@ def of_two_writers_the_earlier_stops_when_they_meet(test):
     cut_link(network)
     await_problem(east, "node1", "does not answer")
     await_rows(east, "SELECT last_contact < now() - interval '4 s' FROM system.dr_status", [(True,)], "node1")
+    await_rows(east, "SELECT problem ~ 'which does not answer' FROM system.way_out", [(True,)], "node1")
     east.sql("SELECT system.dr_promote(true, unreachable_for => '3 s')", node="node1")
     await_rows(east, "SELECT success, measured > '3 s' FROM system.dr_measurements JOIN system.failover_history USING (epoch) "
                      "WHERE scenario = 'cluster'", [(True, True)], "node1")
