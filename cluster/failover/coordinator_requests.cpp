@@ -9,6 +9,7 @@
 #include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/regions.h"
+#include "cluster/failover/virtual_ip_state.h"
 
 #include "base/pure.h"
 
@@ -244,6 +245,10 @@ std::string Coordinator::WhyNotSwitchover(const In& in, NodeId target, bool may_
   }
   if (const std::string obstacle = ObstacleOf(in, *report); !obstacle.empty()) {
     return name + " cannot be the primary: " + obstacle;
+  }
+  if (const std::string problem = VirtualIpProblem(cluster, *report);
+      !problem.empty() && VirtualIpProblem(cluster, *primary).empty()) {
+    return name + " could not take the virtual IP address: " + problem;
   }
   if (report->readiness.replay_paused) {
     return name + " has paused replay";

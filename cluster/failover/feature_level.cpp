@@ -27,8 +27,8 @@ uint32_t LevelOf(const Command& command) {
 bool HasDataMemberBelow(uint32_t level, const ClusterState& cluster, const PeerViews& peers) {
   return std::ranges::any_of(cluster.members(), [&](const auto& member) {
     const auto peer = peers.find(member.first);
-    return member.second.data() && peer != peers.end() && peer->second.report &&
-           peer->second.report->feature_level < level;
+    return member.second.data() && (peer == peers.end() || !peer->second.report ||
+                                    peer->second.report->feature_level < level);
   });
 }
 

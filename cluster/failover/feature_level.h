@@ -17,7 +17,7 @@ inline constexpr uint32_t kFeatureLevel = 2;
 inline constexpr uint32_t kPhysicalSlotsLevel = 2;
 inline constexpr uint32_t kVirtualIpLevel = 2;
 
-// Whether a data member's last report had a level below this one.
+// Whether a data member has not reported at least this level.
 bool HasDataMemberBelow(uint32_t level, const ClusterState& cluster, const PeerViews& peers);
 
 // The lowest level at which a node can hold this state.

@@ -177,7 +177,7 @@ struct NodeReport {
   Readiness readiness;
   ParameterReport parameters;
   Addresses addresses;
-  std::map<std::string, std::string> gossip;  // by topic; no policy of failover reads it
+  std::map<std::string, std::string> gossip;  // by topic; no automatic failover reads it
   RecoveryPoint recovery_point;
   bool saw_writer = false;       // its cluster took commits within kPairMemory (partner_status.h)
   std::optional<Logins> logins;  // none from a release that makes no logins

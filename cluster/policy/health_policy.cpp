@@ -9,6 +9,7 @@
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/login_evidence.h"
+#include "cluster/failover/virtual_ip_state.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
@@ -178,6 +179,10 @@ HealthVerdict JudgeWork(const HealthInputs& in) {
 }
 
 std::string WarningOf(const HealthInputs& in) {
+  if (const std::string problem = VirtualIpProblem(in.cluster, *in.view->report);
+      !problem.empty() && in.cluster.appointment().node == in.node) {
+    return "it lacks its virtual IP address: " + problem;
+  }
   const std::string watchdog = failover::WatchdogProblem(in.cluster, in.node);
   return watchdog.empty() ? in.view->report->warning : "its watchdog is not usable: " + watchdog;
 }

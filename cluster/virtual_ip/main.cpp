@@ -29,8 +29,8 @@ constexpr int64_t kSecondMs = 1000;
 constexpr int64_t kGraceMs = 100;
 // The longest pgquorum.lease_duration.
 constexpr int64_t kMaxLeaseMs = (kMaxLifetimeS - 2) * kSecondMs;
-// One a second. A former holder that hangs answers for the address until it expires there.
-constexpr int kAnnouncements = 10;
+// One a second, for a lease and so much longer: that long a former holder may answer too.
+constexpr int64_t kAnnouncementsAfterLease = 8;
 
 int64_t BootTimeMs() {
   timespec now = {};
@@ -52,7 +52,7 @@ class Holder {
       return assigned.status();
     }
     if (!holding_ || !assigned.value()) {
-      announcements_left_ = kAnnouncements;
+      announcements_left_ = kAnnouncementsAfterLease + (deadline_ms - now_ms) / kSecondMs;
     }
     if (!std::exchange(started_, true)) {
       holding_ = assigned.value();  // left by a holder that was killed
@@ -85,7 +85,7 @@ class Holder {
   bool holding_ = false;
   int64_t expires_ms_ = 0;  // when the kernel removes the address
   int64_t renew_at_ms_ = 0;
-  int announcements_left_ = 0;
+  int64_t announcements_left_ = 0;
 };
 
 Result<std::string> ReadPermits() {

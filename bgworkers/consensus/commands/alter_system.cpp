@@ -37,6 +37,13 @@ Result<CommandPlan> AlterClusterSetting(const FunctionCall& call, const NodeStat
     if (const auto addresses = virtual_ip::ParseAddresses(change.entry.value); !addresses.ok()) {
       return addresses.status();
     }
+    if (!change.entry.value.empty() &&
+        HasDataMemberBelow(failover::kVirtualIpLevel, state.cluster, state.peers)) {
+      return Status::Error("55000",
+                           "a virtual IP address needs pgquorum 0.3.0 or later on every data node")
+          .WithDetail("A node runs an older version, or has not reported its version.")
+          .WithHint("Upgrade and start that node, or remove it from the cluster.");
+    }
   }
   if (change.needs_upgraded_members) {
     Status upgraded =

@@ -6,7 +6,7 @@
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/tasks/taken_ports.h"
-#include "bgworkers/consensus/tasks/virtual_ip.h"
+#include "cluster/failover/virtual_ip_state.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "monitoring/alerts/alert.h"
 #include "backup/archive/progress.h"
@@ -79,7 +79,8 @@ alerts::Instance ObserveNode(const NodeState& state, const failover::Member& mem
   }
   const std::string taken_ports(state.Gossip(member.id, kTakenPortsTopic));
   node.Set("node.port_taken", !taken_ports.empty(), taken_ports);
-  const std::string virtual_ip = VirtualIpProblem(state, member);
+  const failover::NodeReport* fresh = state.FreshReport(member.id);
+  const std::string virtual_ip = fresh != nullptr ? VirtualIpProblem(state.cluster, *fresh) : "";
   node.Set("node.virtual_ip_failed", !virtual_ip.empty(), virtual_ip);
   if (member.data()) {
     const int64_t delay_ms = std::max<int64_t>(verdict.apply_delay_ms, 0);

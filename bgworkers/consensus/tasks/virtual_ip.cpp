@@ -1,8 +1,6 @@
 // Runs pgquorum-vip (cluster/virtual_ip/protocol.h) and tells it when this node's lease ends.
 // Standbys run it too, so that its problems show before a failover. Each address has a process of
 // its own, so that one that fails takes no other away.
-#include "bgworkers/consensus/tasks/virtual_ip.h"
-
 #include <algorithm>
 #include <filesystem>
 #include <map>
@@ -13,7 +11,8 @@
 #include "base/runtime/child_process.h"
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/order_support.h"
-#include "cluster/failover/feature_level.h"
+#include "bgworkers/consensus/registry.h"
+#include "cluster/failover/virtual_ip_state.h"
 #include "cluster/virtual_ip/addresses.h"
 #include "cluster/virtual_ip/protocol.h"
 #include "pgcommon/pg.h"
@@ -25,15 +24,9 @@ extern "C" {
 namespace pgquorum::consensus {
 namespace {
 
-// Its value is "holding", "ready" or the problem.
-constexpr char kVirtualIpTopic[] = "virtual_ip";
-constexpr std::string_view kHoldingState = "holding";
-constexpr std::string_view kReadyState = "ready";
-
-bool MayHoldVirtualIp(const failover::ClusterState& cluster, const failover::Member& member) {
-  return !cluster.settings().virtual_ip.empty() && member.data() &&
-         (member.info.voting || member.id == cluster.appointment().node);
-}
+using failover::kHoldingState;
+using failover::kReadyState;
+using failover::kVirtualIpTopic;
 
 constexpr failover::TimeNs kVirtualIpInterval = 1000 * failover::kMs;
 
@@ -119,8 +112,7 @@ class VirtualIpProgram {
 class VirtualIpTask final : public Task {
  public:
   failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
-    const failover::Member* self = state.cluster.FindMember(state.self);
-    const bool may_hold = self != nullptr && MayHoldVirtualIp(state.cluster, *self);
+    const bool may_hold = MayHoldVirtualIp(state.cluster, state.self);
     FollowSetting(may_hold ? state.cluster.settings().virtual_ip : "");
     const LocalServer& server = host.server();
     const failover::Appointment& appointment = state.cluster.appointment();
@@ -177,8 +169,9 @@ class VirtualIpTask final : public Task {
 
 void VirtualIpRows(const FunctionCall& /*call*/, const NodeState& state, shared::RowWriter& rows) {
   for (const auto& [id, member] : state.cluster.members()) {
-    if (MayHoldVirtualIp(state.cluster, member)) {
-      const std::string problem = VirtualIpProblem(state, member);
+    if (MayHoldVirtualIp(state.cluster, id)) {
+      const failover::NodeReport* report = state.FreshReport(id);
+      const std::string problem = report != nullptr ? VirtualIpProblem(state.cluster, *report) : "";
       const std::string_view said = state.Gossip(id, kVirtualIpTopic);
       rows.Text(member.info.name);
       rows.Text(!problem.empty() ? "failed" : said.empty() ? "unknown" : said);
@@ -192,17 +185,4 @@ const RegisteredTask<VirtualIpTask> kVirtualIpTask;
 const RegisteredView kVirtualIpView("virtual_ip", VirtualIpRows);
 
 }  // namespace
-
-std::string VirtualIpProblem(const NodeState& state, const failover::Member& member) {
-  const failover::NodeReport* report = state.FreshReport(member.id);
-  if (report == nullptr || !MayHoldVirtualIp(state.cluster, member)) {
-    return "";
-  }
-  if (report->feature_level < failover::kVirtualIpLevel) {
-    return "it runs a release before 0.3.0";
-  }
-  const std::string_view said = state.Gossip(member.id, kVirtualIpTopic);
-  return std::string(said == kHoldingState || said == kReadyState ? "" : said);
-}
-
 }  // namespace pgquorum::consensus

@@ -3,7 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include "cluster/failover/feature_level.h"
 #include "cluster/failover/test/coordinator_fixture.h"
+#include "cluster/failover/virtual_ip_state.h"
 
 namespace pgquorum::failover {
 namespace {
@@ -121,6 +123,23 @@ TEST(Coordinator, SwitchoverKeepsAPrimaryThatIsNeededAndMayNotStartAgain) {
   lacking.Ask(kC);
   ASSERT_NE(lacking.Proposed<FinishRequest>(), nullptr);
   EXPECT_TRUE(lacking.Proposed<FinishRequest>()->detail.ends_with("may not start again: a typo"));
+}
+
+TEST(Coordinator, SwitchoverKeepsTheVirtualIpAddressHeld) {
+  Switch b;
+  SetSetting set;
+  set.key = "pgquorum.virtual_ip";
+  set.value = "10.0.2.100";
+  ASSERT_TRUE(b.log.Apply(set).status.ok());
+  for (const NodeId node : {kA, kC}) {
+    NodeReport report = b.Normal(node);
+    report.feature_level = kVirtualIpLevel;
+    report.gossip[kVirtualIpTopic] = node == kA ? kHoldingState : "no such interface";
+    b.Report(report);
+  }
+  b.Ask(kC);
+  ASSERT_NE(b.Proposed<FinishRequest>(), nullptr);
+  EXPECT_TRUE(b.Proposed<FinishRequest>()->detail.ends_with("address: no such interface"));
 }
 
 TEST(Coordinator, SwitchoverFailsWithItsTarget) {

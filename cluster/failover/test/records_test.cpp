@@ -96,11 +96,11 @@ TEST(Records, WaitForEveryMemberToBeUpgraded) {
   EXPECT_TRUE(check().ok());
 }
 
-TEST(FeatureLevel, OnlyAReportShowsAnOlderMember) {
+TEST(FeatureLevel, AMemberIsOlderUntilItReportsOtherwise) {
   Log log;
   log.Create();
   PeerViews peers;
-  EXPECT_FALSE(HasDataMemberBelow(kPhysicalSlotsLevel, log.state, peers));
+  EXPECT_TRUE(HasDataMemberBelow(kPhysicalSlotsLevel, log.state, peers));
   peers[kA].report.emplace().feature_level = 1;
   EXPECT_TRUE(HasDataMemberBelow(kPhysicalSlotsLevel, log.state, peers));
   peers[kA].report->feature_level = kFeatureLevel;

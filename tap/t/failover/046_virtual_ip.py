@@ -118,6 +118,8 @@ def each_mistake_is_reported(_, cluster):
     ip(*machine, "add", f"{address}/32", "dev", "eth0")
     enable(cluster)
     await_problem(cluster, f"something else has set {address}", nodes=1)
+    wait_for(lambda: cluster.sql("SELECT 1 FROM system.cluster_health WHERE status = 'degraded' AND reason ~ 'virtual IP'"),
+             "the primary is not healthy", errors=NOT_YET)
     wait_for(lambda: held_by(cluster, cluster.await_primary())[-1:] == cluster.addresses[1:], "the other address is held")
     ip(*machine, "delete", f"{address}/32", "dev", "eth0")
     await_problem(cluster, "", nodes=0)
