@@ -27,15 +27,20 @@ Result<std::string> Folded(Result<std::string> value, const crdt::FoldTable& in_
   return folded.ok() ? folded : value;
 }
 
-// Both of one type, not null.
-Datum Assigned(Datum old, Datum wanted) {
-  const varlena* before = PG_DETOAST_DATUM_PACKED(old);
+// The trigger that replicated tables get.
+constexpr const char* kReplicatedTrigger = "zz_pgquorum_assign";
+
+// Both of one type. Only in a replicated table may `old` be null, which is zero here.
+Datum Assigned(Datum old, Datum wanted, bool replicated) {
+  const varlena* before = old == 0 ? nullptr : PG_DETOAST_DATUM_PACKED(old);
   const varlena* after = PG_DETOAST_DATUM_PACKED(wanted);
   AttachClock();
   const AgreedFolds& folds = Folds();
   return pg::Boundary([&] {
+    std::string empty = before == nullptr ? crdt::Empty(*crdt::TypeOf(BytesOf(after))) : "";
+    auto assign = replicated ? crdt::AssignReplicated : crdt::AssignShown;
     Result<std::string> assigned =
-        crdt::AssignShown(BytesOf(before), BytesOf(after), Self(), folds.known);
+        assign(before == nullptr ? empty : BytesOf(before), BytesOf(after), Self(), folds.known);
     return NewChanged(Folded(std::move(assigned), folds.in_use));
   });
 }
@@ -58,6 +63,7 @@ HeapTuple AssignColumns(const TriggerData* data) {
   Oid schema = get_namespace_oid("crdt", true);
   TupleDesc columns = RelationGetDescr(data->tg_relation);
   HeapTuple result = data->tg_newtuple;
+  bool replicated = strcmp(data->tg_trigger->tgname, kReplicatedTrigger) == 0;
   for (int i = 0; i < columns->natts; ++i) {
     const FormData_pg_attribute* column = TupleDescAttr(columns, i);
     if (column->attisdropped || !IsReplicated(column->atttypid, schema)) {
@@ -67,11 +73,11 @@ HeapTuple AssignColumns(const TriggerData* data) {
     bool new_null = false;
     Datum before = heap_getattr(data->tg_trigtuple, i + 1, columns, &old_null);
     Datum after = heap_getattr(result, i + 1, columns, &new_null);
-    if (old_null || new_null) {
+    if (new_null || (old_null && !replicated)) {
       continue;
     }
     int number[] = {i + 1};
-    Datum values[] = {Assigned(before, after)};
+    Datum values[] = {Assigned(old_null ? 0 : before, after, replicated)};
     bool nulls[] = {false};
     result = heap_modify_tuple_by_cols(result, columns, 1, number, values, nulls);
   }
@@ -84,7 +90,7 @@ HeapTuple AssignColumns(const TriggerData* data) {
 using namespace pgquorum;  // lint: allow(using) C entry points
 
 PGQUORUM_FUNCTION(pgquorum_crdt_assign) {
-  return crdt_types::Assigned(PG_GETARG_DATUM(0), PG_GETARG_DATUM(1));
+  return crdt_types::Assigned(PG_GETARG_DATUM(0), PG_GETARG_DATUM(1), false);
 }
 
 PGQUORUM_FUNCTION(pgquorum_crdt_assign_trigger) {

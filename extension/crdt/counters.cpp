@@ -23,14 +23,6 @@ Result<Datum> Changed(std::string_view bytes, Change change) {
   return status.ok() ? NewChanged(crdt::Encode(counter.value())) : status;
 }
 
-Datum Of(crdt::Type type, int64_t value) {
-  AttachClock();
-  return pg::Boundary([&] {
-    return Changed(crdt::Empty(type),
-                   [&](crdt::Counter& counter) { return counter.Add(Self().origin, value); });
-  });
-}
-
 // `sign`: of the difference. The smallest bigint has no opposite.
 Result<Datum> Add(std::string_view bytes, int64_t difference, int sign) {
   if (sign < 0 && difference == INT64_MIN) {
@@ -58,16 +50,25 @@ Datum AddArguments(FunctionCallInfo fcinfo, int sign) {
 }
 
 }  // namespace
+
+Datum CounterOf(crdt::Type type, int64_t value) {
+  AttachClock();
+  return pg::Boundary([&] {
+    return Changed(crdt::Empty(type),
+                   [&](crdt::Counter& counter) { return counter.Add(Self().origin, value); });
+  });
+}
+
 }  // namespace pgquorum::crdt_types
 
 using namespace pgquorum;  // lint: allow(using) C entry points
 
 PGQUORUM_FUNCTION(pgquorum_g_counter_of) {
-  return crdt_types::Of(crdt::Type::kGCounter, PG_GETARG_INT64(0));
+  return crdt_types::CounterOf(crdt::Type::kGCounter, PG_GETARG_INT64(0));
 }
 
 PGQUORUM_FUNCTION(pgquorum_pn_counter_of) {
-  return crdt_types::Of(crdt::Type::kPnCounter, PG_GETARG_INT64(0));
+  return crdt_types::CounterOf(crdt::Type::kPnCounter, PG_GETARG_INT64(0));
 }
 
 PGQUORUM_FUNCTION(pgquorum_counter_add) {

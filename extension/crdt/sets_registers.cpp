@@ -8,13 +8,6 @@
 namespace pgquorum::crdt_types {
 namespace {
 
-Datum SetOf(crdt::Type type, FunctionCallInfo fcinfo) {
-  TextArray texts = TextsOf(PG_GETARG_ARRAYTYPE_P(0));
-  AttachClock();
-  return pg::Boundary(
-      [&] { return NewChanged(crdt::AddElements(crdt::Empty(type), texts.Views(), Self())); });
-}
-
 // The second argument as a list: a text, or all of a text[].
 TextArray OneText(FunctionCallInfo fcinfo, text** memory) {
   *memory = PG_GETARG_TEXT_PP(1);
@@ -51,28 +44,35 @@ int Contained(const varlena* set, const TextArray& texts) {
   });
 }
 
-Datum RegisterOf(crdt::Type type, FunctionCallInfo fcinfo) {
-  const text* value = PG_GETARG_TEXT_PP(0);
+}  // namespace
+
+Datum SetOf(crdt::Type type, ArrayType* elements) {
+  TextArray texts = TextsOf(elements);
   AttachClock();
   return pg::Boundary(
-      [&] { return NewChanged(crdt::AssignText(crdt::Empty(type), BytesOf(value), Self())); });
+      [&] { return NewChanged(crdt::AddElements(crdt::Empty(type), texts.Views(), Self())); });
 }
 
-}  // namespace
+Datum RegisterOf(crdt::Type type, std::string_view value) {
+  AttachClock();
+  return pg::Boundary(
+      [&] { return NewChanged(crdt::AssignText(crdt::Empty(type), value, Self())); });
+}
+
 }  // namespace pgquorum::crdt_types
 
 using namespace pgquorum;  // lint: allow(using) C entry points
 
 PGQUORUM_FUNCTION(pgquorum_g_set_of) {
-  return crdt_types::SetOf(crdt::Type::kGSet, fcinfo);
+  return crdt_types::SetOf(crdt::Type::kGSet, PG_GETARG_ARRAYTYPE_P(0));
 }
 
 PGQUORUM_FUNCTION(pgquorum_two_p_set_of) {
-  return crdt_types::SetOf(crdt::Type::kTwoPSet, fcinfo);
+  return crdt_types::SetOf(crdt::Type::kTwoPSet, PG_GETARG_ARRAYTYPE_P(0));
 }
 
 PGQUORUM_FUNCTION(pgquorum_or_set_of) {
-  return crdt_types::SetOf(crdt::Type::kOrSet, fcinfo);
+  return crdt_types::SetOf(crdt::Type::kOrSet, PG_GETARG_ARRAYTYPE_P(0));
 }
 
 PGQUORUM_FUNCTION(pgquorum_set_add) {
@@ -137,11 +137,13 @@ PGQUORUM_FUNCTION(pgquorum_crdt_count) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_lww_register_of) {
-  return crdt_types::RegisterOf(crdt::Type::kLwwRegister, fcinfo);
+  const text* value = PG_GETARG_TEXT_PP(0);
+  return crdt_types::RegisterOf(crdt::Type::kLwwRegister, crdt_types::BytesOf(value));
 }
 
 PGQUORUM_FUNCTION(pgquorum_mv_register_of) {
-  return crdt_types::RegisterOf(crdt::Type::kMvRegister, fcinfo);
+  const text* value = PG_GETARG_TEXT_PP(0);
+  return crdt_types::RegisterOf(crdt::Type::kMvRegister, crdt_types::BytesOf(value));
 }
 
 // The value of a register whose text is the second argument, which may be null.

@@ -1,7 +1,7 @@
 // Input, output, merge, order and hash of all replicated types.
 //
-// The text form is the whole state, so that a dump restores what was dumped; what users mean is had
-// by casts. Bytes that have come in are a value, whoever sent them.
+// The text form is the whole state, so that a dump restores what was dumped. Input also takes the
+// plain value, which is what drivers send. Bytes that have come in are a value, whoever sent them.
 #include <algorithm>
 
 #include "multimaster/crdt/registry.h"
@@ -10,20 +10,35 @@
 #include "extension/crdt/values.h"
 
 extern "C" {
+#include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "libpq/pqformat.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 }
 
 namespace pgquorum::crdt_types {
 namespace {
 
-Result<Datum> In(crdt::Type type, const char* text) {
+// Whether it begins as a JSON object does, and so as no number and no array.
+bool LooksLikeState(const char* text) {
+  char colon[2];
+  return sscanf(text, " { \"%*[a-z]\" %1[:]", colon) == 1;
+}
+
+bool IsRegister(crdt::Type type) {
+  return type == crdt::Type::kLwwRegister || type == crdt::Type::kMvRegister;
+}
+
+// Zero: it is a plain value. That of a register may be any text, JSON included.
+Result<Datum> StateIn(crdt::Type type, const char* text) {
   Result<std::string> bytes = crdt::FromJson(type, text);
   if (!bytes.ok()) {
+    if (IsRegister(type) || !LooksLikeState(text)) {
+      return Datum{0};
+    }
     return bytes.status().WithHint(
-        "The text form is the whole state, as the output shows it. Write plain values with their "
-        "type, such as 42::bigint or 'x'::text, and cast those.");
+        "Give a plain value, or the whole state as the output shows it.");
   }
   Status valid = CheckForeign(type, bytes.value());
   return valid.ok() ? NewDatum(bytes.value()) : valid;
@@ -35,8 +50,18 @@ Result<Datum> Receive(crdt::Type type, std::string_view bytes) {
 }
 
 Datum InOf(crdt::Type type, FunctionCallInfo fcinfo) {
-  const char* text = PG_GETARG_CSTRING(0);
-  return pg::Boundary([&] { return In(type, text); });
+  char* text = PG_GETARG_CSTRING(0);
+  if (Datum state = pg::Boundary([&] { return StateIn(type, text); }); state != 0) {
+    return state;
+  }
+  if (IsRegister(type)) {
+    return RegisterOf(type, text);
+  }
+  if (type == crdt::Type::kGCounter || type == crdt::Type::kPnCounter) {
+    return CounterOf(type, DatumGetInt64(DirectFunctionCall1(int8in, CStringGetDatum(text))));
+  }
+  Datum elements = OidInputFunctionCall(F_ARRAY_IN, text, TEXTOID, -1);
+  return SetOf(type, DatumGetArrayTypeP(elements));
 }
 
 Datum ReceiveOf(crdt::Type type, FunctionCallInfo fcinfo) {

@@ -44,6 +44,11 @@ struct TextArray {
 };
 TextArray TextsOf(ArrayType* array);
 
+// New values that show the argument, written by this site. They raise.
+Datum CounterOf(crdt::Type type, int64_t value);
+Datum SetOf(crdt::Type type, ArrayType* elements);
+Datum RegisterOf(crdt::Type type, std::string_view value);
+
 // Bytes from outside: kErrMalformedState for what no writer makes, and for texts that are not valid
 // in the database's encoding.
 Status CheckForeign(crdt::Type type, std::string_view bytes);

@@ -148,12 +148,11 @@ Result<std::string> AssignText(std::string_view value, OptionalText text, const 
   }
 }
 
-Result<std::string> AssignShown(std::string_view old, std::string_view wanted, const Author& author,
-                                const FoldTable& folds) {
-  Result<std::string> merged = Merge(old, wanted, folds);
-  if (!merged.ok() || merged.value() == wanted) {
-    return merged;
-  }
+namespace {
+
+// Both are valid values of one type.
+Result<std::string> AssignDifference(std::string_view old, std::string_view wanted,
+                                     const Author& author) {
   switch (Type type = *TypeOf(old)) {
     case Type::kGCounter:
     case Type::kPnCounter:
@@ -178,6 +177,63 @@ Result<std::string> AssignShown(std::string_view old, std::string_view wanted, c
     }
   }
   CheckFailed(__FILE__, __LINE__, "a replicated type");
+}
+
+bool CountsMoreOfOthers(const Counter& old, const Counter& wanted, replication::Origin own) {
+  return std::ranges::any_of(wanted.entries(), [&](const CounterEntry& entry) {
+    return entry.origin != own && std::ranges::none_of(old.entries(), [&](const CounterEntry& had) {
+             return had.origin == entry.origin && had.up == entry.up && had.down == entry.down;
+           });
+  });
+}
+
+template <typename Value>
+bool SawMoreOfOthers(std::string_view old, std::string_view wanted, replication::Origin own) {
+  replication::VersionVector had = Value::Decode(old).value().seen();
+  replication::VersionVector seen = Value::Decode(wanted).value().seen();
+  return std::ranges::any_of(seen.entries(), [&](const auto& entry) {
+    return entry.origin != own && entry.sequence > had.Of(entry.origin);
+  });
+}
+
+// `wanted` is a later state of `old`.
+bool HasMoreOfOthers(std::string_view old, std::string_view wanted, replication::Origin own) {
+  switch (Type type = *TypeOf(old)) {
+    case Type::kGCounter:
+    case Type::kPnCounter:
+      return CountsMoreOfOthers(Counter::Decode(type, old).value(),
+                                Counter::Decode(type, wanted).value(), own);
+    case Type::kOrSet:
+      return SawMoreOfOthers<OrSet>(old, wanted, own);
+    case Type::kMvRegister:  // several values cannot be assigned
+      return SawMoreOfOthers<MvRegister>(old, wanted, own) &&
+             ShownTexts(wanted).value().size() == 1;
+    case Type::kLwwRegister:
+      return LwwRegister::Decode(wanted).value().stamp().origin != own;
+    case Type::kGSet:
+    case Type::kTwoPSet:
+      break;
+  }
+  return false;
+}
+
+}  // namespace
+
+Result<std::string> AssignShown(std::string_view old, std::string_view wanted, const Author& author,
+                                const FoldTable& folds) {
+  Result<std::string> merged = Merge(old, wanted, folds);
+  if (!merged.ok() || merged.value() == wanted) {
+    return merged;
+  }
+  return AssignDifference(old, wanted, author);
+}
+
+Result<std::string> AssignReplicated(std::string_view old, std::string_view wanted,
+                                     const Author& author, const FoldTable& folds) {
+  Result<std::string> assigned = AssignShown(old, wanted, author, folds);
+  bool foreign = assigned.ok() && assigned.value() == wanted && old != wanted &&
+                 HasMoreOfOthers(old, wanted, author.origin);
+  return foreign ? AssignDifference(old, wanted, author) : assigned;
 }
 
 }  // namespace pgquorum::crdt

@@ -34,6 +34,10 @@ Result<std::string> AssignText(std::string_view value, OptionalText text, const 
 // others changed the row: the result is `old`, changed so that it shows what `wanted` shows.
 Result<std::string> AssignShown(std::string_view old, std::string_view wanted, const Author& author,
                                 const FoldTable& folds = FoldTable());
+// The same where other sites write the value too. A `wanted` that has more of their operations than
+// `old` comes from another column or row, and would hide those that they make on this one.
+Result<std::string> AssignReplicated(std::string_view old, std::string_view wanted,
+                                     const Author& author, const FoldTable& folds);
 
 }  // namespace pgquorum::crdt
 

@@ -5,6 +5,12 @@ SELECT '{"value": 299, "generation": 0, "sites": {"2.1": [0, 1, 0, 0], "1.1": [3
 SELECT '{"generation": 0, "seen": {"1.1": 7}, "elements": [{"value": "a", "dots": ["1.1:7"]}]}'::crdt.or_set;
 SELECT '{"value": null, "time": 300, "site": "2.1"}'::crdt.lww_register;
 SELECT '42'::crdt.pn_counter;
+SELECT ' 7'::crdt.g_counter::bigint, '{b,"a: b"}'::crdt.or_set::text[], '{}'::crdt.g_set::text[], '{"value": 1}'::crdt.lww_register::text,
+  ''::crdt.mv_register::text[], 3::smallint::crdt.pn_counter::bigint, 4::numeric::crdt.g_counter::bigint;
+SELECT r = 'x', r = 'x'::text, r <> 'x'::varchar FROM CAST('x' AS crdt.lww_register) r;
+SELECT '-1'::crdt.g_counter;
+SELECT '{a,NULL}'::crdt.two_p_set;
+SELECT '{"elements": ["a"'::crdt.g_set;
 SELECT '{"value": 7, "generation": 0, "sites": {"1.1": [300, 0, 0, 0]}}'::crdt.pn_counter;
 SELECT E'{"elements": ["\\u0000"]}'::crdt.g_set;
 -- Hostile bytes.
