@@ -3,8 +3,8 @@ set(clock_sources clock/applied_window.cpp clock/hlc.cpp clock/version_vector.cp
 pgquorum_pure_library(pgquorum_replication_clock ${clock_sources} LIBS pgquorum_base)
 
 set(crdt_sources
-  crdt/assign.cpp crdt/counter.cpp crdt/format.cpp crdt/json.cpp crdt/json_forms.cpp
-  crdt/or_set.cpp crdt/registers.cpp crdt/registry.cpp crdt/sets.cpp crdt/shown.cpp)
+  crdt/assign.cpp crdt/counter.cpp crdt/decimal.cpp crdt/format.cpp crdt/json.cpp crdt/json_forms.cpp
+  crdt/or_set.cpp crdt/registers.cpp crdt/registry.cpp crdt/sets.cpp crdt/shown.cpp crdt/tally.cpp)
 pgquorum_pure_library(pgquorum_crdt ${crdt_sources} LIBS pgquorum_replication_clock)
 
 pgquorum_test(replication_clock_test test/clock_test.cpp LIBS pgquorum_replication_clock)
@@ -15,9 +15,11 @@ pgquorum_fuzzer(crdt_fuzzer fuzz/crdt_fuzzer.cpp LIBS pgquorum_crdt)
 
 set(conflict_sources
   conflict/by_stamp.cpp conflict/constraints.cpp conflict/decide.cpp conflict/kept.cpp conflict/kept_format.cpp
-  conflict/marks.cpp conflict/policy.cpp
+  conflict/counters.cpp conflict/marks.cpp conflict/policy.cpp
   conflict/present.cpp conflict/row.cpp)
 pgquorum_pure_library(pgquorum_replication_conflict ${conflict_sources} LIBS pgquorum_crdt)
+pgquorum_test(replication_counters_test test/counters_test.cpp test/tally_test.cpp
+  LIBS pgquorum_replication_conflict)
 # A model of a database over them, for tests and the simulator.
 set(model_sources sim/database.cpp sim/script.cpp)
 pgquorum_pure_library(pgquorum_replication_model ${model_sources}

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "multimaster/conflict/counters.h"
 #include "multimaster/conflict/kept_format.h"
 #include "multimaster/conflict/marks.h"
 #include "multimaster/errors.h"
@@ -70,7 +71,8 @@ Change WriteOf(const RowState& known, const TableRow& row, const Surroundings& a
   // Nobody knows when: from before anything was replicated.
   Stamp stamp = row.stamp ? row.stamp : kBeforeAll;
   Operation operation = known.empty() ? Operation::kInsert : Operation::kUpdate;
-  Change change = Write(operation, "", known, row.image, row.merging, DotOf(stamp), stamp, around);
+  Change change = Write(operation, "", known, row.image, Implied(row, known.merging.values),
+                        DotOf(stamp), stamp, around);
   change.version.before.reset();
   if (around.policy.shape().by_causality) {
     KnowOwnSite(change.version);
@@ -211,7 +213,8 @@ bool MustKeep(Operation operation, const Kept* kept, const TableRow* before, Ori
   }
   bool foreign = before != nullptr && before->stamp.origin != self;
   return shape.column_level || shape.bases || shape.births || (shape.by_causality && foreign) ||
-         (kept != nullptr && kept->writer == 0);
+         (kept != nullptr && kept->writer == 0) ||
+         (before != nullptr && HasCounters(before->merging));
 }
 
 Showing HowToShow(const Decision& decision, const TableRow* here, const Stamp& transaction,
@@ -221,7 +224,7 @@ Showing HowToShow(const Decision& decision, const TableRow* here, const Stamp& t
   const Presented& row = decision.row;
   Stamp wanted = known(row.stamp);
   bool same = here != nullptr && here->image == row.image &&
-              here->merging == decision.after.merging.values &&
+              here->merging == AsInRow(decision.after.merging.values) &&
               (keeps_state || known(here->stamp) == wanted);
   if (!row.live || same) {
     return Showing::kNothing;
@@ -277,7 +280,8 @@ void KnowUpTo(StableLine line, const RowState& state, Version& version) {
 
 namespace {
 
-// With everything old, the columns' own times say nothing more than the row's.
+// With everything old, neither the columns' own times nor the numbers that the last writer gave
+// its counters say more than the row.
 void ForgetMarks(RowState& state, const TableRow& row) {
   auto settle = [&](Version& version) {
     version.image = row.image;
@@ -285,7 +289,7 @@ void ForgetMarks(RowState& state, const TableRow& row) {
   };
   if (state.newest) {
     settle(*state.newest);
-    state.columns = row.image;
+    state.columns = state.marks.empty() ? Image() : row.image;
     state.marks = state.newest->marks;
   }
   if (state.versions.size() == 1) {
@@ -314,7 +318,7 @@ Result<std::optional<std::string>> Shrink(const Kept& kept, const TableRow* row,
     if (!said.ok()) {
       return said.status();
     }
-    if (shape.column_level) {
+    if (shape.column_level || HasCounters(row->merging)) {
       ForgetMarks(state, *row);
     }
     std::for_each(state.versions.begin(), state.versions.end(), KnowOwnSite);

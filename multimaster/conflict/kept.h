@@ -12,7 +12,8 @@
 // A state of which the row should be shown, kept for no row, is that of a displaced one
 // (constraints.h): it is not in the table because of others.
 // Whoever writes keeps to them: a deletion, an insert that knows a deletion, the first update after
-// an insert that did not, and what cannot be told from the row by these rules is written down.
+// an insert that did not, a change of a counter column (counters.h), and what cannot be told from
+// the row by these rules is written down.
 #pragma once
 
 #include <cstdint>
@@ -34,6 +35,7 @@ struct TableRow {
   Stamp stamp;          // of that transaction; zero when nobody knows any more
   Image image;
   std::vector<std::string> merging;
+  bool is_old = false;  // frozen long ago, so that `stamp` may be another transaction's
 };
 
 struct Kept {

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "multimaster/bug.h"
+#include "multimaster/conflict/counters.h"
 
 #include "base/pure.h"
 
@@ -196,12 +197,24 @@ Presented PresentByCausality(const RowState& state, const TablePolicy& policy,
   return row;
 }
 
+void ShowSums(const Merging& merging, const TablePolicy& policy, Presented& row) {
+  Image summed = WithSums(row.image, merging.values);
+  row.check_failed = policy.check && summed != row.image && !policy.check(summed);
+  if (!row.check_failed) {
+    row.image = std::move(summed);
+  }
+}
+
 }  // namespace
 
 Presented Present(const RowState& state, const TablePolicy& policy, const Stamp& truncated) {
   Stamp line = PGQUORUM_REPLICATION_BUG(kTruncateForgotten) ? Stamp() : truncated;
-  return policy.shape().by_causality ? PresentByCausality(state, policy, line)
-                                     : PresentByStamp(state, policy, line);
+  Presented row = policy.shape().by_causality ? PresentByCausality(state, policy, line)
+                                              : PresentByStamp(state, policy, line);
+  if (row.live && !row.check_failed && HasCounters(state.merging.values)) {
+    ShowSums(state.merging, policy, row);
+  }
+  return row;
 }
 
 }  // namespace pgquorum::replication

@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "multimaster/bug.h"
+#include "multimaster/conflict/counters.h"
 #include "multimaster/crdt/registry.h"
+#include "multimaster/crdt/tally.h"
 
 #include "base/pure.h"
 
@@ -92,7 +94,9 @@ Status JoinValues(Merging& mine, const Merging& theirs, const crdt::FoldTable& f
       mine.values[i] += theirs.values[i];
       continue;
     }
-    Result<std::string> merged = crdt::Merge(mine.values[i], theirs.values[i], folds);
+    Result<std::string> merged = crdt::IsTally(mine.values[i])
+                                     ? JoinTallies(mine.values[i], theirs.values[i])
+                                     : crdt::Merge(mine.values[i], theirs.values[i], folds);
     if (!merged.ok()) {
       return merged.status();
     }

@@ -9,6 +9,7 @@
 #include "multimaster/crdt/assign.h"
 #include "multimaster/crdt/registry.h"
 #include "multimaster/crdt/shown.h"
+#include "multimaster/crdt/tally.h"
 
 #include "base/pure.h"
 
@@ -54,6 +55,20 @@ void FuzzPair(std::string_view data) {
   }
 }
 
+void FuzzTally(std::string_view data) {
+  Amount number = Decimal::Parse(data);
+  PGQUORUM_CHECK(!number || (*number + *number - *number).ToString() == data);
+  Result<Tally> decoded = Tally::Decode(data);
+  if (decoded.ok()) {
+    Tally tally = decoded.value();
+    tally.Join(decoded.value());
+    PGQUORUM_CHECK(tally.Encode() == data);
+    Amount seven = Decimal::Parse("7");
+    tally.Change(SiteId(1), Decimal(), seven);
+    PGQUORUM_CHECK(SameAmount(tally.Sum(), seven));
+  }
+}
+
 void FuzzText(std::string_view text) {
   for (const TypeInfo& info : kTypes) {
     Result<std::string> bytes = FromJson(info.type, text);
@@ -71,6 +86,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
   std::string_view input(reinterpret_cast<const char*>(data), size);
   pgquorum::crdt::FuzzBytes(input);
   pgquorum::crdt::FuzzPair(input);
+  pgquorum::crdt::FuzzTally(input);
   pgquorum::crdt::FuzzText(input);
   return 0;
 }
