@@ -155,3 +155,44 @@ CREATE CAST (crdt.mv_register AS text[]) WITH FUNCTION crdt.values(crdt.mv_regis
 CREATE FUNCTION crdt.count(crdt.mv_register) RETURNS bigint
 LANGUAGE c IMMUTABLE STRICT PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_crdt_count';
 COMMENT ON FUNCTION crdt.count(crdt.mv_register) IS 'how many values the register has; more than one is a conflict';
+
+-- ---- plain values, with the types that drivers give them -------------------------------------------------
+DO $$
+DECLARE
+  t text;
+  source text;
+  plain text;
+BEGIN
+  FOR t, source, plain IN
+    SELECT * FROM unnest('{g_counter, pn_counter}'::text[]), (VALUES ('smallint', 'bigint'), ('numeric', 'bigint')) v
+    UNION ALL SELECT *, 'varchar[]', 'text[]' FROM unnest('{g_set, two_p_set, or_set}'::text[])
+    UNION ALL SELECT *, 'varchar', 'text' FROM unnest('{lww_register, mv_register}'::text[]) LOOP
+    EXECUTE format('CREATE FUNCTION crdt.to_%1$s(%2$s) RETURNS crdt.%1$I LANGUAGE sql VOLATILE STRICT PARALLEL SAFE '
+      'RETURN crdt.%1$s($1::%3$s)', t, source, plain);
+    EXECUTE format('COMMENT ON FUNCTION crdt.to_%s(%s) IS %L', t, source, 'implements the cast from ' || source);
+    EXECUTE format('CREATE CAST (%2$s AS crdt.%1$I) WITH FUNCTION crdt.to_%1$s(%2$s) AS ASSIGNMENT', t, source);
+    -- A plain value is written as this site's.
+    EXECUTE format('ALTER FUNCTION crdt.%s_in(cstring) STABLE', t);
+  END LOOP;
+END
+$$;
+CREATE FUNCTION crdt.eq(crdt.lww_register, text) RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE RETURN crdt.value($1) = $2;
+CREATE OPERATOR pg_catalog.= (FUNCTION = crdt.eq, LEFTARG = crdt.lww_register, RIGHTARG = text);
+COMMENT ON OPERATOR pg_catalog.= (crdt.lww_register, text) IS 'has the value';
+CREATE FUNCTION crdt.ne(crdt.lww_register, text) RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE RETURN crdt.value($1) <> $2;
+CREATE OPERATOR pg_catalog.<> (FUNCTION = crdt.ne, LEFTARG = crdt.lww_register, RIGHTARG = text);
+COMMENT ON OPERATOR pg_catalog.<> (crdt.lww_register, text) IS 'has another value';
+
+-- ---- ordinary columns that merge as counters -------------------------------------------------------------
+DO $$
+DECLARE
+  t text;
+BEGIN
+  FOREACH t IN ARRAY ARRAY['smallint', 'integer', 'bigint', 'numeric'] LOOP
+    EXECUTE format('CREATE FUNCTION crdt.is_counter(%s) RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE RETURN %s', t,
+      CASE t WHEN 'numeric' THEN '$1 <> ALL (''{NaN, Infinity, -Infinity}''::numeric[])' ELSE 'true' END);
+    EXECUTE format('COMMENT ON FUNCTION crdt.is_counter(%s) IS %L', t,
+      'as CHECK (crdt.is_counter(column)): concurrent changes of the column at several sites add up');
+  END LOOP;
+END
+$$;

@@ -132,7 +132,7 @@ BEGIN
       USING ERRCODE = '22023', HINT = 'Use them without key_updates.';
   ELSIF used && ARRAY['error', 'skip'] AND (r.column_level OR merging) THEN
     RAISE EXCEPTION 'strategies error and skip apply to whole rows, and leave sites different'
-      USING ERRCODE = '22023', HINT = 'Use another strategy for tables with column-level merging or columns of replicated types.';
+      USING ERRCODE = '22023', HINT = 'Use another strategy for tables with column-level merging, counters or columns of replicated types.';
   END IF;
 END
 $$;
@@ -171,8 +171,10 @@ CREATE FUNCTION pgquorum_internal.guard_arguments(relation regclass, declared pg
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   r pgquorum_internal.table_rules := pgquorum_internal.effective_rules(declared);
+  has_counters boolean := pgquorum_internal.check_counters(relation, r);
 BEGIN
-  IF array_remove(ARRAY[r.strategy, r.inserts, r.deletions], NULL) <@ ARRAY['last_writer_wins'] AND NOT r.column_level AND NOT pgquorum_internal.has_merging_columns(relation) THEN
+  IF array_remove(ARRAY[r.strategy, r.inserts, r.deletions], NULL) <@ ARRAY['last_writer_wins'] AND NOT r.column_level
+     AND NOT has_counters AND NOT pgquorum_internal.has_merging_columns(relation) THEN
     RETURN CASE WHEN r.key_updates THEN '''key_updates''' ELSE '' END;
   END IF;
   RETURN (SELECT string_agg(quote_literal(a), ', ') FROM unnest(ARRAY[

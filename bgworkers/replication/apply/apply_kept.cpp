@@ -11,6 +11,7 @@ extern "C" {
 #include "access/table.h"
 #include "access/xact.h"
 #include "nodes/lockoptions.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 }
@@ -19,6 +20,7 @@ extern "C" {
 #include "bgworkers/replication/apply/conflict_function.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/metadata/counter_columns.h"
 #include "bgworkers/replication/metadata/marked_rows.h"
 #include "bgworkers/replication/apply/missing_rows.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
@@ -196,10 +198,7 @@ Result<bool> StateToKeep(ApplyWork& work, const ApplyFacts& facts, bool shown) {
 }
 
 Datum MergedDatum(const std::string& bytes) {
-  auto* value = static_cast<varlena*>(palloc(VARHDRSZ + bytes.size()));
-  SET_VARSIZE(value, VARHDRSZ + bytes.size());
-  memcpy(VARDATA(value), bytes.data(), bytes.size());
-  return PointerGetDatum(value);
+  return PointerGetDatum(cstring_to_text_with_len(bytes.data(), static_cast<int>(bytes.size())));
 }
 
 // The presented row: columns of the one that came, of the one that is here, or of another version.
@@ -249,12 +248,16 @@ void Find(const Key& key, Relation relation, Oid root, bytea* bytes, Execution& 
   }
 }
 
+bool LosesCounts(const Decision& decision) {
+  return decision.row.check_failed && HasCounters(decision.after.merging.values);
+}
+
 // A conflict in which nothing was lost is no news: counters that count at several sites.
 bool IsLoss(const ApplyWork& work, bool live) {
-  if (work.decision.conflict == ConflictKind::kNone) {
-    return false;
-  }
-  return !live || work.change.version.deleted || work.here.image != work.change.version.image;
+  const Version& theirs = work.change.version;
+  return work.decision.conflict != ConflictKind::kNone &&
+         (!live || theirs.deleted || LosesCounts(work.decision) ||
+          !SameButForCounters(work.here.image, theirs.image, work.incoming.merging));
 }
 
 // Merging columns merge as a matter of course: the plain ones say what became of the change.
@@ -266,10 +269,14 @@ Outcome OutcomeOf(const ApplyWork& work, Strategy strategy, bool live) {
   if (work.change.version.deleted || !row.live) {
     return work.change.version.deleted == !row.live ? Outcome::kApplied : Outcome::kSkipped;
   }
-  if (row.image == work.change.version.image) {
+  if (LosesCounts(work.decision)) {
+    return row.stamp == work.change.version.stamp ? Outcome::kApplied : Outcome::kSkipped;
+  }
+  if (SameButForCounters(row.image, work.change.version.image, work.incoming.merging)) {
     return Outcome::kApplied;
   }
-  return live && row.image == work.here.image ? Outcome::kSkipped : Outcome::kMerged;
+  bool stays = live && SameButForCounters(row.image, work.here.image, work.incoming.merging);
+  return stays ? Outcome::kSkipped : Outcome::kMerged;
 }
 
 void LogIt(const ApplyFacts& facts, const ApplyWork& work, TupleTableSlot* local) {
@@ -289,14 +296,20 @@ void DecideRow(ApplyWork& work, ApplyFacts& facts, Relation relation, Execution&
   if (!work.decision.row.live) {
     return;
   }
-  FillResult(work, *facts.rules, relation, facts.live, run);
-  if (facts.rules->column_level && !SatisfiesChecks(run, run.remote)) {
+  const TableRules& rules = *facts.rules;
+  const Image& image = work.decision.row.image;
+  bool summed = rules.counters != nullptr && image != work.change.version.image;
+  bool fits = !summed || CountersFit(rules, RelationGetDescr(relation), image);
+  if (fits) {
+    FillResult(work, rules, relation, facts.live, run);
+  }
+  if (!fits || ((rules.column_level || summed) && !SatisfiesChecks(run, run.remote))) {
     facts.whole = true;
     pg::Boundary([&] { return Decided(work, facts); });
     if (facts.remote != nullptr) {
       FillSlot(*facts.remote, facts.row->image, relation, run.remote);
     }
-    FillResult(work, *facts.rules, relation, facts.live, run);
+    FillResult(work, rules, relation, facts.live, run);
   }
 }
 
@@ -316,11 +329,7 @@ void TakeHere(ApplyWork& work, ApplyFacts& facts, bytea* bytes, Execution& run, 
     TakeKept(kept, own_site, stamp, work.kept);
   }
   if (facts.live) {
-    work.here.writer = WriterOf(run.local);
-    work.here.stamp = StampHere(StampOf(work.here.writer), own_site, stamp);
-    slot_getallattrs(run.local);
-    TakeRow(rules, RelationGetDescr(facts.relation), run.local->tts_values, run.local->tts_isnull,
-            true, work.here);
+    TakeStoredRow(rules, run.local, own_site, stamp, work.here);
   }
 }
 
@@ -384,7 +393,7 @@ ReferenceChecks CarryOut(ApplyWork& work, const ApplyFacts& facts, bytea* bytes,
                                   : InvalidTransactionId;
   pg::Boundary([&] {
     work.result = {writer, same ? work.here.stamp : facts.context->stamp, work.decision.row.image,
-                   work.decision.after.merging.values};
+                   AsInRow(work.decision.after.merging.values), same && work.here.is_old};
   });
   Remember(work, facts, bytes, kept, writer, reason);
   if (reason != nullptr) {
@@ -429,6 +438,7 @@ RowOutcome ApplyKeptRow(const ApplyContext& context, const TableRules& rules, co
   KeptRow kept = {};
   TakeHere(work, facts, bytes, run, kept);
   TakeRow(rules, descriptor, run.remote->tts_values, run.remote->tts_isnull, true, work.incoming);
+  TakeTallies(rules, relation, remote, row, context.stamp.origin.site, work.incoming);
   DecideRow(work, facts, relation, run);
   bool conflict = IsLoss(work, facts.live) && !context.copied;
   if (conflict) {

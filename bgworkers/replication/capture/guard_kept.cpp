@@ -16,6 +16,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/metadata/counter_columns.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/knowledge.h"
 #include "bgworkers/replication/settings.h"
@@ -34,6 +35,7 @@ struct GuardWork {
   Kept kept;
   TableRow before;
   TableRow row;
+  MergingValues known;  // of `before`; both last from the deletion of an old key to the insert
   Change change;
   RowNote note;
   std::string bytes;
@@ -51,6 +53,13 @@ void CheckWriter(Relation relation, const TableRules& rules) {
                     *setting, rules.own_site, RelationGetRelationName(relation)),
              errhint("Reconnect: the database has its site id from the group. If that does not "
                      "help, somebody has set pgquorum.crdt_site_id for the role or the session.")));
+  }
+  if (rules.counters != nullptr && rules.own_site == 0) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("table \"%s\" has a counter column that was declared at this site only",
+                           RelationGetRelationName(relation)),
+                    errhint("Drop the constraint, and add it to the replicated table with "
+                            "pgquorum.replicate_ddl on.")));
   }
 }
 
@@ -71,14 +80,18 @@ void RefuseNull(Relation relation, const TableRules& rules, HeapTuple old, HeapT
   }
 }
 
+// What two sites have of a column is compared, and what they began with.
+bool ComparesTexts(const TableRules& rules) {
+  return rules.column_level || rules.strategy == Strategy::kCustom;
+}
+
 void TakeTuple(const TableRules& rules, Relation relation, HeapTuple tuple, TableRow& out) {
   TupleDesc descriptor = RelationGetDescr(relation);
   auto count = static_cast<Size>(descriptor->natts);
   auto* values = static_cast<Datum*>(palloc(sizeof(Datum) * count));
   auto* nulls = static_cast<bool*>(palloc(count));
   heap_deform_tuple(tuple, descriptor, values, nulls);
-  // What two sites have of a column is compared, and what they began with.
-  bool texts = rules.column_level || rules.strategy == Strategy::kCustom;
+  bool texts = ComparesTexts(rules);
   bool settings = texts && rules.text_needs_settings;
   int level = settings ? pg::BeginPlainOutput() : 0;
   TakeRow(rules, descriptor, values, nulls, texts, out);
@@ -133,17 +146,33 @@ struct GuardFacts {
   Operation operation;
   bool kept;
   bool before;  // there is a row
-  int columns;
+  TupleDesc columns;
+  bool moves = false;  // the insert of a key update, which takes the counters' tallies along
   bool overrules = false;
   // Where something may be forgotten here: all that these sites wrote up to there is known.
   std::optional<Stamp> stable = {};
   const List* writers = NIL;
 };
 
+// Whether counters go on from `work.before`. Other sites cannot tell their tallies from the row
+// then.
+bool GoesOnCounting(const GuardFacts& facts) {
+  return facts.moves || (facts.rules->counters != nullptr && facts.operation == Operation::kUpdate);
+}
+
+Result<MergingValues> MergingOf(GuardWork& work, const GuardFacts& facts) {
+  if (facts.before && facts.rules->counters != nullptr) {
+    work.known = work.state.merging.values;
+  }
+  SiteId site(facts.rules->own_site);
+  return GoesOnCounting(facts) ? Counted(work.known, work.before, work.row, site)
+                               : Result<MergingValues>(Started(work.row, site));
+}
+
 Result<bool> Decided(GuardWork& work, const GuardFacts& facts) {
   const TableRules& rules = *facts.rules;
   const TableRow* before = facts.before ? &work.before : nullptr;
-  TablePolicy policy = PolicyShowing(rules, facts.columns, before);
+  TablePolicy policy = PolicyShowing(rules, facts.columns->natts, before);
   Surroundings around{policy, Stamp(), work.folds, StableLine()};
   const Kept* kept = facts.kept ? &work.kept : nullptr;
   Result<RowState> state = Load(kept, before, around);
@@ -151,7 +180,11 @@ Result<bool> Decided(GuardWork& work, const GuardFacts& facts) {
     return state.status();
   }
   work.state = std::move(state).value();
-  if (rules.column_level && facts.before &&
+  Result<MergingValues> merging = MergingOf(work, facts);
+  if (!merging.ok()) {
+    return merging.status();
+  }
+  if (ComparesTexts(rules) && facts.before &&
       Present(work.state, policy, Stamp()).image != work.before.image) {
     // A CHECK has refused the merge of columns; what the statement saw is one write as a whole.
     policy.check = [](const Image&) { return false; };
@@ -161,7 +194,7 @@ Result<bool> Decided(GuardWork& work, const GuardFacts& facts) {
     work.state.seen.Raise(writer, facts.stable->hlc.value());
   }
   Stamp mine = Mine(rules);
-  work.change = Write(facts.operation, "", work.state, work.row.image, work.row.merging,
+  work.change = Write(facts.operation, "", work.state, work.row.image, std::move(merging).value(),
                       DotOf(mine), mine, around);
   if (!policy.shape().bases) {
     work.change.version.before.reset();
@@ -171,6 +204,9 @@ Result<bool> Decided(GuardWork& work, const GuardFacts& facts) {
   }
   work.note.known = KnowledgeOf(work.change, rules);
   work.note.known.base = std::max(work.note.known.base, facts.stable);
+  if (GoesOnCounting(facts)) {
+    work.note.known.tallies = TalliesToSend(facts.columns, work.change.merging.values);
+  }
   EncodeNote(work.note, work.bytes);
   return !work.note.known.empty();
 }
@@ -179,9 +215,9 @@ Result<bool> Decided(GuardWork& work, const GuardFacts& facts) {
 Result<bool> StateToKeep(GuardWork& work, const GuardFacts& facts) {
   const Kept* kept = facts.kept ? &work.kept : nullptr;
   const TableRow* before = facts.before ? &work.before : nullptr;
-  TablePolicy policy = PolicyShowing(*facts.rules, facts.columns, before);
+  TablePolicy policy = PolicyShowing(*facts.rules, facts.columns->natts, before);
   RowShape shape = policy.shape();
-  if (!MustKeep(facts.operation, kept, before, Mine(*facts.rules).origin, shape)) {
+  if (!facts.moves && !MustKeep(facts.operation, kept, before, Mine(*facts.rules).origin, shape)) {
     return false;
   }
   Surroundings around{policy, Stamp(), work.folds, StableLine()};
@@ -228,19 +264,23 @@ void LogBase(Oid relation, const bytea* key, bool insert, const std::optional<St
 void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
   static GuardWork* const work = new GuardWork;
   Relation relation = data->tg_relation;
-  GuardFacts facts = {&rules, OperationOf(data), false, false, RelationGetDescr(relation)->natts};
+  GuardFacts facts = {&rules, OperationOf(data), false, false, RelationGetDescr(relation)};
   bool removal = facts.operation == Operation::kDelete;
   bool insert = facts.operation == Operation::kInsert;
+  facts.moves = insert && data->tg_newtuple != nullptr && rules.counters != nullptr;
   if (!removal) {
     CheckWriter(relation, rules);
   }
   HeapTuple after = facts.operation == Operation::kUpdate ? data->tg_newtuple : data->tg_trigtuple;
+  if (insert && rules.counters != nullptr && LockExistingRow(relation, after)) {
+    return;  // there will be no insert
+  }
   KeptRow kept = insert ? LockKept(rules.root, key) : FindKept(rules.root, key);
   const bool by_causality = !IsByStamp(rules.strategy);
   if (insert && !kept.found && by_causality) {
     LogBase(RelationGetRelid(relation), key, true, StableBase());
   }
-  if (insert && (!kept.found || IsThere(relation, KeyOf(relation), after))) {
+  if (insert && ((!kept.found && !facts.moves) || IsThere(relation, KeyOf(relation), after))) {
     return;  // the row will say it all, or there will be none
   }
   crdt_types::TakeFolds(work->folds);
@@ -263,7 +303,8 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
     }
     work->before.writer = HeapTupleHeaderGetRawXmin(before->t_data);
     RowStamp written = StampOf(work->before.writer);
-    forgotten = forgotten || IsOfAnotherAge(before, written);
+    work->before.is_old = IsOfAnotherAge(before, written);
+    forgotten = forgotten || work->before.is_old;
     work->before.stamp = StampHere(written, rules.own_site, mine);
     TakeTuple(rules, relation, before, work->before);
     facts.overrules = rules.column_level && IsOverruling();

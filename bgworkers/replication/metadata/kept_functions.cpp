@@ -72,7 +72,8 @@ Datum VersionJson(Relation relation, const TableRules& rules, const Version& ver
   auto* values = static_cast<Datum*>(palloc0(sizeof(Datum) * count));
   auto* nulls = static_cast<bool*>(palloc(count));
   for (int i = 0; i < descriptor->natts; ++i) {
-    if (row != nullptr && rules.Merges(static_cast<AttrNumber>(i + 1))) {
+    auto column = static_cast<AttrNumber>(i + 1);
+    if (row != nullptr && (rules.Merges(column) || rules.Counts(column))) {
       values[i] = row->tts_values[i];
       nulls[i] = row->tts_isnull[i];
       continue;
@@ -81,7 +82,7 @@ Datum VersionJson(Relation relation, const TableRules& rules, const Version& ver
     const Value* value = place < version.image.size() ? &version.image[place] : nullptr;
     nulls[i] = value == nullptr || value->kind != Value::Kind::kData;
     if (!nulls[i]) {
-      values[i] = FromText(relation, static_cast<AttrNumber>(i + 1), value->data.c_str());
+      values[i] = FromText(relation, column, value->data.c_str());
     }
   }
   HeapTuple tuple = heap_form_tuple(descriptor, values, nulls);

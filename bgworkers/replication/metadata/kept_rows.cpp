@@ -1,5 +1,7 @@
 #include "bgworkers/replication/metadata/kept_rows.h"
 
+#include "multimaster/crdt/tally.h"
+
 extern "C" {
 #include "access/genam.h"
 #include "access/heapam.h"
@@ -16,6 +18,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/capture/guard_kept.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/exact_text.h"
 
@@ -49,7 +52,7 @@ Piece PieceOf(const TableRules& rules, Form_pg_attribute column, Datum value, bo
     auto* bytes = reinterpret_cast<varlena*>(PG_DETOAST_DATUM_PACKED(value));
     piece.data = VARDATA_ANY(bytes);
     piece.size = VARSIZE_ANY_EXHDR(bytes);
-  } else if (texts) {
+  } else if (texts || rules.Counts(column->attnum)) {
     piece.data = pg::ExactText(column->atttypid, value);
     piece.size = strlen(piece.data);
   }
@@ -129,7 +132,7 @@ void TakeRow(const TableRules& rules, TupleDesc descriptor, const Datum* values,
   pg::Boundary([&] {
     auto places = static_cast<std::size_t>(count);
     out.image.assign(places, Value::Null());
-    out.merging.assign(rules.merging == nullptr ? 0 : places, {});
+    out.merging.assign(rules.HasMergingValues() ? places : 0, {});
     for (std::size_t i = 0; i < places; ++i) {
       const Piece& piece = pieces[i];
       if (piece.merging) {
@@ -137,9 +140,23 @@ void TakeRow(const TableRules& rules, TupleDesc descriptor, const Datum* values,
       } else if (!piece.is_null) {
         out.image[i] = Value::Of(std::string(piece.data, piece.size));
       }
+      if (rules.Counts(static_cast<AttrNumber>(i + 1))) {
+        out.merging[i] = crdt::kEmptyTally;
+      }
     }
   });
   pfree(pieces);
+}
+
+void TakeStoredRow(const TableRules& rules, TupleTableSlot* row, uint16_t own_site,
+                   const Stamp& own_transaction, TableRow& out) {
+  out.writer = WriterOf(row);
+  RowStamp written = StampOf(out.writer);
+  out.stamp = StampHere(written, own_site, own_transaction);
+  out.is_old = rules.counters != nullptr &&
+               IsOfAnotherAge(ExecFetchSlotHeapTuple(row, false, nullptr), written);
+  slot_getallattrs(row);
+  TakeRow(rules, row->tts_tupleDescriptor, row->tts_values, row->tts_isnull, true, out);
 }
 
 }  // namespace pgquorum::replication::server

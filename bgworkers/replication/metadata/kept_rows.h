@@ -55,7 +55,11 @@ void EndKeptScan(const KeptScan& scan);
 void TakeKept(const KeptRow& kept, uint16_t own_site, const Stamp& own_transaction, Kept& out);
 
 // The parts of a row that the cores want. With `texts`, plain columns as text; without, nulls.
+// Counters are always there as text.
 void TakeRow(const TableRules& rules, TupleDesc descriptor, const Datum* values, const bool* nulls,
              bool texts, TableRow& out);
+// The same, with texts, for a row of the table, and who has written it.
+void TakeStoredRow(const TableRules& rules, TupleTableSlot* row, uint16_t own_site,
+                   const Stamp& own_transaction, TableRow& out);
 
 }  // namespace pgquorum::replication::server

@@ -75,10 +75,7 @@ void LoadKnowledge(Relation relation, const TableRules& rules, const Viewer& vie
     TakeKept(kept, viewer.own_site, viewer.own_transaction, out.kept);
   }
   if (row != nullptr) {
-    slot_getallattrs(row);
-    out.row.writer = WriterOf(row);
-    out.row.stamp = StampHere(StampOf(out.row.writer), viewer.own_site, viewer.own_transaction);
-    TakeRow(rules, descriptor, row->tts_values, row->tts_isnull, true, out.row);
+    TakeStoredRow(rules, row, viewer.own_site, viewer.own_transaction, out.row);
   }
   pg::Boundary([&]() -> Status {
     TablePolicy policy = PolicyShowing(rules, descriptor->natts, out.row_or_null());
