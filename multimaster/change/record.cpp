@@ -99,13 +99,15 @@ enum : uint8_t {
   kHasMarks = 8,
   kHasBefore = 16,
   kHasBirth = 32,
+  kHasTallies = 64,
 };
 
 void PutKnowledge(ByteWriter& out, const Knowledge& known, Lengths lengths) {
   out.U8(static_cast<uint8_t>(
       (known.base ? kHasBase : 0) | (known.life ? kHasLife : 0) |
       (known.seen.empty() ? 0 : kHasSeen) | (known.marks.empty() ? 0 : kHasMarks) |
-      (known.before.empty() ? 0 : kHasBefore) | (known.birth ? kHasBirth : 0)));
+      (known.before.empty() ? 0 : kHasBefore) | (known.birth ? kHasBirth : 0) |
+      (known.tallies.empty() ? 0 : kHasTallies)));
   if (known.base) {
     PutStamp(out, *known.base);
   }
@@ -127,12 +129,15 @@ void PutKnowledge(ByteWriter& out, const Knowledge& known, Lengths lengths) {
   if (known.birth) {
     PutStamp(out, known.birth);
   }
+  if (!known.tallies.empty()) {
+    PutImage(out, known.tallies, lengths);
+  }
 }
 
 Knowledge GetKnowledge(ByteReader& in, Pending pending, Lengths lengths) {
   Knowledge known;
   uint8_t has = in.U8();
-  if (has > (kHasBase | kHasLife | kHasSeen | kHasMarks | kHasBefore | kHasBirth)) {
+  if (has > (kHasBase | kHasLife | kHasSeen | kHasMarks | kHasBefore | kHasBirth | kHasTallies)) {
     in.Fail();
   }
   if ((has & kHasBase) != 0) {
@@ -161,6 +166,9 @@ Knowledge GetKnowledge(ByteReader& in, Pending pending, Lengths lengths) {
   }
   if ((has & kHasBirth) != 0) {
     known.birth = GetStamp(in, pending);
+  }
+  if ((has & kHasTallies) != 0) {
+    known.tallies = GetImage(in, lengths);
   }
   return known;
 }

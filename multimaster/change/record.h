@@ -70,10 +70,12 @@ struct Knowledge {
   // Where inserts have a strategy of their own: the one that an updated row goes back to. Without
   // it: from before anything was replicated.
   Stamp birth = {};
+  Image tallies = {};  // of counter columns (conflict/counters.h), at their places in the image
   bool operator==(const Knowledge&) const = default;
 
   bool empty() const {
-    return !base && !life && seen.empty() && marks.empty() && before.empty() && !birth;
+    return !base && !life && seen.empty() && marks.empty() && before.empty() && !birth &&
+           tallies.empty();
   }
 };
 

@@ -159,6 +159,7 @@ TEST(RowNote, ComesBackAndIsResolved) {
   RowNote note{7, 0xABCDEF, true, EverythingKnown()};
   note.known.life = PendingStamp(self);
   note.known.birth = PendingStamp(self);
+  note.known.tallies = {Value::Null(), Value::Of("a tally")};
   note.known.seen.Raise(self, kPendingTime);
   note.known.marks[0] = PendingStamp(self);
   std::string bytes;

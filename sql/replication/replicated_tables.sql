@@ -103,6 +103,7 @@ BEGIN
                             UNION ALL SELECT format('%s OF PARTITION %s', pg_get_constraintdef(oid), relid)
                                       FROM pg_partition_tree(relation) JOIN pg_constraint ON conrelid = relid
                                       WHERE level > 0 AND contype = 'f' AND conparentid = 0
+                            UNION ALL SELECT format('COUNTER %I', n) FROM unnest(pgquorum_internal.counter_columns(relation)) n
                             -- citext folds case by the database's locale.
                             UNION ALL SELECT DISTINCT format('LOCALE %s', coalesce(to_jsonb(b) ->> 'daticulocale',
                                                                                    to_jsonb(b) ->> 'datlocale', b.datctype))

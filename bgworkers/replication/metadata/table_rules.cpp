@@ -19,6 +19,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "bgworkers/replication/metadata/counter_columns.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
@@ -126,7 +127,8 @@ TableRules Read(Relation relation, const Trigger* guard) {
       rules.text_needs_settings = true;
     }
   }
-  rules.keeps_state = !IsByStamp(rules.strategy) || rules.column_level || rules.merging != nullptr;
+  rules.counters = CounterColumns(relation);
+  rules.keeps_state = !IsByStamp(rules.strategy) || rules.column_level || rules.HasMergingValues();
   pg::Boundary([&] { rules.allows_marks = AllowsMarksForm(PolicyOf(rules, 1).shape()); });
   return rules;
 }
@@ -188,6 +190,8 @@ const TableRules* FindRules(Relation relation) {
     place.relation = InvalidOid;
     bms_free(place.rules.merging);
     place.rules.merging = nullptr;
+    bms_free(place.rules.counters);
+    place.rules.counters = nullptr;
     if (place.rules.conflict_function != nullptr) {
       pfree(place.rules.conflict_function);
       place.rules.conflict_function = nullptr;
@@ -214,7 +218,7 @@ TablePolicy PolicyOf(const TableRules& rules, int columns) {
   policy.column_level = rules.column_level;
   policy.deletions = rules.deletions;
   policy.columns = static_cast<std::size_t>(columns);
-  policy.merging_columns = rules.merging == nullptr ? 0 : static_cast<std::size_t>(columns);
+  policy.merging_columns = rules.HasMergingValues() ? static_cast<std::size_t>(columns) : 0;
   return policy;
 }
 

@@ -24,6 +24,7 @@ struct TableRules : Strategies {
   DeletionRule deletions;
   char* conflict_function;  // of strategy custom, qualified and quoted; else null
   Bitmapset* merging;       // numbers of the columns of replicated types
+  Bitmapset* counters;      // of the ordinary columns that merge as counters
   // Whether rows have more state than two stamps (core/conflict/kept.h).
   bool keeps_state;
   bool allows_marks;         // of that state, the short form (core/conflict/marks.h)
@@ -32,6 +33,8 @@ struct TableRules : Strategies {
   // Whether some conflicts leave sites different.
   bool LeavesConflicts() const;
   bool Merges(AttrNumber column) const { return bms_is_member(column, merging); }
+  bool Counts(AttrNumber column) const { return bms_is_member(column, counters); }
+  bool HasMergingValues() const { return merging != nullptr || counters != nullptr; }
 };
 
 // Valid until the next call; null when the table has no guard. A disabled one still says what
