@@ -159,6 +159,7 @@ DECLARE
     'parts', (SELECT coalesce(jsonb_object_agg(part, jsonb_build_array(file, writes)), '{}') FROM pgquorum_internal.part_states()),
     'tables', (SELECT coalesce(jsonb_object_agg(t::oid, jsonb_build_object(
                  'name', t::text, 'columns', pgquorum_internal.columns_by_number(t) - '0', 'key', pgquorum_internal.key_attnums(t),
+                 'merging', pgquorum_internal.merging_state(t),
                  'has_versions', CASE WHEN v.conflict_strategy IN ('multi_value', 'vector_clock')
                                       THEN EXISTS (SELECT FROM system.row_versions(t)) END)), '{}')
                FROM jsonb_array_elements_text(change -> 'tables') name, pgquorum_internal.replicated_named(name) t,
@@ -182,11 +183,8 @@ DECLARE
     (EXISTS (SELECT FROM pgquorum_internal.tombstone WHERE relation = target) OR
      EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target));
 BEGIN
-  IF columns -> '-1' <> before #> '{columns,-1}' THEN
-    RAISE EXCEPTION 'the definition of replicated table "%" cannot be changed in this way', target USING ERRCODE = '0A000',
-      DETAIL = 'CRDT columns cannot be added to or dropped from a replicated table.',
-      HINT = 'Create a new table with the columns that you need, and copy the rows.';
-  ELSIF needs_reset AND (before ->> 'has_versions')::boolean THEN
+  needs_reset := pgquorum_internal.adapt_merging(target, before -> 'merging') OR needs_reset;
+  IF needs_reset AND (before ->> 'has_versions')::boolean THEN
     RAISE EXCEPTION 'table "%" cannot be rewritten while rows have several versions', target USING ERRCODE = '55000',
       HINT = 'system.row_versions() lists them. Choose one of each with system.choose_row_version().';
   ELSIF target::text <> before ->> 'name' THEN
@@ -257,7 +255,7 @@ BEGIN
                       JOIN pg_attribute own ON own.attrelid = target AND own.attname = a.attname
                  WHERE NOT was -> 'columns' ? own.attnum::text),
       'created', target = ANY (created),
-      'reset', CASE WHEN was IS NULL THEN target = ANY (written)
+      'reset', CASE WHEN was IS NULL THEN target = ANY (written) OR pgquorum_internal.brings_counts(target)
                     ELSE pgquorum_internal.adapt_table(target, was, target = ANY (written)) END)) INTO report;
     PERFORM pgquorum_internal.spread_sequence(s.sequence) FROM pgquorum_internal.sequences_of(target) s
     WHERE s.sequence NOT IN (SELECT sequence FROM pgquorum_internal.replicated_sequence);

@@ -130,7 +130,6 @@ def rows_with_more_state_take_part(_test, sites):
         sites.at("node1", f"ALTER TABLE {table} ALTER COLUMN c TYPE bigint")
         assert "c bigint" in columns(sites, table)
     sites.settle("k", "v")
-    sites.refused("node1", "ALTER TABLE k ADD COLUMN m crdt.g_counter", "0A000", "cannot be added to or dropped")
 
 
 def rows_in_the_old_form_fit_the_new_one(_test, sites):

@@ -224,7 +224,6 @@ def what_cannot_work_is_refused(_test, sites):
             ("DROP TABLE own.t, item", "0A000", "separate statement"),
             ("ALTER SCHEMA public RENAME TO other", "0A000", "cannot be renamed"),
             ("EXPLAIN ANALYZE CREATE TABLE u AS SELECT 1", "0A000", "without EXPLAIN"),
-            ("ALTER TABLE item ADD n crdt.g_counter", "0A000", "CRDT"),
             ("DROP SCHEMA public CASCADE", "2BP01", "extension pgquorum"),
             ("DROP FUNCTION own.one() CASCADE", "2BP01", "at one site"),
             ("SET ROLE reader; ALTER TABLE item ADD n int", "42501", "must be owner"),
