@@ -20,8 +20,17 @@ extern "C" {
 namespace pgquorum::crdt_types {
 namespace {
 
-// Whether it begins as a JSON object does, and so as no number and no array.
-bool LooksLikeState(const char* text) {
+// A number or an array never begins as a JSON object does. A register's value may be JSON, so more
+// must match there.
+bool LooksLikeState(crdt::Type type, const char* text) {
+  const std::string_view view = text;
+  if (type == crdt::Type::kLwwRegister) {
+    return view.starts_with(R"({"value": )") && strstr(text, R"(, "time": )") != nullptr &&
+           strstr(text, R"(, "site": ")") != nullptr;
+  }
+  if (type == crdt::Type::kMvRegister) {
+    return view.starts_with(R"({"generation": )") && strstr(text, R"(, "seen": )") != nullptr;
+  }
   char colon[2];
   return sscanf(text, " { \"%*[a-z]\" %1[:]", colon) == 1;
 }
@@ -30,15 +39,15 @@ bool IsRegister(crdt::Type type) {
   return type == crdt::Type::kLwwRegister || type == crdt::Type::kMvRegister;
 }
 
-// Zero: it is a plain value. That of a register may be any text, JSON included.
+// Zero: it is a plain value.
 Result<Datum> StateIn(crdt::Type type, const char* text) {
   Result<std::string> bytes = crdt::FromJson(type, text);
   if (!bytes.ok()) {
-    if (IsRegister(type) || !LooksLikeState(text)) {
+    if (!LooksLikeState(type, text)) {
       return Datum{0};
     }
     return bytes.status().WithHint(
-        "Give a plain value, or the whole state as the output shows it.");
+        "Give a plain value with its type, or the whole state as the output shows it.");
   }
   Status valid = CheckForeign(type, bytes.value());
   return valid.ok() ? NewDatum(bytes.value()) : valid;

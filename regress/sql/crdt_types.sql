@@ -8,6 +8,8 @@ SELECT '42'::crdt.pn_counter;
 SELECT ' 7'::crdt.g_counter::bigint, '{b,"a: b"}'::crdt.or_set::text[], '{}'::crdt.g_set::text[], '{"value": 1}'::crdt.lww_register::text,
   ''::crdt.mv_register::text[], 3::smallint::crdt.pn_counter::bigint, 4::numeric::crdt.g_counter::bigint;
 SELECT r = 'x', r = 'x'::text, r <> 'x'::varchar FROM CAST('x' AS crdt.lww_register) r;
+SELECT '{"value": "v", "time": 300, "site": "2.1"}'::varchar::crdt.lww_register::text, 'w'::varchar::crdt.mv_register::text[];
+SELECT '{"value": "v", "time": 300, "site": "2.1", "more": 1}'::crdt.lww_register;
 SELECT '-1'::crdt.g_counter;
 SELECT '{a,NULL}'::crdt.two_p_set;
 SELECT '{"elements": ["a"'::crdt.g_set;

@@ -165,8 +165,7 @@ DECLARE
 BEGIN
   FOR t, source, plain IN
     SELECT * FROM unnest('{g_counter, pn_counter}'::text[]), (VALUES ('smallint', 'bigint'), ('numeric', 'bigint')) v
-    UNION ALL SELECT *, 'varchar[]', 'text[]' FROM unnest('{g_set, two_p_set, or_set}'::text[])
-    UNION ALL SELECT *, 'varchar', 'text' FROM unnest('{lww_register, mv_register}'::text[]) LOOP
+    UNION ALL SELECT *, 'varchar[]', 'text[]' FROM unnest('{g_set, two_p_set, or_set}'::text[]) LOOP
     EXECUTE format('CREATE FUNCTION crdt.to_%1$s(%2$s) RETURNS crdt.%1$I LANGUAGE sql VOLATILE STRICT PARALLEL SAFE '
       'RETURN crdt.%1$s($1::%3$s)', t, source, plain);
     EXECUTE format('COMMENT ON FUNCTION crdt.to_%s(%s) IS %L', t, source, 'implements the cast from ' || source);
@@ -176,6 +175,11 @@ BEGIN
   END LOOP;
 END
 $$;
+-- Through the input function, because drivers also send a whole state as varchar.
+CREATE CAST (varchar AS crdt.lww_register) WITH INOUT AS ASSIGNMENT;
+CREATE CAST (varchar AS crdt.mv_register) WITH INOUT AS ASSIGNMENT;
+ALTER FUNCTION crdt.lww_register_in(cstring) STABLE;
+ALTER FUNCTION crdt.mv_register_in(cstring) STABLE;
 CREATE FUNCTION crdt.eq(crdt.lww_register, text) RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE RETURN crdt.value($1) = $2;
 CREATE OPERATOR pg_catalog.= (FUNCTION = crdt.eq, LEFTARG = crdt.lww_register, RIGHTARG = text);
 COMMENT ON OPERATOR pg_catalog.= (crdt.lww_register, text) IS 'has the value';
