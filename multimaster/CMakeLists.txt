@@ -40,6 +40,9 @@ pgquorum_test(replication_change_test test/batch_test.cpp test/by_stamp_test.cpp
   LIBS pgquorum_replication_change)
 pgquorum_fuzzer(change_record_fuzzer fuzz/record_fuzzer.cpp LIBS pgquorum_replication_change)
 
+pgquorum_pure_library(pgquorum_replication_keyless keyless/history.cpp LIBS pgquorum_replication_clock)
+pgquorum_test(replication_keyless_test test/keyless_test.cpp LIBS pgquorum_replication_keyless)
+
 set(stream_sources stream/apply_scheduler.cpp stream/spool_index.cpp)
 pgquorum_pure_library(pgquorum_replication_stream ${stream_sources}
   LIBS pgquorum_replication_clock)
