@@ -13,27 +13,34 @@ DECLARE
   pkey pg_index;
   late name := (SELECT tgname FROM pg_trigger WHERE tgrelid = relation AND tgtype & 3 = 3 -- BEFORE, FOR EACH ROW
                 AND tgname > 'zz_pgquorum_guard' LIMIT 1);
+  publication name := (SELECT min(p.pubname) FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid
+                       WHERE r.prrelid = relation AND r.prattrs IS NOT NULL AND (p.pubupdate OR p.pubdelete));
 BEGIN
   SELECT * INTO c FROM pg_class WHERE oid = relation;
   SELECT * INTO pkey FROM pg_index WHERE indrelid = relation AND indisprimary AND indisvalid;
-  IF c.relkind NOT IN ('r', 'p') OR c.relpersistence <> 'p'
-     OR EXISTS (SELECT FROM pg_inherits JOIN pg_class h ON h.oid = inhrelid
-                WHERE relation IN (inhrelid, inhparent) AND NOT h.relispartition) THEN
-    problem := 'Only ordinary and partitioned tables can be replicated: no view, no parent or child, not temporary, not unlogged.';
+  IF c.relkind NOT IN ('r', 'p') OR c.relpersistence <> 'p' THEN
+    problem := 'Only ordinary and partitioned tables can be replicated: no view, not temporary, not unlogged.';
   ELSIF c.relnamespace::regnamespace::text IN ('pg_catalog', 'information_schema', 'system', 'pgquorum_internal') THEN
     problem := 'It belongs to the system.';
   ELSIF c.relam = (SELECT oid FROM pg_am WHERE amname = 'fusion') THEN
     problem := 'It is a fusion table. Its changes are not in WAL, so they would not reach the other sites. A new table needs USING heap.';
     advice := format('ALTER TABLE %s SET ACCESS METHOD heap;', relation);
-  ELSIF pkey IS NULL AND (SELECT requires_key FROM pgquorum_internal.replicated_table r WHERE r.relation = check_part.relation) THEN
-    problem := 'It has no primary key, so that its rows cannot be told apart at other sites.';
-    advice := format('ALTER TABLE %s ADD PRIMARY KEY (…);', relation);
+  ELSIF publication IS NOT NULL THEN
+    problem := format('Publication "%s" has a list of its columns. PostgreSQL would refuse its updates and deletes, as a replicated table '
+                      'has REPLICA IDENTITY FULL.', publication);
+    advice := 'Drop the publication, add the table, and create the publication again with system.create_publication().';
   ELSIF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped AND attgenerated = '')
         AND pgquorum_internal.has_rows(relation) THEN
     problem := 'It has rows, but no column whose values could be sent.';
-  ELSIF pkey IS NULL AND EXISTS (SELECT FROM pg_class WHERE oid = pg_partition_root(relation) AND NOT pg_has_role(c.relowner, relowner, 'USAGE')) THEN
+  ELSIF c.relispartition AND NOT pgquorum_internal.has_key(relation)
+        AND EXISTS (SELECT FROM pg_class WHERE oid = pg_partition_root(relation) AND NOT pg_has_role(c.relowner, relowner, 'USAGE')) THEN
     problem := 'It is a partition without a primary key, and has another owner than the partitioned table.';
     advice := 'Add a primary key, or give the table and its partitions one owner.';
+  ELSIF pkey IS NULL AND EXISTS (SELECT FROM pg_constraint k JOIN pg_index i ON i.indexrelid = pgquorum_internal.key_index(relation)
+                                 WHERE k.conrelid = relation AND k.contype = 'n' AND NOT k.convalidated
+                                   AND k.conkey && (i.indkey::smallint[])[0:i.indnkeyatts - 1]) THEN
+    problem := 'A unique index would be its key, but a NOT NULL constraint of its columns is not valid.';
+    advice := 'Fill the column first, and add the constraint without NOT VALID.';
   ELSIF NOT pkey.indimmediate THEN
     problem := 'Its primary key is deferrable.';
   ELSIF EXISTS (SELECT FROM pg_index WHERE indrelid = relation AND (indisexclusion OR indisunique AND NOT indimmediate)) THEN
@@ -80,6 +87,7 @@ END
 $$;
 
 -- What makes a table fit, or why it does not; the answer is what must be the same at every site. How it is partitioned need not be.
+-- Without a primary key, the unique indexes and NOT NULL columns in it decide which key the table has.
 CREATE FUNCTION pgquorum_internal.table_signature(relation regclass) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = off AS $$
 BEGIN
@@ -98,6 +106,7 @@ BEGIN
          || coalesce((SELECT string_agg(', ' || d, '' ORDER BY d)
                       FROM (SELECT 'UNIQUE ' || regexp_replace(pg_get_indexdef(indexrelid), '^.*? USING \w+ ', '') AS d
                             FROM pg_index WHERE indrelid = relation AND indisunique AND NOT indisprimary
+                            UNION ALL SELECT format('INHERITS %s', inhparent::regclass) FROM pg_inherits WHERE inhrelid = relation
                             UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint
                                       WHERE conrelid = relation AND contype = 'f' AND conparentid = 0
                             UNION ALL SELECT format('%s OF PARTITION %s', pg_get_constraintdef(oid), relid)
@@ -109,7 +118,22 @@ BEGIN
                                                                                    to_jsonb(b) ->> 'datlocale', b.datctype))
                                   FROM pg_index x JOIN pg_opclass o ON o.oid = ANY (x.indclass::oid[]) AND o.opcname = 'citext_ops'
                                        JOIN pg_database b ON b.datname = current_database()
-                                  WHERE x.indrelid = relation AND x.indisprimary) c), '');
+                                  WHERE x.indexrelid = pgquorum_internal.key_index(relation)) c), '');
+END
+$$;
+
+-- ALTER TABLE on a parent changes its children. So all sites must share it.
+CREATE FUNCTION pgquorum_internal.check_inheritance(target regclass) RETURNS void
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  parent regclass;
+BEGIN
+  FOR parent IN SELECT inhparent FROM pg_inherits WHERE inhrelid = target LOOP
+    IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = parent) AND NOT pgquorum_internal.is_shared_unlogged(parent) THEN
+      RAISE EXCEPTION 'table "%" inherits from table "%", which is not replicated', target, parent USING ERRCODE = '55000',
+        DETAIL = 'A change of its parent would change it at one site only.', HINT = format('Add table %s first, or in the same transaction.', parent);
+    END IF;
+  END LOOP;
 END
 $$;
 
@@ -135,11 +159,37 @@ END
 $$;
 
 -- A partition that is made or attached later; rows that it brings along would be at this site only.
--- Other children, and parents, are refused.
+CREATE FUNCTION pgquorum_internal.adopt_new_partitions(root regclass) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  is_replicated boolean := EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = root);
+  part regclass;
+BEGIN
+  -- Not parts_of(), which would lock the partitions of a table that is not replicated.
+  FOR part IN WITH RECURSIVE below(id) AS (SELECT root::oid UNION ALL
+                                           SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = id)) FROM below)
+              SELECT id FROM below LOOP
+    IF part <> root AND EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = part) THEN
+      PERFORM pgquorum_internal.table_signature(part);  -- raises
+    END IF;
+    CONTINUE WHEN NOT is_replicated OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = part AND tgname = 'zz_pgquorum_guard_truncate');
+    PERFORM pgquorum_internal.require_fit(part);
+    IF pgquorum_internal.has_rows(part) THEN
+      RAISE EXCEPTION 'table "%" has rows and cannot become a partition of a replicated table', part USING ERRCODE = '55000',
+        DETAIL = 'The other sites would not be sent them.', HINT = 'Attach it empty, and insert the rows.';
+    END IF;
+    PERFORM pgquorum_internal.prepare_part(part);
+  END LOOP;
+END
+$$;
+
+-- Follows what a statement has done to the tables that it names: their partitions, parents, persistence and primary key.
 CREATE FUNCTION pgquorum_internal.adopt_partitions() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  part regclass;
+  named oid;
+  root oid;
+  c pg_class;
 BEGIN
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table) THEN
     RETURN;
@@ -148,23 +198,19 @@ BEGIN
   IF current_setting('session_replication_role') = 'replica' AND current_setting('pgquorum.replicate_ddl', true) IS DISTINCT FROM 'on' THEN
     RETURN;
   END IF;
-  PERFORM pgquorum_internal.require_fit(c.oid)
-  FROM pg_event_trigger_ddl_commands() d JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
-       JOIN pg_am a ON a.oid = c.relam AND a.amname = 'fusion'
-  WHERE EXISTS (SELECT FROM pgquorum_internal.replicated_table r WHERE r.relation = coalesce(pg_partition_root(c.oid), c.oid));
-  PERFORM pgquorum_internal.require_fit(r.relation)
-  FROM pg_event_trigger_ddl_commands() d JOIN pg_inherits i ON i.inhrelid = d.objid JOIN pg_class c ON c.oid = d.objid AND NOT c.relispartition
-       JOIN pgquorum_internal.replicated_table r ON r.relation IN (i.inhrelid, i.inhparent);
-  PERFORM pgquorum_internal.table_signature(c.oid) FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation AND c.relispartition;
-  FOR part IN SELECT p FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation AND c.relkind = 'p',
-                            LATERAL pgquorum_internal.parts_of(r.relation) p
-              WHERE NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = p AND tgname = 'zz_pgquorum_guard_truncate') LOOP
-    PERFORM pgquorum_internal.require_fit(part);
-    IF pgquorum_internal.has_rows(part) THEN
-      RAISE EXCEPTION 'table "%" has rows and cannot become a partition of a replicated table', part USING ERRCODE = '55000',
-        DETAIL = 'The other sites would not be sent them.', HINT = 'Attach it empty, and insert the rows.';
+  FOR named IN SELECT DISTINCT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_class'::regclass LOOP
+    SELECT * INTO c FROM pg_class WHERE oid = named AND relkind IN ('r', 'p', 'f');
+    CONTINUE WHEN NOT FOUND;
+    root := coalesce(pg_partition_root(named), named);
+    PERFORM pgquorum_internal.adopt_new_partitions(root) WHERE c.relkind = 'p' OR c.relispartition;
+    CONTINUE WHEN NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = root);
+    IF pgquorum_internal.is_shared_unlogged(named) THEN
+      PERFORM pgquorum_internal.release_unlogged(named);
+    ELSIF c.relpersistence <> 'p' OR c.relam = (SELECT oid FROM pg_am WHERE amname = 'fusion') THEN
+      PERFORM pgquorum_internal.require_fit(named);
+    ELSIF named = root THEN
+      PERFORM pgquorum_internal.check_inheritance(root), pgquorum_internal.try_allow_changes(root);
     END IF;
-    PERFORM pgquorum_internal.prepare_part(part);
   END LOOP;
 END
 $$;
@@ -180,7 +226,7 @@ DECLARE
   rows bigint;
 BEGIN
   SELECT a.attname AS name, a.attidentity = 'a' AS always INTO touched
-  FROM pg_attribute a LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary AND a.attnum = ANY (i.indkey::smallint[])
+  FROM pg_attribute a LEFT JOIN pg_index i ON i.indexrelid = pgquorum_internal.key_index(target) AND a.attnum = ANY (i.indkey::smallint[])
   WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
   ORDER BY a.attidentity = 'a', i.indrelid IS NULL, a.attnum LIMIT 1;
   IF touched.always THEN
@@ -326,7 +372,8 @@ SELECT t.relation::regclass::text AS table_name, coalesce(t.conflict_strategy, g
        t.added_at, coalesce(t.conflict_function, CASE WHEN t.conflict_strategy IS NULL THEN g.conflict_function END) AS conflict_function,
        t.key_updates, coalesce(t.deletions, CASE WHEN t.conflict_strategy IS NULL THEN g.deletions END) AS deletions,
        coalesce(t.inserts, CASE WHEN t.conflict_strategy IS NULL THEN g.inserts END) AS inserts,
-       NOT EXISTS (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = t.relation AND i.indisprimary) AS insert_only
+       NOT EXISTS (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = t.relation AND i.indisprimary)
+       AND NOT EXISTS (SELECT FROM pgquorum_internal.changeable_table c WHERE c.relation = t.relation AND c.changeable) AS insert_only
 FROM pgquorum_internal.replicated_table t CROSS JOIN pgquorum_internal.replication_group g;
 COMMENT ON VIEW system.replicated_tables IS 'tables that this site exchanges with the others';
 COMMENT ON COLUMN system.replicated_tables.column_level IS 'columns that were changed at different sites are merged into one row';
@@ -336,7 +383,8 @@ COMMENT ON COLUMN system.replicated_tables.key_updates IS 'the key of a row may 
 COMMENT ON COLUMN system.replicated_tables.deletions IS 'strategy for deletions against concurrent writes; NULL: conflict_strategy';
 COMMENT ON COLUMN system.replicated_tables.inserts IS 'strategy for rows of one key that were inserted separately; NULL: conflict_strategy';
 COMMENT ON COLUMN system.replicated_tables.captured IS 'false when somebody has removed or disabled the trigger: writes at this site then stay here';
-COMMENT ON COLUMN system.replicated_tables.insert_only IS 'it has no primary key, so its rows cannot be updated or deleted';
+COMMENT ON COLUMN system.replicated_tables.insert_only IS
+  'its rows cannot be updated or deleted: it has no primary key, and was added as insert-only or a site has an older release';
 COMMENT ON COLUMN system.replicated_tables.tombstones IS 'number of tombstones';
 
 CREATE VIEW system.replication_conflicts AS
@@ -418,7 +466,8 @@ REVOKE ALL ON FUNCTION pgquorum_internal.ask_site(text, text), pgquorum_internal
   pgquorum_internal.table_signature(regclass), pgquorum_internal.await_peers(), pgquorum_internal.parts_of(regclass),
   pgquorum_internal.site_without_place(), pgquorum_internal.stamp_of(xid),
   pgquorum_internal.check_part(regclass), pgquorum_internal.prepare_part(regclass), pgquorum_internal.put_row_guard(regclass, text),
-  pgquorum_internal.adopt_partitions(), pgquorum_internal.touch_rows(regclass, text),
+  pgquorum_internal.check_inheritance(regclass), pgquorum_internal.adopt_new_partitions(regclass), pgquorum_internal.adopt_partitions(),
+  pgquorum_internal.touch_rows(regclass, text),
   pgquorum_internal.find_table(text, text), pgquorum_internal.check_table(text, text, text, text, text),
   pgquorum_internal.equip_table(regclass, pgquorum_internal.table_rules, jsonb),
   pgquorum_internal.register_table(text, text, pgquorum_internal.table_rules, boolean, jsonb) FROM PUBLIC;

@@ -54,7 +54,7 @@ CREATE TABLE pgquorum_internal.replicated_table (
   inserts text,
   deletions text,
   added_at timestamptz NOT NULL DEFAULT now(),
-  requires_key boolean NOT NULL DEFAULT true -- false: it is insert-only while it has no primary key
+  requires_key boolean NOT NULL DEFAULT true -- for sites of release 0.2.0; false: they accept it without a primary key
 );
 -- The stamp of a tombstone is the commit timestamp of the transaction that wrote it.
 CREATE TABLE pgquorum_internal.tombstone (

@@ -17,7 +17,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.key_condition(target regclass, key jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT string_agg(pgquorum_internal.comparison(quote_ident(k.name), p.amopopr, quote_nullable(key ->> k.name)), ' AND ')
-  FROM pgquorum_internal.key_columns(target) k JOIN pg_index i ON i.indrelid = target AND i.indisprimary
+  FROM pgquorum_internal.key_columns(target) k JOIN pg_index i ON i.indexrelid = pgquorum_internal.key_index(target)
        JOIN pg_opclass c ON c.oid = i.indclass[k.n - 1]
        JOIN pg_amop p ON (p.amopfamily, p.amoplefttype, p.amoprighttype) = (c.opcfamily, c.opcintype, c.opcintype) AND p.amopstrategy = 3 -- equal
 $$;
@@ -61,7 +61,7 @@ BEGIN
     RAISE EXCEPTION 'table "%" is not replicated', coalesce(table_name::text, 'NULL') USING ERRCODE = '42704';
   END IF;
   IF NOT pgquorum_internal.has_key(table_name) THEN
-    RAISE EXCEPTION 'rows of insert-only table "%" cannot be repaired', table_name USING ERRCODE = '0A000',
+    RAISE EXCEPTION 'rows of table "%" cannot be repaired, as it has no key', table_name USING ERRCODE = '0A000',
       HINT = 'Remove the table from the group, empty it at all sites but one, and add it again there.';
   END IF;
   IF source_site_id IS NULL OR source_site_id <> ALL (sites) THEN

@@ -103,13 +103,13 @@ CREATE TYPE pgquorum_internal.verified_table AS (
   hash text        -- of a row, the same wherever the row is
 );
 
--- Of the primary key, in its order.
+-- Of the key, in its order.
 CREATE FUNCTION pgquorum_internal.key_columns(relation regclass, OUT n bigint, OUT name name) RETURNS SETOF record
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT i.n, a.attname
   FROM pg_index x, unnest(x.indkey::smallint[]) WITH ORDINALITY i(attnum, n)
        JOIN pg_attribute a ON a.attrelid = relation AND a.attnum = i.attnum
-  WHERE x.indrelid = relation AND x.indisprimary AND i.n <= x.indnkeyatts
+  WHERE x.indexrelid = pgquorum_internal.key_index(relation) AND i.n <= x.indnkeyatts
   ORDER BY i.n
 $$;
 
@@ -348,7 +348,7 @@ BEGIN
   FOR i IN 1 .. cardinality(targets) LOOP
     verdict := CASE WHEN pgquorum_internal.has_key(targets[i])
                     THEN pgquorum_internal.verify_table(targets[i], i, cardinality(targets), max_differences, patience)
-                    ELSE pgquorum_internal.verify_insert_only(targets[i], patience) END;
+                    ELSE pgquorum_internal.verify_keyless(targets[i], patience) END;
     found := found || verdict.found;
     rows := rows + verdict.row_count;
     complete := complete AND verdict.complete;

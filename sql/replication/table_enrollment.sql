@@ -24,10 +24,6 @@ CREATE TABLE pgquorum_internal.pending_copy (
 CREATE FUNCTION pgquorum_internal.distribute_at_commit() RETURNS void
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_distribute_at_commit';
 
-CREATE FUNCTION pgquorum_internal.has_key(target regclass) RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisprimary) $$;
-
 -- ---- at one site ---------------------------------------------------------------------------------------------
 
 -- Raises unless the table can be replicated under these rules. Returns its signature.
@@ -55,8 +51,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   FROM pg_class c, pgquorum_internal.replication_group g WHERE c.oid = target
 $$;
 
--- Makes a table replicated at this site only, with the group's conflict strategy; no row is sent. It is insert-only while it has
--- no primary key. A table that is replicated already is only checked, and a partition is left to adopt_partitions().
+-- Makes a table replicated at this site only, with the group's conflict strategy; no row is sent. A table that is replicated
+-- already is only checked, an unlogged one only noted, and a partition is left to adopt_partitions().
 CREATE FUNCTION pgquorum_internal.enroll_table(rel regclass) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -64,22 +60,26 @@ DECLARE
 BEGIN
   IF (SELECT relispartition FROM pg_class WHERE oid = rel) THEN
     RETURN;
+  ELSIF pgquorum_internal.is_shared_unlogged(rel) THEN
+    INSERT INTO pgquorum_internal.unlogged_table VALUES (rel) ON CONFLICT DO NOTHING;
+    RETURN;
   ELSIF EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = rel) THEN
     PERFORM pgquorum_internal.table_signature(rel);
   ELSE
     PERFORM pgquorum_internal.check_addable(rel, declared);
     PERFORM pgquorum_internal.equip_table(rel, declared, '{}');
     UPDATE pgquorum_internal.replicated_table SET requires_key = false WHERE relation = rel;
+    PERFORM pgquorum_internal.try_allow_changes(rel);
   END IF;
-  PERFORM pgquorum_internal.check_references(rel, '');
+  PERFORM pgquorum_internal.check_references(rel, ''), pgquorum_internal.check_inheritance(rel);
 END
 $$;
 
--- The tables of a schema that are not replicated yet. Those of extensions are each site's own.
+-- The tables of a schema that are not replicated yet. The rows of unlogged ones and those of extensions are each site's own.
 CREATE FUNCTION pgquorum_internal.local_tables_of(schema_name name) RETURNS SETOF regclass
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-  WHERE n.nspname = schema_name AND c.relkind IN ('r', 'p') AND NOT c.relispartition
+  WHERE n.nspname = schema_name AND (c.relkind = 'p' OR c.relkind = 'r' AND c.relpersistence <> 'u') AND NOT c.relispartition
     AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table r WHERE r.relation = c.oid)
     AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')
   ORDER BY c.oid
@@ -95,15 +95,26 @@ BEGIN
   INSERT INTO pgquorum_internal.replicated_schema VALUES (schema_name) ON CONFLICT DO NOTHING;
   UPDATE pgquorum_internal.replicated_table SET requires_key = false
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = relation AND n.nspname = schema_name AND requires_key;
+  INSERT INTO pgquorum_internal.unlogged_table
+  SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+  WHERE n.nspname = schema_name AND c.relpersistence = 'u' AND pgquorum_internal.is_shared_unlogged(c.oid)
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')
+  ON CONFLICT DO NOTHING;
 END
 $$;
+
+-- Ends the signature of a table that a joining site of release 0.2.0 would get wrong, which then refuses it.
+CREATE FUNCTION pgquorum_internal.newer_release_mark() RETURNS text LANGUAGE sql IMMUTABLE AS $$ SELECT '; needs pgquorum 0.3.0 or later' $$;
 
 -- What another site needs to know of a replicated table.
 CREATE FUNCTION pgquorum_internal.describe_table(r pgquorum_internal.replicated_table) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object('schema', n.nspname, 'name', c.relname, 'rules', pgquorum_internal.rules_of(r)::text,
-    'signature', pgquorum_internal.table_signature(c.oid), 'floors', pgquorum_internal.sequence_floors(c.oid), 'requires_key', r.requires_key)
-  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = r.relation
+    'signature', pgquorum_internal.table_signature(c.oid)
+                 || CASE WHEN coalesce(t.changeable, NOT pgquorum_internal.has_primary_key(c.oid)) THEN pgquorum_internal.newer_release_mark() ELSE '' END,
+    'floors', pgquorum_internal.sequence_floors(c.oid), 'requires_key', r.requires_key, 'changeable', t.changeable)
+  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pgquorum_internal.changeable_table t ON t.relation = c.oid
+  WHERE c.oid = r.relation
 $$;
 
 -- The table here that matches such a description.
@@ -113,7 +124,7 @@ DECLARE
   target regclass := pgquorum_internal.find_table(described ->> 'schema', described ->> 'name');
   mine text := pgquorum_internal.check_addable(target, (described ->> 'rules')::pgquorum_internal.table_rules);
 BEGIN
-  IF mine <> described ->> 'signature' THEN
+  IF described ->> 'signature' NOT IN (mine, mine || pgquorum_internal.newer_release_mark()) THEN
     RAISE EXCEPTION 'table "%" is defined differently at site %', target, (SELECT site_id FROM pgquorum_internal.replication_group)
       USING ERRCODE = '42P16', DETAIL = format('At that site: %s. In the group: %s.', mine, described ->> 'signature');
   END IF;
@@ -136,6 +147,7 @@ BEGIN
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = target) THEN
     PERFORM pgquorum_internal.equip_table(target, (described ->> 'rules')::pgquorum_internal.table_rules, described -> 'floors');
     UPDATE pgquorum_internal.replicated_table SET requires_key = false WHERE relation = target AND described -> 'requires_key' = 'false';
+    INSERT INTO pgquorum_internal.changeable_table SELECT target, (described ->> 'changeable')::boolean WHERE described ->> 'changeable' IS NOT NULL;
   END IF;
   RETURN target;
 END
@@ -188,6 +200,7 @@ BEGIN
   END LOOP;
   PERFORM pgquorum_internal.check_references(t, '') FROM unnest(added) t;
   PERFORM pgquorum_internal.enroll_schema(s::name) FROM jsonb_array_elements_text(additions -> 'schemas') s;
+  PERFORM pgquorum_internal.check_inheritance(t) FROM unnest(added) t;
   extra := (SELECT t FROM jsonb_array_elements_text(additions -> 'schemas') s, pgquorum_internal.local_tables_of(s::name) t LIMIT 1);
   IF extra IS NOT NULL THEN
     RAISE EXCEPTION 'table "%" exists at site %, but not at site %', extra, (SELECT site_id FROM pgquorum_internal.replication_group), asker
@@ -225,8 +238,12 @@ AS $$ DELETE FROM pgquorum_internal.pending_copy WHERE copied AND (site_id = id 
 
 CREATE FUNCTION pgquorum_internal.describe_additions(after bigint) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT coalesce(jsonb_agg(pgquorum_internal.describe_table(r) || jsonb_build_object('had_rows', p.had_rows) ORDER BY p.number), '[]')
-  FROM pgquorum_internal.pending_addition p JOIN pgquorum_internal.replicated_table r USING (relation) WHERE p.number > after
+  -- An older site that is in the group already takes them as insert-only.
+  SELECT coalesce(jsonb_agg(d || jsonb_build_object('had_rows', p.had_rows,
+                                                    'signature', replace(d ->> 'signature', pgquorum_internal.newer_release_mark(), ''))
+                            ORDER BY p.number), '[]')
+  FROM pgquorum_internal.pending_addition p JOIN pgquorum_internal.replicated_table r USING (relation), pgquorum_internal.describe_table(r) d
+  WHERE p.number > after
 $$;
 
 -- For each other site, in the order of their IDs: whether it has the functions of this release.
@@ -273,7 +290,7 @@ DECLARE
   accept text;
 BEGIN
   SELECT * INTO g FROM pgquorum_internal.replication_group;
-  PERFORM pgquorum_internal.check_references(relation, '')
+  PERFORM pgquorum_internal.check_references(relation, ''), pgquorum_internal.check_inheritance(relation)
   FROM pgquorum_internal.pending_addition JOIN pgquorum_internal.replicated_table USING (relation);
   DELETE FROM pgquorum_internal.pending_addition;
   IF NOT FOUND OR g.name IS NULL THEN
@@ -308,9 +325,9 @@ BEGIN
 END
 $$;
 
--- Adds tables at this site, and at the others when the transaction commits. `declared` NULL: default_rules().
+-- Adds tables at this site, and at the others when the transaction commits. `declared` NULL: default_rules(), for the tables of a schema.
 CREATE FUNCTION pgquorum_internal.add_tables(g pgquorum_internal.replication_group, targets regclass[],
-  declared pgquorum_internal.table_rules, key_required boolean) RETURNS void
+  declared pgquorum_internal.table_rules, insert_only boolean) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   before bigint := (SELECT coalesce(max(number), 0) FROM pgquorum_internal.pending_addition);
@@ -321,9 +338,6 @@ BEGIN
     PERFORM pgquorum_internal.check_addable(target, coalesce(declared, pgquorum_internal.default_rules(target)));
     IF EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = target) THEN
       RAISE EXCEPTION 'table "%" is already replicated', target USING ERRCODE = '42710';
-    ELSIF key_required AND NOT pgquorum_internal.has_key(target) THEN
-      RAISE EXCEPTION 'table "%" cannot be replicated', target USING ERRCODE = '55000', DETAIL = 'It has no primary key.',
-        HINT = format('Run ALTER TABLE %s ADD PRIMARY KEY (…), or add it with insert_only => true.', target);
     END IF;
   END LOOP;
   -- Before this transaction has an id: the slots of peers wait for transactions that have one.
@@ -332,7 +346,17 @@ BEGIN
   FOREACH target IN ARRAY targets LOOP
     PERFORM pgquorum_internal.equip_table(target, coalesce(declared, pgquorum_internal.default_rules(target)),
                                           CASE WHEN false = ANY (releases) THEN '{"0.1.0": null}' ELSE '{}' END::jsonb);
-    UPDATE pgquorum_internal.replicated_table SET requires_key = key_required WHERE relation = target;
+    UPDATE pgquorum_internal.replicated_table SET requires_key = false
+    WHERE relation = target AND (declared IS NULL OR NOT pgquorum_internal.has_primary_key(target));
+    INSERT INTO pgquorum_internal.changeable_table SELECT target, false WHERE insert_only;
+    PERFORM pgquorum_internal.try_allow_changes(target);
+    -- An older site would take it for insert-only even after its update.
+    IF NOT (declared IS NULL) AND NOT pgquorum_internal.has_primary_key(target)
+       AND NOT EXISTS (SELECT FROM pgquorum_internal.changeable_table WHERE relation = target) THEN
+      RAISE EXCEPTION 'table "%" cannot be replicated', target USING ERRCODE = '55000',
+        DETAIL = 'It has no primary key, and a site of the group still has the functions of an older release.',
+        HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site, or add the table with insert_only => true.';
+    END IF;
     -- An older snapshot may not show all rows.
     INSERT INTO pgquorum_internal.pending_addition (relation, had_rows)
     VALUES (target, pgquorum_internal.has_rows(target) OR current_setting('transaction_isolation') <> 'read committed');
@@ -356,23 +380,23 @@ BEGIN
   PERFORM pgquorum_internal.check_replication_server();
   IF NOT EXISTS (SELECT FROM pg_class WHERE oid = table_name) THEN
     RAISE EXCEPTION 'table "%" does not exist', coalesce(table_name::text, 'NULL') USING ERRCODE = '42P01';
-  ELSIF insert_only AND pgquorum_internal.has_key(table_name) THEN
+  ELSIF insert_only AND pgquorum_internal.has_primary_key(table_name) THEN
     RAISE EXCEPTION 'table "%" has a primary key', table_name USING ERRCODE = '22023', HINT = 'Add it without insert_only.';
   END IF;
   PERFORM pgquorum_internal.add_tables(g, ARRAY[table_name], pgquorum_internal.declared_rules(conflict_strategy, primary_site, column_level,
-    conflict_function, key_updates, inserts, deletions), insert_only IS NOT true);
+    conflict_function, key_updates, inserts, deletions), insert_only IS TRUE);
 END
 $$;
 COMMENT ON FUNCTION system.add_replicated_table(text, regclass, text, boolean, integer, regproc, boolean, text, text, boolean) IS
   'replicates a table that has the same definition at every site; the other sites, where it must be empty, copy its rows. '
-  'insert_only: accept a table without a primary key';
+  'insert_only: refuse updates and deletes while it has no primary key';
 
 CREATE FUNCTION system.add_replicated_schema(group_name text, schema_name name) RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
   targets regclass[] := ARRAY(SELECT pgquorum_internal.local_tables_of(schema_name));
-  keyless text := (SELECT string_agg(t::text, ', ') FROM unnest(targets) t WHERE NOT pgquorum_internal.has_key(t));
+  insert_only text;
 BEGIN
   PERFORM pgquorum_internal.check_replication_server();
   IF schema_name IS NULL OR schema_name ~ '^pg_' OR schema_name IN ('information_schema', 'system', 'pgquorum_internal', 'crdt') THEN
@@ -382,16 +406,19 @@ BEGIN
   PERFORM pgquorum_internal.add_tables(g, targets, NULL, false);
   PERFORM pgquorum_internal.enroll_schema(schema_name);
   INSERT INTO pgquorum_internal.pending_addition (schema_name) VALUES (add_replicated_schema.schema_name);
-  IF keyless IS NOT NULL THEN
-    RAISE WARNING 'tables without a primary key are insert-only: %', keyless USING HINT = 'Add a primary key to update or delete their rows.';
+  insert_only := (SELECT string_agg(t::text, ', ') FROM unnest(targets) t
+                  WHERE NOT pgquorum_internal.has_primary_key(t) AND t NOT IN (SELECT relation FROM pgquorum_internal.changeable_table));
+  IF insert_only IS NOT NULL THEN
+    RAISE WARNING 'tables without a primary key are insert-only until all sites are updated: %', insert_only
+      USING HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
   END IF;
 END
 $$;
 COMMENT ON FUNCTION system.add_replicated_schema(text, name) IS
-  'replicates all tables of a schema, present and future, with the group''s conflict strategy; tables without a primary key are insert-only';
+  'replicates all tables of a schema, present and future, with the group''s conflict strategy; unlogged ones keep their rows local';
 
 REVOKE ALL ON FUNCTION system.add_replicated_table(text, regclass, text, boolean, integer, regproc, boolean, text, text, boolean),
-  system.add_replicated_schema(text, name), pgquorum_internal.distribute_at_commit(), pgquorum_internal.has_key(regclass),
+  system.add_replicated_schema(text, name), pgquorum_internal.distribute_at_commit(), pgquorum_internal.newer_release_mark(),
   pgquorum_internal.check_addable(regclass, pgquorum_internal.table_rules), pgquorum_internal.enroll_table(regclass),
   pgquorum_internal.default_rules(regclass),
   pgquorum_internal.local_tables_of(name), pgquorum_internal.enroll_schema(name), pgquorum_internal.describe_table(pgquorum_internal.replicated_table),

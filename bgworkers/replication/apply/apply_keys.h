@@ -17,8 +17,8 @@ struct Reference {
   std::vector<std::size_t> columns;  // in the order of its key
 };
 
-// As they are here now; none when the table cannot be looked at at once. Those that do not name a
-// primary key are there as well, and meet nothing. Outside of a transaction, or in one.
+// As they are here now; none when the table cannot be looked at at once. Those that do not name the
+// other table's key are there as well, and meet nothing. Outside of a transaction, or in one.
 void FindReferences(const RelationRecord& table, std::vector<Reference>& references);
 
 uint64_t NumberOf(const RelationRecord& table, const RowRecord& row);

@@ -1,5 +1,7 @@
 #include "bgworkers/replication/apply/apply_row.h"
 
+#include <algorithm>
+
 #include "multimaster/conflict/by_stamp.h"
 #include "multimaster/errors.h"
 
@@ -21,10 +23,10 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/apply_kept.h"
+#include "bgworkers/replication/apply/apply_keyless.h"
 #include "bgworkers/replication/apply/apply_log.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/execution.h"
-#include "bgworkers/replication/apply/insert_only.h"
 #include "bgworkers/replication/apply/large_values.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/marked_rows.h"
@@ -93,6 +95,43 @@ Relation OpenTarget(const RelationRecord& remote, const RowRecord& row) {
              : relation;
 }
 
+// A row may have been written before its table had this key.
+void RequireKeyValues(const RelationRecord& remote, const RowRecord& row, Relation relation,
+                      const Key& key) {
+  int count = 0;
+  for (std::size_t i = 0;
+       count < key.count && i < std::min(row.image.size(), remote.columns.size()); ++i) {
+    if (row.image[i].kind != Value::Kind::kNull && key.Has(LocalColumn(remote, i, relation))) {
+      ++count;
+    }
+  }
+  if (count < key.count) {
+    ereport(ERROR, (errcode(ERRCODE_NOT_NULL_VIOLATION),
+                    errmsg("a received row of table \"%s\" has no value for a column of its key",
+                           RelationGetRelationName(relation))));
+  }
+}
+
+// Or the change would meet another row than at its own site. A key's column may have been renamed
+// since a dead letter was made.
+void RequireSameKey(const RelationRecord& remote, Relation relation, const Key& key) {
+  int count = 0;
+  bool same = true;
+  for (std::size_t i = 0; same && i < remote.columns.size(); ++i) {
+    if (remote.columns[i].key) {
+      ++count;
+      same = key.Has(LocalColumn(remote, i, relation));
+    }
+  }
+  if (!same || count != key.count) {
+    ereport(ERROR, (errcode(ERRCODE_INVALID_TABLE_DEFINITION),
+                    errmsg("replicated table \"%s\" has another key at this site",
+                           RelationGetRelationName(relation)),
+                    errhint("Give it the same unique indexes and NOT NULL columns at every site, "
+                            "and retry the dead letters.")));
+  }
+}
+
 // A site that joins takes the newest, where others have been left different.
 const Strategies& StrategiesFor(const ApplyContext& context, const TableRules& rules) {
   static constexpr Strategies kNewest;
@@ -146,8 +185,7 @@ std::optional<RowOutcome> ApplyUnopposed(const Arrival& in, Execution& run) {
 // Nothing: the row is a displaced one, of which more is known than two stamps.
 std::optional<RowOutcome> ApplyLocked(const Arrival& in, Execution& run) {
   const auto& [context, remote, row, rules, relation, key, bytes] = in;
-  bool live =
-      RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote, run.local);
+  bool live = LockByKey(relation, key, LockTupleExclusive, run.remote, run.local);
   if (IsDisplaced(in)) {  // only now: whoever had the row may have displaced it
     return std::nullopt;
   }
@@ -224,9 +262,13 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
   Relation relation = OpenTarget(remote, row);
   Key key = KeyOf(relation);
   const TableRules& rules = RulesOf(relation);
+  if (row.operation != Operation::kInsert && !context.copied) {
+    RequireSameKey(remote, relation, key);
+  }
+  RequireKeyValues(remote, row, relation, key);
   std::optional<RowOutcome> outcome;
   if (key.count == 0) {
-    outcome = ApplyInsertOnly(context, relation, remote, row);
+    outcome = ApplyKeylessRow(context, relation, remote, row);
   } else if (MayDoWithStamps(context, rules, relation, row.operation)) {
     PushActiveSnapshot(GetTransactionSnapshot());
     Execution run = BeginExecution(relation);

@@ -28,6 +28,7 @@ struct CopySource {
   remote::Connection* link = nullptr;
   bool updated = false;         // false: it has the functions of release 0.1.0
   bool has_exact_text = false;  // false: release 0.2.0 or older
+  bool has_history = false;
   PGresult* rows = nullptr;
   std::map<Oid, std::string> enum_labels;
 };
@@ -98,6 +99,8 @@ void BeginReadingSource(remote::Connection* link) {
       link->AskForText("SELECT to_regproc('pgquorum_internal.commit_time_of')") != nullptr;
   g_source.has_exact_text =
       link->AskForText("SELECT to_regproc('pgquorum_internal.exact_text')") != nullptr;
+  g_source.has_history =
+      link->AskForText("SELECT to_regclass('pgquorum_internal.row_history')") != nullptr;
   link->Start("SELECT oid, enumlabel FROM pg_enum");
   AwaitSourceRows();
   pg::Boundary([] {
@@ -107,6 +110,10 @@ void BeginReadingSource(remote::Connection* link) {
           PQgetvalue(g_source.rows, i, 1);
     }
   });
+}
+
+bool SourceHasHistory() {
+  return g_source.has_history;
 }
 
 const char* SourceColumn(const char* name, Oid type) {

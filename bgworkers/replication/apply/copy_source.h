@@ -12,6 +12,9 @@ using TakeResult = void (*)(pg_result* rows, Oid table);
 // Finds out what the other site's release can do. Call it before the others.
 void BeginReadingSource(remote::Connection* link);
 
+// False: it is of release 0.2.0 or older.
+bool SourceHasHistory();
+
 // What to select for a column of a user's table.
 const char* SourceColumn(const char* name, Oid type);
 

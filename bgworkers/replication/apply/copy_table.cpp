@@ -16,7 +16,6 @@ extern "C" {
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/resowner.h"
 #include "utils/timestamp.h"
 }
 
@@ -25,10 +24,11 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_state.h"
 #include "bgworkers/replication/apply/apply_transaction.h"
 #include "bgworkers/replication/apply/bulk_insert.h"
+#include "bgworkers/replication/apply/copied_transactions.h"
+#include "bgworkers/replication/apply/copy_history.h"
 #include "bgworkers/replication/apply/copy_source.h"
 #include "bgworkers/replication/apply/deferred_indexes.h"
 #include "bgworkers/replication/apply/execution.h"
-#include "bgworkers/replication/apply/insert_only.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/spi_work.h"
@@ -49,13 +49,13 @@ struct TableCopy {
   RowRecord row;
   bool initial = false;
   bool joining = false;
-  bool insert_only = false;
+  bool keyless = false;
   bool had_rows = false;
   TimestampTz watermark = 0;  // every site has applied what is older
   // Rows older than the watermark meet only newer changes, so they can share one transaction with
   // the oldest stamp, as frozen rows do. Not if they may meet an old tombstone or displaced row.
   bool merge_old_rows = false;
-  std::set<CommitStamp> present;  // insert-only: transactions whose rows are here
+  std::set<CommitStamp> present;  // without a key: transactions whose rows are here
   bool open = false;              // a transaction is, with `stamp`
   CommitStamp stamp;
 };
@@ -117,24 +117,9 @@ void ApplyCopiedRow() {
 
 // A row without a key cannot be displaced by one that has its unique value.
 void ApplyOrMakeDeadLetter() {
-  static Status status;
-  MemoryContext memory = CurrentMemoryContext;
-  ResourceOwner owner = CurrentResourceOwner;
-  BeginInternalSubTransaction(nullptr);
-  status = pg::Try([] {
-    ApplyCopiedRow();
-    ReleaseCurrentSubTransaction();
-  });
-  if (!status.ok()) {
-    RollbackAndReleaseCurrentSubTransaction();
-  }
-  MemoryContextSwitchTo(memory);
-  CurrentResourceOwner = owner;
-  if (status.sqlstate() == "23505") {
+  if (const Status& status = TryUniqueInsert(ApplyCopiedRow); !status.ok()) {
     LogDeadLetter(CopyContext(), g_table.relation, g_table.row,
                   {status.sqlstate().c_str(), status.message().c_str(), status.detail().c_str()});
-  } else if (!status.ok()) {
-    pg::Boundary([] { return status; });
   }
 }
 
@@ -150,7 +135,7 @@ void ApplyRowAt(PGresult* rows, int i) {
                                                                : Value::Of(PQgetvalue(rows, i, c)));
     }
   });
-  InOwnMemory(g_table.insert_only ? ApplyOrMakeDeadLetter : ApplyCopiedRow);
+  InOwnMemory(g_table.keyless ? ApplyOrMakeDeadLetter : ApplyCopiedRow);
 }
 
 CommitStamp RowStampAt(PGresult* rows, int i) {
@@ -168,10 +153,10 @@ bool HasTransaction(const CommitStamp& stamp) {
 
 void TakeTransaction(PGresult* rows, int first, int end, Oid table) {
   CommitStamp stamp = RowStampAt(rows, first);
-  if (g_table.insert_only && HasTransaction(stamp)) {
+  if (g_table.keyless && HasTransaction(stamp)) {
     return;
   }
-  if (OpenStamped(stamp) && g_table.insert_only && stamp.first >= g_table.watermark) {
+  if (OpenStamped(stamp) && g_table.keyless && stamp.first >= g_table.watermark) {
     RecordCopiedTransaction(table, stamp.first, stamp.second);
   }
   if (!g_table.initial || end - first < kLeastBulkRows) {
@@ -196,11 +181,16 @@ void TakeTableRows(PGresult* rows, Oid table) {
       g_table.relation.columns.push_back({PQfname(rows, c), false});
     }
   });
-  for (int first = 0, end = 0; first < PQntuples(rows); first = end) {
-    const CommitStamp stamp = RowStampAt(rows, first);
-    for (++end; end < PQntuples(rows) && RowStampAt(rows, end) == stamp; ++end) {
+  const std::vector<bool>* set_aside = g_table.keyless ? &SetAsideCopiedRows(rows) : nullptr;
+  int first = 0;  // of the rows of one transaction that follow each other
+  for (int i = 0; i <= PQntuples(rows); ++i) {
+    const bool left_out =
+        i == PQntuples(rows) || (set_aside != nullptr && (*set_aside)[static_cast<std::size_t>(i)]);
+    if (first < i && (left_out || RowStampAt(rows, i) != RowStampAt(rows, first))) {
+      TakeTransaction(rows, first, i, table);
+      first = i;
     }
-    TakeTransaction(rows, first, end, table);
+    first = left_out ? i + 1 : first;
   }
 }
 
@@ -297,7 +287,7 @@ bool PrepareTable(Oid table, MemoryContext memory, TableNames& names) {
   const TableRules& rules = RulesOf(relation);
   const bool keeps_state = rules.keeps_state;
   g_table.merge_old_rows = g_table.initial && !rules.LeavesConflicts();
-  g_table.insert_only = KeyOf(relation).count == 0;
+  g_table.keyless = KeyOf(relation).count == 0;
   g_table.watermark = FactsOfGroup().stable_line;
   pg::Boundary([&] {
     g_table.relation = RelationRecord{1, schema, RelationGetRelationName(relation), {}};
@@ -318,10 +308,11 @@ bool PrepareTable(Oid table, MemoryContext memory, TableNames& names) {
   names.columns = columns->data;
   MemoryContextSwitchTo(before);
   table_close(relation, NoLock);
-  if (g_table.insert_only) {
+  if (g_table.keyless) {
     g_table.merge_old_rows = false;
-    BeginInsertOnlyCopy(table);
+    BeginKeylessCopy(table);
     ReadPresentTransactions(table);
+    g_table.watermark = BeginHistoryCopy(table, g_table.initial, memory);
   }
   // Without the bulk path the answer does not matter, and release 0.1.0 has no such function.
   g_table.had_rows = !Holds("pg_catalog.to_regproc('pgquorum_internal.has_rows') IS NOT NULL") ||
@@ -345,36 +336,40 @@ void CopyRowsAndMetadata(Oid table) {
     step();
     CommitStamped();
   };
-  if (!g_table.insert_only) {
-    read([&] {  // rows that are not in the table: deleted and displaced ones
-      ReadCatalogRows(
-          "k.bytes, d.reason",
-          psprintf("pgquorum_internal.row_state t"
-                   " LEFT JOIN pgquorum_internal.displaced_row d USING (relation, key) CROSS JOIN"
-                   " LATERAL (SELECT pgquorum_internal.kept_knowledge(t.relation, t.key)) k(bytes)"
-                   " WHERE t.relation = %s::regclass AND t.writer = '0' AND k.bytes IS NOT NULL",
-                   names.literal),
-          table, TakeKnowledgeRows);
-    });
+  if (g_table.keyless) {
+    read([&] { ReadSourceHistory(table, names.literal); });
+    read([&] { ReadTableRows(names.columns, names.table, true, table, TakeTableRows); });
+    if (HasHistoryToMerge()) {
+      OpenStamped({kBeforeReplication, g->site});
+      InOwnMemory([&] { MergeCopiedHistory(CopyContext(), table); });
+      CommitStamped();
+    }
+    return;
   }
-  if (keeps_state && !g_table.insert_only) {
+  read([&] {  // rows that are not in the table: deleted and displaced ones
+    ReadCatalogRows(
+        "k.bytes, d.reason",
+        psprintf("pgquorum_internal.row_state t"
+                 " LEFT JOIN pgquorum_internal.displaced_row d USING (relation, key) CROSS JOIN"
+                 " LATERAL (SELECT pgquorum_internal.kept_knowledge(t.relation, t.key)) k(bytes)"
+                 " WHERE t.relation = %s::regclass AND t.writer = '0' AND k.bytes IS NOT NULL",
+                 names.literal),
+        table, TakeKnowledgeRows);
+  });
+  if (keeps_state) {
     read([&] {
       ReadTableRows("pgquorum_internal.row_knowledge(t.tableoid, t.ctid), NULL", names.table, false,
                     table, TakeKnowledgeRows);
     });
     return;
   }
-  if (!g_table.insert_only) {
-    read([&] {
-      ReadCatalogRows(
-          "t.key",
-          psprintf("pgquorum_internal.tombstone t WHERE t.relation = %s::regclass", names.literal),
-          table, TakeTombstoneRows);
-    });
-  }
   read([&] {
-    ReadTableRows(names.columns, names.table, g_table.insert_only, table, TakeTableRows);
+    ReadCatalogRows(
+        "t.key",
+        psprintf("pgquorum_internal.tombstone t WHERE t.relation = %s::regclass", names.literal),
+        table, TakeTombstoneRows);
   });
+  read([&] { ReadTableRows(names.columns, names.table, false, table, TakeTableRows); });
 }
 
 }  // namespace
@@ -388,7 +383,7 @@ void CopyTable(Oid table, CopyKind kind) {
   pg::Finally([&] { CopyRowsAndMetadata(table); },
               [&] {
                 SetInitialCopy(false);
-                EndInsertOnlyCopy(table);
+                EndKeylessCopy(table);
               });
   MemoryContextSwitchTo(TopMemoryContext);
 }

@@ -56,8 +56,7 @@ void CheckNobodyElse(const ApplyContext& context, Relation relation, const Key& 
   const TableRules& rules = RulesOf(relation);
   Catalogue catalogue = rules.keeps_state ? Catalogue::kRowState : Catalogue::kTombstone;
   if (written ? OthersWrote(catalogue, rules.root, bytes, context, !rules.keeps_state)
-              : RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote,
-                                             run.local)) {
+              : LockByKey(relation, key, LockTupleExclusive, run.remote, run.local)) {
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
                     errmsg("a row of table \"%s\" was written by two sites' workers at once",
                            RelationGetRelationName(relation))));

@@ -99,7 +99,7 @@ bool TakesUniqueValue(const TriggerData* data) {
   List* indexes = RelationGetIndexList(data->tg_relation);
   foreach (cell, indexes) {
     Relation index = index_open(lfirst_oid(cell), AccessShareLock);
-    if (index->rd_index->indisunique && !index->rd_index->indisprimary) {
+    if (index->rd_index->indisunique && lfirst_oid(cell) != KeyOf(data->tg_relation).index) {
       for (int i = 0; i < index->rd_index->indnkeyatts; ++i) {
         takes = takes || Changes(data, index->rd_index->indkey.values[i]);
       }
@@ -133,7 +133,7 @@ void RefuseDependentRow(const TriggerData* data, const TableRules& rules) {
   } else if (TRIGGER_FIRED_BY_DELETE(data->tg_event)) {
     return;
   } else if (TakesUniqueValue(data)) {
-    why = "The write sets a value of a unique index other than the primary key.";
+    why = "The write sets a value of a unique index other than the table's key.";
   } else if (RefersAnew(data)) {
     why = "The write sets a foreign key reference.";
   }

@@ -20,6 +20,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/capture/eager_rows.h"
 #include "bgworkers/replication/capture/guard_kept.h"
+#include "bgworkers/replication/capture/guard_keyless.h"
 #include "bgworkers/replication/capture/guard_truncate.h"
 #include "bgworkers/replication/metadata/marked_rows.h"
 #include "bgworkers/replication/capture/quorum_write.h"
@@ -149,27 +150,7 @@ bool ChangesKey(const TriggerData* data) {
 // values still need their checks.
 bool NeedsNoCapture(Relation relation) {
   const TableRules* rules = HasChangedSchema() ? FindRules(relation) : nullptr;
-  return rules != nullptr && rules->merging == nullptr;
-}
-
-// Other sites could not tell which row an update or a delete means.
-void RequireInsert(const TriggerData* data) {
-  if (!TRIGGER_FIRED_BY_INSERT(data->tg_event)) {
-    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("cannot update or delete rows of insert-only table \"%s\"",
-                           RelationGetRelationName(data->tg_relation)),
-                    errdetail("It is replicated and has no primary key."),
-                    errhint("Add a primary key to the table.")));
-  }
-  TupleDesc columns = RelationGetDescr(data->tg_relation);
-  for (int i = 0; i < columns->natts; ++i) {
-    if (Travels(TupleDescAttr(columns, i))) {
-      return;
-    }
-  }
-  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                  errmsg("replicated table \"%s\" has no column whose values could be sent",
-                         RelationGetRelationName(data->tg_relation))));
+  return rules != nullptr && (rules->merging == nullptr || KeyOf(relation).count == 0);
 }
 
 }  // namespace
@@ -185,6 +166,9 @@ HeapTuple GuardRow(TriggerData* data) {
     NoteReplicatedWrite();
     return row;
   }
+  if (!TRIGGER_FIRED_BY_INSERT(data->tg_event) && !HasChangedSchema()) {
+    RequireChangeable(relation);
+  }
   if (TRIGGER_FIRED_BY_UPDATE(data->tg_event) && ChangesKey(data)) {
     return GuardKeyUpdate(*data);
   }
@@ -195,7 +179,7 @@ HeapTuple GuardRow(TriggerData* data) {
   bool first = NoteReplicatedWrite();
   NoteEagerRow(data, *rules, first);
   if (KeyOf(relation).count == 0) {
-    RequireInsert(data);
+    GuardKeylessRow(data);
     return row;
   }
   if (rules->keeps_state) {

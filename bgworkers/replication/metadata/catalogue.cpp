@@ -38,7 +38,8 @@ constexpr int kQuestionsForALook = 256;
 struct {
   const char* name;
   Oid table = InvalidOid;
-} g_catalogues[] = {{"tombstone"}, {"row_state"}, {"replicated_table"}, {"replication_group"}};
+} g_catalogues[] = {
+    {"tombstone"}, {"row_state"}, {"replicated_table"}, {"replication_group"}, {"row_history"}};
 
 void ForgetCatalogue(Datum, Oid relation) {
   for (auto& catalogue : g_catalogues) {

@@ -15,7 +15,7 @@ extern "C" {
 
 namespace pgquorum::replication::server {
 
-enum class Catalogue : uint8_t { kTombstone, kRowState, kReplicatedTable, kGroup };
+enum class Catalogue : uint8_t { kTombstone, kRowState, kReplicatedTable, kGroup, kRowHistory };
 
 Relation OpenCatalogue(Catalogue catalogue, LOCKMODE lock);
 

@@ -15,6 +15,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "port/pg_bswap.h"
 #include "replication/origin.h"
+#include "storage/lmgr.h"
 #include "storage/sinval.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -29,6 +30,7 @@ extern "C" {
 
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/key_values.h"
+#include "bgworkers/replication/metadata/table_key.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
@@ -121,7 +123,7 @@ bool IsRegistered(Oid relation) {
 
 Key KeyOf(Relation relation) {
   Key key = {};
-  key.index = compat::PrimaryKeyIndex(relation);
+  key.index = KeyIndexOf(relation);
   if (!OidIsValid(key.index)) {
     return key;
   }
@@ -131,7 +133,7 @@ Key KeyOf(Relation relation) {
   if (last.index == key.index && invalidations == SharedInvalidMessageCounter) {
     return last;
   }
-  // The table's lock keeps its primary key there: the index needs none of its own for this.
+  // The table's lock keeps its key there: the index needs none of its own for this.
   Relation index = RelationIdGetRelation(key.index);
   if (index == nullptr) {
     elog(ERROR, "could not open index with OID %u", key.index);
@@ -173,7 +175,7 @@ bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple) {
     values[key.columns[i] - 1] = heap_getattr(tuple, key.columns[i], descriptor, &is_null);
     if (is_null) {
       ereport(ERROR, (errcode(ERRCODE_NOT_NULL_VIOLATION),
-                      errmsg("null value in the primary key of replicated table \"%s\"",
+                      errmsg("null value in the key of replicated table \"%s\"",
                              RelationGetRelationName(relation))));
     }
   }
@@ -227,10 +229,9 @@ void KeyValues(Relation relation, const Key& key, const bytea* bytes, Datum* val
     at += length;
   }
   if (found != key.count || at != size) {
-    ereport(ERROR,
-            (errcode(ERRCODE_DATA_CORRUPTED),
-             errmsg("the key in the row metadata does not match the primary key of table \"%s\"",
-                    RelationGetRelationName(relation))));
+    ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+                    errmsg("the key in the row metadata does not match the key of table \"%s\"",
+                           RelationGetRelationName(relation))));
   }
 }
 
@@ -251,6 +252,34 @@ bool FindByKey(Relation leaf, const Key& key, const Datum* values, Snapshot snap
   index_endscan(scan);
   index_close(index, NoLock);
   return found;
+}
+
+bool LockByKey(Relation leaf, const Key& key, LockTupleMode mode, TupleTableSlot* wanted,
+               TupleTableSlot* row) {
+  for (TM_Result result = TM_Updated; result != TM_Ok;) {
+    CHECK_FOR_INTERRUPTS();
+    SnapshotData dirty;
+    InitDirtySnapshot(dirty);
+    if (!FindByKey(leaf, key, wanted->tts_values, &dirty, RowExclusiveLock, row)) {
+      return false;
+    }
+    const TransactionId writer = TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax;
+    ItemPointerData place = row->tts_tid;
+    if (TransactionIdIsValid(writer)) {
+      ExecClearTuple(row);
+      XactLockTableWait(writer, nullptr, nullptr, XLTW_None);
+      continue;
+    }
+    TM_FailureData failure;
+    PushActiveSnapshot(GetLatestSnapshot());
+    result = table_tuple_lock(leaf, &place, GetActiveSnapshot(), row, GetCurrentCommandId(false),
+                              mode, LockWaitBlock, 0, &failure);
+    PopActiveSnapshot();
+    if (result != TM_Ok && result != TM_Updated && result != TM_Deleted) {
+      elog(ERROR, "unexpected result %d of locking a row", result);
+    }
+  }
+  return true;
 }
 
 bool FindRow(Relation table, const bytea* key, Snapshot snapshot, Relation* leaf,

@@ -13,6 +13,7 @@ extern "C" {
 #include "access/xlogdefs.h"
 #include "datatype/timestamp.h"
 #include "executor/tuptable.h"
+#include "nodes/lockoptions.h"
 #include "pg_config_manual.h"
 #include "utils/rel.h"
 #include "utils/snapshot.h"
@@ -42,7 +43,7 @@ struct RowStamp {
 bool IsReplicated(Relation relation);
 // In the catalogue. With its guard disabled, this site sends nothing of it and takes what comes.
 bool IsRegistered(Oid relation);
-// The primary key. That of an insert-only table has no index and no columns.
+// See table_key.h. That of a table without a key has no index and no columns.
 Key KeyOf(Relation relation);
 bytea* KeyBytes(Relation relation, const Key& key, const Datum* values);
 bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple);
@@ -52,6 +53,10 @@ void KeyValues(Relation relation, const Key& key, const bytea* bytes, Datum* val
 // Whether the snapshot shows a row with the key among `values`, which are in the places of their
 // columns. `lock` is for the index, and stays; the row gets none.
 bool FindByKey(Relation leaf, const Key& key, const Datum* values, Snapshot snapshot, LOCKMODE lock,
+               TupleTableSlot* row);
+// Locks the row with the key of `wanted`, after waiting for whoever is writing it. The executor's
+// RelationFindReplTupleByIndex() does that for a primary key only.
+bool LockByKey(Relation leaf, const Key& key, LockTupleMode mode, TupleTableSlot* wanted,
                TupleTableSlot* row);
 // Whether the table, or one of its partitions, has the row, as the snapshot shows it. `leaf` is
 // where it is, opened with a lock for reading that stays; `row` is made for it.

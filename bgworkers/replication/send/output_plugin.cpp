@@ -294,10 +294,13 @@ void SendRow(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relati
   }
   Size size = sizeof(Text) * static_cast<Size>(RelationGetDescr(relation)->natts);
   auto* texts = static_cast<Text*>(palloc(size));
-  int count = Texts(relation, operation == Operation::kDelete ? &key : nullptr, row, old, texts);
+  // Without a key, a row is known by all its values.
+  const bool only_key = operation == Operation::kDelete && key.count > 0;
+  int count = Texts(relation, only_key ? &key : nullptr, row, old, texts);
   Text* before = nullptr;
   if (operation != Operation::kInsert && old != nullptr &&
-      RulesOf(relation).strategy == Strategy::kCustom) {
+      (key.count == 0 ? operation == Operation::kUpdate
+                      : RulesOf(relation).strategy == Strategy::kCustom)) {
     before = static_cast<Text*>(palloc(size));
     Texts(relation, nullptr, old, nullptr, before);
   }

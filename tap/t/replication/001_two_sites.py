@@ -340,7 +340,7 @@ def what_is_not_there_is_refused(_test, sites):
     sites.refused("node1", "SELECT system.create_replication_group('h')", "42710")
     sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'orders')", "42710")
     sites.refused("node1", "SELECT system.add_replicated_table('nobody', 'orders')", "42704")
-    sites.at("node1", "CREATE TABLE keyless (i int); CREATE TABLE twice (i int PRIMARY KEY, j int UNIQUE DEFERRABLE);"
+    sites.at("node1", "CREATE TABLE twice (i int PRIMARY KEY, j int UNIQUE DEFERRABLE);"
                       "CREATE TABLE amounts (n float PRIMARY KEY); CREATE TABLE here (i int PRIMARY KEY);"
                       "CREATE TABLE child (i int PRIMARY KEY, o int REFERENCES here);"
                       "CREATE TABLE full_there (i int PRIMARY KEY); CREATE TABLE differs (i int PRIMARY KEY, a text);"
@@ -348,7 +348,6 @@ def what_is_not_there_is_refused(_test, sites):
     sites.at("node2", "CREATE TABLE full_there (i int PRIMARY KEY); INSERT INTO full_there VALUES (1);"
                       "CREATE TABLE differs (i int PRIMARY KEY, a varchar)")
     add = f"SELECT system.add_replicated_table('{GROUP}', '%s')"
-    sites.refused("node1", add % "keyless", "55000", "ADD PRIMARY KEY")
     sites.refused("node1", add % "child", "55000", "Add table public.here first")
     sites.refused("node1", add % "here', 'error", "0A000", "could not be kept alike")
     sites.refused("node1", add % "twice", "55000", "deferrable")

@@ -196,7 +196,7 @@ def rewrites_renames_and_savepoints_work(_test, sites):
 def what_cannot_be_is_refused_everywhere(_test, sites):
     before = columns(sites)
     sites.refused("node1", "ALTER TABLE t SET SCHEMA system", "55000", "belongs to the system", sites.account)
-    sites.refused("node1", "ALTER TABLE t DROP CONSTRAINT t_pkey", "55000", "no primary key")
+    sites.refused("node1", "ALTER TABLE t ADD UNIQUE (id, n) DEFERRABLE", "55000", "deferrable")
     sites.at("node3", "SET pgquorum.replicate_ddl = off; ALTER TABLE t ADD CONSTRAINT here CHECK (n < 1000000)")
     sites.refused("node1", "ALTER TABLE t ADD CONSTRAINT here CHECK (n < 1000000)", "42710")  # node3 has one
     sites.at("node3", "SET pgquorum.replicate_ddl = off; ALTER TABLE t DROP CONSTRAINT here")

@@ -52,7 +52,7 @@ def rows_stay_in_the_log_and_keep_their_times(_test, sites):
                                    ("ALTER TABLE b.low SET UNLOGGED", "0A000", "would be rewritten"),
                                    ("ALTER TABLE b.t SET ACCESS METHOD other", "0A000", "would be rewritten"),
                                    ("CREATE UNLOGGED TABLE b.rest PARTITION OF b.p DEFAULT", "55000", "unlogged"),
-                                   ("CREATE TABLE b.child () INHERITS (b.t)", "55000", "parent or child"),
+                                   ("CREATE TABLE b.parent (); ALTER TABLE b.t INHERIT b.parent", "55000", "inherits from"),
                                    ("CREATE TABLE b.above (id int) PARTITION BY RANGE (id);"
                                     " ALTER TABLE b.above ATTACH PARTITION b.t DEFAULT", "55000", "It is a partition"),
                                    ("ALTER SCHEMA b RENAME TO c", "0A000", "or change its schema")):

@@ -53,10 +53,11 @@ def rows_stay_as_they_are_and_no_trigger_fires(_test, sites):
 
 
 def a_failed_add_leaves_no_trace(_test, sites):
-    everywhere(sites, "CREATE TABLE one (id serial PRIMARY KEY); CREATE TABLE keyless (id int); CREATE TABLE two (id int);"
+    everywhere(sites, "CREATE TABLE one (id serial PRIMARY KEY); CREATE TABLE unfit (id float PRIMARY KEY);"
+                      " CREATE TABLE two (id int);"
                       " CREATE CONSTRAINT TRIGGER late AFTER INSERT ON two INITIALLY DEFERRED FOR EACH ROW"
                       " EXECUTE FUNCTION fail()")
-    sites.refused("node1", add("one", "keyless"), "55000", "insert_only")
+    sites.refused("node1", add("one", "unfit"), "55000", "equal bytes")
     sites.at("node1", f"BEGIN; {add('one')}; ROLLBACK")
     sites.at("node1", f"BEGIN; SAVEPOINT s; {add('one')}; ROLLBACK TO s; COMMIT")
     sites.refused("node1", f"{add('one')}; INSERT INTO two VALUES (1)", "P0001", "fired")
@@ -123,7 +124,7 @@ def a_schema_is_added_whole_or_not_at_all(_test, sites):
     sites.refused("node1", call % "s", "42P16", "exists at site 3")
     assert listed(sites, "s.a") == [0, 0, 0]
     sites.at("node3", "DROP TABLE s.extra")
-    assert "insert-only: s.log" in sites.notices("node1", call % "s")
+    sites.at("node1", call % "s")
     everywhere(sites, "INSERT INTO s.a VALUES (nextval('s.ids'))")
     sites.settle("s.a")
     for node in sites.names():

@@ -148,8 +148,7 @@ def a_migration_may_change_keys_and_keyless_rows(_test, sites):
                   "UPDATE heap SET id = gen_random_uuid()", "ALTER TABLE heap ADD PRIMARY KEY (id)",
                   "UPDATE version SET number = 'b'", "COMMIT")
     assert len(sites.everywhere("SELECT * FROM heap, version WHERE number = 'b' ORDER BY id")) == 2
-    sites.migration_fails("node1", "BEGIN; SAVEPOINT s; COMMENT ON TABLE selected IS 'c'; ROLLBACK TO s; DELETE FROM selected",
-                          "0A000", "insert-only")
+    sites.migrate("node1", "BEGIN; SAVEPOINT s; COMMENT ON TABLE selected IS 'c'; ROLLBACK TO s; DELETE FROM selected; COMMIT")
     sites.assert_equal()
 
 
@@ -217,8 +216,6 @@ def what_cannot_work_is_refused(_test, sites):
         sites.migrate(node, "CREATE SCHEMA IF NOT EXISTS own", "CREATE FUNCTION own.one() RETURNS int RETURN 1")
     sites.migrate("node1", "CREATE VIEW one AS SELECT own.one()")
     for statement, state, text in (
-            ("CREATE UNLOGGED TABLE u (id int PRIMARY KEY)", "55000", "unlogged"),
-            ("ALTER TABLE item SET UNLOGGED", "55000", "unlogged"),
             ("CREATE TABLE u (id int PRIMARY KEY REFERENCES own.t)", "55000", "not replicated"),
             ("ALTER TABLE own.t SET SCHEMA public", "0A000", "Create it in the replicated schema"),
             ("DROP TABLE own.t, item", "0A000", "separate statement"),

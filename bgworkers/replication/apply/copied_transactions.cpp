@@ -1,4 +1,4 @@
-#include "bgworkers/replication/apply/insert_only.h"
+#include "bgworkers/replication/apply/copied_transactions.h"
 
 extern "C" {
 #include "access/xact.h"
@@ -10,8 +10,6 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
-#include "bgworkers/replication/apply/execution.h"
-#include "bgworkers/replication/metadata/table_rules.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::replication::server {
@@ -40,6 +38,8 @@ uint64_t RunForTransaction(const char* statement, Oid table, TimestampTz time, u
   return rows;
 }
 
+}  // namespace
+
 // The answer holds while the lock does, which a subtransaction's rollback may end.
 bool CameByCopy(Oid table, const Stamp& stamp) {
   static struct {
@@ -60,39 +60,12 @@ bool CameByCopy(Oid table, const Stamp& stamp) {
   return answer.copied;
 }
 
-}  // namespace
-
-RowOutcome ApplyInsertOnly(const ApplyContext& context, Relation leaf, const RelationRecord& remote,
-                           const RowRecord& row) {
-  if (row.operation != Operation::kInsert) {
-    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("cannot update or delete a row of insert-only table \"%s\"",
-                           RelationGetRelationName(leaf)),
-                    errdetail("The table has no primary key at this site.")));
-  }
-  if (context.discord == Discord::kYield) {  // a row without a key cannot be displaced
-    ereport(ERROR, (errcode(ERRCODE_FOREIGN_KEY_VIOLATION), errmsg("%s", context.reason)));
-  }
-  Oid table = RulesOf(leaf).root;
-  if (!context.copied && !context.retried && CameByCopy(table, context.stamp)) {
-    return {};
-  }
-  PushActiveSnapshot(GetTransactionSnapshot());
-  Execution run = BeginExecution(leaf);
-  FillSlot(remote, row.image, leaf, run.remote);
-  RowOutcome outcome{false, ChecksOf(leaf, table, nullptr, run.remote)};
-  Execute(TableAction::kInsert, run);
-  EndExecution(run);
-  PopActiveSnapshot();
-  return outcome;
-}
-
-void BeginInsertOnlyCopy(Oid table) {
+void BeginKeylessCopy(Oid table) {
   LOCKTAG tag = CopyLockOf(table);
   LockAcquire(&tag, ExclusiveLock, true, false);
 }
 
-void EndInsertOnlyCopy(Oid table) {
+void EndKeylessCopy(Oid table) {
   LOCKTAG tag = CopyLockOf(table);
   if (compat::HoldsLock(tag, ExclusiveLock)) {
     LockRelease(&tag, ExclusiveLock, true);
