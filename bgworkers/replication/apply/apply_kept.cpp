@@ -237,14 +237,12 @@ void FillResult(const ApplyWork& work, const TableRules& rules, Relation relatio
 
 void Find(const Key& key, Relation relation, Oid root, bytea* bytes, Execution& run, KeptRow& kept,
           bool& live) {
-  live =
-      RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote, run.local);
+  live = LockByKey(relation, key, LockTupleExclusive, run.remote, run.local);
   kept = FindKept(root, bytes);
   if (!live && kept.found) {
     // Whoever inserts the row meanwhile has to know what is kept, or wait.
     kept = LockKept(root, bytes);
-    live = RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote,
-                                        run.local);
+    live = LockByKey(relation, key, LockTupleExclusive, run.remote, run.local);
   }
 }
 

@@ -107,7 +107,7 @@ bool IsThere(Relation relation, const Key& key, HeapTuple wanted) {
   ExecStoreHeapTuple(wanted, search, false);
   slot_getallattrs(search);  // the search looks at the values only
   PushActiveSnapshot(GetLatestSnapshot());
-  bool live = RelationFindReplTupleByIndex(relation, key.index, LockTupleKeyShare, search, found);
+  bool live = LockByKey(relation, key, LockTupleKeyShare, search, found);
   PopActiveSnapshot();
   ExecDropSingleTupleTableSlot(search);
   ExecDropSingleTupleTableSlot(found);

@@ -102,8 +102,7 @@ bool GuardMarkedUpdate(const TriggerData* data, const TableRules& rules, bytea* 
 
 std::optional<RowOutcome> ApplyMarkedRow(const Arrival& in, Execution& run) {
   const auto& [context, remote, row, rules, relation, key, bytes] = in;
-  bool live =
-      RelationFindReplTupleByIndex(relation, key.index, LockTupleExclusive, run.remote, run.local);
+  bool live = LockByKey(relation, key, LockTupleExclusive, run.remote, run.local);
   Solitude alone = live ? Solitude() : LookAround();
   KeptRow kept = FindKept(rules.root, bytes);
   Marks marks = MarksThatCame(in);
