@@ -166,7 +166,7 @@ BEGIN
   END IF;
   IF arguments ~ '(^|, )''[a-z]+=(error|skip)'''
      AND (EXISTS (SELECT FROM pg_constraint, pgquorum_internal.parts_of(target) p WHERE contype = 'f' AND p IN (conrelid, confrelid))
-          OR EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisunique AND NOT indisprimary)) THEN
+          OR EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisunique AND indexrelid IS DISTINCT FROM pgquorum_internal.key_index(target))) THEN
     RAISE EXCEPTION 'table "%" cannot be replicated in this way', target USING ERRCODE = '0A000',
       DETAIL = 'Strategies error and skip leave sites different: unique keys beside the primary key and foreign keys could not be kept alike.',
       HINT = 'Drop the constraint, or choose another strategy.';

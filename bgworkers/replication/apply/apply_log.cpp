@@ -107,7 +107,8 @@ char* RemoteJson(const RelationRecord& remote, const RowRecord& row) {
   bool first = true;
   for (std::size_t i = 0; i < row.image.size() && i < remote.columns.size(); ++i) {
     const Value& value = row.image[i];
-    bool left_out = row.operation == Operation::kDelete && !remote.columns[i].key;
+    bool left_out =
+        row.operation == Operation::kDelete && !remote.columns[i].key && remote.HasKey();
     if (left_out || value.kind == Value::Kind::kUnchanged) {
       continue;
     }
