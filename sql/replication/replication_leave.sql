@@ -79,6 +79,8 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
   DELETE FROM pgquorum_internal.pending_copy WHERE relation = target;
   DELETE FROM pgquorum_internal.copied_transaction WHERE relation = target;
+  DELETE FROM pgquorum_internal.changeable_table WHERE relation = target;
+  DELETE FROM pgquorum_internal.row_history WHERE relation = target;
   DELETE FROM pgquorum_internal.tombstone WHERE relation = target;
   DELETE FROM pgquorum_internal.row_state WHERE relation = target;
   DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
@@ -201,6 +203,9 @@ BEGIN
   DELETE FROM pgquorum_internal.replicated_schema;
   DELETE FROM pgquorum_internal.pending_copy;
   DELETE FROM pgquorum_internal.copied_transaction;
+  DELETE FROM pgquorum_internal.changeable_table;
+  DELETE FROM pgquorum_internal.unlogged_table;
+  DELETE FROM pgquorum_internal.row_history;
   DELETE FROM pgquorum_internal.tombstone;
   DELETE FROM pgquorum_internal.row_state;
   DELETE FROM pgquorum_internal.displaced_row;

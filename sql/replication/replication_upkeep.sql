@@ -92,6 +92,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.collect_tombstones(patience interval DEFAULT '10 seconds') RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+  kept text[] := pgquorum_internal.histories_to_keep();
   started text[] := pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.clock_and_transaction()');
   line timestamptz := (SELECT min((s::json ->> 'clock')::timestamptz) FROM unnest(started) s);
   statements text[] := ARRAY(SELECT format('SELECT pgquorum_internal.older_transactions_ended(%L, %L)', s::json ->> 'transaction', patience)
@@ -106,6 +107,8 @@ BEGIN
      OR NOT pgquorum_internal.all_have_applied(patience) THEN
     RETURN NULL;
   END IF;
+  PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.forget_history(%L, %L)', earlier,
+                                                 kept || pgquorum_internal.histories_to_keep())) WHERE kept IS NOT NULL;
   RETURN (SELECT sum(a::bigint)
           FROM unnest(pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.forget_tombstones(%L, %L)', line, earlier))) a);
 END
