@@ -97,7 +97,7 @@ DECLARE
   locked record;
   sending refcursor;
 BEGIN
-  IF t.key IS NULL THEN
+  IF NOT pgquorum_internal.has_primary_key(target) THEN
     RAISE EXCEPTION 'rows of table "%" cannot be sent once more', target::regclass USING ERRCODE = '55000',
       DETAIL = 'It has no primary key by which subscribers would know them.';
   END IF;

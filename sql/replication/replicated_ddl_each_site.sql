@@ -42,7 +42,7 @@ $$;
 -- ---- locks and rows ------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.lock_tables(exclusive text[], blocked text[], timeout text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET lock_timeout = 0 AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = 0 AS $$
 DECLARE
   name text;
 BEGIN
@@ -50,6 +50,7 @@ BEGIN
   FOREACH name IN ARRAY exclusive || blocked LOOP
     EXECUTE format('LOCK TABLE %s IN %s MODE', pgquorum_internal.check_site_access(name::regclass),
                    CASE WHEN name = ANY (exclusive) THEN 'ACCESS EXCLUSIVE' ELSE 'SHARE ROW EXCLUSIVE' END);
+    PERFORM pgquorum_internal.settle_history(name::regclass);
   END LOOP;
 END
 $$;
@@ -133,7 +134,7 @@ $$;
 
 CREATE FUNCTION pgquorum_internal.key_attnums(target oid) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT coalesce((SELECT indkey::text FROM pg_index WHERE indrelid = target AND indisprimary), '') $$;
+AS $$ SELECT coalesce((SELECT indkey::text FROM pg_index WHERE indexrelid = pgquorum_internal.key_index(target)), '') $$;
 
 -- A table that is attached becomes part of another, whose tombstones could be newer than its rows.
 CREATE FUNCTION pgquorum_internal.release_for_attach(part regclass, parent regclass) RETURNS void
@@ -187,7 +188,7 @@ BEGIN
   IF needs_reset AND (before ->> 'has_versions')::boolean THEN
     RAISE EXCEPTION 'table "%" cannot be rewritten while rows have several versions', target USING ERRCODE = '55000',
       HINT = 'system.row_versions() lists them. Choose one of each with system.choose_row_version().';
-  ELSIF target::text <> before ->> 'name' THEN
+  ELSIF target::text <> before ->> 'name' OR pgquorum_internal.key_attnums(target) <> before ->> 'key' THEN
     PERFORM pgquorum_internal.require_no_dead_letters(before ->> 'name');
   END IF;
   IF columns <> before -> 'columns' AND NOT needs_reset THEN
@@ -223,7 +224,8 @@ CREATE FUNCTION pgquorum_internal.after_statement(change jsonb, before jsonb) RE
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO' SET intervalstyle = 'postgres'
 SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' SET pgquorum.replicate_ddl = off AS $$
 DECLARE
-  created oid[] := ARRAY(SELECT t FROM unnest(pgquorum_internal.local_tables()) t WHERE t <> ALL ((before ->> 'local')::oid[]));
+  created oid[] := ARRAY(SELECT t FROM unnest(pgquorum_internal.local_tables()) t WHERE t <> ALL ((before ->> 'local')::oid[]))
+                   || pgquorum_internal.tables_made_logged();
   altered oid[] := created;
   locked oid[];
   written oid[];

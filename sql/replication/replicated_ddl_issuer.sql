@@ -192,7 +192,8 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   was_partition boolean := begun #> '{before,parts}' ? target::oid::text;
 BEGIN
-  IF NOT was_partition AND NOT pgquorum_internal.is_new_table(target) AND NOT pgquorum_internal.is_equal_everywhere(target) THEN
+  IF NOT was_partition AND NOT pgquorum_internal.is_new_table(target) AND NOT pgquorum_internal.is_equal_everywhere(target)
+     AND NOT pgquorum_internal.send_rows_made_logged(target) THEN
     RAISE EXCEPTION 'table "%" would become replicated, but has different rows at the sites', target USING ERRCODE = '55000',
       HINT = 'Empty it at all sites but one, and add it there with system.add_replicated_table() first.';
   END IF;

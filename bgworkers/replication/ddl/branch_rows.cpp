@@ -29,6 +29,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/row_facts.h"
+#include "bgworkers/replication/metadata/row_images.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/remote/site_branches.h"
 #include "pgcommon/compat.h"
@@ -45,12 +46,10 @@ constexpr int kBatchBytes = 512 * 1024;
 template <typename F>
 void ForEachLeaf(Oid table, F visit) {
   ListCell* cell = nullptr;
-  foreach (cell, find_all_inheritors(table, AccessShareLock, nullptr)) {
-    if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_RELATION) {
-      Relation leaf = table_open(lfirst_oid(cell), AccessShareLock);
-      visit(leaf);
-      table_close(leaf, NoLock);
-    }
+  foreach (cell, LeavesOf(table, AccessShareLock)) {
+    Relation leaf = table_open(lfirst_oid(cell), AccessShareLock);
+    visit(leaf);
+    table_close(leaf, NoLock);
   }
 }
 
@@ -83,7 +82,7 @@ void ForEachRow(Relation leaf, Snapshot snapshot, F visit) {
 }
 
 bool HasKey(Relation relation) {
-  return OidIsValid(compat::PrimaryKeyIndex(relation));
+  return KeyOf(relation).count > 0;
 }
 
 // ---- metadata ----------------------------------------------------------------------------------
@@ -245,9 +244,10 @@ class RowSender {
 
 // False: some change cannot be sent by itself, such as the deletion of a row without a key.
 bool SendChanges(Oid table, OwnChange kind, CommandId since) {
-  // The key of one partition does not say in which partition a row is.
+  // The key of one partition does not say in which partition a row is. Release 0.2.0 knows no
+  // key but the primary key.
   Relation root = table_open(table, AccessShareLock);
-  const bool can_send = kind == OwnChange::kInserted || HasKey(root);
+  const bool can_send = kind == OwnChange::kInserted || OidIsValid(compat::PrimaryKeyIndex(root));
   table_close(root, NoLock);
   bool complete = true;
   ForEachLeaf(table, [&](Relation leaf) {
