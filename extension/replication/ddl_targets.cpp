@@ -11,6 +11,7 @@ extern "C" {
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -272,12 +273,19 @@ void AddRelation(Scope& scope, const RangeVar* name, LOCKMODE lock) {
   if (kind == RELKIND_COMPOSITE_TYPE) {
     AddType(scope, get_rel_type_id(relation), schema, lock);
   } else if (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) {
-    Note(scope, OidIsValid(root) && IsShared(get_rel_namespace(root)));
+    const bool unlogged = get_rel_persistence(TableOf(relation)) == RELPERSISTENCE_UNLOGGED;
+    Note(scope,
+         OidIsValid(root) ? IsShared(get_rel_namespace(root)) : unlogged && IsShared(schema));
   } else {
     Note(scope, IsShared(schema));
   }
   scope.table = OidIsValid(scope.table) ? scope.table : root;
   Lock(scope, relation, lock);
+  ListCell* cell = nullptr;
+  const bool recurses = name->inh && kind == RELKIND_RELATION && lock == AccessExclusiveLock;
+  foreach (cell, recurses ? find_all_inheritors(relation, NoLock, nullptr) : NIL) {
+    Lock(scope, lfirst_oid(cell), lock);
+  }
 }
 
 void AddLock(Scope& scope, const RangeVar* name, LOCKMODE lock) {
