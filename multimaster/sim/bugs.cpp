@@ -39,6 +39,10 @@ constexpr CoreDefect kCore[] = {
     {"keys-ignored", Bug::kKeysIgnored},
     {"commit-any-order", Bug::kCommitAnyOrder},
     {"counter-ignores-incarnation", Bug::kCounterIgnoresIncarnation},
+    {"set-null-ignored", Bug::kSetNullIgnored},
+    {"cycles-row-by-row", Bug::kCyclesRowByRow},
+    {"ring-left-as-found", Bug::kRingLeftAsFound},
+    {"retried-forever", Bug::kRetriedForever},
 };
 #else
 constexpr std::span<const CoreDefect> kCore;
@@ -52,6 +56,11 @@ constexpr pgquorum::sim::WorldDefect<WorldBugs> kWorld[] = {
     {"evicted-heard", [](WorldBugs& bugs) { bugs.evicted_heard = true; }},
     {"incarnation-kept", [](WorldBugs& bugs) { bugs.incarnation_kept = true; }},
     {"copy-before-hold", [](WorldBugs& bugs) { bugs.copy_before_hold = true; }},
+    {"rivals-survive-delete", [](WorldBugs& bugs) { bugs.rivals_survive_delete = true; }},
+    {"rivals-survive-migration", [](WorldBugs& bugs) { bugs.rivals_survive_migration = true; }},
+    {"late-rivals-deleted", [](WorldBugs& bugs) { bugs.late_rivals_deleted = true; }},
+    {"renames-not-followed", [](WorldBugs& bugs) { bugs.renames_not_followed = true; }},
+    {"ancestors-not-walked", [](WorldBugs& bugs) { bugs.ancestors_not_walked = true; }},
 };
 constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);
 

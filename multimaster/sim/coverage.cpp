@@ -41,6 +41,13 @@ constexpr const char* kNames[] = {
     "rejoined",
     "truncated",
     "key_updated",
+    "returned",
+    "returned_as_set",
+    "reference_cleared",
+    "rename_followed",
+    "rival_deleted",
+    "rival_migrated",
+    "dead_letter",
 };
 static_assert(std::size(kNames) == static_cast<std::size_t>(Point::kCount));
 

@@ -41,6 +41,13 @@ enum class Point : std::size_t {
   kRejoined,
   kTruncated,
   kKeyUpdated,
+  kReturned,
+  kReturnedAsSet,
+  kReferenceCleared,
+  kRenameFollowed,
+  kRivalDeleted,
+  kRivalMigrated,
+  kDeadLetter,
   kCount,
 };
 

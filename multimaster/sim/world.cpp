@@ -5,6 +5,7 @@
 #include <stdexcept>
 
 #include "base/check.h"
+#include "multimaster/sim/constraint_world.h"
 #include "multimaster/sim/script.h"
 
 #include "base/pure.h"
@@ -52,7 +53,7 @@ constexpr const char* kChildren[] = {"c p ref=p:p orphan=null", "c p ref=p:p orp
 }  // namespace
 
 World::World(uint64_t seed, const WorldBugs& bugs, Coverage& coverage, bool trace)
-    : random_(seed), bugs_(bugs), coverage_(coverage), trace_(trace) {}
+    : seed_(seed), random_(seed), bugs_(bugs), coverage_(coverage), trace_(trace) {}
 
 std::string World::Run() {
   ChecksRaise raising;
@@ -64,6 +65,9 @@ std::string World::Run() {
     }
     if (failure_.empty()) {
       CheckQuiet();
+    }
+    if (failure_.empty()) {
+      failure_ = ConstraintWorld(seed_, bugs_, coverage_, trace_).Run();
     }
   } catch (const CheckError& error) {
     Fail(error.what());

@@ -39,6 +39,12 @@ struct WorldBugs {
   bool evicted_heard = false;           // listens to a site after saying how much it has of it
   bool incarnation_kept = false;        // a site that lost its data comes back as who it was
   bool copy_before_hold = false;        // a joiner is copied before the others keep things for it
+  // Of constraint_world.h.
+  bool rivals_survive_delete = false;     // a delete leaves the row's displaced rivals
+  bool rivals_survive_migration = false;  // and so does a migration
+  bool late_rivals_deleted = false;       // a delete takes rivals that only this site has displaced
+  bool renames_not_followed = false;      // ON UPDATE CASCADE misses concurrent children
+  bool ancestors_not_walked = false;      // shown rivals are judged without their parents
 };
 
 struct Transaction {
@@ -114,7 +120,7 @@ struct Site {
 class World {
  public:
   World(uint64_t seed, const WorldBugs& bugs, Coverage& coverage, bool trace);
-  // Empty, or what went wrong.
+  // Empty, or what went wrong. Also runs the seed's constraint_world.h.
   std::string Run();
 
  private:
@@ -165,6 +171,7 @@ class World {
   bool Counts(const Transaction& transaction) const;
   bool Quiet() const;
 
+  uint64_t seed_;
   Random random_;
   WorldBugs bugs_;
   Coverage& coverage_;

@@ -1,0 +1,63 @@
+// Which rows are shown when unique and foreign keys do not let all of them be, and the transactions
+// that lead there from what a site shows now (docs/design/0019-rows-that-do-not-go-together.md).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "multimaster/clock/hlc.h"
+
+namespace pgquorum::replication {
+
+// What becomes of a row while no shown row has the value that it references.
+enum class OnMissing : uint8_t {
+  kDisplace,
+  kSetNull,
+  kSetDefault,  // it references the default instead, and is displaced if that is missing too
+};
+
+// The caller numbers the values of unique indexes from zero. No row has this one.
+inline constexpr std::size_t kNoValue = SIZE_MAX;
+
+// A foreign key of a row, as it was written.
+struct RowDependency {
+  std::size_t value = kNoValue;
+  OnMissing action = OnMissing::kDisplace;
+  std::size_t default_value = kNoValue;
+  bool cleared = false;  // this site shows null or the default in its place
+};
+
+struct Contender {
+  // The rank: the later write first, then the lower key, then the lower name.
+  Stamp stamp;
+  std::string key;
+  std::string table;
+  std::vector<std::size_t> values;  // as it was written; rows that share one are rivals
+  std::vector<RowDependency> dependencies;
+  bool shown = false;  // at this site, now
+  bool stale = false;  // shown, and has to be written again whatever is chosen
+};
+
+// For each row, whether it is to be shown. The answer does not depend on what is shown now.
+//
+// `rows` are all that are not shown as they were written, and all holders of their values and of
+// the values that they reference. If IsChallenged(), also the ancestors of those.
+std::vector<bool> ChooseRows(std::span<const Contender> rows);
+
+// Whether a shown row has a rival of higher rank. If none has, all shown rows stay.
+bool IsChallenged(std::span<const Contender> rows);
+
+// One transaction, after which all constraints hold once the rows that reference a leaving one have
+// followed. Both are indexes into the rows.
+struct ReturnStep {
+  std::vector<std::size_t> leave;
+  std::vector<std::size_t> write;  // several if they need each other; only the first may be shown
+};
+std::vector<ReturnStep> PlanReturns(std::span<const Contender> rows);
+
+}  // namespace pgquorum::replication
+
+#include "base/pure.h"
