@@ -36,7 +36,7 @@ void AppendShellWord(StringInfo command, const char* prefix, const char* word) {
 }
 
 // Other accounts can read a command line, so it has no secret.
-char* DumpCommand(List* options, ArrayType* excluded, File errors) {
+char* DumpCommand(List* options, ArrayType* excluded, ::File errors) {
   List* shown = NIL;
   for (int i = 0; i < list_length(options); ++i) {
     DefElem* option = list_nth_node(DefElem, options, i);
@@ -83,7 +83,7 @@ FILE* StartDump(const char* command, const char* password) {
 
 char* RunDump(const char* conninfo, ArrayType* excluded) {
   List* options = pgquorum::remote::ParseConninfo(conninfo);
-  File errors = OpenTemporaryFile(false);
+  ::File errors = OpenTemporaryFile(false);
   FILE* pipe = StartDump(DumpCommand(options, excluded, errors),
                          pgquorum::remote::ConninfoValue(options, "password"));
   StringInfo script = makeStringInfo();
