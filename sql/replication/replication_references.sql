@@ -3,7 +3,7 @@
 -- A row is checked once its whole transaction is there. Where it does not go with others, the transaction is applied row by row,
 -- and some leave their tables, the same ones at every site: of rows with one unique value the older, and rows without the row
 -- that they refer to. What is known of them stays in row_state, for no row, and they return when the reason has gone
--- (multimaster/conflict/constraints.h).
+-- (multimaster/conflict/row_choice.h).
 
 -- Two expressions compared by an operator of a foreign key. That of an extension's type is not on the search path.
 CREATE FUNCTION pgquorum_internal.comparison(one text, operator oid, other text) RETURNS text
@@ -131,7 +131,7 @@ $$;
 -- Dead letters that go by themselves when their reason does.
 CREATE FUNCTION pgquorum_internal.waits_for_others(sqlstate text) RETURNS boolean
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT sqlstate IN ('23503', '23505') $$;
+AS $$ SELECT sqlstate IN ('23503', '23505', '40001', '40P01', '53200', '55P03', '57014') $$;
 
 -- A table that this one, or one of its partitions, refers to and that is not replicated.
 CREATE FUNCTION pgquorum_internal.local_parent_of(target regclass) RETURNS regclass

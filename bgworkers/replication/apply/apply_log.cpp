@@ -13,11 +13,14 @@ extern "C" {
 #include "replication/origin.h"
 #include "utils/builtins.h"
 #include "utils/json.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 }
 
+#include "bgworkers/replication/metadata/catalogue.h"
+#include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/table_owner.h"
 #include "pgcommon/boundary.h"
 
@@ -182,6 +185,25 @@ void LogConflict(const ApplyContext& context, const RelationRecord& remote, cons
       "INSERT INTO pgquorum_internal.replication_conflict (table_name, kind, outcome, operation,"
       " local_site_id, local_time, remote_site_id, remote_time, local_row, remote_row, strategy)"
       " VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::json, $11)",
+      arguments);
+}
+
+void LogDeletedDisplacedRow(Relation leaf, const Stamp& stamp, TupleTableSlot* row) {
+  const Oid table = RulesOf(leaf).root;
+  Arguments arguments;
+  arguments.AddText(quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)),
+                                               get_rel_name(table)));
+  arguments.AddSite(stamp.origin.site);
+  arguments.AddTime(stamp.hlc);
+  arguments.AddSite(SiteId(FactsOfGroup().own_site));
+  AddLocalRow(arguments, row);
+  arguments.AddText(NameOf(RulesOf(leaf).strategy).data());
+  static SPIPlanPtr plan = nullptr;
+  Run(plan,
+      "INSERT INTO pgquorum_internal.replication_conflict (table_name, kind, outcome, operation,"
+      " local_site_id, local_time, remote_site_id, remote_time, local_row, strategy)"
+      " VALUES ($1, 'delete_displaced', 'applied', 'delete', $2, $3, $4, clock_timestamp(), $5, "
+      "$6)",
       arguments);
 }
 

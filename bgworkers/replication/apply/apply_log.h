@@ -18,6 +18,9 @@ void LogConflict(const ApplyContext& context, const RelationRecord& remote, cons
                  const StampedRow& known, const StampVerdict& verdict, Strategy strategy,
                  TupleTableSlot* local);
 
+// This transaction deletes a displaced row, which was written at `stamp`.
+void LogDeletedDisplacedRow(Relation leaf, const Stamp& stamp, TupleTableSlot* row);
+
 struct Failure {
   const char* sqlstate;
   const char* message;

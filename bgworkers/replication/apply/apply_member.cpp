@@ -52,9 +52,7 @@ void Run() {
 
 // It is the oldest one. What is in its rows is looked at one by one; locks have cut a circle here.
 void TryAgainAfter(const Status& status) {
-  bool the_row = IsTheRowsFault(status.sqlstate());
-  g->careful_lsn = the_row ? g->begin.commit_lsn : 0;
-  if (!the_row && status.sqlstate().substr(0, 2) != "40") {
+  if (!NoteApplyFailure(status) && status.sqlstate().substr(0, 2) != "40") {
     if (!g_in_trouble) {
       ereport(LOG, (errmsg("pgquorum: replication from site %u: %s", g->site,
                            status.ToString().c_str())));

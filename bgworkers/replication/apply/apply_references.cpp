@@ -1,11 +1,13 @@
 #include "bgworkers/replication/apply/apply_references.h"
 
+#include <map>
 #include <string>
 #include <vector>
 
 #include "bgworkers/replication/apply/apply_row.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/foreign_keys.h"
+#include "bgworkers/replication/apply/referential_actions.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
@@ -18,7 +20,9 @@ extern "C" {
 #include "commands/trigger.h"
 #include "executor/spi.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/json.h"
+#include "utils/memutils.h"
 #include "utils/reltrigger.h"
 #include "utils/snapmgr.h"
 }
@@ -35,11 +39,22 @@ struct Pending {
   Oid table;
   bool is_gone;
   std::string row;
+  std::string key;  // of one that was written; empty without one
 };
 // Outlives every error.
 std::vector<Pending>& Queue() {
   static auto* const queue = new std::vector<Pending>;
   return *queue;
+}
+
+// By the hash of a value that a queued update has changed, the key of its row.
+std::map<int64_t, std::string>& Renames() {
+  static auto* const renames = new std::map<int64_t, std::string>;
+  return *renames;
+}
+
+bytea* AsBytea(const std::string& bytes) {
+  return cstring_to_text_with_len(bytes.data(), static_cast<int>(bytes.size()));
 }
 
 // The server's own triggers for foreign keys say on which side of one the table is.
@@ -68,20 +83,34 @@ void Check(Oid table, bool is_gone, const char* row) {
   PopActiveSnapshot();
 }
 
+void MendRow(const ApplyContext& context, Relation relation, ItemPointerData place) {
+  MemoryContext memory =
+      AllocSetContextCreate(CurrentMemoryContext, "pgquorum orphan", ALLOCSET_DEFAULT_SIZES);
+  MemoryContext caller = MemoryContextSwitchTo(memory);
+  NoteProgress();
+  const ReferenceChecks left = MendOrphan(context, relation, &place);
+  if (left.written != nullptr) {
+    Check(left.table, false, left.written);
+  }
+  MemoryContextSwitchTo(caller);
+  MemoryContextDelete(memory);
+}
+
 struct Orphan {
   Oid table;
   ItemPointerData place;
   char* reason;
 };
 
-// The query tells where rows are that refer to nothing, and by which constraint.
-void DisplaceAll(const ApplyContext& context, const char* query, int count, Oid* types,
-                 Datum* values) {
+// The function tells where rows are that refer to nothing, once for each of their foreign keys.
+void MendAll(const ApplyContext& context, const char* function, int count, Oid* types,
+             Datum* values) {
   MemoryContext memory = CurrentMemoryContext;
   PushActiveSnapshot(GetTransactionSnapshot());
   if (SPI_connect() != SPI_OK_CONNECT) {
     elog(ERROR, "SPI_connect failed");
   }
+  const char* query = psprintf("SELECT DISTINCT ON (child, place) * FROM %s", function);
   SPI_execute_with_args(query, count, types, values, nullptr, false, 0);
   uint64_t rows = SPI_processed;
   auto* orphans = static_cast<Orphan*>(MemoryContextAllocHuge(memory, sizeof(Orphan) * (rows + 1)));
@@ -104,10 +133,31 @@ void DisplaceAll(const ApplyContext& context, const char* query, int count, Oid*
                       RelationGetRelationName(relation)),
                errdetail_internal("%s", orphans[i].reason)));
     }
-    Displace(context, relation, &orphans[i].place, orphans[i].reason);
+    if (KeyOf(relation).count == 0) {
+      Displace(context, relation, &orphans[i].place, orphans[i].reason);
+    } else {
+      MendRow(context, relation, orphans[i].place);
+    }
     table_close(relation, NoLock);
   }
   PopActiveSnapshot();
+}
+
+// Adds to the queue, so `pending` is read first.
+void SettleOne(const ApplyContext& context, const Pending& pending) {
+  if (pending.is_gone) {
+    Oid types[] = {OIDOID, TEXTOID};
+    Datum values[] = {ObjectIdGetDatum(pending.table), CStringGetTextDatum(pending.row.c_str())};
+    MendAll(context, "pgquorum_internal.orphans_of($1, $2::json)", 2, types, values);
+  } else if (pending.key.empty()) {
+    Check(pending.table, false, pending.row.c_str());
+  } else {
+    WithRowInTable(pending.table, AsBytea(pending.key), [&](Relation leaf, TupleTableSlot* row) {
+      if (!ConfirmParents(leaf, nullptr, row)) {
+        MendRow(context, leaf, row->tts_tid);
+      }
+    });
+  }
 }
 
 }  // namespace
@@ -124,6 +174,13 @@ ReferenceChecks ChecksOf(Relation relation, Oid table, TupleTableSlot* before,
       !KeepsReferencedValues(relation, before, after)) {
     checks.gone = KeyColumnsAsJson(relation, before);
   }
+  if (after != nullptr && (checks.written != nullptr || checks.gone != nullptr) &&
+      KeyOf(relation).count > 0) {
+    static constexpr Oid kCascade[] = {F_RI_FKEY_CASCADE_UPD};
+    slot_getallattrs(after);
+    checks.key = KeyBytes(relation, KeyOf(relation), after->tts_values);
+    checks.renamed = checks.gone != nullptr ? HashesOfParent(relation, before, kCascade) : nullptr;
+  }
   return checks;
 }
 
@@ -132,12 +189,21 @@ bool RefersToOthers(Relation relation) {
 }
 
 void QueueReferences(const ReferenceChecks& checks) {
+  if (checks.written == nullptr && checks.gone == nullptr) {
+    return;
+  }
   pg::Boundary([&] {
+    const std::string key = checks.key == nullptr
+                                ? ""
+                                : std::string(VARDATA(checks.key), VARSIZE(checks.key) - VARHDRSZ);
+    for (const int64_t* hash = checks.renamed; hash != nullptr && *hash != 0; ++hash) {
+      Renames()[*hash] = key;
+    }
     if (checks.written != nullptr) {
-      Queue().push_back({checks.table, false, checks.written});
+      Queue().push_back({checks.table, false, checks.written, key});
     }
     if (checks.gone != nullptr) {
-      Queue().push_back({checks.table, true, checks.gone});
+      Queue().push_back({checks.table, true, checks.gone, {}});
     }
   });
 }
@@ -153,35 +219,30 @@ void CheckReferencesNow() {
   for (std::size_t i = 0; i < Queue().size(); ++i) {
     Check(Queue()[i].table, Queue()[i].is_gone, Queue()[i].row.c_str());
   }
-  Queue().clear();
+  ForgetReferences();
 }
 
 void SettleReferences(const ApplyContext& context) {
   // Rows that leave may be referred to themselves, also by what was written just now.
   for (std::size_t i = 0; i < Queue().size(); ++i) {
-    if (Queue()[i].is_gone) {
-      Oid types[] = {OIDOID, TEXTOID};
-      Datum values[] = {ObjectIdGetDatum(Queue()[i].table),
-                        CStringGetTextDatum(Queue()[i].row.c_str())};
-      DisplaceAll(context, "SELECT * FROM pgquorum_internal.orphans_of($1, $2::json)", 2, types,
-                  values);
-    }
+    SettleOne(context, Queue()[i]);
   }
-  for (std::size_t i = 0; i < Queue().size(); ++i) {
-    if (!Queue()[i].is_gone) {
-      Check(Queue()[i].table, false, Queue()[i].row.c_str());
-    }
-  }
-  Queue().clear();
+  ForgetReferences();
+}
+
+const bytea* RenamedParentOf(int64_t reference) {
+  auto found = Renames().find(reference);
+  return found == Renames().end() ? nullptr : AsBytea(found->second);
 }
 
 void DisplaceOrphans(const ApplyContext& context) {
-  DisplaceAll(context, "SELECT * FROM pgquorum_internal.all_orphans()", 0, nullptr, nullptr);
+  MendAll(context, "pgquorum_internal.all_orphans()", 0, nullptr, nullptr);
   SettleReferences(context);
 }
 
 void ForgetReferences() {
   Queue().clear();
+  Renames().clear();
 }
 
 }  // namespace pgquorum::replication::server

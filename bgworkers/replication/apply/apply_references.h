@@ -19,6 +19,9 @@ struct ReferenceChecks {
   Oid table = InvalidOid;
   char* written = nullptr;  // the row as it is now, when it may refer to others
   char* gone = nullptr;     // as it was, when others may refer to it
+  bytea* key = nullptr;     // of a row that is there now and has a key
+  // After an update: HashesOfParent() of the row as it was, for ON UPDATE CASCADE.
+  const int64_t* renamed = nullptr;
 };
 
 // Leaves out what foreign_keys.h confirms at once.
@@ -31,11 +34,13 @@ void CheckReferencesLater(const ReferenceChecks& checks);
 void CheckReferencesNow();
 void ForgetReferences();
 
-// The same where rows that do not go with others leave their tables (displaced_rows.h): those that
-// refer to one that has gone do, and 23503 is raised only for rows that were written. They are
-// tried again with Discord::kYield.
+// The same where rows that do not go with others leave their tables (displaced_rows.h): rows whose
+// parents are missing get the actions of their foreign keys, or leave. 23503 is raised only for a
+// row that cannot: it has no key, or its table is not replicated.
 void QueueReferences(const ReferenceChecks& checks);
 void SettleReferences(const ApplyContext& context);
+// While they are settled: the key of the row that had a value until a queued update, or null.
+const bytea* RenamedParentOf(int64_t reference);
 // Of all tables: after a copy, whose rows did not come in the order in which they were written.
 void DisplaceOrphans(const ApplyContext& context);
 

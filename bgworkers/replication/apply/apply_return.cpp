@@ -16,14 +16,18 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "bgworkers/replication/apply/adjusted_rows.h"
 #include "bgworkers/replication/apply/apply_copy.h"
 #include "bgworkers/replication/apply/apply_gang.h"
 #include "bgworkers/replication/apply/apply_kept.h"
 #include "bgworkers/replication/apply/apply_references.h"
 #include "bgworkers/replication/apply/apply_state.h"
+#include "bgworkers/replication/apply/contested_rows.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/missing_rows.h"
+#include "bgworkers/replication/apply/renamed_parents.h"
 #include "bgworkers/replication/spi_work.h"
+#include "bgworkers/replication/stream_status.h"
 #include "pgcommon/stopwatch.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
@@ -32,18 +36,19 @@ namespace pgquorum::replication::server {
 
 namespace {
 
-constexpr int kTryMs = 2'000;
+constexpr int64_t kRetryAfterErrorMs = 2'000;
+// The stream stands still while rows are read. It then gets this many times as long.
+constexpr int64_t kPauseFactor = 10;
 constexpr uint64_t kMostAtATime = 1'000;
 
-struct Waiting {
-  Oid table;
-  std::string key;
-  Stamp stamp;
-};
 // Outlives errors.
-std::vector<Waiting>& Rows() {
-  static auto* const rows = new std::vector<Waiting>;
-  return *rows;
+struct ReturnPlan {
+  const RowContest* contest = nullptr;
+  std::vector<ReturnStep> steps;
+};
+ReturnPlan& Planned() {
+  static auto* const plan = new ReturnPlan;
+  return *plan;
 }
 
 // The last round through all of them. As long as nobody else has taken a transaction id since it
@@ -61,88 +66,129 @@ void CountTransaction() {
 
 // Another transaction was in the way, not a row.
 bool MaySucceed(const std::string& sqlstate) {
-  return sqlstate.compare(0, 2, "40") == 0 || sqlstate == "23505";
+  return sqlstate.compare(0, 2, "40") == 0 || sqlstate == "23505" || sqlstate == "55P03";
 }
 
-Datum Cell(uint64_t row, int column) {
-  bool is_null = false;
-  return SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, column, &is_null);
-}
-
-// The newest first: what becomes of a row depends on newer ones. One worker is enough: that of the
-// peer with the lowest number.
-void ReadRows(uint64_t after) {
+// One worker is enough: that of the peer with the lowest number. Returns the next offset.
+uint64_t MakePlan(uint64_t offset) {
+  ReturnPlan& plan = Planned();
+  plan.steps.clear();
   BeginWork();
-  if (after == 0) {
+  if (!Holds(psprintf("%u = (SELECT min(site_id) FROM pgquorum_internal.replication_site)",
+                      g->site))) {
+    EndWork();
+    return 0;
+  }
+  if (offset == 0) {
     g_round = {LookAround(), false};
   }
-  SPI_execute(psprintf("SELECT relation, key, site_id, written_at"
-                       " FROM pgquorum_internal.displaced_row WHERE %u ="
-                       " (SELECT min(site_id) FROM pgquorum_internal.replication_site)"
-                       " ORDER BY written_at DESC, site_id DESC, key OFFSET " UINT64_FORMAT,
-                       g->site, after),
-              true, kMostAtATime);
-  Rows().clear();
-  for (uint64_t i = 0; i < SPI_processed; ++i) {
-    const bytea* key = DatumGetByteaPP(Cell(i, 2));
-    auto site = static_cast<uint16_t>(DatumGetInt32(Cell(i, 3)));
-    auto time = static_cast<uint64_t>(DatumGetTimestampTz(Cell(i, 4)));
-    Oid table = DatumGetObjectId(Cell(i, 1));
-    pg::Boundary([&] {
-      Origin origin = site == 0 ? Origin() : Origin{SiteId(site), 1};
-      Rows().push_back(
-          {table, std::string(VARDATA_ANY(key), VARSIZE_ANY_EXHDR(key)), {Hlc(time), origin}});
-    });
+  PushActiveSnapshot(GetLatestSnapshot());  // it shows all that has ended before the look
+  plan.contest = &ReadContest(g->own_site, offset);
+  PopActiveSnapshot();
+  pg::Boundary([&] { plan.steps = PlanReturns(plan.contest->contenders); });
+  if (CatalogMayHaveRows("adjusted_row")) {  // a migration drops row metadata, as does leaving
+    SPI_execute(
+        "DELETE FROM pgquorum_internal.adjusted_row WHERE ctid IN ("
+        "SELECT ctid FROM pgquorum_internal.adjusted_row a WHERE NOT EXISTS ("
+        "SELECT FROM pgquorum_internal.row_state s"
+        " WHERE s.relation = a.relation AND s.key = a.key) FOR UPDATE SKIP LOCKED)",
+        false, 0);
   }
   EndWork();
+  return plan.contest->has_more ? offset + kMaxContested : 0;
 }
 
-void TryOne(const Waiting& one) {
+// As its own transaction would. The row keeps its stamp beside it if `transaction` has another.
+void WriteRowAgain(const ApplyContext& transaction, const Contender& contender,
+                   const ContestedRow& row) {
+  const ApplyContext context{g->own_site, contender.stamp};
+  bytea* key = KeyOfContender(contender);
+  QueueReferences(ShowAgain(context, row.table, key).checks);
+  ForgetAdjusted(row.table, key);
+  if (!row.deleted) {
+    ConfirmStamp(context, row.table, key, contender.stamp != transaction.stamp);
+  }
+}
+
+// The plan was made without locks. Whatever has changed since then raises an error.
+void TakeStep(const ReturnStep& step) {
+  const RowContest& contest = *Planned().contest;
+  const Stamp& stamp = contest.contenders[(step.write.empty() ? step.leave : step.write)[0]].stamp;
   AwaitGang();
-  uint16_t site = one.stamp.origin ? one.stamp.origin.site.value() : g->own_site;
-  RepOriginId origin = OriginOf(site);
+  RepOriginId origin = OriginOf(stamp.origin ? stamp.origin.site.value() : g->own_site);
   replorigin_session_origin = origin;
-  replorigin_session_origin_timestamp = static_cast<TimestampTz>(one.stamp.hlc.value());
+  replorigin_session_origin_timestamp = static_cast<TimestampTz>(stamp.hlc.value());
   replorigin_session_origin_lsn = InvalidXLogRecPtr;  // no position is moved
   StartTransactionCommand();
-  ApplyContext context{g->own_site, one.stamp};
-  context.discord = Discord::kSettle;
-  bytea* key = cstring_to_text_with_len(one.key.data(), static_cast<int>(one.key.size()));
-  ShownAgain shown = ShowAgain(context, one.table, key);
-  QueueReferences(shown.checks);
+  const ApplyContext context{g->own_site, stamp};
+  for (std::size_t row : step.leave) {
+    DisplaceVersion(context, contest.rows[row].table, KeyOfContender(contest.contenders[row]),
+                    contest.rows[row].writer);
+  }
+  for (std::size_t row : step.write) {
+    NoteProgress();
+    WriteRowAgain(context, contest.contenders[row], contest.rows[row]);
+  }
   SettleReferences(context);
+  for (std::size_t row : step.write) {
+    RequireInTable(contest.rows[row].table, KeyOfContender(contest.contenders[row]),
+                   !contest.rows[row].deleted);
+  }
   CountTransaction();
   CommitTransactionCommand();
-  g_round.again = g_round.again || shown.settled;
+  g_round.again = true;
   g->local_end = XactLastCommitEnd;
+}
+
+// After an error all rows stay where they are.
+template <typename F>
+bool TryInRound(F work) {
+  static Status status;
+  static std::string logged;
+  MemoryContext memory = CurrentMemoryContext;
+  status = pg::Try(work);
+  replorigin_session_origin = InvalidRepOriginId;
+  if (!status.ok()) {
+    CountTransaction();
+    g_round.again = g_round.again || MaySucceed(status.sqlstate());
+    AbortOutOfAnyTransaction();
+    ForgetReferences();
+    if (!MaySucceed(status.sqlstate()) && status.sqlstate() != logged) {
+      logged = status.sqlstate();
+      ereport(LOG,
+              (errmsg("pgquorum: displaced rows could not return: %s", status.message().c_str())));
+    }
+  }
+  MemoryContextSwitchTo(memory);
+  return status.ok();
 }
 
 }  // namespace
 
 void ReturnDisplaced() {
   static Stopwatch since_try;
+  static int64_t pause_ms = 0;
   static uint64_t passed = 0;
-  if (g->in_transaction || !since_try.HasRun(kTryMs) ||
-      (passed == 0 && !g_round.again && StillAlone(g_round.alone))) {
+  if (g->in_transaction) {
+    return;
+  }
+  FollowRenamedParents();
+  if (!since_try.HasRun(pause_ms) || (passed == 0 && !g_round.again && StillAlone(g_round.alone))) {
     return;
   }
   since_try.Start();
-  MemoryContext memory = CurrentMemoryContext;
   replorigin_session_origin = InvalidRepOriginId;
-  ReadRows(passed);
-  for (const Waiting& one : Rows()) {
-    static Status status;
-    status = pg::Try([&] { TryOne(one); });
-    replorigin_session_origin = InvalidRepOriginId;
-    if (!status.ok()) {  // it stays where it is
-      CountTransaction();
-      g_round.again = g_round.again || MaySucceed(status.sqlstate());
-      AbortOutOfAnyTransaction();
-      ForgetReferences();
+  if (!TryInRound([] { passed = MakePlan(passed); })) {
+    pause_ms = kRetryAfterErrorMs;
+    return;
+  }
+  pause_ms = kPauseFactor * since_try.ElapsedUs() / 1'000;
+  uint64_t taken = 0;
+  for (const ReturnStep& step : Planned().steps) {
+    if (TryInRound([&] { TakeStep(step); }) && ++taken == kMostAtATime) {
+      break;
     }
   }
-  MemoryContextSwitchTo(memory);
-  passed = Rows().size() < kMostAtATime ? 0 : passed + kMostAtATime;
 }
 
 }  // namespace pgquorum::replication::server

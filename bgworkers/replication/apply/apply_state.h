@@ -10,6 +10,7 @@
 
 #include "multimaster/change/batch.h"
 #include "multimaster/change/record.h"
+#include "multimaster/conflict/apply_retries.h"
 
 #include "bgworkers/replication/apply/apply_log.h"
 #include "pgcommon/stopwatch.h"
@@ -51,8 +52,10 @@ struct Worker {
   bool headless = false;  // its beginning did not come along: it is in the tables
   BeginRecord begin;
   uint32_t rows = 0;
-  uint64_t careful_lsn = 0;          // the transaction whose rows are tried one by one
-  std::vector<RowRecord> postponed;  // of it: rows that may do once the others are there
+  bool writing = false;  // an error now comes from a row, not from the stream
+  ApplyRetries retries;
+  ApplyMode mode = ApplyMode::kWhole;
+  std::vector<RowRecord> postponed;  // rows that may do once the others are there
   std::size_t postponed_before = 0;  // when they were last tried
 
   uint64_t number = 0;   // among those that several processes apply (apply_turns.h); 0: none do

@@ -3,6 +3,7 @@
 #include "bgworkers/replication/apply/apply_transaction.h"
 
 #include <string>
+#include <utility>
 
 #include "base/large_buffer.h"
 #include "multimaster/change/large_record.h"
@@ -12,9 +13,9 @@
 
 extern "C" {
 #include "access/xact.h"
+#include "commands/trigger.h"
 #include "replication/origin.h"
 #include "utils/memutils.h"
-#include "utils/resowner.h"
 #include "utils/timestamp.h"
 }
 
@@ -24,6 +25,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_turns.h"
 #include "bgworkers/replication/ddl/waits.h"
 #include "bgworkers/replication/apply/large_values.h"
+#include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/owner_search_path.h"
 #include "bgworkers/replication/settings.h"
@@ -98,8 +100,13 @@ void TakeBegin() {
   replorigin_session_origin_timestamp = time;
   StartTransactionCommand();
   g->in_transaction = true;
-  if (g->careful_lsn == begin.commit_lsn) {
+  g->mode = g->retries.ModeOf(begin.commit_lsn);
+  if (g->mode != ApplyMode::kWhole) {
     AwaitSchemaChange();
+  }
+  if (g->mode == ApplyMode::kLastAttempt) {  // a deferred trigger's error belongs to no row
+    ConstraintsSetStmt all_immediate = {T_ConstraintsSetStmt, NIL, false};
+    AfterTriggerSetState(&all_immediate);
   }
 }
 
@@ -129,12 +136,17 @@ void ApplyOne(const ApplyContext& context, const RelationRecord& relation, const
 }
 
 // In a subtransaction. The status is made of plain words before the next call that may raise.
+template <typename F>
+Status InSubtransaction(F work) {
+  Status status = TryInSubtransaction(work);
+  if (!status.ok()) {
+    ForgetReferences();
+  }
+  return status;
+}
+
 Status Attempt(const ApplyContext& context, const RelationRecord& relation, const RowRecord& row) {
-  MemoryContext memory = CurrentMemoryContext;
-  ResourceOwner owner = CurrentResourceOwner;
-  BeginInternalSubTransaction(nullptr);
-  MemoryContextSwitchTo(memory);
-  Status status = pg::Try([&] {
+  return InSubtransaction([&] {
     DropEarlierLetters(context, relation, row, 0);
     ApplyOne(context, relation, row);
     if (context.discord == Discord::kRaise) {
@@ -142,15 +154,7 @@ Status Attempt(const ApplyContext& context, const RelationRecord& relation, cons
     } else {
       SettleReferences(context);
     }
-    ReleaseCurrentSubTransaction();
   });
-  if (!status.ok()) {
-    ForgetReferences();
-    RollbackAndReleaseCurrentSubTransaction();
-  }
-  MemoryContextSwitchTo(memory);
-  CurrentResourceOwner = owner;
-  return status;
 }
 
 bool IsDiscord(const std::string& sqlstate) {
@@ -192,19 +196,19 @@ void ApplyCarefully(const ApplyContext& context, const RelationRecord& relation,
     if (status.ok()) {
       return;
     }
-  }
-  if (IsDiscord(status.sqlstate())) {
     // What stands in its way may go with a later row of the transaction.
-    if (!last && g->postponed.size() < kMaxPostponed) {
+    if (IsDiscord(status.sqlstate()) && !last && g->postponed.size() < kMaxPostponed) {
       pg::Boundary([&] { g->postponed.push_back(row); });
       return;
     }
+  }
+  if (IsDiscord(status.sqlstate())) {
     Settle(context, relation, row, status);
     if (status.ok()) {
       return;
     }
   }
-  if (!IsTheRowsFault(status.sqlstate())) {
+  if (!IsTheRowsFault(status.sqlstate()) && g->mode != ApplyMode::kLastAttempt) {
     static pg::ErrorText error;
     pg::FillErrorText(error, status);
     pg::Raise(error);
@@ -233,7 +237,7 @@ void WriteRow(RowRecord& row, bool last) {
   MemoryContext memory =
       AllocSetContextCreate(TopTransactionContext, "pgquorum row", ALLOCSET_DEFAULT_SIZES);
   MemoryContextSwitchTo(memory);
-  if (g->careful_lsn == g->begin.commit_lsn) {
+  if (g->mode != ApplyMode::kWhole) {
     ApplyCarefully(context, table, row, last);
   } else {
     context.disposable = HasLargeValue(row) ? &row : nullptr;
@@ -264,13 +268,45 @@ void TakeRow(RowRecord& row) {
     if (!g->postponed.empty()) {
       pg::Boundary([&] { ForgetPostponed(row); });
     }
+    g->writing = true;
     WriteRow(row, false);
+    g->writing = false;
+  }
+}
+
+// Rows that reference each other hold only as a set. If one of them cannot be settled, none is.
+void SettlePostponed() {
+  static Status status;
+  ApplyContext context{g->own_site, g->begin.stamp};
+  context.discord = Discord::kSettle;
+  MemoryContext memory =
+      AllocSetContextCreate(TopTransactionContext, "pgquorum row", ALLOCSET_DEFAULT_SIZES);
+  MemoryContext before = MemoryContextSwitchTo(memory);
+  int64_t conflicts = 0;
+  status = InSubtransaction([&] {
+    for (const RowRecord& row : g->postponed) {
+      DropEarlierLetters(context, TableOf(row), row, 0);
+      const RowOutcome outcome = ApplyRow(context, TableOf(row), row);
+      conflicts += outcome.conflict ? 1 : 0;
+      QueueReferences(outcome.checks);
+      MemoryContextReset(memory);
+    }
+    SettleReferences(context);
+  });
+  MemoryContextSwitchTo(before);
+  MemoryContextDelete(memory);
+  if (status.ok()) {
+    g->activity.conflicts += conflicts;
+    g->postponed.clear();
   }
 }
 
 // All rows are there.
 void FinishRows() {
   CheckReferencesNow();
+  if (!g->postponed.empty()) {
+    SettlePostponed();
+  }
   while (!g->postponed.empty()) {
     std::size_t count = g->postponed.size();
     static std::vector<RowRecord> again;
@@ -297,13 +333,14 @@ void TakeCommit(const CommitRecord& commit) {
                     errmsg("a transaction of site %u has %u rows, but %u were received", g->site,
                            commit.rows, g->rows)));
   }
-  if (!g->skipping) {  // one that is here already says nothing about the one to be careful with
+  if (!g->skipping) {
+    g->writing = true;
     FinishRows();
-    g->careful_lsn = 0;
     if (g->number != 0) {
       TakeTurn(g->number, commit.end_lsn);
     }
     pg::CommitWithPosition(g->origin, commit.end_lsn);
+    g->writing = false;
     g->local_end = Max(g->local_end, XactLastCommitEnd);  // one without changes has none
     if (g->number != 0) {
       PassTurn(g->number, g->local_end);
@@ -359,6 +396,14 @@ void TakeRecord(std::string_view record) {
   } else if (auto* commit = std::get_if<CommitRecord>(&g->record)) {
     TakeCommit(*commit);
   }
+}
+
+bool NoteApplyFailure(const Status& status) {
+  static const Stopwatch clock = Stopwatch::Started();
+  return std::exchange(g->writing, false) &&
+         g->retries.NoteFailure({g->begin.commit_lsn, status.sqlstate(), status.message(),
+                                 IsTheRowsFault(status.sqlstate())},
+                                clock.ElapsedUs() / 1'000);
 }
 
 void GiveUpTransaction() {

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/status.h"
 #include "multimaster/change/record.h"
 
 #include "pgcommon/pg.h"
@@ -28,6 +29,10 @@ void AwaitClock(TimestampTz time);
 
 // Nothing is left of the transaction that was being applied.
 void GiveUpTransaction();
+
+// After every error, once the transaction is given up. If its rows have caused the error, this
+// decides how it is applied next (multimaster/conflict/apply_retries.h). True: in another way.
+bool NoteApplyFailure(const Status& status);
 
 // Whether it failed for what is in its rows, so that trying again is no use.
 bool IsTheRowsFault(const std::string& sqlstate);

@@ -3,7 +3,8 @@
 // Exactly once: the position behind each transaction is committed with it (replication origin), and
 // the stream is asked for from there. An error ends the transaction and the session; the next
 // session starts at the same place. A transaction that fails for what is in it is then applied row
-// by row, and the rows that fail become dead letters.
+// by row, and the rows that fail become dead letters. So is one that keeps failing for any other
+// reason.
 #include "bgworkers/replication/apply/apply_worker.h"
 
 #include <algorithm>
@@ -315,7 +316,8 @@ bool SaysWhatIsWrong(const char* state) {
 }
 
 // After an error: nothing of the transaction and of the session is left but what it said.
-void CleanUp(const Status& status) {
+// Returns whether the transaction is now applied in another way.
+bool CleanUp(const Status& status) {
   bool in_transaction = g->in_transaction && !g->skipping;
   GiveUpStream();
   if (g->message != nullptr) {
@@ -326,13 +328,12 @@ void CleanUp(const Status& status) {
   std::string().swap(g->parts);
   g->relations.clear();
   g->activity.repeats += in_transaction ? 1 : 0;
-  bool the_row = in_transaction && IsTheRowsFault(status.sqlstate());
-  g->careful_lsn = the_row ? g->begin.commit_lsn : 0;
   g->last_error = status.ToString();
   g->activity_changed = true;
   if (!SaysWhatIsWrong(g->state)) {
     g->state = in_transaction ? "retrying" : "connecting";
   }
+  return NoteApplyFailure(status);
 }
 
 [[noreturn]] void Loop() {
@@ -342,21 +343,20 @@ void CleanUp(const Status& status) {
     g_stream_age = {};
     status = pg::Try([] { Session(); });
     g_on_probation = !g_stream_age.HasRun(kProbationMs);
-    CleanUp(status);
+    const bool at_once = CleanUp(status);
     if (g->last_error != logged) {  // not the same line every second
       logged = g->last_error;
       ereport(LOG, (errmsg("pgquorum: replication from site %u: %s", g->site, logged.c_str())));
     }
-    status = pg::Try([] {
-      Report(true);
-      RetryDeadLetters();
-      ApplyWithoutPeer();  // what has come does not need the site that sent it
-    });
-    if (!status.ok()) {
-      CleanUp(status);
-    }
+    do {
+      status = pg::Try([] {
+        Report(true);
+        RetryDeadLetters();
+        ApplyWithoutPeer();  // what has come does not need the site that sent it
+      });
+    } while (!status.ok() && CleanUp(status));
     MemoryContextSwitchTo(TopMemoryContext);
-    if (g->careful_lsn == 0) {
+    if (!at_once || !status.ok()) {
       Pause(kReconnectMs);
     }
   }

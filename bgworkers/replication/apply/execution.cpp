@@ -182,6 +182,12 @@ Execution BeginExecution(Relation relation) {
   return Begin(spare.run);
 }
 
+Execution BeginExecutionWithoutTriggers(Relation relation) {
+  Execution run = MakeExecution(relation, RelationGetDescr(relation));
+  run.target->ri_TrigDesc = nullptr;
+  return Begin(run);
+}
+
 void EndExecution(Execution& run) {
   AfterTriggerEndQuery(run.state);
   RestoreUser(run.caller);
@@ -346,12 +352,17 @@ Relation OpenPartition(Relation root, Execution& run) {
   return table_open(id, RowExclusiveLock);
 }
 
-bool SatisfiesChecks(Execution& run, TupleTableSlot* row) {
-  Relation relation = run.target->ri_RelationDesc;
-  const TupleConstr* constraints = RelationGetDescr(relation)->constr;
+void ComputeGenerated(Execution& run, TupleTableSlot* row) {
+  const TupleConstr* constraints = RelationGetDescr(run.target->ri_RelationDesc)->constr;
   if (constraints != nullptr && constraints->has_generated_stored) {
     ExecComputeStoredGenerated(run.target, run.state, row, CMD_INSERT);
   }
+}
+
+bool SatisfiesChecks(Execution& run, TupleTableSlot* row) {
+  Relation relation = run.target->ri_RelationDesc;
+  const TupleConstr* constraints = RelationGetDescr(relation)->constr;
+  ComputeGenerated(run, row);
   ExprContext* context = GetPerTupleExprContext(run.state);
   context->ecxt_scantuple = row;
   for (int i = 0; constraints != nullptr && i < constraints->num_check; ++i) {

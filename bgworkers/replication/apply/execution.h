@@ -33,6 +33,9 @@ void SetInitialCopy(bool on);
 
 // Everything between the two calls runs as the table's owner.
 Execution BeginExecution(Relation relation);
+// The same where no trigger is to fire. It leaves the deferred triggers of a user's transaction
+// alone.
+Execution BeginExecutionWithoutTriggers(Relation relation);
 void EndExecution(Execution& run);
 
 // This site's column of that name; raises when there never was one. Zero: it is dropped since.
@@ -50,6 +53,8 @@ Relation OpenLeaf(Relation root, const bytea* key, LOCKMODE lock);
 // the table. The key holds what decides, and never changes.
 Relation OpenPartition(Relation root, Execution& run);
 
+// Fills the stored generated columns of a row that has not been written yet.
+void ComputeGenerated(Execution& run, TupleTableSlot* row);
 // Whether the row satisfies the table's CHECK constraints.
 bool SatisfiesChecks(Execution& run, TupleTableSlot* row);
 
