@@ -16,7 +16,8 @@ pgquorum_fuzzer(crdt_fuzzer fuzz/crdt_fuzzer.cpp LIBS pgquorum_crdt)
 set(conflict_sources
   conflict/by_stamp.cpp conflict/constraints.cpp conflict/decide.cpp conflict/kept.cpp conflict/kept_format.cpp
   conflict/counters.cpp conflict/marks.cpp conflict/policy.cpp
-  conflict/present.cpp conflict/row.cpp)
+  conflict/present.cpp conflict/row.cpp
+  conflict/apply_retries.cpp conflict/row_choice.cpp)
 pgquorum_pure_library(pgquorum_replication_conflict ${conflict_sources} LIBS pgquorum_crdt)
 pgquorum_test(replication_counters_test test/counters_test.cpp test/tally_test.cpp
   LIBS pgquorum_replication_conflict)
@@ -27,7 +28,7 @@ pgquorum_pure_library(pgquorum_replication_model ${model_sources}
 pgquorum_test(replication_conflict_test
   test/conflict_laws_test.cpp test/conflict_matrix_test.cpp test/decide_test.cpp test/displaced_test.cpp
   test/kept_format_test.cpp
-  test/kept_test.cpp
+  test/kept_test.cpp test/row_choice_test.cpp
   LIBS pgquorum_replication_model)
 # The longest test starts first, so that it does not run alone at the end.
 set_tests_properties(replication_conflict_test PROPERTIES COST 1000)

@@ -276,6 +276,7 @@ BEGIN
   PERFORM pgquorum_internal.quiesce_tables(exclusive, tables || ARRAY(
     SELECT r.relation FROM pg_constraint c JOIN pgquorum_internal.replicated_table r ON r.relation IN (c.conrelid, c.confrelid)
     WHERE locks_references AND c.contype = 'f' AND ARRAY[c.conrelid, c.confrelid] && tables));
+  PERFORM pgquorum_internal.keep_references_cleared(tables);
   PERFORM pgquorum_internal.send_pending_rows(false);
   RETURN jsonb_build_object('change', change, 'before', pgquorum_internal.before_statement(change),
                             'in_use', EXISTS (SELECT FROM unnest(tables) t WHERE pgquorum_internal.is_in_use(t)));

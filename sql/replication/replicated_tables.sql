@@ -392,6 +392,7 @@ SELECT id, detected_at, table_name, kind, operation, outcome, local_site_id, loc
        CASE WHEN strategy IN ('error', 'skip') THEN NULL WHEN outcome = 'applied' THEN remote_site_id
             WHEN outcome = 'skipped' THEN local_site_id END AS winner_site_id,
        CASE WHEN kind IN ('update_deleted', 'delete_updated') AND deletions IN ('win', 'lose') THEN 'deletions ' || deletions
+            WHEN kind = 'delete_displaced' THEN 'a displaced row is deleted with its rival or its parent'
             WHEN kind = 'insert_insert' AND inserts IS NOT NULL AND strategy = 'first_write_wins' THEN 'the row that was inserted first wins'
             WHEN kind = 'insert_insert' AND inserts IS NOT NULL AND strategy = 'last_writer_wins' THEN 'the row that was inserted last wins'
             WHEN strategy = 'custom' THEN 'the conflict function has decided'
@@ -414,7 +415,8 @@ FROM pgquorum_internal.replication_conflict
 COMMENT ON VIEW system.replication_conflicts IS
   'conflicts between changes from other sites and concurrent writes; each site logs those that it detects';
 COMMENT ON COLUMN system.replication_conflicts.kind IS
-  'insert_insert, update_update, update_deleted (a change meets a deletion) or delete_updated (a deletion meets a change)';
+  'insert_insert, update_update, update_deleted (a change meets a deletion), delete_updated (a deletion meets a change) or '
+  'delete_displaced (this site has deleted a displaced row)';
 COMMENT ON COLUMN system.replication_conflicts.operation IS 'what the other site did: insert, update or delete';
 COMMENT ON COLUMN system.replication_conflicts.outcome IS
   'applied: the remote write won; skipped: the local row won; merged: the row combines both; kept_both: all versions are kept '

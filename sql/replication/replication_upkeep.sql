@@ -56,6 +56,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   FROM (SELECT relation, key FROM pgquorum_internal.row_state t
         WHERE NOT settled AND coalesce(pg_xact_commit_timestamp(xmin), '-infinity') < line
           AND NOT EXISTS (SELECT FROM pgquorum_internal.displaced_row d WHERE d.relation = t.relation AND d.key = t.key)
+          AND NOT EXISTS (SELECT FROM pgquorum_internal.adjusted_row a WHERE a.relation = t.relation AND a.key = t.key)
           AND NOT EXISTS (SELECT FROM pgquorum_internal.dead_letter d WHERE to_regclass(d.table_name) = t.relation) LIMIT 10000) s
 $$;
 
@@ -99,6 +100,7 @@ DECLARE
                              FROM unnest(started) WITH ORDINALITY u(s, n) ORDER BY n);
   earlier timestamptz := (SELECT deletions_forgotten_before FROM pgquorum_internal.replication_group);
   own boolean;
+  forgotten bigint;
 BEGIN
   PERFORM pgquorum_internal.send_to_sites(ARRAY(SELECT conninfo FROM pgquorum_internal.replication_site ORDER BY site_id),
                                           statements[2:]);
@@ -109,8 +111,10 @@ BEGIN
   END IF;
   PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.forget_history(%L, %L)', earlier,
                                                  kept || pgquorum_internal.histories_to_keep())) WHERE kept IS NOT NULL;
-  RETURN (SELECT sum(a::bigint)
-          FROM unnest(pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.forget_tombstones(%L, %L)', line, earlier))) a);
+  SELECT sum(a::bigint) INTO forgotten
+  FROM unnest(pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.forget_tombstones(%L, %L)', line, earlier))) a;
+  PERFORM pgquorum_internal.finish_cascades(line);
+  RETURN forgotten;
 END
 $$;
 

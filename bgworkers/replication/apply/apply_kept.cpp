@@ -63,6 +63,7 @@ struct ApplyFacts {
   bool live;
   bool whole;  // columns of several writes do not fit together: the newest as a whole
   Solitude alone = {};
+  bool only_reads = false;
 };
 
 // The key is what both have; the function has no say in it.
@@ -315,8 +316,14 @@ void DecideRow(ApplyWork& work, ApplyFacts& facts, Relation relation, Execution&
 void TakeHere(ApplyWork& work, ApplyFacts& facts, bytea* bytes, Execution& run, KeptRow& kept) {
   const TableRules& rules = *facts.rules;
   crdt_types::TakeFolds(work.folds);
-  facts.alone = LookAround();
-  Find(*facts.key, facts.relation, rules.root, bytes, run, kept, facts.live);
+  if (facts.only_reads) {
+    facts.live = FindByKey(facts.relation, *facts.key, run.remote->tts_values, GetActiveSnapshot(),
+                           AccessShareLock, run.local);
+    kept = FindKept(rules.root, bytes, GetActiveSnapshot());
+  } else {
+    facts.alone = LookAround();
+    Find(*facts.key, facts.relation, rules.root, bytes, run, kept, facts.live);
+  }
   facts.kept = kept.found;
   uint16_t own_site = facts.context->own_site;
   const Stamp& stamp = facts.context->stamp;
@@ -380,9 +387,13 @@ ReferenceChecks CarryOut(ApplyWork& work, const ApplyFacts& facts, bytea* bytes,
                          const KeptRow& kept, Execution& run) {
   Showing showing = HowToShow(work.decision, facts.live ? &work.here : nullptr,
                               facts.context->stamp, facts.rules->keeps_state);
+  if (showing == Showing::kLater && facts.live && kept.writer == work.here.writer &&
+      work.decision.after.newest == work.local.newest) {
+    return {};  // an older change leaves an adjusted row (adjusted_rows.h) as it is
+  }
   bool same = facts.live && work.decision.row.live && showing == Showing::kNothing;
   const char* reason = showing == Showing::kWrite   ? WhyNot(work, facts, bytes, run)
-                       : showing == Showing::kLater ? "it returns within seconds"
+                       : showing == Showing::kLater ? kReturnsSoon
                                                     : nullptr;
   bool writes = showing == Showing::kWrite && reason == nullptr;
   work.displaced = reason != nullptr;
@@ -486,6 +497,28 @@ ReferenceChecks TakeIn(const ApplyContext& context, Oid table, bytea* bytes, boo
 
 void ApplyKnowledge(const ApplyContext& context, Oid table, const char* data, std::size_t size) {
   TakeIn(context, table, TakeKnowledge(data, size, Work().knowledge), true);
+}
+
+ComposedRow ComposeRow(uint16_t own_site, Relation relation, bytea* bytes, Execution& run) {
+  ApplyWork& work = Work();
+  pg::Boundary([&] { work.knowledge = RowState(); });
+  const ApplyContext context{own_site, PendingStamp({SiteId(own_site), 1})};
+  const Key key = KeyOf(relation);
+  FillKey(relation, key, bytes, run.remote);
+  ApplyFacts facts = {&context, &RulesOf(relation),
+                      relation, &key,
+                      nullptr,  nullptr,
+                      Marks(),  RelationGetDescr(relation)->natts,
+                      false,    false,
+                      false};
+  facts.only_reads = true;
+  KeptRow kept = {};
+  TakeHere(work, facts, bytes, run, kept);
+  DecideRow(work, facts, relation, run);
+  if (work.decision.row.live) {
+    ComputeGenerated(run, run.remote);
+  }
+  return {work.decision.row.live, facts.live, work.decision.row.stamp};
 }
 
 ShownAgain ShowAgain(const ApplyContext& context, Oid table, bytea* key) {

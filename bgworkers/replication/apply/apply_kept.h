@@ -4,6 +4,7 @@
 #include "multimaster/change/record.h"
 
 #include "bgworkers/replication/apply/apply_row.h"
+#include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "pgcommon/pg.h"
@@ -16,6 +17,14 @@ RowOutcome ApplyKeptRow(const ApplyContext& context, const TableRules& rules, co
 // What another site knows of a row, from pgquorum_internal.row_knowledge() or kept_knowledge()
 // there: joins what is known here. Raises.
 void ApplyKnowledge(const ApplyContext& context, Oid table, const char* data, std::size_t size);
+
+// What all that the active snapshot knows of a row says it is, without a lock or a write. Raises.
+struct ComposedRow {
+  bool live;      // then `run.remote` has it
+  bool in_table;  // then `run.local` has what the table shows
+  Stamp stamp;
+};
+ComposedRow ComposeRow(uint16_t own_site, Relation relation, bytea* bytes, Execution& run);
 
 // A row that is in no table because of others (displaced_rows.h), once more. Raises.
 struct ShownAgain {

@@ -18,6 +18,7 @@ extern "C" {
 #include "bgworkers/replication/capture/guard_trigger.h"
 
 #include "bgworkers/replication/metadata/catalogue.h"
+#include "bgworkers/replication/capture/displaced_rivals.h"
 #include "bgworkers/replication/capture/eager_rows.h"
 #include "bgworkers/replication/capture/guard_kept.h"
 #include "bgworkers/replication/capture/guard_keyless.h"
@@ -220,6 +221,7 @@ PGQUORUM_FUNCTION(pgquorum_replication_guard) {
     GuardTruncate(data->tg_relation);
     return PointerGetDatum(nullptr);
   }
+  SettleConflictsOfRow(*data);
   HeapTuple row = GuardRow(data);
   // A migration finds the tables that it has written by their counters, whatever track_counts is.
   if (HasChangedSchema()) {

@@ -14,6 +14,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/capture/displaced_rivals.h"
 #include "bgworkers/replication/capture/guard_trigger.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
@@ -31,6 +32,7 @@ void DeleteRow(Relation relation, TupleTableSlot* slot, Snapshot snapshot) {
   data.tg_event = TRIGGER_EVENT_DELETE | TRIGGER_EVENT_ROW | TRIGGER_EVENT_BEFORE;
   data.tg_relation = relation;
   data.tg_trigtuple = ExecFetchSlotHeapTuple(slot, false, &is_copy);
+  SettleConflictsOfRow(data);
   GuardRow(&data);
   simple_table_tuple_delete(relation, &slot->tts_tid, snapshot);
 }
