@@ -127,10 +127,10 @@ void ReadCatalogRows(const char* columns, const char* from, Oid table, TakeResul
   ReadQuery(psprintf("SELECT %s, %s FROM %s", StampColumns(), columns, from), table, take);
 }
 
-void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid table,
-                   TakeResult take) {
+void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid table, TakeResult take,
+                   const char* where) {
   const char* head = psprintf("SELECT %s, %s FROM", StampColumns(), columns);
-  const char* tail = by_stamp ? "t ORDER BY 1, 2" : "t";
+  const char* tail = psprintf(by_stamp ? "t %s ORDER BY 1, 2" : "t %s", where);
   if (!g_source.updated) {
     ReadQuery(psprintf("%s %s %s", head, name, tail), table, take);
     return;
@@ -142,6 +142,12 @@ void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid tab
   while (const char* cursor = strsep(&cursors, ",")) {
     ReadCursor(cursor, table, take);
   }
+}
+
+bool SourceHasRowMetadata(const char* table) {
+  return g_source.link->AskForText(psprintf("SELECT max(1) FROM pgquorum_internal.row_state"
+                                            " WHERE relation = %s::regclass AND writer <> '0'",
+                                            table)) != nullptr;
 }
 
 bytea* BytesAt(PGresult* rows, int row, int column) {

@@ -21,8 +21,11 @@ const char* SourceColumn(const char* name, Oid type);
 // Each passes the rows to `take` in batches. `from` names one of pgquorum's tables as t.
 void ReadCatalogRows(const char* columns, const char* from, Oid table, TakeResult take);
 // Of a user's table, planned as its owner. `by_stamp`: a transaction's rows come together.
-void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid table,
-                   TakeResult take);
+// `where`: a clause about the alias t.
+void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid table, TakeResult take,
+                   const char* where = "");
+// Whether the other site has row metadata for rows that are in the table, given as a literal.
+bool SourceHasRowMetadata(const char* table);
 
 // A cell that holds bytes, in the current memory context.
 bytea* BytesAt(pg_result* rows, int row, int column);

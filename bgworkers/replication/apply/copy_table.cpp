@@ -320,6 +320,21 @@ bool PrepareTable(Oid table, MemoryContext memory, TableNames& names) {
   return keeps_state;
 }
 
+// An adjusted row (adjusted_rows.h) is not what was written, so it comes with its row metadata.
+void CopyPlainRows(Oid table, const TableNames& names) {
+  if (g_table.insert_only || !SourceHasRowMetadata(names.literal)) {
+    ReadTableRows(names.columns, names.table, g_table.insert_only, table, TakeTableRows);
+    return;
+  }
+  const char* adjusted = psprintf(
+      "t.xmin IN (SELECT writer FROM pgquorum_internal.row_state WHERE relation = %s::regclass)",
+      names.literal);
+  ReadTableRows(names.columns, names.table, false, table, TakeTableRows,
+                psprintf("WHERE NOT %s", adjusted));
+  ReadTableRows("pgquorum_internal.row_knowledge(t.tableoid, t.ctid), NULL", names.table, false,
+                table, TakeKnowledgeRows, psprintf("WHERE %s", adjusted));
+}
+
 void CopyRowsAndMetadata(Oid table) {
   static MemoryContext memory =
       AllocSetContextCreate(TopMemoryContext, "pgquorum copy", ALLOCSET_DEFAULT_SIZES);
@@ -369,7 +384,7 @@ void CopyRowsAndMetadata(Oid table) {
         psprintf("pgquorum_internal.tombstone t WHERE t.relation = %s::regclass", names.literal),
         table, TakeTombstoneRows);
   });
-  read([&] { ReadTableRows(names.columns, names.table, false, table, TakeTableRows); });
+  read([&] { CopyPlainRows(table, names); });
 }
 
 }  // namespace
