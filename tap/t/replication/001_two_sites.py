@@ -320,7 +320,7 @@ def of_rows_with_one_unique_value_the_later_stays(_test, sites):
     sites.settle("parents", "children")
     assert sites.at("node1", "SELECT id FROM parents WHERE id BETWEEN 20 AND 22 ORDER BY 1") == [(21,), (22,)]
     assert displaced(sites, "parents") == ["20"] * 2 and displaced(sites, "children") == ["91"] * 2
-    sites.at("node1", "DELETE FROM parents WHERE id = 21")
+    sites.at("node1", "UPDATE parents SET code = 'other' WHERE id = 21")
     wait_for(lambda: displaced(sites, "parents") + displaced(sites, "children") == [None] * 4, "nothing is aside")
     sites.settle("parents", "children")
     pairs = sites.at("node2", "SELECT p.id, c.id FROM parents p JOIN children c ON c.parent = p.id WHERE code = 'same'")

@@ -225,7 +225,7 @@ def a_row_that_one_transaction_deleted_and_inserted_is_copied(test):
     sites.await_value("node1", "SELECT id FROM u WHERE v = 7", 2)
     sites.at("node3", join % sites.address("node3"))
     sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True)
-    sites.at("node2", "DELETE FROM u WHERE id = 2")
+    sites.at("node2", "UPDATE u SET v = 8 WHERE id = 2; DELETE FROM u WHERE id = 2")
     for table in "ut":
         for node in sites.names():
             sites.await_value(node, f"SELECT array_agg(v ORDER BY id) FROM {table}", [7, 3], timeout=20)

@@ -121,7 +121,8 @@ def rows_with_more_state_take_part(_test, sites):
         assert sites.at(node, "SELECT * FROM system.replication_dead_letters") == [], node
     for table, text in (("k", "several versions"), ("v", "displaced rows")):
         sites.refused("node1", f"ALTER TABLE {table} ALTER COLUMN c TYPE bigint", "55000", text)
-    sites.at("node2", "SELECT system.choose_row_version('k', '{\"id\": \"1\"}', 1); DELETE FROM v WHERE id = 1")
+    sites.at("node2", "SELECT system.choose_row_version('k', '{\"id\": \"1\"}', 1);"
+                      " UPDATE v SET u = 'other' WHERE id = 1; DELETE FROM v WHERE id = 1")
     for node in sites.names():
         sites.await_value(node, "SELECT string_agg(v::text, ' ') FROM v", "(0,same,5)")
         sites.await_value(node, "SELECT a || c FROM k WHERE id = 1", "node15")
