@@ -228,7 +228,7 @@ class Splitting(Router):
 
 
 class Sites(Setup):
-    """Odd sessions are at the first site, a cluster, and even ones at a lone server. The schema public is replicated."""
+    """Odd sessions are at the first site, a cluster, and even ones at a lone server. The database is replicated."""
 
     name = "sites"
     small_events = ("kill", "dump")  # the first site is a lone server too
@@ -270,10 +270,12 @@ class Sites(Setup):
         wait_for(lambda: all(cluster.value(streams) for cluster in self.clusters()), "the sites stream", errors=NOT_YET)
 
     def empty(self) -> None:
-        self.admin().rows(f"SET LOCAL ROLE {OWNER}; DROP SCHEMA public CASCADE")  # at both sites
+        self.admin().rows(f"""SET LOCAL ROLE {OWNER}; DO $$BEGIN EXECUTE (  -- at both sites
+            SELECT coalesce('DROP SCHEMA ' || string_agg(quote_ident(nspname), ', ') || ' CASCADE', '') FROM pg_namespace
+            WHERE nspowner = '{OWNER}'::regrole); END$$""")
         for node in self.writers():
-            self.admin(node).rows(EMPTY)
-        self.admin().rows(f"SELECT system.add_replicated_schema('{sites.GROUP}', 'public')")
+            self.admin(node).rows(f"SET LOCAL pgquorum.replicate_ddl = off; {EMPTY}")
+        self.admin().rows(f"SELECT system.add_replicated_database('{sites.GROUP}')")
 
     def nodes(self) -> dict[str, Any]:
         return super().nodes() | {"site2": self._second.nodes["node1"]}

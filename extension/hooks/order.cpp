@@ -72,7 +72,7 @@ struct Orders {
     // Other groups and sites get the statement as the user wrote it; fusion then rewrites it.
     ORDER(run_utility, sharding, member, replication, fusion);
     ORDER(after_utility, settings, router, member);
-    ORDER(access_object, router, member, fusion);  // redirected before it is refused
+    ORDER(access_object, router, member, replication, fusion);  // redirected before it is refused
     ORDER(watches_function, fusion);
     ORDER(before_function, fusion);
   }

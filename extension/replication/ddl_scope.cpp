@@ -1,22 +1,19 @@
 #include "extension/replication/ddl_scope.h"
 
 extern "C" {
-#include "access/htup_details.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_constraint.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
-#include "commands/prepare.h"
-#include "commands/tablecmds.h"
 #include "nodes/parsenodes.h"
 #include "parser/analyze.h"
 #include "parser/parse_relation.h"
+#include "utils/acl.h"
 #include "utils/lsyscache.h"
-#include "utils/syscache.h"
 }
 
 #include "extension/replication/capture_trigger.h"
+#include "extension/replication/ddl_alter_table.h"
 #include "extension/replication/ddl_targets.h"
 
 namespace pgquorum::hooks::replicated_ddl {
@@ -28,29 +25,10 @@ T* As(void* node) {
   return static_cast<T*>(node);
 }
 
-[[noreturn]] void Refuse(const char* message, const char* hint) {
-  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg_internal("%s", message),
-                  errhint("%s", hint)));
-  pg_unreachable();
-}
-
-// `element` is a new column, a new constraint or a LIKE clause.
-void AddReferences(Scope& scope, Node* element) {
-  if (IsA(element, ColumnDef)) {
-    ListCell* cell = nullptr;
-    foreach (cell, As<ColumnDef>(element)->constraints) {
-      AddReferences(scope, As<Node>(lfirst(cell)));
-    }
-  } else if (IsA(element, Constraint) && As<Constraint>(element)->contype == CONSTR_FOREIGN) {
-    AddLock(scope, As<Constraint>(element)->pktable, ShareRowExclusiveLock);
-  }
-}
-
 void AddCreateTable(Scope& scope, const CreateStmt* create) {
   if (create->partbound == nullptr || create->relation->relpersistence == RELPERSISTENCE_TEMP) {
-    AddNewRelation(scope, create->relation, create->if_not_exists);
-  } else if (!create->if_not_exists ||
-             !OidIsValid(RangeVarGetRelid(create->relation, NoLock, true))) {
+    AddNewRelation(scope, create->relation);
+  } else {
     AddRelation(scope, As<RangeVar>(linitial(create->inhRelations)), AccessExclusiveLock);
     scope.locks_references = true;
   }
@@ -68,100 +46,44 @@ void AddView(Scope& scope, const ViewStmt* view) {
     raw->stmt = As<Node>(copyObjectImpl(view->query));
     scope.shared =
         !isQueryUsingTempRelation(parse_analyze_fixedparams(raw, "", nullptr, 0, nullptr));
+    scope.local = !scope.shared;
   }
-}
-
-// What loads data at one site, or repairs its capture trigger.
-bool IsLocalCommand(const AlterTableCmd* command) {
-  switch (command->subtype) {
-    case AT_EnableTrig:
-    case AT_EnableAlwaysTrig:
-    case AT_EnableReplicaTrig:
-    case AT_DisableTrig:
-      return capture_trigger::IsOurs(command->name);
-    case AT_EnableTrigAll:
-    case AT_DisableTrigAll:
-    case AT_EnableTrigUser:
-    case AT_DisableTrigUser:
-    case AT_ReplicaIdentity:
-      return true;
-    default:
-      return false;
-  }
-}
-
-void AddPartitionCommand(Scope& scope, const AlterTableCmd* command) {
-  const auto* partition = As<PartitionCmd>(command->def);
-  if (partition->concurrent) {
-    Refuse("a partition in a replicated schema cannot be detached concurrently",
-           "Run DETACH PARTITION without CONCURRENTLY.");
-  }
-  Oid table = RangeVarGetRelid(partition->name, NoLock, true);
-  if (command->subtype == AT_AttachPartition && ReplicatedRoot(table) == table) {
-    scope.attached = table;
-  }
-  AddLock(scope, partition->name, AccessExclusiveLock);
-  scope.locks_references = true;
-}
-
-// A partition's own foreign keys are part of the table's definition, which all sites share.
-bool ChangesForeignKey(Oid table, const AlterTableCmd* command) {
-  if (command->subtype == AT_AddConstraint) {
-    return As<Constraint>(command->def)->contype == CONSTR_FOREIGN;
-  }
-  if (command->subtype == AT_AlterConstraint) {  // which may start or stop enforcing it
-    return true;
-  }
-  Oid constraint = command->subtype == AT_DropConstraint
-                       ? get_relation_constraint_oid(table, command->name, true)
-                       : InvalidOid;
-  HeapTuple row = SearchSysCache1(CONSTROID, ObjectIdGetDatum(constraint));
-  if (row == nullptr) {
-    return false;
-  }
-  bool foreign =
-      reinterpret_cast<Form_pg_constraint>(GETSTRUCT(row))->contype == CONSTRAINT_FOREIGN;
-  ReleaseSysCache(row);
-  return foreign;
 }
 
 // The sites share the sequence of a replicated table, in whichever schema it is.
-void AddAlterSequence(Scope& scope, const AlterSeqStmt* alter) {
-  AddRelation(scope, alter->sequence, NoLock);
-  if (scope.local && IsSpreadSequence(alter->sequence)) {
+void AddRelationOrSequence(Scope& scope, const RangeVar* name, LOCKMODE lock) {
+  AddRelation(scope, name, lock);
+  if (scope.local && IsSpreadSequence(name)) {
     scope = {.shared = true};
   }
 }
 
-void AddAlterTable(Scope& scope, const AlterTableStmt* alter) {
-  bool all_local = true;
-  ListCell* cell = nullptr;
-  foreach (cell, alter->cmds) {
-    all_local = all_local && IsLocalCommand(As<AlterTableCmd>(lfirst(cell)));
+// The server marks the index for the next CLUSTER. Without a new mark, it is only maintenance.
+void AddCluster(Scope& scope, const ClusterStmt* cluster) {
+  const Oid table = cluster->indexname == nullptr
+                        ? InvalidOid
+                        : RangeVarGetRelid(cluster->relation, NoLock, true);
+  const Oid index = OidIsValid(table)
+                        ? get_relname_relid(cluster->indexname, get_rel_namespace(table))
+                        : InvalidOid;
+  if (get_rel_relkind(index) == RELKIND_INDEX && !get_index_isclustered(index)) {
+    AddRelation(scope, cluster->relation, AccessExclusiveLock);
+  } else {
+    scope.local = true;
   }
-  if (all_local) {
+}
+
+void AddCreateSchema(Scope& scope, Node* node) {
+  if (OidIsValid(get_namespace_oid(NewSchemaName(node), true))) {
     return;
   }
-  AddRelation(scope, alter->relation, AlterTableGetLockLevel(alter->cmds));
-  Oid table = RangeVarGetRelid(alter->relation, NoLock, true);
-  foreach (cell, alter->cmds) {
-    const auto* command = As<AlterTableCmd>(lfirst(cell));
-    AlterTableType type = command->subtype;
-    // The subtype decides what `def` is, and which of its fields are set.
-    if (type == AT_AddColumn || type == AT_AddConstraint) {
-      AddReferences(scope, command->def);
-    }
-    scope.locks_references = scope.locks_references || type == AT_DropConstraint ||
-                             type == AT_AlterConstraint || type == AT_DropColumn ||
-                             type == AT_AlterColumnType;
-    if (scope.shared && alter->objtype == OBJECT_TABLE &&
-        (type == AT_AttachPartition || type == AT_DetachPartition)) {
-      AddLock(scope, alter->relation, ShareRowExclusiveLock);
-      AddPartitionCommand(scope, command);
-    } else if (OidIsValid(scope.table) && scope.table != table &&
-               ChangesForeignKey(table, command)) {
-      scope.shared = true;
-      scope.local = false;
+  AddDatabase(scope);
+  ListCell* cell = nullptr;
+  foreach (cell, As<CreateSchemaStmt>(node)->schemaElts) {
+    auto* element = As<Node>(lfirst(cell));
+    ListCell* part = nullptr;
+    foreach (part, IsA(element, CreateStmt) ? As<CreateStmt>(element)->tableElts : NIL) {
+      AddReferences(scope, As<Node>(lfirst(part)));
     }
   }
 }
@@ -174,9 +96,10 @@ void AddDrop(Scope& scope, const DropStmt* drop) {
   scope.drops = true;
   scope.locks_references = type == OBJECT_TABLE || drop->behavior == DROP_CASCADE;
   ListCell* cell = nullptr;
-  foreach (cell, drop->objects) {
+  foreach (cell, NamesBesideTemporary(drop)) {
     auto* object = As<Node>(lfirst(cell));
     if (type == OBJECT_TRIGGER && capture_trigger::IsOurs(strVal(llast(As<List>(object))))) {
+      scope.local = true;
       continue;
     }
     AddObject(scope, type, object, lock);
@@ -191,14 +114,11 @@ void AddDrop(Scope& scope, const DropStmt* drop) {
 
 void AddRename(Scope& scope, const RenameStmt* rename) {
   if (rename->renameType == OBJECT_SCHEMA) {
-    if (IsReplicatedSchema(rename->subname)) {
-      Refuse("a replicated schema cannot be renamed",
-             "Create the new schema at every site, add it with system.add_replicated_schema() and "
-             "move the objects with SET SCHEMA.");
-    }
+    // Rows in transit bear the names of its tables.
+    AddObject(scope, OBJECT_SCHEMA, As<Node>(makeString(rename->subname)), ShareLock);
   } else if (rename->relation != nullptr) {
-    AddRelation(scope, rename->relation, AccessExclusiveLock);
-  } else if (rename->object != nullptr) {
+    AddRelationOrSequence(scope, rename->relation, AccessExclusiveLock);
+  } else {
     AddObject(scope, rename->renameType, rename->object, NoLock);
   }
 }
@@ -228,23 +148,11 @@ void AddGrant(Scope& scope, const GrantStmt* grant) {
   }
 }
 
-// Where the server allows an option twice, the last one counts.
-DefElem* Option(List* options, const char* name) {
-  DefElem* last = nullptr;
-  ListCell* cell = nullptr;
-  foreach (cell, options) {
-    if (strcmp(As<DefElem>(lfirst(cell))->defname, name) == 0) {
-      last = As<DefElem>(lfirst(cell));
-    }
-  }
-  return last;
-}
-
 // Without IN SCHEMA they hold for replicated schemas too.
 void AddDefaultPrivileges(Scope& scope, const AlterDefaultPrivilegesStmt* alter) {
-  const DefElem* schemas = Option(alter->options, "schemas");
+  const DefElem* schemas = LastOption(alter->options, "schemas");
   if (schemas == nullptr) {
-    scope.shared = HasReplicatedSchema();
+    AddDatabase(scope);
     return;
   }
   ListCell* cell = nullptr;
@@ -257,28 +165,12 @@ void AddCreateExtension(Scope& scope, const CreateExtensionStmt* create) {
   if (OidIsValid(get_extension_oid(create->extname, true))) {
     return;
   }
-  if (DefElem* schema = Option(create->options, "schema")) {
-    AddSchema(scope, get_namespace_oid(defGetString(schema), true));
+  if (DefElem* schema = LastOption(create->options, "schema")) {
+    AddExtensionIn(scope, get_namespace_oid(defGetString(schema), true));
   } else if (List* path = fetch_search_path(false)) {
-    AddSchema(scope, linitial_oid(path));
-  }
-}
-
-// EXPLAIN ANALYZE creates the table without passing the utility hook.
-void CheckExplain(const ExplainStmt* explain) {
-  DefElem* analyze = Option(explain->options, "analyze");
-  Node* inner = IsA(explain->query, Query) ? As<Query>(explain->query)->utilityStmt : nullptr;
-  if (inner != nullptr && IsA(inner, ExecuteStmt)) {  // of a SELECT INTO
-    const CachedPlanSource* prepared =
-        FetchPreparedStatement(As<ExecuteStmt>(inner)->name, true)->plansource;
-    auto* raw = As<RawStmt>(copyObjectImpl(prepared->raw_parse_tree));
-    inner = parse_analyze_fixedparams(raw, prepared->query_string, prepared->param_types,
-                                      prepared->num_params, nullptr)
-                ->utilityStmt;
-  }
-  if (analyze != nullptr && inner != nullptr && defGetBoolean(analyze) && ScopeOf(inner).shared) {
-    Refuse("EXPLAIN ANALYZE cannot create or refresh an object in a replicated schema",
-           "Explain the query alone, or run the statement without EXPLAIN.");
+    AddExtensionIn(scope, linitial_oid(path));
+  } else {
+    AddDatabase(scope);
   }
 }
 
@@ -289,15 +181,13 @@ bool AddRelationStatement(Scope& scope, Node* node) {
       AddCreateTable(scope, As<CreateStmt>(node));
       break;
     case T_CreateTableAsStmt:
-      AddNewRelation(scope, As<CreateTableAsStmt>(node)->into->rel,
-                     As<CreateTableAsStmt>(node)->if_not_exists);
+      AddNewRelation(scope, As<CreateTableAsStmt>(node)->into->rel);
       break;
     case T_ViewStmt:
       AddView(scope, As<ViewStmt>(node));
       break;
     case T_CreateSeqStmt:
-      AddNewRelation(scope, As<CreateSeqStmt>(node)->sequence,
-                     As<CreateSeqStmt>(node)->if_not_exists);
+      AddNewRelation(scope, As<CreateSeqStmt>(node)->sequence);
       break;
     case T_CompositeTypeStmt:
       AddNewRelation(scope, As<CompositeTypeStmt>(node)->typevar);
@@ -306,7 +196,10 @@ bool AddRelationStatement(Scope& scope, Node* node) {
       AddAlterTable(scope, As<AlterTableStmt>(node));
       break;
     case T_AlterSeqStmt:
-      AddAlterSequence(scope, As<AlterSeqStmt>(node));
+      AddRelationOrSequence(scope, As<AlterSeqStmt>(node)->sequence, NoLock);
+      break;
+    case T_ClusterStmt:
+      AddCluster(scope, As<ClusterStmt>(node));
       break;
     case T_RefreshMatViewStmt:
       AddRelation(scope, As<RefreshMatViewStmt>(node)->relation, NoLock);
@@ -315,7 +208,9 @@ bool AddRelationStatement(Scope& scope, Node* node) {
       AddRelation(scope, As<IndexStmt>(node)->relation, ShareLock);
       break;
     case T_CreateTrigStmt:
-      if (!capture_trigger::IsOurs(As<CreateTrigStmt>(node)->trigname)) {
+      if (capture_trigger::IsOurs(As<CreateTrigStmt>(node)->trigname)) {
+        scope.local = true;
+      } else {
         AddRelation(scope, As<CreateTrigStmt>(node)->relation, ShareRowExclusiveLock);
       }
       break;
@@ -393,6 +288,10 @@ bool AddAlterObject(Scope& scope, Node* node) {
       return add(OBJECT_TSCONFIGURATION, As<AlterTSConfigurationStmt>(node)->cfgname);
     case T_AlterExtensionStmt:
       return add(OBJECT_EXTENSION, makeString(As<AlterExtensionStmt>(node)->extname));
+    case T_AlterExtensionContentsStmt:
+      return add(OBJECT_EXTENSION, makeString(As<AlterExtensionContentsStmt>(node)->extname));
+    case T_ImportForeignSchemaStmt:
+      return add(OBJECT_SCHEMA, makeString(As<ImportForeignSchemaStmt>(node)->local_schema));
     case T_CreateCastStmt:
       return add(OBJECT_CAST, list_make2(As<CreateCastStmt>(node)->sourcetype,
                                          As<CreateCastStmt>(node)->targettype));
@@ -425,12 +324,29 @@ void AddOtherStatement(Scope& scope, Node* node) {
     AddDefaultPrivileges(scope, As<AlterDefaultPrivilegesStmt>(node));
   } else if (IsA(node, CreateExtensionStmt)) {
     AddCreateExtension(scope, As<CreateExtensionStmt>(node));
-  } else if (IsA(node, ExplainStmt)) {
-    CheckExplain(As<ExplainStmt>(node));
+  } else if (IsA(node, CreateSchemaStmt)) {
+    AddCreateSchema(scope, node);
+  } else if (IsA(node, CreateAmStmt) || IsA(node, CreatePLangStmt) ||
+             IsA(node, CreateTransformStmt)) {
+    AddDatabase(scope);
+  } else if (IsA(node, AlterCollationStmt) || IsA(node, AlterTableMoveAllStmt)) {
+    scope.local = true;  // about this server's collation library, or its tablespaces
+  } else {
+    RefuseUnclassed();
   }
 }
 
 }  // namespace
+
+const char* NewSchemaName(Node* statement) {
+  if (IsA(statement, CreateSchemaStmt)) {
+    const auto* create = As<CreateSchemaStmt>(statement);
+    return create->schemaname != nullptr ? create->schemaname : get_rolespec_name(create->authrole);
+  }
+  return IsA(statement, RenameStmt) && As<RenameStmt>(statement)->renameType == OBJECT_SCHEMA
+             ? As<RenameStmt>(statement)->newname
+             : nullptr;
+}
 
 Scope ScopeOf(Node* statement) {
   Scope scope;

@@ -26,7 +26,10 @@ struct Scope {
 };
 
 // Locks no relation that the statement changes. May raise what the statement itself would.
+// It is neither shared nor local if the statement will fail, or find nothing to do.
 Scope ScopeOf(Node* statement);
+// The name that CREATE SCHEMA or ALTER SCHEMA gives a schema; null for other statements.
+const char* NewSchemaName(Node* statement);
 
 // Whether this database, which has the extension, is a site of a group.
 bool IsInGroup();

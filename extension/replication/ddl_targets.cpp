@@ -5,6 +5,7 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
@@ -16,6 +17,7 @@ extern "C" {
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -26,6 +28,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "extension/replication/ddl_classes.h"
 #include "extension/replication/replicated_ddl.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
@@ -105,40 +108,6 @@ void AddType(Scope& scope, Oid type, Oid schema, LOCKMODE lock) {
   }
 }
 
-bool IsRelation(ObjectType type) {
-  return type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_SEQUENCE ||
-         type == OBJECT_VIEW || type == OBJECT_MATVIEW || type == OBJECT_FOREIGN_TABLE;
-}
-
-bool IsPartOfRelation(ObjectType type) {
-  return type == OBJECT_COLUMN || type == OBJECT_TABCONSTRAINT || type == OBJECT_TRIGGER ||
-         type == OBJECT_RULE || type == OBJECT_POLICY;
-}
-
-bool IsInSchema(ObjectType type) {
-  switch (type) {
-    case OBJECT_AGGREGATE:
-    case OBJECT_COLLATION:
-    case OBJECT_CONVERSION:
-    case OBJECT_DOMAIN:
-    case OBJECT_FUNCTION:
-    case OBJECT_OPCLASS:
-    case OBJECT_OPERATOR:
-    case OBJECT_OPFAMILY:
-    case OBJECT_PROCEDURE:
-    case OBJECT_ROUTINE:
-    case OBJECT_STATISTIC_EXT:
-    case OBJECT_TSCONFIGURATION:
-    case OBJECT_TSDICTIONARY:
-    case OBJECT_TSPARSER:
-    case OBJECT_TSTEMPLATE:
-    case OBJECT_TYPE:
-      return true;
-    default:
-      return false;
-  }
-}
-
 // Not by a query: the extension may be newer than the transaction's snapshot.
 Oid SchemaOfExtension(Oid extension) {
   Relation catalog = table_open(ExtensionRelationId, AccessShareLock);
@@ -148,10 +117,27 @@ Oid SchemaOfExtension(Oid extension) {
                         : reinterpret_cast<Form_pg_extension>(GETSTRUCT(row))->extnamespace;
 }
 
+// Whether all sites have a table of a replicated schema, although each has its own rows.
+bool HasSharedDefinition(Oid table) {
+  return get_rel_persistence(table) == RELPERSISTENCE_UNLOGGED ||
+         OidIsValid(getExtensionOfObject(RelationRelationId, table));
+}
+
+bool ReplicatesSchemas() {
+  return HasRow("replicated_schema") || HasRow("replicates_new_schemas");
+}
+
+// One in pg_catalog belongs to the whole database.
+bool IsSharedExtension(Oid extension, Oid schema) {
+  if (extension == get_extension_oid("pgquorum", false)) {  // each site updates it by itself
+    return false;
+  }
+  return schema == PG_CATALOG_NAMESPACE ? ReplicatesSchemas() : IsShared(schema);
+}
+
 Oid SchemaOf(ObjectType type, const ObjectAddress& address) {
-  if (type == OBJECT_EXTENSION) {  // each site updates pgquorum by itself
-    bool own = address.objectId == get_extension_oid("pgquorum", false);
-    return own ? InvalidOid : SchemaOfExtension(address.objectId);
+  if (type == OBJECT_EXTENSION) {
+    return SchemaOfExtension(address.objectId);
   }
   return type == OBJECT_SCHEMA ? address.objectId : get_object_namespace(&address);
 }
@@ -171,7 +157,8 @@ void AddNamedObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock) 
     AddType(scope, address.objectId, schema, lock);
     return;
   }
-  bool shared = IsShared(schema);
+  bool shared =
+      type == OBJECT_EXTENSION ? IsSharedExtension(address.objectId, schema) : IsShared(schema);
   Note(scope, shared);
   if (shared && lock >= ShareLock) {
     if (!compat::OwnsSchema(schema)) {
@@ -181,14 +168,28 @@ void AddNamedObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock) 
   }
 }
 
-// A cast belongs to no schema, and is shared if one of its types is.
+bool Exists(ObjectType type, Node* object) {
+  Relation none = nullptr;
+  return OidIsValid(get_object_address(type, object, &none, AccessShareLock, true).objectId);
+}
+
+// A cast belongs to no schema. It is shared if one of its types is, or belongs to the database if
+// both are PostgreSQL's.
 void AddCast(Scope& scope, List* types) {
   Scope ends;
+  bool built_in = true;
   ListCell* cell = nullptr;
   foreach (cell, types) {
-    AddNamedObject(ends, OBJECT_TYPE, static_cast<Node*>(lfirst(cell)), NoLock);
+    const Oid type = LookupTypeNameOid(nullptr, lfirst_node(TypeName, cell), true);
+    if (!OidIsValid(type)) {
+      return;
+    }
+    if (type >= FirstNormalObjectId) {
+      built_in = false;
+      AddNamedObject(ends, OBJECT_TYPE, static_cast<Node*>(lfirst(cell)), NoLock);
+    }
   }
-  Note(scope, ends.shared);
+  Note(scope, built_in ? ReplicatesSchemas() : ends.shared);
 }
 
 }  // namespace
@@ -220,10 +221,6 @@ bool HasMigrationFunctions() {
   return OidIsValid(InternalTable("ddl_table"));
 }
 
-bool HasReplicatedSchema() {
-  return HasRow("replicated_schema");
-}
-
 bool IsReplicatedSchema(const char* name) {
   NameData key;
   namestrcpy(&key, name);
@@ -245,15 +242,19 @@ void AddSchema(Scope& scope, Oid schema) {
   }
 }
 
-void AddNewRelation(Scope& scope, const RangeVar* name, bool if_not_exists) {
+void AddDatabase(Scope& scope) {
+  Note(scope, ReplicatesSchemas());
+}
+
+void AddExtensionIn(Scope& scope, Oid schema) {
+  Note(scope, IsSharedExtension(InvalidOid, schema));
+}
+
+void AddNewRelation(Scope& scope, const RangeVar* name) {
   if (name->relpersistence == RELPERSISTENCE_TEMP) {
     scope.local = true;
-    return;
-  }
-  Oid schema = RangeVarGetCreationNamespace(name);
-  // Many applications send these whenever they start, also while a site is down.
-  if (!if_not_exists || !OidIsValid(get_relname_relid(name->relname, schema))) {
-    AddSchema(scope, schema);
+  } else {
+    AddSchema(scope, RangeVarGetCreationNamespace(name));
   }
 }
 
@@ -273,17 +274,16 @@ void AddRelation(Scope& scope, const RangeVar* name, LOCKMODE lock) {
   if (kind == RELKIND_COMPOSITE_TYPE) {
     AddType(scope, get_rel_type_id(relation), schema, lock);
   } else if (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) {
-    const bool unlogged = get_rel_persistence(TableOf(relation)) == RELPERSISTENCE_UNLOGGED;
-    Note(scope,
-         OidIsValid(root) ? IsShared(get_rel_namespace(root)) : unlogged && IsShared(schema));
+    Note(scope, OidIsValid(root) ? IsShared(get_rel_namespace(root))
+                                 : IsShared(schema) && HasSharedDefinition(TableOf(relation)));
   } else {
     Note(scope, IsShared(schema));
   }
   scope.table = OidIsValid(scope.table) ? scope.table : root;
   Lock(scope, relation, lock);
   ListCell* cell = nullptr;
-  const bool recurses = name->inh && kind == RELKIND_RELATION && lock == AccessExclusiveLock;
-  foreach (cell, recurses ? find_all_inheritors(relation, NoLock, nullptr) : NIL) {
+  // The changes that reach a table's children take this lock.
+  foreach (cell, lock == AccessExclusiveLock ? Inheritors(name) : NIL) {
     Lock(scope, lfirst_oid(cell), lock);
   }
 }
@@ -300,26 +300,91 @@ void AddDependents(Scope& scope, const RangeVar* name) {
 }
 
 void AddObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock) {
-  if (IsRelation(type)) {
-    AddRelation(scope,
-                IsA(object, RangeVar) ? castNode(RangeVar, object)
-                                      : makeRangeVarFromNameList(castNode(List, object)),
-                lock);
-  } else if (IsPartOfRelation(type)) {
-    List* names = castNode(List, object);
-    if (list_length(names) > 1) {
-      List* relation = list_truncate(list_copy(names), list_length(names) - 1);
-      AddRelation(scope, makeRangeVarFromNameList(relation), lock);
+  switch (HomeOf(type)) {
+    case ObjectHome::kRelation:
+      AddRelation(scope,
+                  IsA(object, RangeVar) ? castNode(RangeVar, object)
+                                        : makeRangeVarFromNameList(castNode(List, object)),
+                  lock);
+      break;
+    case ObjectHome::kPartOfRelation:
+      if (List* names = castNode(List, object); list_length(names) > 1) {
+        AddRelation(scope, makeRangeVarFromNameList(list_delete_last(list_copy(names))), lock);
+      }
+      break;
+    case ObjectHome::kPartOfDomain: {
+      // COMMENT names the domain and the constraint, RENAME the domain alone.
+      auto* first = static_cast<Node*>(linitial(castNode(List, object)));
+      AddNamedObject(scope, OBJECT_DOMAIN, IsA(first, TypeName) ? first : object, NoLock);
+      break;
     }
-  } else if (type == OBJECT_DOMCONSTRAINT) {
-    // COMMENT names the domain and the constraint, RENAME the domain alone.
-    auto* first = static_cast<Node*>(linitial(castNode(List, object)));
-    AddNamedObject(scope, OBJECT_DOMAIN, IsA(first, TypeName) ? first : object, NoLock);
-  } else if (type == OBJECT_CAST) {
-    AddCast(scope, castNode(List, object));
-  } else if (IsInSchema(type) || type == OBJECT_SCHEMA || type == OBJECT_EXTENSION) {
-    AddNamedObject(scope, type, object, lock);
+    case ObjectHome::kSchema:
+      AddNamedObject(scope, type, object, lock);
+      break;
+    case ObjectHome::kCast:
+      if (!scope.drops || Exists(type, object)) {  // CREATE CAST names one too
+        AddCast(scope, castNode(List, object));
+      }
+      break;
+    case ObjectHome::kDatabase:
+      if (Exists(type, object)) {
+        AddDatabase(scope);
+      }
+      break;
+    case ObjectHome::kSite:
+      scope.local = true;
+      break;
+    case ObjectHome::kUnnamed:
+      RefuseUnclassed();
   }
+}
+
+List* Inheritors(const RangeVar* name) {
+  const Oid table = RangeVarGetRelid(name, NoLock, true);
+  return name->inh && get_rel_relkind(table) == RELKIND_RELATION
+             ? list_delete_first(find_all_inheritors(table, NoLock, nullptr))
+             : NIL;
+}
+
+List* NamesBesideTemporary(const DropStmt* drop) {
+  const ObjectType type = drop->removeType;
+  if (list_length(drop->objects) == 1 ||
+      (type != OBJECT_TABLE && type != OBJECT_VIEW && type != OBJECT_SEQUENCE)) {
+    return drop->objects;
+  }
+  List* others = NIL;
+  Scope scope;
+  ListCell* cell = nullptr;
+  foreach (cell, drop->objects) {
+    const RangeVar* name = makeRangeVarFromNameList(lfirst_node(List, cell));
+    if (!isTempNamespace(get_rel_namespace(RangeVarGetRelid(name, NoLock, true)))) {
+      others = lappend(others, lfirst(cell));
+      AddRelation(scope, name, NoLock);
+    }
+  }
+  return scope.shared ? others : drop->objects;
+}
+
+DefElem* LastOption(List* options, const char* name) {
+  DefElem* last = nullptr;
+  ListCell* cell = nullptr;
+  foreach (cell, options) {
+    if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0) {
+      last = lfirst_node(DefElem, cell);
+    }
+  }
+  return last;
+}
+
+void Refuse(const char* message, const char* hint) {
+  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg_internal("%s", message),
+                  errhint("%s", hint)));
+  pg_unreachable();
+}
+
+void RefuseUnclassed() {
+  Refuse("this kind of statement is not supported in a replication group",
+         "Run it with system.replicate_ddl(), or after SET pgquorum.replicate_ddl = off.");
 }
 
 void RefuseDropOfOwnSchema(const char* name) {

@@ -10,7 +10,10 @@ extern "C" {
 namespace pgquorum::hooks::replicated_ddl {
 
 void AddSchema(Scope& scope, Oid schema);
-void AddNewRelation(Scope& scope, const RangeVar* name, bool if_not_exists = false);
+// An object in no schema, or a new schema. It is shared once the group has replicated a schema.
+void AddDatabase(Scope& scope);
+void AddExtensionIn(Scope& scope, Oid schema);
+void AddNewRelation(Scope& scope, const RangeVar* name);
 void AddNewObject(Scope& scope, List* name);
 // `lock` is what the statement takes on the relation or, for an index, on its table.
 void AddRelation(Scope& scope, const RangeVar* name, LOCKMODE lock);
@@ -26,8 +29,18 @@ void AddObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock);
 Oid ReplicatedRoot(Oid relation);
 // Raises if dropping the schema would drop the extension.
 void RefuseDropOfOwnSchema(const char* name);
-bool HasReplicatedSchema();
 // Whether the sites take turns at the values of a sequence.
 bool IsSpreadSequence(const RangeVar* name);
+// The tables that inherit from one, at any remove, unless the name has ONLY. No partitions.
+List* Inheritors(const RangeVar* name);
+// What a DROP names. If that includes replicated tables, views or sequences: without temporary
+// ones.
+List* NamesBesideTemporary(const DropStmt* drop);
+// Where the server allows an option twice, the last one counts.
+DefElem* LastOption(List* options, const char* name);
+
+// Both raise 0A000.
+[[noreturn]] void Refuse(const char* message, const char* hint);
+[[noreturn]] void RefuseUnclassed();
 
 }  // namespace pgquorum::hooks::replicated_ddl

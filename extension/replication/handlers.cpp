@@ -6,10 +6,12 @@ extern "C" {
 }
 
 #include "extension/replication/capture_trigger.h"
+#include "extension/replication/ddl_no_op.h"
 #include "extension/replication/own_setval.h"
 #include "extension/replication/read_level.h"
 #include "extension/replication/replicated_ddl.h"
 #include "extension/replication/replication_login.h"
+#include "extension/replication/trigger_writes.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
@@ -70,7 +72,10 @@ Handlers ReplicationHandlers() {
   Handlers handlers = {};
   handlers.login = RestrictLogin;
   if (guc::replication_databases[0] != '\0') {
-    handlers.before_plan = [](Query*& query, const char*) { own_setval::ReplaceCalls(query); };
+    handlers.before_plan = [](Query*& query, const char*) {
+      own_setval::ReplaceCalls(query);
+      trigger_writes::SkipIfApplying(query);
+    };
   }
   handlers.before_table_write = capture_trigger::RefuseBypass;
   handlers.before_query = [](const QueryStart& start) {
@@ -80,6 +85,7 @@ Handlers ReplicationHandlers() {
   };
   handlers.before_utility = ProtectCapture;
   handlers.run_utility = RunAtSites;
+  handlers.access_object = replicated_ddl::CheckObjectAccess;
   handlers.check_commit = [](const Commit& commit) { TellSite(commit.event()); };
   handlers.end_transaction = TellSite;
   handlers.subtransaction = [](SubXactEvent event) {

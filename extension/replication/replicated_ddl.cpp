@@ -18,7 +18,11 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/replication/ddl_classes.h"
+#include "extension/replication/ddl_no_op.h"
 #include "extension/replication/ddl_scope.h"
+#include "extension/replication/ddl_special_cases.h"
+#include "extension/replication/ddl_targets.h"
 #include "extension/replication/schema_change.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
@@ -33,27 +37,8 @@ namespace {
 bool Defines(const AlterTableStmt* statement) {
   ListCell* cell = nullptr;
   foreach (cell, statement->cmds) {
-    const AlterTableType command = static_cast<const AlterTableCmd*>(lfirst(cell))->subtype;
-    if (compat::SetsGenerationExpression(command)) {
+    if (ClassOf(lfirst_node(AlterTableCmd, cell)->subtype) == DdlClass::kTables) {
       return true;
-    }
-    switch (command) {
-      case AT_AddColumn:
-      case AT_DropColumn:
-      case AT_AlterColumnType:
-      case AT_ColumnDefault:
-      case AT_SetNotNull:
-      case AT_DropNotNull:
-      case AT_DropExpression:
-      case AT_AddIdentity:
-      case AT_DropIdentity:
-      case AT_AddConstraint:
-      case AT_AlterConstraint:
-      case AT_ValidateConstraint:
-      case AT_DropConstraint:
-        return true;
-      default:
-        break;
     }
   }
   return false;
@@ -115,23 +100,51 @@ Oid OfUniqueIndex(Oid table, bool by_itself) {
   return table;
 }
 
+Oid SharedWithUniqueIndex(const RangeVar* name) {
+  HeapTuple tuple =
+      SearchSysCache1(INDEXRELID, ObjectIdGetDatum(RangeVarGetRelid(name, NoLock, true)));
+  if (tuple == nullptr) {
+    return InvalidOid;
+  }
+  const auto* index = reinterpret_cast<Form_pg_index>(GETSTRUCT(tuple));
+  Oid table = index->indisunique && index->indisvalid ? index->indrelid : InvalidOid;
+  ReleaseSysCache(tuple);
+  return Shared(table);
+}
+
 Oid LosesUniqueIndex(const DropStmt* statement) {
   ListCell* cell = nullptr;
   foreach (cell, statement->objects) {
-    RangeVar* name = makeRangeVarFromNameList(static_cast<List*>(lfirst(cell)));
-    HeapTuple tuple =
-        SearchSysCache1(INDEXRELID, ObjectIdGetDatum(RangeVarGetRelid(name, NoLock, true)));
-    if (tuple == nullptr) {
-      continue;
-    }
-    const auto* index = reinterpret_cast<Form_pg_index>(GETSTRUCT(tuple));
-    Oid table = index->indisunique && index->indisvalid ? index->indrelid : InvalidOid;
-    ReleaseSysCache(tuple);
-    if (OidIsValid(Shared(table))) {
+    if (Oid table = SharedWithUniqueIndex(makeRangeVarFromNameList(lfirst_node(List, cell)))) {
       return OfUniqueIndex(table, !statement->concurrent && list_length(statement->objects) == 1);
     }
   }
   return InvalidOid;
+}
+
+// A change of a table's columns or constraints reaches its children.
+Oid SharedOrChild(const RangeVar* name) {
+  Oid table = Shared(name);
+  ListCell* cell = nullptr;
+  foreach (cell, OidIsValid(table) ? NIL : Inheritors(name)) {
+    table = OidIsValid(table) ? table : Shared(lfirst_oid(cell));
+  }
+  return table;
+}
+
+// Later statements find a column, a constraint or a unique index by its name at every site.
+Oid HasRenamedPart(const RenameStmt* rename) {
+  switch (rename->renameType) {
+    case OBJECT_COLUMN:
+    case OBJECT_ATTRIBUTE:  // the server also takes ALTER TYPE for a table's column
+    case OBJECT_TABCONSTRAINT:
+      return SharedOrChild(rename->relation);
+    case OBJECT_INDEX:
+    case OBJECT_TABLE:
+      return SharedWithUniqueIndex(rename->relation);
+    default:
+      return InvalidOid;
+  }
 }
 
 // The replicated table whose definition a statement changes.
@@ -139,16 +152,11 @@ Oid Changed(const Node* node) {
   switch (nodeTag(node)) {
     case T_AlterTableStmt: {
       const auto* alter = reinterpret_cast<const AlterTableStmt*>(node);
-      return alter->objtype == OBJECT_TABLE && Defines(alter) ? Shared(alter->relation)
+      return alter->objtype == OBJECT_TABLE && Defines(alter) ? SharedOrChild(alter->relation)
                                                               : InvalidOid;
     }
-    case T_RenameStmt: {
-      const auto* rename = reinterpret_cast<const RenameStmt*>(node);
-      // The server also takes ALTER VIEW and ALTER TYPE for a table's column.
-      return rename->renameType == OBJECT_COLUMN || rename->renameType == OBJECT_ATTRIBUTE
-                 ? Shared(rename->relation)
-                 : InvalidOid;
-    }
+    case T_RenameStmt:
+      return HasRenamedPart(reinterpret_cast<const RenameStmt*>(node));
     case T_IndexStmt: {
       const auto* index = reinterpret_cast<const IndexStmt*>(node);
       return index->unique ? OfUniqueIndex(Shared(index->relation), !index->concurrent)
@@ -265,6 +273,47 @@ void NoticeLocalTable(const Node* node) {
   }
 }
 
+void RunAtThisSite(const UtilityCall& call, RunUtility execute, const Scope& scope) {
+  // The statement may drop the table, or end the transaction with its memory.
+  NameData table = {};
+  if (const char* name = get_rel_name(scope.table)) {
+    namestrcpy(&table, name);
+  }
+  NoticeLocalTable(call.statement->utilityStmt);
+  MarkClusteredPartitions(call);
+  execute(call);
+  if (NameStr(table)[0] != '\0') {
+    ereport(NOTICE,
+            (errmsg("replicated table \"%s\" is changed at this site only", NameStr(table)),
+             errdetail("Outside of replicated schemas, sites share only a table's name, columns, "
+                       "constraints and unique indexes."),
+             errhint("Run the statement at every site that needs it.")));
+  }
+}
+
+void RunWhereItApplies(const UtilityCall& call, RunUtility execute, DdlClass decision) {
+  Node* node = call.statement->utilityStmt;
+  const Scope scope = ScopeOf(node);
+  const bool may_be_shared = scope.shared || OidIsValid(scope.table);
+  if (may_be_shared ? WillBeSkipped(node) : !scope.local) {
+    RunWithoutEffect(call, execute, scope);
+  } else if (scope.shared) {
+    if (!RepeatsWhatIsThere(call, execute)) {
+      ReplicateNewSchema(node);
+      RunAtAllSites(WithoutTemporaryNames(call), execute, scope, ChangeKind::kObject);
+    }
+  } else if (Oid moved = Moved(node); OidIsValid(moved)) {
+    if (moved != scope.table) {
+      RefuseRename(moved);  // with its schema
+    }
+    RunAtAllSites(call, execute, scope, ChangeKind::kObject);
+  } else if (decision == DdlClass::kTables && OidIsValid(Changed(node))) {
+    RunAtAllSites(call, execute, scope, ChangeKind::kTable);
+  } else {
+    RunAtThisSite(call, execute, scope);
+  }
+}
+
 // Statements that take no snapshot, such as SET and LOCK, must not get one here.
 bool MayChangeSchema(Node* node) {
   return !IsA(node, ExecuteStmt) && !IsA(node, PrepareStmt) &&
@@ -279,6 +328,10 @@ bool IsReplicated(Oid table) {
 
 void Run(const UtilityCall& call, RunUtility execute) {
   Node* node = call.statement->utilityStmt;
+  if (ExpectsNoEffect() && call.context != PROCESS_UTILITY_SUBCOMMAND) {
+    RunUnchecked(call, execute);
+    return;
+  }
   if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
       !IsInGroupFor(node)) {
     execute(call);
@@ -289,17 +342,15 @@ void Run(const UtilityCall& call, RunUtility execute) {
     return;
   }
   RequireEventTriggers(node);
+  const DdlClass decision = ClassOf(CreateCommandTag(node));
   if (!HasMigrationFunctions()) {
     RunBeforeUpdate(call, execute);
-  } else if (Scope scope = ScopeOf(node); scope.shared) {
-    RunAtAllSites(call, execute, scope, ChangeKind::kObject);
-  } else if (Oid moved = Moved(node); OidIsValid(moved) && moved != scope.table) {
-    RefuseRename(moved);  // with its schema
-  } else if (OidIsValid(moved) || OidIsValid(Changed(node))) {
-    RunAtAllSites(call, execute, scope,
-                  OidIsValid(moved) ? ChangeKind::kObject : ChangeKind::kTable);
+  } else if (decision == DdlClass::kSchemas || decision == DdlClass::kTables) {
+    RunWhereItApplies(call, execute, decision);
   } else {
-    NoticeLocalTable(node);
+    if (decision == DdlClass::kRefused) {
+      RefuseIfShared(node);
+    }
     execute(call);
   }
 }

@@ -11,19 +11,38 @@ CREATE FUNCTION pgquorum_internal.replicated_in(schema oid) RETURNS oid
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT min(c.oid) FROM pgquorum_internal.replicated_table r JOIN pg_class c ON c.oid = r.relation WHERE c.relnamespace = schema $$;
 
+-- An object of a replicated schema that the role owns or, `or_may_use`, has privileges on.
+CREATE FUNCTION pgquorum_internal.shared_object_of(role oid, or_may_use boolean) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT o.type || ' ' || o.identity
+  FROM pg_shdepend d JOIN pg_database b ON b.oid = d.dbid AND b.datname = current_database(),
+       pg_identify_object(classid, objid, objsubid) o, pg_identify_object_as_address(classid, objid, objsubid) a
+  WHERE refclassid = 'pg_authid'::regclass AND refobjid = role AND (or_may_use OR deptype = 'o' AND classid <> 'pg_default_acl'::regclass)
+    AND EXISTS (SELECT FROM pgquorum_internal.replicated_schema
+                WHERE CASE WHEN classid = 'pg_default_acl'::regclass THEN coalesce(a.object_names[2], schema_name) = schema_name
+                           WHEN classid = ANY ('{pg_namespace, pg_policy}'::regclass[]) THEN a.object_names[1] = schema_name
+                           ELSE o.schema = quote_ident(schema_name) END)
+    AND EXISTS (SELECT FROM pgquorum_internal.replication_site)
+  LIMIT 1
+$$;
+
+-- The planner's settings here and below keep the cost independent of the number of tables.
 CREATE FUNCTION pgquorum_internal.watch_drops() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_hashjoin = off SET enable_mergejoin = off SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   gone record;
+  at_one_site boolean;
 BEGIN
   -- The event triggers stay enabled in a database that has left its group.
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table UNION ALL SELECT FROM pgquorum_internal.replicated_schema) THEN
     RETURN;
   END IF;
+  at_one_site := pgquorum_internal.sites_would_differ();
   -- A statement that names an object of a replicated schema runs at all sites, unless the object is this site's own.
   SELECT d.object_identity INTO gone FROM pg_event_trigger_dropped_objects() d
   JOIN pgquorum_internal.replicated_schema s ON s.schema_name = d.schema_name
-  WHERE (d.normal OR d.original) AND d.object_type <> 'table' AND pgquorum_internal.sites_would_differ()
+  WHERE (d.normal OR d.original) AND d.object_type <> 'table' AND at_one_site
     AND (TG_TAG = 'DROP OWNED' OR NOT EXISTS (SELECT FROM pg_event_trigger_dropped_objects() o
                                               WHERE o.original AND (o.object_type = 'trigger' OR o.schema_name = d.schema_name)));
   IF FOUND THEN
@@ -34,14 +53,24 @@ BEGIN
   FOR gone IN SELECT d.objid, d.objsubid, d.object_identity FROM pg_event_trigger_dropped_objects() d
                      JOIN pgquorum_internal.replicated_table r ON d.classid = 'pg_class'::regclass AND r.relation = d.objid
               WHERE d.objsubid = 0 OR TG_TAG <> 'ALTER TABLE' LOOP
-    IF pgquorum_internal.sites_would_differ() THEN
+    IF at_one_site THEN
       RAISE EXCEPTION 'cannot drop % at one site: it is % replicated table', gone.object_identity, CASE gone.objsubid WHEN 0 THEN 'a' ELSE 'a column of a' END
         USING ERRCODE = '2BP01', HINT = 'Take the table out of the group with system.remove_replicated_table() first.';
     ELSIF gone.objsubid = 0 THEN
       PERFORM pgquorum_internal.forget_relation(gone.objid);
-      DELETE FROM pgquorum_internal.replicated_sequence s WHERE NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = s.sequence);
     END IF;
   END LOOP;
+  SELECT d.object_type, d.object_identity INTO gone FROM pg_event_trigger_dropped_objects() d
+  WHERE at_one_site AND d.normal AND d.object_type IN ('default value', 'table constraint')
+    AND (SELECT true FROM pgquorum_internal.replicated_table WHERE relation = (
+           SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+           WHERE (nspname, relname) = (d.address_names[1]::name, d.address_names[2]::name)));
+  IF FOUND THEN
+    RAISE EXCEPTION 'cannot drop % % at one site: it is part of a replicated table', gone.object_type, gone.object_identity
+      USING ERRCODE = '2BP01', HINT = 'Drop it with ALTER TABLE first.';
+  END IF;
+  DELETE FROM pgquorum_internal.replicated_sequence
+  WHERE sequence = ANY (ARRAY(SELECT objid FROM pg_event_trigger_dropped_objects() WHERE object_type = 'sequence'));
 END
 $$;
 CREATE EVENT TRIGGER pgquorum_drops ON sql_drop EXECUTE FUNCTION pgquorum_internal.watch_drops();
@@ -70,7 +99,8 @@ REVOKE ALL ON FUNCTION pgquorum_internal.check_trigger_names(oid) FROM PUBLIC;
 
 -- A guard fires last, and for what users write alone.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_hashjoin = off SET enable_mergejoin = off SET enable_seqscan = off SET jit = off AS $$
 BEGIN
   IF TG_TAG = 'ALTER TABLE' AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table) THEN
     RETURN;
@@ -91,4 +121,4 @@ CREATE EVENT TRIGGER pgquorum_guards ON ddl_command_end WHEN TAG IN ('CREATE TRI
   EXECUTE FUNCTION pgquorum_internal.watch_guards();
 
 REVOKE ALL ON FUNCTION pgquorum_internal.sites_would_differ(), pgquorum_internal.watch_drops(), pgquorum_internal.watch_rewrites(),
-  pgquorum_internal.watch_guards(), pgquorum_internal.replicated_in(oid) FROM PUBLIC;
+  pgquorum_internal.shared_object_of(oid, boolean), pgquorum_internal.watch_guards(), pgquorum_internal.replicated_in(oid) FROM PUBLIC;

@@ -11,6 +11,7 @@ BEGIN
   LOCK TABLE pgquorum_internal.ddl_history IN SHARE MODE;
   RETURN jsonb_build_object('tables', pgquorum_internal.tables_for_joiner(),
     'schemas', ARRAY(SELECT schema_name FROM pgquorum_internal.replicated_schema),
+    'new_schemas', EXISTS (SELECT FROM pgquorum_internal.replicates_new_schemas),
     'sequences', (SELECT coalesce(jsonb_object_agg(nspname, pgquorum_internal.schema_sequence_floors(nspname)), '{}') FROM pg_namespace
                   WHERE nspname IN (SELECT schema_name FROM pgquorum_internal.replicated_schema)
                      OR oid IN (SELECT relnamespace FROM pgquorum_internal.replicated_table JOIN pg_class c ON c.oid = relation)));
@@ -31,6 +32,7 @@ BEGIN
   PERFORM pgquorum_internal.register_joining(t) FROM jsonb_array_elements(contents -> 'tables') t;
   PERFORM pgquorum_internal.check_references(relation, '') FROM pgquorum_internal.replicated_table;
   PERFORM pgquorum_internal.enroll_schema(s::name) FROM jsonb_array_elements_text(contents -> 'schemas') s;
+  INSERT INTO pgquorum_internal.replicates_new_schemas SELECT WHERE contents -> 'new_schemas' = 'true' ON CONFLICT DO NOTHING;
   PERFORM pgquorum_internal.spread_schema_sequences(key, value) FROM jsonb_each(contents -> 'sequences');
 END
 $$;

@@ -322,8 +322,8 @@ bool PrepareTable(Oid table, MemoryContext memory, TableNames& names) {
 
 // An adjusted row (adjusted_rows.h) is not what was written, so it comes with its row metadata.
 void CopyPlainRows(Oid table, const TableNames& names) {
-  if (g_table.insert_only || !SourceHasRowMetadata(names.literal)) {
-    ReadTableRows(names.columns, names.table, g_table.insert_only, table, TakeTableRows);
+  if (!SourceHasRowMetadata(names.literal)) {
+    ReadTableRows(names.columns, names.table, false, table, TakeTableRows);
     return;
   }
   const char* adjusted = psprintf(

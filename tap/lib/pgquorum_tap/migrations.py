@@ -27,14 +27,22 @@ class OwnedSchema(Sites):
     def address(self, node):
         return f"{super().address(node)} user=site"
 
-    def ready(self):
+    def create_roles(self):
         for node in self.names():
             self.at(node, "CREATE ROLE app LOGIN; CREATE ROLE reader; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
                           " ALTER SCHEMA public OWNER TO app; GRANT CREATE ON DATABASE postgres TO app")
         self.owner_role = "app"
+
+    def ready(self):
+        self.create_roles()
         self.group()
         self.at("node1", f"SELECT system.add_replicated_schema('{GROUP}', 'public')")
         return self
+
+    def create_local_schema(self, name, *nodes):
+        """At these sites or at all, but not replicated."""
+        for node in nodes or self.names():
+            self.at(node, f"SET pgquorum.replicate_ddl = off; CREATE SCHEMA {name} AUTHORIZATION app")
 
     def owner(self, node):
         """A session of the owner, in autocommit mode."""

@@ -257,7 +257,7 @@ def rows_go_to_the_partitions_of_each_site(_test, sites):
     sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', 'always')")
     sites.settle("always")
     sites.refused("node2", "INSERT INTO always VALUES (7)", "428C9")
-    sites.at("node2", "ALTER TABLE always REPLICA IDENTITY DEFAULT")
+    sites.at("node2", "SET pgquorum.replicate_ddl = off; ALTER TABLE always REPLICA IDENTITY DEFAULT")
     sites.refused("node2", "DELETE FROM always", "55000", "REPLICA IDENTITY FULL")
     sites.at("node2", "ALTER TABLE always REPLICA IDENTITY FULL")
     for table in ("parts", "always"):

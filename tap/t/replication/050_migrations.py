@@ -3,7 +3,6 @@
 import psycopg2
 from pgquorum_tap import main
 from pgquorum_tap.migrations import OwnedSchema
-from pgquorum_tap.sites import GROUP
 
 OBJECTS = (
     "CREATE TYPE mood AS ENUM ('good', 'bad')",
@@ -203,23 +202,20 @@ def a_concurrent_build_keeps_the_issuers_role(_test, sites):
 
 
 def a_dropped_schema_leaves_the_group(_test, sites):
-    for node in sites.names():
-        sites.migrate(node, "CREATE SCHEMA gone")
-    sites.at("node1", f"SELECT system.add_replicated_schema('{GROUP}', 'gone')")
-    assert "will not be replicated" in sites.migrate("node1", "CREATE TABLE gone.t (id serial)", "DROP SCHEMA gone CASCADE")
+    sites.migrate("node1", "CREATE SCHEMA gone", "CREATE TABLE gone.t (id serial)", "DROP SCHEMA gone CASCADE")
     assert sites.everywhere("SELECT to_regnamespace('gone'), * FROM pgquorum_internal.replicated_schema") == [(None, "public")]
 
 
 def what_cannot_work_is_refused(_test, sites):
-    sites.migrate("node1", "CREATE SCHEMA own", "CREATE TABLE own.t (id int PRIMARY KEY)")
+    sites.create_local_schema("own")
+    sites.migrate("node1", "CREATE TABLE own.t (id int PRIMARY KEY)")
     for node in sites.names():
-        sites.migrate(node, "CREATE SCHEMA IF NOT EXISTS own", "CREATE FUNCTION own.one() RETURNS int RETURN 1")
+        sites.migrate(node, "CREATE FUNCTION own.one() RETURNS int RETURN 1")
     sites.migrate("node1", "CREATE VIEW one AS SELECT own.one()")
     for statement, state, text in (
             ("CREATE TABLE u (id int PRIMARY KEY REFERENCES own.t)", "55000", "not replicated"),
             ("ALTER TABLE own.t SET SCHEMA public", "0A000", "Create it in the replicated schema"),
             ("DROP TABLE own.t, item", "0A000", "separate statement"),
-            ("ALTER SCHEMA public RENAME TO other", "0A000", "cannot be renamed"),
             ("EXPLAIN ANALYZE CREATE TABLE u AS SELECT 1", "0A000", "without EXPLAIN"),
             ("DROP SCHEMA public CASCADE", "2BP01", "extension pgquorum"),
             ("DROP FUNCTION own.one() CASCADE", "2BP01", "at one site"),

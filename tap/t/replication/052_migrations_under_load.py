@@ -52,8 +52,9 @@ def no_write_is_lost(_test, sites):
 
 def migrated_rows_are_older_than_any_write(_test, sites):
     """With first_write_wins, a write loses to every version that its site has not seen."""
+    sites.create_local_schema("side")
     for node in sites.names():
-        sites.at(node, "CREATE SCHEMA side AUTHORIZATION app; SET ROLE app; CREATE TABLE side.first (id int PRIMARY KEY, n int)")
+        sites.at(node, "SET ROLE app; CREATE TABLE side.first (id int PRIMARY KEY, n int)")
     sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', 'side.first', 'first_write_wins')")
     sites.migrate("node2", "INSERT INTO side.first VALUES (1, 0), (2, 0)", "DELETE FROM side.first WHERE id = 2")
     for node, change in (("node1", "ALTER TABLE side.first ALTER n TYPE bigint"),

@@ -173,7 +173,8 @@ def every_form_has_its_effect_at_all_sites(_test, sites):
 
 def a_table_is_renamed_everywhere_under_any_keyword(_test, sites):
     """Outside of replicated schemas, where only some statements concern all sites."""
-    sites.replicate("SET ROLE app; CREATE SCHEMA own; CREATE TABLE own.t (id int PRIMARY KEY, a int, b int)", "own.t")
+    sites.create_local_schema("own")
+    sites.replicate("SET ROLE app; CREATE TABLE own.t (id int PRIMARY KEY, a int, b int)", "own.t")
     sites.migrate("node1", "ALTER VIEW own.t RENAME a TO c", "ALTER TYPE own.t RENAME ATTRIBUTE b TO d",
                   "ALTER INDEX own.t RENAME TO u", "INSERT INTO own.u VALUES (1, 2, 3)")
     sites.assert_equal()

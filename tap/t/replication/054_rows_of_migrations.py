@@ -127,8 +127,9 @@ def a_table_that_is_newer_than_the_snapshot_is_not_left_out(_test, sites):
 
 def a_table_that_becomes_replicated_has_equal_rows(_test, sites):
     move = "SELECT system.replicate_ddl('ALTER TABLE own.guest SET LOGGED; ALTER TABLE own.guest SET SCHEMA public')"
+    sites.create_local_schema("own")
     for node in sites.names():
-        sites.migrate(node, "CREATE SCHEMA own", "CREATE UNLOGGED TABLE own.guest (id int PRIMARY KEY)")
+        sites.migrate(node, "CREATE UNLOGGED TABLE own.guest (id int PRIMARY KEY)")
     sites.migrate("node2", "INSERT INTO own.guest VALUES (1)")
     sites.migration_fails("node1", move, "55000", "different rows")
     sites.migrate("node1", "INSERT INTO own.guest VALUES (1)", move, "INSERT INTO guest VALUES (2)")

@@ -31,7 +31,7 @@ class Table:
 
     def create(self, parent):
         references = f", FOREIGN KEY ({self.columns}) REFERENCES {parent.name}" if parent else ""
-        return (f"CREATE SCHEMA {quote(self.schema)}; CREATE TABLE {self.name} ({', '.join(f'{quote(c)} int' for c in self.key)},"
+        return (f"CREATE TABLE {self.name} ({', '.join(f'{quote(c)} int' for c in self.key)},"
                 f" \"the value\" serial, PRIMARY KEY ({self.columns}){references});")
 
     def insert(self, first, last):
@@ -83,6 +83,8 @@ def life_of_tables(test, table_names, key_names):
     tables = [Table(name, key) for name, key in zip(table_names, batches(key_names * 2, width))]
     assert {column for table in tables for column in table.key} == set(key_names)
     names = [table.name for table in tables]
+    for table in tables:
+        sites.create_local_schema(quote(table.schema), "node1")
     sites.migrate("node1", DECOYS, *[t.create(parent) + t.insert(1, ROWS) for parent, t in zip([None, *tables], tables)],
                   tables[0].insert(0, 0) + f"DELETE FROM {names[0]} WHERE {tables[0].first} = 0")
     sites.at("node1", "".join(f"SELECT system.add_replicated_schema('{GROUP}', {literal(t.schema)});" for t in tables))
@@ -159,9 +161,9 @@ def concurrently_may_be_in_names_and_literals(_test, sites):
 
 
 def a_version_is_chosen_whatever_its_columns_are_called(_test, sites):
+    sites.create_local_schema("own")
     for node in sites.names():
-        sites.migrate(node, "CREATE SCHEMA own",
-                      'CREATE TABLE own.t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, "a, id, b" text)')
+        sites.migrate(node, 'CREATE TABLE own.t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, "a, id, b" text)')
     sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', 'own.t', 'multi_value')")
     sites.cut()
     for node in sites.names():
@@ -174,9 +176,9 @@ def a_version_is_chosen_whatever_its_columns_are_called(_test, sites):
 
 
 def a_conflict_functions_name_is_no_option(_test, sites):
+    sites.create_local_schema("errors")
     for node in sites.names():
-        sites.migrate(node, "CREATE SCHEMA errors",
-                      "CREATE TABLE errors.t (id int PRIMARY KEY, v int, UNIQUE (id, v)) PARTITION BY HASH (id)",
+        sites.migrate(node, "CREATE TABLE errors.t (id int PRIMARY KEY, v int, UNIQUE (id, v)) PARTITION BY HASH (id)",
                       "CREATE FUNCTION errors.key_updates(anyelement, anyelement, anyelement, int, timestamptz, int, timestamptz)"
                       " RETURNS anyelement IMMUTABLE LANGUAGE sql AS 'SELECT $3'")
     sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', 'errors.t', 'custom',"

@@ -11,8 +11,9 @@ def by_stream_migration_and_copy(test):
     sites.migrate("node1", TYPES, f"CREATE TABLE streamed {COLUMNS}", f"INSERT INTO streamed {ROWS}",
                   f"CREATE TABLE migrated {COLUMNS}; INSERT INTO migrated {ROWS}")
     expected = sites.at("node1", CONTENT.format("streamed"))
+    sites.create_local_schema("own")
     for node in sites.names():
-        sites.migrate(node, "CREATE SCHEMA own", f"CREATE TABLE own.copied {COLUMNS}")
+        sites.migrate(node, f"CREATE TABLE own.copied {COLUMNS}")
     sites.migrate("node1", f"INSERT INTO own.copied {ROWS}")
     sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', 'own.copied')")
     for table in ("streamed", "migrated", "own.copied"):

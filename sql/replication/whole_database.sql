@@ -1,0 +1,71 @@
+-- Multi-master: once a group has replicated a schema, it replicates new schemas too (docs/design/0018).
+
+-- Has a row from then on, so that a database whose schemas are all dropped and created again stays replicated.
+CREATE TABLE pgquorum_internal.replicates_new_schemas (only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one));
+
+CREATE FUNCTION pgquorum_internal.note_replicated_schema() RETURNS trigger
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  INSERT INTO pgquorum_internal.replicates_new_schemas DEFAULT VALUES ON CONFLICT DO NOTHING;
+  RETURN NULL;
+END
+$$;
+-- Deletions count for the schemas that release 0.2.0 has added.
+CREATE TRIGGER notes_schemas AFTER INSERT OR DELETE ON pgquorum_internal.replicated_schema
+FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.note_replicated_schema();
+ALTER TABLE pgquorum_internal.replicated_schema ENABLE ALWAYS TRIGGER notes_schemas;
+
+CREATE FUNCTION system.add_replicated_database(group_name text) RETURNS void
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM pgquorum_internal.own_group(group_name);
+  PERFORM system.add_replicated_schema(group_name, nspname)
+  FROM (SELECT nspname FROM pg_namespace WHERE oid IN (SELECT pgquorum_internal.application_schemas()::oid) ORDER BY nspname) s;
+  IF NOT FOUND THEN
+    RAISE EXCEPTION 'database "%" has no schema to replicate', current_database() USING ERRCODE = '3F000',
+      HINT = 'Create one at every site first.';
+  END IF;
+END
+$$;
+COMMENT ON FUNCTION system.add_replicated_database(text) IS
+  'replicates all schemas of the database, present and future, as system.add_replicated_schema() does one';
+
+-- At each site, before the statement that gives a schema this name. So the tables that the statement creates are replicated too.
+CREATE FUNCTION pgquorum_internal.expect_schema(name name) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  INSERT INTO pgquorum_internal.replicated_schema VALUES (name) ON CONFLICT DO NOTHING;
+  IF FOUND AND to_regnamespace(quote_ident(name)) IS NOT NULL THEN
+    RAISE EXCEPTION 'schema "%" already exists at site %, and is not replicated', name, (SELECT site_id FROM pgquorum_internal.replication_group)
+      USING ERRCODE = '42P06', HINT = 'Drop or rename it there. Or SET pgquorum.replicate_ddl = off for a schema of this site alone.';
+  END IF;
+END
+$$;
+
+-- At the issuing site. `old_name`: of a schema that is renamed.
+CREATE FUNCTION pgquorum_internal.replicate_new_schema(name name, old_name name) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  g pgquorum_internal.replication_group := (SELECT r FROM pgquorum_internal.replication_group r);
+  resolver text := (SELECT min(f) FROM (SELECT g.conflict_function UNION ALL SELECT conflict_function FROM pgquorum_internal.replicated_table
+                                        WHERE old_name IS NOT NULL) used(f)
+                    WHERE (parse_ident(f, false))[1] = old_name);
+BEGIN
+  IF resolver IS NOT NULL THEN
+    RAISE EXCEPTION 'cannot rename schema "%" because conflict function % is in it', old_name, resolver USING ERRCODE = '0A000',
+      HINT = 'Create a new schema, and move the other objects with SET SCHEMA.';
+  END IF;
+  PERFORM pgquorum_internal.require_own_identity(), pgquorum_internal.open_branches_once(g);
+  IF 'f' = ANY (pgquorum_internal.run_in_branches($q$SELECT to_regproc('pgquorum_internal.expect_schema') IS NOT NULL$q$)) THEN
+    RAISE EXCEPTION 'a replicated schema cannot be created or renamed until all sites are updated' USING ERRCODE = '0A000',
+      HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
+  END IF;
+  -- Or two sites that create the same schema would wait for each other.
+  PERFORM pgquorum_internal.call_at_first_site(g, 'pgquorum_internal.take_ddl_turn()');
+  PERFORM pgquorum_internal.expect_schema(name), pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.expect_schema(%L)', name));
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.note_replicated_schema(), system.add_replicated_database(text),
+  pgquorum_internal.expect_schema(name), pgquorum_internal.replicate_new_schema(name, name) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.expect_schema(name) TO pgquorum_site;
