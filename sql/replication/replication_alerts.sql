@@ -57,6 +57,13 @@ ALTER TABLE pgquorum_internal.replicated_table ENABLE ALWAYS TRIGGER warns_of_la
 REVOKE ALL ON FUNCTION pgquorum_internal.note_capture_gap(oid), pgquorum_internal.close_capture_gaps(),
   pgquorum_internal.warn_of_large_objects() FROM PUBLIC;
 
+-- The newest result of compare_schemas().
+CREATE TABLE pgquorum_internal.schema_comparison (
+  only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one),
+  catalog_versions text[] NOT NULL,
+  differences jsonb NOT NULL
+);
+
 -- ---- alerts and totals ---------------------------------------------------------------------------------------
 
 CREATE VIEW system.replication_alerts AS
@@ -121,6 +128,9 @@ FROM (
   WHERE d.verification = (SELECT max(id) FROM pgquorum_internal.replication_verification) AND (d.difference).settled
   GROUP BY (d.difference).table_name
   UNION ALL
+  SELECT 'warning', 'schema differs', NULL, d.table_name, d.message
+  FROM pgquorum_internal.schema_comparison c, pg_catalog.jsonb_to_recordset(c.differences) d(table_name text, message text)
+  UNION ALL
   SELECT 'warning', 'rows displaced', NULL, r.table_name, pg_catalog.format('%s rows are kept out by others: system.displaced_rows', count(*))
   FROM system.displaced_rows r GROUP BY r.table_name
   UNION ALL
@@ -146,7 +156,7 @@ ORDER BY a.severity, a.alert, a.site_id, a.table_name;
 COMMENT ON VIEW system.replication_alerts IS 'what is wrong with this site''s part of its multi-master group, as far as it knows; no row: nothing';
 COMMENT ON COLUMN system.replication_alerts.severity IS 'critical: rows differ or will; warning: it may pass by itself';
 COMMENT ON COLUMN system.replication_alerts.alert IS
-  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, rows differ, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
+  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, rows differ, schema differs, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
 COMMENT ON COLUMN system.replication_alerts.site_id IS 'the other site that it is about';
 
 CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint

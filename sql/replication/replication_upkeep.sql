@@ -142,6 +142,8 @@ BEGIN
   IF task = 'tombstones' THEN
     forgotten := pgquorum_internal.collect_tombstones();
     PERFORM pgquorum_internal.fold_departed_sites();
+  ELSIF task = 'schemas' THEN
+    PERFORM pgquorum_internal.compare_schemas(true);
   ELSIF task = 'verify' THEN
     PERFORM system.verify_convergence((SELECT name FROM pgquorum_internal.replication_group));
   END IF;

@@ -36,6 +36,7 @@ struct Task {
 };
 
 Task g_tasks[] = {{"tombstones", "pgquorum.replication_tombstone_interval", {}},
+                  {"schemas", "pgquorum.replication_tombstone_interval", {}},
                   {"verify", "pgquorum.replication_verify_interval", {}}};
 
 // True: there is more to do.

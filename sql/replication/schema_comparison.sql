@@ -1,0 +1,122 @@
+-- Multi-master: whether the sites have the same schema (docs/design/0018). They compare a hash, and the objects if that differs.
+-- The result counts only if no site was in a schema change from before the first look until after the last.
+
+-- Changes with every row of the catalogs that schema_objects() reads, and is much cheaper.
+CREATE FUNCTION pgquorum_internal.catalog_version() RETURNS text
+LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+  SELECT count(*) || ' ' || sum(hashtext(xmin::text))
+  FROM (SELECT xmin FROM pg_class UNION ALL SELECT xmin FROM pg_attribute UNION ALL SELECT xmin FROM pg_depend
+        UNION ALL SELECT xmin FROM pg_namespace UNION ALL SELECT xmin FROM pg_constraint UNION ALL SELECT xmin FROM pg_index
+        UNION ALL SELECT xmin FROM pg_trigger UNION ALL SELECT xmin FROM pg_rewrite UNION ALL SELECT xmin FROM pg_policy
+        UNION ALL SELECT xmin FROM pg_proc UNION ALL SELECT xmin FROM pg_type UNION ALL SELECT xmin FROM pg_enum
+        UNION ALL SELECT xmin FROM pg_default_acl UNION ALL SELECT xmin FROM pg_extension UNION ALL SELECT xmin FROM pg_sequence
+        UNION ALL SELECT xmin FROM pg_operator UNION ALL SELECT xmin FROM pg_collation UNION ALL SELECT xmin FROM pg_statistic_ext
+        UNION ALL SELECT xmin FROM pg_opclass UNION ALL SELECT xmin FROM pg_opfamily UNION ALL SELECT xmin FROM pg_conversion
+        UNION ALL SELECT xmin FROM pg_ts_config UNION ALL SELECT xmin FROM pg_ts_dict UNION ALL SELECT xmin FROM pg_authid
+        UNION ALL SELECT xmin FROM pgquorum_internal.replicated_schema UNION ALL SELECT xmin FROM pgquorum_internal.replicated_table) c
+$$;
+
+-- NULL while this site may differ for a moment. A change that another site has committed is in the history here, or holds a lock
+-- on it, so the lock is read first. Concurrent index builds and the calls that add or remove tables reach one site after the other.
+CREATE FUNCTION pgquorum_internal.schema_state() RETURNS jsonb
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.replication_group)
+     OR EXISTS (SELECT FROM pg_locks JOIN pg_database d ON d.oid = database AND datname = current_database()
+                WHERE relation = 'pgquorum_internal.ddl_history'::regclass AND mode = 'RowExclusiveLock')
+     OR EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() AND state <> 'idle'
+                AND query ~* '\mindex\M.*\mconcurrently\M|\m(add|remove)_replicated_') THEN
+    RETURN NULL;
+  END IF;
+  RETURN jsonb_build_object('history', (SELECT count(*) FROM pgquorum_internal.ddl_history),
+                            'major', current_setting('server_version_num')::integer / 10000, 'superuser', pg_get_userbyid(10));
+END
+$$;
+
+-- One hash or, `in_detail`, the objects as a JSON array. NULL: a schema change was in the way.
+CREATE FUNCTION pgquorum_internal.schema_digest(superusers text[], with_source boolean, in_detail boolean) RETURNS text
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '50ms' AS $$
+DECLARE
+  digest text;
+BEGIN
+  SELECT CASE WHEN in_detail THEN coalesce(json_agg(o) FILTER (WHERE in_detail), '[]')::text
+              ELSE coalesce(sum(hashtextextended(name || hash COLLATE "C", 0)), 0)::text END
+  INTO digest FROM pgquorum_internal.schema_objects(superusers, with_source) o;
+  RAISE no_data_found;  -- releases the locks that printing definitions takes
+EXCEPTION WHEN no_data_found OR lock_not_available OR undefined_table OR internal_error THEN  -- the last two: it was dropped meanwhile
+  RETURN digest;
+END
+$$;
+
+-- `details`: of schema_digest() at all_sites().
+CREATE FUNCTION pgquorum_internal.schema_differences(details text[]) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+  WITH versions AS (
+    SELECT name, min(table_name) AS table_name, array_agg(site ORDER BY site) AS sites
+    FROM unnest(pgquorum_internal.all_sites(), details) s(site, objects), json_to_recordset(objects::json) o(name text, table_name text, hash text)
+    GROUP BY name, hash),
+  differing AS (
+    SELECT name, min(table_name) AS table_name, string_agg(array_to_string(sites, ', '), ' versus ' ORDER BY sites) AS sites,
+           count(*) = 1 AS is_missing
+    FROM versions WHERE cardinality(sites) < cardinality(details) GROUP BY name)
+  SELECT coalesce(jsonb_agg(jsonb_build_object('table_name', table_name, 'message',
+           format(CASE WHEN is_missing THEN '%s is only at site %s' ELSE '%s differs: site %s' END, name, sites))), '[]')
+  FROM (SELECT * FROM differing d  -- a missing table stands for its parts
+        WHERE name !~ '^table (column|constraint) |^(index|trigger|rule|policy) '
+           OR table_name NOT IN (SELECT table_name FROM differing WHERE is_missing AND name ~ '^table (?!column |constraint )')
+        ORDER BY name LIMIT 100) d
+$$;
+
+CREATE FUNCTION pgquorum_internal.note_schema_comparison(versions text[], result jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '1s' AS $$
+BEGIN
+  INSERT INTO pgquorum_internal.schema_comparison (catalog_versions, differences) VALUES (versions, result)
+  ON CONFLICT (only_one) DO UPDATE SET catalog_versions = versions, differences = result;
+EXCEPTION WHEN lock_not_available THEN
+  RETURN;  -- another comparison is leaving its result
+END
+$$;
+
+-- Leaves the result at every site, for system.replication_alerts. Returns whether there was one. `if_changed`: not if all catalogs
+-- are as they were for the last result.
+CREATE FUNCTION pgquorum_internal.compare_schemas(if_changed boolean) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  states jsonb[];
+  versions text[];
+  digest text;
+  answers text[];
+  result jsonb := '[]';
+BEGIN
+  IF pgquorum_internal.has_branches()
+     OR array_position(pgquorum_internal.ask_all_sites($q$SELECT to_regproc('pgquorum_internal.schema_state')$q$), NULL) > 0 THEN
+    RETURN false;  -- this transaction changes the schema, or a site has an older release
+  END IF;
+  states := pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.schema_state()');
+  versions := pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.catalog_version()');
+  IF array_position(states, NULL) > 0 THEN
+    RETURN false;
+  ELSIF if_changed AND versions = (SELECT catalog_versions FROM pgquorum_internal.schema_comparison) THEN
+    RETURN true;
+  END IF;
+  SELECT format('SELECT pgquorum_internal.schema_digest(%L, %L, ', array_agg(s ->> 'superuser'), count(DISTINCT s ->> 'major') = 1)
+  INTO digest FROM unnest(states) s;
+  answers := pgquorum_internal.ask_all_sites(digest || 'false)');
+  IF array_position(answers, NULL) IS NULL AND NOT pgquorum_internal.all_equal(answers) THEN
+    answers := pgquorum_internal.ask_all_sites(digest || 'true)');
+    result := pgquorum_internal.schema_differences(answers);
+  END IF;
+  IF array_position(answers, NULL) > 0 OR states <> pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.schema_state()')::jsonb[] THEN
+    RETURN false;
+  END IF;
+  PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.note_schema_comparison(%L, %L)', versions, result));
+  RETURN true;
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.catalog_version(), pgquorum_internal.schema_state(),
+  pgquorum_internal.schema_digest(text[], boolean, boolean), pgquorum_internal.schema_differences(text[]),
+  pgquorum_internal.note_schema_comparison(text[], jsonb), pgquorum_internal.compare_schemas(boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.catalog_version(), pgquorum_internal.schema_state(),
+  pgquorum_internal.schema_digest(text[], boolean, boolean), pgquorum_internal.note_schema_comparison(text[], jsonb) TO pgquorum_site;
