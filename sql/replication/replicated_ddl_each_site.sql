@@ -231,15 +231,11 @@ DECLARE
   written oid[];
   target regclass;
   was jsonb;
-  dropped name;
   report jsonb := '{}';
 BEGIN
   PERFORM pgquorum_internal.record_statement(change);
   DELETE FROM pgquorum_internal.replicated_sequence WHERE NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = sequence);
-  FOR dropped IN DELETE FROM pgquorum_internal.replicated_schema WHERE to_regnamespace(quote_ident(schema_name)) IS NULL RETURNING schema_name LOOP
-    RAISE WARNING 'a new schema named "%" will not be replicated', dropped
-      USING HINT = 'Create it at every site, and call system.add_replicated_schema() again.';
-  END LOOP;
+  DELETE FROM pgquorum_internal.replicated_schema WHERE to_regnamespace(quote_ident(schema_name)) IS NULL;
   PERFORM pgquorum_internal.enroll_table(t) FROM unnest(created) t;
   IF change ->> 'table' IS NULL THEN
     altered := altered || pgquorum_internal.locked_relations('ShareLock', 'AccessExclusiveLock');

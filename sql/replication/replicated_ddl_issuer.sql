@@ -343,7 +343,7 @@ $$;
 -- For a table that CREATE TABLE AS has made. Its query may use parameters, temporary tables or volatile functions.
 CREATE FUNCTION pgquorum_internal.create_table_statement(target regclass) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
-  SELECT format('CREATE TABLE %s (%s) USING %I%s', target,
+  SELECT format('CREATE %s %s (%s) USING %I%s', CASE relpersistence WHEN 'u' THEN 'UNLOGGED TABLE' ELSE 'TABLE' END, target,
                 (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod),
                                           ' COLLATE ' || nullif(attcollation, t.typcollation)::regcollation), ', ' ORDER BY attnum)
                  FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = target AND attnum > 0), amname,

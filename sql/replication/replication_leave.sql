@@ -201,6 +201,8 @@ BEGIN
     PERFORM pgquorum_internal.drop_guard(target), pgquorum_internal.restore_sequences(target);
   END LOOP;
   DELETE FROM pgquorum_internal.replicated_schema;
+  DELETE FROM pgquorum_internal.replicates_new_schemas;
+  DELETE FROM pgquorum_internal.schema_comparison;
   DELETE FROM pgquorum_internal.pending_copy;
   DELETE FROM pgquorum_internal.copied_transaction;
   DELETE FROM pgquorum_internal.changeable_table;

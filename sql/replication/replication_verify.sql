@@ -357,6 +357,7 @@ BEGIN
         USING HINT = 'max_differences bounds the rows of a table that are looked at one by one.';
     END IF;
   END LOOP;
+  PERFORM pgquorum_internal.compare_schemas(false) WHERE verify_convergence.table_name IS NULL;
   DELETE FROM pgquorum_internal.replication_verification WHERE started_at < started - interval '30 days';
   INSERT INTO pgquorum_internal.replication_verification (started_at, finished_at, tables, row_count, differing_rows, complete)
   VALUES (started, clock_timestamp(), cardinality(targets), rows,
