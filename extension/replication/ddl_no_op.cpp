@@ -32,7 +32,16 @@ bool RelationExists(const RangeVar* name) {
   return OidIsValid(get_relname_relid(name->relname, RangeVarGetCreationNamespace(name)));
 }
 
+bool HasUnreachableSite() {
+  return OidIsValid(FindInternalFunction("unreachable_site", 0)) &&
+         pg::AskAsSuperuser("SELECT pgquorum_internal.unreachable_site()") != nullptr;
+}
+
+// A concurrent build may have failed at another site, where a second attempt completes it.
 bool IndexExists(const IndexStmt* index) {
+  if (index->concurrent && !index->unique && !HasUnreachableSite()) {
+    return false;
+  }
   const Oid table = RangeVarGetRelid(index->relation, NoLock, true);
   return OidIsValid(get_relname_relid(index->idxname, get_rel_namespace(table)));
 }
@@ -215,9 +224,7 @@ void CheckObjectAccess(ObjectAccessType access, Oid /*catalog*/, Oid /*object*/,
 }
 
 bool RepeatsWhatIsThere(const UtilityCall& call, RunUtility execute) {
-  if (!MayBeTried(call.statement->utilityStmt) ||
-      !OidIsValid(FindInternalFunction("catalog_digest", 0)) ||
-      pg::AskAsSuperuser("SELECT pgquorum_internal.unreachable_site()") == nullptr) {
+  if (!MayBeTried(call.statement->utilityStmt) || !HasUnreachableSite()) {
     return false;
   }
   UtilityCall trial = call;

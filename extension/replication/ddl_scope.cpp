@@ -77,7 +77,7 @@ void AddCreateSchema(Scope& scope, Node* node) {
   if (OidIsValid(get_namespace_oid(NewSchemaName(node), true))) {
     return;
   }
-  AddDatabase(scope);
+  AddNewSchema(scope, NewSchemaName(node));
   ListCell* cell = nullptr;
   foreach (cell, As<CreateSchemaStmt>(node)->schemaElts) {
     auto* element = As<Node>(lfirst(cell));

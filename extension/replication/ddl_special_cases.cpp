@@ -86,7 +86,7 @@ void ReplicateNewSchema(Node* statement) {
     return;  // the server refuses the last three
   }
   if (!OidIsValid(FindInternalFunction("replicate_new_schema", 2))) {
-    Refuse("a replicated schema cannot be created or renamed until all sites are updated",
+    Refuse("a replicated schema cannot be renamed until all sites are updated",
            "Run ALTER EXTENSION pgquorum UPDATE at every site.");
   }
   pg::AskAsSuperuser(psprintf(

@@ -246,6 +246,18 @@ void AddDatabase(Scope& scope) {
   Note(scope, ReplicatesSchemas());
 }
 
+void AddNewSchema(Scope& scope, const char* name) {
+  bool shared = ReplicatesSchemas();
+  if (shared && !OidIsValid(InternalTable("replicates_new_schemas"))) {
+    ereport(WARNING, (errmsg("schema \"%s\" is created at this site only", name),
+                      errhint("Run ALTER EXTENSION pgquorum UPDATE at every site.")));
+    shared = false;
+  }
+  const char* question = psprintf("SELECT 1 WHERE pgquorum_internal.new_schema_is_shared(%s)",
+                                  quote_literal_cstr(name));
+  Note(scope, shared && pg::AskAsSuperuser(question) != nullptr);
+}
+
 void AddExtensionIn(Scope& scope, Oid schema) {
   Note(scope, IsSharedExtension(InvalidOid, schema));
 }

@@ -10,8 +10,10 @@ extern "C" {
 namespace pgquorum::hooks::replicated_ddl {
 
 void AddSchema(Scope& scope, Oid schema);
-// An object in no schema, or a new schema. It is shared once the group has replicated a schema.
+// An object in no schema. It is shared once the group has replicated a schema.
 void AddDatabase(Scope& scope);
+// Tells the user if it stays local although other schemas are replicated.
+void AddNewSchema(Scope& scope, const char* name);
 void AddExtensionIn(Scope& scope, Oid schema);
 void AddNewRelation(Scope& scope, const RangeVar* name);
 void AddNewObject(Scope& scope, List* name);

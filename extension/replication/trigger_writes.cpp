@@ -30,6 +30,13 @@ void SkipReplicatedWrites(Query* query) {
       !replicated_ddl::IsReplicated(rt_fetch(query->resultRelation, query->rtable)->relid)) {
     return;
   }
+  if (query->returningList != NIL) {  // the trigger could put the missing values into the row
+    ereport(ERROR,
+            (errcode(ERRCODE_TRIGGERED_ACTION_EXCEPTION),
+             errmsg("a trigger cannot write a replicated table with RETURNING for a row of "
+                    "another site"),
+             errhint("Use ENABLE TRIGGER, so that it fires only where the row is written.")));
+  }
   Node* never = makeBoolConst(false, false);
   if (query->commandType != CMD_MERGE) {
     query->jointree->quals = make_and_qual(query->jointree->quals, never);

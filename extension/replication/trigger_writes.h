@@ -11,7 +11,7 @@ extern "C" {
 
 namespace pgquorum::hooks::trigger_writes {
 
-// In such a trigger, makes the query write no row of a replicated table.
+// In such a trigger, makes the query write no row of a replicated table. Raises if it returns some.
 void SkipIfApplying(Query* query);
 
 }  // namespace pgquorum::hooks::trigger_writes

@@ -101,10 +101,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   FROM pg_default_acl WHERE defaclnamespace IN (SELECT oid FROM schemas) OR defaclnamespace = 0 AND EXISTS (TABLE schemas)
 $$;
 
--- A dump that is restored has other parentheses, casts and column aliases than its original.
+-- A dump that is restored has other parentheses, casts and column aliases than its original. Literals stay as they are.
 CREATE FUNCTION pgquorum_internal.comparable_source(source text) RETURNS text
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT regexp_replace(source, '::("[^"]*"|[\w.]+)+( varying| precision)?(\([\d,]+\))?( with(out)? time zone)?(\[\])*| AS ("[^"]*"|\w+)|[()\s]', '', 'g')
+  SELECT regexp_replace(source,
+    '(''[^'']*'')|::("[^"]*"|[\w.]+)+( varying| precision)?(\([\d,]+\))?( with(out)? time zone)?(\[\])*| AS ("[^"]*"|\w+)|[()\s]', '\1', 'g')
 $$;
 
 -- `superusers`: the first superusers of the sites' servers, which may have different names and count as one role.

@@ -1,29 +1,74 @@
--- Multi-master: once a group has replicated a schema, it replicates new schemas too (docs/design/0018).
+-- Multi-master: a database that is replicated as a whole replicates its new schemas too (docs/design/0018).
 
--- Has a row from then on, so that a database whose schemas are all dropped and created again stays replicated.
+-- Has a row after system.add_replicated_database(), whatever local schemas there are.
 CREATE TABLE pgquorum_internal.replicates_new_schemas (only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one));
 
-CREATE FUNCTION pgquorum_internal.note_replicated_schema() RETURNS trigger
+CREATE FUNCTION pgquorum_internal.note_whole_database() RETURNS void
+LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$ INSERT INTO pgquorum_internal.replicates_new_schemas DEFAULT VALUES ON CONFLICT DO NOTHING $$;
+
+CREATE FUNCTION pgquorum_internal.is_whole_database() RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT EXISTS (SELECT FROM pgquorum_internal.replicates_new_schemas)
+      OR (SELECT bool_and(pgquorum_internal.in_replicated_schema(s)) IS TRUE FROM pgquorum_internal.application_schemas() s)
+$$;
+
+-- A database whose schemas are all dropped and created again stays replicated.
+CREATE FUNCTION pgquorum_internal.note_dropped_schema() RETURNS trigger
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  INSERT INTO pgquorum_internal.replicates_new_schemas DEFAULT VALUES ON CONFLICT DO NOTHING;
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.application_schemas()) THEN
+    PERFORM pgquorum_internal.note_whole_database();
+  ELSIF to_regnamespace(quote_ident(OLD.schema_name)) IS NULL AND NOT pgquorum_internal.is_whole_database() THEN
+    RAISE WARNING 'a new schema named "%" will not be replicated', OLD.schema_name
+      USING HINT = 'Create it at every site, and call system.add_replicated_schema() again.';
+  END IF;
   RETURN NULL;
 END
 $$;
--- Deletions count for the schemas that release 0.2.0 has added.
-CREATE TRIGGER notes_schemas AFTER INSERT OR DELETE ON pgquorum_internal.replicated_schema
-FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.note_replicated_schema();
-ALTER TABLE pgquorum_internal.replicated_schema ENABLE ALWAYS TRIGGER notes_schemas;
+CREATE TRIGGER notes_dropped_schemas AFTER DELETE ON pgquorum_internal.replicated_schema
+FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.note_dropped_schema();
+ALTER TABLE pgquorum_internal.replicated_schema ENABLE ALWAYS TRIGGER notes_dropped_schemas;
+
+CREATE FUNCTION pgquorum_internal.all_sites_follow_schemas() RETURNS boolean
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT array_position(pgquorum_internal.ask_all_sites($q$SELECT to_regproc('pgquorum_internal.expect_schema')$q$), NULL) IS NULL $$;
+
+-- For CREATE SCHEMA in a group that has replicated a schema. If not, it says why.
+CREATE FUNCTION pgquorum_internal.new_schema_is_shared(name name) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT pgquorum_internal.is_whole_database() THEN
+    RAISE NOTICE 'schema "%" is created at this site only', name USING DETAIL = 'The database has schemas that are not replicated.',
+      HINT = 'After system.add_replicated_database(), new schemas are replicated.';
+  ELSIF NOT pgquorum_internal.all_sites_follow_schemas() THEN
+    RAISE WARNING 'schema "%" is created at this site only', name USING HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
+  ELSE
+    RETURN true;
+  END IF;
+  RETURN false;
+END
+$$;
 
 CREATE FUNCTION system.add_replicated_database(group_name text) RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
 BEGIN
-  PERFORM pgquorum_internal.own_group(group_name);
+  IF NOT pgquorum_internal.all_sites_follow_schemas() THEN
+    RAISE EXCEPTION 'a whole database cannot be replicated until all sites are updated' USING ERRCODE = '55000',
+      HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
+  END IF;
   PERFORM system.add_replicated_schema(group_name, nspname)
   FROM (SELECT nspname FROM pg_namespace WHERE oid IN (SELECT pgquorum_internal.application_schemas()::oid) ORDER BY nspname) s;
   IF NOT FOUND THEN
     RAISE EXCEPTION 'database "%" has no schema to replicate', current_database() USING ERRCODE = '3F000',
       HINT = 'Create one at every site first.';
+  END IF;
+  PERFORM pgquorum_internal.note_whole_database();
+  IF EXISTS (SELECT FROM pgquorum_internal.replication_site) THEN  -- the schemas follow in these branches, at the commit
+    PERFORM pgquorum_internal.require_prepared(), pgquorum_internal.open_branches_once(g);
+    PERFORM pgquorum_internal.run_in_branches('SELECT pgquorum_internal.require_prepared(), pgquorum_internal.note_whole_database()');
   END IF;
 END
 $$;
@@ -57,7 +102,7 @@ BEGIN
   END IF;
   PERFORM pgquorum_internal.require_own_identity(), pgquorum_internal.open_branches_once(g);
   IF 'f' = ANY (pgquorum_internal.run_in_branches($q$SELECT to_regproc('pgquorum_internal.expect_schema') IS NOT NULL$q$)) THEN
-    RAISE EXCEPTION 'a replicated schema cannot be created or renamed until all sites are updated' USING ERRCODE = '0A000',
+    RAISE EXCEPTION 'a replicated schema cannot be renamed until all sites are updated' USING ERRCODE = '0A000',
       HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
   END IF;
   -- Or two sites that create the same schema would wait for each other.
@@ -66,6 +111,7 @@ BEGIN
 END
 $$;
 
-REVOKE ALL ON FUNCTION pgquorum_internal.note_replicated_schema(), system.add_replicated_database(text),
+REVOKE ALL ON FUNCTION pgquorum_internal.note_whole_database(), pgquorum_internal.is_whole_database(), pgquorum_internal.note_dropped_schema(),
+  pgquorum_internal.all_sites_follow_schemas(), pgquorum_internal.new_schema_is_shared(name), system.add_replicated_database(text),
   pgquorum_internal.expect_schema(name), pgquorum_internal.replicate_new_schema(name, name) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.expect_schema(name) TO pgquorum_site;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.expect_schema(name), pgquorum_internal.note_whole_database() TO pgquorum_site;

@@ -88,6 +88,8 @@ def a_single_table_shares_what_defines_its_rows(_test, sites):
     for statement in ("CREATE INDEX mine ON own.t (v)", "ALTER TABLE own.t ENABLE ROW LEVEL SECURITY"):
         assert "at this site only" in sites.migrate("node1", statement)
     assert sites.value("SELECT to_regclass('own.mine')", node="node2") is None
+    assert "system.add_replicated_database()" in sites.migrate("node1", "CREATE SCHEMA beside")
+    assert sites.value("SELECT to_regnamespace('beside')", node="node2") is None
     sites.migration_fails("node1", "DROP FUNCTION own.one() CASCADE", "2BP01", "default value")
 
 
@@ -105,15 +107,25 @@ def a_trigger_writes_replicated_tables_at_the_origin_alone(_test, sites):
     sites.migrate("node1", "INSERT INTO event VALUES (1)")
     sites.assert_equal()
     assert sites.everywhere("SELECT count(*), (TABLE own.seen) FROM audit") == [(4, 1)]
+    sites.migrate("node1", "CREATE OR REPLACE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'DECLARE made uuid; BEGIN"
+                           " INSERT INTO public.audit VALUES (gen_random_uuid()) RETURNING id INTO made; RETURN NULL; END'",
+                  "INSERT INTO event VALUES (2)")
+    sites.await_value("node2", "SELECT sqlstate FROM system.replication_dead_letters", "09000")
+    sites.migrate("node1", "ALTER TABLE event ENABLE TRIGGER note")
+    sites.at("node2", "SELECT system.retry_dead_letter(id) FROM system.replication_dead_letters")
+    sites.await_value("node2", "SELECT count(*) FROM system.replication_dead_letters", 0)
 
 
 def what_changes_nothing_needs_no_other_site(_test, sites):
     sites.migrate("node1", *START_UP)
+    sites.at("node2", "SET pgquorum.replicate_ddl = off; DROP INDEX by_day")  # as if its build had failed there
+    sites.migrate("node1", "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_day ON visit (day)")
+    assert sites.everywhere("SELECT to_regclass('by_day')::text") == [("by_day",)]
     sites.cut()
     try:
         sites.await_value("node1", "SELECT state <> 'streaming' FROM system.replication_peers", True)
         sites.migrate("node1", *START_UP, "ALTER TABLE own.t ADD IF NOT EXISTS v int", "CLUSTER account USING account_pkey")
-        for statement in ("ALTER TABLE visit ADD IF NOT EXISTS note text, ADD IF NOT EXISTS more text", "CREATE SCHEMA more",
+        for statement in ("ALTER TABLE visit ADD IF NOT EXISTS note text, ADD IF NOT EXISTS more text",
                           PASS.replace("NEW", "OLD"), "REVOKE SELECT ON visit FROM reader", "COMMENT ON TABLE visit IS NULL"):
             sites.migration_fails("node1", statement, "08006")
     finally:

@@ -95,7 +95,8 @@ def new_schemas_after_an_upgrade_and_a_reset(test, _sites):
         sites.at(node, f"CREATE EXTENSION pgquorum SCHEMA pg_catalog {version}")
     sites.ready()
     for node in sites.names():
-        sites.refused(node, "SET ROLE app; CREATE SCHEMA audit", "0A000", "ALTER EXTENSION pgquorum UPDATE")
+        assert "ALTER EXTENSION pgquorum UPDATE" in sites.migrate(node, "CREATE SCHEMA audit", "DROP SCHEMA audit")
+    sites.refused("node1", f"SELECT system.add_replicated_database('{GROUP}')", "55000", "ALTER EXTENSION pgquorum UPDATE")
     assert sites.value(COMPARE, node="node1") is False
     sites.at("node2", "ALTER EXTENSION pgquorum UPDATE")
     sites.migrate("node2", "DROP SCHEMA public CASCADE", "CREATE SCHEMA public", "CREATE TABLE t (id int PRIMARY KEY)")
@@ -103,5 +104,15 @@ def new_schemas_after_an_upgrade_and_a_reset(test, _sites):
     assert differences(sites) == set()
 
 
+def an_existing_group_adds_its_database(test, _sites):
+    sites = test.cluster(OwnedSchema).ready()
+    sites.create_local_schema("old")
+    sites.at("node1", f"SELECT system.add_replicated_database('{GROUP}')")
+    sites.create_local_schema("own", "node2")
+    sites.migrate("node2", "CREATE SCHEMA new", "CREATE TABLE old.t (id int PRIMARY KEY)", "CREATE TABLE new.t (LIKE old.t)")
+    assert sites.everywhere("SELECT table_name FROM system.replicated_tables ORDER BY 1") == [("new.t",), ("old.t",)]
+
+
 main(all_schemas_are_replicated, what_is_local_by_decision_raises_no_alert, an_alert_names_the_object_that_differs,
-     sites_compare_by_themselves, new_schemas_after_an_upgrade_and_a_reset, shared=two_sites)
+     sites_compare_by_themselves, new_schemas_after_an_upgrade_and_a_reset, an_existing_group_adds_its_database,
+     shared=two_sites)
