@@ -365,14 +365,6 @@ inline void DisableTransactionTimeout() {
 #endif
 }
 
-inline bool SetsGenerationExpression([[maybe_unused]] AlterTableType command) {
-#if PG_VERSION_NUM >= 170000
-  return command == AT_SetExpression;
-#else
-  return false;
-#endif
-}
-
 // For a switch that older servers lack, where they behave as if it were on.
 inline bool IsSwitchedOff(const char* setting) {
   const char* value = GetConfigOption(setting, true, false);

@@ -119,7 +119,7 @@ Oid SchemaOfExtension(Oid extension) {
 
 // Whether all sites have a table of a replicated schema, although each has its own rows.
 bool HasSharedDefinition(Oid table) {
-  return get_rel_persistence(table) == RELPERSISTENCE_UNLOGGED ||
+  return HasRow("unlogged_table", F_OIDEQ, ObjectIdGetDatum(table)) ||
          OidIsValid(getExtensionOfObject(RelationRelationId, table));
 }
 

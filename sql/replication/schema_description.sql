@@ -17,7 +17,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
     SELECT c.oid, root.relnamespace IN (TABLE schemas) AS whole, c.relispartition
     FROM pg_class c JOIN pg_class root ON root.oid = CASE WHEN c.relispartition THEN pg_partition_root(c.oid) ELSE c.oid END
     WHERE c.relkind IN ('r', 'p') AND (root.oid IN (SELECT relation FROM pgquorum_internal.replicated_table)
-                                       OR root.relpersistence = 'u' AND root.relnamespace IN (TABLE schemas)))
+                                       OR root.oid IN (SELECT relation FROM pgquorum_internal.unlogged_table)))
   SELECT oid, whole FROM (SELECT oid, whole FROM tables WHERE whole OR NOT relispartition
                           UNION ALL
                           SELECT oid, true FROM pg_class WHERE relkind IN ('v', 'm', 'f', 'c', 'S') AND relnamespace IN (TABLE schemas)) r
@@ -101,10 +101,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   FROM pg_default_acl WHERE defaclnamespace IN (SELECT oid FROM schemas) OR defaclnamespace = 0 AND EXISTS (TABLE schemas)
 $$;
 
--- A dump that is restored has other parentheses, casts and column aliases than its original. Literals stay as they are.
+-- A dump that is restored has other parentheses, casts and column aliases than its original. Literals stay as they are, except those of
+-- CRDT types: each site has stamped its own.
 CREATE FUNCTION pgquorum_internal.comparable_source(source text) RETURNS text
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT regexp_replace(source,
+  SELECT regexp_replace(regexp_replace(source, '''\{"([^'']|'''')*''::crdt\.', 'crdt.', 'g'),
     '(''[^'']*'')|::("[^"]*"|[\w.]+)+( varying| precision)?(\([\d,]+\))?( with(out)? time zone)?(\[\])*| AS ("[^"]*"|\w+)|[()\s]', '\1', 'g')
 $$;
 

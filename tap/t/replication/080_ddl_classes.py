@@ -53,8 +53,7 @@ def a_drop_may_name_temporary_tables_too(_test, sites):
 
 
 def an_unlogged_table_is_changed_everywhere(_test, sites):
-    for node in sites.names():
-        sites.at(node, "SET pgquorum.replicate_ddl = off; SET ROLE app; CREATE UNLOGGED TABLE cache (id int)")
+    sites.migrate("node1", "CREATE UNLOGGED TABLE cache (id int)")
     sites.migrate("node1", "ALTER TABLE cache ADD v text", "CREATE INDEX by_value ON cache (v)")
     assert sites.everywhere("SELECT indexname FROM pg_indexes WHERE tablename = 'cache'") == [("by_value",)]
     sites.migrate("node2", "DROP TABLE cache")
