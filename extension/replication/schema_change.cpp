@@ -13,6 +13,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "parser/parse_utilcmd.h"
 #include "parser/scanner.h"
+#include "storage/lock.h"
 #include "utils/memutils.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -23,12 +24,16 @@ extern "C" {
 
 #include "extension/replication/replicated_ddl.h"
 #include "pgcommon/ask.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
 namespace {
 
 constexpr const char* kKindNames[] = {"table", "object", "any"};
+
+// The last transaction that has begun a schema change.
+LocalTransactionId g_schema_changed_in = InvalidLocalTransactionId;
 
 const char* OidArray(List* oids) {
   StringInfoData text;
@@ -64,6 +69,7 @@ int BeginLocalPart() {
 }
 
 const char* Begin(const char* statement, const Scope& scope, ChangeKind kind) {
+  g_schema_changed_in = compat::MyLocalTransactionId();
   return pg::AskAsSuperuser(psprintf(
       "SELECT pgquorum_internal.begin_schema_change(%s, '%s', '{%s}', '{%s}', %s, '{%s}', '%u')",
       Arguments(statement, scope.table), kKindNames[static_cast<int>(kind)],
@@ -198,6 +204,24 @@ char* TextOf(const UtilityCall& call) {
   return pnstrdup(call.query + start, static_cast<Size>(length));
 }
 
+void BeforeWrite(Oid table) {
+  if (g_schema_changed_in != compat::MyLocalTransactionId() || table < FirstNormalObjectId) {
+    return;
+  }
+  LOCKTAG tag;
+  SET_LOCKTAG_RELATION(tag, MyDatabaseId, table);
+  if (compat::HoldsLock(tag, ShareRowExclusiveLock) ||
+      compat::HoldsLock(tag, AccessExclusiveLock) || !IsReplicated(table)) {
+    return;
+  }
+  // Until ALTER EXTENSION UPDATE, the function may be missing.
+  if (SearchSysCacheExists3(PROCNAMEARGSNSP, CStringGetDatum("before_write"),
+                            PointerGetDatum(buildoidvector(nullptr, 0)),
+                            ObjectIdGetDatum(get_namespace_oid("pgquorum_internal", false)))) {
+    pg::AskAsSuperuser("SELECT pgquorum_internal.before_write()");
+  }
+}
+
 void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& scope,
                    ChangeKind kind) {
   Node* node = call.statement->utilityStmt;
@@ -251,11 +275,6 @@ void RunLocally(const UtilityCall& call, RunUtility execute) {
 }
 
 }  // namespace pgquorum::hooks::replicated_ddl
-
-// pgquorum_internal.has_capture_trigger(relation oid): now, whatever the transaction's snapshot is.
-PGQUORUM_FUNCTION(pgquorum_has_capture_trigger) {
-  PG_RETURN_BOOL(pgquorum::hooks::replicated_ddl::IsReplicated(PG_GETARG_OID(0)));
-}
 
 // system.replicate_ddl(statement text)
 PGQUORUM_FUNCTION(pgquorum_replicate_ddl) {

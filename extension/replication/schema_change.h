@@ -19,6 +19,10 @@ void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& sco
 // With pgquorum.replicate_ddl = off.
 void RunLocally(const UtilityCall& call, RunUtility execute);
 
+// After a schema change, a transaction locks a table at all sites before it writes it. A write of
+// another site could else wait here for its rows, and would never be applied.
+void BeforeWrite(Oid table);
+
 char* TextOf(const UtilityCall& call);
 
 }  // namespace pgquorum::hooks::replicated_ddl

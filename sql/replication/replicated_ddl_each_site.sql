@@ -7,8 +7,18 @@ CREATE FUNCTION pgquorum_internal.pause_writers(milliseconds integer) RETURNS vo
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_pause_writers';
 CREATE FUNCTION pgquorum_internal.store_rows(target regclass, deleted boolean, count integer, names text[], "values" text[]) RETURNS void
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_store_rows';
+CREATE FUNCTION pgquorum_internal.store_changes(target regclass, steps text, old_names text[], new_names text[], "values" text[]) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_store_changes';
+CREATE FUNCTION pgquorum_internal.reserve_origins(issuer integer) RETURNS text
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_reserve_origins';
+CREATE FUNCTION pgquorum_internal.pass_barrier(sites integer[], milliseconds integer) RETURNS boolean
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_pass_barrier';
+CREATE FUNCTION pgquorum_internal.as_replica(query text) RETURNS text
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_as_replica';
+COMMENT ON FUNCTION pgquorum_internal.as_replica(text) IS
+  'runs functions that set session_replication_role = replica, which would else discard all cached plans of the session';
 CREATE FUNCTION pgquorum_internal.reset_rows(target regclass, keep boolean) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SET session_replication_role = replica AS '$libdir/pgquorum_replication', 'pgquorum_reset_rows';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_reset_rows';
 COMMENT ON FUNCTION pgquorum_internal.reset_rows(regclass, boolean) IS
   'drops the row metadata of a table, and deletes its rows or makes them this transaction''s';
 
@@ -20,24 +30,24 @@ CREATE FUNCTION pgquorum_internal.statement_settings() RETURNS text[] LANGUAGE s
 $$;
 
 CREATE FUNCTION pgquorum_internal.in_replicated_schema(schema oid) RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT EXISTS (SELECT FROM pgquorum_internal.replicated_schema JOIN pg_namespace n ON nspname = schema_name WHERE n.oid = schema) $$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM pgquorum_internal.replicated_schema JOIN pg_namespace n ON nspname = schema_name WHERE n.oid = schema);
+END
+$$;
 
 -- Relations on which this transaction holds a lock of one of these modes.
 CREATE FUNCTION pgquorum_internal.locked_relations(VARIADIC modes text[]) RETURNS oid[]
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT ARRAY(SELECT relation FROM pg_locks WHERE locktype = 'relation' AND pid = pg_backend_pid() AND mode = ANY (modes)) $$;
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_locked_relations';
 
--- Replicated tables and their partitions, without locking them. `file` changes when one is rewritten or truncated, `writes` when this
--- session writes a row.
+-- Replicated tables and partitions whose rows this transaction has changed. `file`: the new one if it has rewritten or truncated
+-- it, else 0. `writes`: how many rows it has written.
 CREATE FUNCTION pgquorum_internal.part_states(OUT relation oid, OUT part oid, OUT file oid, OUT writes bigint) RETURNS SETOF record
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT r.relation, c.oid, c.relfilenode,
-         pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid)
-  FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid
-       JOIN pgquorum_internal.replicated_table r ON r.relation = coalesce(pg_partition_root(c.oid), c.oid)
-  WHERE t.tgname = 'zz_pgquorum_guard'
-$$;
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_part_states';
+
+-- Tables that are not replicated, and that commands from `since` on have created (`former_schema` 0), moved or detached.
+CREATE FUNCTION pgquorum_internal.arrived_tables(since bigint, OUT relation oid, OUT schema oid, OUT former_schema oid, OUT was_partition boolean)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_arrived_tables';
 
 -- ---- locks and rows ------------------------------------------------------------------------------------------
 
@@ -55,6 +65,15 @@ BEGIN
 END
 $$;
 
+-- Whether the other sites have applied what can be seen here. Only for a transaction during which no site can join.
+CREATE FUNCTION pgquorum_internal.others_have_caught_up(timeout interval) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN pgquorum_internal.pass_barrier(ARRAY(SELECT site_id FROM pgquorum_internal.replication_site),
+                                        (1000 * extract(epoch FROM timeout))::integer);
+END
+$$;
+
 -- A dead letter would later overwrite rows whose age is lost, or look for a name that is gone.
 CREATE FUNCTION pgquorum_internal.require_no_dead_letters(name text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -67,12 +86,24 @@ BEGIN
 END
 $$;
 
+-- `steps`: a letter for each change (bgworkers/replication/ddl/branch_rows.h).
+CREATE FUNCTION pgquorum_internal.receive_changes(name text, steps text, old_names text[], new_names text[], "values" text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  target regclass := pgquorum_internal.replicated_named(name);
+BEGIN
+  PERFORM pgquorum_internal.require_no_dead_letters(name), pgquorum_internal.store_changes(target, steps, old_names, new_names, "values");
+  PERFORM pgquorum_internal.forget_displaced(name) WHERE EXISTS (SELECT FROM pgquorum_internal.displaced_row WHERE relation = target);
+END
+$$;
+
 CREATE FUNCTION pgquorum_internal.receive_rows(name text, deleted boolean, count integer, names text[], "values" text[]) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET session_replication_role = replica AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   target regclass := pgquorum_internal.replicated_named(name);
 BEGIN
   PERFORM pgquorum_internal.require_no_dead_letters(name), pgquorum_internal.store_rows(target, deleted, count, names, "values");
+  PERFORM pgquorum_internal.forget_displaced(name) WHERE EXISTS (SELECT FROM pgquorum_internal.displaced_row WHERE relation = target);
 END
 $$;
 
@@ -111,30 +142,46 @@ $$;
 
 -- Equal at two sites if their rows are.
 CREATE FUNCTION pgquorum_internal.table_digest(name text) RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO' SET intervalstyle = 'postgres'
-SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' AS $$
-  SELECT coalesce(sum(part::numeric), 0)::text
-  FROM pgquorum_internal.query_as_owner(pgquorum_internal.replicated_named(name),
-    format('SELECT sum(pg_catalog.hashtextextended(ROW(%s)::text COLLATE "C", 1)) FROM',
-           (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attname) FROM pg_attribute
-            WHERE attrelid = name::regclass AND attnum > 0 AND NOT attisdropped)), '') part
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO'
+SET intervalstyle = 'postgres' SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' AS $$
+BEGIN
+  RETURN (SELECT coalesce(sum(part::numeric), 0)::text
+          FROM pgquorum_internal.query_as_owner(pgquorum_internal.replicated_named(name),
+            format('SELECT sum(pg_catalog.hashtextextended(ROW(%s)::text COLLATE "C", 1)) FROM',
+                   (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attname) FROM pg_attribute
+                    WHERE attrelid = name::regclass AND attnum > 0 AND NOT attisdropped)), '') part);
+END
 $$;
 
 -- ---- before and after a statement ----------------------------------------------------------------------------
+-- Planning the catalog queries below these functions costs more than running them. So a session plans them once, and with indexes:
+-- a plan for a small catalog would scan it, however much it grows.
 
--- Tables of replicated schemas that are not replicated themselves. Those of extensions stay so.
-CREATE FUNCTION pgquorum_internal.local_tables() RETURNS oid[]
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT ARRAY(SELECT c.oid FROM pgquorum_internal.replicated_schema s JOIN pg_namespace n ON n.nspname = s.schema_name
-                    JOIN pg_class c ON c.relnamespace = n.oid AND c.relkind IN ('r', 'p') AND NOT c.relispartition
-               WHERE c.oid NOT IN (SELECT relation FROM pgquorum_internal.replicated_table)
-                 AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
-               ORDER BY c.oid)
+CREATE FUNCTION pgquorum_internal.extension_relations() RETURNS oid[]
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT ARRAY(SELECT objid FROM pg_depend WHERE refclassid = 'pg_extension'::regclass AND classid = 'pg_class'::regclass AND deptype = 'e') $$;
+
+-- Tables that have come into replicated schemas since before_statement(). Those of extensions stay each site's own until they leave them.
+CREATE FUNCTION pgquorum_internal.tables_to_enroll(before jsonb) RETURNS oid[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN ARRAY(SELECT t FROM (SELECT relation, schema FROM pgquorum_internal.arrived_tables((before ->> 'command')::bigint)
+                              WHERE was_partition OR NOT pgquorum_internal.in_replicated_schema(former_schema)
+                              UNION ALL SELECT oid, relnamespace FROM pg_class
+                              WHERE oid = ANY ((before ->> 'of_extensions')::oid[]) AND relkind IN ('r', 'p') AND NOT relispartition
+                                AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = oid OFFSET 0) OFFSET 0) c(t, schema)
+               WHERE pgquorum_internal.in_replicated_schema(schema)
+                 AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = t AND deptype = 'e' OFFSET 0)
+               GROUP BY t ORDER BY t);
+END
 $$;
 
 CREATE FUNCTION pgquorum_internal.key_attnums(target oid) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT coalesce((SELECT indkey::text FROM pg_index WHERE indexrelid = pgquorum_internal.key_index(target)), '') $$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN coalesce((SELECT indkey::text FROM pg_index WHERE indexrelid = pgquorum_internal.key_index(target)), '');
+END
+$$;
 
 -- A table that is attached becomes part of another, whose tombstones could be newer than its rows.
 CREATE FUNCTION pgquorum_internal.release_for_attach(part regclass, parent regclass) RETURNS void
@@ -153,10 +200,12 @@ $$;
 
 -- Returns what after_statement() compares with.
 CREATE FUNCTION pgquorum_internal.before_statement(change jsonb) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   before jsonb := jsonb_build_object(
-    'local', pgquorum_internal.local_tables()::text,
+    'command', pgquorum_internal.next_command(),
+    'of_extensions', CASE WHEN change ->> 'statement' ~* 'extension' THEN pgquorum_internal.extension_relations()::text END,
     'parts', (SELECT coalesce(jsonb_object_agg(part, jsonb_build_array(file, writes)), '{}') FROM pgquorum_internal.part_states()),
     'tables', (SELECT coalesce(jsonb_object_agg(t::oid, jsonb_build_object(
                  'name', t::text, 'columns', pgquorum_internal.columns_by_number(t) - '0', 'key', pgquorum_internal.key_attnums(t),
@@ -204,47 +253,62 @@ $$;
 
 -- Shared sequences that this transaction has created or altered.
 CREATE FUNCTION pgquorum_internal.changed_sequences() RETURNS SETOF regclass
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT c.oid::regclass FROM unnest(pgquorum_internal.locked_relations('ShareRowExclusiveLock', 'AccessExclusiveLock')) locked
-       JOIN pg_class c ON c.oid = locked AND c.relkind = 'S'
-  WHERE pgquorum_internal.in_replicated_schema(c.relnamespace) OR c.oid IN (SELECT sequence FROM pgquorum_internal.replicated_sequence)
-  GROUP BY c.oid
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+  locked oid[] := pgquorum_internal.locked_relations('ShareRowExclusiveLock', 'AccessExclusiveLock');
+BEGIN
+  RETURN QUERY SELECT c.oid::regclass FROM pg_class c
+  WHERE c.oid = ANY (locked) AND c.relkind = 'S' AND (EXISTS (SELECT FROM pgquorum_internal.replicated_sequence WHERE sequence = c.oid OFFSET 0)
+                                                      OR pgquorum_internal.in_replicated_schema(c.relnamespace));
+END
+$$;
+
+CREATE FUNCTION pgquorum_internal.spread_new_sequence(seq oid) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM pgquorum_internal.as_replica(format('SELECT pgquorum_internal.spread_sequence(%s)', seq))
+  WHERE NOT EXISTS (SELECT FROM pgquorum_internal.replicated_sequence WHERE sequence = seq);
+END
 $$;
 
 CREATE FUNCTION pgquorum_internal.record_statement(change jsonb) RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
   INSERT INTO pgquorum_internal.ddl_history (epoch, statement_number, site_id, transaction, table_name, statement)
   VALUES ((change ->> 'epoch')::bigint, (change ->> 'number')::integer, (change ->> 'site')::integer,
-          (change ->> 'transaction')::xid8, change ->> 'table', pgquorum_internal.without_password(change ->> 'statement'))
+          (change ->> 'transaction')::xid8, change ->> 'table', pgquorum_internal.without_password(change ->> 'statement'));
+END
 $$;
 
 -- For each table that the statement has concerned: its signature if that may have changed, the values that its rows have got
 -- for new columns, whether it is new, and whether its rows were written or rewritten here.
 CREATE FUNCTION pgquorum_internal.after_statement(change jsonb, before jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET timezone = 'UTC' SET datestyle = 'ISO' SET intervalstyle = 'postgres'
-SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' SET pgquorum.replicate_ddl = off AS $$
+SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' SET pgquorum.replicate_ddl = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
 DECLARE
-  created oid[] := ARRAY(SELECT t FROM unnest(pgquorum_internal.local_tables()) t WHERE t <> ALL ((before ->> 'local')::oid[]))
-                   || pgquorum_internal.tables_made_logged();
+  created oid[] := pgquorum_internal.tables_to_enroll(before) || pgquorum_internal.tables_made_logged();
+  detached oid[] := ARRAY(SELECT relation FROM pgquorum_internal.arrived_tables((before ->> 'command')::bigint)
+                          WHERE was_partition AND created <> '{}');
   altered oid[] := created;
-  locked oid[];
+  locked oid[] := pgquorum_internal.locked_relations('AccessExclusiveLock');
   written oid[];
   target regclass;
   was jsonb;
   report jsonb := '{}';
 BEGIN
   PERFORM pgquorum_internal.record_statement(change);
-  DELETE FROM pgquorum_internal.replicated_sequence WHERE NOT EXISTS (SELECT FROM pg_sequence WHERE seqrelid = sequence);
+  DELETE FROM pgquorum_internal.replicated_sequence WHERE sequence = ANY (locked) AND pg_relation_filenode(sequence) IS NULL;
   DELETE FROM pgquorum_internal.replicated_schema WHERE to_regnamespace(quote_ident(schema_name)) IS NULL;
-  PERFORM pgquorum_internal.enroll_table(t) FROM unnest(created) t;
+  PERFORM pgquorum_internal.as_replica(format('SELECT pgquorum_internal.enroll_table(%s)', t)) FROM unnest(created) t;
   IF change ->> 'table' IS NULL THEN
     altered := altered || pgquorum_internal.locked_relations('ShareLock', 'AccessExclusiveLock');
   END IF;
-  locked := pgquorum_internal.locked_relations('RowExclusiveLock', 'AccessExclusiveLock');
-  written := ARRAY(SELECT relation FROM pgquorum_internal.part_states() WHERE part = ANY (locked)
-                   AND coalesce(before -> 'parts' -> part::text <> jsonb_build_array(file, writes), writes > 0));
-  FOR target, was IN SELECT relation, before -> 'tables' -> relation::text FROM pgquorum_internal.replicated_table
-                     WHERE before -> 'tables' ? relation::text OR relation = ANY (created || written) LOOP
+  written := ARRAY(SELECT relation FROM pgquorum_internal.part_states()
+                   WHERE before -> 'parts' -> part::text IS DISTINCT FROM jsonb_build_array(file, writes));
+  FOR target, was IN SELECT t, before -> 'tables' -> t::text
+                     FROM (SELECT jsonb_object_keys(before -> 'tables')::oid UNION SELECT unnest(created || written)) concerned(t)
+                     WHERE EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = t OFFSET 0) LOOP
     SELECT report || jsonb_build_object(target::text, jsonb_build_object(
       'signature', CASE WHEN target::oid = ANY (altered) OR was ->> 'name' = change ->> 'table'
                         THEN pgquorum_internal.table_signature(target) END,
@@ -252,14 +316,12 @@ BEGIN
                  FROM pgquorum_internal.parts_of(target) p JOIN pg_attribute a ON a.attrelid = p AND a.atthasmissing
                       JOIN pg_attribute own ON own.attrelid = target AND own.attname = a.attname
                  WHERE NOT was -> 'columns' ? own.attnum::text),
-      'created', target = ANY (created),
+      'created', target = ANY (created), 'detached', target = ANY (detached),
       'reset', CASE WHEN was IS NULL THEN target = ANY (written) OR pgquorum_internal.brings_counts(target)
                     ELSE pgquorum_internal.adapt_table(target, was, target = ANY (written)) END)) INTO report;
-    PERFORM pgquorum_internal.spread_sequence(s.sequence) FROM pgquorum_internal.sequences_of(target) s
-    WHERE s.sequence NOT IN (SELECT sequence FROM pgquorum_internal.replicated_sequence);
+    PERFORM pgquorum_internal.spread_new_sequence(s.sequence) FROM pgquorum_internal.sequences_of(target) s;
   END LOOP;
-  PERFORM pgquorum_internal.spread_sequence(s) FROM pgquorum_internal.changed_sequences() s
-  WHERE s NOT IN (SELECT sequence FROM pgquorum_internal.replicated_sequence);
+  PERFORM pgquorum_internal.spread_new_sequence(s) FROM pgquorum_internal.changed_sequences() s;
   RETURN report;
 END
 $$;
@@ -309,7 +371,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.raise_sequences(floors jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN (SELECT jsonb_object_agg(s::text, pgquorum_internal.spread_sequence(s, f.floor))
+  RETURN (SELECT jsonb_object_agg(s::text, pgquorum_internal.as_replica(format('SELECT pgquorum_internal.spread_sequence(%s, %L)', s::oid, f.floor))::bigint)
           FROM pgquorum_internal.changed_sequences() s  -- the sites may quote a name differently
                LEFT JOIN (SELECT to_regclass(key), max(value::bigint) FROM jsonb_each_text(floors) GROUP BY 1) f(sequence, floor) ON f.sequence = s);
 END
@@ -319,7 +381,10 @@ REVOKE ALL ON FUNCTION pgquorum_internal.run_as_issuer(name, text, text[], times
   pgquorum_internal.store_rows(regclass, boolean, integer, text[], text[]), pgquorum_internal.reset_rows(regclass, boolean),
   pgquorum_internal.statement_settings(), pgquorum_internal.in_replicated_schema(oid), pgquorum_internal.locked_relations(text[]),
   pgquorum_internal.part_states(), pgquorum_internal.require_no_dead_letters(text), pgquorum_internal.replicated_named(text),
-  pgquorum_internal.local_tables(), pgquorum_internal.key_attnums(oid), pgquorum_internal.release_for_attach(regclass, regclass),
+  pgquorum_internal.store_changes(regclass, text, text[], text[], text[]), pgquorum_internal.pass_barrier(integer[], integer),
+  pgquorum_internal.as_replica(text), pgquorum_internal.arrived_tables(bigint), pgquorum_internal.spread_new_sequence(oid),
+  pgquorum_internal.extension_relations(), pgquorum_internal.tables_to_enroll(jsonb),
+  pgquorum_internal.key_attnums(oid), pgquorum_internal.release_for_attach(regclass, regclass),
   pgquorum_internal.before_statement(jsonb), pgquorum_internal.adapt_table(regclass, jsonb, boolean),
   pgquorum_internal.changed_sequences(), pgquorum_internal.after_statement(jsonb, jsonb), pgquorum_internal.issuer_here(jsonb) FROM PUBLIC;
 
@@ -337,3 +402,7 @@ BEGIN
   END LOOP;
 END
 $$;
+REVOKE ALL ON FUNCTION pgquorum_internal.receive_changes(text, text, text[], text[], text[]), pgquorum_internal.reserve_origins(integer),
+  pgquorum_internal.others_have_caught_up(interval) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.receive_changes(text, text, text[], text[], text[]), pgquorum_internal.reserve_origins(integer),
+  pgquorum_internal.others_have_caught_up(interval) TO pgquorum_site;

@@ -7,21 +7,24 @@ CREATE TABLE pgquorum_internal.ddl_table (
   relation oid PRIMARY KEY,
   sent_before bigint NOT NULL DEFAULT 0, -- the branches have what earlier commands have written
   sent_parts jsonb,                      -- parts_now() at that time; NULL: the whole table has to be sent
-  has_rows boolean NOT NULL DEFAULT false -- the transaction has written some
+  has_rows boolean NOT NULL DEFAULT false, -- the transaction has written some
+  sent_changes bytea NOT NULL DEFAULT '' -- those from sent_before on that the branches have too, as a statement was still running
 );
 
 CREATE FUNCTION pgquorum_internal.note_schema_change() RETURNS void
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_note_schema_change';
-CREATE FUNCTION pgquorum_internal.send_rows(target regclass, since bigint) RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_send_rows';
 CREATE FUNCTION pgquorum_internal.next_command() RETURNS bigint
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_next_command';
 CREATE FUNCTION pgquorum_internal.has_new_files(target regclass) RETURNS boolean
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_new_files';
 CREATE FUNCTION pgquorum_internal.is_new_table(target regclass) RETURNS boolean
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_new_table';
-CREATE FUNCTION pgquorum_internal.has_capture_trigger(relation oid) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_capture_trigger';
+CREATE FUNCTION pgquorum_internal.written_tables() RETURNS oid[]
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_written_tables';
+CREATE FUNCTION pgquorum_internal.has_changed_schema() RETURNS boolean
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_changed_schema';
+CREATE FUNCTION pgquorum_internal.branches_are_current() RETURNS boolean
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_branches_are_current';
 CREATE FUNCTION pgquorum_internal.is_in_use(target regclass) RETURNS boolean
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_in_use';
 CREATE FUNCTION pgquorum_internal.run_outside_transaction(conninfo text, setup text, statement text) RETURNS void
@@ -29,20 +32,39 @@ LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'p
 
 -- Replicated tables that depend, at any remove, on some objects: pairs of a catalog and an OID.
 CREATE FUNCTION pgquorum_internal.dependent_tables(objects oid[]) RETURNS SETOF oid
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+BEGIN
+  RETURN QUERY
   WITH RECURSIVE dependent(catalog, object) AS (
     SELECT objects[i], objects[i + 1] FROM generate_series(1, cardinality(objects), 2) i
-    UNION SELECT d.classid, d.objid FROM dependent JOIN pg_depend d ON d.refclassid = catalog AND d.refobjid = object)
-  SELECT DISTINCT r.relation
-  FROM (SELECT object FROM dependent WHERE catalog = 'pg_class'::regclass
-        UNION SELECT d.refobjid FROM dependent JOIN pg_depend d ON d.classid = catalog AND d.objid = object  -- its default, trigger, index
-        WHERE d.refclassid = 'pg_class'::regclass AND d.deptype = 'a') t(relation)
-       JOIN pgquorum_internal.replicated_table r ON r.relation = coalesce(pg_partition_root(t.relation), t.relation)
+    UNION SELECT d.* FROM dependent, LATERAL (SELECT classid, objid FROM pg_depend WHERE refclassid = catalog AND refobjid = object OFFSET 0) d)
+  SELECT DISTINCT root
+  FROM dependent,
+       LATERAL (SELECT object WHERE catalog = 'pg_class'::regclass
+                UNION ALL SELECT refobjid FROM pg_depend  -- its default, trigger, index
+                WHERE classid = catalog AND objid = object AND refclassid = 'pg_class'::regclass AND deptype = 'a' OFFSET 0) t(part),
+       coalesce(pg_partition_root(part)::oid, part) root
+  WHERE EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = root OFFSET 0);
+END
+$$;
+
+-- Replicated tables at either end of the foreign keys of these.
+CREATE FUNCTION pgquorum_internal.referencing_or_referenced(tables oid[]) RETURNS SETOF oid
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+  RETURN QUERY SELECT DISTINCT t
+  FROM pg_depend d, LATERAL (SELECT unnest(ARRAY[conrelid, confrelid]) FROM pg_constraint WHERE oid = d.objid AND contype = 'f') ends(t)
+  WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = ANY (tables) AND d.classid = 'pg_constraint'::regclass
+    AND EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = t OFFSET 0);
+END
 $$;
 
 CREATE FUNCTION pgquorum_internal.table_names(tables oid[]) RETURNS text[]
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT ARRAY(SELECT DISTINCT t::regclass::text FROM unnest(tables) t ORDER BY 1) $$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN ARRAY(SELECT DISTINCT t::regclass::text FROM unnest(tables) t ORDER BY 1);
+END
+$$;
 
 -- Runs a query here and in all branches, and returns the answers, this site's first.
 CREATE FUNCTION pgquorum_internal.run_everywhere(query text) RETURNS text[]
@@ -58,7 +80,25 @@ $$;
 -- ---- quiescing -----------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.ddl_lock_timeout() RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$ SELECT coalesce(nullif(current_setting('lock_timeout'), '0'), '30s') $$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN coalesce(nullif(current_setting('lock_timeout'), '0'), '30s');
+END
+$$;
+
+-- all_have_applied() through the branches, which spares a second connection to each site.
+CREATE FUNCTION pgquorum_internal.all_have_caught_up(timeout interval) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT pgquorum_internal.branches_are_current() THEN
+    RETURN pgquorum_internal.all_have_applied(timeout);
+  ELSIF NOT pgquorum_internal.others_have_caught_up(timeout) THEN
+    RETURN false;
+  END IF;
+  RETURN 't' = ALL (pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.others_have_caught_up(''%s s'')', extract(epoch FROM timeout))))
+         AND NOT EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE awaited_site_ids <> '{}');
+END
+$$;
 
 -- The lock also stops apply workers. If one of them still has a change of the table, the sites cannot catch up, and the lock is
 -- released for another attempt. From the second on, writers pause after their commits so that it can succeed under load.
@@ -74,7 +114,7 @@ BEGIN
     BEGIN
       PERFORM pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.lock_tables(%L, %L, %L)',
         pgquorum_internal.table_names(exclusive), pgquorum_internal.table_names(blocked), pgquorum_internal.ddl_lock_timeout()));
-      EXIT WHEN pgquorum_internal.all_have_applied(wait);
+      EXIT WHEN pgquorum_internal.all_have_caught_up(wait);
       RAISE object_in_use;
     EXCEPTION WHEN object_in_use OR deadlock_detected THEN
       IF clock_timestamp() > deadline THEN
@@ -87,7 +127,7 @@ BEGIN
     paused := true;
     started := clock_timestamp();
     PERFORM pgquorum_internal.run_everywhere('SELECT pgquorum_internal.pause_writers(2000)');
-    PERFORM pgquorum_internal.all_have_applied('2 seconds');
+    PERFORM pgquorum_internal.all_have_caught_up('2 seconds');
     wait := least(greatest(wait * 1.25, 2 * (clock_timestamp() - started)), '3 seconds');
   END LOOP;
   IF paused THEN
@@ -97,111 +137,47 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.parts_now(target oid) RETURNS jsonb
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT jsonb_object_agg(part, jsonb_build_array(file, writes)) FROM pgquorum_internal.part_states() WHERE relation = target $$;
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT coalesce(jsonb_object_agg(part, jsonb_build_array(file, writes)), '{}') FROM pgquorum_internal.part_states() WHERE relation = target);
+END
+$$;
 
 -- Quiesces these tables and those that the transaction has written.
 CREATE FUNCTION pgquorum_internal.quiesce_tables(exclusive oid[], blocked oid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  locked oid[] := pgquorum_internal.locked_relations('RowExclusiveLock', 'AccessExclusiveLock');
-  written oid[] := ARRAY(SELECT relation FROM pgquorum_internal.part_states() WHERE part = ANY (locked));
-  wanted oid[] := ARRAY(SELECT unnest(exclusive || blocked || written) EXCEPT SELECT relation FROM pgquorum_internal.ddl_table);
-  unseen regclass;
+  written oid[] := pgquorum_internal.written_tables();
+  wanted oid[];
+  unlisted oid[];
 BEGIN
-  -- A transaction can write a table that its snapshot does not show in the catalogs, and so not in part_states().
-  IF current_setting('transaction_isolation') <> 'read committed' THEN
-    SELECT l INTO unseen FROM unnest(locked) l
-    WHERE pgquorum_internal.has_capture_trigger(l) AND l NOT IN (SELECT part FROM pgquorum_internal.part_states());
-    IF FOUND THEN
-      RAISE EXCEPTION 'could not serialize access because table "%" became replicated after the transaction began', unseen
-        USING ERRCODE = '40001', HINT = 'Try the transaction again.';
-    END IF;
+  SELECT array_agg(DISTINCT t) FILTER (WHERE listed), array_agg(t) FILTER (WHERE NOT listed) INTO wanted, unlisted
+  FROM unnest(exclusive || blocked || written) t,
+       LATERAL (SELECT t <> ALL (written) OR EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = t OFFSET 0)) l(listed)
+  WHERE NOT EXISTS (SELECT FROM pgquorum_internal.ddl_table WHERE relation = t OFFSET 0);
+  -- A transaction can write a table that its snapshot does not show in the catalogs.
+  IF unlisted <> '{}' AND current_setting('transaction_isolation') <> 'read committed' THEN
+    RAISE EXCEPTION 'could not serialize access because table "%" became replicated after the transaction began', unlisted[1]::regclass
+      USING ERRCODE = '40001', HINT = 'Try the transaction again.';
   END IF;
   IF wanted <> '{}' THEN
     PERFORM pgquorum_internal.lock_when_applied(exclusive, wanted);
     INSERT INTO pgquorum_internal.ddl_table (relation, sent_parts)
-    SELECT t, CASE WHEN t <> ALL (written) THEN pgquorum_internal.parts_now(t) WHEN NOT pgquorum_internal.has_new_files(t) THEN '{}' END
+    SELECT t, CASE WHEN t <> ALL (written) THEN '{}' WHEN NOT pgquorum_internal.has_new_files(t) THEN '{"unsent": true}' END::jsonb
     FROM unnest(wanted) t;
   END IF;
 END
 $$;
 
--- ---- rows ----------------------------------------------------------------------------------------------------
-
--- A statement that is still running may yet write rows under its old command ID, which would not be found.
-CREATE FUNCTION pgquorum_internal.note_sent(target oid) RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  UPDATE pgquorum_internal.ddl_table
-  SET sent_before = pgquorum_internal.next_command(), has_rows = true,
-      sent_parts = CASE WHEN NOT pgquorum_internal.is_in_use(target) THEN pgquorum_internal.parts_now(target) END
-  WHERE relation = target
-$$;
-
-CREATE FUNCTION pgquorum_internal.is_equal_everywhere(target regclass) RETURNS boolean
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.all_equal(pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.table_digest(%L)', target)))
-$$;
-
--- Gives all sites the rows that this one has. `may_be_equal`: they have run the same statement, so compare before sending.
-CREATE FUNCTION pgquorum_internal.send_table(target regclass, may_be_equal boolean) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+-- Before a statement writes a table that the transaction has not locked yet (extension/replication/schema_change.h).
+CREATE FUNCTION pgquorum_internal.before_write() RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 BEGIN
-  PERFORM pgquorum_internal.reset_table(target::text, true);
-  IF may_be_equal AND pgquorum_internal.has_branches() THEN
-    may_be_equal := pgquorum_internal.is_equal_everywhere(target);
-  END IF;
-  PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.reset_table(%L, %L)', target, may_be_equal));
-  IF NOT may_be_equal THEN
-    PERFORM pgquorum_internal.send_rows(target, NULL);
-  END IF;
-  PERFORM pgquorum_internal.note_sent(target);
-END
-$$;
-
--- Sends what the transaction has written since the last call. The tables of a statement that is still running wait; the server does
--- not let them be altered either.
-CREATE FUNCTION pgquorum_internal.send_pending_rows(at_commit boolean) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  t record;
-BEGIN
-  FOR t IN SELECT d.relation, d.sent_before,
-                  d.sent_parts IS NULL OR bool_or((d.sent_parts -> p.part::text ->> 0)::oid <> p.file) AS replaced
-           FROM pgquorum_internal.ddl_table d JOIN pgquorum_internal.part_states() p USING (relation) GROUP BY d.relation
-           HAVING d.sent_parts IS DISTINCT FROM jsonb_object_agg(p.part, jsonb_build_array(p.file, p.writes))
-               OR NOT current_setting('track_counts')::boolean LOOP
-    CONTINUE WHEN NOT at_commit AND pgquorum_internal.is_in_use(t.relation);
-    PERFORM pgquorum_internal.require_no_dead_letters(t.relation::regclass::text);
-    IF t.replaced THEN
-      PERFORM pgquorum_internal.send_table(t.relation, false);
-    ELSIF pgquorum_internal.send_rows(t.relation, t.sent_before) THEN
-      PERFORM pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.forget_displaced(%L)', t.relation::regclass))
-      WHERE EXISTS (SELECT FROM pgquorum_internal.displaced_row WHERE relation = t.relation);
-      PERFORM pgquorum_internal.note_sent(t.relation);
-    ELSE
-      PERFORM pgquorum_internal.send_table(t.relation, false);
-    END IF;
-  END LOOP;
-END
-$$;
-
--- For a table that a statement has made replicated. No change of it can be in transit. `begun`: of begin_schema_change().
-CREATE FUNCTION pgquorum_internal.note_enrolled(target regclass, begun jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  was_partition boolean := begun #> '{before,parts}' ? target::oid::text;
-BEGIN
-  IF NOT was_partition AND NOT pgquorum_internal.is_new_table(target) AND NOT pgquorum_internal.is_equal_everywhere(target)
-     AND NOT pgquorum_internal.send_rows_made_logged(target) THEN
-    RAISE EXCEPTION 'table "%" would become replicated, but has different rows at the sites', target USING ERRCODE = '55000',
-      HINT = 'Empty it at all sites but one, and add it there with system.add_replicated_table() first.';
-  END IF;
-  -- While its former parent was in use, the rows of a detached partition were not sent.
-  INSERT INTO pgquorum_internal.ddl_table (relation, sent_before, sent_parts)
-  VALUES (target, pgquorum_internal.next_command(),
-          CASE WHEN NOT (was_partition AND (begun ->> 'in_use')::boolean) THEN pgquorum_internal.parts_now(target) END)
-  ON CONFLICT (relation) DO UPDATE SET sent_before = EXCLUDED.sent_before, sent_parts = EXCLUDED.sent_parts;
+  -- A table that the snapshot does not show is left to the next statement or the commit, which fails.
+  PERFORM pgquorum_internal.quiesce_tables('{}', '{}')
+  WHERE pgquorum_internal.has_changed_schema() AND (current_setting('transaction_isolation') = 'read committed'
+    OR pgquorum_internal.written_tables() <@ ARRAY(SELECT relation FROM pgquorum_internal.replicated_table));
 END
 $$;
 
@@ -209,11 +185,13 @@ $$;
 
 -- What the other sites need to run a statement as it runs here.
 CREATE FUNCTION pgquorum_internal.describe_change(statement text, role text, search_path text, target oid) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT jsonb_build_object('statement', statement, 'role', role, 'table', nullif(target, 0)::regclass::text,
-    'transaction_start', now(), 'statement_start', statement_timestamp(),
-    'settings', jsonb_object_agg(name, current_setting(name)) || jsonb_build_object('search_path', search_path))
-  FROM unnest(pgquorum_internal.statement_settings()) name
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT jsonb_build_object('statement', statement, 'role', role, 'table', nullif(target, 0)::regclass::text,
+            'transaction_start', now(), 'statement_start', statement_timestamp(),
+            'settings', jsonb_object_agg(name, current_setting(name)) || jsonb_build_object('search_path', search_path))
+          FROM unnest(pgquorum_internal.statement_settings()) name);
+END
 $$;
 
 -- The statement's place in the history. The first of a transaction waits for its turn.
@@ -242,8 +220,8 @@ CREATE FUNCTION pgquorum_internal.hide_password(in_branches boolean) RETURNS voi
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.hide_statement(), set_config('log_error_verbosity', 'terse', true);
   SELECT pgquorum_internal.run_in_branches($q$
-    SELECT set_config('log_statement', 'none', false), set_config('log_min_error_statement', 'panic', false),
-           set_config('log_min_duration_statement', '-1', false), set_config('log_error_verbosity', 'terse', false)$q$)
+    SELECT set_config('log_statement', 'none', true), set_config('log_min_error_statement', 'panic', true),
+           set_config('log_min_duration_statement', '-1', true), set_config('log_error_verbosity', 'terse', true)$q$)
   WHERE in_branches;
 $$;
 
@@ -251,7 +229,8 @@ $$;
 -- end_schema_change() needs.
 CREATE FUNCTION pgquorum_internal.begin_schema_change(statement text, role text, search_path text, target oid, kind text,
   exclusive oid[], blocked oid[], locks_references boolean, objects oid[], attached oid) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   g pgquorum_internal.replication_group := (SELECT r FROM pgquorum_internal.replication_group r);
   has_password boolean := kind = 'any' AND statement <> pgquorum_internal.without_password(statement);
@@ -261,7 +240,8 @@ DECLARE
 BEGIN
   PERFORM pgquorum_internal.hide_password(false) WHERE has_password;
   PERFORM pgquorum_internal.require_own_identity(), pgquorum_internal.open_branches_once(g);
-  IF 'f' = ANY (pgquorum_internal.run_in_branches($q$SELECT to_regproc('pgquorum_internal.run_schema_change') IS NOT NULL$q$)) THEN
+  IF NOT pgquorum_internal.branches_are_current()
+     AND 'f' = ANY (pgquorum_internal.run_in_branches($q$SELECT to_regproc('pgquorum_internal.run_schema_change') IS NOT NULL$q$)) THEN
     IF kind = 'object' THEN
       RAISE EXCEPTION 'this statement cannot be replicated to a site of release 0.1.0' USING ERRCODE = '0A000',
         HINT = 'Upgrade every site and run ALTER EXTENSION pgquorum UPDATE there, or use system.replicate_ddl().';
@@ -274,8 +254,7 @@ BEGIN
   change := jsonb_set(change, '{settings,lock_timeout}', to_jsonb(pgquorum_internal.ddl_lock_timeout()));
   PERFORM pgquorum_internal.note_schema_change();
   PERFORM pgquorum_internal.quiesce_tables(exclusive, tables || ARRAY(
-    SELECT r.relation FROM pg_constraint c JOIN pgquorum_internal.replicated_table r ON r.relation IN (c.conrelid, c.confrelid)
-    WHERE locks_references AND c.contype = 'f' AND ARRAY[c.conrelid, c.confrelid] && tables));
+    SELECT pgquorum_internal.referencing_or_referenced(tables) WHERE locks_references));
   PERFORM pgquorum_internal.keep_references_cleared(tables);
   PERFORM pgquorum_internal.send_pending_rows(false);
   RETURN jsonb_build_object('change', change, 'before', pgquorum_internal.before_statement(change),
@@ -285,7 +264,8 @@ $$;
 
 -- Runs the statement, or `remote` in its place, at the other sites, and makes their rows equal to this site's.
 CREATE FUNCTION pgquorum_internal.end_schema_change(begun jsonb, remote text) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   change jsonb := begun -> 'change';
   reports jsonb[];
@@ -298,7 +278,8 @@ BEGIN
   reports := ARRAY[pgquorum_internal.after_statement(change, begun -> 'before')];
   reports := reports || pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.run_schema_change(%L, %L)', change,
                                                                  coalesce(remote, change ->> 'statement')))::jsonb[];
-  PERFORM pgquorum_internal.note_enrolled(key::regclass, begun) FROM jsonb_each(reports[1]) WHERE (value ->> 'created')::boolean;
+  PERFORM pgquorum_internal.note_enrolled(key::regclass, (value ->> 'detached')::boolean, begun)
+  FROM jsonb_each(reports[1]) WHERE (value ->> 'created')::boolean;
   IF change ->> 'attached' IS NOT NULL THEN  -- its rows have been sent under its own name
     PERFORM pgquorum_internal.note_sent((change ->> 'table')::regclass);
   END IF;
@@ -321,7 +302,8 @@ $$;
 
 -- Returns whether the branches have been given rows.
 CREATE FUNCTION pgquorum_internal.finish_schema_change() RETURNS boolean
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   raise_to constant text := 'SELECT pgquorum_internal.raise_sequences(%L)';
   with_rows boolean;
@@ -381,15 +363,16 @@ BEGIN
 END
 $$;
 
-REVOKE ALL ON FUNCTION pgquorum_internal.note_schema_change(), pgquorum_internal.send_rows(regclass, bigint), pgquorum_internal.next_command(),
-  pgquorum_internal.has_new_files(regclass), pgquorum_internal.is_in_use(regclass), pgquorum_internal.run_outside_transaction(text, text, text),
+REVOKE ALL ON FUNCTION pgquorum_internal.note_schema_change(), pgquorum_internal.next_command(), pgquorum_internal.has_new_files(regclass),
+  pgquorum_internal.is_in_use(regclass), pgquorum_internal.run_outside_transaction(text, text, text),
   pgquorum_internal.dependent_tables(oid[]), pgquorum_internal.table_names(oid[]), pgquorum_internal.run_everywhere(text),
   pgquorum_internal.ddl_lock_timeout(), pgquorum_internal.lock_when_applied(oid[], oid[]), pgquorum_internal.parts_now(oid),
-  pgquorum_internal.quiesce_tables(oid[], oid[]), pgquorum_internal.note_sent(oid), pgquorum_internal.send_table(regclass, boolean),
-  pgquorum_internal.send_pending_rows(boolean), pgquorum_internal.note_enrolled(regclass, jsonb), pgquorum_internal.is_new_table(regclass),
-  pgquorum_internal.has_capture_trigger(oid), pgquorum_internal.is_equal_everywhere(regclass), pgquorum_internal.describe_change(text, text, text, oid),
-  pgquorum_internal.place_in_history(pgquorum_internal.replication_group), pgquorum_internal.hide_password(boolean),
+  pgquorum_internal.quiesce_tables(oid[], oid[]), pgquorum_internal.is_new_table(regclass), pgquorum_internal.written_tables(),
+  pgquorum_internal.has_changed_schema(), pgquorum_internal.branches_are_current(), pgquorum_internal.before_write(),
+  pgquorum_internal.all_have_caught_up(interval), pgquorum_internal.referencing_or_referenced(oid[]),
+  pgquorum_internal.describe_change(text, text, text, oid), pgquorum_internal.place_in_history(pgquorum_internal.replication_group),
+  pgquorum_internal.hide_password(boolean),
   pgquorum_internal.begin_schema_change(text, text, text, oid, text, oid[], oid[], boolean, oid[], oid),
   pgquorum_internal.end_schema_change(jsonb, text), pgquorum_internal.finish_schema_change(),
-  pgquorum_internal.create_table_statement(regclass),
-  pgquorum_internal.check_index_change(text, text, text, oid), pgquorum_internal.finish_index_change(text, text, text, oid, text) FROM PUBLIC;
+  pgquorum_internal.create_table_statement(regclass), pgquorum_internal.check_index_change(text, text, text, oid),
+  pgquorum_internal.finish_index_change(text, text, text, oid, text) FROM PUBLIC;

@@ -1,35 +1,17 @@
-// Rows that a transaction writes between its schema changes. They go to its branches, so that the
-// next statement finds the same rows at every site (docs/design/0033-migrations.md).
-//
-// The callers have locked the table against writers at all sites, and no change of it is in
-// transit. So rows are replaced without conflict detection, and their metadata is dropped.
-#include "pgcommon/pg.h"
+#include "bgworkers/replication/ddl/branch_rows.h"
 
 extern "C" {
-#include "access/heapam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
-#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_type.h"
-#include "lib/stringinfo.h"
-#include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
-#include "utils/memutils.h"
-#include "utils/snapmgr.h"
 }
 
-#include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/metadata/catalogue.h"
-#include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/row_facts.h"
-#include "bgworkers/replication/metadata/row_images.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/remote/site_branches.h"
 #include "pgcommon/compat.h"
@@ -39,53 +21,6 @@ extern "C" {
 namespace pgquorum::replication::server {
 
 namespace {
-
-constexpr int kBatchBytes = 512 * 1024;
-
-// Calls `visit(leaf)` for the table, or for each of its leaf partitions.
-template <typename F>
-void ForEachLeaf(Oid table, F visit) {
-  ListCell* cell = nullptr;
-  foreach (cell, LeavesOf(table, AccessShareLock)) {
-    Relation leaf = table_open(lfirst_oid(cell), AccessShareLock);
-    visit(leaf);
-    table_close(leaf, NoLock);
-  }
-}
-
-// Calls `step()` until it returns false, and frees what each call allocates.
-template <typename F>
-void Repeat(F step) {
-  MemoryContext memory =
-      AllocSetContextCreate(CurrentMemoryContext, "pgquorum branch row", ALLOCSET_DEFAULT_SIZES);
-  MemoryContext caller = MemoryContextSwitchTo(memory);
-  while (step()) {
-    CHECK_FOR_INTERRUPTS();
-    MemoryContextReset(memory);
-  }
-  MemoryContextSwitchTo(caller);
-  MemoryContextDelete(memory);
-}
-
-// Calls `visit(tuple, buffer)` for each row that `snapshot` shows.
-template <typename F>
-void ForEachRow(Relation leaf, Snapshot snapshot, F visit) {
-  TableScanDesc scan = table_beginscan(leaf, snapshot, 0, nullptr);
-  Repeat([&] {
-    HeapTuple row = heap_getnext(scan, ForwardScanDirection);
-    if (row != nullptr) {
-      visit(row, reinterpret_cast<HeapScanDesc>(scan)->rs_cbuf);
-    }
-    return row != nullptr;
-  });
-  table_endscan(scan);
-}
-
-bool HasKey(Relation relation) {
-  return KeyOf(relation).count > 0;
-}
-
-// ---- metadata ----------------------------------------------------------------------------------
 
 void ForgetEntry(Catalogue catalog, Oid table, const bytea* key) {
   Entry entry = FindEntry(catalog, table, key);
@@ -98,11 +33,6 @@ void ForgetEntry(Catalogue catalog, Oid table, const bytea* key) {
     table_close(entries, NoLock);
     CommandCounterIncrement();
   }
-}
-
-void ForgetKey(Oid table, const bytea* key) {
-  ForgetEntry(Catalogue::kTombstone, table, key);
-  ForgetEntry(Catalogue::kRowState, table, key);
 }
 
 void ForgetAllEntries(Catalogue catalog, Oid table) {
@@ -120,30 +50,16 @@ void ForgetAllEntries(Catalogue catalog, Oid table) {
   scan.End();
 }
 
-// ---- sending -----------------------------------------------------------------------------------
+// ---- net changes, as deletions and insertions --------------------------------------------------
 
 enum class OwnChange : uint8_t { kNone, kDeleted, kInserted, kUnknown };
-
-bool HasNewFile(Relation leaf) {
-  return compat::FirstNewStorage(leaf) != InvalidSubTransactionId;
-}
-
-// COPY FREEZE hides the writer, and works only on a file that its transaction has made. In other
-// files, a frozen row may have this transaction's ID from before a wraparound.
-bool IsFrozenByOwnCopy(Relation leaf, HeapTupleHeader header) {
-  return (leaf->rd_createSubid != InvalidSubTransactionId || HasNewFile(leaf)) &&
-         HeapTupleHeaderXminFrozen(header) &&
-         TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(header));
-}
 
 // What this transaction has done to a row version from command `since` on.
 OwnChange ChangeOf(Relation leaf, HeapTuple row, Buffer buffer, CommandId since) {
   LockBuffer(buffer, BUFFER_LOCK_SHARE);
   HeapTupleHeader header = row->t_data;
   OwnChange change = OwnChange::kNone;
-  if ((header->t_infomask & HEAP_XMAX_INVALID) == 0 &&
-      !HEAP_XMAX_IS_LOCKED_ONLY(header->t_infomask) &&
-      TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(header))) {
+  if (IsDeletedByOwnTransaction(header)) {
     change = HeapTupleHeaderGetCmax(header) >= since ? OwnChange::kDeleted : change;
   } else if (TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(header))) {
     change = HeapTupleHeaderGetCmin(header) >= since ? OwnChange::kInserted : change;
@@ -156,32 +72,11 @@ OwnChange ChangeOf(Relation leaf, HeapTuple row, Buffer buffer, CommandId since)
   return change;
 }
 
-// Appends an element to the text of an array, which lacks its braces.
-void AppendElement(StringInfo array, const char* text) {
-  appendStringInfoString(array, array->len > 0 ? "," : "");
-  if (text == nullptr) {
-    appendStringInfoString(array, "NULL");
-    return;
-  }
-  appendStringInfoChar(array, '"');
-  for (; *text != '\0'; ++text) {
-    if (*text == '"' || *text == '\\') {
-      appendStringInfoChar(array, '\\');
-    }
-    appendStringInfoChar(array, *text);
-  }
-  appendStringInfoChar(array, '"');
-}
-
-const char* ArrayLiteral(const StringInfoData& elements) {
-  return quote_literal_cstr(psprintf("{%s}", elements.data));
-}
-
 // Sends one kind of change of one leaf in batches: whole rows, or the keys of deleted ones.
 class RowSender {
  public:
   RowSender(Oid table, Relation leaf, OwnChange kind)
-      : table_(table), leaf_(leaf), kind_(kind), key_(HasKey(leaf) ? KeyOf(leaf) : Key{}) {
+      : table_(table), leaf_(leaf), kind_(kind), key_(KeyOf(leaf)) {
     initStringInfo(&names_);
     initStringInfo(&values_);
     for (int i = 0; i < RelationGetDescr(leaf_)->natts; ++i) {
@@ -194,14 +89,14 @@ class RowSender {
   void Add(HeapTuple row) {
     for (int i = 0; i < RelationGetDescr(leaf_)->natts; ++i) {
       if (IsSent(i)) {
-        AppendElement(&values_, TextOf(row, i));
+        AppendValue(&values_, leaf_, row, Column(i)->attnum);
       }
     }
     if (key_.count > 0) {
       ForgetKey(table_, KeyBytes(leaf_, key_, row));
     }
     ++rows_;
-    if (values_.len >= kBatchBytes) {
+    if (values_.len >= kBranchBatchBytes) {
       Flush();
     }
   }
@@ -210,12 +105,9 @@ class RowSender {
     if (rows_ == 0) {
       return;
     }
-    const char* name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(table_)),
-                                                  get_rel_name(table_));
     RunInBranches(psprintf("SELECT pgquorum_internal.receive_rows(%s, %s, %d, %s, %s)",
-                           quote_literal_cstr(name),
-                           kind_ == OwnChange::kDeleted ? "true" : "false", rows_,
-                           ArrayLiteral(names_), ArrayLiteral(values_)));
+                           TableLiteral(table_), kind_ == OwnChange::kDeleted ? "true" : "false",
+                           rows_, ArrayLiteral(names_), ArrayLiteral(values_)));
     resetStringInfo(&values_);
     rows_ = 0;
   }
@@ -225,12 +117,6 @@ class RowSender {
 
   bool IsSent(int i) const {
     return kind_ == OwnChange::kDeleted ? key_.Has(Column(i)->attnum) : Travels(Column(i));
-  }
-
-  const char* TextOf(HeapTuple row, int i) const {
-    bool is_null = false;
-    Datum value = heap_getattr(row, i + 1, RelationGetDescr(leaf_), &is_null);
-    return is_null ? nullptr : pg::ExactText(Column(i)->atttypid, value);
   }
 
   Oid table_;
@@ -243,7 +129,7 @@ class RowSender {
 };
 
 // False: some change cannot be sent by itself, such as the deletion of a row without a key.
-bool SendChanges(Oid table, OwnChange kind, CommandId since) {
+bool SendNetChanges(Oid table, OwnChange kind, CommandId since) {
   // The key of one partition does not say in which partition a row is. Release 0.2.0 knows no
   // key but the primary key.
   Relation root = table_open(table, AccessShareLock);
@@ -264,111 +150,74 @@ bool SendChanges(Oid table, OwnChange kind, CommandId since) {
   return complete;
 }
 
-// ---- receiving ---------------------------------------------------------------------------------
-
-struct Texts {
-  Datum* values;
-  bool* nulls;
-  int count;
-};
-
-Texts TextsOf(ArrayType* array) {
-  Texts texts = {};
-  deconstruct_array(array, TEXTOID, -1, false, TYPALIGN_INT, &texts.values, &texts.nulls,
-                    &texts.count);
-  return texts;
-}
-
-// No trigger fires: the rows are the result of those that have fired where they were written.
-Execution BeginWithoutTriggers(Relation relation) {
-  Execution run = BeginExecution(relation);
-  run.target->ri_TrigDesc = nullptr;
-  return run;
-}
-
-// With row `row` of `values` in its remote slot.
-Execution BeginWithRow(Relation relation, const Texts& names, const Texts& values, int row) {
-  Execution run = BeginWithoutTriggers(relation);
-  TupleTableSlot* slot = run.remote;
-  memset(slot->tts_isnull, true, static_cast<Size>(slot->tts_tupleDescriptor->natts));
-  for (int i = 0, at = row * names.count; i < names.count; ++i, ++at) {
-    const char* name = names.nulls[i] ? "" : TextDatumGetCString(names.values[i]);
-    AttrNumber column = get_attnum(RelationGetRelid(relation), name);
-    if (column <= 0) {
-      ereport(ERROR, (errcode(ERRCODE_UNDEFINED_COLUMN),
-                      errmsg("replicated table \"%s\" has no column \"%s\" at this site",
-                             RelationGetRelationName(relation), name)));
-    }
-    if (!values.nulls[at]) {
-      slot->tts_values[column - 1] =
-          FromText(relation, column, TextDatumGetCString(values.values[at]));
-      slot->tts_isnull[column - 1] = false;
-    }
-  }
-  ExecStoreVirtualTuple(slot);
-  return run;
-}
-
-bytea* KeyOfRemote(Relation relation, const Execution& run) {
-  Key key = KeyOf(relation);
-  for (int i = 0; i < key.count; ++i) {
-    if (run.remote->tts_isnull[key.columns[i] - 1]) {
-      ereport(ERROR, (errcode(ERRCODE_NOT_NULL_VIOLATION),
-                      errmsg("a received row of table \"%s\" has no key",
-                             RelationGetRelationName(relation))));
-    }
-  }
-  return KeyBytes(relation, key, run.remote->tts_values);
-}
-
-void ReceiveRow(Oid table, bool deleted, const Texts& names, const Texts& values, int row) {
-  PushActiveSnapshot(GetLatestSnapshot());
-  Relation relation = table_open(table, RowExclusiveLock);
-  Execution run = BeginWithRow(relation, names, values, row);
-  if (relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) {
-    relation = OpenPartition(relation, run);
-    run = BeginWithRow(relation, names, values, row);
-  }
-  bytea* key = deleted || HasKey(relation) ? KeyOfRemote(relation, run) : nullptr;
-  if (!deleted) {
-    Execute(TableAction::kInsert, run);
-  } else if (FindByKey(relation, KeyOf(relation), run.remote->tts_values, GetActiveSnapshot(),
-                       RowExclusiveLock, run.local)) {
-    Execute(TableAction::kDelete, run);
-  }
-  EndExecution(run);
-  table_close(relation, NoLock);
-  PopActiveSnapshot();
-  CommandCounterIncrement();
-  if (key != nullptr) {
-    ForgetKey(table, key);
-  }
-}
-
-// Deletes all rows of a leaf or, with `keep`, makes those of other transactions this one's.
-void ResetLeaf(Relation leaf, bool keep) {
-  PushActiveSnapshot(GetLatestSnapshot());
-  LockRelation(leaf, RowExclusiveLock);
-  ForEachRow(leaf, GetActiveSnapshot(), [&](HeapTuple row, Buffer) {
-    if (keep && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data))) {
-      return;
-    }
-    HeapTuple copy = heap_copytuple(row);
-    simple_heap_delete(leaf, &copy->t_self);
-    if (keep) {
-      Execution run = BeginWithoutTriggers(leaf);
-      heap_deform_tuple(copy, RelationGetDescr(leaf), run.remote->tts_values,
-                        run.remote->tts_isnull);
-      ExecStoreVirtualTuple(run.remote);
-      Execute(TableAction::kInsert, run);
-      EndExecution(run);
-    }
-  });
-  PopActiveSnapshot();
-  CommandCounterIncrement();
-}
-
 }  // namespace
+
+List* PartsOf(Oid table) {
+  LockRelationOid(table, AccessShareLock);
+  return get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE
+             ? find_all_inheritors(table, AccessShareLock, nullptr)
+             : list_make1_oid(table);
+}
+
+void ForgetKey(Oid table, const bytea* key) {
+  ForgetEntry(Catalogue::kTombstone, table, key);
+  ForgetEntry(Catalogue::kRowState, table, key);
+}
+
+void ForgetAllKeys(Oid table) {
+  ForgetAllEntries(Catalogue::kTombstone, table);
+  ForgetAllEntries(Catalogue::kRowState, table);
+}
+
+bool HasNewFile(Relation leaf) {
+  return compat::FirstNewStorage(leaf) != InvalidSubTransactionId;
+}
+
+// COPY FREEZE hides the writer, and works only on a file that its transaction has made. In other
+// files, a frozen row may have this transaction's ID from before a wraparound.
+bool IsFrozenByOwnCopy(Relation leaf, HeapTupleHeader header) {
+  return (leaf->rd_createSubid != InvalidSubTransactionId || HasNewFile(leaf)) &&
+         HeapTupleHeaderXminFrozen(header) &&
+         TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(header));
+}
+
+bool IsDeletedByOwnTransaction(HeapTupleHeader header) {
+  return (header->t_infomask & HEAP_XMAX_INVALID) == 0 &&
+         !HEAP_XMAX_IS_LOCKED_ONLY(header->t_infomask) &&
+         TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(header));
+}
+
+void AppendElement(StringInfo array, const char* text) {
+  appendStringInfoString(array, array->len > 0 ? "," : "");
+  if (text == nullptr) {
+    appendStringInfoString(array, "NULL");
+    return;
+  }
+  appendStringInfoChar(array, '"');
+  for (; *text != '\0'; ++text) {
+    if (*text == '"' || *text == '\\') {
+      appendStringInfoChar(array, '\\');
+    }
+    appendStringInfoChar(array, *text);
+  }
+  appendStringInfoChar(array, '"');
+}
+
+const char* ArrayLiteral(const StringInfoData& elements) {
+  return quote_literal_cstr(psprintf("{%s}", elements.data));
+}
+
+void AppendValue(StringInfo array, Relation leaf, HeapTuple row, AttrNumber column) {
+  bool is_null = false;
+  Datum value = heap_getattr(row, column, RelationGetDescr(leaf), &is_null);
+  Oid type = TupleDescAttr(RelationGetDescr(leaf), column - 1)->atttypid;
+  AppendElement(array, is_null ? nullptr : pg::ExactText(type, value));
+}
+
+const char* TableLiteral(Oid table) {
+  return quote_literal_cstr(quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)),
+                                                       get_rel_name(table)));
+}
 
 }  // namespace pgquorum::replication::server
 
@@ -379,38 +228,10 @@ PGQUORUM_FUNCTION(pgquorum_send_rows) {
   CommandId since = PG_ARGISNULL(1) ? FirstCommandId : static_cast<CommandId>(PG_GETARG_INT64(1));
   int level = pgquorum::pg::BeginPlainOutput();
   // Deletions first, so that no unique value is there twice in between.
-  bool sent = (PG_ARGISNULL(1) || SendChanges(table, OwnChange::kDeleted, since)) &&
-              SendChanges(table, OwnChange::kInserted, since);
+  bool sent = (PG_ARGISNULL(1) || SendNetChanges(table, OwnChange::kDeleted, since)) &&
+              SendNetChanges(table, OwnChange::kInserted, since);
   pgquorum::pg::EndPlainOutput(level);
   PG_RETURN_BOOL(sent);
-}
-
-// pgquorum_internal.store_rows(target regclass, deleted boolean, count integer, names text[],
-// "values" text[])
-PGQUORUM_FUNCTION(pgquorum_store_rows) {
-  using namespace pgquorum::replication::server;
-  int count = PG_GETARG_INT32(2);
-  Texts names = TextsOf(PG_GETARG_ARRAYTYPE_P(3));
-  Texts values = TextsOf(PG_GETARG_ARRAYTYPE_P(4));
-  if (count < 1 || int64_t{count} * names.count != values.count) {
-    ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION),
-                    errmsg("the number of received values does not match the rows and columns")));
-  }
-  int row = 0;
-  Repeat([&] {
-    ReceiveRow(PG_GETARG_OID(0), PG_GETARG_BOOL(1), names, values, row);
-    return ++row < count;
-  });
-  PG_RETURN_VOID();
-}
-
-// pgquorum_internal.reset_rows(target regclass, keep boolean)
-PGQUORUM_FUNCTION(pgquorum_reset_rows) {
-  using namespace pgquorum::replication::server;
-  ForEachLeaf(PG_GETARG_OID(0), [&](Relation leaf) { ResetLeaf(leaf, PG_GETARG_BOOL(1)); });
-  ForgetAllEntries(Catalogue::kTombstone, PG_GETARG_OID(0));
-  ForgetAllEntries(Catalogue::kRowState, PG_GETARG_OID(0));
-  PG_RETURN_VOID();
 }
 
 // pgquorum_internal.next_command(): later statements of this transaction have at least this ID.
@@ -439,7 +260,7 @@ PGQUORUM_FUNCTION(pgquorum_is_new_table) {
 PGQUORUM_FUNCTION(pgquorum_is_in_use) {
   bool used = false;
   ListCell* cell = nullptr;
-  foreach (cell, find_all_inheritors(PG_GETARG_OID(0), AccessShareLock, nullptr)) {
+  foreach (cell, pgquorum::replication::server::PartsOf(PG_GETARG_OID(0))) {
     Relation part = table_open(lfirst_oid(cell), AccessShareLock);
     used = used || part->rd_refcnt > 1;
     table_close(part, NoLock);

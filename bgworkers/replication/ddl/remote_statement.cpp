@@ -13,6 +13,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include "bgworkers/replication/ddl/replica_mode.h"
 #include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/table_owner.h"
 #include "pgcommon/ask.h"
@@ -75,4 +76,15 @@ PGQUORUM_FUNCTION(pgquorum_run_outside_transaction) {
       },
       [] { link.Close(); });
   PG_RETURN_VOID();
+}
+
+// pgquorum_internal.as_replica(query text): its first value.
+PGQUORUM_FUNCTION(pgquorum_as_replica) {
+  const char* answer = nullptr;
+  pgquorum::replication::server::AsReplica(
+      [&] { answer = pgquorum::pg::AskAsSuperuser(text_to_cstring(PG_GETARG_TEXT_PP(0))); });
+  if (answer == nullptr) {
+    PG_RETURN_NULL();
+  }
+  PG_RETURN_TEXT_P(cstring_to_text(answer));
 }

@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/publication/publication_rows.h"
 #include "pgcommon/ask.h"
 #include "bgworkers/replication/signed_message.h"
+#include "pgcommon/branch_origin.h"
 #include "pgcommon/compat_replication.h"
 
 namespace pgquorum::replication::publication {
@@ -38,6 +39,7 @@ struct Stream {
   char* publication;
   bool binary;
   bool only_local;  // nothing that this server has received from others
+  bool skipping;    // such a transaction
   bool begun;
   MemoryContext row;  // emptied after each change
   MemoryContext tables_context;
@@ -295,9 +297,9 @@ void DecodeChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation r
 
 void OnChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relation,
               ReorderBufferChange* change) {
-  if (change->action != REORDER_BUFFER_CHANGE_INSERT &&
-      change->action != REORDER_BUFFER_CHANGE_UPDATE &&
-      change->action != REORDER_BUFFER_CHANGE_DELETE) {
+  if (g_stream.skipping || (change->action != REORDER_BUFFER_CHANGE_INSERT &&
+                            change->action != REORDER_BUFFER_CHANGE_UPDATE &&
+                            change->action != REORDER_BUFFER_CHANGE_DELETE)) {
     return;
   }
   MemoryContext before = MemoryContextSwitchTo(g_stream.row);
@@ -309,7 +311,7 @@ void OnChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relat
 // An existing row. What the subscriber has under its key, if anything, is older.
 void OnMessage(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, XLogRecPtr, bool transactional,
                const char* prefix, Size size, const char* message) {
-  if (!transactional || strcmp(prefix, kRowPrefix) != 0 ||
+  if (!transactional || g_stream.skipping || strcmp(prefix, kRowPrefix) != 0 ||
       VerifyMessage(txn->xid, message, &size) == MessageAuthor::kOther) {
     return;
   }
@@ -339,7 +341,7 @@ void OnTruncate(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, int count, R
   MemoryContext before = MemoryContextSwitchTo(g_stream.row);
   auto* sent = static_cast<Oid*>(palloc(sizeof(Oid) * static_cast<Size>(count)));
   int sent_count = 0;
-  for (int i = 0; i < count; ++i) {
+  for (int i = 0; !g_stream.skipping && i < count; ++i) {
     PublishedTable& table = TableOf(relations[i]);
     // A partition that is truncated by itself is not the table.
     if (OidIsValid(table.view) && table.table == table.relation && Sends(table, 't')) {
@@ -357,7 +359,11 @@ void OnTruncate(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, int count, R
   MemoryContextReset(g_stream.row);
 }
 
-void OnBegin(LogicalDecodingContext*, ReorderBufferTXN*) {
+// A migration commits with an origin also at the site that issues it. The server's own filter could
+// not tell, as it knows only the origin.
+void OnBegin(LogicalDecodingContext*, ReorderBufferTXN* txn) {
+  g_stream.skipping = g_stream.only_local && txn->origin_id != InvalidRepOriginId &&
+                      txn->origin_id != DoNotReplicateId && txn->origin_lsn != pg::kIssuedHere;
   g_stream.begun = false;
 }
 
@@ -369,10 +375,6 @@ void OnCommit(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, XLogRecPtr com
     OutputPluginWrite(ctx, true);
     g_stream.begun = false;
   }
-}
-
-bool IsUnwanted(LogicalDecodingContext*, RepOriginId origin) {
-  return g_stream.only_local && origin != InvalidRepOriginId && origin != DoNotReplicateId;
 }
 
 }  // namespace
@@ -388,6 +390,5 @@ void _PG_output_plugin_init(OutputPluginCallbacks* callbacks) {
   callbacks->truncate_cb = OnTruncate;
   callbacks->message_cb = OnMessage;
   callbacks->commit_cb = OnCommit;
-  callbacks->filter_by_origin_cb = IsUnwanted;
   callbacks->shutdown_cb = OnShutdown;
 }

@@ -55,7 +55,7 @@ void FinishBranches() {
   while (g_since_asked.HasRun(kAskAgainMs) && FindBranch(name, &commit)) {
     StartTransactionCommand();
     if (pg::IsBranchWithRows(name)) {
-      pg::BeginSchemaChangeCommit();
+      pg::BeginSchemaChangeCommit(pg::CommitOfBranch(name));
     }
     pg::Finally([&] { FinishPreparedTransaction(name, commit); }, pg::EndSchemaChangeCommit);
     CommitTransactionCommand();

@@ -6,6 +6,9 @@
 // (finish_branches.cpp, pgquorum_internal.outcome_of).
 #include "bgworkers/replication/remote/site_branches.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -15,12 +18,16 @@ extern "C" {
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "replication/message.h"
+#include "storage/ipc.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/memutils.h"
 }
 
 #include "bgworkers/replication/capture/eager_rows.h"
+#include "bgworkers/replication/metadata/catalogue.h"
+#include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/send/output_plugin.h"
 #include "bgworkers/replication/remote/peer_link.h"
 #include "pgcommon/stopwatch.h"
@@ -38,21 +45,32 @@ constexpr int kMaxBranches = 64;
 constexpr int kNameSize = 200;  // GIDSIZE, with the zero
 constexpr int kPatienceMs = 10'000;
 constexpr int kCancelAfterMs = 200;
+// A connection waits this long for the session's next schema change: most of the work of a new one
+// is to plan our queries. DROP DATABASE waits 5 s for other sessions.
+constexpr int kIdleTimeoutMs = 4'000;
+constexpr int kReuseMs = 3'000;
 
 struct Branch {
   remote::Connection link;
+  char* conninfo;  // in TopMemoryContext
+  bool current;    // its site is known to have this release's functions
+  bool expires;    // the other site ends the connection when it is idle
+  Stopwatch idle;
   char name[kNameSize];
   bool holds;     // what is to last as long as this transaction: locks, changes
   bool prepared;  // and cannot be lost
 };
 
-// Static: errors leave frames by a jump. Closed at the transaction's end.
+// Static: errors leave frames by a jump. Closed at the transaction's end, or left idle.
 Branch g_branches[kMaxBranches];
 int g_branch_count = 0;
 // Nesting levels of this transaction: the one that owns the branches, and the deepest for which
 // they have a savepoint.
 int g_opened_level = 0;
 int g_saved_level = 0;
+// The outermost savepoint that they still have of a subtransaction that has ended; 0: none.
+int g_ended_level = 0;
+bool g_all_current = false;     // BranchesAreCurrent() has said so in this transaction
 int g_schema_change_level = 0;  // the one that has changed the schema; 0: none
 
 void CloseBranches() {
@@ -63,17 +81,33 @@ void CloseBranches() {
 }
 
 // Gives the branches a savepoint for each subtransaction that has begun since they were last used.
-// None is released: a later one of the same name hides it.
+// One counts only when all have it; after an error, a rollback to the level above takes it away.
 void FollowSubtransactions() {
   while (g_branch_count > 0 && g_saved_level < GetCurrentTransactionNestLevel()) {
-    const char* statement = psprintf("SAVEPOINT level_%d", ++g_saved_level);
+    const char* release = g_ended_level > 0 ? psprintf("RELEASE level_%d; ", g_ended_level) : "";
+    const char* statement = psprintf("%sSAVEPOINT level_%d", release, g_saved_level + 1);
+    g_ended_level = 0;
     for (int i = 0; i < g_branch_count; ++i) {
       g_branches[i].link.Start(statement);
     }
     for (int i = 0; i < g_branch_count; ++i) {
       g_branches[i].link.Expect(PGRES_COMMAND_OK);
     }
+    ++g_saved_level;
   }
+}
+
+bool BranchesAreCurrent() {
+  constexpr char kQuestion[] = "SELECT to_regproc('pgquorum_internal.receive_changes')";
+  for (int i = 0; i < g_branch_count; ++i) {
+    if (!g_branches[i].current) {
+      FollowSubtransactions();
+      g_branches[i].current = g_branches[i].link.AskForText(kQuestion) != nullptr;
+    }
+  }
+  g_all_current = std::all_of(g_branches, g_branches + g_branch_count,
+                              [](const Branch& branch) { return branch.current; });
+  return g_all_current;
 }
 
 // Branches are named after this transaction's number, and a crash gives numbers again that the log
@@ -106,6 +140,18 @@ void PrepareBranches() {
   }
 }
 
+// Does not raise.
+bool LeaveIdle(Branch& branch) {
+  if (!branch.link.succeeded() || branch.link.transaction_status() != PQTRANS_IDLE) {
+    return false;
+  }
+  char text[64];
+  snprintf(text, sizeof(text), "SET idle_session_timeout = %d", kIdleTimeoutMs);
+  branch.expires = branch.expires || branch.link.Run(text, kIdleTimeoutMs);
+  branch.idle.Start();
+  return branch.expires;
+}
+
 // This transaction has ended: nothing may be raised any more, and who does not answer finds out by
 // itself.
 void EndBranches(const char* verb) {
@@ -122,7 +168,13 @@ void EndBranches(const char* verb) {
       g_branches[i].link.Await(waited.LeftOf(kPatienceMs));
     }
   }
-  CloseBranches();
+  for (int i = 0; i < g_branch_count; ++i) {
+    if (!g_all_current || !g_branches[i].prepared || !LeaveIdle(g_branches[i])) {
+      g_branches[i].link.Close();
+    }
+  }
+  g_branch_count = 0;
+  g_all_current = false;
 }
 
 // Does not raise. A branch that fails is closed, and the transaction can then no longer commit.
@@ -135,39 +187,87 @@ void RollBackTo(Branch& branch, int level) {
   }
 }
 
-// Sends the last rows. Returns whether the branches have any.
-bool FinishSchemaChange() {
-  if (!HasChangedSchema() ||
-      strcmp(pg::AskAsSuperuser("SELECT pgquorum_internal.finish_schema_change()"), "t") != 0) {
-    return false;
-  }
+RepOriginId OriginOfSite(uint16_t site, bool create) {
+  char name[NAMEDATALEN];
+  OriginName(site, name, sizeof(name));
+  const RepOriginId origin = replorigin_by_name(name, create);
+  return origin != InvalidRepOriginId ? origin : replorigin_create(name);
+}
+
+// Holds this site's origin once. That takes its place in shared memory, so that the commit cannot
+// fail for the lack of one.
+pg::SchemaChangeCommit ReserveOrigins(uint16_t issuer) {
+  const RepOriginId own = OriginOfSite(FactsOfGroup().own_site, true);
+  pg::HoldOwnOrigin(own);
+  replorigin_session_reset();
+  UnlockSharedObject(ReplicationOriginRelationId, own, 0, ExclusiveLock);
+  return {GetCurrentTimestamp(), OriginOfSite(issuer, false), own};
+}
+
+// Puts into the name of each branch how it is to be committed, and returns that for this site.
+pg::SchemaChangeCommit AgreeOnCommit() {
   if (replorigin_session_origin != InvalidRepOriginId) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                     errmsg("a session with a replication origin cannot change rows and the "
                            "replicated schema in one transaction"),
                     errhint("Call pg_replication_origin_session_reset() first.")));
   }
-  for (int i = 0; i < g_branch_count; ++i) {
-    strlcat(g_branches[i].name, pg::kBranchWithRows, kNameSize);
+  const uint16_t site = FactsOfGroup().own_site;
+  const pg::SchemaChangeCommit commit =
+      g_all_current ? ReserveOrigins(site) : pg::SchemaChangeCommit();
+  for (int i = 0; g_all_current && i < g_branch_count; ++i) {
+    g_branches[i].link.Start(psprintf("SELECT pgquorum_internal.reserve_origins(%u)", site));
   }
-  return true;
+  for (int i = 0; i < g_branch_count; ++i) {
+    Branch& branch = g_branches[i];
+    if (g_all_current) {
+      strlcat(branch.name, pg::CommitInBranchName(commit.time, branch.link.ExpectText()),
+              kNameSize);
+    }
+    strlcat(branch.name, pg::kBranchWithRows, kNameSize);
+  }
+  return commit;
 }
 
 void BeforeCommit() {
   AgreeOnRows();  // may open branches
-  bool with_rows = FinishSchemaChange();
+  const bool with_rows =
+      HasChangedSchema() &&
+      strcmp(pg::AskAsSuperuser("SELECT pgquorum_internal.finish_schema_change()"), "t") == 0;
+  const pg::SchemaChangeCommit commit = with_rows ? AgreeOnCommit() : pg::SchemaChangeCommit();
   PrepareBranches();
   if (with_rows) {
-    pg::BeginSchemaChangeCommit();
+    pg::BeginSchemaChangeCommit(commit);
+  }
+}
+
+// The other site logs an error if an encrypted connection just ends.
+void CloseAtExit(int, Datum) {
+  for (Branch& branch : g_branches) {
+    branch.link.Close();
   }
 }
 
 void Open(const char* conninfo, const char* name) {
-  Branch& branch = g_branches[g_branch_count];
-  branch = {};
+  if (static bool registered = false; !std::exchange(registered, true)) {
+    on_proc_exit(CloseAtExit, 0);
+  }
+  Branch& branch = g_branches[g_branch_count++];
   strlcpy(branch.name, name, sizeof(branch.name));
-  ++g_branch_count;
+  branch.holds = branch.prepared = false;
   g_opened_level = g_saved_level = GetCurrentTransactionNestLevel();
+  g_ended_level = 0;
+  g_all_current = false;
+  if (branch.link.is_open() && !branch.idle.HasRun(kReuseMs) &&
+      strcmp(branch.conninfo, conninfo) == 0 &&
+      branch.link.Run("DISCARD SEQUENCES; DEALLOCATE ALL; BEGIN", kIdleTimeoutMs)) {
+    return;
+  }
+  branch.link.Close();
+  branch.current = branch.expires = false;
+  if (char* old = std::exchange(branch.conninfo, MemoryContextStrdup(TopMemoryContext, conninfo))) {
+    pfree(old);
+  }
   OpenLink(&branch.link, conninfo, "pgquorum");
   branch.link.Execute("BEGIN");
 }
@@ -218,6 +318,7 @@ void EndSubtransactionOfBranches(SubXactEvent event) {
   for (int i = 0; event == SUBXACT_EVENT_ABORT_SUB && i < g_branch_count; ++i) {
     RollBackTo(g_branches[i], level);
   }
+  g_ended_level = level > g_opened_level ? level : g_ended_level;
   g_saved_level = level - 1;
   g_opened_level = Min(g_opened_level, g_saved_level);
 }
@@ -269,6 +370,23 @@ PGQUORUM_FUNCTION(pgquorum_note_schema_change) {
     g_schema_change_level = GetCurrentTransactionNestLevel();
   }
   PG_RETURN_VOID();
+}
+
+PGQUORUM_FUNCTION(pgquorum_has_changed_schema) {
+  PG_RETURN_BOOL(pgquorum::replication::server::HasChangedSchema());
+}
+
+// Whether the sites of all branches have this release's functions. Only then does the transaction
+// give its rows a timestamp, and keep its connections.
+PGQUORUM_FUNCTION(pgquorum_branches_are_current) {
+  PG_RETURN_BOOL(pgquorum::replication::server::BranchesAreCurrent());
+}
+
+// pgquorum_internal.reserve_origins(issuer integer), in a branch: for pg::CommitInBranchName().
+PGQUORUM_FUNCTION(pgquorum_reserve_origins) {
+  const auto commit =
+      pgquorum::replication::server::ReserveOrigins(static_cast<uint16_t>(PG_GETARG_INT32(0)));
+  PG_RETURN_TEXT_P(cstring_to_text(psprintf("%u %u", commit.issuer, commit.own)));
 }
 
 // Whether this transaction has any.

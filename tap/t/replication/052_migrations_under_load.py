@@ -97,7 +97,8 @@ def a_crash_leaves_all_or_nothing(_test, sites):
             sites.await_value(node, "SELECT count(*) FROM pg_prepared_xacts", 0)
         assert sites.everywhere("SELECT whole::text FROM whole") == [(row,)]
         wait_for(lambda: all(map(sites.streaming, sites.names())), "all sites stream")
-    assert sites.everywhere("SELECT (pgquorum_internal.stamp_of(xmin)).time FROM whole") == [(0,)], "also after recovery"
+    ((time, site),) = sites.everywhere("SELECT (pgquorum_internal.stamp_of(xmin)).* FROM whole")
+    assert time > 0 and site == 2, "also after recovery"
     assert sites.migrate("node3", "SET pgquorum.write_quorum = 3", "UPDATE whole SET n = 2; COMMENT ON TABLE whole IS 'c'") == ""
     sites.assert_equal()
 
