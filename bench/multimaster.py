@@ -19,13 +19,15 @@ import applying  # noqa: E402
 import commits  # noqa: E402
 import comparison  # noqa: E402
 import initial_copy  # noqa: E402
+import migrations  # noqa: E402
 import rivals  # noqa: E402
 import streams  # noqa: E402
 
 MEASURES = {"small": streams.small, "large": streams.large, "lag": streams.lag, "peers": streams.peers,
             "appliers": streams.appliers, "quorum": commits.quorum, "writer": commits.writer,
             "foreign-keys": applying.foreign_keys, "large-value": applying.large_value,
-            "verification": agreement.verification, "partition": agreement.partition, "copy": initial_copy.initial_copy}
+            "verification": agreement.verification, "partition": agreement.partition, "copy": initial_copy.initial_copy,
+            "migrations": migrations.history, "tables": migrations.many_tables}
 
 
 def main():

@@ -225,7 +225,7 @@ class Rivals:
 
     def down(self):
         for pair in self._up.values():
-            if pair.nodes:
+            if pair.nodes and isinstance(pair, Pair):
                 pair.hold(False)
             pair.down()
 
