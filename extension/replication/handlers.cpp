@@ -11,6 +11,7 @@ extern "C" {
 #include "extension/replication/read_level.h"
 #include "extension/replication/replicated_ddl.h"
 #include "extension/replication/replication_login.h"
+#include "extension/replication/schema_change.h"
 #include "extension/replication/trigger_writes.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"
@@ -58,7 +59,8 @@ bool EndsBranchWithRows(const UtilityCall& call) {
 
 void RunAtSites(RunUtility next, UtilityCall call) {
   if (EndsBranchWithRows(call)) {
-    pg::BeginSchemaChangeCommit();
+    pg::BeginSchemaChangeCommit(
+        pg::CommitOfBranch(castNode(TransactionStmt, call.statement->utilityStmt)->gid));
     pg::Finally([&] { next(call); }, [] { pg::EndSchemaChangeCommit(); });
   } else {
     replicated_ddl::Run(call, next);
@@ -77,7 +79,10 @@ Handlers ReplicationHandlers() {
       trigger_writes::SkipIfApplying(query);
     };
   }
-  handlers.before_table_write = capture_trigger::RefuseBypass;
+  handlers.before_table_write = [](Oid table) {
+    capture_trigger::RefuseBypass(table);
+    replicated_ddl::BeforeWrite(table);
+  };
   handlers.before_query = [](const QueryStart& start) {
     if (start.runs) {
       read_level::BeforeQuery(start.query);
