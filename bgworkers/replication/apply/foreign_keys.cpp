@@ -46,7 +46,8 @@ struct KeyDefinition {
 
 // How to find the row that a foreign key references.
 struct ParentProbe {
-  int count;
+  KeyDefinition definition;
+  int count;           // 0 until a row needs the parent: a migration may have it locked
   KeyColumns columns;  // of the referencing table, in the order of the index
   ScanKeyData* keys;
   // The parent and its index, or its leaf partitions and theirs. Empty if a value would need a
@@ -105,6 +106,7 @@ bool MakeScanKeys(Relation child, const KeyDefinition& key, Relation index, Pare
 
 ParentProbe* MakeProbe(Relation child, const KeyDefinition& key) {
   auto* probe = static_cast<ParentProbe*>(palloc0(sizeof(ParentProbe)));
+  probe->definition = key;
   probe->count = key.count;
   probe->keys = static_cast<ScanKey>(palloc(sizeof(ScanKeyData) * static_cast<Size>(key.count)));
   LockRelationOid(key.parent, RowShareLock);
@@ -140,7 +142,9 @@ void ReadKeys(Relation relation, TableKeys& keys) {
       }
     }
     if (side == RI_TRIGGER_FK) {
-      keys.probes = lappend(keys.probes, MakeProbe(relation, key));
+      auto* probe = static_cast<ParentProbe*>(palloc0(sizeof(ParentProbe)));
+      probe->definition = key;
+      keys.probes = lappend(keys.probes, probe);
     }
   }
 }
@@ -197,20 +201,30 @@ bool LockParent(Oid table, Oid index_id, const ParentProbe& probe) {
   return locked;
 }
 
-bool ConfirmParent(const TableKeys& keys, ParentProbe& probe, TupleTableSlot* before,
-                   TupleTableSlot* after) {
+bool NeedsParent(const KeyDefinition& key, TupleTableSlot* before, TupleTableSlot* after) {
   bool unchanged = true;
-  for (int i = 0; i < probe.count; ++i) {
-    const AttrNumber column = probe.columns[static_cast<Size>(i)];
-    bool is_null = false;
-    probe.keys[i].sk_argument = slot_getattr(after, column, &is_null);
-    if (is_null) {
-      return true;
+  for (Size i = 0; i < static_cast<Size>(key.count); ++i) {
+    if (slot_attisnull(after, key.referencing[i])) {
+      return false;
     }
-    unchanged = unchanged && IsUnchanged(before, after, column);
+    unchanged = unchanged && IsUnchanged(before, after, key.referencing[i]);
+  }
+  return !unchanged;
+}
+
+bool ConfirmParent(Relation child, const TableKeys& keys, ParentProbe& probe,
+                   TupleTableSlot* after) {
+  if (probe.count == 0) {
+    MemoryContext caller = MemoryContextSwitchTo(keys.memory);
+    probe = *MakeProbe(child, probe.definition);
+    MemoryContextSwitchTo(caller);
+  }
+  for (int i = 0; i < probe.count; ++i) {
+    bool is_null = false;
+    probe.keys[i].sk_argument = slot_getattr(after, probe.columns[static_cast<Size>(i)], &is_null);
   }
   const int tables = list_length(probe.tables);
-  for (int i = 0; !unchanged && i < tables; ++i) {
+  for (int i = 0; i < tables; ++i) {
     const int place = (probe.last_found + i) % tables;
     LockRelationOid(list_nth_oid(probe.tables, place), RowShareLock);
     LockRelationOid(list_nth_oid(probe.indexes, place), AccessShareLock);
@@ -222,7 +236,7 @@ bool ConfirmParent(const TableKeys& keys, ParentProbe& probe, TupleTableSlot* be
       return true;
     }
   }
-  return unchanged;
+  return false;
 }
 
 }  // namespace
@@ -231,7 +245,9 @@ bool ConfirmParents(Relation relation, TupleTableSlot* before, TupleTableSlot* a
   const TableKeys& keys = KeysOfTable(relation);
   ListCell* cell = nullptr;
   foreach (cell, keys.probes) {
-    if (!ConfirmParent(keys, *static_cast<ParentProbe*>(lfirst(cell)), before, after)) {
+    ParentProbe& probe = *static_cast<ParentProbe*>(lfirst(cell));
+    if (NeedsParent(probe.definition, before, after) &&
+        !ConfirmParent(relation, keys, probe, after)) {
       return false;
     }
   }
