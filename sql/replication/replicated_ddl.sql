@@ -71,18 +71,23 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.merging_columns(target regclass) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT coalesce(jsonb_agg(a.attnum ORDER BY a.attnum), '[]') FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-  WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped AND t.typnamespace = 'crdt'::regnamespace
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT coalesce(jsonb_agg(a.attnum ORDER BY a.attnum), '[]') FROM pg_attribute a
+          WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped
+            AND (SELECT typnamespace FROM pg_type WHERE oid = a.atttypid) = 'crdt'::regnamespace);
+END
 $$;
 
 -- As number 0: the files that hold its rows. With others, all rows have been written anew. As -1: columns of replicated types.
 CREATE FUNCTION pgquorum_internal.columns_by_number(target regclass) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT coalesce(jsonb_object_agg(attnum, attname), '{}')
-         || jsonb_build_object(0, (SELECT string_agg(pg_relation_filenode(p)::text, ' ' ORDER BY p) FROM pgquorum_internal.parts_of(target) p),
-                               -1, pgquorum_internal.merging_columns(target))
-  FROM pg_attribute WHERE attrelid = target AND attnum > 0 AND NOT attisdropped
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT coalesce(jsonb_object_agg(attnum, attname), '{}')
+                 || jsonb_build_object(0, (SELECT string_agg(pg_relation_filenode(p)::text, ' ' ORDER BY p) FROM pgquorum_internal.parts_of(target) p),
+                                       -1, pgquorum_internal.merging_columns(target))
+          FROM pg_attribute WHERE attrelid = target AND attnum > 0 AND NOT attisdropped);
+END
 $$;
 
 -- Whether the table may stay replicated with its new definition, and the form that rows have now: the same at every site.
@@ -161,7 +166,12 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.forget_former_columns() RETURNS text
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$ DELETE FROM pgquorum_internal.former_column; SELECT 'forgotten'; $$;
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  DELETE FROM pgquorum_internal.former_column;
+  RETURN 'forgotten';
+END
+$$;
 
 -- ---- where a user has run it ---------------------------------------------------------------------------------
 
@@ -181,7 +191,11 @@ $$;
 
 -- Its locks count for all sites.
 CREATE FUNCTION pgquorum_internal.first_site() RETURNS integer
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$ SELECT min(s) FROM unnest(pgquorum_internal.all_sites()) s $$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT min(s) FROM unnest(pgquorum_internal.all_sites()) s);
+END
+$$;
 
 -- While a site goes, some may still take it for the first.
 CREATE FUNCTION pgquorum_internal.check_first_site(expected integer) RETURNS void
@@ -217,7 +231,7 @@ BEGIN
   PERFORM pgquorum_internal.call_at_first_site(g, 'pgquorum_internal.take_ddl_turn()');
   EXECUTE ready INTO own;
   epochs := own::text || pgquorum_internal.run_in_branches(ready);
-  IF NOT pgquorum_internal.all_have_applied('30 seconds') THEN
+  IF NOT pgquorum_internal.all_have_caught_up('30 seconds') THEN
     RAISE EXCEPTION 'not all sites have applied what was written before' USING ERRCODE = '55000', DETAIL = 'Nothing was changed.',
       HINT = 'Try again when system.replication_peers shows that all sites stream.';
   END IF;

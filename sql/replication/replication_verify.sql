@@ -41,9 +41,11 @@ LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgqu
 
 -- This site first, then the others by number.
 CREATE FUNCTION pgquorum_internal.all_sites() RETURNS integer[]
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT (SELECT site_id FROM pgquorum_internal.replication_group)
-         || (SELECT coalesce(array_agg(site_id ORDER BY site_id), '{}') FROM pgquorum_internal.replication_site)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT (SELECT site_id FROM pgquorum_internal.replication_group)
+                 || (SELECT coalesce(array_agg(site_id ORDER BY site_id), '{}') FROM pgquorum_internal.replication_site));
+END
 $$;
 
 -- The first value of a statement at every site, in that order. They work at the same time.

@@ -40,18 +40,20 @@ GRANT SELECT ON system.displaced_rows TO pgquorum_monitor;
 
 -- The type that values of a column have: a domain is looked through.
 CREATE FUNCTION pgquorum_internal.base_type(type oid) RETURNS oid
-LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
-  WITH RECURSIVE t AS (
-    SELECT oid, typbasetype FROM pg_type WHERE oid = type
-    UNION ALL SELECT b.oid, b.typbasetype FROM t JOIN pg_type b ON b.oid = t.typbasetype)
-  SELECT oid FROM t WHERE typbasetype = 0
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  base oid := (SELECT typbasetype FROM pg_type WHERE oid = type);
+BEGIN
+  RETURN CASE WHEN base = 0 THEN type ELSE pgquorum_internal.base_type(base) END;
+END
 $$;
 
 CREATE FUNCTION pgquorum_internal.has_merging_columns(relation regclass) RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT EXISTS (SELECT FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-                 WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
-                   AND t.typnamespace = 'crdt'::regnamespace)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
+                   AND (SELECT typnamespace FROM pg_type WHERE oid = a.atttypid) = 'crdt'::regnamespace);
+END
 $$;
 
 -- How the conflicts of a table are decided. Without a strategy: as the group says.
@@ -61,24 +63,28 @@ CREATE TYPE pgquorum_internal.table_rules AS (strategy text, primary_site intege
 -- As the functions of schema system are told them. last_writer_wins goes by two names.
 CREATE FUNCTION pgquorum_internal.declared_rules(strategy text, primary_site integer, column_level boolean, conflict_function regproc,
   key_updates boolean, inserts text, deletions text) RETURNS pgquorum_internal.table_rules
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT ROW(replace(strategy, 'last_write_wins', 'last_writer_wins'), primary_site, coalesce(column_level, false),
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN ROW(replace(strategy, 'last_write_wins', 'last_writer_wins'), primary_site, coalesce(column_level, false),
              pgquorum_internal.qualified_name(conflict_function), coalesce(key_updates, false),
              replace(deletions, 'last_write_wins', 'last_writer_wins'),
-             replace(inserts, 'last_write_wins', 'last_writer_wins'))::pgquorum_internal.table_rules
+             replace(inserts, 'last_write_wins', 'last_writer_wins'))::pgquorum_internal.table_rules;
+END
 $$;
 
 CREATE FUNCTION pgquorum_internal.rules_of(r pgquorum_internal.replicated_table) RETURNS pgquorum_internal.table_rules
 LANGUAGE sql IMMUTABLE AS $$ SELECT r.conflict_strategy, r.primary_site, r.column_level, r.conflict_function, r.key_updates, r.deletions, r.inserts $$;
 
 CREATE FUNCTION pgquorum_internal.effective_rules(declared pgquorum_internal.table_rules) RETURNS pgquorum_internal.table_rules
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT CASE WHEN declared.strategy IS NULL
-              THEN ROW(conflict_strategy, coalesce(declared.primary_site, primary_site), declared.column_level,
-                       coalesce(declared.conflict_function, conflict_function), declared.key_updates,
-                       coalesce(declared.deletions, deletions), coalesce(declared.inserts, inserts))::pgquorum_internal.table_rules
-              ELSE declared END
-  FROM pgquorum_internal.replication_group
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT CASE WHEN declared.strategy IS NULL
+                      THEN ROW(conflict_strategy, coalesce(declared.primary_site, primary_site), declared.column_level,
+                               coalesce(declared.conflict_function, conflict_function), declared.key_updates,
+                               coalesce(declared.deletions, deletions), coalesce(declared.inserts, inserts))::pgquorum_internal.table_rules
+                      ELSE declared END
+          FROM pgquorum_internal.replication_group);
+END
 $$;
 
 -- What fits together. `merging`: the table has columns of replicated types.
@@ -138,8 +144,11 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.qualified_name(f regproc) RETURNS text
-LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp
-AS $$ SELECT format('%I.%I', n.nspname, p.proname) FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace WHERE p.oid = f $$;
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT format('%I.%I', n.nspname, p.proname) FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace WHERE p.oid = f);
+END
+$$;
 
 -- Of strategy custom, as this site has it: raises when it cannot decide about rows of the table.
 CREATE FUNCTION pgquorum_internal.check_conflict_function(relation regclass, function_name text) RETURNS void

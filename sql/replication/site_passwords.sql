@@ -21,8 +21,11 @@ $$;
 
 -- For the history of schema changes. Quoting has too many forms to find a password's end, so the rest of the statement goes.
 CREATE FUNCTION pgquorum_internal.without_password(statement text) RETURNS text
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT regexp_replace(statement, '\m(password)(\s*(=|(e|u&)?''|\$|/\*|--)).*', '\1 (omitted)', 'i') $$;
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN regexp_replace(statement, '\m(password)(\s*(=|(e|u&)?''|\$|/\*|--)).*', '\1 (omitted)', 'i');
+END
+$$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.ask_site_privately(text, text, text[]), pgquorum_internal.hide_statement(),
   pgquorum_internal.without_password(text) FROM PUBLIC;

@@ -10,8 +10,11 @@ $$;
 
 -- Whether the session is that of another site without superuser rights, also inside a SECURITY DEFINER function.
 CREATE FUNCTION pgquorum_internal.is_restricted_site() RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT NOT rolsuper AND pg_has_role(oid, 'pgquorum_site', 'MEMBER') FROM pg_roles WHERE rolname = session_user $$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT NOT rolsuper AND pg_has_role(oid, 'pgquorum_site', 'MEMBER') FROM pg_roles WHERE rolname = session_user);
+END
+$$;
 
 -- Such a site can add, change and remove only the tables of roles that it has been granted.
 CREATE FUNCTION pgquorum_internal.check_site_access(target regclass) RETURNS regclass

@@ -19,8 +19,11 @@ COMMENT ON FUNCTION pgquorum_internal.plan_as_owner(regclass, text, text) IS
   'names of open cursors for a query that the table''s owner plans and the caller runs; it must not compute with the table''s columns';
 
 CREATE FUNCTION pgquorum_internal.has_rows(target regclass) RETURNS boolean
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT EXISTS (SELECT FROM pgquorum_internal.query_as_owner(target, 'SELECT 1 FROM', 'LIMIT 1')) $$;
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM pgquorum_internal.query_as_owner(target, 'SELECT 1 FROM', 'LIMIT 1'));
+END
+$$;
 
 -- The value of `aggregate` over the rows r of query_as_owner() at every site, in the order of all_sites(). A site that still has
 -- the functions of release 0.1.0 runs the query itself.
