@@ -3,8 +3,11 @@
 
 -- False in a branch, where the same happens at every site, and for who has said that it is for this site alone.
 CREATE FUNCTION pgquorum_internal.sites_would_differ() RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT EXISTS (SELECT FROM pgquorum_internal.replication_site) AND current_setting('pgquorum.replicate_ddl', true) = 'on' $$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM pgquorum_internal.replication_site) AND current_setting('pgquorum.replicate_ddl', true) = 'on';
+END
+$$;
 
 -- One of the replicated tables of a schema, which then keeps its name (extension/replication/replicated_ddl.cpp).
 CREATE FUNCTION pgquorum_internal.replicated_in(schema oid) RETURNS oid
@@ -29,7 +32,7 @@ $$;
 -- The planner's settings here and below keep the cost independent of the number of tables.
 CREATE FUNCTION pgquorum_internal.watch_drops() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-SET enable_hashjoin = off SET enable_mergejoin = off SET enable_seqscan = off SET jit = off AS $$
+SET plan_cache_mode = force_generic_plan SET enable_hashjoin = off SET enable_mergejoin = off SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   gone record;
   at_one_site boolean;
@@ -51,8 +54,8 @@ BEGIN
   END IF;
   -- ALTER TABLE drops its columns at all sites.
   FOR gone IN SELECT d.objid, d.objsubid, d.object_identity FROM pg_event_trigger_dropped_objects() d
-                     JOIN pgquorum_internal.replicated_table r ON d.classid = 'pg_class'::regclass AND r.relation = d.objid
-              WHERE d.objsubid = 0 OR TG_TAG <> 'ALTER TABLE' LOOP
+              WHERE d.classid = 'pg_class'::regclass AND (d.objsubid = 0 OR TG_TAG <> 'ALTER TABLE')
+                AND EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = d.objid OFFSET 0) LOOP
     IF at_one_site THEN
       RAISE EXCEPTION 'cannot drop % at one site: it is % replicated table', gone.object_identity, CASE gone.objsubid WHEN 0 THEN 'a' ELSE 'a column of a' END
         USING ERRCODE = '2BP01', HINT = 'Take the table out of the group with system.remove_replicated_table() first.';
@@ -100,7 +103,7 @@ REVOKE ALL ON FUNCTION pgquorum_internal.check_trigger_names(oid) FROM PUBLIC;
 -- A guard fires last, and for what users write alone.
 CREATE FUNCTION pgquorum_internal.watch_guards() RETURNS event_trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-SET enable_hashjoin = off SET enable_mergejoin = off SET enable_seqscan = off SET jit = off AS $$
+SET plan_cache_mode = force_generic_plan SET enable_hashjoin = off SET enable_mergejoin = off SET enable_seqscan = off SET jit = off AS $$
 BEGIN
   IF TG_TAG = 'ALTER TABLE' AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table) THEN
     RETURN;

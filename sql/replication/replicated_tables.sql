@@ -2,8 +2,12 @@
 
 -- A table and, if it is partitioned, its partitions at all levels.
 CREATE FUNCTION pgquorum_internal.parts_of(relation regclass) RETURNS SETOF regclass
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT relation UNION SELECT relid FROM pg_partition_tree(relation) $$;
+LANGUAGE plpgsql STABLE ROWS 1 SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN QUERY
+  SELECT relation UNION SELECT relid FROM pg_partition_tree(relation);
+END
+$$;
 
 -- What stands in the way of replicating a table, or one of its partitions.
 CREATE FUNCTION pgquorum_internal.check_part(relation regclass, OUT problem text, OUT advice text)
@@ -49,10 +53,9 @@ BEGIN
   ELSIF EXISTS (SELECT FROM pg_attribute WHERE attrelid = relation AND attgenerated <> ''
                 AND attnum = ANY ((pkey.indkey::smallint[])[0:pkey.indnkeyatts - 1])) THEN
     problem := 'A column of its primary key is generated.';
-  ELSIF EXISTS (SELECT FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-                JOIN pg_type b ON b.oid = pgquorum_internal.base_type(t.oid)
-                WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped AND b.oid <> t.oid
-                  AND b.typnamespace = 'crdt'::regnamespace) THEN
+  ELSIF EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
+                  AND (SELECT (SELECT b.typnamespace FROM pg_type b WHERE b.oid = pgquorum_internal.base_type(t.oid))
+                       FROM pg_type t WHERE t.oid = a.atttypid AND t.typtype = 'd') = 'crdt'::regnamespace) THEN
     problem := 'It has a column of a domain over a replicated type; what a merge makes might not satisfy the domain.';
     advice := 'Use the type itself, and a CHECK of the table if need be.';
   ELSIF EXISTS (SELECT FROM unnest(pkey.indclass::oid[], pkey.indcollation::oid[]) AS k(class, coll)
@@ -185,7 +188,8 @@ $$;
 
 -- Follows what a statement has done to the tables that it names: their partitions, parents, persistence and primary key.
 CREATE FUNCTION pgquorum_internal.adopt_partitions() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   named oid;
   root oid;

@@ -75,7 +75,8 @@ $$;
 
 -- The table itself may be gone.
 CREATE FUNCTION pgquorum_internal.forget_relation(target oid) RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
   DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
   DELETE FROM pgquorum_internal.pending_copy WHERE relation = target;
   DELETE FROM pgquorum_internal.copied_transaction WHERE relation = target;
@@ -84,6 +85,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   DELETE FROM pgquorum_internal.tombstone WHERE relation = target;
   DELETE FROM pgquorum_internal.row_state WHERE relation = target;
   DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
+END
 $$;
 
 CREATE FUNCTION pgquorum_internal.forget_table(group_name text, asker integer, schema_name text, table_name text) RETURNS text

@@ -135,11 +135,13 @@ AS $$ SELECT sqlstate IN ('23503', '23505', '40001', '40P01', '53200', '55P03', 
 
 -- A table that this one, or one of its partitions, refers to and that is not replicated.
 CREATE FUNCTION pgquorum_internal.local_parent_of(target regclass) RETURNS regclass
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT parent FROM pgquorum_internal.parts_of(target) p JOIN pg_constraint c ON c.conrelid = p
-    AND pgquorum_internal.is_enforced_foreign_key(c),
-                     LATERAL (SELECT coalesce(pg_partition_root(c.confrelid), c.confrelid)) r(parent)
-  WHERE parent <> target AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = parent) LIMIT 1
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT parent FROM pgquorum_internal.parts_of(target) p JOIN pg_constraint c ON c.conrelid = p
+            AND pgquorum_internal.is_enforced_foreign_key(c),
+                             LATERAL (SELECT coalesce(pg_partition_root(c.confrelid), c.confrelid)) r(parent)
+          WHERE parent <> target AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = parent) LIMIT 1);
+END
 $$;
 
 -- What a table with constraints between rows must be like, once all tables that are added with it are there.

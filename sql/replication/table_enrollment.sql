@@ -45,10 +45,12 @@ $$;
 
 -- For a table of a replicated schema: the group's strategy, and key updates where they are possible.
 CREATE FUNCTION pgquorum_internal.default_rules(target regclass) RETURNS pgquorum_internal.table_rules
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.declared_rules(NULL, NULL, false, NULL,
-    c.relkind = 'r' AND NOT ARRAY[g.conflict_strategy, g.inserts, g.deletions] && '{error,skip}', NULL, NULL)
-  FROM pg_class c, pgquorum_internal.replication_group g WHERE c.oid = target
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT pgquorum_internal.declared_rules(NULL, NULL, false, NULL,
+            c.relkind = 'r' AND NOT ARRAY[g.conflict_strategy, g.inserts, g.deletions] && '{error,skip}', NULL, NULL)
+          FROM pg_class c, pgquorum_internal.replication_group g WHERE c.oid = target);
+END
 $$;
 
 -- Makes a table replicated at this site only, with the group's conflict strategy; no row is sent. A table that is replicated
