@@ -88,6 +88,7 @@ class Backend final : public ServerLink {
   struct Contents {
     std::optional<std::string> application_name;
     uint64_t last_lease = 0;
+    uint64_t site_commit = 0;
     BackendStatements statements;
     // Empty: in doubt. Null: there is none.
     std::optional<std::shared_ptr<const Statement>> unnamed = nullptr;

@@ -49,6 +49,8 @@ enum class Topic : char {
   kRedirect = 'X',      // a Workload: where the request belongs, kAuto for the primary
   kDeallocate = 'D',    // a statement's name; empty for all
   kParseContext = 'P',  // before ParameterDescription: a hash of the settings in force
+  kSiteCommit = 'K',    // the LSN that the client's consistency token has from now on
+  kAwaited = 'A',       // a WalPosition that the client's reads must see, whatever its settings
 };
 
 enum class Purpose : uint8_t {
@@ -262,8 +264,15 @@ struct SessionRestore {
   std::string settings;
   std::optional<std::string> application_name;
   bool keep_sequences = false;
-  static auto Fields(auto& v) { return std::tie(v.settings, v.application_name, v.keep_sequences); }
+  std::optional<uint64_t> site_commit = {};  // as in kSiteCommit; 0: none
+  static auto Fields(auto& v) {
+    return std::tie(v.settings, v.application_name, v.keep_sequences, v.site_commit);
+  }
 };
+// A router of release 0.2.0 ends before site_commit, which zeros then leave empty.
+inline std::optional<SessionRestore> DecodeRestore(const std::string& bytes) {
+  return Decode<SessionRestore>(bytes + Encode(std::optional<uint64_t>()));
+}
 
 struct NodeCounters {
   std::string name;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/text_codes.h"
+#include "router/bug.h"
 
 #include "base/pure.h"
 
@@ -63,9 +64,18 @@ void Exchange::SendHidden(std::string_view sql) {
   Send(Frame('Q', Terminated(sql)), {.type = 'Q', .hidden = true});
 }
 
-void Exchange::Restore(const SessionRestore& session) {
-  SendHidden(SetState(ToHex(Encode(session))));
-  backend_.contents().application_name = session.application_name;
+void Exchange::Restore(const std::string& settings,
+                       const std::optional<std::string>& application_name, bool own_sequences,
+                       uint64_t site_commit) {
+  Backend::Contents& contents = backend_.contents();
+  if ((backend_.state()->settings != settings && !PGQUORUM_ROUTER_BUG(kSettingsKept)) ||
+      contents.application_name != application_name || contents.site_commit != site_commit ||
+      (backend_.state()->used_sequences && !own_sequences)) {
+    const SessionRestore session = {settings, application_name, own_sequences, site_commit};
+    SendHidden(SetState(ToHex(Encode(session))));
+    contents.application_name = application_name;
+    contents.site_commit = site_commit;
+  }
 }
 
 void Exchange::BeginLostTransaction() {

@@ -31,8 +31,9 @@ class Exchange {
 
   // A simple query of the router's own.
   void SendHidden(std::string_view sql);
-  // Gives the backend a client's session.
-  void Restore(const SessionRestore& session);
+  // Gives the backend a client's session, unless it has it. The arguments are SessionRestore's.
+  void Restore(const std::string& settings, const std::optional<std::string>& application_name,
+               bool own_sequences, uint64_t site_commit);
   // Opens a transaction that can only be rolled back.
   void BeginLostTransaction();
   // Parse, Describe and Close must be whole. `settings`: the client's, as last reported.

@@ -42,6 +42,7 @@ Wish Placement::ForRequest(const SessionState& state, const RequestOutline& requ
   } else if (state.read_your_writes == ReadYourWrites::kRole) {
     wish.read.min_position = std::max(position_, context_.role_commits[identity_->role_oid]);
   }
+  wish.read.min_position = std::max(wish.read.min_position, awaited_);
   return wish;
 }
 

@@ -1,6 +1,7 @@
 // Decides which kind of backend one client's next transaction gets.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -28,6 +29,8 @@ class Placement {
                   std::string_view first_sql) const;
 
   void NoteCommit(WalPosition position);
+  // The client has waited for other sites, up to that position of this one.
+  void NoteAwaited(WalPosition position) { awaited_ = std::max(awaited_, position); }
   // An attempt has failed. `target`: where its backend says that it belongs.
   void NoteRetry(uint64_t text_key, std::optional<Workload> target);
   // A transaction was redirected too late for a retry: the next one follows.
@@ -43,7 +46,8 @@ class Placement {
 
   Context& context_;
   std::shared_ptr<Identity> identity_;
-  WalPosition position_;                // of its last commit
+  WalPosition position_;  // of its last commit
+  WalPosition awaited_;
   std::optional<Workload> redirected_;  // kAuto: to the primary
   uint8_t retries_ = 0;
   bool read_port_;

@@ -172,11 +172,8 @@ void Session::Take(Backend& backend) {
   backend.Attach(this);
   Backend::Contents& contents = backend.contents();
   const bool own_sequences = contents.last_lease == last_lease_;
-  if ((backend.state()->settings != reported_->settings && !PGQUORUM_ROUTER_BUG(kSettingsKept)) ||
-      contents.application_name != client_.application_name ||
-      (backend.state()->used_sequences && !own_sequences)) {
-    lease_->exchange.Restore({reported_->settings, client_.application_name, own_sequences});
-  }
+  lease_->exchange.Restore(reported_->settings, client_.application_name, own_sequences,
+                           site_commit_);
   if (!IsReader(backend.purpose())) {
     contents.last_lease = last_lease_ = ++context_.leases;
   }
@@ -285,6 +282,10 @@ void Session::OnReport(std::string_view report) {
   report.remove_prefix(report.empty() ? 0 : 1);
   if (topic == Topic::kCommit) {
     placement_.NoteCommit(Decode<WalPosition>(report).value_or(WalPosition()));
+  } else if (topic == Topic::kSiteCommit) {
+    site_commit_ = lease_->backend.contents().site_commit = Decode<uint64_t>(report).value_or(0);
+  } else if (topic == Topic::kAwaited) {
+    placement_.NoteAwaited(Decode<WalPosition>(report).value_or(WalPosition()));
   } else if (topic == Topic::kRedirect) {
     lease_->redirect = Decode<Workload>(report).value_or(Workload::kAuto);
   } else if (topic == Topic::kParseContext) {

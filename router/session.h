@@ -112,7 +112,8 @@ class Session final : public Receiver, public Borrower, public BackendUser {
   std::shared_ptr<const SessionState> reported_;  // as of its last transaction
   std::unique_ptr<Lease> lease_;                  // in kLeased
   uint64_t last_lease_ = 0;
-  int64_t active_ms_ = 0;  // when it began to wait, or became idle
+  uint64_t site_commit_ = 0;  // as last reported (Topic::kSiteCommit)
+  int64_t active_ms_ = 0;     // when it began to wait, or became idle
   // If the transaction has done nothing but this statement, it can begin again elsewhere.
   std::string begin_;
 };

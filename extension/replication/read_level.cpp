@@ -16,6 +16,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "extension/replication/replicated_ddl.h"
 #include "pgcommon/ask.h"
+#include "pgcommon/site_progress.h"
 
 namespace pgquorum::hooks::read_level {
 
@@ -78,7 +79,10 @@ void BeforeQuery(QueryDesc* query) {
     return;
   }
   RefuseShared(query);
+  // The next transaction waits by itself, wherever a router sends it.
+  const bool has_awaited = replication::ProgressOfSession().has_awaited;
   pg::AskAsSuperuser("SELECT system.begin_read()");
+  replication::ProgressOfSession().has_awaited = has_awaited;
   TakeNewSnapshot(query);
   g_reached = compat::MyLocalTransactionId();
 }

@@ -21,15 +21,32 @@ extern "C" {
 #include "extension/router/session_pins.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/site_progress.h"
 
 namespace pgquorum::router::server {
 namespace {
+
+XLogRecPtr g_reported_site_commit = InvalidXLogRecPtr;
 
 void ReportCommit() {
   static XLogRecPtr reported = InvalidXLogRecPtr;
   if (std::exchange(reported, XactLastCommitEnd) != XactLastCommitEnd && !RecoveryInProgress()) {
     const WalPosition position{GetWALInsertionTimeLine(), XactLastCommitEnd};
     pg::Boundary([&] { SendToRouter(ControlBody(Topic::kCommit, position)); });
+  }
+}
+
+void ReportSiteProgress() {
+  replication::SessionProgress& progress = replication::ProgressOfSession();
+  if (std::exchange(g_reported_site_commit, progress.last_commit) != progress.last_commit) {
+    pg::Boundary([&] { SendToRouter(ControlBody(Topic::kSiteCommit, progress.last_commit)); });
+  }
+  if (std::exchange(progress.has_awaited, false)) {
+    WalPosition position = CurrentPosition();
+    if (!RecoveryInProgress()) {
+      position.lsn = GetXLogInsertRecPtr();  // applied commits are visible before they are flushed
+    }
+    pg::Boundary([&] { SendToRouter(ControlBody(Topic::kAwaited, position)); });
   }
 }
 
@@ -44,7 +61,10 @@ void ReportState(const char* pin) {
     state.read_from_leader = guc::read_from_leader;
     state.read_your_writes = static_cast<ReadYourWrites>(guc::read_your_writes);
     state.workload = static_cast<Workload>(guc::workload);
-    state.splitting = static_cast<Splitting>(guc::read_write_split);
+    // The wait for other sites would redirect the read, perhaps too late for a retry.
+    state.splitting = guc::read_level == guc::read_level_local
+                          ? static_cast<Splitting>(guc::read_write_split)
+                          : Splitting::kOff;
     state.idle_timeout_ms = IdleSessionTimeout;
     if (reported != state) {
       reported = state;
@@ -63,6 +83,7 @@ void BeforeReady(char transaction_status) {
     NoteLoginSettings();
   }
   ReportCommit();
+  ReportSiteProgress();
   if (transaction_status == 'I') {
     // The router applies it to its client; an idle pooled backend must stay.
     if (IdleSessionTimeout > 0) {
@@ -106,6 +127,10 @@ void WatchMessages() {
 
 void SendToRouter(std::string_view body) {
   hooks::PassMessage(hooks::MessageFilter::kRouter, kControlMessage, body.data(), body.size());
+}
+
+void RestoreSiteCommit(uint64_t lsn) {
+  g_reported_site_commit = replication::ProgressOfSession().last_commit = lsn;
 }
 
 WalPosition CurrentPosition() {

@@ -14,6 +14,9 @@ void WatchMessages();
 // `body` begins with a Topic.
 void SendToRouter(std::string_view body);
 
+// Of the client that the session serves from now on, as Topic::kSiteCommit has reported it.
+void RestoreSiteCommit(uint64_t lsn);
+
 // What a standby has replayed, or a primary has flushed.
 WalPosition CurrentPosition();
 

@@ -15,6 +15,7 @@ extern "C" {
 }
 
 #include "extension/router/session_pins.h"
+#include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
@@ -108,7 +109,7 @@ const char* CollectSettings(std::string& settings) {
 void RestoreSettings(const char* hex) {
   static SessionRestore restore;  // static: the calls below may raise
   pg::Boundary([hex] {
-    std::optional<SessionRestore> given = Decode<SessionRestore>(FromHex(hex).value_or(""));
+    std::optional<SessionRestore> given = DecodeRestore(FromHex(hex).value_or(""));
     // Each name and each value is terminated.
     if (!given || std::count(given->settings.begin(), given->settings.end(), '\0') % 2 != 0 ||
         !(given->settings.empty() || given->settings.ends_with('\0'))) {
@@ -127,6 +128,9 @@ void RestoreSettings(const char* hex) {
   SetFrom(restore.settings, nullptr);
   for (const char* name : kIdentitySettings) {
     SetFrom(restore.settings, name);
+  }
+  if (restore.site_commit) {
+    RestoreSiteCommit(*restore.site_commit);
   }
   if (!restore.keep_sequences) {
     ForgetSequences();

@@ -20,6 +20,15 @@ TEST(TextCodes, MatchTheVectorsOfRfc4648) {
   EXPECT_FALSE(FromHex("666") || FromHex("6g") || FromBase64("Z") || FromBase64("Z=g="));
 }
 
+TEST(SessionRestore, OneOfAnEarlierRouterLeavesTheSiteCommitAlone) {
+  const std::string bytes = Encode(SessionRestore{"", "app", true, 7});
+  EXPECT_EQ(DecodeRestore(bytes).value_or(SessionRestore()).site_commit, 7U);
+  const std::string earlier = bytes.substr(0, bytes.size() - Encode(std::optional(7)).size());
+  const SessionRestore restore = DecodeRestore(earlier).value_or(SessionRestore());
+  EXPECT_TRUE(restore.keep_sequences && !restore.site_commit);
+  EXPECT_FALSE(DecodeRestore(""));
+}
+
 TEST(QueryClass, ReadsAreKnownByTheirFirstWords) {
   for (const char* sql : {"select 1", " /* a /* b */ */ -- c\n(WITH x", "TABLE t", "VALUES (1)",
                           "BEGIN READ ONLY", "start transaction deferrable, read only;"}) {

@@ -136,9 +136,12 @@ BEGIN
       RAISE EXCEPTION 'timed out waiting for consistency token "%"', token USING ERRCODE = '55000',
         HINT = 'Check system.replication_peers for the cause. Use a longer timeout, or read at the site that issued the token.';
     END IF;
-    PERFORM pg_sleep(0.002);
+    PERFORM pgquorum_internal.pause_read();
   END LOOP;
-  PERFORM pgquorum_internal.await_visible_commits(until);
+  IF site = own AND pg_is_in_recovery() THEN
+    PERFORM pgquorum_internal.await_replay(parts[2]::pg_lsn, NULL, until);
+  END IF;
+  PERFORM pgquorum_internal.await_visible_commits(until), pgquorum_internal.note_awaited();
 END
 $$;
 COMMENT ON FUNCTION system.await_token(text, interval) IS
@@ -154,6 +157,7 @@ BEGIN
   IF (timeout > '0') IS NOT TRUE THEN
     RAISE invalid_parameter_value USING MESSAGE = 'the timeout must be positive';
   END IF;
+  PERFORM pgquorum_internal.refuse_standby('system.depend_on()');
   PERFORM system.await_token(token, until - clock_timestamp()) FROM unnest(tokens) token;
   origins := ARRAY(SELECT split_part(unnest(tokens), ':', 1)::integer);
   PERFORM pgquorum_internal.send_to_sites(coalesce(array_agg(conninfo), '{}'),
@@ -175,6 +179,7 @@ GRANT EXECUTE ON FUNCTION system.depend_on(text[], interval) TO pgquorum_monitor
 CREATE FUNCTION system.await_all_sites(patience interval DEFAULT '10 seconds') RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+  until timestamptz := clock_timestamp() + patience;
   g pgquorum_internal.replication_group;
 BEGIN
   PERFORM pgquorum_internal.refuse_old_snapshot();
@@ -186,6 +191,7 @@ BEGIN
     RAISE EXCEPTION 'timed out waiting to apply the commits of the other sites' USING ERRCODE = '55000',
       HINT = 'Check system.replication_peers for the cause.';
   END IF;
+  PERFORM pgquorum_internal.await_primary(until);
 END
 $$;
 COMMENT ON FUNCTION system.await_all_sites(interval) IS

@@ -138,9 +138,9 @@ BEGIN
       RAISE EXCEPTION 'this site has not applied changes of site % that another site already has', behind USING ERRCODE = '55000',
         HINT = 'Check system.replication_peers for the cause.';
     END IF;
-    PERFORM pg_sleep(0.002);
+    PERFORM pgquorum_internal.pause_read();
   END LOOP;
-  PERFORM pgquorum_internal.await_visible_commits(until);
+  PERFORM pgquorum_internal.await_visible_commits(until), pgquorum_internal.await_primary(until);
 END
 $$;
 
@@ -210,7 +210,7 @@ BEGIN
   IF scope IS NULL OR patience IS NULL THEN
     RAISE EXCEPTION 'scope and patience must not be null' USING ERRCODE = '22004';
   END IF;
-  PERFORM pgquorum_internal.refuse_old_snapshot();
+  PERFORM pgquorum_internal.refuse_standby('system.begin_strong()'), pgquorum_internal.refuse_old_snapshot();
   SELECT * INTO g FROM pgquorum_internal.replication_group;
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replication_site) THEN
     PERFORM pgquorum_internal.take_scope(scope, patience);

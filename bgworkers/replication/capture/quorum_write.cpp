@@ -31,6 +31,7 @@ extern "C" {
 #include "bgworkers/replication/launcher/promoted_standby.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/send/spool_state.h"
+#include "pgcommon/site_progress.h"
 #include "pgcommon/stopwatch.h"
 #include "pgcommon/ask.h"
 #include "bgworkers/replication/transaction_events.h"
@@ -60,7 +61,6 @@ struct QuorumWrite {
   Wanted wanted;
   XLogRecPtr waits_for;  // the end of the commit
   XLogRecPtr woke_for;   // of the last one that the decoder was woken for
-  XLogRecPtr last;       // of the session's newest commit of replicated rows
 };
 QuorumWrite g_write;
 
@@ -229,7 +229,7 @@ void EndReplicatedWrite(XactEvent event) {
       break;
     case XACT_EVENT_COMMIT:
       if (g_write.wrote) {
-        g_write.last = XactLastCommitEnd;
+        ProgressOfSession().last_commit = XactLastCommitEnd;
         g_write.waits_for = g_write.wanted.Others() ? XactLastCommitEnd : InvalidXLogRecPtr;
         g_write.committed = true;
         // Once woken for a commit that is not flushed, the decoder looks by itself until it is.
@@ -267,6 +267,7 @@ bool NoteReplicatedWrite() {
   if (!g_write.registered) {
     FollowTransactions();
     RegisterResourceReleaseCallback(OnRelease, nullptr);
+    ProgressOfSession();  // must not allocate after the commit
     g_write.registered = true;
   }
   g_write.wrote = true;
@@ -292,9 +293,14 @@ void AwaitOtherSites(int others) {
 
 // Where this session's newest commit of replicated rows ends; null before the first.
 PGQUORUM_FUNCTION(pgquorum_last_replicated_commit) {
-  using namespace pgquorum::replication::server;
-  if (g_write.last == InvalidXLogRecPtr) {
+  const XLogRecPtr last = pgquorum::replication::ProgressOfSession().last_commit;
+  if (last == InvalidXLogRecPtr) {
     PG_RETURN_NULL();
   }
-  PG_RETURN_LSN(g_write.last);
+  PG_RETURN_LSN(last);
+}
+
+PGQUORUM_FUNCTION(pgquorum_note_awaited) {
+  pgquorum::replication::ProgressOfSession().has_awaited = true;
+  PG_RETURN_VOID();
 }
