@@ -9,6 +9,7 @@ namespace {
 // clock, as late as possible before the commit takes its time.
 void OnSiteTransaction(XactEvent event) {
   DistributeAdditions(event);
+  CloseSequences(event);
   EndTransactionOfBranches(event);
   EndReplicatedWrite(event);
   CloseSiteLinks(event);

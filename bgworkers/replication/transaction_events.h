@@ -10,6 +10,7 @@ void FollowTransactions();
 
 // In the order in which they are called.
 void DistributeAdditions(XactEvent event);
+void CloseSequences(XactEvent event);
 void EndTransactionOfBranches(XactEvent event);
 void EndReplicatedWrite(XactEvent event);
 void CloseSiteLinks(XactEvent event);

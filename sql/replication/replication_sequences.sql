@@ -9,41 +9,91 @@ CREATE TABLE pgquorum_internal.replicated_sequence (
   own_start bigint NOT NULL,
   -- Equal at all sites. A site's values are phase + block * (site ID + 16 * n). Release 0.1.0 knows only blocks of 1.
   block bigint NOT NULL DEFAULT 1,
-  phase bigint NOT NULL DEFAULT 0
+  phase bigint NOT NULL DEFAULT 0,
+  -- The site that last seeded the sequence, and the value below which all others give none (sequence_seeds.sql).
+  reserved_for integer,
+  reserved_below bigint,
+  is_open boolean NOT NULL DEFAULT false
 );
+
+-- Calls of setval() that a site has not been told of (sequence_setval.sql). Each replaces the lower ones that it can lock.
+CREATE TABLE pgquorum_internal.pending_setval (
+  site_id integer NOT NULL,
+  sequence oid NOT NULL,
+  floor bigint NOT NULL
+);
+CREATE INDEX pending_setval_site ON pgquorum_internal.pending_setval (site_id, sequence);
 
 CREATE FUNCTION pgquorum_internal.sequence_step() RETURNS integer LANGUAGE sql IMMUTABLE AS 'SELECT 16';
 
 -- Of identity and serial columns, and of defaults that call nextval().
 CREATE FUNCTION pgquorum_internal.sequences_of(target regclass, OUT sequence regclass, OUT column_name name) RETURNS SETOF record
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT DISTINCT ON (s.oid) s.oid::regclass, a.attname
-  FROM pg_attribute a
-       LEFT JOIN pg_attrdef f ON f.adrelid = a.attrelid AND f.adnum = a.attnum
-       JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.deptype IN ('a', 'i') AND d.refclassid = 'pg_class'::regclass
-                           AND d.refobjid = a.attrelid AND d.refobjsubid = a.attnum
-                        OR d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid AND d.refclassid = 'pg_class'::regclass
-       JOIN pg_class s ON s.relkind = 'S' AND s.oid = CASE WHEN d.classid = 'pg_class'::regclass THEN d.objid ELSE d.refobjid END
-  WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped
-  ORDER BY s.oid, a.attnum
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN QUERY
+  SELECT DISTINCT ON (u.sequence) u.sequence::regclass, a.attname
+  FROM (SELECT objid, refobjsubid FROM pg_depend
+        WHERE refclassid = 'pg_class'::regclass AND refobjid = target AND classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
+        UNION ALL
+        SELECT d.refobjid, f.adnum FROM pg_attrdef f, LATERAL (
+          SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = f.oid AND refclassid = 'pg_class'::regclass OFFSET 0) d
+        WHERE f.adrelid = target) u(sequence, attnum)
+       JOIN pg_attribute a ON a.attrelid = target AND a.attnum = u.attnum AND a.attnum > 0 AND NOT a.attisdropped
+  WHERE (SELECT relkind = 'S' FROM pg_class WHERE oid = u.sequence)
+  ORDER BY u.sequence, a.attnum;
+END
 $$;
+
+-- The other way round.
+CREATE FUNCTION pgquorum_internal.sequence_columns(seq regclass, OUT relation oid, OUT column_name name) RETURNS SETOF record
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT u.relation, (SELECT attname FROM pg_attribute WHERE attrelid = u.relation AND attnum = u.attnum)
+  FROM (SELECT refobjid, refobjsubid FROM pg_depend
+        WHERE classid = 'pg_class'::regclass AND objid = seq AND refclassid = 'pg_class'::regclass AND deptype IN ('a', 'i')
+        UNION
+        SELECT f.adrelid, f.adnum FROM pg_depend d, LATERAL (SELECT adrelid, adnum FROM pg_attrdef WHERE oid = d.objid OFFSET 0) f
+        WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = seq AND d.classid = 'pg_attrdef'::regclass) u(relation, attnum)
+$$;
+
+-- It ascends, and does not cycle or only at an end that is out of reach.
+CREATE FUNCTION pgquorum_internal.gives_ids(q pg_catalog.pg_sequence) RETURNS boolean
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$ SELECT q.seqincrement > 0 AND (NOT q.seqcycle OR q.seqmax >= 1::bigint << 62) $$;
 
 -- Why a sequence cannot be spread, or NULL.
 CREATE FUNCTION pgquorum_internal.sequence_problem(target regclass) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT format('Its sequence %s %s.', s.sequence, CASE WHEN q.seqcycle THEN 'starts again when it has reached its end'
-                                                        ELSE 'counts downwards' END)
-  FROM pgquorum_internal.sequences_of(target) s JOIN pg_sequence q ON q.seqrelid = s.sequence
-  WHERE q.seqcycle OR q.seqincrement < 0 LIMIT 1
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT format('Its sequence %s %s.', s.sequence, CASE WHEN q.seqincrement > 0 THEN 'starts again when it has reached its end'
+                                                                ELSE 'counts downwards' END)
+          FROM pgquorum_internal.sequences_of(target) s JOIN pg_sequence q ON q.seqrelid = s.sequence
+          WHERE NOT pgquorum_internal.gives_ids(q) LIMIT 1);
+END
 $$;
 
 -- ---- one sequence --------------------------------------------------------------------------------------------
 
+-- Stops nextval() of other transactions until this one ends.
+CREATE FUNCTION pgquorum_internal.lock_sequence(seq regclass) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_lock_sequence';
+-- ALTER SEQUENCE, without event triggers and at this site only.
+CREATE FUNCTION pgquorum_internal.alter_sequence(seq regclass, increment bigint, start bigint, restart bigint) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_alter_sequence';
+-- Records first_unused(), if the sequence is still in the given state.
+CREATE FUNCTION pgquorum_internal.mark_sequence(seq regclass, last_value bigint, is_called boolean, unused bigint) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_mark_sequence';
+-- Makes a spread sequence give no value below `floor`. It never moves back, and needs no lock against nextval().
+CREATE FUNCTION pgquorum_internal.advance_sequence(seq regclass, floor bigint) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_advance_sequence';
+
 -- The first value from `floor` on that is this site's; NULL outside a group.
 CREATE FUNCTION pgquorum_internal.own_value(layout pgquorum_internal.replicated_sequence, floor numeric) RETURNS numeric
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT floor + mod(mod(layout.phase + layout.block::numeric * g.site_id - floor, step) + step, step)
-  FROM pgquorum_internal.replication_group g, (SELECT layout.block::numeric * pgquorum_internal.sequence_step()) s(step)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT lowest + mod(mod(layout.phase + layout.block::numeric * g.site_id - lowest, step) + step, step)
+          FROM pgquorum_internal.replication_group g,
+               LATERAL (SELECT layout.block::numeric * pgquorum_internal.sequence_step(),
+                               greatest(floor, CASE WHEN layout.reserved_for <> g.site_id THEN layout.reserved_below END)) s(step, lowest));
+END
 $$;
 
 -- The lowest value whose block has not been given here.
@@ -57,80 +107,125 @@ BEGIN
 END
 $$;
 
+-- The same, but before it was rounded up to one of this site's (pgcommon/sequence_state.h).
+CREATE FUNCTION pgquorum_internal.first_unused(seq regclass, block bigint) RETURNS numeric
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  lowest numeric;
+BEGIN
+  EXECUTE format('SELECT last_value::numeric + CASE WHEN log_cnt < 0 THEN is_called::integer * $2 + log_cnt + 1 ELSE is_called::integer * $1 END FROM %s',
+                 seq) INTO lowest USING block, (SELECT seqincrement FROM pg_sequence WHERE seqrelid = seq);
+  RETURN lowest;
+END
+$$;
+
+-- For a caller that has locked the sequence. NULL unless it is spread; 40001 if the transaction's snapshot shows an earlier layout.
+CREATE FUNCTION pgquorum_internal.current_layout(seq regclass) RETURNS pgquorum_internal.replicated_sequence
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    PERFORM FROM pgquorum_internal.replicated_sequence WHERE sequence = seq FOR SHARE;
+  END IF;
+  RETURN (SELECT r FROM pgquorum_internal.replicated_sequence r, pgquorum_internal.replication_group WHERE r.sequence = seq AND NOT r.is_open);
+END
+$$;
+
 -- The layout that another site has sent, or else the recorded one, or else the one that the sequence's definition calls for.
 CREATE FUNCTION pgquorum_internal.sequence_layout(seq regclass, sent jsonb) RETURNS pgquorum_internal.replicated_sequence
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT jsonb_populate_record(
-    coalesce((SELECT r FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq),
-             ROW(seq, seqincrement, seqstart, seqincrement, mod(seqstart, seqincrement))::pgquorum_internal.replicated_sequence),
-    coalesce(sent, '{}') - 'sequence')
-  FROM pg_sequence WHERE seqrelid = seq
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT jsonb_populate_record(
+            coalesce((SELECT r FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq),
+                     ROW(seq, seqincrement, seqstart, seqincrement, mod(seqstart, seqincrement), NULL, NULL, false)::pgquorum_internal.replicated_sequence),
+            coalesce(sent, '{}') - 'sequence')
+          FROM pg_sequence WHERE seqrelid = seq);
+END
 $$;
 
 -- Whether the sequence gives only values of this site, also after a RESTART.
 CREATE FUNCTION pgquorum_internal.sequence_is_aligned(layout pgquorum_internal.replicated_sequence) RETURNS boolean
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT seqincrement = layout.block::numeric * pgquorum_internal.sequence_step()
-         AND seqstart = pgquorum_internal.own_value(layout, seqstart) AND last = pgquorum_internal.own_value(layout, last)
-  FROM pg_sequence, pgquorum_internal.sequence_position(layout.sequence, 0) last WHERE seqrelid = layout.sequence
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT seqincrement = layout.block::numeric * pgquorum_internal.sequence_step()
+                 AND seqstart = pgquorum_internal.own_value(layout, seqstart) AND last = pgquorum_internal.own_value(layout, last)
+          FROM pg_sequence, pgquorum_internal.sequence_position(layout.sequence, 0) last WHERE seqrelid = layout.sequence);
+END
 $$;
 
--- Makes the sequence follow the layout from `floor` on, unless it does. It never moves back. The application's event triggers do not fire.
+-- Makes the sequence follow the layout from `floor` on, unless it does. It never moves back.
 CREATE FUNCTION pgquorum_internal.align_sequence(layout pgquorum_internal.replicated_sequence, floor numeric) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET session_replication_role = replica AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   seq regclass := layout.sequence;
   step numeric := layout.block::numeric * pgquorum_internal.sequence_step();
   highest bigint := (SELECT seqmax FROM pg_sequence WHERE seqrelid = seq);
   start numeric := pgquorum_internal.own_value(layout, greatest(layout.own_start, (SELECT seqmin FROM pg_sequence WHERE seqrelid = seq)));
-  next numeric := pgquorum_internal.own_value(layout, pgquorum_internal.sequence_position(seq, layout.block));
+  next numeric;
+  unused numeric;
 BEGIN
-  IF layout IN (SELECT r FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq)
-     AND pgquorum_internal.sequence_is_aligned(layout) AND next >= coalesce(floor, next) THEN
-    RETURN;
+  IF layout IN (SELECT r FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq) THEN
+    IF layout.is_open THEN
+      PERFORM pgquorum_internal.advance_sequence(seq, least(floor, highest)::bigint) WHERE floor IS NOT NULL;
+      RETURN;
+    ELSIF pgquorum_internal.sequence_is_aligned(layout)
+          AND (pgquorum_internal.own_value(layout, pgquorum_internal.sequence_position(seq, layout.block)) < floor) IS NOT TRUE THEN
+      RETURN;
+    END IF;
   END IF;
-  -- Without the row, watch_sequences() ignores this statement. Its lock stops nextval(), so the position is read again.
-  DELETE FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq;
-  IF start <= highest THEN
-    EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s START WITH %s', seq, step, start);
-  END IF;
+  PERFORM pgquorum_internal.lock_sequence(seq);
+  unused := pgquorum_internal.first_unused(seq, layout.block);
   next := pgquorum_internal.own_value(layout, greatest(pgquorum_internal.sequence_position(seq, layout.block), floor));
   IF greatest(start, next) > highest THEN
     RAISE EXCEPTION 'sequence % has no values left for this site', seq USING ERRCODE = '55000',
       DETAIL = format('It ends at %s; each site takes every %sth value.', highest, step), HINT = 'Raise its MAXVALUE.';
   END IF;
-  PERFORM setval(seq, next::bigint, false);
+  PERFORM pgquorum_internal.alter_sequence(seq, step::bigint, start::bigint, next::bigint);
+  PERFORM pgquorum_internal.mark_sequence(seq, next::bigint, false, least(unused, next)::bigint);
+  DELETE FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq;
   INSERT INTO pgquorum_internal.replicated_sequence SELECT layout.*;
 END
 $$;
 
 -- For a sequence that is new or was altered; returns its next value here. After a change of the increment, every site must call
--- it again with the greatest result as `floor`. A sequence that cycles or descends gives no IDs and is left alone (NULL).
+-- it again with the greatest result as `floor`. NULL: that is not needed. A sequence that cycles or descends gives no IDs and is
+-- left alone, and close_sequences() sees to one that is new or has a reserve.
 CREATE FUNCTION pgquorum_internal.spread_sequence(seq regclass, floor bigint DEFAULT NULL) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   layout pgquorum_internal.replicated_sequence := pgquorum_internal.sequence_layout(seq, NULL);
   known boolean := EXISTS (SELECT FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq);
   defined pg_sequence := (SELECT q FROM pg_sequence q WHERE seqrelid = seq);
-  lowest numeric := floor;
+  used numeric;
 BEGIN
-  IF NOT EXISTS (SELECT FROM pgquorum_internal.replication_group) OR NOT known AND (defined.seqcycle OR defined.seqincrement < 0) THEN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.replication_group) OR NOT known AND NOT pgquorum_internal.gives_ids(defined) THEN
     RETURN NULL;
-  ELSIF defined.seqcycle OR defined.seqincrement < 0 THEN
+  ELSIF NOT pgquorum_internal.gives_ids(defined) THEN
     RAISE EXCEPTION 'replicated sequence % cannot cycle or descend', seq USING ERRCODE = '0A000',
       DETAIL = 'It would give values that other sites give too.', HINT = 'Create another sequence.';
+  END IF;
+  IF NOT layout.is_open THEN
+    IF floor IS NULL AND pgquorum_internal.open_if_new(seq) THEN
+      RETURN NULL;
+    END IF;
+  ELSIF floor IS NULL THEN
+    RETURN NULL;
+  ELSE  -- by an earlier release's schema change
+    layout := pgquorum_internal.closing_layout(layout);
+    known := false;
   END IF;
   IF known AND defined.seqstart <> pgquorum_internal.own_value(layout, defined.seqstart) THEN
     layout.own_start := defined.seqstart;
   END IF;
   IF known AND defined.seqincrement <> layout.block::numeric * pgquorum_internal.sequence_step() THEN
-    lowest := greatest(lowest, pgquorum_internal.sequence_position(seq, layout.block));
+    used := pgquorum_internal.sequence_position(seq, layout.block);
     layout.own_increment := defined.seqincrement;
     layout.block := defined.seqincrement;
     layout.phase := mod(layout.phase, layout.block);
   END IF;
-  PERFORM pgquorum_internal.align_sequence(layout, lowest);
-  RETURN least(pgquorum_internal.own_value(layout, pgquorum_internal.sequence_position(seq, layout.block)), defined.seqmax);
+  PERFORM pgquorum_internal.align_sequence(layout, greatest(floor, used));
+  PERFORM pgquorum_internal.advance_sequence(seq, used::bigint) WHERE used IS NOT NULL;
+  RETURN CASE WHEN layout.reserved_below IS NULL
+              THEN least(pgquorum_internal.own_value(layout, pgquorum_internal.sequence_position(seq, layout.block)), defined.seqmax) END;
 END
 $$;
 
@@ -152,7 +247,8 @@ $$;
 -- ignores: the layouts, by column.
 CREATE FUNCTION pgquorum_internal.sequence_floors(target regclass) RETURNS jsonb
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT coalesce(jsonb_object_agg(s.column_name, greatest(pgquorum_internal.sequence_position(s.sequence, l.block),
+  SELECT pgquorum_internal.close_sequences(ARRAY(SELECT sequence FROM pgquorum_internal.sequences_of(target)));
+  SELECT coalesce(jsonb_object_agg(s.column_name, greatest(pgquorum_internal.sequence_position(s.sequence, l.block), l.reserved_below,
                                                            pgquorum_internal.highest_value(target, s.column_name)::numeric + l.block)), '{}')
          || jsonb_build_object('', jsonb_object_agg(s.column_name, to_jsonb(l)))
   FROM pgquorum_internal.sequences_of(target) s, pgquorum_internal.sequence_layout(s.sequence, NULL) l
@@ -165,11 +261,12 @@ DECLARE
   s record;
   layout pgquorum_internal.replicated_sequence;
 BEGIN
-  FOR s IN SELECT * FROM pgquorum_internal.sequences_of(target) LOOP
+  FOR s IN SELECT *, pgquorum_internal.highest_value(target, column_name) AS highest FROM pgquorum_internal.sequences_of(target) LOOP
+    CONTINUE WHEN CASE WHEN floors = '{}' AND s.highest IS NULL THEN pgquorum_internal.open_if_new(s.sequence) END;
     layout := pgquorum_internal.sequence_layout(s.sequence, CASE WHEN floors = '{}' OR floors ? '' THEN floors -> '' -> s.column_name::text
                                                                  ELSE '{"block": 1, "phase": 0}' END);
-    PERFORM pgquorum_internal.align_sequence(layout, greatest(pgquorum_internal.highest_value(target, s.column_name)::numeric + layout.block,
-                                                              (floors ->> s.column_name::text)::numeric));
+    PERFORM pgquorum_internal.align_sequence(layout, greatest(s.highest::numeric + layout.block, (floors ->> s.column_name::text)::numeric));
+    PERFORM pgquorum_internal.advance_sequence(s.sequence, s.highest + layout.block) WHERE s.highest IS NOT NULL;
   END LOOP;
 END
 $$;
@@ -186,8 +283,8 @@ BEGIN
   FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence ON seqrelid = r.sequence WHERE target IS NULL;
   FOR s IN DELETE FROM pgquorum_internal.replicated_sequence r USING pgquorum_internal.sequences_of(target) o, pg_sequence q
            WHERE r.sequence = o.sequence AND q.seqrelid = r.sequence
-             AND NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table t, pgquorum_internal.sequences_of(t.relation) other
-                             WHERE other.sequence = r.sequence AND t.relation <> target)
+             AND NOT EXISTS (SELECT FROM pgquorum_internal.sequence_columns(r.sequence) other
+                             JOIN pgquorum_internal.replicated_table t ON t.relation = other.relation WHERE t.relation <> target)
            RETURNING o.sequence, o.column_name, r.own_increment, greatest(r.own_start, q.seqmin) AS start, q.seqmax LOOP
     EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s START WITH %s', s.sequence, s.own_increment, s.start);
     highest := pgquorum_internal.highest_value(target, s.column_name);
@@ -204,7 +301,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.standalone_sequences(schema_name text) RETURNS SETOF pg_class
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT c FROM pg_class c JOIN pg_sequence q ON q.seqrelid = c.oid JOIN pg_namespace n ON n.oid = c.relnamespace
-  WHERE n.nspname = schema_name AND NOT q.seqcycle AND q.seqincrement > 0
+  WHERE n.nspname = schema_name AND pgquorum_internal.gives_ids(q)
     AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype IN ('a', 'i', 'e'))
     AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND refclassid = 'pg_class'::regclass AND refobjid = c.oid)
   ORDER BY c.relname
@@ -213,7 +310,9 @@ $$;
 -- By name: layout and floor of those that are spread.
 CREATE FUNCTION pgquorum_internal.schema_sequence_floors(schema_name text) RETURNS jsonb
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT coalesce(jsonb_object_agg(s.relname, to_jsonb(r) || jsonb_build_object('floor', pgquorum_internal.sequence_position(s.oid, r.block))), '{}')
+  SELECT pgquorum_internal.close_sequences(ARRAY(SELECT oid FROM pgquorum_internal.standalone_sequences(schema_name)));
+  SELECT coalesce(jsonb_object_agg(s.relname, to_jsonb(r) || jsonb_build_object(
+           'floor', greatest(pgquorum_internal.sequence_position(s.oid, r.block), r.reserved_below))), '{}')
   FROM pgquorum_internal.standalone_sequences(schema_name) s JOIN pgquorum_internal.replicated_sequence r ON r.sequence = s.oid
 $$;
 
@@ -235,14 +334,16 @@ BEGIN
   IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_sequence) THEN
     RETURN;
   END IF;
-  FOR s IN SELECT r.sequence::regclass, q.seqincrement > 0 AND q.seqincrement::numeric NOT IN (r.block, r.block::numeric * pgquorum_internal.sequence_step()) AS resized
+  FOR s IN SELECT r.sequence::regclass, NOT r.is_open AND q.seqincrement > 0
+                  AND q.seqincrement::numeric NOT IN (r.block, r.block::numeric * pgquorum_internal.sequence_step()) AS resized
            FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence q ON q.seqrelid = r.sequence
-           WHERE r.sequence IN (SELECT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_class'::regclass) LOOP
+           WHERE r.sequence = ANY (ARRAY(SELECT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_class'::regclass)) LOOP
     IF s.resized AND pgquorum_internal.sites_would_differ() AND NOT pgquorum_internal.has_branches() THEN
       RAISE EXCEPTION 'the increment of replicated sequence % cannot be changed at one site', s.sequence USING ERRCODE = '0A000',
         DETAIL = 'Its values would overlap with those of other sites.', HINT = 'Run the statement with system.replicate_ddl().';
     END IF;
-    IF pgquorum_internal.spread_sequence(s.sequence) IS NULL THEN  -- the site has left its group
+    PERFORM pgquorum_internal.spread_sequence(s.sequence);
+    IF NOT EXISTS (SELECT FROM pgquorum_internal.replication_group) THEN  -- the site has left its group
       DELETE FROM pgquorum_internal.replicated_sequence r USING pg_sequence q
       WHERE r.sequence = s.sequence AND q.seqrelid = r.sequence AND q.seqincrement <> r.block::numeric * pgquorum_internal.sequence_step();
     END IF;
@@ -258,7 +359,7 @@ CREATE FUNCTION pgquorum_internal.rounded_for_setval(seq oid, value bigint) RETU
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT coalesce((SELECT pgquorum_internal.own_value(r, value)::bigint
                    FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence q ON q.seqrelid = r.sequence
-                   WHERE r.sequence = seq AND value BETWEEN q.seqmin AND q.seqmax), value)
+                   WHERE r.sequence = seq AND NOT r.is_open AND value BETWEEN q.seqmin AND q.seqmax), value)
 $$;
 
 CREATE FUNCTION pgquorum_internal.setval(regclass, bigint) RETURNS bigint
@@ -274,7 +375,7 @@ CREATE FUNCTION pgquorum_internal.misaligned_sequences() RETURNS SETOF regclass
 LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
   SELECT (r).sequence::regclass
   FROM (SELECT r FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence q ON q.seqrelid = r.sequence
-        WHERE NOT pg_is_in_recovery()
+        WHERE NOT pg_is_in_recovery() AND NOT r.is_open
           AND r.sequence NOT IN (SELECT relation FROM pg_locks WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock') OFFSET 0) s
   WHERE NOT pgquorum_internal.sequence_is_aligned(r)
 $$;
@@ -309,4 +410,8 @@ REVOKE ALL ON FUNCTION pgquorum_internal.sequence_step(), pgquorum_internal.sequ
   pgquorum_internal.highest_value(regclass, name), pgquorum_internal.standalone_sequences(text),
   pgquorum_internal.schema_sequence_floors(text), pgquorum_internal.spread_schema_sequences(text, jsonb),
   pgquorum_internal.watch_sequences(), pgquorum_internal.rounded_for_setval(oid, bigint), pgquorum_internal.misaligned_sequences() FROM PUBLIC;
+REVOKE ALL ON FUNCTION pgquorum_internal.sequence_columns(regclass), pgquorum_internal.lock_sequence(regclass),
+  pgquorum_internal.mark_sequence(regclass, bigint, boolean, bigint), pgquorum_internal.advance_sequence(regclass, bigint),
+  pgquorum_internal.alter_sequence(regclass, bigint, bigint, bigint), pgquorum_internal.first_unused(regclass, bigint),
+  pgquorum_internal.current_layout(regclass), pgquorum_internal.gives_ids(pg_catalog.pg_sequence) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.misaligned_sequences() TO pgquorum_monitor;

@@ -21,6 +21,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_member.h"
 #include "bgworkers/replication/apply/apply_worker.h"
 #include "bgworkers/replication/database_worker.h"
+#include "bgworkers/replication/ddl/sequences.h"
 #include "bgworkers/replication/send/decoder.h"
 #include "bgworkers/replication/remote/finish_branches.h"
 #include "bgworkers/replication/launcher/housekeeper.h"
@@ -214,6 +215,7 @@ void pgquorum_replication_manager_main(Datum) {
     }
     Look();
     Release();
+    MaintainSequences();
     PublishSiteMetrics();
     pgstat_report_activity(STATE_IDLE, nullptr);
     WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kLookMs, PG_WAIT_EXTENSION);

@@ -1,0 +1,108 @@
+-- Multi-master: setval() stays on this site's values, and moves the sequences of the other sites past its value.
+-- extension/replication/own_setval.cpp calls before_setval(), PostgreSQL's function and after_setval().
+
+CREATE FUNCTION pgquorum_internal.before_setval(seq regclass, value bigint) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM pgquorum_internal.take_sequence(layout, false) FROM pgquorum_internal.current_layout(seq) layout
+  WHERE layout.sequence IS NOT NULL AND pgquorum_internal.is_migration();
+  RETURN pgquorum_internal.rounded_for_setval(seq, value);
+END
+$$;
+
+-- By name: the lowest values that the sequences may give here from now on. It waits for no transaction that only draws.
+CREATE FUNCTION pgquorum_internal.advance_sequences(floors jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $$
+DECLARE
+  s record;
+BEGIN
+  FOR s IN SELECT to_regclass(key) AS sequence, value::bigint AS floor FROM jsonb_each_text(floors) LOOP
+    PERFORM pgquorum_internal.advance_sequence(pgquorum_internal.check_site_access(s.sequence), s.floor)
+    FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = s.sequence;
+  END LOOP;
+END
+$$;
+
+-- Returns why the site has not taken them, or NULL.
+CREATE FUNCTION pgquorum_internal.send_floors(conninfo text, floors jsonb) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM pgquorum_internal.ask_site(conninfo, format('SELECT pgquorum_internal.advance_sequences(%L)', floors));
+  RETURN NULL;
+EXCEPTION WHEN OTHERS THEN
+  RETURN SQLERRM;
+END
+$$;
+
+CREATE FUNCTION pgquorum_internal.after_setval(seq regclass, value bigint, stored bigint, called boolean) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  layout pgquorum_internal.replicated_sequence := pgquorum_internal.current_layout(seq);
+  unused bigint := least(value::numeric + called::integer * layout.block, 9223372036854775807);
+  other record;
+  problem text;
+BEGIN
+  IF layout.sequence IS NULL THEN
+    RETURN;
+  END IF;
+  PERFORM pgquorum_internal.mark_sequence(seq, stored, called, unused);
+  IF unused <= layout.reserved_below AND layout.reserved_for = (SELECT site_id FROM pgquorum_internal.replication_group) THEN
+    RETURN;
+  ELSIF pgquorum_internal.is_migration() AND pgquorum_internal.branches_open_sequences() THEN  -- they may have locked it
+    PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.advance_sequences(%L)', jsonb_build_object(seq, unused)));
+    RETURN;
+  END IF;
+  -- A restore calls setval() for each sequence, and must not wait for a silent site each time.
+  FOR other IN SELECT s.site_id, s.conninfo,
+                      EXISTS (SELECT FROM pgquorum_internal.pending_setval p WHERE p.site_id = s.site_id)
+                      AND NOT pgquorum_internal.is_connected(s.site_id) AS is_away
+               FROM pgquorum_internal.replication_site s ORDER BY s.site_id LOOP
+    problem := CASE WHEN other.is_away THEN 'it is not connected'
+                    ELSE pgquorum_internal.send_floors(other.conninfo, jsonb_build_object(seq, unused)) END;
+    CONTINUE WHEN problem IS NULL;
+    DELETE FROM pgquorum_internal.pending_setval
+    WHERE ctid = ANY (ARRAY(SELECT ctid FROM pgquorum_internal.pending_setval
+                            WHERE site_id = other.site_id AND sequence = seq AND floor <= unused FOR UPDATE SKIP LOCKED));
+    INSERT INTO pgquorum_internal.pending_setval SELECT other.site_id, seq, unused
+    WHERE NOT EXISTS (SELECT FROM pgquorum_internal.pending_setval WHERE site_id = other.site_id AND sequence = seq AND floor > unused);
+    RAISE WARNING 'sequence % has not been moved at site % yet', seq, other.site_id USING ERRCODE = '01000',
+      DETAIL = format('That site may give lower values until it can be told: %s.', problem),
+      HINT = 'Commit this transaction. The alert "setval" lasts until that site has the value.';
+  END LOOP;
+END
+$$;
+
+-- Whether that site is streaming from this one.
+CREATE FUNCTION pgquorum_internal.is_connected(site integer) RETURNS boolean
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = pgquorum_internal.slot_name(site) AND active) $$;
+
+-- For the manager. Returns false if a site is connected and has not taken its values.
+CREATE FUNCTION pgquorum_internal.deliver_setvals() RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  other record;
+  delivered boolean := true;
+BEGIN
+  FOR other IN SELECT p.site_id, min(s.conninfo) AS conninfo, array_agg(p.ctid) AS entries,
+                      jsonb_object_agg(p.sequence::regclass, p.floor ORDER BY p.floor) FILTER (WHERE r.sequence IS NOT NULL) AS floors
+               FROM pgquorum_internal.pending_setval p LEFT JOIN pgquorum_internal.replication_site s USING (site_id)
+                    LEFT JOIN pgquorum_internal.replicated_sequence r USING (sequence) GROUP BY p.site_id LOOP
+    IF other.conninfo IS NOT NULL AND other.floors IS NOT NULL THEN
+      CONTINUE WHEN NOT pgquorum_internal.is_connected(other.site_id);
+      IF pgquorum_internal.send_floors(other.conninfo, other.floors) IS NOT NULL THEN
+        delivered := false;
+        CONTINUE;
+      END IF;
+    END IF;
+    DELETE FROM pgquorum_internal.pending_setval
+    WHERE ctid = ANY (ARRAY(SELECT ctid FROM pgquorum_internal.pending_setval WHERE ctid = ANY (other.entries) FOR UPDATE SKIP LOCKED));
+  END LOOP;
+  RETURN delivered;
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.before_setval(regclass, bigint), pgquorum_internal.advance_sequences(jsonb),
+  pgquorum_internal.send_floors(text, jsonb), pgquorum_internal.after_setval(regclass, bigint, bigint, boolean),
+  pgquorum_internal.is_connected(integer), pgquorum_internal.deliver_setvals() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.advance_sequences(jsonb) TO pgquorum_site;
