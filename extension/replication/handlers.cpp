@@ -12,6 +12,7 @@ extern "C" {
 #include "extension/replication/replicated_ddl.h"
 #include "extension/replication/replication_login.h"
 #include "extension/replication/schema_change.h"
+#include "extension/replication/seed_values.h"
 #include "extension/replication/trigger_writes.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"
@@ -63,7 +64,11 @@ void RunAtSites(RunUtility next, UtilityCall call) {
         pg::CommitOfBranch(castNode(TransactionStmt, call.statement->utilityStmt)->gid));
     pg::Finally([&] { next(call); }, [] { pg::EndSchemaChangeCommit(); });
   } else {
-    replicated_ddl::Run(call, next);
+    static RunUtility inner = next;  // the same at each call
+    replicated_ddl::Run(call, [](UtilityCall here) {
+      seed_values::BeforeStatement(here);
+      inner(here);
+    });
   }
 }
 
@@ -77,6 +82,7 @@ Handlers ReplicationHandlers() {
     handlers.before_plan = [](Query*& query, const char*) {
       own_setval::ReplaceCalls(query);
       trigger_writes::SkipIfApplying(query);
+      query = seed_values::ReplaceDraws(query);
     };
   }
   handlers.before_table_write = [](Oid table) {

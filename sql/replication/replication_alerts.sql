@@ -122,6 +122,10 @@ FROM (
          pg_catalog.format('the sequence gives values of another site: run SELECT setval(%L, last_value) FROM %s', s, s)
   FROM pgquorum_internal.misaligned_sequences() s
   UNION ALL
+  SELECT DISTINCT 'warning', 'setval', site_id, sequence::regclass::text,
+         'that site has not been told of a setval(), and may give values that rows have: it is told when it is connected and upgraded'
+  FROM pgquorum_internal.pending_setval
+  UNION ALL
   SELECT 'critical', 'rows differ', NULL, (d.difference).table_name,
          pg_catalog.format('%s rows are not the same at all sites: system.replication_differences', count(DISTINCT (d.difference).key))
   FROM pgquorum_internal.replication_difference d
