@@ -327,7 +327,8 @@ $$;
 -- ---- what users do to them -----------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.watch_sequences() RETURNS event_trigger
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   s record;
 BEGIN
