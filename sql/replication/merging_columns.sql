@@ -48,9 +48,6 @@ BEGIN
     ELSIF part <> target AND counter.attname <> ALL (pgquorum_internal.counter_columns(target)) THEN
       problem := 'It belongs to one partition only.';
       advice := format('Add it to %s instead.', target);
-    ELSIF NOT pgquorum_internal.has_key(target) THEN
-      problem := 'The table has no key.';
-      advice := 'Add a primary key, or drop the constraint first.';
     ELSIF EXISTS (SELECT FROM pg_index WHERE indrelid = part AND indisunique
                   AND counter.attnum = ANY ((indkey::smallint[])[0:indnkeyatts - 1])) THEN
       problem := format('Column "%s" is part of a key or unique index.', counter.attname);

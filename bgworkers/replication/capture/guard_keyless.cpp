@@ -50,8 +50,8 @@ void RefuseWhatNeedsKey(const TriggerData* data) {
   if (*eager) {
     why = "An eager transaction locks rows by their keys.";
   } else if (TRIGGER_FIRED_BY_UPDATE(data->tg_event) &&
-             RulesOf(data->tg_relation).merging != nullptr) {
-    why = "Its CRDT columns could not be merged with concurrent updates.";
+             RulesOf(data->tg_relation).HasMergingValues()) {
+    why = "Its counters or CRDT columns could not be merged with concurrent updates.";
   }
   if (why != nullptr) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

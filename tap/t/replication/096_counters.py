@@ -10,6 +10,7 @@ from pgquorum_tap.cluster import bindir
 from pgquorum_tap.migrations import OwnedSchema
 from pgquorum_tap.sites import GROUP
 
+OWN_SCHEMA = "SET pgquorum.replicate_ddl = off; CREATE SCHEMA IF NOT EXISTS own AUTHORIZATION app"
 COUNT = "ALTER TABLE {0} ADD CONSTRAINT {1}_counts CHECK (crdt.is_counter({1}))"
 
 
@@ -133,12 +134,17 @@ def what_cannot_count_is_refused(_test, sites):
             (COUNT.format("odd", "id"), "part of a key"), (COUNT.format("odd", "d"), "do nothing else"),
             (COUNT.format("odd", "n") + " NOT VALID", "not validated"), (COUNT.format("odd", "g"), "not generated"),
             ("ALTER TABLE odd ADD CHECK (crdt.is_counter(n) AND n > 0)", "do nothing else"),
-            (COUNT.format("odd_1", "n"), "one partition"), ("CREATE UNIQUE INDEX ON odd (id, c)", "unique index"),
-            ("CREATE TABLE keyless (n int CHECK (crdt.is_counter(n)))", "no key")):
+            (COUNT.format("odd_1", "n"), "one partition"), ("CREATE UNIQUE INDEX ON odd (id, c)", "unique index")):
         sites.migration_fails("node1", statement, "42P16", text)
+    # As a dump has it: the key comes after the rows.
+    sites.migrate("node1", "CREATE TABLE dumped (id int, n int CHECK (crdt.is_counter(n)))")
+    sites.migrate("node1", "INSERT INTO dumped VALUES (1, 10)")
+    sites.migration_fails("node1", "UPDATE dumped SET n = 11", "0A000", "has no key")
+    sites.migrate("node1", "ALTER TABLE dumped ADD PRIMARY KEY (id)")
+    at_once(sites, "UPDATE dumped SET n = n + 1", "UPDATE dumped SET n = n + 2")
+    assert shown(sites, "dumped") == "(1,13)", shown(sites, "dumped")
     for node, check in (("node1", "CHECK (crdt.is_counter(n))"), ("node2", "")):
-        sites.at(node, f"CREATE SCHEMA IF NOT EXISTS own AUTHORIZATION app; SET ROLE app;"
-                       f" CREATE TABLE own.t (id int PRIMARY KEY, n int {check})")
+        sites.at(node, f"{OWN_SCHEMA}; SET ROLE app; CREATE TABLE own.t (id int PRIMARY KEY, n int {check})")
     sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'own.t')", "42P16", "COUNTER n")
     sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'own.t', 'error')", "22023", "counters")
 
@@ -149,7 +155,7 @@ def every_strategy_counts(_test, sites):
     sites.migrate("node1", "CREATE FUNCTION later(anyelement, anyelement, anyelement, int, timestamptz, int, timestamptz)"
                            " RETURNS anyelement IMMUTABLE LANGUAGE sql AS 'SELECT $3'")
     for node in sites.names():
-        sites.at(node, "CREATE SCHEMA IF NOT EXISTS own AUTHORIZATION app")
+        sites.at(node, OWN_SCHEMA)
     for table, rule in rules.items():
         for node in sites.names():
             sites.migrate(node, f"CREATE TABLE own.{table} (id int PRIMARY KEY, n int CHECK (crdt.is_counter(n)) CHECK (n >= 0))")
