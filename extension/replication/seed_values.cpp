@@ -55,6 +55,7 @@ bool MayDrawSeed(Node* node) {
 }
 
 // `function` checks no privilege. Its argument is of type internal, so SQL cannot call it.
+// The constant is a regclass, which EXPLAIN can print.
 Node* ReplaceIdentities(Node* node, void* function) {
   if (node != nullptr && IsA(node, Query)) {
     return reinterpret_cast<Node*>(
@@ -64,7 +65,7 @@ Node* ReplaceIdentities(Node* node, void* function) {
     return expression_tree_mutator(node, compat::Walker(ReplaceIdentities), function);
   }
   const auto* identity = castNode(NextValueExpr, node);
-  Const* sequence = makeConst(INTERNALOID, -1, InvalidOid, sizeof(Datum),
+  Const* sequence = makeConst(REGCLASSOID, -1, InvalidOid, sizeof(Oid),
                               ObjectIdGetDatum(identity->seqid), false, true);
   FuncExpr* call = makeFuncExpr(*static_cast<Oid*>(function), INT8OID, list_make1(sequence),
                                 InvalidOid, InvalidOid, COERCE_EXPLICIT_CALL);

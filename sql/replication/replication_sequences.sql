@@ -55,6 +55,30 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
         WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = seq AND d.classid = 'pg_attrdef'::regclass) u(relation, attnum)
 $$;
 
+-- How sites name a sequence to each other: by a column of a replicated table if it has one, as its own name may differ.
+CREATE FUNCTION pgquorum_internal.sequence_key(seq regclass) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN coalesce((SELECT ARRAY[c.relation::regclass::text, c.column_name] FROM pgquorum_internal.sequence_columns(seq) c
+                   WHERE EXISTS (SELECT FROM pgquorum_internal.replicated_table t WHERE t.relation = c.relation OFFSET 0) ORDER BY 1 LIMIT 1),
+                  '{NULL, NULL}') || seq::text;
+END
+$$;
+
+-- NULL if no such sequence is replicated here.
+CREATE FUNCTION pgquorum_internal.find_sequence(key text) RETURNS regclass
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  parts text[] := key;
+  named oid := to_regclass(parts[3]);
+  -- A column can own one sequence and call another, and sequences_of() has one column for each.
+  candidates oid[] := ARRAY(SELECT sequence FROM pgquorum_internal.sequences_of(to_regclass(parts[1])) WHERE column_name = parts[2]);
+  seq oid := CASE WHEN cardinality(candidates) = 1 THEN candidates[1] ELSE named END;
+BEGIN
+  RETURN (SELECT sequence FROM pgquorum_internal.replicated_sequence WHERE sequence = seq);
+END
+$$;
+
 -- It ascends, and does not cycle or only at an end that is out of reach.
 CREATE FUNCTION pgquorum_internal.gives_ids(q pg_catalog.pg_sequence) RETURNS boolean
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$ SELECT q.seqincrement > 0 AND (NOT q.seqcycle OR q.seqmax >= 1::bigint << 62) $$;
@@ -378,7 +402,10 @@ LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS 
   FROM (SELECT r FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence q ON q.seqrelid = r.sequence
         WHERE NOT pg_is_in_recovery() AND NOT r.is_open
           AND r.sequence NOT IN (SELECT relation FROM pg_locks WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock') OFFSET 0) s
-  WHERE NOT pgquorum_internal.sequence_is_aligned(r)
+  -- draw_reserved() passes through other values under this lock.
+  WHERE CASE WHEN NOT pgquorum_internal.sequence_is_aligned(r) THEN
+          CASE WHEN NOT EXISTS (SELECT FROM pg_locks WHERE relation = (r).sequence AND mode = 'ShareRowExclusiveLock' AND granted OFFSET 0)
+               THEN NOT pgquorum_internal.sequence_is_aligned(r) END END
 $$;
 
 -- ---- site IDs ------------------------------------------------------------------------------------------------
@@ -414,5 +441,6 @@ REVOKE ALL ON FUNCTION pgquorum_internal.sequence_step(), pgquorum_internal.sequ
 REVOKE ALL ON FUNCTION pgquorum_internal.sequence_columns(regclass), pgquorum_internal.lock_sequence(regclass),
   pgquorum_internal.mark_sequence(regclass, bigint, boolean, bigint), pgquorum_internal.advance_sequence(regclass, bigint),
   pgquorum_internal.alter_sequence(regclass, bigint, bigint, bigint), pgquorum_internal.first_unused(regclass, bigint),
-  pgquorum_internal.current_layout(regclass), pgquorum_internal.gives_ids(pg_catalog.pg_sequence) FROM PUBLIC;
+  pgquorum_internal.current_layout(regclass), pgquorum_internal.gives_ids(pg_catalog.pg_sequence),
+  pgquorum_internal.sequence_key(regclass), pgquorum_internal.find_sequence(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.misaligned_sequences() TO pgquorum_monitor;

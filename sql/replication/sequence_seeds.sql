@@ -41,10 +41,10 @@ END
 $$;
 
 -- Whether it is spread here, and no ordinary transaction has drawn from it since it was last positioned.
-CREATE FUNCTION pgquorum_internal.sequence_is_at_rest(name text) RETURNS boolean
+CREATE FUNCTION pgquorum_internal.sequence_is_at_rest(key text) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  seq regclass := (SELECT sequence FROM pgquorum_internal.replicated_sequence WHERE sequence = to_regclass(name));
+  seq regclass := pgquorum_internal.find_sequence(key);
   at_rest boolean := false;
 BEGIN
   IF seq IS NOT NULL THEN
@@ -59,10 +59,10 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT setval(seq, least(next, seqmax)::bigint, next > seqmax) FROM pg_sequence WHERE seqrelid = seq $$;
 
 -- Returns the first value that this site has not used; NULL if the sequence is not spread here.
-CREATE FUNCTION pgquorum_internal.open_sequence(name text) RETURNS numeric
+CREATE FUNCTION pgquorum_internal.open_sequence(key text) RETURNS numeric
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '30s' AS $$
 DECLARE
-  seq regclass := (SELECT sequence FROM pgquorum_internal.replicated_sequence WHERE sequence = to_regclass(name));
+  seq regclass := pgquorum_internal.find_sequence(key);
   layout pgquorum_internal.replicated_sequence;
   unused numeric;
 BEGIN
@@ -88,13 +88,13 @@ BEGIN
 END
 $$;
 
--- By name: the issuing site's layouts, each with its floor.
+-- By key: the issuing site's layouts, each with its floor.
 CREATE FUNCTION pgquorum_internal.close_sequences_as(closed jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   s record;
 BEGIN
-  FOR s IN SELECT to_regclass(key) AS sequence, value FROM jsonb_each(closed) LOOP
+  FOR s IN SELECT pgquorum_internal.find_sequence(key) AS sequence, value FROM jsonb_each(closed) LOOP
     PERFORM pgquorum_internal.align_sequence(pgquorum_internal.sequence_layout(pgquorum_internal.check_site_access(s.sequence), s.value),
                                              (s.value ->> 'floor')::numeric)
     FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = s.sequence AND r.is_open;
@@ -121,6 +121,7 @@ CREATE FUNCTION pgquorum_internal.take_sequence(layout pgquorum_internal.replica
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   seq regclass := layout.sequence;
+  key text := pgquorum_internal.sequence_key(seq);
   at_rest boolean;
   has_departed boolean := EXISTS (SELECT FROM pgquorum_internal.departed_site);
   tables oid[] := ARRAY(SELECT r.relation FROM pgquorum_internal.sequence_columns(seq) c
@@ -135,13 +136,13 @@ BEGIN
     RETURN;
   END IF;
   -- Only rows tell which values a departed site has used.
-  at_rest := true = ALL (pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.sequence_is_at_rest(%L)', seq))::boolean[])
+  at_rest := true = ALL (pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.sequence_is_at_rest(%L)', key))::boolean[])
              AND (tables <> '{}' OR NOT has_departed);
   IF at_rest OR always THEN
     -- Writers lock the table before the sequence.
     PERFORM pgquorum_internal.quiesce_tables('{}', tables);
     SELECT max(u::numeric) INTO unused
-    FROM unnest(pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.open_sequence(%L)', seq))) u;
+    FROM unnest(pgquorum_internal.run_everywhere(format('SELECT pgquorum_internal.open_sequence(%L)', key))) u;
     PERFORM pgquorum_internal.continue_open_sequence(seq, greatest(unused, (
       SELECT max(pgquorum_internal.highest_value(c.relation, c.column_name))::numeric + layout.block
       FROM pgquorum_internal.sequence_columns(seq) c WHERE has_departed AND c.relation = ANY (tables))));
@@ -207,6 +208,10 @@ BEGIN
       CONTINUE;
     END IF;
     reserves := coalesce(reserves, pgquorum_internal.is_migration() AND pgquorum_internal.branches_open_sequences());
+    IF pgquorum_internal.is_migration() AND NOT reserves AND (SELECT seqcycle FROM pg_sequence WHERE seqrelid = layout.sequence) THEN
+      RAISE EXCEPTION 'sequence % cannot cycle while a site runs an earlier release', layout.sequence::regclass USING ERRCODE = '0A000',
+        DETAIL = 'That site would give the values of all sites.', HINT = 'Upgrade every site and run ALTER EXTENSION pgquorum UPDATE there.';
+    END IF;
     floor := pgquorum_internal.sequence_position(layout.sequence, layout.block);
     -- A short sequence has no values to spare.
     IF reserves AND opened.reserved_for IS NOT NULL AND floor + reserved_blocks * layout.block * pgquorum_internal.sequence_step()
@@ -215,8 +220,9 @@ BEGIN
       layout.reserved_below := floor + reserved_blocks * layout.block;
     END IF;
     PERFORM pgquorum_internal.align_sequence(layout, NULL);
-    closed := closed || jsonb_build_object(layout.sequence::regclass, CASE WHEN reserves
-      THEN to_jsonb(layout) || jsonb_build_object('floor', floor) ELSE to_jsonb(floor) END);
+    closed := closed || CASE WHEN reserves
+      THEN jsonb_build_object(pgquorum_internal.sequence_key(layout.sequence), to_jsonb(layout) || jsonb_build_object('floor', floor))
+      ELSE jsonb_build_object(layout.sequence::regclass, floor) END;
   END LOOP;
   IF closed <> '{}' AND pgquorum_internal.is_migration() THEN
     PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.%s(%L)',

@@ -10,15 +10,18 @@ BEGIN
 END
 $$;
 
--- By name: the lowest values that the sequences may give here from now on. It waits for no transaction that only draws.
+-- By key: the lowest values that the sequences may give here from now on. It waits for no transaction that only draws.
 CREATE FUNCTION pgquorum_internal.advance_sequences(floors jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $$
 DECLARE
   s record;
 BEGIN
-  FOR s IN SELECT to_regclass(key) AS sequence, value::bigint AS floor FROM jsonb_each_text(floors) LOOP
-    PERFORM pgquorum_internal.advance_sequence(pgquorum_internal.check_site_access(s.sequence), s.floor)
-    FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = s.sequence;
+  FOR s IN SELECT pgquorum_internal.find_sequence(key) AS sequence, key::text[] AS parts, value::bigint AS floor FROM jsonb_each_text(floors) LOOP
+    IF s.sequence IS NOT NULL THEN
+      PERFORM pgquorum_internal.advance_sequence(pgquorum_internal.check_site_access(s.sequence), s.floor);
+    ELSIF s.parts[1] IS NOT NULL AND to_regclass(s.parts[3]) IS NOT NULL THEN  -- its table is being added
+      RAISE EXCEPTION 'sequence % is not replicated here', s.parts[3] USING ERRCODE = '55000';
+    END IF;
   END LOOP;
 END
 $$;
@@ -40,6 +43,7 @@ DECLARE
   layout pgquorum_internal.replicated_sequence := pgquorum_internal.current_layout(seq);
   unused bigint := least(value::numeric + called::integer * layout.block, 9223372036854775807);
   other record;
+  floors jsonb := jsonb_build_object(pgquorum_internal.sequence_key(seq), unused);
   problem text;
 BEGIN
   IF layout.sequence IS NULL THEN
@@ -49,7 +53,7 @@ BEGIN
   IF unused <= layout.reserved_below AND layout.reserved_for = (SELECT site_id FROM pgquorum_internal.replication_group) THEN
     RETURN;
   ELSIF pgquorum_internal.is_migration() AND pgquorum_internal.branches_open_sequences() THEN  -- they may have locked it
-    PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.advance_sequences(%L)', jsonb_build_object(seq, unused)));
+    PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.advance_sequences(%L)', floors));
     RETURN;
   END IF;
   -- A restore calls setval() for each sequence, and must not wait for a silent site each time.
@@ -58,7 +62,7 @@ BEGIN
                       AND NOT pgquorum_internal.is_connected(s.site_id) AS is_away
                FROM pgquorum_internal.replication_site s ORDER BY s.site_id LOOP
     problem := CASE WHEN other.is_away THEN 'it is not connected'
-                    ELSE pgquorum_internal.send_floors(other.conninfo, jsonb_build_object(seq, unused)) END;
+                    ELSE pgquorum_internal.send_floors(other.conninfo, floors) END;
     CONTINUE WHEN problem IS NULL;
     DELETE FROM pgquorum_internal.pending_setval
     WHERE ctid = ANY (ARRAY(SELECT ctid FROM pgquorum_internal.pending_setval
@@ -85,7 +89,8 @@ DECLARE
   delivered boolean := true;
 BEGIN
   FOR other IN SELECT p.site_id, min(s.conninfo) AS conninfo, array_agg(p.ctid) AS entries,
-                      jsonb_object_agg(p.sequence::regclass, p.floor ORDER BY p.floor) FILTER (WHERE r.sequence IS NOT NULL) AS floors
+                      jsonb_object_agg(pgquorum_internal.sequence_key(p.sequence), p.floor ORDER BY p.floor)
+                        FILTER (WHERE r.sequence IS NOT NULL) AS floors
                FROM pgquorum_internal.pending_setval p LEFT JOIN pgquorum_internal.replication_site s USING (site_id)
                     LEFT JOIN pgquorum_internal.replicated_sequence r USING (sequence) GROUP BY p.site_id LOOP
     IF other.conninfo IS NOT NULL AND other.floors IS NOT NULL THEN

@@ -153,6 +153,14 @@ def setval_moves_other_sites_forward_only(_test, sites):
     assert sites.value("SELECT nextval('loaded_id_seq')", node="node2") == 9010
 
 
+def a_sequence_may_have_another_name_elsewhere(_test, sites):
+    sites.at("node2", "SET pgquorum.replicate_ddl = off; CREATE TYPE named_id_seq AS ()")
+    sites.migrate("node1", create("named", KEYS["identity"]), f"EXPLAIN (VERBOSE) {insert('named')}")
+    assert sites.value("SELECT nextval('named_id_seq1')", node="node2") == 258
+    assert sites.migrate("node1", "SELECT setval('named_id_seq', 5000)") == ""
+    assert sites.value("SELECT nextval('named_id_seq1')", node="node2") == 5010
+
+
 def a_site_that_is_away_is_told_later(_test, sites):
     sites.migrate("node1", create("late"))
     sites.cut()
@@ -200,4 +208,5 @@ main(migrations_count_on_at_any_site, a_migration_may_consist_of_inserts, other_
      a_draw_elsewhere_ends_the_count, a_writer_elsewhere_waits_for_the_migration, a_savepoint_takes_the_sequence_back,
      an_old_snapshot_draws_from_no_former_reserve, altered_sequences_count_as_on_one_server, a_short_sequence_has_no_reserve,
      a_cycle_that_is_out_of_reach_does_not_count, a_restored_dump_moves_all_sites, setval_moves_other_sites_forward_only,
-     a_site_that_is_away_is_told_later, draws_that_race_a_migration_differ, a_crash_repeats_no_id, shared=two_sites)
+     a_sequence_may_have_another_name_elsewhere, a_site_that_is_away_is_told_later, draws_that_race_a_migration_differ,
+     a_crash_repeats_no_id, shared=two_sites)

@@ -37,6 +37,7 @@ def a_site_of_the_last_release_gets_no_seeded_id(test):
         sites.migrate(node, f"{create(node)}; {insert(node, 3)}", f"{ddl(node)}; {insert(node)}")
         assert_no_collision(sites, node, roles=("app",))
     assert ids(sites, "node1")[:3] == up_to(3)
+    sites.refused("node1", "SET ROLE app; CREATE SEQUENCE endless CYCLE", "0A000", "earlier release")
     assert "has not been moved" in sites.migrate("node1", "SELECT setval('node1_id_seq', 100000)")
     sites.at("node2", "ALTER EXTENSION pgquorum UPDATE")
     wait_for(lambda: not sites.at("node1", ALERTS), "site 2 is told")
