@@ -129,7 +129,8 @@ void ConstraintWorld::Write(std::size_t site) {
         continue;
       }
       for (const ConstraintSite& other : sites_) {
-        if (other.known.contains(rival) && other.known.at(rival).stamp > here.known.at(rival).stamp) {
+        if (other.known.contains(rival) &&
+            other.known.at(rival).stamp > here.known.at(rival).stamp) {
           Fail(RowText(rival) + " is deleted as a rival although it has been written since");
         }
       }

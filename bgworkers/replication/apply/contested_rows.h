@@ -14,7 +14,7 @@ namespace pgquorum::replication::server {
 inline constexpr uint64_t kMaxContested = 50'000;
 
 struct ContestedRow {
-  Oid table = InvalidOid;  // invalid: it has no key, and never leaves
+  Oid table = InvalidOid;                       // invalid: it has no key, and never leaves
   TransactionId writer = InvalidTransactionId;  // of the version that is shown
   bool deleted = false;                         // only its entries are left
   bool deleted_with_parent = false;  // displaced for a parent that is gone, ON DELETE CASCADE

@@ -88,8 +88,8 @@ IndexValue* CopyIndexValue(const IndexValue& value) {
   for (int i = 0; i < value.count; ++i) {
     IndexColumn& column = copy->columns[i] = value.columns[i];
     if (!column.is_null) {
-      column.value = datumCopy(column.value, get_typbyval(column.stored_type),
-                               get_typlen(column.stored_type));
+      column.value =
+          datumCopy(column.value, get_typbyval(column.stored_type), get_typlen(column.stored_type));
     }
   }
   return copy;
@@ -167,8 +167,11 @@ HeldRange FindHeldValue(const List* held, const IndexValue& wanted) {
     return CompareIndexValues(*static_cast<HeldValue*>(cell.ptr_value)->value, wanted);
   };
   const ListCell* cells = held->elements;
-  const auto equal = std::ranges::equal_range(cells, cells + held->length, 0, {}, order);
-  return {static_cast<int>(equal.begin() - cells), static_cast<int>(equal.end() - cells)};
+  const ListCell* end = cells + held->length;
+  const ListCell* first =
+      std::partition_point(cells, end, [&](const ListCell& cell) { return order(cell) < 0; });
+  end = std::find_if(first, end, [&](const ListCell& cell) { return order(cell) != 0; });
+  return {static_cast<int>(first - cells), static_cast<int>(end - cells)};
 }
 
 void ValueHolder::Close() const {

@@ -91,9 +91,9 @@ void CastToComparedType(IndexColumn& column) {
   }
   Const* value = makeConst(type, -1, get_typcollation(type), get_typlen(type), column.value, false,
                            get_typbyval(type));
-  Node* cast = coerce_to_target_type(nullptr, reinterpret_cast<Node*>(value), type,
-                                     column.compared_type, -1, COERCION_IMPLICIT,
-                                     COERCE_IMPLICIT_CAST, -1);
+  Node* cast =
+      coerce_to_target_type(nullptr, reinterpret_cast<Node*>(value), type, column.compared_type, -1,
+                            COERCION_IMPLICIT, COERCE_IMPLICIT_CAST, -1);
   if (cast == nullptr) {
     elog(ERROR, "no implicit cast from type %u to type %u", type, column.compared_type);
   }

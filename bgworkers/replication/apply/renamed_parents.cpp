@@ -140,10 +140,12 @@ bool TakeNextRow(TimestampTz before, bool follows) {
 void NoteRenamedParent(Oid table, bytea* key, const Stamp& written, int64_t reference,
                        const bytea* parent_key, const Stamp& renamed) {
   Oid types[] = {OIDOID, BYTEAOID, INT8OID, TIMESTAMPTZOID, BYTEAOID, INT4OID};
-  Datum values[] = {
-      ObjectIdGetDatum(table),     PointerGetDatum(key),
-      Int64GetDatum(reference),    TimestampTzGetDatum(static_cast<TimestampTz>(written.hlc.value())),
-      PointerGetDatum(parent_key), Int32GetDatum(renamed.origin.site.value())};
+  Datum values[] = {ObjectIdGetDatum(table),
+                    PointerGetDatum(key),
+                    Int64GetDatum(reference),
+                    TimestampTzGetDatum(static_cast<TimestampTz>(written.hlc.value())),
+                    PointerGetDatum(parent_key),
+                    Int32GetDatum(renamed.origin.site.value())};
   RunOnCatalog(
       "INSERT INTO pgquorum_internal.renamed_parent VALUES ($1, $2, $3, $4, $5, $6)"
       " ON CONFLICT (relation, key, reference) DO UPDATE SET written_at = $4, parent_key = $5,"
