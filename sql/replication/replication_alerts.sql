@@ -160,7 +160,7 @@ ORDER BY a.severity, a.alert, a.site_id, a.table_name;
 COMMENT ON VIEW system.replication_alerts IS 'what is wrong with this site''s part of its multi-master group, as far as it knows; no row: nothing';
 COMMENT ON COLUMN system.replication_alerts.severity IS 'critical: rows differ or will; warning: it may pass by itself';
 COMMENT ON COLUMN system.replication_alerts.alert IS
-  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, rows differ, schema differs, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
+  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, setval, rows differ, schema differs, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
 COMMENT ON COLUMN system.replication_alerts.site_id IS 'the other site that it is about';
 
 CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint
