@@ -123,6 +123,8 @@ void AddAlterTable(Scope& scope, const AlterTableStmt* alter) {
       AddLock(scope, castNode(RangeVar, command->def), ShareLock);
     } else if (type == AT_ReplicaIdentity) {
       CheckReplicaIdentity(table, castNode(ReplicaIdentityStmt, command->def));
+    } else if (type == AT_AttachPartition && alter->objtype == OBJECT_INDEX) {
+      AddLock(scope, alter->relation, ShareRowExclusiveLock);  // a valid index may become the key
     }
     scope.locks_references = scope.locks_references || type == AT_DropConstraint ||
                              type == AT_AlterConstraint || type == AT_DropColumn ||

@@ -94,7 +94,7 @@ Oid OfUniqueIndex(Oid table, bool by_itself) {
         (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
          errmsg("a unique index of replicated table \"%s\" must be created or dropped at all sites",
                 get_rel_name(table)),
-         errdetail("Use a separate statement for the index, without CONCURRENTLY."),
+         errdetail("Use a separate statement for the index, without CONCURRENTLY or ONLY."),
          errhint("Or SET pgquorum.replicate_ddl = off, and run it at every site.")));
   }
   return table;
@@ -159,8 +159,11 @@ Oid Changed(const Node* node) {
       return HasRenamedPart(reinterpret_cast<const RenameStmt*>(node));
     case T_IndexStmt: {
       const auto* index = reinterpret_cast<const IndexStmt*>(node);
-      return index->unique ? OfUniqueIndex(Shared(index->relation), !index->concurrent)
-                           : InvalidOid;
+      const Oid table = index->unique ? Shared(index->relation) : InvalidOid;
+      // Attaching the partitions' indexes is local, and would make it the key at one site.
+      const bool in_steps =
+          !index->relation->inh && get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE;
+      return OfUniqueIndex(table, !index->concurrent && !in_steps);
     }
     case T_DropStmt: {
       const auto* drop = reinterpret_cast<const DropStmt*>(node);

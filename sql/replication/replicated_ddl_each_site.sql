@@ -234,6 +234,11 @@ DECLARE
      EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target));
 BEGIN
   needs_reset := pgquorum_internal.adapt_merging(target, before -> 'merging') OR needs_reset;
+  -- Without a key, the sites may have kept equal rows of different writers, which matters where rows have state.
+  IF NOT needs_reset AND before ->> 'key' = '' AND pgquorum_internal.has_key(target) THEN
+    needs_reset := EXISTS (SELECT FROM pg_trigger WHERE tgrelid = target AND tgname = 'zz_pgquorum_guard' AND tgnargs > 1)
+                   AND pgquorum_internal.has_rows(target);
+  END IF;
   IF needs_reset AND (before ->> 'has_versions')::boolean THEN
     RAISE EXCEPTION 'table "%" cannot be rewritten while rows have several versions', target USING ERRCODE = '55000',
       HINT = 'system.row_versions() lists them. Choose one of each with system.choose_row_version().';

@@ -112,7 +112,8 @@ BEGIN
     IF (SELECT count(DISTINCT relowner) = 1 FROM pg_class
         WHERE oid IN (SELECT pgquorum_internal.parts_of(c.conrelid) UNION SELECT pgquorum_internal.parts_of(c.confrelid))) THEN
       RETURN QUERY SELECT l.*, reason FROM pgquorum_internal.locate_rows(c.conrelid,
-        format('WHERE %s AND NOT EXISTS (SELECT FROM %s p WHERE %s)', c.full_reference, c.confrelid::regclass, c.refers)) l;
+        format('WHERE %s AND NOT EXISTS (SELECT FROM %s p WHERE %s)', c.full_reference,
+               (SELECT CASE WHEN relkind = 'p' THEN '' ELSE 'ONLY ' END || oid::regclass::text FROM pg_class WHERE oid = c.confrelid), c.refers)) l;
       CONTINUE;
     END IF;
     -- No role may join the tables of two owners, so each value is looked up by itself.

@@ -321,14 +321,18 @@ $$;
 
 -- ---- sequences without a column ------------------------------------------------------------------------------
 
--- Applications take IDs from them, and nothing says for which table.
+-- Applications take IDs from them, and nothing says for which table. Those of unlogged tables count too.
 CREATE FUNCTION pgquorum_internal.standalone_sequences(schema_name text) RETURNS SETOF pg_class
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT c FROM pg_class c JOIN pg_sequence q ON q.seqrelid = c.oid JOIN pg_namespace n ON n.oid = c.relnamespace
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN QUERY
+  SELECT c.* FROM pg_class c JOIN pg_sequence q ON q.seqrelid = c.oid JOIN pg_namespace n ON n.oid = c.relnamespace
   WHERE n.nspname = schema_name AND pgquorum_internal.gives_ids(q)
-    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype IN ('a', 'i', 'e'))
-    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND refclassid = 'pg_class'::regclass AND refobjid = c.oid)
-  ORDER BY c.relname
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
+    AND NOT EXISTS (SELECT FROM pgquorum_internal.sequence_columns(c.oid) u
+                    WHERE u.relation NOT IN (SELECT t.relation FROM pgquorum_internal.unlogged_table t))
+  ORDER BY c.relname;
+END
 $$;
 
 -- By name: layout and floor of those that are spread.

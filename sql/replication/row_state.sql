@@ -222,6 +222,7 @@ DECLARE
   condition text := (SELECT string_agg(format('%I = %L', k, choose_row_version.key ->> k), ' AND ')
                      FROM jsonb_object_keys(choose_row_version.key) k);
   columns text;
+  own_rows text := (SELECT CASE WHEN relkind = 'p' THEN '' ELSE 'ONLY ' END || table_name::text FROM pg_class WHERE oid = table_name);
 BEGIN
   SELECT * INTO v FROM system.row_versions(table_name) r
   WHERE r.key = choose_row_version.key AND r.site_id = choose_row_version.site_id;
@@ -230,21 +231,21 @@ BEGIN
       HINT = 'system.row_versions() shows those that there are.';
   END IF;
   IF v.deleted THEN
-    EXECUTE format('DELETE FROM %s WHERE %s', table_name, condition);
+    EXECUTE format('DELETE FROM %s WHERE %s', own_rows, condition);
     RETURN;
   END IF;
   -- What merges stays as it is; its json is no state.
   chosen := v.row_value::jsonb - ARRAY(SELECT a.attname::text FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
                                        WHERE a.attrelid = table_name AND t.typnamespace = 'crdt'::regnamespace);
-  EXECUTE format('SELECT EXISTS (SELECT FROM %s WHERE %s)', table_name, condition) INTO shown;
+  EXECUTE format('SELECT EXISTS (SELECT FROM %s WHERE %s)', own_rows, condition) INTO shown;
   -- Columns that only defaults may be assigned to stay; there is always one that can be: a key stays the same by it.
   SELECT string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum) INTO columns
   FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
   WHERE a.attrelid = table_name AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
     AND t.typnamespace <> 'crdt'::regnamespace AND NOT (shown AND a.attidentity = 'a');
   IF shown THEN
-    EXECUTE format('UPDATE %1$s SET (%2$s) = (SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, $1)) WHERE %3$s',
-                   table_name, columns, condition) USING chosen;
+    EXECUTE format('UPDATE %4$s SET (%2$s) = (SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, $1)) WHERE %3$s',
+                   table_name, columns, condition, own_rows) USING chosen;
   ELSE
     EXECUTE format('INSERT INTO %1$s (%2$s) OVERRIDING SYSTEM VALUE SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, $1)',
                    table_name, columns) USING chosen;

@@ -12,6 +12,7 @@ BEGIN
   RETURN jsonb_build_object('tables', pgquorum_internal.tables_for_joiner(),
     'schemas', ARRAY(SELECT schema_name FROM pgquorum_internal.replicated_schema),
     'new_schemas', EXISTS (SELECT FROM pgquorum_internal.replicates_new_schemas),
+    'unlogged', ARRAY(SELECT relation::regclass::text FROM pgquorum_internal.unlogged_table),
     'sequences', (SELECT coalesce(jsonb_object_agg(nspname, pgquorum_internal.schema_sequence_floors(nspname)), '{}') FROM pg_namespace
                   WHERE nspname IN (SELECT schema_name FROM pgquorum_internal.replicated_schema)
                      OR oid IN (SELECT relnamespace FROM pgquorum_internal.replicated_table JOIN pg_class c ON c.oid = relation)));
@@ -32,6 +33,8 @@ BEGIN
   PERFORM pgquorum_internal.register_joining(t) FROM jsonb_array_elements(contents -> 'tables') t;
   PERFORM pgquorum_internal.check_references(relation, '') FROM pgquorum_internal.replicated_table;
   PERFORM pgquorum_internal.enroll_schema(s::name) FROM jsonb_array_elements_text(contents -> 'schemas') s;
+  DELETE FROM pgquorum_internal.unlogged_table u  -- the member's own, which came with a copy of its schema
+  WHERE NOT EXISTS (SELECT FROM jsonb_array_elements_text(contents -> 'unlogged') n WHERE to_regclass(n) = u.relation);
   INSERT INTO pgquorum_internal.replicates_new_schemas SELECT WHERE contents -> 'new_schemas' = 'true' ON CONFLICT DO NOTHING;
   PERFORM pgquorum_internal.spread_schema_sequences(key, value) FROM jsonb_each(contents -> 'sequences');
 END

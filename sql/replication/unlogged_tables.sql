@@ -53,6 +53,9 @@ BEGIN
   END IF;
   INSERT INTO pgquorum_internal.ddl_table (relation) VALUES (target) ON CONFLICT DO NOTHING;
   PERFORM pgquorum_internal.send_table(target, false);
+  PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.advance_sequences(%L)',
+                                                   jsonb_build_object(pgquorum_internal.sequence_key(s.sequence), h + 1)))
+  FROM pgquorum_internal.sequences_of(target) s, pgquorum_internal.highest_value(target, s.column_name) h WHERE h IS NOT NULL;
   RETURN true;
 END
 $$;

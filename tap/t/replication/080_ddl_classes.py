@@ -87,6 +87,10 @@ def a_single_table_shares_what_defines_its_rows(_test, sites):
     for statement in ("CREATE INDEX mine ON own.t (v)", "ALTER TABLE own.t ENABLE ROW LEVEL SECURITY"):
         assert "at this site only" in sites.migrate("node1", statement)
     assert sites.value("SELECT to_regclass('own.mine')", node="node2") is None
+    for node in sites.names():
+        sites.migrate(node, "CREATE TABLE own.parts (n int NOT NULL) PARTITION BY RANGE (n)")
+    sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', 'own.parts')")
+    sites.migration_fails("node1", "CREATE UNIQUE INDEX ON ONLY own.parts (n)", "0A000", "at all sites")
     assert "system.add_replicated_database()" in sites.migrate("node1", "CREATE SCHEMA beside")
     assert sites.value("SELECT to_regnamespace('beside')", node="node2") is None
     sites.migration_fails("node1", "DROP FUNCTION own.one() CASCADE", "2BP01", "default value")

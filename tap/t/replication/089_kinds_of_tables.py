@@ -114,6 +114,16 @@ def children_are_tables_of_their_own(_test, sites):
     assert not is_replicated(sites, "keyed")
 
 
+def an_index_becomes_the_key_when_its_last_partition_is_attached(_test, sites):
+    sites.migrate("node1", "CREATE TABLE late (n int NOT NULL, v int) PARTITION BY RANGE (n)",
+                  "CREATE TABLE late_1 PARTITION OF late DEFAULT", "CREATE UNIQUE INDEX late_n ON ONLY late (n)",
+                  "CREATE UNIQUE INDEX late_1_n ON late_1 (n)", "INSERT INTO late VALUES (1, 1)", "UPDATE late SET v = 2",
+                  "ALTER INDEX late_n ATTACH PARTITION late_1_n")
+    assert key_of(sites, "late") == "n"
+    sites.migrate("node2", "UPDATE late SET v = 3")
+    assert rows(sites, "late") == ["(1,3)"]
+
+
 def a_parent_must_be_replicated(_test, sites):
     for node in sites.names():
         sites.at(node, "SET pgquorum.replicate_ddl = off; CREATE SCHEMA own AUTHORIZATION app; SET ROLE app;"
@@ -139,6 +149,10 @@ def unlogged_tables_keep_their_rows(_test, sites):
     sites.migrate("node1", "CREATE UNLOGGED TABLE loaded (n int); INSERT INTO loaded VALUES (1); ALTER TABLE loaded SET LOGGED",
                   "DROP TABLE u")
     assert own_rows(sites, "loaded") == [[1], [1]]
+    sites.migrate("node1", "CREATE UNLOGGED TABLE staged (n serial PRIMARY KEY)",
+                  "INSERT INTO staged SELECT generate_series(1, 1000)", "ALTER TABLE staged SET LOGGED")
+    assert sites.value("INSERT INTO staged DEFAULT VALUES RETURNING n", node="node2") > 1000
+    sites.settle()
     sites.assert_equal()
 
 
@@ -156,5 +170,6 @@ def a_published_column_list_is_refused_until_the_table_is_added(_test, sites):
 
 main(a_unique_index_is_the_key, migrations_add_swap_and_drop_keys, a_partition_has_the_key_of_its_table,
      another_key_at_one_site_makes_dead_letters, a_row_without_a_value_for_the_key_is_a_dead_letter,
-     children_are_tables_of_their_own, a_parent_must_be_replicated,
+     children_are_tables_of_their_own, an_index_becomes_the_key_when_its_last_partition_is_attached,
+     a_parent_must_be_replicated,
      unlogged_tables_keep_their_rows, a_published_column_list_is_refused_until_the_table_is_added, shared=two_sites)
