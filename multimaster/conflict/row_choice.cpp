@@ -1,6 +1,7 @@
 #include "multimaster/conflict/row_choice.h"
 
 #include <algorithm>
+#include <deque>
 #include <iterator>
 #include <numeric>
 #include <optional>
@@ -156,23 +157,39 @@ class RowChooser {
       return false;
     }
     RowSet family = chosen_;
-    family[*highest] = true;
-    for (std::vector<std::size_t> next = {*highest}; !next.empty();) {
-      const std::size_t row = next.back();
-      next.pop_back();
-      if (graph_.HasRivalIn(family, row, false)) {
-        possible_[*highest] = false;
-        return true;
+    if (AddWithAncestors(*highest, family)) {
+      chosen_ = std::move(family);
+    } else {
+      possible_[*highest] = false;
+    }
+    return true;
+  }
+
+  // References that several rows could satisfy come last: an ancestor may do so anyway.
+  bool AddWithAncestors(std::size_t first, RowSet& family) const {
+    std::deque<RowDependency> open;
+    for (std::optional<std::size_t> row = first; row;) {
+      if (graph_.HasRivalIn(family, *row, false)) {
+        return false;
       }
-      for (const RowDependency& dependency : graph_[row].dependencies) {
-        if (RowGraph::NeedsParent(dependency) && !graph_.ParentIn(family, dependency)) {
-          next.push_back(graph_.ParentIn(possible_, dependency).value_or(row));
-          family[next.back()] = true;
+      family[*row] = true;
+      for (const RowDependency& dependency : graph_[*row].dependencies) {
+        if (RowGraph::NeedsParent(dependency)) {
+          open.insert(CountParents(dependency) == 1 ? open.begin() : open.end(), dependency);
         }
       }
+      while (!open.empty() && graph_.ParentIn(family, open.front())) {
+        open.pop_front();
+      }
+      row = open.empty() ? std::nullopt : graph_.ParentIn(possible_, open.front());
     }
-    chosen_ = std::move(family);
     return true;
+  }
+
+  std::ptrdiff_t CountParents(const RowDependency& dependency) const {
+    auto possible = [&](std::size_t row) { return possible_[row]; };
+    return std::ranges::count_if(graph_.Holders(dependency.value), possible) +
+           std::ranges::count_if(graph_.Holders(dependency.default_value), possible);
   }
 
   const RowGraph& graph_;
@@ -187,7 +204,16 @@ bool NeedsWriting(const RowGraph& graph, const RowSet& chosen, std::size_t row) 
          });
 }
 
-// The row and those of its ancestors that are not in their tables yet.
+// Whether an ancestor has to be written with its descendant. One that references a default for now
+// would leave if the step displaces that.
+bool JoinsStep(const RowGraph& graph, const RowSet& chosen, std::size_t row) {
+  return !graph[row].shown ||
+         std::ranges::any_of(graph[row].dependencies, [&](const RowDependency& dependency) {
+           return dependency.cleared && graph.HolderIn(chosen, dependency.value);
+         });
+}
+
+// The row and its pending ancestors.
 std::vector<std::size_t> WithAncestors(const RowGraph& graph, const RowSet& chosen,
                                        std::size_t first, RowSet& visited) {
   std::vector<std::size_t> rows = {first};
@@ -202,7 +228,7 @@ std::vector<std::size_t> WithAncestors(const RowGraph& graph, const RowSet& chos
       }
       visited[*parent] = true;
       next.push_back(*parent);
-      if (!graph[*parent].shown) {
+      if (JoinsStep(graph, chosen, *parent)) {
         rows.push_back(*parent);
       }
     }
@@ -237,7 +263,7 @@ std::vector<ReturnStep> PlanReturns(std::span<const Contender> rows) {
   };
   // The oldest first: parents tend to be older, and then need not share a transaction.
   for (auto row = graph.by_rank().rbegin(); row != graph.by_rank().rend(); ++row) {
-    const bool written = visited[*row] && !rows[*row].shown;
+    const bool written = visited[*row] && JoinsStep(graph, chosen, *row);
     if (!chosen[*row] || written || !NeedsWriting(graph, chosen, *row)) {
       continue;
     }

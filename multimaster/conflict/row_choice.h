@@ -54,7 +54,7 @@ bool IsChallenged(std::span<const Contender> rows);
 // followed. Both are indexes into the rows.
 struct ReturnStep {
   std::vector<std::size_t> leave;
-  std::vector<std::size_t> write;  // several if they need each other; only the first may be shown
+  std::vector<std::size_t> write;  // several if they need each other
 };
 std::vector<ReturnStep> PlanReturns(std::span<const Contender> rows);
 
