@@ -1,10 +1,10 @@
 #include "multimaster/conflict/row_choice.h"
 
 #include <algorithm>
-#include <deque>
 #include <iterator>
 #include <numeric>
 #include <optional>
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -22,10 +22,7 @@ class RowGraph {
  public:
   explicit RowGraph(std::span<const Contender> rows) : rows_(rows), by_rank_(rows.size()) {
     std::iota(by_rank_.begin(), by_rank_.end(), std::size_t{0});
-    std::ranges::sort(by_rank_, [&](std::size_t a, std::size_t b) {
-      return std::tie(rows[b].stamp, rows[a].key, rows[a].table) <
-             std::tie(rows[a].stamp, rows[b].key, rows[b].table);
-    });
+    std::ranges::sort(by_rank_, [&](std::size_t a, std::size_t b) { return IsHigher(a, b); });
     for (std::size_t row : by_rank_) {
       for (std::size_t value : rows[row].values) {
         Add(holders_, value, row);
@@ -40,6 +37,11 @@ class RowGraph {
   const Contender& operator[](std::size_t row) const { return rows_[row]; }
   const std::vector<std::size_t>& by_rank() const { return by_rank_; }
   std::span<const std::size_t> Holders(std::size_t value) const { return At(holders_, value); }
+
+  bool IsHigher(std::size_t a, std::size_t b) const {
+    return std::tie(rows_[b].stamp, rows_[a].key, rows_[a].table) <
+           std::tie(rows_[a].stamp, rows_[b].key, rows_[b].table);
+  }
 
   // The highest in `set`.
   std::optional<std::size_t> HolderIn(const RowSet& set, std::size_t value) const {
@@ -118,17 +120,26 @@ class RowChooser {
  public:
   explicit RowChooser(const RowGraph& graph) : graph_(graph), chosen_(graph.by_rank().size()) {}
 
-  // A row that a ring has excluded may fit once more is decided.
   RowSet Choose() && {
-    for (RowSet before; std::exchange(before, chosen_) != chosen_;) {
-      possible_.assign(chosen_.size(), true);
-      while (ChooseUndisputed() || BreakRing()) {
-      }
+    possible_.assign(chosen_.size(), true);
+    while (ChooseUndisputed() || BreakRing()) {
     }
     return std::move(chosen_);
   }
 
  private:
+  using Parents = std::vector<std::size_t>;  // any one satisfies the reference
+
+  // To find ancestors without rivals among them is NP-complete. Part of the rule: sites that differ
+  // in this bound could show different rows.
+  static constexpr int kMostFamilies = 256;
+
+  // A reference that several rows could satisfy, and which of them is being tried.
+  struct Fork {
+    std::size_t taken = 0;
+    std::size_t parents = 0;
+  };
+
   // Rows that no possible rival outranks, if their parents are such rows too.
   bool ChooseUndisputed() {
     for (std::size_t row : graph_.by_rank()) {
@@ -144,7 +155,7 @@ class RowChooser {
   }
 
   // Each row that is left waits for a rival of its own or of an ancestor. The highest that has a
-  // rival is chosen with its ancestors, or is excluded if they are rivals of each other.
+  // rival is chosen with its ancestors, or is excluded if there are always rivals among them.
   bool BreakRing() {
     std::optional<std::size_t> highest;
     for (std::size_t row : graph_.by_rank()) {
@@ -156,40 +167,77 @@ class RowChooser {
     if (!highest) {
       return false;
     }
-    RowSet family = chosen_;
-    if (AddWithAncestors(*highest, family)) {
-      chosen_ = std::move(family);
+    if (std::optional<RowSet> family = FindFamily(*highest)) {
+      chosen_ = std::move(*family);
     } else {
       possible_[*highest] = false;
     }
     return true;
   }
 
-  // References that several rows could satisfy come last: an ancestor may do so anyway.
-  bool AddWithAncestors(std::size_t first, RowSet& family) const {
-    std::deque<RowDependency> open;
-    for (std::optional<std::size_t> row = first; row;) {
-      if (graph_.HasRivalIn(family, *row, false)) {
-        return false;
+  // The chosen rows with `row` and its ancestors. Backtracks over the forks.
+  std::optional<RowSet> FindFamily(std::size_t row) const {
+    std::vector<Fork> forks;
+    for (int tried = 0; tried < kMostFamilies; ++tried) {
+      RowSet family = chosen_;
+      if (AddWithAncestors(row, forks, family)) {
+        return family;
       }
-      family[*row] = true;
-      for (const RowDependency& dependency : graph_[*row].dependencies) {
-        if (RowGraph::NeedsParent(dependency)) {
-          open.insert(CountParents(dependency) == 1 ? open.begin() : open.end(), dependency);
-        }
+      while (!forks.empty() && ++forks.back().taken == forks.back().parents) {
+        forks.pop_back();
       }
-      while (!open.empty() && graph_.ParentIn(family, open.front())) {
-        open.pop_front();
+      if (forks.empty()) {
+        break;
       }
-      row = open.empty() ? std::nullopt : graph_.ParentIn(possible_, open.front());
     }
-    return true;
+    return std::nullopt;
   }
 
-  std::ptrdiff_t CountParents(const RowDependency& dependency) const {
-    auto possible = [&](std::size_t row) { return possible_[row]; };
-    return std::ranges::count_if(graph_.Holders(dependency.value), possible) +
-           std::ranges::count_if(graph_.Holders(dependency.default_value), possible);
+  // Follows `forks` and appends those that it meets beyond them. References with the fewest parents
+  // come first, since they may settle the others; then ranks decide, not the order of foreign keys.
+  bool AddWithAncestors(std::size_t row, std::vector<Fork>& forks, RowSet& family) const {
+    auto higher = [&](std::size_t a, std::size_t b) { return graph_.IsHigher(a, b); };
+    auto sooner = [&](const Parents& a, const Parents& b) {
+      return a.size() != b.size() ? a.size() < b.size()
+                                  : std::ranges::lexicographical_compare(a, b, higher);
+    };
+    auto in_family = [&](std::size_t parent) -> bool { return family[parent]; };
+    std::multiset<Parents, decltype(sooner)> open(sooner);
+    for (std::size_t passed = 0; !graph_.HasRivalIn(family, row, false);) {
+      family[row] = true;
+      for (const RowDependency& dependency : graph_[row].dependencies) {
+        if (RowGraph::NeedsParent(dependency)) {
+          open.insert(PossibleParents(dependency));
+        }
+      }
+      while (!open.empty() && std::ranges::any_of(*open.begin(), in_family)) {
+        open.erase(open.begin());
+      }
+      if (open.empty()) {
+        return true;
+      }
+      const Parents& parents = *open.begin();
+      if (parents.size() > 1 && passed == forks.size()) {
+        forks.push_back({0, parents.size()});
+      }
+      row = parents[parents.size() > 1 ? forks[passed++].taken : 0];
+    }
+    return false;
+  }
+
+  // By rank, those of the default last. A possible row has at least one.
+  Parents PossibleParents(const RowDependency& dependency) const {
+    Parents parents;
+    auto add = [&](std::size_t value) {
+      std::ranges::copy_if(graph_.Holders(value), std::back_inserter(parents),
+                           [&](std::size_t row) { return possible_[row]; });
+    };
+    add(dependency.value);
+    if (dependency.action == OnMissing::kSetDefault &&
+        dependency.default_value != dependency.value) {
+      add(dependency.default_value);
+    }
+    return parents;
   }
 
   const RowGraph& graph_;

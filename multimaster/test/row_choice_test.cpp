@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <utility>
 #include <vector>
 
 #include "multimaster/conflict/apply_retries.h"
@@ -40,6 +41,45 @@ TEST(RowChoice, OfTwoCyclesThatCrossTheOneWithTheLatestRivalStays) {
   EXPECT_EQ(ChooseRows({{RowAt(4, {0, 2}, {{3}}), RowAt(1, {1, 3}, {{2}}), RowAt(2, {0, 4}, {{5}}),
                          RowAt(3, {1, 5}, {{4}})}}),
             (Chosen{true, true, false, false}));
+}
+
+// In both, the parent that comes first needs the latest row's rival.
+TEST(RowChoice, ARingTriesEachHolderOfAReferencedValue) {
+  EXPECT_EQ(ChooseRows({{RowAt(4, {0, 2}, {{1}}), RowAt(3, {0, 3}, {{1}}), RowAt(2, {1}, {{3}}),
+                         RowAt(1, {1}, {{2}})}}),
+            (Chosen{true, false, false, true}));
+}
+
+TEST(RowChoice, ARingTriesTheDefaultParent) {
+  EXPECT_EQ(
+      ChooseRows({{RowAt(5, {0, 2}, {{1, OnMissing::kSetDefault, 4}}), RowAt(4, {0, 3}, {{4}}),
+                   RowAt(3, {1}, {{3}}), RowAt(2, {5}, {{3}}), RowAt(1, {4, 5}, {{2}})}}),
+      (Chosen{true, false, false, false, true}));
+}
+
+TEST(RowChoice, TheOrderOfForeignKeysDecidesNothing) {
+  // The first holders of the two referenced values are rivals.
+  std::vector<Contender> rows = {RowAt(6, {0, 1}, {{2}, {3}}), RowAt(5, {0}),
+                                 RowAt(4, {2, 4}, {{1}}),      RowAt(3, {3, 4}, {{1}}),
+                                 RowAt(2, {2}, {{1}}),         RowAt(1, {3}, {{1}})};
+  const Chosen expected = {true, false, true, false, false, true};
+  EXPECT_EQ(ChooseRows(rows), expected);
+  std::swap(rows[0].dependencies[0], rows[0].dependencies[1]);
+  EXPECT_EQ(ChooseRows(rows), expected);
+}
+
+TEST(RowChoice, TheSearchForAncestorsIsBounded) {
+  // 2^64 ways to take parents, and the last reference needs the row's rival in each.
+  std::vector<Contender> rows = {RowAt(3, {0, 1}), RowAt(2, {0, 2})};
+  for (std::size_t value = 3; value <= 67; ++value) {
+    rows[0].dependencies.push_back({value});
+    for (uint64_t time : {0U, 1U}) {
+      rows.push_back(RowAt(time, {value}, {{value == 67 ? 2U : 1U}}));
+    }
+  }
+  const Chosen chosen = ChooseRows(rows);
+  EXPECT_FALSE(chosen[0]);
+  EXPECT_TRUE(chosen[1]);
 }
 
 TEST(RowChoice, ACycleReturnsInOneTransaction) {
