@@ -280,7 +280,11 @@ bool World::FaultRestored(Node& node, Node& other) {
     return false;
   }
   for (Node* each : {&node, &other}) {
-    if (!each->witness && each->up && each->pg.state == PgState::kStandby &&
+    // So it does for the only voter of a rule that no settled appointment has ended.
+    const bool only_voter = std::ranges::any_of(global_.rules(), [each](const Rule& rule) {
+      return rule.voters == std::vector<NodeId>{each->id};
+    });
+    if (!each->witness && each->up && each->pg.state == PgState::kStandby && !only_voter &&
         global_.appointment().node != each->id && !global_.recruiting() && each->pg.durable > 20) {
       Trace("restored " + std::to_string(each->id.value()));
       KillNode(*each, Ms(300, 2000));
