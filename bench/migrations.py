@@ -16,7 +16,7 @@ SETTINGS = {"autovacuum": "off", "checkpoint_timeout": "30min"}
 Migration = list[str]
 
 
-class Plain(Sites):
+class Plain(Sites):  # type: ignore[misc]
     """One server without pgquorum."""
 
     extension = "plpgsql"
@@ -29,11 +29,11 @@ class Plain(Sites):
         pass
 
 
-class TwoSites(Sites):
+class TwoSites(Sites):  # type: ignore[misc]
     """The schema public is replicated."""
 
     def __init__(self) -> None:
-        super().__init__(settings={**SETTINGS, "max_prepared_transactions": 10})
+        super().__init__(settings={**SETTINGS, "max_prepared_transactions": "10"})
 
     def up(self) -> "TwoSites":
         super().up()

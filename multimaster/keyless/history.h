@@ -32,7 +32,7 @@ struct Change {
   bool own = false;              // its transaction had written the row, so it runs after arrivals
   std::optional<Digest> before;  // nothing: an insert
   std::optional<Digest> after;   // nothing: a delete
-  auto operator<=>(const Change&) const = default;
+  auto operator<=>(const Change&) const = default;  // NOLINT(modernize-use-nullptr)
 };
 
 // It may be forgotten when its stamp is older than the stable line before the current one.
