@@ -137,12 +137,12 @@ def what_cannot_count_is_refused(_test, sites):
             (COUNT.format("odd_1", "n"), "one partition"), ("CREATE UNIQUE INDEX ON odd (id, c)", "unique index")):
         sites.migration_fails("node1", statement, "42P16", text)
     # As a dump has it: the key comes after the rows.
-    sites.migrate("node1", "CREATE TABLE dumped (id int, n int CHECK (crdt.is_counter(n)))")
-    sites.migrate("node1", "INSERT INTO dumped VALUES (1, 10)")
-    sites.migration_fails("node1", "UPDATE dumped SET n = 11", "0A000", "has no key")
-    sites.migrate("node1", "ALTER TABLE dumped ADD PRIMARY KEY (id)")
-    at_once(sites, "UPDATE dumped SET n = n + 1", "UPDATE dumped SET n = n + 2")
-    assert shown(sites, "dumped") == "(1,13)", shown(sites, "dumped")
+    sites.migrate("node1", "CREATE TABLE restored (id int, n int CHECK (crdt.is_counter(n)))")
+    sites.migrate("node1", "INSERT INTO restored VALUES (1, 10)")
+    sites.migration_fails("node1", "UPDATE restored SET n = 11", "0A000", "has no key")
+    sites.migrate("node1", "ALTER TABLE restored ADD PRIMARY KEY (id)")
+    at_once(sites, "UPDATE restored SET n = n + 1", "UPDATE restored SET n = n + 2")
+    assert shown(sites, "restored") == "(1,13)", shown(sites, "restored")
     for node, check in (("node1", "CHECK (crdt.is_counter(n))"), ("node2", "")):
         sites.at(node, f"{OWN_SCHEMA}; SET ROLE app; CREATE TABLE own.t (id int PRIMARY KEY, n int {check})")
     sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'own.t')", "42P16", "COUNTER n")
