@@ -1,4 +1,4 @@
-# The source archive and the Debian package (docs/installation.md).
+# The source archive and the Debian package (docs/start/installation.md).
 DIST = $(BUILD)/pgquorum-$(VERSION).tar.gz
 
 .PHONY: dist deb check-package

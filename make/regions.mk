@@ -1,4 +1,4 @@
-# A cluster loses a region and returns to it (docs/regions.md).
+# A cluster loses a region and returns to it (docs/backup/regions.md).
 .PHONY: demo-dr
 demo-dr:
 	@scripts/install-deps demo

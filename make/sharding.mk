@@ -1,4 +1,4 @@
-# A shard group joins under load, and a primary dies during the move (docs/sharding.md).
+# A shard group joins under load, and a primary dies during the move (docs/sharding/distributed-tables.md).
 .PHONY: demo-sharding
 demo-sharding:
 	@scripts/install-deps demo

@@ -1,4 +1,4 @@
-# The tests on other major versions of PostgreSQL, and between them (docs/installation.md).
+# The tests on other major versions of PostgreSQL, and between them (docs/start/installation.md).
 VERSIONS ?= 16 17 18
 
 VERSION_PARTS = $(addprefix check-version-,$(VERSIONS))

@@ -10,7 +10,7 @@ REGIONS = {"us-west": ["node1", "node2"], "us-east": ["node3", "node4"]}
 def stretch(cluster):
     """By the statements of the manual."""
     cluster.await_healthy()
-    with Runbook("regions.md", cluster, "Set up") as book:
+    with Runbook("backup/regions.md", cluster, "Set up") as book:
         book.run("Set up", "node1")
         third_site = book.next("Set up")
         if cluster.witnesses:

@@ -17,7 +17,7 @@ GROUP = "g"
 SETTINGS = {"shared_preload_libraries": "pgquorum", "wal_level": "logical", "track_commit_timestamp": "on",
             "max_worker_processes": 20, "pgquorum.replication_databases": "postgres", "fsync": "on",
             "wal_sender_timeout": "5s", "pgquorum.replication_tombstone_interval": 0}
-if "PGQUORUM_APPLIERS" in os.environ:  # every test can run with several, see docs/testing.md
+if "PGQUORUM_APPLIERS" in os.environ:  # every test can run with several, see docs/internals/testing.md
     SETTINGS |= {"pgquorum.replication_appliers": os.environ["PGQUORUM_APPLIERS"], "max_worker_processes": 60}
 
 

@@ -134,7 +134,7 @@ class _Sandbox(Cluster):
 
 class UpgradableCluster(Upgradable, _Sandbox):
     def upgrade_in_service(self, *nodes):
-        """The steps of docs/upgrading.md, with a stop and a start because all nodes share the release's files."""
+        """The steps of docs/operate/upgrading.md, with a stop and a start because all nodes share the release's files."""
         for node in nodes:
             if self.size > 1:
                 pgquorum("node", "drain", node, "--url", self.url("any"))

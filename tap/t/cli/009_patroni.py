@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The migration from Patroni of docs/adoption.md, with Debian's Patroni and its built-in Raft on the loopback interface."""
+"""The migration from Patroni of docs/setup/adoption.md, with Debian's Patroni and its built-in Raft on the loopback interface."""
 import os
 import shutil
 

@@ -200,7 +200,7 @@ def doctor_says_what_to_change(test, cluster):
     for check in ("failure-domains", "alert-rules", "wal-archive", "state-volume", "recovery-time"):
         assert found[check][0] == "warning", (check, found)
     assert found["latency"][0] != "unchecked" and found["alert-delivery"][0] == "ok", found
-    assert all(f"`{check}`" in (DOCS / "doctor.md").read_text() for check in found), found
+    assert all(f"`{check}`" in (DOCS / "setup/doctor.md").read_text() for check in found), found
     shell("doctor --strict", code=3)
     shell("cluster pause")
     result, advice = findings(shell, code=3)["automatic-failover"]
@@ -252,7 +252,7 @@ def a_terminal_gets_color_and_nothing_else(test, cluster):
 
 
 def help_comes_from_the_grammar(test, cluster):
-    page = (DOCS / "cli.md").read_text()
+    page = (DOCS / "reference/cli.md").read_text()
     manual = run("groff", "-man", "-ww", "-Tascii", "-P-cbou", "-rLL=200n", input=pgquorum("man").stdout)
     assert not manual.stderr, manual.stderr
     for words in grammar():

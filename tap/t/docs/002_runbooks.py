@@ -179,8 +179,8 @@ def disk_full(test, cluster):
 
 
 def what_to_watch(test, cluster):
-    """The queries of docs/monitoring.md, on every node."""
-    text = (RUNBOOKS.parent / "monitoring.md").read_text()
+    """The queries of docs/monitor/health.md, on every node."""
+    text = (RUNBOOKS.parent / "monitor/health.md").read_text()
     queries = re.findall(r"`(SELECT [^`]*)`", text)
     assert len(queries) >= 10, queries
     for node in cluster.members():

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""What docs/troubleshooting.md describes: each strange thing is brought about, shows where the page says, and goes away by
-what the page tells to do."""
+"""What docs/monitor/troubleshooting.md describes: each strange thing is brought about, shows where the page says, and goes away
+by what the page tells to do."""
 import os
 import pathlib
 import shutil
@@ -119,7 +119,7 @@ def two_primaries_are_suspected(test, made):
 def the_recipes_run_as_written(test, made):
     cluster, _ = made
     primary = cluster.await_primary()
-    with Runbook("troubleshooting.md", cluster) as book:
+    with Runbook("monitor/troubleshooting.md", cluster) as book:
         shown = book.run("The Raft leader changes often", primary)
         assert "latency_ms" in shown and len(shown.partition("health_score")[2].splitlines()) == 2, shown
         book.run("The Raft leader changes often", primary)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Lines that contradict what failover depends on are overridden and named, wherever they stand (docs/configuration.md)."""
+"""Lines that contradict what failover depends on are overridden and named, wherever they stand
+(docs/operate/configuration.md)."""
 import os
 import signal
 import socket

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What docs/postgresql-internals.md assumes of the server and its programs."""
+"""What docs/internals/postgresql-internals.md assumes of the server and its programs."""
 import concurrent.futures
 import contextlib
 import os

@@ -254,7 +254,7 @@ def a_full_disk_loses_no_commit(test):
             committed += 1
     run("mount", "-o", "remount,size=900m", cluster.storage)
     for node in cluster.data_nodes():
-        cluster.stop(node, "immediate")  # a fast shutdown can hang in a crash restart (docs/troubleshooting.md)
+        cluster.stop(node, "immediate")  # a fast shutdown can hang in a crash restart (docs/monitor/troubleshooting.md)
     for node in cluster.data_nodes():
         cluster.start(node)
     cluster.await_instances()

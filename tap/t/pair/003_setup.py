@@ -25,7 +25,7 @@ def the_manual_makes_a_pair_and_wrong_input_does_not(test):
              "--cluster-address", contact]
     addresses = {"10.0.0.11:7432": contact, "10.1.0.11:5432": place[5],
                  "10.1.0.11:7432": f"{place[7]} --socket-directory {first.data.parent}"}
-    with Runbook("standby-cluster.md", west, "Set up", "Switch over", replace=addresses) as book:
+    with Runbook("backup/standby-cluster.md", west, "Set up", "Switch over", replace=addresses) as book:
         token = book.run("Set up", "node1", PGUSER="admin", PGDATABASE="postgres").strip()
         join_token = pgquorum("cluster", "token", "--url", west.url()).stdout.strip()
         for words, error in ((["dr", "init", "--cluster", "east", "--token", join_token], "not valid for a standby cluster"),

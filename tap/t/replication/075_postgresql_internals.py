@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What docs/postgresql-internals.md assumes of the server, where multi-master sites can show it."""
+"""What docs/internals/postgresql-internals.md assumes of the server, where multi-master sites can show it."""
 import time
 
 from pgquorum_tap import main

@@ -275,7 +275,7 @@ def copy_and_dump(test, cluster):
 
 
 def the_manual_works_and_keys_keep_their_chunks(test, cluster):
-    with Runbook("sharding.md", cluster, "Distribute tables") as manual:
+    with Runbook("sharding/distributed-tables.md", cluster, "Distribute tables") as manual:
         assert "co-located" in manual.run("Distribute tables", "node1")
     AdminSession(cluster)("SELECT system.distribute_table('orders', 'customer_id', 7)")
     chunks = cluster.value("SELECT array_agg(system.chunk_of('orders', k)) FROM unnest('{1,2,3,4,-9999999999,NULL}'::text[]) k")

@@ -14,7 +14,8 @@ from twin.session import Outcome, Result  # noqa: E402
 from twin.shrink import shrink  # noqa: E402
 from twin.workloads import files, names  # noqa: E402
 
-REFUSAL = {"kind": "refusal", "setups": ["shards"], "reason": "It has no such index.", "page": "docs/sharding.md#limits",
+PAGE = "docs/sharding/distributed-tables.md"
+REFUSAL = {"kind": "refusal", "setups": ["shards"], "reason": "It has no such index.", "page": f"{PAGE}#limits",
            "sqlstate": "0A000", "message": "cannot have an exclusion constraint"}
 FAULT = {"name": "f", "area": "router", "setups": ["router"], "kind": "result", "subject": "^SELECT lastval",
          "script": "SELECT lastval();"}
@@ -77,8 +78,8 @@ def nothing_wrong_can_be_accepted(test):
     for change in (*({"kind": kind, "sqlstate": "", "message": ""} for kind in compare.KINDS if kind not in lists.UNPROMISED),
                    *({"sqlstate": state} for state in ("XX000", "XX001", "08006", "57P01", "57014", "23505", "40001", "", "0A")),
                    *({"message": pattern} for pattern in ("", ".*", "cannot have an index|.", "(cannot have an index)?")),
-                   {"kind": "order"}, {"reason": " "}, {"setups": []}, {"setups": ["shard"]}, {"page": "docs/sharding.md"},
-                   {"page": "docs/sharding.md#none"}, {"page": "twin/README.md#rules"}):
+                   {"kind": "order"}, {"reason": " "}, {"setups": []}, {"setups": ["shard"]}, {"page": PAGE},
+                   {"page": f"{PAGE}#none"}, {"page": "twin/README.md#rules"}):
         assert raises(lists.BadEntry, lists.Accepted, **REFUSAL | change), change
     said = "0A000 t cannot have an exclusion constraint"
     assert [kind for kind in compare.KINDS if entry.covers(Difference(kind, "", "", said))] == ["error"]

@@ -19,7 +19,8 @@ SCRIPT = """CREATE TABLE t (k int PRIMARY KEY, v text);
             UPDATE t SET v = 'c' WHERE k = hook(1);
             COMMIT;
             SELECT count(*) FROM bystander;"""
-REFUSAL = lists.Accepted("refusal", ["primary"], "A test.", "docs/sharding.md#limits", "0A000", "^not on this set-up")
+REFUSAL = lists.Accepted("refusal", ["primary"], "A test.", "docs/sharding/distributed-tables.md#limits", "0A000",
+                         "^not on this set-up")
 
 
 class Hooked(Plain):

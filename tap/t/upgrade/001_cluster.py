@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The steps of docs/upgrading.md on a cluster that a release wrote, while clients write."""
+"""The steps of docs/operate/upgrading.md on a cluster that a release wrote, while clients write."""
 import time
 
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
