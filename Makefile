@@ -135,4 +135,4 @@ demo-down:
 .PHONY: help
 help:
 	@sed -n 's/^#   //p' Makefile; \
-	grep -hE '^(check|check-[a-z-]+|lint|format|docs|demo|demo-[a-z]+|install|uninstall installcheck|temp-install|deps|dist|deb|sim|bench-[a-z]+):' Makefile $(wildcard make/*.mk) | cut -d: -f1 | tr ' ' '\n' | sort -u | sed 's/^/  make /'
+	grep -hE '^(check|check-[a-z-]+|lint|format|docs|site|demo|demo-[a-z]+|install|uninstall installcheck|temp-install|deps|dist|deb|sim|bench-[a-z]+):' Makefile $(wildcard make/*.mk) | cut -d: -f1 | tr ' ' '\n' | sort -u | sed 's/^/  make /'

@@ -4,7 +4,7 @@
 RUN_PARTS = scripts/run-parts $(BUILD)
 
 # One part after the other: a compiler beside the servers would disturb their timing.
-CHECK_PARTS = check-libraries check-regress check-tap
+CHECK_PARTS = site check-libraries check-regress check-tap
 check: deps
 	@$(RUN_PARTS) $(if $(PARTS),temp-install $(PARTS),lint temp-install $(CHECK_PARTS))
 
