@@ -15,6 +15,7 @@
 #include "cli/node/node_detach.h"
 #include "cli/sandbox/sandbox.h"
 #include "cli/setup/site_init.h"
+#include "cli/grammar/task_help.h"
 #include "cli/grammar/verb.h"
 #include "cli/grammar/verb_grammar.h"
 #include "pgcommon/version.h"
@@ -56,7 +57,8 @@ void AddMoveStateVerb(CLI::App* node, Action& action) {
 }
 
 void AddNodeVerbs(CLI::App& app, Action& action) {
-  CLI::App* node = app.add_subcommand("node", "One node")->require_subcommand(1);
+  CLI::App* node = app.add_subcommand("node", "Set up, start, stop and maintain one node")
+                       ->require_subcommand(1);
   AddInitVerb(node, action);
   AddMoveStateVerb(node, action);
   AddSetAddressVerb(node, action);
@@ -86,7 +88,8 @@ void AddForceQuorumVerb(CLI::App* cluster, Action& action) {
 }
 
 void AddClusterVerbs(CLI::App& app, Action& action) {
-  CLI::App* cluster = app.add_subcommand("cluster", "The cluster")->require_subcommand(1);
+  CLI::App* cluster =
+      app.add_subcommand("cluster", "Members, health and the primary role")->require_subcommand(1);
   AddJoinVerb(cluster, action);
   AddForceQuorumVerb(cluster, action);
 }
@@ -225,6 +228,7 @@ int Main(std::vector<std::string> words) {
   AddSetupDefaults(app, action);
   AddTableVerbs(app, common, action);
   AddStandbyClusterVerb(app.get_subcommand("dr"), action);
+  ArrangeHelpByTask(app);
   if (!words.empty() && words.front() == kCompleteArgument) {
     words.erase(words.begin());
     std::fputs(CompleteWord(DescribeGrammar(app), words).c_str(), stdout);

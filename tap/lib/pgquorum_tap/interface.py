@@ -92,7 +92,7 @@ def _commands(*words):
         yield from (f"{command} {option}" for option in spellings.split(","))
     for position, _ in enumerate(_section(help_text, "Positionals"), 1):
         yield f"{command} ARGUMENT{position}"
-    for subcommand in _section(help_text, "Subcommands"):
+    for subcommand in _section(help_text, "Subcommands") + _section(help_text, "Spellings of other products"):
         yield from _commands(*words, subcommand.rstrip(","))  # aliases follow the comma
 
 

@@ -266,8 +266,19 @@ def help_comes_from_the_grammar(test, cluster):
         assert done.stdout == offered + "\n", done
 
 
+def help_is_ordered_by_task(test, cluster):
+    sections = {text.partition(":\n")[0]: re.findall(r"^  (\S+(?: \S+)?)  +\S", text, re.MULTILINE)
+                for text in pgquorum("--help").stdout.split("\n\n")}
+    assert sections["Set up a cluster"] == ["node init", "cluster token", "cluster join", "node start"], sections
+    others = sections["Spellings of other products"]
+    assert {"list", "cluster-status", "init-rac"} <= set(others), others
+    commands = [line.split()[0] for line in pgquorum("__complete", "").stdout.splitlines()]
+    assert sorted(sections["Subcommands"] + others) == sorted(commands)
+    assert "Set up a cluster" not in pgquorum("node", "--help").stdout
+
+
 main(sql_on_standard_input, status_in_every_spelling, every_report_works_for_a_monitoring_role,
      no_option_is_accepted_and_ignored, dry_runs_change_nothing,
      a_saved_configuration_can_be_restored, doctor_says_what_to_change, the_extension_of_the_last_release_still_serves,
-     a_terminal_gets_color_and_nothing_else, help_comes_from_the_grammar, a_fence_is_set_and_lifted,
+     a_terminal_gets_color_and_nothing_else, help_comes_from_the_grammar, help_is_ordered_by_task, a_fence_is_set_and_lifted,
      a_role_that_reaches_only_its_own_database, the_search_path_counts_only_for_scripts, shared=three_nodes)
