@@ -24,7 +24,7 @@ class ByTheBook(ByHand):
             words |= {f"10.0.0.{number}:5432": f"{node.host}:{node.port}", f"10.0.0.{number}:7432": self.raft_address(node)}
         words["--cluster-address 10.0.0.11:7432\n"] = (f"--cluster-address {self.raft_address(first)} "
                                                        f"--socket-directory {self.nodes['node2'].data.parent}\n")
-        with Runbook("runbooks/set-up-a-cluster.md", self, replace=words) as book:
+        with Runbook("setup/create-a-cluster.md", self, replace=words) as book:
             book.run("The first node", "node1", "node1")
             self.said = book.run("Add a node", "node1", "node2", PGUSER="dba")
             book.run("Add a node with a token", "node1", PGUSER="dba")

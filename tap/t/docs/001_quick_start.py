@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The README's tour, fed to one shell as if it were pasted. Only the ports and the two directories are replaced."""
+"""The quick start, fed to one shell as if it were pasted. Only the ports and the two directories are replaced."""
 import os
 import re
 
@@ -27,7 +27,7 @@ class Tour(ByHand):
 
     def paste(self, *blocks):
         """Feeds the blocks to one shell without a pause, stopping at the first error; returns the output of each."""
-        text = "".join(f"{block}echo '{SEPARATOR}'\n" for block in blocks)
+        text = "exec 2>&1\n" + "".join(f"{block}echo '{SEPARATOR}'\n" for block in blocks)
         text = re.sub(r"\b54([45])([123])\b",
                       lambda port: str(self._port + (self.size if port[1] == "5" else 0) + int(port[2]) - 1), text)
         text = text.replace(BINDIR, str(bindir())).replace(DIRECTORY, str(self.directory))
@@ -58,11 +58,20 @@ class Tour(ByHand):
                 for node in self.nodes if self.nodes[node].log.exists()}
 
 
+def shapes(output):
+    """Its lines without what differs between runs: figures, and the widths of columns."""
+    return {re.sub(r"-+", "-", re.sub(r"\d+", "0", " ".join(line.split()))) for line in output.splitlines()} - {"…"}
+
+
 def the_tour(test):
     tour = steps()
     assert sorted(tour) == [1, 2, 3, 4, 5, 6, 7], sorted(tour)
     cluster = test.cluster(Tour, nodes=3)
-    _, _, inspected, connected, switched, crashed = cluster.paste(*(tour[number] for number in range(1, 7)))
+    outputs = cluster.paste(*(tour[number] for number in range(1, 7)))
+    for shown, output in zip(steps("text").values(), outputs):
+        missing = shapes(shown) - shapes(output.replace(str(cluster.directory), DIRECTORY))
+        assert shown and not missing, (missing, output)
+    _, _, inspected, connected, switched, crashed = outputs
     assert inspected.count("healthy") == 3, inspected
     assert re.search(r"^ f +\| app$", connected, re.MULTILINE), connected
     assert f" {cluster.nodes['node2'].port}\n" in switched, switched
