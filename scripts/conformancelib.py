@@ -12,7 +12,7 @@ import ast
 import pathlib
 import re
 
-STATES = ("works", "documented", "excused", "partly", "not yet", "not applicable")
+STATES = ("works", "equivalent", "documented", "partly", "missed", "declined", "excused", "not yet", "not applicable")
 FIELDS = ("id", "state", "title", "where", "tests")
 TITLE_MAX = 140
 
@@ -23,13 +23,16 @@ named test does not exist or is not run.
 | state | meaning |
 |---|---|
 | works | a test shows the requirement as it is spelled |
+| equivalent | a test shows the capability under another spelling or in another form; the row says which |
 | documented | the row rests on a page: advice, a term or a measured figure |
-| excused | the rest needs hardware or an outside service that the project lacks; the row says which |
-| partly | a part is missing or untested, or the capability exists only under another spelling |
+| partly | a part is missing or untested |
+| missed | a required figure was measured and not reached |
+| declined | it, or the part that the row names, is left out on purpose |
+| excused | showing the rest needs hardware, a service or a program that the project lacks; the row says which |
 | not yet | not implemented, or nothing shows it |
 | not applicable | there is nothing to build; the row says why |
 
-The rows that are `partly` ask for something that stock PostgreSQL, libpq or pgBackRest rule out:
+These rows are `partly`:
 
 | rows | what is missing | why | use instead |
 |---|---|---|---|
@@ -37,18 +40,24 @@ The rows that are `partly` ask for something that stock PostgreSQL, libpq or pgB
 | LB-13, LBQ-10, SQL-45 | `load_balance_hosts=true` | the client's libpq refuses it before it connects | the value `random` |
 | BKP-07, SEC-06 | AES-256-GCM in a repository | pgBackRest has only CBC | backup files |
 | RAC-47 | recovery in threads | replay takes PostgreSQL's locks, which no thread may | the same setting: pages at once |
+| FEAT-12, SYS-40 | block change tracking for a repository | pgBackRest reads changed files | backup files, PostgreSQL 17 |
+| OBI-02 | `METRICS_DB_PASSWORD` | the stack takes passwords from files | the secret `metrics_password` |
+| SYS-63 | a test with TimescaleDB | Debian has no package of it | |
+| BEN-08 | a success rate of 99.9 % | ten takeovers cannot show it | |
 
 A title gives the required spelling of a statement, setting, view, command, metric or endpoint:
 
 - A program's or metric's product prefix is `pgquorum`; that of an alert or environment variable is left out.
-- A configuration key (`[section] key`, `Config.key`) works when the setting `key` or `pgquorum.key` does, or `section.key`
-  where the key alone is ambiguous. One that is fixed when an object is made, such as a name or an address, works when the
-  command or function that makes the object takes it.
-- A call or object of the programming examples works when a function, view, command or library class offers its arguments
-  and results.
+- A configuration key works when `ALTER SYSTEM` sets it under its own name: `key`, or `section.key` for `[section] key`. No TOML
+  file is read. It is equivalent when it needs another name, is an argument of a command, can only be shown, or is always on.
+- A statement that PostgreSQL cannot parse works when the router and the `pgquorum` program take it as typed. On the server's
+  own port it needs `system.execute()`.
+- A call or object of the programming examples is at best equivalent: a function, view, command or class stands for it.
 
 A test is `file::function`: the Python function of a TAP file, or `Suite.Name` of a GoogleTest. A pg_regress file has no
-functions, so it is followed by the SQL object that it exercises.
+functions, so it is followed by the SQL object that it exercises. Its tier follows: *check* runs in `make check`, and *long* only
+in `make check-long`. *May skip* marks a test that needs root, another program or a newer version
+([which](../tap/skips.txt)), and shows nothing without it.
 """
 
 
@@ -109,12 +118,12 @@ def row_problems(root, row, name, ids, seen):
         yield "where it is, or why not, is missing"
     tests = row["tests"].split()
     pages = [test for test in tests if test.endswith(".md")]
-    if row["state"] == "works" and not tests:
-        yield "works, but names no test"
-    if row["state"] == "works" and pages:
-        yield "works, but names a page; a row that rests on a page is documented"
-    if row["state"] == "documented" and not pages:
-        yield "documented, but names no page"
+    if row["state"] in ("works", "equivalent") and not tests:
+        yield f"{row['state']}, but names no test"
+    if row["state"] in ("works", "equivalent") and pages:
+        yield f"{row['state']}, but names a page; a row that rests on a page is documented"
+    if row["state"] in ("documented", "missed") and not pages:
+        yield f"{row['state']}, but names no page"
     for test in tests:
         if problem := test_problem(root, test):
             yield f"test {test} {problem}"
@@ -166,10 +175,24 @@ def regress_problem(root, path, name):
     return None
 
 
+def listed(path: pathlib.Path) -> set[str]:
+    """The first word of each line."""
+    return set(re.findall(r"^[^#\s]+", path.read_text(), re.M))
+
+
+def tier(test: str, long: set[str], skips: set[str]) -> str:
+    """As scripts/run-tap and the Makefile's check-libraries choose their tests."""
+    file, _, function = test.partition("::")
+    name = file.removeprefix("tap/t/").removesuffix(".py")
+    only_long = {name, f"{name}:{function}"} & long or re.search(r"^tap/t/(upgrade|versions|package)/|bugs_test\.cpp$", file)
+    return ("long" if only_long else "check") + (", may skip" if f"{name}:{function}" in skips else "")
+
+
 def page(root):
     """docs/conformance.md"""
     areas, _ = load(root)
     rows = [r for _, _, rs in areas for r in rs]
+    long, skips = (listed(pathlib.Path(root, "tap", name)) for name in ("long.txt", "skips.txt"))
     count = lambda some: [sum(r["state"] == s for r in some) for s in STATES]
     out = ["# Conformance", "", INTRODUCTION,
            "| area | " + " | ".join(STATES) + " | all |", "|---|" + "---:|" * (len(STATES) + 1)]
@@ -180,9 +203,10 @@ def page(root):
     out.append("| **all** | " + " | ".join(f"**{n}**" for n in count(rows)) + f" | **{len(rows)}** |")
     for name, heading, some in areas:
         out += ["", f"## {name} {heading}", "",
-                "| id | state | requirement | where, or why not | test |", "|---|---|---|---|---|"]
+                "| id | state | requirement | where, or why not | test (tier) |", "|---|---|---|---|---|"]
         for r in some:
-            tests = "<br>".join(f"[{t}](../{t.partition('::')[0]})" for t in r["tests"].split())
+            tests = "<br>".join(f"[{t}](../{t.partition('::')[0]})" + (f" ({tier(t, long, skips)})" if "::" in t else "")
+                                for t in r["tests"].split())
             cells = [r[field].replace("|", "\\|") for field in FIELDS[:-1]]
             out.append("| " + " | ".join(cells + [tests]) + " |")
     return "\n".join(out) + "\n"
