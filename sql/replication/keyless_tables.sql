@@ -66,10 +66,6 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION pgquorum_internal.all_sites_keep_history() RETURNS boolean
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT 't' = ALL (SELECT left(a, 1) FROM unnest(pgquorum_internal.ask_all_sites('SELECT to_regclass(''pgquorum_internal.row_history'') IS NOT NULL')) a) $$;
-
 CREATE FUNCTION pgquorum_internal.tables_with_dead_letters() RETURNS text[]
 LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $$ SELECT ARRAY(SELECT DISTINCT table_name FROM pgquorum_internal.dead_letter) $$;
@@ -79,7 +75,7 @@ AS $$ SELECT ARRAY(SELECT DISTINCT table_name FROM pgquorum_internal.dead_letter
 CREATE FUNCTION pgquorum_internal.histories_to_keep() RETURNS text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF NOT pgquorum_internal.all_sites_keep_history() THEN
+  IF NOT pgquorum_internal.all_sites_are_current() THEN
     RETURN NULL;
   END IF;
   RETURN ARRAY(SELECT DISTINCT unnest(a::text[])
@@ -118,7 +114,7 @@ CREATE FUNCTION pgquorum_internal.verify_keyless(target regclass, patience inter
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET datestyle = 'ISO' SET timezone = 'UTC' AS $$
 DECLARE
   t pgquorum_internal.verified_table := pgquorum_internal.verified_table(target);
-  has_history boolean := pgquorum_internal.all_sites_keep_history();  -- else it is insert-only
+  has_history boolean := pgquorum_internal.all_sites_are_current();  -- else it is insert-only
   moment timestamptz;
   answers text[];
   settled boolean;
@@ -143,7 +139,7 @@ $$;
 REVOKE ALL ON FUNCTION pgquorum_internal.commit_time_of(xid), pgquorum_internal.commit_site_of(xid),
   pgquorum_internal.present_transactions(regclass, bigint), pgquorum_internal.held_transactions(regclass),
   pgquorum_internal.drop_history(regclass), pgquorum_internal.sum_rows_before(regclass, timestamptz), pgquorum_internal.settle_history(regclass),
-  pgquorum_internal.all_sites_keep_history(), pgquorum_internal.tables_with_dead_letters(), pgquorum_internal.histories_to_keep(),
+  pgquorum_internal.tables_with_dead_letters(), pgquorum_internal.histories_to_keep(),
   pgquorum_internal.forget_history(timestamptz, text[]), pgquorum_internal.sum_keyless(text, timestamptz),
   pgquorum_internal.verify_keyless(regclass, interval) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.commit_time_of(xid), pgquorum_internal.commit_site_of(xid) TO pgquorum_site;

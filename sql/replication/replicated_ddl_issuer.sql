@@ -17,14 +17,15 @@ CREATE FUNCTION pgquorum_internal.next_command() RETURNS bigint
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_next_command';
 CREATE FUNCTION pgquorum_internal.has_new_files(target regclass) RETURNS boolean
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_new_files';
-CREATE FUNCTION pgquorum_internal.is_new_table(target regclass) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_new_table';
+CREATE FUNCTION pgquorum_internal.is_new_relation(target regclass) RETURNS boolean
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_new_relation';
 CREATE FUNCTION pgquorum_internal.written_tables() RETURNS oid[]
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_written_tables';
 CREATE FUNCTION pgquorum_internal.has_changed_schema() RETURNS boolean
 LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_changed_schema';
-CREATE FUNCTION pgquorum_internal.branches_are_current() RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_branches_are_current';
+-- Whether all other sites have this release's functions. A transaction asks them once, through its branches if it has some.
+CREATE FUNCTION pgquorum_internal.all_sites_are_current() RETURNS boolean
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_all_sites_are_current';
 CREATE FUNCTION pgquorum_internal.is_in_use(target regclass) RETURNS boolean
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_in_use';
 CREATE FUNCTION pgquorum_internal.run_outside_transaction(conninfo text, setup text, statement text) RETURNS void
@@ -90,7 +91,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.all_have_caught_up(timeout interval) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF NOT pgquorum_internal.branches_are_current() THEN
+  IF NOT pgquorum_internal.all_sites_are_current() THEN
     RETURN pgquorum_internal.all_have_applied(timeout);
   ELSIF NOT pgquorum_internal.others_have_caught_up(timeout) THEN
     RETURN false;
@@ -240,7 +241,7 @@ DECLARE
 BEGIN
   PERFORM pgquorum_internal.hide_password(false) WHERE has_password;
   PERFORM pgquorum_internal.require_own_identity(), pgquorum_internal.open_branches_once(g);
-  IF NOT pgquorum_internal.branches_are_current()
+  IF NOT pgquorum_internal.all_sites_are_current()
      AND 'f' = ANY (pgquorum_internal.run_in_branches($q$SELECT to_regproc('pgquorum_internal.run_schema_change') IS NOT NULL$q$)) THEN
     IF kind = 'object' THEN
       RAISE EXCEPTION 'this statement cannot be replicated to a site of release 0.1.0' USING ERRCODE = '0A000',
@@ -367,8 +368,8 @@ REVOKE ALL ON FUNCTION pgquorum_internal.note_schema_change(), pgquorum_internal
   pgquorum_internal.is_in_use(regclass), pgquorum_internal.run_outside_transaction(text, text, text),
   pgquorum_internal.dependent_tables(oid[]), pgquorum_internal.table_names(oid[]), pgquorum_internal.run_everywhere(text),
   pgquorum_internal.ddl_lock_timeout(), pgquorum_internal.lock_when_applied(oid[], oid[]), pgquorum_internal.parts_now(oid),
-  pgquorum_internal.quiesce_tables(oid[], oid[]), pgquorum_internal.is_new_table(regclass), pgquorum_internal.written_tables(),
-  pgquorum_internal.has_changed_schema(), pgquorum_internal.branches_are_current(), pgquorum_internal.before_write(),
+  pgquorum_internal.quiesce_tables(oid[], oid[]), pgquorum_internal.is_new_relation(regclass), pgquorum_internal.written_tables(),
+  pgquorum_internal.has_changed_schema(), pgquorum_internal.all_sites_are_current(), pgquorum_internal.before_write(),
   pgquorum_internal.all_have_caught_up(interval), pgquorum_internal.referencing_or_referenced(oid[]),
   pgquorum_internal.describe_change(text, text, text, oid), pgquorum_internal.place_in_history(pgquorum_internal.replication_group),
   pgquorum_internal.hide_password(boolean),

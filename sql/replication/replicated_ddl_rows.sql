@@ -34,7 +34,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   sent bytea;
 BEGIN
-  IF NOT pgquorum_internal.branches_are_current() THEN
+  IF NOT pgquorum_internal.all_sites_are_current() THEN
     RETURN false;
   END IF;
   sent := pgquorum_internal.send_row_changes(d.relation, d.sent_before, d.sent_changes, in_use);
@@ -54,7 +54,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.try_send_all_rows(target regclass) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  PERFORM pgquorum_internal.send_all_rows(target) WHERE pgquorum_internal.branches_are_current();
+  PERFORM pgquorum_internal.send_all_rows(target) WHERE pgquorum_internal.all_sites_are_current();
   RETURN FOUND;
 EXCEPTION WHEN unique_violation THEN
   RETURN false;
@@ -136,7 +136,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.note_enrolled(target regclass, was_partition boolean, begun jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF NOT was_partition AND NOT pgquorum_internal.is_new_table(target) AND NOT pgquorum_internal.is_equal_everywhere(target)
+  IF NOT was_partition AND NOT pgquorum_internal.is_new_relation(target) AND NOT pgquorum_internal.is_equal_everywhere(target)
      AND NOT pgquorum_internal.send_rows_made_logged(target) THEN
     RAISE EXCEPTION 'table "%" would become replicated, but has different rows at the sites', target USING ERRCODE = '55000',
       HINT = 'Empty it at all sites but one, and add it there with system.add_replicated_table() first.';

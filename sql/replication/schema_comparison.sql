@@ -89,8 +89,7 @@ DECLARE
   answers text[];
   result jsonb := '[]';
 BEGIN
-  IF pgquorum_internal.has_branches()
-     OR array_position(pgquorum_internal.ask_all_sites($q$SELECT to_regproc('pgquorum_internal.schema_state')$q$), NULL) > 0 THEN
+  IF pgquorum_internal.has_branches() OR NOT pgquorum_internal.all_sites_are_current() THEN
     RETURN false;  -- this transaction changes the schema, or a site has an older release
   END IF;
   states := pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.schema_state()');

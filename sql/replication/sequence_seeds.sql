@@ -11,10 +11,6 @@ LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'p
 COMMENT ON FUNCTION pgquorum_internal.next_identity(internal) IS 'takes the place of an identity column''s default in plans';
 GRANT EXECUTE ON FUNCTION pgquorum_internal.nextval(regclass), pgquorum_internal.next_identity(internal) TO PUBLIC;
 
-CREATE FUNCTION pgquorum_internal.is_migration() RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_migration';
-CREATE FUNCTION pgquorum_internal.is_new_sequence(seq regclass) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_new_sequence';
 CREATE FUNCTION pgquorum_internal.close_sequence_at_commit(seq regclass) RETURNS void
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_close_sequence_at_commit';
 -- The first unused value; NULL if its block does not lie below `below`, or the sequence is in ordinary use.
@@ -29,7 +25,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   layout pgquorum_internal.replicated_sequence := (SELECT r FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = seq);
 BEGIN
-  IF layout IS NULL AND pgquorum_internal.is_new_sequence(seq) THEN
+  IF layout IS NULL AND pgquorum_internal.is_new_relation(seq) THEN
     layout := pgquorum_internal.sequence_layout(seq, NULL);
     layout.is_open := true;
     layout.reserved_for := (SELECT site_id FROM pgquorum_internal.replication_group);
@@ -112,10 +108,6 @@ $$;
 
 -- ---- where the migration is issued ---------------------------------------------------------------------------
 
-CREATE FUNCTION pgquorum_internal.branches_open_sequences() RETURNS boolean
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT 't' = ALL (pgquorum_internal.run_in_branches($q$SELECT to_regproc('pgquorum_internal.open_sequence') IS NOT NULL$q$)) $$;
-
 -- Opens a spread sequence at all sites, and continues it above all their values. Unless `always`, only if it is at rest at all of them.
 CREATE FUNCTION pgquorum_internal.take_sequence(layout pgquorum_internal.replicated_sequence, always boolean) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
@@ -128,7 +120,7 @@ DECLARE
                         JOIN pgquorum_internal.replicated_table r ON r.relation = c.relation);
   unused numeric;
 BEGIN
-  IF NOT pgquorum_internal.branches_open_sequences() THEN
+  IF NOT pgquorum_internal.all_sites_are_current() THEN
     IF always THEN
       RAISE EXCEPTION 'sequence % cannot be altered while a site runs an earlier release', seq USING ERRCODE = '0A000',
         DETAIL = 'That site does not know which values are reserved.', HINT = 'Upgrade every site and run ALTER EXTENSION pgquorum UPDATE there.';
@@ -160,7 +152,7 @@ DECLARE
   seed bigint := (SELECT pgquorum_internal.draw_reserved(seq, layout.block, layout.reserved_below)
                   FROM pgquorum_internal.replication_group WHERE site_id = layout.reserved_for);
 BEGIN
-  IF seed IS NULL AND layout.sequence IS NOT NULL AND pgquorum_internal.is_migration() THEN
+  IF seed IS NULL AND layout.sequence IS NOT NULL AND pgquorum_internal.has_changed_schema() THEN
     PERFORM pgquorum_internal.take_sequence(layout, false);
   END IF;
   RETURN seed;
@@ -171,7 +163,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.before_alter_sequence(seq regclass) RETURNS void
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.take_sequence(r, true) FROM pgquorum_internal.replicated_sequence r
-  WHERE r.sequence = seq AND r.reserved_below IS NOT NULL AND NOT r.is_open AND pgquorum_internal.is_migration()
+  WHERE r.sequence = seq AND r.reserved_below IS NOT NULL AND NOT r.is_open AND pgquorum_internal.has_changed_schema()
 $$;
 
 CREATE FUNCTION pgquorum_internal.before_alter_identity(target regclass, altered name) RETURNS void
@@ -181,7 +173,7 @@ AS $$ SELECT pgquorum_internal.before_alter_sequence(sequence) FROM pgquorum_int
 CREATE FUNCTION pgquorum_internal.before_copy(target regclass, given text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF pgquorum_internal.is_migration() THEN
+  IF pgquorum_internal.has_changed_schema() THEN
     PERFORM pgquorum_internal.take_sequence(r, false)
     FROM pgquorum_internal.sequences_of(target) s,
          LATERAL (SELECT r FROM pgquorum_internal.replicated_sequence r WHERE r.sequence = s.sequence AND NOT r.is_open OFFSET 0) l
@@ -207,8 +199,8 @@ BEGIN
       DELETE FROM pgquorum_internal.replicated_sequence WHERE sequence = opened.sequence;
       CONTINUE;
     END IF;
-    reserves := coalesce(reserves, pgquorum_internal.is_migration() AND pgquorum_internal.branches_open_sequences());
-    IF pgquorum_internal.is_migration() AND NOT reserves AND (SELECT seqcycle FROM pg_sequence WHERE seqrelid = layout.sequence) THEN
+    reserves := pgquorum_internal.has_changed_schema() AND pgquorum_internal.all_sites_are_current();
+    IF pgquorum_internal.has_changed_schema() AND NOT reserves AND (SELECT seqcycle FROM pg_sequence WHERE seqrelid = layout.sequence) THEN
       RAISE EXCEPTION 'sequence % cannot cycle while a site runs an earlier release', layout.sequence::regclass USING ERRCODE = '0A000',
         DETAIL = 'That site would give the values of all sites.', HINT = 'Upgrade every site and run ALTER EXTENSION pgquorum UPDATE there.';
     END IF;
@@ -224,19 +216,18 @@ BEGIN
       THEN jsonb_build_object(pgquorum_internal.sequence_key(layout.sequence), to_jsonb(layout) || jsonb_build_object('floor', floor))
       ELSE jsonb_build_object(layout.sequence::regclass, floor) END;
   END LOOP;
-  IF closed <> '{}' AND pgquorum_internal.is_migration() THEN
+  IF closed <> '{}' AND pgquorum_internal.has_changed_schema() THEN
     PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.%s(%L)',
                                                      CASE WHEN reserves THEN 'close_sequences_as' ELSE 'raise_sequences' END, closed));
   END IF;
 END
 $$;
 
-REVOKE ALL ON FUNCTION pgquorum_internal.is_migration(), pgquorum_internal.is_new_sequence(regclass),
-  pgquorum_internal.close_sequence_at_commit(regclass), pgquorum_internal.draw_reserved(regclass, bigint, bigint),
+REVOKE ALL ON FUNCTION pgquorum_internal.close_sequence_at_commit(regclass), pgquorum_internal.draw_reserved(regclass, bigint, bigint),
   pgquorum_internal.open_if_new(regclass), pgquorum_internal.sequence_is_at_rest(text),
   pgquorum_internal.continue_open_sequence(regclass, numeric), pgquorum_internal.open_sequence(text),
   pgquorum_internal.closing_layout(pgquorum_internal.replicated_sequence), pgquorum_internal.close_sequences_as(jsonb),
-  pgquorum_internal.realign_interrupted_seeds(), pgquorum_internal.branches_open_sequences(),
+  pgquorum_internal.realign_interrupted_seeds(),
   pgquorum_internal.take_sequence(pgquorum_internal.replicated_sequence, boolean), pgquorum_internal.seed_value(regclass),
   pgquorum_internal.before_alter_sequence(regclass), pgquorum_internal.before_alter_identity(regclass, name),
   pgquorum_internal.before_copy(regclass, text[]), pgquorum_internal.close_sequences(oid[]) FROM PUBLIC;

@@ -5,7 +5,7 @@ CREATE FUNCTION pgquorum_internal.before_setval(seq regclass, value bigint) RETU
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.take_sequence(layout, false) FROM pgquorum_internal.current_layout(seq) layout
-  WHERE layout.sequence IS NOT NULL AND pgquorum_internal.is_migration();
+  WHERE layout.sequence IS NOT NULL AND pgquorum_internal.has_changed_schema();
   RETURN pgquorum_internal.rounded_for_setval(seq, value);
 END
 $$;
@@ -52,7 +52,7 @@ BEGIN
   PERFORM pgquorum_internal.mark_sequence(seq, stored, called, unused);
   IF unused <= layout.reserved_below AND layout.reserved_for = (SELECT site_id FROM pgquorum_internal.replication_group) THEN
     RETURN;
-  ELSIF pgquorum_internal.is_migration() AND pgquorum_internal.branches_open_sequences() THEN  -- they may have locked it
+  ELSIF pgquorum_internal.has_changed_schema() AND pgquorum_internal.all_sites_are_current() THEN  -- they may have locked it
     PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.advance_sequences(%L)', floors));
     RETURN;
   END IF;

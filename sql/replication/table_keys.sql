@@ -34,9 +34,7 @@ BEGIN
     RETURN;
   END IF;
   IF NOT EXISTS (SELECT FROM pgquorum_internal.changeable_table WHERE changeable) THEN
-    PERFORM FROM pgquorum_internal.replication_site
-    WHERE pgquorum_internal.ask_site(conninfo, 'SELECT to_regclass(''pgquorum_internal.row_history'')') IS NULL;
-    IF FOUND THEN
+    IF NOT pgquorum_internal.all_sites_are_current() THEN
       RETURN;
     END IF;
   END IF;

@@ -30,10 +30,6 @@ CREATE TRIGGER notes_dropped_schemas AFTER DELETE ON pgquorum_internal.replicate
 FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.note_dropped_schema();
 ALTER TABLE pgquorum_internal.replicated_schema ENABLE ALWAYS TRIGGER notes_dropped_schemas;
 
-CREATE FUNCTION pgquorum_internal.all_sites_follow_schemas() RETURNS boolean
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT array_position(pgquorum_internal.ask_all_sites($q$SELECT to_regproc('pgquorum_internal.expect_schema')$q$), NULL) IS NULL $$;
-
 -- For CREATE SCHEMA in a group that has replicated a schema. If not, it says why.
 CREATE FUNCTION pgquorum_internal.new_schema_is_shared(name name) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
@@ -41,7 +37,7 @@ BEGIN
   IF NOT pgquorum_internal.is_whole_database() THEN
     RAISE NOTICE 'schema "%" is created at this site only', name USING DETAIL = 'The database has schemas that are not replicated.',
       HINT = 'After system.add_replicated_database(), new schemas are replicated.';
-  ELSIF NOT pgquorum_internal.all_sites_follow_schemas() THEN
+  ELSIF NOT pgquorum_internal.all_sites_are_current() THEN
     RAISE WARNING 'schema "%" is created at this site only', name USING HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
   ELSE
     RETURN true;
@@ -55,7 +51,7 @@ LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp 
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
 BEGIN
-  IF NOT pgquorum_internal.all_sites_follow_schemas() THEN
+  IF NOT pgquorum_internal.all_sites_are_current() THEN
     RAISE EXCEPTION 'a whole database cannot be replicated until all sites are updated' USING ERRCODE = '55000',
       HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
   END IF;
@@ -101,7 +97,7 @@ BEGIN
       HINT = 'Create a new schema, and move the other objects with SET SCHEMA.';
   END IF;
   PERFORM pgquorum_internal.require_own_identity(), pgquorum_internal.open_branches_once(g);
-  IF 'f' = ANY (pgquorum_internal.run_in_branches($q$SELECT to_regproc('pgquorum_internal.expect_schema') IS NOT NULL$q$)) THEN
+  IF NOT pgquorum_internal.all_sites_are_current() THEN
     RAISE EXCEPTION 'a replicated schema cannot be renamed until all sites are updated' USING ERRCODE = '0A000',
       HINT = 'Run ALTER EXTENSION pgquorum UPDATE at every site.';
   END IF;
@@ -112,6 +108,6 @@ END
 $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.note_whole_database(), pgquorum_internal.is_whole_database(), pgquorum_internal.note_dropped_schema(),
-  pgquorum_internal.all_sites_follow_schemas(), pgquorum_internal.new_schema_is_shared(name), system.add_replicated_database(text),
+  pgquorum_internal.new_schema_is_shared(name), system.add_replicated_database(text),
   pgquorum_internal.expect_schema(name), pgquorum_internal.replicate_new_schema(name, name) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.expect_schema(name), pgquorum_internal.note_whole_database() TO pgquorum_site;

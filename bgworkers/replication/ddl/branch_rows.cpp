@@ -2,11 +2,10 @@
 
 extern "C" {
 #include "access/htup_details.h"
+#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/indexing.h"
-#include "catalog/pg_inherits.h"
 #include "storage/bufmgr.h"
-#include "storage/lmgr.h"
 #include "utils/builtins.h"
 }
 
@@ -152,13 +151,6 @@ bool SendNetChanges(Oid table, OwnChange kind, CommandId since) {
 
 }  // namespace
 
-List* PartsOf(Oid table) {
-  LockRelationOid(table, AccessShareLock);
-  return get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE
-             ? find_all_inheritors(table, AccessShareLock, nullptr)
-             : list_make1_oid(table);
-}
-
 void ForgetKey(Oid table, const bytea* key) {
   ForgetEntry(Catalogue::kTombstone, table, key);
   ForgetEntry(Catalogue::kRowState, table, key);
@@ -248,11 +240,11 @@ PGQUORUM_FUNCTION(pgquorum_has_new_files) {
   PG_RETURN_BOOL(found);
 }
 
-// pgquorum_internal.is_new_table(target regclass): this transaction has created it.
-PGQUORUM_FUNCTION(pgquorum_is_new_table) {
-  Relation table = table_open(PG_GETARG_OID(0), AccessShareLock);
-  const bool is_new = table->rd_createSubid != InvalidSubTransactionId;
-  table_close(table, NoLock);
+// pgquorum_internal.is_new_relation(target regclass): this transaction has created it.
+PGQUORUM_FUNCTION(pgquorum_is_new_relation) {
+  Relation relation = relation_open(PG_GETARG_OID(0), AccessShareLock);
+  const bool is_new = relation->rd_createSubid != InvalidSubTransactionId;
+  relation_close(relation, AccessShareLock);
   PG_RETURN_BOOL(is_new);
 }
 
@@ -260,7 +252,7 @@ PGQUORUM_FUNCTION(pgquorum_is_new_table) {
 PGQUORUM_FUNCTION(pgquorum_is_in_use) {
   bool used = false;
   ListCell* cell = nullptr;
-  foreach (cell, pgquorum::replication::server::PartsOf(PG_GETARG_OID(0))) {
+  foreach (cell, pgquorum::replication::server::PartsOf(PG_GETARG_OID(0), AccessShareLock)) {
     Relation part = table_open(lfirst_oid(cell), AccessShareLock);
     used = used || part->rd_refcnt > 1;
     table_close(part, NoLock);

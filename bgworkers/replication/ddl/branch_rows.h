@@ -17,6 +17,8 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
+#include "bgworkers/replication/metadata/row_images.h"
+
 namespace pgquorum::replication::server {
 
 inline constexpr int kBranchBatchBytes = 512 * 1024;
@@ -33,17 +35,13 @@ enum class BranchStep : char {
   kEnd = 'e',
 };
 
-// The table and its partitions, locked. A child by inheritance is replicated by itself.
-List* PartsOf(Oid table);
-
 // Calls `visit(leaf)` for the table, or for each of its leaf partitions. The rows of an unlogged
 // one stay at their site.
 template <typename F>
 void ForEachLeaf(Oid table, F visit) {
   ListCell* cell = nullptr;
-  foreach (cell, PartsOf(table)) {
-    if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_RELATION &&
-        get_rel_persistence(lfirst_oid(cell)) == RELPERSISTENCE_PERMANENT) {
+  foreach (cell, LeavesOf(table, AccessShareLock)) {
+    if (get_rel_persistence(lfirst_oid(cell)) == RELPERSISTENCE_PERMANENT) {
       Relation leaf = table_open(lfirst_oid(cell), AccessShareLock);
       visit(leaf);
       table_close(leaf, NoLock);

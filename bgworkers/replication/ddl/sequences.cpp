@@ -181,17 +181,6 @@ PGQUORUM_FUNCTION(pgquorum_next_identity) {
   PG_RETURN_INT64(pgquorum::replication::server::DrawValue(PG_GETARG_OID(0), false));
 }
 
-PGQUORUM_FUNCTION(pgquorum_is_migration) {
-  PG_RETURN_BOOL(pgquorum::replication::server::HasChangedSchema());
-}
-
-PGQUORUM_FUNCTION(pgquorum_is_new_sequence) {
-  Relation relation = relation_open(PG_GETARG_OID(0), AccessShareLock);
-  const bool is_new = relation->rd_createSubid != InvalidSubTransactionId;
-  relation_close(relation, AccessShareLock);
-  PG_RETURN_BOOL(is_new);
-}
-
 // LOCK TABLE takes no sequences.
 PGQUORUM_FUNCTION(pgquorum_lock_sequence) {
   LockRelationOid(PG_GETARG_OID(0), ShareRowExclusiveLock);

@@ -146,14 +146,17 @@ void RowPrinter::End() const {
   }
 }
 
-List* LeavesOf(Oid table, LOCKMODE lock) {
+List* PartsOf(Oid table, LOCKMODE lock) {
   LockRelationOid(table, lock);
-  if (get_rel_relkind(table) != RELKIND_PARTITIONED_TABLE) {
-    return list_make1_oid(table);
-  }
+  return get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE
+             ? find_all_inheritors(table, lock, nullptr)
+             : list_make1_oid(table);
+}
+
+List* LeavesOf(Oid table, LOCKMODE lock) {
   List* leaves = NIL;
   ListCell* cell = nullptr;
-  foreach (cell, find_all_inheritors(table, lock, nullptr)) {
+  foreach (cell, PartsOf(table, lock)) {
     if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_RELATION) {
       leaves = lappend_oid(leaves, lfirst_oid(cell));
     }

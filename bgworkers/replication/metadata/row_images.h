@@ -49,6 +49,8 @@ class RowPrinter {
   int settings_level_ = 0;
 };
 
+// The table and its partitions, locked. A child by inheritance is replicated by itself.
+List* PartsOf(Oid table, LOCKMODE lock);
 // The table if it has storage, else its leaf partitions. Takes that lock on all parts.
 List* LeavesOf(Oid table, LOCKMODE lock);
 

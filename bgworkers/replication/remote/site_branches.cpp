@@ -7,6 +7,7 @@
 #include "bgworkers/replication/remote/site_branches.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "pgcommon/pg.h"
@@ -70,8 +71,8 @@ int g_opened_level = 0;
 int g_saved_level = 0;
 // The outermost savepoint that they still have of a subtransaction that has ended; 0: none.
 int g_ended_level = 0;
-bool g_all_current = false;     // BranchesAreCurrent() has said so in this transaction
-int g_schema_change_level = 0;  // the one that has changed the schema; 0: none
+std::optional<bool> g_all_current;  // what AllSitesAreCurrent() has found in this transaction
+int g_schema_change_level = 0;      // the one that has changed the schema; 0: none
 
 void CloseBranches() {
   for (int i = 0; i < g_branch_count; ++i) {
@@ -97,17 +98,29 @@ void FollowSubtransactions() {
   }
 }
 
-bool BranchesAreCurrent() {
+bool AskWhetherCurrent() {
   constexpr char kQuestion[] = "SELECT to_regproc('pgquorum_internal.receive_changes')";
+  if (g_branch_count == 0) {
+    return pg::AskAsSuperuser(psprintf("SELECT 1 FROM pgquorum_internal.replication_site"
+                                       " WHERE pgquorum_internal.ask_site(conninfo, %s) IS NULL",
+                                       quote_literal_cstr(kQuestion))) == nullptr;
+  }
   for (int i = 0; i < g_branch_count; ++i) {
     if (!g_branches[i].current) {
       FollowSubtransactions();
       g_branches[i].current = g_branches[i].link.AskForText(kQuestion) != nullptr;
     }
   }
-  g_all_current = std::all_of(g_branches, g_branches + g_branch_count,
-                              [](const Branch& branch) { return branch.current; });
-  return g_all_current;
+  return std::all_of(g_branches, g_branches + g_branch_count,
+                     [](const Branch& branch) { return branch.current; });
+}
+
+bool AllSitesAreCurrent() {
+  if (!g_all_current.has_value()) {
+    FollowTransactions();
+    g_all_current = AskWhetherCurrent();
+  }
+  return *g_all_current;
 }
 
 // Branches are named after this transaction's number, and a crash gives numbers again that the log
@@ -169,12 +182,12 @@ void EndBranches(const char* verb) {
     }
   }
   for (int i = 0; i < g_branch_count; ++i) {
-    if (!g_all_current || !g_branches[i].prepared || !LeaveIdle(g_branches[i])) {
+    if (!g_all_current.value_or(false) || !g_branches[i].prepared || !LeaveIdle(g_branches[i])) {
       g_branches[i].link.Close();
     }
   }
   g_branch_count = 0;
-  g_all_current = false;
+  g_all_current.reset();
 }
 
 // Does not raise. A branch that fails is closed, and the transaction can then no longer commit.
@@ -213,14 +226,15 @@ pg::SchemaChangeCommit AgreeOnCommit() {
                     errhint("Call pg_replication_origin_session_reset() first.")));
   }
   const uint16_t site = FactsOfGroup().own_site;
+  const bool with_origins = g_all_current.value_or(false);  // older SQL functions do not ask
   const pg::SchemaChangeCommit commit =
-      g_all_current ? ReserveOrigins(site) : pg::SchemaChangeCommit();
-  for (int i = 0; g_all_current && i < g_branch_count; ++i) {
+      with_origins ? ReserveOrigins(site) : pg::SchemaChangeCommit();
+  for (int i = 0; with_origins && i < g_branch_count; ++i) {
     g_branches[i].link.Start(psprintf("SELECT pgquorum_internal.reserve_origins(%u)", site));
   }
   for (int i = 0; i < g_branch_count; ++i) {
     Branch& branch = g_branches[i];
-    if (g_all_current) {
+    if (with_origins) {
       strlcat(branch.name, pg::CommitInBranchName(commit.time, branch.link.ExpectText()),
               kNameSize);
     }
@@ -257,7 +271,7 @@ void Open(const char* conninfo, const char* name) {
   branch.holds = branch.prepared = false;
   g_opened_level = g_saved_level = GetCurrentTransactionNestLevel();
   g_ended_level = 0;
-  g_all_current = false;
+  g_all_current.reset();  // a site may have joined before the caller's lock
   if (branch.link.is_open() && !branch.idle.HasRun(kReuseMs) &&
       strcmp(branch.conninfo, conninfo) == 0 &&
       branch.link.Run("DISCARD SEQUENCES; DEALLOCATE ALL; BEGIN", kIdleTimeoutMs)) {
@@ -288,6 +302,9 @@ void EndTransactionOfBranches(XactEvent event) {
         ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                         errmsg("a transaction that other sites take part in cannot be prepared")));
       }
+      break;
+    case XACT_EVENT_PREPARE:
+      g_all_current.reset();
       break;
     case XACT_EVENT_COMMIT:
       EndBranches("COMMIT PREPARED");
@@ -376,10 +393,10 @@ PGQUORUM_FUNCTION(pgquorum_has_changed_schema) {
   PG_RETURN_BOOL(pgquorum::replication::server::HasChangedSchema());
 }
 
-// Whether the sites of all branches have this release's functions. Only then does the transaction
+// Whether all other sites have this release's functions. Only then does the transaction
 // give its rows a timestamp, and keep its connections.
-PGQUORUM_FUNCTION(pgquorum_branches_are_current) {
-  PG_RETURN_BOOL(pgquorum::replication::server::BranchesAreCurrent());
+PGQUORUM_FUNCTION(pgquorum_all_sites_are_current) {
+  PG_RETURN_BOOL(pgquorum::replication::server::AllSitesAreCurrent());
 }
 
 // pgquorum_internal.reserve_origins(issuer integer), in a branch: for pg::CommitInBranchName().
