@@ -165,6 +165,9 @@ HeapTuple GuardRow(TriggerData* data) {
   HeapTuple row = TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newtuple : data->tg_trigtuple;
   if (NeedsNoCapture(relation)) {
     NoteReplicatedWrite();
+    if (!TRIGGER_FIRED_BY_INSERT(data->tg_event)) {
+      WaitForClock(StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data)).time);
+    }
     return row;
   }
   if (!TRIGGER_FIRED_BY_INSERT(data->tg_event) && !HasChangedSchema()) {

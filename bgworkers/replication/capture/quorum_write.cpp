@@ -210,10 +210,9 @@ void EndReplicatedWrite(XactEvent event) {
   switch (event) {
     case XACT_EVENT_PRE_COMMIT:
       if (g_write.wrote) {
-        RefuseIfClockIsAhead();
         TakeNames();
         RefuseIfOutOfReach();
-        WaitForClock(g_write.seen);  // its time is taken next
+        AwaitCommitTime();
       }
       break;
     case XACT_EVENT_PRE_PREPARE:
@@ -281,6 +280,11 @@ bool NoteReplicatedWrite() {
 
 void NoteSeen(TimestampTz time) {
   g_write.seen = Max(g_write.seen, time);
+}
+
+void AwaitCommitTime() {
+  RefuseIfClockIsAhead();
+  WaitForClock(g_write.wrote ? g_write.seen : 0);
 }
 
 void AwaitOtherSites(int others) {

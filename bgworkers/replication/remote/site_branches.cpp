@@ -27,6 +27,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/capture/eager_rows.h"
+#include "bgworkers/replication/capture/quorum_write.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/send/output_plugin.h"
@@ -225,6 +226,7 @@ pg::SchemaChangeCommit AgreeOnCommit() {
                            "replicated schema in one transaction"),
                     errhint("Call pg_replication_origin_session_reset() first.")));
   }
+  AwaitCommitTime();
   const uint16_t site = FactsOfGroup().own_site;
   const bool with_origins = g_all_current.value_or(false);  // older SQL functions do not ask
   const pg::SchemaChangeCommit commit =

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """One site's clock jumps, forwards and back: commits stay newer than what they have seen, and the sites agree."""
 import concurrent.futures
+import contextlib
 import random
 import threading
 
@@ -11,7 +12,7 @@ from pgquorum_tap.sites import GROUP
 
 
 def two_sites(test):
-    sites = test.cluster(Clocks, settings={"wal_sender_timeout": "5min"}).group()
+    sites = test.cluster(Clocks, settings={"wal_sender_timeout": "5min", "max_prepared_transactions": 4}).group()
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY, v text)", "t")
     sites.replicate("CREATE TABLE k (id int PRIMARY KEY, v text, n crdt.pn_counter DEFAULT 0)", "k")
     return sites
@@ -52,6 +53,21 @@ def a_clock_that_is_set_back_is_waited_for(_test, sites):
             connection.commit()
         connection.close()
         everywhere(sites, table, "back before the commit")
+
+
+def a_migration_is_newer_than_the_rows_that_it_overwrites(_test, sites):
+    written = "SELECT pg_xact_commit_timestamp(xmin) FROM t WHERE id = 1"
+    steps = ["UPDATE t SET v = 'migrated'", "ALTER TABLE t ALTER v DROP DEFAULT"]
+    for migration in (steps, steps[::-1]):
+        sites.at("node2", "UPDATE t SET v = 'before'")
+        before = sites.value(written, node="node2")
+        with contextlib.closing(sites.connect("node2")) as connection:
+            connection.autocommit = False
+            connection.cursor().execute("; ".join(migration))
+            sites.set_clock(-3)
+            connection.commit()
+        sites.set_clock(0)
+        assert all(sites.value(written, node=node) > before for node in sites.names()), migration
 
 
 def a_clock_that_is_far_behind_refuses_newer_rows(_test, sites):
@@ -156,5 +172,6 @@ def a_clock_that_is_far_ahead_is_refused(_test, sites):
 
 
 main(what_comes_from_the_future_waits_for_it, a_clock_that_is_set_back_is_waited_for,
+     a_migration_is_newer_than_the_rows_that_it_overwrites,
      a_clock_that_is_far_behind_refuses_newer_rows, what_is_waited_for_takes_as_long_as_ever, sites_agree_while_it_jumps,
      a_clock_that_is_far_ahead_is_refused, shared=two_sites)
