@@ -61,6 +61,13 @@ EXCEPTION WHEN unique_violation THEN
 END
 $$;
 
+-- The way that always works: the other sites delete their rows, and insert this one's.
+CREATE FUNCTION pgquorum_internal.replace_all_rows(target regclass) RETURNS void
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.reset_table(%L, false)', target));
+  SELECT pgquorum_internal.send_rows(target, NULL);
+$$;
+
 -- Gives all sites the rows that this one has. `may_be_equal`: they have run the same statement, so compare before sending.
 CREATE FUNCTION pgquorum_internal.send_table(target regclass, may_be_equal boolean) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
@@ -74,9 +81,10 @@ BEGIN
   IF NOT equal THEN
     equal := pgquorum_internal.try_send_all_rows(target);
   END IF;
-  PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.reset_table(%L, %L)', target, equal));
-  IF NOT equal THEN
-    PERFORM pgquorum_internal.send_rows(target, NULL);
+  IF equal THEN
+    PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.reset_table(%L, true)', target));
+  ELSE
+    PERFORM pgquorum_internal.replace_all_rows(target);
   END IF;
   PERFORM pgquorum_internal.note_sent(target);
 END
@@ -121,12 +129,11 @@ BEGIN
     END IF;
     IF NOT in_use THEN
       PERFORM pgquorum_internal.send_table(t.relation, false);
-    ELSIF pgquorum_internal.try_send_all_rows(t.relation) THEN
-      PERFORM pgquorum_internal.note_sent(t.relation);
     ELSE
-      RAISE WARNING 'other sites run this schema change without the latest rows of table "%"', t.relation::regclass
-        USING DETAIL = 'A running statement is writing the table. Its rows are sent later in this transaction.',
-              HINT = 'If this refreshes a materialized view, refresh it again after the statement.';
+      IF NOT pgquorum_internal.try_send_all_rows(t.relation) THEN
+        PERFORM pgquorum_internal.replace_all_rows(t.relation);
+      END IF;
+      PERFORM pgquorum_internal.note_sent(t.relation);
     END IF;
   END LOOP;
 END
@@ -141,7 +148,7 @@ BEGIN
     RAISE EXCEPTION 'table "%" would become replicated, but has different rows at the sites', target USING ERRCODE = '55000',
       HINT = 'Empty it at all sites but one, and add it there with system.add_replicated_table() first.';
   END IF;
-  -- While its former parent was in use, the rows of a detached partition were not sent.
+  -- While its former parent was in use, the rows of a detached partition may not have been reset.
   INSERT INTO pgquorum_internal.ddl_table (relation, sent_before, sent_parts)
   VALUES (target, pgquorum_internal.next_command(),
           CASE WHEN NOT (was_partition AND (begun ->> 'in_use')::boolean) THEN pgquorum_internal.parts_now(target) END)
@@ -154,4 +161,4 @@ REVOKE ALL ON FUNCTION pgquorum_internal.send_rows(regclass, bigint), pgquorum_i
   pgquorum_internal.note_enrolled(regclass, boolean, jsonb), pgquorum_internal.send_row_changes(regclass, bigint, bytea, boolean),
   pgquorum_internal.send_all_rows(regclass), pgquorum_internal.try_send_changes(pgquorum_internal.ddl_table, boolean),
   pgquorum_internal.try_send_all_rows(regclass), pgquorum_internal.send_changed_rows(pgquorum_internal.ddl_table, boolean),
-  pgquorum_internal.is_equal_everywhere(regclass) FROM PUBLIC;
+  pgquorum_internal.is_equal_everywhere(regclass), pgquorum_internal.replace_all_rows(regclass) FROM PUBLIC;

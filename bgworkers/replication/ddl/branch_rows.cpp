@@ -7,6 +7,7 @@ extern "C" {
 #include "catalog/indexing.h"
 #include "storage/bufmgr.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 }
 
 #include "bgworkers/replication/metadata/catalogue.h"
@@ -149,6 +150,17 @@ bool SendNetChanges(Oid table, OwnChange kind, CommandId since) {
   return complete;
 }
 
+void SendAsInsertions(Oid table) {
+  CommandCounterIncrement();
+  PushActiveSnapshot(GetLatestSnapshot());
+  ForEachLeaf(table, [&](Relation leaf) {
+    RowSender sender(table, leaf, OwnChange::kInserted);
+    ForEachRow(leaf, GetActiveSnapshot(), [&](HeapTuple row, Buffer) { sender.Add(row); });
+    sender.Flush();
+  });
+  PopActiveSnapshot();
+}
+
 }  // namespace
 
 void ForgetKey(Oid table, const bytea* key) {
@@ -217,11 +229,15 @@ const char* TableLiteral(Oid table) {
 PGQUORUM_FUNCTION(pgquorum_send_rows) {
   using namespace pgquorum::replication::server;
   Oid table = PG_GETARG_OID(0);
-  CommandId since = PG_ARGISNULL(1) ? FirstCommandId : static_cast<CommandId>(PG_GETARG_INT64(1));
   int level = pgquorum::pg::BeginPlainOutput();
-  // Deletions first, so that no unique value is there twice in between.
-  bool sent = (PG_ARGISNULL(1) || SendNetChanges(table, OwnChange::kDeleted, since)) &&
-              SendNetChanges(table, OwnChange::kInserted, since);
+  bool sent = true;
+  if (PG_ARGISNULL(1)) {
+    SendAsInsertions(table);
+  } else {  // deletions first, so that no unique value is there twice in between
+    const auto since = static_cast<CommandId>(PG_GETARG_INT64(1));
+    sent = SendNetChanges(table, OwnChange::kDeleted, since) &&
+           SendNetChanges(table, OwnChange::kInserted, since);
+  }
   pgquorum::pg::EndPlainOutput(level);
   PG_RETURN_BOOL(sent);
 }

@@ -96,6 +96,16 @@ def a_unique_value_may_move_in_any_order(_test, sites):
     assert sites.everywhere("SELECT array_agg(place ORDER BY id) FROM queue") == [([8, 7, 6, 5, 4],)]
 
 
+def a_view_is_refreshed_while_unique_values_move(_test, sites):
+    """Two rows swap their values behind a cursor, after a rewrite. Neither can be written first at the other site."""
+    sites.migrate("node1", "CREATE TABLE seat (id int PRIMARY KEY, place int UNIQUE)",
+                  "INSERT INTO seat VALUES (1, 1), (2, 2)", "CREATE MATERIALIZED VIEW seating AS TABLE seat",
+                  "BEGIN", "TRUNCATE seat", "INSERT INTO seat VALUES (1, 2), (2, 1)", "DECLARE c CURSOR FOR TABLE seat",
+                  "REFRESH MATERIALIZED VIEW seating", "COMMIT")
+    assert sites.everywhere("TABLE seating ORDER BY id") == [(1, 2), (2, 1)]
+    sites.assert_equal()
+
+
 def a_row_without_a_key_may_be_updated_many_times(_test, sites):
     sites.migrate("node1", "CREATE TABLE tally (n int, padding text); ALTER TABLE tally ALTER padding SET STORAGE PLAIN;"
                            " INSERT INTO tally VALUES (0, repeat('x', 4000));"
@@ -158,6 +168,9 @@ def a_site_of_an_earlier_release_gets_deletes_and_inserts(_test, sites):
     sites.migrate("node1", "ALTER TABLE mixed ADD m int; UPDATE mixed SET m = 1")
     assert sites.everywhere("SELECT m, (pgquorum_internal.stamp_of(xmin)).time FROM mixed") == [(1, 0)]
     sites.migrate("node1", "ALTER TABLE mixed ADD r float DEFAULT random()")
+    sites.migrate("node1", "BEGIN", "INSERT INTO mixed VALUES (2)", "DECLARE c CURSOR FOR TABLE mixed",
+                  "CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM mixed", "COMMIT")
+    assert sites.everywhere("TABLE counted") == [(2,)]
     sites.at("node2", rename.format("hidden", "receive_changes"))
     sites.assert_equal()
 
@@ -167,4 +180,4 @@ main(rows_have_the_time_and_site_of_their_commit, a_backfilled_row_outranks_its_
      a_unique_value_may_move_in_any_order, a_row_without_a_key_may_be_updated_many_times,
      a_table_that_leaves_its_extension_is_replicated, a_view_that_a_trigger_refreshes_has_the_statements_rows,
      a_site_of_an_earlier_release_gets_deletes_and_inserts, origin_none_gets_a_migrations_rows_where_it_was_issued,
-     shared=two_sites)
+     a_view_is_refreshed_while_unique_values_move, shared=two_sites)
