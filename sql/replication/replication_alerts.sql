@@ -63,6 +63,12 @@ CREATE TABLE pgquorum_internal.schema_comparison (
   catalog_versions text[] NOT NULL,
   differences jsonb NOT NULL
 );
+-- Why the attempts after it have had no result.
+CREATE TABLE pgquorum_internal.comparison_obstacle (
+  only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one),
+  since timestamptz NOT NULL DEFAULT now(),
+  reason text NOT NULL -- of the last one
+);
 
 -- ---- alerts and totals ---------------------------------------------------------------------------------------
 
@@ -135,6 +141,12 @@ FROM (
   SELECT 'warning', 'schema differs', NULL, d.table_name, d.message
   FROM pgquorum_internal.schema_comparison c, pg_catalog.jsonb_to_recordset(c.differences) d(table_name text, message text)
   UNION ALL
+  SELECT 'warning', 'schema not compared', NULL, NULL,
+         pg_catalog.format('no comparison has had a result since %s: %s', o.since::timestamptz(0), o.reason)
+  FROM pgquorum_internal.comparison_obstacle o
+  WHERE EXISTS (SELECT FROM pgquorum_internal.replication_site)
+    AND o.since < pg_catalog.clock_timestamp() - 3 * pg_catalog.current_setting('pgquorum.replication_tombstone_interval', true)::interval
+  UNION ALL
   SELECT 'warning', 'rows displaced', NULL, r.table_name, pg_catalog.format('%s rows are kept out by others: system.displaced_rows', count(*))
   FROM system.displaced_rows r GROUP BY r.table_name
   UNION ALL
@@ -160,7 +172,7 @@ ORDER BY a.severity, a.alert, a.site_id, a.table_name;
 COMMENT ON VIEW system.replication_alerts IS 'what is wrong with this site''s part of its multi-master group, as far as it knows; no row: nothing';
 COMMENT ON COLUMN system.replication_alerts.severity IS 'critical: rows differ or will; warning: it may pass by itself';
 COMMENT ON COLUMN system.replication_alerts.alert IS
-  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, setval, rows differ, schema differs, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
+  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, setval, rows differ, schema differs, schema not compared, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
 COMMENT ON COLUMN system.replication_alerts.site_id IS 'the other site that it is about';
 
 CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint

@@ -205,6 +205,7 @@ BEGIN
   DELETE FROM pgquorum_internal.replicated_schema;
   DELETE FROM pgquorum_internal.replicates_new_schemas;
   DELETE FROM pgquorum_internal.schema_comparison;
+  DELETE FROM pgquorum_internal.comparison_obstacle;
   DELETE FROM pgquorum_internal.pending_copy;
   DELETE FROM pgquorum_internal.copied_transaction;
   DELETE FROM pgquorum_internal.changeable_table;

@@ -143,7 +143,11 @@ BEGIN
     forgotten := pgquorum_internal.collect_tombstones();
     PERFORM pgquorum_internal.fold_departed_sites();
   ELSIF task = 'schemas' THEN
-    PERFORM pgquorum_internal.compare_schemas(true);
+    BEGIN
+      PERFORM pgquorum_internal.compare_schemas(true);
+    EXCEPTION WHEN OTHERS THEN
+      PERFORM pgquorum_internal.report_comparison_obstacle(SQLERRM);
+    END;
   ELSIF task = 'verify' THEN
     PERFORM system.verify_convergence((SELECT name FROM pgquorum_internal.replication_group));
   END IF;

@@ -13,7 +13,8 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET j
         UNION ALL SELECT xmin FROM pg_operator UNION ALL SELECT xmin FROM pg_collation UNION ALL SELECT xmin FROM pg_statistic_ext
         UNION ALL SELECT xmin FROM pg_opclass UNION ALL SELECT xmin FROM pg_opfamily UNION ALL SELECT xmin FROM pg_conversion
         UNION ALL SELECT xmin FROM pg_ts_config UNION ALL SELECT xmin FROM pg_ts_dict UNION ALL SELECT xmin FROM pg_authid
-        UNION ALL SELECT xmin FROM pgquorum_internal.replicated_schema UNION ALL SELECT xmin FROM pgquorum_internal.replicated_table) c
+        UNION ALL SELECT xmin FROM pgquorum_internal.replicated_schema UNION ALL SELECT xmin FROM pgquorum_internal.replicated_table
+        UNION ALL SELECT xmin FROM pgquorum_internal.comparison_obstacle) c  -- only a new result removes it
 $$;
 
 -- NULL while this site may differ for a moment. A change that another site has committed is in the history here, or holds a lock
@@ -73,14 +74,40 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 BEGIN
   INSERT INTO pgquorum_internal.schema_comparison (catalog_versions, differences) VALUES (versions, result)
   ON CONFLICT (only_one) DO UPDATE SET catalog_versions = versions, differences = result;
+  DELETE FROM pgquorum_internal.comparison_obstacle;
 EXCEPTION WHEN lock_not_available THEN
   RETURN;  -- another comparison is leaving its result
 END
 $$;
 
--- Leaves the result at every site, for system.replication_alerts. Returns whether there was one. `if_changed`: not if all catalogs
--- are as they were for the last result.
-CREATE FUNCTION pgquorum_internal.compare_schemas(if_changed boolean) RETURNS boolean
+CREATE FUNCTION pgquorum_internal.note_comparison_obstacle(obstacle text) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '1s' AS $$
+BEGIN
+  INSERT INTO pgquorum_internal.comparison_obstacle (reason) VALUES (obstacle) ON CONFLICT (only_one) DO UPDATE SET reason = obstacle;
+EXCEPTION WHEN lock_not_available THEN
+  RETURN;
+END
+$$;
+
+-- Tells the sites that can be told why there is no result.
+CREATE FUNCTION pgquorum_internal.report_comparison_obstacle(obstacle text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  site text;
+BEGIN
+  FOR site IN SELECT conninfo FROM pgquorum_internal.replication_site LOOP
+    BEGIN
+      PERFORM pgquorum_internal.ask_site(site, format('SELECT pgquorum_internal.note_comparison_obstacle(%L)', obstacle));
+    EXCEPTION WHEN OTHERS THEN
+      NULL;  -- that site may be the obstacle
+    END;
+  END LOOP;
+  PERFORM pgquorum_internal.note_comparison_obstacle(obstacle);
+END
+$$;
+
+-- Leaves the result at every site, or returns why there is none.
+CREATE FUNCTION pgquorum_internal.try_compare_schemas(if_changed boolean) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   states jsonb[];
@@ -89,15 +116,16 @@ DECLARE
   answers text[];
   result jsonb := '[]';
 BEGIN
-  IF pgquorum_internal.has_branches() OR NOT pgquorum_internal.all_sites_are_current() THEN
-    RETURN false;  -- this transaction changes the schema, or a site has an older release
+  IF NOT pgquorum_internal.all_sites_are_current() THEN
+    RETURN 'a site has an older release; run ALTER EXTENSION pgquorum UPDATE at every site';
   END IF;
   states := pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.schema_state()');
   versions := pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.catalog_version()');
   IF array_position(states, NULL) > 0 THEN
-    RETURN false;
+    RETURN format('a schema change, a concurrent index build, or a call that adds or removes tables is running at site %s',
+                  (pgquorum_internal.all_sites())[array_position(states, NULL)]);
   ELSIF if_changed AND versions = (SELECT catalog_versions FROM pgquorum_internal.schema_comparison) THEN
-    RETURN true;
+    RETURN NULL;
   END IF;
   SELECT format('SELECT pgquorum_internal.schema_digest(%L, %L, ', array_agg(s ->> 'superuser'), count(DISTINCT s ->> 'major') = 1)
   INTO digest FROM unnest(states) s;
@@ -106,16 +134,34 @@ BEGIN
     answers := pgquorum_internal.ask_all_sites(digest || 'true)');
     result := pgquorum_internal.schema_differences(answers);
   END IF;
-  IF array_position(answers, NULL) > 0 OR states <> pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.schema_state()')::jsonb[] THEN
-    RETURN false;
+  IF array_position(answers, NULL) > 0 THEN
+    RETURN format('a table is locked against readers at site %s', (pgquorum_internal.all_sites())[array_position(answers, NULL)]);
+  ELSIF states <> pgquorum_internal.ask_all_sites('SELECT pgquorum_internal.schema_state()')::jsonb[] THEN
+    RETURN 'the schema was changed during the comparison';
   END IF;
   PERFORM pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.note_schema_comparison(%L, %L)', versions, result));
-  RETURN true;
+  RETURN NULL;
 END
 $$;
 
-REVOKE ALL ON FUNCTION pgquorum_internal.catalog_version(), pgquorum_internal.schema_state(),
+-- For system.replication_alerts. Returns whether there was a result. `if_changed`: the last one stands if no catalog has changed.
+CREATE FUNCTION pgquorum_internal.compare_schemas(if_changed boolean) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  obstacle text;
+BEGIN
+  IF pgquorum_internal.has_branches() THEN
+    RETURN false;  -- this transaction changes the schema
+  END IF;
+  obstacle := pgquorum_internal.try_compare_schemas(if_changed);
+  PERFORM pgquorum_internal.report_comparison_obstacle(obstacle) WHERE obstacle IS NOT NULL;
+  RETURN obstacle IS NULL;
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.note_comparison_obstacle(text), pgquorum_internal.report_comparison_obstacle(text),
+  pgquorum_internal.try_compare_schemas(boolean), pgquorum_internal.catalog_version(), pgquorum_internal.schema_state(),
   pgquorum_internal.schema_digest(text[], boolean, boolean), pgquorum_internal.schema_differences(text[]),
   pgquorum_internal.note_schema_comparison(text[], jsonb), pgquorum_internal.compare_schemas(boolean) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.catalog_version(), pgquorum_internal.schema_state(),
+GRANT EXECUTE ON FUNCTION pgquorum_internal.catalog_version(), pgquorum_internal.schema_state(), pgquorum_internal.note_comparison_obstacle(text),
   pgquorum_internal.schema_digest(text[], boolean, boolean), pgquorum_internal.note_schema_comparison(text[], jsonb) TO pgquorum_site;

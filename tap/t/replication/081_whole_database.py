@@ -20,6 +20,7 @@ CREATE TRIGGER pass BEFORE UPDATE ON customer FOR EACH ROW EXECUTE FUNCTION pass
 ALTER DEFAULT PRIVILEGES IN SCHEMA billing GRANT SELECT ON TABLES TO reader"""
 LOCALLY = "SET pgquorum.replicate_ddl = off; SET ROLE app;"
 ALERTS = "SET ROLE pgquorum_monitor; SELECT message FROM system.replication_alerts WHERE alert = 'schema differs'"
+OBSTACLE = ALERTS.replace("schema differs", "schema not compared")
 COMPARE = "SELECT pgquorum_internal.compare_schemas(true)"
 
 
@@ -79,13 +80,38 @@ def an_alert_names_the_object_that_differs(_test, sites):
              "verification ends the alerts")
 
 
+def compare_every(sites, interval):
+    for node in sites.names():
+        sites.at(node, f"ALTER SYSTEM SET pgquorum.replication_tombstone_interval = '{interval}'")
+        sites.at(node, "SELECT pg_reload_conf()")
+        sites.await_value(node, "SHOW pgquorum.replication_tombstone_interval", interval)
+
+
+def await_obstacle(sites, reason, *nodes):
+    wait_for(lambda: all(reason in str(sites.at(node, OBSTACLE)) for node in nodes or sites.names()), f"an alert says: {reason}")
+
+
+def an_alert_says_why_there_is_no_comparison(_test, sites):
+    compare_every(sites, "1h")
+    with contextlib.closing(sites.owner("node2")) as migration:
+        migration.cursor().execute("BEGIN; CREATE TABLE endless (id int PRIMARY KEY)")
+        assert sites.value(COMPARE, node="node1") is False and sites.everywhere(OBSTACLE) == []
+        compare_every(sites, "0")
+        await_obstacle(sites, "a schema change")
+    differences(sites)
+    assert sites.everywhere(OBSTACLE) == []
+    access = "SET pgquorum.replicate_ddl = off; {} EXECUTE ON FUNCTION pgquorum_internal.schema_state {} pgquorum_site"
+    sites.at("node2", access.format("REVOKE", "FROM"))
+    sites.at("node1", "SELECT pgquorum_internal.keep_up('schemas')")
+    await_obstacle(sites, "permission denied")
+    sites.at("node2", access.format("GRANT", "TO"))
+
+
 def sites_compare_by_themselves(_test, sites):
     sites.at("node2", f"{LOCALLY} CREATE VIEW extra AS SELECT")
-    sites.at("node1", "ALTER SYSTEM SET pgquorum.replication_tombstone_interval = '1s'")
-    sites.at("node1", "SELECT pg_reload_conf()")
+    compare_every(sites, "1s")
     sites.await_value("node2", ALERTS, "view public.extra is only at site 2")
-    sites.at("node1", "ALTER SYSTEM RESET pgquorum.replication_tombstone_interval")
-    sites.at("node1", "SELECT pg_reload_conf()")
+    compare_every(sites, "0")
 
 
 def new_schemas_after_an_upgrade_and_a_reset(test, _sites):
@@ -98,10 +124,14 @@ def new_schemas_after_an_upgrade_and_a_reset(test, _sites):
         assert "ALTER EXTENSION pgquorum UPDATE" in sites.migrate(node, "CREATE SCHEMA audit", "DROP SCHEMA audit")
     sites.refused("node1", f"SELECT system.add_replicated_database('{GROUP}')", "55000", "ALTER EXTENSION pgquorum UPDATE")
     assert sites.value(COMPARE, node="node1") is False
+    await_obstacle(sites, "older release", "node1")
+    compare_every(sites, "1h")
     sites.at("node2", "ALTER EXTENSION pgquorum UPDATE")
+    compare_every(sites, "0")
+    await_obstacle(sites, "none has been tried", "node2")
     sites.migrate("node2", "DROP SCHEMA public CASCADE", "CREATE SCHEMA public", "CREATE TABLE t (id int PRIMARY KEY)")
     assert sites.everywhere("SELECT table_name FROM system.replicated_tables") == [("t",)]
-    assert differences(sites) == set()
+    assert differences(sites) == set() and sites.everywhere(OBSTACLE) == []
 
 
 def an_existing_group_adds_its_database(test, _sites):
@@ -114,5 +144,6 @@ def an_existing_group_adds_its_database(test, _sites):
 
 
 main(all_schemas_are_replicated, what_is_local_by_decision_raises_no_alert, an_alert_names_the_object_that_differs,
+     an_alert_says_why_there_is_no_comparison,
      sites_compare_by_themselves, new_schemas_after_an_upgrade_and_a_reset, an_existing_group_adds_its_database,
      shared=two_sites)
