@@ -305,7 +305,8 @@ BEGIN
   PERFORM pgquorum_internal.record_statement(change);
   DELETE FROM pgquorum_internal.replicated_sequence WHERE sequence = ANY (locked) AND pg_relation_filenode(sequence) IS NULL;
   DELETE FROM pgquorum_internal.replicated_schema WHERE to_regnamespace(quote_ident(schema_name)) IS NULL;
-  PERFORM pgquorum_internal.as_replica(format('SELECT pgquorum_internal.enroll_table(%s)', t)) FROM unnest(created) t;
+  PERFORM pgquorum_internal.as_replica(format('SELECT pgquorum_internal.enroll_table(%s, %L)', t, change @> '{"all_current": true}'))
+  FROM unnest(created) t;
   IF change ->> 'table' IS NULL THEN
     altered := altered || pgquorum_internal.locked_relations('ShareLock', 'AccessExclusiveLock');
   END IF;

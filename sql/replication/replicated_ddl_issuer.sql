@@ -251,7 +251,8 @@ BEGIN
   END IF;
   PERFORM pgquorum_internal.hide_password(true) WHERE has_password;
   change := change || pgquorum_internal.place_in_history(g)
-            || jsonb_build_object('tables', pgquorum_internal.table_names(tables), 'attached', nullif(attached, 0)::regclass::text);
+            || jsonb_build_object('tables', pgquorum_internal.table_names(tables), 'attached', nullif(attached, 0)::regclass::text,
+                                  'all_current', pgquorum_internal.all_sites_are_current());
   change := jsonb_set(change, '{settings,lock_timeout}', to_jsonb(pgquorum_internal.ddl_lock_timeout()));
   PERFORM pgquorum_internal.note_schema_change();
   PERFORM pgquorum_internal.quiesce_tables(exclusive, tables || ARRAY(

@@ -163,10 +163,6 @@ $$;
 CREATE FUNCTION pgquorum_internal.check_constraint_rules(target regclass, arguments text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF arguments ~ '(^|, )''key_updates''' AND (SELECT relkind = 'p' FROM pg_class WHERE oid = target) THEN
-    RAISE EXCEPTION 'keys of rows of partitioned table "%" cannot be changed', target USING ERRCODE = '0A000',
-      HINT = 'Add it without key_updates.';
-  END IF;
   IF arguments ~ '(^|, )''[a-z]+=(error|skip)'''
      AND (EXISTS (SELECT FROM pg_constraint, pgquorum_internal.parts_of(target) p WHERE contype = 'f' AND p IN (conrelid, confrelid))
           OR EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisunique AND indexrelid IS DISTINCT FROM pgquorum_internal.key_index(target))) THEN

@@ -43,22 +43,23 @@ BEGIN
 END
 $$;
 
--- For a table of a replicated schema: the group's strategy, and key updates where they are possible.
-CREATE FUNCTION pgquorum_internal.default_rules(target regclass) RETURNS pgquorum_internal.table_rules
+-- For a table of a replicated schema: the group's strategy, and key updates where they are possible. `all_current`: no site has
+-- release 0.2.0, which allows none in a partitioned table.
+CREATE FUNCTION pgquorum_internal.default_rules(target regclass, all_current boolean) RETURNS pgquorum_internal.table_rules
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   RETURN (SELECT pgquorum_internal.declared_rules(NULL, NULL, false, NULL,
-            c.relkind = 'r' AND NOT ARRAY[g.conflict_strategy, g.inserts, g.deletions] && '{error,skip}', NULL, NULL)
+            (c.relkind = 'r' OR all_current) AND NOT ARRAY[g.conflict_strategy, g.inserts, g.deletions] && '{error,skip}', NULL, NULL)
           FROM pg_class c, pgquorum_internal.replication_group g WHERE c.oid = target);
 END
 $$;
 
 -- Makes a table replicated at this site only, with the group's conflict strategy; no row is sent. A table that is replicated
 -- already is only checked, an unlogged one only noted, and a partition is left to adopt_partitions().
-CREATE FUNCTION pgquorum_internal.enroll_table(rel regclass) RETURNS void
+CREATE FUNCTION pgquorum_internal.enroll_table(rel regclass, all_current boolean) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  declared pgquorum_internal.table_rules := pgquorum_internal.default_rules(rel);
+  declared pgquorum_internal.table_rules := pgquorum_internal.default_rules(rel, all_current);
 BEGIN
   IF (SELECT relispartition FROM pg_class WHERE oid = rel) THEN
     RETURN;
@@ -337,7 +338,7 @@ DECLARE
   releases boolean[];
 BEGIN
   FOREACH target IN ARRAY targets LOOP
-    PERFORM pgquorum_internal.check_addable(target, coalesce(declared, pgquorum_internal.default_rules(target)));
+    PERFORM pgquorum_internal.check_addable(target, coalesce(declared, pgquorum_internal.default_rules(target, true)));
     IF EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = target) THEN
       RAISE EXCEPTION 'table "%" is already replicated', target USING ERRCODE = '42710';
     END IF;
@@ -346,7 +347,7 @@ BEGIN
   PERFORM pgquorum_internal.await_peers();
   releases := pgquorum_internal.updated_sites();
   FOREACH target IN ARRAY targets LOOP
-    PERFORM pgquorum_internal.equip_table(target, coalesce(declared, pgquorum_internal.default_rules(target)),
+    PERFORM pgquorum_internal.equip_table(target, coalesce(declared, pgquorum_internal.default_rules(target, pgquorum_internal.all_sites_are_current())),
                                           CASE WHEN false = ANY (releases) THEN '{"0.1.0": null}' ELSE '{}' END::jsonb);
     UPDATE pgquorum_internal.replicated_table SET requires_key = false
     WHERE relation = target AND (declared IS NULL OR NOT pgquorum_internal.has_primary_key(target));
@@ -421,8 +422,8 @@ COMMENT ON FUNCTION system.add_replicated_schema(text, name) IS
 
 REVOKE ALL ON FUNCTION system.add_replicated_table(text, regclass, text, boolean, integer, regproc, boolean, text, text, boolean),
   system.add_replicated_schema(text, name), pgquorum_internal.distribute_at_commit(), pgquorum_internal.newer_release_mark(),
-  pgquorum_internal.check_addable(regclass, pgquorum_internal.table_rules), pgquorum_internal.enroll_table(regclass),
-  pgquorum_internal.default_rules(regclass),
+  pgquorum_internal.check_addable(regclass, pgquorum_internal.table_rules), pgquorum_internal.enroll_table(regclass, boolean),
+  pgquorum_internal.default_rules(regclass, boolean),
   pgquorum_internal.local_tables_of(name), pgquorum_internal.enroll_schema(name), pgquorum_internal.describe_table(pgquorum_internal.replicated_table),
   pgquorum_internal.match_table(jsonb), pgquorum_internal.enroll_described(jsonb), pgquorum_internal.restart_worker(integer),
   pgquorum_internal.record_addition(integer, xid8), pgquorum_internal.check_additions(text, integer, jsonb),

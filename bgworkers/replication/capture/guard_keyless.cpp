@@ -6,7 +6,6 @@
 
 extern "C" {
 #include "access/htup_details.h"
-#include "executor/executor.h"
 #include "utils/inval.h"
 #include "utils/rel.h"
 }
@@ -75,19 +74,6 @@ void WaitForReplayedChanges(Oid table) {
     }
     last = {table, compat::MyLocalTransactionId()};
   }
-}
-
-// The server then deletes and inserts the row, and fires the trigger for each.
-bool LeavesItsPartition(const TriggerData* data) {
-  if (!data->tg_relation->rd_rel->relispartition) {
-    return false;
-  }
-  EState* state = CreateExecutorState();
-  auto* partition = makeNode(ResultRelInfo);
-  InitResultRelInfo(partition, data->tg_relation, 0, nullptr, 0);
-  const bool stays = ExecPartitionCheck(partition, data->tg_newslot, state, false);
-  FreeExecutorState(state);
-  return !stays;
 }
 
 void RecordRemoval(const TriggerData* data, Oid table) {

@@ -4,13 +4,16 @@
 
 extern "C" {
 #include "access/htup_details.h"
+#include "access/xact.h"
 #include "commands/trigger.h"
+#include "executor/executor.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
 #include "utils/datum.h"
 #include "utils/guc.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
@@ -56,6 +59,18 @@ void WaitForClock(TimestampTz seen) {
     CHECK_FOR_INTERRUPTS();
   }
   NoteSeen(seen);
+}
+
+bool LeavesItsPartition(const TriggerData* data) {
+  if (!data->tg_relation->rd_rel->relispartition) {
+    return false;
+  }
+  EState* state = CreateExecutorState();
+  auto* partition = makeNode(ResultRelInfo);
+  InitResultRelInfo(partition, data->tg_relation, 0, nullptr, 0);
+  const bool stays = ExecPartitionCheck(partition, data->tg_newslot, state, false);
+  FreeExecutorState(state);
+  return !stays;
 }
 
 bool IsOverruling() {
@@ -114,11 +129,44 @@ void RefuseIdentity(Relation relation) {
                   errhint("ALTER TABLE … REPLICA IDENTITY FULL;")));
 }
 
+// The row that an update last took out of its partition. Its deletion is none of the user's.
+struct MovingRow {
+  FullTransactionId transaction;
+  CommandId command;
+  Oid partition;
+  ItemPointerData place;
+};
+MovingRow g_moving;
+
+void BeginMove(const TriggerData& data, const TableRules& rules) {
+  if (rules.counters != nullptr && !HasChangedSchema()) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("a row with a counter cannot leave partition \"%s\"",
+                           RelationGetRelationName(data.tg_relation)),
+                    errdetail("If two sites moved it, its count would double."),
+                    errhint("Delete the row and insert another, at one site.")));
+  }
+  g_moving = {GetCurrentFullTransactionId(), GetActiveSnapshot()->curcid,
+              RelationGetRelid(data.tg_relation), data.tg_trigslot->tts_tid};
+}
+
+bool IsMoving(const TriggerData& data) {
+  return TRIGGER_FIRED_BY_DELETE(data.tg_event) &&
+         g_moving.partition == RelationGetRelid(data.tg_relation) &&
+         FullTransactionIdEquals(g_moving.transaction, GetCurrentFullTransactionIdIfAny()) &&
+         g_moving.command == GetActiveSnapshot()->curcid &&
+         ItemPointerEquals(&g_moving.place, &data.tg_trigslot->tts_tid);
+}
+
 // For other sites the row is deleted, and another is inserted.
 HeapTuple GuardKeyUpdate(const TriggerData& data) {
   const TableRules* rules = FindRules(data.tg_relation);
   if (rules != nullptr && !rules->key_updates) {
     RefuseKeyUpdate(data.tg_relation);
+  }
+  if (rules != nullptr && LeavesItsPartition(&data)) {
+    BeginMove(data, *rules);
+    return data.tg_newtuple;
   }
   constexpr TriggerEvent kWhen = TRIGGER_EVENT_ROW | TRIGGER_EVENT_BEFORE;
   TriggerData part = data;
@@ -224,7 +272,9 @@ PGQUORUM_FUNCTION(pgquorum_replication_guard) {
     GuardTruncate(data->tg_relation);
     return PointerGetDatum(nullptr);
   }
-  SettleConflictsOfRow(*data);
+  if (!IsMoving(*data)) {
+    SettleConflictsOfRow(*data);
+  }
   HeapTuple row = GuardRow(data);
   // A migration finds the tables that it has written by their counters, whatever track_counts is.
   if (HasChangedSchema()) {

@@ -12,4 +12,7 @@ namespace pgquorum::replication::server {
 // One row of a user's statement, before it is written. Raises.
 HeapTuple GuardRow(TriggerData* data);
 
+// Of an update. The server then deletes and inserts the row, and fires the trigger for each.
+bool LeavesItsPartition(const TriggerData* data);
+
 }  // namespace pgquorum::replication::server

@@ -122,6 +122,8 @@ def new_schemas_after_an_upgrade_and_a_reset(test, _sites):
     sites.ready()
     for node in sites.names():
         assert "ALTER EXTENSION pgquorum UPDATE" in sites.migrate(node, "CREATE SCHEMA audit", "DROP SCHEMA audit")
+        sites.migrate(node, f"CREATE TABLE {node} (id int PRIMARY KEY) PARTITION BY RANGE (id)")
+    assert sites.everywhere("SELECT DISTINCT key_updates FROM system.replicated_tables") == [(False,)]
     sites.refused("node1", f"SELECT system.add_replicated_database('{GROUP}')", "55000", "ALTER EXTENSION pgquorum UPDATE")
     assert sites.value(COMPARE, node="node1") is False
     await_obstacle(sites, "older release", "node1")

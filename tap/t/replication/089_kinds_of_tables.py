@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """Tables whose key is a unique index, tables that inherit, and unlogged ones."""
+import contextlib
+
 from pgquorum_tap import main
 from pgquorum_tap.migrations import OwnedSchema
 from pgquorum_tap.sites import GROUP
@@ -25,6 +27,18 @@ def own_rows(sites, table):
 
 def is_replicated(sites, table):
     return sites.everywhere(f"SELECT count(*) FROM system.replicated_tables WHERE table_name = '{table}'") == [(1,)]
+
+
+def concurrently(sites, *statements):
+    """One at each site. They commit in that order, and none has seen another."""
+    sites.settle()
+    with contextlib.ExitStack() as stack:
+        sessions = [stack.enter_context(contextlib.closing(sites.owner(node))) for node in sites.names()]
+        for session, statement in zip(sessions, statements):
+            session.cursor().execute(f"BEGIN; {statement}")
+        for session in sessions:
+            session.cursor().execute("COMMIT")
+    sites.settle()
 
 
 def a_unique_index_is_the_key(_test, sites):
@@ -168,8 +182,32 @@ def a_published_column_list_is_refused_until_the_table_is_added(_test, sites):
     assert rows(sites, "own.account") == ["(1,paid,)"]
 
 
+def keys_change_within_and_across_partitions(_test, sites):
+    sites.migrate("node1", "CREATE TABLE bin (shelf int, id int, label text, PRIMARY KEY (shelf, id), UNIQUE (shelf, label))"
+                           " PARTITION BY LIST (shelf); CREATE TABLE bin_1 PARTITION OF bin FOR VALUES IN (1);"
+                           " CREATE TABLE bin_n (label text, id int NOT NULL, shelf int NOT NULL);"
+                           " ALTER TABLE bin ATTACH PARTITION bin_n DEFAULT; INSERT INTO bin VALUES (1, 1), (1, 2);"
+                           " CREATE TABLE bolt (n int PRIMARY KEY, shelf int, id int,"
+                           " FOREIGN KEY (shelf, id) REFERENCES bin ON UPDATE CASCADE); INSERT INTO bolt VALUES (1, 1, 2)")
+    sites.migrate("node2", "UPDATE bin SET shelf = id, id = id + 10")
+    assert rows(sites, "bin") + rows(sites, "bolt") == ["(1,11,)", "(2,12,)", "(1,2,12)"]
+    concurrently(sites, "UPDATE bin SET label = 'lost' WHERE id = 11", "UPDATE bin SET shelf = 3 WHERE id = 11")
+    assert rows(sites, "bin") == ["(2,12,)", "(3,11,)"]
+    concurrently(sites, "INSERT INTO bin VALUES (1, 1, 'x')", "INSERT INTO bin VALUES (1, 2, 'x')")
+    sites.migrate("node2", "UPDATE bin SET shelf = 4 WHERE id = 2")
+    for node in sites.names():  # a move deletes no displaced rival
+        sites.await_value(node, "SELECT array_agg(shelf ORDER BY id) FROM bin WHERE label = 'x'", [1, 4])
+    sites.migrate("node1", "ALTER TABLE bin ADD uses int DEFAULT 1 CHECK (crdt.is_counter(uses))")
+    sites.refused("node1", "UPDATE bin SET shelf = 5 WHERE id = 1", "0A000", "cannot leave partition")
+    concurrently(sites, *2 * ["UPDATE bin SET id = 3 WHERE id = 1"])
+    assert rows(sites, "bin_1") == ["(1,3,x,1)"]
+    sites.assert_equal()
+
+
 main(a_unique_index_is_the_key, migrations_add_swap_and_drop_keys, a_partition_has_the_key_of_its_table,
      another_key_at_one_site_makes_dead_letters, a_row_without_a_value_for_the_key_is_a_dead_letter,
      children_are_tables_of_their_own, an_index_becomes_the_key_when_its_last_partition_is_attached,
      a_parent_must_be_replicated,
-     unlogged_tables_keep_their_rows, a_published_column_list_is_refused_until_the_table_is_added, shared=two_sites)
+     unlogged_tables_keep_their_rows, a_published_column_list_is_refused_until_the_table_is_added,
+     keys_change_within_and_across_partitions,
+     shared=two_sites)
