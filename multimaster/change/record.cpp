@@ -86,6 +86,12 @@ Image GetImage(ByteReader& in, Lengths lengths) {
   for (Value& value : image) {
     GetValue(in, value, lengths);
   }
+  return image;
+}
+
+// One that is left out when it is empty. Only a row's own can be, in a table without columns.
+Image GetOptionalImage(ByteReader& in, Lengths lengths) {
+  Image image = GetImage(in, lengths);
   if (image.empty()) {
     in.Fail();
   }
@@ -162,13 +168,13 @@ Knowledge GetKnowledge(ByteReader& in, Pending pending, Lengths lengths) {
     }
   }
   if ((has & kHasBefore) != 0) {
-    known.before = GetImage(in, lengths);
+    known.before = GetOptionalImage(in, lengths);
   }
   if ((has & kHasBirth) != 0) {
     known.birth = GetStamp(in, pending);
   }
   if ((has & kHasTallies) != 0) {
-    known.tallies = GetImage(in, lengths);
+    known.tallies = GetOptionalImage(in, lengths);
   }
   return known;
 }
@@ -227,7 +233,7 @@ RelationRecord GetRelation(ByteReader& in) {
     column.name = in.Bytes(kMaxName);
     column.key = in.Bool();
   }
-  if (count == 0 || relation.schema.empty() || relation.name.empty()) {
+  if (relation.schema.empty() || relation.name.empty()) {
     in.Fail();
   }
   return relation;

@@ -136,7 +136,6 @@ TEST(ChangeRecord, BoundsHoldBehindTheChecksum) {
   std::string_view hostile[] = {
       "\x02\x03\x07\0\0\0\0\xff\xff\xff\xff"sv,
       "\x02\x03\x07\0\0\0\0\x01\0\0\0\x01\xff\xff\xff\x7f"sv,
-      "\x02\x03\x07\0\0\0\0\0\0\0\0"sv,                // no value
       "\x02\x03\x07\0\0\0\0\x01\0\0\0\x03"sv,          // unknown kind of value
       "\x02\x03\x07\0\0\0\x20\x01\0\0\0\0"sv,          // a flag that is none
       "\x02\x03\x07\0\0\0\x10\0\0\0\0\x01\0\0\0\0"sv,  // overwritten, and nothing was

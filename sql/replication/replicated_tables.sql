@@ -33,9 +33,6 @@ BEGIN
     problem := format('Publication "%s" has a list of its columns. PostgreSQL would refuse its updates and deletes, as a replicated table '
                       'has REPLICA IDENTITY FULL.', publication);
     advice := 'Drop the publication, add the table, and create the publication again with system.create_publication().';
-  ELSIF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped AND attgenerated = '')
-        AND pgquorum_internal.has_rows(relation) THEN
-    problem := 'It has rows, but no column whose values could be sent.';
   ELSIF c.relispartition AND NOT pgquorum_internal.has_key(relation)
         AND EXISTS (SELECT FROM pg_class WHERE oid = pg_partition_root(relation) AND NOT pg_has_role(c.relowner, relowner, 'USAGE')) THEN
     problem := 'It is a partition without a primary key, and has another owner than the partitioned table.';

@@ -129,7 +129,8 @@ void ReadCatalogRows(const char* columns, const char* from, Oid table, TakeResul
 
 void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid table, TakeResult take,
                    const char* where) {
-  const char* head = psprintf("SELECT %s, %s FROM", StampColumns(), columns);
+  const char* head =
+      psprintf("SELECT %s%s%s FROM", StampColumns(), *columns == '\0' ? "" : ", ", columns);
   const char* tail = psprintf(by_stamp ? "t %s ORDER BY 1, 2" : "t %s", where);
   if (!g_source.updated) {
     ReadQuery(psprintf("%s %s %s", head, name, tail), table, take);

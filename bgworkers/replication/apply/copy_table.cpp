@@ -343,9 +343,6 @@ void CopyRowsAndMetadata(Oid table) {
   BeginOwnWork();
   const bool keeps_state = PrepareTable(table, memory, names);
   EndWork();
-  if (*names.columns == '\0') {
-    return;  // such a table has no rows
-  }
   auto read = [&](auto step) {
     MemoryContextSwitchTo(memory);
     step();

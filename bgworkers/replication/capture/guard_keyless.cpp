@@ -32,15 +32,22 @@ void ForgetChangeable(Datum, Oid relation) {
   }
 }
 
-void RequireSentColumn(Relation relation) {
+// Release 0.2.0 cannot read a row without values. Only an insert-only table can reach such a site.
+void RequireSendableRow(Relation relation) {
   for (int i = 0; i < RelationGetDescr(relation)->natts; ++i) {
     if (Travels(TupleDescAttr(RelationGetDescr(relation), i))) {
       return;
     }
   }
-  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                  errmsg("replicated table \"%s\" has no column whose values could be sent",
-                         RelationGetRelationName(relation))));
+  const char* changeable = psprintf(
+      "SELECT 1 FROM pgquorum_internal.changeable_table"
+      " WHERE changeable AND relation OPERATOR(pg_catalog.=) '%u'",
+      RulesOf(relation).root);
+  if (!HasRowHistory() || pg::AskAsSuperuser(changeable) == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                    errmsg("insert-only table \"%s\" has no column whose values could be sent",
+                           RelationGetRelationName(relation))));
+  }
 }
 
 void RefuseWhatNeedsKey(const TriggerData* data) {
@@ -128,7 +135,7 @@ void GuardKeylessRow(const TriggerData* data) {
   const Oid table = RulesOf(data->tg_relation).root;
   WaitForReplayedChanges(table);
   if (TRIGGER_FIRED_BY_INSERT(data->tg_event)) {
-    RequireSentColumn(data->tg_relation);
+    RequireSendableRow(data->tg_relation);
     return;
   }
   RefuseWhatNeedsKey(data);

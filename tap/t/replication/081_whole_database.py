@@ -17,6 +17,7 @@ CREATE TABLE billing.rest PARTITION OF billing.invoice DEFAULT; CREATE POLICY ow
 CREATE VIEW names AS SELECT 'a' AS name, 1 AS n UNION SELECT 'b', id FROM customer; GRANT SELECT ON names TO reader;
 CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; CREATE EXTENSION tcn;
 CREATE TRIGGER pass BEFORE UPDATE ON customer FOR EACH ROW EXECUTE FUNCTION pass();
+CREATE TABLE bare AS SELECT FROM generate_series(1, 5); INSERT INTO bare DEFAULT VALUES;
 ALTER DEFAULT PRIVILEGES IN SCHEMA billing GRANT SELECT ON TABLES TO reader"""
 LOCALLY = "SET pgquorum.replicate_ddl = off; SET ROLE app;"
 ALERTS = "SET ROLE pgquorum_monitor; SELECT message FROM system.replication_alerts WHERE alert = 'schema differs'"
@@ -52,7 +53,8 @@ def all_schemas_are_replicated(_test, sites):
     assert sites.everywhere("SELECT schema_name FROM pgquorum_internal.replicated_schema ORDER BY 1") == \
         [("audit",), ("public",), ("sales",)]
     assert sites.everywhere("SELECT table_name FROM system.replicated_tables ORDER BY 1") == \
-        [("audit.entry",), ("customer",), ("sales.invoice",), ("sales.offer",)]
+        [("audit.entry",), ("bare",), ("customer",), ("sales.invoice",), ("sales.offer",)]
+    assert sites.everywhere("SELECT count(*) FROM bare") == [(6,)]
 
 
 def what_is_local_by_decision_raises_no_alert(_test, sites):

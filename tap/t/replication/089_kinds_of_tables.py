@@ -204,10 +204,25 @@ def keys_change_within_and_across_partitions(_test, sites):
     sites.assert_equal()
 
 
+def rows_outlive_their_last_column(_test, sites):
+    sites.migrate("node1", "CREATE TABLE bare (id int PRIMARY KEY)", "INSERT INTO bare VALUES (1), (2)",
+                  "ALTER TABLE bare DROP id; INSERT INTO bare DEFAULT VALUES")
+    concurrently(sites, "INSERT INTO bare SELECT FROM generate_series(1, 2)",
+                 "DELETE FROM bare WHERE ctid = (SELECT min(ctid) FROM bare)")
+    assert rows(sites, "bare") == 4 * ["()"]
+    assert sites.at("node1", f"SELECT * FROM system.verify_convergence('{GROUP}', 'bare')") == []
+    sites.migrate("node2", "ALTER TABLE bare ADD n int GENERATED ALWAYS AS (1) STORED", "UPDATE bare SET n = DEFAULT")
+    assert rows(sites, "bare") == 4 * ["(1)"]
+    sites.migrate("node1", "TRUNCATE bare")
+    assert rows(sites, "bare") == []
+    sites.assert_equal()
+
+
 main(a_unique_index_is_the_key, migrations_add_swap_and_drop_keys, a_partition_has_the_key_of_its_table,
      another_key_at_one_site_makes_dead_letters, a_row_without_a_value_for_the_key_is_a_dead_letter,
      children_are_tables_of_their_own, an_index_becomes_the_key_when_its_last_partition_is_attached,
      a_parent_must_be_replicated,
      unlogged_tables_keep_their_rows, a_published_column_list_is_refused_until_the_table_is_added,
      keys_change_within_and_across_partitions,
+     rows_outlive_their_last_column,
      shared=two_sites)
