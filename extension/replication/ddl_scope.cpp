@@ -259,6 +259,19 @@ List* NewName(Node* node) {
   }
 }
 
+// The new object then ends with the session, in whichever schema it is.
+bool BuildsOnTemporaryType(Node* node) {
+  if (!IsA(node, CreateFunctionStmt)) {
+    return IsA(node, CreateDomainStmt) && IsTemporaryType(As<CreateDomainStmt>(node)->typeName);
+  }
+  bool temporary = IsTemporaryType(As<CreateFunctionStmt>(node)->returnType);
+  ListCell* cell = nullptr;
+  foreach (cell, As<CreateFunctionStmt>(node)->parameters) {
+    temporary = temporary || IsTemporaryType(lfirst_node(FunctionParameter, cell)->argType);
+  }
+  return temporary;
+}
+
 // Statements that alter one kind of object, other than a relation.
 bool AddAlterObject(Scope& scope, Node* node) {
   auto add = [&](ObjectType type, void* object, LOCKMODE lock = NoLock) {
@@ -350,7 +363,9 @@ const char* NewSchemaName(Node* statement) {
 
 Scope ScopeOf(Node* statement) {
   Scope scope;
-  if (List* name = NewName(statement)) {
+  if (BuildsOnTemporaryType(statement)) {
+    scope.local = true;
+  } else if (List* name = NewName(statement)) {
     AddNewObject(scope, name);
   } else if (!AddRelationStatement(scope, statement) && !AddAlterObject(scope, statement)) {
     AddOtherStatement(scope, statement);

@@ -34,6 +34,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/extension_presence.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/internal_function.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
@@ -142,6 +143,18 @@ Oid SchemaOf(ObjectType type, const ObjectAddress& address) {
   return type == OBJECT_SCHEMA ? address.objectId : get_object_namespace(&address);
 }
 
+bool HasTemporarySchema() {
+  return OidIsValid(LookupNamespaceNoError("pg_temp"));
+}
+
+bool EndsWithSession(Oid catalog, Oid object) {
+  return object >= FirstNormalObjectId && HasTemporarySchema() &&
+         OidIsValid(FindInternalFunction("temporary_objects", 0)) &&
+         pg::AskAsSuperuser(psprintf("SELECT 1 FROM pgquorum_internal.temporary_objects()"
+                                     " WHERE (catalog, object) OPERATOR(pg_catalog.=) ('%u', '%u')",
+                                     catalog, object)) != nullptr;
+}
+
 void AddNamedObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock) {
   bool is_type = type == OBJECT_TYPE || type == OBJECT_DOMAIN;
   if (is_type && IsA(object, List)) {
@@ -150,6 +163,10 @@ void AddNamedObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock) 
   Relation none = nullptr;
   ObjectAddress address = get_object_address(type, object, &none, AccessShareLock, true);
   if (!OidIsValid(address.objectId)) {
+    return;
+  }
+  if (EndsWithSession(address.classId, address.objectId)) {
+    scope.local = true;
     return;
   }
   Oid schema = SchemaOf(type, address);
@@ -406,6 +423,11 @@ void RefuseDropOfOwnSchema(const char* name) {
                     errmsg("cannot drop schema \"%s\" because extension pgquorum is in it", name),
                     errhint("Drop the objects of the schema instead.")));
   }
+}
+
+bool IsTemporaryType(const TypeName* name) {
+  return name != nullptr && !name->pct_type && HasTemporarySchema() &&
+         EndsWithSession(TypeRelationId, LookupTypeNameOid(nullptr, name, true));
 }
 
 bool IsSpreadSequence(const RangeVar* name) {

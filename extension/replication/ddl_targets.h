@@ -31,6 +31,8 @@ void AddObject(Scope& scope, ObjectType type, Node* object, LOCKMODE lock);
 Oid ReplicatedRoot(Oid relation);
 // Raises if dropping the schema would drop the extension.
 void RefuseDropOfOwnSchema(const char* name);
+// Whether the end of this session drops the type. `name` may be null.
+bool IsTemporaryType(const TypeName* name);
 // Whether the sites take turns at the values of a sequence.
 bool IsSpreadSequence(const RangeVar* name);
 // The tables that inherit from one, at any remove, unless the name has ONLY. No partitions.

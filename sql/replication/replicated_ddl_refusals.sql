@@ -46,6 +46,8 @@ BEGIN
   SELECT d.object_identity INTO gone FROM pg_event_trigger_dropped_objects() d
   JOIN pgquorum_internal.replicated_schema s ON s.schema_name = d.schema_name
   WHERE (d.normal OR d.original) AND d.object_type <> 'table' AND at_one_site
+    AND (d.object_type NOT IN ('type', 'function', 'procedure')  -- those of a temporary type are local
+         OR EXISTS (SELECT FROM pg_event_trigger_dropped_objects() o WHERE o.original AND NOT o.is_temporary))
     AND (TG_TAG = 'DROP OWNED' OR NOT EXISTS (SELECT FROM pg_event_trigger_dropped_objects() o
                                               WHERE o.original AND (o.object_type = 'trigger' OR o.schema_name = d.schema_name)));
   IF FOUND THEN

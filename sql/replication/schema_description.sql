@@ -65,6 +65,16 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   FROM shared c JOIN pg_policy p ON polrelid = c.oid WHERE whole
 $$;
 
+-- Temporary objects, and those that the end of their session drops with them, such as a function of a temporary table's rows.
+CREATE FUNCTION pgquorum_internal.temporary_objects(OUT catalog oid, OUT object oid) RETURNS SETOF record
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+  WITH RECURSIVE dependent(catalog, object) AS (
+    SELECT tableoid, oid FROM pg_namespace WHERE nspname ~ '^pg_temp_'
+    UNION SELECT d.* FROM dependent,
+      LATERAL (SELECT classid, objid FROM pg_depend WHERE refclassid = catalog AND refobjid = object AND objsubid = 0 OFFSET 0) d)
+  TABLE dependent
+$$;
+
 -- Of kinds that are not named here, only whether they exist.
 CREATE FUNCTION pgquorum_internal.describe_other_objects() RETURNS SETOF pgquorum_internal.described_object
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -75,6 +85,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
       AND classid <> ALL ('{pg_class, pg_default_acl, pg_publication_namespace}'::regclass[])
       AND NOT EXISTS (SELECT FROM pg_depend e WHERE (e.classid, e.objid) = (d.classid, d.objid) AND e.deptype IN ('e', 'i'))
       AND (classid, objid) NOT IN (SELECT tableoid, oid FROM pg_extension WHERE extname = 'pgquorum'
+                                   UNION ALL SELECT * FROM pgquorum_internal.temporary_objects()
                                    UNION ALL SELECT tableoid, oid FROM pg_statistic_ext
                                    WHERE stxrelid NOT IN (SELECT relation FROM pgquorum_internal.shared_relations() WHERE whole)))
   SELECT 'pg_namespace'::regclass, oid, 0, NULL::oid, '', NULL::text, nspowner, nspacl FROM schemas
@@ -128,4 +139,4 @@ SET standard_conforming_strings = on SET jit = off AS $$
 $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.shared_relations(), pgquorum_internal.describe_relations(), pgquorum_internal.describe_other_objects(),
-  pgquorum_internal.comparable_source(text), pgquorum_internal.schema_objects(text[], boolean) FROM PUBLIC;
+  pgquorum_internal.comparable_source(text), pgquorum_internal.schema_objects(text[], boolean), pgquorum_internal.temporary_objects() FROM PUBLIC;

@@ -70,6 +70,16 @@ def what_is_local_by_decision_raises_no_alert(_test, sites):
     assert differences(sites) == set()
 
 
+def what_builds_on_a_temporary_type_is_local(_test, sites):
+    with contextlib.closing(sites.owner("node1")) as session:
+        session.cursor().execute("CREATE TEMP TABLE draft (n int); CREATE DOMAIN drafts AS draft[];"
+                                 " CREATE FUNCTION size(drafts) RETURNS int RETURN 1; ALTER DOMAIN drafts SET NOT NULL;"
+                                 " COMMENT ON FUNCTION size IS 'local'; CREATE DOMAIN lasting AS amount")
+        assert sites.at("node2", "SELECT to_regtype('drafts'), to_regtype('lasting')") == [(None, "lasting")]
+        assert differences(sites) == set()
+        session.cursor().execute("DROP TABLE draft CASCADE")
+
+
 def an_alert_names_the_object_that_differs(_test, sites):
     changes = f"""{LOCALLY} DROP INDEX by_state; ALTER TABLE customer ALTER state SET DEFAULT 'old', DISABLE TRIGGER pass;
                   ALTER FUNCTION pass STABLE; REVOKE SELECT ON names FROM reader; ALTER TYPE mood ADD VALUE 'bad'"""
@@ -148,6 +158,6 @@ def an_existing_group_adds_its_database(test, _sites):
 
 
 main(all_schemas_are_replicated, what_is_local_by_decision_raises_no_alert, an_alert_names_the_object_that_differs,
-     an_alert_says_why_there_is_no_comparison,
+     what_builds_on_a_temporary_type_is_local, an_alert_says_why_there_is_no_comparison,
      sites_compare_by_themselves, new_schemas_after_an_upgrade_and_a_reset, an_existing_group_adds_its_database,
      shared=two_sites)
