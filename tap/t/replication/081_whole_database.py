@@ -30,6 +30,8 @@ def two_sites(test):
     sites.create_roles()
     sites.migrate("node1", APPLICATION)
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}'); SELECT system.add_replicated_database('{GROUP}')")
+    sites.migrate("node1", "CREATE UNLOGGED TABLE cache (id serial)")
+    sites.at("node1", f"{LOCALLY} CREATE UNLOGGED TABLE scratch (id int)")
     sites.at("node2", f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node1')}', '{sites.address('node2')}',"
                       " copy_schema => true)")
     sites.await_value("node2", "SELECT bool_and(captured) FROM system.replicated_tables", True)
@@ -55,6 +57,16 @@ def all_schemas_are_replicated(_test, sites):
     assert sites.everywhere("SELECT table_name FROM system.replicated_tables ORDER BY 1") == \
         [("audit.entry",), ("bare",), ("customer",), ("sales.invoice",), ("sales.offer",)]
     assert sites.everywhere("SELECT count(*) FROM bare") == [(6,)]
+
+
+def a_joined_site_has_its_own_ids_in_an_unlogged_table(_test, sites):
+    draw = "INSERT INTO cache SELECT FROM generate_series(1, 40) RETURNING id"
+    assert not set(sites.at("node1", draw)) & set(sites.at("node2", draw))
+
+
+def a_local_unlogged_table_stays_local_at_a_joined_site(_test, sites):
+    sites.migrate("node2", "DROP TABLE scratch", "DROP TABLE cache")
+    assert sites.at("node1", "SELECT to_regclass('scratch'), to_regclass('cache')") == [("scratch", None)]
 
 
 def what_is_local_by_decision_raises_no_alert(_test, sites):
@@ -157,7 +169,9 @@ def an_existing_group_adds_its_database(test, _sites):
     assert sites.everywhere("SELECT table_name FROM system.replicated_tables ORDER BY 1") == [("new.t",), ("old.t",)]
 
 
-main(all_schemas_are_replicated, what_is_local_by_decision_raises_no_alert, an_alert_names_the_object_that_differs,
+main(all_schemas_are_replicated, a_joined_site_has_its_own_ids_in_an_unlogged_table,
+     a_local_unlogged_table_stays_local_at_a_joined_site,
+     what_is_local_by_decision_raises_no_alert, an_alert_names_the_object_that_differs,
      what_builds_on_a_temporary_type_is_local, an_alert_says_why_there_is_no_comparison,
      sites_compare_by_themselves, new_schemas_after_an_upgrade_and_a_reset, an_existing_group_adds_its_database,
      shared=two_sites)

@@ -131,8 +131,12 @@ def children_are_tables_of_their_own(_test, sites):
 def an_index_becomes_the_key_when_its_last_partition_is_attached(_test, sites):
     sites.migrate("node1", "CREATE TABLE late (n int NOT NULL, v int) PARTITION BY RANGE (n)",
                   "CREATE TABLE late_1 PARTITION OF late DEFAULT", "CREATE UNIQUE INDEX late_n ON ONLY late (n)",
-                  "CREATE UNIQUE INDEX late_1_n ON late_1 (n)", "INSERT INTO late VALUES (1, 1)", "UPDATE late SET v = 2",
-                  "ALTER INDEX late_n ATTACH PARTITION late_1_n")
+                  "CREATE UNIQUE INDEX late_1_n ON late_1 (n)", "INSERT INTO late VALUES (1, 1)", "UPDATE late SET v = 2")
+    attach = "ALTER INDEX late_n ATTACH PARTITION late_1_n"
+    with contextlib.closing(sites.owner("node2")) as writer:  # of the table as it is without a key
+        writer.cursor().execute("BEGIN; LOCK late IN ROW EXCLUSIVE MODE")
+        sites.refused("node1", f"SET ROLE app; SET lock_timeout = '100ms'; {attach}", "55P03")
+    sites.migrate("node1", attach)
     assert key_of(sites, "late") == "n"
     sites.migrate("node2", "UPDATE late SET v = 3")
     assert rows(sites, "late") == ["(1,3)"]
@@ -218,6 +222,27 @@ def rows_outlive_their_last_column(_test, sites):
     sites.assert_equal()
 
 
+def a_row_of_a_child_table_satisfies_no_foreign_key(_test, sites):
+    """As a copy looks for rows whose parent is missing."""
+    sites.migrate("node1", "CREATE TABLE city (id int PRIMARY KEY); CREATE TABLE capital () INHERITS (city);"
+                           " CREATE TABLE street (city int PRIMARY KEY REFERENCES city); INSERT INTO capital VALUES (1)")
+    with contextlib.closing(sites.admin("node1")) as session, session.cursor() as cursor:
+        cursor.execute("BEGIN; SET pgquorum.replicate_ddl = off; SET session_replication_role = replica;"
+                       " INSERT INTO street VALUES (1); SELECT child::regclass::text FROM pgquorum_internal.all_orphans()")
+        assert cursor.fetchall() == [("street",)]
+
+
+def choosing_a_version_leaves_child_tables_alone(_test, sites):
+    for node in sites.names():
+        sites.at(node, "SET pgquorum.replicate_ddl = off; SET ROLE app; CREATE TABLE offer (id int PRIMARY KEY, v int)")
+    sites.at("node1", f"SELECT system.add_replicated_table('{GROUP}', 'offer', 'multi_value')")
+    sites.migrate("node1", "CREATE TABLE bargain () INHERITS (offer)", "INSERT INTO offer VALUES (1, 0), (2, 0)",
+                  "INSERT INTO bargain TABLE offer")
+    concurrently(sites, "UPDATE ONLY offer SET v = 1; DELETE FROM ONLY offer WHERE id = 2", "UPDATE ONLY offer SET v = 2")
+    sites.migrate("node1", *(f"""SELECT system.choose_row_version('offer', '{{"id": "{n}"}}', 1)""" for n in (1, 2)))
+    assert (rows(sites, "ONLY offer"), rows(sites, "bargain")) == (["(1,1)"], ["(1,0)", "(2,0)"])
+
+
 main(a_unique_index_is_the_key, migrations_add_swap_and_drop_keys, a_partition_has_the_key_of_its_table,
      another_key_at_one_site_makes_dead_letters, a_row_without_a_value_for_the_key_is_a_dead_letter,
      children_are_tables_of_their_own, an_index_becomes_the_key_when_its_last_partition_is_attached,
@@ -225,4 +250,6 @@ main(a_unique_index_is_the_key, migrations_add_swap_and_drop_keys, a_partition_h
      unlogged_tables_keep_their_rows, a_published_column_list_is_refused_until_the_table_is_added,
      keys_change_within_and_across_partitions,
      rows_outlive_their_last_column,
+     a_row_of_a_child_table_satisfies_no_foreign_key,
+     choosing_a_version_leaves_child_tables_alone,
      shared=two_sites)
