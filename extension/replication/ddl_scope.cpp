@@ -117,7 +117,11 @@ void AddRename(Scope& scope, const RenameStmt* rename) {
     // Rows in transit bear the names of its tables.
     AddObject(scope, OBJECT_SCHEMA, As<Node>(makeString(rename->subname)), ShareLock);
   } else if (rename->relation != nullptr) {
-    AddRelationOrSequence(scope, rename->relation, AccessExclusiveLock);
+    // ALTER INDEX stops no reader or writer, unless it names a table.
+    const char kind = get_rel_relkind(RangeVarGetRelid(rename->relation, NoLock, true));
+    const bool is_index = rename->renameType == OBJECT_INDEX &&
+                          (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX);
+    AddRelationOrSequence(scope, rename->relation, is_index ? NoLock : AccessExclusiveLock);
   } else {
     AddObject(scope, rename->renameType, rename->object, NoLock);
   }

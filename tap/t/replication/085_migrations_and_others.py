@@ -76,6 +76,17 @@ def savepoints_do_not_pile_up_at_other_sites(_test, sites):
     assert sites.everywhere("SELECT count(*) FROM page") == [(20,)]
 
 
+def an_index_is_renamed_beside_a_writer(_test, sites):
+    sites.migrate("node1", "CREATE TABLE busy (id int PRIMARY KEY)")
+    with contextlib.closing(sites.owner("node2")) as writer:
+        writer.cursor().execute("BEGIN; INSERT INTO busy VALUES (1)")
+        sites.migrate("node1", "ALTER INDEX busy_pkey RENAME TO busy_id")
+        writer.cursor().execute("COMMIT")
+    sites.assert_equal()
+
+
 main(a_write_that_needs_no_parent_is_applied_while_that_is_locked, a_writer_elsewhere_waits_for_a_backfill,
      a_write_between_two_statements_is_awaited, a_connection_that_was_lost_between_migrations_is_replaced,
-     savepoints_do_not_pile_up_at_other_sites, shared=two_sites)
+     savepoints_do_not_pile_up_at_other_sites,
+     an_index_is_renamed_beside_a_writer,
+     shared=two_sites)
