@@ -77,12 +77,26 @@ const char* Begin(const char* statement, const Scope& scope, ChangeKind kind) {
       OidArray(scope.objects), scope.attached));
 }
 
+void HintAtTemporaryObjects(void* /*argument*/) {
+  const int code = geterrcode();
+  if (OidIsValid(LookupNamespaceNoError("pg_temp")) &&
+      (code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_OBJECT ||
+       code == ERRCODE_UNDEFINED_SCHEMA)) {
+    errhint(
+        "The statement runs at every site, so it cannot use this session's temporary objects. If "
+        "it does, create ordinary ones instead, and drop them afterwards.");
+  }
+}
+
 // `remote`: what the other sites run in place of the user's statement, or null.
 void End(const char* begun, const char* remote) {
   CommandCounterIncrement();
+  ErrorContextCallback hint = {error_context_stack, HintAtTemporaryObjects, nullptr};
+  error_context_stack = &hint;
   pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.end_schema_change(%s, %s)",
                               quote_literal_cstr(begun),
                               remote == nullptr ? "NULL" : quote_literal_cstr(remote)));
+  error_context_stack = hint.previous;
 }
 
 // Also of indexes that a site lacks: it may have failed to build one.

@@ -90,6 +90,7 @@ def what_builds_on_a_temporary_type_is_local(_test, sites):
         assert sites.at("node2", "SELECT to_regtype('drafts'), to_regtype('lasting')") == [(None, "lasting")]
         assert differences(sites) == set()
         session.cursor().execute("DROP TABLE draft CASCADE")
+    sites.refused("node1", "SET ROLE app; CREATE TEMP TABLE model (); CREATE TABLE t (LIKE model)", "42P01", "temporary objects")
 
 
 def an_alert_names_the_object_that_differs(_test, sites):
