@@ -348,13 +348,14 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.run_schema_change(change jsonb, statement text) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET track_counts = on AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET track_counts = on AS $$
 DECLARE
   role name := pgquorum_internal.issuer_here(change);
   before jsonb := pgquorum_internal.before_statement(change);
 BEGIN
   PERFORM pgquorum_internal.run_as_issuer(role, statement,
-    ARRAY(SELECT unnest(ARRAY[key, value]) FROM jsonb_each_text(change -> 'settings') WHERE key = ANY (pgquorum_internal.statement_settings())),
+    ARRAY(SELECT unnest(ARRAY[key, value]) FROM jsonb_each_text(change -> 'settings')
+          WHERE key = ANY (pgquorum_internal.statement_settings()) OR key LIKE '%.%'),
     (change ->> 'transaction_start')::timestamptz, (change ->> 'statement_start')::timestamptz);
   RETURN pgquorum_internal.after_statement(change, before);
 END

@@ -184,14 +184,19 @@ $$;
 
 -- ---- statements ----------------------------------------------------------------------------------------------
 
--- What the other sites need to run a statement as it runs here.
+-- Whether the session has a parameter of that name which no library defines.
+CREATE FUNCTION pgquorum_internal.is_custom_setting(name text) RETURNS boolean
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_custom_setting';
+
+-- What the other sites need to run a statement as it runs here. Custom parameters may hold secrets, so only those that it names are sent.
 CREATE FUNCTION pgquorum_internal.describe_change(statement text, role text, search_path text, target oid) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   RETURN (SELECT jsonb_build_object('statement', statement, 'role', role, 'table', nullif(target, 0)::regclass::text,
             'transaction_start', now(), 'statement_start', statement_timestamp(),
             'settings', jsonb_object_agg(name, current_setting(name)) || jsonb_build_object('search_path', search_path))
-          FROM unnest(pgquorum_internal.statement_settings()) name);
+          FROM unnest(pgquorum_internal.statement_settings() || ARRAY(
+            SELECT literal FROM string_to_table(statement, '''') literal WHERE pgquorum_internal.is_custom_setting(literal))) name);
 END
 $$;
 
@@ -288,7 +293,7 @@ BEGIN
   -- Which names need quotes depends on a site's settings and major version.
   FOR t IN SELECT coalesce(to_regclass(key)::text, key) AS name, array_remove(array_agg(DISTINCT value ->> 'signature'), NULL) AS signatures,
                   bool_or((value ->> 'created')::boolean) AND count(*) < cardinality(reports) AS is_missing,
-                  bool_or((value ->> 'reset')::boolean) OR count(DISTINCT value ->> 'filled') > 1 AS may_differ
+                  bool_or((value ->> 'reset')::boolean) OR count(DISTINCT value -> 'filled') > 1 AS may_differ
            FROM unnest(reports) report, jsonb_each(report) GROUP BY 1 LOOP
     IF cardinality(t.signatures) > 1 OR t.is_missing THEN
       RAISE EXCEPTION 'the statement would make table "%" differ between sites', t.name USING ERRCODE = '0A000',
@@ -373,7 +378,7 @@ REVOKE ALL ON FUNCTION pgquorum_internal.note_schema_change(), pgquorum_internal
   pgquorum_internal.has_changed_schema(), pgquorum_internal.all_sites_are_current(), pgquorum_internal.before_write(),
   pgquorum_internal.all_have_caught_up(interval), pgquorum_internal.referencing_or_referenced(oid[]),
   pgquorum_internal.describe_change(text, text, text, oid), pgquorum_internal.place_in_history(pgquorum_internal.replication_group),
-  pgquorum_internal.hide_password(boolean),
+  pgquorum_internal.hide_password(boolean), pgquorum_internal.is_custom_setting(text),
   pgquorum_internal.begin_schema_change(text, text, text, oid, text, oid[], oid[], boolean, oid[], oid),
   pgquorum_internal.end_schema_change(jsonb, text), pgquorum_internal.finish_schema_change(),
   pgquorum_internal.create_table_statement(regclass), pgquorum_internal.check_index_change(text, text, text, oid),

@@ -46,6 +46,11 @@ void TakeSettings(ArrayType* settings) {
 
 }  // namespace pgquorum::replication::server
 
+PGQUORUM_FUNCTION(pgquorum_is_custom_setting) {
+  const int flags = GetConfigOptionFlags(text_to_cstring(PG_GETARG_TEXT_PP(0)), true);
+  PG_RETURN_BOOL((flags & GUC_CUSTOM_PLACEHOLDER) != 0);
+}
+
 // pgquorum_internal.run_as_issuer(role name, statement text, settings text[],
 // transaction_start timestamptz, statement_start timestamptz)
 PGQUORUM_FUNCTION(pgquorum_run_as_issuer) {

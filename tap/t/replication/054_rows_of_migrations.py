@@ -136,6 +136,15 @@ def a_table_that_becomes_replicated_has_equal_rows(_test, sites):
     assert ids(sites, "guest") == [1, 2]
 
 
+def a_new_column_has_the_issuers_default(_test, sites):
+    sites.migrate("node1", "CREATE TABLE filled (id int PRIMARY KEY); INSERT INTO filled VALUES (1)",
+                  "CREATE FUNCTION region() RETURNS text STABLE RETURN current_setting('app.region', true)",
+                  "SET app.region = eu", "ALTER TABLE filled ADD region text DEFAULT region()")
+    assert sites.everywhere("TABLE filled") == [(1, "eu")]
+    sites.migrate("node1", "SET app.tenant = 7", "ALTER TABLE filled ADD tenant int DEFAULT current_setting('app.tenant')::int")
+    assert sites.everywhere("TABLE filled") == [(1, "eu", 7)]
+
+
 def pgbench_and_pg_restore_load_all_sites(test, sites):
     def run(program, *arguments):
         subprocess.run([bindir() / program, "-h", "127.0.0.1", "-p", str(sites.nodes["node1"].port), "-U", "app", *arguments],
@@ -156,4 +165,5 @@ def pgbench_and_pg_restore_load_all_sites(test, sites):
 main(frozen_rows_arrive, frozen_rows_may_be_changed_again, a_table_that_is_emptied_and_filled_again_is_sent_anew,
      rewrites_and_subtransactions_lose_no_change, rows_that_are_not_counted_arrive, partitions_come_and_go_with_their_rows,
      a_key_of_one_partition_does_not_find_a_row, a_table_that_is_newer_than_the_snapshot_is_not_left_out,
-     a_table_that_becomes_replicated_has_equal_rows, pgbench_and_pg_restore_load_all_sites, shared=two_sites)
+     a_table_that_becomes_replicated_has_equal_rows, a_new_column_has_the_issuers_default,
+     pgbench_and_pg_restore_load_all_sites, shared=two_sites)
