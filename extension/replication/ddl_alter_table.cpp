@@ -5,6 +5,8 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
 #include "commands/tablecmds.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -91,6 +93,18 @@ bool ChangesForeignKey(Oid table, const AlterTableCmd* command) {
   return foreign;
 }
 
+// Other tables may have columns of these types, whose values in transit have the old attributes.
+void AddRowTypes(Scope& scope, Oid table) {
+  if (!OidIsValid(table) || !compat::OwnsRelation(table)) {
+    return;
+  }
+  ListCell* cell = nullptr;
+  foreach (cell, find_all_inheritors(table, NoLock, nullptr)) {
+    scope.objects =
+        lappend_oid(lappend_oid(scope.objects, TypeRelationId), get_rel_type_id(lfirst_oid(cell)));
+  }
+}
+
 }  // namespace
 
 void AddReferences(Scope& scope, Node* element) {
@@ -125,6 +139,9 @@ void AddAlterTable(Scope& scope, const AlterTableStmt* alter) {
       CheckReplicaIdentity(table, castNode(ReplicaIdentityStmt, command->def));
     } else if (type == AT_AttachPartition && alter->objtype == OBJECT_INDEX) {
       AddLock(scope, alter->relation, ShareRowExclusiveLock);  // a valid index may become the key
+    }
+    if (type == AT_AddColumn || type == AT_DropColumn) {
+      AddRowTypes(scope, table);
     }
     scope.locks_references = scope.locks_references || type == AT_DropConstraint ||
                              type == AT_AlterConstraint || type == AT_DropColumn ||

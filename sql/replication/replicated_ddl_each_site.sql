@@ -74,11 +74,18 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION pgquorum_internal.has_dead_letters(name text) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM pgquorum_internal.dead_letter WHERE table_name IN (name, array_to_string(parse_ident(name), '.')));
+END
+$$;
+
 -- A dead letter would later overwrite rows whose age is lost, or look for a name that is gone.
 CREATE FUNCTION pgquorum_internal.require_no_dead_letters(name text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF EXISTS (SELECT FROM pgquorum_internal.dead_letter WHERE table_name IN (name, array_to_string(parse_ident(name), '.'))) THEN
+  IF pgquorum_internal.has_dead_letters(name) THEN
     RAISE EXCEPTION 'table "%" has dead letters at site %', name, (SELECT site_id FROM pgquorum_internal.replication_group)
       USING ERRCODE = '55000', DETAIL = 'They could not be applied after this schema change.',
       HINT = 'Retry or discard them first; system.replication_dead_letters at that site lists them.';
@@ -209,7 +216,7 @@ DECLARE
     'parts', (SELECT coalesce(jsonb_object_agg(part, jsonb_build_array(file, writes)), '{}') FROM pgquorum_internal.part_states()),
     'tables', (SELECT coalesce(jsonb_object_agg(t::oid, jsonb_build_object(
                  'name', t::text, 'columns', pgquorum_internal.columns_by_number(t) - '0', 'key', pgquorum_internal.key_attnums(t),
-                 'merging', pgquorum_internal.merging_state(t),
+                 'merging', pgquorum_internal.merging_state(t), 'forms', pgquorum_internal.value_forms(t),
                  'has_versions', CASE WHEN v.conflict_strategy IN ('multi_value', 'vector_clock')
                                       THEN EXISTS (SELECT FROM system.row_versions(t)) END)), '{}')
                FROM jsonb_array_elements_text(change -> 'tables') name, pgquorum_internal.replicated_named(name) t,
@@ -233,7 +240,8 @@ DECLARE
     (EXISTS (SELECT FROM pgquorum_internal.tombstone WHERE relation = target) OR
      EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target));
 BEGIN
-  needs_reset := pgquorum_internal.adapt_merging(target, before -> 'merging') OR needs_reset;
+  needs_reset := pgquorum_internal.adapt_merging(target, before -> 'merging') OR needs_reset
+    OR EXISTS (SELECT FROM jsonb_each(before -> 'forms') WHERE NOT pgquorum_internal.type_form(key::oid) @> value);
   -- Without a key, the sites may have kept equal rows of different writers, which matters where rows have state.
   IF NOT needs_reset AND before ->> 'key' = '' AND pgquorum_internal.has_key(target) THEN
     needs_reset := EXISTS (SELECT FROM pg_trigger WHERE tgrelid = target AND tgname = 'zz_pgquorum_guard' AND tgnargs > 1)
@@ -390,7 +398,7 @@ REVOKE ALL ON FUNCTION pgquorum_internal.run_as_issuer(name, text, text[], times
   pgquorum_internal.part_states(), pgquorum_internal.require_no_dead_letters(text), pgquorum_internal.replicated_named(text),
   pgquorum_internal.store_changes(regclass, text, text[], text[], text[]), pgquorum_internal.pass_barrier(integer[], integer),
   pgquorum_internal.as_replica(text), pgquorum_internal.arrived_tables(bigint), pgquorum_internal.spread_new_sequence(oid),
-  pgquorum_internal.extension_relations(), pgquorum_internal.tables_to_enroll(jsonb),
+  pgquorum_internal.extension_relations(), pgquorum_internal.tables_to_enroll(jsonb), pgquorum_internal.has_dead_letters(text),
   pgquorum_internal.key_attnums(oid), pgquorum_internal.release_for_attach(regclass, regclass),
   pgquorum_internal.before_statement(jsonb), pgquorum_internal.adapt_table(regclass, jsonb, boolean),
   pgquorum_internal.changed_sequences(), pgquorum_internal.after_statement(jsonb, jsonb), pgquorum_internal.issuer_here(jsonb) FROM PUBLIC;

@@ -38,7 +38,10 @@ BEGIN
   RETURN QUERY
   WITH RECURSIVE dependent(catalog, object) AS (
     SELECT objects[i], objects[i + 1] FROM generate_series(1, cardinality(objects), 2) i
-    UNION SELECT d.* FROM dependent, LATERAL (SELECT classid, objid FROM pg_depend WHERE refclassid = catalog AND refobjid = object OFFSET 0) d)
+    UNION SELECT d.* FROM dependent, LATERAL (
+      SELECT classid, objid FROM pg_depend WHERE refclassid = catalog AND refobjid = object
+      UNION ALL SELECT 'pg_type'::regclass::oid, reltype FROM pg_class  -- a composite type does not depend on its attributes
+      WHERE catalog = 'pg_class'::regclass AND oid = object AND relkind = 'c' OFFSET 0) d)
   SELECT DISTINCT root
   FROM dependent,
        LATERAL (SELECT object WHERE catalog = 'pg_class'::regclass

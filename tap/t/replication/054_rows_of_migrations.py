@@ -145,6 +145,40 @@ def a_new_column_has_the_issuers_default(_test, sites):
     assert sites.everywhere("TABLE filled") == [(1, "eu", 7)]
 
 
+def write_during_a_cut(sites, *statements):
+    sites.settle()
+    sites.cut()
+    for node, statement in zip(sites.names(), statements):
+        sites.migrate(node, statement)
+    sites.heal()
+    sites.settle()
+
+
+def counts_follow_a_renamed_label(_test, sites):
+    count = "UPDATE votes SET n = n + {}".format
+    sites.migrate("node1", "CREATE TYPE choice AS ENUM ('a', 'b')",
+                  "CREATE TABLE votes (id choice PRIMARY KEY, n int CHECK (crdt.is_counter(n)))",
+                  "INSERT INTO votes VALUES ('a', 1), ('b', 2)", count(1))
+    sites.settle()
+    sites.migrate("node2", count(10), "ALTER TYPE choice RENAME VALUE 'a' TO 'c'", "ALTER TYPE choice RENAME VALUE 'b' TO 'a'")
+    write_during_a_cut(sites, count(100), count(1000))
+    assert sites.everywhere("TABLE votes ORDER BY n") == [("c", 1112), ("a", 1113)]
+
+
+def a_displaced_row_stays_readable(_test, sites):
+    sites.migrate("node1", "CREATE TYPE label AS ENUM ('a'); CREATE TYPE pair AS (l label[]); CREATE TABLE shape (n int)",
+                  "CREATE TABLE rivals (id int PRIMARY KEY, u int UNIQUE, p pair, s shape)")
+    write_during_a_cut(sites, *(f"INSERT INTO rivals VALUES ({key}, 1, '({{a}})', '(1)')" for key in (1, 2)))
+    changes = ("ALTER TYPE label RENAME VALUE 'a' TO 'b'", "ALTER TYPE pair ADD ATTRIBUTE n int", "ALTER TABLE shape ADD m int")
+    for change in changes:
+        sites.migration_fails("node1", change, "55000", "displaced rows")
+    sites.migrate("node1", "ALTER TYPE label ADD VALUE 'z'", "ALTER TYPE pair RENAME ATTRIBUTE l TO k", "UPDATE rivals SET u = 2")
+    for node in sites.names():
+        sites.await_value(node, "SELECT count(*) FROM rivals", 2)
+    sites.migrate("node1", *changes)
+    assert sites.everywhere("SELECT p, s FROM rivals") == [("({b},)", "(1,)")] * 2
+
+
 def pgbench_and_pg_restore_load_all_sites(test, sites):
     def run(program, *arguments):
         subprocess.run([bindir() / program, "-h", "127.0.0.1", "-p", str(sites.nodes["node1"].port), "-U", "app", *arguments],
@@ -165,5 +199,5 @@ def pgbench_and_pg_restore_load_all_sites(test, sites):
 main(frozen_rows_arrive, frozen_rows_may_be_changed_again, a_table_that_is_emptied_and_filled_again_is_sent_anew,
      rewrites_and_subtransactions_lose_no_change, rows_that_are_not_counted_arrive, partitions_come_and_go_with_their_rows,
      a_key_of_one_partition_does_not_find_a_row, a_table_that_is_newer_than_the_snapshot_is_not_left_out,
-     a_table_that_becomes_replicated_has_equal_rows, a_new_column_has_the_issuers_default,
-     pgbench_and_pg_restore_load_all_sites, shared=two_sites)
+     a_table_that_becomes_replicated_has_equal_rows, a_new_column_has_the_issuers_default, counts_follow_a_renamed_label,
+     a_displaced_row_stays_readable, pgbench_and_pg_restore_load_all_sites, shared=two_sites)
