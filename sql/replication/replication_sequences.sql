@@ -267,15 +267,19 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION pgquorum_internal.floor_key(seq regclass, column_name name) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$ SELECT ARRAY[column_name, relname]::text FROM pg_class WHERE oid = seq $$;
+
 -- By column: the lowest value that neither the sequence has given here nor a row holds. Under the empty key, which release 0.1.0
--- ignores: the layouts, by column.
+-- ignores: the layouts. A column may have several sequences, so both are also given by column and sequence name.
 CREATE FUNCTION pgquorum_internal.sequence_floors(target regclass) RETURNS jsonb
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.close_sequences(ARRAY(SELECT sequence FROM pgquorum_internal.sequences_of(target)));
-  SELECT coalesce(jsonb_object_agg(s.column_name, greatest(pgquorum_internal.sequence_position(s.sequence, l.block), l.reserved_below,
-                                                           pgquorum_internal.highest_value(target, s.column_name)::numeric + l.block)), '{}')
-         || jsonb_build_object('', jsonb_object_agg(s.column_name, to_jsonb(l)))
-  FROM pgquorum_internal.sequences_of(target) s, pgquorum_internal.sequence_layout(s.sequence, NULL) l
+  SELECT coalesce(jsonb_object_agg(key, greatest(pgquorum_internal.sequence_position(s.sequence, l.block), l.reserved_below,
+                                                 pgquorum_internal.highest_value(target, s.column_name)::numeric + l.block)), '{}')
+         || jsonb_build_object('', jsonb_object_agg(key, to_jsonb(l)))
+  FROM pgquorum_internal.sequences_of(target) s, pgquorum_internal.sequence_layout(s.sequence, NULL) l,
+       unnest(ARRAY[s.column_name::text, pgquorum_internal.floor_key(s.sequence, s.column_name)]) key
 $$;
 
 -- `floors`: of the site that adds the table, or through which this one joins.
@@ -283,13 +287,15 @@ CREATE FUNCTION pgquorum_internal.spread_sequences(target regclass, floors jsonb
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   s record;
+  key text;
   layout pgquorum_internal.replicated_sequence;
 BEGIN
   FOR s IN SELECT *, pgquorum_internal.highest_value(target, column_name) AS highest FROM pgquorum_internal.sequences_of(target) LOOP
     CONTINUE WHEN CASE WHEN floors = '{}' AND s.highest IS NULL THEN pgquorum_internal.open_if_new(s.sequence) END;
-    layout := pgquorum_internal.sequence_layout(s.sequence, CASE WHEN floors = '{}' OR floors ? '' THEN floors -> '' -> s.column_name::text
+    key := coalesce((SELECT k FROM pgquorum_internal.floor_key(s.sequence, s.column_name) k WHERE floors ? k), s.column_name);
+    layout := pgquorum_internal.sequence_layout(s.sequence, CASE WHEN floors = '{}' OR floors ? '' THEN floors -> '' -> key
                                                                  ELSE '{"block": 1, "phase": 0}' END);
-    PERFORM pgquorum_internal.align_sequence(layout, greatest(s.highest::numeric + layout.block, (floors ->> s.column_name::text)::numeric));
+    PERFORM pgquorum_internal.align_sequence(layout, greatest(s.highest::numeric + layout.block, (floors ->> key)::numeric));
     PERFORM pgquorum_internal.advance_sequence(s.sequence, s.highest + layout.block) WHERE s.highest IS NOT NULL;
   END LOOP;
 END
@@ -321,7 +327,8 @@ $$;
 
 -- ---- sequences without a column ------------------------------------------------------------------------------
 
--- Applications take IDs from them, and nothing says for which table. Those of unlogged tables count too.
+-- Applications take IDs from them, and nothing says for which table. Those of unlogged tables, of views, and of single
+-- partitions of a replicated table count too.
 CREATE FUNCTION pgquorum_internal.standalone_sequences(schema_name text) RETURNS SETOF pg_class
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -329,8 +336,10 @@ BEGIN
   SELECT c.* FROM pg_class c JOIN pg_sequence q ON q.seqrelid = c.oid JOIN pg_namespace n ON n.oid = c.relnamespace
   WHERE n.nspname = schema_name AND pgquorum_internal.gives_ids(q)
     AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
-    AND NOT EXISTS (SELECT FROM pgquorum_internal.sequence_columns(c.oid) u
-                    WHERE u.relation NOT IN (SELECT t.relation FROM pgquorum_internal.unlogged_table t))
+    AND NOT EXISTS (SELECT FROM pgquorum_internal.sequence_columns(c.oid) u JOIN pg_class t ON t.oid = u.relation
+                    WHERE t.relkind IN ('r', 'p') AND t.relpersistence <> 't'
+                      AND t.oid NOT IN (SELECT relation FROM pgquorum_internal.unlogged_table)
+                      AND NOT (t.relispartition AND pg_partition_root(t.oid) IN (SELECT relation FROM pgquorum_internal.replicated_table)))
   ORDER BY c.relname;
 END
 $$;
@@ -446,5 +455,5 @@ REVOKE ALL ON FUNCTION pgquorum_internal.sequence_columns(regclass), pgquorum_in
   pgquorum_internal.mark_sequence(regclass, bigint, boolean, bigint), pgquorum_internal.advance_sequence(regclass, bigint),
   pgquorum_internal.alter_sequence(regclass, bigint, bigint, bigint), pgquorum_internal.first_unused(regclass, bigint),
   pgquorum_internal.current_layout(regclass), pgquorum_internal.gives_ids(pg_catalog.pg_sequence),
-  pgquorum_internal.sequence_key(regclass), pgquorum_internal.find_sequence(text) FROM PUBLIC;
+  pgquorum_internal.sequence_key(regclass), pgquorum_internal.find_sequence(text), pgquorum_internal.floor_key(regclass, name) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.misaligned_sequences() TO pgquorum_monitor;

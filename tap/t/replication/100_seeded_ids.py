@@ -9,6 +9,7 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import bindir
 from pgquorum_tap.migrations import OwnedSchema
 from pgquorum_tap.numbered_tables import ALERTS, KEYS, assert_no_collision, create, ddl, ids, insert, up_to
+from pgquorum_tap.sites import GROUP
 
 
 def two_sites(test):
@@ -111,6 +112,21 @@ def altered_sequences_count_as_on_one_server(_test, sites):
     assert_no_collision(sites, "again")
 
 
+def all_sequences_of_an_added_schema_are_spread(_test, sites):
+    sites.create_local_schema("old")
+    for node in sites.names():
+        sites.migrate(node, """SET search_path = old; CREATE SEQUENCE shown; CREATE SEQUENCE a; CREATE SEQUENCE b INCREMENT 5;
+            CREATE VIEW v AS SELECT 1 AS id; ALTER VIEW v ALTER id SET DEFAULT nextval('shown');
+            CREATE TABLE two (id text DEFAULT nextval('a') || '-' || nextval('b'));
+            CREATE TABLE whole (id int) PARTITION BY LIST (id); CREATE TABLE part (id serial);
+            ALTER TABLE whole ATTACH PARTITION part DEFAULT""")
+    sites.at("node1", f"SELECT system.add_replicated_schema('{GROUP}', 'old')")
+    assert sites.everywhere("SELECT sequencename, increment_by FROM pg_sequences WHERE schemaname = 'old' ORDER BY 1") == \
+        [("a", 16), ("b", 80), ("part_id_seq", 16), ("shown", 16)]
+    draw = "SELECT nextval('old.a'), nextval('old.part_id_seq'), nextval('old.shown')"
+    assert [sites.at(node, draw) for node in sites.names()] == [[(1, 1, 1)], [(2, 2, 2)]]
+
+
 def a_short_sequence_has_no_reserve(_test, sites):
     sites.migrate("node1", "CREATE SEQUENCE short MAXVALUE 100; SELECT nextval('short') FROM generate_series(1, 3)")
     assert sites.value("SELECT nextval('short')", node="node2") == 18
@@ -209,4 +225,5 @@ main(migrations_count_on_at_any_site, a_migration_may_consist_of_inserts, other_
      an_old_snapshot_draws_from_no_former_reserve, altered_sequences_count_as_on_one_server, a_short_sequence_has_no_reserve,
      a_cycle_that_is_out_of_reach_does_not_count, a_restored_dump_moves_all_sites, setval_moves_other_sites_forward_only,
      a_sequence_may_have_another_name_elsewhere, a_site_that_is_away_is_told_later, draws_that_race_a_migration_differ,
+     all_sequences_of_an_added_schema_are_spread,
      a_crash_repeats_no_id, shared=two_sites)
