@@ -65,10 +65,7 @@ void RunAtSites(RunUtility next, UtilityCall call) {
     pg::Finally([&] { next(call); }, [] { pg::EndSchemaChangeCommit(); });
   } else {
     static RunUtility inner = next;  // the same at each call
-    replicated_ddl::Run(call, [](UtilityCall here) {
-      seed_values::BeforeStatement(here);
-      inner(here);
-    });
+    replicated_ddl::Run(call, [](UtilityCall here) { seed_values::RunStatement(here, inner); });
   }
 }
 

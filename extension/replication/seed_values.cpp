@@ -11,6 +11,7 @@ extern "C" {
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 }
 
 #include <array>
@@ -118,6 +119,34 @@ void BeforeCopyFrom(const CopyStmt* copy) {
       psprintf("SELECT pgquorum_internal.before_copy('%u', ARRAY[''%s])", table, columns.data));
 }
 
+// The tables of a site from which LIKE copies identity columns.
+List* IdentitySources(const CreateStmt* create) {
+  List* sources = NIL;
+  ListCell* cell = nullptr;
+  foreach (cell, create->tableElts) {
+    const auto* like = static_cast<TableLikeClause*>(lfirst(cell));
+    if (IsA(like, TableLikeClause) && (like->options & CREATE_TABLE_LIKE_IDENTITY) != 0 &&
+        !XactReadOnly && OidIsValid(FindInternalFunction("after_like", 2)) &&
+        replicated_ddl::IsInGroup()) {
+      sources = lappend_oid(sources, RangeVarGetRelid(like->relation, NoLock, true));
+    }
+  }
+  return sources;
+}
+
+void CreateTableLike(const UtilityCall& call, RunUtility execute, List* sources) {
+  const RangeVar* name = castNode(CreateStmt, call.statement->utilityStmt)->relation;
+  const Oid schema = RangeVarGetCreationNamespace(name);
+  const bool existed = OidIsValid(get_relname_relid(name->relname, schema));
+  execute(call);
+  CommandCounterIncrement();
+  ListCell* cell = nullptr;
+  foreach (cell, existed ? NIL : sources) {
+    pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.after_like('%u', '%u')", lfirst_oid(cell),
+                                get_relname_relid(name->relname, schema)));
+  }
+}
+
 }  // namespace
 
 Query* ReplaceDraws(Query* query) {
@@ -132,8 +161,12 @@ Query* ReplaceDraws(Query* query) {
   return castNode(Query, ReplaceIdentities(reinterpret_cast<Node*>(query), &function));
 }
 
-void BeforeStatement(const UtilityCall& call) {
+void RunStatement(const UtilityCall& call, RunUtility execute) {
   Node* node = call.statement->utilityStmt;
+  if (List* sources = IsA(node, CreateStmt) ? IdentitySources(castNode(CreateStmt, node)) : NIL) {
+    CreateTableLike(call, execute, sources);
+    return;
+  }
   if (IsA(node, AlterSeqStmt)) {
     BeforeAlterSequence(castNode(AlterSeqStmt, node));
   } else if (IsA(node, AlterTableStmt)) {
@@ -142,6 +175,7 @@ void BeforeStatement(const UtilityCall& call) {
              castNode(CopyStmt, node)->attlist != NIL) {
     BeforeCopyFrom(castNode(CopyStmt, node));
   }
+  execute(call);
 }
 
 }  // namespace pgquorum::hooks::seed_values

@@ -13,7 +13,7 @@ namespace pgquorum::hooks::seed_values {
 // Before the query is planned. Returns it, or a changed copy.
 Query* ReplaceDraws(Query* query);
 
-// Before a statement or one of its parts runs here, inside its schema change if it is one.
-void BeforeStatement(const UtilityCall& call);
+// Runs a statement or one of its parts here, inside its schema change if it is one.
+void RunStatement(const UtilityCall& call, RunUtility execute);
 
 }  // namespace pgquorum::hooks::seed_values

@@ -170,6 +170,16 @@ CREATE FUNCTION pgquorum_internal.before_alter_identity(target regclass, altered
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp
 AS $$ SELECT pgquorum_internal.before_alter_sequence(sequence) FROM pgquorum_internal.sequences_of(target) WHERE column_name = altered $$;
 
+-- CREATE TABLE … LIKE copies the increment and start that an identity column has at this site. The copy gets the declared ones.
+CREATE FUNCTION pgquorum_internal.after_like(source regclass, target regclass) RETURNS void
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT count(pgquorum_internal.alter_sequence(pg_get_serial_sequence(target::text, a.attname)::regclass, r.own_increment, start, start))
+  FROM pg_attribute a JOIN pgquorum_internal.sequences_of(source) s ON s.column_name = a.attname
+       JOIN pgquorum_internal.replicated_sequence r ON r.sequence = s.sequence JOIN pg_sequence q ON q.seqrelid = r.sequence,
+       least(greatest(r.own_start, q.seqmin), q.seqmax) start
+  WHERE a.attrelid = target AND a.attidentity <> '' AND NOT r.is_open AND pgquorum_internal.is_new_relation(target)
+$$;
+
 CREATE FUNCTION pgquorum_internal.before_copy(target regclass, given text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -230,7 +240,8 @@ REVOKE ALL ON FUNCTION pgquorum_internal.close_sequence_at_commit(regclass), pgq
   pgquorum_internal.realign_interrupted_seeds(),
   pgquorum_internal.take_sequence(pgquorum_internal.replicated_sequence, boolean), pgquorum_internal.seed_value(regclass),
   pgquorum_internal.before_alter_sequence(regclass), pgquorum_internal.before_alter_identity(regclass, name),
-  pgquorum_internal.before_copy(regclass, text[]), pgquorum_internal.close_sequences(oid[]) FROM PUBLIC;
+  pgquorum_internal.after_like(regclass, regclass), pgquorum_internal.before_copy(regclass, text[]),
+  pgquorum_internal.close_sequences(oid[]) FROM PUBLIC;
 -- What sites call at each other, under the rules of site_role.sql.
 GRANT EXECUTE ON FUNCTION pgquorum_internal.sequence_is_at_rest(text), pgquorum_internal.open_sequence(text),
   pgquorum_internal.close_sequences_as(jsonb) TO pgquorum_site;

@@ -127,6 +127,16 @@ def all_sequences_of_an_added_schema_are_spread(_test, sites):
     assert [sites.at(node, draw) for node in sites.names()] == [[(1, 1, 1)], [(2, 2, 2)]]
 
 
+def like_copies_an_identity_as_it_was_declared(_test, sites):
+    sites.migrate("node1", create("model", KEYS["identity"] + " (START 10 INCREMENT 5)"))
+    copy = "CREATE TABLE IF NOT EXISTS copied (LIKE model INCLUDING ALL)"
+    sites.migrate("node2", f"{copy}; {insert('copied')}; {copy}", copy, insert("copied", 2))
+    assert ids(sites, "copied") == [10, 15, 20]
+    assert_no_collision(sites, "copied")
+    assert sites.everywhere(f"CREATE TEMP TABLE model (LIKE model INCLUDING ALL); {insert('model', 2)} RETURNING id") == \
+        [(10,), (15,)]
+
+
 def a_short_sequence_has_no_reserve(_test, sites):
     sites.migrate("node1", "CREATE SEQUENCE short MAXVALUE 100; SELECT nextval('short') FROM generate_series(1, 3)")
     assert sites.value("SELECT nextval('short')", node="node2") == 18
@@ -225,5 +235,5 @@ main(migrations_count_on_at_any_site, a_migration_may_consist_of_inserts, other_
      an_old_snapshot_draws_from_no_former_reserve, altered_sequences_count_as_on_one_server, a_short_sequence_has_no_reserve,
      a_cycle_that_is_out_of_reach_does_not_count, a_restored_dump_moves_all_sites, setval_moves_other_sites_forward_only,
      a_sequence_may_have_another_name_elsewhere, a_site_that_is_away_is_told_later, draws_that_race_a_migration_differ,
-     all_sequences_of_an_added_schema_are_spread,
+     all_sequences_of_an_added_schema_are_spread, like_copies_an_identity_as_it_was_declared,
      a_crash_repeats_no_id, shared=two_sites)
