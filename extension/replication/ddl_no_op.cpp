@@ -1,6 +1,7 @@
 #include "extension/replication/ddl_no_op.h"
 
 extern "C" {
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_constraint.h"
@@ -46,10 +47,7 @@ bool IndexExists(const IndexStmt* index) {
   return OidIsValid(get_relname_relid(index->idxname, get_rel_namespace(table)));
 }
 
-bool IsSkippedSubcommand(Oid table, const AlterTableCmd* command) {
-  if (!command->missing_ok) {
-    return false;
-  }
+bool IsDone(Oid table, const AlterTableCmd* command) {
   switch (command->subtype) {
     case AT_AddColumn:
       return get_attnum(table, castNode(ColumnDef, command->def)->colname) != InvalidAttrNumber;
@@ -62,11 +60,15 @@ bool IsSkippedSubcommand(Oid table, const AlterTableCmd* command) {
   }
 }
 
-bool AllSubcommandsAreSkipped(const AlterTableStmt* alter) {
+bool IsSkippedSubcommand(Oid table, const AlterTableCmd* command) {
+  return command->missing_ok && IsDone(table, command);
+}
+
+bool AllSubcommands(const AlterTableStmt* alter, bool (*holds)(Oid, const AlterTableCmd*)) {
   const Oid table = RangeVarGetRelid(alter->relation, NoLock, true);
   ListCell* cell = nullptr;
   foreach (cell, alter->cmds) {
-    if (!IsSkippedSubcommand(table, lfirst_node(AlterTableCmd, cell))) {
+    if (!holds(table, lfirst_node(AlterTableCmd, cell))) {
       return false;
     }
   }
@@ -124,15 +126,51 @@ void RunAndUndo(Work work) {
   });
 }
 
-// It takes little time, and catalog_digest() sees all that it can change.
-bool MayBeTried(const Node* statement) {
+bool MaySubcommandBeTried(Oid table, const AlterTableCmd* command) {
+  switch (command->subtype) {
+    case AT_ChangeOwner:
+    case AT_ColumnDefault:
+    case AT_DisableRowSecurity:
+    case AT_DropNotNull:
+    case AT_EnableRowSecurity:
+    case AT_ForceRowSecurity:
+    case AT_NoForceRowSecurity:
+      return true;
+    case AT_SetNotNull: {  // or it would scan the table
+      HeapTuple column = SearchSysCacheCopyAttName(table, command->name);
+      return column != nullptr &&
+             reinterpret_cast<Form_pg_attribute>(GETSTRUCT(column))->attnotnull;
+    }
+    case AT_AddConstraint: {
+      const char* name = castNode(Constraint, command->def)->conname;
+      return name != nullptr && OidIsValid(get_relation_constraint_oid(table, name, true));
+    }
+    default:
+      return IsDone(table, command);
+  }
+}
+
+// It takes little time, and catalog_digest() sees all that it can change. Or it fails because its
+// object exists, which applications catch.
+bool MayBeTried(Node* statement) {
   switch (nodeTag(statement)) {
+    case T_AlterTableStmt:
+      return AllSubcommands(castNode(AlterTableStmt, statement), MaySubcommandBeTried);
+    case T_IndexStmt: {
+      const auto* index = castNode(IndexStmt, statement);
+      return !index->concurrent && index->idxname != nullptr && IndexExists(index);
+    }
+    case T_CreateStmt:
+      return RelationExists(castNode(CreateStmt, statement)->relation);
+    case T_CreateSeqStmt:
+      return RelationExists(castNode(CreateSeqStmt, statement)->sequence);
     case T_AlterDefaultPrivilegesStmt:
     case T_CommentStmt:
     case T_CompositeTypeStmt:
     case T_CreateDomainStmt:
     case T_CreateEnumStmt:
     case T_CreateFunctionStmt:
+    case T_CreatePolicyStmt:
     case T_CreateTrigStmt:
     case T_GrantStmt:
     case T_RuleStmt:
@@ -178,7 +216,7 @@ bool WillBeSkipped(Node* statement) {
              OidIsValid(get_collation_oid(WithCreationSchema(define->defnames), true));
     }
     case T_AlterTableStmt:
-      return AllSubcommandsAreSkipped(castNode(AlterTableStmt, statement));
+      return AllSubcommands(castNode(AlterTableStmt, statement), IsSkippedSubcommand);
     case T_AlterEnumStmt:
       return castNode(AlterEnumStmt, statement)->skipIfNewValExists &&
              LabelExists(castNode(AlterEnumStmt, statement));

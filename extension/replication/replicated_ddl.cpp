@@ -311,7 +311,9 @@ void RunWhereItApplies(const UtilityCall& call, RunUtility execute, DdlClass dec
     }
     RunAtAllSites(call, execute, scope, ChangeKind::kObject);
   } else if (decision == DdlClass::kTables && OidIsValid(Changed(node))) {
-    RunAtAllSites(call, execute, scope, ChangeKind::kTable);
+    if (!RepeatsWhatIsThere(call, execute)) {
+      RunAtAllSites(call, execute, scope, ChangeKind::kTable);
+    }
   } else {
     RunAtThisSite(call, execute, scope);
   }

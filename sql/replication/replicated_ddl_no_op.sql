@@ -23,8 +23,12 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
         UNION ALL SELECT c::text FROM pg_namespace c
         UNION ALL SELECT c::text FROM pg_language c
         UNION ALL SELECT c::text FROM pg_default_acl c
-        UNION ALL SELECT concat(oid, relacl, reloptions) FROM pg_class WHERE oid >= 16384
-        UNION ALL SELECT concat(attrelid, attname, attacl) FROM pg_attribute WHERE attacl IS NOT NULL) c(line)
+        UNION ALL SELECT c::text FROM pg_policy c
+        UNION ALL SELECT c::text FROM pg_constraint c WHERE oid >= 16384
+        -- pg_get_expr() would lock each table.
+        UNION ALL SELECT concat_ws(' ', adrelid, adnum, regexp_replace(adbin, ':location -?[0-9]+', '', 'g')) FROM pg_attrdef
+        UNION ALL SELECT concat(oid, relacl, reloptions, relowner, relrowsecurity, relforcerowsecurity) FROM pg_class WHERE oid >= 16384
+        UNION ALL SELECT concat(attrelid, attname, attacl, attnotnull) FROM pg_attribute WHERE attrelid >= 16384 OR attacl IS NOT NULL) c(line)
 $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.unreachable_site(), pgquorum_internal.catalog_digest() FROM PUBLIC;

@@ -119,21 +119,40 @@ def a_trigger_writes_replicated_tables_at_the_origin_alone(_test, sites):
     sites.await_value("node2", "SELECT count(*) FROM system.replication_dead_letters", 0)
 
 
+@contextlib.contextmanager
+def site_is_down(sites):
+    sites.cut()
+    sites.await_value("node1", "SELECT state <> 'streaming' FROM system.replication_peers", True)
+    yield
+    sites.heal()
+    wait_for(lambda: all(map(sites.streaming, sites.names())), "the sites stream again")
+
+
 def what_changes_nothing_needs_no_other_site(_test, sites):
     sites.migrate("node1", *START_UP)
     sites.at("node2", "SET pgquorum.replicate_ddl = off; DROP INDEX by_day")  # as if its build had failed there
     sites.migrate("node1", "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_day ON visit (day)")
     assert sites.everywhere("SELECT to_regclass('by_day')::text") == [("by_day",)]
-    sites.cut()
-    try:
-        sites.await_value("node1", "SELECT state <> 'streaming' FROM system.replication_peers", True)
+    with site_is_down(sites):
         sites.migrate("node1", *START_UP, "ALTER TABLE own.t ADD IF NOT EXISTS v int", "CLUSTER account USING account_pkey")
         for statement in ("ALTER TABLE visit ADD IF NOT EXISTS note text, ADD IF NOT EXISTS more text",
                           PASS.replace("NEW", "OLD"), "REVOKE SELECT ON visit FROM reader", "COMMENT ON TABLE visit IS NULL"):
             sites.migration_fails("node1", statement, "08006")
-    finally:
-        sites.heal()
-    wait_for(lambda: all(map(sites.streaming, sites.names())), "the sites stream again")
+
+
+def repeated_table_changes_need_no_other_site(_test, sites):
+    caught = [f"DO 'BEGIN {statement}; EXCEPTION WHEN duplicate_table OR duplicate_column OR duplicate_object THEN NULL; END'"
+              for statement in ("CREATE TABLE job (id serial PRIMARY KEY)", "ALTER TABLE job ADD n int", "CREATE SEQUENCE run",
+                                "ALTER TABLE job ADD CONSTRAINT parent FOREIGN KEY (n) REFERENCES job",
+                                "CREATE INDEX by_n ON job (n)", "CREATE POLICY open ON job USING (true)")]
+    change = "ALTER TABLE job OWNER TO app, ALTER n SET NOT NULL, ALTER n SET DEFAULT 1, ENABLE ROW LEVEL SECURITY"
+    sites.migrate("node1", *caught, change)
+    with site_is_down(sites):
+        sites.migrate("node1", *caught, f"SELECT; {change}", "ALTER TABLE own.t ALTER id SET NOT NULL")
+        for other in ("ALTER n DROP NOT NULL", "ALTER n SET DEFAULT 2", "FORCE ROW LEVEL SECURITY", "DISABLE ROW LEVEL SECURITY"):
+            sites.migration_fails("node1", f"ALTER TABLE job {other}", "08006")
+        sites.migration_fails("node1", "RESET ROLE; ALTER TABLE job OWNER TO reader", "08006")
+        sites.migration_fails("node1", "CREATE POLICY shut ON job USING (false)", "08006")
 
 
 def a_statement_that_finds_work_after_all_fails(_test, sites):
@@ -153,4 +172,5 @@ def a_statement_that_finds_work_after_all_fails(_test, sites):
 main(all_triggers_are_switched_everywhere, cluster_marks_its_index_everywhere, a_drop_may_name_temporary_tables_too,
      an_unlogged_table_is_changed_everywhere, what_would_stay_at_one_site_is_refused,
      a_single_table_shares_what_defines_its_rows, a_trigger_writes_replicated_tables_at_the_origin_alone,
-     what_changes_nothing_needs_no_other_site, a_statement_that_finds_work_after_all_fails, shared=two_sites)
+     what_changes_nothing_needs_no_other_site, repeated_table_changes_need_no_other_site,
+     a_statement_that_finds_work_after_all_fails, shared=two_sites)
