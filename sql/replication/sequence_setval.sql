@@ -37,6 +37,25 @@ EXCEPTION WHEN OTHERS THEN
 END
 $$;
 
+-- A site's dump has the rows of all sites, but only its own position in the sequence. Keys are checked because they have an index.
+CREATE FUNCTION pgquorum_internal.warn_of_higher_keys(seq regclass, unused bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  used record;
+BEGIN
+  FOR used IN SELECT c.relation::regclass, c.column_name, a.attnum
+              FROM pgquorum_internal.sequence_columns(seq) c JOIN pgquorum_internal.replicated_table USING (relation)
+                   JOIN pg_attribute a ON (a.attrelid, a.attname) = (c.relation, c.column_name) LOOP
+    CONTINUE WHEN used.attnum::text <> pgquorum_internal.key_attnums(used.relation);
+    IF pgquorum_internal.highest_value(used.relation, used.column_name) >= unused THEN
+      RAISE WARNING 'sequence % is set below keys that table % has', seq, used.relation USING ERRCODE = '01000',
+        DETAIL = 'Inserts fail when a site reaches one of them. The dump of a site does not account for the IDs of other sites.',
+        HINT = format('Run SELECT setval(%L, max(%I)) FROM %s.', seq, used.column_name, used.relation);
+    END IF;
+  END LOOP;
+END
+$$;
+
 CREATE FUNCTION pgquorum_internal.after_setval(seq regclass, value bigint, stored bigint, called boolean) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -49,7 +68,7 @@ BEGIN
   IF layout.sequence IS NULL THEN
     RETURN;
   END IF;
-  PERFORM pgquorum_internal.mark_sequence(seq, stored, called, unused);
+  PERFORM pgquorum_internal.mark_sequence(seq, stored, called, unused), pgquorum_internal.warn_of_higher_keys(seq, unused);
   IF unused <= layout.reserved_below AND layout.reserved_for = (SELECT site_id FROM pgquorum_internal.replication_group) THEN
     RETURN;
   ELSIF pgquorum_internal.has_changed_schema() AND pgquorum_internal.all_sites_are_current() THEN  -- they may have locked it
@@ -109,5 +128,5 @@ $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.before_setval(regclass, bigint), pgquorum_internal.advance_sequences(jsonb),
   pgquorum_internal.send_floors(text, jsonb), pgquorum_internal.after_setval(regclass, bigint, bigint, boolean),
-  pgquorum_internal.is_connected(integer), pgquorum_internal.deliver_setvals() FROM PUBLIC;
+  pgquorum_internal.is_connected(integer), pgquorum_internal.deliver_setvals(), pgquorum_internal.warn_of_higher_keys(regclass, bigint) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.advance_sequences(jsonb) TO pgquorum_site;

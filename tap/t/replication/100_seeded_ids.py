@@ -166,6 +166,15 @@ def a_restored_dump_moves_all_sites(_test, sites):
         assert_no_collision(sites, table)
 
 
+def setval_below_loaded_keys_warns(_test, sites):
+    """As at the end of a data-only dump of the site that has drawn less."""
+    sites.migrate("node1", create("reloaded"), "INSERT INTO reloaded VALUES (258), (1601)")
+    warning = sites.migrate("node1", "SELECT setval('reloaded_id_seq', 258, true)")
+    assert "is set below keys" in warning
+    assert sites.migrate("node1", warning.split("HINT:  Run ")[1].rstrip(".\n")) == ""
+    assert_no_collision(sites, "reloaded")
+
+
 def setval_moves_other_sites_forward_only(_test, sites):
     """And waits for no transaction there."""
     sites.migrate("node1", create("loaded"))
@@ -235,5 +244,5 @@ main(migrations_count_on_at_any_site, a_migration_may_consist_of_inserts, other_
      an_old_snapshot_draws_from_no_former_reserve, altered_sequences_count_as_on_one_server, a_short_sequence_has_no_reserve,
      a_cycle_that_is_out_of_reach_does_not_count, a_restored_dump_moves_all_sites, setval_moves_other_sites_forward_only,
      a_sequence_may_have_another_name_elsewhere, a_site_that_is_away_is_told_later, draws_that_race_a_migration_differ,
-     all_sequences_of_an_added_schema_are_spread, like_copies_an_identity_as_it_was_declared,
+     all_sequences_of_an_added_schema_are_spread, like_copies_an_identity_as_it_was_declared, setval_below_loaded_keys_warns,
      a_crash_repeats_no_id, shared=two_sites)
