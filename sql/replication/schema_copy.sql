@@ -92,6 +92,14 @@ EXCEPTION WHEN undefined_function OR undefined_table OR undefined_object THEN
 END
 $$;
 
+-- A dump leaves out an extension's version. The clause for the member's; empty if this server cannot install that one.
+CREATE FUNCTION pgquorum_internal.version_clause(member text, extension text) RETURNS text
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT coalesce(min(' VERSION ' || quote_literal(version)), '') FROM pg_available_extension_versions
+  WHERE name = extension
+    AND version = (SELECT pgquorum_internal.ask_site(member, format('SELECT min(extversion) FROM pg_extension WHERE extname = %L', extension)))
+$$;
+
 CREATE FUNCTION pgquorum_internal.copy_schema(member text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET session_replication_role = replica
 SET check_function_bodies = off SET default_table_access_method = heap SET default_tablespace = '' SET standard_conforming_strings = on
@@ -123,6 +131,8 @@ BEGIN
       loans := loans || ARRAY(SELECT pgquorum_internal.lend_privileges(false));
     ELSIF statement ~ '^(ALTER SCHEMA|COMMENT ON) ' THEN
       EXECUTE statement;
+    ELSIF statement ~ '^CREATE EXTENSION IF NOT EXISTS ' THEN
+      PERFORM pgquorum_internal.run_dumped(owner, statement || pgquorum_internal.version_clause(member, (parse_ident(substr(statement, 32), false))[1]));
     ELSE
       -- These come after all tables.
       IF NOT has_foreign_keys AND statement ~ format('^ALTER TABLE (ONLY )?%1$s\.%1$s\s+ADD CONSTRAINT %1$s FOREIGN KEY ', name) THEN
@@ -136,10 +146,15 @@ BEGIN
   FOREACH statement IN ARRAY loans || grants LOOP
     EXECUTE statement;
   END LOOP;
+  IF EXISTS (SELECT FROM pg_matviews WHERE NOT ispopulated) THEN
+    RAISE WARNING 'materialized views cannot be read here until they are refreshed: %',
+      (SELECT string_agg(oid::regclass::text, ', ' ORDER BY oid) FROM pg_class WHERE NOT relispopulated)
+      USING HINT = 'Run REFRESH MATERIALIZED VIEW for each, in this order, when this site has copied the rows.';
+  END IF;
 END
 $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.dump_schema(text, text[]), pgquorum_internal.application_schemas(),
   pgquorum_internal.require_empty_database(), pgquorum_internal.create_missing_roles(text), pgquorum_internal.unreadable_tables(text),
   pgquorum_internal.run_with_default_path(name, text), pgquorum_internal.run_dumped(name, text),
-  pgquorum_internal.lend_privileges(boolean), pgquorum_internal.copy_schema(text) FROM PUBLIC;
+  pgquorum_internal.lend_privileges(boolean), pgquorum_internal.version_clause(text, text), pgquorum_internal.copy_schema(text) FROM PUBLIC;

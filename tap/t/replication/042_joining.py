@@ -78,8 +78,11 @@ def a_join_that_does_not_commit_leaves_no_site(_test, sites):
 
 
 def the_schema_is_copied_as_its_owners(_test, sites):
+    sites.at("node1", "CREATE EXTENSION hstore VERSION '1.4'; CREATE MATERIALIZED VIEW public.unfilled AS SELECT 1 AS n")
     sites.at("node2", f"BEGIN; {sites.join('node2')}; ROLLBACK")
     said = sites.notices("node2", sites.join("node2"))
+    assert re.search("until they are refreshed: .*public.unfilled", said), said
+    assert sites.value("SELECT extversion FROM pg_extension WHERE extname = 'hstore'", node="node2") == "1.4"
     assert 'created role "reader"' in said and 'cannot read: "public"."secret"' in said, said
     sites.await_value("node2", "SELECT bool_and(captured) FROM system.replicated_tables", True)
     assert sites.schema("node2") == sites.schema("node1")
