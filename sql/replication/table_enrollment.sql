@@ -32,7 +32,13 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   rules pgquorum_internal.table_rules := pgquorum_internal.effective_rules(declared);
   signature text;
+  invalid regclass := (SELECT min(indexrelid) FROM pg_index WHERE indrelid = target AND indisunique AND NOT indisvalid
+                                                              AND (SELECT relkind = 'r' FROM pg_class WHERE oid = target));
 BEGIN
+  IF invalid IS NOT NULL THEN  -- a dump leaves it out, and REINDEX would enforce it at one site
+    RAISE EXCEPTION 'table "%" cannot be replicated', target USING ERRCODE = '55000',
+      DETAIL = format('Its unique index %s is invalid.', invalid), HINT = 'Drop the index, or rebuild it with REINDEX.';
+  END IF;
   PERFORM pgquorum_internal.check_strategy(rules, pgquorum_internal.has_merging_columns(target));
   signature := pgquorum_internal.table_signature(target);
   PERFORM pgquorum_internal.check_constraint_rules(target, pgquorum_internal.guard_arguments(target, declared));

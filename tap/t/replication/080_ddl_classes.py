@@ -96,6 +96,12 @@ def a_single_table_shares_what_defines_its_rows(_test, sites):
     sites.migration_fails("node1", "DROP FUNCTION own.one() CASCADE", "2BP01", "default value")
 
 
+def a_table_with_an_invalid_unique_index_is_not_added(_test, sites):
+    sites.migrate("node1", "CREATE TABLE own.twice AS SELECT 1 AS n FROM generate_series(1, 2)")
+    sites.refused("node1", "CREATE UNIQUE INDEX CONCURRENTLY leftover ON own.twice (n)", "23505", user="app")
+    sites.refused("node1", f"SELECT system.add_replicated_table('{GROUP}', 'own.twice')", "55000", "own.leftover is invalid")
+
+
 def a_trigger_writes_replicated_tables_at_the_origin_alone(_test, sites):
     sites.migrate("node1", "CREATE TABLE event (id int PRIMARY KEY)", "CREATE TABLE audit (id uuid PRIMARY KEY)", """
         CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
@@ -172,5 +178,6 @@ def a_statement_that_finds_work_after_all_fails(_test, sites):
 main(all_triggers_are_switched_everywhere, cluster_marks_its_index_everywhere, a_drop_may_name_temporary_tables_too,
      an_unlogged_table_is_changed_everywhere, what_would_stay_at_one_site_is_refused,
      a_single_table_shares_what_defines_its_rows, a_trigger_writes_replicated_tables_at_the_origin_alone,
+     a_table_with_an_invalid_unique_index_is_not_added,
      what_changes_nothing_needs_no_other_site, repeated_table_changes_need_no_other_site,
      a_statement_that_finds_work_after_all_fails, shared=two_sites)
