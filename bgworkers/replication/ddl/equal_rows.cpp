@@ -12,6 +12,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/metadata/key_values.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 
 namespace pgquorum::replication::server {
@@ -54,8 +55,8 @@ uint32 HashOfRow(TupleTableSlot* row) {
   for (int i = 0; i < row->tts_tupleDescriptor->natts; ++i) {
     Form_pg_attribute column = TupleDescAttr(row->tts_tupleDescriptor, i);
     if (Travels(column) && !row->tts_isnull[i]) {
-      hash = hash_combine(hash,
-                          datum_image_hash(row->tts_values[i], column->attbyval, column->attlen));
+      hash = hash_combine(hash, datum_image_hash(AsStored(column, row->tts_values[i]),
+                                                 column->attbyval, column->attlen));
     }
   }
   return hash;

@@ -91,7 +91,7 @@ HeapTuple FetchTombstone(Oid relation, bytea* key) {
 // their table's index are so in those of the catalogue.
 std::string_view BytesOfValue(Form_pg_attribute column, Datum value, uint64_t& word) {
   if (column->attbyval) {
-    word = pg_hton64(value);
+    word = pg_hton64(AsStored(column, value));
     return {reinterpret_cast<const char*>(&word), sizeof(word)};
   }
   if (column->attlen == -1) {

@@ -20,6 +20,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/counter_columns.h"
+#include "bgworkers/replication/metadata/key_values.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
@@ -152,7 +153,8 @@ bool SameValue(TupleTableSlot* a, TupleTableSlot* b, std::size_t i) {
     return !Travels(column) || a->tts_isnull[i] == b->tts_isnull[i];
   }
   // The first does not fetch what is stored out of line, and was not touched.
-  return datumIsEqual(a->tts_values[i], b->tts_values[i], column->attbyval, column->attlen) ||
+  return datumIsEqual(AsStored(column, a->tts_values[i]), AsStored(column, b->tts_values[i]),
+                      column->attbyval, column->attlen) ||
          datum_image_eq(a->tts_values[i], b->tts_values[i], column->attbyval, column->attlen);
 }
 

@@ -154,6 +154,12 @@ def write_during_a_cut(sites, *statements):
     sites.settle()
 
 
+def keys_with_high_oids_find_their_tombstones(_test, sites):
+    sites.migrate("node1", "CREATE TABLE by_oid (id oid PRIMARY KEY, n int)", "INSERT INTO by_oid VALUES (3000000000, 0)")
+    write_during_a_cut(sites, "UPDATE by_oid SET n = 1", "DELETE FROM by_oid")
+    assert sites.everywhere("TABLE by_oid") == []
+
+
 def counts_follow_a_renamed_label(_test, sites):
     count = "UPDATE votes SET n = n + {}".format
     sites.migrate("node1", "CREATE TYPE choice AS ENUM ('a', 'b')",
@@ -200,4 +206,5 @@ main(frozen_rows_arrive, frozen_rows_may_be_changed_again, a_table_that_is_empti
      rewrites_and_subtransactions_lose_no_change, rows_that_are_not_counted_arrive, partitions_come_and_go_with_their_rows,
      a_key_of_one_partition_does_not_find_a_row, a_table_that_is_newer_than_the_snapshot_is_not_left_out,
      a_table_that_becomes_replicated_has_equal_rows, a_new_column_has_the_issuers_default, counts_follow_a_renamed_label,
-     a_displaced_row_stays_readable, pgbench_and_pg_restore_load_all_sites, shared=two_sites)
+     a_displaced_row_stays_readable, keys_with_high_oids_find_their_tombstones,
+     pgbench_and_pg_restore_load_all_sites, shared=two_sites)
