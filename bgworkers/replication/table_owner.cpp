@@ -113,3 +113,10 @@ bool HasMixedOwners(Relation table) {
 }
 
 }  // namespace pgquorum::replication::server
+
+// pgquorum_internal.is_restricted_site()
+PGQUORUM_FUNCTION(pgquorum_is_restricted_site) {
+  const Oid user = GetSessionUserId();
+  PG_RETURN_BOOL(!superuser_arg(user) &&
+                 is_member_of_role(user, get_role_oid("pgquorum_site", false)));
+}

@@ -8,10 +8,10 @@ BEGIN
 END
 $$;
 
--- Not the copy that a partition has, and not one that is NOT ENFORCED.
+-- Not the copy that a partition has, and not one that is NOT ENFORCED, which is never validated.
 CREATE FUNCTION pgquorum_internal.is_enforced_foreign_key(c pg_catalog.pg_constraint) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN (SELECT c.contype = 'f' AND c.conparentid = 0 AND to_jsonb(c) ->> 'conenforced' IS DISTINCT FROM 'false');
+  RETURN c.contype = 'f' AND c.conparentid = 0 AND (c.convalidated OR to_jsonb(c) ->> 'conenforced' IS DISTINCT FROM 'false');
 END
 $$;

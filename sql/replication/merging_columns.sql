@@ -20,6 +20,9 @@ $$;
 CREATE FUNCTION pgquorum_internal.counter_columns(relation regclass) RETURNS name[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+  IF NOT pgquorum_internal.has_checks(relation) THEN
+    RETURN '{}';
+  END IF;
   RETURN ARRAY(SELECT DISTINCT (counter).attname FROM pgquorum_internal.counter_constraints(relation) WHERE (counter).attnum > 0 ORDER BY 1);
 END
 $$;
@@ -69,11 +72,15 @@ $$;
 CREATE FUNCTION pgquorum_internal.merging_state(target regclass) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  counters jsonb := (SELECT jsonb_object_agg(coalesce((counter).attnum, 0), (counter).atttypmod) FROM pgquorum_internal.counter_constraints(target));
+  counters jsonb;
+  limits oid[] := '{}';
 BEGIN
-  RETURN jsonb_build_object('crdt', pgquorum_internal.merging_columns(target), 'counters', counters, 'limits',
-    CASE WHEN counters IS NOT NULL THEN ARRAY(SELECT c.oid FROM pgquorum_internal.parts_of(target) p JOIN pg_constraint c ON c.conrelid = p
-                                              WHERE c.contype = 'c' AND (p = target OR c.coninhcount = 0)) ELSE '{}' END);
+  IF pgquorum_internal.has_checks(target) THEN
+    counters := (SELECT jsonb_object_agg(coalesce((counter).attnum, 0), (counter).atttypmod) FROM pgquorum_internal.counter_constraints(target));
+    limits := ARRAY(SELECT c.oid FROM pgquorum_internal.parts_of(target) p JOIN pg_constraint c ON c.conrelid = p
+                    WHERE counters IS NOT NULL AND c.contype = 'c' AND (p = target OR c.coninhcount = 0));
+  END IF;
+  RETURN jsonb_build_object('crdt', pgquorum_internal.merging_columns(target), 'counters', counters, 'limits', limits);
 END
 $$;
 

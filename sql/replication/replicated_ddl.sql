@@ -71,22 +71,15 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.merging_columns(target regclass) RETURNS jsonb
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RETURN (SELECT coalesce(jsonb_agg(a.attnum ORDER BY a.attnum), '[]') FROM pg_attribute a
-          WHERE a.attrelid = target AND a.attnum > 0 AND NOT a.attisdropped
-            AND (SELECT typnamespace FROM pg_type WHERE oid = a.atttypid) = 'crdt'::regnamespace);
-END
-$$;
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_merging_columns';
 
 -- As number 0: the files that hold its rows. With others, all rows have been written anew. As -1: columns of replicated types.
 CREATE FUNCTION pgquorum_internal.columns_by_number(target regclass) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN (SELECT coalesce(jsonb_object_agg(attnum, attname), '{}')
-                 || jsonb_build_object(0, (SELECT string_agg(pg_relation_filenode(p)::text, ' ' ORDER BY p) FROM pgquorum_internal.parts_of(target) p),
-                                       -1, pgquorum_internal.merging_columns(target))
-          FROM pg_attribute WHERE attrelid = target AND attnum > 0 AND NOT attisdropped);
+  RETURN coalesce(pgquorum_internal.column_names(target), '{}')
+         || jsonb_build_object(0, (SELECT string_agg(pg_relation_filenode(p)::text, ' ' ORDER BY p) FROM pgquorum_internal.parts_of(target) p),
+                               -1, pgquorum_internal.merging_columns(target));
 END
 $$;
 

@@ -184,11 +184,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.key_attnums(target oid) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RETURN coalesce((SELECT indkey::text FROM pg_index WHERE indexrelid = pgquorum_internal.key_index(target)), '');
-END
-$$;
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_key_attnums';
 
 -- A table that is attached becomes part of another, whose tombstones could be newer than its rows.
 CREATE FUNCTION pgquorum_internal.release_for_attach(part regclass, parent regclass) RETURNS void
@@ -215,7 +211,7 @@ DECLARE
     'of_extensions', CASE WHEN change ->> 'statement' ~* 'extension' THEN pgquorum_internal.extension_relations()::text END,
     'parts', (SELECT coalesce(jsonb_object_agg(part, jsonb_build_array(file, writes)), '{}') FROM pgquorum_internal.part_states()),
     'tables', (SELECT coalesce(jsonb_object_agg(t::oid, jsonb_build_object(
-                 'name', t::text, 'columns', pgquorum_internal.columns_by_number(t) - '0', 'key', pgquorum_internal.key_attnums(t),
+                 'name', t::text, 'columns', pgquorum_internal.column_names(t), 'key', pgquorum_internal.key_attnums(t),
                  'merging', pgquorum_internal.merging_state(t), 'forms', pgquorum_internal.value_forms(t),
                  'has_versions', CASE WHEN v.conflict_strategy IN ('multi_value', 'vector_clock')
                                       THEN EXISTS (SELECT FROM system.row_versions(t)) END)), '{}')
@@ -235,7 +231,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.adapt_table(target regclass, before jsonb, written boolean) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  columns jsonb := pgquorum_internal.columns_by_number(target) - '0';
+  columns jsonb := pgquorum_internal.column_names(target);
   needs_reset boolean := written OR pgquorum_internal.key_attnums(target) <> before ->> 'key' AND
     (EXISTS (SELECT FROM pgquorum_internal.tombstone WHERE relation = target) OR
      EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target));

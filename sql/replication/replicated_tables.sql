@@ -1,13 +1,21 @@
 -- Multi-master: tables of a group.
 
--- A table and, if it is partitioned, its partitions at all levels.
+-- A table and then, if it is partitioned, its partitions at all levels.
 CREATE FUNCTION pgquorum_internal.parts_of(relation regclass) RETURNS SETOF regclass
-LANGUAGE plpgsql STABLE ROWS 1 SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RETURN QUERY
-  SELECT relation UNION SELECT relid FROM pg_partition_tree(relation);
-END
-$$;
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE ROWS 1 AS '$libdir/pgquorum_replication', 'pgquorum_parts_of';
+-- By their numbers.
+CREATE FUNCTION pgquorum_internal.column_names(target regclass) RETURNS jsonb
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_column_names';
+-- Whether a column has a type that is not PostgreSQL's own.
+CREATE FUNCTION pgquorum_internal.has_custom_types(target regclass) RETURNS boolean
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_custom_types';
+CREATE FUNCTION pgquorum_internal.has_checks(target regclass) RETURNS boolean
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_checks';
+-- Whether equal keys of such an index have equal bytes.
+CREATE FUNCTION pgquorum_internal.has_canonical_bytes(classes oidvector, collations oidvector) RETURNS boolean
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_canonical_bytes';
+REVOKE ALL ON FUNCTION pgquorum_internal.column_names(regclass), pgquorum_internal.has_custom_types(regclass), pgquorum_internal.has_checks(regclass),
+  pgquorum_internal.has_canonical_bytes(oidvector, oidvector) FROM PUBLIC;
 
 -- What stands in the way of replicating a table, or one of its partitions.
 CREATE FUNCTION pgquorum_internal.check_part(relation regclass, OUT problem text, OUT advice text)
@@ -17,11 +25,26 @@ DECLARE
   pkey pg_index;
   late name := (SELECT tgname FROM pg_trigger WHERE tgrelid = relation AND tgtype & 3 = 3 -- BEFORE, FOR EACH ROW
                 AND tgname > 'zz_pgquorum_guard' LIMIT 1);
-  publication name := (SELECT min(p.pubname) FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid
-                       WHERE r.prrelid = relation AND r.prattrs IS NOT NULL AND (p.pubupdate OR p.pubdelete));
+  publication oid := (SELECT prpubid FROM pg_publication_rel WHERE prrelid = relation AND prattrs IS NOT NULL
+                      AND (SELECT pubupdate OR pubdelete FROM pg_publication WHERE oid = prpubid) LIMIT 1);
+  has_other_owner boolean;
+  may_have_null_keys boolean;
+  has_crdt_domain boolean;
 BEGIN
   SELECT * INTO c FROM pg_class WHERE oid = relation;
   SELECT * INTO pkey FROM pg_index WHERE indrelid = relation AND indisprimary AND indisvalid;
+  -- Most tables need none of these queries.
+  IF pkey.indexrelid IS NULL THEN
+    has_other_owner := c.relispartition AND NOT pgquorum_internal.has_key(relation)
+      AND EXISTS (SELECT FROM pg_class WHERE oid = pg_partition_root(relation) AND NOT pg_has_role(c.relowner, relowner, 'USAGE'));
+    may_have_null_keys := EXISTS (SELECT FROM pg_constraint k JOIN pg_index i ON i.indexrelid = pgquorum_internal.key_index(relation)
+      WHERE k.conrelid = relation AND k.contype = 'n' AND NOT k.convalidated AND k.conkey && (i.indkey::smallint[])[0:i.indnkeyatts - 1]);
+  END IF;
+  IF pgquorum_internal.has_custom_types(relation) THEN
+    has_crdt_domain := EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
+      AND (SELECT (SELECT b.typnamespace FROM pg_type b WHERE b.oid = pgquorum_internal.base_type(t.oid))
+           FROM pg_type t WHERE t.oid = a.atttypid AND t.typtype = 'd') = 'crdt'::regnamespace);
+  END IF;
   IF c.relkind NOT IN ('r', 'p') OR c.relpersistence <> 'p' THEN
     problem := 'Only ordinary and partitioned tables can be replicated: no view, not temporary, not unlogged.';
   ELSIF c.relnamespace::regnamespace::text IN ('pg_catalog', 'information_schema', 'system', 'pgquorum_internal') THEN
@@ -31,15 +54,12 @@ BEGIN
     advice := format('ALTER TABLE %s SET ACCESS METHOD heap;', relation);
   ELSIF publication IS NOT NULL THEN
     problem := format('Publication "%s" has a list of its columns. PostgreSQL would refuse its updates and deletes, as a replicated table '
-                      'has REPLICA IDENTITY FULL.', publication);
+                      'has REPLICA IDENTITY FULL.', (SELECT pubname FROM pg_publication WHERE oid = publication));
     advice := 'Drop the publication, add the table, and create the publication again with system.create_publication().';
-  ELSIF c.relispartition AND NOT pgquorum_internal.has_key(relation)
-        AND EXISTS (SELECT FROM pg_class WHERE oid = pg_partition_root(relation) AND NOT pg_has_role(c.relowner, relowner, 'USAGE')) THEN
+  ELSIF has_other_owner THEN
     problem := 'It is a partition without a primary key, and has another owner than the partitioned table.';
     advice := 'Add a primary key, or give the table and its partitions one owner.';
-  ELSIF pkey IS NULL AND EXISTS (SELECT FROM pg_constraint k JOIN pg_index i ON i.indexrelid = pgquorum_internal.key_index(relation)
-                                 WHERE k.conrelid = relation AND k.contype = 'n' AND NOT k.convalidated
-                                   AND k.conkey && (i.indkey::smallint[])[0:i.indnkeyatts - 1]) THEN
+  ELSIF may_have_null_keys THEN
     problem := 'A unique index would be its key, but a NOT NULL constraint of its columns is not valid.';
     advice := 'Fill the column first, and add the constraint without NOT VALID.';
   ELSIF NOT pkey.indimmediate THEN
@@ -50,18 +70,10 @@ BEGIN
   ELSIF EXISTS (SELECT FROM pg_attribute WHERE attrelid = relation AND attgenerated <> ''
                 AND attnum = ANY ((pkey.indkey::smallint[])[0:pkey.indnkeyatts - 1])) THEN
     problem := 'A column of its primary key is generated.';
-  ELSIF EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
-                  AND (SELECT (SELECT b.typnamespace FROM pg_type b WHERE b.oid = pgquorum_internal.base_type(t.oid))
-                       FROM pg_type t WHERE t.oid = a.atttypid AND t.typtype = 'd') = 'crdt'::regnamespace) THEN
+  ELSIF has_crdt_domain THEN
     problem := 'It has a column of a domain over a replicated type; what a merge makes might not satisfy the domain.';
     advice := 'Use the type itself, and a CHECK of the table if need be.';
-  ELSIF EXISTS (SELECT FROM unnest(pkey.indclass::oid[], pkey.indcollation::oid[]) AS k(class, coll)
-                JOIN pg_opclass o ON o.oid = k.class
-                LEFT JOIN pg_amproc p ON p.amprocfamily = o.opcfamily AND p.amproclefttype = o.opcintype
-                  AND p.amprocrighttype = o.opcintype AND p.amprocnum = 4
-                LEFT JOIN pg_collation l ON l.oid = k.coll
-                WHERE p.oid IS NULL AND (o.opcname, o.opcdefault) NOT IN (('numeric_ops', true), ('citext_ops', true))
-                   OR NOT coalesce(l.collisdeterministic, true)) THEN
+  ELSIF NOT pgquorum_internal.has_canonical_bytes(pkey.indclass, pkey.indcollation) THEN
     problem := 'The type or collation of its key does not guarantee that equal values have equal bytes, by which row metadata is found.';
     advice := 'Use a key of integers, numeric, text, citext, uuid, enums, dates or times, and a unique constraint for the present one.';
   ELSIF late IS NOT NULL THEN
@@ -90,35 +102,41 @@ $$;
 -- Without a primary key, the unique indexes and NOT NULL columns in it decide which key the table has.
 CREATE FUNCTION pgquorum_internal.table_signature(relation regclass) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = off AS $$
+DECLARE
+  key smallint[] := (SELECT (indkey::smallint[])[0:indnkeyatts - 1] FROM pg_index WHERE indrelid = relation AND indisprimary);
+  rules text[];
+  counter name;
 BEGIN
   IF (SELECT relispartition FROM pg_class WHERE oid = relation) THEN
     RAISE EXCEPTION 'table "%" cannot be replicated', relation
       USING ERRCODE = '55000', DETAIL = 'It is a partition.', HINT = 'Add the partitioned table; its partitions come with it.';
   END IF;
-  PERFORM pgquorum_internal.require_fit(p) FROM (SELECT p FROM pgquorum_internal.parts_of(relation) p ORDER BY p <> relation, p) parts;
-  RETURN (SELECT string_agg(format('%I %s%s%s%s', attname, format_type(atttypid, atttypmod),
-                                   CASE WHEN attnotnull THEN ' NOT NULL' ELSE '' END,
-                                   CASE WHEN attnum = ANY ((i.indkey::smallint[])[0:i.indnkeyatts - 1]) THEN ' KEY' ELSE '' END,
-                                   CASE WHEN attgenerated <> '' THEN ' GENERATED ' || pg_get_expr(d.adbin, d.adrelid) ELSE '' END), ', ' ORDER BY attname)
-          FROM pg_attribute LEFT JOIN pg_index i ON i.indrelid = attrelid AND i.indisprimary
-               LEFT JOIN pg_attrdef d ON d.adrelid = attrelid AND d.adnum = attnum
-          WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped)
-         || coalesce((SELECT string_agg(', ' || d, '' ORDER BY d)
-                      FROM (SELECT 'UNIQUE ' || regexp_replace(pg_get_indexdef(indexrelid), '^.*? USING \w+ ', '') AS d
-                            FROM pg_index WHERE indrelid = relation AND indisunique AND NOT indisprimary
-                            UNION ALL SELECT format('INHERITS %s', inhparent::regclass) FROM pg_inherits WHERE inhrelid = relation
-                            UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint
-                                      WHERE conrelid = relation AND contype = 'f' AND conparentid = 0
-                            UNION ALL SELECT format('%s OF PARTITION %s', pg_get_constraintdef(oid), relid)
-                                      FROM pg_partition_tree(relation) JOIN pg_constraint ON conrelid = relid
-                                      WHERE level > 0 AND contype = 'f' AND conparentid = 0
-                            UNION ALL SELECT format('COUNTER %I', n) FROM unnest(pgquorum_internal.counter_columns(relation)) n
-                            -- citext folds case by the database's locale.
-                            UNION ALL SELECT DISTINCT format('LOCALE %s', coalesce(to_jsonb(b) ->> 'daticulocale',
-                                                                                   to_jsonb(b) ->> 'datlocale', b.datctype))
-                                  FROM pg_index x JOIN pg_opclass o ON o.oid = ANY (x.indclass::oid[]) AND o.opcname = 'citext_ops'
-                                       JOIN pg_database b ON b.datname = current_database()
-                                  WHERE x.indexrelid = pgquorum_internal.key_index(relation)) c), '');
+  PERFORM pgquorum_internal.require_fit(p) FROM pgquorum_internal.parts_of(relation) p;
+  IF pg_partition_root(relation) IS NOT NULL THEN
+    rules := ARRAY(SELECT format('%s OF PARTITION %s', pg_get_constraintdef(oid), relid)
+                   FROM pg_partition_tree(relation) JOIN pg_constraint ON conrelid = relid WHERE level > 0 AND contype = 'f' AND conparentid = 0);
+  END IF;
+  IF pgquorum_internal.has_custom_types(relation) THEN  -- citext folds case by the database's locale
+    rules := rules || ARRAY(SELECT DISTINCT format('LOCALE %s', coalesce(to_jsonb(b) ->> 'daticulocale', to_jsonb(b) ->> 'datlocale', b.datctype))
+                            FROM pg_index x JOIN pg_opclass o ON o.oid = ANY (x.indclass::oid[]) AND o.opcname = 'citext_ops'
+                                 JOIN pg_database b ON b.datname = current_database()
+                            WHERE x.indexrelid = pgquorum_internal.key_index(relation));
+  END IF;
+  FOREACH counter IN ARRAY pgquorum_internal.counter_columns(relation) LOOP
+    rules := rules || format('COUNTER %I', counter);
+  END LOOP;
+  RETURN nullif(array_to_string(ARRAY(
+    SELECT format('%I %s%s%s%s', attname, format_type(atttypid, atttypmod), CASE WHEN attnotnull THEN ' NOT NULL' END,
+                  CASE WHEN attnum = ANY (key) THEN ' KEY' END,
+                  CASE WHEN attgenerated <> ''
+                       THEN ' GENERATED ' || (SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum) END)
+    FROM pg_attribute WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped ORDER BY attname), ', '), '')
+    || array_to_string(''::text || ARRAY(
+      SELECT d FROM (SELECT 'UNIQUE ' || regexp_replace(pg_get_indexdef(indexrelid), '^.*? USING \w+ ', '')
+                     FROM pg_index WHERE indrelid = relation AND indisunique AND NOT indisprimary
+                     UNION ALL SELECT format('INHERITS %s', inhparent::regclass) FROM pg_inherits WHERE inhrelid = relation
+                     UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = relation AND contype = 'f' AND conparentid = 0
+                     UNION ALL SELECT unnest(rules)) c(d) ORDER BY d COLLATE "C"), ', ');
 END
 $$;
 

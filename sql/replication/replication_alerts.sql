@@ -184,7 +184,8 @@ COMMENT ON FUNCTION pgquorum_internal.quorum_writes(boolean) IS
 CREATE TABLE pgquorum_internal.forgotten_conflicts (strategy text PRIMARY KEY, conflicts bigint NOT NULL);
 
 CREATE FUNCTION pgquorum_internal.forget_conflicts() RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
   WITH old AS (
     DELETE FROM pgquorum_internal.replication_conflict
     WHERE id BETWEEN (SELECT min(id) FROM pgquorum_internal.replication_conflict)
@@ -192,7 +193,8 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
                       FROM pgquorum_internal.replication_conflict)
     RETURNING strategy)
   INSERT INTO pgquorum_internal.forgotten_conflicts AS f SELECT strategy, count(*) FROM old GROUP BY strategy
-  ON CONFLICT (strategy) DO UPDATE SET conflicts = f.conflicts + EXCLUDED.conflicts
+  ON CONFLICT (strategy) DO UPDATE SET conflicts = f.conflicts + EXCLUDED.conflicts;
+END
 $$;
 COMMENT ON FUNCTION pgquorum_internal.forget_conflicts() IS 'removes the oldest beyond pgquorum.replication_conflicts_kept, a part at each call';
 REVOKE ALL ON FUNCTION pgquorum_internal.forget_conflicts() FROM PUBLIC;

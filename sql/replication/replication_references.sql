@@ -155,7 +155,9 @@ BEGIN
     RAISE EXCEPTION 'table "%" refers to table "%", which is not replicated', target, parent USING ERRCODE = '55000',
       DETAIL = 'Rows that other sites insert would refer to nothing here.', HINT = format('Add table %s first, or in the same transaction.', parent);
   END IF;
-  PERFORM pgquorum_internal.check_constraint_rules(target, arguments);
+  IF arguments <> '' THEN
+    PERFORM pgquorum_internal.check_constraint_rules(target, arguments);
+  END IF;
 END
 $$;
 

@@ -28,31 +28,20 @@ CREATE FUNCTION pgquorum_internal.sequence_step() RETURNS integer LANGUAGE sql I
 
 -- Of identity and serial columns, and of defaults that call nextval().
 CREATE FUNCTION pgquorum_internal.sequences_of(target regclass, OUT sequence regclass, OUT column_name name) RETURNS SETOF record
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RETURN QUERY
-  SELECT DISTINCT ON (u.sequence) u.sequence::regclass, a.attname
-  FROM (SELECT objid, refobjsubid FROM pg_depend
-        WHERE refclassid = 'pg_class'::regclass AND refobjid = target AND classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
-        UNION ALL
-        SELECT d.refobjid, f.adnum FROM pg_attrdef f, LATERAL (
-          SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = f.oid AND refclassid = 'pg_class'::regclass OFFSET 0) d
-        WHERE f.adrelid = target) u(sequence, attnum)
-       JOIN pg_attribute a ON a.attrelid = target AND a.attnum = u.attnum AND a.attnum > 0 AND NOT a.attisdropped
-  WHERE (SELECT relkind = 'S' FROM pg_class WHERE oid = u.sequence)
-  ORDER BY u.sequence, a.attnum;
-END
-$$;
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE ROWS 1 AS '$libdir/pgquorum_replication', 'pgquorum_sequences_of';
 
 -- The other way round.
 CREATE FUNCTION pgquorum_internal.sequence_columns(seq regclass, OUT relation oid, OUT column_name name) RETURNS SETOF record
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN QUERY
   SELECT u.relation, (SELECT attname FROM pg_attribute WHERE attrelid = u.relation AND attnum = u.attnum)
   FROM (SELECT refobjid, refobjsubid FROM pg_depend
         WHERE classid = 'pg_class'::regclass AND objid = seq AND refclassid = 'pg_class'::regclass AND deptype IN ('a', 'i')
         UNION
         SELECT f.adrelid, f.adnum FROM pg_depend d, LATERAL (SELECT adrelid, adnum FROM pg_attrdef WHERE oid = d.objid OFFSET 0) f
-        WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = seq AND d.classid = 'pg_attrdef'::regclass) u(relation, attnum)
+        WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = seq AND d.classid = 'pg_attrdef'::regclass) u(relation, attnum);
+END
 $$;
 
 -- How sites name a sequence to each other: by a column of a replicated table if it has one, as its own name may differ.
@@ -81,7 +70,11 @@ $$;
 
 -- It ascends, and does not cycle or only at an end that is out of reach.
 CREATE FUNCTION pgquorum_internal.gives_ids(q pg_catalog.pg_sequence) RETURNS boolean
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$ SELECT q.seqincrement > 0 AND (NOT q.seqcycle OR q.seqmax >= 1::bigint << 62) $$;
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN q.seqincrement > 0 AND (NOT q.seqcycle OR q.seqmax >= 1::bigint << 62);
+END
+$$;
 
 -- Why a sequence cannot be spread, or NULL.
 CREATE FUNCTION pgquorum_internal.sequence_problem(target regclass) RETURNS text

@@ -122,11 +122,14 @@ $$;
 
 -- Of two sites nobody knows which one is right.
 CREATE FUNCTION pgquorum_internal.clock_is_ahead() RETURNS boolean
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (
   SELECT 2 * count(*) FILTER (WHERE a.state <> 'connecting'
                               AND a.clock_ahead_ms < - (SELECT setting::integer FROM pg_settings WHERE name = 'pgquorum.replication_clock_limit'))
          > count(*) + 1
-  FROM pgquorum_internal.replication_site LEFT JOIN pgquorum_internal.replication_activity a USING (site_id)
+  FROM pgquorum_internal.replication_site LEFT JOIN pgquorum_internal.replication_activity a USING (site_id));
+END
 $$;
 COMMENT ON FUNCTION pgquorum_internal.clock_is_ahead() IS 'whether this site''s clock is too far ahead of the clocks of most of the group';
 

@@ -51,8 +51,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.has_merging_columns(relation regclass) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
-                   AND (SELECT typnamespace FROM pg_type WHERE oid = a.atttypid) = 'crdt'::regnamespace);
+  RETURN pgquorum_internal.merging_columns(relation) <> '[]';
 END
 $$;
 

@@ -10,11 +10,7 @@ $$;
 
 -- Whether the session is that of another site without superuser rights, also inside a SECURITY DEFINER function.
 CREATE FUNCTION pgquorum_internal.is_restricted_site() RETURNS boolean
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RETURN (SELECT NOT rolsuper AND pg_has_role(oid, 'pgquorum_site', 'MEMBER') FROM pg_roles WHERE rolname = session_user);
-END
-$$;
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_restricted_site';
 
 -- Such a site can add, change and remove only the tables of roles that it has been granted.
 CREATE FUNCTION pgquorum_internal.check_site_access(target regclass) RETURNS regclass

@@ -1,8 +1,5 @@
 // What this transaction has done to relations, found by its locks. So the cost does not depend on
 // how many tables the database has.
-#include <algorithm>
-#include <initializer_list>
-
 #include "bgworkers/replication/ddl/branch_rows.h"
 
 extern "C" {
@@ -19,6 +16,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/ddl/result_rows.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 
@@ -87,15 +85,6 @@ Datum OidArrayOf(List* oids) {
   }
   return PointerGetDatum(
       construct_array(values, list_length(oids), OIDOID, sizeof(Oid), true, TYPALIGN_INT));
-}
-
-void ReturnRow(FunctionCallInfo fcinfo, std::initializer_list<Datum> fields) {
-  constexpr int kMostFields = 4;
-  Datum values[kMostFields] = {};
-  bool nulls[kMostFields] = {};
-  std::ranges::copy(fields, values);
-  auto* result = reinterpret_cast<ReturnSetInfo*>(fcinfo->resultinfo);
-  tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
 // As the active snapshot shows it; all zero if it does not.

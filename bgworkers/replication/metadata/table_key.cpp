@@ -11,6 +11,7 @@ extern "C" {
 #include "catalog/pg_am.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_opclass.h"
+#include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -40,7 +41,7 @@ struct KeyCandidate {
   }
 };
 
-// Row metadata is found by a key's bytes. check_part() asks the same of a primary key.
+// Row metadata is found by a key's bytes.
 bool HasCanonicalBytes(Oid operator_class, Oid collation) {
   HeapTuple row = SearchSysCache1(CLAOID, ObjectIdGetDatum(operator_class));
   if (row == nullptr) {
@@ -119,6 +120,15 @@ Oid ChooseUniqueIndex(Relation relation) {
   return best.index;
 }
 
+Oid KeyIndexOfTable(Oid id) {
+  Oid index = InvalidOid;
+  if (Relation table = try_relation_open(id, AccessShareLock)) {
+    index = KeyIndexOf(table);
+    relation_close(table, AccessShareLock);
+  }
+  return index;
+}
+
 // Of any relation: a partition's key depends on the tables above it.
 uint64_t g_relation_changes = 1;
 
@@ -149,11 +159,31 @@ Oid KeyIndexOf(Relation relation) {
 
 // pgquorum_internal.key_index(target regclass)
 PGQUORUM_FUNCTION(pgquorum_key_index) {
-  Oid index = InvalidOid;
-  if (Relation table = try_relation_open(PG_GETARG_OID(0), AccessShareLock)) {
-    index = pgquorum::replication::server::KeyIndexOf(table);
-    relation_close(table, AccessShareLock);
-  }
+  const Oid index = pgquorum::replication::server::KeyIndexOfTable(PG_GETARG_OID(0));
   fcinfo->isnull = !OidIsValid(index);
   PG_RETURN_OID(index);
+}
+
+// pgquorum_internal.has_canonical_bytes(classes oidvector, collations oidvector)
+PGQUORUM_FUNCTION(pgquorum_has_canonical_bytes) {
+  const auto* classes = reinterpret_cast<oidvector*>(PG_GETARG_POINTER(0));
+  const auto* collations = reinterpret_cast<oidvector*>(PG_GETARG_POINTER(1));
+  bool all = classes->dim1 == collations->dim1;
+  for (int i = 0; all && i < classes->dim1; ++i) {
+    all =
+        pgquorum::replication::server::HasCanonicalBytes(classes->values[i], collations->values[i]);
+  }
+  PG_RETURN_BOOL(all);
+}
+
+// pgquorum_internal.key_attnums(target oid): indkey of that index as text; empty without a key.
+PGQUORUM_FUNCTION(pgquorum_key_attnums) {
+  const Oid index = pgquorum::replication::server::KeyIndexOfTable(PG_GETARG_OID(0));
+  const char* numbers = "";
+  if (HeapTuple row = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index))) {
+    const auto* form = reinterpret_cast<Form_pg_index>(GETSTRUCT(row));
+    numbers = DatumGetCString(DirectFunctionCall1(int2vectorout, PointerGetDatum(&form->indkey)));
+    ReleaseSysCache(row);
+  }
+  PG_RETURN_TEXT_P(cstring_to_text(numbers));
 }
