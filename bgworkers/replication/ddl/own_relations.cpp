@@ -19,6 +19,7 @@ extern "C" {
 #include "bgworkers/replication/ddl/result_rows.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
+#include "pgcommon/compat_locks.h"
 
 namespace pgquorum::replication::server {
 
@@ -26,20 +27,26 @@ namespace {
 
 constexpr LOCKMASK kWritingLocks = LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(AccessExclusiveLock);
 
-// Dropped ones too.
+// Dropped ones too. GetLockStatusData() would copy the locks of all sessions, and stop them
+// meanwhile.
 List* LockedRelations(LOCKMASK modes) {
-  LockData* locks = GetLockStatusData();
   List* relations = NIL;
-  for (int i = 0; i < locks->nelements; ++i) {
-    const LockInstanceData& lock = locks->locks[i];
-    if (lock.pid == MyProcPid && (lock.holdMask & modes) != 0 &&
-        lock.locktag.locktag_type == LOCKTAG_RELATION &&
-        lock.locktag.locktag_field1 == MyDatabaseId) {
-      relations = lappend_oid(relations, lock.locktag.locktag_field2);
+  auto consider = [&](const LOCKTAG& tag) {
+    if (tag.locktag_type != LOCKTAG_RELATION || tag.locktag_field1 != MyDatabaseId) {
+      return;
     }
+    for (LOCKMODE mode = AccessShareLock; mode <= AccessExclusiveLock; ++mode) {
+      if ((modes & LOCKBIT_ON(mode)) != 0 && compat::HoldsLock(tag, mode)) {
+        relations = lappend_oid(relations, tag.locktag_field2);
+      }
+    }
+  };
+  for (const Oid relation : compat::FastPathRelations()) {
+    LOCKTAG tag;
+    SET_LOCKTAG_RELATION(tag, MyDatabaseId, relation);
+    consider(tag);
   }
-  pfree(locks->locks);
-  pfree(locks);
+  compat::ForEachOwnLock(consider);
   list_sort(relations, list_oid_cmp);
   list_deduplicate_oid(relations);
   return relations;
