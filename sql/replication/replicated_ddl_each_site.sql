@@ -55,9 +55,12 @@ CREATE FUNCTION pgquorum_internal.lock_tables(exclusive text[], blocked text[], 
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = 0 AS $$
 DECLARE
   name text;
+  locked text[] := '{}';
 BEGIN
   PERFORM set_config('lock_timeout', timeout, true);
   FOREACH name IN ARRAY exclusive || blocked LOOP
+    CONTINUE WHEN name = ANY (locked);
+    locked := locked || name;
     EXECUTE format('LOCK TABLE %s IN %s MODE', pgquorum_internal.check_site_access(name::regclass),
                    CASE WHEN name = ANY (exclusive) THEN 'ACCESS EXCLUSIVE' ELSE 'SHARE ROW EXCLUSIVE' END);
     PERFORM pgquorum_internal.settle_history(name::regclass);
@@ -232,12 +235,17 @@ CREATE FUNCTION pgquorum_internal.adapt_table(target regclass, before jsonb, wri
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   columns jsonb := pgquorum_internal.column_names(target);
-  needs_reset boolean := written OR pgquorum_internal.key_attnums(target) <> before ->> 'key' AND
-    (EXISTS (SELECT FROM pgquorum_internal.tombstone WHERE relation = target) OR
-     EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target));
+  has_new_key boolean := pgquorum_internal.key_attnums(target) <> before ->> 'key';
+  needs_reset boolean := written;
 BEGIN
-  needs_reset := pgquorum_internal.adapt_merging(target, before -> 'merging') OR needs_reset
-    OR EXISTS (SELECT FROM jsonb_each(before -> 'forms') WHERE NOT pgquorum_internal.type_form(key::oid) @> value);
+  needs_reset := pgquorum_internal.adapt_merging(target, before -> 'merging') OR needs_reset;
+  IF before -> 'forms' <> '{}' AND NOT needs_reset THEN
+    needs_reset := EXISTS (SELECT FROM jsonb_each(before -> 'forms') WHERE NOT pgquorum_internal.type_form(key::oid) @> value);
+  END IF;
+  IF has_new_key AND NOT needs_reset THEN
+    needs_reset := EXISTS (SELECT FROM pgquorum_internal.tombstone WHERE relation = target)
+                   OR EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target);
+  END IF;
   -- Without a key, the sites may have kept equal rows of different writers, which matters where rows have state.
   IF NOT needs_reset AND before ->> 'key' = '' AND pgquorum_internal.has_key(target) THEN
     needs_reset := EXISTS (SELECT FROM pg_trigger WHERE tgrelid = target AND tgname = 'zz_pgquorum_guard' AND tgnargs > 1)
@@ -246,11 +254,13 @@ BEGIN
   IF needs_reset AND (before ->> 'has_versions')::boolean THEN
     RAISE EXCEPTION 'table "%" cannot be rewritten while rows have several versions', target USING ERRCODE = '55000',
       HINT = 'system.row_versions() lists them. Choose one of each with system.choose_row_version().';
-  ELSIF target::text <> before ->> 'name' OR pgquorum_internal.key_attnums(target) <> before ->> 'key' THEN
+  ELSIF target::text <> before ->> 'name' OR has_new_key THEN
     PERFORM pgquorum_internal.require_no_dead_letters(before ->> 'name');
   END IF;
   IF columns <> before -> 'columns' AND NOT needs_reset THEN
     PERFORM pgquorum_internal.reshape_states(target) WHERE EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target);
+  END IF;
+  IF NOT columns @> (before -> 'columns') AND NOT needs_reset THEN
     INSERT INTO pgquorum_internal.former_column (relation, name, now_named)  -- for dead letters
     SELECT target, b.value, columns ->> b.key FROM jsonb_each_text(before -> 'columns') b WHERE b.value IS DISTINCT FROM columns ->> b.key
     ON CONFLICT DO NOTHING;
@@ -297,8 +307,8 @@ SET extra_float_digits = 3 SET bytea_output = 'hex' SET lc_monetary = 'C' SET pg
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   created oid[] := pgquorum_internal.tables_to_enroll(before) || pgquorum_internal.tables_made_logged();
-  detached oid[] := ARRAY(SELECT relation FROM pgquorum_internal.arrived_tables((before ->> 'command')::bigint)
-                          WHERE was_partition AND created <> '{}');
+  detached oid[] := '{}';
+  filled text;
   altered oid[] := created;
   locked oid[] := pgquorum_internal.locked_relations('AccessExclusiveLock');
   written oid[];
@@ -309,8 +319,11 @@ BEGIN
   PERFORM pgquorum_internal.record_statement(change);
   DELETE FROM pgquorum_internal.replicated_sequence WHERE sequence = ANY (locked) AND pg_relation_filenode(sequence) IS NULL;
   DELETE FROM pgquorum_internal.replicated_schema WHERE to_regnamespace(quote_ident(schema_name)) IS NULL;
-  PERFORM pgquorum_internal.as_replica(format('SELECT pgquorum_internal.enroll_table(%s, %L)', t, change @> '{"all_current": true}'))
-  FROM unnest(created) t;
+  IF created <> '{}' THEN
+    detached := ARRAY(SELECT relation FROM pgquorum_internal.arrived_tables((before ->> 'command')::bigint) WHERE was_partition);
+    PERFORM pgquorum_internal.as_replica(format('SELECT pgquorum_internal.enroll_table(%s, %L)', t, change @> '{"all_current": true}'))
+    FROM unnest(created) t;
+  END IF;
   IF change ->> 'table' IS NULL THEN
     altered := altered || pgquorum_internal.locked_relations('ShareLock', 'AccessExclusiveLock');
   END IF;
@@ -319,16 +332,19 @@ BEGIN
   FOR target, was IN SELECT t, before -> 'tables' -> t::text
                      FROM (SELECT jsonb_object_keys(before -> 'tables')::oid UNION SELECT unnest(created || written)) concerned(t)
                      WHERE EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = t OFFSET 0) LOOP
-    SELECT report || jsonb_build_object(target::text, jsonb_build_object(
+    filled := NULL;
+    IF NOT was -> 'columns' @> pgquorum_internal.column_names(target) THEN
+      filled := (SELECT string_agg(DISTINCT format('%s = %s', a.attname, a.attmissingval::text), ', ')
+                 FROM pgquorum_internal.parts_of(target) p JOIN pg_attribute a ON a.attrelid = p AND a.atthasmissing
+                      JOIN pg_attribute own ON (own.attrelid, own.attname) = (target, a.attname)
+                 WHERE NOT was -> 'columns' ? own.attnum::text);
+    END IF;
+    report := report || jsonb_build_object(target::text, jsonb_build_object(
       'signature', CASE WHEN target::oid = ANY (altered) OR was ->> 'name' = change ->> 'table'
                         THEN pgquorum_internal.table_signature(target) END,
-      'filled', (SELECT string_agg(DISTINCT format('%s = %s', a.attname, a.attmissingval::text), ', ')
-                 FROM pgquorum_internal.parts_of(target) p JOIN pg_attribute a ON a.attrelid = p AND a.atthasmissing
-                      JOIN pg_attribute own ON own.attrelid = target AND own.attname = a.attname
-                 WHERE NOT was -> 'columns' ? own.attnum::text),
-      'created', target = ANY (created), 'detached', target = ANY (detached),
+      'filled', filled, 'created', target = ANY (created), 'detached', target = ANY (detached),
       'reset', CASE WHEN was IS NULL THEN target = ANY (written) OR pgquorum_internal.brings_counts(target)
-                    ELSE pgquorum_internal.adapt_table(target, was, target = ANY (written)) END)) INTO report;
+                    ELSE pgquorum_internal.adapt_table(target, was, target = ANY (written)) END));
     PERFORM pgquorum_internal.spread_new_sequence(s.sequence) FROM pgquorum_internal.sequences_of(target) s;
   END LOOP;
   PERFORM pgquorum_internal.spread_new_sequence(s) FROM pgquorum_internal.changed_sequences() s;

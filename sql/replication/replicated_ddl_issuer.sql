@@ -319,8 +319,11 @@ DECLARE
   with_rows boolean;
 BEGIN
   PERFORM pgquorum_internal.quiesce_tables('{}', '{}'), pgquorum_internal.send_pending_rows(true);
-  -- The transaction may have called setval() here, or filled a new column from the sequence.
-  IF EXISTS (SELECT FROM pgquorum_internal.changed_sequences()) THEN
+  -- The transaction may have called setval() here, or filled a new column from the sequence. close_sequences() has positioned the new
+  -- ones that have a reserve.
+  IF EXISTS (SELECT FROM pgquorum_internal.changed_sequences() s
+             WHERE NOT pgquorum_internal.is_new_relation(s)
+                OR (SELECT reserved_below FROM pgquorum_internal.replicated_sequence WHERE sequence = s) IS NULL) THEN
     PERFORM pgquorum_internal.run_everywhere(format(raise_to, jsonb_object_agg(key, floor)))
     FROM (SELECT key, max(value::bigint) AS floor
           FROM unnest(pgquorum_internal.run_everywhere(format(raise_to, '{}'))) site, jsonb_each_text(site::jsonb) GROUP BY key) f;

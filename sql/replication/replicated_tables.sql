@@ -221,9 +221,11 @@ BEGIN
     SELECT * INTO c FROM pg_class WHERE oid = named AND relkind IN ('r', 'p', 'f');
     CONTINUE WHEN NOT FOUND;
     root := coalesce(pg_partition_root(named), named);
-    PERFORM pgquorum_internal.adopt_new_partitions(root) WHERE c.relkind = 'p' OR c.relispartition;
+    IF c.relkind = 'p' OR c.relispartition THEN
+      PERFORM pgquorum_internal.adopt_new_partitions(root);
+    END IF;
     CONTINUE WHEN NOT EXISTS (SELECT FROM pgquorum_internal.replicated_table WHERE relation = root);
-    IF pgquorum_internal.is_shared_unlogged(named) THEN
+    IF c.relpersistence = 'u' AND pgquorum_internal.is_shared_unlogged(named) THEN
       PERFORM pgquorum_internal.release_unlogged(named);
     ELSIF c.relpersistence <> 'p' OR c.relam = (SELECT oid FROM pg_am WHERE amname = 'fusion') THEN
       PERFORM pgquorum_internal.require_fit(named);
@@ -325,7 +327,8 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.rep
 DECLARE
   arguments text := pgquorum_internal.guard_arguments(target, rules);
 BEGIN
-  PERFORM pgquorum_internal.drop_guard(target); -- of the site whose dump made the table
+  PERFORM pgquorum_internal.drop_guard(target)  -- of the site whose dump made the table
+  WHERE EXISTS (SELECT FROM pgquorum_internal.parts_of(target) p JOIN pg_trigger ON tgrelid = p WHERE tgname ~ '^zz_pgquorum_');
   PERFORM pgquorum_internal.prepare_part(p) FROM pgquorum_internal.parts_of(target) p;
   PERFORM pgquorum_internal.put_row_guard(target, arguments);
   IF pgquorum_internal.has_merging_columns(target) THEN

@@ -105,11 +105,12 @@ LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'p
 -- The first value from `floor` on that is this site's; NULL outside a group.
 CREATE FUNCTION pgquorum_internal.own_value(layout pgquorum_internal.replicated_sequence, floor numeric) RETURNS numeric
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  site integer := (SELECT site_id FROM pgquorum_internal.replication_group);
+  step numeric := layout.block::numeric * pgquorum_internal.sequence_step();
+  lowest numeric := greatest(floor, CASE WHEN layout.reserved_for <> site THEN layout.reserved_below END);
 BEGIN
-  RETURN (SELECT lowest + mod(mod(layout.phase + layout.block::numeric * g.site_id - lowest, step) + step, step)
-          FROM pgquorum_internal.replication_group g,
-               LATERAL (SELECT layout.block::numeric * pgquorum_internal.sequence_step(),
-                               greatest(floor, CASE WHEN layout.reserved_for <> g.site_id THEN layout.reserved_below END)) s(step, lowest));
+  RETURN lowest + mod(mod(layout.phase + layout.block::numeric * site - lowest, step) + step, step);
 END
 $$;
 
@@ -362,7 +363,7 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off 
 DECLARE
   s record;
 BEGIN
-  IF NOT EXISTS (SELECT FROM pgquorum_internal.replicated_sequence) THEN
+  IF NOT EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE object_type = 'sequence') THEN
     RETURN;
   END IF;
   FOR s IN SELECT r.sequence::regclass, NOT r.is_open AND q.seqincrement > 0

@@ -31,6 +31,9 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   logged oid[];
 BEGIN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.unlogged_table) THEN
+    RETURN '{}';
+  END IF;
   WITH gone AS (DELETE FROM pgquorum_internal.unlogged_table
                 WHERE (SELECT relpersistence FROM pg_class WHERE oid = relation) IS DISTINCT FROM 'u' RETURNING relation)
   SELECT coalesce(array_agg(relation ORDER BY relation), '{}') INTO logged FROM gone
