@@ -1,5 +1,8 @@
 #include "bgworkers/replication/spi_work.h"
 
+#include <map>
+#include <string>
+
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -11,6 +14,8 @@ extern "C" {
 #include "storage/lmgr.h"
 #include "utils/snapmgr.h"
 }
+
+#include "pgcommon/boundary.h"
 
 #include "pgcommon/boundary.h"
 
@@ -41,6 +46,20 @@ void EndWork() {
   SPI_finish();
   PopActiveSnapshot();
   CommitTransactionCommand();
+}
+
+void RunRepeated(const char* statement, bool read_only, long most_rows) {
+  static std::map<std::string, SPIPlanPtr> plans;
+  SPIPlanPtr* plan = nullptr;
+  pg::Boundary([&] { plan = &plans[statement]; });
+  if (*plan == nullptr) {
+    SPIPlanPtr prepared = SPI_prepare(statement, 0, nullptr);
+    if (SPI_keepplan(prepared) != 0) {
+      elog(ERROR, "could not prepare \"%s\"", statement);
+    }
+    *plan = prepared;
+  }
+  SPI_execute_plan(*plan, nullptr, nullptr, read_only, most_rows);
 }
 
 bool Holds(const char* condition) {

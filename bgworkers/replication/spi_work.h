@@ -14,6 +14,9 @@ void BeginWorkOnExtension();
 // Commits it.
 void EndWork();
 
+// SPI_execute() for one of the few statements that a worker repeats. Its plan is kept for good.
+void RunRepeated(const char* statement, bool read_only, long most_rows);
+
 // Whether an SQL condition holds; one that is null does not. Between BeginWork() and EndWork().
 bool Holds(const char* condition);
 // The same in a transaction of its own (BeginOwnWork).

@@ -124,11 +124,9 @@ $$;
 CREATE FUNCTION pgquorum_internal.clock_is_ahead() RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN (
-  SELECT 2 * count(*) FILTER (WHERE a.state <> 'connecting'
-                              AND a.clock_ahead_ms < - (SELECT setting::integer FROM pg_settings WHERE name = 'pgquorum.replication_clock_limit'))
-         > count(*) + 1
-  FROM pgquorum_internal.replication_site LEFT JOIN pgquorum_internal.replication_activity a USING (site_id));
+  RETURN (SELECT 2 * count(*) FILTER (WHERE a.state <> 'connecting'
+                   AND a.clock_ahead_ms * interval '1 ms' < -current_setting('pgquorum.replication_clock_limit')::interval) > count(*) + 1
+          FROM pgquorum_internal.replication_site LEFT JOIN pgquorum_internal.replication_activity a USING (site_id));
 END
 $$;
 COMMENT ON FUNCTION pgquorum_internal.clock_is_ahead() IS 'whether this site''s clock is too far ahead of the clocks of most of the group';

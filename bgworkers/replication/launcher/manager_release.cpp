@@ -34,7 +34,7 @@ void ReleaseSlots() {
                   " WHERE s.slot_name IN (pg_catalog.format('pgquorum_%s_%s', d.oid, r.site_id),"
                   " pg_catalog.format('pgquorum_decoder_%s', d.oid)))"
                 : "";
-  SPI_execute(
+  RunRepeated(
       psprintf(
           "SELECT CASE WHEN s.active_pid IS NULL"
           " THEN pg_catalog.pg_drop_replication_slot(s.slot_name)::text"
@@ -47,7 +47,7 @@ void ReleaseSlots() {
       false, 0);
   bool alone = !installed || Holds("NOT EXISTS (SELECT FROM pgquorum_internal.replication_group)");
   if (alone) {
-    SPI_execute(psprintf("SELECT pg_catalog.pg_replication_origin_drop(roname)"
+    RunRepeated(psprintf("SELECT pg_catalog.pg_replication_origin_drop(roname)"
                          " FROM pg_catalog.pg_replication_origin"
                          " WHERE roname ~ '^pgquorum_%u_\\d+$'",
                          MyDatabaseId),
@@ -56,7 +56,7 @@ void ReleaseSlots() {
   uint16_t departed[kMaxDeparted];
   int departed_count = 0;
   if (installed) {
-    SPI_execute("SELECT site_id FROM pgquorum_internal.departed_site WHERE awaited_site_ids = '{}'",
+    RunRepeated("SELECT site_id FROM pgquorum_internal.departed_site WHERE awaited_site_ids = '{}'",
                 true, kMaxDeparted);
     for (uint64_t i = 0; i < SPI_processed; ++i) {
       bool is_null = false;

@@ -143,12 +143,12 @@ void Look() {
   Wanted wanted[kMaxChildren];
   int count = 0;
   if (Holds("pg_catalog.to_regclass('pgquorum_internal.replication_site') IS NOT NULL")) {
-    SPI_execute(
+    RunRepeated(
         "SELECT pgquorum_internal.note_primary(), pgquorum_internal.forget_conflicts(),"
         " pgquorum_internal.open_when_heard() FROM pgquorum_internal.replication_group",
         false, 0);
     PublishClockIsAhead(Holds("pgquorum_internal.clock_is_ahead()"));
-    SPI_execute(
+    RunRepeated(
         "SELECT site_id, copy_pending FROM pgquorum_internal.replication_site"
         " UNION ALL SELECT site_id, false FROM pgquorum_internal.departed_site"
         " WHERE until_lsn IS NOT NULL"

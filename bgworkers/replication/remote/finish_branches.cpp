@@ -27,7 +27,7 @@ Stopwatch g_since_asked;  // whoever knows does not answer yet
 bool FindBranch(char* name, bool* commit) {
   BeginWork();
   bool found = false;
-  SPI_execute(
+  RunRepeated(
       "SELECT pg_catalog.to_regclass('pgquorum_internal.ddl_history') IS NOT NULL"
       " AND EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid ~ '^pgquorum branch ')",
       true, 1);
