@@ -18,14 +18,6 @@ RowOutcome ApplyKeptRow(const ApplyContext& context, const TableRules& rules, co
 // there: joins what is known here. Raises.
 void ApplyKnowledge(const ApplyContext& context, Oid table, const char* data, std::size_t size);
 
-// What all that the active snapshot knows of a row says it is, without a lock or a write. Raises.
-struct ComposedRow {
-  bool live;      // then `run.remote` has it
-  bool in_table;  // then `run.local` has what the table shows
-  Stamp stamp;
-};
-ComposedRow ComposeRow(uint16_t own_site, Relation relation, bytea* bytes, Execution& run);
-
 // A row that is in no table because of others (displaced_rows.h), once more. Raises.
 struct ShownAgain {
   bool settled;  // it is displaced no longer

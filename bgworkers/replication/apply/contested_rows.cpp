@@ -19,7 +19,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/adjusted_rows.h"
-#include "bgworkers/replication/apply/apply_kept.h"
+#include "bgworkers/replication/apply/composed_rows.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/referential_actions.h"
 #include "bgworkers/replication/apply/subtransaction.h"

@@ -21,8 +21,8 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/adjusted_rows.h"
-#include "bgworkers/replication/apply/apply_kept.h"
 #include "bgworkers/replication/apply/apply_log.h"
+#include "bgworkers/replication/apply/composed_rows.h"
 #include "bgworkers/replication/apply/contested_rows.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/referential_actions.h"
@@ -38,19 +38,6 @@ extern "C" {
 namespace pgquorum::replication::server {
 
 namespace {
-
-// Calls `work(run, row)` with what the latest snapshot knows of the row, as the table's owner.
-template <typename F>
-void WithComposedRow(Relation leaf, bytea* key, F work) {
-  const uint16_t own_site = FactsOfGroup().own_site;
-  const int level = pg::BeginPlainOutput();
-  PushActiveSnapshot(GetLatestSnapshot());
-  Execution run = BeginExecutionWithoutTriggers(leaf);
-  work(run, ComposeRow(own_site, leaf, key, run));
-  EndExecution(run);
-  PopActiveSnapshot();
-  pg::EndPlainOutput(level);
-}
 
 void CaptureChange(Relation leaf, TupleTableSlot* before, TupleTableSlot* after) {
   TriggerData data = {};
