@@ -8,6 +8,7 @@
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/foreign_keys.h"
 #include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/apply/row_memory.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
@@ -84,16 +85,12 @@ void Check(Oid table, bool is_gone, const char* row) {
 }
 
 void MendRow(const ApplyContext& context, Relation relation, ItemPointerData place) {
-  MemoryContext memory =
-      AllocSetContextCreate(CurrentMemoryContext, "pgquorum orphan", ALLOCSET_DEFAULT_SIZES);
-  MemoryContext caller = MemoryContextSwitchTo(memory);
-  NoteProgress();
-  const ReferenceChecks left = MendOrphan(context, relation, &place);
-  if (left.written != nullptr) {
-    Check(left.table, false, left.written);
-  }
-  MemoryContextSwitchTo(caller);
-  MemoryContextDelete(memory);
+  InRowMemory([&] {
+    const ReferenceChecks left = MendOrphan(context, relation, &place);
+    if (left.written != nullptr) {
+      Check(left.table, false, left.written);
+    }
+  });
 }
 
 struct Orphan {

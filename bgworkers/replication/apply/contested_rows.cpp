@@ -22,6 +22,7 @@ extern "C" {
 #include "bgworkers/replication/apply/composed_rows.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/apply/row_memory.h"
 #include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
@@ -56,18 +57,6 @@ struct ContestReader {
 ContestReader& Reader() {
   static auto* const reader = new ContestReader;
   return *reader;
-}
-
-template <typename F>
-void InRowMemory(F work) {
-  MemoryContext memory =
-      AllocSetContextCreate(Reader().memory, "pgquorum contested row", ALLOCSET_DEFAULT_SIZES);
-  MemoryContext caller = MemoryContextSwitchTo(memory);
-  work();
-  MemoryContextSwitchTo(caller);
-  MemoryContextDelete(memory);
-  CHECK_FOR_INTERRUPTS();
-  NoteProgress();
 }
 
 // Returns its number; a row that is known stays as it is. `key` is null for a row without one.

@@ -14,17 +14,16 @@ extern "C" {
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/resowner.h"
 }
 
 #include "bgworkers/replication/apply/apply_log.h"
 #include "bgworkers/replication/apply/copied_transactions.h"
 #include "bgworkers/replication/apply/copy_source.h"
 #include "bgworkers/replication/apply/keyless_table.h"
+#include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "pgcommon/boundary.h"
-#include "pgcommon/guard.h"
 
 namespace pgquorum::replication::server {
 
@@ -190,19 +189,7 @@ void MakeDeadLetter(ApplyContext context, const keyless::Repair::Write& insert,
 
 const Status& TryUniqueInsert(void (*insert)()) {
   static Status status;
-  MemoryContext memory = CurrentMemoryContext;
-  ResourceOwner owner = CurrentResourceOwner;
-  BeginInternalSubTransaction(nullptr);
-  MemoryContextSwitchTo(memory);
-  status = pg::Try([&] {
-    insert();
-    ReleaseCurrentSubTransaction();
-  });
-  if (!status.ok()) {
-    RollbackAndReleaseCurrentSubTransaction();
-  }
-  MemoryContextSwitchTo(memory);
-  CurrentResourceOwner = owner;
+  status = TryInSubtransaction(insert);
   if (!status.ok() && status.sqlstate() != "23505") {
     pg::Boundary([] { return status; });
   }

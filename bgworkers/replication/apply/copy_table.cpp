@@ -29,6 +29,7 @@ extern "C" {
 #include "bgworkers/replication/apply/copy_source.h"
 #include "bgworkers/replication/apply/deferred_indexes.h"
 #include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/apply/row_memory.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/spi_work.h"
@@ -99,17 +100,6 @@ ApplyContext CopyContext() {
   return context;
 }
 
-template <typename F>
-void InOwnMemory(F work) {
-  MemoryContext memory =
-      AllocSetContextCreate(TopTransactionContext, "pgquorum row", ALLOCSET_DEFAULT_SIZES);
-  MemoryContext before = MemoryContextSwitchTo(memory);
-  work();
-  MemoryContextSwitchTo(before);
-  MemoryContextDelete(memory);
-  CHECK_FOR_INTERRUPTS();
-}
-
 void ApplyCopiedRow() {
   ApplyRow(CopyContext(), g_table.relation, g_table.row);
   SettleReferences(CopyContext());
@@ -135,7 +125,7 @@ void ApplyRowAt(PGresult* rows, int i) {
                                                                : Value::Of(PQgetvalue(rows, i, c)));
     }
   });
-  InOwnMemory(g_table.keyless ? ApplyOrMakeDeadLetter : ApplyCopiedRow);
+  InRowMemory(g_table.keyless ? ApplyOrMakeDeadLetter : ApplyCopiedRow);
 }
 
 CommitStamp RowStampAt(PGresult* rows, int i) {
@@ -165,7 +155,7 @@ void TakeTransaction(PGresult* rows, int first, int end, Oid table) {
     }
     return;
   }
-  InOwnMemory([&] {
+  InRowMemory([&] {
     List* rejected = InsertInBulk(table, {&g_table.relation, rows, first, end, g_table.joining},
                                   g_table.had_rows);
     for (int i = 0; i < list_length(rejected); ++i) {
@@ -223,7 +213,7 @@ void TakeTombstoneRows(PGresult* rows, Oid table) {
   for (int i = 0; i < PQntuples(rows); ++i) {
     OpenStamped(StampAt(rows, i));
     g_table.merge_old_rows = g_table.merge_old_rows && g_table.stamp.first >= g_table.watermark;
-    InOwnMemory([&] {
+    InRowMemory([&] {
       bytea* key = BytesAt(rows, i, kStampColumns);
       TranslateKey(table, VARDATA(key), VARSIZE(key) - VARHDRSZ);
       MakeDeletion(table, key);
@@ -237,7 +227,7 @@ void TakeKnowledgeRows(PGresult* rows, Oid table) {
   for (int i = 0; i < PQntuples(rows); ++i) {
     OpenStamped(StampAt(rows, i));
     g_table.merge_old_rows = false;
-    InOwnMemory([&] {
+    InRowMemory([&] {
       ApplyContext context = CopyContext();
       if (PQgetisnull(rows, i, kStampColumns + 1) == 0) {
         context.discord = Discord::kYield;
@@ -353,7 +343,7 @@ void CopyRowsAndMetadata(Oid table) {
     read([&] { ReadTableRows(names.columns, names.table, true, table, TakeTableRows); });
     if (HasHistoryToMerge()) {
       OpenStamped({kBeforeReplication, g->site});
-      InOwnMemory([&] { MergeCopiedHistory(CopyContext(), table); });
+      InRowMemory([&] { MergeCopiedHistory(CopyContext(), table); });
       CommitStamped();
     }
     return;

@@ -18,6 +18,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/apply/row_memory.h"
 #include "bgworkers/replication/apply/row_search.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
@@ -26,18 +27,6 @@ extern "C" {
 namespace pgquorum::replication::server {
 
 namespace {
-
-// A repair may have any number of rows.
-template <typename F>
-void InScratchMemory(F work) {
-  MemoryContext memory =
-      AllocSetContextCreate(CurrentMemoryContext, "pgquorum keyless row", ALLOCSET_DEFAULT_SIZES);
-  MemoryContext caller = MemoryContextSwitchTo(memory);
-  work();
-  MemoryContextSwitchTo(caller);
-  MemoryContextDelete(memory);
-  NoteProgress();
-}
 
 bool LockFoundRow(Relation leaf, TupleTableSlot* row) {
   ItemPointerData place = row->tts_tid;
@@ -201,7 +190,7 @@ void KeylessTable::ReadRowsIn(Relation leaf, const keyless::Digest& value,
 void KeylessTable::ReadRows() {
   PushActiveSnapshot(GetTransactionSnapshot());
   for (auto& fact : facts_) {
-    InScratchMemory([&] {
+    InRowMemory([&] {
       if (images_.at(fact.first) != 0) {
         ReadRowsIn(OpenLeafOf(fact.first), fact.first, fact.second);
         return;
@@ -321,7 +310,7 @@ void KeylessTable::Put(const keyless::Entry& entry) const {
 
 void KeylessTable::WriteEntries(const keyless::Repair& repair) {
   for (const keyless::Entry& entry : repair.added) {
-    InScratchMemory([&] { Put(entry); });
+    InRowMemory([&] { Put(entry); });
   }
   for (const uint64_t place : repair.dropped) {
     DropHistory(place);

@@ -110,15 +110,10 @@ Bitmapset* CounterColumns(Relation relation) {
 }
 
 bool LockExistingRow(Relation relation, HeapTuple inserted) {
-  TupleDesc descriptor = RelationGetDescr(relation);
   Key key = KeyOf(relation);
-  auto* values = static_cast<Datum*>(palloc(sizeof(Datum) * static_cast<Size>(descriptor->natts)));
-  for (int i = 0; i < key.count; ++i) {
-    bool is_null = false;
-    values[key.columns[i] - 1] = heap_getattr(inserted, key.columns[i], descriptor, &is_null);
-    if (is_null) {
-      return false;  // the insert fails later
-    }
+  const Datum* values = KeyValuesOf(relation, key, inserted);
+  if (values == nullptr) {
+    return false;  // the insert fails later
   }
   bool found = false;
   TupleTableSlot* row = table_slot_create(relation, nullptr);

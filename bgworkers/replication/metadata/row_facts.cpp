@@ -167,17 +167,25 @@ bytea* KeyBytes(Relation relation, const Key& key, const Datum* values) {
   return bytes;
 }
 
-bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple) {
+Datum* KeyValuesOf(Relation relation, const Key& key, HeapTuple tuple) {
   TupleDesc descriptor = RelationGetDescr(relation);
   auto* values = static_cast<Datum*>(palloc(sizeof(Datum) * static_cast<Size>(descriptor->natts)));
   for (int i = 0; i < key.count; ++i) {
     bool is_null = false;
     values[key.columns[i] - 1] = heap_getattr(tuple, key.columns[i], descriptor, &is_null);
     if (is_null) {
-      ereport(ERROR, (errcode(ERRCODE_NOT_NULL_VIOLATION),
-                      errmsg("null value in the key of replicated table \"%s\"",
-                             RelationGetRelationName(relation))));
+      return nullptr;
     }
+  }
+  return values;
+}
+
+bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple) {
+  const Datum* values = KeyValuesOf(relation, key, tuple);
+  if (values == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_NOT_NULL_VIOLATION),
+                    errmsg("null value in the key of replicated table \"%s\"",
+                           RelationGetRelationName(relation))));
   }
   return KeyBytes(relation, key, values);
 }

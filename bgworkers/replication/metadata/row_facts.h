@@ -45,6 +45,8 @@ bool IsReplicated(Relation relation);
 bool IsRegistered(Oid relation);
 // See table_key.h. That of a table without a key has no index and no columns.
 Key KeyOf(Relation relation);
+// At the places of their columns. Null if one of them is.
+Datum* KeyValuesOf(Relation relation, const Key& key, HeapTuple tuple);
 bytea* KeyBytes(Relation relation, const Key& key, const Datum* values);
 bytea* KeyBytes(Relation relation, const Key& key, HeapTuple tuple);
 // The reverse: puts the key's values at the places of their columns. Raises for bytes that are no
