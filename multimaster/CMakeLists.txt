@@ -17,7 +17,7 @@ set(conflict_sources
   conflict/by_stamp.cpp conflict/constraints.cpp conflict/decide.cpp conflict/kept.cpp conflict/kept_format.cpp
   conflict/counters.cpp conflict/marks.cpp conflict/policy.cpp
   conflict/present.cpp conflict/row.cpp
-  conflict/apply_retries.cpp conflict/row_choice.cpp)
+  conflict/apply_retries.cpp conflict/late_action.cpp conflict/row_choice.cpp)
 pgquorum_pure_library(pgquorum_replication_conflict ${conflict_sources} LIBS pgquorum_crdt)
 pgquorum_test(replication_counters_test test/counters_test.cpp test/tally_test.cpp
   LIBS pgquorum_replication_conflict)

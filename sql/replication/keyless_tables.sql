@@ -37,11 +37,13 @@ LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgq
 COMMENT ON FUNCTION pgquorum_internal.commit_time_of(xid) IS 'stamp_of().time, cheap enough for every row of a copy';
 COMMENT ON FUNCTION pgquorum_internal.commit_site_of(xid) IS 'stamp_of().site, cheap enough for every row of a copy';
 
--- The transactions from `since` on whose rows are in the table, or are dead letters.
+-- The transactions from `since` on whose rows are in the table, displaced, or dead letters.
 CREATE FUNCTION pgquorum_internal.present_transactions(target regclass, since bigint, OUT "time" bigint, OUT site integer) RETURNS SETOF record
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.commit_time_of(w::xid), pgquorum_internal.commit_site_of(w::xid)
   FROM pgquorum_internal.query_as_owner(target, 'SELECT DISTINCT xmin FROM', '') w WHERE pgquorum_internal.commit_time_of(w::xid) >= since
+  UNION SELECT (extract(epoch FROM written_at - '2000-01-01 00:00:00+00') * 1000000)::bigint, site_id
+  FROM pgquorum_internal.displaced_row WHERE relation = target
   UNION SELECT (extract(epoch FROM remote_time - '2000-01-01 00:00:00+00') * 1000000)::bigint, remote_site_id
   FROM pgquorum_internal.dead_letter WHERE to_regclass(table_name) = target
 $$;
@@ -53,6 +55,50 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   FROM pgquorum_internal.dead_letter WHERE to_regclass(table_name) = target
   EXCEPT SELECT commit_time, site_id FROM pgquorum_internal.copied_transaction WHERE relation = target
 $$;
+
+-- ---- displaced rows ------------------------------------------------------------------------------------------
+
+CREATE FUNCTION pgquorum_internal.can_displace_keyless(target oid) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN NOT EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE is_outdated)
+     AND NOT EXISTS (SELECT FROM pgquorum_internal.changeable_table WHERE relation = target AND NOT changeable)
+     AND NOT EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND confrelid IN (SELECT pgquorum_internal.parts_of(target)));
+END
+$$;
+
+-- The rows that lack a parent which row `r` references. The parents that exist stay locked.
+CREATE FUNCTION pgquorum_internal.orphans_like(target oid, r json, OUT child oid, OUT place tid, OUT reason text) RETURNS SETOF record
+LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT l.*, format('foreign key constraint "%s": table %s has no row with %s', (c).conname, (c).confrelid::regclass, condition)
+  FROM pgquorum_internal.missing_parents(target, r), pgquorum_internal.locate_rows((c).conrelid,
+    format('WHERE %s FOR UPDATE', pgquorum_internal.reference_condition((c).conrelid, (c).conkey, (c).conffeqop, (c).conrelid, (c).conkey, r))) l
+$$;
+
+CREATE FUNCTION pgquorum_internal.renew_displaced_image(relation oid, key bytea) RETURNS void
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_renew_displaced_image';
+
+-- After a statement on a table that had no key. The others are the names of its columns by their numbers.
+CREATE FUNCTION pgquorum_internal.adapt_displaced_keyless(target regclass, old_columns jsonb, new_columns jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.displaced_row WHERE relation = target) THEN
+    RETURN;
+  ELSIF pgquorum_internal.has_key(target) THEN
+    RAISE EXCEPTION 'table "%" cannot get a key while it has displaced rows', target USING ERRCODE = '55000',
+      HINT = 'system.displaced_rows lists them. Insert the rows that they reference, and they return.';
+  END IF;
+  UPDATE pgquorum_internal.displaced_row
+  SET column_names = ARRAY(SELECT coalesce(new_columns ->> o.key, '')
+                           FROM unnest(column_names) WITH ORDINALITY n(name, place) LEFT JOIN jsonb_each_text(old_columns) o ON o.value = n.name
+                           ORDER BY n.place)
+  WHERE relation = target;
+  PERFORM pgquorum_internal.renew_displaced_image(relation, key) FROM pgquorum_internal.displaced_row WHERE relation = target;
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.can_displace_keyless(oid), pgquorum_internal.orphans_like(oid, json),
+  pgquorum_internal.renew_displaced_image(oid, bytea), pgquorum_internal.adapt_displaced_keyless(regclass, jsonb, jsonb) FROM PUBLIC;
 
 -- ---- forgetting ----------------------------------------------------------------------------------------------
 

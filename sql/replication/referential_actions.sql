@@ -12,19 +12,6 @@ COMMENT ON TABLE pgquorum_internal.adjusted_row IS 'rows that are in their table
 COMMENT ON COLUMN pgquorum_internal.adjusted_row.reference IS
   'hash of a missing value for which the row shows null or a default; 0: the row lacks its own commit timestamp';
 
-CREATE TABLE pgquorum_internal.renamed_parent (
-  relation oid,
-  key bytea,
-  reference bigint,
-  written_at timestamptz NOT NULL,
-  parent_key bytea NOT NULL,
-  site_id integer NOT NULL,
-  noted_at timestamptz NOT NULL DEFAULT clock_timestamp(),
-  PRIMARY KEY (relation, key, reference)
-);
-COMMENT ON TABLE pgquorum_internal.renamed_parent IS
-  'rows of this site that ON UPDATE CASCADE has yet to update, because another site has changed the value that they reference';
-
 CREATE FUNCTION pgquorum_internal.keep_reference_cleared(relation oid, key bytea, reference bigint) RETURNS void
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_keep_reference_cleared';
 

@@ -130,8 +130,8 @@ $$;
 
 -- Displaced rows whose keys have been written again.
 CREATE FUNCTION pgquorum_internal.forget_displaced(name text) RETURNS void
-LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  DELETE FROM pgquorum_internal.displaced_row d WHERE relation = name::regclass
+LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+  DELETE FROM pgquorum_internal.displaced_row d WHERE relation = name::regclass AND texts IS NULL
     AND NOT EXISTS (SELECT FROM pgquorum_internal.row_state s WHERE (s.relation, s.key) = (d.relation, d.key))
 $$;
 
@@ -264,6 +264,9 @@ BEGIN
     INSERT INTO pgquorum_internal.former_column (relation, name, now_named)  -- for dead letters
     SELECT target, b.value, columns ->> b.key FROM jsonb_each_text(before -> 'columns') b WHERE b.value IS DISTINCT FROM columns ->> b.key
     ON CONFLICT DO NOTHING;
+  END IF;
+  IF before ->> 'key' = '' AND NOT needs_reset THEN
+    PERFORM pgquorum_internal.adapt_displaced_keyless(target, before -> 'columns', columns);
   END IF;
   PERFORM pgquorum_internal.check_references(target, '');
   RETURN needs_reset;

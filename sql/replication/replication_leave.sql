@@ -85,6 +85,7 @@ BEGIN
   DELETE FROM pgquorum_internal.tombstone WHERE relation = target;
   DELETE FROM pgquorum_internal.row_state WHERE relation = target;
   DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
+  DELETE FROM pgquorum_internal.changed_parent WHERE relation = target;
 END
 $$;
 
@@ -214,6 +215,7 @@ BEGIN
   DELETE FROM pgquorum_internal.tombstone;
   DELETE FROM pgquorum_internal.row_state;
   DELETE FROM pgquorum_internal.displaced_row;
+  DELETE FROM pgquorum_internal.changed_parent;
   DELETE FROM pgquorum_internal.replication_activity;
   DELETE FROM pgquorum_internal.replication_site;
   DELETE FROM pgquorum_internal.departed_site;

@@ -23,12 +23,10 @@ RETURNS text LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
        JOIN pg_attribute s ON s.attrelid = source AND s.attnum = c.s
 $$;
 
--- Raises 23503 when the row, which is there now, refers to one that is not.
-CREATE FUNCTION pgquorum_internal.check_parents(child oid, r json) RETURNS void
+-- The foreign keys by which a row refers to one that is not there. The others' rows stay locked.
+CREATE FUNCTION pgquorum_internal.missing_parents(child oid, r json, OUT c pg_constraint, OUT condition text) RETURNS SETOF record
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  c pg_constraint;
-  condition text;
   parts oid[] := ARRAY(SELECT pgquorum_internal.parts_of(child));
 BEGIN
   FOR c IN SELECT * FROM pg_constraint WHERE conrelid = ANY (parts) AND pgquorum_internal.is_enforced_foreign_key(pg_constraint) LOOP
@@ -39,9 +37,21 @@ BEGIN
     -- A partition's own foreign key concerns only the rows in it.
     IF c.conrelid = child OR EXISTS (SELECT FROM pgquorum_internal.query_as_owner(c.conrelid, 'SELECT 1 FROM',
          format('WHERE %s LIMIT 1', pgquorum_internal.reference_condition(c.conrelid, c.conkey, c.conffeqop, c.conrelid, c.conkey, r)))) THEN
-      RAISE EXCEPTION 'a row of table "%" violates foreign key constraint "%" at this site', child::regclass, c.conname
-        USING ERRCODE = '23503', DETAIL = format('Table %s has no row with %s.', c.confrelid::regclass, condition);
+      RETURN NEXT;
     END IF;
+  END LOOP;
+END
+$$;
+
+-- Raises 23503 when there are such keys.
+CREATE FUNCTION pgquorum_internal.check_parents(child oid, r json) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  m record;
+BEGIN
+  FOR m IN SELECT (c).conname, (c).confrelid, condition FROM pgquorum_internal.missing_parents(child, r) LOOP
+    RAISE EXCEPTION 'a row of table "%" violates foreign key constraint "%" at this site', child::regclass, m.conname
+      USING ERRCODE = '23503', DETAIL = format('Table %s has no row with %s.', m.confrelid::regclass, m.condition);
   END LOOP;
 END
 $$;
@@ -103,7 +113,8 @@ BEGIN
                 CROSS JOIN unnest(k.conkey, k.confkey, k.conpfeqop) AS n(s, a, o)
                 JOIN pg_attribute s ON s.attrelid = k.conrelid AND s.attnum = n.s
                 JOIN pg_attribute a ON a.attrelid = k.confrelid AND a.attnum = n.a
-           WHERE k.contype = 'f' AND pgquorum_internal.is_enforced_foreign_key(k) AND pgquorum_internal.has_key(r.relation)
+           WHERE k.contype = 'f' AND pgquorum_internal.is_enforced_foreign_key(k)
+             AND (pgquorum_internal.has_key(r.relation) OR pgquorum_internal.can_displace_keyless(r.relation))
              AND k.convalidated  -- else the other sites may have such rows too
              AND (r.relation IN (SELECT relation FROM pgquorum_internal.pending_copy) OR NOT EXISTS (SELECT FROM pgquorum_internal.pending_copy)
                   OR EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending))
@@ -180,3 +191,4 @@ REVOKE ALL ON FUNCTION pgquorum_internal.reference_condition(oid, smallint[], oi
   pgquorum_internal.check_parents(oid, json), pgquorum_internal.orphans_of(oid, json), pgquorum_internal.check_children(oid, json), pgquorum_internal.all_orphans(),
   pgquorum_internal.waits_for_others(text), pgquorum_internal.check_references(regclass, text) FROM PUBLIC;
 REVOKE ALL ON FUNCTION pgquorum_internal.locate_rows(oid, text) FROM PUBLIC;
+REVOKE ALL ON FUNCTION pgquorum_internal.missing_parents(oid, json) FROM PUBLIC;

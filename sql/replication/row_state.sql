@@ -21,6 +21,7 @@ CREATE TABLE pgquorum_internal.displaced_row (
   reason text NOT NULL,
   row_value json NOT NULL,
   displaced_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+  column_names text[], texts text[], -- only of a row without a key, which has no row_state
   PRIMARY KEY (relation, key)
 );
 CREATE INDEX ON pgquorum_internal.displaced_row (written_at, site_id);

@@ -120,7 +120,8 @@ CREATE FUNCTION pgquorum_internal.describe_table(r pgquorum_internal.replicated_
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object('schema', n.nspname, 'name', c.relname, 'rules', pgquorum_internal.rules_of(r)::text,
     'signature', pgquorum_internal.table_signature(c.oid)
-                 || CASE WHEN coalesce(t.changeable, NOT pgquorum_internal.has_primary_key(c.oid)) THEN pgquorum_internal.newer_release_mark() ELSE '' END,
+                 || CASE WHEN coalesce(t.changeable, NOT pgquorum_internal.has_primary_key(c.oid))
+                           OR EXISTS (SELECT FROM pgquorum_internal.adjusted_row a WHERE a.relation = c.oid) THEN pgquorum_internal.newer_release_mark() ELSE '' END,
     'floors', pgquorum_internal.sequence_floors(c.oid), 'requires_key', r.requires_key, 'changeable', t.changeable)
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pgquorum_internal.changeable_table t ON t.relation = c.oid
   WHERE c.oid = r.relation

@@ -21,29 +21,23 @@ namespace {
 
 constexpr AttrNumber kReferenceColumn = 3;
 
-Oid CatalogNamed(const char* name) {
-  return get_relname_relid(name, get_namespace_oid("pgquorum_internal", false));
-}
-
 // Of a catalog whose first columns are a table and the key of a row.
 List* ListRows(const char* catalog, const char* index, int count, ScanKey keys) {
-  Relation entries = table_open(CatalogNamed(catalog), AccessShareLock);
-  Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
-  SysScanDesc scan = systable_beginscan(entries, CatalogNamed(index), true, snapshot, count, keys);
   List* rows = NIL;
-  while (HeapTuple tuple = systable_getnext(scan)) {
+  ForEachEntry(catalog, index, count, keys, [&](Relation entries, HeapTuple tuple) {
     const Entry entry = CopyEntry(entries, tuple);
     auto* row = static_cast<ListedRow*>(palloc(sizeof(ListedRow)));
     *row = {DatumGetObjectId(entry.values[0]), DatumGetByteaP(entry.values[1])};
     rows = lappend(rows, row);
-  }
-  systable_endscan(scan);
-  UnregisterSnapshot(snapshot);
-  table_close(entries, AccessShareLock);
+  });
   return rows;
 }
 
 }  // namespace
+
+Oid CatalogNamed(const char* name) {
+  return get_relname_relid(name, get_namespace_oid("pgquorum_internal", false));
+}
 
 bool CanAdjustRows() {
   return OidIsValid(CatalogNamed("adjusted_row"));

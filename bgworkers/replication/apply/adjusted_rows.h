@@ -6,8 +6,10 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
-#include "access/skey.h"
+#include "access/genam.h"
+#include "access/table.h"
 #include "nodes/pg_list.h"
+#include "utils/snapmgr.h"
 }
 
 namespace pgquorum::replication::server {
@@ -27,6 +29,23 @@ struct ListedRow {
 List* RowsThatCleared(int64_t reference);
 // `key` null: all of the table.
 List* DisplacedRowsOf(Oid table, const bytea* key);
+
+// A table or index of pgquorum_internal; invalid if there is none.
+Oid CatalogNamed(const char* name);
+
+// Calls `visit(catalog, tuple)` for what everybody sees of it now.
+template <typename F>
+void ForEachEntry(const char* catalog, const char* index, int count, ScanKey keys, F visit) {
+  Relation entries = table_open(CatalogNamed(catalog), AccessShareLock);
+  Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
+  SysScanDesc scan = systable_beginscan(entries, CatalogNamed(index), true, snapshot, count, keys);
+  while (HeapTuple tuple = systable_getnext(scan)) {
+    visit(entries, tuple);
+  }
+  systable_endscan(scan);
+  UnregisterSnapshot(snapshot);
+  table_close(entries, AccessShareLock);
+}
 
 // Whether a table of pgquorum_internal exists and has pages. Cheap enough for every statement.
 bool CatalogMayHaveRows(const char* name);

@@ -18,6 +18,7 @@ extern "C" {
 
 #include "bgworkers/replication/apply/apply_lost.h"
 #include "bgworkers/replication/apply/apply_turns.h"
+#include "bgworkers/replication/apply/outdated_sites.h"
 #include "bgworkers/replication/remote/peer_link.h"
 #include "bgworkers/replication/send/peer_positions.h"
 #include "bgworkers/replication/apply/received.h"
@@ -201,6 +202,7 @@ void Connect() {
   XLogRecPtr place = PlaceAtPeer();
   MemoryContext memory = CurrentMemoryContext;
   InheritAcknowledgements();
+  NotePeerRelease();
   MemoryContextSwitchTo(memory);
   BeginReceived(Max(place, applied));
   g->told = 0;

@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/apply_log.h"
+#include "bgworkers/replication/apply/changed_parents.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/apply/kept_decision.h"
@@ -212,6 +213,10 @@ ReferenceChecks TakeIn(const ApplyContext& context, Oid table, bytea* bytes, boo
   ReferenceChecks checks = CarryOut(work, facts, bytes, kept, run);
   EndExecution(run);
   PopActiveSnapshot();
+  if (context.copied) {
+    NoteShownParent(context, relation,
+                    work.decision.row.live ? Operation::kUpdate : Operation::kDelete, checks);
+  }
   table_close(relation, NoLock);
   CommandCounterIncrement();
   return checks;

@@ -77,7 +77,7 @@ bool LogRival(const ApplyContext& context, const RelationRecord& remote, const R
 RowOutcome ApplyKeylessRow(const ApplyContext& context, Relation leaf, const RelationRecord& remote,
                            const RowRecord& row) {
   static auto* const work = new KeylessWork;
-  if (context.discord == Discord::kYield) {  // a row without a key cannot be displaced
+  if (context.discord == Discord::kYield) {  // settling has displaced it, if it can be
     ereport(ERROR, (errcode(ERRCODE_FOREIGN_KEY_VIOLATION), errmsg("%s", context.reason)));
   }
   const Oid id = RulesOf(leaf).root;

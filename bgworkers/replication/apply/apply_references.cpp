@@ -1,10 +1,10 @@
 #include "bgworkers/replication/apply/apply_references.h"
 
-#include <map>
 #include <string>
 #include <vector>
 
 #include "bgworkers/replication/apply/apply_row.h"
+#include "bgworkers/replication/apply/displaced_keyless.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/foreign_keys.h"
 #include "bgworkers/replication/apply/referential_actions.h"
@@ -21,7 +21,6 @@ extern "C" {
 #include "commands/trigger.h"
 #include "executor/spi.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/json.h"
 #include "utils/memutils.h"
 #include "utils/reltrigger.h"
@@ -46,12 +45,6 @@ struct Pending {
 std::vector<Pending>& Queue() {
   static auto* const queue = new std::vector<Pending>;
   return *queue;
-}
-
-// By the hash of a value that a queued update has changed, the key of its row.
-std::map<int64_t, std::string>& Renames() {
-  static auto* const renames = new std::map<int64_t, std::string>;
-  return *renames;
 }
 
 bytea* AsBytea(const std::string& bytes) {
@@ -131,7 +124,8 @@ void MendAll(const ApplyContext& context, const char* function, int count, Oid* 
                errdetail_internal("%s", orphans[i].reason)));
     }
     if (KeyOf(relation).count == 0) {
-      Displace(context, relation, &orphans[i].place, orphans[i].reason);
+      InRowMemory(
+          [&] { DisplaceKeyless(context, relation, &orphans[i].place, orphans[i].reason); });
     } else {
       MendRow(context, relation, orphans[i].place);
     }
@@ -142,10 +136,13 @@ void MendAll(const ApplyContext& context, const char* function, int count, Oid* 
 
 // Adds to the queue, so `pending` is read first.
 void SettleOne(const ApplyContext& context, const Pending& pending) {
-  if (pending.is_gone) {
+  if (pending.is_gone || (pending.key.empty() && CanDisplaceKeyless(pending.table))) {
     Oid types[] = {OIDOID, TEXTOID};
     Datum values[] = {ObjectIdGetDatum(pending.table), CStringGetTextDatum(pending.row.c_str())};
-    MendAll(context, "pgquorum_internal.orphans_of($1, $2::json)", 2, types, values);
+    MendAll(context,
+            pending.is_gone ? "pgquorum_internal.orphans_of($1, $2::json)"
+                            : "pgquorum_internal.orphans_like($1, $2::json)",
+            2, types, values);
   } else if (pending.key.empty()) {
     Check(pending.table, false, pending.row.c_str());
   } else {
@@ -171,12 +168,12 @@ ReferenceChecks ChecksOf(Relation relation, Oid table, TupleTableSlot* before,
       !KeepsReferencedValues(relation, before, after)) {
     checks.gone = KeyColumnsAsJson(relation, before);
   }
-  if (after != nullptr && (checks.written != nullptr || checks.gone != nullptr) &&
-      KeyOf(relation).count > 0) {
-    static constexpr Oid kCascade[] = {F_RI_FKEY_CASCADE_UPD};
-    slot_getallattrs(after);
-    checks.key = KeyBytes(relation, KeyOf(relation), after->tts_values);
-    checks.renamed = checks.gone != nullptr ? HashesOfParent(relation, before, kCascade) : nullptr;
+  const bool vacates = checks.gone != nullptr && HasTriggerOf(relation, kActionFunctions);
+  if ((checks.written != nullptr || vacates) && KeyOf(relation).count > 0) {
+    TupleTableSlot* row = after != nullptr ? after : before;
+    slot_getallattrs(row);
+    checks.key = KeyBytes(relation, KeyOf(relation), row->tts_values);
+    checks.vacated = vacates ? HashesOfParent(relation, before, kActionFunctions) : nullptr;
   }
   return checks;
 }
@@ -193,9 +190,6 @@ void QueueReferences(const ReferenceChecks& checks) {
     const std::string key = checks.key == nullptr
                                 ? ""
                                 : std::string(VARDATA(checks.key), VARSIZE(checks.key) - VARHDRSZ);
-    for (const int64_t* hash = checks.renamed; hash != nullptr && *hash != 0; ++hash) {
-      Renames()[*hash] = key;
-    }
     if (checks.written != nullptr) {
       Queue().push_back({checks.table, false, checks.written, key});
     }
@@ -227,11 +221,6 @@ void SettleReferences(const ApplyContext& context) {
   ForgetReferences();
 }
 
-const bytea* RenamedParentOf(int64_t reference) {
-  auto found = Renames().find(reference);
-  return found == Renames().end() ? nullptr : AsBytea(found->second);
-}
-
 void DisplaceOrphans(const ApplyContext& context) {
   MendAll(context, "pgquorum_internal.all_orphans()", 0, nullptr, nullptr);
   SettleReferences(context);
@@ -239,7 +228,6 @@ void DisplaceOrphans(const ApplyContext& context) {
 
 void ForgetReferences() {
   Queue().clear();
-  Renames().clear();
 }
 
 }  // namespace pgquorum::replication::server

@@ -19,9 +19,9 @@ struct ReferenceChecks {
   Oid table = InvalidOid;
   char* written = nullptr;  // the row as it is now, when it may refer to others
   char* gone = nullptr;     // as it was, when others may refer to it
-  bytea* key = nullptr;     // of a row that is there now and has a key
-  // After an update: HashesOfParent() of the row as it was, for ON UPDATE CASCADE.
-  const int64_t* renamed = nullptr;
+  bytea* key = nullptr;     // if the row has one
+  // With `gone` and `key`: HashesOfParent() of the row as it was, if foreign keys have actions.
+  const int64_t* vacated = nullptr;
 };
 
 // Leaves out what foreign_keys.h confirms at once.
@@ -36,11 +36,9 @@ void ForgetReferences();
 
 // The same where rows that do not go with others leave their tables (displaced_rows.h): rows whose
 // parents are missing get the actions of their foreign keys, or leave. 23503 is raised only for a
-// row that cannot: it has no key, or its table is not replicated.
+// row that cannot: its table is not replicated, or see displaced_keyless.h.
 void QueueReferences(const ReferenceChecks& checks);
 void SettleReferences(const ApplyContext& context);
-// While they are settled: the key of the row that had a value until a queued update, or null.
-const bytea* RenamedParentOf(int64_t reference);
 // Of all tables: after a copy, whose rows did not come in the order in which they were written.
 void DisplaceOrphans(const ApplyContext& context);
 

@@ -23,9 +23,13 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_references.h"
 #include "bgworkers/replication/apply/apply_state.h"
 #include "bgworkers/replication/apply/contested_rows.h"
+#include "bgworkers/replication/apply/displaced_keyless.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
+#include "bgworkers/replication/apply/late_actions.h"
 #include "bgworkers/replication/apply/missing_rows.h"
-#include "bgworkers/replication/apply/renamed_parents.h"
+#include "bgworkers/replication/apply/outdated_sites.h"
+#include "bgworkers/replication/apply/row_memory.h"
+#include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/spi_work.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/stopwatch.h"
@@ -45,6 +49,7 @@ constexpr uint64_t kMostAtATime = 1'000;
 struct ReturnPlan {
   const RowContest* contest = nullptr;
   std::vector<ReturnStep> steps;
+  std::vector<DisplacedKeyless> keyless;
 };
 ReturnPlan& Planned() {
   static auto* const plan = new ReturnPlan;
@@ -69,10 +74,24 @@ bool MaySucceed(const std::string& sqlstate) {
   return sqlstate.compare(0, 2, "40") == 0 || sqlstate == "23505" || sqlstate == "55P03";
 }
 
+// Nothing references such a row, so it has no say in which others are shown.
+void PlanKeylessReturns(ReturnPlan& plan) {
+  List* rows = AllDisplacedKeyless();
+  for (int i = 0; i < list_length(rows) && plan.keyless.size() < kMostAtATime; ++i) {
+    const auto& row = *static_cast<DisplacedKeyless*>(list_nth(rows, i));
+    bool returns = false;
+    InRowMemory([&] { TryReadingRow([&] { returns = CanReturn(row); }); });
+    if (returns) {
+      pg::Boundary([&] { plan.keyless.push_back(row); });
+    }
+  }
+}
+
 // One worker is enough: that of the peer with the lowest number. Returns the next offset.
 uint64_t MakePlan(uint64_t offset) {
   ReturnPlan& plan = Planned();
   plan.steps.clear();
+  plan.keyless.clear();
   BeginWork();
   if (!Holds(psprintf("%u = (SELECT min(site_id) FROM pgquorum_internal.replication_site)",
                       g->site))) {
@@ -84,6 +103,7 @@ uint64_t MakePlan(uint64_t offset) {
   }
   PushActiveSnapshot(GetLatestSnapshot());  // it shows all that has ended before the look
   plan.contest = &ReadContest(g->own_site, offset);
+  PlanKeylessReturns(plan);
   PopActiveSnapshot();
   pg::Boundary([&] { plan.steps = PlanReturns(plan.contest->contenders); });
   if (CatalogMayHaveRows("adjusted_row")) {  // a migration drops row metadata, as does leaving
@@ -110,16 +130,27 @@ void WriteRowAgain(const ApplyContext& transaction, const Contender& contender,
   }
 }
 
-// The plan was made without locks. Whatever has changed since then raises an error.
-void TakeStep(const ReturnStep& step) {
-  const RowContest& contest = *Planned().contest;
-  const Stamp& stamp = contest.contenders[(step.write.empty() ? step.leave : step.write)[0]].stamp;
+void BeginReturn(const Stamp& stamp) {
   AwaitGang();
   RepOriginId origin = OriginOf(stamp.origin ? stamp.origin.site.value() : g->own_site);
   replorigin_session_origin = origin;
   replorigin_session_origin_timestamp = static_cast<TimestampTz>(stamp.hlc.value());
   replorigin_session_origin_lsn = InvalidXLogRecPtr;  // no position is moved
   StartTransactionCommand();
+}
+
+void CommitReturn() {
+  CountTransaction();
+  CommitTransactionCommand();
+  g_round.again = true;
+  g->local_end = XactLastCommitEnd;
+}
+
+// The plan was made without locks. Whatever has changed since then raises an error.
+void TakeStep(const ReturnStep& step) {
+  const RowContest& contest = *Planned().contest;
+  const Stamp& stamp = contest.contenders[(step.write.empty() ? step.leave : step.write)[0]].stamp;
+  BeginReturn(stamp);
   const ApplyContext context{g->own_site, stamp};
   for (std::size_t row : step.leave) {
     DisplaceVersion(context, contest.rows[row].table, KeyOfContender(contest.contenders[row]),
@@ -134,10 +165,7 @@ void TakeStep(const ReturnStep& step) {
     RequireInTable(contest.rows[row].table, KeyOfContender(contest.contenders[row]),
                    !contest.rows[row].deleted);
   }
-  CountTransaction();
-  CommitTransactionCommand();
-  g_round.again = true;
-  g->local_end = XactLastCommitEnd;
+  CommitReturn();
 }
 
 // After an error all rows stay where they are.
@@ -172,7 +200,9 @@ void ReturnDisplaced() {
   if (g->in_transaction) {
     return;
   }
-  FollowRenamedParents();
+  TryInRound(WatchPeerRelease);
+  TryInRound(ConfirmPeerIsApplied);
+  TryInRound(RunLateActions);
   if (!since_try.HasRun(pause_ms) || (passed == 0 && !g_round.again && StillAlone(g_round.alone))) {
     return;
   }
@@ -188,6 +218,13 @@ void ReturnDisplaced() {
     if (TryInRound([&] { TakeStep(step); }) && ++taken == kMostAtATime) {
       break;
     }
+  }
+  for (const DisplacedKeyless& row : Planned().keyless) {
+    TryInRound([&] {
+      BeginReturn(RankOf(row.written));
+      ReturnKeyless(row);
+      CommitReturn();
+    });
   }
 }
 

@@ -25,6 +25,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_kept.h"
 #include "bgworkers/replication/apply/apply_keyless.h"
 #include "bgworkers/replication/apply/apply_log.h"
+#include "bgworkers/replication/apply/changed_parents.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/apply/large_values.h"
@@ -266,6 +267,7 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
     RequireSameKey(remote, relation, key);
   }
   RequireKeyValues(remote, row, relation, key);
+  NoteKeyUpdate(context, relation, remote, row);
   std::optional<RowOutcome> outcome;
   if (key.count == 0) {
     outcome = ApplyKeylessRow(context, relation, remote, row);
@@ -279,8 +281,10 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
     PopActiveSnapshot();
   }
   if (!outcome) {
+    NoteDisplacedParent(context, relation, remote, row);
     outcome = ApplyKeptRow(context, rules, key, relation, remote, row);
   }
+  NoteShownParent(context, relation, row.operation, outcome->checks);
   table_close(relation, NoLock);
   CommandCounterIncrement();
   return *outcome;

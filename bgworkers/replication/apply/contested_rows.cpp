@@ -207,7 +207,7 @@ void AddListedRows(uint64_t offset) {
                        " FROM pgquorum_internal.displaced_row %s) r"
                        " JOIN pgquorum_internal.replicated_table USING (relation)"
                        " GROUP BY 1, 2 ORDER BY 1, 2 OFFSET " UINT64_FORMAT,
-                       CanAdjustRows() ? "UNION ALL SELECT relation, key, false"
+                       CanAdjustRows() ? "WHERE texts IS NULL UNION ALL SELECT relation, key, false"
                                          " FROM pgquorum_internal.adjusted_row"
                                        : "",
                        offset),
@@ -252,16 +252,18 @@ void AddParentsOfShownRow(std::size_t row) {
 
 }  // namespace
 
+void GiveWayToMigrations() {
+  set_config_option("lock_timeout", psprintf("%d", DeadlockTimeout / 2 + 1), PGC_USERSET,
+                    PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+}
+
 const RowContest& ReadContest(uint16_t own_site, uint64_t offset) {
   ContestReader& reader = Reader();
   const RowContest& contest = reader.contest;
   pg::Boundary([&] { reader = ContestReader(); });
   reader.own_site = own_site;
   reader.memory = CurrentMemoryContext;
-  // This locks many tables in no order. It gives way before a migration would find a deadlock.
-  const int level = NewGUCNestLevel();
-  set_config_option("lock_timeout", psprintf("%d", DeadlockTimeout / 2 + 1), PGC_USERSET,
-                    PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+  GiveWayToMigrations();
   AddListedRows(offset);
   const std::size_t listed = contest.rows.size();
   AddRivals();
@@ -276,7 +278,6 @@ const RowContest& ReadContest(uint16_t own_site, uint64_t offset) {
       }
     }
   }
-  AtEOXact_GUC(false, level);
   return contest;
 }
 

@@ -27,6 +27,9 @@ struct RowContest {
   bool skipped = false;            // some row could not be read
 };
 
+// For a transaction that locks tables in no order: it fails before another would find a deadlock.
+void GiveWayToMigrations();
+
 // Skips `offset` displaced and adjusted rows. Needs SPI and an active snapshot. Raises, with 55P03
 // rather than wait long for a table's lock. Valid until the next call.
 const RowContest& ReadContest(uint16_t own_site, uint64_t offset);

@@ -145,6 +145,17 @@ void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid tab
   }
 }
 
+void ReadDisplacedKeyless(const char* columns, const char* name, Oid table, TakeResult take) {
+  if (g_source.has_history) {
+    ReadQuery(
+        psprintf(
+            "SELECT (extract(epoch FROM written_at) * 1000000 - 946684800000000)::bigint, site_id%s"
+            " FROM pgquorum_internal.displaced_row t WHERE relation = %s::regclass ORDER BY 1, 2",
+            columns, name),
+        table, take);
+  }
+}
+
 bool SourceHasRowMetadata(const char* table) {
   return g_source.link->AskForText(psprintf("SELECT max(1) FROM pgquorum_internal.row_state"
                                             " WHERE relation = %s::regclass AND writer <> '0'",

@@ -24,6 +24,8 @@ void ReadCatalogRows(const char* columns, const char* from, Oid table, TakeResul
 // `where`: a clause about the alias t.
 void ReadTableRows(const char* columns, const char* name, bool by_stamp, Oid table, TakeResult take,
                    const char* where = "");
+// The displaced rows of a table without a key, given as a literal, in the same form.
+void ReadDisplacedKeyless(const char* columns, const char* name, Oid table, TakeResult take);
 // Whether the other site has row metadata for rows that are in the table, given as a literal.
 bool SourceHasRowMetadata(const char* table);
 

@@ -249,9 +249,10 @@ void TakeKnowledgeRows(PGresult* rows, Oid table) {
 // ---- a table -----------------------------------------------------------------------------------
 
 struct TableNames {
-  const char* table;    // qualified and quoted
-  const char* literal;  // the same as a string constant
-  const char* columns;  // that are sent, of the alias t
+  const char* table;      // qualified and quoted
+  const char* literal;    // the same as a string constant
+  const char* columns;    // that are sent, of the alias t
+  const char* displaced;  // the same of a displaced row without a key, each after a comma
 };
 
 void ReadPresentTransactions(Oid table) {
@@ -289,13 +290,18 @@ bool PrepareTable(Oid table, MemoryContext memory, TableNames& names) {
   names.table = quote_qualified_identifier(schema, RelationGetRelationName(relation));
   names.literal = quote_literal_cstr(names.table);
   StringInfo columns = makeStringInfo();
+  StringInfo displaced = makeStringInfo();
   for (int i = 0; i < RelationGetDescr(relation)->natts; ++i) {
     if (Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), i); Travels(column)) {
       appendStringInfo(columns, "%s%s", columns->len == 0 ? "" : ", ",
                        SourceColumn(NameStr(column->attname), column->atttypid));
+      appendStringInfo(displaced, ", t.texts[array_position(t.column_names, %s)] AS %s",
+                       quote_literal_cstr(NameStr(column->attname)),
+                       quote_identifier(NameStr(column->attname)));
     }
   }
   names.columns = columns->data;
+  names.displaced = displaced->data;
   MemoryContextSwitchTo(before);
   table_close(relation, NoLock);
   if (g_table.keyless) {
@@ -341,6 +347,7 @@ void CopyRowsAndMetadata(Oid table) {
   if (g_table.keyless) {
     read([&] { ReadSourceHistory(table, names.literal); });
     read([&] { ReadTableRows(names.columns, names.table, true, table, TakeTableRows); });
+    read([&] { ReadDisplacedKeyless(names.displaced, names.literal, table, TakeTableRows); });
     if (HasHistoryToMerge()) {
       OpenStamped({kBeforeReplication, g->site});
       InRowMemory([&] { MergeCopiedHistory(CopyContext(), table); });

@@ -24,7 +24,6 @@ extern "C" {
 #include "bgworkers/replication/apply/adjusted_rows.h"
 #include "bgworkers/replication/apply/apply_references.h"
 #include "bgworkers/replication/apply/referential_actions.h"
-#include "bgworkers/replication/apply/renamed_parents.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/knowledge.h"
 #include "bgworkers/replication/metadata/table_rules.h"
@@ -85,13 +84,6 @@ struct Local {
   Stamp stamp;  // of the write that is shown
 };
 
-[[noreturn]] void RaiseChangedMeanwhile(Oid table) {
-  ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                  errmsg("a row of table \"%s\" was changed concurrently while being displaced",
-                         get_rel_name(table))));
-  pg_unreachable();
-}
-
 // Loads what is known of the row into Work(), and returns the stamp of the write that is shown.
 Stamp LoadStamp(Relation relation, const Viewer& viewer, const KeptRow& kept, TupleTableSlot* row) {
   const TableRules& rules = RulesOf(relation);
@@ -107,11 +99,7 @@ Stamp LoadStamp(Relation relation, const Viewer& viewer, const KeptRow& kept, Tu
 // Locks the row at `place` and loads what is known of it into Work().
 Local LoadLocal(const ApplyContext& context, Relation relation, ItemPointer place,
                 TupleTableSlot* row) {
-  TM_FailureData failure;
-  if (table_tuple_lock(relation, place, GetLatestSnapshot(), row, GetCurrentCommandId(false),
-                       LockTupleExclusive, LockWaitBlock, 0, &failure) != TM_Ok) {
-    RaiseChangedMeanwhile(RelationGetRelid(relation));
-  }
+  LockToDisplace(relation, place, row);
   slot_getallattrs(row);
   const TableRules& rules = RulesOf(relation);
   Local local = {};
@@ -139,19 +127,22 @@ const char* WhyDisplaced(const RowReference& reference) {
                   get_rel_name(reference.rule.parent));
 }
 
-void NoteIfRenamed(const ApplyContext& context, Relation relation, const Local& local,
-                   const RowReference& reference, TupleTableSlot* row) {
-  if (reference.rule.on_update != FKCONSTR_ACTION_CASCADE || !CanAdjustRows() ||
-      local.stamp.origin.site.value() != context.own_site) {
-    return;
-  }
-  const int64_t hash = HashOfReference(reference, row);
-  if (const bytea* parent = RenamedParentOf(hash)) {
-    NoteRenamedParent(RulesOf(relation).root, local.key, local.stamp, hash, parent, context.stamp);
-  }
+}  // namespace
+
+void RaiseChangedMeanwhile(Oid table) {
+  ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                  errmsg("a row of table \"%s\" was changed concurrently while being displaced",
+                         get_rel_name(table))));
+  pg_unreachable();
 }
 
-}  // namespace
+void LockToDisplace(Relation relation, ItemPointer place, TupleTableSlot* row) {
+  TM_FailureData failure;
+  if (table_tuple_lock(relation, place, GetLatestSnapshot(), row, GetCurrentCommandId(false),
+                       LockTupleExclusive, LockWaitBlock, 0, &failure) != TM_Ok) {
+    RaiseChangedMeanwhile(RelationGetRelid(relation));
+  }
+}
 
 bool CanBeDisplaced(Relation relation) {
   List* indexes = RelationGetIndexList(relation);
@@ -181,12 +172,6 @@ const char* MakeRoom(const ApplyContext& context, Relation relation, const Stamp
 
 void Displace(const ApplyContext& context, Relation relation, ItemPointer place,
               const char* reason) {
-  if (KeyOf(relation).count == 0) {
-    ereport(ERROR, (errcode(ERRCODE_FOREIGN_KEY_VIOLATION),
-                    errmsg("rows of insert-only table \"%s\" reference a row that would be removed",
-                           RelationGetRelationName(relation)),
-                    errdetail_internal("%s", reason)));
-  }
   Execution run = BeginExecution(relation);
   Local local = LoadLocal(context, relation, place, run.local);
   Oid table = RulesOf(relation).root;
@@ -221,7 +206,6 @@ ReferenceChecks MendOrphan(const ApplyContext& context, Relation relation, ItemP
     if (!IsValueShown(*reference->value)) {
       missing = lappend(missing, reference);
       reason = reason != nullptr ? reason : WhyDisplaced(*reference);
-      NoteIfRenamed(context, relation, local, *reference, run.local);
     }
   }
   ReferenceChecks checks;
@@ -295,6 +279,15 @@ void NoteDisplaced(Oid table, bytea* key, const Stamp& stamp, const char* reason
       " reason = CASE WHEN $7 THEN d.reason ELSE EXCLUDED.reason END"
       " WHERE (d.site_id, d.written_at, d.reason, d.row_value::text) IS DISTINCT FROM"
       " (EXCLUDED.site_id, EXCLUDED.written_at, EXCLUDED.reason, EXCLUDED.row_value::text)",
+      lengthof(types), types, values);
+}
+
+void ExplainDisplaced(Oid table, bytea* key, const char* reason) {
+  Oid types[] = {OIDOID, BYTEAOID, TEXTOID};
+  Datum values[] = {ObjectIdGetDatum(table), PointerGetDatum(key), CStringGetTextDatum(reason)};
+  RunOnCatalog(
+      "UPDATE pgquorum_internal.displaced_row SET reason = $3"
+      " WHERE relation = $1 AND key = $2 AND reason <> $3",
       lengthof(types), types, values);
 }
 

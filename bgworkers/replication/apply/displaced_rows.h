@@ -48,6 +48,11 @@ bool CanBeDisplaced(Relation relation);
 const char* MakeRoom(const ApplyContext& context, Relation relation, const Stamp& stamp,
                      const bytea* key, ItemPointer own, Execution& run);
 
+// 40001.
+[[noreturn]] void RaiseChangedMeanwhile(Oid table);
+// Raises that if the row at `place` has changed.
+void LockToDisplace(Relation relation, ItemPointer place, TupleTableSlot* row);
+
 // Takes a row out of its table; what refers to it is queued (apply_references.h).
 void Displace(const ApplyContext& context, Relation relation, ItemPointer place,
               const char* reason);
@@ -76,6 +81,7 @@ inline constexpr char kReturnsSoon[] = "it returns within seconds";
 // system.displaced_rows.
 void NoteDisplaced(Oid table, bytea* key, const Stamp& stamp, const char* reason,
                    TupleTableSlot* row);
+void ExplainDisplaced(Oid table, bytea* key, const char* reason);
 void ForgetDisplaced(Oid table, bytea* key);
 
 // Brings the tables to what ChooseRows() says; one worker of the database does it. To be called

@@ -6,17 +6,14 @@ extern "C" {
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
-#include "utils/array.h"
-#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/apply/row_memory.h"
 #include "bgworkers/replication/apply/row_search.h"
@@ -124,16 +121,7 @@ RowTexts KeylessTable::TextsOf(const keyless::Digest& value) const {
   if (image == images_.end() || image->second == 0) {
     RefuseImage(table_);
   }
-  Datum* values = nullptr;
-  bool* nulls = nullptr;
-  RowTexts texts = {};
-  deconstruct_array(DatumGetArrayTypeP(image->second), TEXTOID, -1, false, TYPALIGN_INT, &values,
-                    &nulls, &texts.count);
-  texts.values = static_cast<char**>(palloc(sizeof(char*) * static_cast<Size>(texts.count)));
-  for (int i = 0; i < texts.count; ++i) {
-    texts.values[i] = nulls[i] ? nullptr : TextDatumGetCString(values[i]);
-  }
-  return texts;
+  return TextsIn(image->second);
 }
 
 void KeylessTable::Fill(Relation relation, const keyless::Digest& value,
@@ -187,10 +175,22 @@ void KeylessTable::ReadRowsIn(Relation leaf, const keyless::Digest& value,
   table_close(leaf, NoLock);
 }
 
+void KeylessTable::ReadDisplacedRows(const keyless::Digest& value, keyless::ValueFacts& known) {
+  ListCell* cell = nullptr;
+  foreach (cell, DisplacedWithValue(table_, value)) {
+    const auto& row = *static_cast<DisplacedKeyless*>(lfirst(cell));
+    pg::Boundary([&] {
+      known.rows.push_back({row.written, places_.size()});
+      places_.push_back({InvalidOid, {}, row});
+    });
+  }
+}
+
 void KeylessTable::ReadRows() {
   PushActiveSnapshot(GetTransactionSnapshot());
   for (auto& fact : facts_) {
     InRowMemory([&] {
+      ReadDisplacedRows(fact.first, fact.second);
       if (images_.at(fact.first) != 0) {
         ReadRowsIn(OpenLeafOf(fact.first), fact.first, fact.second);
         return;
@@ -266,6 +266,9 @@ void KeylessTable::WriteIn(Relation leaf, const Place* old, const keyless::Diges
 void KeylessTable::Write(const Place* old, const keyless::Digest* value) {
   PushActiveSnapshot(GetTransactionSnapshot());
   Relation leaf = value != nullptr ? OpenLeafOf(*value) : nullptr;
+  if (old != nullptr && !OidIsValid(old->leaf)) {
+    ForgetDisplaced(table_, std::exchange(old, nullptr)->displaced.key());
+  }
   if (old != nullptr && (leaf == nullptr || RelationGetRelid(leaf) != old->leaf)) {
     WriteIn(table_open(old->leaf, NoLock), old, nullptr);
     old = nullptr;

@@ -8,6 +8,7 @@
 #include "multimaster/keyless/history.h"
 
 #include "bgworkers/replication/apply/apply_row.h"
+#include "bgworkers/replication/apply/displaced_keyless.h"
 #include "bgworkers/replication/metadata/row_history.h"
 #include "pgcommon/pg.h"
 
@@ -47,13 +48,15 @@ class KeylessTable {
 
  private:
   struct Place {
-    Oid leaf;
+    Oid leaf;  // invalid: it is displaced
     ItemPointerData row;
+    DisplacedKeyless displaced = {};
   };
 
   Relation OpenLeafOf(const keyless::Digest& value) const;
   void Fill(Relation relation, const keyless::Digest& value, TupleTableSlot* slot) const;
   void ReadRowsIn(Relation leaf, const keyless::Digest& value, keyless::ValueFacts& known);
+  void ReadDisplacedRows(const keyless::Digest& value, keyless::ValueFacts& known);
   void Write(const Place* old, const keyless::Digest* value);
   void WriteIn(Relation leaf, const Place* old, const keyless::Digest* value);
   void Put(const keyless::Entry& entry) const;

@@ -19,7 +19,7 @@ extern "C" {
 #include "utils/typcache.h"
 }
 
-#include "bgworkers/replication/apply/adjusted_rows.h"
+#include "bgworkers/replication/apply/outdated_sites.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "pgcommon/exact_text.h"
 
@@ -130,14 +130,11 @@ bool IsSetAction(char action) {
   return action == FKCONSTR_ACTION_SETNULL || action == FKCONSTR_ACTION_SETDEFAULT;
 }
 
-// A site cannot tell whether a missing value was deleted or updated. It takes it for deleted.
+// Not every site can tell whether a missing value was deleted or updated, so this is ON DELETE.
 // False: the action sets no columns, or not to constants that they can hold.
-bool ReadSetValues(Relation relation, bool parent_can_change, RowReference& reference) {
+bool ReadSetValues(Relation relation, RowReference& reference) {
   ForeignKeyRule& rule = reference.rule;
-  char action = rule.on_delete;
-  if (!IsSetAction(action) && action != FKCONSTR_ACTION_CASCADE && parent_can_change) {
-    action = rule.on_update;
-  }
+  const char action = rule.on_delete;
   if (!IsSetAction(action) || (rule.match_full && rule.set_count < rule.count)) {
     return false;
   }
@@ -240,7 +237,7 @@ List* ReferencesOf(Execution& run, TupleTableSlot* row) {
         rule.on_delete == FKCONSTR_ACTION_CASCADE && is_key && !(can_change && follows);
     reference->action = OnMissing::kDisplace;
     references = lappend(references, reference);
-    if (CanAdjustRows() && ReadSetValues(relation, can_change, *reference)) {
+    if (KeyOf(relation).count > 0 && ReadSetValues(relation, *reference) && AllSitesAreCurrent()) {
       cleared = lappend(cleared, reference);
       cleared = TryAction(run, row, cleared, keys.entangled) ? cleared : list_delete_last(cleared);
     }
@@ -276,6 +273,13 @@ bool IsCleared(const RowReference& reference, TupleTableSlot* written, TupleTabl
 
 int64_t HashOfReference(const RowReference& reference, TupleTableSlot* row) {
   return HashOfValues(reference.parent_root, reference.rule, reference.rule.referencing, row);
+}
+
+bool HasTriggerOf(Relation relation, std::span<const Oid> functions) {
+  const TriggerDesc* triggers = relation->trigdesc;
+  return triggers != nullptr &&
+         std::any_of(triggers->triggers, triggers->triggers + triggers->numtriggers,
+                     [&](const Trigger& one) { return std::ranges::count(functions, one.tgfoid); });
 }
 
 int64_t* HashesOfParent(Relation relation, TupleTableSlot* row, std::span<const Oid> functions) {

@@ -7,7 +7,17 @@
 #include "bgworkers/replication/apply/index_values.h"
 #include "pgcommon/pg.h"
 
+extern "C" {
+#include "utils/fmgroids.h"
+}
+
 namespace pgquorum::replication::server {
+
+// The functions of a parent's triggers that carry out actions.
+inline constexpr Oid kActionFunctions[] = {F_RI_FKEY_CASCADE_DEL,    F_RI_FKEY_SETNULL_DEL,
+                                           F_RI_FKEY_SETDEFAULT_DEL, F_RI_FKEY_CASCADE_UPD,
+                                           F_RI_FKEY_SETNULL_UPD,    F_RI_FKEY_SETDEFAULT_UPD};
+bool HasTriggerOf(Relation relation, std::span<const Oid> functions);
 
 struct ForeignKeyRule {
   Oid constraint;

@@ -1,6 +1,5 @@
 #include "bgworkers/replication/capture/displaced_rivals.h"
 
-#include <algorithm>
 #include <string>
 
 extern "C" {
@@ -39,19 +38,6 @@ namespace pgquorum::replication::server {
 
 namespace {
 
-void CaptureChange(Relation leaf, TupleTableSlot* before, TupleTableSlot* after) {
-  TriggerData data = {};
-  data.type = T_TriggerData;
-  data.tg_event = TRIGGER_EVENT_ROW | TRIGGER_EVENT_BEFORE |
-                  (after == nullptr ? TRIGGER_EVENT_DELETE : TRIGGER_EVENT_UPDATE);
-  data.tg_relation = leaf;
-  data.tg_trigslot = before;
-  data.tg_trigtuple = ExecCopySlotHeapTuple(before);
-  data.tg_newslot = after;
-  data.tg_newtuple = after == nullptr ? nullptr : ExecCopySlotHeapTuple(after);
-  GuardRow(&data);
-}
-
 // ---- deleting a displaced row ------------------------------------------------------------------
 
 // Decoders and migrations learn of a deletion from the heap. So the row is put there for a moment,
@@ -68,33 +54,6 @@ void StoreUnseen(Relation leaf, Execution& run) {
   MarkBufferDirtyHint(buffer, true);
   UnlockReleaseBuffer(buffer);
   table_tuple_fetch_row_version(leaf, &tuple->t_self, SnapshotAny, run.local);
-}
-
-// If it is still displaced, as the version of `stamp`. The conflict log keeps its values.
-bool DeleteDisplacedRow(Relation leaf, bytea* key, const Stamp& stamp) {
-  static std::string state;
-  const Oid table = RulesOf(leaf).root;
-  const KeptRow kept = LockKept(table, key);
-  bool deleted = false;
-  WithComposedRow(leaf, key, [&](Execution& run, const ComposedRow& row) {
-    deleted = kept.found && row.live && !row.in_table && RankOf(row.stamp) == stamp;
-    if (!deleted) {
-      return;
-    }
-    LogDeletedDisplacedRow(leaf, stamp, run.remote);
-    StoreUnseen(leaf, run);
-    if (RulesOf(leaf).keeps_state) {  // the capture trigger deletes the row that this describes
-      pg::Boundary([&] { state.assign(VARDATA(kept.state), VARSIZE(kept.state) - VARHDRSZ); });
-      PutKept(kept, table, key, GetCurrentTransactionId(), state, false);
-    } else {
-      DropKept(kept);
-    }
-    CaptureChange(leaf, run.local, nullptr);
-    simple_heap_delete(leaf, &run.local->tts_tid);
-    ForgetDisplaced(table, key);
-    CommandCounterIncrement();
-  });
-  return deleted;
 }
 
 // `function`: one of sql/replication/referential_actions.sql that takes a table and a key.
@@ -129,7 +88,8 @@ bool BelongsTo(Relation leaf, const bytea* key) {
 
 // Into the current memory context.
 void ReadRivals(Relation leaf, LeafRivals& rivals) {
-  const bool may_have = list_length(RelationGetIndexList(leaf)) > 1 && FindRules(leaf) != nullptr;
+  const bool may_have = list_length(RelationGetIndexList(leaf)) > 1 && FindRules(leaf) != nullptr &&
+                        KeyOf(leaf).count > 0;
   List* listed = may_have ? DisplacedRowsOf(RulesOf(leaf).root, nullptr) : NIL;
   if (listed == NIL) {
     return;
@@ -268,10 +228,8 @@ void WriteAsShown(const ListedRow& listed, int64_t hash, bool deleted) {
 // A displaced row has not been deleted: one that replaces it gets its children.
 void KeepReferencesCleared(Relation relation, TupleTableSlot* slot) {
   static constexpr Oid kActions[] = {F_RI_FKEY_SETNULL_DEL, F_RI_FKEY_SETDEFAULT_DEL};
-  const TriggerDesc& triggers = *relation->trigdesc;
-  if (std::none_of(triggers.triggers, triggers.triggers + triggers.numtriggers,
-                   [](const Trigger& one) { return std::ranges::count(kActions, one.tgfoid); }) ||
-      !CatalogMayHaveRows("adjusted_row") || FindRules(relation) == nullptr) {
+  if (!HasTriggerOf(relation, kActions) || !CatalogMayHaveRows("adjusted_row") ||
+      FindRules(relation) == nullptr) {
     return;
   }
   for (const int64_t* hash = HashesOfParent(relation, slot, kActions); *hash != 0; ++hash) {
@@ -291,6 +249,50 @@ void KeepReferencesCleared(Relation relation, TupleTableSlot* slot) {
 }
 
 }  // namespace
+
+TriggerData ChangeAsTriggerData(Relation leaf, TupleTableSlot* before, TupleTableSlot* after) {
+  TriggerData data = {};
+  data.type = T_TriggerData;
+  data.tg_event = TRIGGER_EVENT_ROW | TRIGGER_EVENT_BEFORE |
+                  (after == nullptr ? TRIGGER_EVENT_DELETE : TRIGGER_EVENT_UPDATE);
+  data.tg_relation = leaf;
+  data.tg_trigslot = before;
+  data.tg_trigtuple = ExecCopySlotHeapTuple(before);
+  data.tg_newslot = after;
+  data.tg_newtuple = after == nullptr ? nullptr : ExecCopySlotHeapTuple(after);
+  return data;
+}
+
+void CaptureChange(Relation leaf, TupleTableSlot* before, TupleTableSlot* after, bool by_user) {
+  TriggerData data = ChangeAsTriggerData(leaf, before, after);
+  GuardRow(&data, by_user);
+}
+
+bool DeleteDisplacedRow(Relation leaf, bytea* key, const Stamp& stamp, bool by_user) {
+  static std::string state;
+  const Oid table = RulesOf(leaf).root;
+  const KeptRow kept = LockKept(table, key);
+  bool deleted = false;
+  WithComposedRow(leaf, key, [&](Execution& run, const ComposedRow& row) {
+    deleted = kept.found && row.live && !row.in_table && RankOf(row.stamp) == stamp;
+    if (!deleted) {
+      return;
+    }
+    LogDeletedDisplacedRow(leaf, stamp, run.remote);
+    StoreUnseen(leaf, run);
+    if (RulesOf(leaf).keeps_state) {  // the capture trigger deletes the row that this describes
+      pg::Boundary([&] { state.assign(VARDATA(kept.state), VARSIZE(kept.state) - VARHDRSZ); });
+      PutKept(kept, table, key, GetCurrentTransactionId(), state, false);
+    } else {
+      DropKept(kept);
+    }
+    CaptureChange(leaf, run.local, nullptr, by_user);
+    simple_heap_delete(leaf, &run.local->tts_tid);
+    ForgetDisplaced(table, key);
+    CommandCounterIncrement();
+  });
+  return deleted;
+}
 
 void SettleConflictsOfRow(const TriggerData& data) {
   const bool deletes = TRIGGER_FIRED_BY_DELETE(data.tg_event);

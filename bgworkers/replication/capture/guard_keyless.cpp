@@ -83,11 +83,10 @@ void WaitForReplayedChanges(Oid table) {
   }
 }
 
-void RecordRemoval(const TriggerData* data, Oid table) {
+void RecordRemoval(const TriggerData* data, Oid table, const RowStamp& written) {
   Relation relation = data->tg_relation;
   const uint16_t site = FactsOfGroup().own_site;
   const Stamp mine = PendingStamp({SiteId(site), 1});
-  const RowStamp written = StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data));
   if (written.time != 0) {
     WaitForClock(written.time);
   }
@@ -140,8 +139,16 @@ void GuardKeylessRow(const TriggerData* data) {
   }
   RefuseWhatNeedsKey(data);
   if (!TRIGGER_FIRED_BY_UPDATE(data->tg_event) || !LeavesItsPartition(data)) {
-    RecordRemoval(data, table);
+    RecordRemoval(data, table, StampOf(HeapTupleHeaderGetRawXmin(data->tg_trigtuple->t_data)));
   }
+}
+
+void GuardDisplacedKeyless(const TriggerData& data, const Stamp& written) {
+  const Oid table = RulesOf(data.tg_relation).root;
+  WaitForReplayedChanges(table);
+  RecordRemoval(
+      &data, table,
+      {false, static_cast<TimestampTz>(written.hlc.value()), written.origin.site.value()});
 }
 
 }  // namespace pgquorum::replication::server

@@ -1,6 +1,8 @@
 // The capture trigger's work for tables without a primary key.
 #pragma once
 
+#include "multimaster/clock/hlc.h"
+
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -15,5 +17,7 @@ void RequireChangeable(Relation relation);
 
 // For a table without any key: records an update or a delete in its history.
 void GuardKeylessRow(const TriggerData* data);
+// The same for a displaced row that this transaction has put back in order to change it.
+void GuardDisplacedKeyless(const TriggerData& data, const Stamp& written);
 
 }  // namespace pgquorum::replication::server

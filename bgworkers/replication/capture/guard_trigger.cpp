@@ -159,7 +159,7 @@ bool IsMoving(const TriggerData& data) {
 }
 
 // For other sites the row is deleted, and another is inserted.
-HeapTuple GuardKeyUpdate(const TriggerData& data) {
+HeapTuple GuardKeyUpdate(const TriggerData& data, bool by_user) {
   const TableRules* rules = FindRules(data.tg_relation);
   if (rules != nullptr && !rules->key_updates) {
     RefuseKeyUpdate(data.tg_relation);
@@ -171,10 +171,10 @@ HeapTuple GuardKeyUpdate(const TriggerData& data) {
   constexpr TriggerEvent kWhen = TRIGGER_EVENT_ROW | TRIGGER_EVENT_BEFORE;
   TriggerData part = data;
   part.tg_event = TRIGGER_EVENT_DELETE | kWhen;
-  GuardRow(&part);
+  GuardRow(&part, by_user);
   part.tg_event = TRIGGER_EVENT_INSERT | kWhen;
   part.tg_trigtuple = data.tg_newtuple;
-  return GuardRow(&part);
+  return GuardRow(&part, by_user);
 }
 
 bytea* KeyOfRow(const TriggerData* data) {
@@ -204,7 +204,7 @@ bool NeedsNoCapture(Relation relation) {
 
 }  // namespace
 
-HeapTuple GuardRow(TriggerData* data) {
+HeapTuple GuardRow(TriggerData* data, bool by_user) {
   Relation relation = data->tg_relation;
   Oid id = RelationGetRelid(relation);
   if (relation->rd_rel->relreplident != REPLICA_IDENTITY_FULL) {
@@ -222,14 +222,15 @@ HeapTuple GuardRow(TriggerData* data) {
     RequireChangeable(relation);
   }
   if (TRIGGER_FIRED_BY_UPDATE(data->tg_event) && ChangesKey(data)) {
-    return GuardKeyUpdate(*data);
+    return GuardKeyUpdate(*data, by_user);
   }
   const TableRules* rules = FindRules(relation);
   if (rules == nullptr) {
     return row;  // disabled while the statement runs
   }
-  bool first = NoteReplicatedWrite();
-  NoteEagerRow(data, *rules, first);
+  if (by_user) {
+    NoteEagerRow(data, *rules, NoteReplicatedWrite());
+  }
   if (KeyOf(relation).count == 0) {
     GuardKeylessRow(data);
     return row;

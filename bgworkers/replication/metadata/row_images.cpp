@@ -60,6 +60,19 @@ keyless::Digest DigestOf(const RowTexts& texts) {
   return digest;
 }
 
+RowTexts TextsIn(Datum array) {
+  Datum* values = nullptr;
+  bool* nulls = nullptr;
+  RowTexts texts = {};
+  deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT, &values, &nulls,
+                    &texts.count);
+  texts.values = static_cast<char**>(palloc(sizeof(char*) * static_cast<Size>(texts.count)));
+  for (int i = 0; i < texts.count; ++i) {
+    texts.values[i] = nulls[i] ? nullptr : TextDatumGetCString(values[i]);
+  }
+  return texts;
+}
+
 Datum ArrayOf(const RowTexts& texts) {
   ArrayBuildState* array = initArrayResult(TEXTOID, CurrentMemoryContext, true);
   for (int i = 0; i < texts.count; ++i) {

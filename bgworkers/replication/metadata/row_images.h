@@ -23,6 +23,7 @@ struct RowTexts {
 keyless::Digest DigestOf(const RowTexts& texts);
 // As text[].
 Datum ArrayOf(const RowTexts& texts);
+RowTexts TextsIn(Datum array);
 
 struct RowImage {
   keyless::Digest digest = {};

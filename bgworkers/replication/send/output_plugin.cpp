@@ -24,6 +24,7 @@ extern "C" {
 #include "utils/rel.h"
 }
 
+#include "bgworkers/replication/apply/referential_actions.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "pgcommon/boundary.h"
@@ -266,6 +267,17 @@ RowNote* NoteOf(Operation operation, Relation relation, const Key& key, HeapTupl
   return meant ? &note : nullptr;
 }
 
+// An insert has one as the second half of a key update, which the row's children have to follow.
+// Release 0.2.0 ignores it there, but would pass it to a conflict function.
+bool NeedsOldRow(Relation relation, const Key& key, Operation operation) {
+  if (key.count == 0) {
+    return operation == Operation::kUpdate;
+  }
+  const bool custom = RulesOf(relation).strategy == Strategy::kCustom;
+  return operation == Operation::kInsert ? !custom && HasTriggerOf(relation, kActionFunctions)
+                                         : custom;
+}
+
 void SendRow(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relation,
              Operation operation, HeapTuple old, HeapTuple row) {
   if (row == nullptr) {
@@ -298,9 +310,7 @@ void SendRow(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relati
   const bool only_key = operation == Operation::kDelete && key.count > 0;
   int count = Texts(relation, only_key ? &key : nullptr, row, old, texts);
   Text* before = nullptr;
-  if (operation != Operation::kInsert && old != nullptr &&
-      (key.count == 0 ? operation == Operation::kUpdate
-                      : RulesOf(relation).strategy == Strategy::kCustom)) {
+  if (old != nullptr && NeedsOldRow(relation, key, operation)) {
     before = static_cast<Text*>(palloc(size));
     Texts(relation, nullptr, old, nullptr, before);
   }

@@ -1,5 +1,9 @@
 #!/usr/bin/python3
 """Writes that break a constraint only together end as on one server, and no row stops a stream."""
+import contextlib
+import itertools
+import re
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.migrations import OwnedSchema
 from pgquorum_tap.sites import GROUP
@@ -71,11 +75,8 @@ def referential_actions_reach_concurrent_rows(_test, sites):
     now(sites, "SELECT person, n::bigint FROM score", [(None, 1)])
     now(sites, displaced("ticket"), [(3,)])
     soon(sites, "SELECT id, editor, mail FROM note ORDER BY 1", [(1, None, None), (5, 4, "renamed"), (6, None, "renamed")])
-    soon(sites, displaced("note"), [(3,)])
-    sites.settle()
-    wait_for(lambda: sites.value("SELECT pgquorum_internal.collect_tombstones()", node=A) is not None and
-             not sites.at(A, displaced("note")), "maintenance finishes the cascade")
     soon(sites, displaced("note"), [])
+    sites.await_value(B, "SELECT reason ~ 'action fails.*ticket_check' FROM system.displaced_rows", True)
     now(sites, displaced("ticket"), [(3,)])
 
 
@@ -103,6 +104,83 @@ def a_cleared_reference_outlasts_its_foreign_key(_test, sites):
     now(sites, "TABLE task", [(1, None)])
 
 
+def as_on_one_server(sites, schema, parents, children):
+    """The sites end as one server does on which `children` ran first, although they ran after `parents` and at another site."""
+    tables = re.findall(r"CREATE TABLE (\w+)", schema)
+    rows = " UNION ALL ".join(f"SELECT '{table}' || t::text FROM {table} t" for table in tables) + " ORDER BY 1"
+    with contextlib.closing(sites.admin(A)) as session, session.cursor() as plain:
+        for statement in (schema.replace("CREATE TABLE", "CREATE TEMP TABLE"), children, *parents, rows):
+            plain.execute(statement)
+        expected = plain.fetchall()
+    sites.migrate(A, schema)
+    apart(sites, *[(A, statement) for statement in parents], (B, children))
+    soon(sites, rows, expected)
+    soon(sites, f"SELECT * FROM system.displaced_rows WHERE table_name = ANY (ARRAY{tables})", [])
+    sites.assert_equal()
+
+
+def children_follow_a_new_key(_test, sites):
+    """With a key that contains it, a counter, a large value, or no key; in a cycle; through two updates and two levels."""
+    follows = "ON UPDATE CASCADE ON DELETE CASCADE"
+    as_on_one_server(sites, f"""
+        CREATE TABLE org (id int PRIMARY KEY, slug text UNIQUE, head int);
+        CREATE TABLE head (id int PRIMARY KEY, org text REFERENCES org (slug) {follows}, name text);
+        CREATE TABLE project (org int REFERENCES org {follows}, n int, body text, PRIMARY KEY (org, n));
+        CREATE TABLE visit (org int, n int, FOREIGN KEY (org, n) REFERENCES project {follows});
+        CREATE TABLE hit (id int PRIMARY KEY, org int REFERENCES org {follows}, n int CHECK (crdt.is_counter(n)));
+        ALTER TABLE org ADD FOREIGN KEY (head) REFERENCES head;
+        INSERT INTO org VALUES (1, 'a'), (2, 'b'), (3, 'c'); INSERT INTO hit VALUES (1, 1, 10);
+        INSERT INTO head VALUES (1, 'c'); UPDATE org SET head = 1 WHERE id = 3""",
+                     ("UPDATE org SET id = 11 WHERE id = 1; UPDATE hit SET n = n + 1 WHERE id = 1",
+                      "DELETE FROM org WHERE id = 2",
+                      "UPDATE org SET id = 21 WHERE id = 11", "UPDATE org SET slug = 'd' WHERE id = 3"),
+                     "INSERT INTO project SELECT o, 1, string_agg(md5(i::text), '')"
+                     " FROM generate_series(1, 2) o, generate_series(1, 500) i GROUP BY o;"
+                     "INSERT INTO visit VALUES (1, 1), (1, 1), (2, 1); UPDATE head SET name = 'new';"
+                     "UPDATE hit SET n = n + 2; INSERT INTO hit VALUES (2, 1, 5), (3, 2, 5)")
+    assert sites.at(B, "SELECT table_name FROM system.replication_conflicts WHERE kind = 'delete_displaced'"
+                       " AND local_row ->> 'org' = '2' ORDER BY 1") == [("public.hit",), ("public.project",), ("public.visit",)]
+
+
+def an_update_and_a_delete_each_get_their_action(_test, sites):
+    actions = ("CASCADE", "SET NULL", "SET DEFAULT")
+    children = {f"child_{n}": f"(id int {key}, note text, parent int DEFAULT length(current_user) * 0"
+                              f" REFERENCES parent ON UPDATE {update} ON DELETE {delete})"
+                for n, (key, update, delete) in enumerate(itertools.product(("PRIMARY KEY", ""), actions, actions))}
+    as_on_one_server(sites, "CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (0), (1), (2);" +
+                     "".join(f"CREATE TABLE {name} {columns}; INSERT INTO {name} VALUES (1, '', 1), (2, '', 2);"
+                             for name, columns in children.items()),
+                     ("UPDATE parent SET id = 3 WHERE id = 1; DELETE FROM parent WHERE id = 2",),
+                     "".join(f"UPDATE {name} SET note = 'new'; INSERT INTO {name} VALUES (3, '', 1), (4, '', 2);"
+                             for name in children))
+
+
+def rows_without_a_key_leave_and_return_with_their_parent(_test, sites):
+    sites.migrate(A, "CREATE TABLE login (id int, person int REFERENCES person, gone int) PARTITION BY LIST (id);"
+                     "CREATE TABLE login_1 PARTITION OF login DEFAULT")
+    apart(sites, (A, "INSERT INTO person VALUES (40, 'twice'); INSERT INTO login VALUES (1, 40), (1, 40), (2, 40), (3, 8)"),
+          (A, "UPDATE login SET id = 4 WHERE id = 2"),
+          (B, "INSERT INTO person VALUES (41, 'twice'); DELETE FROM person WHERE id = 8"))
+    now(sites, displaced("login"), [(1,), (1,), (3,), (4,)])
+    sites.assert_equal()
+    sites.migration_fails(A, "ALTER TABLE login ADD PRIMARY KEY (id)", "55000", "displaced rows")
+    sites.migrate(B, "ALTER TABLE login RENAME person TO account", "ALTER TABLE login DROP gone, ADD b int DEFAULT 7",
+                  "UPDATE person SET mail = 'once' WHERE id = 41; INSERT INTO person VALUES (8)")
+    soon(sites, "TABLE login ORDER BY 1", [(1, 40, 7), (1, 40, 7), (3, 8, 7), (4, 40, 7)])
+    sites.everywhere("SELECT pg_xact_commit_timestamp(xmin) FROM login ORDER BY id")
+
+
+def maintenance_finishes_a_cascade_that_the_writer_has_missed(_test, sites):
+    apart(sites, (A, "INSERT INTO person VALUES (50, 'rival'); INSERT INTO note (id, author) VALUES (50, 50)"),
+          (B, "INSERT INTO person VALUES (51, 'rival')"))
+    sites.migrate(A, "DELETE FROM person WHERE id = 51")
+    sites.settle()
+    now(sites, displaced("note"), [(50,)])
+    wait_for(lambda: sites.value("SELECT pgquorum_internal.collect_tombstones()", node=A) is not None and
+             not sites.at(A, displaced("note")), "maintenance finishes the cascade")
+    soon(sites, displaced("note"), [])
+
+
 def cycles_are_settled_as_sets(_test, sites):
     def pair(key, shop, staff):
         return f"INSERT INTO shop VALUES ({key}, '{shop}', {key}); INSERT INTO staff VALUES ({key}, '{staff}', {key});"
@@ -115,7 +193,7 @@ def cycles_are_settled_as_sets(_test, sites):
     soon(sites, both, [(1,), (3,), (5,)])
     sites.migrate(B, "UPDATE shop SET name = 'e' WHERE id = 5")
     soon(sites, both, [(1,), (2,), (3,), (5,)])
-    soon(sites, "TABLE pgquorum_internal.adjusted_row", [])
+    soon(sites, "SELECT * FROM pgquorum_internal.adjusted_row WHERE reference = 0", [])
     stamps = ("SELECT pg_xact_commit_timestamp(s.xmin), pg_xact_commit_timestamp(m.xmin)"
               " FROM shop s JOIN staff m USING (id) WHERE id = 2")
     (shop, staff), = sites.at(A, stamps)
@@ -174,8 +252,9 @@ def a_row_that_keeps_failing_is_a_dead_letter(_test, sites):
 def a_joining_site_gets_a_cleared_reference_as_it_was_written(test, _shared):
     sites = test.cluster(OwnedSchema, nodes=3)
     sites.outside = {"node3"}
-    sites.ready().migrate(A, SCHEMA)
+    sites.ready().migrate(A, SCHEMA, "CREATE TABLE seen (person int REFERENCES person, n int)")
     apart(sites, (A, "INSERT INTO person VALUES (30, 'same'); INSERT INTO ticket VALUES (1, '', 30), (2, '', 1)"),
+          (A, "INSERT INTO seen VALUES (1, 0), (30, 1), (30, 1), (30, 2)"), (A, "UPDATE seen SET n = 3 WHERE n = 2"),
           (B, "INSERT INTO person VALUES (31, 'same')"))
     sites.at("node3", "CREATE ROLE app LOGIN; CREATE ROLE reader; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
                       " ALTER SCHEMA public OWNER TO app")
@@ -184,11 +263,15 @@ def a_joining_site_gets_a_cleared_reference_as_it_was_written(test, _shared):
     sites.outside = frozenset()
     sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True)
     soon(sites, "SELECT assignee FROM ticket ORDER BY id", [(None,), (1,)])
+    soon(sites, "SELECT n FROM seen", [(0,)])
     sites.migrate(B, "UPDATE person SET mail = 'other' WHERE id = 31")
     soon(sites, "SELECT assignee FROM ticket ORDER BY id", [(30,), (1,)])
+    soon(sites, "SELECT n FROM seen ORDER BY n", [(0,), (1,), (1,), (3,)])
 
 
 main(referential_actions_reach_concurrent_rows, a_new_parent_does_not_get_the_old_ones_children,
      a_parent_that_survives_keeps_its_children, a_cleared_reference_outlasts_its_foreign_key,
+     children_follow_a_new_key, an_update_and_a_delete_each_get_their_action,
+     rows_without_a_key_leave_and_return_with_their_parent, maintenance_finishes_a_cascade_that_the_writer_has_missed,
      cycles_are_settled_as_sets, a_delete_reaches_displaced_rivals,
      a_row_that_keeps_failing_is_a_dead_letter, a_joining_site_gets_a_cleared_reference_as_it_was_written, shared=two_sites)

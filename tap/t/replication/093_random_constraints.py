@@ -12,20 +12,24 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.migrations import OwnedSchema
 
 FIRST_SEED = int(os.environ.get("PGQUORUM_SEED", 1))
-RUNS_AT_ONCE, CUTS, TRANSACTIONS, KEYS = 20, 2, 10, 4
+RUNS_AT_ONCE, CUTS, TRANSACTIONS, KEYS = 20, 2, 13, 4
 # With a counter, rows have metadata beside their commit timestamps.
 EXTRA_COLUMNS = ("", ", n crdt.pn_counter DEFAULT 0")
 SCHEMA = """
-DROP TABLE IF EXISTS team, member;
+DROP TABLE IF EXISTS team, member, visit;
 CREATE TABLE team (id int PRIMARY KEY, code int UNIQUE, lead int{extra});
 CREATE TABLE member (id int PRIMARY KEY, name int UNIQUE, badge int, UNIQUE (team, badge),
-  team int NOT NULL REFERENCES team ON DELETE CASCADE INITIALLY DEFERRED, mentor int REFERENCES member ON DELETE SET NULL,
+  team int NOT NULL REFERENCES team ON DELETE CASCADE INITIALLY DEFERRED,
+  mentor int REFERENCES member ON DELETE SET NULL ON UPDATE CASCADE,
   home int DEFAULT 0 REFERENCES team ON DELETE SET DEFAULT,
   code int REFERENCES team (code) ON UPDATE CASCADE ON DELETE CASCADE{extra});
-ALTER TABLE team ADD FOREIGN KEY (lead) REFERENCES member INITIALLY DEFERRED;
+CREATE TABLE visit (id int, member int REFERENCES member ON UPDATE CASCADE ON DELETE CASCADE,
+  code int REFERENCES team (code) ON UPDATE SET NULL ON DELETE SET NULL);
+ALTER TABLE team ADD FOREIGN KEY (lead) REFERENCES member ON UPDATE CASCADE INITIALLY DEFERRED;
 INSERT INTO team VALUES (0)"""
 REFERENCES = (("team", "lead", "member", "id"), ("member", "team", "team", "id"), ("member", "mentor", "member", "id"),
-              ("member", "home", "team", "id"), ("member", "code", "team", "code"))
+              ("member", "home", "team", "id"), ("member", "code", "team", "code"),
+              ("visit", "member", "member", "id"), ("visit", "code", "team", "code"))
 ORPHANS = " UNION ALL ".join(f"SELECT c::text FROM {child} c"
                              f" WHERE {column} IS NOT NULL AND NOT EXISTS (SELECT FROM {parent} p WHERE p.{key} = c.{column})"
                              for child, column, parent, key in REFERENCES)
@@ -37,9 +41,14 @@ WHERE table_name = 'team' AND NOT EXISTS (SELECT FROM team WHERE code = r.code)
 UNION ALL
 SELECT r::text FROM system.displaced_rows d, json_to_record(row_value) r(id int, name int, badge int, team int, code int)
 WHERE table_name = 'member' AND NOT EXISTS (SELECT FROM member WHERE name = r.name OR (team, badge) = (r.team, r.badge))
-  AND r.team IN (SELECT id FROM team) AND (r.code IS NULL OR r.code IN (SELECT code FROM team))"""
-ROWS = ("SELECT 'team ' || t::text FROM team t UNION ALL SELECT 'member ' || m::text FROM member m UNION ALL"
-        " SELECT 'displaced ' || table_name || ' ' || (row_value ->> 'id') FROM system.displaced_rows")
+  AND r.team IN (SELECT id FROM team) AND (r.code IS NULL OR r.code IN (SELECT code FROM team))
+UNION ALL
+SELECT r::text FROM system.displaced_rows d, json_to_record(row_value) r(id int, member int, code int)
+WHERE table_name = 'visit' AND (r.member IS NULL OR r.member IN (SELECT id FROM member))
+  AND (r.code IS NULL OR r.code IN (SELECT code FROM team))"""
+ROWS = ("SELECT r || ' x' || count(*) FROM (SELECT 'visit ' || v::text FROM visit v UNION ALL"
+        " SELECT 'team ' || t::text FROM team t UNION ALL SELECT 'member ' || m::text FROM member m UNION ALL"
+        " SELECT 'displaced ' || table_name || ' ' || (row_value ->> 'id') FROM system.displaced_rows) s(r) GROUP BY r")
 # A reference to a row that the site does not show becomes null.
 TEAM, MEMBER = "(SELECT id FROM team WHERE id = {c})", "(SELECT id FROM member WHERE id = {d})"
 CODE = "(SELECT code FROM team WHERE id = {d})"
@@ -54,6 +63,9 @@ STATEMENTS = (
     "UPDATE member SET name = {u}, badge = {badge} WHERE id = {a}",
     f"UPDATE member SET mentor = {MEMBER}, home = {TEAM} WHERE id = {{a}}",
     f"UPDATE member SET code = {CODE} WHERE id = {{a}}",
+    "UPDATE member SET id = {b} WHERE id = {a}",
+    f"INSERT INTO visit VALUES ({{a}}, {MEMBER}, {CODE}), ({{b}}, {MEMBER}, NULL)",
+    f"UPDATE visit SET member = {MEMBER} WHERE id = {{a}}; DELETE FROM visit WHERE id = {{b}}",
     "DELETE FROM team WHERE id = {a}",
     "UPDATE team SET lead = NULL WHERE lead = {a}; DELETE FROM member WHERE id = {a}")
 
@@ -85,7 +97,8 @@ def await_agreement(sites, admins):
         rows = [{row for (row,) in query(session, ROWS)} for session in admins.values()]
         unsettled.update(differ=[sorted(own - set.intersection(*rows)) for own in rows],
                          idle=[query(session, f"{IDLE} UNION ALL SELECT message FROM system.replication_dead_letters"
-                                              " UNION ALL SELECT r::text FROM pgquorum_internal.renamed_parent r")
+                                              " UNION ALL SELECT r::text FROM pgquorum_internal.changed_parent r"
+                                              " WHERE failures = 0")
                                for session in admins.values()])
         return not any(unsettled["differ"] + unsettled["idle"]) and rows[0]
     unsettled = {}
@@ -157,6 +170,24 @@ def a_delete_spares_a_row_whose_update_is_late(_test, sites):
     await_everywhere([1])
 
 
+def an_action_waits_for_a_late_write_of_its_row(_test, sites):
+    """Site 3 hears that its row's parent is deleted before it hears that the row has moved to another."""
+    sites.migrate("node1", "CREATE TABLE folder (id int PRIMARY KEY); CREATE TABLE latch (id int PRIMARY KEY);"
+                           "CREATE TABLE file (id int PRIMARY KEY, folder int REFERENCES folder ON DELETE CASCADE)")
+    sites.migrate("node3", "INSERT INTO folder VALUES (1), (2); INSERT INTO file VALUES (1, 1)")
+    sites.settle()
+    latch = sites.admin("node3")
+    latch.cursor().execute("BEGIN; LOCK latch IN SHARE MODE")
+    sites.migrate("node2", "INSERT INTO latch VALUES (1); UPDATE file SET folder = 2")
+    sites.await_value("node1", "SELECT folder FROM file", 2)
+    sites.migrate("node1", "DELETE FROM folder WHERE id = 1")
+    sites.await_value("node3", "SELECT max(confirmed) FROM pgquorum_internal.changed_parent", [1])
+    latch.close()
+    sites.await_value("node3", "SELECT count(*) FROM pgquorum_internal.changed_parent", 0)
+    sites.settle()
+    assert sites.everywhere("TABLE file") == [(1, 2)]
+
+
 def a_few_runs(test, sites):
     play(test, sites, range(FIRST_SEED, FIRST_SEED + 4), EXTRA_COLUMNS[0])
 
@@ -169,4 +200,5 @@ def many_runs(test, sites):
     assert any(displaced)
 
 
-main(a_delete_spares_a_row_whose_update_is_late, a_few_runs, many_runs, shared=three_sites)
+main(a_delete_spares_a_row_whose_update_is_late, an_action_waits_for_a_late_write_of_its_row, a_few_runs, many_runs,
+     shared=three_sites)

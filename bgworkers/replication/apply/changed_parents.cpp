@@ -1,0 +1,104 @@
+#include "bgworkers/replication/apply/changed_parents.h"
+
+extern "C" {
+#include "catalog/pg_type.h"
+#include "utils/timestamp.h"
+}
+
+#include "bgworkers/replication/apply/adjusted_rows.h"
+#include "bgworkers/replication/apply/composed_rows.h"
+#include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/metadata/table_rules.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+struct ReceivedParent {
+  bytea* key;
+  const int64_t* references;
+};
+
+ReceivedParent ReadReceivedParent(Relation leaf, const RelationRecord& remote, const Image& image,
+                                  bool whole) {
+  PushActiveSnapshot(GetTransactionSnapshot());
+  Execution run = BeginExecution(leaf);
+  FillSlot(remote, image, leaf, run.remote);
+  ReceivedParent parent{KeyBytes(leaf, KeyOf(leaf), run.remote->tts_values), nullptr};
+  if (whole) {
+    ComputeGenerated(run, run.remote);
+    parent.references = HashesOfParent(leaf, run.remote, kActionFunctions);
+  }
+  EndExecution(run);
+  PopActiveSnapshot();
+  return parent;
+}
+
+void NoteAppliedChange(const ApplyContext& context, Relation leaf, Operation operation,
+                       const bytea* key, const int64_t* references) {
+  const TableRules& rules = RulesOf(leaf);
+  const bool deletes = operation == Operation::kDelete;
+  // In these cases a key update looks like a delete.
+  const bool unmarked =
+      context.copied || rules.strategy == Strategy::kCustom || leaf->rd_rel->relispartition;
+  if (!deletes || !rules.key_updates || !unmarked) {
+    NoteChangedParent(context.stamp, rules.root, key, deletes ? nullptr : key, references);
+  }
+}
+
+}  // namespace
+
+void NoteChangedParent(const Stamp& stamp, Oid table, const bytea* key, const bytea* new_key,
+                       const int64_t* references) {
+  for (const int64_t* reference = references; *reference != 0 && CanAdjustRows(); ++reference) {
+    Oid types[] = {INT8OID, OIDOID, BYTEAOID, BYTEAOID, BOOLOID, INT4OID, INT8OID};
+    Datum values[] = {Int64GetDatum(*reference),
+                      ObjectIdGetDatum(table),
+                      PointerGetDatum(key),
+                      PointerGetDatum(new_key != nullptr ? new_key : key),
+                      BoolGetDatum(new_key == nullptr),
+                      Int32GetDatum(stamp.origin.site.value()),
+                      UInt64GetDatum(stamp.hlc.value())};
+    RunOnCatalog("SELECT pgquorum_internal.note_changed_parent($1, $2, $3, $4, $5, $6, $7)",
+                 lengthof(types), types, values);
+  }
+}
+
+void NoteKeyUpdate(const ApplyContext& context, Relation leaf, const RelationRecord& remote,
+                   const RowRecord& row) {
+  if (row.operation == Operation::kInsert && !row.known.before.empty()) {
+    const ReceivedParent old = ReadReceivedParent(leaf, remote, row.known.before, true);
+    const bytea* key = ReadReceivedParent(leaf, remote, row.image, false).key;
+    NoteChangedParent(context.stamp, RulesOf(leaf).root, old.key, key, old.references);
+  }
+}
+
+void NoteDisplacedParent(const ApplyContext& context, Relation leaf, const RelationRecord& remote,
+                         const RowRecord& row) {
+  if (row.operation == Operation::kInsert || !HasTriggerOf(leaf, kActionFunctions) ||
+      !CatalogMayHaveRows("displaced_row")) {
+    return;
+  }
+  bytea* key = ReadReceivedParent(leaf, remote, row.image, false).key;
+  if (DisplacedRowsOf(RulesOf(leaf).root, key) == NIL) {
+    return;
+  }
+  WithComposedRow(leaf, key, [&](Execution& run, const ComposedRow& parent) {
+    if (parent.live) {
+      NoteAppliedChange(context, leaf, row.operation, key,
+                        HashesOfParent(leaf, run.remote, kActionFunctions));
+    }
+  });
+}
+
+void NoteShownParent(const ApplyContext& context, Relation leaf, Operation operation,
+                     const ReferenceChecks& checks) {
+  // Without a violation, only a row that is displaced or adjusted already can be concerned.
+  if (checks.vacated != nullptr &&
+      (context.discord != Discord::kRaise || CatalogMayHaveRows("displaced_row") ||
+       CatalogMayHaveRows("changed_parent"))) {
+    NoteAppliedChange(context, leaf, operation, checks.key, checks.vacated);
+  }
+}
+
+}  // namespace pgquorum::replication::server

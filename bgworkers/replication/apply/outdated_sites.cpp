@@ -1,0 +1,73 @@
+#include "bgworkers/replication/apply/outdated_sites.h"
+
+#include "bgworkers/replication/apply/apply_state.h"
+
+extern "C" {
+#include "executor/spi.h"
+#include "utils/builtins.h"
+}
+
+#include "bgworkers/replication/apply/adjusted_rows.h"
+#include "bgworkers/replication/spi_work.h"
+#include "pgcommon/ask.h"
+#include "pgcommon/compat.h"
+
+namespace pgquorum::replication::server {
+
+namespace {
+
+constexpr int64_t kAskReleaseMs = 5'000;
+constexpr char kReleaseQuestion[] =
+    "SELECT pg_catalog.to_regclass('pgquorum_internal.adjusted_row')";
+
+bool IsPeerOutdated() {
+  return Holds(psprintf(
+      "(SELECT is_outdated FROM pgquorum_internal.replication_site WHERE site_id = %u)", g->site));
+}
+
+void SetPeerOutdated(bool outdated) {
+  SPI_execute(
+      psprintf("UPDATE pgquorum_internal.replication_site SET is_outdated = %s WHERE site_id = %u",
+               outdated ? "true" : "false", g->site),
+      false, 0);
+}
+
+}  // namespace
+
+bool AllSitesAreCurrent() {
+  static LocalTransactionId asked_in = InvalidLocalTransactionId;
+  static bool current = false;
+  if (asked_in != compat::MyLocalTransactionId()) {
+    current = CanAdjustRows() &&
+              pg::AskAsSuperuser(
+                  "SELECT 1 FROM pgquorum_internal.replication_site WHERE is_outdated") == nullptr;
+    asked_in = compat::MyLocalTransactionId();
+  }
+  return current;
+}
+
+void NotePeerRelease() {
+  const bool outdated = g->link.AskForText(kReleaseQuestion) == nullptr;
+  BeginOwnWork();
+  if (CanAdjustRows() && IsPeerOutdated() != outdated) {
+    SetPeerOutdated(outdated);
+  }
+  EndWork();
+}
+
+void WatchPeerRelease() {
+  static Stopwatch since_asked;
+  if (!g->link.is_open() || !since_asked.Lap(kAskReleaseMs)) {
+    return;
+  }
+  BeginOwnWork();
+  if (CanAdjustRows() && IsPeerOutdated() &&
+      Holds(psprintf("(SELECT pgquorum_internal.ask_site(conninfo, %s) IS NOT NULL"
+                     " FROM pgquorum_internal.replication_site WHERE site_id = %u)",
+                     quote_literal_cstr(kReleaseQuestion), g->site))) {
+    SetPeerOutdated(false);
+  }
+  EndWork();
+}
+
+}  // namespace pgquorum::replication::server

@@ -1,0 +1,37 @@
+#include "multimaster/conflict/late_action.h"
+
+#include "multimaster/bug.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::replication {
+
+bool IsOnDelete(const LostReference& reference) {
+  const bool detached = reference.updated && (reference.on_update == ForeignKeyAction::kSetNull ||
+                                              reference.on_update == ForeignKeyAction::kSetDefault);
+  return (reference.deletion_applied && !detached) ||
+         PGQUORUM_REPLICATION_BUG(kUpdateTakenForDelete);
+}
+
+LateAction DecideLateAction(const LostReference& reference) {
+  const bool deleted = IsOnDelete(reference);
+  // A parent that is gone without a deletion may have another key by now.
+  const bool lacks_value =
+      reference.on_update == ForeignKeyAction::kCascade && !reference.parent_lives;
+  if (reference.parent_has_value || (deleted ? reference.cleared : lacks_value)) {
+    return LateAction::kNone;
+  }
+  switch (deleted ? reference.on_delete : reference.on_update) {
+    case ForeignKeyAction::kCascade:
+      return deleted ? LateAction::kDelete : LateAction::kTakeNewValue;
+    case ForeignKeyAction::kSetNull:
+      return LateAction::kSetNull;
+    case ForeignKeyAction::kSetDefault:
+      return LateAction::kSetDefault;
+    case ForeignKeyAction::kNone:
+      break;
+  }
+  return LateAction::kNone;
+}
+
+}  // namespace pgquorum::replication
