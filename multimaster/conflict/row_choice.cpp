@@ -120,7 +120,8 @@ class RowChooser {
  public:
   explicit RowChooser(const RowGraph& graph) : graph_(graph), chosen_(graph.by_rank().size()) {}
 
-  RowSet Choose() && {
+  RowSet Choose(std::vector<std::size_t>* given_up = nullptr) && {
+    given_up_ = given_up;
     possible_.assign(chosen_.size(), true);
     while (ChooseUndisputed() || BreakRing()) {
     }
@@ -129,10 +130,6 @@ class RowChooser {
 
  private:
   using Parents = std::vector<std::size_t>;  // any one satisfies the reference
-
-  // To find ancestors without rivals among them is NP-complete. Part of the rule: sites that differ
-  // in this bound could show different rows.
-  static constexpr int kMostFamilies = 256;
 
   // A reference that several rows could satisfy, and which of them is being tried.
   struct Fork {
@@ -187,8 +184,11 @@ class RowChooser {
         forks.pop_back();
       }
       if (forks.empty()) {
-        break;
+        return std::nullopt;
       }
+    }
+    if (given_up_ != nullptr) {
+      given_up_->push_back(row);
     }
     return std::nullopt;
   }
@@ -243,6 +243,7 @@ class RowChooser {
   const RowGraph& graph_;
   RowSet chosen_;    // satisfies all constraints, and only grows
   RowSet possible_;  // these and the undecided ones
+  std::vector<std::size_t>* given_up_ = nullptr;
 };
 
 bool NeedsWriting(const RowGraph& graph, const RowSet& chosen, std::size_t row) {
@@ -299,9 +300,10 @@ bool IsChallenged(std::span<const Contender> rows) {
   });
 }
 
-std::vector<ReturnStep> PlanReturns(std::span<const Contender> rows) {
+std::vector<ReturnStep> PlanReturns(std::span<const Contender> rows,
+                                    std::vector<std::size_t>* given_up) {
   const RowGraph graph(rows);
-  const RowSet chosen = RowChooser(graph).Choose();
+  const RowSet chosen = RowChooser(graph).Choose(given_up);
   RowSet visited(rows.size());
   std::vector<ReturnStep> steps;
   auto leaves = [&](std::size_t row) {

@@ -41,6 +41,10 @@ struct Contender {
   bool stale = false;  // shown, and has to be written again whatever is chosen
 };
 
+// To find ancestors without rivals among them is NP-complete. A row is out after so many sets. Part
+// of the rule: sites that differ in this bound could show different rows.
+inline constexpr int kMostFamilies = 256;
+
 // For each row, whether it is to be shown. The answer does not depend on what is shown now.
 //
 // `rows` are all that are not shown as they were written, and all holders of their values and of
@@ -56,7 +60,9 @@ struct ReturnStep {
   std::vector<std::size_t> leave;
   std::vector<std::size_t> write;  // several if they need each other
 };
-std::vector<ReturnStep> PlanReturns(std::span<const Contender> rows);
+// Appends the rows that are out because of kMostFamilies to `given_up`.
+std::vector<ReturnStep> PlanReturns(std::span<const Contender> rows,
+                                    std::vector<std::size_t>* given_up = nullptr);
 
 }  // namespace pgquorum::replication
 

@@ -80,6 +80,10 @@ TEST(RowChoice, TheSearchForAncestorsIsBounded) {
   const Chosen chosen = ChooseRows(rows);
   EXPECT_FALSE(chosen[0]);
   EXPECT_TRUE(chosen[1]);
+  std::vector<std::size_t> given_up;
+  PlanReturns({{RowAt(2, {0}, {{1}}), RowAt(1, {0, 1})}}, &given_up);  // out for certain
+  PlanReturns(rows, &given_up);
+  EXPECT_EQ(given_up, std::vector<std::size_t>{0});
 }
 
 TEST(RowChoice, ACycleReturnsInOneTransaction) {

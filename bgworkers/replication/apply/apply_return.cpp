@@ -49,6 +49,7 @@ constexpr uint64_t kMostAtATime = 1'000;
 struct ReturnPlan {
   const RowContest* contest = nullptr;
   std::vector<ReturnStep> steps;
+  std::vector<std::size_t> given_up;
   std::vector<DisplacedKeyless> keyless;
 };
 ReturnPlan& Planned() {
@@ -91,6 +92,7 @@ void PlanKeylessReturns(ReturnPlan& plan) {
 uint64_t MakePlan(uint64_t offset) {
   ReturnPlan& plan = Planned();
   plan.steps.clear();
+  plan.given_up.clear();
   plan.keyless.clear();
   BeginWork();
   if (!Holds(psprintf("%u = (SELECT min(site_id) FROM pgquorum_internal.replication_site)",
@@ -105,7 +107,14 @@ uint64_t MakePlan(uint64_t offset) {
   plan.contest = &ReadContest(g->own_site, offset);
   PlanKeylessReturns(plan);
   PopActiveSnapshot();
-  pg::Boundary([&] { plan.steps = PlanReturns(plan.contest->contenders); });
+  pg::Boundary([&] { plan.steps = PlanReturns(plan.contest->contenders, &plan.given_up); });
+  for (std::size_t row : plan.given_up) {
+    ExplainDisplaced(
+        plan.contest->rows[row].table, KeyOfContender(plan.contest->contenders[row]),
+        psprintf(
+            "search limit: %d sets of referenced rows were tried, and each violates a unique index",
+            kMostFamilies));
+  }
   if (CatalogMayHaveRows("adjusted_row")) {  // a migration drops row metadata, as does leaving
     SPI_execute(
         "DELETE FROM pgquorum_internal.adjusted_row WHERE ctid IN ("

@@ -201,6 +201,21 @@ def cycles_are_settled_as_sets(_test, sites):
     now(sites, stamps, [(shop, staff)])
 
 
+def a_search_that_gives_up_says_so(_test, sites):
+    """Hub 1 could take each of ten parents from either site, but the last one needs its rival."""
+    sites.migrate(A, "CREATE TABLE spoke (id int PRIMARY KEY, code int UNIQUE, hub int);"
+                     "CREATE TABLE hub (id int PRIMARY KEY, name text UNIQUE" +
+                     "".join(f", s{n} int REFERENCES spoke (code)" for n in range(10)) +
+                     "); ALTER TABLE spoke ADD FOREIGN KEY (hub) REFERENCES hub; INSERT INTO hub VALUES (1), (2)")
+    spokes = "INSERT INTO spoke SELECT {} + n, n, 1 + n / 9 FROM generate_series(0, 9) n"
+    apart(sites, (A, spokes.format(10)), (B, spokes.format(20)), (A, "UPDATE hub SET name = 'x' WHERE id = 2"),
+          (B, "UPDATE hub SET name = 'x'" + "".join(f", s{n} = {n}" for n in range(10)) + " WHERE id = 1"))
+    soon(sites, "SELECT row_value ->> 'id' FROM system.displaced_rows WHERE reason ~ '^search limit: 256'", [("1",)])
+    soon(sites, "SELECT id FROM hub", [(2,)])
+    sites.migrate(A, "UPDATE hub SET name = 'y'")
+    soon(sites, "SELECT id FROM hub ORDER BY 1", [(1,), (2,)])
+
+
 def a_delete_reaches_displaced_rivals(_test, sites):
     large = "(SELECT string_agg(md5(i::text), '') FROM generate_series(1, 500) i)"
     apart(sites, (A, f"INSERT INTO link VALUES (3, 'X', {large}), (4, 'y', ''), (5, 'z', 'first');"
@@ -273,5 +288,5 @@ main(referential_actions_reach_concurrent_rows, a_new_parent_does_not_get_the_ol
      a_parent_that_survives_keeps_its_children, a_cleared_reference_outlasts_its_foreign_key,
      children_follow_a_new_key, an_update_and_a_delete_each_get_their_action,
      rows_without_a_key_leave_and_return_with_their_parent, maintenance_finishes_a_cascade_that_the_writer_has_missed,
-     cycles_are_settled_as_sets, a_delete_reaches_displaced_rivals,
+     cycles_are_settled_as_sets, a_search_that_gives_up_says_so, a_delete_reaches_displaced_rivals,
      a_row_that_keeps_failing_is_a_dead_letter, a_joining_site_gets_a_cleared_reference_as_it_was_written, shared=two_sites)
