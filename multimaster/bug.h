@@ -30,6 +30,7 @@ enum class Bug {
   kRingLeftAsFound,       // of two sets of rows that both hold, a site keeps the one it has
   kRetriedForever,        // an error that looks as if it might pass never makes a dead letter
   kUpdateTakenForDelete,  // the children of an updated parent get the ON DELETE action
+  kUnshownCountsLost,     // an update counts on from the number that stands in for a sum
 };
 
 #ifdef PGQUORUM_REPLICATION_BUGS

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "multimaster/bug.h"
 #include "multimaster/crdt/tally.h"
 
 #include "base/pure.h"
@@ -55,7 +56,7 @@ MergingValues Implied(const TableRow& row, const MergingValues& known) {
 }
 
 Result<MergingValues> Counted(const MergingValues& known, const TableRow& before,
-                              const TableRow& after, SiteId site) {
+                              const TableRow& after, SiteId site, bool corrects) {
   MergingValues values = after.merging;
   for (std::size_t i = 0; i < values.size(); ++i) {
     if (!HasTallyAt(values, i)) {
@@ -64,6 +65,9 @@ Result<MergingValues> Counted(const MergingValues& known, const TableRow& before
     Result<crdt::Tally> tally = crdt::Tally::Decode(HasTallyAt(known, i) ? known[i] : values[i]);
     if (!tally.ok()) {
       return tally.status();
+    }
+    if (corrects || PGQUORUM_REPLICATION_BUG(kUnshownCountsLost)) {
+      tally.value().Correct(AmountOf(before.image[i]));
     }
     tally.value().Change(site, AmountOf(before.image[i]), AmountOf(after.image[i]));
     values[i] = tally.value().Encode();

@@ -27,8 +27,9 @@ MergingValues Started(const TableRow& row, SiteId site);
 // either left the `known` tallies alone, or knew none and has inserted it.
 MergingValues Implied(const TableRow& row, const MergingValues& known);
 // Of a row that a user at `site` updates. kErrMalformedState for a damaged tally.
+// `corrects`: counts that `before` does not show are given up.
 Result<MergingValues> Counted(const MergingValues& known, const TableRow& before,
-                              const TableRow& after, SiteId site);
+                              const TableRow& after, SiteId site, bool corrects);
 
 // kErrMalformedState unless both are tallies.
 Result<std::string> JoinTallies(std::string_view a, std::string_view b);

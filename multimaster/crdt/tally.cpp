@@ -112,8 +112,14 @@ void Tally::Reach(uint32_t name, const Amount& target) {
 }
 
 void Tally::Change(replication::SiteId site, const Amount& from, const Amount& to) {
-  Reach(kCorrections, from);
-  Reach(kChanges + site.value(), to);
+  if (!SameAmount(from, to)) {
+    Reach(kChanges + site.value(),
+          to ? Amount(Sum().value_or(Decimal()) + *to - from.value_or(Decimal())) : to);
+  }
+}
+
+void Tally::Correct(const Amount& shown) {
+  Reach(kCorrections, shown);
 }
 
 // Sites forget who inserted a row at different times. The base is the same number by another name.

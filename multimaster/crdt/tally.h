@@ -40,10 +40,11 @@ class Tally {
   // NULL while nothing has been counted that an assigned NULL has not cancelled.
   Amount Sum() const;
 
-  // A user at `site` changes a row that shows `from`; afterwards the sum is `to`. A row shows
-  // another number than the sum if that breaks a constraint. Sites that correct this at the same
-  // time correct it once.
+  // A user at `site` changes a row that shows `from`; the sum moves by the difference. A row shows
+  // another number than the sum if that breaks a constraint.
   void Change(replication::SiteId site, const Amount& from, const Amount& to);
+  // Gives up the counts that the row does not show. Sites that do so at the same time do it once.
+  void Correct(const Amount& shown);
 
   // Idempotent, commutative and associative.
   void Join(const Tally& other);

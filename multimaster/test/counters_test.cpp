@@ -131,7 +131,7 @@ class CountingSites {
                                        : Operation::kInsert;
       TableRow row = NextRow(site, writer, stamp);
       MergingValues values =
-          site.row ? Counted(state.merging.values, *site.row, row, stamp.origin.site).value()
+          site.row ? Counted(state.merging.values, *site.row, row, stamp.origin.site, true).value()
                    : Started(row, stamp.origin.site);
       Change change = Write(operation, "", state, row.image, values, DotOf(stamp), stamp, Around());
       change.version.before.reset();

@@ -95,7 +95,11 @@ TEST(Tally, SitesCorrectASumOnce) {
   Tally one = Tally::Started(SiteId(1), Number("1"));
   Tally oversold = Both(After(one, 1, "1", "0"), After(one, 2, "1", "0"));
   EXPECT_EQ(SumOf(oversold), "-1");
-  EXPECT_EQ(SumOf(Both(After(oversold, 1, "0", "5"), After(oversold, 2, "0", "5"))), "10");
+  EXPECT_EQ(SumOf(After(oversold, 1, "0", "5")), "4");
+  Tally elsewhere = oversold;
+  oversold.Correct(Number("0"));
+  elsewhere.Correct(Number("0"));
+  EXPECT_EQ(SumOf(Both(After(oversold, 1, "0", "5"), After(elsewhere, 2, "0", "5"))), "10");
 }
 
 TEST(Tally, JoinsInAnyOrder) {
@@ -109,7 +113,8 @@ TEST(Tally, JoinsInAnyOrder) {
     for (int step = 0; step < 12; ++step) {
       std::size_t i = random.Below(3);
       Amount to = any();
-      at[i].Change(SiteId(static_cast<uint16_t>(i + 1)), any(), to);
+      at[i].Correct(any());
+      at[i].Change(SiteId(static_cast<uint16_t>(i + 1)), at[i].Sum(), to);
       ASSERT_TRUE(SameAmount(at[i].Sum(), to));
       std::string all = Both(Both(at[0], at[1]), at[2]).Encode();
       ASSERT_EQ(Both(at[2], Both(at[0], at[1])).Encode(), all);

@@ -68,6 +68,45 @@ BEGIN
 END
 $$;
 
+-- For each row that does not show its sums: its `key`, and the numbers `shown` and the `sums` of those counters, as texts by column name.
+CREATE FUNCTION pgquorum_internal.unshown_sums(target regclass) RETURNS json
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_unshown_sums';
+
+CREATE FUNCTION pgquorum_internal.refuse_losing_counts(target regclass, unshown jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RAISE EXCEPTION 'the migration would lose counts of table "%"', target USING ERRCODE = '55000',
+    DETAIL = format('Row %s shows %s in place of the sums %s.', unshown -> 'key', unshown -> 'shown', unshown -> 'sums'),
+    HINT = 'First update the row so that its sums are valid, widen the column, or keep the numbers shown with system.repair_row().';
+END
+$$;
+
+-- Before the metadata of a table is dropped: writes the unshown_sums() from before the statement into their rows, or raises.
+CREATE FUNCTION pgquorum_internal.store_sums(target regclass, all_unshown jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET session_replication_role = replica AS $$
+DECLARE
+  unshown jsonb;
+  assignments text;
+  unchanged text;
+BEGIN
+  FOR unshown IN SELECT jsonb_array_elements(all_unshown) LOOP
+    SELECT string_agg(format('%I = %L', key, value), ', '), string_agg(format('%I IS NOT DISTINCT FROM %L', key, unshown -> 'shown' ->> key), ' AND ')
+    INTO assignments, unchanged FROM jsonb_each_text(unshown -> 'sums') WHERE key = ANY (pgquorum_internal.counter_columns(target));
+    CONTINUE WHEN assignments IS NULL;
+    PERFORM FROM pgquorum_internal.query_as_owner(target, 'UPDATE', format('SET %s WHERE %s AND %s RETURNING 1', assignments, unchanged,
+      (SELECT string_agg(format('%I = %L', key, value), ' AND ') FROM jsonb_each_text(unshown -> 'key'))));
+    IF NOT FOUND AND pgquorum_internal.has_rows(target) THEN
+      RAISE data_exception;
+    END IF;
+  END LOOP;
+EXCEPTION WHEN data_exception OR check_violation OR undefined_column THEN
+  PERFORM pgquorum_internal.refuse_losing_counts(target, unshown);
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.unshown_sums(regclass), pgquorum_internal.refuse_losing_counts(regclass, jsonb),
+  pgquorum_internal.store_sums(regclass, jsonb) FROM PUBLIC;
+
 -- What the row metadata of a table depends on. `limits` are what may keep a row from showing the sums of its counters.
 CREATE FUNCTION pgquorum_internal.merging_state(target regclass) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$

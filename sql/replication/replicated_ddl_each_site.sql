@@ -216,6 +216,7 @@ DECLARE
     'tables', (SELECT coalesce(jsonb_object_agg(t::oid, jsonb_build_object(
                  'name', t::text, 'columns', pgquorum_internal.column_names(t), 'key', pgquorum_internal.key_attnums(t),
                  'merging', pgquorum_internal.merging_state(t), 'forms', pgquorum_internal.value_forms(t),
+                 'unshown', pgquorum_internal.unshown_sums(t),
                  'has_versions', CASE WHEN v.conflict_strategy IN ('multi_value', 'vector_clock')
                                       THEN EXISTS (SELECT FROM system.row_versions(t)) END)), '{}')
                FROM jsonb_array_elements_text(change -> 'tables') name, pgquorum_internal.replicated_named(name) t,
@@ -265,7 +266,9 @@ BEGIN
     SELECT target, b.value, columns ->> b.key FROM jsonb_each_text(before -> 'columns') b WHERE b.value IS DISTINCT FROM columns ->> b.key
     ON CONFLICT DO NOTHING;
   END IF;
-  IF before ->> 'key' = '' AND NOT needs_reset THEN
+  IF needs_reset THEN
+    PERFORM pgquorum_internal.store_sums(target, before -> 'unshown') WHERE before -> 'unshown' <> '[]';
+  ELSIF before ->> 'key' = '' THEN
     PERFORM pgquorum_internal.adapt_displaced_keyless(target, before -> 'columns', columns);
   END IF;
   PERFORM pgquorum_internal.check_references(target, '');

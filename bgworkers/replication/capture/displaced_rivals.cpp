@@ -265,7 +265,9 @@ TriggerData ChangeAsTriggerData(Relation leaf, TupleTableSlot* before, TupleTabl
 
 void CaptureChange(Relation leaf, TupleTableSlot* before, TupleTableSlot* after, bool by_user) {
   TriggerData data = ChangeAsTriggerData(leaf, before, after);
-  GuardRow(&data, by_user);
+  if (HeapTuple row = GuardRow(&data, by_user); after != nullptr && row != data.tg_newtuple) {
+    ExecForceStoreHeapTuple(row, after, false);
+  }
 }
 
 bool DeleteDisplacedRow(Relation leaf, bytea* key, const Stamp& stamp, bool by_user) {

@@ -19,6 +19,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/counter_columns.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/knowledge.h"
+#include "bgworkers/replication/metadata/unshown_sums.h"
 #include "bgworkers/replication/settings.h"
 #include "pgcommon/folds.h"
 #include "pgcommon/boundary.h"
@@ -36,6 +37,7 @@ struct GuardWork {
   TableRow before;
   TableRow row;
   MergingValues known;  // of `before`; both last from the deletion of an old key to the insert
+  Image summed;
   Change change;
   RowNote note;
   std::string bytes;
@@ -149,6 +151,7 @@ struct GuardFacts {
   TupleDesc columns;
   bool moves = false;  // the insert of a key update, which takes the counters' tallies along
   bool overrules = false;
+  bool corrects = false;
   // Where something may be forgotten here: all that these sites wrote up to there is known.
   std::optional<Stamp> stable = {};
   const List* writers = NIL;
@@ -165,7 +168,7 @@ Result<MergingValues> MergingOf(GuardWork& work, const GuardFacts& facts) {
     work.known = work.state.merging.values;
   }
   SiteId site(facts.rules->own_site);
-  return GoesOnCounting(facts) ? Counted(work.known, work.before, work.row, site)
+  return GoesOnCounting(facts) ? Counted(work.known, work.before, work.row, site, facts.corrects)
                                : Result<MergingValues>(Started(work.row, site));
 }
 
@@ -236,6 +239,40 @@ Result<bool> StateToKeep(GuardWork& work, const GuardFacts& facts) {
   return needed;
 }
 
+// The update may have made room for counts that the row did not show.
+HeapTuple ShowSumsIfValid(GuardWork& work, Relation relation, HeapTuple after) {
+  pg::Boundary([&] { work.summed = WithSums(work.row.image, work.change.merging.values); });
+  HeapTuple summed =
+      work.summed != work.row.image ? WithCounters(relation, after, work.summed) : nullptr;
+  if (summed == nullptr) {
+    return after;
+  }
+  pg::Boundary([&] { work.change.version.image = work.row.image = work.summed; });
+  return summed;
+}
+
+// Writes the note and the metadata. Returns the row to write.
+HeapTuple RecordWrite(GuardWork& work, const GuardFacts& facts, Relation relation, bytea* key,
+                      const KeptRow& kept, HeapTuple after) {
+  bool note = pg::Boundary([&] { return Decided(work, facts); });
+  if (GoesOnCounting(facts)) {
+    after = ShowSumsIfValid(work, relation, after);
+  }
+  Stamp seen = HighestStamp(work.state);
+  if (!IsPending(seen)) {
+    WaitForClock(static_cast<TimestampTz>(seen.hlc.value()));
+  }
+  if (note) {
+    LogSignedMessage(kMessagePrefix, work.bytes.data(), work.bytes.size());
+  }
+  if (pg::Boundary([&] { return StateToKeep(work, facts); })) {
+    PutKept(kept, facts.rules->root, key,
+            facts.operation == Operation::kDelete ? InvalidTransactionId : work.row.writer,
+            work.bytes, false);
+  }
+  return after;
+}
+
 Operation OperationOf(const TriggerData* data) {
   return TRIGGER_FIRED_BY_INSERT(data->tg_event)   ? Operation::kInsert
          : TRIGGER_FIRED_BY_DELETE(data->tg_event) ? Operation::kDelete
@@ -261,7 +298,7 @@ void LogBase(Oid relation, const bytea* key, bool insert, const std::optional<St
   }
 }
 
-void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
+HeapTuple GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
   static GuardWork* const work = new GuardWork;
   Relation relation = data->tg_relation;
   GuardFacts facts = {&rules, OperationOf(data), false, false, RelationGetDescr(relation)};
@@ -273,7 +310,7 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
   }
   HeapTuple after = facts.operation == Operation::kUpdate ? data->tg_newtuple : data->tg_trigtuple;
   if (insert && rules.counters != nullptr && LockExistingRow(relation, after)) {
-    return;  // there will be no insert
+    return after;  // there will be no insert
   }
   KeptRow kept = insert ? LockKept(rules.root, key) : FindKept(rules.root, key);
   const bool by_causality = !IsByStamp(rules.strategy);
@@ -281,7 +318,7 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
     LogBase(RelationGetRelid(relation), key, true, StableBase());
   }
   if (insert && ((!kept.found && !facts.moves) || IsThere(relation, KeyOf(relation), after))) {
-    return;  // the row will say it all, or there will be none
+    return after;  // the row will say it all, or there will be none
   }
   crdt_types::TakeFolds(work->folds);
   Stamp mine = Mine(rules);
@@ -307,6 +344,7 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
     forgotten = forgotten || work->before.is_old;
     work->before.stamp = StampHere(written, rules.own_site, mine);
     TakeTuple(rules, relation, before, work->before);
+    facts.corrects = rules.counters != nullptr && IsOverruling();
     facts.overrules = rules.column_level && IsOverruling();
   }
   if (forgotten) {
@@ -316,17 +354,7 @@ void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key) {
   work->row.writer = writer;
   work->row.stamp = mine;
   TakeTuple(rules, relation, after, work->row);
-  bool note = pg::Boundary([&] { return Decided(*work, facts); });
-  Stamp seen = HighestStamp(work->state);
-  if (!IsPending(seen)) {
-    WaitForClock(static_cast<TimestampTz>(seen.hlc.value()));
-  }
-  if (note) {
-    LogSignedMessage(kMessagePrefix, work->bytes.data(), work->bytes.size());
-  }
-  if (pg::Boundary([&] { return StateToKeep(*work, facts); })) {
-    PutKept(kept, rules.root, key, removal ? InvalidTransactionId : writer, work->bytes, false);
-  }
+  return RecordWrite(*work, facts, relation, key, kept, after);
 }
 
 }  // namespace pgquorum::replication::server

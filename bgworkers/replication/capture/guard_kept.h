@@ -15,7 +15,8 @@ extern "C" {
 namespace pgquorum::replication::server {
 
 // Tells the decoder what the statement knows of the row, and keeps what the row will not say.
-void GuardKept(const TriggerData* data, const TableRules& rules, bytea* key);
+// Returns the row to write.
+HeapTuple GuardKept(const TriggerData* data, const TableRules& rules, bytea* key);
 
 // Whether somebody makes sites equal again (pgquorum.overrule_conflicts).
 bool IsOverruling();

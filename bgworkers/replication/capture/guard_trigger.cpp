@@ -29,6 +29,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/marked_rows.h"
 #include "bgworkers/replication/capture/quorum_write.h"
 #include "bgworkers/replication/metadata/row_facts.h"
+#include "bgworkers/replication/metadata/unshown_sums.h"
 #include "bgworkers/replication/remote/site_branches.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/metadata/table_rules.h"
@@ -239,7 +240,7 @@ HeapTuple GuardRow(TriggerData* data, bool by_user) {
     bytea* bytes = KeyOfRow(data);
     bool marked = rules->allows_marks && TRIGGER_FIRED_BY_UPDATE(data->tg_event);
     if (!marked || !GuardMarkedUpdate(data, *rules, bytes)) {
-      GuardKept(data, *rules, bytes);
+      row = GuardKept(data, *rules, bytes);
     }
     return row;
   }
@@ -275,6 +276,9 @@ PGQUORUM_FUNCTION(pgquorum_replication_guard) {
   }
   if (!IsMoving(*data)) {
     SettleConflictsOfRow(*data);
+  }
+  if (HasChangedSchema() && TRIGGER_FIRED_BY_UPDATE(data->tg_event)) {
+    RequireSumsShown(data->tg_relation, data->tg_trigslot);
   }
   HeapTuple row = GuardRow(data);
   // A migration finds the tables that it has written by their counters, whatever track_counts is.

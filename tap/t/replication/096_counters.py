@@ -101,8 +101,17 @@ def a_sum_that_cannot_be_stored_gives_way(_test, sites):
     assert shown(sites, "stock") == "(1,1,0.00) (2,2147483645,0.00) (3,0,95.00) (4,0,0.00)", shown(sites, "stock")
     assert conflicts(sites, "stock") == [f"{row} 2" for row in "11223344"], conflicts(sites, "stock")
     at_once(sites, *2 * ["UPDATE stock SET n = n + 5 WHERE id = 1"])
-    sites.migrate("node2", "ALTER TABLE stock DROP CONSTRAINT enough")  # a site that joins must not show -1
-    assert sites.everywhere("SELECT n FROM stock WHERE id IN (1, 4) ORDER BY id") == [(11,), (0,)]
+    at_once(sites, "UPDATE stock SET n = n + 1 WHERE id = 2", "UPDATE stock SET cash = cash - 50 WHERE id = 3")
+    assert shown(sites, "stock") == "(1,8,0.00) (2,2147483646,0.00) (3,0,51.00) (4,0,0.00)", shown(sites, "stock")
+    for statement in ("ALTER TABLE stock ALTER n TYPE bigint", "ALTER TABLE stock ALTER n TYPE bigint USING n / 2",
+                      "ALTER TABLE stock ADD note text; UPDATE stock SET note = ''"):
+        sites.refused("node1", statement, "55000", "would lose counts")
+    sites.at("node1", "SELECT system.repair_row(%s, 'stock', %s, 1)", (GROUP, '{"id": "4"}'))
+    sites.migrate("node2", "ALTER TABLE stock ALTER n TYPE bigint")
+    assert shown(sites, "stock") == "(1,8,0.00) (2,2147483652,0.00) (3,0,51.00) (4,0,0.00)", shown(sites, "stock")
+    at_once(sites, *2 * ["UPDATE stock SET n = n - 5 WHERE id = 1"])
+    sites.migrate("node2", "ALTER TABLE stock DROP CONSTRAINT enough")
+    assert sites.everywhere("SELECT n FROM stock WHERE id = 1") == [(-2,)]
     sites.assert_equal()
 
 
@@ -167,7 +176,7 @@ def every_strategy_counts(_test, sites):
     sites.migrate("node1", "SELECT system.choose_row_version('own.versions', '{\"id\": \"1\"}', 1)")
     sites.settle()
     for table in rules:
-        assert shown(sites, f"own.{table}") == "(1,12) (2,6)", (table, shown(sites, f"own.{table}"))
+        assert shown(sites, f"own.{table}") == "(1,12) (2,4)", (table, shown(sites, f"own.{table}"))
 
 
 def a_dead_letter_counts_once(_test, sites):
