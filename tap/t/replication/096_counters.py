@@ -134,6 +134,18 @@ def migrations_keep_it_a_counter(_test, sites):
     sites.assert_equal()
 
 
+def a_key_that_arrives_restarts_the_count(_test, sites):
+    """Of two equal rows, each site has kept that of another writer. They must not count as two inserts."""
+    sites.migrate("node1", "CREATE TABLE tied (id int, n int CHECK (crdt.is_counter(n)))")
+    at_once(sites, *2 * ["INSERT INTO tied VALUES (1, 10)"])
+    sites.migrate("node1", "DELETE FROM tied WHERE ctid = (SELECT min(ctid) FROM tied)")
+    sites.settle()
+    assert len({sites.value("SELECT pg_xact_commit_timestamp(xmin) FROM tied", node=node) for node in sites.names()}) == 2
+    sites.migrate("node1", "ALTER TABLE tied ADD PRIMARY KEY (id)")
+    at_once(sites, "UPDATE tied SET n = n + 1", "UPDATE tied SET n = n + 2")
+    assert shown(sites, "tied") == "(1,13)", shown(sites, "tied")
+
+
 def what_cannot_count_is_refused(_test, sites):
     sites.migrate("node1", "CREATE DOMAIN amount AS int",
                   "CREATE TABLE odd (id int PRIMARY KEY, n int, d amount, g int GENERATED ALWAYS AS (n) STORED,"
@@ -229,5 +241,6 @@ def a_dump_has_the_numbers_and_the_declaration(_test, sites):
 
 
 main(an_existing_table_counts, inserts_deletes_keys_and_null, upserts_meet_updates_and_deletes,
+     a_key_that_arrives_restarts_the_count,
      a_sum_that_cannot_be_stored_gives_way, migrations_keep_it_a_counter, what_cannot_count_is_refused, every_strategy_counts,
      a_dead_letter_counts_once, a_dump_has_the_numbers_and_the_declaration, old_rows_and_a_new_site, shared=two_sites_and_a_spare)
