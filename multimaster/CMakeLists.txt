@@ -19,7 +19,7 @@ set(conflict_sources
   conflict/present.cpp conflict/row.cpp
   conflict/apply_retries.cpp conflict/late_action.cpp conflict/row_choice.cpp)
 pgquorum_pure_library(pgquorum_replication_conflict ${conflict_sources} LIBS pgquorum_crdt)
-pgquorum_test(replication_counters_test test/counters_test.cpp test/tally_test.cpp
+pgquorum_test(replication_counters_test test/tally_test.cpp
   LIBS pgquorum_replication_conflict)
 # A model of a database over them, for tests and the simulator.
 set(model_sources sim/database.cpp sim/script.cpp)

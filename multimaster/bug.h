@@ -31,6 +31,8 @@ enum class Bug {
   kRetriedForever,        // an error that looks as if it might pass never makes a dead letter
   kUpdateTakenForDelete,  // the children of an updated parent get the ON DELETE action
   kUnshownCountsLost,     // an update counts on from the number that stands in for a sum
+  kStartCountedTwice,     // an insert counts again where its site has been forgotten
+  kTallyNotKept,          // an update of a counter is not written down
 };
 
 #ifdef PGQUORUM_REPLICATION_BUGS

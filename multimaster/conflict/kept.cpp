@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "multimaster/bug.h"
 #include "multimaster/conflict/counters.h"
 #include "multimaster/conflict/kept_format.h"
 #include "multimaster/conflict/marks.h"
@@ -214,7 +215,8 @@ bool MustKeep(Operation operation, const Kept* kept, const TableRow* before, Ori
   bool foreign = before != nullptr && before->stamp.origin != self;
   return shape.column_level || shape.bases || shape.births || (shape.by_causality && foreign) ||
          (kept != nullptr && kept->writer == 0) ||
-         (before != nullptr && HasCounters(before->merging));
+         (before != nullptr && HasCounters(before->merging) &&
+          !PGQUORUM_REPLICATION_BUG(kTallyNotKept));
 }
 
 Showing HowToShow(const Decision& decision, const TableRow* here, const Stamp& transaction,

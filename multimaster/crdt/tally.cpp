@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "multimaster/bug.h"
 #include "multimaster/crdt/format.h"
 #include "multimaster/errors.h"
 
@@ -124,7 +125,8 @@ void Tally::Correct(const Amount& shown) {
 
 // Sites forget who inserted a row at different times. The base is the same number by another name.
 void Tally::DropStartsInBase() {
-  if (auto base = parts_.find(kBase); base != parts_.end() && base->second.now.changes > 0) {
+  if (auto base = parts_.find(kBase); base != parts_.end() && base->second.now.changes > 0 &&
+                                      !PGQUORUM_REPLICATION_BUG(kStartCountedTwice)) {
     parts_.erase(parts_.lower_bound(kStarts), parts_.lower_bound(kChanges));
   }
 }

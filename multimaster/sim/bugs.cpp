@@ -43,6 +43,10 @@ constexpr CoreDefect kCore[] = {
     {"cycles-row-by-row", Bug::kCyclesRowByRow},
     {"ring-left-as-found", Bug::kRingLeftAsFound},
     {"retried-forever", Bug::kRetriedForever},
+    {"update-taken-for-delete", Bug::kUpdateTakenForDelete},
+    {"unshown-counts-lost", Bug::kUnshownCountsLost},
+    {"start-counted-twice", Bug::kStartCountedTwice},
+    {"tally-not-kept", Bug::kTallyNotKept},
 };
 #else
 constexpr std::span<const CoreDefect> kCore;
@@ -61,6 +65,11 @@ constexpr pgquorum::sim::WorldDefect<WorldBugs> kWorld[] = {
     {"late-rivals-deleted", [](WorldBugs& bugs) { bugs.late_rivals_deleted = true; }},
     {"renames-not-followed", [](WorldBugs& bugs) { bugs.renames_not_followed = true; }},
     {"ancestors-not-walked", [](WorldBugs& bugs) { bugs.ancestors_not_walked = true; }},
+    {"action-before-backlog", [](WorldBugs& bugs) { bugs.action_before_backlog = true; }},
+    {"second-key-update-missed", [](WorldBugs& bugs) { bugs.second_key_update_missed = true; }},
+    {"displaced-rows-not-replayed",
+     [](WorldBugs& bugs) { bugs.displaced_rows_not_replayed = true; }},
+    {"valid-sum-not-shown", [](WorldBugs& bugs) { bugs.valid_sum_not_shown = true; }},
 };
 constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);
 

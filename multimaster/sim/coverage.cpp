@@ -48,6 +48,9 @@ constexpr const char* kNames[] = {
     "rival_deleted",
     "rival_migrated",
     "dead_letter",
+    "late_action",
+    "late_action_without_key",
+    "sum_shown_again",
 };
 static_assert(std::size(kNames) == static_cast<std::size_t>(Point::kCount));
 

@@ -48,6 +48,9 @@ enum class Point : std::size_t {
   kRivalDeleted,
   kRivalMigrated,
   kDeadLetter,
+  kLateAction,
+  kLateActionWithoutKey,
+  kSumShownAgain,
   kCount,
 };
 

@@ -5,7 +5,9 @@
 #include <stdexcept>
 
 #include "base/check.h"
+#include "multimaster/sim/action_world.h"
 #include "multimaster/sim/constraint_world.h"
+#include "multimaster/sim/counter_world.h"
 #include "multimaster/sim/script.h"
 
 #include "base/pure.h"
@@ -68,6 +70,12 @@ std::string World::Run() {
     }
     if (failure_.empty()) {
       failure_ = ConstraintWorld(seed_, bugs_, coverage_, trace_).Run();
+    }
+    if (failure_.empty()) {
+      failure_ = RunActionWorld(seed_, bugs_, coverage_, trace_);
+    }
+    if (failure_.empty()) {
+      failure_ = RunCounterWorld(seed_, bugs_, coverage_);
     }
   } catch (const CheckError& error) {
     Fail(error.what());

@@ -45,6 +45,12 @@ struct WorldBugs {
   bool late_rivals_deleted = false;       // a delete takes rivals that only this site has displaced
   bool renames_not_followed = false;      // ON UPDATE CASCADE misses concurrent children
   bool ancestors_not_walked = false;      // shown rivals are judged without their parents
+  // Of action_world.h.
+  bool action_before_backlog = false;        // an action replaces a write that is in transit
+  bool second_key_update_missed = false;     // a parent is looked for under its first new key
+  bool displaced_rows_not_replayed = false;  // changes miss displaced rows without a key
+  // Of counter_world.h.
+  bool valid_sum_not_shown = false;  // the writer's site keeps the number that the user gave
 };
 
 struct Transaction {

@@ -25,7 +25,7 @@ INSTANTIATE_TEST_SUITE_P(All, InjectedBug, testing::ValuesIn(BugNames()),
                          [](const auto& defect) { return pgquorum::sim::TestName(defect.param); });
 
 TEST(InjectedBugs, ThereAreEnough) {
-  EXPECT_GE(BugNames().size(), 32U);
+  EXPECT_GE(BugNames().size(), 40U);
 }
 
 }  // namespace

@@ -1,24 +1,29 @@
-// Three sites count in one row, and keep beside it only what servers keep. They hear each other in
-// any order, copy from each other, and forget when the row was written.
-#include "multimaster/conflict/counters.h"
+#include "multimaster/sim/counter_world.h"
 
-#include <gtest/gtest.h>
-
+#include <algorithm>
 #include <array>
 #include <string>
-#include <tuple>
 #include <vector>
 
+#include "base/check.h"
 #include "base/random.h"
+#include "multimaster/conflict/counters.h"
 #include "multimaster/crdt/tally.h"
 
 #include "base/pure.h"
 
-namespace pgquorum::replication {
+namespace pgquorum::replication::sim {
 namespace {
 
 // A note, and the counter.
 constexpr std::size_t kCounter = 1;
+constexpr int64_t kLargestCount = 12;
+constexpr std::array kCountingStrategies = {Strategy::kLastWriterWins, Strategy::kFirstWriteWins,
+                                            Strategy::kPrimary, Strategy::kVectorClock};
+
+int64_t CountIn(const Image& image) {
+  return image[kCounter].data.empty() ? 0 : std::stoll(image[kCounter].data);
+}
 
 struct CountingSite {
   std::optional<Kept> kept;
@@ -29,16 +34,17 @@ struct CountingSite {
 
 class CountingSites {
  public:
-  // `troubled`: with deletions, NULL and a CHECK. Without them the outcome is the exact sum.
-  CountingSites(Strategy strategy, bool column_level, bool troubled, uint64_t seed)
-      : troubled_(troubled), random_(seed) {
-    policy_.strategy = strategy;
-    policy_.column_level = column_level;
+  CountingSites(uint64_t seed, const WorldBugs& bugs, Coverage& coverage)
+      : random_(seed),
+        bugs_(bugs),
+        coverage_(coverage),
+        troubled_(random_.Chance(1, 2)),
+        limited_(random_.Chance(2, 3)) {
+    policy_.strategy = kCountingStrategies[random_.Below(kCountingStrategies.size())];
+    policy_.column_level = random_.Chance(1, 2);
     policy_.primary = SiteId(2);
     policy_.columns = policy_.merging_columns = 2;
-    if (troubled) {
-      policy_.check = [](const Image& image) { return !image[kCounter].data.starts_with('-'); };
-    }
+    policy_.check = [this](const Image& image) { return IsValid(CountIn(image)); };
   }
 
   void Step() {
@@ -55,19 +61,26 @@ class CountingSites {
     }
   }
 
-  void Converge() {
+  std::string Converge() {
+    if (writer_differs_) {
+      return "a writer shows another number than a site that knows the same";
+    }
     for (std::size_t at = 0; at < 3; ++at) {
       while (Hear(at, (at + 1) % 3) || Hear(at, (at + 2) % 3)) {
       }
     }
     for (const CountingSite& site : sites_) {
-      ASSERT_EQ(site.row.has_value(), sites_[0].row.has_value());
-      if (site.row) {
-        ASSERT_EQ(site.row->image, sites_[0].row->image);
-        ASSERT_TRUE(troubled_ ? policy_.check(site.row->image)
-                              : site.row->image[kCounter].data == std::to_string(total_));
+      if (site.row.has_value() != sites_[0].row.has_value() ||
+          (site.row && site.row->image != sites_[0].row->image)) {
+        return "sites show different counters";
       }
     }
+    const int64_t shown = sites_[0].row ? CountIn(sites_[0].row->image) : 0;
+    const bool exact = !troubled_ && IsValid(total_);
+    return (exact ? shown == total_ : IsValid(shown))
+               ? ""
+               : "a counter shows " + std::to_string(shown) + " for the sum " +
+                     std::to_string(total_);
   }
 
   // After Converge. Upkeep and freezing do not reach all sites at once.
@@ -85,6 +98,8 @@ class CountingSites {
   }
 
  private:
+  bool IsValid(int64_t count) const { return !limited_ || (count >= 0 && count <= kLargestCount); }
+
   Surroundings Around() const { return {policy_, Stamp(), folds_, StableLine()}; }
 
   RowState Loaded(const CountingSite& site) const {
@@ -108,8 +123,9 @@ class CountingSites {
     } else if (troubled_ && random_.Chance(1, 8)) {
       counter = Value::Null();
     } else {
-      int64_t was = counter.data.empty() ? 0 : std::stoll(counter.data);
-      int64_t is = std::max<int64_t>(was + static_cast<int64_t>(random_.Below(9)) - 4, 0);
+      int64_t was = CountIn(row.image);
+      int64_t is =
+          std::clamp<int64_t>(was + static_cast<int64_t>(random_.Below(9)) - 4, 0, kLargestCount);
       total_ += is - was;
       counter = Value::Of(std::to_string(is));
     }
@@ -130,10 +146,17 @@ class CountingSites {
                             : site.row ? Operation::kUpdate
                                        : Operation::kInsert;
       TableRow row = NextRow(site, writer, stamp);
-      MergingValues values =
-          site.row ? Counted(state.merging.values, *site.row, row, stamp.origin.site, true).value()
-                   : Started(row, stamp.origin.site);
+      MergingValues values = site.row
+                                 ? Counted(state.merging.values, *site.row, row, stamp.origin.site,
+                                           troubled_ && random_.Chance(1, 8))
+                                       .value()
+                                 : Started(row, stamp.origin.site);
       Change change = Write(operation, "", state, row.image, values, DotOf(stamp), stamp, Around());
+      if (Image summed = WithSums(row.image, values);
+          !removal && summed != row.image && policy_.check(summed) && !bugs_.valid_sum_not_shown) {
+        change.version.image = row.image = summed;
+        coverage_.Hit(Point::kSumShownAgain);
+      }
       change.version.before.reset();
       if (shape.by_causality) {
         change.version.seen.Raise(stamp.origin, now_ - 1);
@@ -143,11 +166,14 @@ class CountingSites {
                            site.row ? &*site.row : nullptr, stamp.origin, shape);
       site.row = removal ? std::nullopt : std::optional(row);
       Supersede(state, change, shape);
-      EXPECT_TRUE(Join(state, StateOf(change, shape), shape, folds_).ok());
+      PGQUORUM_CHECK(Join(state, StateOf(change, shape), shape, folds_).ok());
       if (keep) {
         Keep(site, state, stamp);
       }
     } while (random_.Chance(1, 3));
+    if (site.row && site.row->image != Present(Loaded(site), policy_, Stamp()).image) {
+      writer_differs_ = true;
+    }
   }
 
   bool Hear(std::size_t at, std::size_t from) {
@@ -175,38 +201,34 @@ class CountingSites {
     Keep(site, decision.after, stamp);
   }
 
-  bool troubled_;
   Random random_;
+  WorldBugs bugs_;
+  Coverage& coverage_;
+  bool troubled_;  // with deletions, NULL and corrections
+  bool limited_;   // as by a type or a CHECK
   TablePolicy policy_;
   crdt::FoldTable folds_;
   std::array<CountingSite, 3> sites_;
   uint64_t now_ = 10;
   uint32_t writers_ = 0;
   int64_t total_ = 0;
+  bool writer_differs_ = false;
 };
 
-class CounterColumns : public testing::TestWithParam<std::tuple<Strategy, bool, bool>> {};
+}  // namespace
 
-TEST_P(CounterColumns, Converge) {
-  auto [strategy, column_level, troubled] = GetParam();
-  for (uint64_t seed = 1; seed <= 30; ++seed) {
-    SCOPED_TRACE(seed);
-    CountingSites sites(strategy, column_level, troubled, seed);
-    for (uint64_t steps : {1 + seed % 3, uint64_t{4}, uint64_t{25}, uint64_t{10}}) {
-      for (uint64_t step = 0; step < steps; ++step) {
-        sites.Step();
-      }
-      ASSERT_NO_FATAL_FAILURE(sites.Converge());
-      sites.Age();
+std::string RunCounterWorld(uint64_t seed, const WorldBugs& bugs, Coverage& coverage) {
+  CountingSites sites(seed, bugs, coverage);
+  for (uint64_t steps : {1 + seed % 3, uint64_t{4}, uint64_t{25}, uint64_t{10}}) {
+    for (uint64_t step = 0; step < steps; ++step) {
+      sites.Step();
     }
+    if (std::string failure = sites.Converge(); !failure.empty()) {
+      return failure;
+    }
+    sites.Age();
   }
+  return "";
 }
 
-INSTANTIATE_TEST_SUITE_P(
-    All, CounterColumns,
-    testing::Combine(testing::Values(Strategy::kLastWriterWins, Strategy::kFirstWriteWins,
-                                     Strategy::kPrimary, Strategy::kVectorClock),
-                     testing::Bool(), testing::Bool()));
-
-}  // namespace
-}  // namespace pgquorum::replication
+}  // namespace pgquorum::replication::sim
