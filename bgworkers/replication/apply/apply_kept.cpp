@@ -122,8 +122,10 @@ ReferenceChecks CarryOut(ApplyWork& work, const ApplyFacts& facts, bytea* bytes,
     return {};  // an older change leaves an adjusted row (adjusted_rows.h) as it is
   }
   bool same = facts.live && work.decision.row.live && showing == Showing::kNothing;
+  const char* waits =
+      facts.context->discord == Discord::kYield ? facts.context->reason : kReturnsSoon;
   const char* reason = showing == Showing::kWrite   ? WhyNot(work, facts, bytes, run)
-                       : showing == Showing::kLater ? kReturnsSoon
+                       : showing == Showing::kLater ? waits
                                                     : nullptr;
   bool writes = showing == Showing::kWrite && reason == nullptr;
   work.displaced = reason != nullptr;

@@ -1,5 +1,6 @@
 // Displaced rows on their way back.
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "multimaster/clock/hlc.h"
@@ -179,7 +180,7 @@ void TakeStep(const ReturnStep& step) {
 
 // After an error all rows stay where they are.
 template <typename F>
-bool TryInRound(F work) {
+const Status& TryInRound(F work) {
   static Status status;
   static std::string logged;
   MemoryContext memory = CurrentMemoryContext;
@@ -197,6 +198,22 @@ bool TryInRound(F work) {
     }
   }
   MemoryContextSwitchTo(memory);
+  return status;
+}
+
+// Returns whether the row is back. If it cannot be for another cause than other rows, the view says
+// so.
+template <typename F>
+bool TryReturn(Oid table, std::string_view key, F work) {
+  const Status& status = TryInRound(work);
+  if (!status.ok() && !MaySucceed(status.sqlstate())) {
+    TryInRound([&] {
+      BeginOwnWork();
+      ExplainDisplaced(table, cstring_to_text_with_len(key.data(), static_cast<int>(key.size())),
+                       psprintf("it cannot return: %s", status.message().c_str()));
+      EndWork();
+    });
+  }
   return status.ok();
 }
 
@@ -209,27 +226,31 @@ void ReturnDisplaced() {
   if (g->in_transaction) {
     return;
   }
-  TryInRound(WatchPeerRelease);
-  TryInRound(ConfirmPeerIsApplied);
-  TryInRound(RunLateActions);
+  for (auto* task : {WatchPeerRelease, ConfirmPeerIsApplied, RunLateActions}) {
+    TryInRound(task);
+  }
   if (!since_try.HasRun(pause_ms) || (passed == 0 && !g_round.again && StillAlone(g_round.alone))) {
     return;
   }
   since_try.Start();
   replorigin_session_origin = InvalidRepOriginId;
-  if (!TryInRound([] { passed = MakePlan(passed); })) {
+  if (!TryInRound([] { passed = MakePlan(passed); }).ok()) {
     pause_ms = kRetryAfterErrorMs;
     return;
   }
   pause_ms = kPauseFactor * since_try.ElapsedUs() / 1'000;
   uint64_t taken = 0;
   for (const ReturnStep& step : Planned().steps) {
-    if (TryInRound([&] { TakeStep(step); }) && ++taken == kMostAtATime) {
+    const RowContest& contest = *Planned().contest;
+    const std::size_t first = (step.write.empty() ? step.leave : step.write)[0];
+    if (TryReturn(contest.rows[first].table, contest.contenders[first].key,
+                  [&] { TakeStep(step); }) &&
+        ++taken == kMostAtATime) {
       break;
     }
   }
   for (const DisplacedKeyless& row : Planned().keyless) {
-    TryInRound([&] {
+    TryReturn(row.table, {reinterpret_cast<const char*>(row.id.data()), row.id.size()}, [&] {
       BeginReturn(RankOf(row.written));
       ReturnKeyless(row);
       CommitReturn();

@@ -181,6 +181,26 @@ def maintenance_finishes_a_cascade_that_the_writer_has_missed(_test, sites):
     soon(sites, displaced("note"), [])
 
 
+def a_row_that_cannot_return_says_why(_test, sites):
+    sites.migrate(A, "CREATE TABLE badge (id int PRIMARY KEY, name text UNIQUE, level int)")
+    apart(sites, (A, "INSERT INTO badge VALUES (1, 'x')"), (B, "INSERT INTO badge VALUES (2, 'x', 1)"))
+    sites.migrate(A, "ALTER TABLE badge ALTER level SET NOT NULL", "UPDATE badge SET name = 'y'")
+    soon(sites, "SELECT reason ~ 'cannot return.*not-null' FROM system.displaced_rows WHERE table_name = 'badge'", [(True,)])
+    sites.migrate(A, "DROP TABLE badge")
+
+
+def children_follow_an_update_that_a_copy_brings(_test, sites):
+    """As after a failover of the parent's site."""
+    sites.migrate(A, "INSERT INTO score (id, u) VALUES (60, 60)", "CREATE TABLE prize (id int PRIMARY KEY,"
+                  " mail text REFERENCES person (mail) ON UPDATE CASCADE, u int REFERENCES score (u) ON UPDATE CASCADE)")
+    sites.settle()
+    sites.cut()
+    sites.migrate(A, "UPDATE person SET mail = 'copied' WHERE id = 9; UPDATE score SET u = 61 WHERE id = 60")
+    sites.at(B, "INSERT INTO prize VALUES (1, 'mail 9', 60); UPDATE pgquorum_internal.replication_site SET copy_pending = true")
+    sites.heal()
+    soon(sites, "TABLE prize", [(1, "copied", 61)])
+
+
 def cycles_are_settled_as_sets(_test, sites):
     def pair(key, shop, staff):
         return f"INSERT INTO shop VALUES ({key}, '{shop}', {key}); INSERT INTO staff VALUES ({key}, '{staff}', {key});"
@@ -279,6 +299,7 @@ def a_joining_site_gets_a_cleared_reference_as_it_was_written(test, _shared):
     sites.await_value("node3", "SELECT bool_and(captured) FROM system.replicated_tables", True)
     soon(sites, "SELECT assignee FROM ticket ORDER BY id", [(None,), (1,)])
     soon(sites, "SELECT n FROM seen", [(0,)])
+    now(sites, "SELECT reason ~ '^unique index' FROM system.displaced_rows WHERE table_name = 'person'", [(True,)])
     sites.migrate(B, "UPDATE person SET mail = 'other' WHERE id = 31")
     soon(sites, "SELECT assignee FROM ticket ORDER BY id", [(30,), (1,)])
     soon(sites, "SELECT n FROM seen ORDER BY n", [(0,), (1,), (1,), (3,)])
@@ -288,5 +309,6 @@ main(referential_actions_reach_concurrent_rows, a_new_parent_does_not_get_the_ol
      a_parent_that_survives_keeps_its_children, a_cleared_reference_outlasts_its_foreign_key,
      children_follow_a_new_key, an_update_and_a_delete_each_get_their_action,
      rows_without_a_key_leave_and_return_with_their_parent, maintenance_finishes_a_cascade_that_the_writer_has_missed,
+     a_row_that_cannot_return_says_why, children_follow_an_update_that_a_copy_brings,
      cycles_are_settled_as_sets, a_search_that_gives_up_says_so, a_delete_reaches_displaced_rivals,
      a_row_that_keeps_failing_is_a_dead_letter, a_joining_site_gets_a_cleared_reference_as_it_was_written, shared=two_sites)
