@@ -325,8 +325,10 @@ void CopyPlainRows(Oid table, const TableNames& names) {
   const char* adjusted = psprintf(
       "t.xmin IN (SELECT writer FROM pgquorum_internal.row_state WHERE relation = %s::regclass)",
       names.literal);
+  MemoryContext memory = CurrentMemoryContext;
   ReadTableRows(names.columns, names.table, false, table, TakeTableRows,
                 psprintf("WHERE NOT %s", adjusted));
+  MemoryContextSwitchTo(memory);  // the cursor's name must outlive the transaction that is open
   ReadTableRows("pgquorum_internal.row_knowledge(t.tableoid, t.ctid), NULL", names.table, false,
                 table, TakeKnowledgeRows, psprintf("WHERE %s", adjusted));
 }
