@@ -68,8 +68,9 @@ def actions_counters_and_keyless_tables_wait_for_the_last_site(test):
     everywhere(sites, TICKETS, ["(1,)", "(2,)", "(3,7)"])
     everywhere(sites, ALERTS, None)
     everywhere(sites, "SELECT array_agg(person) FROM visit", [5, 5])
+    sites.at(NEW, "UPDATE visit SET person = 6")
     sites.at(OLD, COUNTER)
-    apart(sites, "UPDATE person SET likes = likes + 1; UPDATE visit SET person = 6", "UPDATE person SET likes = likes + 2")
+    apart(sites, "UPDATE person SET likes = likes + 1", "UPDATE person SET likes = likes + 2")
     everywhere(sites, "SELECT array_agg(likes) FROM person", [3, 3, 3])
     sites.settle("person", "ticket", "visit")
 
