@@ -14,9 +14,11 @@ $$;
 CREATE FUNCTION pgquorum_internal.value_forms(target regclass) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF NOT EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target)
-     AND NOT EXISTS (SELECT FROM pgquorum_internal.displaced_row WHERE relation = target)
-     AND NOT pgquorum_internal.has_dead_letters(target::text) THEN
+  IF NOT pgquorum_internal.has_custom_types(target) THEN
+    RETURN '{}';
+  ELSIF NOT EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target)
+        AND NOT EXISTS (SELECT FROM pgquorum_internal.displaced_row WHERE relation = target)
+        AND NOT pgquorum_internal.has_dead_letters(target::text) THEN
     RETURN '{}';
   END IF;
   RETURN (
