@@ -303,14 +303,16 @@ DECLARE
   other record;
   seen text := format('SELECT EXISTS (SELECT FROM pgquorum_internal.ddl_history WHERE site_id = %s AND transaction = %L)', site, transaction);
   all_answered boolean := true;
+  survives text;
 BEGIN
   BEGIN
     IF place IS NOT NULL AND timeline IS NOT NULL THEN
+      survives := coalesce(pgquorum_internal.ask_site(place, $q$SELECT to_regprocedure('pgquorum_internal.commits_survive()')$q$), 'true');
       RETURN pgquorum_internal.ask_site(place, format($q$
         SELECT CASE WHEN pg_is_in_recovery() THEN NULL
                     WHEN left(pg_walfile_name(pg_current_wal_lsn()), 8) COLLATE "C" < %L THEN NULL
-                    WHEN pg_visible_in_snapshot(%L, pg_current_snapshot()) THEN (%s)
-                    WHEN pg_xact_status(%2$L) = 'aborted' THEN false END$q$, timeline, transaction, seen))::boolean;
+                    WHEN pg_visible_in_snapshot(%L, pg_current_snapshot()) THEN CASE WHEN NOT (%s) THEN false WHEN %s THEN true END
+                    WHEN pg_xact_status(%2$L) = 'aborted' THEN false END$q$, timeline, transaction, seen, survives))::boolean;
     ELSIF place IS NOT NULL THEN
       RETURN CASE pgquorum_internal.ask_site(place, format('SELECT pg_xact_status(%L)', transaction))
              WHEN 'committed' THEN true WHEN 'aborted' THEN false END;
@@ -333,6 +335,11 @@ BEGIN
   RETURN CASE WHEN place IS NULL AND all_answered THEN false END;
 END
 $$;
+
+-- Whether this site's synchronous standbys have all that is flushed here, so that no failover takes it away.
+CREATE FUNCTION pgquorum_internal.commits_survive() RETURNS boolean
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_commits_survive';
+REVOKE ALL ON FUNCTION pgquorum_internal.commits_survive() FROM PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.ended_branches() RETURNS TABLE (gid text, committed boolean)
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$

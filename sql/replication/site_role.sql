@@ -78,3 +78,4 @@ GRANT EXECUTE ON PROCEDURE pgquorum_internal.send_changes(integer, integer, inte
   pgquorum_internal.forward_changes(integer, integer, integer, pg_lsn) TO pgquorum_site;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.query_as_owner(regclass, text, text), pgquorum_internal.plan_as_owner(regclass, text, text),
   pgquorum_internal.stamp_of(xid), pgquorum_internal.row_knowledge(oid, tid), pgquorum_internal.kept_knowledge(oid, bytea) TO pgquorum_site;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.commits_survive() TO pgquorum_site;

@@ -31,6 +31,7 @@ extern "C" {
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/send/output_plugin.h"
+#include "bgworkers/replication/send/standbys.h"
 #include "bgworkers/replication/remote/peer_link.h"
 #include "pgcommon/stopwatch.h"
 #include "bgworkers/replication/table_owner.h"
@@ -191,6 +192,19 @@ void EndBranches(const char* verb) {
   g_all_current.reset();
 }
 
+// The commit's wait for standbys also ends on a cancel or the postmaster's death, and a session can
+// turn it off. A failover could then take the commit away, so the branches are left to ask.
+void CommitBranches() {
+  if (std::any_of(g_branches, g_branches + g_branch_count,
+                  [](const Branch& branch) { return branch.prepared; }) &&
+      !AwaitSurvival(XactLastCommitEnd)) {
+    CloseBranches();
+    ereport(WARNING, (errmsg("the transaction has not committed at the other sites yet"),
+                      errdetail("They commit it when this site's synchronous standbys have it.")));
+  }
+  EndBranches("COMMIT PREPARED");
+}
+
 // Does not raise. A branch that fails is closed, and the transaction can then no longer commit.
 void RollBackTo(Branch& branch, int level) {
   char text[64];
@@ -309,7 +323,7 @@ void EndTransactionOfBranches(XactEvent event) {
       g_all_current.reset();
       break;
     case XACT_EVENT_COMMIT:
-      EndBranches("COMMIT PREPARED");
+      CommitBranches();
       break;
     case XACT_EVENT_ABORT:
       ForgetEagerRows();

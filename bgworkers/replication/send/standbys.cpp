@@ -2,10 +2,14 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "miscadmin.h"
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
 #include "storage/lwlock.h"
 }
+
+#include "pgcommon/quorum_flush.h"
+#include "pgcommon/stopwatch.h"
 
 namespace pgquorum::replication::server {
 
@@ -20,4 +24,23 @@ XLogRecPtr SurvivingEnd() {
   return end;
 }
 
+bool AwaitSurvival(XLogRecPtr end) {
+  constexpr int kSurvivalTimeoutMs = 2'000;
+  constexpr int kSurvivalPollUs = 1'000;
+  const Stopwatch waited = Stopwatch::Started();
+  // Not SurvivingEnd(): a session reloads no configuration while it commits.
+  while (pg::QuorumFlushLsn(end) < end) {
+    if (ProcDiePending != 0 || waited.HasRun(kSurvivalTimeoutMs)) {
+      return false;
+    }
+    pg_usleep(kSurvivalPollUs);
+  }
+  return true;
+}
+
 }  // namespace pgquorum::replication::server
+
+PGQUORUM_FUNCTION(pgquorum_commits_survive) {
+  PG_RETURN_BOOL(!RecoveryInProgress() &&
+                 pgquorum::replication::server::AwaitSurvival(GetFlushRecPtr(nullptr)));
+}

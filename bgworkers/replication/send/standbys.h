@@ -13,4 +13,7 @@ namespace pgquorum::replication::server {
 // as a commit waits for.
 XLogRecPtr SurvivingEnd();
 
+// Whether those standbys get the flushed log up to `end` within a short time. Does not raise.
+bool AwaitSurvival(XLogRecPtr end);
+
 }  // namespace pgquorum::replication::server

@@ -62,4 +62,23 @@ def the_new_primary_has_the_commit(test):
     assert outcome(sites) == [True, True]
 
 
-main(the_id_is_given_to_a_transaction_that_commits, the_id_is_still_in_the_future, the_new_primary_has_the_commit)
+def a_branch_waits_for_the_issuers_standby(test):
+    sites = test.cluster(FailingOver, own_roles=True, settings={"max_prepared_transactions": 10, "fsync": "off"}).group()
+    sites.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
+    sites.add_standby()
+    decided = ("SELECT pgquorum_internal.outcome_of(2, split_part(gid, ' ', 4)::xid8, split_part(gid, ' ', 8))"
+               " FROM pg_prepared_xacts")
+    # The first change reaches the standby late, the second never.
+    for change, go_on in (("ADD added int", lambda: sites.start("standby")), ("DROP added", sites.fail_over)):
+        with contextlib.closing(sites.admin("node2")) as session:
+            session.cursor().execute(f"BEGIN; SET LOCAL synchronous_commit = local; ALTER TABLE t {change}")
+            sites.stop("standby")
+            session.cursor().execute("COMMIT")
+            assert sites.at("node1", decided) == [(None,)]
+            assert "has not committed at the other sites yet" in "".join(session.notices)
+        go_on()
+        assert outcome(sites) == [True, True]
+
+
+main(the_id_is_given_to_a_transaction_that_commits, the_id_is_still_in_the_future, the_new_primary_has_the_commit,
+     a_branch_waits_for_the_issuers_standby)
