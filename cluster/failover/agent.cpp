@@ -47,7 +47,8 @@ bool DivergesAhead(const AgentInputs& in, NodeId self, const NodeReport* primary
          !in.cluster.IsVoterOfAnyRule(self) && !in.facts.foreign_timeline && !in.facts.restored &&
          in.facts.apply_delay_ms == 0 && ahead.timeline != primary->history.timeline &&
          primary->history.Compatible(ahead) &&
-         !primary->history.Contains({ahead.timeline, ahead.end});
+         (!primary->history.Contains({ahead.timeline, ahead.end}) ||
+          PGQUORUM_FAILOVER_BUG(kEarlyRewindOfPrefix));
 }
 
 // The report of another node that was appointed, by the start that the appointment names.

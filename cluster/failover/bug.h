@@ -25,6 +25,7 @@ enum class Bug {
   kCascadeCycle,          // follows replicatefrom tags that form a cycle
   kNoSourceFallback,      // stays with a source that sends nothing
   kDelayLifted,           // a delayed standby replays everything before it follows a new primary
+  kEarlyRewindOfPrefix,   // a starting node rewinds although its WAL ends before the fork
   // The coordinator's.
   kLongestWalWins,           // ignores timelines when it compares positions
   kRecruitOffByOne,          // one recruit fewer than |V| - n

@@ -67,6 +67,7 @@ constexpr CoreDefect kCore[] = {
     {"cascade-cycle", Bug::kCascadeCycle},
     {"no-source-fallback", Bug::kNoSourceFallback},
     {"delay-lifted", Bug::kDelayLifted},
+    {"early-rewind-of-prefix", Bug::kEarlyRewindOfPrefix},
     {"exclusion-ignored", Bug::kExclusionIgnored},
     {"fenced-in-quorum", Bug::kFencedInQuorum},
     {"preference-sticks", Bug::kPreferenceSticks},

@@ -425,6 +425,12 @@ void World::PgRepair(Node& node, NodeId source, bool rewind) {
     return;
   }
   coverage_.Hit(rewind ? Point::kRewind : Point::kReclone);
+  const bool sound = !node.repair_interrupted && !node.restored && node.timelines.foreign == 0;
+  if (rewind && sound && node.pg.state == PgState::kStarting &&
+      node.cluster->appointment().epoch == global_.appointment().epoch &&
+      CommonPrefix(node.pg.wal, At(source).pg.wal) == node.pg.wal.size()) {
+    Fail("node " + IdText(node.id) + " gives up a replay of WAL that the primary has too");
+  }
   if (!node.repair_interrupted && node.timelines.foreign == 0) {
     node.pg.backup = node.pg.wal;
   }
