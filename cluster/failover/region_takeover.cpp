@@ -52,11 +52,15 @@ TimeNs LastSignOfHome(const CoordinatorInputs& in) {
 
 }  // namespace
 
+bool TakeoverIsAutomatic(const Settings& settings) {
+  return settings.multi_region() && !settings.sync_regions() && settings.automatic_failover &&
+         settings.region_failover == Settings::RegionFailover::kAutomatic;
+}
+
 std::optional<Revoke> AutomaticTakeover(const CoordinatorInputs& in, CoordinatorOutput& out) {
   const ClusterState& cluster = in.cluster;
   const Settings& settings = cluster.settings();
-  if (!settings.multi_region() || settings.sync_regions() || !settings.automatic_failover ||
-      settings.region_failover != Settings::RegionFailover::kAutomatic ||
+  if (!TakeoverIsAutomatic(settings) ||
       (cluster.recruiting() && cluster.recruiting()->accept_loss)) {
     return std::nullopt;
   }

@@ -1,4 +1,4 @@
-// Internal to the coordinator: when the primary leaves its region.
+// When the primary leaves its region.
 #pragma once
 
 #include <optional>
@@ -7,6 +7,9 @@
 #include "cluster/failover/coordinator.h"
 
 namespace pgquorum::failover {
+
+// Whether another region takes over by itself, at the cost of commits.
+bool TakeoverIsAutomatic(const Settings& settings);
 
 // The revoke with which another region takes over from a lost one, once that is due.
 std::optional<Revoke> AutomaticTakeover(const CoordinatorInputs& in, CoordinatorOutput& out);

@@ -10,6 +10,7 @@
 #include "cluster/failover/login_evidence.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/partner_status.h"
+#include "cluster/failover/region_takeover.h"
 #include "cluster/failover/regions.h"
 
 #include "base/pure.h"
@@ -139,9 +140,7 @@ class WayFinder {
   }
 
   void HoldTakeover() {
-    const failover::Settings& settings = cluster_.settings();
-    if (settings.multi_region() && !settings.sync_regions() && settings.automatic_failover &&
-        settings.region_failover == failover::Settings::RegionFailover::kAutomatic) {
+    if (TakeoverIsAutomatic(cluster_.settings())) {
       steps_.push_back(
           {"another region takes over after region_failover_timeout, and may lose commits",
            "To keep them, pause automatic failover first.", "pgquorum cluster pause"});

@@ -5,6 +5,7 @@
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 #include "cluster/failover/test/coordinator_fixture.h"
 
 namespace pgquorum::consensus {
@@ -157,6 +158,18 @@ TEST(WayOut, ATakeoverThatLosesCommitsIsHeldFirst) {
   EXPECT_EQ(b.Commands().front(), "pgquorum cluster pause");
   b.Set("automatic_failover", "off");
   EXPECT_EQ(b.Commands().front(), kStartCommand);
+}
+
+TEST(WayOut, OneRegionGoesOnAloneOnlyIfItHasEveryCommit) {
+  Stranded b;
+  b.Set("ha_mode", "multi_region");
+  b.Put(kRegionSpace, "west", "node1");
+  b.Put(kRegionSpace, "east", "node2,node3");
+  b.Set("inter_region_replication", "sync");
+  b.Kill(kA);
+  EXPECT_EQ(b.Commands(), Lines{"pgquorum config set inter_region_replication async"});
+  b.peers[kC].report->whole = false;
+  EXPECT_EQ(b.Commands(), (Lines{kStartCommand, ""}));
 }
 
 TEST(WayOut, AStateThatIsNotListedGetsTheSafeAdvice) {
