@@ -4,6 +4,7 @@
 
 #include "cli/common/console.h"
 #include "cli/common/rows_json.h"
+#include "pgcommon/version.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -24,15 +25,18 @@ Status Explain(Connection& connection, Status error) {
   if (missing.message() == error.message()) {
     return error;
   }
-  const Result<Rows> version =
-      connection.Query("SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'pgquorum'");
+  const Result<Rows> version = connection.Query(
+      "SELECT extversion, system.version() FROM pg_catalog.pg_extension WHERE extname = "
+      "'pgquorum'");
   if (!version.ok() || version.value().values.empty()) {
     return missing;
   }
   return Status::Error(error.sqlstate(), kTooOld)
-      .WithDetail("It has version " + version.value().Text(0, "extversion") + ": " +
-                  error.message() + ".")
-      .WithHint("When every node is upgraded, run ALTER EXTENSION pgquorum UPDATE on the primary.");
+      .WithDetail("It has version " + version.value().Text(0, "extversion") +
+                  ", and this node runs the library of " + version.value().Text(0, "version") +
+                  ": " + error.message() + ".")
+      .WithHint(std::string("Upgrade every node to ") + kVersion +
+                ", and then run ALTER EXTENSION pgquorum UPDATE on the primary.");
 }
 
 }  // namespace
