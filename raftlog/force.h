@@ -2,8 +2,8 @@
 //
 // The one thing that Raft itself can never do: the survivors are fewer than a majority, so nothing
 // they decide is safe against what the lost ones may know. Entries that only those had are given
-// up. What it costs, and what a person must make sure of before: docs/failover.md, Emergency
-// commands.
+// up. What it costs, and what a person must make sure of before: docs/operate/failover.md,
+// Emergency commands.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
 // Administration statements that PostgreSQL cannot parse, as calls of functions in the schema
-// "system" (docs/statements.md).
+// "system" (docs/operate/statements.md).
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // Applies the cluster's parameters to this server, reports what is in force, and keeps its standby
-// limits at least as high as the primary's (docs/parameters.md). Main thread only.
+// limits at least as high as the primary's (docs/operate/configuration.md). Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The durable pledge of a node (docs/failover.md).
+// The durable pledge of a node (docs/internals/failover-protocol.md).
 //
 // Only POSIX: usable before PostgreSQL has anything running.
 #pragma once

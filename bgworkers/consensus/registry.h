@@ -1,4 +1,4 @@
-// What a file in commands/ or views/ needs to add an SQL function (docs/extending.md).
+// What a file in commands/ or views/ needs to add an SQL function (docs/internals/extending.md).
 //
 // Handlers run in the consensus worker's main loop: they must not block or call PostgreSQL.
 #pragma once

@@ -1,4 +1,5 @@
-// What a file in tasks/ needs to do periodic work in the consensus worker (docs/extending.md).
+// What a file in tasks/ needs to do periodic work in the consensus worker
+// (docs/internals/extending.md).
 //
 // Tasks run in the worker's main loop: they must not block, and call PostgreSQL only through
 // postgres/postgres_guard.h.

@@ -1,4 +1,4 @@
-// A Linux watchdog device, or a FIFO that stands in for one (docs/fencing.md).
+// A Linux watchdog device, or a FIFO that stands in for one (docs/operate/fencing.md).
 #pragma once
 
 #include <string>

@@ -26,8 +26,9 @@ constexpr char kMembers[] =
     "FROM system.cluster_health h JOIN system.cluster_members m USING (node_id) "
     "ORDER BY h.role = 'primary', h.node_id";
 
-// Nodes whose last start kept a standby limit above the configured value (docs/parameters.md), the
-// lowest configuration first. The second column: only a primary with those limits can change that.
+// Nodes whose last start kept a standby limit above the configured value
+// (docs/operate/configuration.md), the lowest configuration first. The second column: only a
+// primary with those limits can change that.
 constexpr char kHeldUp[] =
     "WITH limits AS MATERIALIZED (SELECT * FROM system.cluster_parameters WHERE name IN "
     "('max_connections', "

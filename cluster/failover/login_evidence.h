@@ -1,5 +1,5 @@
-// What the members' logins to each other say about a node (docs/failover.md, "Failure detection").
-// Only recent reports count, and only attempts at the node's present start.
+// What the members' logins to each other say about a node (docs/operate/failover.md, "Failure
+// detection"). Only recent reports count, and only attempts at the node's present start.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // The mark: what this node knows about its data directory that no copy of the directory can know.
 // A directory that was put back from a copy lacks what the node has acknowledged since, and must
-// not stand for it (docs/failover.md, Restored data directories).
+// not stand for it (docs/operate/failover.md, Restored data directories).
 //
 //   STATE/mark             Mark    how often the server was started on the directory, and a
 //                                  position that its WAL has reached for certain

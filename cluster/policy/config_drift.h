@@ -1,4 +1,4 @@
-// How the configurations of the data nodes differ (docs/configuration-drift.md).
+// How the configurations of the data nodes differ (docs/operate/configuration-drift.md).
 #pragma once
 
 #include <cstdint>

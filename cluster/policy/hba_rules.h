@@ -1,4 +1,4 @@
-// What pgquorum itself judges of a pg_hba.conf (docs/configuration-drift.md). The syntax is
+// What pgquorum itself judges of a pg_hba.conf (docs/operate/configuration-drift.md). The syntax is
 // PostgreSQL's to judge, and the tokens are those of its lexer.
 #pragma once
 

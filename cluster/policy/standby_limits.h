@@ -1,5 +1,6 @@
 // The five parameters that a hot standby needs at least as high as its primary. Every start of a
-// member is a hot standby's, so they cannot simply follow the configuration (docs/parameters.md).
+// member is a hot standby's, so they cannot simply follow the configuration
+// (docs/operate/configuration.md).
 #pragma once
 
 #include <array>

@@ -1,5 +1,6 @@
-// What an administrator can do about a cluster without a primary (docs/failover.md, "Without a
-// primary"). Any node can tell, from the applied state and the reports. No step gives up a commit.
+// What an administrator can do about a cluster without a primary (docs/operate/failover.md,
+// "Without a primary"). Any node can tell, from the applied state and the reports. No step gives up
+// a commit.
 #pragma once
 
 #include <string>

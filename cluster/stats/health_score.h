@@ -1,4 +1,4 @@
-// The health score: a weighted mean of five parts (docs/monitoring.md).
+// The health score: a weighted mean of five parts (docs/monitor/health.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The generic entry points of commands and views (docs/extending.md).
+// The generic entry points of commands and views (docs/internals/extending.md).
 #include "extension/api/worker_call.h"
 
 extern "C" {

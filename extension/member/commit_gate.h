@@ -1,5 +1,5 @@
-// The fence inside the committing backend: docs/failover.md, "Why two primaries cannot both
-// acknowledge".
+// The fence inside the committing backend: docs/internals/failover-protocol.md, "Why two primaries
+// cannot both acknowledge".
 //
 // A transaction with a transaction id may begin to commit on a member only while the consensus
 // worker holds the gate open and its lease has not run out. The check is at pre-commit, the last

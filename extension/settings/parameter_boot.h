@@ -1,4 +1,5 @@
-// Keeps changes of parameters from leaving a member unable to start (docs/parameters.md).
+// Keeps changes of parameters from leaving a member unable to start
+// (docs/operate/configuration.md).
 #pragma once
 
 namespace pgquorum::hooks {

@@ -1,4 +1,4 @@
-// From a parsed request to its response (docs/http.md).
+// From a parsed request to its response (docs/reference/http.md).
 #pragma once
 
 #include <functional>

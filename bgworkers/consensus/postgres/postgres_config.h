@@ -47,7 +47,7 @@ struct Upstream {
 };
 
 // `node2.t7`: the name under which a standby counts for commits of timeline 7. With the timeline in
-// the name a standby on another history never counts (docs/failover.md).
+// the name a standby on another history never counts (docs/internals/failover-protocol.md).
 std::string StandbyName(std::string_view node, failover::Timeline timeline);
 
 // The server keeps no more of primary_conninfo than this for the walreceiver (MAXCONNINFO,

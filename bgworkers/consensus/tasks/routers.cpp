@@ -50,7 +50,7 @@ class RouterLauncher : public Task {
     if (state.Now() - absent_since_ > kAbsenceTimeout && state.current) {
       Complain(
           "the router does not log in; check that pg_hba.conf and pg_ident.conf have its entries "
-          "(docs/router.md)");
+          "(docs/connect/router.md)");
     }
     return state.Now() + 500 * kMs;
   }
