@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "base/utc_time.h"
 #include "monitoring/alerts/text.h"
 
 #include "base/pure.h"
@@ -20,33 +21,17 @@ std::string Dump(const Json& json) {
 
 // ISO 8601 in UTC, or with `mail` the form of RFC 5322.
 std::string TimeText(int64_t unix_us, bool mail = false) {
-  constexpr int64_t kLastSecond = 253'402'300'799;  // of the year 9999
-  const int64_t seconds = std::clamp<int64_t>(unix_us / 1'000'000, 0, kLastSecond);
-  const auto time = static_cast<int>(seconds % 86'400);
-  auto day = static_cast<int>(seconds / 86'400);
-  int year = 1970;
-  int month = 0;
-  while (true) {
-    const bool leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    const int days = std::array{31, leap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}.at(
-        static_cast<std::size_t>(month));
-    if (day < days) {
-      break;
-    }
-    day -= days;
-    month = (month + 1) % 12;
-    year += month == 0 ? 1 : 0;
-  }
+  const UtcTime time(unix_us);
   std::array<char, 96> text{};
   if (mail) {
     const char* months = "JanFebMarAprMayJunJulAugSepOctNovDec";
-    (void)snprintf(text.data(), text.size(), "%02d %.3s %d %02d:%02d:%02d +0000", day + 1,
-                   months + std::ptrdiff_t{3} * month, year, time / 3600, time / 60 % 60,
-                   time % 60);
+    (void)snprintf(text.data(), text.size(), "%02d %.3s %d %02d:%02d:%02d +0000", time.day,
+                   months + std::ptrdiff_t{3} * (time.month - 1), time.year, time.hour, time.minute,
+                   time.second);
   } else {
-    (void)snprintf(text.data(), text.size(), "%d-%02d-%02dT%02d:%02d:%02d.%03dZ", year, month + 1,
-                   day + 1, time / 3600, time / 60 % 60, time % 60,
-                   static_cast<int>(unix_us / 1000 % 1000));
+    (void)snprintf(text.data(), text.size(), "%d-%02d-%02dT%02d:%02d:%02d.%03dZ", time.year,
+                   time.month, time.day, time.hour, time.minute, time.second,
+                   time.microsecond / 1000);
   }
   return text.data();
 }
