@@ -227,6 +227,8 @@ class Player:
         self._note(*setup.before(1, True))
         setup.catch_up()
         wanted = state.read(plain.address(), setup.without_own)
+        if not setup.shares_unlogged_rows:
+            wanted.tables = {name: table for name, table in wanted.tables.items() if table.logged}
         for node in setup.copies():
             got = state.read(setup.address(node), setup.without_own)
             before = before or got.tables

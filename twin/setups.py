@@ -39,6 +39,7 @@ class Setup:
     events: tuple[str, ...] = ("switchover", "kill", "dump", "backup")
     small_events: tuple[str, ...] = ("switchover", "kill", "dump")
     database_settings: dict[str, str] = {}
+    shares_unlogged_rows = True
     # Not those that wait for this query's own snapshot, as CREATE INDEX CONCURRENTLY does.
     waiters_query = "SELECT pid FROM pg_locks WHERE NOT granted AND array_remove(pg_blocking_pids(pid), pg_backend_pid()) <> '{}'"
 
@@ -232,6 +233,7 @@ class Sites(Setup):
 
     name = "sites"
     small_events = ("kill", "dump")  # the first site is a lone server too
+    shares_unlogged_rows = False
     SETTINGS = SERVER_SETTINGS | {"wal_sender_timeout": "60s", "max_prepared_transactions": 10}
     CAPTURE = re.compile(r"(?s)^.*\bzz_pgquorum_.*|^ALTER TABLE ONLY (\"[^\"]*\"|[^\"\s])+ REPLICA IDENTITY FULL;\n", re.M)
     SPREAD = re.compile(r"^ +(START WITH|INCREMENT BY) \d+\n", re.M)
