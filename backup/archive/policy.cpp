@@ -215,6 +215,7 @@ std::string Policy::FindProblem(const Facts& facts, const Progress* progress) {
     return push_retry_.error;
   }
   if (!pending) {
+    inherited_problem_.clear();
     return "";
   }
   const Lsn position = progress->position();
@@ -231,7 +232,9 @@ std::string Policy::FindProblem(const Facts& facts, const Progress* progress) {
              holder->name + ", which may have it";
     }
   }
-  return facts.now - *pending_since_ >= kStallTime ? "no file was archived for a minute" : "";
+  return facts.now - *pending_since_ >= facts.stall_timeout
+             ? "no file was archived within backup_stall_timeout"
+             : inherited_problem_;
 }
 
 std::optional<Progress> Policy::Update(const Facts& facts) {
@@ -240,6 +243,9 @@ std::optional<Progress> Policy::Update(const Facts& facts) {
     return std::nullopt;
   }
   Progress next = facts.progress ? *facts.progress : Begin(facts);
+  if (!FollowsOwnHistory(facts)) {
+    inherited_problem_ = next.problem;
+  }
   next.Follow(facts.history, facts.segment_size);
   Advance(facts, next);
   next.fetch_until = EndOfMissing(facts, next.position());
@@ -351,6 +357,9 @@ void Policy::Finish(const Task& task, const std::string& offered, Outcome outcom
     return;
   }
   pushed_ = task.file;
+  if (file.kind == Kind::kSegment) {
+    inherited_problem_.clear();
+  }
   if (file.kind == Kind::kHistory && file.timeline == history_next_) {
     history_next_ = history_next_ - 1;
   }

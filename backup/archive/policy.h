@@ -37,6 +37,7 @@ struct Facts {
   bool paused = false;    // no task may start, because a successor may take over
   std::optional<Progress> progress;
   std::vector<Peer> peers;
+  failover::TimeNs stall_timeout = 60'000 * failover::kMs;
 };
 
 // The names in pg_wal, and those with a status file.
@@ -56,7 +57,6 @@ struct Task {
 class Policy {
  public:
   static constexpr int kFailuresToReport = 3;
-  static constexpr failover::TimeNs kStallTime = 60'000 * failover::kMs;
 
   // While this is true, Survey() must precede Update() and Next().
   bool NeedsSurvey(const Facts& facts) const;
@@ -120,6 +120,7 @@ class Policy {
   Retry fetch_retry_;
   std::optional<failover::TimeNs> pending_since_;
   std::string problem_;
+  std::string inherited_problem_;  // of the last primary; it holds until this one does better
 };
 
 }  // namespace pgquorum::archive

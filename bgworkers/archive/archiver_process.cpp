@@ -12,6 +12,7 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
+#include "pgcommon/postmaster.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::archiver {
@@ -41,7 +42,9 @@ bool WorkerIsGone() {
 }  // namespace
 
 void HandleInterrupts() {
-  if (ShutdownRequestPending || WorkerIsGone()) {
+  // A shutdown signals all workers at once, but the consensus worker still has WAL to archive.
+  if ((ShutdownRequestPending && !(g_only_worker != 0 && pg::PostmasterIsStopping())) ||
+      WorkerIsGone()) {
     proc_exit(0);
   }
   if (ProcSignalBarrierPending) {

@@ -25,6 +25,9 @@ constexpr failover::TimeNs kArchiveSlotInterval = 1000 * failover::kMs;
 constexpr failover::TimeNs kProposeAgainAfter = 1000 * failover::kMs;
 // A primary that archives moves the record to its timeline at once.
 constexpr failover::TimeNs kPrimaryFollowsWithin = 5000 * failover::kMs;
+// Of a shutdown: within the minute that pg_ctl waits.
+constexpr failover::TimeNs kArchiveDrainTimeout = 30'000 * failover::kMs;
+constexpr failover::TimeNs kDrainQuorumTimeout = 5000 * failover::kMs;
 
 bool IsSettledHistory(const failover::ClusterState& cluster, const failover::History& history) {
   const failover::Appointment& appointment = cluster.appointment();
@@ -64,6 +67,7 @@ archive::Facts ArchiveKeeper::GatherFacts(const Inputs& in) {
   facts.unix_us = UnixMicroseconds();
   facts.segment_size = in.pg.control.wal_segment_size;
   facts.max_hold = static_cast<uint64_t>(cluster.settings().backup_max_wal_hold);
+  facts.stall_timeout = cluster.settings().backup_stall_timeout;
   facts.history = in.pg.history;
   facts.confirmed = Confirmed(in);
   facts.primary = in.primary && facts.confirmed;
@@ -210,7 +214,29 @@ void ArchiveKeeper::Serve(const Inputs& in, const archive::Facts& facts,
   }
 }
 
+bool ArchiveKeeper::Drain(failover::TimeNs now) {
+  const Lsn last = archived_ ? LastImportantRecord() : Lsn();
+  if (!last || last < archived_) {
+    return false;
+  }
+  drain_began_ = drain_began_ == 0 ? now : drain_began_;
+  if (advances_ && last >= drain_end_) {
+    drain_end_ = EndSegment();
+  }
+  if (advances_ &&
+      now - drain_began_ < (confirmed_ > last ? kArchiveDrainTimeout : kDrainQuorumTimeout)) {
+    return true;
+  }
+  ereport(
+      WARNING,
+      (errmsg("pgquorum: shutting down with WAL from %s on that is not archived",
+              failover::ToString(archived_).c_str()),
+       errhint("The next primary archives it. To stop a whole cluster, stop its primary first.")));
+  return false;
+}
+
 std::optional<failover::PutRecord> ArchiveKeeper::Step(const Inputs& in) {
+  archived_ = Lsn();
   if (Rest(in)) {
     return std::nullopt;
   }
@@ -221,6 +247,11 @@ std::optional<failover::PutRecord> ArchiveKeeper::Step(const Inputs& in) {
     return std::nullopt;
   }
   const archive::Facts facts = GatherFacts(in);
+  if (facts.records && facts.progress) {
+    archived_ = facts.progress->position();
+    confirmed_ = facts.confirmed;
+    advances_ = !facts.paused && policy_.problem().empty();
+  }
   if (facts.progress && in.now >= slot_due_) {
     HoldWal(in, archive::HoldFrom(facts.progress->position(), facts.history.end, facts.max_hold,
                                   facts.segment_size));

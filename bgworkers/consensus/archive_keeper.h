@@ -35,6 +35,11 @@ class ArchiveKeeper {
   std::optional<failover::PutRecord> Step(const Inputs& in);
   void Proposed(const Status& outcome, failover::TimeNs now);
 
+  // For a primary that shuts down without a successor: ends the segment, as PostgreSQL would after
+  // this worker has gone. Returns whether further turns may yet bring its last commits into the
+  // archive.
+  bool Drain(failover::TimeNs now);
+
   // For this node's health; empty: nothing is wrong.
   const std::string& warning() const { return warning_; }
 
@@ -60,6 +65,12 @@ class ArchiveKeeper {
   failover::TimeNs propose_due_ = 0;
   failover::TimeNs slot_due_ = 0;
   failover::TimeNs followed_at_ = 0;  // when the record last followed the primary's timeline
+  // Of the last Step() as the primary.
+  Lsn archived_;  // zero: there is no archive
+  Lsn confirmed_;
+  bool advances_ = false;
+  Lsn drain_end_;  // of the last segment that Drain() has ended
+  failover::TimeNs drain_began_ = 0;
   std::string slot_error_;
   std::string worker_error_;
   std::string survey_error_;

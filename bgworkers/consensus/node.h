@@ -56,6 +56,8 @@ class Node {
   bool finished() const {
     return agent_.state() != failover::AgentState::kPrimary || server_.stopping();
   }
+  // Nobody has taken over. True while the last WAL is on its way into the archive.
+  bool DrainArchive(failover::TimeNs now) { return maintenance_.DrainArchive(now); }
   // The Raft log could not be written, or an invariant broke: the worker must end.
   const std::optional<Status>& fatal() const { return node_.fatal(); }
 

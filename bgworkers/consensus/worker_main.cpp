@@ -27,6 +27,7 @@ extern "C" {
 #include "bgworkers/consensus/setting_values.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/own_signal.h"
+#include "pgcommon/postmaster.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -129,11 +130,13 @@ void Loop(Node& node) {
       ReportAndExit(*node.fatal());
     }
     if (farewell_until != 0) {
-      if (node.finished() || static_cast<failover::TimeNs>(shmem::BootTimeNs()) >= farewell_until) {
+      const auto now = static_cast<failover::TimeNs>(shmem::BootTimeNs());
+      if (node.finished() ||
+          (now >= farewell_until && !(pg::PostmasterIsStopping() && node.DrainArchive(now)))) {
         EndWaiters();
         proc_exit(1);
       }
-      next = std::min(next, farewell_until);
+      next = now < farewell_until ? std::min(next, farewell_until) : next;
     }
     Wait(set, next);
   }

@@ -131,9 +131,17 @@ TEST_F(ArchivePolicy, RetriesWithPausesAndReportsTheThirdFailure) {
   EXPECT_EQ(facts_.progress->problem, "");
 }
 
+TEST_F(ArchivePolicy, KeepsItsPredecessorsProblemUntilASegmentIsArchived) {
+  facts_.progress->problem = "the disk is full";
+  Record();
+  EXPECT_EQ(facts_.progress->problem, "the disk is full");
+  EXPECT_EQ(Offer(kOwnHistory).back(), "release");
+  EXPECT_EQ(facts_.progress->problem, "");
+}
+
 TEST_F(ArchivePolicy, ReportsACommandThatHangs) {
   Record();
-  facts_.now += Policy::kStallTime - 1;
+  facts_.now += facts_.stall_timeout - 1;
   Record();
   EXPECT_EQ(policy_.problem(), "");
   facts_.now += 1;

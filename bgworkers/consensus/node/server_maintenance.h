@@ -30,6 +30,8 @@ class ServerMaintenance {
   void KeepFailoverSlots(failover::TimeNs now);
   void KeepArchive(failover::TimeNs now, failover::AgentState state,
                    failover::TimeNs lease_deadline);
+  // While the server shuts down.
+  bool DrainArchive(failover::TimeNs now) { return archive_.Drain(now); }
   // Once a second.
   void ReconcileSlots();
 

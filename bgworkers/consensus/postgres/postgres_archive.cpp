@@ -11,6 +11,7 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "access/xlog_internal.h"
 #include "replication/slot.h"
 #include "storage/lwlock.h"
 #include "storage/spin.h"
@@ -102,6 +103,17 @@ Status HoldWalForArchive(failover::Lsn from) {
 
 failover::Lsn QuorumFlush(failover::Lsn own_flush) {
   return failover::Lsn(pg::QuorumFlushLsn(own_flush.value()));
+}
+
+failover::Lsn LastImportantRecord() {
+  return failover::Lsn(GetLastImportantRecPtr());
+}
+
+failover::Lsn EndSegment() {
+  XLogRecPtr end = InvalidXLogRecPtr;
+  const Status status = Guarded("could not switch the WAL segment",
+                                [&] { end = RequestXLogSwitch(/*mark_unimportant=*/true); });
+  return failover::Lsn(status.ok() ? end : InvalidXLogRecPtr);
 }
 
 void RequestWalFlush(failover::Lsn end) {

@@ -23,6 +23,12 @@ Status HoldWalForArchive(failover::Lsn from);
 // On a primary: how far the standbys that a commit would wait for have flushed.
 failover::Lsn QuorumFlush(failover::Lsn own_flush);
 
+// On a primary: where the last record begins that is worth archiving.
+failover::Lsn LastImportantRecord();
+// On a primary: switches to the next WAL segment. Returns the end of the switch; zero if it has
+// failed.
+failover::Lsn EndSegment();
+
 // Has the WAL writer flush up to `end` soon. Does not wait.
 void RequestWalFlush(failover::Lsn end);
 
