@@ -40,17 +40,47 @@ const Job* NewestJob(const BackupState& state, Predicate matches) {
   return nullptr;
 }
 
+// A check of files cannot see pages, and a test restore reads only its own backup.
+bool Mends(const Job& later, const Job& failed) {
+  return later.state == JobState::kSucceeded &&
+         (failed.takes_backup() ? later.takes_backup()
+                                : later.kind == failed.kind && later.backup >= failed.backup);
+}
+
+// The newest failed job of the same sort as `kind` that no later one has mended.
+const Job* OpenFailure(const BackupState& state, JobKind kind) {
+  return NewestJob(state, [&](const Job& job) {
+    const auto mends = [&](const Job& other) { return other.id > job.id && Mends(other, job); };
+    return job.state == JobState::kFailed &&
+           (job.takes_backup() ? JobKind::kFull : job.kind) == kind &&
+           NewestJob(state, mends) == nullptr;
+  });
+}
+
+std::vector<const Job*> OpenFailures(const BackupState& state) {
+  std::vector<const Job*> failures = {OpenFailure(state, JobKind::kFull),
+                                      OpenFailure(state, JobKind::kTestRestore),
+                                      OpenFailure(state, JobKind::kChecksums)};
+  std::erase(failures, nullptr);
+  return failures;
+}
+
+bool IsLost(const BackupState& state, const RestorePoint& point) {
+  return state.CanRecoverLatest() &&
+         std::ranges::none_of(state.backups, [&](const BackupSet& backup) {
+           return backup.stop <= point.lsn && (backup.wal_open || point.lsn <= backup.wal_end);
+         });
+}
+
 // ---- a change of repository --------------------------------------------------------------------
 
-// Pins stay if only its check is repeated, or the next expiry would take their backups.
-Write ForgetRepository(const RecordStore& records, const BackupState& state, const Repository& next,
-                       int64_t now_us) {
+// Restore points stay: the next repository may be this one, moved, and its expiry must know the
+// pins.
+Write ForgetRepository(const RecordStore& records, const BackupState& state, int64_t now_us) {
   if (const Job* job = NewestJob(state, [](const Job& one) { return one.pending(); })) {
     return StoreJob(records, Ended(*job, JobState::kCancelled, kRepositoryChanged, now_us));
   }
-  const Write set = RemoveAny(records, kSetSpace);
-  const bool same = state.repository && state.repository->location == next.location;
-  return set || same ? set : RemoveAny(records, kPointSpace);
+  return RemoveAny(records, kSetSpace);
 }
 
 // A position that stands still would later be taken for a gap.
@@ -59,7 +89,10 @@ Write EndBackups(const RecordStore& records, const BackupState& state,
   if (state.repository) {
     return Replace(records, kConfigSpace, kRepositoryKey, "");
   }
-  Write write = ForgetRepository(records, state, {}, facts.now_us);
+  Write write = ForgetRepository(records, state, facts.now_us);
+  for (const auto& [name, point] : state.points) {
+    write = write || point.pinned ? write : Replace(records, kPointSpace, name, "");
+  }
   if (!write && !facts.archives_anyway) {
     write = RemoveAny(records, archive::kRecordSpace);
   }
@@ -95,7 +128,7 @@ Write DecideChange(const RecordStore& records, const BackupState& state, Reposit
     change.refusal = *objection;
     return Replace(records, kConfigSpace, kChangeKey, Encode(change));
   }
-  const Write write = ForgetRepository(records, state, change.repository, facts.now_us);
+  const Write write = ForgetRepository(records, state, facts.now_us);
   return write ? write : Replace(records, kConfigSpace, kRepositoryKey, Encode(change.repository));
 }
 
@@ -254,17 +287,19 @@ Write StepJobs(const RecordStore& records, const BackupState& state, uint64_t re
 Write Prune(const RecordStore& records, const BackupState& state) {
   // The next drill is counted from the last test restore, or else from the first job.
   const Job* tested = state.LastTestRestore();
+  const std::vector<const Job*> failures = OpenFailures(state);
   const auto oldest = std::ranges::find_if(state.jobs, [&](const auto& job) {
-    return job.first != (tested != nullptr ? tested->id : state.jobs.begin()->first);
+    // A failure must not outlast the job that has mended it.
+    const bool counted_from =
+        job.second.state != JobState::kFailed &&
+        job.first == (tested != nullptr ? tested->id : state.jobs.begin()->first);
+    return !counted_from && std::ranges::count(failures, &job.second) == 0;
   });
   if (state.jobs.size() > kMaxEndedJobs && !oldest->second.pending()) {
     return Replace(records, kJobSpace, std::to_string(oldest->first), "");
   }
   for (const auto& [name, point] : state.points) {
-    const auto reaches = [lsn = point.lsn](const BackupSet& backup) {
-      return backup.stop <= lsn && (backup.wal_open || lsn <= backup.wal_end);
-    };
-    if (!point.pinned && state.CanRecoverLatest() && std::ranges::none_of(state.backups, reaches)) {
+    if (!point.pinned && IsLost(state, point)) {
       return Replace(records, kPointSpace, name, "");
     }
   }
@@ -323,7 +358,7 @@ PutRecord NextResultWrite(const RecordStore& records, Job job, const WorkReport&
   return StoreJob(records, Ended(job, state, report.error, now_us));
 }
 
-std::string FindProblem(const BackupState& state, const std::vector<Runner>& runners) {
+std::string FindAccessProblem(const BackupState& state, const std::vector<Runner>& runners) {
   if (!state.repository) {
     return "";
   }
@@ -332,17 +367,22 @@ std::string FindProblem(const BackupState& state, const std::vector<Runner>& run
       return "node " + runner.name + ": " + runner.current.error;
     }
   }
-  if (state.progress && !state.progress->problem.empty()) {
-    return state.progress->problem;
+  return state.progress ? state.progress->problem : "";
+}
+
+std::string FindProblem(const BackupState& state, const std::vector<Runner>& runners) {
+  if (std::string problem = FindAccessProblem(state, runners);
+      !problem.empty() || !state.repository) {
+    return problem;
   }
-  for (const bool backups : {true, false}) {
-    const Job* last = NewestJob(state, [&](const Job& job) {
-      return job.takes_backup() == backups &&
-             (job.state == JobState::kSucceeded || job.state == JobState::kFailed);
-    });
-    if (last != nullptr && last->state == JobState::kFailed) {
-      return "job " + std::to_string(last->id) + " (" + NameOf(last->kind) +
-             ") failed: " + last->error;
+  if (const std::vector<const Job*> failures = OpenFailures(state); !failures.empty()) {
+    const Job& job = *failures.front();
+    return "job " + std::to_string(job.id) + " (" + NameOf(job.kind) + ") failed: " + job.error;
+  }
+  for (const auto& [name, point] : state.points) {
+    if (point.pinned && state.backups.size() < kMaxListedBackups && IsLost(state, point)) {
+      return "no backup in this repository reaches the pinned restore point \"" + name +
+             "\"; see system.drop_restore_point()";
     }
   }
   const bool cancelled =

@@ -63,6 +63,9 @@ failover::PutRecord NextResultWrite(const failover::RecordStore& records, Job jo
                                     const WorkReport& report, int64_t now_us,
                                     bool falls_back = false);
 
+// Why a node or the archiver cannot use the repository; empty if all can.
+std::string FindAccessProblem(const BackupState& state, const std::vector<Runner>& runners);
+
 // Why the cluster's backups are not in order; empty if they are, or if the first is under way.
 std::string FindProblem(const BackupState& state, const std::vector<Runner>& runners);
 

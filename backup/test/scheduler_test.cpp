@@ -156,6 +156,27 @@ TEST(Scheduler, AFailureShowsAndIsRetriedLater) {
   EXPECT_EQ(FindProblem(BackupState(cluster.records), cluster.facts.runners), "");
 }
 
+TEST(Scheduler, OnlyATestRestoreMendsOneThatHasFailed) {
+  ScheduledCluster cluster;
+  cluster.RunAll();
+  const auto problem_after = [&](JobKind kind, const char* label, const char* error = "") {
+    Job job = BackupState(cluster.records).NewJob(kind, "dba", cluster.facts.now_us);
+    job.backup = label;
+    cluster.Apply(StoreJob(cluster.records, job));
+    cluster.Settle();
+    cluster.Finish(cluster.Running().value_or(Job()), error);
+    cluster.RunAll();
+    return FindProblem(BackupState(cluster.records), cluster.facts.runners);
+  };
+  const std::string problem = problem_after(JobKind::kTestRestore, "b1000", "bad page");
+  EXPECT_EQ(problem, "job 3 (verify restore) failed: bad page");
+  for (std::size_t i = 0; i <= kMaxEndedJobs; ++i) {
+    ASSERT_EQ(problem_after(JobKind::kChecksums, "b1000"), problem);
+  }
+  EXPECT_EQ(problem_after(JobKind::kTestRestore, "b0999"), problem);
+  EXPECT_EQ(problem_after(JobKind::kTestRestore, "b1000"), "");
+}
+
 TEST(Scheduler, ARepositoryNeedsEveryNode) {
   ScheduledCluster cluster;
   cluster.RunAll();

@@ -19,6 +19,18 @@ bool IsBackupStandby(const NodeState& state, failover::NodeId node) {
          CanBeSource(cluster, state.peers, node, state.Now());
 }
 
+// A cluster that was deposed and reinstated archives nothing, so no later timeline corrects this.
+bool ArchiveEndsOnLostHistory(const backup::BackupState& backups, const NodeState& state) {
+  const failover::NodeReport* own = state.FreshReport(state.self);
+  if (state.cluster.IsPrimaryCluster() || !backups.repository || !backups.progress ||
+      own == nullptr) {
+    return false;
+  }
+  const failover::History& archived = backups.progress->history;
+  return own->history.timeline > archived.timeline &&
+         !own->history.Contains({archived.timeline, archived.end});
+}
+
 }  // namespace
 
 std::string BackupGossip::Encode() const {
@@ -62,7 +74,10 @@ std::vector<backup::Runner> BackupRunners(const NodeState& state) {
 
 BackupHealth JudgeBackups(const backup::BackupState& backups, const NodeState& state) {
   BackupHealth health;
-  health.problem = FindProblem(backups, BackupRunners(state));
+  health.problem = ArchiveEndsOnLostHistory(backups, state)
+                       ? "the repository ends with WAL that the promotion of the other cluster has "
+                         "discarded; restore from that cluster's backups"
+                       : FindProblem(backups, BackupRunners(state));
   for (const backup::BackupSet& set : backups.backups) {
     health.last_backup_us = set.restorable() ? set.finished_us : health.last_backup_us;
   }

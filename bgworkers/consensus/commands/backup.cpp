@@ -46,10 +46,11 @@ Result<CommandPlan> ConfigureBackup(const FunctionCall& call, const NodeState& s
   if (const Status valid = backup::ParseLocation(wanted.location).status(); !valid.ok()) {
     return valid;
   }
-  // One that fails is set up anew: it may have been lost.
+  // One that cannot be used is set up anew: it may have been lost. That forgets failed jobs.
   if (const BackupState now(state.cluster.records());
       now.repository && now.repository->location == wanted.location &&
-      now.repository->encrypted == wanted.encrypted && JudgeBackups(now, state).problem.empty()) {
+      now.repository->encrypted == wanted.encrypted &&
+      FindAccessProblem(now, BackupRunners(state)).empty()) {
     return CommandPlan{std::nullopt, [wanted](const NodeState&) { return Outcome(wanted.stanza); }};
   }
   return ChangeRepository(state, wanted);

@@ -73,7 +73,7 @@ void RecoveryWindowRows(const FunctionCall& /*call*/, const NodeState& state,
     rows.Time(window.first->finished_us + backup::kSecondUs);
     rows.Text(failover::ToString(window.first->stop));
     rows.Text(failover::ToString(window.last->wal_end));
-    rows.Bool(window.last->wal_open);
+    rows.Bool(window.last->wal_open && state.cluster.IsPrimaryCluster());
     rows.EndRow();
   }
 }
