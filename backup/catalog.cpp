@@ -26,14 +26,32 @@ void Catalog::TraceWal() {
     history_is_missing = history_is_missing || file.timeline > history.timeline;
   }
   history.end = present.empty() ? Lsn() : *present.rbegin() + segment_size;
+  std::erase_if(present, [this](Lsn segment) {
+    return damaged.contains(archive::SegmentFileName(history, segment, segment_size));
+  });
   for (BackupSet& backup : backups) {
+    if (damaged.contains(backup.parent)) {
+      damaged.insert(backup.label);
+    }
     Lsn end = archive::SegmentStart(backup.start, segment_size);
     while (present.contains(end)) {
       end = end + segment_size;
     }
-    backup.wal_end = end >= backup.stop && !IsAbandoned(history, backup) ? end : Lsn();
+    const bool usable = !damaged.contains(backup.label) && !IsAbandoned(history, backup);
+    backup.wal_end = usable && end >= backup.stop ? end : Lsn();
     backup.wal_open = backup.restorable() && end == history.end && !history_is_missing;
   }
+}
+
+void Catalog::Discard(const BackupSet& backup) {
+  // pgBackRest's labels begin with that of their full backup.
+  const std::string chain = backup.label.substr(0, backup.label.find('_')) + "_";
+  for (const BackupSet& one : backups) {
+    if (one.label == backup.label || one.label.starts_with(chain)) {
+      damaged.insert(one.label);
+    }
+  }
+  TraceWal();
 }
 
 const BackupSet* Catalog::Find(const std::string& label) const {
@@ -91,6 +109,10 @@ std::vector<RecoveryWindow> RecoveryWindows(const std::vector<BackupSet>& backup
     windows.back().last = &backup;
   }
   return windows;
+}
+
+std::string DescriptionFileName(uint64_t serial, Lsn since) {
+  return std::to_string(serial) + "." + std::to_string(since.value()) + ".cluster";
 }
 
 const char* NameOf(BackupKind kind) {

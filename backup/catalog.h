@@ -52,9 +52,19 @@ struct Catalog {
   std::vector<BackupSet> backups;                // oldest first
   bool chain_has_standby_backup = false;         // the newest full backup, or a later one
   std::set<std::string> with_fusion;             // labels of the backups that hold fusion tables
+  std::set<std::string> with_bad_pages =
+      {};  // ... and of those with a page whose checksum is wrong
+  // Segments and backups that are listed, but cannot be read. The archive does not end before them.
+  std::set<std::string> damaged = {};
+  // As in "15-1". A stanza that was upgraded also has the files of earlier servers.
+  std::string archive_id = {};
+  std::map<uint64_t, Lsn> descriptions = {};  // by serial number: since when each holds
 
   // Sets history.end, and wal_end and wal_open of each backup.
   void TraceWal();
+  // For a backup whose files could not be restored. The fault may be in any parent, so the next
+  // attempt takes the full backup of its chain, and then an older chain.
+  void Discard(const BackupSet& backup);
   const BackupSet* Find(const std::string& label) const;
   // The segments from that of `from` up to `end`.
   std::vector<std::string> Segments(Lsn from, Lsn end) const;
@@ -69,6 +79,9 @@ struct RecoveryWindow {
   const BackupSet* last = nullptr;
 };
 std::vector<RecoveryWindow> RecoveryWindows(const std::vector<BackupSet>& backups);
+
+// Of a ClusterDescription in the archive.
+std::string DescriptionFileName(uint64_t serial, Lsn since);
 
 const char* NameOf(BackupKind kind);
 

@@ -23,6 +23,19 @@ Status Unreadable(const std::string& what) {
   return Status::Error("XX001", "could not understand " + what);
 }
 
+// For a backup that pgquorum has not taken: `name` is the segment of `lsn`.
+uint64_t InferSegmentSize(const std::string& name, Lsn lsn, uint64_t presumed) {
+  const auto fits = [&](uint64_t size) {
+    const archive::WalFile file = archive::ParseWalFile(name, size);
+    return file.kind == archive::WalFile::Kind::kSegment &&
+           file.start == archive::SegmentStart(lsn, size);
+  };
+  for (uint64_t size = 1 << 20; size <= 1 << 30 && !fits(presumed); size *= 2) {
+    presumed = fits(size) ? size : presumed;
+  }
+  return presumed;
+}
+
 // Throws what nlohmann::json throws.
 std::optional<BackupSet> ReadBackup(const Json& json, uint64_t& segment_size) {
   const Json notes = json.value("annotation", Json::object());
@@ -44,14 +57,14 @@ std::optional<BackupSet> ReadBackup(const Json& json, uint64_t& segment_size) {
   backup.verified_us = static_cast<int64_t>(number_note(kVerifiedNote));
   backup.database_bytes = json.at("info").at("size");
   backup.stored_bytes = json.at("info").at("repository").at("delta");
-  const uint64_t size = number_note(kSegmentSizeNote);
-  segment_size =
-      std::has_single_bit(size) && size >= 1 << 20 && size <= 1 << 30 ? size : segment_size;
-  backup.timeline =
-      archive::ParseWalFile(json.at("archive").at("start").get<std::string>(), segment_size)
-          .timeline;
   backup.start = ParseLsn(json.at("lsn").at("start").get<std::string>()).value_or(Lsn());
   backup.stop = ParseLsn(json.at("lsn").at("stop").get<std::string>()).value_or(Lsn());
+  const std::string first_segment = json.at("archive").at("start");
+  const uint64_t size = number_note(kSegmentSizeNote);
+  segment_size = std::has_single_bit(size) && size >= 1 << 20 && size <= 1 << 30
+                     ? size
+                     : InferSegmentSize(first_segment, backup.start, segment_size);
+  backup.timeline = archive::ParseWalFile(first_segment, segment_size).timeline;
   return backup.timeline && backup.start && backup.stop >= backup.start ? std::optional(backup)
                                                                         : std::nullopt;
 }
@@ -68,7 +81,16 @@ Result<Catalog> ReadStanza(const Json& stanza) {
   }
   Catalog catalog;
   catalog.segment_size = kDefaultSegmentSize;
+  Json server;  // the last is the present one
+  for (const Json& one : stanza.at("db")) {
+    server = one.at("id");
+    catalog.archive_id =
+        one.at("version").get<std::string>() + "-" + std::to_string(server.get<uint32_t>());
+  }
   for (const Json& json : stanza.at("backup")) {
+    if (json.at("database").at("id") != server) {
+      continue;
+    }
     const std::optional<BackupSet> backup = ReadBackup(json, catalog.segment_size);
     if (!backup) {
       return Unreadable("pgBackRest's description of a backup");
@@ -77,12 +99,24 @@ Result<Catalog> ReadStanza(const Json& stanza) {
     if (json.value("annotation", Json::object()).contains(kFusionNote)) {
       catalog.with_fusion.insert(backup->label);
     }
+    if (json.value("error", false)) {
+      catalog.with_bad_pages.insert(backup->label);
+    }
     catalog.chain_has_standby_backup =
         json.value("annotation", Json::object()).contains(kStandbyNote) ||
         (catalog.chain_has_standby_backup && backup->kind != BackupKind::kFull);
     catalog.history.timeline = std::max(catalog.history.timeline, backup->timeline);
   }
   return catalog;
+}
+
+void AddDescription(std::string_view name, Catalog& catalog) {
+  const std::string_view rest = name.substr(name.find('.') + 1);
+  const uint64_t serial = ParseUnsigned(name.substr(0, name.find('.'))).value_or(0);
+  const Lsn since(ParseUnsigned(rest.substr(0, rest.find('.'))).value_or(0));
+  if (name == DescriptionFileName(serial, since)) {
+    catalog.descriptions[serial] = since;
+  }
 }
 
 }  // namespace
@@ -101,9 +135,10 @@ void AddWalListing(std::string_view listing, Catalog& catalog) {
   while (!listing.empty()) {
     const std::string_view path = TakeLine(listing);
     std::string_view name = path.substr(path.rfind('/') + 1);
-    if (name.ends_with(".tmp")) {
+    if (name.ends_with(".tmp") || !path.starts_with(catalog.archive_id + "/")) {
       continue;
     }
+    AddDescription(name, catalog);
     name = name.substr(0, name.find('-'));
     const archive::WalFile file = archive::ParseWalFile(name, catalog.segment_size);
     if (file.kind == Kind::kSegment || file.kind == Kind::kHistory) {
@@ -111,6 +146,18 @@ void AddWalListing(std::string_view listing, Catalog& catalog) {
     }
     if (file.kind == Kind::kHistory) {
       catalog.history.timeline = std::max(catalog.history.timeline, file.timeline);
+    }
+  }
+}
+
+void AddBackupListing(std::string_view listing, Catalog& catalog) {
+  std::set<std::string_view> folders;
+  while (!listing.empty()) {
+    folders.insert(TakeLine(listing));
+  }
+  for (const BackupSet& backup : catalog.backups) {
+    if (!folders.contains(backup.label)) {
+      catalog.damaged.insert(backup.label);
     }
   }
 }
@@ -138,6 +185,17 @@ Result<History> ParseHistoryFile(Timeline timeline, std::string_view text) {
     return Unreadable("the empty history file of timeline " + failover::IdText(timeline));
   }
   return history;
+}
+
+std::string FilesWithBadPages(std::string_view info) {
+  constexpr std::string_view kLabel = "error list: ";
+  constexpr std::size_t kMaxListBytes = 300;
+  const std::size_t at = info.find(kLabel);
+  if (at == std::string_view::npos) {
+    return "not known";
+  }
+  info.remove_prefix(at + kLabel.size());
+  return PrintableAscii(TakeLine(info).substr(0, kMaxListBytes));
 }
 
 std::string VerifyFindings(std::string_view output) {

@@ -22,10 +22,17 @@ inline constexpr char kVerifiedNote[] = "pgquorum_verified_us";
 // repository that cannot be read.
 Result<Catalog> ParseInfo(std::string_view json);
 
-// `repo-ls --recurse` of a stanza's archive: sets `wal_files` and `history.timeline`.
+// `repo-ls --recurse` of a stanza's archive: sets `wal_files`, `descriptions` and
+// `history.timeline`.
 void AddWalListing(std::string_view listing, Catalog& catalog);
 
+// `repo-ls` of a stanza's backups: one without a folder is damaged.
+void AddBackupListing(std::string_view listing, Catalog& catalog);
+
 Result<History> ParseHistoryFile(Timeline timeline, std::string_view text);
+
+// From `info --set`: a list for people, of limited length.
+std::string FilesWithBadPages(std::string_view info);
 
 // What `verify --output=text` complains of; empty if nothing. Its exit status does not tell.
 std::string VerifyFindings(std::string_view output);

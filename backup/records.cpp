@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "backup/text.h"
+#include "base/crc32c.h"
 #include "cluster/failover/codec.h"
 
 #include "base/pure.h"
@@ -56,6 +57,13 @@ auto Tie(Is<WorkOrder> auto& v) {
                   v.conninfo, v.report_file, v.segment_size, v.timeline, v.compression_level,
                   v.workers, v.bytes_per_second, v.retention, v.job, v.target, v.link, v.fusion);
 }
+auto Tie(Is<ClusterDescription> auto& v) {
+  return std::tie(v.settings, v.records);
+}
+// Fields that an earlier release lacks. They are left out while they have their defaults.
+auto Appended(Is<WorkOrder> auto& v) {
+  return std::tie(v.stall_timeout_us, v.description, v.described_since);
+}
 auto Tie(Is<WorkReport> auto& v) {
   return std::tie(v.phase, v.percent, v.error, v.sqlstate, v.result, v.listed, v.backups,
                   v.recovered_to);
@@ -78,6 +86,12 @@ std::string Encode(const T& value) {
   ByteWriter out;
   out.U8(kFormatVersion);
   failover::codec::Write(out, value);
+  if constexpr (requires { Appended(value); }) {
+    if (const T defaults = T(); Appended(value) != Appended(defaults)) {
+      std::apply([&](const auto&... field) { (failover::codec::Write(out, field), ...); },
+                 Appended(value));
+    }
+  }
   return std::move(out).Take();
 }
 
@@ -87,6 +101,11 @@ std::optional<T> Decode(std::string_view bytes) {
   const bool known = in.U8() == kFormatVersion;
   T value;
   failover::codec::Read(in, value);
+  if constexpr (requires { Appended(value); }) {
+    if (in.remaining() > 0) {
+      std::apply([&](auto&... field) { (failover::codec::Read(in, field), ...); }, Appended(value));
+    }
+  }
   return known && in.ok() ? std::optional(std::move(value)) : std::nullopt;
 }
 
@@ -104,6 +123,21 @@ template std::optional<Job> Decode(std::string_view);
 template std::optional<RestorePoint> Decode(std::string_view);
 template std::optional<WorkOrder> Decode(std::string_view);
 template std::optional<WorkReport> Decode(std::string_view);
+
+std::string SealDescription(const ClusterDescription& description) {
+  const std::string body = Encode(description);
+  ByteWriter out;
+  out.U32(Crc32c(body));
+  out.Raw(body);
+  return std::move(out).Take();
+}
+
+std::optional<ClusterDescription> UnsealDescription(std::string_view bytes) {
+  ByteReader in(bytes);
+  const uint32_t crc = in.U32();
+  const std::string_view body = in.Raw(in.remaining());
+  return crc == Crc32c(body) ? Decode<ClusterDescription>(body) : std::nullopt;
+}
 
 std::optional<Repository> ReadRepository(const failover::RecordStore& records) {
   return ReadRecord<Repository>(records, kRepositoryKey);

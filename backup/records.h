@@ -64,6 +64,14 @@ struct RestorePoint {
   bool pinned = false;
 };
 
+// What the administrator has configured in the cluster state, which no data directory has.
+struct ClusterDescription {
+  using Values = std::map<std::string, std::string>;
+  Values settings;
+  std::map<std::string, Values> records;  // by space
+  bool operator==(const ClusterDescription&) const = default;
+};
+
 // The first argument of `pgquorum` when the worker runs it.
 inline constexpr char kWorkArgument[] = "--backup-work";
 
@@ -104,6 +112,10 @@ struct WorkOrder {
   std::string target;  // kFlashback
   PrimaryLink link;
   bool fusion = false;  // the server has a fusion storage
+  // A server of 0.2.0 sends none of these.
+  int64_t stall_timeout_us = 60 * kSecondUs;
+  std::optional<ClusterDescription> description = {};  // for the primary's check to store
+  Lsn described_since = {};
 };
 
 // Replaced while the work goes on.
@@ -123,6 +135,10 @@ template <typename T>
 std::string Encode(const T& value);
 template <typename T>
 std::optional<T> Decode(std::string_view bytes);
+
+// As a file, with a checksum.
+std::string SealDescription(const ClusterDescription& description);
+std::optional<ClusterDescription> UnsealDescription(std::string_view bytes);
 
 struct BackupState {
   explicit BackupState(const failover::RecordStore& records);

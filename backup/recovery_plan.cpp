@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "base/text.h"
+#include "base/utc_time.h"
 #include "backup/retention.h"
 #include "backup/text.h"
 
@@ -24,8 +25,16 @@ Status Unreachable(std::string detail) {
       .WithHint("pgquorum backup windows shows what can be recovered.");
 }
 
-bool EndsTransaction(const WalEvent& event) {
-  return event.kind == WalEvent::Kind::kCommit || event.kind == WalEvent::Kind::kAbort;
+std::string InUtc(int64_t unix_us) {
+  return UtcTime(unix_us).Text() + " UTC";
+}
+
+std::string DescribeDamage(const Catalog& catalog) {
+  std::string text;
+  for (const std::string& name : catalog.damaged) {
+    text += (text.empty() ? " These are damaged or missing: " : ", ") + name;
+  }
+  return text.empty() ? text : text + ".";
 }
 
 class Planner {
@@ -35,8 +44,8 @@ class Planner {
   Result<RecoveryPlan> Latest() const {
     const BackupSet* backup = Newest([](const BackupSet&) { return true; });
     if (!backup->wal_open) {
-      return Unreachable("The archive has a gap at " + ToString(backup->wal_end) +
-                         ", and no backup after it. The last target before it is lsn:" +
+      return Unreachable(EndOfWal(*backup) +
+                         " No backup follows. The last target before it is lsn:" +
                          ToString(backup->wal_end) + ".");
     }
     return ToLsn(backup->wal_end);
@@ -51,44 +60,59 @@ class Planner {
       return ToCutBefore(*backup, lsn);
     }
     // Recovery stops at a record, and there may be none at or after the target.
-    const Found last =
-        FindLast(backup->start, backup->wal_end, [](const WalEvent&) { return true; });
-    if (!last.ok() || !last.value()) {
-      return last.ok() ? Unreachable("The backup's WAL cannot be read.") : last.status();
+    Lsn next;
+    const Status status =
+        ScanForwards(catalog_, read_, lsn, backup->wal_end, [&](const WalEvent& event) {
+          next = event.lsn;
+          return false;
+        });
+    if (!status.ok()) {
+      return status;
     }
-    const bool through_last = last.value()->lsn < lsn;
-    return Plan(*backup, "recovery_target_lsn", ToString(through_last ? last.value()->lsn : lsn),
-                through_last, "LSN " + ToString(lsn));
+    const std::string what = "LSN " + ToString(lsn);
+    return next ? Plan(*backup, StopPoint::Before(lsn, next), what)
+                : ToLastRecord(*backup, backup->wal_end, what);
   }
 
-  // Only a later commit shows that the archive has all commits up to a time.
+  // Only a later commit shows that the archive has all commits up to a time. Recovery does not go
+  // on until that one: DROP DATABASE removes the files before it commits.
   Result<RecoveryPlan> ToTime(const Target& target) const {
     const BackupSet* backup =
         Newest([&](const BackupSet& one) { return one.finished_us + kSecondUs <= target.time_us; });
     if (backup == nullptr) {
       return Unreachable("No backup ends a second or more before it.");
     }
-    const Found last = FindLast(backup->start, backup->wal_end,
-                                [](const WalEvent& event) { return !event.time.empty(); });
-    if (!last.ok()) {
-      return last.status();
+    WalEvent last;
+    bool complete = false;
+    const Status status =
+        ScanForwards(catalog_, read_, backup->stop, backup->wal_end, [&](const WalEvent& event) {
+          if (event.time_us > target.time_us) {
+            complete = event.ends_transaction() || event.cut;
+          } else if (event.time_us != 0) {
+            last = event;
+          }
+          return !complete;
+        });
+    if (!status.ok()) {
+      return status;
     }
-    if (!last.value() || last.value()->time <= target.text) {
+    if (!complete) {
       return Unreachable(EndOfWal(*backup) + " It has no transaction that ends after the target" +
-                         (last.value() ? "; the last ends at " + last.value()->time + " UTC" : "") +
+                         (last.lsn ? "; the last ends at " + InUtc(last.time_us) : "") +
                          ". All of it is recovered with lsn:" + ToString(backup->wal_end) + ".");
     }
     if (HasFusion(*backup)) {
       return ToCut(
           *backup, [&](const BackupSet& one) { return one.started_us > target.time_us; },
-          [&](const WalEvent& cut) { return cut.time <= target.text; });
+          [&](const WalEvent& cut) { return cut.time_us <= target.time_us; });
     }
-    return Plan(*backup, "recovery_target_time", target.text + "+00", true, target.text + " UTC");
+    const std::string what = InUtc(target.time_us);
+    return last.lsn ? Plan(*backup, StopPoint::After(last.lsn), what)
+                    : ToLastRecord(*backup, backup->stop, what);
   }
 
-  // The scan only chooses the backup. PostgreSQL finds the record itself, or fails.
-  Result<RecoveryPlan> ToRecord(const Matches& matches, const std::string& setting,
-                                const std::string& value, bool inclusive,
+  // The newest that matches.
+  Result<RecoveryPlan> ToRecord(const Matches& matches, bool inclusive,
                                 const std::string& what) const {
     const std::vector<RecoveryWindow> windows = RecoveryWindows(catalog_.backups);
     for (auto window = windows.rbegin(); window != windows.rend(); ++window) {
@@ -102,28 +126,62 @@ class Planner {
         if (HasFusion(backup)) {
           return ToCutBefore(backup, event->lsn);
         }
-        return Plan(backup, setting, value, inclusive,
-                    (inclusive ? "" : "just before ") + what + " at " + ToString(event->lsn));
+        const std::string where = what + " at " + ToString(event->lsn);
+        return inclusive ? Plan(backup, StopPoint::After(event->lsn), where)
+                         : ToEventBefore(backup, event->lsn, "just before " + where);
       }
     }
-    return Unreachable("The archived WAL after the oldest backup does not contain " + what + ".");
+    return Unreachable("The archived WAL after the oldest backup does not contain " + what + "." +
+                       DescribeDamage(catalog_));
   }
 
   Result<RecoveryPlan> ToEndOf(const std::string& label) const {
     const BackupSet* backup = catalog_.Find(label);
     if (backup == nullptr || !backup->restorable()) {
-      return Unreachable(backup == nullptr ? "There is no such backup."
-                                           : "The archive lacks the WAL of that backup.");
+      return Unreachable(backup == nullptr
+                             ? "There is no such backup."
+                             : "The repository lacks the files or the WAL of that backup." +
+                                   DescribeDamage(catalog_));
     }
     if (HasFusion(*backup)) {
       return ToCutBefore(*backup, backup->stop);
     }
-    return Plan(*backup, "recovery_target", "immediate", true, "the end of the backup");
+    return ToLastRecord(*backup, backup->stop, "the end of the backup");
   }
 
  private:
   bool HasFusion(const BackupSet& backup) const {
     return catalog_.with_fusion.contains(backup.label);
+  }
+
+  Lsn EndOfSegment(Lsn end) const {
+    return archive::SegmentStart(end - 1, catalog_.segment_size) + catalog_.segment_size;
+  }
+
+  // A record or the WAL ends at `end`.
+  Result<RecoveryPlan> ToLastRecord(const BackupSet& backup, Lsn end,
+                                    const std::string& what) const {
+    const Found found = FindLast(backup.start, EndOfSegment(end),
+                                 [end](const WalEvent& event) { return event.lsn < end; });
+    const std::optional<WalEvent> last = found.ok() ? found.value() : std::nullopt;
+    if (!last) {
+      return found.ok() ? Unreachable("The backup's WAL cannot be read.") : found.status();
+    }
+    return Plan(backup, StopPoint::After(last->lsn), what);
+  }
+
+  // As for a time, the same commits with the least of what is not committed.
+  Result<RecoveryPlan> ToEventBefore(const BackupSet& backup, Lsn record,
+                                     const std::string& what) const {
+    const Found found = FindLast(
+        backup.stop, EndOfSegment(record),
+        [record](const WalEvent& event) { return event.lsn < record && event.time_us != 0; });
+    if (!found.ok()) {
+      return found.status();
+    }
+    const std::optional<WalEvent>& last = found.value();
+    return last ? Plan(backup, StopPoint::After(last->lsn), what)
+                : ToLastRecord(backup, backup.stop, what);
   }
 
   // The last cut that `fits`. Its record lies before the end of any backup that `is_later`.
@@ -151,8 +209,8 @@ class Planner {
           ToString(last->chain - 1) + ".");
     }
     RecoveryPlan plan =
-        Plan(backup, "recovery_target_lsn", ToString(last->cut), false,
-             "the consistent cut at LSN " + ToString(last->cut) + ", " + last->time + " UTC");
+        Plan(backup, StopPoint::Before(last->cut, last->lsn),
+             "the consistent cut at LSN " + ToString(last->cut) + ", " + InUtc(last->time_us));
     plan.fusion_cut = last->cut;
     return plan;
   }
@@ -179,20 +237,15 @@ class Planner {
     return status.ok() ? Found(last) : status;
   }
 
-  static std::string EndOfWal(const BackupSet& backup) {
+  std::string EndOfWal(const BackupSet& backup) const {
     return (backup.wal_open ? "The archive ends at " : "The archive has a gap at ") +
-           ToString(backup.wal_end) + ".";
+           ToString(backup.wal_end) + "." + DescribeDamage(catalog_);
   }
 
-  RecoveryPlan Plan(const BackupSet& backup, const std::string& setting, const std::string& value,
-                    bool inclusive, const std::string& description) const {
+  RecoveryPlan Plan(const BackupSet& backup, const StopPoint& stop,
+                    const std::string& description) const {
     const Timeline timeline = catalog_.history.timeline;
-    RecoveryPlan plan = {backup,
-                         catalog_.Segments(backup.start, backup.wal_end),
-                         {{setting, value},
-                          {"recovery_target_inclusive", inclusive ? "on" : "off"},
-                          {"recovery_target_timeline",
-                           timeline == backup.timeline ? "current" : failover::IdText(timeline)}},
+    RecoveryPlan plan = {backup, catalog_.Segments(backup.start, backup.wal_end), stop, timeline,
                          description};
     if (const std::string file = archive::HistoryFileName(timeline);
         catalog_.wal_files.contains(file)) {
@@ -239,22 +292,60 @@ Result<Target> ParseTarget(std::string_view text) {
   return target;
 }
 
+std::map<std::string, std::string> RecoveryPlan::Settings() const {
+  return {{"recovery_target_lsn", ToString(stop.lsn)},
+          {"recovery_target_inclusive", stop.inclusive ? "on" : "off"},
+          {"recovery_target_timeline",
+           timeline == backup.timeline ? "current" : failover::IdText(timeline)}};
+}
+
+Status RecoveryPlan::CheckStop(std::string_view log) const {
+  const std::string side = stop.inclusive ? "after" : "before";
+  const std::string message = "recovery stopping " + side + " WAL location (LSN) \"";
+  const std::size_t at = log.find(message);
+  log.remove_prefix(at == std::string_view::npos ? log.size() : at + message.size());
+  const Lsn reached = ParseLsn(log.substr(0, log.find('"'))).value_or(Lsn());
+  if (reached >= stop.lsn && reached <= stop.limit) {
+    return Status::Ok();
+  }
+  return Status::Error("XX000", "the recovery did not stop at its target")
+      .WithDetail("It was to stop " + side + " " + ToString(stop.lsn) +
+                  (reached ? ", and stopped at " + ToString(reached) : "") + ".");
+}
+
+Status ScanForwards(const Catalog& catalog, const WalReader& read, Lsn from, Lsn end,
+                    const std::function<bool(const WalEvent&)>& visit) {
+  const uint64_t size = catalog.segment_size;
+  const Lsn first = archive::SegmentStart(from, size);
+  for (Lsn begin = first; begin < end;) {
+    const Lsn until = std::min(end, begin + (begin == first ? 1 : kSegmentsInScan) * size);
+    const Result<std::vector<WalEvent>> events = read(begin, until, end);
+    if (!events.ok()) {
+      return events.status();
+    }
+    for (const WalEvent& event : events.value()) {
+      if (event.lsn >= from && !visit(event)) {
+        return Status::Ok();
+      }
+    }
+    begin = until;
+  }
+  return Status::Ok();
+}
+
 Status ScanBackwards(const Catalog& catalog, const WalReader& read, Lsn from, Lsn end,
                      const std::function<bool(const WalEvent&)>& visit) {
   const uint64_t size = catalog.segment_size;
   const Lsn first = archive::SegmentStart(from, size);
-  // Most searches end in the last two segments.
+  // Most searches end in the last segment.
   for (Lsn until = end; until > first;) {
-    const Lsn begin = until - std::min(until - first, (until == end ? 2 : kSegmentsInScan) * size);
-    // One segment more, for the record that reaches into it.
-    Result<std::vector<WalEvent>> events = read(begin, std::min(end, until + size));
+    const Lsn begin = until - std::min(until - first, (until == end ? 1 : kSegmentsInScan) * size);
+    const Result<std::vector<WalEvent>> events = read(begin, until, end);
     if (!events.ok()) {
       return events.status();
     }
-    // The name of a prepared transaction can imitate a line, but not hide a later record.
-    std::ranges::stable_sort(events.value(), std::greater(), &WalEvent::lsn);
-    for (const WalEvent& event : events.value()) {
-      if (event.lsn < until && event.lsn >= std::max(from, begin) && !visit(event)) {
+    for (auto event = events.value().rbegin(); event != events.value().rend(); ++event) {
+      if (event->lsn >= from && !visit(*event)) {
         return Status::Ok();
       }
     }
@@ -266,15 +357,18 @@ Status ScanBackwards(const Catalog& catalog, const WalReader& read, Lsn from, Ls
 Result<RecoveryPlan> PlanRecovery(const Catalog& catalog, const Target& target,
                                   const WalReader& read) {
   if (std::ranges::none_of(catalog.backups, &BackupSet::restorable)) {
-    return Unreachable(catalog.backups.empty() ? "The repository has no backup."
-                                               : "The archive lacks the WAL of every backup.");
+    return Unreachable(catalog.backups.empty()
+                           ? "The repository has no backup."
+                           : "The repository lacks the files or the WAL of every backup." +
+                                 DescribeDamage(catalog));
   }
   Catalog offered = catalog;
   std::erase_if(offered.backups, [&](const BackupSet& one) {
     return !target.base.empty() && (one.label != target.base || !one.restorable());
   });
   if (offered.backups.empty()) {
-    return Unreachable("The repository has no restorable backup \"" + target.base + "\".");
+    return Unreachable("The repository has no restorable backup \"" + target.base + "\"." +
+                       DescribeDamage(catalog));
   }
   const Planner planner(offered, read);
   const std::string xid = std::to_string(target.xid);
@@ -288,13 +382,13 @@ Result<RecoveryPlan> PlanRecovery(const Catalog& catalog, const Target& target,
     case Target::Kind::kXid:
     case Target::Kind::kBeforeXid:
       return planner.ToRecord(
-          [&](const WalEvent& event) { return EndsTransaction(event) && event.xid == target.xid; },
-          "recovery_target_xid", xid, target.kind == Target::Kind::kXid,
-          "the end of transaction " + xid);
+          [&](const WalEvent& event) {
+            return event.ends_transaction() && event.xid == target.xid;
+          },
+          target.kind == Target::Kind::kXid, "the end of transaction " + xid);
     case Target::Kind::kName:
       return planner.ToRecord([&](const WalEvent& event) { return event.name == target.text; },
-                              "recovery_target_name", target.text, true,
-                              "restore point \"" + target.text + "\"");
+                              true, "restore point \"" + target.text + "\"");
     case Target::Kind::kBackup:
       break;
   }

@@ -1,4 +1,4 @@
-// From a recovery target to the backup, the WAL and the settings that reach it exactly.
+// From a recovery target to the backup, the WAL and the record at which recovery stops.
 #pragma once
 
 #include <cstdint>
@@ -10,15 +10,15 @@
 
 #include "base/status.h"
 #include "backup/catalog.h"
-#include "backup/wal_dump.h"
+#include "backup/wal_events.h"
 
 namespace pgquorum::backup {
 
 struct Target {
   enum class Kind : uint8_t { kLatest, kTime, kLsn, kXid, kBeforeXid, kName, kBackup };
   Kind kind = Kind::kLatest;
-  // A name or a label. A time is as the user wrote it, until the caller has PostgreSQL read it:
-  // then it is in the form of WalEvent::time, and `time_us` is set.
+  // A name, a label, or a time as the user wrote it. The caller has PostgreSQL read `time_us` from
+  // it.
   std::string text;
   int64_t time_us = 0;
   Lsn lsn;
@@ -29,23 +29,42 @@ struct Target {
 // latest, time:..., lsn:... or scn:..., xid:..., before-xid:..., name:..., backup:...; 22023.
 Result<Target> ParseTarget(std::string_view text);
 
-struct RecoveryPlan {
-  BackupSet backup;
-  // The only files that recovery may get. One of them that cannot be read is an error, never the
-  // end of the WAL.
-  std::vector<std::string> wal_files;
-  std::map<std::string, std::string> settings;  // recovery_target and its like
-  std::string description;                      // of the point that is reached
-  Lsn fusion_cut = {};                          // zero: the backup has no fusion tables
+// PostgreSQL gets only an LSN. Given a name or a time, it may find another record than the plan
+// has.
+struct StopPoint {
+  static StopPoint After(Lsn record) { return {record, true, record}; }
+  static StopPoint Before(Lsn lsn, Lsn later_record) { return {lsn, false, later_record}; }
+
+  Lsn lsn;
+  bool inclusive = true;  // the record at `lsn` is replayed
+  Lsn limit;              // a record begins here, so recovery stops no later
 };
 
-// The events whose records begin in these segments and end no later than in the last.
-using WalReader = std::function<Result<std::vector<WalEvent>>(Lsn from, Lsn end)>;
+struct RecoveryPlan {
+  BackupSet backup;
+  std::vector<std::string> wal_files;  // the only files that recovery may get
+  StopPoint stop;
+  Timeline timeline;
+  std::string description;  // of the point that is reached
+  Lsn fusion_cut = {};      // zero: the backup has no fusion tables
+
+  // recovery_target_lsn and its like.
+  std::map<std::string, std::string> Settings() const;
+  // XX000 unless the server's log shows that its recovery ended at `stop`.
+  Status CheckStop(std::string_view log) const;
+};
+
+// The events whose records begin in the segments from `from` up to `until`, and end by `end`.
+using WalReader = std::function<Result<std::vector<WalEvent>>(Lsn from, Lsn until, Lsn end)>;
 
 // Calls `visit` with the events of a few segments at a time, the newest first, until it returns
 // false. An event comes once.
 Status ScanBackwards(const Catalog& catalog, const WalReader& read, Lsn from, Lsn end,
                      const std::function<bool(const WalEvent&)>& visit);
+
+// The same, the oldest first.
+Status ScanForwards(const Catalog& catalog, const WalReader& read, Lsn from, Lsn end,
+                    const std::function<bool(const WalEvent&)>& visit);
 
 // 22023 for a target that no backup reaches.
 Result<RecoveryPlan> PlanRecovery(const Catalog& catalog, const Target& target,

@@ -106,6 +106,11 @@ std::string StanzaName(const std::string& cluster_name, uint64_t cluster_id) {
   return cluster_name + "-" + hex.data();
 }
 
+bool IsOwnStanza(std::string_view name) {
+  const std::string_view id = name.substr(name.rfind('-') + 1);
+  return id.size() == 16 && ParseUnsigned(id, 16);
+}
+
 Result<Options> ParseLocation(std::string_view location) {
   if (location.size() > kMaxLocationBytes || !IsOneLine(location)) {
     return BadLocation("It is empty, longer than " + std::to_string(kMaxLocationBytes) +

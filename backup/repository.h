@@ -12,6 +12,9 @@ namespace pgquorum::backup {
 
 // In the state directory: secrets, pgBackRest's configuration and temporary files.
 inline constexpr char kBackupDirectory[] = "backup";
+inline constexpr char kPassphraseFile[] = "passphrase";
+inline constexpr char kS3KeyFile[] = "s3-key";
+inline constexpr char kS3SecretFile[] = "s3-key-secret";
 // Variables with this prefix would override the configuration.
 inline constexpr char kPgBackRestEnvironment[] = "PGBACKREST_";
 
@@ -28,6 +31,8 @@ struct Repository {
 };
 
 std::string StanzaName(const std::string& cluster_name, uint64_t cluster_id);
+// False for a stanza that somebody has made with pgBackRest alone.
+bool IsOwnStanza(std::string_view name);
 
 // pgBackRest's options, without leading dashes.
 using Options = std::map<std::string, std::string>;

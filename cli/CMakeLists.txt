@@ -28,6 +28,6 @@ if(NOT PGQUORUM_PURE_ONLY)
   set_target_properties(pgquorum_cli PROPERTIES OUTPUT_NAME pgquorum
                         RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
   target_link_libraries(pgquorum_cli PRIVATE pgquorum_cli_move pgquorum_cli_text pgquorum_cli_force pgquorum_raft_storage pgquorum_transport pgquorum_identity
-                        pgquorum_cli_sealed pgquorum_fencing pgquorum_restore pgquorum_fusion_service pgquorum_listeners pgquorum_process pgquorum_base pq)
+                        pgquorum_cli_sealed pgquorum_fencing pgquorum_inheritance pgquorum_restore pgquorum_fusion_service pgquorum_listeners pgquorum_process pgquorum_base pq)
   add_dependencies(pgquorum_product pgquorum_cli)
 endif()

@@ -1,2 +1,2 @@
-pgquorum_pure_library(pgquorum_inheritance inheritance.cpp LIBS pgquorum_failover)
+pgquorum_pure_library(pgquorum_inheritance cluster_description.cpp inheritance.cpp LIBS pgquorum_failover)
 pgquorum_test(inheritance_test test/inheritance_test.cpp LIBS pgquorum_inheritance)

@@ -38,7 +38,8 @@ TEST(Target, HasAKindAndAValue) {
 }
 
 TEST(PgBackRestOutput, InfoAndListing) {
-  Result<Catalog> catalog = ParseInfo(R"([{"repo": [{"status": {"code": 0}}], "backup": [{
+  Result<Catalog> catalog = ParseInfo(R"([{"repo": [{"status": {"code": 0}}],
+      "db": [{"id": 1, "version": "15"}], "backup": [{"database": {"id": 1},
       "annotation": {"pgquorum_job": "4-5", "pgquorum_wal_segment_size": "1048576"},
       "archive": {"start": "000000030000000000000020"}, "info": {"size": 9, "repository": {"delta": 7}},
       "label": "L", "lsn": {"start": "0/2000028", "stop": "0/2000100"}, "prior": "P", "type": "diff",
@@ -81,20 +82,24 @@ TEST(PgBackRestOutput, HistoryVerifyAndProgress) {
   EXPECT_EQ(LastPercent("begin 2"), std::nullopt);
 }
 
-TEST(WalDump, FindsWhereRecoveryCanStop) {
-  using Kind = WalEvent::Kind;
-  EXPECT_EQ(
-      ParseWalDump(
-          "first record is after 0/0, at 0/28\n"
-          "rmgr: Transaction len (rec/tot): 1/ 1, tx:        735, lsn: 0/00000028, prev 0/0, desc: "
-          "COMMIT 2001-02-03 04:05:06.000007 UTC; rels: base/5/1 base/5/2; inval msgs: catcache 7\n"
-          "rmgr: Transaction len (rec/tot): 1/ 1, tx:          0, lsn: 0/00000030, prev 0/0, desc: "
-          "ABORT_PREPARED 736: 2001-02-03 04:05:07.000000 UTC; rels: base/5/3\n"
-          "rmgr: XLOG        len (rec/tot): 1/ 1, tx:          0, lsn: 0/00000040, prev 0/0, desc: "
-          "RESTORE_POINT lsn: 1/1, b\n"),
-      (std::vector<WalEvent>{{Kind::kCommit, Lsn(0x28), 735, "2001-02-03 04:05:06.000007", "", 2},
-                             {Kind::kAbort, Lsn(0x30), 736, "2001-02-03 04:05:07.000000", "", 0},
-                             {Kind::kRestorePoint, Lsn(0x40), 0, "", "lsn: 1/1, b", 0}}));
+TEST(PgBackRestOutput, AnUpgradedStanzaOfAnotherTool) {
+  Catalog catalog = ParseInfo(R"([{"repo": [{"status": {"code": 0}}],
+      "db": [{"id": 1, "version": "14"}, {"id": 2, "version": "15"}],
+      "backup": [{"database": {"id": 1}}, {"database": {"id": 2}, "error": true,
+      "archive": {"start": "000000010000000000000002"}, "info": {"size": 9, "repository": {"delta": 7}},
+      "label": "L", "lsn": {"start": "0/8000028", "stop": "0/8000100"}, "prior": null, "type": "full",
+      "timestamp": {"start": 10, "stop": 12}}]}])")
+                        .value();
+  EXPECT_EQ(catalog.segment_size, uint64_t{64} << 20);
+  EXPECT_TRUE(catalog.with_bad_pages.contains("L"));
+  AddWalListing("14-1/00000005.history\n15-2/3.40.cluster\n15-2/x/000000010000000000000002-ab.gz\n",
+                catalog);
+  EXPECT_EQ(catalog.descriptions, (std::map<uint64_t, Lsn>{{3, Lsn(40)}}));
+  for (const std::string folders : {"L\nlatest\n", "latest\n"}) {
+    AddBackupListing(folders, catalog);
+    catalog.TraceWal();
+    EXPECT_EQ(catalog.backups.at(0).wal_open, folders.starts_with("L"));
+  }
 }
 
 }  // namespace

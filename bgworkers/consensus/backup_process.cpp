@@ -48,6 +48,7 @@ backup::WorkOrder NewWorkOrder(backup::WorkOrder::Action action,
   order.retention.monthly = static_cast<uint32_t>(settings.backup_keep_monthly);
   order.retention.yearly = static_cast<uint32_t>(settings.backup_keep_yearly);
   order.retention.pitr_window_us = settings.backup_pitr_window / 1000;
+  order.stall_timeout_us = settings.backup_stall_timeout / 1000;
   return order;
 }
 

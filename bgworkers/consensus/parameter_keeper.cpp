@@ -11,6 +11,7 @@
 #include "cluster/policy/parameter_policy.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/standby_limits.h"
+#include "upgrade/inheritance.h"
 
 extern "C" {
 #include "utils/timestamp.h"
@@ -120,6 +121,11 @@ void ParameterKeeper::Apply(const ClusterState& cluster, failover::BootId boot) 
     return;
   }
   seen_index_ = cluster.applied_index();
+  // The records arrive one by one, and the file of a restored directory has them all.
+  if (!written_ && !upgrade::HasInheritedCommonPart(cluster) &&
+      identity::FileExists(StateFile(upgrade::kInheritedFile))) {
+    return;
+  }
   const failover::RecordStore::Space& records =
       cluster.records().InSpace(parameters::kParameterSpace);
   Status status = written_ == records ? Status::Ok() : WriteParameters(records);

@@ -3,13 +3,14 @@
 #include <algorithm>
 #include <csignal>
 
+#include "cli/backup/origin_configuration.h"
 #include "cli/common/await.h"
 #include "cli/config/config_text.h"
 #include "cli/common/console.h"
 #include "cli/common/process.h"
-#include "backup/text.h"
 #include "base/program_output.h"
 #include "base/storage/files.h"
+#include "base/text_codes.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -25,11 +26,15 @@ bool IsReady(const fs::path& data, pid_t pid) {
 
 }  // namespace
 
-AuxiliaryServer::~AuxiliaryServer() {
+void AuxiliaryServer::Kill() {
   if (process_.running()) {
     process_.Signal(SIGQUIT);
     process_.Wait();
   }
+}
+
+AuxiliaryServer::~AuxiliaryServer() {
+  Kill();
   if (sockets_ != home_ && !sockets_.empty()) {
     RemoveQuietly(sockets_, true);
   }
@@ -45,7 +50,8 @@ Status AuxiliaryServer::WriteSettings(Settings settings) {
     const bool fits = home_.native().size() <= kMaxSocketDirectoryBytes;
     sockets_ = fits || mkdtemp(shorter.data()) == nullptr ? home_ : fs::path(shorter);
   }
-  limits_ = control.value().limits;
+  // Each run writes its own into the control file.
+  limits_ = limits_.empty() ? control.value().limits : limits_;
   // The primary may have raised it after the backup.
   settings[kPreparedLimit] = std::to_string(std::max(limits_[kPreparedLimit], 1000L));
   for (const auto& [name, value] : limits_) {
@@ -78,9 +84,13 @@ Status AuxiliaryServer::WriteSettings(Settings settings) {
 Status AuxiliaryServer::Start(const Settings& settings, const Environment& environment,
                               const std::function<Status()>& while_waiting) {
   Settings all = settings;
+  // Workers get their places in the order of the libraries, and only the fusion storage's two may
+  // run.
+  all["max_worker_processes"] = has_fusion() ? "2" : "0";
   if (has_fusion()) {
-    all.insert(
-        {{"shared_preload_libraries", "pgquorum"}, {"pgquorum.fusion_storage", fusion_storage_}});
+    std::string& libraries = all["shared_preload_libraries"];
+    libraries = libraries.empty() ? "pgquorum" : "pgquorum, " + libraries;
+    all["pgquorum.fusion_storage"] = fusion_storage_;
   }
   if (Status written = WriteSettings(all); !written.ok()) {
     return written;
@@ -89,6 +99,7 @@ Status AuxiliaryServer::Start(const Settings& settings, const Environment& envir
   for (const auto& [name, value] : environment) {
     command.environment[name] = value;
   }
+  command.environment[backup::kAuxiliaryVariable] = "1";
   command.timeout.reset();
   command.log_file = home_ / "server.log";
   command.death_signal = SIGQUIT;
@@ -104,6 +115,19 @@ Status AuxiliaryServer::Start(const Settings& settings, const Environment& envir
     Pause(std::chrono::milliseconds(50));
   }
   return has_fusion() ? AwaitFusionStorage() : Status::Ok();
+}
+
+Status AuxiliaryServer::Serve(Settings settings) {
+  Result<Settings> origin = OriginSettings(installation_, data_);
+  if (!origin.ok()) {
+    return origin.status();
+  }
+  settings.merge(origin.value());
+  settings["fsync"] = "off";
+  if (MajorVersionOf(data_) >= 17) {
+    settings["event_triggers"] = "off";  // one could refuse the login
+  }
+  return Start(settings, {}, Status::Ok);
 }
 
 // The copy has no role to ask with. There is no redo to replay, so it takes a moment.
@@ -134,6 +158,19 @@ SingleUser AuxiliaryServer::single_user() const {
   const long prepared = std::distance(fs::directory_iterator(data_ / "pg_twophase", error), {});
   limits[kPreparedLimit] = std::max(limits[kPreparedLimit], prepared);
   return {installation_, {data_, home_}, limits};
+}
+
+Status AuxiliaryServer::RunInEachDatabase(const std::vector<std::string>& statements) const {
+  const SingleUser server = single_user();
+  const Result<std::vector<std::string>> databases =
+      server.Query("template0",
+                   "SELECT encode(convert_to(datname, 'SQL_ASCII'), 'hex') FROM pg_database "
+                   "WHERE datallowconn AND datconnlimit <> -2");
+  Status status = databases.status();
+  for (std::size_t i = 0; status.ok() && i < databases.value().size(); ++i) {
+    status = server.Run(FromHex(databases.value()[i]).value_or(""), statements);
+  }
+  return status;
 }
 
 bool AuxiliaryServer::Runs() {

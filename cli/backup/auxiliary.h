@@ -1,5 +1,5 @@
-// A server on a restored data directory that can affect nothing outside of it: it has none of the
-// directory's configuration, no listener, no archiver and no workers.
+// A server on a restored data directory that can affect nothing outside of it: it has no listener,
+// no archiver and no workers, and of the directory's configuration only what it is given.
 #pragma once
 
 #include <functional>
@@ -30,10 +30,13 @@ class AuxiliaryServer {
   // it. It does not outlive this process.
   Status Start(const Settings& settings, const Environment& environment,
                const std::function<Status()>& while_waiting);
+  // Start() after the recovery, with the parameters and libraries that the origin's queries had.
+  Status Serve(Settings settings);
   // For a recovery that shuts the server down at its target.
   Status RunToTarget(const Settings& settings, const Environment& environment,
                      const std::function<Status()>& while_waiting);
   Status Stop();
+  void Kill();
   // From now on Start() loads pgquorum, and returns when this storage is open.
   void UseFusionStorage(fs::path directory) { fusion_storage_ = std::move(directory); }
   bool has_fusion() const { return !fusion_storage_.empty(); }
@@ -41,6 +44,8 @@ class AuxiliaryServer {
 
   // After it has run and stopped. A run puts the backup's own limits back into the control file.
   SingleUser single_user() const;
+  // In single-user mode, where no event trigger fires.
+  Status RunInEachDatabase(const std::vector<std::string>& statements) const;
   const fs::path& socket_directory() const { return sockets_; }
   const Installation& installation() const { return installation_; }
   std::string Log() const;

@@ -190,10 +190,10 @@ const BackupSet* BackupOfJob(const Catalog& catalog, const backup::Job& job) {
 
 // A backup counts only when the archive has its WAL. Waits as long as the archive grows.
 Result<Catalog> AwaitWal(const Work& work) {
-  constexpr std::chrono::minutes kStallTimeout(10);
+  const std::chrono::seconds stall_timeout(work.order.stall_timeout_us / backup::kSecondUs);
   constexpr std::chrono::milliseconds kLongestPause(5000);
   work.Progress("waiting for WAL");
-  SteadyTime deadline = After(kStallTimeout);
+  SteadyTime deadline = After(stall_timeout);
   backup::Lsn end;
   for (std::chrono::milliseconds pause(100);; pause = std::min(pause * 2, kLongestPause)) {
     Result<Catalog> catalog = work.ReadCatalog();
@@ -207,17 +207,35 @@ Result<Catalog> AwaitWal(const Work& work) {
       return catalog;
     }
     if (std::exchange(end, catalog.value().history.end) != catalog.value().history.end) {
-      deadline = After(kStallTimeout);
+      deadline = After(stall_timeout);
     }
     if (end >= taken->stop || std::chrono::steady_clock::now() > deadline) {
       return WrongState("the WAL of backup " + taken->label + " has not reached the repository")
-          .WithHint("See system.wal_archive and system.wal_archive_gaps.");
+          .WithHint(
+              "See system.wal_archive, system.wal_archive_gaps and pgquorum.backup_stall_timeout.");
     }
     Pause(pause);
   }
 }
 
+// pgBackRest copies such pages, and only warns.
+Status CheckPages(const Work& work, const Catalog& catalog) {
+  if (catalog.backups.empty() || !catalog.with_bad_pages.contains(catalog.backups.back().label)) {
+    return Status::Ok();
+  }
+  const std::string& label = catalog.backups.back().label;
+  const Result<std::string> info =
+      work.repository.Call({"info", "--set=" + label}, "read " + label);
+  return Status::Error(kDataCorrupted, "backup " + label + " has a wrong page checksum")
+      .WithDetail("The files are " + backup::FilesWithBadPages(info.ok() ? info.value() : "") + ".")
+      .WithHint("Use system.repair_block(), and take another backup. Nothing expires until then.");
+}
+
+// Not after a backup with damaged pages: an older one may have their only good copy.
 Status Expire(const Work& work, const Catalog& catalog) {
+  if (Status sound = CheckPages(work, catalog); !sound.ok() || catalog.backups.empty()) {
+    return sound;
+  }
   work.Progress("expiring");
   const backup::Expiry expiry =
       PlanExpiry(catalog.backups, work.order.retention, NowMicroseconds());
@@ -262,6 +280,10 @@ Status TakeBackup(const Work& work) {
   const Result<Catalog> before = work.ReadCatalog();
   if (!before.ok()) {
     return before.status();
+  }
+  // A full repository has no room for the backup that would let the old ones go.
+  if (!PlanExpiry(before.value().backups, work.order.retention, NowMicroseconds()).labels.empty()) {
+    (void)Expire(work, before.value());  // it is repeated below, and reported
   }
   // An earlier attempt may have finished it.
   const BackupSet* earlier = BackupOfJob(before.value(), work.order.job);

@@ -1,7 +1,5 @@
 // pgquorum backup: through a member, or straight from a repository when no cluster is left.
-#include <array>
-#include <ctime>
-
+#include "base/utc_time.h"
 #include "cli/common/await.h"
 #include "cli/backup/backup_file.h"
 #include "cli/backup/progress_line.h"
@@ -95,11 +93,8 @@ Result<Output> TakeIncrementalBackup(const Arguments& arguments) {
 }
 
 std::optional<std::string> UtcText(int64_t unix_us) {
-  const std::time_t seconds = unix_us / backup::kSecondUs;
-  std::tm parts = {};
-  std::array<char, 32> text = {};
-  std::strftime(text.data(), text.size(), "%F %T+00", gmtime_r(&seconds, &parts));
-  return unix_us == 0 ? std::nullopt : std::optional<std::string>(text.data());
+  const std::string text = UtcTime(unix_us).Text();
+  return unix_us == 0 ? std::nullopt : std::optional(text.substr(0, text.find('.')) + "+00");
 }
 
 Result<Rows> BackupsOf(const PgBackRest& /*repository*/, const backup::Catalog& catalog) {
@@ -135,8 +130,7 @@ Result<Rows> WindowsOf(const PgBackRest& /*repository*/, const backup::Catalog& 
 Result<Rows> TransactionsOf(const Arguments& arguments, const PgBackRest& repository,
                             const backup::Catalog& catalog) {
   using Kind = backup::WalEvent::Kind;
-  const Result<Installation> installation = FindInstallation("");
-  Status status = installation.status();
+  Status status;
   Rows rows = {{"time", "xid", "lsn", "dropped_files", "restore_point"},
                {kTextColumn, kBigintColumn, kTextColumn, kBigintColumn, kTextColumn},
                {},
@@ -147,7 +141,7 @@ Result<Rows> TransactionsOf(const Arguments& arguments, const PgBackRest& reposi
   const auto visit = [&](const backup::WalEvent& event) {
     const std::string lsn = failover::ToString(event.lsn);
     if (event.kind == Kind::kCommit && (event.dropped_files != 0 || !arguments["drops"].flag)) {
-      rows.values.push_back({event.time + "+00",
+      rows.values.push_back({UtcTime(event.time_us).Text() + "+00",
                              std::to_string(event.xid),
                              lsn,
                              std::to_string(event.dropped_files),
@@ -160,8 +154,8 @@ Result<Rows> TransactionsOf(const Arguments& arguments, const PgBackRest& reposi
   const std::vector<backup::RecoveryWindow> windows = RecoveryWindows(catalog.backups);
   for (auto window = windows.rbegin(); window != windows.rend() && status.ok() && wants_more();
        ++window) {
-    status = ScanBackwards(catalog, ArchiveReader(installation.value(), repository, catalog),
-                           window->first->stop, window->last->wal_end, visit);
+    status = ScanBackwards(catalog, ArchiveReader(repository, catalog), window->first->stop,
+                           window->last->wal_end, visit);
   }
   return status.ok() ? Result<Rows>(rows) : status;
 }

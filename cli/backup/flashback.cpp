@@ -3,28 +3,37 @@
 #include "cli/backup/recovery.h"
 #include "cli/backup/work.h"
 #include "cli/common/console.h"
-#include "backup/text.h"
 
 namespace pgquorum::cli {
 
 namespace {
 
-// They would show today's rows.
-Status DisableForeignTables(const SingleUser& server) {
-  const Result<std::vector<std::string>> databases =
-      server.Query("template0",
-                   "SELECT encode(convert_to(datname, 'SQL_ASCII'), 'hex') FROM pg_database "
-                   "WHERE datallowconn AND datconnlimit <> -2");
-  Status status = databases.status();
-  for (std::size_t i = 0; status.ok() && i < databases.value().size(); ++i) {
-    const std::string& hex = databases.value()[i];
-    std::string name;
-    for (std::size_t at = 0; at < hex.size(); at += 2) {
-      name += static_cast<char>(backup::ParseUnsigned(hex.substr(at, 2), 16).value_or(0));
-    }
-    status = server.Run(name, {"UPDATE pg_foreign_data_wrapper SET fdwhandler = 0"});
-  }
-  return status;
+// The role reads every catalog, so the copy must have no password that is still good.
+Status RemoveSecrets(const AuxiliaryServer& server) {
+  return server.RunInEachDatabase(
+      {"SET session_replication_role = replica",
+       "UPDATE pg_authid SET rolpassword = NULL WHERE rolpassword IS NOT NULL",
+       "UPDATE pg_subscription SET subconninfo = '' WHERE subconninfo <> ''",
+       "UPDATE pg_user_mapping SET umoptions = NULL",
+       ("DO $$DECLARE c record; BEGIN FOR c IN SELECT attrelid::regclass, attname FROM "
+        "pg_attribute JOIN pg_class t ON t.oid = attrelid "
+        "WHERE relnamespace = to_regnamespace('pgquorum_internal') AND relkind = 'r' AND attname ~ "
+        "'conninfo$' LOOP "
+        "EXECUTE format('UPDATE %s SET %I = %L', c.attrelid, c.attname, ''); END LOOP; END$$"),
+       ("DELETE FROM pg_statistic USING pg_class t WHERE t.oid = starelid AND (relnamespace = "
+        "to_regnamespace('pgquorum_internal') OR "
+        "t.oid = ANY ('{pg_authid, pg_subscription, pg_user_mapping}'::regclass[]))"),
+       // Foreign tables would show today's rows.
+       "UPDATE pg_foreign_data_wrapper SET fdwhandler = 0"});
+}
+
+Status CreateReader(const AuxiliaryServer& server) {
+  const std::string role = backup::kFlashbackRole;
+  return server.single_user().Run(
+      "template0", {"CREATE ROLE " + role + " LOGIN BYPASSRLS IN ROLE pg_read_all_data",
+                    "DO 'DECLARE d name; BEGIN FOR d IN SELECT datname FROM pg_database LOOP "
+                    "EXECUTE format(''GRANT CONNECT ON DATABASE %I TO " +
+                        role + "'', d); END LOOP; END'"});
 }
 
 }  // namespace
@@ -32,25 +41,19 @@ Status DisableForeignTables(const SingleUser& server) {
 Status ServeFlashback(const Work& work) {
   work.Progress("planning");
   const Result<backup::Target> target = backup::ParseTarget(work.order.target);
-  const Result<backup::RecoveryPlan> plan =
-      target.ok() ? PlanRecovery(work.installation, work.repository, target.value())
+  Result<Recovery> recovery =
+      target.ok() ? Recovery::Plan(work.installation, work.repository, target.value())
                   : target.status();
   AuxiliaryServer server(work.installation, work.copy(), work.repository.scratch());
-  Status status = plan.ok() ? work.RecoverCopy(plan.value(), server) : plan.status();
-  const std::string role = backup::kFlashbackRole;
-  if (status.ok()) {
-    status = server.single_user().Run(
-        "template0", {"CREATE ROLE " + role + " LOGIN BYPASSRLS IN ROLE pg_read_all_data",
-                      "DO 'DECLARE d name; BEGIN FOR d IN SELECT datname FROM pg_database LOOP "
-                      "EXECUTE format(''GRANT CONNECT ON DATABASE %I TO " +
-                          role + "'', d); END LOOP; END'"});
-  }
-  status = status.ok() ? DisableForeignTables(server.single_user()) : status;
-  status = status.ok() ? server.Start({{"fsync", "off"}}, {}, Status::Ok) : status;
+  Status status = recovery.ok() ? work.RecoverCopy(recovery.value(), server) : recovery.status();
+  status = status.ok() ? CreateReader(server) : status;
+  status = status.ok() ? RemoveSecrets(server) : status;
+  // pg_read_all_data does not cover large objects.
+  status = status.ok() ? server.Serve({{"lo_compat_privileges", "on"}}) : status;
   if (!status.ok()) {
     return status;
   }
-  work.report.recovered_to = plan.value().description;
+  work.report.recovered_to = recovery.value().plan().description;
   work.report.result = server.socket_directory();
   work.Progress(backup::kFlashbackReady, 100);
   while (server.Runs() && !WasInterrupted()) {

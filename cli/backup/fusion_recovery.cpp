@@ -1,26 +1,13 @@
 #include "cli/backup/fusion_recovery.h"
 
-#include <ctime>
 #include <random>
 
 #include "cachefusion/service/archive_recovery.h"
 #include "cli/common/console.h"
-#include "backup/retention.h"
 #include "base/storage/files.h"
 
 namespace pgquorum::cli {
 namespace {
-
-// As WalEvent::time.
-std::string CutTime(int64_t unix_us) {
-  const time_t seconds = unix_us / backup::kSecondUs;
-  tm parts = {};
-  char text[64] = "";
-  if (gmtime_r(&seconds, &parts) != nullptr) {
-    strftime(text, sizeof text, "%F %T.", &parts);
-  }
-  return text + std::to_string(backup::kSecondUs + unix_us % backup::kSecondUs).substr(1);
-}
 
 Status MoveFile(const fs::path& from, const fs::path& to) {
   std::error_code error;
@@ -61,8 +48,8 @@ Status ReplayShipments(const PgBackRest& repository, const backup::RecoveryPlan&
     return catalog.status();
   }
   const auto reached = [&] { return recovery.reached().lsn == plan.fusion_cut.value(); };
-  backup::NoopReader reader([&](backup::Lsn, std::string_view data) {
-    const auto shipment = fusion::DecodeShipment(reached() ? "" : data);
+  backup::RecordReader reader([&](const backup::WalRecord& record) {
+    const auto shipment = fusion::DecodeShipment(reached() || !record.is_noop() ? "" : record.data);
     return shipment.ok() ? recovery.Apply(shipment.value()) : shipment.status();
   });
   const backup::Lsn first = archive::SegmentStart(plan.backup.start, catalog.value().segment_size);
@@ -83,16 +70,17 @@ Status ReplayShipments(const PgBackRest& repository, const backup::RecoveryPlan&
 
 }  // namespace
 
-backup::NoopReader CutReader(std::vector<backup::WalEvent>& events) {
-  return backup::NoopReader([&events](backup::Lsn lsn, std::string_view data) {
-    const Result<fusion::Shipment> shipment = fusion::DecodeShipment(data);
-    if (const auto* cut =
-            shipment.ok() ? std::get_if<fusion::ClusterCut>(&shipment.value()) : nullptr) {
-      events.push_back({backup::WalEvent::Kind::kFusionCut, lsn, 0, CutTime(cut->unix_us), "", 0,
-                        backup::Lsn(cut->lsn), backup::Lsn(cut->chain)});
-    }
-    return shipment.status();
-  });
+Status DecodeCut(const backup::WalRecord& record, backup::WalEvent& event) {
+  const Result<fusion::Shipment> shipment =
+      fusion::DecodeShipment(record.is_noop() ? record.data : "");
+  if (const auto* cut =
+          shipment.ok() ? std::get_if<fusion::ClusterCut>(&shipment.value()) : nullptr) {
+    event.kind = backup::WalEvent::Kind::kFusionCut;
+    event.time_us = cut->unix_us;
+    event.cut = backup::Lsn(cut->lsn);
+    event.chain = backup::Lsn(cut->chain);
+  }
+  return shipment.status();
 }
 
 Status RecoverFusion(const PgBackRest& repository, const backup::RecoveryPlan& plan,

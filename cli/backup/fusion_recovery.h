@@ -1,15 +1,12 @@
 // The part of a recovery that concerns fusion tables (docs/design/0052-fusion-archive.md).
 #pragma once
 
-#include <vector>
-
-#include "cli/backup/recovery.h"
-#include "backup/noop_records.h"
+#include "cli/backup/replay.h"
 
 namespace pgquorum::cli {
 
-// Adds the cuts that it reads to `events`.
-backup::NoopReader CutReader(std::vector<backup::WalEvent>& events);
+// Makes `event` a cut, if that is what its record holds.
+Status DecodeCut(const backup::WalRecord& record, backup::WalEvent& event);
 
 // After the server's own recovery to the plan's cut: makes `place.fusion_storage` from the backup's
 // pages and the redo in the WAL, and has the server end the transactions that were open.

@@ -1,32 +1,147 @@
 #include "cli/backup/outside_configuration.h"
 
 #include "cli/common/console.h"
+#include "cli/config/config_text.h"
+#include "cli/config/configuration.h"
 #include "cli/setup/join_source.h"
+#include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {
+namespace {
+
+// Where the data directory `data` has the file `path` of the server in `origin`.
+fs::path StoredPath(const fs::path& data, const fs::path& origin, const fs::path& path) {
+  const fs::path inside = path.lexically_relative(origin);
+  return inside.string().starts_with("../") ? data / kOutsideConfiguration / path.relative_path()
+                                            : data / inside;
+}
+
+Status WriteWithParents(const fs::path& file, const std::string& text) {
+  std::error_code error;
+  fs::create_directories(file.parent_path(), error);  // the write reports a failure
+  return WriteFile(file, text);
+}
+
+std::string IndexOf(const fs::path& data, const SourceFiles& files) {
+  std::string index;
+  const auto add = [&index](const char* name, const fs::path& path) {
+    index.append(name).append(" = ").append(QuoteSetting(path.string())).append("\n");
+  };
+  add("data_directory", data);
+  add("config_file", files.config_file);
+  add("hba_file", files.hba_file);
+  add("ident_file", files.ident_file);
+  for (const auto& [path, text] : files.settings) {
+    add("config_file", path);
+  }
+  for (const auto& [path, text] : files.authentication) {
+    add("hba_file", path);
+  }
+  return index;
+}
+
+// For a backup of 0.2.0 or of another tool: the files have their usual names.
+std::string GuessIndex(const fs::path& data) {
+  const fs::path stage = data / kOutsideConfiguration;
+  SourceFiles files = {
+      data / "postgresql.conf", data / "pg_hba.conf", data / "pg_ident.conf", {}, {}};
+  std::error_code error;
+  for (fs::recursive_directory_iterator entry(stage, error), end; !error && entry != end;
+       entry.increment(error)) {
+    if (entry->is_regular_file(error)) {
+      const fs::path path = "/" / entry->path().lexically_relative(stage);
+      files.settings[path] = files.authentication[path] = "";
+      for (fs::path* main : {&files.config_file, &files.hba_file, &files.ident_file}) {
+        *main = main->filename() == path.filename() ? path : *main;
+      }
+    }
+  }
+  return IndexOf(data, files);
+}
+
+Result<SourceFiles> ReadIndexedFiles(const fs::path& data, const std::string& index) {
+  SourceFiles files;
+  fs::path origin;
+  for (const ConfigLine& line : ParseConfig(index)) {
+    const fs::path path = fs::path(line.value).lexically_normal();
+    if (line.name == "data_directory") {
+      origin = path;
+      continue;
+    }
+    const fs::path stored = StoredPath(data, origin, path);
+    if (!path.is_absolute() || !Exists(stored)) {
+      continue;
+    }
+    const Result<std::string> text = ReadConfigFile(stored);
+    if (!text.ok()) {
+      return text.status();
+    }
+    files.Add(line.name, path, text.value());
+  }
+  return files;
+}
+
+// In Debian's layout, pgquorum's block names the node's own file by its full path.
+std::string IncludeOwnNodeFile(std::string text) {
+  for (const ConfigLine& line : ParseConfig(text)) {
+    if (line.in_block && line.is_include() &&
+        fs::path(line.value).filename() == identity::kNodeConfigFile) {
+      text =
+          ReplaceLine(text, line.number, line.name + " " + QuoteSetting(identity::kNodeConfigFile));
+    }
+  }
+  return text;
+}
+
+}  // namespace
 
 Status StageOutsideConfiguration(const std::string& conninfo, const fs::path& data) {
   const fs::path stage = data / kOutsideConfiguration;
-  RemoveQuietly(stage, true);
   Result<Connection> connection = Connection::Open(conninfo);
-  if (!connection.ok()) {
+  // A broken include must not cost the backup of the data, which then has the earlier copy.
+  std::optional<SourceFiles> files =
+      connection.ok() ? FetchFiles(connection.value()) : std::nullopt;
+  if (!files) {
     return connection.status();
   }
-  // A broken include must not cost the backup of the data.
-  SourceFiles files = FetchFiles(connection.value()).value_or(SourceFiles());
-  files.settings.merge(files.authentication);
-  for (const auto& [path, text] : files.settings) {
-    if (!path.lexically_relative(data).string().starts_with("../")) {
-      continue;
-    }
-    const fs::path copy = stage / path.relative_path();
-    std::error_code error;
-    fs::create_directories(copy.parent_path(), error);  // the write reports a failure
-    if (Status written = WriteFile(copy, text); !written.ok()) {
-      return written;
+  RemoveQuietly(stage, true);
+  Status status = WriteWithParents(stage / kConfigurationIndex, IndexOf(data, *files));
+  files->settings.merge(files->authentication);
+  for (const auto& [path, text] : files->settings) {
+    if (const fs::path copy = StoredPath(data, data, path); status.ok() && copy != path) {
+      status = WriteWithParents(copy, text);
     }
   }
-  return Status::Ok();
+  return status;
+}
+
+Status LocalizeConfiguration(const fs::path& data) {
+  const fs::path stage = data / kOutsideConfiguration;
+  const Result<std::string> index = ReadConfigFile(stage / kConfigurationIndex);
+  const Result<SourceFiles> files =
+      index.ok() ? ReadIndexedFiles(data, index.value().empty() ? GuessIndex(data) : index.value())
+                 : index.status();
+  if (!files.ok()) {
+    return files.status();
+  }
+  const CarriedFiles carried = CarryConfiguration(files.value(), [&](const fs::path& path) {
+    return index.value().empty() && !Exists(stage / path.relative_path()) && Exists(path);
+  });
+  std::error_code error;
+  for (const fs::path& name : carried.directories) {
+    fs::create_directories(data / name, error);
+  }
+  Status status = RemoveFileLocations(data / "postgresql.auto.conf");
+  for (const auto& [name, text] : carried.files) {
+    status = status.ok() ? WriteWithParents(data / name, IncludeOwnNodeFile(text)) : status;
+  }
+  // A later backup by another tool would take the folder for its own.
+  fs::remove(stage / kConfigurationIndex, error);
+  if (!fs::remove(stage, error) && Exists(stage)) {
+    RemoveQuietly(data / kRestoredConfiguration, true);
+    fs::rename(stage, data / kRestoredConfiguration, error);
+  }
+  return status;
 }
 
 }  // namespace pgquorum::cli

@@ -1,5 +1,6 @@
 #include "cli/backup/pgbackrest.h"
 
+#include <openssl/sha.h>
 #include <unistd.h>
 #include <zstd.h>
 
@@ -11,11 +12,14 @@
 #include "backup/pgbackrest_output.h"
 #include "backup/text.h"
 #include "base/program_output.h"
+#include "base/text_codes.h"
 
 namespace pgquorum::cli {
 namespace {
 
 constexpr int kNotFoundExit = 127;
+// A wrong checksum, a wrong format, a missing file, and content that cannot be decrypted.
+constexpr int kDamageExits[] = {26, 29, 55, 95};
 
 void ForgetPgBackRestEnvironment() {
   std::vector<std::string> names;
@@ -27,15 +31,6 @@ void ForgetPgBackRestEnvironment() {
   for (const std::string& name : names) {
     unsetenv(name.c_str());
   }
-}
-
-std::string HexOf(const std::string& bytes) {
-  std::string hex;
-  for (const char byte : bytes) {
-    const auto value = static_cast<unsigned char>(byte);
-    hex += {"0123456789abcdef"[value >> 4], "0123456789abcdef"[value & 15]};
-  }
-  return hex;
 }
 
 Status AddSecrets(const backup::Repository& repository, const Secrets& secrets,
@@ -56,12 +51,17 @@ Status AddSecrets(const backup::Repository& repository, const Secrets& secrets,
   if (!repository.encrypted) {
     return Status::Ok();
   }
-  // pgBackRest's own derivation is one round of SHA-1.
-  const Result<std::string> key = secrets.passphrase.empty()
-                                      ? missing("the file passphrase")
-                                      : DeriveKey(secrets.passphrase, repository.stanza);
+  if (secrets.passphrase.empty()) {
+    return missing("the file passphrase");
+  }
   options["repo1-cipher-type"] = "aes-256-cbc";
-  options["repo1-cipher-pass"] = key.ok() ? HexOf(key.value()) : "";
+  if (!backup::IsOwnStanza(repository.stanza)) {
+    options["repo1-cipher-pass"] = secrets.passphrase;
+    return Status::Ok();
+  }
+  // pgBackRest's own derivation is one round of SHA-1.
+  const Result<std::string> key = DeriveKey(secrets.passphrase, repository.stanza);
+  options["repo1-cipher-pass"] = key.ok() ? ToHex(key.value()) : "";
   return key.status();
 }
 
@@ -91,6 +91,37 @@ std::string EndOfFile(const fs::path& file) {
   std::ifstream in(file, std::ios::ate);
   in.seekg(std::max<std::streamoff>(std::streamoff(in.tellg()) - kBytes, 0));
   return {std::istreambuf_iterator<char>(in), {}};
+}
+
+// Of a damaged file, whatever could be read. pgquorum itself stores only Zstandard.
+Result<std::string> Decompress(const fs::path& file, std::string stored, uint64_t size) {
+  if (file.extension() == ".zst") {
+    std::string plain(size, '\0');
+    ZSTD_decompress(plain.data(), plain.size(), stored.data(), stored.size());
+    return plain;
+  }
+  if (!file.has_extension()) {
+    return stored;
+  }
+  Command command;
+  command.argv = {file.extension() == ".gz"    ? "gzip"
+                  : file.extension() == ".bz2" ? "bzip2"
+                                               : "lz4",
+                  "-dc"};
+  command.input = std::move(stored);
+  Result<Outcome> outcome = Run(command);
+  if (!outcome.ok() || outcome.value().exit_code == kNotFoundExit) {
+    return SystemError("the repository's WAL needs the program " + command.argv[0])
+        .WithHint("Install it in the PATH.");
+  }
+  return std::move(outcome.value().out);
+}
+
+std::string Sha1Hex(const std::string& bytes) {
+  std::string digest(SHA_DIGEST_LENGTH, '\0');
+  SHA1(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(),
+       reinterpret_cast<unsigned char*>(digest.data()));
+  return ToHex(digest);
 }
 
 }  // namespace
@@ -127,6 +158,17 @@ Result<PgBackRest> PgBackRest::Open(const std::string& location, const std::stri
   }
   repository.stanza = chosen.value();
   repository.encrypted = !secrets.passphrase.empty();
+  // The passphrase may be there for backup files alone.
+  if (repository.encrypted) {
+    const Result<std::string> info =
+        PgBackRest(config, "", scratch)
+            .Call({"repo-get", "backup/" + repository.stanza + "/backup.info"},
+                  "read the repository");
+    if (info.ok() && info.value().starts_with("[backrest]")) {
+      Warn("the repository is not encrypted, so the passphrase is not used");
+      repository.encrypted = false;
+    }
+  }
   status = Configure(config, repository, secrets, {});
   return status.ok() ? Result<PgBackRest>({config, repository.stanza, scratch}) : status;
 }
@@ -169,7 +211,8 @@ Result<std::string> PgBackRest::Finish(const Command& command, const std::string
         .WithHint("Install a newer one on every data node, or use pgquorum backup --output.");
   }
   const std::string said = ErrorReason(outcome.value().err);
-  return SystemError("could not " + what)
+  const bool damaged = std::ranges::count(kDamageExits, outcome.value().exit_code) != 0;
+  return Status::Error(damaged ? kDataCorrupted : kSystemError, "could not " + what)
       .WithDetail(said.empty() ? "pgbackrest ended with exit code " +
                                      std::to_string(outcome.value().exit_code) + "."
                                : "pgbackrest: " + said);
@@ -201,20 +244,41 @@ Status PgBackRest::Push(const fs::path& file) const {
   return Call({"archive-push", file}, "write to the repository").status();
 }
 
+Result<std::string> PgBackRest::ReadArchived(const std::string& path,
+                                             const std::string& name) const {
+  return Call({"repo-get", "archive/" + stanza_ + "/" + path},
+              "read " + name + " from the repository");
+}
+
 Result<std::string> PgBackRest::ReadWalFile(const backup::Catalog& catalog,
                                             const std::string& name) const {
-  const std::string& path = catalog.wal_files.at(name);
-  Result<std::string> stored = Call({"repo-get", "archive/" + stanza_ + "/" + path},
-                                    "read " + name + " from the repository");
-  if (!stored.ok() || !path.ends_with(".zst")) {
-    return stored;
+  const fs::path path = catalog.wal_files.at(name);
+  Result<std::string> file = ReadArchived(path, name);
+  if (!file.ok() || path.filename() == name) {
+    return file;
   }
-  std::string segment(catalog.segment_size, '\0');
-  if (ZSTD_decompress(segment.data(), segment.size(), stored.value().data(),
-                      stored.value().size()) != segment.size()) {
-    return Status::Error("XX001", "segment " + name + " is damaged in the repository");
+  file = Decompress(path, std::move(file).value(), catalog.segment_size);
+  if (file.ok() && path.stem() != name + "-" + Sha1Hex(file.value())) {
+    return Status::Error(kDataCorrupted, "segment " + name + " is damaged in the repository");
   }
-  return segment;
+  return file;
+}
+
+Result<std::optional<backup::ClusterDescription>> PgBackRest::ReadDescription(
+    const backup::Catalog& catalog, backup::Lsn lsn) const {
+  const auto found = std::find_if(catalog.descriptions.rbegin(), catalog.descriptions.rend(),
+                                  [lsn](const auto& one) { return one.second <= lsn; });
+  if (found == catalog.descriptions.rend()) {
+    return std::optional<backup::ClusterDescription>();
+  }
+  const std::string name = backup::DescriptionFileName(found->first, found->second);
+  const Result<std::string> bytes = ReadArchived(catalog.archive_id + "/" + name, name);
+  auto description = bytes.ok() ? backup::UnsealDescription(bytes.value()) : std::nullopt;
+  if (!description) {
+    return bytes.ok() ? Status::Error(kDataCorrupted, name + " is damaged in the repository")
+                      : bytes.status();
+  }
+  return description;
 }
 
 Result<backup::Catalog> PgBackRest::ReadCatalog() const {
@@ -227,10 +291,13 @@ Result<backup::Catalog> PgBackRest::ReadCatalog() const {
   // After the backups, so that it has the WAL of each.
   const Result<std::string> listing =
       Call({"repo-ls", "archive/" + stanza_, "--recurse"}, "list the archive");
-  if (!listing.ok()) {
-    return listing.status();
+  const Result<std::string> folders =
+      listing.ok() ? Call({"repo-ls", "backup/" + stanza_}, "list the backups") : listing.status();
+  if (!folders.ok()) {
+    return folders.status();
   }
   backup::Catalog& catalog = read.value();
+  backup::AddBackupListing(folders.value(), catalog);
   backup::AddWalListing(listing.value(), catalog);
   if (const std::string name = archive::HistoryFileName(catalog.history.timeline);
       catalog.wal_files.contains(name)) {

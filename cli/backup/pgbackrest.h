@@ -8,12 +8,15 @@
 #include "cli/backup/secrets.h"
 #include "cli/common/process.h"
 #include "backup/catalog.h"
-#include "backup/repository.h"
+#include "backup/records.h"
 
 namespace pgquorum::cli {
 
 // Long work tells of its phase, and how much of that is done.
 using ProgressSink = std::function<void(const std::string& phase, uint32_t percent)>;
+
+inline constexpr char kDataCorrupted[] = "XX001";
+inline constexpr backup::Lsn kEndOfTime{UINT64_MAX};
 
 class PgBackRest {
  public:
@@ -32,7 +35,7 @@ class PgBackRest {
   static std::string Version();
 
   Command Prepare(const std::vector<std::string>& arguments) const;
-  // Standard output. `what` completes "could not".
+  // Standard output. `what` completes "could not". XX001 if a file is damaged or missing.
   static Result<std::string> Finish(const Command& command, const std::string& what);
   Result<std::string> Call(const std::vector<std::string>& arguments,
                            const std::string& what) const {
@@ -43,15 +46,21 @@ class PgBackRest {
                             const ProgressSink& progress) const;
 
   Status Push(const fs::path& file) const;
-  // A file of the catalog. Unlike archive-get, this needs no data directory.
+  // A file of the catalog. Unlike archive-get, this needs no data directory. XX001 if it is
+  // damaged.
   Result<std::string> ReadWalFile(const backup::Catalog& catalog, const std::string& name) const;
   Result<backup::Catalog> ReadCatalog() const;
+  // The one that held at `lsn`, if the repository has any as old.
+  Result<std::optional<backup::ClusterDescription>> ReadDescription(const backup::Catalog& catalog,
+                                                                    backup::Lsn lsn) const;
 
   const fs::path& config() const { return config_; }
   const std::string& stanza() const { return stanza_; }
   const fs::path& scratch() const { return scratch_; }
 
  private:
+  Result<std::string> ReadArchived(const std::string& path, const std::string& name) const;
+
   fs::path config_;
   std::string stanza_;
   fs::path scratch_;

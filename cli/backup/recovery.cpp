@@ -1,28 +1,16 @@
 #include "cli/backup/recovery.h"
 
 #include <algorithm>
-#include <fstream>
 
+#include "backup/text.h"
 #include "cli/backup/fusion_recovery.h"
+#include "cli/backup/origin_configuration.h"
+#include "cli/backup/outside_configuration.h"
 #include "cli/backup/scratch.h"
 #include "cli/common/console.h"
-#include "cli/text/display.h"
-#include "backup/text.h"
-#include "base/storage/files.h"
-#include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {
 namespace {
-
-constexpr const char* kPutAside[] = {"postgresql.auto.conf", identity::kMarkerFile};
-constexpr char kAsideSuffix[] = ".restored";
-
-// PostgreSQL takes an exit status up to 125 for the end of the archive. The paths come in
-// variables, and so need no quoting. Each file that was fetched adds a byte to the last one.
-constexpr char kRestoreCommand[] =
-    R"(grep -qxF %f "$WAL_LIST"; case $? in 0) ;; 1) exit 1 ;; *) exit 255 ;; esac; )"
-    R"sh(pgbackrest --config="$WAL_CONFIG" --stanza="$WAL_STANZA" --pg1-path="$(pwd -P)" )sh"
-    R"(archive-get %f %p || exit 255; echo >>"$WAL_COUNT")";
 
 std::string SqlLiteral(const std::string& text) {
   std::string literal = "'";
@@ -42,86 +30,7 @@ Status LinkWalDirectory(const RecoveryPlace& place) {
                : Status::Ok();
 }
 
-Status Replay(const RecoveryPlace& place, AuxiliaryServer& server,
-              AuxiliaryServer::Settings settings, const AuxiliaryServer::Environment& environment,
-              const std::function<void()>& tick) {
-  std::error_code error;
-  for (const std::string name : kPutAside) {
-    fs::rename(place.data / name, place.data / (name + kAsideSuffix), error);
-  }
-  fs::remove(place.data / "standby.signal", error);
-  // Replaying CREATE TABLESPACE would write to the original path, perhaps over a member's files.
-  const fs::path links = place.data / "pg_tblspc";
-  if (!place.create_tablespaces) {
-    fs::permissions(links, fs::perms::owner_read | fs::perms::owner_exec, error);
-    if (error) {
-      return SystemError("could not protect " + links.string() + ": " + error.message());
-    }
-  }
-  settings["fsync"] = place.durable ? "on" : "off";
-  const auto while_waiting = [&] {
-    tick();
-    return WasInterrupted() ? WrongState("the recovery was interrupted") : CheckRoom(place.data, 0);
-  };
-  Status status = place.standby ? server.RunToTarget(settings, environment, while_waiting)
-                                : server.Start(settings, environment, while_waiting);
-  if (status.ok()) {
-    status =
-        place.standby ? identity::RemoveFileDurably(place.data / "recovery.signal") : server.Stop();
-  }
-  fs::permissions(links, fs::perms::owner_all, error);
-  if (!status.ok() && server.Log().find("for Tablespace/CREATE") != std::string::npos) {
-    return std::move(status).WithHint(
-        "The WAL creates a tablespace at its original path. Restore a later backup; or, if no "
-        "server here uses that path, create it and give --create-tablespaces.");
-  }
-  return status;
-}
-
-}  // namespace
-
-backup::WalReader ArchiveReader(const Installation& installation, const PgBackRest& repository,
-                                const backup::Catalog& catalog) {
-  return [&](backup::Lsn from, backup::Lsn end) -> Result<std::vector<backup::WalEvent>> {
-    const Result<Scratch> files = Scratch::Create(repository.scratch());
-    if (!files.ok()) {
-      return files.status();
-    }
-    std::vector<backup::WalEvent> events;
-    backup::NoopReader cuts = CutReader(events);
-    backup::Lsn at = archive::SegmentStart(from, catalog.segment_size);
-    for (const std::string& name : catalog.Segments(from, end)) {
-      const Result<std::string> segment = repository.ReadWalFile(catalog, name);
-      if (Status read = segment.ok() && !catalog.with_fusion.empty()
-                            ? cuts.Read(segment.value(), at)
-                            : segment.status();
-          !read.ok()) {
-        return read;
-      }
-      at = at + catalog.segment_size;
-      // pg_waldump reads one timeline, so all are named as its.
-      const fs::path path = files.value().path() / ("00000001" + name.substr(8));
-      if (!(std::ofstream(path, std::ios::binary) << segment.value() << std::flush)) {
-        return SystemErrorErrno("could not write " + path.string());
-      }
-    }
-    Command dump;
-    dump.argv = {installation.Program("pg_waldump"),
-                 "--rmgr=Transaction",
-                 "--rmgr=XLOG",
-                 "--path=" + files.value().path().string(),
-                 "--start=" + failover::ToString(from),
-                 "--end=" + failover::ToString(end)};
-    dump.environment = {{"TZ", "UTC"}, {"LC_ALL", "C"}};
-    const Result<Outcome> dumped = RunOrFail(dump, "read the archived WAL");
-    if (!dumped.ok()) {
-      return dumped.status();
-    }
-    std::ranges::move(backup::ParseWalDump(dumped.value().out), std::back_inserter(events));
-    return events;
-  };
-}
-
+// Has PostgreSQL read the target's time, if it has one.
 Status ResolveTime(const Installation& installation, const fs::path& scratch,
                    backup::Target& target) {
   if (target.kind != backup::Target::Kind::kTime) {
@@ -137,13 +46,11 @@ Status ResolveTime(const Installation& installation, const fs::path& scratch,
   const Status created = RunOrFail(initdb, "start a server to read the time").status();
   const std::string time = SqlLiteral(target.text) + "::timestamptz";
   const Result<std::vector<std::string>> rows =
-      created.ok()
-          ? SingleUser{installation, {data, data}, {}}.Query(
-                "postgres", "SELECT (extract(epoch FROM " + time + ") * 1e6)::bigint || to_char(" +
-                                time + " AT TIME ZONE 'UTC', ' YYYY-MM-DD HH24:MI:SS.US')")
-          : created;
+      created.ok() ? SingleUser{installation, {data, data}, {}}.Query(
+                         "postgres", "SELECT (extract(epoch FROM " + time + ") * 1e6)::bigint")
+                   : created;
   const std::string row = rows.ok() && !rows.value().empty() ? rows.value().front() : "";
-  const std::optional<uint64_t> microseconds = backup::ParseUnsigned(row.substr(0, row.find(' ')));
+  const std::optional<uint64_t> microseconds = backup::ParseUnsigned(row);
   if (!microseconds) {
     return !created.ok() ? created
                          : InvalidArgument("invalid time in the recovery target")
@@ -151,71 +58,154 @@ Status ResolveTime(const Installation& installation, const fs::path& scratch,
                                .WithHint("Write it as a timestamptz: time:2031-05-17 14:30+02");
   }
   target.time_us = static_cast<int64_t>(*microseconds);
-  target.text = row.substr(row.find(' ') + 1);
   return Status::Ok();
 }
 
-Result<backup::RecoveryPlan> PlanRecovery(const Installation& installation,
-                                          const PgBackRest& repository, backup::Target target) {
-  const Status resolved = ResolveTime(installation, repository.scratch(), target);
-  const Result<backup::Catalog> catalog = resolved.ok() ? repository.ReadCatalog() : resolved;
-  return catalog.ok()
-             ? backup::PlanRecovery(catalog.value(), target,
-                                    ArchiveReader(installation, repository, catalog.value()))
-             : catalog.status();
+}  // namespace
+
+backup::WalReader ArchiveReader(const PgBackRest& repository, const backup::Catalog& catalog,
+                                std::string* damaged) {
+  using backup::Lsn;
+  return [&, damaged](Lsn from, Lsn until, Lsn end) -> Result<std::vector<backup::WalEvent>> {
+    std::vector<backup::WalEvent> events;
+    backup::EventDecoder decoder;
+    backup::RecordReader reader([&](const backup::WalRecord& record) {
+      if (record.lsn >= until) {
+        return Status::Ok();
+      }
+      events.push_back(decoder.Decode(record));
+      return catalog.with_fusion.empty() ? Status::Ok() : DecodeCut(record, events.back());
+    });
+    const uint64_t size = catalog.segment_size;
+    const auto goes_on = [&] { return reader.unfinished() && reader.unfinished() < until; };
+    for (Lsn at = archive::SegmentStart(from, size); at < (goes_on() ? end : until);
+         at = at + size) {
+      const std::string name = archive::SegmentFileName(catalog.history, at, size);
+      const Result<std::string> segment = repository.ReadWalFile(catalog, name);
+      if (Status read = segment.ok() ? reader.Read(segment.value(), at) : segment.status();
+          !read.ok()) {
+        if (damaged != nullptr && read.sqlstate() == kDataCorrupted) {
+          *damaged = name;
+        }
+        return read;
+      }
+    }
+    return events;
+  };
 }
 
-Status Recover(const PgBackRest& repository, const backup::RecoveryPlan& plan,
-               const RecoveryPlace& place, AuxiliaryServer& server, const ProgressSink& progress) {
-  Command restore = repository.Prepare({"restore", "--type=none", "--set=" + plan.backup.label,
-                                        "--pg1-path=" + place.data.string(),
-                                        "--process-max=" + std::to_string(place.workers),
-                                        "--lock-path=" + repository.scratch().string()});
+Result<Recovery> Recovery::Plan(const Installation& installation, const PgBackRest& repository,
+                                backup::Target target) {
+  const Status resolved = ResolveTime(installation, repository.scratch(), target);
+  Result<backup::Catalog> catalog = resolved.ok() ? repository.ReadCatalog() : resolved;
+  if (!catalog.ok()) {
+    return catalog.status();
+  }
+  Recovery recovery(repository, std::move(catalog).value(), std::move(target));
+  const Status planned = recovery.Replan();
+  return planned.ok() ? Result<Recovery>(std::move(recovery)) : planned;
+}
+
+Status Recovery::Replan() {
+  while (true) {
+    std::string damaged;
+    const Result<backup::RecoveryPlan> plan =
+        backup::PlanRecovery(catalog_, target_, ArchiveReader(*repository_, catalog_, &damaged));
+    if (plan.ok()) {
+      plan_ = plan.value();
+    }
+    if (damaged.empty() || WasInterrupted() || !catalog_.damaged.insert(damaged).second) {
+      return plan.status();
+    }
+    Warn(plan.status().message() + "; looking for the target without it");
+    catalog_.TraceWal();
+  }
+}
+
+Status Recovery::RestoreFiles(const RecoveryPlace& place, const ProgressSink& progress) {
+  const std::string& label = plan_.backup.label;
+  Command restore = repository_->Prepare({"restore", "--type=none", "--set=" + label,
+                                          "--pg1-path=" + place.data.string(),
+                                          "--process-max=" + std::to_string(place.workers),
+                                          "--lock-path=" + repository_->scratch().string()});
   if (!place.tablespaces.empty()) {
     restore.argv.push_back("--tablespace-map-all=" + place.tablespaces.string());
   }
-  const fs::path list = repository.scratch() / "wal-list";
-  const fs::path count = repository.scratch() / "wal-count";
-  Status status = repository.FinishWithProgress(restore, "restore backup " + plan.backup.label,
-                                                "restoring files", progress);
-  status = status.ok() && !place.wal.empty() ? LinkWalDirectory(place) : status;
-  status = status.ok() ? WriteFile(list, JoinWords(plan.wal_files, "\n") + "\n") : status;
-  status = status.ok() ? WriteFile(place.data / "recovery.signal", "") : status;
-  if (!status.ok()) {
-    return status;
+  Status status = repository_->FinishWithProgress(restore, "restore backup " + label,
+                                                  "restoring files", progress);
+  // It makes no link before it has found all directories empty.
+  tablespaces_ = TablespaceDirectories(
+      place.data, catalog_.archive_id.substr(0, catalog_.archive_id.find('-')));
+  return status;
+}
+
+Status Recovery::RestoreSoundBackup(const RecoveryPlace& place, const ProgressSink& progress) {
+  while (true) {
+    Status status = RestoreFiles(place, progress);
+    if (status.sqlstate() != kDataCorrupted) {
+      return status;
+    }
+    const backup::Lsn cut = plan_.fusion_cut;
+    catalog_.Discard(plan_.backup);
+    // An older backup may be from before the fusion tables, or not reach a name's newest record.
+    const backup::Lsn stop = plan_.stop.lsn;
+    const bool by_record = target_.kind == backup::Target::Kind::kName;
+    if (!Replan().ok() || plan_.fusion_cut != cut || (by_record && plan_.stop.lsn != stop)) {
+      return status;
+    }
+    Warn(status.message() + ", so " + plan_.backup.label + " is tried: " + status.detail());
+    RemoveTablespaces();
+    RemoveQuietly(place.data, false);
   }
-  AuxiliaryServer::Settings settings = plan.settings;
-  settings.insert({{"restore_command", kRestoreCommand},
-                   {"recovery_target_action", place.standby ? "shutdown" : "promote"}});
-  status =
-      Replay(place, server, settings,
-             {{"WAL_LIST", list},
-              {"WAL_COUNT", count},
-              {"WAL_CONFIG", repository.config()},
-              {"WAL_STANZA", repository.stanza()}},
-             [&] {
-               std::error_code error;
-               const uint64_t fetched = fs::file_size(count, error);
-               const uint64_t percent = error ? 0 : fetched * 100 / plan.wal_files.size();
-               progress("replaying WAL", static_cast<uint32_t>(std::min<uint64_t>(percent, 100)));
-             });
-  return status.ok() && plan.fusion_cut ? RecoverFusion(repository, plan, place, server, progress)
-                                        : status;
 }
 
-Status RecoverAlone(const RecoveryPlace& place, AuxiliaryServer& server) {
-  return Replay(place, server, {}, {}, [] {});
+Status Recovery::RestoreConfiguration(const RecoveryPlace& place) const {
+  // A joining node gets the cluster's present one.
+  if (Status local = LocalizeConfiguration(place.data); !local.ok() || place.standby) {
+    return local;
+  }
+  const auto description = repository_->ReadDescription(
+      catalog_, target_.kind == backup::Target::Kind::kLatest ? kEndOfTime : plan_.stop.lsn);
+  if (description.status().sqlstate() == kDataCorrupted) {
+    Warn(description.status().message() +
+         ": cluster settings and alert rules are lost, and parameters are as in the backup");
+    return Status::Ok();
+  }
+  const auto found = description.ok() ? description.value() : std::nullopt;
+  return found ? InstallDescription(place.data, *found) : description.status();
 }
 
-Status RestoreNodeFiles(const fs::path& data) {
-  std::error_code error;
-  for (const std::string name : kPutAside) {
-    if (!error && Exists(data / (name + kAsideSuffix))) {
-      fs::rename(data / (name + kAsideSuffix), data / name, error);
+void Recovery::RemoveTablespaces() const {
+  for (const auto& [link, directory] : tablespaces_) {
+    if (!directory.empty()) {
+      RemoveQuietly(directory, true);
     }
   }
-  return error ? SystemError("could not rename a file in " + data.string() + ": " + error.message())
-               : identity::SyncDirectory(data);
+}
+
+Status Recovery::Run(const RecoveryPlace& place, AuxiliaryServer& server,
+                     const ProgressSink& progress) {
+  Status status = RestoreSoundBackup(place, progress);
+  if (status.ok() && catalog_.with_bad_pages.contains(plan_.backup.label)) {
+    Warn("backup " + plan_.backup.label +
+         " has pages that were damaged on its server; --backup chooses an older one");
+  }
+  status = status.ok() && !place.wal.empty() ? LinkWalDirectory(place) : status;
+  status = status.ok() ? RestoreConfiguration(place) : status;
+  const uint64_t needed = catalog_.Segments(plan_.backup.start, plan_.stop.lsn + 1).size();
+  const auto show = [&](uint64_t fetched) {
+    progress("replaying WAL",
+             static_cast<uint32_t>(fetched < needed ? fetched * 100 / needed : 100));
+  };
+  status = status.ok() ? ReplayArchive(*repository_, plan_, place, server, show) : status;
+  status = status.ok() && plan_.fusion_cut
+               ? RecoverFusion(*repository_, plan_, place, server, progress)
+               : status;
+  if (!status.ok()) {
+    server.Kill();
+    RemoveTablespaces();
+  }
+  return status;
 }
 
 }  // namespace pgquorum::cli

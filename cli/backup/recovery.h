@@ -2,43 +2,43 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
-#include "cli/backup/auxiliary.h"
-#include "cli/backup/pgbackrest.h"
-#include "backup/recovery_plan.h"
+#include "cli/backup/replay.h"
 
 namespace pgquorum::cli {
 
-backup::WalReader ArchiveReader(const Installation& installation, const PgBackRest& repository,
-                                const backup::Catalog& catalog);
+// If it fails because a segment is damaged, `damaged` gets that one's name.
+backup::WalReader ArchiveReader(const PgBackRest& repository, const backup::Catalog& catalog,
+                                std::string* damaged = nullptr);
 
-// Has PostgreSQL read the target's time, if it has one.
-Status ResolveTime(const Installation& installation, const fs::path& scratch,
-                   backup::Target& target);
+class Recovery {
+ public:
+  // A damaged segment counts as a gap. `repository` must outlast the result.
+  static Result<Recovery> Plan(const Installation& installation, const PgBackRest& repository,
+                               backup::Target target);
 
-Result<backup::RecoveryPlan> PlanRecovery(const Installation& installation,
-                                          const PgBackRest& repository, backup::Target target);
+  const backup::RecoveryPlan& plan() const { return plan_; }
 
-struct RecoveryPlace {
-  fs::path data;                    // empty or missing
-  fs::path tablespaces;             // empty: their original paths
-  bool create_tablespaces = false;  // WAL may create some, at their original paths
-  bool durable = true;
-  uint32_t workers = 4;
-  fs::path wal = {};             // an empty directory for pg_wal to link to; none by default
-  bool standby = false;          // it stays in recovery, and begins no timeline
-  fs::path fusion_storage = {};  // empty or missing; only used if the backup has fusion tables
+  // Leaves what ReplayArchive() does, with all configuration inside. If the backup is damaged, the
+  // plan changes to an older one. After an error, the caller empties the directories of `place`.
+  Status Run(const RecoveryPlace& place, AuxiliaryServer& server, const ProgressSink& progress);
+
+ private:
+  Recovery(const PgBackRest& repository, backup::Catalog catalog, backup::Target target)
+      : repository_(&repository), catalog_(std::move(catalog)), target_(std::move(target)) {}
+
+  Status Replan();
+  Status RestoreFiles(const RecoveryPlace& place, const ProgressSink& progress);
+  Status RestoreSoundBackup(const RecoveryPlace& place, const ProgressSink& progress);
+  Status RestoreConfiguration(const RecoveryPlace& place) const;
+  void RemoveTablespaces() const;
+
+  const PgBackRest* repository_;
+  backup::Catalog catalog_;
+  backup::Target target_;
+  backup::RecoveryPlan plan_;
+  std::map<fs::path, fs::path> tablespaces_;  // that pgBackRest has found empty, and filled
 };
-
-// Leaves a server that was shut down cleanly, and whose own postgresql.auto.conf and member file
-// are put aside. After an error, the caller removes what was written.
-Status Recover(const PgBackRest& repository, const backup::RecoveryPlan& plan,
-               const RecoveryPlace& place, AuxiliaryServer& server, const ProgressSink& progress);
-
-// The same for files that hold all their WAL.
-Status RecoverAlone(const RecoveryPlace& place, AuxiliaryServer& server);
-
-// Puts both back.
-Status RestoreNodeFiles(const fs::path& data);
 
 }  // namespace pgquorum::cli

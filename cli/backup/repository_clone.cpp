@@ -8,23 +8,21 @@
 namespace pgquorum::cli {
 namespace {
 
-Status WithLatestPlan(
-    const RepositoryClone& clone, const Installation& installation,
-    const std::function<Status(const PgBackRest&, const backup::RecoveryPlan&)>& use) {
+Status WithLatestPlan(const RepositoryClone& clone, const Installation& installation,
+                      const std::function<Status(const PgBackRest&, Recovery&)>& use) {
   std::error_code error;
   const Result<Scratch> scratch = Scratch::Create(fs::temp_directory_path(error));
   const Result<PgBackRest> repository =
       scratch.ok()
           ? PgBackRest::Open(clone.location, clone.stanza, clone.secrets, scratch.value().path())
           : scratch.status();
-  const Result<backup::RecoveryPlan> plan =
-      repository.ok() ? PlanRecovery(installation, repository.value(), backup::Target())
-                      : repository.status();
+  Result<Recovery> plan = repository.ok()
+                              ? Recovery::Plan(installation, repository.value(), backup::Target())
+                              : repository.status();
   return plan.ok() ? use(repository.value(), plan.value()) : plan.status();
 }
 
-Status RecoverStandby(const SetupPlan& plan, const PgBackRest& repository,
-                      const backup::RecoveryPlan& recovery) {
+Status RecoverStandby(const SetupPlan& plan, const PgBackRest& repository, Recovery& recovery) {
   // A restored cluster has its origin's system identifier, so only the stanza tells them apart.
   const std::string own = backup::StanzaName(plan.node.cluster_name, plan.node.cluster_id);
   if (repository.stanza() != own) {
@@ -32,17 +30,17 @@ Status RecoverStandby(const SetupPlan& plan, const PgBackRest& repository,
         .WithDetail("Their stanza is " + repository.stanza() + ", and this cluster's is " + own +
                     ".");
   }
-  Say("restoring backup " + recovery.backup.label + ", up to " + recovery.description);
+  Say("restoring backup " + recovery.plan().backup.label + ", up to " +
+      recovery.plan().description);
   const auto recover = [&](const fs::path& target, const fs::path& wal) {
     const RecoveryPlace place = {
         .data = target, .tablespaces = {}, .create_tablespaces = true, .wal = wal, .standby = true};
     AuxiliaryServer server(plan.installation, target, repository.scratch());
     ProgressLine line;
-    const Status status =
-        Recover(repository, recovery, place, server, std::bind_front(&ProgressLine::Show, &line));
+    const Status status = recovery.Run(place, server, std::bind_front(&ProgressLine::Show, &line));
     return status.ok() ? RestoreNodeFiles(target) : status;
   };
-  return FillDataDirectory(plan, recover, "restore backup " + recovery.backup.label);
+  return FillDataDirectory(plan, recover, "restore backup " + recovery.plan().backup.label);
 }
 
 }  // namespace

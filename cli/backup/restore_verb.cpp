@@ -5,22 +5,14 @@
 #include "cli/backup/outside_configuration.h"
 #include "cli/backup/progress_line.h"
 #include "cli/backup/recovery.h"
+#include "cli/backup/restored_server.h"
 #include "cli/backup/scratch.h"
 #include "cli/backup/verbs.h"
-#include "cli/config/config_text.h"
-#include "cli/config/configuration.h"
-#include "cli/node/node_detach.h"
 #include "cli/setup/setup_options.h"
 #include "cli/setup/undo_log.h"
-#include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {
 namespace {
-
-// They would make the copy act as its origin: write to its archive, and take its changes from
-// publishers and other sites.
-constexpr std::pair<const char*, const char*> kSwitchedOff[] = {
-    {"archive_mode", "off"}, {"pgquorum.replication_databases", ""}};
 
 std::optional<InitOptions> FirstNodeOf(const Arguments& arguments) {
   if (!arguments["cluster"].given) {
@@ -76,81 +68,6 @@ Status CreateEmptyDirectory(const fs::path& path, UndoLog& undo) {
   return EnsurePrivateDirectory(path, owner, group);
 }
 
-// In Debian's layout they lie outside of the data directory. Their copies name the origin's paths.
-Status AddMissingConfiguration(const Installation& installation, const fs::path& data) {
-  if (FindServerDirectory(data).ok()) {
-    return Status::Ok();
-  }
-  Warn(
-      "the data directory has no postgresql.conf and pg_hba.conf: add your settings and rules to "
-      "the new ones");
-  const Result<ControlData> control = ReadControlData(installation, data);
-  if (!control.ok()) {
-    return control.status();
-  }
-  std::string text = "shared_preload_libraries = 'pgquorum'\n";
-  for (const auto& [name, value] : control.value().limits) {
-    text += name + " = " + std::to_string(value) + "\n";
-  }
-  text += control.value().commit_timestamps ? "track_commit_timestamp = on\n" : "";
-  Status status = WriteFile(data / "pg_hba.conf", "local all all peer\n");
-  status = status.ok() ? WriteFile(data / "pg_ident.conf", "") : status;
-  return status.ok() ? WriteFile(data / "postgresql.conf", text) : status;
-}
-
-Status SwitchOffOutwardWork(const fs::path& data) {
-  const fs::path file = data / "postgresql.auto.conf";
-  const Result<ServerDirectory> directory = FindServerDirectory(data);
-  const Result<Configuration> configuration =
-      directory.ok() ? Configuration::Load(directory.value()) : directory.status();
-  Result<std::string> text = configuration.ok() ? ReadConfigFile(file) : configuration.status();
-  const Result<std::string> shared = ReadConfigFile(data / "pgquorum.parameters.conf");
-  if (!text.ok() || !shared.ok()) {
-    return text.ok() ? shared.status() : text.status();
-  }
-  for (const auto& [name, off] : kSwitchedOff) {
-    if (configuration.value().Value(name).value_or(off) != off ||
-        shared.value().find(name) != std::string::npos) {
-      text.value() += std::string("\n") + name + " = " + QuoteSetting(off) + "\n";
-      Warn(std::string("postgresql.auto.conf sets ") + name + " to " + QuoteSetting(off) +
-           ", so that this copy does not disturb its origin");
-    }
-  }
-  return WriteFile(file, text.value());
-}
-
-Status MakeOrdinaryServer(const Installation& installation, const fs::path& data) {
-  if (Exists(data / kOutsideConfiguration)) {
-    Warn("the configuration files from outside the data directory are in " +
-         (data / kOutsideConfiguration).string());
-  }
-  Status status = RestoreNodeFiles(data);
-  status = status.ok() ? AddMissingConfiguration(installation, data) : status;
-  status = status.ok() && Exists(data / identity::kMarkerFile) ? DetachCopy(data) : status;
-  return status.ok() ? SwitchOffOutwardWork(data) : status;
-}
-
-Status NameFusionStorage(const RecoveryPlace& place) {
-  Say("the fusion tables are in " + place.fusion_storage.string());
-  const fs::path file = place.data / "postgresql.auto.conf";
-  const Result<std::string> text = ReadConfigFile(file);
-  return text.ok() ? WriteFile(file, text.value() + "\npgquorum.fusion_storage = " +
-                                         QuoteSetting(place.fusion_storage.string()) + "\n")
-                   : text.status();
-}
-
-// Subscriptions are in the catalog, so no setting could keep them off for good.
-Status DisableSubscriptions(const AuxiliaryServer& server) {
-  const Result<std::vector<std::string>> names = server.single_user().Query(
-      "template0", "SELECT subname FROM pg_subscription WHERE subenabled");
-  if (!names.ok() || names.value().empty()) {
-    return names.status();
-  }
-  Warn("these subscriptions are disabled, so that this copy does not take its origin's changes: " +
-       JoinWords(names.value(), ", "));
-  return server.single_user().Run("template0", {"UPDATE pg_subscription SET subenabled = false"});
-}
-
 class Restorer {
  public:
   Restorer(const Arguments& arguments, Installation installation, Secrets secrets)
@@ -171,31 +88,34 @@ class Restorer {
     target.base = arguments_["backup"].text;
     const Result<PgBackRest> repository = PgBackRest::Open(
         arguments_["repository"].text, arguments_["stanza"].text, secrets_, scratch);
-    const Result<backup::RecoveryPlan> plan =
-        repository.ok() ? PlanRecovery(installation_, repository.value(), target)
-                        : repository.status();
-    if (!plan.ok()) {
-      return plan.status();
+    Result<Recovery> recovery = repository.ok()
+                                    ? Recovery::Plan(installation_, repository.value(), target)
+                                    : repository.status();
+    if (!recovery.ok()) {
+      return recovery.status();
     }
-    with_fusion_ = static_cast<bool>(plan.value().fusion_cut);
+    const backup::RecoveryPlan& plan = recovery.value().plan();
+    with_fusion_ = static_cast<bool>(plan.fusion_cut);
     if (!with_fusion_ && arguments_["fusion_storage"].given) {
-      return InvalidArgument("backup " + plan.value().backup.label + " has no fusion tables")
+      return InvalidArgument("backup " + plan.backup.label + " has no fusion tables")
           .WithHint("Leave out --fusion-storage.");
     }
     const Status status = Write(scratch, [&](AuxiliaryServer& server) {
-      return Recover(repository.value(), plan.value(), place_, server, sink_);
+      return recovery.value().Run(place_, server, sink_);
     });
     return status.ok() ? Result<Json>(Json{{"stanza", repository.value().stanza()},
-                                           {"backup", plan.value().backup.label},
-                                           {"recovered_to", plan.value().description}})
+                                           {"backup", plan.backup.label},
+                                           {"recovered_to", plan.description},
+                                           {"stop_lsn", failover::ToString(plan.stop.lsn)}})
                        : status;
   }
 
   Result<Json> FromFiles(std::vector<BackupFile>& chain, const fs::path& scratch) {
     Status status = Write(scratch, [&](AuxiliaryServer& server) {
-      const Status unpacked = UnpackChain(installation_, chain, secrets_, place_.data, sink_);
+      Status unpacked = UnpackChain(installation_, chain, secrets_, place_.data, sink_);
       RemoveQuietly(place_.data / kOutsideConfiguration, true);  // of some earlier backup
-      return unpacked.ok() ? RecoverAlone(place_, server) : unpacked;
+      unpacked = unpacked.ok() ? LocalizeConfiguration(place_.data) : unpacked;
+      return unpacked.ok() ? ReplayOwnWal(place_, server) : unpacked;
     });
     for (BackupFile& file : chain) {
       status =
@@ -218,14 +138,25 @@ class Restorer {
     }
     status =
         status.ok() && with_fusion_ ? CreateEmptyDirectory(place_.fusion_storage, undo) : status;
-    if (status.ok()) {
-      AuxiliaryServer server(installation_, place_.data, scratch);
-      status = recover(server);
-      line_.Clear();
-      status = status.ok() ? DisableSubscriptions(server) : status;
+    AuxiliaryServer server(installation_, place_.data, scratch);
+    status = status.ok() ? recover(server) : status;
+    line_.Clear();
+    if (!status.ok()) {
+      server.Kill();
+      return undo.Finish(status);
     }
-    status = status.ok() ? MakeOrdinaryServer(installation_, place_.data) : status;
-    return undo.Finish(status.ok() && with_fusion_ ? NameFusionStorage(place_) : status);
+    // The recovered data stays, whatever fails from here on.
+    IgnoreInterrupts();
+    status = MakeOrdinaryServer(server, place_);
+    if (!status.ok()) {
+      Warn(place_.data.string() +
+           " has the recovered data, but may still act as its origin: check its configuration and "
+           "subscriptions before you start it");
+    } else if (const Status usable = CheckRestoredConfiguration(installation_, place_.data);
+               !usable.ok()) {
+      Warn("correct the restored configuration before you start the server: " + usable.detail());
+    }
+    return status;
   }
 
   const Arguments& arguments_;

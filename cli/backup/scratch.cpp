@@ -25,7 +25,7 @@ int LockDirectory(const fs::path& path) {
 
 void RemoveScratch(const fs::path& path, int lock) {
   std::error_code error;
-  fs::permissions(path / "data" / "pg_tblspc", fs::perms::owner_all, error);  // see Recover()
+  fs::permissions(path / "data" / "pg_tblspc", fs::perms::owner_all, error);  // see replay.cpp
   RemoveQuietly(path, true);
   close(lock);
 }

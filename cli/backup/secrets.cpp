@@ -3,6 +3,7 @@
 #include <argon2.h>
 
 #include "cli/common/console.h"
+#include "backup/repository.h"
 #include "backup/text.h"
 #include "base/storage/files.h"
 
@@ -10,9 +11,9 @@ namespace pgquorum::cli {
 namespace {
 
 constexpr std::pair<const char*, std::string Secrets::*> kSecretFiles[] = {
-    {kPassphraseFile, &Secrets::passphrase},
-    {"s3-key", &Secrets::s3_key},
-    {"s3-key-secret", &Secrets::s3_key_secret}};
+    {backup::kPassphraseFile, &Secrets::passphrase},
+    {backup::kS3KeyFile, &Secrets::s3_key},
+    {backup::kS3SecretFile, &Secrets::s3_key_secret}};
 
 // Editors add a byte order mark and line ends, which the file on another machine may lack.
 Result<std::string> ReadSecret(const fs::path& file) {

@@ -8,8 +8,6 @@
 
 namespace pgquorum::cli {
 
-inline constexpr char kPassphraseFile[] = "passphrase";
-
 // Each is empty if its file is missing.
 struct Secrets {
   static Result<Secrets> Read(const fs::path& directory);

@@ -1,5 +1,5 @@
 // The jobs that verify a backup.
-#include "cli/backup/recovery.h"
+#include "cli/backup/restored_server.h"
 #include "cli/backup/work.h"
 #include "cli/config/config_text.h"
 #include "cli/common/console.h"
@@ -18,7 +18,7 @@ Result<backup::BackupSet> VerifiedBackup(const Work& work, const Result<backup::
   const backup::BackupSet* found = catalog.value().Find(work.order.job.backup);
   if (found == nullptr || !found->restorable()) {
     return WrongState("the repository lacks backup " + work.order.job.backup +
-                      (found == nullptr ? "" : "'s WAL"));
+                      (found == nullptr ? "" : "'s files or WAL"));
   }
   return *found;
 }
@@ -68,7 +68,11 @@ Status CheckCopy(const Work& work, AuxiliaryServer& server) {
     status = server.single_user().Run(
         "template0", {std::string("CREATE ROLE ") + kVerifierRole + " LOGIN SUPERUSER"});
   }
-  status = status.ok() ? server.Start({{"fsync", "off"}}, {}, Status::Ok) : status;
+  status =
+      status.ok()
+          ? server.RunInEachDatabase({"CREATE EXTENSION IF NOT EXISTS amcheck SCHEMA pg_catalog"})
+          : status;
+  status = status.ok() ? server.Serve({}) : status;
   status = status.ok() && server.has_fusion() ? CheckFusionTables(server) : status;
   if (!status.ok()) {
     return status;
@@ -76,16 +80,29 @@ Status CheckCopy(const Work& work, AuxiliaryServer& server) {
   Command amcheck;
   amcheck.argv = {work.installation.Program("pg_amcheck"),
                   "--all",
-                  "--install-missing",
                   "--jobs=" + std::to_string(work.order.workers),
                   "--host=" + server.socket_directory().string(),
                   std::string("--port=") + backup::kAuxiliaryPort,
                   std::string("--username=") + kVerifierRole};
   const pinned::LoginOptions options(pinned::kUndisturbed |
                                      pinned::LimitsOfVersion(MajorVersionOf(work.copy())));
-  amcheck.environment = {
-      {"PGOPTIONS", std::string(options.c_str()) + " -c default_transaction_read_only=off"}};
+  amcheck.environment = {{"PGOPTIONS", options.c_str()}};
   return RunOrFail(amcheck, "verify the tables and indexes of the restored copy").status();
+}
+
+// The rest of a real restore, and a commit under the restored configuration. Single-user mode loads
+// its libraries, but opens no port and starts no worker.
+Status CheckFirstWrite(const Work& work, AuxiliaryServer& server) {
+  work.Progress("writing");
+  Status status = server.Stop();
+  status = status.ok() ? MakeOrdinaryServer(server, work.place()) : status;
+  status = status.ok() ? CheckRestoredConfiguration(work.installation, work.copy()) : status;
+  SingleUser restored = server.single_user();
+  restored.directory.config = work.copy();
+  // The member beside it needs the memory.
+  restored.limits.insert({{"shared_buffers", 1024}, {"huge_pages", 0}, {"fsync", 0}});
+  return status.ok() ? restored.Run("template0", {std::string("DROP ROLE ") + kVerifierRole})
+                     : status;
 }
 
 }  // namespace
@@ -105,6 +122,10 @@ Status VerifyChecksums(const Work& work) {
   if (const std::string findings = backup::VerifyFindings(output.value()); !findings.empty()) {
     return Status::Error("XX001", findings);
   }
+  if (!catalog.value().damaged.empty()) {
+    return Status::Error("XX001",
+                         "files of backup " + *catalog.value().damaged.begin() + " are missing");
+  }
   // pgBackRest does not miss a segment between two backups.
   const backup::BackupSet& newest = *RecoveryWindows(catalog.value().backups).back().last;
   return newest.wal_open ? Status::Ok()
@@ -121,15 +142,16 @@ Status VerifyByRestore(const Work& work) {
   }
   const std::string& label = found.value().label;
   backup::Target target;
+  target.base = label;
   if (RecoveryWindows(catalog.value().backups).back().last->label != label) {
     target.kind = backup::Target::Kind::kBackup;
     target.text = label;
   }
-  const Result<backup::RecoveryPlan> plan = backup::PlanRecovery(
-      catalog.value(), target, ArchiveReader(work.installation, work.repository, catalog.value()));
+  Result<Recovery> recovery = Recovery::Plan(work.installation, work.repository, target);
   AuxiliaryServer server(work.installation, work.copy(), work.repository.scratch());
-  Status status = plan.ok() ? work.RecoverCopy(plan.value(), server) : plan.status();
+  Status status = recovery.ok() ? work.RecoverCopy(recovery.value(), server) : recovery.status();
   status = status.ok() ? CheckCopy(work, server) : status;
+  status = status.ok() ? CheckFirstWrite(work, server) : status;
   // An empty value removes the note of an earlier success.
   const std::string note = std::string("--annotation=") + backup::kVerifiedNote + "=" +
                            (status.ok() ? std::to_string(NowMicroseconds()) : "");

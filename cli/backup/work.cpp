@@ -1,11 +1,10 @@
 #include "cli/backup/work.h"
 
-#include <unistd.h>
-
 #include <chrono>
 #include <fstream>
 #include <iostream>
 
+#include "base/crc32c.h"
 #include "base/storage/replace_file.h"
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
@@ -37,6 +36,40 @@ backup::Options MemberOptions(const WorkOrder& order) {
   return options;
 }
 
+Status PushFile(const Work& work, const std::string& name, const std::string& content) {
+  const fs::path file = work.repository.scratch() / name;
+  const Status written = WriteFile(file, content);
+  return written.ok() ? work.repository.Push(file) : written;
+}
+
+// The primary's part of a check.
+Status CheckContent(const Work& work, const backup::ClusterDescription& description) {
+  const Result<backup::Catalog> read = work.repository.ReadCatalog();
+  if (!read.ok()) {
+    return read.status();
+  }
+  const backup::Catalog& catalog = read.value();
+  if (const auto stored = work.repository.ReadDescription(catalog, kEndOfTime);
+      !stored.ok() || stored.value() != description) {
+    const uint64_t serial =
+        catalog.descriptions.empty() ? 1 : catalog.descriptions.rbegin()->first + 1;
+    if (Status pushed =
+            PushFile(work, backup::DescriptionFileName(serial, work.order.described_since),
+                     SealDescription(description));
+        !pushed.ok()) {
+      return pushed;
+    }
+  }
+  // An older one may be expiring just now.
+  if (work.order.action == WorkOrder::Action::kCheck && !catalog.backups.empty() &&
+      catalog.damaged.contains(catalog.backups.back().label)) {
+    return Status::Error(kDataCorrupted,
+                         "files of backup " + catalog.backups.back().label + " are missing")
+        .WithHint("Take a new backup.");
+  }
+  return Status::Ok();
+}
+
 // A node that finds the primary's file has the primary's repository, and not a directory of the
 // same name on a disk of its own.
 Status CheckRepository(const Work& work, const fs::path& home) {
@@ -53,8 +86,7 @@ Status CheckRepository(const Work& work, const fs::path& home) {
                         "--lock-path=" + work.repository.scratch().string()},
                        "prepare the repository")
                  .status();
-    status = status.ok() ? WriteFile(probe, "pgquorum\n") : status;
-    status = status.ok() ? work.repository.Push(probe) : status;
+    status = status.ok() ? PushFile(work, probe.filename(), "pgquorum\n") : status;
   }
   if (!status.ok()) {
     return status;
@@ -68,11 +100,9 @@ Status CheckRepository(const Work& work, const fs::path& home) {
     return Status::Error(found.sqlstate(), "this is not the primary's repository, or not its key")
         .WithDetail(found.detail().empty() ? found.message() : found.detail());
   }
-  const fs::path archive =
-      fs::path(order.repository.location) / "archive" / order.repository.stanza;
-  return archive.is_absolute() && access(archive.c_str(), W_OK) != 0
-             ? SystemErrorErrno("could not write to " + archive.string())
-             : Status::Ok();
+  // Any node may have to archive after a failover. Two must not write one file at a time.
+  status = PushFile(work, std::to_string(Crc32c(order.conninfo)) + ".write", "pgquorum\n");
+  return status.ok() && order.description ? CheckContent(work, *order.description) : status;
 }
 
 Status RunJob(const Work& work) {
@@ -147,11 +177,16 @@ Result<backup::Catalog> Work::ReadCatalog() const {
   return catalog;
 }
 
-Status Work::RecoverCopy(const backup::RecoveryPlan& plan, AuxiliaryServer& server) const {
-  const Status room = CheckRoom(repository.scratch(), plan.backup.database_bytes);
-  RecoveryPlace place = {copy(), repository.scratch() / "tablespaces", false, false, order.workers};
-  place.fusion_storage = repository.scratch() / "fusion";
-  return room.ok() ? Recover(repository, plan, place, server, sink()) : room;
+RecoveryPlace Work::place() const {
+  RecoveryPlace scratch = {copy(), repository.scratch() / "tablespaces", false, false,
+                           order.workers};
+  scratch.fusion_storage = repository.scratch() / "fusion";
+  return scratch;
+}
+
+Status Work::RecoverCopy(Recovery& recovery, AuxiliaryServer& server) const {
+  const Status room = CheckRoom(repository.scratch(), recovery.plan().backup.database_bytes);
+  return room.ok() ? recovery.Run(place(), server, sink()) : room;
 }
 
 int RunBackupWork() {

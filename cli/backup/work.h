@@ -3,10 +3,8 @@
 
 #include <string>
 
-#include "cli/backup/auxiliary.h"
-#include "cli/backup/pgbackrest.h"
+#include "cli/backup/recovery.h"
 #include "backup/records.h"
-#include "backup/recovery_plan.h"
 
 namespace pgquorum::cli {
 
@@ -25,7 +23,8 @@ struct Work {
   // Also puts its backups into the report.
   Result<backup::Catalog> ReadCatalog() const;
   // Into the scratch directory.
-  Status RecoverCopy(const backup::RecoveryPlan& plan, AuxiliaryServer& server) const;
+  Status RecoverCopy(Recovery& recovery, AuxiliaryServer& server) const;
+  RecoveryPlace place() const;
   fs::path copy() const { return repository.scratch() / "data"; }
 };
 

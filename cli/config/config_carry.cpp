@@ -101,6 +101,14 @@ void CarryNameLists(const FileSet& set, CarriedFiles& carried) {
 
 }  // namespace
 
+void SourceFiles::Add(const std::string& setting, const fs::path& path, const std::string& text) {
+  (setting == "config_file" ? settings : authentication)[path] = text;
+  fs::path& first = setting == "config_file" ? config_file
+                    : setting == "hba_file"  ? hba_file
+                                             : ident_file;
+  first = first.empty() ? path : first;
+}
+
 CarriedFiles CarryConfiguration(const SourceFiles& source,
                                 const std::function<bool(const fs::path&)>& exists_here) {
   const FileSet settings{source.settings,

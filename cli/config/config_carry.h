@@ -21,6 +21,9 @@ struct SourceFiles {
   std::filesystem::path ident_file;
   std::map<std::filesystem::path, std::string> settings;        // config_file and its includes
   std::map<std::filesystem::path, std::string> authentication;  // the others, includes, @files
+
+  // The first file of config_file, hba_file or ident_file is the one that it names.
+  void Add(const std::string& setting, const std::filesystem::path& path, const std::string& text);
 };
 
 // Paths are relative to the configuration directory, and stay below it.

@@ -154,6 +154,8 @@ Status MergeIntoOwnDirectory(const ServerDirectory& directory, CarriedFiles& car
   return Status::Ok();
 }
 
+}  // namespace
+
 Status RemoveFileLocations(const fs::path& auto_conf) {
   Result<std::string> text = ReadConfigFile(auto_conf);
   bool changed = false;
@@ -162,8 +164,6 @@ Status RemoveFileLocations(const fs::path& auto_conf) {
   }
   return changed ? WriteFile(auto_conf, text.value()) : text.status();
 }
-
-}  // namespace
 
 std::optional<SourceFiles> FetchFiles(Connection& connection) {
   const Result<Rows> rows = connection.Query(
@@ -175,14 +175,7 @@ std::optional<SourceFiles> FetchFiles(Connection& connection) {
   SourceFiles files;
   for (const auto& row : rows.value().values) {
     const fs::path path = (fs::path("/") / row[1].value_or("")).lexically_normal();
-    const bool settings = row[0] == "config_file";
-    (settings ? files.settings : files.authentication)[path] =
-        FromHex(row[2].value_or("")).value_or("");
-    // The first row of a setting is the file that it names.
-    fs::path& first = settings               ? files.config_file
-                      : row[0] == "hba_file" ? files.hba_file
-                                             : files.ident_file;
-    first = first.empty() ? path : first;
+    files.Add(row[0].value_or(""), path, FromHex(row[2].value_or("")).value_or(""));
   }
   return files;
 }

@@ -22,6 +22,9 @@ inline constexpr char kStagedTablespace[] = "pgquorum-setup";
 
 std::optional<SourceFiles> FetchFiles(Connection& connection);
 
+// Takes kFileLocations out of the postgresql.auto.conf of another server.
+Status RemoveFileLocations(const fs::path& auto_conf);
+
 // Gives the primary some seconds to learn this node's key from its Raft log.
 Status AwaitLogin(const SetupPlan& plan, const identity::Peer& primary);
 

@@ -1,5 +1,6 @@
 // pgquorum node init: makes a data directory, new or existing, the first node of a cluster.
 #include "transport/pki.h"
+#include "cli/backup/origin_configuration.h"
 #include "cli/setup/adoption.h"
 #include "cli/common/console.h"
 #include "cli/setup/node_config.h"
@@ -51,6 +52,7 @@ Status Build(SetupPlan& plan, const std::optional<Adoption>& adoption, UndoLog& 
   if (status.ok()) {
     status = adoption ? Adopt(plan, *adoption, undo) : CreateServer(plan, {}, undo);
   }
+  status = status.ok() ? InheritConfiguration(plan.data, plan.state, plan.node.node_name) : status;
   return status.ok() ? MakeMember(plan, undo) : status;
 }
 
@@ -104,6 +106,7 @@ Status NodeInit(const InitOptions& options) {
   if (Status s = undo.Finish(Build(plan, adoption, undo)); !s.ok()) {
     return s;
   }
+  RemoveDescription(plan.data);
   SayWhatIsCreated();
   Say("node " + options.node_id + " is the first of cluster " + options.cluster +
       "; start it with: pgquorum node start --data " + plan.data.string());

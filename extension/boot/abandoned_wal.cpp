@@ -7,11 +7,11 @@
 
 #include "backup/archive/wal_file.h"
 #include "backup/text.h"
-#include "backup/wal_dump.h"
+#include "backup/wal_events.h"
 #include "base/storage/files.h"
+#include "base/utc_time.h"
 #include "extension/boot/clone_spaces.h"
 #include "extension/boot/data_layout.h"
-#include "extension/boot/program.h"
 
 #include "base/pure.h"
 
@@ -31,23 +31,25 @@ using Segments = std::map<fs::path, archive::WalFile>;
 std::map<Lsn, std::string> FindCommits(const RepairPaths& paths, const Segments& segments,
                                        Lsn fork) {
   std::map<Lsn, std::string> commits;
-  const auto collect = [&commits](const char* line) {
-    for (const backup::WalEvent& event : backup::ParseWalDump(line)) {
-      if (event.kind == backup::WalEvent::Kind::kCommit && commits.size() < kMaxListedCommits) {
-        commits[event.lsn] = std::to_string(event.xid) + " " + failover::ToString(event.lsn) + " " +
-                             event.time + "+00\n";
-      }
+  const auto collect = [&](const backup::WalRecord& record) {
+    const backup::WalEvent event = backup::EventDecoder().Decode(record);
+    if (event.kind == backup::WalEvent::Kind::kCommit && event.lsn >= fork &&
+        commits.size() < kMaxListedCommits) {
+      commits[event.lsn] = std::to_string(event.xid) + " " + failover::ToString(event.lsn) + " " +
+                           UtcTime(event.time_us).Text() + "+00\n";
     }
+    return Status::Ok();
   };
-  std::set<failover::Timeline> read;
+  std::map<failover::Timeline, backup::RecordReader> readers;
+  std::set<failover::Timeline> ended;  // an error is where its WAL ends
   for (const auto& [path, file] : segments) {
-    if (read.insert(file.timeline).second) {
-      // It always ends with an error, where the WAL does.
-      RunProgram({"/usr/bin/env", "TZ=UTC", paths.bin_directory + "/pg_waldump",
-                  "--path=" + path.parent_path().string(), "--rmgr=Transaction",
-                  "--timeline=" + std::to_string(file.timeline.value()),
-                  "--start=" + failover::ToString(std::max(fork, file.start))},
-                 collect);
+    if (ended.contains(file.timeline)) {
+      continue;
+    }
+    backup::RecordReader& reader = readers.try_emplace(file.timeline, collect).first->second;
+    const Result<std::string> segment = identity::ReadFile(path, paths.wal_segment_size);
+    if (!segment.ok() || !reader.Read(segment.value(), file.start).ok()) {
+      ended.insert(file.timeline);
     }
   }
   return commits;

@@ -13,6 +13,7 @@ extern "C" {
 #include <string_view>
 #include <utility>
 
+#include "backup/flashback_server.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/remote/cancel.h"
 #include "pgcommon/remote/conninfo.h"
@@ -182,6 +183,11 @@ bool Connection::TryOpen(const Login& login, StringInfo failures) {
   peer_ = login.peer;
   ends_service_ = login.ends_service;
   handle_interrupts_ = login.handle_interrupts;
+  if (getenv(backup::kAuxiliaryVariable) != nullptr) {
+    appendStringInfoString(failures,
+                           "a copy for flashback or verification reaches no other server\n");
+    return false;
+  }
   const HostList hosts = HostsOf(login.conninfo);
   for (List* left = hosts.conninfos; left != NIL;) {
     const auto* host = static_cast<const char*>(linitial(left));

@@ -12,6 +12,7 @@
 #include "bgworkers/consensus/wall_clock.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
+#include "upgrade/cluster_description.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -22,14 +23,14 @@ bool LeadsBackups(const NodeState& state) {
          OwnReport(state).pg == failover::PgState::kPrimary;
 }
 
-// Writes this node's configuration of pgBackRest, and shows that it leads to the repository.
+// Writes this node's configuration of pgBackRest, and shows that it leads to the repository. The
+// primary's check also stores the cluster's description there.
 class RepositoryCheck {
  public:
   explicit RepositoryCheck(const char* name) : process_(name) {}
 
   void Step(const std::optional<backup::Repository>& repository, backup::WorkOrder::Action action,
             const NodeState& state, TaskHost& host) {
-    const auto level = state.cluster.settings().backup_compression_level;
     if (const uint64_t id = repository ? repository->id : 0; id != checking_) {
       process_.Kill();
       checking_ = id;
@@ -43,13 +44,23 @@ class RepositoryCheck {
       result_ = {checking_, report->error};
       due_ = state.Now() + (report->error.empty() ? kInterval : kIntervalAfterFailure);
     }
-    if (repository && !process_.running() && (state.Now() >= due_ || level != level_)) {
-      level_ = level;
-      process_.Start(NewWorkOrder(action, *repository, state, host), std::chrono::minutes(2));
+    if (!repository) {
+      return;
+    }
+    if (Inputs inputs = ReadInputs(state, host); inputs != inputs_) {
+      inputs_ = std::move(inputs);
+      changed_at_ = OwnReport(state).history.end;
+      repeat_ = true;
+    }
+    if (!process_.running() && (std::exchange(repeat_, false) || state.Now() >= due_)) {
+      backup::WorkOrder order = NewWorkOrder(action, *repository, state, host);
+      order.description = inputs_.description;
+      order.described_since = changed_at_;
+      process_.Start(order, std::chrono::minutes(2));
     }
   }
 
-  void RepeatNow() { due_ = 0; }
+  void RepeatNow() { repeat_ = true; }
   bool running() const { return process_.running(); }
   const backup::CheckResult& result() const { return result_; }
 
@@ -57,9 +68,33 @@ class RepositoryCheck {
   static constexpr failover::TimeNs kInterval = 300'000 * failover::kMs;
   static constexpr failover::TimeNs kIntervalAfterFailure = 5'000 * failover::kMs;
 
+  // A change of any of them repeats the check.
+  struct Inputs {
+    int64_t compression_level = 0;
+    std::vector<std::filesystem::file_time_type> secrets;
+    std::optional<backup::ClusterDescription> description;
+    bool operator==(const Inputs&) const = default;
+  };
+
+  static Inputs ReadInputs(const NodeState& state, const TaskHost& host) {
+    Inputs inputs;
+    inputs.compression_level = state.cluster.settings().backup_compression_level;
+    for (const char* name : {backup::kPassphraseFile, backup::kS3KeyFile, backup::kS3SecretFile}) {
+      std::error_code missing;
+      inputs.secrets.push_back(std::filesystem::last_write_time(
+          host.state_directory() + "/" + backup::kBackupDirectory + "/" + name, missing));
+    }
+    if (LeadsBackups(state)) {
+      inputs.description = upgrade::Describe(state.cluster);
+    }
+    return inputs;
+  }
+
   BackupProcess process_;
   uint64_t checking_ = 0;
-  int64_t level_ = 0;
+  Inputs inputs_;
+  failover::Lsn changed_at_;
+  bool repeat_ = false;
   failover::TimeNs due_ = 0;
   backup::CheckResult result_;
 };

@@ -26,7 +26,7 @@ class InheritanceTask : public Task {
           proposing_ = false;
           retry_at_ = status.ok() ? 0 : now + kRetry;
           if (!status.ok() && std::exchange(refusal_, status.message()) != status.message()) {
-            LogLine("a part of the former version's configuration is not taken over yet: " +
+            LogLine("a part of the former cluster's configuration is not taken over yet: " +
                     refusal_);
           }
         });

@@ -136,7 +136,8 @@ class Restored(ByHand):
         self.prepare()
         node = self.nodes["node1"]
         self.source.archive_all()
-        self.source.restore(self.target, "--cluster", "restored", "--node-id", node.id, *self._addresses(node), data=node.data)
+        words = ("--cluster", "restored", "--node-id", node.id, *self._addresses(node))
+        self.warnings = self.source.restore(self.target, *words, data=node.data)[1].stderr
         self.now_members([node.id])
         self.start(node.id)
         self.await_healthy()

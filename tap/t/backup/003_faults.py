@@ -52,12 +52,15 @@ def verification_finds_a_damaged_page_and_file(test):
     with open(file, "r+b") as table:
         table.seek(5000)
         table.write(b"damage")
-    cluster.configure()
+    cluster.sql("SELECT system.configure_backup(%s)", (str(cluster.repository),))
+    cluster.await_status("failing", "page checksum")
     assert "checksum" in job_error(cluster, "system.verify_backup()")
+    cluster.sql("TRUNCATE rows")
+    cluster.backup()
     cluster.await_status("failing", "verify restore")
     assert pgquorum("backup", "status", "--data", cluster.nodes["node1"].data, check=False).returncode == 3
     bundle = next((cluster.repository / "backup").glob("*/*F/bundle/1"))
-    bundle.write_bytes(bundle.read_bytes()[:-50])
+    bundle.write_bytes(bundle.read_bytes()[:5000])
     assert "could not restore" in cluster.refusal("latest")
 
 
@@ -268,7 +271,7 @@ def a_repository_has_the_configuration_from_outside(test):
     cluster.sql("SELECT system.wait_job(system.backup())")
     outside.unlink()
     data, done = cluster.restore("latest")
-    kept = data / "pgquorum_configuration"
+    kept = data / "pgquorum_configuration.restored"
     assert str(kept) in done.stderr
     assert {path: path.read_text() for path in kept.rglob("*.conf")} == {kept / outside.relative_to("/"): "work_mem = 16MB\n"}
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """An encrypted repository in a bucket of MinIO, which the test runs on loopback."""
 import os
+import pathlib
 import shutil
 import subprocess
 
@@ -10,9 +11,21 @@ from pgquorum_tap.cluster import run
 from pgquorum_tap.ports import free_ports
 
 
+def find_minio(test):
+    """In the PATH, or else conda-forge's build, below the build folder."""
+    prefix = pathlib.Path(os.environ["PGQUORUM_BUILD"], "minio")
+    program = shutil.which("minio") or prefix / "bin" / "minio"
+    if not os.path.exists(program):
+        if not shutil.which("micromamba"):
+            test.skip("neither minio nor micromamba is in the PATH")
+        run("micromamba", "create", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "--channel", "conda-forge",
+            "minio-server", timeout=None)
+    return program
+
+
 def start_minio(test):
     """Returns the URL of a repository."""
-    home, port = test.directory(), free_ports(1)
+    minio, home, port = find_minio(test), test.directory(), free_ports(1)
     for folder in ("certs", "data/bucket"):
         (home / folder).mkdir(parents=True)
     certificate = home / "certs" / "public.crt"
@@ -20,7 +33,7 @@ def start_minio(test):
         "subjectAltName=DNS:localhost", "-keyout", home / "certs" / "private.key", "-out", certificate)
     settings = {"MINIO_ROOT_USER": "tester", "MINIO_ROOT_PASSWORD": "bucket-secret",
                 "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
-    server = subprocess.Popen(["minio", "server", "--quiet", "--address", f"127.0.0.1:{port}", "--certs-dir", home / "certs",
+    server = subprocess.Popen([minio, "server", "--quiet", "--address", f"127.0.0.1:{port}", "--certs-dir", home / "certs",
                                home / "data"], env={**os.environ, **settings},
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     test.on_end(server.wait)
@@ -31,8 +44,6 @@ def start_minio(test):
 
 
 def backup_and_restore_through_s3(test):
-    if not shutil.which("minio"):
-        test.skip("minio is not in the PATH")
     url, cluster = start_minio(test), test.cluster(BackedUp, nodes=2)
     folders = [node.state / "backup" for node in cluster.nodes.values()]
     for folder in folders:
@@ -47,6 +58,9 @@ def backup_and_restore_through_s3(test):
     cluster.sql("SELECT system.wait_job(system.verify_backup())")
     cluster.reading = ["--repository", url, "--secrets", folders[0]]
     assert cluster.restored("latest", "TABLE stored") == [(7,)]
+    for secret, status in (("wrong-secret", "failing"), ("bucket-secret", "ok")):
+        write_secrets(folders[1], cluster.account, s3_key_secret=secret)
+        cluster.await_status(status)
     assert not any("bucket-secret" in cluster.log_since(node) for node in cluster.nodes)
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The backups of a coordinator and its groups agree at a restore point."""
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.backup import BackedUp, Restored
+from pgquorum_tap.backup import BackedUp, Restored, error_of
 from pgquorum_tap.runbook import Runbook
 from pgquorum_tap.sharding import PREPARES, AdminSession, Bank, Session
 
@@ -15,6 +15,13 @@ def a_restored_coordinator_adopts_restored_groups(test):
         before = set(bank.acknowledged)
         Runbook("runbooks/shard-groups.md", live, "Restore").run("Restore", "node1")
         bank.await_transfers()
+    past = "SELECT system.flashback_sql('SELECT {}', 'name:nightly')"
+    assert live.sql(past.format("DISTINCT conninfo FROM pgquorum_internal.shard_group")) == [("",)]
+    assert "shard group" in error_of(live.sql, past.format("count(*) FROM accounts")).pgerror
+    live.sql("SELECT system.flashback_close()")
+    for cluster in (live, groups[0]):
+        cluster.archive_all()
+        cluster.sql("SELECT system.wait_job(system.verify_backup())")
     copy, *copies = (test.cluster(Restored, source=source, target="name:nightly") for source in (live, *groups))
     assert "adopt_shard_groups" in Session(copy).fails("UPDATE accounts SET balance = 1", "55000").message_hint
     AdminSession(copy).fails(f"SELECT system.alter_shard_group('shard1', '{copies[1].url()}')", "55000")
