@@ -63,22 +63,33 @@ Result<SourceFiles> ReadIndexedFiles(const fs::path& data, const std::string& in
   SourceFiles files;
   fs::path origin;
   for (const ConfigLine& line : ParseConfig(index)) {
-    const fs::path path = fs::path(line.value).lexically_normal();
+    const fs::path path = (fs::path("/") / line.value).lexically_normal();
     if (line.name == "data_directory") {
       origin = path;
       continue;
     }
-    const fs::path stored = StoredPath(data, origin, path);
-    if (!path.is_absolute() || !Exists(stored)) {
-      continue;
-    }
-    const Result<std::string> text = ReadConfigFile(stored);
+    const Result<std::string> text = ReadConfigFile(StoredPath(data, origin, path));
     if (!text.ok()) {
       return text.status();
     }
     files.Add(line.name, path, text.value());
   }
+  // Only now, or an included file would pass for a missing main one.
+  for (auto* texts : {&files.settings, &files.authentication}) {
+    std::erase_if(*texts,
+                  [&](const auto& file) { return !Exists(StoredPath(data, origin, file.first)); });
+  }
   return files;
+}
+
+// The data directory's own pg_hba.conf may be one that the origin never used.
+void WarnOfOtherRules(const fs::path& data, const SourceFiles& guessed) {
+  const Result<Configuration> configuration = Configuration::Load({data, data});
+  const auto named = configuration.ok() ? configuration.value().Value("hba_file") : std::nullopt;
+  if (named && *named != guessed.hba_file) {
+    Warn("the origin's hba_file was " + *named +
+         "; this copy uses its own pg_hba.conf, so check the rules there");
+  }
 }
 
 // In Debian's layout, pgquorum's block names the node's own file by its full path.
@@ -123,6 +134,9 @@ Status LocalizeConfiguration(const fs::path& data) {
                  : index.status();
   if (!files.ok()) {
     return files.status();
+  }
+  if (index.value().empty()) {
+    WarnOfOtherRules(data, files.value());
   }
   const CarriedFiles carried = CarryConfiguration(files.value(), [&](const fs::path& path) {
     return index.value().empty() && !Exists(stage / path.relative_path()) && Exists(path);

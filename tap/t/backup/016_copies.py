@@ -110,6 +110,7 @@ def a_missing_include_costs_no_data(_, cluster):
     said = pgquorum("restore", "--input", file, "--data", data).stderr
     away.rename(cluster.home / "etc")
     assert "tuning.conf" in said and query_copy(data, cluster.account, "SHOW work_mem") == [("7MB",)]
+    assert "the origin's hba_file" in pgquorum("restore", "--input", file, "--data", data).stderr
 
 
 def a_drill_fires_no_event_trigger_and_tries_the_configuration(test, _):
