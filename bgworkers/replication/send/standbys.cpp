@@ -5,7 +5,9 @@ extern "C" {
 #include "miscadmin.h"
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
+#include "storage/latch.h"
 #include "storage/lwlock.h"
+#include "utils/wait_event.h"
 }
 
 #include "pgcommon/quorum_flush.h"
@@ -26,14 +28,15 @@ XLogRecPtr SurvivingEnd() {
 
 bool AwaitSurvival(XLogRecPtr end) {
   constexpr int kSurvivalTimeoutMs = 2'000;
-  constexpr int kSurvivalPollUs = 1'000;
+  constexpr long kSurvivalPollMs = 1;
   const Stopwatch waited = Stopwatch::Started();
   // Not SurvivingEnd(): a session reloads no configuration while it commits.
   while (pg::QuorumFlushLsn(end) < end) {
-    if (ProcDiePending != 0 || waited.HasRun(kSurvivalTimeoutMs)) {
+    if (ProcDiePending != 0 || waited.HasRun(kSurvivalTimeoutMs) ||
+        WaitLatch(nullptr, WL_TIMEOUT | WL_POSTMASTER_DEATH, kSurvivalPollMs, PG_WAIT_EXTENSION) !=
+            WL_TIMEOUT) {
       return false;
     }
-    pg_usleep(kSurvivalPollUs);
   }
   return true;
 }
