@@ -223,7 +223,7 @@ Status PgBackRest::FinishWithProgress(Command command, const std::string& what,
                                       const ProgressSink& progress) const {
   const fs::path logs = scratch_ / "log";
   RemoveQuietly(logs, true);
-  const fs::path log = logs / (stanza_ + "-" + command.argv[4] + ".log");
+  const fs::path log = logs / (stanza_ + "-" + command.argv[3] + ".log");
   std::error_code error;
   fs::create_directory(logs, error);
   command.argv.insert(command.argv.end(),
