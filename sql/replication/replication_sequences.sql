@@ -387,10 +387,12 @@ CREATE EVENT TRIGGER pgquorum_sequences ON ddl_command_end WHEN TAG IN ('ALTER S
 ALTER EVENT TRIGGER pgquorum_sequences ENABLE ALWAYS;
 
 -- What setval() stores in place of `value` (extension/replication/own_setval.cpp). It rejects a value out of bounds itself.
+-- Where this site has no value left, that is its last one.
 CREATE FUNCTION pgquorum_internal.rounded_for_setval(seq oid, value bigint) RETURNS bigint
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT coalesce((SELECT pgquorum_internal.own_value(r, value)::bigint
-                   FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence q ON q.seqrelid = r.sequence
+  SELECT coalesce((SELECT (own - CASE WHEN own > q.seqmax THEN q.seqincrement ELSE 0 END)::bigint
+                   FROM pgquorum_internal.replicated_sequence r JOIN pg_sequence q ON q.seqrelid = r.sequence,
+                        pgquorum_internal.own_value(r, value) own
                    WHERE r.sequence = seq AND NOT r.is_open AND value BETWEEN q.seqmin AND q.seqmax), value)
 $$;
 

@@ -37,39 +37,57 @@ EXCEPTION WHEN OTHERS THEN
 END
 $$;
 
--- A site's dump has the rows of all sites, but only its own position in the sequence. Keys are checked because they have an index.
-CREATE FUNCTION pgquorum_internal.warn_of_higher_keys(seq regclass, unused bigint) RETURNS void
+-- A site's dump has the rows of all sites, but only its own position in the sequence. So in the session of a restore, which is known
+-- by a setting of every dump, this moves the sequence past the keys; but not to a marker in the upper half of its range. Returns the
+-- first unused value. Keys are checked because they have an index.
+CREATE FUNCTION pgquorum_internal.skip_loaded_keys(layout pgquorum_internal.replicated_sequence, unused bigint) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+  seq regclass := layout.sequence;
   used record;
+  highest bigint;
 BEGIN
   FOR used IN SELECT c.relation::regclass, c.column_name, a.attnum
               FROM pgquorum_internal.sequence_columns(seq) c JOIN pgquorum_internal.replicated_table USING (relation)
                    JOIN pg_attribute a ON (a.attrelid, a.attname) = (c.relation, c.column_name) LOOP
     CONTINUE WHEN used.attnum::text <> pgquorum_internal.key_attnums(used.relation);
-    IF pgquorum_internal.highest_value(used.relation, used.column_name) >= unused THEN
+    highest := pgquorum_internal.highest_value(used.relation, used.column_name);
+    CONTINUE WHEN highest >= unused IS NOT TRUE;
+    IF current_setting('check_function_bodies') = 'off'
+       AND highest < (SELECT (unused::numeric + seqmax) / 2 FROM pg_sequence WHERE seqrelid = seq) THEN
+      unused := highest + layout.block;
+      PERFORM pgquorum_internal.advance_sequence(seq, unused);
+    ELSIF NOT layout.is_open THEN
       RAISE WARNING 'sequence % is set below keys that table % has', seq, used.relation USING ERRCODE = '01000',
-        DETAIL = 'Inserts fail when a site reaches one of them. The dump of a site does not account for the IDs of other sites.',
+        DETAIL = 'Inserts fail when a site reaches one of them.',
         HINT = format('Run SELECT setval(%L, max(%I)) FROM %s.', seq, used.column_name, used.relation);
     END IF;
   END LOOP;
+  RETURN unused;
 END
 $$;
 
 CREATE FUNCTION pgquorum_internal.after_setval(seq regclass, value bigint, stored bigint, called boolean) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  layout pgquorum_internal.replicated_sequence := pgquorum_internal.current_layout(seq);
+  layout pgquorum_internal.replicated_sequence := (SELECT r FROM pgquorum_internal.replicated_sequence r, pgquorum_internal.replication_group
+                                                   WHERE r.sequence = seq);
   unused bigint := least(value::numeric + called::integer * layout.block, 9223372036854775807);
   other record;
-  floors jsonb := jsonb_build_object(pgquorum_internal.sequence_key(seq), unused);
+  floors jsonb;
   problem text;
 BEGIN
   IF layout.sequence IS NULL THEN
     RETURN;
+  ELSIF stored < value THEN  -- exhausted
+    PERFORM pgquorum_internal.advance_sequence(seq, unused);
+  ELSIF NOT layout.is_open THEN
+    PERFORM pgquorum_internal.mark_sequence(seq, stored, called, unused);
   END IF;
-  PERFORM pgquorum_internal.mark_sequence(seq, stored, called, unused), pgquorum_internal.warn_of_higher_keys(seq, unused);
-  IF unused <= layout.reserved_below AND layout.reserved_for = (SELECT site_id FROM pgquorum_internal.replication_group) THEN
+  unused := pgquorum_internal.skip_loaded_keys(layout, unused);
+  floors := jsonb_build_object(pgquorum_internal.sequence_key(seq), unused);
+  -- The commit tells the other sites of an open sequence.
+  IF layout.is_open OR unused <= layout.reserved_below AND layout.reserved_for = (SELECT site_id FROM pgquorum_internal.replication_group) THEN
     RETURN;
   ELSIF pgquorum_internal.has_changed_schema() AND pgquorum_internal.all_sites_are_current() THEN  -- they may have locked it
     PERFORM pgquorum_internal.run_in_branches(format('SELECT pgquorum_internal.advance_sequences(%L)', floors));
@@ -128,5 +146,6 @@ $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.before_setval(regclass, bigint), pgquorum_internal.advance_sequences(jsonb),
   pgquorum_internal.send_floors(text, jsonb), pgquorum_internal.after_setval(regclass, bigint, bigint, boolean),
-  pgquorum_internal.is_connected(integer), pgquorum_internal.deliver_setvals(), pgquorum_internal.warn_of_higher_keys(regclass, bigint) FROM PUBLIC;
+  pgquorum_internal.is_connected(integer), pgquorum_internal.deliver_setvals(),
+  pgquorum_internal.skip_loaded_keys(pgquorum_internal.replicated_sequence, bigint) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.advance_sequences(jsonb) TO pgquorum_site;

@@ -2,6 +2,7 @@
 """Rows that migrations seed get one server's IDs, setval() moves all sites, and no two sites give the same ID."""
 import concurrent.futures
 import contextlib
+import functools
 import io
 import subprocess
 
@@ -152,10 +153,13 @@ def a_cycle_that_is_out_of_reach_does_not_count(_test, sites):
     sites.refused("node1", "SET ROLE app; ALTER SEQUENCE endless MAXVALUE 10000", "0A000", "cannot cycle")
 
 
+def run_client(sites, program, database, *arguments, **options):
+    return subprocess.run([bindir() / program, "-h", "127.0.0.1", "-p", str(sites.nodes["node1"].port), "-U", "app",
+                           "-d", database, *arguments], check=True, capture_output=True, **options).stdout
+
+
 def a_restored_dump_moves_all_sites(_test, sites):
-    def run(program, database, *arguments, **options):
-        return subprocess.run([bindir() / program, "-h", "127.0.0.1", "-p", str(sites.nodes["node1"].port), "-U", "app",
-                               "-d", database, *arguments], check=True, capture_output=True, **options).stdout
+    run = functools.partial(run_client, sites)
     sites.at("node1", "CREATE DATABASE former OWNER app")
     tables = {f"restored_{name}": key for name, key in KEYS.items()}
     run("psql", "former", "-Xc", "; ".join(f"{create(table, key)}; {insert(table, 1000)}" for table, key in tables.items()))
@@ -166,8 +170,33 @@ def a_restored_dump_moves_all_sites(_test, sites):
         assert_no_collision(sites, table)
 
 
+def a_restore_skips_the_keys_of_other_sites(_test, sites):
+    """The dump is of the site that has drawn less."""
+    for table, prologue in (("dumped", ""), ("dumped_too", f"BEGIN; {ddl('dumped_too')};")):
+        sites.migrate("node1", create(f"{table}_source"), create(table))
+        sites.migrate("node2", insert(f"{table}_source", 40))
+        highest = max(ids(sites, f"{table}_source"))
+        dump = run_client(sites, "pg_dump", "postgres", "--data-only", "-t", f"{table}_source", text=True).replace("_source", "")
+        run_client(sites, "psql", "postgres", "-Xv", "ON_ERROR_STOP=1", input=f"{prologue}\n{dump}\nCOMMIT", text=True)
+        for node in sites.names():
+            assert sites.value(f"SELECT nextval('{table}_id_seq')", node=node) > highest, (table, node)
+
+
+def a_restore_does_not_skip_to_a_marker(_test, sites):
+    sites.migrate("node1", create("marked"), "INSERT INTO marked VALUES (2147483000)")
+    assert "is set below keys" in sites.migrate("node1", "SET check_function_bodies = off; SELECT setval('marked_id_seq', 300)")
+    assert sites.value("SELECT nextval('marked_id_seq')", node="node2") == 306
+
+
+def setval_to_the_maximum_exhausts_all_sites(_test, sites):
+    for kind, highest, called in (("integer", 2**31 - 1, True), ("bigint", 2**63 - 1, True), ("smallint", 2**15 - 1, False)):
+        sites.migrate("node1", f"CREATE SEQUENCE full_{kind} AS {kind}", f"SELECT setval('full_{kind}', {highest}, {called})")
+        for node in sites.names():
+            sites.refused(node, f"SELECT nextval('full_{kind}')", "2200H")
+            assert sites.at(node, ALERTS) == []
+
+
 def setval_below_loaded_keys_warns(_test, sites):
-    """As at the end of a data-only dump of the site that has drawn less."""
     sites.migrate("node1", create("reloaded"), "INSERT INTO reloaded VALUES (258), (1601)")
     warning = sites.migrate("node1", "SELECT setval('reloaded_id_seq', 258, true)")
     assert "is set below keys" in warning
@@ -245,4 +274,5 @@ main(migrations_count_on_at_any_site, a_migration_may_consist_of_inserts, other_
      a_cycle_that_is_out_of_reach_does_not_count, a_restored_dump_moves_all_sites, setval_moves_other_sites_forward_only,
      a_sequence_may_have_another_name_elsewhere, a_site_that_is_away_is_told_later, draws_that_race_a_migration_differ,
      all_sequences_of_an_added_schema_are_spread, like_copies_an_identity_as_it_was_declared, setval_below_loaded_keys_warns,
+     a_restore_skips_the_keys_of_other_sites, a_restore_does_not_skip_to_a_marker, setval_to_the_maximum_exhausts_all_sites,
      a_crash_repeats_no_id, shared=two_sites)
