@@ -12,6 +12,10 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION pgquorum_internal.is_joining() RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
+AS $$ SELECT EXISTS (SELECT FROM pg_trigger WHERE tgname = 'zz_pgquorum_joining') $$;
+
 -- At the member that a new site joins through: the tables that it will be given.
 CREATE FUNCTION pgquorum_internal.tables_for_joiner() RETURNS json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -56,6 +60,29 @@ BEGIN
 END
 $$;
 
+-- Fills the materialized views that are filled at that site, as a restore does. A dump creates each after those that it reads.
+-- One that fails stays unreadable, and does not hold up the join.
+CREATE FUNCTION pgquorum_internal.refresh_copied_views(id integer) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  filled text[];
+  view record;
+BEGIN
+  FOR view IN SELECT c.oid::regclass AS name, pg_get_userbyid(relowner) AS owner, ARRAY[nspname, relname]::text AS key
+              FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE NOT relispopulated ORDER BY c.oid LOOP
+    filled := coalesce(filled, (SELECT pgquorum_internal.ask_site(conninfo,
+      'SELECT ARRAY(SELECT ARRAY[schemaname, matviewname]::text FROM pg_catalog.pg_matviews WHERE ispopulated)')::text[]
+      FROM pgquorum_internal.replication_site WHERE site_id = id));
+    BEGIN
+      PERFORM pgquorum_internal.run_dumped(view.owner, format('REFRESH MATERIALIZED VIEW %s', view.name)) WHERE view.key = ANY (filled);
+    EXCEPTION WHEN OTHERS THEN
+      RAISE WARNING 'could not refresh materialized view %', view.name USING ERRCODE = SQLSTATE, DETAIL = SQLERRM,
+        HINT = 'Reading it at this site fails until you run REFRESH MATERIALIZED VIEW.';
+    END;
+  END LOOP;
+END
+$$;
+
 -- All rows of that site are here. When no others are awaited, tables that were closed become like those of the others.
 CREATE FUNCTION pgquorum_internal.finish_copy(id integer) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
@@ -68,6 +95,7 @@ BEGIN
   IF EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) THEN
     RETURN;
   END IF;
+  PERFORM pgquorum_internal.refresh_copied_views(id) WHERE pgquorum_internal.is_joining();
   FOR target IN SELECT tgrelid FROM pg_trigger WHERE tgname = 'zz_pgquorum_joining' LOOP
     EXECUTE format('ALTER TABLE %s ENABLE TRIGGER zz_pgquorum_guard', target);
     EXECUTE format('DROP TRIGGER zz_pgquorum_joining ON %s', target);
@@ -77,3 +105,4 @@ $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.refuse_while_joining(), pgquorum_internal.tables_for_joiner(),
   pgquorum_internal.register_joining(jsonb), pgquorum_internal.finish_copy(integer) FROM PUBLIC;
+REVOKE ALL ON FUNCTION pgquorum_internal.is_joining(), pgquorum_internal.refresh_copied_views(integer) FROM PUBLIC;

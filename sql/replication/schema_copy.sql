@@ -146,11 +146,6 @@ BEGIN
   FOREACH statement IN ARRAY loans || grants LOOP
     EXECUTE statement;
   END LOOP;
-  IF EXISTS (SELECT FROM pg_matviews WHERE NOT ispopulated) THEN
-    RAISE WARNING 'materialized views cannot be read here until they are refreshed: %',
-      (SELECT string_agg(oid::regclass::text, ', ' ORDER BY oid) FROM pg_class WHERE NOT relispopulated)
-      USING HINT = 'Run REFRESH MATERIALIZED VIEW for each, in this order, when this site has copied the rows.';
-  END IF;
 END
 $$;
 

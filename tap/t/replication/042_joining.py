@@ -35,6 +35,12 @@ ALTER TABLE shop.track ADD PRIMARY KEY (id); CREATE INDEX by_album ON shop.track
 CREATE INDEX by_tag ON shop.track USING gin (tags);
 SET ROLE "o'ther";
 CREATE TABLE "a; b".note (artist int REFERENCES shop.artist)"""
+VIEWS = """SET ROLE app;
+CREATE MATERIALIZED VIEW shop.failing AS SELECT 1 / (2 - count(*)) AS n FROM shop.album;
+CREATE MATERIALIZED VIEW shop.tracks AS SELECT count(*) AS n FROM shop.track;
+CREATE MATERIALIZED VIEW shop.doubled AS SELECT 2 * n AS n, current_user AS filled_by FROM shop.tracks;
+CREATE MATERIALIZED VIEW shop.unfilled AS SELECT 1 AS n WITH NO DATA;
+INSERT INTO shop.album VALUES (100, 1)"""
 
 
 class WithPassword(Sites):
@@ -78,10 +84,9 @@ def a_join_that_does_not_commit_leaves_no_site(_test, sites):
 
 
 def the_schema_is_copied_as_its_owners(_test, sites):
-    sites.at("node1", "CREATE EXTENSION hstore VERSION '1.4'; CREATE MATERIALIZED VIEW public.unfilled AS SELECT 1 AS n")
+    sites.at("node1", f"CREATE EXTENSION hstore VERSION '1.4'; {VIEWS}")
     sites.at("node2", f"BEGIN; {sites.join('node2')}; ROLLBACK")
     said = sites.notices("node2", sites.join("node2"))
-    assert re.search("until they are refreshed: .*public.unfilled", said), said
     assert sites.value("SELECT extversion FROM pg_extension WHERE extname = 'hstore'", node="node2") == "1.4"
     assert 'created role "reader"' in said and 'cannot read: "public"."secret"' in said, said
     sites.await_value("node2", "SELECT bool_and(captured) FROM system.replicated_tables", True)
@@ -92,6 +97,12 @@ def the_schema_is_copied_as_its_owners(_test, sites):
         sites.at(node, "INSERT INTO shop.artist (name) VALUES ('Bob')")
     sites.settle("shop.artist", "shop.album")
     assert len(sites.contents("node2", "shop.artist")) == 3
+
+
+def materialized_views_are_filled_as_at_the_source(_test, sites):
+    assert sites.at("node2", "TABLE shop.doubled") == [(80000, "app")]
+    assert sites.at("node2", "SELECT matviewname FROM pg_matviews WHERE NOT ispopulated ORDER BY 1") == [("failing",), ("unfilled",)]
+    assert "could not refresh materialized view shop.failing" in sites.log_since("node2")
 
 
 def indexes_that_the_copy_builds_afterwards_are_whole(_test, sites):
@@ -132,5 +143,6 @@ def a_silent_host_costs_one_timeout(_test, sites):
 
 
 main(a_join_that_does_not_commit_leaves_no_site, the_schema_is_copied_as_its_owners,
-     indexes_that_the_copy_builds_afterwards_are_whole, a_connection_string_is_changed,
+     indexes_that_the_copy_builds_afterwards_are_whole,
+     materialized_views_are_filled_as_at_the_source, a_connection_string_is_changed,
      a_silent_host_costs_one_timeout, shared=first_site)
