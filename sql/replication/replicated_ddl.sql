@@ -47,16 +47,24 @@ BEGIN
 END
 $$;
 
+-- The copy after a failover is awaited; that of a join takes too long. A transaction's snapshot would not show the end of either.
 CREATE FUNCTION pgquorum_internal.ready_for_ddl(group_name text, asker integer) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   own integer := (SELECT site_id FROM pgquorum_internal.replication_group);
+  deadline timestamptz := clock_timestamp() + interval '30 seconds';
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
   PERFORM pgquorum_internal.require_prepared();
-  IF EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) THEN
-    RAISE EXCEPTION 'site % is joining the group', own USING ERRCODE = '55000', HINT = 'Wait until it has all rows.';
-  END IF;
+  WHILE EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) LOOP
+    IF pgquorum_internal.is_joining() THEN
+      RAISE EXCEPTION 'site % is joining the group', own USING ERRCODE = '55000', HINT = 'Wait until it has all rows.';
+    ELSIF clock_timestamp() > deadline OR current_setting('transaction_isolation') <> 'read committed' THEN
+      RAISE EXCEPTION 'site % is copying the rows of another site', own USING ERRCODE = '55000', DETAIL = 'Nothing was changed.',
+        HINT = 'Try again when system.replication_peers at that site shows no state "copying".';
+    END IF;
+    PERFORM pg_sleep(0.05);
+  END LOOP;
   RETURN (SELECT coalesce(max(epoch), 0) FROM pgquorum_internal.ddl_history);
 END
 $$;
@@ -172,7 +180,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.open_branches_once(g pgquorum_internal.replication_group) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  LOCK TABLE pgquorum_internal.replication_site IN SHARE MODE;
+  LOCK TABLE pgquorum_internal.membership_lock IN SHARE MODE;
   IF NOT pgquorum_internal.has_branches() THEN
     PERFORM pgquorum_internal.open_branches(coalesce(array_agg(conninfo ORDER BY site_id), '{}'), coalesce(array_agg(
       format('pgquorum branch %s %s %s %s timeline %s', g.site_id, pg_current_xact_id(), site_id, gen_random_uuid(),

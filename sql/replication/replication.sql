@@ -238,6 +238,7 @@ BEGIN
   WHILE EXISTS (SELECT FROM system.replication_lost_sites) AND clock_timestamp() < until LOOP
     PERFORM pg_sleep(0.05);
   END LOOP;
+  LOCK TABLE pgquorum_internal.membership_lock IN ROW EXCLUSIVE MODE;
   LOCK TABLE pgquorum_internal.replication_site IN SHARE ROW EXCLUSIVE MODE;
   tables := pgquorum_internal.tables_for_joiner();
   IF encoding <> getdatabaseencoding() THEN

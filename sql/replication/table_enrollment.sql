@@ -306,14 +306,13 @@ BEGIN
   IF NOT FOUND OR g.name IS NULL THEN
     RETURN;
   END IF;
-  -- Before the lock, which keeps workers from making the slots that this waits for.
   releases := pgquorum_internal.updated_sites();
   two_phase := true = ALL (pgquorum_internal.ask_by_release(releases,
     format('SELECT pgquorum_internal.check_additions(%L, %s, ''[]'')', g.name, g.site_id),
     'SELECT false FROM pgquorum_internal.await_peers()')::boolean[]);
   additions := additions || (SELECT jsonb_build_object('sites', sites, 'sequences', jsonb_object_agg(s, pgquorum_internal.spread_schema_sequences(s, '{}')))
                              FROM unnest(schemas) s WHERE true = ALL (releases));
-  LOCK TABLE pgquorum_internal.replication_site IN SHARE MODE;
+  LOCK TABLE pgquorum_internal.membership_lock IN SHARE MODE;
   IF sites <> pgquorum_internal.all_sites() OR pgquorum_internal.site_without_place() IS NOT NULL THEN
     RAISE EXCEPTION 'a site is joining or leaving the group' USING ERRCODE = '40001', HINT = 'Try the transaction again.';
   ELSIF releases = '{}' THEN

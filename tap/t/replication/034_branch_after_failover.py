@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """A site fails over while its schema change is prepared at another site. The new primary has never seen the transaction, and
 may give its ID to another one."""
+import concurrent.futures
 import contextlib
 import threading
 
 import psycopg2
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.failing_over import FailingOver
 
 HAS_COLUMN = "SELECT count(*) = 1 FROM pg_attribute WHERE attrelid = 't'::regclass AND attname = 'added'"
@@ -80,5 +81,24 @@ def a_branch_waits_for_the_issuers_standby(test):
         assert outcome(sites) == [True, True]
 
 
+def a_migration_waits_for_the_workers_after_a_failover(test):
+    """Each worker is held just before it records the failover at the issuing site."""
+    turn_is_taken = "SELECT count(*) FROM pg_locks WHERE relation = 'pgquorum_internal.ddl_history'::regclass AND mode = 'ExclusiveLock'"
+    sites = test.cluster(FailingOver, settings={"max_prepared_transactions": 10, "fsync": "off"}).group()
+    sites.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
+    for issuer, peer, question in (("node2", "node1", "peer_relies_on"), ("node1", "node2", "site_primaries")):
+        sites.add_standby()
+        door = sites.doors[peer]
+        door.hold(question)
+        sites.fail_over()
+        assert door.holds.wait(60), "the worker connects"
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            migration = pool.submit(sites.at, issuer, f"ALTER TABLE t ADD from_{issuer} int; INSERT INTO t VALUES ({issuer[-1]})")
+            wait_for(lambda future=migration: future.done() or sites.value(turn_is_taken, node="node1"), "the migration has begun")
+            door.release()
+            migration.result()
+    assert [sites.contents(node, "t") for node in sites.names()] == [[("(1,,)",), ("(2,,)",)]] * 2
+
+
 main(the_id_is_given_to_a_transaction_that_commits, the_id_is_still_in_the_future, the_new_primary_has_the_commit,
-     a_branch_waits_for_the_issuers_standby)
+     a_branch_waits_for_the_issuers_standby, a_migration_waits_for_the_workers_after_a_failover)
