@@ -83,7 +83,8 @@ def a_branch_waits_for_the_issuers_standby(test):
 
 def a_migration_waits_for_the_workers_after_a_failover(test):
     """Each worker is held just before it records the failover at the issuing site."""
-    turn_is_taken = "SELECT count(*) FROM pg_locks WHERE relation = 'pgquorum_internal.ddl_history'::regclass AND mode = 'ExclusiveLock'"
+    has_turn = ("SELECT count(*) FROM pg_locks"
+                " WHERE relation = 'pgquorum_internal.ddl_history'::regclass AND mode = 'ExclusiveLock'")
     sites = test.cluster(FailingOver, settings={"max_prepared_transactions": 10, "fsync": "off"}).group()
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
     for issuer, peer, question in (("node2", "node1", "peer_relies_on"), ("node1", "node2", "site_primaries")):
@@ -94,7 +95,7 @@ def a_migration_waits_for_the_workers_after_a_failover(test):
         assert door.holds.wait(60), "the worker connects"
         with concurrent.futures.ThreadPoolExecutor() as pool:
             migration = pool.submit(sites.at, issuer, f"ALTER TABLE t ADD from_{issuer} int; INSERT INTO t VALUES ({issuer[-1]})")
-            wait_for(lambda future=migration: future.done() or sites.value(turn_is_taken, node="node1"), "the migration has begun")
+            wait_for(lambda future=migration: future.done() or sites.value(has_turn, node="node1"), "the migration has begun")
             door.release()
             migration.result()
     assert [sites.contents(node, "t") for node in sites.names()] == [[("(1,,)",), ("(2,,)",)]] * 2

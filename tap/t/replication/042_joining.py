@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Joining with a copy of the schema, joins that do not commit, and connection strings."""
+import contextlib
 import re
 import socket
 import time
@@ -101,7 +102,8 @@ def the_schema_is_copied_as_its_owners(_test, sites):
 
 def materialized_views_are_filled_as_at_the_source(_test, sites):
     assert sites.at("node2", "TABLE shop.doubled") == [(80000, "app")]
-    assert sites.at("node2", "SELECT matviewname FROM pg_matviews WHERE NOT ispopulated ORDER BY 1") == [("failing",), ("unfilled",)]
+    unreadable = sites.at("node2", "SELECT matviewname FROM pg_matviews WHERE NOT ispopulated ORDER BY 1")
+    assert unreadable == [("failing",), ("unfilled",)]
     assert "could not refresh materialized view shop.failing" in sites.log_since("node2")
 
 
@@ -111,6 +113,16 @@ def indexes_that_the_copy_builds_afterwards_are_whole(_test, sites):
     assert rebuilt == [("by_album",), ("by_tag",)], rebuilt
     for condition, rows in (("album >= 0", 40000), ("tags @> '{1}'", 3077)):
         assert sites.value(f"SET enable_seqscan = off; SELECT count(*) FROM shop.track WHERE {condition}", node="node2") == rows
+
+
+def no_site_comes_or_goes_during_a_migration(_test, sites):
+    """These are what a joining or leaving site calls at the others."""
+    with contextlib.closing(sites.admin("node1")) as migration:
+        migration.cursor().execute("BEGIN; ALTER TABLE shop.artist ADD born date")
+        for call in (f"admit_site('{GROUP}', 'UTF8', '', '')", f"add_site('{GROUP}', 99, '')",
+                     f"site_has_left('{GROUP}', site_id, site_id) FROM system.replication_peers"):
+            sites.refused("node1", f"SET lock_timeout = '100ms'; SELECT pgquorum_internal.{call}", "55P03")
+        migration.cursor().execute("ROLLBACK")
 
 
 def a_connection_string_is_changed(_test, sites):
@@ -143,6 +155,6 @@ def a_silent_host_costs_one_timeout(_test, sites):
 
 
 main(a_join_that_does_not_commit_leaves_no_site, the_schema_is_copied_as_its_owners,
-     indexes_that_the_copy_builds_afterwards_are_whole,
-     materialized_views_are_filled_as_at_the_source, a_connection_string_is_changed,
+     indexes_that_the_copy_builds_afterwards_are_whole, materialized_views_are_filled_as_at_the_source,
+     no_site_comes_or_goes_during_a_migration, a_connection_string_is_changed,
      a_silent_host_costs_one_timeout, shared=first_site)
