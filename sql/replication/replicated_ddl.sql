@@ -49,7 +49,7 @@ $$;
 
 -- The copy after a failover is awaited; that of a join takes too long. A transaction's snapshot would not show the end of either.
 CREATE FUNCTION pgquorum_internal.ready_for_ddl(group_name text, asker integer) RETURNS bigint
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   own integer := (SELECT site_id FROM pgquorum_internal.replication_group);
   deadline timestamptz := clock_timestamp() + interval '30 seconds';

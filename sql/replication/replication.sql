@@ -227,7 +227,7 @@ AS $$ DELETE FROM pgquorum_internal.replication_site WHERE site_id = id AND NOT 
 
 -- Runs at the member that a new site joins through. Tells it what it needs to know.
 CREATE FUNCTION pgquorum_internal.admit_site(group_name text, encoding text, identity text, site_conninfo text)
-RETURNS json LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS json LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.replication_group := pgquorum_internal.own_group(group_name);
   id integer;
