@@ -72,8 +72,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   under_way text[];
 BEGIN
-  WHILE EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending)
-        AND EXISTS (SELECT FROM pg_trigger WHERE tgname = 'zz_pgquorum_joining') LOOP
+  WHILE EXISTS (SELECT FROM pgquorum_internal.replication_site WHERE copy_pending) AND pgquorum_internal.is_joining() LOOP
     IF clock_timestamp() > until THEN
       RAISE EXCEPTION 'this site is still copying the rows of the group' USING ERRCODE = '55000', HINT = 'Read at another site.';
     END IF;
