@@ -7,14 +7,23 @@
 namespace pgquorum::replication {
 
 bool IsOnDelete(const LostReference& reference) {
-  const bool detached = reference.updated && (reference.on_update == ForeignKeyAction::kSetNull ||
-                                              reference.on_update == ForeignKeyAction::kSetDefault);
+  const bool detached = reference.updated && reference.on_update != ForeignKeyAction::kCascade;
   return (reference.deletion_applied && !detached) ||
          PGQUORUM_REPLICATION_BUG(kUpdateTakenForDelete);
 }
 
+bool MustRestrict(const LostReference& reference) {
+  const bool sets = reference.on_delete == ForeignKeyAction::kSetNull ||
+                    reference.on_delete == ForeignKeyAction::kSetDefault;
+  return sets && reference.on_update != reference.on_delete && !reference.parent_has_value &&
+         !IsOnDelete(reference);
+}
+
 LateAction DecideLateAction(const LostReference& reference) {
   const bool deleted = IsOnDelete(reference);
+  if (!deleted && !reference.updated) {
+    return LateAction::kNone;
+  }
   // A parent that is gone without a deletion may have another key by now.
   const bool lacks_value =
       reference.on_update == ForeignKeyAction::kCascade && !reference.parent_lives;

@@ -13,7 +13,8 @@ enum class ForeignKeyAction : uint8_t { kNone, kCascade, kSetNull, kSetDefault }
 struct LostReference {
   ForeignKeyAction on_delete = ForeignKeyAction::kNone;
   ForeignKeyAction on_update = ForeignKeyAction::kNone;
-  bool cleared = false;           // every site shows null or the default for it without a write
+  bool cleared = false;  // every site shows null or the default for it without a write
+  // With neither, a copy has told that the row is gone, but not why.
   bool updated = false;           // it lost the value by an update
   bool deletion_applied = false;  // of that row, and not as the half of a key update
   bool parent_lives = false;      // in its table, or displaced
@@ -22,8 +23,10 @@ struct LostReference {
 
 enum class LateAction : uint8_t { kNone, kDelete, kTakeNewValue, kSetNull, kSetDefault };
 
-// Which of the two actions counts. A delete does not reach a row that an update has detached.
+// Which of the two actions counts. After an update, a delete reaches only rows that follow it.
 bool IsOnDelete(const LostReference& reference);
+// Whether the sites must stop showing the ON DELETE action for it, and displace the row.
+bool MustRestrict(const LostReference& reference);
 LateAction DecideLateAction(const LostReference& reference);
 
 }  // namespace pgquorum::replication

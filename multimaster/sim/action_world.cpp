@@ -43,6 +43,7 @@ struct ActionSite {
   std::set<uint8_t> parents = {kNoParent, kDefaultParent, 2, 3, 4, 5, 6, 7};
   std::map<uint8_t, uint8_t> changed_parents;  // by the lost value, the key that its row has now
   std::map<uint8_t, keyless::Change> keyed;    // the newest of each child
+  std::set<std::pair<uint8_t, uint8_t>> restricted;  // children, and the values that they reference
   keyless::Facts keyless;
   std::vector<ActionCommit> sent;
   std::array<std::size_t, kActionSites> heard = {};
@@ -84,7 +85,7 @@ class ActionSites {
         trace_(trace),
         has_key_(random_.Chance(1, 2)),
         on_delete_(static_cast<ForeignKeyAction>(random_.Between(1, 3))),
-        on_update_(static_cast<ForeignKeyAction>(random_.Between(1, 3))) {}
+        on_update_(static_cast<ForeignKeyAction>(random_.Between(0, 3))) {}
 
   std::string Run() {
     for (int step = 0; step < kActionSteps; ++step) {
@@ -111,6 +112,9 @@ class ActionSites {
 
   std::optional<Child> AfterAction(const Child& child, uint8_t new_key) const {
     const ForeignKeyAction action = new_key == kNoParent ? on_delete_ : on_update_;
+    if (action == ForeignKeyAction::kNone) {
+      return std::nullopt;  // its write is the one that is refused
+    }
     if (action == ForeignKeyAction::kCascade) {
       return new_key == kNoParent ? std::nullopt : std::optional(WithParent(child, new_key));
     }
@@ -124,16 +128,25 @@ class ActionSites {
     return child;
   }
 
+  bool IsRefused(const Child& child) const {
+    const auto fate = fates_.find(child[kChildParent]);
+    return on_update_ == ForeignKeyAction::kNone && fate != fates_.end() &&
+           fate->second != kNoParent;
+  }
+
   // ---- users ----
 
-  bool ClearsReferences() const { return has_key_ && on_delete_ != ForeignKeyAction::kCascade; }
+  bool Clears(const ActionSite& site, const Child& child) const {
+    return has_key_ && on_delete_ != ForeignKeyAction::kCascade &&
+           !site.restricted.contains({child[kChildId], child[kChildParent]});
+  }
 
   // Nothing: it is displaced.
   std::optional<Child> AsShown(const ActionSite& site, const Child& child) const {
     if (site.parents.contains(child[kChildParent])) {
       return child;
     }
-    return ClearsReferences() ? AfterAction(child, kNoParent) : std::nullopt;
+    return Clears(site, child) ? AfterAction(child, kNoParent) : std::nullopt;
   }
 
   uint8_t DrawParent(const ActionSite& site) {
@@ -150,13 +163,16 @@ class ActionSites {
     const auto new_key =
         static_cast<uint8_t>(random_.Chance(1, 3) ? kNoParent : key + 2 * kActionSites);
     ActionCommit commit{ParentChange{key, new_key}, {}};
-    fates_[key] = new_key;
     for (const auto& [child, written] : sites_[at].AllChildren()) {
       if (child[kChildParent] == key) {
+        if (new_key != kNoParent && on_update_ == ForeignKeyAction::kNone) {
+          return;
+        }
         commit.children.push_back({Stamp(), false, child, AfterAction(child, new_key)});
         last_writes_[child[kChildId]] = commit.children.back().after;
       }
     }
+    fates_[key] = new_key;
     Commit(at, std::move(commit));
   }
 
@@ -275,8 +291,19 @@ class ActionSites {
            (!has_key_ && std::ranges::any_of(sites_[at].keyless.at(child).entries, put_back));
   }
 
+  // A site takes them only for rows that lack their parents there.
+  void ShareRestrictions(std::size_t from, ActionSite& to) const {
+    for (const auto& [child, written] : to.AllChildren()) {
+      const std::pair reference(child[kChildId], child[kChildParent]);
+      if (sites_[from].restricted.contains(reference) && !to.parents.contains(reference.second) &&
+          !bugs_.restriction_not_shared) {
+        to.restricted.insert(reference);
+      }
+    }
+  }
+
   void TakeLateActions(std::size_t at) {
-    const ActionSite& site = sites_[at];
+    ActionSite& site = sites_[at];
     if (!bugs_.action_before_backlog) {
       HearAll(at);
     }
@@ -287,9 +314,17 @@ class ActionSites {
       }
       const uint8_t key = entry->second;
       const bool deleted = key == kNoParent;
-      const LateAction action = DecideLateAction({on_delete_, on_update_, ClearsReferences(),
-                                                  !deleted || fates_.at(entry->first) != kNoParent,
-                                                  deleted, !deleted && site.parents.contains(key)});
+      const LostReference lost{on_delete_,
+                               on_update_,
+                               Clears(site, child),
+                               !deleted || fates_.at(entry->first) != kNoParent,
+                               deleted,
+                               !deleted && site.parents.contains(key)};
+      if (has_key_ && MustRestrict(lost)) {
+        site.restricted.emplace(child[kChildId], child[kChildParent]);
+        coverage_.Hit(Point::kReferenceRestricted);
+      }
+      const LateAction action = DecideLateAction(lost);
       const Child after = WithParent(child, action == LateAction::kTakeNewValue ? key
                                             : action == LateAction::kSetNull    ? kNoParent
                                                                                 : kDefaultParent);
@@ -299,6 +334,9 @@ class ActionSites {
                       action == LateAction::kDelete ? std::nullopt : std::optional(after)}}});
         coverage_.Hit(has_key_ ? Point::kLateAction : Point::kLateActionWithoutKey);
       }
+    }
+    for (ActionSite& peer : sites_) {
+      ShareRestrictions(at, peer);
     }
   }
 
@@ -315,7 +353,7 @@ class ActionSites {
       }
     }
     for (const auto& [child, written] : sites_[0].AllChildren()) {
-      if (MayHaveDoubled(child[kChildId])) {
+      if (MayHaveDoubled(child[kChildId]) && !IsRefused(child)) {
         expected.insert(child);
       }
     }
@@ -323,7 +361,7 @@ class ActionSites {
       std::multiset<Child> missing = expected;
       for (const auto& [child, written] : site.AllChildren()) {
         const std::optional<Child> shown = AsShown(site, child);
-        if (!shown || missing.extract(*shown).empty()) {
+        if (shown ? missing.extract(*shown).empty() : !IsRefused(child)) {
           return "child " + ChildText(child) + " is wrongly shown as " + ChildText(shown);
         }
       }

@@ -2,7 +2,8 @@
 // key or none. The sites do what bgworkers/replication/apply/late_actions.h does.
 //
 // Checked when all has been heard: at every site, each child is what one server would have made of
-// its last write by the later changes of its parent. None is left displaced.
+// its last write by the later changes of its parent. It is displaced only if that server would
+// have refused one of them.
 #pragma once
 
 #include <cstdint>

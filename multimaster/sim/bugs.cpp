@@ -67,6 +67,7 @@ constexpr pgquorum::sim::WorldDefect<WorldBugs> kWorld[] = {
     {"ancestors-not-walked", [](WorldBugs& bugs) { bugs.ancestors_not_walked = true; }},
     {"action-before-backlog", [](WorldBugs& bugs) { bugs.action_before_backlog = true; }},
     {"second-key-update-missed", [](WorldBugs& bugs) { bugs.second_key_update_missed = true; }},
+    {"restriction-not-shared", [](WorldBugs& bugs) { bugs.restriction_not_shared = true; }},
     {"displaced-rows-not-replayed",
      [](WorldBugs& bugs) { bugs.displaced_rows_not_replayed = true; }},
     {"valid-sum-not-shown", [](WorldBugs& bugs) { bugs.valid_sum_not_shown = true; }},

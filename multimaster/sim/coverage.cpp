@@ -50,6 +50,7 @@ constexpr const char* kNames[] = {
     "dead_letter",
     "late_action",
     "late_action_without_key",
+    "reference_restricted",
     "sum_shown_again",
 };
 static_assert(std::size(kNames) == static_cast<std::size_t>(Point::kCount));

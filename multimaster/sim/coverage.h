@@ -50,6 +50,7 @@ enum class Point : std::size_t {
   kDeadLetter,
   kLateAction,
   kLateActionWithoutKey,
+  kReferenceRestricted,
   kSumShownAgain,
   kCount,
 };

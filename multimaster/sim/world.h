@@ -49,6 +49,7 @@ struct WorldBugs {
   bool action_before_backlog = false;        // an action replaces a write that is in transit
   bool second_key_update_missed = false;     // a parent is looked for under its first new key
   bool displaced_rows_not_replayed = false;  // changes miss displaced rows without a key
+  bool restriction_not_shared = false;       // other sites go on clearing the reference
   // Of counter_world.h.
   bool valid_sum_not_shown = false;  // the writer's site keeps the number that the user gave
 };

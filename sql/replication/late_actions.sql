@@ -5,7 +5,7 @@ CREATE TABLE pgquorum_internal.changed_parent (
   relation oid NOT NULL,
   parent_key bytea NOT NULL,                -- that the row has now
   updated boolean NOT NULL,                 -- it lost the value by an update
-  deleted boolean NOT NULL,                 -- then or since
+  deleted boolean NOT NULL,                 -- then or since; with neither, a copy has told that it is gone
   commit_time bigint NOT NULL,              -- of the change; microseconds since 2000
   in_pass boolean NOT NULL DEFAULT false,   -- unchanged since the last pass through the rows began
   awaited_at timestamptz,                   -- NULL: no pass has seen it
@@ -17,8 +17,8 @@ COMMENT ON TABLE pgquorum_internal.changed_parent IS
   'the last row that had a referenced value; an entry stays only while a displaced or adjusted row waits for its action';
 
 -- A key update comes as a delete and an insert with one commit time, which may be applied in either order.
-CREATE FUNCTION pgquorum_internal.note_changed_parent(hash bigint, parent oid, old_key bytea, new_key bytea, deletes boolean, site integer,
-  committed bigint) RETURNS void
+CREATE FUNCTION pgquorum_internal.note_changed_parent(hash bigint, parent oid, old_key bytea, new_key bytea, updates boolean,
+  deletes boolean, site integer, committed bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF deletes AND (SELECT is_outdated FROM pgquorum_internal.replication_site WHERE site_id = site) THEN
@@ -27,10 +27,10 @@ BEGIN
   UPDATE pgquorum_internal.changed_parent
   SET parent_key = new_key, deleted = deletes, commit_time = committed, in_pass = false, awaited_at = NULL, confirmed = '{}'
   WHERE relation = parent AND parent_key = old_key AND (deletes OR new_key <> old_key) AND (NOT deleted OR commit_time = committed);
-  INSERT INTO pgquorum_internal.changed_parent AS c VALUES (hash, parent, new_key, NOT deletes, deletes, committed)
+  INSERT INTO pgquorum_internal.changed_parent AS c VALUES (hash, parent, new_key, updates, deletes, committed)
   ON CONFLICT (reference) DO UPDATE
   SET parent_key = new_key, deleted = deletes, commit_time = committed, in_pass = false, awaited_at = NULL, confirmed = '{}',
-      updated = NOT deletes, failures = 0
+      updated = updates, failures = 0
   WHERE NOT deletes OR c.commit_time <> committed;
 END
 $$;
@@ -87,7 +87,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   UPDATE pgquorum_internal.displaced_row SET written_at = pg_xact_commit_timestamp(xmin) WHERE written_at < '2000-01-01 00:00:00+00';
 $$;
 
-REVOKE ALL ON FUNCTION pgquorum_internal.note_changed_parent(bigint, oid, bytea, bytea, boolean, integer, bigint),
+REVOKE ALL ON FUNCTION pgquorum_internal.note_changed_parent(bigint, oid, bytea, bytea, boolean, boolean, integer, bigint),
   pgquorum_internal.is_due(pgquorum_internal.changed_parent), pgquorum_internal.awaited_position(integer),
   pgquorum_internal.confirm_applied(integer, timestamptz), pgquorum_internal.begin_late_actions(integer),
   pgquorum_internal.end_late_actions(bigint[], bigint[]) FROM PUBLIC;

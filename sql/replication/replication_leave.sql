@@ -216,6 +216,7 @@ BEGIN
   DELETE FROM pgquorum_internal.row_state;
   DELETE FROM pgquorum_internal.displaced_row;
   DELETE FROM pgquorum_internal.changed_parent;
+  DELETE FROM pgquorum_internal.restricted_reference;
   DELETE FROM pgquorum_internal.replication_activity;
   DELETE FROM pgquorum_internal.replication_site;
   DELETE FROM pgquorum_internal.departed_site;

@@ -29,6 +29,7 @@ extern "C" {
 #include "bgworkers/replication/apply/late_actions.h"
 #include "bgworkers/replication/apply/missing_rows.h"
 #include "bgworkers/replication/apply/outdated_sites.h"
+#include "bgworkers/replication/apply/restricted_references.h"
 #include "bgworkers/replication/apply/row_memory.h"
 #include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/spi_work.h"
@@ -163,8 +164,13 @@ void TakeStep(const ReturnStep& step) {
   BeginReturn(stamp);
   const ApplyContext context{g->own_site, stamp};
   for (std::size_t row : step.leave) {
-    DisplaceVersion(context, contest.rows[row].table, KeyOfContender(contest.contenders[row]),
-                    contest.rows[row].writer);
+    if (step.write.empty() && contest.rows[row].wrongly_cleared) {
+      // Its foreign key then displaces it, with the values as they were written.
+      WriteRowAgain(context, contest.contenders[row], contest.rows[row]);
+    } else {
+      DisplaceVersion(context, contest.rows[row].table, KeyOfContender(contest.contenders[row]),
+                      contest.rows[row].writer);
+    }
   }
   for (std::size_t row : step.write) {
     NoteProgress();
@@ -226,7 +232,7 @@ void ReturnDisplaced() {
   if (g->in_transaction) {
     return;
   }
-  for (auto* task : {WatchPeerRelease, ConfirmPeerIsApplied, RunLateActions}) {
+  for (auto* task : {WatchPeerRelease, ConfirmPeerIsApplied, RunLateActions, ShareRestrictions}) {
     TryInRound(task);
   }
   if (!since_try.HasRun(pause_ms) || (passed == 0 && !g_round.again && StillAlone(g_round.alone))) {

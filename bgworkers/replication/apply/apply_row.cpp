@@ -284,7 +284,7 @@ RowOutcome ApplyRow(const ApplyContext& context, const RelationRecord& remote,
     NoteDisplacedParent(context, relation, remote, row);
     outcome = ApplyKeptRow(context, rules, key, relation, remote, row);
   }
-  NoteShownParent(context, relation, row.operation, outcome->checks);
+  NoteShownParent(context, relation, OriginalOperation(row), outcome->checks);
   table_close(relation, NoLock);
   CommandCounterIncrement();
   return *outcome;

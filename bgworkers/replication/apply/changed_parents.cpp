@@ -37,29 +37,32 @@ ReceivedParent ReadReceivedParent(Relation leaf, const RelationRecord& remote, c
 void NoteAppliedChange(const ApplyContext& context, Relation leaf, Operation operation,
                        const bytea* key, const int64_t* references) {
   const TableRules& rules = RulesOf(leaf);
-  const bool deletes = operation == Operation::kDelete;
-  // In these cases a key update looks like a delete.
-  const bool unmarked =
-      context.copied || rules.strategy == Strategy::kCustom || leaf->rd_rel->relispartition;
-  if (!deletes || !rules.key_updates || !unmarked) {
-    NoteChangedParent(context.stamp, rules.root, key, deletes ? nullptr : key, references);
-  }
+  const ParentFate fate = operation != Operation::kDelete       ? ParentFate::kUpdated
+                          : context.copied && rules.key_updates ? ParentFate::kGone
+                                                                : ParentFate::kDeleted;
+  NoteChangedParent(context.stamp, fate, rules.root, key, key, references);
 }
 
 }  // namespace
 
-void NoteChangedParent(const Stamp& stamp, Oid table, const bytea* key, const bytea* new_key,
-                       const int64_t* references) {
+Operation OriginalOperation(const RowRecord& row) {
+  return row.operation == Operation::kDelete && row.known.birth ? Operation::kUpdate
+                                                                : row.operation;
+}
+
+void NoteChangedParent(const Stamp& stamp, ParentFate fate, Oid table, const bytea* key,
+                       const bytea* new_key, const int64_t* references) {
   for (const int64_t* reference = references; *reference != 0 && CanAdjustRows(); ++reference) {
-    Oid types[] = {INT8OID, OIDOID, BYTEAOID, BYTEAOID, BOOLOID, INT4OID, INT8OID};
+    Oid types[] = {INT8OID, OIDOID, BYTEAOID, BYTEAOID, BOOLOID, BOOLOID, INT4OID, INT8OID};
     Datum values[] = {Int64GetDatum(*reference),
                       ObjectIdGetDatum(table),
                       PointerGetDatum(key),
-                      PointerGetDatum(new_key != nullptr ? new_key : key),
-                      BoolGetDatum(new_key == nullptr),
+                      PointerGetDatum(new_key),
+                      BoolGetDatum(fate == ParentFate::kUpdated),
+                      BoolGetDatum(fate == ParentFate::kDeleted),
                       Int32GetDatum(stamp.origin.site.value()),
                       UInt64GetDatum(stamp.hlc.value())};
-    RunOnCatalog("SELECT pgquorum_internal.note_changed_parent($1, $2, $3, $4, $5, $6, $7)",
+    RunOnCatalog("SELECT pgquorum_internal.note_changed_parent($1, $2, $3, $4, $5, $6, $7, $8)",
                  lengthof(types), types, values);
   }
 }
@@ -69,7 +72,8 @@ void NoteKeyUpdate(const ApplyContext& context, Relation leaf, const RelationRec
   if (row.operation == Operation::kInsert && !row.known.before.empty()) {
     const ReceivedParent old = ReadReceivedParent(leaf, remote, row.known.before, true);
     const bytea* key = ReadReceivedParent(leaf, remote, row.image, false).key;
-    NoteChangedParent(context.stamp, RulesOf(leaf).root, old.key, key, old.references);
+    NoteChangedParent(context.stamp, ParentFate::kUpdated, RulesOf(leaf).root, old.key, key,
+                      old.references);
   }
 }
 
@@ -85,7 +89,7 @@ void NoteDisplacedParent(const ApplyContext& context, Relation leaf, const Relat
   }
   WithComposedRow(leaf, key, [&](Execution& run, const ComposedRow& parent) {
     if (parent.live) {
-      NoteAppliedChange(context, leaf, row.operation, key,
+      NoteAppliedChange(context, leaf, OriginalOperation(row), key,
                         HashesOfParent(leaf, run.remote, kActionFunctions));
     }
   });

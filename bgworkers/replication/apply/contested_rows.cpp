@@ -171,6 +171,7 @@ bool KeepReferences(List* references, std::size_t row, bool in_table, Execution&
         in_table && IsCleared(reference, run.remote, run.local),
         reference.deleted_with_parent};
     any_cleared = any_cleared || open.cleared;
+    reader.contest.rows[row].wrongly_cleared |= open.cleared && open.action == OnMissing::kDisplace;
     pg::Boundary([&] { reader.references.push_back(open); });
   }
   MemoryContextSwitchTo(caller);

@@ -18,6 +18,7 @@ struct ContestedRow {
   TransactionId writer = InvalidTransactionId;  // of the version that is shown
   bool deleted = false;                         // only its entries are left
   bool deleted_with_parent = false;  // displaced for a parent that is gone, ON DELETE CASCADE
+  bool wrongly_cleared = false;      // it shows an action that no longer applies
 };
 
 struct RowContest {

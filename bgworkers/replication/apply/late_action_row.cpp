@@ -22,6 +22,7 @@ extern "C" {
 #include "bgworkers/replication/apply/displaced_keyless.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/apply/restricted_references.h"
 #include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/capture/displaced_rivals.h"
 #include "bgworkers/replication/capture/guard_kept.h"
@@ -172,6 +173,9 @@ bool AddKeyAction(const LostValue& lost, LateRow& row) {
                       DatumGetBool(fields[1])};
   auto* action = static_cast<KeyAction*>(palloc0(sizeof(KeyAction)));
   ReadFormerParent(lost, DatumGetByteaP(fields[0]), facts, *action);
+  if (row.leaf != nullptr && MustRestrict(facts)) {
+    RestrictReference(row.table, row.key, lost.reference->shared_hash);
+  }
   action->rule = &rule;
   action->on_delete = IsOnDelete(facts);
   action->action = DecideLateAction(facts);
@@ -310,8 +314,8 @@ void WriteLateRow(const LateRow& row) {
     RaiseChangedMeanwhile(row.table);
   }
   const Stamp now{Hlc(static_cast<uint64_t>(GetCurrentTimestamp())), {SiteId(g->own_site), 1}};
-  NoteChangedParent(now, row.table, row.key, row.deletes ? nullptr : UpdateKeyedRow(row),
-                    row.referenced_as);
+  NoteChangedParent(now, row.deletes ? ParentFate::kDeleted : ParentFate::kUpdated, row.table,
+                    row.key, row.deletes ? row.key : UpdateKeyedRow(row), row.referenced_as);
 }
 
 }  // namespace

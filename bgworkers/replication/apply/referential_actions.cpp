@@ -20,6 +20,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/outdated_sites.h"
+#include "bgworkers/replication/apply/restricted_references.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "pgcommon/exact_text.h"
 
@@ -195,6 +196,7 @@ bool TryAction(Execution& run, TupleTableSlot* row, List* cleared, const Bitmaps
   return valid;
 }
 
+// Without a `root`, it depends on no OID or name.
 int64_t HashOfValues(Oid root, const ForeignKeyRule& rule, const AttrNumber* columns,
                      TupleTableSlot* row) {
   StringInfo text = makeStringInfo();
@@ -203,12 +205,20 @@ int64_t HashOfValues(Oid root, const ForeignKeyRule& rule, const AttrNumber* col
     bool is_null = false;
     const Datum value = slot_getattr(row, columns[i], &is_null);
     const Oid type = TupleDescAttr(row->tts_tupleDescriptor, columns[i] - 1)->atttypid;
-    appendStringInfo(text, "%s=%s,", get_attname(rule.parent, rule.referenced[i], false),
+    appendStringInfo(text, "%s=%s,",
+                     OidIsValid(root) ? get_attname(rule.parent, rule.referenced[i], false) : "",
                      is_null ? "" : pg::ExactText(type, value));
   }
   pg::EndPlainOutput(level);
   const auto* bytes = reinterpret_cast<const unsigned char*>(text->data);
   return static_cast<int64_t>(hash_bytes_extended(bytes, text->len, root) | 1);
+}
+
+bool MayBeCleared(Relation relation, TupleTableSlot* row, const RowReference& reference) {
+  slot_getallattrs(row);
+  return AllSitesAreCurrent() &&
+         !IsRestricted(RulesOf(relation).root, KeyBytes(relation, KeyOf(relation), row->tts_values),
+                       reference.shared_hash);
 }
 
 }  // namespace
@@ -235,9 +245,11 @@ List* ReferencesOf(Execution& run, TupleTableSlot* row) {
     const bool follows = IsSetAction(rule.on_update) || rule.on_update == FKCONSTR_ACTION_CASCADE;
     reference->deleted_with_parent =
         rule.on_delete == FKCONSTR_ACTION_CASCADE && is_key && !(can_change && follows);
+    reference->shared_hash = HashOfValues(InvalidOid, rule, rule.referencing, row);
     reference->action = OnMissing::kDisplace;
     references = lappend(references, reference);
-    if (KeyOf(relation).count > 0 && ReadSetValues(relation, *reference) && AllSitesAreCurrent()) {
+    if (KeyOf(relation).count > 0 && ReadSetValues(relation, *reference) &&
+        MayBeCleared(relation, row, *reference)) {
       cleared = lappend(cleared, reference);
       cleared = TryAction(run, row, cleared, keys.entangled) ? cleared : list_delete_last(cleared);
     }

@@ -40,7 +40,9 @@ struct RowReference {
   IndexValue* value;
   Oid parent_root;
   bool deleted_with_parent;  // CASCADE, and no update of the parent would have kept the row
-  // kDisplace also where the action would break another constraint, or may differ between sites.
+  int64_t shared_hash;       // of the value as the row has it; the same at all sites
+  // kDisplace also where the action would break another constraint, may differ between sites, or is
+  // ruled out by restricted_references.h.
   OnMissing action;
   IndexValue* default_value;  // for kSetDefault
   Datum set_values[INDEX_MAX_KEYS];

@@ -20,6 +20,7 @@ extern "C" {
 
 #include "bgworkers/replication/capture/guard_trigger.h"
 
+#include "bgworkers/replication/apply/referential_actions.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/capture/displaced_rivals.h"
 #include "bgworkers/replication/capture/eager_rows.h"
@@ -31,7 +32,9 @@ extern "C" {
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/unshown_sums.h"
 #include "bgworkers/replication/remote/site_branches.h"
+#include "bgworkers/replication/send/output_plugin.h"
 #include "bgworkers/replication/settings.h"
+#include "bgworkers/replication/signed_message.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 
 namespace pgquorum::replication::server {
@@ -276,6 +279,8 @@ PGQUORUM_FUNCTION(pgquorum_replication_guard) {
   }
   if (!IsMoving(*data)) {
     SettleConflictsOfRow(*data);
+  } else if (HasTriggerOf(data->tg_relation, kActionFunctions)) {
+    pgquorum::replication::LogSignedMessage(kMovePrefix, "", 0);
   }
   if (HasChangedSchema() && TRIGGER_FIRED_BY_UPDATE(data->tg_event)) {
     RequireSumsShown(data->tg_relation, data->tg_trigslot);

@@ -55,6 +55,7 @@ struct Stream {
   // What the guard says about the next row: one that is there, and one that is inserted.
   bool has_note[2] = {};
   RowNote notes[2];
+  bool moves = false;  // the next deletion is half of a key update whose insert has no old row
   struct {
     Oid relation;
     Oid root;
@@ -69,7 +70,7 @@ struct Stream {
 Stream* g_stream = nullptr;
 
 void ForgetNotes() {
-  g_stream->has_note[0] = g_stream->has_note[1] = false;
+  g_stream->has_note[0] = g_stream->has_note[1] = g_stream->moves = false;
 }
 
 void ForgetRelation(Datum, Oid relation) {
@@ -149,6 +150,9 @@ void MakeRow(Operation operation, Relation relation, TimestampTz time, RowNote* 
     record.known = std::move(note->known);
     record.known.marks = MarksOfColumns(relation, record.known.marks);
     Resolve(record.known, {Hlc(static_cast<uint64_t>(time)), g_stream->origin});
+  }
+  if (std::exchange(g_stream->moves, false) && operation == Operation::kDelete) {
+    record.known.birth = {Hlc(static_cast<uint64_t>(time)), g_stream->origin};
   }
   record.image = ImageOf(texts, count);
   if (before != nullptr) {
@@ -340,6 +344,7 @@ void SendChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation rel
   } else if (change->action == REORDER_BUFFER_CHANGE_INSERT) {
     SendRow(ctx, txn, relation, Operation::kInsert, nullptr, row);
   } else if (HasNewKey(relation, old, row)) {
+    g_stream->moves = RulesOf(relation).strategy == Strategy::kCustom;
     SendRow(ctx, txn, relation, Operation::kDelete, old, old);
     SendRow(ctx, txn, relation, Operation::kInsert, old, row);
   } else {
@@ -371,6 +376,10 @@ void OnChange(LogicalDecodingContext* ctx, ReorderBufferTXN* txn, Relation relat
 void OnMessage(LogicalDecodingContext*, ReorderBufferTXN* txn, XLogRecPtr, bool transactional,
                const char* prefix, Size size, const char* message) {
   g_stream->barrier = g_stream->barrier || strcmp(prefix, kBarrierPrefix) == 0;
+  if (transactional && strcmp(prefix, kMovePrefix) == 0 &&
+      VerifyMessage(txn->xid, message, &size) == MessageAuthor::kPgquorum) {
+    g_stream->moves = true;
+  }
   if (!transactional || strcmp(prefix, kMessagePrefix) != 0) {
     return;
   }

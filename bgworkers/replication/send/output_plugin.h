@@ -11,6 +11,8 @@ namespace pgquorum::replication::server {
 
 // Prefix of log messages whose position somebody waits for.
 inline constexpr char kBarrierPrefix[] = "pgquorum barrier";
+// And of those that precede the deletion of a row which an update moves to another partition.
+inline constexpr char kMovePrefix[] = "pgquorum move";
 
 // Tables are described again before their next row: what follows can be read without what was
 // before.

@@ -155,6 +155,45 @@ def an_update_and_a_delete_each_get_their_action(_test, sites):
                              for name in children))
 
 
+def an_update_does_not_get_the_action_of_a_delete(_test, sites):
+    """One server refuses either the update or the child's write. Parents 1 to 3 are updated, moved, and updated and deleted."""
+    sites.migrate(A, "CREATE TABLE team (id int PRIMARY KEY) PARTITION BY LIST (id);"
+                     "CREATE TABLE team_1 PARTITION OF team DEFAULT; CREATE TABLE team_2 PARTITION OF team FOR VALUES IN (12);"
+                     "CREATE TABLE player (id int PRIMARY KEY, team int REFERENCES team ON DELETE SET NULL,"
+                     " mail text DEFAULT 'mail 0' REFERENCES person (mail) ON DELETE SET DEFAULT ON UPDATE RESTRICT);"
+                     "CREATE TABLE fan (id int PRIMARY KEY, team int REFERENCES team ON DELETE CASCADE ON UPDATE SET NULL);"
+                     "INSERT INTO team SELECT generate_series(1, 4)")
+    apart(sites, (A, "UPDATE team SET id = id + 10 WHERE id < 4; UPDATE person SET mail = 'changed' WHERE id = 10"),
+          (A, "DELETE FROM team WHERE id IN (13, 4)"),
+          (B, "INSERT INTO player SELECT id, id FROM team; INSERT INTO player VALUES (5, NULL, 'mail 10');"
+              "INSERT INTO fan SELECT id, id FROM team"))
+    soon(sites, "SELECT id, team FROM player", [(4, None)])
+    now(sites, "SELECT row_value ->> 'team', substring(reason, 'player_(.*)_fkey') FROM system.displaced_rows"
+               " WHERE table_name = 'player' ORDER BY 1", [("1", "team"), ("2", "team"), ("3", "team"), (None, "mail")])
+    soon(sites, "TABLE fan ORDER BY 1", [(1, None), (2, None), (3, None)])
+    soon(sites, displaced("fan"), [])
+    sites.migrate(A, "INSERT INTO team VALUES (1), (2), (3); UPDATE person SET mail = 'mail 10' WHERE id = 10")
+    soon(sites, "SELECT coalesce(team::text, mail) FROM player WHERE id <> 4 ORDER BY id", [("1",), ("2",), ("3",), ("mail 10",)])
+    soon(sites, "TABLE pgquorum_internal.restricted_reference", [])
+    sites.assert_equal()
+
+
+def a_conflict_function_hides_no_key_update(_test, sites):
+    sites.create_local_schema("own")
+    for node in sites.names():
+        sites.migrate(node, "CREATE TABLE own.plan (id int PRIMARY KEY);"
+                            "CREATE TABLE own.seat (id int PRIMARY KEY, plan int REFERENCES own.plan ON DELETE SET NULL);"
+                            "CREATE FUNCTION own.pick(anyelement, anyelement, anyelement, int, timestamptz, int, timestamptz)"
+                            " RETURNS anyelement IMMUTABLE LANGUAGE sql AS 'SELECT $3'")
+    sites.at(A, f"SELECT system.add_replicated_table('{GROUP}', 'own.plan', 'custom', conflict_function => 'own.pick',"
+                f" key_updates => true), system.add_replicated_table('{GROUP}', 'own.seat')")
+    sites.migrate(A, "INSERT INTO own.plan VALUES (1), (2)")
+    apart(sites, (A, "UPDATE own.plan SET id = 3 WHERE id = 1; DELETE FROM own.plan WHERE id = 2"),
+          (B, "INSERT INTO own.seat VALUES (1, 1), (2, 2)"))
+    soon(sites, "TABLE own.seat", [(2, None)])
+    now(sites, displaced("own.seat"), [(1,)])
+
+
 def rows_without_a_key_leave_and_return_with_their_parent(_test, sites):
     sites.migrate(A, "CREATE TABLE login (id int, person int REFERENCES person, gone int) PARTITION BY LIST (id);"
                      "CREATE TABLE login_1 PARTITION OF login DEFAULT")
@@ -195,10 +234,13 @@ def children_follow_an_update_that_a_copy_brings(_test, sites):
                   " mail text REFERENCES person (mail) ON UPDATE CASCADE, u int REFERENCES score (u) ON UPDATE CASCADE)")
     sites.settle()
     sites.cut()
-    sites.migrate(A, "UPDATE person SET mail = 'copied' WHERE id = 9; UPDATE score SET u = 61 WHERE id = 60")
+    sites.migrate(A, "UPDATE person SET mail = 'copied' WHERE id = 9; UPDATE score SET u = 61 WHERE id = 60",
+                  "UPDATE person SET id = 111 WHERE id = 11")
+    sites.migrate(B, "INSERT INTO ticket VALUES (60, 'its assignee looks deleted', 11)")
     sites.at(B, "INSERT INTO prize VALUES (1, 'mail 9', 60); UPDATE pgquorum_internal.replication_site SET copy_pending = true")
     sites.heal()
     soon(sites, "TABLE prize", [(1, "copied", 61)])
+    soon(sites, displaced("ticket"), [(60,)])
 
 
 def cycles_are_settled_as_sets(_test, sites):
@@ -290,7 +332,9 @@ def a_joining_site_gets_a_cleared_reference_as_it_was_written(test, _shared):
     sites.ready().migrate(A, SCHEMA, "CREATE TABLE seen (person int REFERENCES person, n int)")
     apart(sites, (A, "INSERT INTO person VALUES (30, 'same'); INSERT INTO ticket VALUES (1, '', 30), (2, '', 1)"),
           (A, "INSERT INTO seen VALUES (1, 0), (30, 1), (30, 1), (30, 2)"), (A, "UPDATE seen SET n = 3 WHERE n = 2"),
-          (B, "INSERT INTO person VALUES (31, 'same')"))
+          (A, "INSERT INTO ticket VALUES (3, 'stays displaced', 3)"),
+          (B, "INSERT INTO person VALUES (31, 'same'); UPDATE person SET id = 33 WHERE id = 3"))
+    soon(sites, displaced("ticket"), [(3,)])
     sites.at("node3", "CREATE ROLE app LOGIN; CREATE ROLE reader; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
                       " ALTER SCHEMA public OWNER TO app")
     sites.at("node3", f"SELECT system.join_replication_group('{GROUP}', %s, %s, copy_schema => true)",
@@ -308,6 +352,7 @@ def a_joining_site_gets_a_cleared_reference_as_it_was_written(test, _shared):
 main(referential_actions_reach_concurrent_rows, a_new_parent_does_not_get_the_old_ones_children,
      a_parent_that_survives_keeps_its_children, a_cleared_reference_outlasts_its_foreign_key,
      children_follow_a_new_key, an_update_and_a_delete_each_get_their_action,
+     an_update_does_not_get_the_action_of_a_delete, a_conflict_function_hides_no_key_update,
      rows_without_a_key_leave_and_return_with_their_parent, maintenance_finishes_a_cascade_that_the_writer_has_missed,
      a_row_that_cannot_return_says_why, children_follow_an_update_that_a_copy_brings,
      cycles_are_settled_as_sets, a_search_that_gives_up_says_so, a_delete_reaches_displaced_rivals,
