@@ -2,11 +2,9 @@
 
 namespace pgquorum::pg::internal {
 
-namespace {
-
 // What is taken from PostgreSQL's error, in plain memory: no C++ object may exist between PG_TRY
 // and PG_END_TRY.
-ErrorData* Run(void (*call)(void*), void* argument) {
+ErrorData* CatchCall(void (*call)(void*), void* argument) {
   ErrorData* volatile error = nullptr;
   MemoryContext context = CurrentMemoryContext;
   PG_TRY();
@@ -21,6 +19,8 @@ ErrorData* Run(void (*call)(void*), void* argument) {
   return error;
 }
 
+namespace {
+
 std::string TextOf(const char* text) {
   return text == nullptr ? std::string() : text;
 }
@@ -28,7 +28,7 @@ std::string TextOf(const char* text) {
 }  // namespace
 
 Status TryCall(void (*call)(void*), void* argument) {
-  ErrorData* error = Run(call, argument);
+  ErrorData* error = CatchCall(call, argument);
   if (error == nullptr) {
     return Status::Ok();
   }

@@ -15,6 +15,7 @@
 namespace pgquorum::pg {
 
 namespace internal {
+ErrorData* CatchCall(void (*call)(void*), void* argument);
 Status TryCall(void (*call)(void*), void* argument);
 void FinallyCall(void (*call)(void*), void* argument, void (*cleanup)(void*),
                  void* cleanup_argument);
@@ -23,6 +24,12 @@ void FinallyCall(void (*call)(void*), void* argument, void (*cleanup)(void*),
 template <typename F>
 Status Try(F f) {
   return internal::TryCall([](void* p) { (*static_cast<F*>(p))(); }, &f);
+}
+
+// The same with the whole error, in the caller's memory context, for ReThrowError(). Null: none.
+template <typename F>
+ErrorData* Catch(F f) {
+  return internal::CatchCall([](void* p) { (*static_cast<F*>(p))(); }, &f);
 }
 
 // Runs `f`, then `cleanup`, also when `f` raises; the error goes on afterwards. Neither the

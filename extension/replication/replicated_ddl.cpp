@@ -23,6 +23,7 @@ extern "C" {
 #include "extension/replication/ddl_scope.h"
 #include "extension/replication/ddl_special_cases.h"
 #include "extension/replication/ddl_targets.h"
+#include "extension/replication/invalid_index.h"
 #include "extension/replication/schema_change.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
@@ -336,6 +337,9 @@ void Run(const UtilityCall& call, RunUtility execute) {
   if (ExpectsNoEffect() && call.context != PROCESS_UTILITY_SUBCOMMAND) {
     RunUnchecked(call, execute);
     return;
+  }
+  if (IsA(node, ReindexStmt) && IsOn()) {
+    CheckReindex(castNode(ReindexStmt, node));
   }
   if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
       !IsInGroupFor(node)) {

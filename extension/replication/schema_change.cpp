@@ -7,6 +7,7 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
 #include "commands/tablecmds.h"
 #include "lib/stringinfo.h"
@@ -22,9 +23,11 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/replication/invalid_index.h"
 #include "extension/replication/replicated_ddl.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/guard.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
@@ -122,13 +125,20 @@ bool IsConcurrent(Node* node) {
                               : DropsIndex(node) && castNode(DropStmt, node)->concurrent;
 }
 
-// Of a statement for which IsConcurrent() holds.
+// Of a statement for which IsConcurrent() holds. False for the forms that the server refuses.
 bool IsAboutUniqueIndex(Node* node) {
   if (IsA(node, IndexStmt)) {
-    return castNode(IndexStmt, node)->unique;
+    const auto* create = castNode(IndexStmt, node);
+    return create->unique && get_rel_relkind(RangeVarGetRelid(create->relation, NoLock, true)) !=
+                                 RELKIND_PARTITIONED_TABLE;
   }
-  auto* name = static_cast<List*>(linitial(castNode(DropStmt, node)->objects));
-  Oid index = RangeVarGetRelid(makeRangeVarFromNameList(name), NoLock, true);
+  const auto* drop = castNode(DropStmt, node);
+  Oid index =
+      RangeVarGetRelid(makeRangeVarFromNameList(linitial_node(List, drop->objects)), NoLock, true);
+  if (list_length(drop->objects) > 1 || drop->behavior == DROP_CASCADE ||
+      get_rel_relkind(index) != RELKIND_INDEX) {
+    return false;
+  }
   HeapTuple row = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
   if (row == nullptr) {
     return false;
@@ -154,6 +164,52 @@ UtilityCall WithoutConcurrently(const UtilityCall& original) {
   return call;
 }
 
+// In a transaction of its own. `is_here`: the server has left it at this site already.
+void LeaveInvalidIndex(const char* statement, Oid table, bool is_here) {
+  AbortCurrentTransaction();
+  StartTransactionCommand();
+  Scope scope;
+  scope.table = table;
+  scope.blocked = OidIsValid(table) ? list_make1_oid(table) : NIL;
+  const char* begun = Begin(statement, scope, ChangeKind::kObject);
+  if (!is_here) {
+    PushActiveSnapshot(GetTransactionSnapshot());
+    const int level = BeginLocalPart();
+    pg::RunSchemaChange(statement);
+    AtEOXact_GUC(true, level);
+    PopActiveSnapshot();
+  }
+  End(begun, nullptr);
+  CommitTransactionCommand();
+  StartTransactionCommand();
+}
+
+// Runs this site's part of CREATE INDEX CONCURRENTLY.
+void BuildIndex(const UtilityCall& call, RunUtility execute, Oid table) {
+  const bool commits = IsConcurrent(call.statement->utilityStmt);
+  const LocalTransactionId first = compat::MyLocalTransactionId();
+  MemoryContextSwitchTo(PortalContext);  // outlives the transaction
+  const char* failed = AsFailedBuild(TextOf(call));
+  ErrorData* error = pg::Catch([&] { execute(call); });
+  if (error == nullptr) {
+    return;
+  }
+  // The server commits the invalid index before its build. The user gets the build's error anyway.
+  if (IsFailedBuild(*error) && (!commits || compat::MyLocalTransactionId() != first)) {
+    pg::Catch([&] { LeaveInvalidIndex(failed, table, commits); });
+  }
+  ReThrowError(error);
+}
+
+// `node`: the statement as the user has written it.
+void RunOwnPart(Node* node, const UtilityCall& call, RunUtility execute, Oid table) {
+  if (IsA(node, IndexStmt) && IsConcurrent(node)) {
+    BuildIndex(call, execute, table);
+  } else {
+    execute(call);
+  }
+}
+
 // Outside of any transaction, and so one site after the other.
 void RunConcurrently(const UtilityCall& call, RunUtility execute, Oid table) {
   Node* node = call.statement->utilityStmt;
@@ -164,7 +220,7 @@ void RunConcurrently(const UtilityCall& call, RunUtility execute, Oid table) {
       IsA(node, IndexStmt) ? TextOf(call) : DropIndexText(castNode(DropStmt, node), true));
   MemoryContextSwitchTo(caller);
   pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.check_index_change(%s)", arguments));
-  execute(call);
+  RunOwnPart(node, call, execute, table);
   pg::AskAsSuperuser(
       psprintf("SELECT pgquorum_internal.finish_index_change(%s, %s)", arguments, remote));
 }
@@ -257,7 +313,7 @@ void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& sco
   // The statement must see the rows that other sites have sent meanwhile.
   PushActiveSnapshot(GetTransactionSnapshot());
   int level = BeginLocalPart();
-  execute(local);
+  RunOwnPart(node, local, execute, scope.table);
   AtEOXact_GUC(true, level);
   PopActiveSnapshot();
   End(begun, RemoteText(call, kind));
@@ -267,6 +323,9 @@ void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& sco
 // functions, which must not be able to undo that; the server restricts the rest of the build.
 void RunLocally(const UtilityCall& call, RunUtility execute) {
   Node* node = call.statement->utilityStmt;
+  if (RunIfFailedBuild(call)) {
+    return;
+  }
   if (!IsA(node, IndexStmt) || !IsConcurrent(node) || GetUserId() == GetSessionUserId()) {
     execute(call);
     return;

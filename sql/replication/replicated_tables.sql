@@ -133,7 +133,7 @@ BEGIN
     FROM pg_attribute WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped ORDER BY attname), ', '), '')
     || array_to_string(''::text || ARRAY(
       SELECT d FROM (SELECT 'UNIQUE ' || regexp_replace(pg_get_indexdef(indexrelid), '^.*? USING \w+ ', '')
-                     FROM pg_index WHERE indrelid = relation AND indisunique AND NOT indisprimary
+                     FROM pg_index WHERE indrelid = relation AND indisunique AND indisready AND NOT indisprimary
                      UNION ALL SELECT format('INHERITS %s', inhparent::regclass) FROM pg_inherits WHERE inhrelid = relation
                      UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = relation AND contype = 'f' AND conparentid = 0
                      UNION ALL SELECT unnest(rules)) c(d) ORDER BY d COLLATE "C"), ', ');

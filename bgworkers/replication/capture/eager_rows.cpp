@@ -99,7 +99,8 @@ bool TakesUniqueValue(const TriggerData* data) {
   List* indexes = RelationGetIndexList(data->tg_relation);
   foreach (cell, indexes) {
     Relation index = index_open(lfirst_oid(cell), AccessShareLock);
-    if (index->rd_index->indisunique && lfirst_oid(cell) != KeyOf(data->tg_relation).index) {
+    if (index->rd_index->indisunique && index->rd_index->indisready &&
+        lfirst_oid(cell) != KeyOf(data->tg_relation).index) {
       for (int i = 0; i < index->rd_index->indnkeyatts; ++i) {
         takes = takes || Changes(data, index->rd_index->indkey.values[i]);
       }

@@ -188,6 +188,30 @@ def indexes_are_built_concurrently(_test, sites):
     sites.assert_equal()
 
 
+def a_failed_build_leaves_an_invalid_index_at_all_sites(_test, sites):
+    invalid = "SELECT indexrelid::regclass::text, indisready FROM pg_index WHERE NOT indisvalid ORDER BY 1"
+    sites.migrate("node1", "CREATE TABLE twice (n int NOT NULL); INSERT INTO twice VALUES (0), (0)")
+    try:
+        sites.migrate("node1", "CREATE UNIQUE INDEX CONCURRENTLY ON twice (n)")
+        raise AssertionError("it has duplicates")
+    except psycopg2.errors.UniqueViolation as error:
+        assert error.diag.constraint_name == "twice_n_idx", error
+    sites.refused("node2", "CREATE INDEX CONCURRENTLY inverse ON twice ((1 / n))", "22012", user="app")
+    for kind in ("", "UNIQUE"):  # they fail before the build
+        sites.refused("node2", f"CREATE {kind} INDEX CONCURRENTLY ON twice (n) WITH (fillfactor = 1)", "22023", user="app")
+    assert sites.everywhere(invalid) == [("inverse", False), ("twice_n_idx", False)]
+    sites.migrate("node2", "ALTER TABLE twice ADD m int", "INSERT INTO twice VALUES (0)")
+    sites.assert_equal()
+    sites.migrate("node1", "DELETE FROM twice", "REINDEX TABLE indexed", "REINDEX TABLE CONCURRENTLY twice")
+    for rebuilt in ("INDEX twice_n_idx", "INDEX CONCURRENTLY twice_n_idx", "TABLE twice", "SCHEMA public", "DATABASE postgres"):
+        sites.refused("node1", f"REINDEX {rebuilt}", "0A000", "Drop the index", user="postgres")
+    sites.refused("node1", "DROP INDEX CONCURRENTLY twice_n_idx, inverse", "0A000", "multiple objects", user="app")
+    sites.migrate("node2", "DROP INDEX CONCURRENTLY twice_n_idx")
+    sites.migrate("node1", "DROP INDEX inverse")
+    assert sites.everywhere(invalid) == []
+    sites.assert_equal()
+
+
 def a_concurrent_build_keeps_the_issuers_role(_test, sites):
     """The literal makes the server check the domain before it restricts the build."""
     body = f"BEGIN IF inet_server_port() = {sites.nodes['node2'].port} THEN RESET ROLE; END IF; RETURN true; END"
@@ -244,5 +268,5 @@ def an_owner_may_be_granted_replicate_ddl(_test, sites):
 main(objects_replicate, rows_and_schema_change_in_one_transaction, a_site_that_fails_after_a_savepoint_rolls_back_to_it,
      rewrites_leave_equal_rows, new_tables_bring_their_rows, a_migration_may_change_keys_and_keyless_rows,
      rows_that_ddl_causes_are_equal, indexes_are_built_concurrently, a_concurrent_build_keeps_the_issuers_role,
-     a_dropped_schema_leaves_the_group, what_cannot_work_is_refused,
+     a_failed_build_leaves_an_invalid_index_at_all_sites, a_dropped_schema_leaves_the_group, what_cannot_work_is_refused,
      an_owner_may_be_granted_replicate_ddl, shared=two_sites)

@@ -1,0 +1,20 @@
+// A failed CREATE INDEX CONCURRENTLY leaves an invalid index, which the next statement may name at
+// any site.
+#pragma once
+
+#include "extension/hooks/events.h"
+
+namespace pgquorum::hooks::replicated_ddl {
+
+// Whether the build has failed for the table's rows, as it would at every site.
+bool IsFailedBuild(const ErrorData& error);
+
+// CREATE INDEX CONCURRENTLY in a form that runs in a transaction, and only leaves that index.
+const char* AsFailedBuild(const char* statement);
+// Runs a statement of that form. False for any other.
+bool RunIfFailedBuild(const UtilityCall& call);
+
+// REINDEX is local, and must not make a unique index valid at one site.
+void CheckReindex(const ReindexStmt* reindex);
+
+}  // namespace pgquorum::hooks::replicated_ddl
