@@ -3,6 +3,7 @@
 #include <cstdio>
 
 #include "cli/common/await.h"
+#include "cli/common/console.h"
 #include "cli/grammar/commands.h"
 #include "cluster/identity/peers.h"
 #include "cli/common/member_status.h"
@@ -11,6 +12,8 @@ namespace pgquorum::cli {
 namespace {
 
 constexpr int kSwitchTimeoutSeconds = 600;
+// A server takes connections before its worker answers the other members.
+constexpr std::chrono::seconds kPeerStartTime(30);
 constexpr char kLiveControlFile[] = "global/pg_control";
 constexpr char kRetiredControlFile[] = "global/pg_control.old";
 
@@ -24,7 +27,14 @@ Status RenameControlFile(const fs::path& data, const char* from, const char* to)
 }
 
 bool AnswersForOldCluster(const LocalNode& node, const identity::Peer& peer) {
-  const auto status = AskMemberStatus(node.state, peer.raft);
+  auto status = AskMemberStatus(node.state, peer.raft);
+  if (!status.ok()) {
+    Say("waiting for " + peer.name + " to answer");
+    AwaitUntil(After(kPeerStartTime), std::chrono::milliseconds(200), [&] {
+      status = AskMemberStatus(node.state, peer.raft);
+      return status.ok();
+    });
+  }
   const auto id = status.ok() ? status.value().GetNumber("cluster_id") : status.status();
   return id.ok() && id.value() == node.identity.cluster_id;
 }

@@ -3,6 +3,7 @@
 import copy
 import json
 import pathlib
+import subprocess
 
 from pgquorum_tap import main
 from pgquorum_tap.cluster import bindir, major_version, pgquorum
@@ -110,8 +111,14 @@ def a_cluster_is_upgraded_and_rolled_back(test):
     moved = successor(witness).data.rename(witness.home / "moved")
     assert "could both start" in refusal(roll_back(witness, "--confirm-data-loss", check=False))
     moved.rename(successor(witness).data)
-    for node in (witness, second, first):
+    for node in (witness, second):
         roll_back(node, "--confirm-data-loss")
+    witness.pg_ctl("stop")  # as if it were still starting
+    with subprocess.Popen([bindir() / "pgquorum", "cluster", "upgrade", "--data", first.data, "--rollback",
+                           "--confirm-data-loss"], stderr=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as last:
+        assert any("waiting for node3" in line for line in last.stderr)
+        pgquorum("node", "start", "--data", witness.data)
+        assert last.wait(180) == 0, last.stderr.read()
     first.await_healthy(3)
     first.await_value(WRITABLE, "t")
     assert first.sql(IDENTITY) == identity and first.sql("SELECT count(*) FROM orders", database="shop") == "100"
