@@ -55,6 +55,10 @@ class Network:
             _ip("netns", "delete", namespace, check=False)
         _ip("link", "delete", self.bridge, check=False)
 
+    def host(self, number):
+        """The address with this last number in the network."""
+        return f"{self._prefix}.{number}"
+
     def add_client_address(self, address):
         """A further address of our own end."""
         _ip("address", "add", f"{address}/24", "dev", self.bridge)

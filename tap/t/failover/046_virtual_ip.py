@@ -48,7 +48,7 @@ def three_machines(test):
     for number, namespace in enumerate(network.namespaces, 1):
         ip("-n", namespace, "address", "add", f"{IPV6_NET}{number}/64", "dev", "eth0", "nodad")
     cluster = test.cluster(network=network, settings={"listen_addresses": "*"})
-    cluster.addresses = [network.client_address.replace(".254", ".100"), f"{IPV6_NET}100"]
+    cluster.addresses = [network.host(100), f"{IPV6_NET}100"]
     return cluster
 
 
