@@ -47,14 +47,26 @@ bool Mends(const Job& later, const Job& failed) {
                                 : later.kind == failed.kind && later.backup >= failed.backup);
 }
 
+// A repository gets a new id when it moves. Only the first listing tells whether it is another one.
+bool ConcernsRepository(const BackupState& state, const Job& job) {
+  return (state.repository && job.repository == state.repository->id) ||
+         (!job.takes_backup() &&
+          (state.backups.empty() ||
+           std::ranges::count(state.backups, job.backup, &BackupSet::label) > 0));
+}
+
 // The newest failed job of the same sort as `kind` that no later one has mended.
 const Job* OpenFailure(const BackupState& state, JobKind kind) {
-  return NewestJob(state, [&](const Job& job) {
-    const auto mends = [&](const Job& other) { return other.id > job.id && Mends(other, job); };
-    return job.state == JobState::kFailed &&
-           (job.takes_backup() ? JobKind::kFull : job.kind) == kind &&
-           NewestJob(state, mends) == nullptr;
-  });
+  for (auto entry = state.jobs.rbegin(); entry != state.jobs.rend(); ++entry) {
+    const Job& job = entry->second;
+    const auto mends = [&](const auto& later) { return Mends(later.second, job); };
+    if (job.state == JobState::kFailed &&
+        (job.takes_backup() ? JobKind::kFull : job.kind) == kind &&
+        ConcernsRepository(state, job) && std::none_of(state.jobs.rbegin(), entry, mends)) {
+      return &job;
+    }
+  }
+  return nullptr;
 }
 
 std::vector<const Job*> OpenFailures(const BackupState& state) {

@@ -177,6 +177,28 @@ TEST(Scheduler, OnlyATestRestoreMendsOneThatHasFailed) {
   EXPECT_EQ(problem_after(JobKind::kTestRestore, "b1000"), "");
 }
 
+TEST(Scheduler, AFailedVerificationMovesWithItsBackup) {
+  for (const bool moved : {true, false}) {
+    ScheduledCluster cluster;
+    for (const char* error : {"", "bad page"}) {  // the backup, and its verification
+      cluster.Settle();
+      cluster.Finish(cluster.Running().value_or(Job()), error);
+    }
+    cluster.facts.schedule.verification.reset();
+    cluster.Apply(Replace(cluster.records, kConfigSpace, kChangeKey,
+                          Encode(RepositoryChange{{8, "/new", "s", false}, ""})));
+    for (Runner& runner : cluster.facts.runners) {
+      runner.current = runner.candidate = {8, ""};
+    }
+    if (!moved) {
+      cluster.taken.front().label = "another";
+    }
+    cluster.RunAll();
+    EXPECT_EQ(FindProblem(BackupState(cluster.records), cluster.facts.runners),
+              moved ? "job 2 (verify restore) failed: bad page" : "");
+  }
+}
+
 TEST(Scheduler, ARepositoryNeedsEveryNode) {
   ScheduledCluster cluster;
   cluster.RunAll();
