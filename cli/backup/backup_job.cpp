@@ -282,7 +282,8 @@ Status TakeBackup(const Work& work) {
     return before.status();
   }
   // A full repository has no room for the backup that would let the old ones go.
-  if (!PlanExpiry(before.value().backups, work.order.retention, NowMicroseconds()).labels.empty()) {
+  const std::vector<BackupSet>& old = before.value().backups;
+  if (PlanExpiry(old, work.order.retention, NowMicroseconds()).with_wal < old.size()) {
     (void)Expire(work, before.value());  // it is repeated below, and reported
   }
   // An earlier attempt may have finished it.

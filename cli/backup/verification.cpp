@@ -46,8 +46,8 @@ Status CheckFusionTables(const AuxiliaryServer& server) {
         ask(databases.value().Text(i, "datname"),
             "SELECT * FROM system.fusion_check() WHERE relation IS NOT NULL LIMIT 1");
     if (!found.ok() || !found.value().values.empty()) {
-      return found.ok() ? Status::Error("XX001", found.value().Text(0, "relation") + ": " +
-                                                     found.value().Text(0, "problem"))
+      return found.ok() ? Status::Error(kDataCorrupted, found.value().Text(0, "relation") + ": " +
+                                                            found.value().Text(0, "problem"))
                         : found.status();
     }
   }
@@ -120,17 +120,17 @@ Status VerifyChecksums(const Work& work) {
     return output.status();
   }
   if (const std::string findings = backup::VerifyFindings(output.value()); !findings.empty()) {
-    return Status::Error("XX001", findings);
+    return Status::Error(kDataCorrupted, findings);
   }
   if (!catalog.value().damaged.empty()) {
-    return Status::Error("XX001",
+    return Status::Error(kDataCorrupted,
                          "files of backup " + *catalog.value().damaged.begin() + " are missing");
   }
   // pgBackRest does not miss a segment between two backups.
   const backup::BackupSet& newest = *RecoveryWindows(catalog.value().backups).back().last;
   return newest.wal_open ? Status::Ok()
-                         : Status::Error("XX001", "the archive has a gap at " +
-                                                      failover::ToString(newest.wal_end));
+                         : Status::Error(kDataCorrupted, "the archive has a gap at " +
+                                                             failover::ToString(newest.wal_end));
 }
 
 Status VerifyByRestore(const Work& work) {

@@ -44,6 +44,22 @@ def a_stalled_archive_fails_the_backup_but_lets_old_ones_expire(test):
     archive.mend()
 
 
+def wal_expires_before_a_backup_although_no_backup_does(test):
+    archive = Archive(test)
+    cluster = test.cluster(BackedUp, nodes=1, settings=archive.settings()).configure()
+    switch = "SELECT pg_walfile_name(pg_switch_wal()) FROM pg_logical_emit_message(true, 'test', '')"
+    segment = [cluster.value(switch) for _ in range(3)][1]
+    cluster.backup("incremental")
+    assert any(cluster.repository.glob(f"archive/*/*/*/{segment}-*"))
+    keep_only_the_newest(cluster)
+    cluster.set(backup_stall_timeout="2s")
+    archive.hang()
+    cluster.sql(switch)
+    assert "has not reached the repository" in error_of(cluster.backup).pgerror
+    assert not any(cluster.repository.glob(f"archive/*/*/*/{segment}-*"))
+    archive.mend()
+
+
 def a_pin_moves_with_its_repository(test):
     cluster = test.cluster(BackedUp, nodes=1).configure()
     cluster.sql("SELECT system.create_restore_point('audit', pinned => true)")
@@ -87,4 +103,5 @@ def a_reinstated_cluster_tells_of_its_lost_history(test):
 
 
 main(a_damaged_page_fails_the_backup_and_keeps_the_last_good_one, a_stalled_archive_fails_the_backup_but_lets_old_ones_expire,
+     wal_expires_before_a_backup_although_no_backup_does,
      a_pin_moves_with_its_repository, every_node_proves_that_it_can_write, a_reinstated_cluster_tells_of_its_lost_history)
