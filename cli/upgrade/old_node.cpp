@@ -175,14 +175,22 @@ Status CheckClusterUpgrade(OldNode& old, const failover::ClusterState& cluster) 
   }
   const Result<Rows> databases = old.connection.Query(R"(
     SELECT datname, (SELECT pg_catalog.string_agg(slot_name, ', ') FROM pg_catalog.pg_replication_slots
-                     WHERE database = datname) AS slots
-    FROM pg_catalog.pg_database WHERE datallowconn)");
+                     WHERE database = datname) AS slots,
+           (SELECT pg_catalog.string_agg(subname, ', ') FROM pg_catalog.pg_subscription
+            WHERE subdbid = d.oid) AS subscriptions
+    FROM pg_catalog.pg_database d WHERE datallowconn)");
   Status status = databases.status();
   for (std::size_t i = 0; status.ok() && i < databases.value().values.size(); ++i) {
     status = CheckDatabaseUpgrade(old, databases.value().Text(i, "datname"));
-    if (const std::string slots = databases.value().Text(i, "slots");
-        status.ok() && !slots.empty() && MajorVersionOf(old.directory.data) < 17) {
+    if (!status.ok() || MajorVersionOf(old.directory.data) >= 17) {
+      continue;
+    }
+    if (const std::string slots = databases.value().Text(i, "slots"); !slots.empty()) {
       Warn("pg_upgrade does not keep these logical slots: " + slots);
+    }
+    if (const std::string names = databases.value().Text(i, "subscriptions"); !names.empty()) {
+      Warn("pg_upgrade disables these subscriptions, and forgets their tables and positions: " +
+           names + "; see docs/runbooks/major-upgrade.md");
     }
   }
   return status;

@@ -146,7 +146,10 @@ def a_refused_or_failed_upgrade_leaves_the_cluster(test):
     assert "reg* data types" in refusal(upgrade(node, *archive, "--quiet", check=False))
     assert "calls" in next(node.state.glob("pg_upgrade_output.d/*/tables_using_reg.txt")).read_text()
     node.sql("ALTER TABLE calls ALTER target TYPE text")
-    assert "can be upgraded" in upgrade(node, *archive, "--check").stdout
+    if major_version() < 17:
+        node.sql("CREATE SUBSCRIPTION feed CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE)")
+    checked = upgrade(node, *archive, "--check")
+    assert "can be upgraded" in checked.stdout and ("positions: feed" in checked.stderr) == (major_version() < 17)
     assert node.sql("SELECT pg_postmaster_start_time()") == started and not [*node.home.glob("new*")]
 
     assert "no space left" in refusal(upgrade(node, *archive, programs=failing_programs(node), check=False))
