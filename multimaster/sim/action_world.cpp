@@ -154,6 +154,13 @@ class ActionSites {
                       static_cast<std::ptrdiff_t>(random_.Below(site.parents.size())));
   }
 
+  // Without a key, an update of a deleted row makes a new one, which deletes of the old one miss
+  // (keyless/history.h).
+  bool IsOutlived(const Child& child) const {
+    return !has_key_ && updates_after_delete_.contains(child[kChildId]) &&
+           last_writes_.at(child[kChildId]) != child;
+  }
+
   // Only one site changes a parent, so that it has one history.
   void ChangeParent(std::size_t at) {
     const uint8_t key = DrawParent(sites_[at]);
@@ -169,7 +176,9 @@ class ActionSites {
           return;
         }
         commit.children.push_back({Stamp(), false, child, AfterAction(child, new_key)});
-        last_writes_[child[kChildId]] = commit.children.back().after;
+        if (commit.children.back().after || !IsOutlived(child)) {
+          last_writes_[child[kChildId]] = commit.children.back().after;
+        }
       }
     }
     fates_[key] = new_key;
