@@ -217,6 +217,7 @@ BEGIN
   DELETE FROM pgquorum_internal.displaced_row;
   DELETE FROM pgquorum_internal.changed_parent;
   DELETE FROM pgquorum_internal.restricted_reference;
+  DELETE FROM pgquorum_internal.updated_value;
   DELETE FROM pgquorum_internal.replication_activity;
   DELETE FROM pgquorum_internal.replication_site;
   DELETE FROM pgquorum_internal.departed_site;

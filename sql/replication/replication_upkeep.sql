@@ -62,7 +62,7 @@ $$;
 
 -- `earlier`: the line before, up to which writers have known everything since.
 CREATE FUNCTION pgquorum_internal.forget_tombstones(line timestamptz, earlier timestamptz) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   rows bigint;
 BEGIN
@@ -78,6 +78,7 @@ BEGIN
       AND NOT EXISTS (SELECT FROM pgquorum_internal.dead_letter d WHERE to_regclass(d.table_name) = t.relation)
     FOR UPDATE SKIP LOCKED);
   GET DIAGNOSTICS rows = ROW_COUNT;
+  DELETE FROM pgquorum_internal.updated_value WHERE coalesce(pg_xact_commit_timestamp(xmin), '-infinity') < earlier;
   DELETE FROM pgquorum_internal.copied_transaction WHERE commit_time < extract(epoch FROM line - '2000-01-01 00:00:00+00') * 1000000;
   UPDATE pgquorum_internal.replication_group SET deletions_forgotten_before = line,
     writers_before = pgquorum_internal.all_sites() || ARRAY(SELECT site_id FROM pgquorum_internal.departed_site);

@@ -1,5 +1,12 @@
 -- Multi-master: references that displace their rows instead of being cleared (bgworkers/replication/apply/restricted_references.h).
 
+-- Without a key, so that writers do not wait for each other.
+CREATE TABLE pgquorum_internal.updated_value (reference bigint NOT NULL);
+CREATE INDEX updated_value_reference ON pgquorum_internal.updated_value (reference);
+ALTER TABLE pgquorum_internal.updated_value REPLICA IDENTITY FULL;
+COMMENT ON TABLE pgquorum_internal.updated_value IS
+  'hashes of referenced values that updates have taken away; an entry stays until all concurrent writes have arrived';
+
 CREATE TABLE pgquorum_internal.restricted_reference (
   relation oid,
   key bytea,

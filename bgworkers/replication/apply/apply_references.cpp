@@ -173,7 +173,7 @@ ReferenceChecks ChecksOf(Relation relation, Oid table, TupleTableSlot* before,
     TupleTableSlot* row = after != nullptr ? after : before;
     slot_getallattrs(row);
     checks.key = KeyBytes(relation, KeyOf(relation), row->tts_values);
-    checks.vacated = vacates ? HashesOfParent(relation, before, kActionFunctions) : nullptr;
+    checks.vacated = vacates ? VacatedHashes(relation, before, after) : nullptr;
   }
   return checks;
 }

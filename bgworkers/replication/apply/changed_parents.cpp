@@ -8,30 +8,22 @@ extern "C" {
 #include "bgworkers/replication/apply/adjusted_rows.h"
 #include "bgworkers/replication/apply/composed_rows.h"
 #include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/apply/restricted_references.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 
 namespace pgquorum::replication::server {
 
 namespace {
 
-struct ReceivedParent {
-  bytea* key;
-  const int64_t* references;
-};
-
-ReceivedParent ReadReceivedParent(Relation leaf, const RelationRecord& remote, const Image& image,
-                                  bool whole) {
+// Calls `visit(run)` with the image in `run.remote`.
+template <typename F>
+void WithReceivedRow(Relation leaf, const RelationRecord& remote, const Image& image, F visit) {
   PushActiveSnapshot(GetTransactionSnapshot());
   Execution run = BeginExecution(leaf);
   FillSlot(remote, image, leaf, run.remote);
-  ReceivedParent parent{KeyBytes(leaf, KeyOf(leaf), run.remote->tts_values), nullptr};
-  if (whole) {
-    ComputeGenerated(run, run.remote);
-    parent.references = HashesOfParent(leaf, run.remote, kActionFunctions);
-  }
+  visit(run);
   EndExecution(run);
   PopActiveSnapshot();
-  return parent;
 }
 
 void NoteAppliedChange(const ApplyContext& context, Relation leaf, Operation operation,
@@ -69,12 +61,20 @@ void NoteChangedParent(const Stamp& stamp, ParentFate fate, Oid table, const byt
 
 void NoteKeyUpdate(const ApplyContext& context, Relation leaf, const RelationRecord& remote,
                    const RowRecord& row) {
-  if (row.operation == Operation::kInsert && !row.known.before.empty()) {
-    const ReceivedParent old = ReadReceivedParent(leaf, remote, row.known.before, true);
-    const bytea* key = ReadReceivedParent(leaf, remote, row.image, false).key;
-    NoteChangedParent(context.stamp, ParentFate::kUpdated, RulesOf(leaf).root, old.key, key,
-                      old.references);
+  if (row.operation != Operation::kInsert || row.known.before.empty()) {
+    return;
   }
+  WithReceivedRow(leaf, remote, row.known.before, [&](Execution& run) {
+    const bytea* old_key = KeyBytes(leaf, KeyOf(leaf), run.remote->tts_values);
+    ComputeGenerated(run, run.remote);
+    ExecCopySlot(run.local, run.remote);
+    FillSlot(remote, row.image, leaf, run.remote);
+    const bytea* key = KeyBytes(leaf, KeyOf(leaf), run.remote->tts_values);
+    ComputeGenerated(run, run.remote);
+    NoteUpdatedValues(leaf, VacatedHashes(leaf, run.local, run.remote));
+    NoteChangedParent(context.stamp, ParentFate::kUpdated, RulesOf(leaf).root, old_key, key,
+                      HashesOfParent(leaf, run.local, kActionFunctions));
+  });
 }
 
 void NoteDisplacedParent(const ApplyContext& context, Relation leaf, const RelationRecord& remote,
@@ -83,7 +83,10 @@ void NoteDisplacedParent(const ApplyContext& context, Relation leaf, const Relat
       !CatalogMayHaveRows("displaced_row")) {
     return;
   }
-  bytea* key = ReadReceivedParent(leaf, remote, row.image, false).key;
+  bytea* key = nullptr;
+  WithReceivedRow(leaf, remote, row.image, [&](Execution& run) {
+    key = KeyBytes(leaf, KeyOf(leaf), run.remote->tts_values);
+  });
   if (DisplacedRowsOf(RulesOf(leaf).root, key) == NIL) {
     return;
   }
@@ -97,6 +100,9 @@ void NoteDisplacedParent(const ApplyContext& context, Relation leaf, const Relat
 
 void NoteShownParent(const ApplyContext& context, Relation leaf, Operation operation,
                      const ReferenceChecks& checks) {
+  if (checks.vacated != nullptr && operation == Operation::kUpdate) {
+    NoteUpdatedValues(leaf, checks.vacated);
+  }
   // Without a violation, only a row that is displaced or adjusted already can be concerned.
   if (checks.vacated != nullptr &&
       (context.discord != Discord::kRaise || CatalogMayHaveRows("displaced_row") ||

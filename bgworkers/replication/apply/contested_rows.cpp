@@ -22,6 +22,7 @@ extern "C" {
 #include "bgworkers/replication/apply/composed_rows.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/apply/restricted_references.h"
 #include "bgworkers/replication/apply/row_memory.h"
 #include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/stream_status.h"
@@ -189,6 +190,7 @@ void AddListedRow(Oid table, bytea* key, bool displaced) {
   const ComposedRow composed = ComposeRow(reader.own_site, leaf, key, run);
   List* values = composed.live ? UniqueValuesOf(run, run.remote) : NIL;
   List* references = composed.live ? ReferencesOf(run, run.remote) : NIL;
+  RestrictUpdated(table, key, references);
   const TransactionId writer = composed.in_table ? WriterOf(run.local) : InvalidTransactionId;
   const Stamp stamp = RankOf(composed.stamp);
   const bool shown = composed.in_table || !composed.live;

@@ -24,6 +24,7 @@ extern "C" {
 #include "bgworkers/replication/apply/adjusted_rows.h"
 #include "bgworkers/replication/apply/apply_references.h"
 #include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/apply/restricted_references.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/metadata/knowledge.h"
 #include "bgworkers/replication/metadata/table_rules.h"
@@ -200,6 +201,7 @@ ReferenceChecks MendOrphan(const ApplyContext& context, Relation relation, ItemP
   const char* reason = nullptr;
   List* missing = NIL;
   List* references = ReferencesOf(run, run.local);
+  RestrictUpdated(table, local.key, references);
   ListCell* cell = nullptr;
   foreach (cell, references) {
     auto* reference = static_cast<RowReference*>(lfirst(cell));

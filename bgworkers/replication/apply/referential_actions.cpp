@@ -1,6 +1,7 @@
 #include "bgworkers/replication/apply/referential_actions.h"
 
 #include <algorithm>
+#include <iterator>
 
 extern "C" {
 #include "access/genam.h"
@@ -196,7 +197,7 @@ bool TryAction(Execution& run, TupleTableSlot* row, List* cleared, const Bitmaps
   return valid;
 }
 
-// Without a `root`, it depends on no OID or name.
+// It outlasts renaming. Without a `root`, it is the same at every site.
 int64_t HashOfValues(Oid root, const ForeignKeyRule& rule, const AttrNumber* columns,
                      TupleTableSlot* row) {
   StringInfo text = makeStringInfo();
@@ -205,8 +206,10 @@ int64_t HashOfValues(Oid root, const ForeignKeyRule& rule, const AttrNumber* col
     bool is_null = false;
     const Datum value = slot_getattr(row, columns[i], &is_null);
     const Oid type = TupleDescAttr(row->tts_tupleDescriptor, columns[i] - 1)->atttypid;
-    appendStringInfo(text, "%s=%s,",
-                     OidIsValid(root) ? get_attname(rule.parent, rule.referenced[i], false) : "",
+    appendStringInfo(text, "%d=%s,",
+                     OidIsValid(root)
+                         ? get_attnum(root, get_attname(rule.parent, rule.referenced[i], false))
+                         : 0,
                      is_null ? "" : pg::ExactText(type, value));
   }
   pg::EndPlainOutput(level);
@@ -214,11 +217,17 @@ int64_t HashOfValues(Oid root, const ForeignKeyRule& rule, const AttrNumber* col
   return static_cast<int64_t>(hash_bytes_extended(bytes, text->len, root) | 1);
 }
 
-bool MayBeCleared(Relation relation, TupleTableSlot* row, const RowReference& reference) {
+bool MayBeCleared(Relation relation, TupleTableSlot* row, RowReference& reference) {
   slot_getallattrs(row);
-  return AllSitesAreCurrent() &&
-         !IsRestricted(RulesOf(relation).root, KeyBytes(relation, KeyOf(relation), row->tts_values),
-                       reference.shared_hash);
+  if (!AllSitesAreCurrent() ||
+      IsRestricted(RulesOf(relation).root, KeyBytes(relation, KeyOf(relation), row->tts_values),
+                   reference.shared_hash)) {
+    return false;
+  }
+  reference.parent_updated = reference.rule.on_update != reference.rule.on_delete &&
+                             WasUpdated(HashOfReference(reference, row)) &&
+                             !IsValueShown(*reference.value);
+  return !reference.parent_updated;
 }
 
 }  // namespace
@@ -307,6 +316,20 @@ int64_t* HashesOfParent(Relation relation, TupleTableSlot* row, std::span<const 
       }
     }
   }
+  return hashes;
+}
+
+int64_t* VacatedHashes(Relation relation, TupleTableSlot* before, TupleTableSlot* after) {
+  int64_t* hashes = HashesOfParent(relation, before, kActionFunctions);
+  if (after == nullptr) {
+    return hashes;
+  }
+  int64_t* end = std::ranges::find(hashes, std::unreachable_sentinel, 0);
+  for (const int64_t* kept = HashesOfParent(relation, after, kActionFunctions); *kept != 0;
+       ++kept) {
+    end = std::remove(hashes, end, *kept);
+  }
+  *end = 0;
   return hashes;
 }
 

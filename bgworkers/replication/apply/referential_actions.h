@@ -17,6 +17,7 @@ namespace pgquorum::replication::server {
 inline constexpr Oid kActionFunctions[] = {F_RI_FKEY_CASCADE_DEL,    F_RI_FKEY_SETNULL_DEL,
                                            F_RI_FKEY_SETDEFAULT_DEL, F_RI_FKEY_CASCADE_UPD,
                                            F_RI_FKEY_SETNULL_UPD,    F_RI_FKEY_SETDEFAULT_UPD};
+inline constexpr Oid kClearingFunctions[] = {F_RI_FKEY_SETNULL_DEL, F_RI_FKEY_SETDEFAULT_DEL};
 bool HasTriggerOf(Relation relation, std::span<const Oid> functions);
 
 struct ForeignKeyRule {
@@ -41,6 +42,7 @@ struct RowReference {
   Oid parent_root;
   bool deleted_with_parent;  // CASCADE, and no update of the parent would have kept the row
   int64_t shared_hash;       // of the value as the row has it; the same at all sites
+  bool parent_updated;       // lately, and the reference has yet to be restricted
   // kDisplace also where the action would break another constraint, may differ between sites, or is
   // ruled out by restricted_references.h.
   OnMissing action;
@@ -63,5 +65,7 @@ int64_t HashOfReference(const RowReference& reference, TupleTableSlot* row);
 // The hashes under which `row` may be referenced by foreign keys whose trigger has one of the
 // `functions`. Ends with zero.
 int64_t* HashesOfParent(Relation relation, TupleTableSlot* row, std::span<const Oid> functions);
+// Those of all actions that `before` has and `after` has not. `after` is null for a delete.
+int64_t* VacatedHashes(Relation relation, TupleTableSlot* before, TupleTableSlot* after);
 
 }  // namespace pgquorum::replication::server

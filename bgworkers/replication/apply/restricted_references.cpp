@@ -9,6 +9,8 @@ extern "C" {
 }
 
 #include "bgworkers/replication/apply/adjusted_rows.h"
+#include "bgworkers/replication/apply/foreign_keys.h"
+#include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/spi_work.h"
 
 namespace pgquorum::replication::server {
@@ -19,6 +21,48 @@ namespace {
 constexpr int64_t kShareAgainMs = 30'000;
 
 }  // namespace
+
+void NoteUpdatedValues(Relation parent, const int64_t* references) {
+  if (!HasTriggerOf(parent, kClearingFunctions) || !CanAdjustRows()) {
+    return;
+  }
+  for (const int64_t* reference = references; *reference != 0; ++reference) {
+    Oid type = INT8OID;
+    Datum value = Int64GetDatum(*reference);
+    RunOnCatalog("INSERT INTO pgquorum_internal.updated_value VALUES ($1)", 1, &type, &value);
+  }
+}
+
+void NoteOwnUpdate(Relation parent, TupleTableSlot* before, TupleTableSlot* after) {
+  if (!HasTriggerOf(parent, kClearingFunctions) || FindRules(parent) == nullptr ||
+      KeepsReferencedValues(parent, before, after)) {
+    return;
+  }
+  Execution run = BeginExecutionWithoutTriggers(parent);
+  ExecCopySlot(run.remote, after);
+  ComputeGenerated(run, run.remote);
+  NoteUpdatedValues(parent, VacatedHashes(parent, before, run.remote));
+  EndExecution(run);
+}
+
+bool WasUpdated(int64_t reference) {
+  ScanKeyData key;
+  ScanKeyInit(&key, 1, BTEqualStrategyNumber, F_INT8EQ, Int64GetDatum(reference));
+  bool found = false;
+  ForEachEntry("updated_value", "updated_value_reference", 1, &key,
+               [&](Relation, HeapTuple) { found = true; });
+  return found;
+}
+
+void RestrictUpdated(Oid table, bytea* key, List* references) {
+  ListCell* cell = nullptr;
+  foreach (cell, references) {
+    if (const auto& reference = *static_cast<RowReference*>(lfirst(cell));
+        reference.parent_updated) {
+      RestrictReference(table, key, reference.shared_hash);
+    }
+  }
+}
 
 void RestrictReference(Oid table, bytea* key, int64_t value) {
   Oid types[] = {OIDOID, BYTEAOID, INT8OID};

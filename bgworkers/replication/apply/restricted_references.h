@@ -1,11 +1,21 @@
 // References that must not get their ON DELETE SET NULL or SET DEFAULT, because the parent was not
-// deleted. Their rows are displaced instead. Only the site that wrote the row knows that for sure,
-// so sites pass pgquorum_internal.restricted_reference on to each other. Everything here may raise.
+// deleted. Their rows are displaced instead. Not every site may know of the update, so they pass
+// pgquorum_internal.restricted_reference on to each other. Everything here may raise.
 #pragma once
 
+#include "bgworkers/replication/apply/referential_actions.h"
 #include "pgcommon/pg.h"
 
 namespace pgquorum::replication::server {
+
+// pgquorum_internal.updated_value: what recent updates have taken away, as HashesOfParent() names
+// it.
+void NoteUpdatedValues(Relation parent, const int64_t* references);
+// The same before a user's update.
+void NoteOwnUpdate(Relation parent, TupleTableSlot* before, TupleTableSlot* after);
+bool WasUpdated(int64_t reference);
+// Restricts those of a row's RowReference list whose parents were updated.
+void RestrictUpdated(Oid table, bytea* key, List* references);
 
 // `value`: RowReference::shared_hash.
 void RestrictReference(Oid table, bytea* key, int64_t value);

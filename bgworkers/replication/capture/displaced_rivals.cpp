@@ -25,6 +25,7 @@ extern "C" {
 #include "bgworkers/replication/apply/contested_rows.h"
 #include "bgworkers/replication/apply/displaced_rows.h"
 #include "bgworkers/replication/apply/referential_actions.h"
+#include "bgworkers/replication/apply/restricted_references.h"
 #include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/capture/guard_trigger.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
@@ -227,12 +228,12 @@ void WriteAsShown(const ListedRow& listed, int64_t hash, bool deleted) {
 
 // A displaced row has not been deleted: one that replaces it gets its children.
 void KeepReferencesCleared(Relation relation, TupleTableSlot* slot) {
-  static constexpr Oid kActions[] = {F_RI_FKEY_SETNULL_DEL, F_RI_FKEY_SETDEFAULT_DEL};
-  if (!HasTriggerOf(relation, kActions) || !CatalogMayHaveRows("adjusted_row") ||
+  if (!HasTriggerOf(relation, kClearingFunctions) || !CatalogMayHaveRows("adjusted_row") ||
       FindRules(relation) == nullptr) {
     return;
   }
-  for (const int64_t* hash = HashesOfParent(relation, slot, kActions); *hash != 0; ++hash) {
+  for (const int64_t* hash = HashesOfParent(relation, slot, kClearingFunctions); *hash != 0;
+       ++hash) {
     List* children = RowsThatCleared(*hash);
     if (children == NIL || KeyOf(relation).count == 0) {
       continue;
@@ -302,6 +303,8 @@ void SettleConflictsOfRow(const TriggerData& data) {
     KeepReferencesCleared(data.tg_relation, data.tg_trigslot);
   } else if (deletes || HasChangedSchema()) {
     DeleteRivals(data.tg_relation, data.tg_trigtuple, !deletes);
+  } else {
+    NoteOwnUpdate(data.tg_relation, data.tg_trigslot, data.tg_newslot);
   }
 }
 

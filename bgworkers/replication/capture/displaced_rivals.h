@@ -14,7 +14,7 @@ namespace pgquorum::replication::server {
 
 // Before GuardRow(). A delete, and an update in a migration, delete the displaced rows that have
 // one of the row's unique values. An insert makes it final that references to an earlier row with
-// its values were cleared. Raises.
+// its values were cleared. Any other update notes the referenced values that it changes. Raises.
 void SettleConflictsOfRow(const TriggerData& data);
 
 // For an update, or a delete (`after` null), that fires no trigger. `by_user`: see GuardRow().

@@ -167,7 +167,7 @@ def an_update_does_not_get_the_action_of_a_delete(_test, sites):
           (A, "DELETE FROM team WHERE id IN (13, 4)"),
           (B, "INSERT INTO player SELECT id, id FROM team; INSERT INTO player VALUES (5, NULL, 'mail 10');"
               "INSERT INTO fan SELECT id, id FROM team"))
-    soon(sites, "SELECT id, team FROM player", [(4, None)])
+    now(sites, "SELECT id, team FROM player", [(4, None)])
     now(sites, "SELECT row_value ->> 'team', substring(reason, 'player_(.*)_fkey') FROM system.displaced_rows"
                " WHERE table_name = 'player' ORDER BY 1", [("1", "team"), ("2", "team"), ("3", "team"), (None, "mail")])
     soon(sites, "TABLE fan ORDER BY 1", [(1, None), (2, None), (3, None)])
@@ -176,6 +176,16 @@ def an_update_does_not_get_the_action_of_a_delete(_test, sites):
     soon(sites, "SELECT coalesce(team::text, mail) FROM player WHERE id <> 4 ORDER BY id", [("1",), ("2",), ("3",), ("mail 10",)])
     soon(sites, "TABLE pgquorum_internal.restricted_reference", [])
     sites.assert_equal()
+
+
+def a_migration_does_not_disturb_a_late_action(_test, sites):
+    sites.migrate(A, "CREATE TABLE city (id int PRIMARY KEY); INSERT INTO city VALUES (1);"
+                     "CREATE TABLE street (id int PRIMARY KEY, city int REFERENCES city ON DELETE SET NULL ON UPDATE CASCADE)")
+    apart(sites, (A, "UPDATE city SET id = 11"), (B, "INSERT INTO street VALUES (1, 1)"))
+    sites.migrate(A, "CREATE INDEX ON street (city); ALTER TABLE city RENAME id TO code")
+    soon(sites, "TABLE street", [(1, 11)])
+    wait_for(lambda: sites.value("SELECT pgquorum_internal.collect_tombstones()", node=A) is not None and
+             not sites.at(B, "TABLE pgquorum_internal.updated_value"), "maintenance forgets the update")
 
 
 def a_conflict_function_hides_no_key_update(_test, sites):
@@ -353,6 +363,7 @@ main(referential_actions_reach_concurrent_rows, a_new_parent_does_not_get_the_ol
      a_parent_that_survives_keeps_its_children, a_cleared_reference_outlasts_its_foreign_key,
      children_follow_a_new_key, an_update_and_a_delete_each_get_their_action,
      an_update_does_not_get_the_action_of_a_delete, a_conflict_function_hides_no_key_update,
+     a_migration_does_not_disturb_a_late_action,
      rows_without_a_key_leave_and_return_with_their_parent, maintenance_finishes_a_cascade_that_the_writer_has_missed,
      a_row_that_cannot_return_says_why, children_follow_an_update_that_a_copy_brings,
      cycles_are_settled_as_sets, a_search_that_gives_up_says_so, a_delete_reaches_displaced_rivals,

@@ -39,8 +39,12 @@ SELECT r::text FROM system.displaced_rows d, json_to_record(row_value) r(id int,
 WHERE table_name = 'team' AND NOT EXISTS (SELECT FROM team WHERE code = r.code)
   AND (r.lead IS NULL OR r.lead IN (SELECT id FROM member))
 UNION ALL
-SELECT r::text FROM system.displaced_rows d, json_to_record(row_value) r(id int, name int, badge int, team int, code int)
-WHERE table_name = 'member' AND NOT EXISTS (SELECT FROM member WHERE name = r.name OR (team, badge) = (r.team, r.badge))
+SELECT r::text
+FROM pgquorum_internal.displaced_row d, json_to_record(row_value) r(id int, name int, badge int, team int, code int, mentor int)
+WHERE relation = 'member'::regclass
+  AND (r.mentor IS NULL OR r.mentor IN (SELECT id FROM member)
+       OR (relation, key) NOT IN (SELECT relation, key FROM pgquorum_internal.restricted_reference))
+  AND NOT EXISTS (SELECT FROM member WHERE name = r.name OR (team, badge) = (r.team, r.badge))
   AND r.team IN (SELECT id FROM team) AND (r.code IS NULL OR r.code IN (SELECT code FROM team))
 UNION ALL
 SELECT r::text FROM system.displaced_rows d, json_to_record(row_value) r(id int, member int, code int)
