@@ -87,7 +87,7 @@ bool MayBeNoted(const ApplyFacts& facts) {
   const ApplyContext& context = *facts.context;
   bool tried_again = facts.remote == nullptr && !context.copied;
   bool may_return = !facts.live || !facts.rules->keeps_state || context.discord != Discord::kRaise;
-  return tried_again || (facts.kept && may_return);
+  return tried_again || (facts.kept && may_return && CanBeDisplaced(facts.relation));
 }
 
 // What the row does not say. `writer`: who has written it, zero when it is not in the table.
@@ -107,7 +107,7 @@ void Remember(ApplyWork& work, const ApplyFacts& facts, bytea* bytes, const Kept
                  [&] { return StateToKeep(work, facts, writer != InvalidTransactionId); })) {
     PutKept(kept, root, bytes, writer, work.bytes, false);
   }
-  if (reason == nullptr && MayBeNoted(facts) && CanBeDisplaced(facts.relation)) {
+  if (reason == nullptr && MayBeNoted(facts)) {
     ForgetDisplaced(root, bytes);
   }
 }

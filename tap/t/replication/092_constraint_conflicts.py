@@ -98,10 +98,12 @@ def a_parent_that_survives_keeps_its_children(_test, sites):
 
 def a_cleared_reference_outlasts_its_foreign_key(_test, sites):
     sites.migrate(A, "CREATE TABLE task (id int PRIMARY KEY, person int REFERENCES person ON DELETE SET NULL)")
-    apart(sites, (A, "DELETE FROM person WHERE id = 7"), (B, "INSERT INTO task VALUES (1, 7)"))
+    apart(sites, (A, "DELETE FROM person WHERE id = 7; UPDATE person SET id = 112 WHERE id = 12"),
+          (B, "INSERT INTO task VALUES (1, 7), (2, 12)"))
     sites.migrate(B, "ALTER TABLE task DROP CONSTRAINT task_person_fkey")
     soon(sites, "TABLE pgquorum_internal.adjusted_row", [])
-    now(sites, "TABLE task", [(1, None)])
+    soon(sites, displaced("task"), [])
+    now(sites, "TABLE task ORDER BY 1", [(1, None), (2, 12)])
 
 
 def as_on_one_server(sites, schema, parents, children):
