@@ -84,6 +84,15 @@ BEGIN
 END
 $$;
 
+-- Of a table that is dropped or leaves the group. They would be applied to the next one of that name.
+CREATE FUNCTION pgquorum_internal.forget_dead_letters(name text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  DELETE FROM pgquorum_internal.dead_letter WHERE table_name IN (name, array_to_string(parse_ident(name), '.'));
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.forget_dead_letters(text) FROM PUBLIC;
+
 -- A dead letter would later overwrite rows whose age is lost, or look for a name that is gone.
 CREATE FUNCTION pgquorum_internal.require_no_dead_letters(name text) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$

@@ -62,7 +62,7 @@ BEGIN
       RAISE EXCEPTION 'cannot drop % at one site: it is % replicated table', gone.object_identity, CASE gone.objsubid WHEN 0 THEN 'a' ELSE 'a column of a' END
         USING ERRCODE = '2BP01', HINT = 'Take the table out of the group with system.remove_replicated_table() first.';
     ELSIF gone.objsubid = 0 THEN
-      PERFORM pgquorum_internal.forget_relation(gone.objid);
+      PERFORM pgquorum_internal.forget_relation(gone.objid), pgquorum_internal.forget_dead_letters(gone.object_identity);
     END IF;
   END LOOP;
   SELECT d.object_type, d.object_identity INTO gone FROM pg_event_trigger_dropped_objects() d

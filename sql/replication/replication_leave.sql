@@ -86,6 +86,7 @@ BEGIN
   DELETE FROM pgquorum_internal.row_state WHERE relation = target;
   DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
   DELETE FROM pgquorum_internal.changed_parent WHERE relation = target;
+  PERFORM pgquorum_internal.forget_dead_letters(oid::regclass::text) FROM pg_class WHERE oid = target;
 END
 $$;
 

@@ -316,6 +316,14 @@ def a_delete_reaches_displaced_rivals(_test, sites):
     now(sites, "TABLE link", [])
 
 
+def dead_letters_go_with_their_table(_test, sites):
+    sites.migrate(A, 'CREATE TABLE "Odd one" (u int UNIQUE, site text)')
+    apart(sites, *[(node, f"""INSERT INTO "Odd one" VALUES (1, '{node}')""") for node in (A, B)])
+    now(sites, "SELECT sqlstate FROM system.replication_dead_letters", [("23505",)])
+    sites.migrate(A, 'DROP TABLE "Odd one"')
+    now(sites, "TABLE system.replication_dead_letters", [])
+
+
 def a_row_that_keeps_failing_is_a_dead_letter(_test, sites):
     """One error looks as if it might pass. The other comes only at the commit, as the table is a superuser's."""
     fails = ("SET pgquorum.replicate_ddl = off; CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS"
@@ -365,7 +373,7 @@ main(referential_actions_reach_concurrent_rows, a_new_parent_does_not_get_the_ol
      a_parent_that_survives_keeps_its_children, a_cleared_reference_outlasts_its_foreign_key,
      children_follow_a_new_key, an_update_and_a_delete_each_get_their_action,
      an_update_does_not_get_the_action_of_a_delete, a_conflict_function_hides_no_key_update,
-     a_migration_does_not_disturb_a_late_action,
+     a_migration_does_not_disturb_a_late_action, dead_letters_go_with_their_table,
      rows_without_a_key_leave_and_return_with_their_parent, maintenance_finishes_a_cascade_that_the_writer_has_missed,
      a_row_that_cannot_return_says_why, children_follow_an_update_that_a_copy_brings,
      cycles_are_settled_as_sets, a_search_that_gives_up_says_so, a_delete_reaches_displaced_rivals,
