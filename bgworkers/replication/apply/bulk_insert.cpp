@@ -15,6 +15,7 @@ extern "C" {
 
 #include "bgworkers/replication/apply/deferred_indexes.h"
 #include "bgworkers/replication/apply/execution.h"
+#include "bgworkers/replication/apply/input_type.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/compat.h"
@@ -29,6 +30,7 @@ struct ColumnInput {
   int field;  // in the result
   int place;  // in the table
   Oid parameter;
+  int32 modifier;
   FmgrInfo function;
 };
 
@@ -51,8 +53,10 @@ BulkTarget OpenBulkTarget(Relation relation, const CopiedRows& rows) {
       input.field = PQnfields(rows.result) - static_cast<int>(count - i);
       input.place = number - 1;
       Oid function = InvalidOid;
-      getTypeInputInfo(TupleDescAttr(RelationGetDescr(relation), input.place)->atttypid, &function,
-                       &input.parameter);
+      const InputType read_as =
+          InputTypeOf(*TupleDescAttr(RelationGetDescr(relation), input.place));
+      input.modifier = read_as.modifier;
+      getTypeInputInfo(read_as.type, &function, &input.parameter);
       fmgr_info(function, &input.function);
     }
   }
@@ -68,7 +72,7 @@ void ParseRow(const BulkTarget& target, const CopiedRows& rows, int row, TupleTa
     if (PQgetisnull(rows.result, row, input.field) == 0) {
       slot->tts_values[input.place] =
           InputFunctionCall(&input.function, PQgetvalue(rows.result, row, input.field),
-                            input.parameter, TupleDescAttr(columns, input.place)->atttypmod);
+                            input.parameter, input.modifier);
       slot->tts_isnull[input.place] = false;
     }
   }

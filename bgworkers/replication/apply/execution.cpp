@@ -21,6 +21,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "bgworkers/replication/apply/input_type.h"
 #include "bgworkers/replication/metadata/former_columns.h"
 #include "bgworkers/replication/owner_search_path.h"
 #include "pgcommon/compat.h"
@@ -238,8 +239,9 @@ Datum FromText(Relation relation, AttrNumber number, const char* text) {
   }
   Oid input = InvalidOid;
   Oid parameter = InvalidOid;
-  getTypeInputInfo(column->atttypid, &input, &parameter);
-  return OidInputFunctionCall(input, argument, parameter, column->atttypmod);
+  const InputType read_as = InputTypeOf(*column);
+  getTypeInputInfo(read_as.type, &input, &parameter);
+  return OidInputFunctionCall(input, argument, parameter, read_as.modifier);
 }
 
 namespace {

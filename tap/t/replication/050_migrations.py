@@ -212,6 +212,15 @@ def a_failed_build_leaves_an_invalid_index_at_all_sites(_test, sites):
     sites.assert_equal()
 
 
+def old_values_may_violate_a_domain(_test, sites):
+    sites.migrate("node1", "CREATE DOMAIN level AS numeric(3, 1); CREATE DOMAIN depth AS level;"
+                           "CREATE TABLE gauge (n int, v depth); INSERT INTO gauge VALUES (1, -1), (2, -2)",
+                  "ALTER DOMAIN level ADD CHECK (VALUE > 0) NOT VALID",
+                  "UPDATE gauge SET n = 3 WHERE n = 1; DELETE FROM gauge WHERE n = 2")
+    sites.assert_equal()
+    assert sites.everywhere("SELECT n, v::text FROM gauge") == [(3, "-1.0")]
+
+
 def a_concurrent_build_keeps_the_issuers_role(_test, sites):
     """The literal makes the server check the domain before it restricts the build."""
     body = f"BEGIN IF inet_server_port() = {sites.nodes['node2'].port} THEN RESET ROLE; END IF; RETURN true; END"
@@ -269,4 +278,4 @@ main(objects_replicate, rows_and_schema_change_in_one_transaction, a_site_that_f
      rewrites_leave_equal_rows, new_tables_bring_their_rows, a_migration_may_change_keys_and_keyless_rows,
      rows_that_ddl_causes_are_equal, indexes_are_built_concurrently, a_concurrent_build_keeps_the_issuers_role,
      a_failed_build_leaves_an_invalid_index_at_all_sites, a_dropped_schema_leaves_the_group, what_cannot_work_is_refused,
-     an_owner_may_be_granted_replicate_ddl, shared=two_sites)
+     old_values_may_violate_a_domain, an_owner_may_be_granted_replicate_ddl, shared=two_sites)
