@@ -11,6 +11,8 @@ extern "C" {
 #include "catalog/pg_index.h"
 #include "commands/tablecmds.h"
 #include "parser/parse_utilcmd.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/syscache.h"
 }
@@ -38,6 +40,22 @@ void MarkInvalid(Oid table, Oid index) {
   table_close(catalog, RowExclusiveLock);
   CacheInvalidateRelcacheByRelid(table);
   CommandCounterIncrement();
+}
+
+void CheckReindex(const ReindexStmt* reindex) {
+  DefElem* concurrently = LastOption(reindex->params, "concurrently");
+  const bool skips_invalid = reindex->kind != REINDEX_OBJECT_INDEX && concurrently != nullptr &&
+                             defGetBoolean(concurrently);
+  if (skips_invalid || reindex->kind == REINDEX_OBJECT_SYSTEM) {
+    return;
+  }
+  const char* relation = reindex->relation != nullptr
+                             ? psprintf("'%u'", RangeVarGetRelid(reindex->relation, NoLock, true))
+                             : "NULL";
+  const char* schema = reindex->kind == REINDEX_OBJECT_SCHEMA
+                           ? psprintf("'%u'", get_namespace_oid(reindex->name, true))
+                           : "NULL";
+  pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.check_reindex(%s, %s)", relation, schema));
 }
 
 }  // namespace
@@ -72,21 +90,27 @@ bool RunIfFailedBuild(const UtilityCall& call) {
   return true;
 }
 
-void CheckReindex(const ReindexStmt* reindex) {
-  DefElem* concurrently = LastOption(reindex->params, "concurrently");
-  const bool skips_invalid = reindex->kind != REINDEX_OBJECT_INDEX && concurrently != nullptr &&
-                             defGetBoolean(concurrently);
-  if (skips_invalid || reindex->kind == REINDEX_OBJECT_SYSTEM || !pg::IsInstalled() ||
-      !IsInGroup() || !OidIsValid(FindInternalFunction("check_reindex", 2))) {
-    return;
+bool RebuildsIndexes(Node* statement) {
+  return IsA(statement, VacuumStmt)
+             ? LastOption(castNode(VacuumStmt, statement)->options, "full") != nullptr
+             : IsA(statement, ReindexStmt) || IsA(statement, TruncateStmt) ||
+                   IsA(statement, ClusterStmt);
+}
+
+void RunRebuild(const UtilityCall& call, RunUtility execute) {
+  const bool in_group =
+      pg::IsInstalled() && IsInGroup() && OidIsValid(FindInternalFunction("invalid_indexes", 0));
+  const char* invalid =
+      in_group ? pg::AskAsSuperuser("SELECT pgquorum_internal.invalid_indexes()") : nullptr;
+  if (Node* node = call.statement->utilityStmt; invalid != nullptr && IsA(node, ReindexStmt)) {
+    CheckReindex(castNode(ReindexStmt, node));
   }
-  const char* relation = reindex->relation != nullptr
-                             ? psprintf("'%u'", RangeVarGetRelid(reindex->relation, NoLock, true))
-                             : "NULL";
-  const char* schema = reindex->kind == REINDEX_OBJECT_SCHEMA
-                           ? psprintf("'%u'", get_namespace_oid(reindex->name, true))
-                           : "NULL";
-  pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.check_reindex(%s, %s)", relation, schema));
+  execute(call);
+  if (invalid != nullptr) {
+    pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.share_rebuilt_indexes(%s, %s)",
+                                quote_literal_cstr(invalid),
+                                quote_literal_cstr(GetConfigOption("search_path", false, false))));
+  }
 }
 
 }  // namespace pgquorum::hooks::replicated_ddl

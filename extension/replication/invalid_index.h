@@ -14,7 +14,9 @@ const char* AsFailedBuild(const char* statement);
 // Runs a statement of that form. False for any other.
 bool RunIfFailedBuild(const UtilityCall& call);
 
-// REINDEX is local, and must not make a unique index valid at one site.
-void CheckReindex(const ReindexStmt* reindex);
+// Whether a statement rebuilds indexes at this site alone, which can make an invalid one valid.
+bool RebuildsIndexes(Node* statement);
+// Runs it, and builds such an index at the other sites too. A unique one is refused.
+void RunRebuild(const UtilityCall& call, RunUtility execute);
 
 }  // namespace pgquorum::hooks::replicated_ddl

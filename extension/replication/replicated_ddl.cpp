@@ -285,7 +285,7 @@ void RunAtThisSite(const UtilityCall& call, RunUtility execute, const Scope& sco
   }
   NoticeLocalTable(call.statement->utilityStmt);
   MarkClusteredPartitions(call);
-  execute(call);
+  RebuildsIndexes(call.statement->utilityStmt) ? RunRebuild(call, execute) : execute(call);
   if (NameStr(table)[0] != '\0') {
     ereport(NOTICE,
             (errmsg("replicated table \"%s\" is changed at this site only", NameStr(table)),
@@ -338,8 +338,9 @@ void Run(const UtilityCall& call, RunUtility execute) {
     RunUnchecked(call, execute);
     return;
   }
-  if (IsA(node, ReindexStmt) && IsOn()) {
-    CheckReindex(castNode(ReindexStmt, node));
+  if (RebuildsIndexes(node) && !MayChangeSchema(node) && IsOn()) {
+    RunRebuild(call, execute);
+    return;
   }
   if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || !MayChangeSchema(node) ||
       !IsInGroupFor(node)) {

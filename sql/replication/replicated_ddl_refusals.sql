@@ -127,22 +127,3 @@ CREATE EVENT TRIGGER pgquorum_guards ON ddl_command_end WHEN TAG IN ('CREATE TRI
 
 REVOKE ALL ON FUNCTION pgquorum_internal.sites_would_differ(), pgquorum_internal.watch_drops(), pgquorum_internal.watch_rewrites(),
   pgquorum_internal.shared_object_of(oid, boolean), pgquorum_internal.watch_guards(), pgquorum_internal.replicated_in(oid) FROM PUBLIC;
-
--- Before REINDEX of an index or table, of a schema or, with neither, of the database.
-CREATE FUNCTION pgquorum_internal.check_reindex(named oid, schema oid) RETURNS void
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  invalid regclass := (
-    SELECT min(c.oid) FROM pg_index JOIN pg_class c ON c.oid = indexrelid
-    WHERE indisunique AND NOT indisvalid AND relkind = 'i' AND relnamespace = coalesce(schema, relnamespace)
-      AND (named IS NULL OR named IN (c.oid, indrelid)
-           OR named IN (SELECT pg_partition_ancestors(c.oid) UNION ALL SELECT pg_partition_ancestors(indrelid)))
-      AND coalesce(pg_partition_root(indrelid), indrelid) IN (SELECT relation FROM pgquorum_internal.replicated_table));
-BEGIN
-  IF invalid IS NOT NULL THEN
-    RAISE EXCEPTION 'cannot rebuild an invalid unique index of a replicated table' USING ERRCODE = '0A000',
-      DETAIL = format('Index %s would be enforced at this site only.', invalid), HINT = 'Drop the index, and create it again.';
-  END IF;
-END
-$$;
-REVOKE ALL ON FUNCTION pgquorum_internal.check_reindex(oid, oid) FROM PUBLIC;

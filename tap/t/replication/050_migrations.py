@@ -212,6 +212,17 @@ def a_failed_build_leaves_an_invalid_index_at_all_sites(_test, sites):
     sites.assert_equal()
 
 
+def a_rebuild_makes_an_index_valid_at_all_sites(_test, sites):
+    sites.migrate("node1", "CREATE TABLE ratio (id int PRIMARY KEY, n int); ALTER TABLE ratio CLUSTER ON ratio_pkey")
+    for rebuild in ("TRUNCATE ratio", "VACUUM FULL ratio", "CLUSTER ratio", "REINDEX INDEX CONCURRENTLY inverse"):
+        sites.migrate("node1", "DELETE FROM ratio; INSERT INTO ratio VALUES (1, 0)")
+        sites.refused("node1", "CREATE INDEX CONCURRENTLY inverse ON ratio ((1 / n))", "22012", user="app")
+        sites.migrate("node2", "UPDATE ratio SET n = 1", rebuild)
+        assert sites.everywhere("SELECT indisvalid, (SELECT count(*) FROM ratio) FROM pg_index"
+                                " WHERE indexrelid = 'inverse'::regclass") == [(True, "TRUNCATE" not in rebuild)], rebuild
+        sites.migrate("node1", "DROP INDEX inverse")
+
+
 def old_values_may_violate_a_domain(_test, sites):
     sites.migrate("node1", "CREATE DOMAIN level AS numeric(3, 1); CREATE DOMAIN depth AS level;"
                            "CREATE TABLE gauge (n int, v depth); INSERT INTO gauge VALUES (1, -1), (2, -2)",
@@ -278,4 +289,5 @@ main(objects_replicate, rows_and_schema_change_in_one_transaction, a_site_that_f
      rewrites_leave_equal_rows, new_tables_bring_their_rows, a_migration_may_change_keys_and_keyless_rows,
      rows_that_ddl_causes_are_equal, indexes_are_built_concurrently, a_concurrent_build_keeps_the_issuers_role,
      a_failed_build_leaves_an_invalid_index_at_all_sites, a_dropped_schema_leaves_the_group, what_cannot_work_is_refused,
-     old_values_may_violate_a_domain, an_owner_may_be_granted_replicate_ddl, shared=two_sites)
+     a_rebuild_makes_an_index_valid_at_all_sites, old_values_may_violate_a_domain, an_owner_may_be_granted_replicate_ddl,
+     shared=two_sites)
