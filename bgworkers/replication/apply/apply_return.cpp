@@ -162,7 +162,8 @@ void TakeStep(const ReturnStep& step) {
   const RowContest& contest = *Planned().contest;
   const Stamp& stamp = contest.contenders[(step.write.empty() ? step.leave : step.write)[0]].stamp;
   BeginReturn(stamp);
-  const ApplyContext context{g->own_site, stamp};
+  const ApplyContext context{
+      .own_site = g->own_site, .stamp = stamp, .planned = !step.write.empty()};
   for (std::size_t row : step.leave) {
     if (step.write.empty() && contest.rows[row].wrongly_cleared) {
       // Its foreign key then displaces it, with the values as they were written.

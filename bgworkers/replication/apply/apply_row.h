@@ -27,6 +27,7 @@ struct ApplyContext {
   const char* reason = nullptr;  // for kYield
   // The row, if it has a large value and the caller can do without its texts afterwards.
   RowRecord* disposable = nullptr;
+  bool planned = false;  // by ChooseRows(), which has weighed the restricted references
 };
 
 struct RowOutcome {

@@ -40,6 +40,7 @@ struct OpenReference {
   OnMissing action;
   bool cleared;
   bool deleted_with_parent;
+  int64_t restriction = 0;  // RowReference::shared_hash, if it is restricted
 };
 
 // Outlives errors.
@@ -144,11 +145,20 @@ std::size_t NumberOfValue(const IndexValue* value) {
 
 void AddDependency(const OpenReference& reference) {
   RowContest& contest = Reader().contest;
-  const RowDependency dependency{NumberOfValue(reference.value), reference.action,
-                                 NumberOfValue(reference.default_value), reference.cleared};
+  RowDependency dependency{NumberOfValue(reference.value), reference.action,
+                           NumberOfValue(reference.default_value), reference.cleared};
   const bool shown = contest.contenders[reference.row].shown;
   if (dependency.value == kNoValue && shown && !reference.cleared) {
     return;  // the foreign key is NOT VALID
+  }
+  // Restrictions come and go with what is shown. If they counted while a displaced row has the
+  // value, they could turn a ring for ever.
+  if (dependency.value == kNoValue && reference.restriction != 0) {
+    ContestedRow& row = contest.rows[reference.row];
+    RestrictReference(row.table, KeyOfContender(contest.contenders[reference.row]),
+                      reference.restriction);
+    dependency.action = OnMissing::kDisplace;
+    row.wrongly_cleared = shown;
   }
   if (dependency.value == kNoValue && !shown && reference.deleted_with_parent) {
     contest.rows[reference.row].deleted_with_parent = true;
@@ -170,9 +180,9 @@ bool KeepReferences(List* references, std::size_t row, bool in_table, Execution&
         reference.default_value != nullptr ? CopyIndexValue(*reference.default_value) : nullptr,
         reference.action,
         in_table && IsCleared(reference, run.remote, run.local),
-        reference.deleted_with_parent};
+        reference.deleted_with_parent,
+        reference.restricted ? reference.shared_hash : 0};
     any_cleared = any_cleared || open.cleared;
-    reader.contest.rows[row].wrongly_cleared |= open.cleared && open.action == OnMissing::kDisplace;
     pg::Boundary([&] { reader.references.push_back(open); });
   }
   MemoryContextSwitchTo(caller);
@@ -190,7 +200,6 @@ void AddListedRow(Oid table, bytea* key, bool displaced) {
   const ComposedRow composed = ComposeRow(reader.own_site, leaf, key, run);
   List* values = composed.live ? UniqueValuesOf(run, run.remote) : NIL;
   List* references = composed.live ? ReferencesOf(run, run.remote) : NIL;
-  RestrictUpdated(table, key, references);
   const TransactionId writer = composed.in_table ? WriterOf(run.local) : InvalidTransactionId;
   const Stamp stamp = RankOf(composed.stamp);
   const bool shown = composed.in_table || !composed.live;

@@ -201,11 +201,14 @@ ReferenceChecks MendOrphan(const ApplyContext& context, Relation relation, ItemP
   const char* reason = nullptr;
   List* missing = NIL;
   List* references = ReferencesOf(run, run.local);
-  RestrictUpdated(table, local.key, references);
   ListCell* cell = nullptr;
   foreach (cell, references) {
     auto* reference = static_cast<RowReference*>(lfirst(cell));
     if (!IsValueShown(*reference->value)) {
+      if (reference->restricted && !context.planned) {
+        RestrictReference(table, local.key, reference->shared_hash);
+        reference->action = OnMissing::kDisplace;
+      }
       missing = lappend(missing, reference);
       reason = reason != nullptr ? reason : WhyDisplaced(*reference);
     }

@@ -169,8 +169,8 @@ bool AddKeyAction(const LostValue& lost, LateRow& row) {
   heap_deform_tuple(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, fields, nulls);
   const ForeignKeyRule& rule = lost.reference->rule;
   LostReference facts{ActionNamed(rule.on_delete), ActionNamed(rule.on_update),
-                      lost.reference->action != OnMissing::kDisplace, DatumGetBool(fields[3]),
-                      DatumGetBool(fields[1])};
+                      lost.reference->action != OnMissing::kDisplace && !lost.reference->restricted,
+                      DatumGetBool(fields[3]), DatumGetBool(fields[1])};
   auto* action = static_cast<KeyAction*>(palloc0(sizeof(KeyAction)));
   ReadFormerParent(lost, DatumGetByteaP(fields[0]), facts, *action);
   if (row.leaf != nullptr && MustRestrict(facts)) {

@@ -217,17 +217,15 @@ int64_t HashOfValues(Oid root, const ForeignKeyRule& rule, const AttrNumber* col
   return static_cast<int64_t>(hash_bytes_extended(bytes, text->len, root) | 1);
 }
 
-bool MayBeCleared(Relation relation, TupleTableSlot* row, RowReference& reference) {
-  slot_getallattrs(row);
-  if (!AllSitesAreCurrent() ||
-      IsRestricted(RulesOf(relation).root, KeyBytes(relation, KeyOf(relation), row->tts_values),
-                   reference.shared_hash)) {
+bool IsRuledOut(Relation relation, TupleTableSlot* row, const RowReference& reference) {
+  if (reference.action == OnMissing::kDisplace ||
+      reference.rule.on_update == reference.rule.on_delete) {
     return false;
   }
-  reference.parent_updated = reference.rule.on_update != reference.rule.on_delete &&
-                             WasUpdated(HashOfReference(reference, row)) &&
-                             !IsValueShown(*reference.value);
-  return !reference.parent_updated;
+  slot_getallattrs(row);
+  return WasUpdated(HashOfReference(reference, row)) ||
+         IsRestricted(RulesOf(relation).root, KeyBytes(relation, KeyOf(relation), row->tts_values),
+                      reference.shared_hash);
 }
 
 }  // namespace
@@ -257,10 +255,10 @@ List* ReferencesOf(Execution& run, TupleTableSlot* row) {
     reference->shared_hash = HashOfValues(InvalidOid, rule, rule.referencing, row);
     reference->action = OnMissing::kDisplace;
     references = lappend(references, reference);
-    if (KeyOf(relation).count > 0 && ReadSetValues(relation, *reference) &&
-        MayBeCleared(relation, row, *reference)) {
+    if (KeyOf(relation).count > 0 && ReadSetValues(relation, *reference) && AllSitesAreCurrent()) {
       cleared = lappend(cleared, reference);
       cleared = TryAction(run, row, cleared, keys.entangled) ? cleared : list_delete_last(cleared);
+      reference->restricted = IsRuledOut(relation, row, *reference);
     }
   }
   return references;

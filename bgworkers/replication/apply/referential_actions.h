@@ -42,9 +42,8 @@ struct RowReference {
   Oid parent_root;
   bool deleted_with_parent;  // CASCADE, and no update of the parent would have kept the row
   int64_t shared_hash;       // of the value as the row has it; the same at all sites
-  bool parent_updated;       // lately, and the reference has yet to be restricted
-  // kDisplace also where the action would break another constraint, may differ between sites, or is
-  // ruled out by restricted_references.h.
+  bool restricted;           // the action is ruled out (restricted_references.h)
+  // kDisplace also where the action would break another constraint, or may differ between sites.
   OnMissing action;
   IndexValue* default_value;  // for kSetDefault
   Datum set_values[INDEX_MAX_KEYS];

@@ -54,17 +54,10 @@ bool WasUpdated(int64_t reference) {
   return found;
 }
 
-void RestrictUpdated(Oid table, bytea* key, List* references) {
-  ListCell* cell = nullptr;
-  foreach (cell, references) {
-    if (const auto& reference = *static_cast<RowReference*>(lfirst(cell));
-        reference.parent_updated) {
-      RestrictReference(table, key, reference.shared_hash);
-    }
-  }
-}
-
 void RestrictReference(Oid table, bytea* key, int64_t value) {
+  if (IsRestricted(table, key, value)) {
+    return;
+  }
   Oid types[] = {OIDOID, BYTEAOID, INT8OID};
   Datum values[] = {ObjectIdGetDatum(table), PointerGetDatum(key), Int64GetDatum(value)};
   RunOnCatalog(

@@ -14,8 +14,6 @@ void NoteUpdatedValues(Relation parent, const int64_t* references);
 // The same before a user's update.
 void NoteOwnUpdate(Relation parent, TupleTableSlot* before, TupleTableSlot* after);
 bool WasUpdated(int64_t reference);
-// Restricts those of a row's RowReference list whose parents were updated.
-void RestrictUpdated(Oid table, bytea* key, List* references);
 
 // `value`: RowReference::shared_hash.
 void RestrictReference(Oid table, bytea* key, int64_t value);
