@@ -37,7 +37,9 @@ CREATE TABLE pgquorum_internal.replication_site (
   own_primary integer,
   parent_conninfo text,
   joined_at timestamptz NOT NULL DEFAULT now(),
-  is_outdated boolean NOT NULL DEFAULT false -- it has the SQL objects of release 0.2.0 or older
+  is_outdated boolean NOT NULL DEFAULT false, -- it has the SQL objects of release 0.2.0 or older
+  server_id text, -- the site_server_id() that was last found at its address
+  followed_start uuid -- the start of its server from which changes came last (site_start.id)
 );
 COMMENT ON COLUMN pgquorum_internal.replication_site.has_slot IS 'this site has made its replication slot there';
 COMMENT ON COLUMN pgquorum_internal.replication_site.copy_pending IS 'this site lacks rows that were there before: it has joined through that one, or one of the two has failed over';

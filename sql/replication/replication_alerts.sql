@@ -80,7 +80,7 @@ FROM (
   FROM system.replication_peers WHERE state = 'slot lost'
   UNION ALL
   SELECT 'critical', 'diverged', site_id, NULL,
-         'that site has failed over to a server that lacks changes which are here: remove it, and let it join again'
+         'that site has failed over or was restored, and lacks changes which are here: remove it, and let it join again'
   FROM system.replication_peers WHERE state = 'diverged'
   UNION ALL
   SELECT 'critical', 'parked', site_id, NULL, 'that site was away for too long: nothing is kept for it any more; there, system.resume_replication_site() takes the rows of this site anew'

@@ -13,6 +13,13 @@ CREATE TABLE pgquorum_internal.site_primary (
 COMMENT ON TABLE pgquorum_internal.site_primary IS 'the primaries that this site has had, as far as this server has followed them';
 COMMENT ON COLUMN pgquorum_internal.site_primary.since_lsn IS 'position at which it took over from the previous primary';
 
+-- A server that is started from an older copy of its files stays on its timeline, and soon passes its former positions.
+CREATE TABLE pgquorum_internal.site_start (
+  id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
+  started_at timestamptz NOT NULL UNIQUE DEFAULT pg_postmaster_start_time(),
+  since_lsn pg_lsn NOT NULL DEFAULT pg_current_wal_insert_lsn()
+);
+
 -- NULL: that timeline does not lead here.
 CREATE FUNCTION pgquorum_internal.timeline_end(id integer) RETURNS pg_lsn
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
@@ -28,25 +35,27 @@ DECLARE
   own integer := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer;
   newest pgquorum_internal.site_primary;
 BEGIN
-  IF own = (SELECT timeline FROM pgquorum_internal.site_primary ORDER BY number DESC LIMIT 1) THEN
+  IF own = (SELECT timeline FROM pgquorum_internal.site_primary ORDER BY number DESC LIMIT 1)
+     AND EXISTS (SELECT FROM pgquorum_internal.site_start WHERE started_at = pg_postmaster_start_time()) THEN
     RETURN;
   END IF;
   PERFORM pgquorum_internal.require_own_identity();
   LOCK TABLE pgquorum_internal.site_primary IN SHARE ROW EXCLUSIVE MODE;
+  PERFORM set_config('synchronous_commit', 'local', true); -- nothing is sent that standbys have not got
+  INSERT INTO pgquorum_internal.site_start DEFAULT VALUES ON CONFLICT DO NOTHING;
   SELECT * INTO newest FROM pgquorum_internal.site_primary ORDER BY number DESC LIMIT 1;
   IF newest.timeline IS DISTINCT FROM own THEN
     IF newest.timeline IS NOT NULL THEN
       PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots
       WHERE plugin = 'pgquorum_replication' AND database = current_database();
     END IF;
-    PERFORM set_config('synchronous_commit', 'local', true); -- nothing is sent that standbys have not got
     INSERT INTO pgquorum_internal.site_primary (timeline, since_lsn)
     VALUES (own, coalesce(pgquorum_internal.timeline_end(newest.timeline), '0/0'));
   END IF;
 END
 $$;
 COMMENT ON FUNCTION pgquorum_internal.note_primary() IS
-  'records that this server is the site''s primary, once after each failover';
+  'records that this server is the site''s primary, once after each start and failover';
 
 CREATE FUNCTION pgquorum_internal.known_primaries() RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp
@@ -54,10 +63,14 @@ AS $$ SELECT jsonb_agg(jsonb_build_object('id', id, 'since', since_lsn) ORDER BY
 
 -- For another site.
 CREATE FUNCTION pgquorum_internal.site_primaries() RETURNS jsonb
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.note_primary();
-  RETURN jsonb_build_object('end', pg_current_wal_insert_lsn(), 'primaries', pgquorum_internal.known_primaries());
+  RETURN jsonb_build_object('end', pg_current_wal_insert_lsn(), 'primaries', pgquorum_internal.known_primaries(),
+    'server_id', pgquorum_internal.site_server_id(),
+    'start', (SELECT id FROM pgquorum_internal.site_start WHERE started_at = pg_postmaster_start_time()),
+    'start_ends', (SELECT jsonb_object_agg(id, ended)
+                   FROM (SELECT id, lead(since_lsn) OVER (ORDER BY since_lsn) AS ended FROM pgquorum_internal.site_start) s));
 END
 $$;
 
@@ -71,10 +84,12 @@ DECLARE
   common integer := 0;
   had pg_lsn;
   parted pg_lsn;
+  start CONSTANT uuid := told ->> 'start';
 BEGIN
   SELECT * INTO other FROM pgquorum_internal.replication_site s WHERE s.site_id = follow_primary.id FOR UPDATE;
   IF other.primaries IS NULL THEN
-    UPDATE pgquorum_internal.replication_site s SET primaries = now WHERE s.site_id = other.site_id;
+    UPDATE pgquorum_internal.replication_site s SET primaries = now, server_id = told ->> 'server_id', followed_start = start
+    WHERE s.site_id = other.site_id;
     RETURN NULL;
   END IF;
   WHILE other.primaries -> common ->> 'id' = now -> common ->> 'id' LOOP
@@ -84,9 +99,14 @@ BEGIN
   parted := least((other.primaries -> common ->> 'since')::pg_lsn, (now -> common ->> 'since')::pg_lsn);
   IF common = 0 OR had > parted THEN
     RETURN format('It is here up to %s. That server has what was written up to %s.', had, coalesce(parted, '0/0'));
-  ELSIF had > (told ->> 'end')::pg_lsn THEN
+  ELSIF had > (told ->> 'end')::pg_lsn
+        OR other.primaries = now AND other.followed_start <> start
+           AND pgquorum_internal.received_of(other.site_id, true) > coalesce(told -> 'start_ends' ->> other.followed_start::text, '0/0')::pg_lsn THEN
     RETURN 'The end of that server''s WAL is missing: it was restored from a backup, or lost on disk.';
-  ELSIF other.primaries = now THEN
+  END IF;
+  UPDATE pgquorum_internal.replication_site s SET server_id = told ->> 'server_id', followed_start = start
+  WHERE s.site_id = other.site_id AND (server_id, followed_start) IS DISTINCT FROM (told ->> 'server_id', start);
+  IF other.primaries = now THEN
     RETURN NULL;
   END IF;
   UPDATE pgquorum_internal.replication_site s SET primaries = now, has_slot = false, copy_pending = true WHERE s.site_id = other.site_id;

@@ -25,6 +25,8 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     RAISE EXCEPTION 'only a superuser may change a replication group' USING ERRCODE = '42501';
+  ELSIF pg_is_in_recovery() THEN  -- it would fail only after it has told the other sites
+    RAISE EXCEPTION 'this server is a standby' USING ERRCODE = '25006', HINT = 'Connect to the site''s primary.';
   END IF;
 END
 $$;
@@ -249,7 +251,7 @@ BEGIN
   END IF;
   IF NOT coalesce(force, false) THEN
     BEGIN
-      PERFORM pgquorum_internal.ask_site(lost.conninfo, 'SELECT 1');
+      PERFORM pgquorum_internal.probe_site(lost.conninfo, 'SELECT 1');
     EXCEPTION WHEN connection_failure THEN
       answers := false;
     END;

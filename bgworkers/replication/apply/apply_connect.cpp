@@ -103,6 +103,7 @@ void FollowPrimary() {
   outcome = outcome == nullptr ? nullptr : MemoryContextStrdup(memory, outcome);
   EndWork();
   MemoryContextSwitchTo(memory);
+  XLogFlush(XactLastCommitEnd);  // before anything that this server sends is kept on disk
   if (outcome == nullptr) {
     return;
   }
@@ -116,7 +117,6 @@ void FollowPrimary() {
              errhint("Remove that site and join it again. Synchronous standbys within a site "
                      "prevent this.")));
   }
-  XLogFlush(XactLastCommitEnd);  // before anything of the new primary is kept on disk
   g->has_slot = false;
   ereport(LOG, (errmsg("pgquorum: site %u has failed over: copying its rows again", g->site)));
 }
@@ -196,7 +196,7 @@ void Connect() {
   XLogRecPtr applied = BeginStream();
   char name[NAMEDATALEN];
   snprintf(name, sizeof(name), "pgquorum site %u", g->own_site);
-  OpenLink(&g->link, g->conninfo, name);
+  OpenLink(&g->link, g->conninfo, name, g->own_site);
   CheckPeer();
   FollowPrimary();
   XLogRecPtr place = PlaceAtPeer();

@@ -106,7 +106,7 @@ void AwaitTrue(const char* condition) {
 void AwaitPeer() {
   AwaitTrue("bool_and(has_slot) FROM pgquorum_internal.replication_site");
   for (const std::string& conninfo : g_copy.peers) {
-    OpenLink(&g_copy.link, conninfo.c_str(), "pgquorum copy");
+    OpenLink(&g_copy.link, conninfo.c_str(), "pgquorum copy", g->own_site);
     char* passed = g_copy.link.AskForText(
         psprintf("SELECT pgquorum_internal.others_have_applied('10 seconds', %u)", g->site));
     g_copy.link.Close();
@@ -179,7 +179,7 @@ void CopyAll() {
   if (joins) {
     AwaitPeer();
   }
-  OpenLink(&g_copy.link, g->conninfo, "pgquorum copy");
+  OpenLink(&g_copy.link, g->conninfo, "pgquorum copy", g->own_site);
   AwaitAddedTables();
   g_copy.link.Execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
   RememberCopied();

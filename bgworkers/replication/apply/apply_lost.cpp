@@ -92,7 +92,7 @@ void ConnectToKeeper() {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("the site that has more changes of site %u is gone as well", g->site)));
   }
-  OpenLink(&g->link, g->conninfo, psprintf("pgquorum site %u", g->own_site));
+  OpenLink(&g->link, g->conninfo, psprintf("pgquorum site %u", g->own_site), g->own_site);
   char* kept = g->link.AskForText(
       psprintf("SELECT pgquorum_internal.received_of(%u, false)::text", g->site));
   if (kept == nullptr || LsnFrom(kept) > g->applied) {

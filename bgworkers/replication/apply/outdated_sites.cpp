@@ -66,6 +66,11 @@ void WatchPeerRelease() {
                      " FROM pgquorum_internal.replication_site WHERE site_id = %u)",
                      quote_literal_cstr(kReleaseQuestion), g->site))) {
     SetPeerOutdated(false);
+    // It could not tell this when the stream began.
+    SPI_execute(psprintf("UPDATE pgquorum_internal.replication_site SET server_id ="
+                         " pgquorum_internal.server_id_at(conninfo, site_id) WHERE site_id = %u",
+                         g->site),
+                false, 0);
   }
   EndWork();
 }

@@ -1,22 +1,84 @@
 #include "bgworkers/replication/remote/peer_link.h"
 
+#include <sys/stat.h>
+
+#include <cinttypes>
+
 extern "C" {
+#include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "storage/fd.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 }
 
+#include "bgworkers/replication/metadata/catalogue.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/remote/conninfo.h"
+#include "pgcommon/shmem.h"
 
 namespace pgquorum::replication::server {
 
-void OpenLink(remote::Connection* link, const char* conninfo, const char* application_name) {
+namespace {
+
+// Tells this database from its copies, as nothing in the data could. It outlasts a restart, and the
+// failover of a cluster. A change costs only a connection back from the other sites.
+const char* SiteServerId() {
+  const shared::Root* root = shmem::Attach();
+  if (root != nullptr && root->boot.mode == shared::Mode::kMember) {
+    return psprintf("%" PRIx64 "/%u", root->boot.cluster_id, MyDatabaseId);
+  }
+  char machine[37] = {};  // the clone of a machine has the same inodes
+  if (FILE* file = AllocateFile("/proc/sys/kernel/random/boot_id", "r")) {
+    machine[fread(machine, 1, sizeof(machine) - 1, file)] = '\0';
+    FreeFile(file);
+  }
+  struct stat directory = {};
+  if (stat(".", &directory) != 0) {
+    ereport(ERROR,
+            (errcode_for_file_access(), errmsg("could not stat directory \"%s\": %m", DataDir)));
+  }
+  return psprintf("%s/%" PRIu64 "/%" PRIu64 "/%d/%u", machine, uint64_t{directory.st_dev},
+                  uint64_t{directory.st_ino}, PostPortNumber, MyDatabaseId);
+}
+
+void GreetSite(remote::Connection* link, uint16_t own_site) {
+  // Release 0.2.0 lacks the function.
+  if (link->AskForText("SELECT pg_catalog.to_regproc('pgquorum_internal.site_hello')") != nullptr) {
+    link->AskForText(psprintf("SELECT pgquorum_internal.site_hello(%u, %s)", own_site,
+                              quote_literal_cstr(SiteServerId())));
+  }
+}
+
+}  // namespace
+
+void OpenLink(remote::Connection* link, const char* conninfo, const char* application_name,
+              uint16_t own_site) {
   link->Open({.conninfo = conninfo,
               .settings = pinned::kBetweenClusters,
               .application_name = application_name,
               .peer = "the other site"});
+  if (own_site == 0 || RecoveryInProgress()) {  // a standby only reads
+    return;
+  }
+  // Sessions use open links again, so a refused one must not stay open.
+  volatile bool accepted = false;
+  pg::Finally(
+      [&] {
+        GreetSite(link, own_site);
+        accepted = true;
+      },
+      [&] {
+        if (!accepted) {
+          link->Close();
+        }
+      });
+}
+
+void OpenLink(remote::Connection* link, const char* conninfo, const char* application_name) {
+  OpenLink(link, conninfo, application_name, FactsOfGroup().own_site);
 }
 
 namespace {
@@ -39,14 +101,7 @@ char* AskWithSecrets(remote::Connection& link, const char* statement, ArrayType*
   return link.ExpectText();
 }
 
-}  // namespace
-
-}  // namespace pgquorum::replication::server
-
-// One statement at another site: what the SQL functions of this capability are made of.
-PGQUORUM_FUNCTION(pgquorum_ask_site) {
-  using namespace pgquorum;
-  using namespace pgquorum::replication::server;
+Datum AskAsSite(FunctionCallInfo fcinfo, uint16_t own_site) {
   if (!superuser()) {
     ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
                     errmsg("only a superuser may run statements at another site")));
@@ -58,7 +113,7 @@ PGQUORUM_FUNCTION(pgquorum_ask_site) {
   char* answer = nullptr;
   pg::Finally(
       [&] {
-        OpenLink(&link, conninfo, "pgquorum");
+        OpenLink(&link, conninfo, "pgquorum", own_site);
         answer = PG_NARGS() > 2 ? AskWithSecrets(link, statement, PG_GETARG_ARRAYTYPE_P(2))
                                 : link.AskForText(statement);
       },
@@ -68,6 +123,24 @@ PGQUORUM_FUNCTION(pgquorum_ask_site) {
   }
   PG_RETURN_TEXT_P(cstring_to_text(answer));
 }
+
+}  // namespace
+
+// One statement at another site: what the SQL functions of this capability are made of.
+PGQUORUM_FUNCTION(pgquorum_ask_site) {
+  return AskAsSite(fcinfo, FactsOfGroup().own_site);
+}
+
+PGQUORUM_FUNCTION(pgquorum_probe_site) {
+  return AskAsSite(fcinfo, 0);
+}
+
+PGQUORUM_FUNCTION(pgquorum_site_server_id) {
+  static_cast<void>(fcinfo);
+  PG_RETURN_TEXT_P(cstring_to_text(SiteServerId()));
+}
+
+}  // namespace pgquorum::replication::server
 
 // A URI in keyword form, to which more options can be appended. The error does not quote it, as it
 // may contain a password.
