@@ -14,6 +14,7 @@ struct GroupSlot {
   std::atomic<uint64_t> doubts;
   std::atomic<uint64_t> settled;
   std::atomic<uint64_t> timeline;  // of the primary that the resolver reached last
+  std::atomic<bool> written;       // since the resolver last advanced its watermark
 };
 
 // A database that has shard groups.

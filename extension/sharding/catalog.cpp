@@ -8,6 +8,7 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "catalog/pg_collation.h"
 #include "utils/inval.h"
+#include "utils/timestamp.h"
 #include "utils/typcache.h"
 }
 
@@ -148,6 +149,17 @@ GroupAddress AddressOf(int group) {
   const GroupAddress& cached = g_catalog.addresses[static_cast<Size>(group)];
   return {pstrdup(cached.name), pstrdup(cached.key), pstrdup(cached.conninfo),
           pstrdup(cached.hosts), pstrdup(cached.ports)};
+}
+
+const char* KnownWatermark(const GroupAddress& address) {
+  const char* watermark = nullptr;
+  ForEachRow("shard_contact", [&](const Datum* row) {
+    const TimestampTz time = DatumGetTimestampTz(row[1]);
+    if (strcmp(TextDatumGetCString(row[0]), address.key) == 0 && !TIMESTAMP_NOT_FINITE(time)) {
+      watermark = pstrdup(timestamptz_to_str(time));
+    }
+  });
+  return watermark;
 }
 
 int GroupOfChunk(int chunk) {

@@ -44,6 +44,8 @@ GroupSet ActiveGroups();
 GroupSet KnownGroups();
 // Copied into the current memory context.
 GroupAddress AddressOf(int group);
+// That the group must have, as text; null if none is known. Not cached.
+const char* KnownWatermark(const GroupAddress& address);
 // Valid until the transaction ends if it has locked the chunk (locks.h).
 int GroupOfChunk(int chunk);
 

@@ -44,6 +44,13 @@ CREATE TABLE pgquorum_internal.shard_decision (
   commits boolean NOT NULL
 ) USING heap;
 
+-- What the resolver has last heard from a group. C++ reads the first two columns by position.
+CREATE TABLE pgquorum_internal.shard_contact (
+  key text PRIMARY KEY,
+  watermark timestamptz NOT NULL DEFAULT '-infinity',  -- see shard_identity
+  refusal text
+) USING heap;
+
 -- The rows of a table with this key may lie only at these groups.
 CREATE TABLE pgquorum_internal.shard_residency (
   relid oid,

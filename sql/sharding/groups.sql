@@ -57,6 +57,15 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET lock_timeout = '10ms' AS 
     AND (shard_group.hosts, shard_group.ports, shard_group.nodes, primary_node) IS DISTINCT FROM (f.hosts, f.ports, f.nodes, f.primary)
 $$;
 
+-- A NULL watermark leaves it as it is.
+CREATE FUNCTION pgquorum_internal.record_shard_contact(group_id integer, new_watermark timestamptz, new_refusal text) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp SET lock_timeout = '10ms' AS $$
+  INSERT INTO pgquorum_internal.shard_contact
+  SELECT key, coalesce(new_watermark, '-infinity'), new_refusal FROM pgquorum_internal.shard_group LEFT JOIN pgquorum_internal.shard_contact USING (key)
+  WHERE id = group_id AND (new_watermark IS NOT NULL OR refusal IS DISTINCT FROM new_refusal)
+  ON CONFLICT (key) DO UPDATE SET watermark = coalesce(new_watermark, shard_contact.watermark), refusal = new_refusal
+$$;
+
 CREATE FUNCTION pgquorum_internal.bind_group(g pgquorum_internal.shard_group) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.ask_group_alone(g, format('SELECT pgquorum_internal.shard_bind(%L, %L, %L)', g.key, own ->> 'id', own ->> 'epoch'))
@@ -137,28 +146,85 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT format('SELECT system.rebalance_data(to_node => %L)', node);
 $$;
 
-CREATE FUNCTION system.alter_shard_group(name text, conninfo text) RETURNS void SECURITY DEFINER
+-- Whether the database at the group's address is the one that this coordinator has bound.
+CREATE FUNCTION pgquorum_internal.original_group_answers(g pgquorum_internal.shard_group) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN pgquorum_internal.ask_group_alone(g, 'SELECT pgquorum_internal.shard_facts()', 5000)::jsonb
+         @> jsonb_build_object('key', g.key, 'is_copy', false, 'coordinator', pgquorum_internal.coordinator_state()::jsonb -> 'id');
+EXCEPTION WHEN connection_exception OR cannot_connect_now THEN
+  RETURN false;
+END
+$$;
+
+CREATE FUNCTION system.alter_shard_group(name text, conninfo text, force boolean) RETURNS void SECURITY DEFINER
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g pgquorum_internal.shard_group := pgquorum_internal.find_group(name);
+  facts jsonb;
 BEGIN
   PERFORM pgquorum_internal.lock_layout();
   SELECT pgquorum_internal.normal_conninfo(conninfo), '' INTO g.conninfo, g.hosts;
-  PERFORM pgquorum_internal.record_shard_facts(g.id, pgquorum_internal.inspect_group(g)), pgquorum_internal.reset_group(g.id, false);
+  facts := pgquorum_internal.inspect_group(g);
+  IF facts -> 'is_copy' = 'true' THEN
+    IF force IS NOT TRUE AND pgquorum_internal.original_group_answers(pgquorum_internal.find_group(name)) THEN
+      RAISE object_in_use USING MESSAGE = format('the database is a copy of shard group "%s"', name),
+        DETAIL = 'The original still answers at its address.', HINT = 'Stop the original, or pass force => true.';
+    END IF;
+    RAISE NOTICE 'the database is a copy of shard group "%"', name USING HINT = 'It serves after system.adopt_shard_groups().';
+  END IF;
+  PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.reset_group(g.id, false);
   UPDATE pgquorum_internal.shard_group SET conninfo = g.conninfo WHERE id = g.id;
 END
 $$;
+COMMENT ON FUNCTION system.alter_shard_group(text, text, boolean) IS 'with force, also to a copy of a group that still answers';
+
+CREATE FUNCTION system.alter_shard_group(name text, conninfo text) RETURNS void SECURITY DEFINER
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT system.alter_shard_group(name, conninfo, false) $$;
 COMMENT ON FUNCTION system.alter_shard_group(text, text) IS 'changes the address or the password of a shard group';
 
-CREATE FUNCTION system.adopt_shard_groups() RETURNS void SECURITY DEFINER
+CREATE FUNCTION pgquorum_internal.check_adoption(g pgquorum_internal.shard_group, force boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  known CONSTANT timestamptz := (SELECT watermark FROM pgquorum_internal.shard_contact WHERE key = g.key);
+  facts CONSTANT jsonb := pgquorum_internal.inspect_group(g);
+  -- A running coordinator's resolver is always connected. A group of release 0.2.0 does not say whom it serves.
+  rivals CONSTANT text := format(
+    'SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE %L AND application_name NOT LIKE %L',
+    format('pgquorum shard %s.%%', coalesce(facts ->> 'coordinator', '%')),
+    format('pgquorum shard %s.%%', pgquorum_internal.coordinator_state()::jsonb ->> 'id'));
+BEGIN
+  IF force IS NOT TRUE AND pgquorum_internal.ask_group_alone(g, rivals) <> '0' THEN
+    RAISE object_in_use USING MESSAGE = format('shard group "%s" serves a running coordinator', g.name),
+      DETAIL = 'That coordinator would lose the group.',
+      HINT = 'On a copy, first give the addresses of the copied groups to system.alter_shard_group(). '
+             'To replace that coordinator, stop it, or pass force => true.';
+  ELSIF coalesce(facts ->> 'watermark', '-infinity')::timestamptz < known THEN
+    IF force IS NOT TRUE THEN
+      RAISE object_not_in_prerequisite_state USING MESSAGE = format('shard group "%s" has gone back in time', g.name),
+        DETAIL = format('It lacks what it had committed at %s.', known),
+        HINT = 'Restore the coordinator and all groups to one restore point, or accept the loss with force => true.';
+    END IF;
+    RAISE WARNING 'shard group "%" has lost commits', g.name USING DETAIL = 'Its rows may not agree with those elsewhere.',
+      HINT = 'Check foreign keys, and load the reference tables again after TRUNCATE.';
+    DELETE FROM pgquorum_internal.shard_contact WHERE key = g.key;
+  END IF;
+END
+$$;
+
+CREATE FUNCTION system.adopt_shard_groups(force boolean) RETURNS void SECURITY DEFINER
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.begin_chunk_change();
-  PERFORM pgquorum_internal.inspect_group(g) FROM pgquorum_internal.shard_group g WHERE active;
+  PERFORM pgquorum_internal.check_adoption(g, force) FROM pgquorum_internal.shard_group g WHERE active;
   PERFORM pgquorum_internal.bind_group(g), pgquorum_internal.reset_group(id, false) FROM pgquorum_internal.shard_group g WHERE active;
   RAISE LOG 'pgquorum: "%" has adopted the shard groups', session_user;
 END
 $$;
+COMMENT ON FUNCTION system.adopt_shard_groups(boolean) IS 'with force, also groups that serve a running coordinator or have lost commits';
+
+CREATE FUNCTION system.adopt_shard_groups() RETURNS void SECURITY DEFINER
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT system.adopt_shard_groups(false) $$;
 COMMENT ON FUNCTION system.adopt_shard_groups() IS
   'after a restore, a forced quorum or the promotion of a standby cluster: makes the groups serve this coordinator and refuse the former';
 
@@ -166,6 +232,7 @@ CREATE FUNCTION pgquorum_internal.forget_group(g pgquorum_internal.shard_group) 
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   DELETE FROM pgquorum_internal.shard_group WHERE id = g.id;
+  DELETE FROM pgquorum_internal.shard_contact WHERE key = g.key;
   UPDATE pgquorum_internal.shard_decision SET groups = groups & ~(1::bigint << g.id) WHERE groups & (1::bigint << g.id) <> 0;
   UPDATE pgquorum_internal.shard_move SET staged = false WHERE target = g.name;
   UPDATE pgquorum_internal.shard_residency SET groups = array_remove(groups, g.name) WHERE g.name = ANY (groups);
@@ -199,12 +266,14 @@ COMMENT ON FUNCTION system.remove_shard_group(text, boolean) IS
 
 CREATE VIEW system.shard_groups AS
 SELECT name AS shard_group, CASE WHEN active THEN pgquorum_internal.group_status(id) ELSE 'leaving' END AS status,
-       coalesce(chunks, 0) AS chunks, primary_node, nodes, hosts, ports
-FROM pgquorum_internal.shard_group
+       coalesce(chunks, 0) AS chunks, primary_node, nodes, hosts, ports,
+       CASE pgquorum_internal.group_status(id) WHEN 'unavailable' THEN refusal END AS refusal
+FROM pgquorum_internal.shard_group LEFT JOIN pgquorum_internal.shard_contact USING (key)
 LEFT JOIN (SELECT group_id, count(*) AS chunks FROM pgquorum_internal.shard_chunk GROUP BY 1) counts ON group_id = id;
 COMMENT ON VIEW system.shard_groups IS 'the shard groups of this database; their members are read every 10 seconds';
 COMMENT ON COLUMN system.shard_groups.status IS
   'available, unavailable, resolving (it has yet to finish a commit), leaving, or unknown (on a standby, or without a resolver)';
+COMMENT ON COLUMN system.shard_groups.refusal IS 'why a group that answers does not serve this coordinator';
 
 REVOKE ALL ON FUNCTION pgquorum_internal.find_group, pgquorum_internal.ask_group_alone, pgquorum_internal.inspect_group,
   pgquorum_internal.record_shard_facts, pgquorum_internal.bind_group, pgquorum_internal.lock_reference_tables,
@@ -214,5 +283,8 @@ REVOKE ALL ON FUNCTION system.add_shard_group(text, text, boolean, boolean), sys
   system.adopt_shard_groups(), system.remove_shard_group(text, boolean) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.add_shard_group(text, text, boolean, boolean), system.alter_shard_group(text, text),
   system.adopt_shard_groups(), system.remove_shard_group(text, boolean) TO pgquorum_admin;
+REVOKE ALL ON FUNCTION pgquorum_internal.record_shard_contact, pgquorum_internal.original_group_answers, pgquorum_internal.check_adoption,
+  system.alter_shard_group(text, text, boolean), system.adopt_shard_groups(boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.alter_shard_group(text, text, boolean), system.adopt_shard_groups(boolean) TO pgquorum_admin;
 REVOKE ALL ON system.shard_groups FROM PUBLIC;
 GRANT SELECT ON system.shard_groups TO pgquorum_monitor;

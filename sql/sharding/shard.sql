@@ -4,6 +4,36 @@
 CREATE TABLE pgquorum_internal.shard_binding (key text PRIMARY KEY, coordinator text NOT NULL, epoch bigint NOT NULL) USING heap;
 -- Any other chunk here is the unfinished copy of a move.
 CREATE TABLE pgquorum_internal.shard_owned (chunk integer PRIMARY KEY) USING heap;
+-- The database that was bound, so that a copy of it can tell (docs/design/0058-copies.md). At most one row.
+CREATE TABLE pgquorum_internal.shard_identity (
+  only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one),
+  cluster_id text NOT NULL,
+  cluster_name text NOT NULL,
+  database oid NOT NULL,
+  watermark timestamptz NOT NULL DEFAULT '-infinity'  -- rises after writes; the coordinator remembers it
+) USING heap;
+
+CREATE FUNCTION pgquorum_internal.shard_record_identity() RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  INSERT INTO pgquorum_internal.shard_identity (cluster_id, cluster_name, database)
+  SELECT cluster_id, cluster_name, oid FROM system.node_status, pg_database WHERE datname = current_database() AND cluster_id IS NOT NULL
+  ON CONFLICT (only_one) DO UPDATE SET cluster_id = excluded.cluster_id, cluster_name = excluded.cluster_name, database = excluded.database
+$$;
+
+-- A standby cluster is no copy: the pair decides which of the two is the primary.
+CREATE FUNCTION pgquorum_internal.shard_is_copy() RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  bound CONSTANT pgquorum_internal.shard_identity := (SELECT i FROM pgquorum_internal.shard_identity i);
+BEGIN
+  IF bound.database <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN
+    RETURN true;
+  ELSIF bound.cluster_id <> (SELECT cluster_id FROM system.node_status) THEN
+    RETURN NOT EXISTS (SELECT FROM system.dr_status WHERE partner = bound.cluster_name);
+  END IF;
+  RETURN false;
+END
+$$;
 
 CREATE FUNCTION pgquorum_internal.shard_call(request bytea) RETURNS bytea STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_call';
@@ -25,6 +55,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     'hosts', string_agg(host, ',' ORDER BY node_id), 'ports', string_agg(port::text, ',' ORDER BY node_id),
     'nodes', array_agg(node_id ORDER BY node_id)::text, 'primary', min(node_id) FILTER (WHERE is_self),
     'key', (SELECT key FROM pgquorum_internal.shard_binding),
+    'coordinator', (SELECT coordinator FROM pgquorum_internal.shard_binding),
+    'is_copy', pgquorum_internal.shard_is_copy(), 'watermark', (SELECT watermark FROM pgquorum_internal.shard_identity),
     'chunks', ARRAY(SELECT chunk FROM pgquorum_internal.shard_owned ORDER BY 1))
   FROM system.cluster_members WHERE role IS DISTINCT FROM 'witness'
 $$;
@@ -66,7 +98,7 @@ BEGIN
       HINT = 'Remove it there with system.remove_shard_group(), or use a new database.';
   END IF;
   bound.key := coalesce(known_key, gen_random_uuid()::text);
-  PERFORM pgquorum_internal.shard_rebind(bound.key, new_coordinator, new_epoch);
+  PERFORM pgquorum_internal.shard_rebind(bound.key, new_coordinator, new_epoch), pgquorum_internal.shard_record_identity();
   RETURN bound.key;
 END
 $$;
@@ -85,19 +117,48 @@ BEGIN
       HINT = 'Correct its address with system.alter_shard_group().';
   ELSIF bound.coordinator <> own_coordinator OR bound.epoch > own_epoch THEN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'the shard group serves another coordinator, or a later primary',
-      HINT = 'After a restore, a forced quorum or the promotion of a standby cluster, call system.adopt_shard_groups().';
+      HINT = 'On a restored coordinator, first give it the restored groups with system.alter_shard_group(). Then, as after a forced '
+             'quorum or the promotion of a standby cluster, call system.adopt_shard_groups().';
+  ELSIF pgquorum_internal.shard_is_copy() THEN
+    RAISE object_not_in_prerequisite_state USING MESSAGE = 'the database is a copy of the shard group',
+      DETAIL = 'It may lack its part of committed transactions.',
+      HINT = 'Give the address of the original to system.alter_shard_group(), or accept the copy with system.adopt_shard_groups().';
   ELSIF bound.epoch < own_epoch THEN
     PERFORM pgquorum_internal.shard_rebind(own_key, own_coordinator, own_epoch);
   END IF;
+  -- After a switchover, the pair may be ended.
+  PERFORM pgquorum_internal.shard_record_identity() FROM pgquorum_internal.shard_identity i, system.node_status n WHERE i.cluster_id <> n.cluster_id;
   RETURN timeline;
 END
 $$;
 
+-- Follows shard_hello(), with the highest watermark that the coordinator knows.
+CREATE FUNCTION pgquorum_internal.shard_check_watermark(known timestamptz) RETURNS void SECURITY DEFINER
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.shard_identity WHERE watermark >= known) THEN
+    RAISE object_not_in_prerequisite_state USING MESSAGE = 'the shard group has gone back in time',
+      DETAIL = format('It lacks what it had committed at %s.', known),
+      HINT = 'Restore the coordinator and all groups to one restore point, or accept the loss with system.adopt_shard_groups(force => true).';
+  END IF;
+END
+$$;
+
+-- Returns what the coordinator may insist on. That an asynchronous group loses commits was accepted when it was added.
+CREATE FUNCTION pgquorum_internal.shard_advance_watermark() RETURNS timestamptz SECURITY DEFINER
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  UPDATE pgquorum_internal.shard_identity SET watermark = greatest(watermark + interval '1 us', clock_timestamp())
+  RETURNING CASE pgquorum_internal.shard_facts() -> 'asynchronous' WHEN 'true' THEN '-infinity' ELSE watermark END
+$$;
+
+-- A copy of the coordinator has the key too, but another name (see shard_sessions).
 CREATE FUNCTION pgquorum_internal.shard_unbind(own_key text) RETURNS void SECURITY DEFINER
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  DELETE FROM pgquorum_internal.shard_binding WHERE key = own_key;
+  DELETE FROM pgquorum_internal.shard_binding
+  WHERE key = own_key AND starts_with(current_setting('application_name'), 'pgquorum shard ' || coordinator || '.');
   IF FOUND THEN
+    DELETE FROM pgquorum_internal.shard_identity;
     DELETE FROM pgquorum_internal.shard_owned WHERE NOT EXISTS (SELECT FROM pgquorum_internal.shard_tables(chunk));
     PERFORM pgquorum_internal.shard_drop_chunk(chunk) FROM generate_series(-1, 255) chunk;
   END IF;
@@ -237,3 +298,6 @@ GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_call, pgquorum_internal.shard_
   pgquorum_internal.shard_waits, pgquorum_internal.shard_is_idle, pgquorum_internal.shard_restore_point, pgquorum_internal.shard_schema,
   pgquorum_internal.shard_tables, pgquorum_internal.shard_drop_chunk, pgquorum_internal.shard_create_chunk,
   pgquorum_internal.shard_define_column, pgquorum_internal.shard_define, pgquorum_internal.shard_sizes TO pgquorum_shard;
+REVOKE ALL ON FUNCTION pgquorum_internal.shard_record_identity, pgquorum_internal.shard_is_copy, pgquorum_internal.shard_check_watermark,
+  pgquorum_internal.shard_advance_watermark FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_check_watermark, pgquorum_internal.shard_advance_watermark TO pgquorum_shard;

@@ -92,6 +92,27 @@ void RestoreAsOrdinaryTable(UtilityCall& call) {
   }
 }
 
+// pg_dump locks the tables that it dumps, and prints the server's warnings.
+void WarnOfDumpedChunks(const LockStmt* lock) {
+  static bool warned = false;
+  if (warned || strcmp(application_name, "pg_dump") != 0) {
+    return;
+  }
+  for (int i = 0; i < list_length(lock->relations) && !warned; ++i) {
+    const char* name = list_nth_node(RangeVar, lock->relations, i)->schemaname;
+    const std::string_view schema = name == nullptr ? "" : name;
+    warned = schema.starts_with("pgquorum_chunk_") || schema == "pgquorum_reference";
+  }
+  if (warned) {
+    ereport(WARNING,
+            (errmsg("a dump of a shard group cannot serve as that group"),
+             errdetail(
+                 "It has the rows of the chunks, but nothing that binds them to the coordinator."),
+             errhint("Dump the coordinator. To move a group, add a new one and call "
+                     "system.drain_shard_group().")));
+  }
+}
+
 PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char* text, int options,
                              ParamListInfo parameters) {
   sharding::PlanRequest request = {planner, text, options, parameters,
@@ -128,6 +149,8 @@ void RunDistributed(RunUtility next, UtilityCall call) {
     g_bridge.module->after_ddl(node);
   } else if (IsA(node, CopyStmt)) {
     Forward<&sharding::ModuleHooks::after_run>();
+  } else if (IsA(node, LockStmt)) {
+    WarnOfDumpedChunks(castNode(LockStmt, node));
   }
 }
 

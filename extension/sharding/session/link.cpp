@@ -52,8 +52,12 @@ bool Link::OpenGroup(const GroupAddress& address, StringInfo failures) {
   if (!OpenPrimary(address, failures)) {
     return false;
   }
-  if (!Run(psprintf("SELECT pgquorum_internal.shard_hello(%s, '%" PRIx64 "', %" PRIu64 ")",
-                    quote_literal_cstr(address.key), Self().id, Self().epoch),
+  const char* watermark = KnownWatermark(address);
+  const char* check = watermark == nullptr
+                          ? ""
+                          : psprintf(", pgquorum_internal.shard_check_watermark('%s')", watermark);
+  if (!Run(psprintf("SELECT pgquorum_internal.shard_hello(%s, '%" PRIx64 "', %" PRIu64 ")%s",
+                    quote_literal_cstr(address.key), Self().id, Self().epoch, check),
            kGreetingMs)) {
     appendStringInfoString(failures, PQresultErrorMessage(result()));
     Disconnect();

@@ -185,6 +185,9 @@ void EndParticipants(bool committed) {
   if (g_two_phase.active()) {
     g_two_phase.End(committed);
   }
+  for (const int group : committed ? Writers() : GroupSet()) {
+    SlotOfGroup(group).written = true;
+  }
   ResetParticipants();
 }
 

@@ -43,6 +43,7 @@ class Resolver final : public ResolverHost {
     bool installed = true;
     const Status read = InTransaction([&] {
       installed = OidIsValid(InternalTable("shard_group"));
+      has_contacts_ = OidIsValid(InternalTable("shard_contact"));
       groups = KnownGroups();
     });
     if (!read.ok() || !installed || !Preloaded().gate_is_open()) {
@@ -60,6 +61,7 @@ class Resolver final : public ResolverHost {
     }
     FindDeadlock(result.reached);
     RecordMembers(result.reached);
+    AdvanceWatermarks(result.reached);
     WatchMoves();
     return !groups.empty() || AskHere("SELECT pgquorum_internal.retire_resolver()") != "t";
   }
@@ -145,11 +147,13 @@ class Resolver final : public ResolverHost {
 
   void Connect(int group) {
     Link& link = links_[group];
+    bool attempted = false;
     std::ignore = InTransaction([&] {
       const GroupAddress address = AddressOf(group);
       if (link.LeadsTo(address)) {
         return;
       }
+      attempted = true;
       if (StringInfo failures = makeStringInfo(); link.OpenGroup(address, failures)) {
         SlotOfGroup(group).timeline = link.timeline();
       } else if (!GroupSet{OwnSlot().unreachable}.Has(group)) {
@@ -157,6 +161,39 @@ class Resolver final : public ResolverHost {
                           errdetail_internal("%s", pchomp(failures->data))));
       }
     });
+    if (attempted && has_contacts_) {
+      const bool refused =
+          remote::ErrorCode(link.result()) == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
+      RecordContact(group, nullptr, refused ? remote::ErrorMessage(link.result()) : nullptr);
+    }
+  }
+
+  static bool RecordContact(int group, const char* watermark, const char* refusal) {
+    const auto literal = [](const char* value) -> const char* {
+      return value == nullptr ? "NULL" : quote_literal_cstr(value);
+    };
+    return AskHere(psprintf("SELECT pgquorum_internal.record_shard_contact(%d, %s, %s)", group,
+                            literal(watermark), literal(refusal)))
+        .has_value();
+  }
+
+  // It is recorded here only after the group's quorum has it, so no failover takes it back.
+  bool AdvanceWatermark(int group) {
+    // Empty from a group of release 0.2.0.
+    std::optional<std::string> answer =
+        Ask(group, "SELECT pg_catalog.to_regproc('pgquorum_internal.shard_advance_watermark')");
+    if (answer && !answer->empty()) {
+      answer = Ask(group, "SELECT pgquorum_internal.shard_advance_watermark()");
+    }
+    return answer && (answer->empty() || RecordContact(group, answer->c_str(), nullptr));
+  }
+
+  void AdvanceWatermarks(GroupSet groups) {
+    for (const int group : has_contacts_ ? groups : GroupSet()) {
+      if (SlotOfGroup(group).written.exchange(false) && !AdvanceWatermark(group)) {
+        SlotOfGroup(group).written = true;
+      }
+    }
   }
 
   std::optional<std::string> Ask(int group, const std::string& sql) {
@@ -217,6 +254,7 @@ class Resolver final : public ResolverHost {
 
   std::map<int, Link> links_;
   GroupSet known_;
+  bool has_contacts_ = false;  // not before ALTER EXTENSION UPDATE
   WaitGraph waits_;
   Stopwatch since_members_;
 };

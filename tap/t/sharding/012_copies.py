@@ -1,0 +1,105 @@
+#!/usr/bin/python3
+"""A copy of a coordinator or of a shard group serves only after it is adopted, and so does a group that went back in time."""
+import shutil
+
+import psycopg2
+
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.pair import paired
+from pgquorum_tap.sharding import PREPARES, AdminSession, Sharded
+
+ADOPT = "SELECT system.adopt_shard_groups(%s)"
+COUNT = "SELECT count(*) FROM t"
+TABLE = "CREATE TABLE t AS SELECT 1 id; SELECT system.distribute_table('t', 'id', 1)"
+
+
+def with_a_table(test, groups=1):
+    cluster = test.cluster(Sharded, groups=groups)
+    cluster.sql(TABLE)
+    return cluster, cluster.groups["shard1"]
+
+
+def copy_database(cluster, name):
+    session = AdminSession(cluster, "node1", dbname="template1")
+
+    def copied():  # a resolver comes back by itself
+        session("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'postgres'")
+        return session(f"CREATE DATABASE {name} TEMPLATE postgres")
+    wait_for(copied, "the database is copied", errors=psycopg2.errors.ObjectInUse)
+
+
+def write_and_await_watermark(cluster):
+    cluster.sql("INSERT INTO t VALUES (2)")
+    now = cluster.value("SELECT now()")
+    cluster.sql("UPDATE t SET id = id")
+    wait_for(lambda: AdminSession(cluster)("SELECT 1 FROM pgquorum_internal.shard_contact WHERE watermark > %s", (now,)),
+             "the watermark is recorded")
+
+
+def await_refusal(cluster, text):
+    cluster.await_true("SELECT bool_or(refusal ~ %s) FROM system.shard_groups", (text,))
+    assert text in AdminSession(cluster).fails(COUNT, "55000").message_primary
+
+
+def a_copied_coordinator_leaves_the_groups_alone(test):
+    live, group = with_a_table(test, groups=2)
+    copy_database(live, "copied")
+    copy = AdminSession(live, "node1", dbname="copied")
+    user = AdminSession(live)
+    assert user(COUNT) == [(1,)]
+    copy.fails("DELETE FROM t", "55000")
+    copy.fails(ADOPT % "", "55006")
+    copy("SELECT system.remove_shard_group('shard2')")
+    wait_for(lambda: copy("SELECT count(*) FROM system.shard_groups") == [(1,)], "the copy forgets the group")
+    user("CREATE TABLE r (id int); SELECT system.create_reference_table('r')")
+    copy(ADOPT % "force => true")
+    assert copy(COUNT) == [(1,)]
+    await_refusal(live, "serves another coordinator")
+    assert "cannot serve as that group" in run(bindir() / "pg_dump", group.url()).stderr
+
+
+def a_copied_group_needs_adoption(test):
+    cluster, group = with_a_table(test)
+    copy_database(group, "copied")
+    write_and_await_watermark(cluster)
+    admin, change = AdminSession(cluster), f"SELECT system.alter_shard_group('shard1', '{group.url()}&dbname=copied'"
+    admin.fails(change + ")", "55006")
+    admin(change + ", force => true)")
+    await_refusal(cluster, "is a copy")
+    assert "gone back in time" in admin.fails(ADOPT % "", "55000").message_primary
+    admin(ADOPT % "force => true")
+    assert admin(COUNT) == [(1,)]
+
+
+def a_reverted_machine_is_refused(test):
+    cluster, group = with_a_table(test)
+    directories = (group.nodes["node1"].data, group.nodes["node1"].state)
+    group.stop("node1")
+    for directory in directories:
+        run("cp", "-a", directory, f"{directory}.old")
+    group.start("node1")
+    group.await_healthy()
+    write_and_await_watermark(cluster)
+    group.stop("node1")
+    for directory in directories:
+        shutil.rmtree(directory)
+        shutil.move(f"{directory}.old", directory)
+    group.start("node1")
+    await_refusal(cluster, "gone back in time")
+    cluster.sql(ADOPT % "force => true")
+    assert cluster.value(COUNT) == 1
+
+
+def a_standby_cluster_is_no_copy(test):
+    cluster = test.cluster(nodes=1)
+    pair, _, _ = paired(test, nodes=(1, 1), settings=PREPARES)
+    cluster.sql("SELECT system.add_shard_group('pair', %s)", (pair.url(),))
+    cluster.sql(TABLE)
+    write_and_await_watermark(cluster)
+    pair.switch_over("standby")
+    assert cluster.value(COUNT) == 2
+
+
+main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
+     a_standby_cluster_is_no_copy)
