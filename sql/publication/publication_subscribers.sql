@@ -27,7 +27,7 @@ BEGIN
     RAISE EXCEPTION 'publication "%" is served by the plugin %', publication, p.plugin USING ERRCODE = '55000',
       HINT = 'CREATE SUBSCRIPTION makes the right slot by itself.';
   END IF;
-  IF EXISTS (SELECT FROM pgquorum_internal.published_views((SELECT oid FROM pg_publication WHERE pubname = p.name)) v
+  IF EXISTS (SELECT FROM pgquorum_internal.published_views(pgquorum_internal.publication_id(p.name)) v
              WHERE NOT has_table_privilege(session_user, v, 'SELECT')) THEN
     RAISE EXCEPTION 'role "%" may not subscribe to publication "%"', session_user, publication USING ERRCODE = '42501',
       HINT = 'system.grant_publication() allows it.';
@@ -51,7 +51,7 @@ BEGIN
     RAISE EXCEPTION 'role "%" cannot be a subscriber', subscriber USING ERRCODE = '55000',
       DETAIL = 'It needs LOGIN and REPLICATION, and must not be a superuser, who sees everything.';
   END IF;
-  PERFORM pgquorum_internal.let_read((SELECT oid FROM pg_publication WHERE pubname = p.name), subscriber);
+  PERFORM pgquorum_internal.let_read(pgquorum_internal.publication_id(p.name), subscriber);
   IF NOT pg_has_role(subscriber, 'pgquorum_subscriber', 'MEMBER') THEN
     EXECUTE format('GRANT pgquorum_subscriber TO %s', subscriber);
   END IF;

@@ -7,7 +7,8 @@
 -- What keyed hashes are made with. Decoders read it as of their position in the log, as they read the server's catalogue.
 CREATE TABLE pgquorum_internal.published_key (
   publication oid NOT NULL,
-  key bytea NOT NULL
+  key bytea NOT NULL,
+  name name
 ) WITH (user_catalog_table = true);
 CREATE TABLE pgquorum_internal.publication (
   name name PRIMARY KEY,
@@ -15,6 +16,13 @@ CREATE TABLE pgquorum_internal.publication (
   tables jsonb NOT NULL,   -- as they were asked for, with the table's oid as "relation"
   created_at timestamptz NOT NULL DEFAULT now()
 );
+
+-- Its views and key go by the OID that a publication was created with. pg_upgrade gives it another.
+CREATE FUNCTION pgquorum_internal.publication_id(wanted name) RETURNS oid
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT coalesce((SELECT publication FROM pgquorum_internal.published_key WHERE name = wanted), oid) FROM pg_publication WHERE pubname = wanted
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.publication_id(name) FROM PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.keyed_hash(value text, publication oid) RETURNS text
 LANGUAGE c IMMUTABLE STRICT PARALLEL SAFE AS '$libdir/pgquorum_publication', 'pgquorum_keyed_hash';
@@ -272,10 +280,11 @@ BEGIN
     (SELECT string_agg(pgquorum_internal.table_clause(e, plain), ', ' ORDER BY n) FROM jsonb_array_elements(checked) WITH ORDINALITY a(e, n))));
   PERFORM pgquorum_internal.execute_in_public(format(
     'ALTER PUBLICATION %I SET (publish = %L, publish_via_partition_root = true)', publication, coalesce(operations, '')));
-  id := (SELECT oid FROM pg_publication WHERE pubname = publication);
+  DELETE FROM pgquorum_internal.published_key WHERE name = set_publication.publication AND NOT exists_before;  -- left by DROP PUBLICATION
+  id := pgquorum_internal.publication_id(publication::name);
   IF NOT plain THEN
     readers := pgquorum_internal.drop_published_views(id);
-    INSERT INTO pgquorum_internal.published_key SELECT id, sha256(uuid_send(gen_random_uuid()) || uuid_send(gen_random_uuid()))
+    INSERT INTO pgquorum_internal.published_key SELECT id, sha256(uuid_send(gen_random_uuid()) || uuid_send(gen_random_uuid())), publication
     WHERE NOT exists_before;
     PERFORM pgquorum_internal.make_published_view(id, e) FROM jsonb_array_elements(checked) e;
     PERFORM pgquorum_internal.let_read(id, r::regrole) FROM unnest(readers) r;
@@ -362,7 +371,7 @@ DECLARE
   id oid;
 BEGIN
   PERFORM pgquorum_internal.require_publisher(), pgquorum_internal.own_publication(name);
-  id := (SELECT oid FROM pg_publication WHERE pubname = name::name);
+  id := pgquorum_internal.publication_id(name::name);
   PERFORM pgquorum_internal.drop_published_views(id);
   DELETE FROM pgquorum_internal.published_key WHERE publication = id;
   DELETE FROM pgquorum_internal.publication p WHERE p.name = drop_publication.name::name;

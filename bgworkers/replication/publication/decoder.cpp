@@ -206,7 +206,7 @@ PublishedTable& TableOf(Relation relation) {
   MemoryContext before = MemoryContextSwitchTo(table->context);
   // An invalidation that comes meanwhile is for the next change.
   table->current = true;
-  Prepare(*table, get_publication_oid(g_stream.publication, false), relation);
+  Prepare(*table, PublicationId(g_stream.publication), relation);
   MemoryContextSwitchTo(before);
   return *table;
 }

@@ -1,14 +1,18 @@
 #include "bgworkers/replication/publication/published_table.h"
 
 extern "C" {
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
+#include "catalog/pg_publication.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -118,6 +122,28 @@ void PrepareRows(PublishedTable& published, Relation relation) {
 }
 
 }  // namespace
+
+Oid PublicationId(const char* name) {
+  Oid id = get_publication_oid(name, false);
+  const Oid table =
+      get_relname_relid("published_key", get_namespace_oid("pgquorum_internal", false));
+  const AttrNumber name_column = get_attnum(table, "name");
+  if (name_column == InvalidAttrNumber) {  // before ALTER EXTENSION UPDATE
+    return id;
+  }
+  Relation keys = table_open(table, AccessShareLock);
+  ScanKeyData wanted;
+  ScanKeyInit(&wanted, name_column, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(name));
+  SysScanDesc scan = systable_beginscan(keys, InvalidOid, false, nullptr, 1, &wanted);
+  if (HeapTuple row = systable_getnext(scan)) {
+    bool is_null = false;
+    id = DatumGetObjectId(
+        heap_getattr(row, get_attnum(table, "publication"), RelationGetDescr(keys), &is_null));
+  }
+  systable_endscan(scan);
+  table_close(keys, AccessShareLock);
+  return id;
+}
 
 void Prepare(PublishedTable& published, Oid publication, Relation relation) {
   FindView(published, publication, relation);

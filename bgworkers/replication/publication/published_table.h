@@ -46,6 +46,9 @@ struct PublishedTable {
 // The view of a table: what system.create_publication() makes.
 inline constexpr char kViewName[] = "published_%u_%u";  // publication, table
 
+// As pgquorum_internal.publication_id(), at the position that is being decoded.
+Oid PublicationId(const char* name);
+
 // Fills all but `relation`, `context` and `announced`.
 void Prepare(PublishedTable& published, Oid publication, Relation relation);
 
