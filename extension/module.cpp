@@ -62,6 +62,7 @@ void _PG_init(void) {
     few.member = hooks::RecoveryHandlers();
     if (IsBinaryUpgrade) {
       few.settings = hooks::SettingsUpgradeHandlers();
+      few.replication = hooks::ReplicationUpgradeHandlers();
       few.fusion = hooks::FusionUpgradeHandlers();
     }
     hooks::Install(few);

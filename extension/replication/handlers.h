@@ -6,5 +6,7 @@
 namespace pgquorum::hooks {
 
 Handlers ReplicationHandlers();
+// For a server that pg_upgrade has started.
+Handlers ReplicationUpgradeHandlers();
 
 }  // namespace pgquorum::hooks

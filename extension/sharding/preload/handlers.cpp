@@ -11,7 +11,9 @@ extern "C" {
 }
 
 #include "extension/member/commit_gate.h"
+#include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/dump_session.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/query_hint.h"
 #include "pgcommon/sharding_hooks.h"
@@ -92,25 +94,16 @@ void RestoreAsOrdinaryTable(UtilityCall& call) {
   }
 }
 
-// pg_dump locks the tables that it dumps, and prints the server's warnings.
-void WarnOfDumpedChunks(const LockStmt* lock) {
-  static bool warned = false;
-  if (warned || strcmp(application_name, "pg_dump") != 0) {
-    return;
+// A dump made with --clean drops the extension, and with it the shard groups, which it does not
+// have.
+bool RestoreDropsGroups(Node* node) {
+  if (!IsA(node, DropStmt) || !pg::RestoresDump()) {
+    return false;
   }
-  for (int i = 0; i < list_length(lock->relations) && !warned; ++i) {
-    const char* name = list_nth_node(RangeVar, lock->relations, i)->schemaname;
-    const std::string_view schema = name == nullptr ? "" : name;
-    warned = schema.starts_with("pgquorum_chunk_") || schema == "pgquorum_reference";
-  }
-  if (warned) {
-    ereport(WARNING,
-            (errmsg("a dump of a shard group cannot serve as that group"),
-             errdetail(
-                 "It has the rows of the chunks, but nothing that binds them to the coordinator."),
-             errhint("Dump the coordinator. To move a group, add a new one and call "
-                     "system.drain_shard_group().")));
-  }
+  const auto* drop = castNode(DropStmt, node);
+  return drop->removeType == OBJECT_EXTENSION && list_length(drop->objects) == 1 &&
+         strcmp(strVal(linitial(drop->objects)), "pgquorum") == 0 && MayHaveShardGroups() &&
+         pg::AskAsSuperuser("SELECT 1 FROM pgquorum_internal.shard_group") != nullptr;
 }
 
 PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char* text, int options,
@@ -143,14 +136,17 @@ bool BeforeDistributedDdl(UtilityCall& call) {
 
 void RunDistributed(RunUtility next, UtilityCall call) {
   Node* node = call.statement->utilityStmt;
+  if (RestoreDropsGroups(node)) {
+    ereport(WARNING, (errmsg("keeping extension \"pgquorum\" during the restore"),
+                      errdetail("It holds the shard groups of this database.")));
+    return;
+  }
   const bool distributed = !IsA(node, TransactionStmt) && BeforeDistributedDdl(call);
   next(call);
   if (distributed) {
     g_bridge.module->after_ddl(node);
   } else if (IsA(node, CopyStmt)) {
     Forward<&sharding::ModuleHooks::after_run>();
-  } else if (IsA(node, LockStmt)) {
-    WarnOfDumpedChunks(castNode(LockStmt, node));
   }
 }
 
