@@ -13,8 +13,8 @@ struct GroupSlot {
   // Sessions use the group only while settled > doubts, which is false after a start.
   std::atomic<uint64_t> doubts;
   std::atomic<uint64_t> settled;
-  std::atomic<uint64_t> timeline;  // of the primary that the resolver reached last
-  std::atomic<bool> written;       // since the resolver last advanced its watermark
+  std::atomic<uint64_t> timeline;   // of the primary that the resolver reached last
+  std::atomic<int64_t> written_us;  // the last commit that the watermark lacks; 0: none
 };
 
 // A database that has shard groups.

@@ -147,7 +147,7 @@ $$;
 -- Returns what the coordinator may insist on. That an asynchronous group loses commits was accepted when it was added.
 CREATE FUNCTION pgquorum_internal.shard_advance_watermark() RETURNS timestamptz SECURITY DEFINER
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  UPDATE pgquorum_internal.shard_identity SET watermark = greatest(watermark + interval '1 us', clock_timestamp())
+  UPDATE pgquorum_internal.shard_identity SET watermark = greatest(watermark + interval '1 us', statement_timestamp())
   RETURNING CASE pgquorum_internal.shard_facts() -> 'asynchronous' WHEN 'true' THEN '-infinity' ELSE watermark END
 $$;
 

@@ -12,6 +12,7 @@
 extern "C" {
 #include "access/xlog.h"
 #include "catalog/indexing.h"
+#include "utils/timestamp.h"
 }
 
 namespace pgquorum::sharding {
@@ -186,7 +187,7 @@ void EndParticipants(bool committed) {
     g_two_phase.End(committed);
   }
   for (const int group : committed ? Writers() : GroupSet()) {
-    SlotOfGroup(group).written = true;
+    SlotOfGroup(group).written_us = GetCurrentTimestamp();
   }
   ResetParticipants();
 }

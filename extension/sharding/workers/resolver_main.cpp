@@ -9,8 +9,10 @@
 extern "C" {
 #include "executor/spi.h"
 #include "replication/message.h"
+#include "utils/timestamp.h"
 }
 
+#include <algorithm>
 #include <map>
 #include <sstream>
 #include <string>
@@ -178,20 +180,25 @@ class Resolver final : public ResolverHost {
   }
 
   // It is recorded here only after the group's quorum has it, so no failover takes it back.
-  bool AdvanceWatermark(int group) {
+  bool AdvanceWatermark(int group, TimestampTz written) {
     // Empty from a group of release 0.2.0.
     std::optional<std::string> answer =
         Ask(group, "SELECT pg_catalog.to_regproc('pgquorum_internal.shard_advance_watermark')");
     if (answer && !answer->empty()) {
-      answer = Ask(group, "SELECT pgquorum_internal.shard_advance_watermark()");
+      // Only the time of the write is demanded, so that a dump which began after it suffices.
+      const int64 age_us = std::max<int64>(GetCurrentTimestamp() - written, 0);
+      answer =
+          Ask(group, "SELECT pgquorum_internal.shard_advance_watermark() - interval '1 us' * " +
+                         std::to_string(age_us));
     }
     return answer && (answer->empty() || RecordContact(group, answer->c_str(), nullptr));
   }
 
   void AdvanceWatermarks(GroupSet groups) {
     for (const int group : has_contacts_ ? groups : GroupSet()) {
-      if (SlotOfGroup(group).written.exchange(false) && !AdvanceWatermark(group)) {
-        SlotOfGroup(group).written = true;
+      if (int64_t written = SlotOfGroup(group).written_us;
+          written != 0 && AdvanceWatermark(group, written)) {
+        SlotOfGroup(group).written_us.compare_exchange_strong(written, 0);
       }
     }
   }

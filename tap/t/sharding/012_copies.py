@@ -1,7 +1,5 @@
 #!/usr/bin/python3
 """A copy of a coordinator or of a shard group serves only after it is adopted, and so does a group that went back in time."""
-import shutil
-
 import psycopg2
 
 from pgquorum_tap import main, wait_for
@@ -56,7 +54,19 @@ def a_copied_coordinator_leaves_the_groups_alone(test):
     copy(ADOPT % "force => true")
     assert copy(COUNT) == [(1,)]
     await_refusal(live, "serves another coordinator")
-    assert "cannot serve as that group" in run(bindir() / "pg_dump", group.url()).stderr
+
+
+def a_group_moves_with_its_dump(test):
+    cluster, group = with_a_table(test)
+    moved = f"{group.url()}&dbname=moved"
+    write_and_await_watermark(cluster)
+    dump = run(bindir() / "pg_dump", group.url()).stdout
+    AdminSession(group)("CREATE DATABASE moved")
+    run(bindir() / "psql", "-X", "-v", "ON_ERROR_STOP=1", moved, input=dump)
+    cluster.sql("SELECT system.alter_shard_group('shard1', %s, force => true)", (moved,))
+    await_refusal(cluster, "is a copy")
+    cluster.sql(ADOPT % "")
+    assert cluster.value(COUNT) == 2
 
 
 def a_copied_group_needs_adoption(test):
@@ -83,8 +93,8 @@ def a_reverted_machine_is_refused(test):
     write_and_await_watermark(cluster)
     group.stop("node1")
     for directory in directories:
-        shutil.rmtree(directory)
-        shutil.move(f"{directory}.old", directory)
+        run("find", directory, "-type", "f", "-delete")  # a reverted disk keeps its directories' inodes
+        run("cp", "-a", f"{directory}.old/.", directory)
     group.start("node1")
     await_refusal(cluster, "gone back in time")
     cluster.sql(ADOPT % "force => true")
@@ -102,4 +112,4 @@ def a_standby_cluster_is_no_copy(test):
 
 
 main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
-     a_standby_cluster_is_no_copy)
+     a_group_moves_with_its_dump, a_standby_cluster_is_no_copy)
