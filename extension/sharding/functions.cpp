@@ -132,6 +132,11 @@ PGQUORUM_FUNCTION(pgquorum_hold_commits) {
   PG_RETURN_VOID();
 }
 
+PGQUORUM_FUNCTION(pgquorum_hold_sole_commits) {
+  SetLock(TagOf(LockKind::kSoleCommit), ShareLock, PG_GETARG_BOOL(0));
+  PG_RETURN_VOID();
+}
+
 PGQUORUM_FUNCTION(pgquorum_pace_copies) {
   Shared().copy_percent = PG_GETARG_INT32(0);
   PG_RETURN_VOID();

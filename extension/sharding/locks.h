@@ -13,9 +13,10 @@ namespace pgquorum::sharding {
 
 enum class LockKind : uint16 {
   kChunk = 1,  // shared by a transaction that uses the chunk; a move excludes them for its switch
-  kAllChunks = 2,  // the same for a transaction that uses many
-  kCommit = 3,     // CommitHost::SetCommitLock
-  kRunning = 4,    // CommitHost::SetRunning
+  kAllChunks = 2,   // the same for a transaction that uses many
+  kCommit = 3,      // CommitHost::SetCommitLock
+  kRunning = 4,     // CommitHost::SetRunning
+  kSoleCommit = 5,  // shared by commits at one group; a restore point excludes them
 };
 
 inline LOCKTAG TagOf(LockKind kind, uint32 number = 0) {

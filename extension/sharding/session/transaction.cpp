@@ -157,6 +157,7 @@ bool PrepareParticipants(XactEvent event) {
   const bool wrote_here = TransactionIdIsValid(GetTopTransactionIdIfAny()) && XactLastRecEnd != 0;
   if (groups.size() == 1 && (!wrote_here || Writers().empty())) {
     SecureSequences();
+    SetLock(TagOf(LockKind::kSoleCommit), RowExclusiveLock, true);
     return false;
   }
   g_two_phase.Begin(groups);

@@ -1,9 +1,30 @@
 #!/usr/bin/python3
 """The backups of a coordinator and its groups agree at a restore point."""
+import contextlib
+import threading
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp, Restored, error_of
 from pgquorum_tap.runbook import Runbook
-from pgquorum_tap.sharding import PREPARES, AdminSession, Bank, Session
+from pgquorum_tap.sharding import PREPARES, AdminSession, Bank, Session, in_background
+
+
+@contextlib.contextmanager
+def numbered_inserts(cluster):
+    """Each commits at one group, and takes more values than a sequence logs ahead."""
+    cluster.sql("CREATE TABLE numbered (id serial); SELECT system.distribute_table('numbered', 'id', 1)")
+    session, stop = Session(cluster), threading.Event()
+
+    def insert():
+        while not stop.is_set():
+            session("INSERT INTO numbered SELECT FROM generate_series(1, 40)")
+    done = in_background(insert)
+    try:
+        wait_for(lambda: cluster.sql("TABLE numbered LIMIT 1"), "the first rows")
+        yield
+    finally:
+        stop.set()
+        done.result()
 
 
 def a_restored_coordinator_adopts_restored_groups(test):
@@ -11,7 +32,7 @@ def a_restored_coordinator_adopts_restored_groups(test):
     for number, group in enumerate(groups, 1):
         live.sql("SELECT system.add_shard_group(%s, %s)", (f"shard{number}", group.url()))
     bank = Bank(live)
-    with bank.running(writers=4):
+    with bank.running(writers=4), numbered_inserts(live):
         before = set(bank.acknowledged)
         Runbook("runbooks/shard-groups.md", live, "Restore").run("Restore", "node1")
         bank.await_transfers()
@@ -35,6 +56,7 @@ def a_restored_coordinator_adopts_restored_groups(test):
     wait_for(lambda: not copy.sql("TABLE system.distributed_transactions"), "no branch is left")
     bank.check()
     assert copy.value("SELECT count(*) FROM ledger") < len(bank.acknowledged)
+    assert copy.value("SELECT nextval('numbered_id_seq') > max(id) FROM numbered")
     bank.cluster, bank.acknowledged = copy, before
     bank.transfer(Session(copy))
     bank.check()
