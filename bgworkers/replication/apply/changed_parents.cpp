@@ -26,13 +26,17 @@ void WithReceivedRow(Relation leaf, const RelationRecord& remote, const Image& i
   PopActiveSnapshot();
 }
 
+ParentFate FateOf(const ApplyContext& context, Relation leaf, Operation operation) {
+  if (operation != Operation::kDelete) {
+    return ParentFate::kUpdated;
+  }
+  return context.copied && RulesOf(leaf).key_updates ? ParentFate::kGone : ParentFate::kDeleted;
+}
+
 void NoteAppliedChange(const ApplyContext& context, Relation leaf, Operation operation,
                        const bytea* key, const int64_t* references) {
-  const TableRules& rules = RulesOf(leaf);
-  const ParentFate fate = operation != Operation::kDelete       ? ParentFate::kUpdated
-                          : context.copied && rules.key_updates ? ParentFate::kGone
-                                                                : ParentFate::kDeleted;
-  NoteChangedParent(context.stamp, fate, rules.root, key, key, references);
+  NoteChangedParent(context.stamp, FateOf(context, leaf, operation), RulesOf(leaf).root, key, key,
+                    references);
 }
 
 }  // namespace
@@ -100,7 +104,7 @@ void NoteDisplacedParent(const ApplyContext& context, Relation leaf, const Relat
 
 void NoteShownParent(const ApplyContext& context, Relation leaf, Operation operation,
                      const ReferenceChecks& checks) {
-  if (checks.vacated != nullptr && operation == Operation::kUpdate) {
+  if (checks.vacated != nullptr && FateOf(context, leaf, operation) != ParentFate::kDeleted) {
     NoteUpdatedValues(leaf, checks.vacated);
   }
   // Without a violation, only a row that is displaced or adjusted already can be concerned.

@@ -251,6 +251,8 @@ def children_follow_an_update_that_a_copy_brings(_test, sites):
     sites.migrate(B, "INSERT INTO ticket VALUES (60, 'its assignee looks deleted', 11)")
     sites.at(B, "INSERT INTO prize VALUES (1, 'mail 9', 60); UPDATE pgquorum_internal.replication_site SET copy_pending = true")
     sites.heal()
+    sites.await_value(B, "SELECT bool_or(copy_pending) FROM pgquorum_internal.replication_site", False)
+    assert sites.at(B, "SELECT assignee FROM ticket WHERE id = 60") == []
     soon(sites, "TABLE prize", [(1, "copied", 61)])
     soon(sites, displaced("ticket"), [(60,)])
 
