@@ -38,8 +38,9 @@ def columns_in_moves_and_schema_changes(test, cluster):
         distribute(twins, table, names[0], 1)
     with move(cluster, f"mover_spread.{table}"):
         for table, (key, *others) in tables.items():
+            update = f"""UPDATE {table} SET {", ".join(f"{c} = {c} + 1" for c in others)} WHERE {key} = 5"""
             succeeds(twins, f"""DELETE FROM {table} WHERE {key} = 1; INSERT INTO {table} VALUES ({"9, " * len(others)} 9);
-                                UPDATE {table} SET {", ".join(f"{c} = {c} + 1" for c in others or [key])} WHERE {key} = 5""")
+                                {update if others else ""}""")
     assert move_outcome(cluster) == ("complete", None)
     for table, (_, *others) in tables.items():
         assert len(twins.same(f"TABLE {table}")) == 6
