@@ -6,6 +6,7 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
+#include "storage/lock.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "utils/lsyscache.h"
@@ -39,6 +40,8 @@ void ReleaseIdleSnapshots() {
       IsOneSystemCall(static_cast<const PlannedStmt*>(list_nth(ActivePortal->stmts, 0)))) {
     InvalidateCatalogSnapshot();
     MyProc->xmin = InvalidTransactionId;  // the next snapshot sets it again
+    // Replay may have seen the snapshot already, and then waits for this lock.
+    VirtualXactLockTableCleanup();
   }
 }
 

@@ -300,6 +300,10 @@ Result<int> CancelReplayConflicts(bool terminate) {
     // Every transaction of every database, whatever its snapshot.
     VirtualTransactionId* id = GetConflictingVirtualXIDs(InvalidTransactionId, InvalidOid);
     for (; VirtualTransactionIdIsValid(*id); ++id) {
+      // One that counts as ended may be the call that waits for this failover (idle_snapshot.h).
+      if (!terminate && VirtualXactLock(*id, /*wait=*/false)) {
+        continue;
+      }
       const pid_t pid = CancelVirtualTransaction(*id, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
       told += pid != 0 ? 1 : 0;
       if (pid != 0 && terminate) {

@@ -156,6 +156,19 @@ def a_checkpoint_that_the_control_file_lacks_needs_crash_recovery(_test, cluster
     assert "stand-alone backend" in rewound(cluster, old, since)
 
 
+def the_caller_outlives_the_queries_that_hold_replay_back(_test, cluster):
+    await_promotable(cluster)
+    target = cluster.standbys()[0]
+    cluster.await_caught_up()
+    with contextlib.closing(cluster.connect(target)) as reader:
+        reader.cursor().execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t")
+        cluster.sql("BEGIN; LOCK t; COMMIT")
+        wait_for(lambda: cluster.sql("SELECT 1 FROM pg_locks WHERE NOT granted", node=target), "replay waits")
+        assert cluster.value("SELECT system.failover(%s)", (target,), target) == target
+    cluster.await_healthy()
+
+
 main(a_switchover_needs_one_checkpoint_and_its_caller_holds_no_replay_back,
      the_caller_of_a_drain_holds_no_replay_back, a_promotion_keeps_every_spare_segment,
-     a_diverged_primary_replays_its_wal_once, a_checkpoint_that_the_control_file_lacks_needs_crash_recovery, shared=three_nodes)
+     a_diverged_primary_replays_its_wal_once, a_checkpoint_that_the_control_file_lacks_needs_crash_recovery,
+     the_caller_outlives_the_queries_that_hold_replay_back, shared=three_nodes)
