@@ -120,14 +120,19 @@ struct NeededWal {
 // copied.
 NeededWal FindNeededWal(const RepairPaths& paths, const std::string& probe_output) {
   const std::string checkpoint = TextAfter(probe_output, kCommonCheckpoint);
-  if (!LeadingLsn(checkpoint)) {
+  const std::optional<uint64_t> position = LeadingLsn(checkpoint);
+  if (!position) {
     return {};
   }
   const std::string timeline = TextAfter(checkpoint, kOnTimeline);
+  char prefix[sizeof("FFFFFFFF")];
+  std::snprintf(prefix, sizeof(prefix), "%08X",
+                static_cast<uint32_t>(std::strtoul(timeline.c_str(), nullptr, 10)));
+  // Without a file's name, pg_waldump reads the header of any, and fails for a preallocated one.
   const ProgramResult record = RunProgram({paths.bin_directory + "/pg_waldump",
                                            "--path=" + paths.data_directory + "/" + kWalDirectory,
                                            "--start=" + checkpoint.substr(0, checkpoint.find(' ')),
-                                           "--timeline=" + timeline, "--limit=1"});
+                                           "--limit=1", prefix + SegmentDigits(paths, *position)});
   const std::optional<uint64_t> redo = LeadingLsn(TextAfter(record.output, " redo "));
   if (!record.success || !redo) {
     return {};
@@ -135,9 +140,6 @@ NeededWal FindNeededWal(const RepairPaths& paths, const std::string& probe_outpu
   const std::string diverged = TextAfter(probe_output, kDiverged);
   const uint64_t fork =
       TextAfter(diverged, kOnTimeline) == timeline ? LeadingLsn(diverged).value_or(0) : 0;
-  char prefix[sizeof("FFFFFFFF")];
-  std::snprintf(prefix, sizeof(prefix), "%08X",
-                static_cast<uint32_t>(std::strtoul(timeline.c_str(), nullptr, 10)));
   NeededWal wal{SegmentDigits(paths, *redo), "", {}};
   const uint64_t size = paths.wal_segment_size;
   uint64_t segment = *redo / size;

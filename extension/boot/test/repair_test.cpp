@@ -152,7 +152,10 @@ TEST_F(RepairTest, RewindSeesOnlyTheDatabaseAndTheWalSinceTheCommonRedo) {
 }
 
 TEST_F(RepairTest, WalThatBothSidesHaveIsNotCopied) {
-  Program("pg_waldump", "echo 'desc: CHECKPOINT_ONLINE redo 1/5FFFF28; tli 1'");
+  // Beside a preallocated segment, it works only if it is given a file's name.
+  Program("pg_waldump",
+          "echo \"$*\" | grep -qE ' 00000001[0-9A-F]{16}$' && "
+          "echo 'desc: CHECKPOINT_ONLINE redo 1/5FFFF28; tli 1'");
   Program("pg_rewind", "echo 'servers diverged at WAL location 1/7000100 on timeline 1'" +
                            std::string(kInTarget) + "echo $PGOPTIONS > " + root_ +
                            "/seen; rm pg_wal/0*");
