@@ -25,14 +25,15 @@ enum class Bug {
   kTrimAfterReceived,          // the spool forgets what a member has in memory only
   kKeysIgnored,                // transactions of one key are applied at the same time
   kCommitAnyOrder,             // applied transactions commit as they get ready
-  kSetNullIgnored,        // a row leaves with its parent although its foreign key says SET NULL
-  kCyclesRowByRow,        // displaced rows that need each other return one at a time
-  kRingLeftAsFound,       // of two sets of rows that both hold, a site keeps the one it has
-  kRetriedForever,        // an error that looks as if it might pass never makes a dead letter
-  kUpdateTakenForDelete,  // the children of an updated parent get the ON DELETE action
-  kUnshownCountsLost,     // an update counts on from the number that stands in for a sum
-  kStartCountedTwice,     // an insert counts again where its site has been forgotten
-  kTallyNotKept,          // an update of a counter is not written down
+  kSetNullIgnored,           // a row leaves with its parent although its foreign key says SET NULL
+  kCyclesRowByRow,           // displaced rows that need each other return one at a time
+  kRingLeftAsFound,          // of two sets of rows that both hold, a site keeps the one it has
+  kRestrictionAlwaysHeeded,  // also while a displaced row has the referenced value
+  kRetriedForever,           // an error that looks as if it might pass never makes a dead letter
+  kUpdateTakenForDelete,     // the children of an updated parent get the ON DELETE action
+  kUnshownCountsLost,        // an update counts on from the number that stands in for a sum
+  kStartCountedTwice,        // an insert counts again where its site has been forgotten
+  kTallyNotKept,             // an update of a counter is not written down
 };
 
 #ifdef PGQUORUM_REPLICATION_BUGS

@@ -287,6 +287,10 @@ std::vector<std::size_t> WithAncestors(const RowGraph& graph, const RowSet& chos
 
 }  // namespace
 
+bool HeedsRestriction(const RowDependency& dependency) {
+  return dependency.value == kNoValue || PGQUORUM_REPLICATION_BUG(kRestrictionAlwaysHeeded);
+}
+
 std::vector<bool> ChooseRows(std::span<const Contender> rows) {
   const RowGraph graph(rows);
   return RowChooser(graph).Choose();
@@ -295,8 +299,12 @@ std::vector<bool> ChooseRows(std::span<const Contender> rows) {
 bool IsChallenged(std::span<const Contender> rows) {
   const RowGraph graph(rows);
   const RowSet all(rows.size(), true);
+  auto wrongly_cleared = [](const RowDependency& dependency) {
+    return dependency.cleared && dependency.action == OnMissing::kDisplace;
+  };
   return std::ranges::any_of(graph.by_rank(), [&](std::size_t row) {
-    return rows[row].shown && graph.HasRivalIn(all, row, true);
+    return rows[row].shown && (graph.HasRivalIn(all, row, true) ||
+                               std::ranges::any_of(rows[row].dependencies, wrongly_cleared));
   });
 }
 

@@ -30,6 +30,10 @@ struct RowDependency {
   bool cleared = false;  // this site shows null or the default in its place
 };
 
+// Whether a restriction of the reference makes its action kDisplace. Restrictions come and go with
+// what is shown: if they counted while a displaced row has the value, a ring could turn for ever.
+bool HeedsRestriction(const RowDependency& dependency);
+
 struct Contender {
   // The rank: the later write first, then the lower key, then the lower name.
   Stamp stamp;
@@ -51,7 +55,8 @@ inline constexpr int kMostFamilies = 256;
 // the values that they reference. If IsChallenged(), also the ancestors of those.
 std::vector<bool> ChooseRows(std::span<const Contender> rows);
 
-// Whether a shown row has a rival of higher rank. If none has, all shown rows stay.
+// Whether a shown row has a rival of higher rank, or shows an action that is ruled out. Otherwise
+// all shown rows stay.
 bool IsChallenged(std::span<const Contender> rows);
 
 // One transaction, after which all constraints hold once the rows that reference a leaving one have

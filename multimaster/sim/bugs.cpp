@@ -42,6 +42,7 @@ constexpr CoreDefect kCore[] = {
     {"set-null-ignored", Bug::kSetNullIgnored},
     {"cycles-row-by-row", Bug::kCyclesRowByRow},
     {"ring-left-as-found", Bug::kRingLeftAsFound},
+    {"restriction-always-heeded", Bug::kRestrictionAlwaysHeeded},
     {"retried-forever", Bug::kRetriedForever},
     {"update-taken-for-delete", Bug::kUpdateTakenForDelete},
     {"unshown-counts-lost", Bug::kUnshownCountsLost},

@@ -20,10 +20,9 @@ bool Dangles(const ShownRows& rows, const ForeignKeyModel& key, const RowId& row
 // As much of a site's rows as the server looks at.
 class Contest {
  public:
-  Contest(const ConstraintSite& site, bool walks_ancestors) : site_(site) {
+  Contest(ConstraintSite& site, bool walks_ancestors) : site_(site) {
     for (const auto& [row, write] : site.known) {
-      auto shown = site.shown.find(row);
-      if (write.cells && (shown == site.shown.end() || shown->second != *write.cells)) {
+      if (site.IsContested(row)) {
         Add(row);
       }
     }
@@ -81,12 +80,18 @@ class Contest {
       if (key.action == OnMissing::kSetDefault) {
         dependency.default_value = AddHolder(key.parent, key.parent_cell, kDefaultTeam);
       }
+      if (key.cell == kSponsor.cell) {
+        dependency.value = site_.KnowsCode(value) ? dependency.value : kNoValue;
+        if (HeedsRestriction(dependency) && site_.Restrict({row, value})) {
+          dependency.action = OnMissing::kDisplace;
+        }
+      }
       dependency.cleared = rows[i].shown && site_.shown.at(row)[key.cell] != value;
       rows[i].dependencies.push_back(dependency);
     }
   }
 
-  const ConstraintSite& site_;
+  ConstraintSite& site_;
   std::map<std::tuple<std::size_t, std::size_t, int>, std::size_t> numbers_;
 };
 
@@ -111,9 +116,10 @@ bool HoldsConstraints(const ShownRows& rows) {
   });
 }
 
-void MendOrphans(ShownRows& rows) {
+void MendOrphans(ShownRows& rows, const std::function<bool(const Restriction&)>& restricts) {
   for (auto row = rows.begin(); row != rows.end();) {
-    bool leaves = false;
+    bool leaves = restricts && Dangles(rows, kSponsor, row->first, row->second) &&
+                  restricts({row->first, row->second[kSponsor.cell]});
     for (const ForeignKeyModel& key : kForeignKeys) {
       if (key.action != OnMissing::kDisplace && Dangles(rows, key, row->first, row->second)) {
         row->second[key.cell] = key.action == OnMissing::kSetNull ? 0 : kDefaultTeam;
@@ -127,12 +133,40 @@ void MendOrphans(ShownRows& rows) {
   }
 }
 
+bool ConstraintSite::IsContested(const RowId& row) const {
+  auto write = known.find(row);
+  return write != known.end() && write->second.cells &&
+         (!shown.contains(row) || shown.at(row) != write->second.cells);
+}
+
+bool ConstraintSite::KnowsCode(int code) const {
+  return std::ranges::any_of(known, [&](const auto& row) {
+    return row.first.first == kTeams && row.second.cells &&
+           (*row.second.cells)[kUniqueCell] == code;
+  });
+}
+
+void ConstraintSite::NoteUpdate(const RowId& row, const std::optional<Cells>& after) {
+  if (row.first == kTeams && after && shown.contains(row) &&
+      shown.at(row)[kUniqueCell] != (*after)[kUniqueCell]) {
+    updated_codes.insert(shown.at(row)[kUniqueCell]);
+  }
+}
+
+bool ConstraintSite::Restrict(const Restriction& reference) {
+  if (updated_codes.contains(reference.second)) {
+    restrictions.insert(reference);
+  }
+  return restrictions.contains(reference);
+}
+
 void ConstraintSite::Apply(const RowWrites& writes, Origin self) {
   const ShownRows before = shown;
   for (const auto& [row, write] : writes) {
     if (write.stamp <= known[row].stamp) {
       continue;
     }
+    NoteUpdate(row, write.cells);
     known[row] = write;
     shown.erase(row);
     if (!write.cells) {
@@ -153,7 +187,7 @@ void ConstraintSite::Apply(const RowWrites& writes, Origin self) {
       }
     }
   }
-  MendOrphans(shown);
+  MendOrphans(shown, [&](const Restriction& reference) { return Restrict(reference); });
 }
 
 bool ConstraintSite::Return(bool walks_ancestors, Coverage& coverage) {
@@ -167,7 +201,9 @@ bool ConstraintSite::Return(bool walks_ancestors, Coverage& coverage) {
     for (std::size_t row : step.write) {
       after[contest.ids[row]] = contest.Written(contest.ids[row]);
     }
-    MendOrphans(after);
+    MendOrphans(after, [&](const Restriction& reference) {
+      return step.write.empty() && Restrict(reference);
+    });
     if (HoldsConstraints(after) && std::ranges::all_of(step.write, [&](std::size_t row) {
           return after.contains(contest.ids[row]);
         })) {

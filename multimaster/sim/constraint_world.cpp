@@ -14,6 +14,7 @@ constexpr uint64_t kUniqueValues = 5;
 constexpr int kCuts = 3;
 constexpr int kStepsOfACut = 60;
 constexpr int kMostRounds = 10;
+constexpr int kMostPasses = 100;
 constexpr int kMostAttempts = 1'000;
 constexpr uint64_t kAttemptMs = 1'000;
 
@@ -60,6 +61,7 @@ std::string ConstraintWorld::Run() {
         Write(site);
       } else if (random_.Chance(1, 3)) {
         sites_[site].Return(!bugs_.ancestors_not_walked, coverage_);
+        ShareRestrictions(site);
       } else {
         Hear(site, random_.Below(kSites));
       }
@@ -67,6 +69,9 @@ std::string ConstraintWorld::Run() {
     }
     Settle();
     CheckSettled();
+    for (ConstraintSite& site : sites_) {
+      site.updated_codes.clear();
+    }
     if (random_.Chance(1, 3)) {
       Migrate();
     }
@@ -161,6 +166,7 @@ void ConstraintWorld::Commit(std::size_t site, const ShownRows& after,
     }
   }
   for (const auto& [row, write] : sent.writes) {
+    here.NoteUpdate(row, write.cells);
     here.known[row] = write;
   }
   here.shown = after;
@@ -180,6 +186,20 @@ bool ConstraintWorld::FollowRenames(std::size_t site) {
     }
   }
   return wrote;
+}
+
+// Whether a peer has taken a new one.
+bool ConstraintWorld::ShareRestrictions(std::size_t site) {
+  ConstraintSite& here = sites_[site];
+  std::erase_if(here.restrictions,
+                [&](const Restriction& entry) { return !here.IsContested(entry.first); });
+  bool taken = false;
+  for (const Restriction& entry : here.restrictions) {
+    for (ConstraintSite& peer : sites_) {
+      taken = (peer.IsContested(entry.first) && peer.restrictions.insert(entry).second) || taken;
+    }
+  }
+  return taken;
 }
 
 // One attempt. False: there is nothing to hear.
@@ -206,8 +226,12 @@ bool ConstraintWorld::Hear(std::size_t site, std::size_t from) {
 }
 
 void ConstraintWorld::Settle() {
+  int passes = 0;
   for (bool busy = true; busy && failure_.empty();) {
     busy = false;
+    if (++passes == kMostPasses) {
+      return Fail("the sites do not come to rest");
+    }
     for (std::size_t site = 0; site < kSites; ++site) {
       const std::size_t first = random_.Below(kSites);
       int attempts = 0;
@@ -223,11 +247,16 @@ void ConstraintWorld::Settle() {
       }
       for (int round = 0; sites_[site].Return(!bugs_.ancestors_not_walked, coverage_); ++round) {
         CheckSite(site);
+        ShareRestrictions(site);
+        busy = true;
         if (round == kMostRounds) {
           return Fail("displaced rows do not come to rest");
         }
       }
       busy = FollowRenames(site) || busy;
+    }
+    for (std::size_t site = 0; site < kSites; ++site) {
+      busy = ShareRestrictions(site) || busy;
     }
   }
 }
@@ -286,6 +315,7 @@ void ConstraintWorld::CheckSettled() {
   for (const auto& [row, write] : first.known) {
     if (write.cells && first.shown.contains(row)) {
       written[row] = *write.cells;
+      CheckSponsor(row, (*write.cells)[kSponsor.cell]);
       coverage_.Hit(Point::kReferenceCleared, *write.cells != first.shown.at(row) ? 1 : 0);
     } else if (write.cells) {
       CheckWithheld(row);
@@ -294,6 +324,15 @@ void ConstraintWorld::CheckSettled() {
   MendOrphans(written);
   if (written != first.shown) {
     Fail("a reference is cleared without need:" + RowsText(first.shown));
+  }
+}
+
+// Of a shown row. No site may know that the code was updated, unless a row still has it.
+void ConstraintWorld::CheckSponsor(const RowId& row, int code) {
+  for (const ConstraintSite& site : sites_) {
+    if (site.updated_codes.contains(code) && !site.KnowsCode(code)) {
+      Fail(RowText(row) + " has lost a sponsor that was not deleted");
+    }
   }
 }
 
@@ -316,7 +355,12 @@ void ConstraintWorld::CheckWithheld(const RowId& row) {
       }
     }
   }
-  MendOrphans(rows);
+  MendOrphans(rows, [&](const Restriction& reference) {
+    const bool restricted =
+        site.restrictions.contains(reference) && !site.KnowsCode(reference.second);
+    coverage_.Hit(Point::kRestrictedAmongRivals, restricted ? 1 : 0);
+    return restricted;
+  });
   if (rows.contains(row) && HoldsConstraints(rows)) {
     Fail(RowText(row) + " is withheld without need:" + RowsText(rows));
   }

@@ -42,12 +42,14 @@ class ConstraintWorld {
   void Write(std::size_t site);
   void Commit(std::size_t site, const ShownRows& after, const std::vector<RowId>& discarded);
   bool FollowRenames(std::size_t site);
+  bool ShareRestrictions(std::size_t site);
   bool Hear(std::size_t site, std::size_t from);
   void Settle();
   void Migrate();
 
   void CheckSite(std::size_t site);
   void CheckSettled();
+  void CheckSponsor(const RowId& row, int code);
   void CheckWithheld(const RowId& row);
   void Fail(const std::string& what);
 

@@ -45,6 +45,7 @@ constexpr const char* kNames[] = {
     "returned_as_set",
     "reference_cleared",
     "rename_followed",
+    "restricted_among_rivals",
     "rival_deleted",
     "rival_migrated",
     "dead_letter",

@@ -45,6 +45,7 @@ enum class Point : std::size_t {
   kReturnedAsSet,
   kReferenceCleared,
   kRenameFollowed,
+  kRestrictedAmongRivals,
   kRivalDeleted,
   kRivalMigrated,
   kDeadLetter,

@@ -28,6 +28,14 @@ TEST(RowChoice, AnOrphanKeepsNothingOut) {
   EXPECT_EQ(ChooseRows({{RowAt(2, {0}, {{kNoValue}}), RowAt(1, {0})}}), (Chosen{false, true}));
 }
 
+TEST(RowChoice, ARestrictionChallengesARowThatShowsItsAction) {
+  Contender row = RowAt(1, {0}, {{kNoValue, OnMissing::kSetNull, kNoValue, true}});
+  row.shown = true;
+  EXPECT_FALSE(IsChallenged({{row}}));
+  row.dependencies[0].action = OnMissing::kDisplace;
+  EXPECT_TRUE(IsChallenged({{row}}));
+}
+
 TEST(RowChoice, ALaterChildDoesNotSaveItsParent) {
   EXPECT_EQ(ChooseRows({{RowAt(1, {0, 1}), RowAt(2, {0}), RowAt(3, {}, {{1}})}}),
             (Chosen{false, true, false}));

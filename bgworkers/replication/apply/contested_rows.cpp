@@ -151,9 +151,7 @@ void AddDependency(const OpenReference& reference) {
   if (dependency.value == kNoValue && shown && !reference.cleared) {
     return;  // the foreign key is NOT VALID
   }
-  // Restrictions come and go with what is shown. If they counted while a displaced row has the
-  // value, they could turn a ring for ever.
-  if (dependency.value == kNoValue && reference.restriction != 0) {
+  if (reference.restriction != 0 && HeedsRestriction(dependency)) {
     ContestedRow& row = contest.rows[reference.row];
     RestrictReference(row.table, KeyOfContender(contest.contenders[reference.row]),
                       reference.restriction);
