@@ -15,7 +15,7 @@ extern "C" {
 
 #include "bgworkers/replication/apply/deferred_indexes.h"
 #include "bgworkers/replication/apply/execution.h"
-#include "bgworkers/replication/apply/input_type.h"
+#include "bgworkers/replication/apply/value_input.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/compat.h"
@@ -29,9 +29,8 @@ constexpr int kRowsOfAFlush = 256;
 struct ColumnInput {
   int field;  // in the result
   int place;  // in the table
-  Oid parameter;
   int32 modifier;
-  FmgrInfo function;
+  ValueInput value;
 };
 
 // A table or partition that is open for rows. Plain memory: errors jump over it.
@@ -52,12 +51,9 @@ BulkTarget OpenBulkTarget(Relation relation, const CopiedRows& rows) {
       ColumnInput& input = target.inputs[target.input_count++];
       input.field = PQnfields(rows.result) - static_cast<int>(count - i);
       input.place = number - 1;
-      Oid function = InvalidOid;
-      const InputType read_as =
-          InputTypeOf(*TupleDescAttr(RelationGetDescr(relation), input.place));
-      input.modifier = read_as.modifier;
-      getTypeInputInfo(read_as.type, &function, &input.parameter);
-      fmgr_info(function, &input.function);
+      Form_pg_attribute column = TupleDescAttr(RelationGetDescr(relation), input.place);
+      input.modifier = column->atttypmod;
+      input.value = InputOf(column->atttypid);
     }
   }
   return target;
@@ -71,8 +67,7 @@ void ParseRow(const BulkTarget& target, const CopiedRows& rows, int row, TupleTa
     ColumnInput& input = target.inputs[i];
     if (PQgetisnull(rows.result, row, input.field) == 0) {
       slot->tts_values[input.place] =
-          InputFunctionCall(&input.function, PQgetvalue(rows.result, row, input.field),
-                            input.parameter, input.modifier);
+          input.value.Read(PQgetvalue(rows.result, row, input.field), input.modifier);
       slot->tts_isnull[input.place] = false;
     }
   }

@@ -21,7 +21,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
-#include "bgworkers/replication/apply/input_type.h"
+#include "bgworkers/replication/apply/value_input.h"
 #include "bgworkers/replication/metadata/former_columns.h"
 #include "bgworkers/replication/owner_search_path.h"
 #include "pgcommon/compat.h"
@@ -237,11 +237,7 @@ Datum FromText(Relation relation, AttrNumber number, const char* text) {
   if (TypeInput* known = RememberedInput(column->atttypid)) {
     return InputFunctionCall(&known->function, argument, known->parameter, column->atttypmod);
   }
-  Oid input = InvalidOid;
-  Oid parameter = InvalidOid;
-  const InputType read_as = InputTypeOf(*column);
-  getTypeInputInfo(read_as.type, &input, &parameter);
-  return OidInputFunctionCall(input, argument, parameter, read_as.modifier);
+  return InputOf(column->atttypid).Read(argument, column->atttypmod);
 }
 
 namespace {
