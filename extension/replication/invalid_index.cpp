@@ -27,6 +27,7 @@ namespace pgquorum::hooks::replicated_ddl {
 namespace {
 
 // An older release takes the statement as it is, and refuses it in a transaction.
+// describe_invalid_indexes() writes the mark too.
 constexpr char kFailedBuildMark[] = "/* failed build */ ";
 
 void MarkInvalid(Oid table, Oid index) {

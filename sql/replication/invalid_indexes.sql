@@ -45,5 +45,35 @@ BEGIN
 END
 $$;
 
+-- For a joining site: the statements that leave those of them which all sites have. A dump omits them.
+CREATE FUNCTION pgquorum_internal.describe_invalid_indexes() RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+  SELECT coalesce(jsonb_agg(jsonb_build_object('name', name, 'relation', indrelid::regclass, 'statement',
+    regexp_replace(pg_get_indexdef(indexrelid), '^CREATE (UNIQUE )?INDEX', '/* failed build */ \& CONCURRENTLY'))), '[]')
+  FROM unnest(pgquorum_internal.invalid_indexes()) name JOIN pg_index ON indexrelid = to_regclass(name) JOIN pg_class c ON c.oid = indexrelid
+  WHERE relkind = 'i' AND (pgquorum_internal.in_replicated_schema(relnamespace)
+                           OR indisunique AND indrelid IN (SELECT relation FROM pgquorum_internal.replicated_table))
+$$;
+
+-- At that site. Nothing needs such an index but the statement that drops it, so a failure does not hold up the join.
+CREATE FUNCTION pgquorum_internal.take_invalid_indexes(described jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off SET session_replication_role = replica AS $$
+DECLARE
+  i record;
+BEGIN
+  FOR i IN SELECT name, statement, pg_get_userbyid(relowner) AS owner
+           FROM jsonb_to_recordset(described) d(name text, relation text, statement text) JOIN pg_class c ON c.oid = to_regclass(relation)
+           WHERE to_regclass(name) IS NULL LOOP
+    BEGIN
+      PERFORM pgquorum_internal.run_dumped(i.owner, i.statement);
+    EXCEPTION WHEN OTHERS THEN
+      RAISE WARNING 'could not copy invalid index %', i.name USING ERRCODE = SQLSTATE, DETAIL = SQLERRM,
+        HINT = 'Drop it at another site with DROP INDEX IF EXISTS.';
+    END;
+  END LOOP;
+END
+$$;
+
+REVOKE ALL ON FUNCTION pgquorum_internal.describe_invalid_indexes(), pgquorum_internal.take_invalid_indexes(jsonb) FROM PUBLIC;
 REVOKE ALL ON FUNCTION pgquorum_internal.invalid_indexes(), pgquorum_internal.check_reindex(oid, oid),
   pgquorum_internal.share_rebuilt_indexes(text[], text) FROM PUBLIC;

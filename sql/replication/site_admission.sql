@@ -13,6 +13,7 @@ BEGIN
     'schemas', ARRAY(SELECT schema_name FROM pgquorum_internal.replicated_schema),
     'new_schemas', EXISTS (SELECT FROM pgquorum_internal.replicates_new_schemas),
     'unlogged', ARRAY(SELECT relation::regclass::text FROM pgquorum_internal.unlogged_table),
+    'invalid_indexes', pgquorum_internal.describe_invalid_indexes(),
     'sequences', (SELECT coalesce(jsonb_object_agg(nspname, pgquorum_internal.schema_sequence_floors(nspname)), '{}') FROM pg_namespace
                   WHERE nspname IN (SELECT schema_name FROM pgquorum_internal.replicated_schema)
                      OR oid IN (SELECT relnamespace FROM pgquorum_internal.replicated_table JOIN pg_class c ON c.oid = relation)));
@@ -37,6 +38,7 @@ BEGIN
   WHERE NOT EXISTS (SELECT FROM jsonb_array_elements_text(contents -> 'unlogged') n WHERE to_regclass(n) = u.relation);
   INSERT INTO pgquorum_internal.replicates_new_schemas SELECT WHERE contents -> 'new_schemas' = 'true' ON CONFLICT DO NOTHING;
   PERFORM pgquorum_internal.spread_schema_sequences(key, value) FROM jsonb_each(contents -> 'sequences');
+  PERFORM pgquorum_internal.take_invalid_indexes(contents -> 'invalid_indexes');
 END
 $$;
 

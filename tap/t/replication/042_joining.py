@@ -86,6 +86,9 @@ def a_join_that_does_not_commit_leaves_no_site(_test, sites):
 
 def the_schema_is_copied_as_its_owners(_test, sites):
     sites.at("node1", f"CREATE EXTENSION hstore VERSION '1.4'; {VIEWS}")
+    sites.at("node1", "CREATE DOMAIN shop.tag AS int; ALTER TABLE shop.track ALTER tags TYPE shop.tag[];"
+                      "ALTER DOMAIN shop.tag ADD CHECK (VALUE > 0) NOT VALID")
+    sites.refused("node1", "CREATE UNIQUE INDEX CONCURRENTLY one_album ON shop.track (album)", "23505")
     sites.at("node2", f"BEGIN; {sites.join('node2')}; ROLLBACK")
     said = sites.notices("node2", sites.join("node2"))
     assert sites.value("SELECT extversion FROM pg_extension WHERE extname = 'hstore'", node="node2") == "1.4"
@@ -98,6 +101,8 @@ def the_schema_is_copied_as_its_owners(_test, sites):
         sites.at(node, "INSERT INTO shop.artist (name) VALUES ('Bob')")
     sites.settle("shop.artist", "shop.album")
     assert len(sites.contents("node2", "shop.artist")) == 3
+    assert sites.at("node2", "SELECT indexrelid::regclass::text FROM pg_index WHERE NOT indisvalid") == [("shop.one_album",)]
+    sites.at("node1", "DROP INDEX shop.one_album")
 
 
 def materialized_views_are_filled_as_at_the_source(_test, sites):
