@@ -6,14 +6,13 @@
 extern "C" {
 #include "catalog/namespace.h"
 #include "utils/guc.h"
-#include "utils/rls.h"
 }
 
 namespace pgquorum::pg {
 
 // Whether the session has the settings with which a dump begins.
 inline bool RestoresDump() {
-  return !check_function_bodies && !row_security && *namespace_search_path == '\0';
+  return !check_function_bodies && *namespace_search_path == '\0';
 }
 
 }  // namespace pgquorum::pg

@@ -18,6 +18,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/replication/clean_restore.h"
 #include "extension/replication/ddl_classes.h"
 #include "extension/replication/ddl_no_op.h"
 #include "extension/replication/ddl_scope.h"
@@ -27,7 +28,6 @@ extern "C" {
 #include "extension/replication/schema_change.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
-#include "pgcommon/dump_session.h"
 #include "pgcommon/guard_trigger.h"
 
 namespace pgquorum::hooks::replicated_ddl {
@@ -321,33 +321,6 @@ void RunWhereItApplies(const UtilityCall& call, RunUtility execute, DdlClass dec
   }
 }
 
-bool DropsLikeDump(Node* node) {
-  if (!IsA(node, AlterTableStmt)) {
-    return IsA(node, DropStmt);
-  }
-  const auto* command = linitial_node(AlterTableCmd, castNode(AlterTableStmt, node)->cmds);
-  return command->subtype == AT_DropConstraint ||
-         (command->subtype == AT_ColumnDefault && command->def == nullptr) ||
-         command->subtype == AT_DropIdentity;
-}
-
-// Only a dump made with --clean begins by dropping. The session ends, because pg_restore and psql
-// go on after an error.
-void RefuseCleanRestore(Node* node) {
-  static bool restoring = false;
-  const bool begins = !restoring;
-  restoring = pg::RestoresDump();
-  if (restoring && begins && DropsLikeDump(node)) {
-    ereport(
-        FATAL,
-        (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-         errmsg("cannot restore a dump with --clean at a multi-master site"),
-         errdetail("It would drop tables at all sites, and take this one out of its group."),
-         errhint("Empty the tables and restore with --data-only. For a dump of local tables alone, "
-                 "set PGOPTIONS='-c pgquorum.replicate_ddl=off'.")));
-  }
-}
-
 // Statements that take no snapshot, such as SET and LOCK, must not get one here.
 bool MayChangeSchema(Node* node) {
   return !IsA(node, ExecuteStmt) && !IsA(node, PrepareStmt) &&
@@ -362,6 +335,9 @@ bool IsReplicated(Oid table) {
 
 void Run(const UtilityCall& call, RunUtility execute) {
   Node* node = call.statement->utilityStmt;
+  if (IsA(node, VariableSetStmt) && IsOn()) {
+    RefuseRestOfCleanRestore();
+  }
   if (ExpectsNoEffect() && call.context != PROCESS_UTILITY_SUBCOMMAND) {
     RunUnchecked(call, execute);
     return;

@@ -33,19 +33,22 @@ def all_tables_are_the_users(test):
     assert servers.at("node1", WITHOUT_IDENTITY) == [("membership_lock",)]  # which is only locked
 
 
-def restore_over(cluster, *options, **arguments):
+def restore_over(cluster, *options, restoring=(), **arguments):
     """Dumps node1, deletes a row of t, and restores with --clean."""
     url, dump = cluster.node_url("node1"), cluster.directory / "dump"
     run(bindir() / "pg_dump", "-Fc", "-f", dump, *options, url)
     cluster.sql("DELETE FROM t WHERE id = 1", node="node1")
-    return run(bindir() / "pg_restore", "--clean", "--if-exists", "-d", url, dump, **arguments)
+    return run(bindir() / "pg_restore", "--clean", "--if-exists", *restoring, "-d", url, dump, **arguments)
 
 
 def a_site_refuses_a_clean_restore(test):
     sites = test.cluster(OwnedSchema).ready()
     sites.migrate("node1", "CREATE TABLE t (id serial PRIMARY KEY, up int REFERENCES t)", "INSERT INTO t VALUES (1), (2)")
-    assert "cannot restore a dump with --clean" in restore_over(sites, check=False).stderr
-    sites.settle("t")
+    sites.migrate("node1", "CREATE TABLE keyless AS SELECT 1 AS n")
+    refused = restore_over(sites, restoring=("--jobs=2", "--enable-row-security"), check=False).stderr
+    assert "cannot restore a dump with --clean" in refused and "Start another restore" in refused, refused
+    sites.settle("t", "keyless")
+    assert sites.everywhere("TABLE keyless") == [(1,)]
     assert sites.at("node2", "SELECT id, count(*) FROM t JOIN pg_constraint ON conrelid = t.tableoid AND contype IN ('p', 'f')"
                              " GROUP BY 1") == [(2, 2)]
     sites.create_local_schema("own", "node1")
