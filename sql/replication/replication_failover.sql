@@ -17,7 +17,8 @@ COMMENT ON COLUMN pgquorum_internal.site_primary.since_lsn IS 'position at which
 CREATE TABLE pgquorum_internal.site_start (
   id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
   started_at timestamptz NOT NULL UNIQUE DEFAULT pg_postmaster_start_time(),
-  since_lsn pg_lsn NOT NULL DEFAULT pg_current_wal_insert_lsn()
+  -- Where recovery ended: users may write before the start is noted.
+  since_lsn pg_lsn NOT NULL DEFAULT coalesce(pg_last_wal_replay_lsn(), pg_current_wal_insert_lsn())
 );
 
 -- NULL: that timeline does not lead here.

@@ -79,6 +79,9 @@ BEGIN
     FOR UPDATE SKIP LOCKED);
   GET DIAGNOSTICS rows = ROW_COUNT;
   DELETE FROM pgquorum_internal.updated_value WHERE coalesce(pg_xact_commit_timestamp(xmin), '-infinity') < earlier;
+  -- All sites have heard from this start since that line.
+  DELETE FROM pgquorum_internal.site_start
+  WHERE since_lsn < (SELECT since_lsn FROM pgquorum_internal.site_start WHERE started_at = pg_postmaster_start_time() AND started_at < earlier);
   DELETE FROM pgquorum_internal.copied_transaction WHERE commit_time < extract(epoch FROM line - '2000-01-01 00:00:00+00') * 1000000;
   UPDATE pgquorum_internal.replication_group SET deletions_forgotten_before = line,
     writers_before = pgquorum_internal.all_sites() || ARRAY(SELECT site_id FROM pgquorum_internal.departed_site);

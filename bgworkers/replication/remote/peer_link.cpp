@@ -17,19 +17,14 @@ extern "C" {
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/remote/conninfo.h"
-#include "pgcommon/shmem.h"
 
 namespace pgquorum::replication::server {
 
 namespace {
 
-// Tells this database from its copies, as nothing in the data could. It outlasts a restart, and the
-// failover of a cluster. A change costs only a connection back from the other sites.
+// Tells this database from its copies, as nothing in the data could. A change, as by a reboot or a
+// failover, costs only a connection back from the other sites.
 const char* SiteServerId() {
-  const shared::Root* root = shmem::Attach();
-  if (root != nullptr && root->boot.mode == shared::Mode::kMember) {
-    return psprintf("%" PRIx64 "/%u", root->boot.cluster_id, MyDatabaseId);
-  }
   char machine[37] = {};  // the clone of a machine has the same inodes
   if (FILE* file = AllocateFile("/proc/sys/kernel/random/boot_id", "r")) {
     machine[fread(machine, 1, sizeof(machine) - 1, file)] = '\0';

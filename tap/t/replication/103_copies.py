@@ -2,11 +2,12 @@
 """A copy of a site changes no live site and takes no stream. A site that is started from older files is not followed."""
 import shutil
 
-from pgquorum_tap import main
-from pgquorum_tap.cluster import run
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.migrations import OwnedSchema
+from pgquorum_tap.ports import free_ports
 from pgquorum_tap.sharding import AdminSession
-from pgquorum_tap.sites import GROUP
+from pgquorum_tap.sites import GROUP, SETTINGS, Door, Sites
 
 LEAVE = f"SELECT system.leave_replication_group('{GROUP}', force => %s)"
 REMOVE = f"SELECT system.remove_replication_site('{GROUP}', 1, force => true)"
@@ -90,5 +91,47 @@ def a_site_that_went_back_is_not_followed(test):
     assert sites.at("node1", "SELECT id FROM t") == [(1,)]
 
 
+def a_snapshot_of_a_running_site_is_not_followed(test):
+    """Its WAL passes the former end before anything of pgquorum runs."""
+    sites = two_sites(test)
+    data = sites.nodes["node2"].data
+    run(bindir() / "pg_basebackup", "-D", data.with_name("old"), "-d", sites.node_url("node2"), "-c", "fast", "--no-sync")
+    run("chown", "-R", "--reference", data, data.with_name("old"))
+    sites.at("node2", "INSERT INTO t VALUES (1)")
+    sites.settle("t")
+    sites.cut()
+    sites.stop("node2")
+    shutil.rmtree(data)
+    data.with_name("old").rename(data)
+    with open(data / "postgresql.auto.conf", "a", encoding="utf-8") as conf:
+        conf.write("pgquorum.replication_databases = ''\n")
+    sites.start("node2")
+    for _ in range(3):
+        sites.at("node2", "SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()")
+    sites.heal()
+    sites.await_value("node1", STATE, "diverged")
+
+
+def a_clone_of_a_cluster_is_a_copy(test):
+    """It has the cluster's state directory too, and is not at the site's address."""
+    alone = test.cluster(Sites, nodes=1)
+    cluster = test.cluster(nodes=1, settings={key: value for key, value in SETTINGS.items()
+                                              if key not in ("shared_preload_libraries", "fsync")})
+    name = cluster.await_primary()
+    node = cluster.nodes[name]
+    door = alone.doors["cluster"] = Door(free_ports(1), node.port)
+    alone.sql(f"SELECT system.create_replication_group('{GROUP}')")
+    cluster.sql("CREATE EXTENSION IF NOT EXISTS pgquorum")
+    cluster.sql("SELECT system.join_replication_group(%s, %s, %s)",
+                (GROUP, alone.address("node1"), f"host=127.0.0.1 port={door.port} user={cluster.account} dbname=postgres"))
+    alone.await_value("node1", STATE, "streaming")
+    door.shut()
+    cluster.stop(name)
+    run("cp", "-a", node.data.rename(node.data.with_name("original")), node.data)
+    cluster.start(name)
+    cluster.await_primary()
+    wait_for(lambda: cluster.value("SELECT last_error ~ 'as a copy of site 2' FROM system.replication_peers"), "it is refused")
+
+
 main(a_base_backup_is_inert, a_database_from_its_template_is_inert, a_copy_replaces_a_running_site_only_by_force,
-     a_site_that_went_back_is_not_followed)
+     a_site_that_went_back_is_not_followed, a_snapshot_of_a_running_site_is_not_followed, a_clone_of_a_cluster_is_a_copy)
