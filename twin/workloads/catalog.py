@@ -32,7 +32,7 @@ SELECT kind, name, nullif(parent, 0)::regclass FROM (
             WHERE typtype IN ('e', 'd') OR typrelid IN (SELECT oid FROM relations WHERE relkind = 'c')
   UNION ALL SELECT p.oid, CASE WHEN prokind = 'p' THEN 'procedure' WHEN prokind = 'a' THEN 'aggregate'
                                WHEN prorettype = 'trigger'::regtype THEN 'trigger_function' ELSE 'function' END,
-                   p.oid::regproc::text, 0
+                   regexp_replace(p.oid::regproc::text, '^pg_temp_[0-9]+', 'pg_temp'), 0  -- the number is the backend's
             FROM pg_proc p JOIN schemas s ON s.oid = pronamespace WHERE probin IS NULL AND prosrc !~ 'range_constructor'
   UNION ALL SELECT oid, 'schema', quote_ident(nspname), 0 FROM schemas WHERE nspname !~ '^(public$|pg_)'
 ) o (oid, kind, name, parent) WHERE kind IS NOT NULL ORDER BY o.oid, kind"""
