@@ -10,7 +10,7 @@ COMMENT ON TABLE pgquorum_internal.updated_value IS
 CREATE TABLE pgquorum_internal.restricted_reference (
   relation oid,
   key bytea,
-  value bigint,                              -- hash of the referenced value; the same at all sites
+  value bigint,                              -- hash of the referenced value; the same at all sites. 0: every value
   confirmed integer[] NOT NULL DEFAULT '{}', -- sites that have taken the entry
   PRIMARY KEY (relation, key, value)
 );

@@ -5,6 +5,7 @@
 extern "C" {
 #include "executor/spi.h"
 #include "utils/builtins.h"
+#include "utils/pg_lsn.h"
 }
 
 #include "bgworkers/replication/apply/adjusted_rows.h"
@@ -23,6 +24,14 @@ constexpr char kReleaseQuestion[] =
 bool IsPeerOutdated() {
   return Holds(psprintf(
       "(SELECT is_outdated FROM pgquorum_internal.replication_site WHERE site_id = %u)", g->site));
+}
+
+// Beside the link, which streams.
+const char* AskPeer(const char* query) {
+  return pg::AskAsSuperuser(
+      psprintf("SELECT pgquorum_internal.ask_site(conninfo, %s)"
+               " FROM pgquorum_internal.replication_site WHERE site_id = %u",
+               quote_literal_cstr(query), g->site));
 }
 
 void SetPeerOutdated(bool outdated) {
@@ -49,30 +58,38 @@ bool AllSitesAreCurrent() {
 void NotePeerRelease() {
   const bool outdated = g->link.AskForText(kReleaseQuestion) == nullptr;
   BeginOwnWork();
-  if (CanAdjustRows() && IsPeerOutdated() != outdated) {
-    SetPeerOutdated(outdated);
+  if (outdated && CanAdjustRows() && !IsPeerOutdated()) {
+    SetPeerOutdated(true);
   }
   EndWork();
 }
 
 void WatchPeerRelease() {
   static Stopwatch since_asked;
-  if (!g->link.is_open() || !since_asked.Lap(kAskReleaseMs)) {
+  static XLogRecPtr backlog_end = InvalidXLogRecPtr;
+  if (!g->link.is_open()) {
+    backlog_end = InvalidXLogRecPtr;  // it may fail over
     return;
   }
-  BeginOwnWork();
-  if (CanAdjustRows() && IsPeerOutdated() &&
-      Holds(psprintf("(SELECT pgquorum_internal.ask_site(conninfo, %s) IS NOT NULL"
-                     " FROM pgquorum_internal.replication_site WHERE site_id = %u)",
-                     quote_literal_cstr(kReleaseQuestion), g->site))) {
+  if (backlog_end == InvalidXLogRecPtr && since_asked.Lap(kAskReleaseMs)) {
+    BeginOwnWork();
+    if (CanAdjustRows() && IsPeerOutdated() && AskPeer(kReleaseQuestion) != nullptr) {
+      backlog_end = DatumGetLSN(DirectFunctionCall1(
+          pg_lsn_in, CStringGetDatum(AskPeer("SELECT pgquorum_internal.snapshot_end()"))));
+    }
+    EndWork();
+  }
+  if (backlog_end != InvalidXLogRecPtr && g->applied >= backlog_end) {
+    backlog_end = InvalidXLogRecPtr;
+    BeginOwnWork();
     SetPeerOutdated(false);
     // It could not tell this when the stream began.
     SPI_execute(psprintf("UPDATE pgquorum_internal.replication_site SET server_id ="
                          " pgquorum_internal.server_id_at(conninfo, site_id) WHERE site_id = %u",
                          g->site),
                 false, 0);
+    EndWork();
   }
-  EndWork();
 }
 
 }  // namespace pgquorum::replication::server

@@ -9,7 +9,8 @@ bool AllSitesAreCurrent();
 
 // For an apply worker, outside of transactions: asks its peer over the link, before it streams.
 void NotePeerRelease();
-// While it streams: asks again now and then, as long as the peer is outdated.
+// While it streams: asks again now and then, as long as the peer is outdated. It stays so until
+// all that it wrote before its update is applied here.
 void WatchPeerRelease();
 
 }  // namespace pgquorum::replication::server

@@ -218,8 +218,13 @@ int64_t HashOfValues(Oid root, const ForeignKeyRule& rule, const AttrNumber* col
 }
 
 bool IsRuledOut(Relation relation, TupleTableSlot* row, const RowReference& reference) {
-  if (reference.action == OnMissing::kDisplace ||
-      reference.rule.on_update == reference.rule.on_delete) {
+  if (reference.rule.on_update == reference.rule.on_delete) {
+    return false;
+  }
+  if (!AllSitesAreCurrent()) {
+    return CanAdjustRows();  // an outdated site does not tell a key update from a delete
+  }
+  if (reference.action == OnMissing::kDisplace) {
     return false;
   }
   slot_getallattrs(row);
@@ -255,11 +260,14 @@ List* ReferencesOf(Execution& run, TupleTableSlot* row) {
     reference->shared_hash = HashOfValues(InvalidOid, rule, rule.referencing, row);
     reference->action = OnMissing::kDisplace;
     references = lappend(references, reference);
-    if (KeyOf(relation).count > 0 && ReadSetValues(relation, *reference) && AllSitesAreCurrent()) {
+    if (KeyOf(relation).count == 0 || !ReadSetValues(relation, *reference)) {
+      continue;
+    }
+    if (AllSitesAreCurrent()) {
       cleared = lappend(cleared, reference);
       cleared = TryAction(run, row, cleared, keys.entangled) ? cleared : list_delete_last(cleared);
-      reference->restricted = IsRuledOut(relation, row, *reference);
     }
+    reference->restricted = can_change && IsRuledOut(relation, row, *reference);
   }
   return references;
 }

@@ -3,6 +3,7 @@
 #include "bgworkers/replication/apply/apply_state.h"
 
 extern "C" {
+#include "access/htup_details.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "utils/fmgroids.h"
@@ -19,6 +20,7 @@ namespace {
 
 // A peer drops an entry if its row returns for a moment, and may lose it in a failover.
 constexpr int64_t kShareAgainMs = 30'000;
+constexpr int64_t kEveryValue = 0;  // no hash
 
 }  // namespace
 
@@ -67,13 +69,17 @@ void RestrictReference(Oid table, bytea* key, int64_t value) {
 }
 
 bool IsRestricted(Oid table, const bytea* key, int64_t value) {
-  ScanKeyData keys[3];
+  ScanKeyData keys[2];
   ScanKeyInit(&keys[0], 1, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(table));
   ScanKeyInit(&keys[1], 2, BTEqualStrategyNumber, F_BYTEAEQ, PointerGetDatum(key));
-  ScanKeyInit(&keys[2], 3, BTEqualStrategyNumber, F_INT8EQ, Int64GetDatum(value));
   bool found = false;
   ForEachEntry("restricted_reference", "restricted_reference_pkey", lengthof(keys), keys,
-               [&](Relation, HeapTuple) { found = true; });
+               [&](Relation entries, HeapTuple entry) {
+                 bool is_null = false;
+                 const int64_t restricted =
+                     DatumGetInt64(heap_getattr(entry, 3, RelationGetDescr(entries), &is_null));
+                 found = found || restricted == value || restricted == kEveryValue;
+               });
   return found;
 }
 
