@@ -1,28 +1,13 @@
 #include "cli/backup/restored_server.h"
 
-#include "cli/backup/origin_configuration.h"
 #include "cli/backup/outside_configuration.h"
 #include "cli/common/console.h"
-#include "cli/config/config_text.h"
-#include "cli/config/configuration.h"
+#include "cli/node/inert_copy.h"
 #include "cli/node/node_detach.h"
 #include "cluster/identity/identity.h"
 
 namespace pgquorum::cli {
 namespace {
-
-// They would make the copy act as its origin: write to its archive or delete from it, take its
-// changes from other sites, and announce itself as its primary.
-constexpr std::pair<const char*, const char*> kSwitchedOff[] = {
-    {"archive_cleanup_command", ""},
-    {"archive_mode", "off"},
-    {"recovery_end_command", ""},
-    {"pgquorum.on_role_change", ""},
-    {"pgquorum.on_start", ""},
-    {"pgquorum.on_stop", ""},
-    {"pgquorum.replication_databases", ""},
-    {"pgquorum.trigger_file", ""},
-    {"ha.trigger_file", ""}};
 
 // A backup file has nothing from outside of the data directory.
 Status AddMissingConfiguration(const Installation& installation, const fs::path& data) {
@@ -47,29 +32,6 @@ Status AddMissingConfiguration(const Installation& installation, const fs::path&
     if (status.ok() && !Exists(data / name)) {
       Warn("the backup has no " + name + ": add your lines to the new one");
       status = WriteFile(data / name, text);
-    }
-  }
-  return status;
-}
-
-Status Override(const fs::path& data, const std::string& name, const std::string& value) {
-  const fs::path file = data / "postgresql.auto.conf";
-  const Result<std::string> text = ReadConfigFile(file);
-  return text.ok()
-             ? WriteFile(file, text.value() + "\n" + name + " = " + QuoteSetting(value) + "\n")
-             : text.status();
-}
-
-Status SwitchOffOutwardWork(const fs::path& data) {
-  const auto configured = OriginParameters(data);
-  Status status;
-  for (const auto& [name, off] : kSwitchedOff) {
-    // An included file that is missing here could set any of them.
-    if (status.ok() && (!configured.ok() || (configured.value().contains(name) &&
-                                             configured.value().at(name) != off))) {
-      Warn(std::string("postgresql.auto.conf sets ") + name + " to " + QuoteSetting(off) +
-           ", so that this copy does not disturb its origin");
-      status = Override(data, name, off);
     }
   }
   return status;
@@ -108,7 +70,7 @@ Status MakeOrdinaryServer(const AuxiliaryServer& server, const RecoveryPlace& pl
   status = status.ok() ? SwitchOffOutwardWork(data) : status;
   if (status.ok() && server.has_fusion()) {
     Say("the fusion tables are in " + place.fusion_storage.string());
-    status = Override(data, "pgquorum.fusion_storage", place.fusion_storage);
+    status = OverrideSetting(data, "pgquorum.fusion_storage", place.fusion_storage);
   }
   // Last: until then a member's start guard keeps the copy from starting.
   return status.ok() && Exists(data / identity::kMarkerFile) ? DetachCopy(data) : status;

@@ -1,0 +1,17 @@
+// Settings that keep a copy of a server from acting as its origin.
+#pragma once
+
+#include <string>
+
+#include "base/status.h"
+#include "cli/common/files.h"
+
+namespace pgquorum::cli {
+
+// Appends it to postgresql.auto.conf, where it outranks all other files.
+Status OverrideSetting(const fs::path& data, const std::string& name, const std::string& value);
+
+// Archiving, callbacks and multi-master replication. Warns of each setting that it changes.
+Status SwitchOffOutwardWork(const fs::path& data);
+
+}  // namespace pgquorum::cli
