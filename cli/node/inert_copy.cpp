@@ -46,4 +46,15 @@ Status SwitchOffOutwardWork(const fs::path& data) {
   return status;
 }
 
+Status MakeInertBeforeRecovery(const fs::path& data) {
+  Status status = SwitchOffOutwardWork(data);
+  if (status.ok()) {
+    Warn(
+        "postgresql.auto.conf sets max_logical_replication_workers to 0, so that no subscription "
+        "takes its origin's changes; disable those before you reset it");
+    status = OverrideSetting(data, "max_logical_replication_workers", "0");
+  }
+  return status;
+}
+
 }  // namespace pgquorum::cli

@@ -14,4 +14,8 @@ Status OverrideSetting(const fs::path& data, const std::string& name, const std:
 // Archiving, callbacks and multi-master replication. Warns of each setting that it changes.
 Status SwitchOffOutwardWork(const fs::path& data);
 
+// The same, and subscriptions, for a copy that is not recovered yet: its catalog cannot be changed,
+// and its WAL may enable any subscription.
+Status MakeInertBeforeRecovery(const fs::path& data);
+
 }  // namespace pgquorum::cli

@@ -4,6 +4,7 @@
 
 #include "cli/config/config_text.h"
 #include "cli/common/server.h"
+#include "cli/node/inert_copy.h"
 #include "cluster/identity/copy_check.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/mark.h"
@@ -15,6 +16,7 @@ namespace {
 struct DetachOptions {
   std::string data;
   bool force = false;
+  bool last_member = false;
   bool dry_run = false;
 };
 
@@ -28,10 +30,17 @@ bool HasOwnServer(const fs::path& data) {
   return fs::equivalent("/proc/" + std::to_string(running->pid) + "/cwd", data, error) || error;
 }
 
-// Detaching the member itself would let it write beside the cluster's primary.
-Status CheckIsCopy(const fs::path& data, const std::string& state) {
+// Detaching the member itself would let it write beside the cluster's primary, and a copy that
+// passed for the last member would act as its origin.
+Status CheckIntent(const fs::path& data, const std::string& state, const DetachOptions& options) {
   const bool has_state = !state.empty() && Exists(fs::path(state) / identity::kIdentityFile);
-  if (has_state ? boot::FindOriginal(state, data).has_value() : Exists(data / "backup_label")) {
+  const bool is_copy =
+      has_state ? boot::FindOriginal(state, data).has_value() : Exists(data / "backup_label");
+  if (is_copy && options.last_member) {
+    return WrongState(data.string() + " is a copy of a member's data directory")
+        .WithHint("Leave out --last-member.");
+  }
+  if (is_copy || options.force || options.last_member) {
     return Status::Ok();
   }
   return WrongState(data.string() + (has_state ? " is" : " may be") +
@@ -40,7 +49,8 @@ Status CheckIsCopy(const fs::path& data, const std::string& state) {
                             : "It has no backup_label, and its state directory is not here.")
       .WithHint(
           "A detached server accepts writes that the cluster never sees. If this is a copy, or "
-          "the node has left the cluster for good, add --force.");
+          "the node has left the cluster for good, add --force. If it was the primary of a "
+          "cluster that is stopped for good, add --last-member.");
 }
 
 // The text without those lines of pgquorum's block that lead to the member's keys or state. The
@@ -139,10 +149,14 @@ Status NodeDetach(const DetachOptions& options) {
     return WrongState("the server of " + data.string() + " is running")
         .WithHint("Stop it first: pgquorum node stop --data " + data.string());
   }
-  Status status = options.force ? Status::Ok() : CheckIsCopy(data, StateDirectoryOfCopy(data));
+  Status status = CheckIntent(data, StateDirectoryOfCopy(data), options);
   if (status.ok() && options.dry_run) {
     Say("would detach " + data.string());
     return status;
+  }
+  // First: until it is detached, the start guard keeps the copy from starting.
+  if (status.ok() && !options.last_member) {
+    status = MakeInertBeforeRecovery(data);
   }
   if (status.ok()) {
     status = DetachCopy(data);
@@ -150,7 +164,9 @@ Status NodeDetach(const DetachOptions& options) {
   if (status.ok()) {
     Say(data.string() + " is detached and starts as an ordinary " +
         (Exists(data / boot::kStandbySignalFile) ? "standby" : "server") +
-        "; check its port, listen_addresses and archive_command first");
+        (options.last_member
+             ? "; its subscriptions and archiving go on, so never start another member"
+             : "; check its port and listen_addresses first"));
   }
   return status;
 }
@@ -170,6 +186,9 @@ void AddDetachVerb(CLI::App* node, Action& action) {
   // Not from PGDATA, which on a member's machine names the member.
   verb->add_option("--data", options->data, "Data directory of the copy")->required();
   verb->add_flag("--force", options->force, "Also if it is, or may be, the member's own directory");
+  verb->add_flag("--last-member", options->last_member,
+                 "It was the primary of a cluster that is stopped for good: keep its subscriptions "
+                 "and archiving");
   verb->add_flag("--dry-run", options->dry_run, "Check without changing anything");
   verb->callback(
       [&action, options] { action = [options] { return Finish(NodeDetach(*options)); }; });

@@ -6,6 +6,7 @@ import subprocess
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.lone_member import ACCOUNT, Server, run
+from pgquorum_tap.stock import StockCluster
 
 NODE = "node1"
 GUARD = "pgquorum is missing from shared_preload_libraries"
@@ -104,6 +105,30 @@ def a_base_backup_is_recovered_to_a_point_in_time(test, cluster):
     assert copy.sql("TABLE dropped", cluster.account) == [(1,)]
 
 
+def only_the_last_member_keeps_subscribing_and_archiving(test, _):
+    publisher = test.cluster(StockCluster, nodes=1, settings={"wal_level": "logical"})
+    cluster = test.cluster(nodes=1, settings={"archive_mode": "on", "archive_command": "true",
+                                              "wal_retrieve_retry_interval": "100ms"})
+    node, copy, last = cluster.nodes[NODE], scratch_server(test), Server(cluster.nodes[NODE].data.parent)
+    test.on_end(last.stop)
+    publisher.sql("CREATE TABLE t (i int); CREATE PUBLICATION p FOR TABLE t")
+    cluster.sql("CREATE TABLE t (i int)")
+    cluster.sql("CREATE SUBSCRIPTION s CONNECTION %s PUBLICATION p WITH (copy_data = false)", (publisher.url(),))
+    cluster.stop(NODE)
+    publisher.sql("INSERT INTO t VALUES (1)")
+    subprocess.run(["cp", "-a", node.data, copy.data], check=True)
+    assert "is a copy" in pgquorum("node", "detach", "--data", copy.data, "--last-member", check=False).stderr
+    assert "max_logical_replication_workers" in pgquorum("node", "detach", "--data", copy.data).stderr
+    assert "go on" in pgquorum("node", "detach", "--data", last.data, "--last-member").stderr
+    for server in (copy, last):  # the copy has the first chance to take the slot
+        server.settings("unix_socket_directories = ''")
+        server.start()
+    wait_for(lambda: last.sql("TABLE t", cluster.account) == [(1,)], "the last member gets the row")
+    assert last.sql("SHOW archive_mode", cluster.account) == [("on",)]
+    assert copy.sql("""SELECT current_setting('archive_mode'), (SELECT count(*) FROM t), count(*) FROM pg_stat_activity
+                       WHERE backend_type ~ '^logical replication'""", cluster.account) == [("off", 0, 0)]
+
+
 def pg_upgrade_leaves_a_stopped_primary_as_it_was(test, cluster):
     """It starts the old server with -b, once for --check and once more to upgrade."""
     data, old = cluster.nodes[NODE].data, scratch_server(test)
@@ -116,4 +141,4 @@ def pg_upgrade_leaves_a_stopped_primary_as_it_was(test, cluster):
 
 main(without_the_library_it_does_not_start, with_another_configuration_it_is_a_standby,
      a_copy_beside_its_stopped_original_must_be_detached, a_base_backup_is_recovered_to_a_point_in_time,
-     pg_upgrade_leaves_a_stopped_primary_as_it_was, shared=one_node)
+     only_the_last_member_keeps_subscribing_and_archiving, pg_upgrade_leaves_a_stopped_primary_as_it_was, shared=one_node)
