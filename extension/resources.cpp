@@ -108,6 +108,16 @@ List* ReplicationDatabases() {
 
 }  // namespace
 
+bool IsReplicationDatabase(const char* name) {
+  const List* databases = ReplicationDatabases();
+  for (int i = 0; i < list_length(databases); ++i) {
+    if (strcmp(static_cast<const char*>(list_nth(databases, i)), name) == 0) {
+      return true;
+    }
+  }
+  return false;
+}
+
 int WorkersNeeded(bool member) {
   int needed = 0;
   for (const Worker& worker : kWorkers) {

@@ -35,4 +35,7 @@ void RequestSharedMemory();
 // How many workers the server of this kind needs.
 int WorkersNeeded(bool member);
 
+// Whether pgquorum.replication_databases lists it.
+bool IsReplicationDatabase(const char* name);
+
 }  // namespace pgquorum::resources

@@ -26,6 +26,7 @@ extern "C" {
 #include "extension/member/sender_reserve.h"
 #include "extension/member/stream_compression.h"
 #include "extension/member/tablespace_guard.h"
+#include "extension/member/vacate_database.h"
 #include "extension/resources.h"
 #include "pgcommon/compat_storage.h"
 #include "pgcommon/guard.h"
@@ -113,6 +114,7 @@ bool GateUtility(UtilityCall& call) {
   if (IsA(node, CopyStmt)) {
     leader_reads::Confirm();
   }
+  VacateDatabase(node);
   return false;
 }
 

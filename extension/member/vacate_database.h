@@ -1,0 +1,16 @@
+// PostgreSQL copies, renames or moves a database only while nobody else is connected to it. The
+// workers of a site or coordinator give way, as autovacuum does, and come back by themselves.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "nodes/nodes.h"
+}
+
+namespace pgquorum::hooks {
+
+// Before any utility statement. Raises 55006 for a new name that would leave a site without workers.
+void VacateDatabase(Node* statement);
+
+}  // namespace pgquorum::hooks
