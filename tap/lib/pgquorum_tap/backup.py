@@ -161,3 +161,23 @@ def query_copy(data, account, query):
         with psycopg2.connect(host="127.0.0.1", port=port, user=account, dbname="postgres").cursor() as cursor:
             cursor.execute(query)
             return cursor.fetchall()
+
+
+def detached_backup(cluster, node, data):
+    """A base backup of the node, after node detach."""
+    place = cluster.nodes[node]
+    rules = place.data / "pg_hba.conf"
+    rules.write_text(f"host replication {cluster.account} {place.host}/32 trust\n{rules.read_text()}")
+    loaded = cluster.value("SELECT pg_conf_load_time()", node=node)
+    cluster.sql("SELECT pg_reload_conf()", node=node)
+    wait_for(lambda: cluster.value("SELECT pg_conf_load_time()", node=node) > loaded, "the rule is loaded")
+    run(*as_server(bindir() / "pg_basebackup", "-wN", "-c", "fast", "-d", cluster.node_url(node), "-D", data), cwd="/")
+    pgquorum("node", "detach", "--data", data)
+    return data
+
+
+@contextlib.contextmanager
+def copy_url(data, account):
+    """As running_copy(), but gives the superuser's URL."""
+    with running_copy(data) as port:
+        yield f"postgresql://{account}@127.0.0.1:{port}/postgres"

@@ -19,6 +19,9 @@ SETTINGS = {"shared_preload_libraries": "pgquorum", "wal_level": "logical", "tra
             "wal_sender_timeout": "5s", "pgquorum.replication_tombstone_interval": 0}
 if "PGQUORUM_APPLIERS" in os.environ:  # every test can run with several, see docs/internals/testing.md
     SETTINGS |= {"pgquorum.replication_appliers": os.environ["PGQUORUM_APPLIERS"], "max_worker_processes": 60}
+# For a site that is a cluster.
+CLUSTER_SETTINGS = {name: value for name, value in SETTINGS.items()
+                    if name not in ("shared_preload_libraries", "fsync", "wal_sender_timeout")}
 
 
 def _working_directories():
