@@ -5,6 +5,7 @@ All come from files of the repository, so that they can be made, and checked, wi
 
 import pathlib
 
+import combinations
 import conformancelib
 import sqlobjects
 import statetable
@@ -98,6 +99,8 @@ def all_pages(root, settings, states):
              "reference/sql.md": sql_page(root)}
     if pathlib.Path(root, statetable.TABLE).exists():
         pages["reference/agent.md"] = statetable.page(root)
+    if pathlib.Path(root, combinations.LIST).exists():
+        pages["reference/combinations.md"] = combinations.page(root)
     if pathlib.Path(root, "conformance/ids.txt").exists():
         pages["conformance.md"] = conformancelib.page(root)
     return pages
