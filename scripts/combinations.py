@@ -33,7 +33,7 @@ class Combinations:
         return cls(document.pop("capabilities"), document)
 
     def entry(self, first: str, second: str) -> dict[str, str]:
-        return self.pairs.get(first, {}).get(second) or self.pairs.get(second, {}).get(first, {})
+        return self.pairs.get(second, {}).get(first, {}) | self.pairs.get(first, {}).get(second, {})
 
     def cell(self, first: str, second: str) -> str:
         entry = self.entry(first, second)

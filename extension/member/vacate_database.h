@@ -10,7 +10,7 @@ extern "C" {
 
 namespace pgquorum::hooks {
 
-// Before any utility statement. Raises 55006 for a new name that would leave a site without workers.
+// Before any utility statement. Raises 55006 for a rename that would cost a site its workers.
 void VacateDatabase(Node* statement);
 
 }  // namespace pgquorum::hooks
