@@ -15,6 +15,9 @@ struct GroupSlot {
   std::atomic<uint64_t> settled;
   std::atomic<uint64_t> timeline;   // of the primary that the resolver reached last
   std::atomic<int64_t> written_us;  // the last commit that the watermark lacks; 0: none
+  // Where the group's WAL has its latest commit (extension/sharding/commit_position.h).
+  std::atomic<uint64_t> commit_timeline;
+  std::atomic<uint64_t> commit_lsn;
 };
 
 // A database that has shard groups.
@@ -39,6 +42,9 @@ struct CoordinatorSlot {
   std::atomic<int64_t> deadlocks;
 };
 
+// A verdict on the groups' backups is empty if all is well, this, or a problem.
+inline constexpr char kBackupsStarting[] = "starting";
+
 struct SharedMemory {
   std::atomic<bool> launched;  // false asks the consensus worker to start missing resolvers
   // The consensus worker's: Coordinator::lossless_since, and then the epoch for which that holds.
@@ -46,6 +52,12 @@ struct SharedMemory {
   std::atomic<uint64_t> judged_epoch;
   std::atomic<int> copy_percent;  // the share of time in which a joining follower copies; 0: all
   std::array<CoordinatorSlot, 16> coordinators;
+
+  // The check of the groups' backups. Its worker writes `backup_verdict` while `has_backup_verdict`
+  // is false, and the consensus worker reads it while that is true.
+  std::atomic<bool> backup_check_wanted;
+  std::atomic<bool> has_backup_verdict;
+  std::array<char, 512> backup_verdict;
 
   // Over all databases; -1 if none has shard groups.
   int64_t Sum(std::atomic<int64_t> CoordinatorSlot::*figure) const {

@@ -1,6 +1,7 @@
 // The C functions of sql/sharding/catalog.sql.
 #include "pgcommon/remote/conninfo.h"
 #include "extension/sharding/codec.h"
+#include "extension/sharding/commit_position.h"
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/remote_error.h"
@@ -10,6 +11,7 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "utils/pg_lsn.h"
 }
 
 #include <cinttypes>
@@ -42,6 +44,7 @@ PGQUORUM_FUNCTION(pgquorum_fragment) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_shard_call) {
+  ReportCommitPositions();
   PG_RETURN_BYTEA_P(ServeRequest(PG_GETARG_BYTEA_PP(0)));
 }
 
@@ -49,6 +52,22 @@ PGQUORUM_FUNCTION(pgquorum_shard_timeline) {
   static_cast<void>(fcinfo);
   RequireServingPrimary();
   PG_RETURN_INT64(GetWALInsertionTimeLine());
+}
+
+PGQUORUM_FUNCTION(pgquorum_shard_has_commit) {
+  RequireServingPrimary();
+  PG_RETURN_BOOL(HasCommit(static_cast<TimeLineID>(PG_GETARG_INT64(0)), PG_GETARG_LSN(1)));
+}
+
+PGQUORUM_FUNCTION(pgquorum_unrecorded_commit) {
+  return TextOrNull(fcinfo, UnrecordedCommit(GroupArgument(fcinfo)));
+}
+
+PGQUORUM_FUNCTION(pgquorum_forget_commit_position) {
+  GroupSlot& slot = SlotOfGroup(GroupArgument(fcinfo));
+  slot.commit_lsn = 0;
+  slot.commit_timeline = 0;
+  PG_RETURN_VOID();
 }
 
 PGQUORUM_FUNCTION(pgquorum_at_group) {

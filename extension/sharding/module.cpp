@@ -1,4 +1,5 @@
 // Entry point of the module of distributed tables.
+#include "extension/sharding/commit_position.h"
 #include "extension/sharding/plan/paths.h"
 #include "extension/sharding/plan/pushdown.h"
 #include "extension/sharding/plan/scan_node.h"
@@ -30,7 +31,9 @@ void AfterGate(XactEvent event) {
     ResetTransactionSnapshot();
     ResetRowState();
   }
-  if (event == XACT_EVENT_ABORT) {
+  if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE) {
+    ReportCommitPosition();
+  } else if (event == XACT_EVENT_ABORT) {
     EndServedTransaction(false);
     ForgetRows(false);
     ForgetUpsert();

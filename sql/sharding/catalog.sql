@@ -48,7 +48,12 @@ CREATE TABLE pgquorum_internal.shard_decision (
 CREATE TABLE pgquorum_internal.shard_contact (
   key text PRIMARY KEY,
   watermark timestamptz NOT NULL DEFAULT '-infinity',  -- see shard_identity
-  refusal text
+  refusal text,
+  -- Whom it served then. A copy of this database has another cluster or OID.
+  coordinator text,
+  cluster_id text,
+  database oid,
+  lossless_since bigint
 ) USING heap;
 
 -- The rows of a table with this key may lie only at these groups.

@@ -60,7 +60,7 @@ $$;
 -- A NULL watermark leaves it as it is.
 CREATE FUNCTION pgquorum_internal.record_shard_contact(group_id integer, new_watermark timestamptz, new_refusal text) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET lock_timeout = '10ms' AS $$
-  INSERT INTO pgquorum_internal.shard_contact
+  INSERT INTO pgquorum_internal.shard_contact (key, watermark, refusal)
   SELECT key, coalesce(new_watermark, '-infinity'), new_refusal FROM pgquorum_internal.shard_group LEFT JOIN pgquorum_internal.shard_contact USING (key)
   WHERE id = group_id AND (new_watermark IS NOT NULL OR refusal IS DISTINCT FROM new_refusal)
   ON CONFLICT (key) DO UPDATE SET watermark = coalesce(new_watermark, shard_contact.watermark), refusal = new_refusal
@@ -119,7 +119,8 @@ BEGIN
   source := (SELECT min(id) FROM pgquorum_internal.shard_group WHERE active);
   INSERT INTO pgquorum_internal.shard_group SELECT g.*;
   PERFORM pgquorum_internal.mark_database(true);
-  PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.reset_group(g.id, true);
+  PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.forget_commit_position(g.id),
+          pgquorum_internal.reset_group(g.id, true);
   PERFORM pgquorum_internal.at_group(g.id, 'SELECT pgquorum_internal.shard_create_chunk(-1)');
   FOR t IN SELECT * FROM pgquorum_internal.shard_table WHERE key = 0 LOOP
     RAISE NOTICE 'copying reference table %', t.relid::regclass;
@@ -183,51 +184,6 @@ CREATE FUNCTION system.alter_shard_group(name text, conninfo text) RETURNS void 
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT system.alter_shard_group(name, conninfo, false) $$;
 COMMENT ON FUNCTION system.alter_shard_group(text, text) IS 'changes the address or the password of a shard group';
 
-CREATE FUNCTION pgquorum_internal.check_adoption(g pgquorum_internal.shard_group, force boolean) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  known CONSTANT timestamptz := (SELECT watermark FROM pgquorum_internal.shard_contact WHERE key = g.key);
-  facts CONSTANT jsonb := pgquorum_internal.inspect_group(g);
-  -- A running coordinator's resolver is always connected. A group of release 0.2.0 does not say whom it serves.
-  rivals CONSTANT text := format(
-    'SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE %L AND application_name NOT LIKE %L',
-    format('pgquorum shard %s.%%', coalesce(facts ->> 'coordinator', '%')),
-    format('pgquorum shard %s.%%', pgquorum_internal.coordinator_state()::jsonb ->> 'id'));
-BEGIN
-  IF force IS NOT TRUE AND pgquorum_internal.ask_group_alone(g, rivals) <> '0' THEN
-    RAISE object_in_use USING MESSAGE = format('shard group "%s" serves a running coordinator', g.name),
-      DETAIL = 'That coordinator would lose the group.',
-      HINT = 'On a copy, first give the addresses of the copied groups to system.alter_shard_group(). '
-             'To replace that coordinator, stop it, or pass force => true.';
-  ELSIF coalesce(facts ->> 'watermark', '-infinity')::timestamptz < known THEN
-    IF force IS NOT TRUE THEN
-      RAISE object_not_in_prerequisite_state USING MESSAGE = format('shard group "%s" has gone back in time', g.name),
-        DETAIL = format('It lacks what it had committed at %s.', known),
-        HINT = 'Restore the coordinator and all groups to one restore point, or accept the loss with force => true.';
-    END IF;
-    RAISE WARNING 'shard group "%" has lost commits', g.name USING DETAIL = 'Its rows may not agree with those elsewhere.',
-      HINT = 'Check foreign keys, and load the reference tables again after TRUNCATE.';
-    DELETE FROM pgquorum_internal.shard_contact WHERE key = g.key;
-  END IF;
-END
-$$;
-
-CREATE FUNCTION system.adopt_shard_groups(force boolean) RETURNS void SECURITY DEFINER
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  PERFORM pgquorum_internal.begin_chunk_change();
-  PERFORM pgquorum_internal.check_adoption(g, force) FROM pgquorum_internal.shard_group g WHERE active;
-  PERFORM pgquorum_internal.bind_group(g), pgquorum_internal.reset_group(id, false) FROM pgquorum_internal.shard_group g WHERE active;
-  RAISE LOG 'pgquorum: "%" has adopted the shard groups', session_user;
-END
-$$;
-COMMENT ON FUNCTION system.adopt_shard_groups(boolean) IS 'with force, also groups that serve a running coordinator or have lost commits';
-
-CREATE FUNCTION system.adopt_shard_groups() RETURNS void SECURITY DEFINER
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT system.adopt_shard_groups(false) $$;
-COMMENT ON FUNCTION system.adopt_shard_groups() IS
-  'after a restore, a forced quorum or the promotion of a standby cluster: makes the groups serve this coordinator and refuse the former';
-
 CREATE FUNCTION pgquorum_internal.forget_group(g pgquorum_internal.shard_group) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -283,8 +239,8 @@ REVOKE ALL ON FUNCTION system.add_shard_group(text, text, boolean, boolean), sys
   system.adopt_shard_groups(), system.remove_shard_group(text, boolean) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.add_shard_group(text, text, boolean, boolean), system.alter_shard_group(text, text),
   system.adopt_shard_groups(), system.remove_shard_group(text, boolean) TO pgquorum_admin;
-REVOKE ALL ON FUNCTION pgquorum_internal.record_shard_contact, pgquorum_internal.original_group_answers, pgquorum_internal.check_adoption,
-  system.alter_shard_group(text, text, boolean), system.adopt_shard_groups(boolean) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION system.alter_shard_group(text, text, boolean), system.adopt_shard_groups(boolean) TO pgquorum_admin;
+REVOKE ALL ON FUNCTION pgquorum_internal.record_shard_contact, pgquorum_internal.original_group_answers,
+  system.alter_shard_group(text, text, boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.alter_shard_group(text, text, boolean) TO pgquorum_admin;
 REVOKE ALL ON system.shard_groups FROM PUBLIC;
 GRANT SELECT ON system.shard_groups TO pgquorum_monitor;

@@ -8,16 +8,16 @@ CREATE TABLE pgquorum_internal.shard_owned (chunk integer PRIMARY KEY) USING hea
 CREATE TABLE pgquorum_internal.shard_identity (
   only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one),
   cluster_id text NOT NULL,
-  cluster_name text NOT NULL,
   database oid NOT NULL,
-  watermark timestamptz NOT NULL DEFAULT '-infinity'  -- rises after writes; the coordinator remembers it
+  watermark timestamptz NOT NULL DEFAULT '-infinity',  -- rises after writes; the coordinator remembers it
+  bound_at timestamptz NOT NULL DEFAULT now()          -- to its present coordinator
 ) USING heap;
 
 CREATE FUNCTION pgquorum_internal.shard_record_identity() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  INSERT INTO pgquorum_internal.shard_identity (cluster_id, cluster_name, database)
-  SELECT cluster_id, cluster_name, oid FROM system.node_status, pg_database WHERE datname = current_database() AND cluster_id IS NOT NULL
-  ON CONFLICT (only_one) DO UPDATE SET cluster_id = excluded.cluster_id, cluster_name = excluded.cluster_name, database = excluded.database
+  INSERT INTO pgquorum_internal.shard_identity (cluster_id, database)
+  SELECT cluster_id, oid FROM system.node_status, pg_database WHERE datname = current_database() AND cluster_id IS NOT NULL
+  ON CONFLICT (only_one) DO UPDATE SET cluster_id = excluded.cluster_id, database = excluded.database
 $$;
 
 -- A standby cluster is no copy: the pair decides which of the two is the primary.
@@ -29,7 +29,7 @@ BEGIN
   IF bound.database <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN
     RETURN true;
   ELSIF bound.cluster_id <> (SELECT cluster_id FROM system.node_status) THEN
-    RETURN NOT EXISTS (SELECT FROM system.dr_status WHERE partner = bound.cluster_name);
+    RETURN NOT EXISTS (SELECT FROM pgquorum_internal.pair_partner() WHERE cluster_id = bound.cluster_id);
   END IF;
   RETURN false;
 END
@@ -52,13 +52,14 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
                FROM pg_database d WHERE datname = current_database()),
     'prepares', current_setting('max_prepared_transactions') <> '0',
     'asynchronous', count(*) > 1 AND (SELECT required_acks = 0 FROM system.write_gate),
-    'hosts', string_agg(host, ',' ORDER BY node_id), 'ports', string_agg(port::text, ',' ORDER BY node_id),
+    'hosts', concat_ws(',', string_agg(host, ',' ORDER BY node_id), min(partner.hosts)),
+    'ports', concat_ws(',', string_agg(port::text, ',' ORDER BY node_id), min(partner.ports)),
     'nodes', array_agg(node_id ORDER BY node_id)::text, 'primary', min(node_id) FILTER (WHERE is_self),
     'key', (SELECT key FROM pgquorum_internal.shard_binding),
     'coordinator', (SELECT coordinator FROM pgquorum_internal.shard_binding),
     'is_copy', pgquorum_internal.shard_is_copy(), 'watermark', (SELECT watermark FROM pgquorum_internal.shard_identity),
     'chunks', ARRAY(SELECT chunk FROM pgquorum_internal.shard_owned ORDER BY 1))
-  FROM system.cluster_members WHERE role IS DISTINCT FROM 'witness'
+  FROM system.cluster_members LEFT JOIN pgquorum_internal.pair_partner() partner ON true WHERE role IS DISTINCT FROM 'witness'
 $$;
 
 -- The sessions of coordinators. Their application name ends with "coordinator.epoch pid". `busy` leaves out the resolver,
@@ -99,6 +100,7 @@ BEGIN
   END IF;
   bound.key := coalesce(known_key, gen_random_uuid()::text);
   PERFORM pgquorum_internal.shard_rebind(bound.key, new_coordinator, new_epoch), pgquorum_internal.shard_record_identity();
+  UPDATE pgquorum_internal.shard_identity SET bound_at = now();
   RETURN bound.key;
 END
 $$;
@@ -117,8 +119,9 @@ BEGIN
       HINT = 'Correct its address with system.alter_shard_group().';
   ELSIF bound.coordinator <> own_coordinator OR bound.epoch > own_epoch THEN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'the shard group serves another coordinator, or a later primary',
+      DETAIL = format('It was last added or adopted at %s.', (SELECT bound_at FROM pgquorum_internal.shard_identity)),
       HINT = 'On a restored coordinator, first give it the restored groups with system.alter_shard_group(). Then, as after a forced '
-             'quorum or the promotion of a standby cluster, call system.adopt_shard_groups().';
+             'quorum or promotion, call system.adopt_shard_groups(). If a copy has taken the group, it may have changed its rows.';
   ELSIF pgquorum_internal.shard_is_copy() THEN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'the database is a copy of the shard group',
       DETAIL = 'It may lack its part of committed transactions.',
@@ -132,13 +135,18 @@ BEGIN
 END
 $$;
 
--- Follows shard_hello(), with the highest watermark that the coordinator knows.
-CREATE FUNCTION pgquorum_internal.shard_check_watermark(known timestamptz) RETURNS void SECURITY DEFINER
+-- Whether this server's history has the WAL of that timeline up to there.
+CREATE FUNCTION pgquorum_internal.shard_has_commit(timeline bigint, lsn pg_lsn) RETURNS boolean STRICT
+LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_has_commit';
+
+-- Follows shard_hello(), with the highest watermark that the coordinator knows, and the last commit since.
+CREATE FUNCTION pgquorum_internal.shard_check_watermark(known timestamptz, latest jsonb) RETURNS void SECURITY DEFINER
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF NOT EXISTS (SELECT FROM pgquorum_internal.shard_identity WHERE watermark >= known) THEN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.shard_identity WHERE watermark >= known)
+     OR NOT pgquorum_internal.shard_has_commit((latest -> 'timeline')::bigint, (latest ->> 'lsn')::pg_lsn) THEN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'the shard group has gone back in time',
-      DETAIL = format('It lacks what it had committed at %s.', known),
+      DETAIL = format('It lacks what it had committed at %s.', coalesce((latest ->> 'time')::timestamptz, known)),
       HINT = 'Restore the coordinator and all groups to one restore point, or accept the loss with system.adopt_shard_groups(force => true).';
   END IF;
 END
@@ -299,5 +307,6 @@ GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_call, pgquorum_internal.shard_
   pgquorum_internal.shard_tables, pgquorum_internal.shard_drop_chunk, pgquorum_internal.shard_create_chunk,
   pgquorum_internal.shard_define_column, pgquorum_internal.shard_define, pgquorum_internal.shard_sizes TO pgquorum_shard;
 REVOKE ALL ON FUNCTION pgquorum_internal.shard_record_identity, pgquorum_internal.shard_is_copy, pgquorum_internal.shard_check_watermark,
-  pgquorum_internal.shard_advance_watermark FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_check_watermark, pgquorum_internal.shard_advance_watermark TO pgquorum_shard;
+  pgquorum_internal.shard_has_commit, pgquorum_internal.shard_advance_watermark FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_check_watermark, pgquorum_internal.shard_has_commit,
+  pgquorum_internal.shard_advance_watermark TO pgquorum_shard;

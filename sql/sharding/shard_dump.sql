@@ -29,7 +29,7 @@ SELECT pg_catalog.pg_extension_config_dump('system.shard_group_dump', 'UNION ALL
 CREATE FUNCTION pgquorum_internal.restore_shard_binding() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  INSERT INTO pgquorum_internal.shard_identity VALUES (true, '', '', 0, NEW.watermark);
+  INSERT INTO pgquorum_internal.shard_identity VALUES (true, '', 0, NEW.watermark);
   INSERT INTO pgquorum_internal.shard_binding VALUES (NEW.key, NEW.coordinator, NEW.epoch);
   INSERT INTO pgquorum_internal.shard_owned SELECT unnest(NEW.chunks);
   RETURN NULL;

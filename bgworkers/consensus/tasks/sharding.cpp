@@ -16,7 +16,9 @@ uint64_t LosslessSince(const failover::ClusterState& cluster) {
   for (const failover::HistoryEntry& entry : cluster.history()) {
     if (entry.epoch.generation == now.generation) {
       recorded_since = std::min(recorded_since, entry.epoch.number);
-      if (entry.reason == Reason::kForced || entry.reason == Reason::kRegionLost) {
+      // The other cluster of the pair may have lost decisions of this one's earlier epochs.
+      if (entry.reason == Reason::kForced || entry.reason == Reason::kRegionLost ||
+          IsPartnerNode(entry.from)) {
         last_loss = std::max(last_loss, entry.epoch.number);
       }
     }

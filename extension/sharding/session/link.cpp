@@ -1,5 +1,7 @@
 #include "extension/sharding/session/link.h"
 
+#include "extension/sharding/commit_position.h"
+
 #include <cinttypes>
 
 namespace pgquorum::sharding {
@@ -48,14 +50,19 @@ bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures) {
                       open(psprintf("host=%s port=%s hostaddr=''", address.hosts, address.ports)));
 }
 
-bool Link::OpenGroup(const GroupAddress& address, StringInfo failures) {
+bool Link::OpenGroup(int group, StringInfo failures) {
+  const GroupAddress address = AddressOf(group);
   if (!OpenPrimary(address, failures)) {
     return false;
   }
+  // In this order: the resolver records a watermark before it forgets the commit.
+  const char* latest = UnrecordedCommit(group);
   const char* watermark = KnownWatermark(address);
-  const char* check = watermark == nullptr
-                          ? ""
-                          : psprintf(", pgquorum_internal.shard_check_watermark('%s')", watermark);
+  const char* check =
+      watermark == nullptr
+          ? ""
+          : psprintf(", pgquorum_internal.shard_check_watermark('%s', %s)", watermark,
+                     latest == nullptr ? "NULL" : quote_literal_cstr(latest));
   if (!Run(psprintf("SELECT pgquorum_internal.shard_hello(%s, '%" PRIx64 "', %" PRIu64 ")%s",
                     quote_literal_cstr(address.key), Self().id, Self().epoch, check),
            kGreetingMs)) {
@@ -66,6 +73,10 @@ bool Link::OpenGroup(const GroupAddress& address, StringInfo failures) {
   fingerprint_ = address.Fingerprint();
   timeline_ = PQntuples(result()) == 1 ? strtou64(PQgetvalue(result(), 0, 0), nullptr, 10) : 0;
   return true;
+}
+
+bool Link::refused() const {
+  return remote::ErrorCode(result()) == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 }
 
 void Link::SendRequest(std::string_view first, std::string_view second) {

@@ -19,7 +19,8 @@ class Link : public remote::Connection {
   // To a group's primary, as pgquorum_shard.
   bool OpenPrimary(const GroupAddress& address, StringInfo failures);
   // The same, and the group accepts this coordinator. A refusal stays in result().
-  bool OpenGroup(const GroupAddress& address, StringInfo failures);
+  bool OpenGroup(int group, StringInfo failures);
+  bool refused() const;
   // Of the server, when OpenGroup() reached it; else 0.
   uint64 timeline() const { return is_open() ? timeline_ : 0; }
   bool LeadsTo(const GroupAddress& address) const {

@@ -8,6 +8,7 @@ namespace {
 
 constexpr long kRetryMs = 50;
 constexpr long kDeadlockPollMs = 200;
+constexpr long kAdoptionMs = 5000;
 constexpr long kRollbackMs = 10'000;
 
 std::array<Participant, kMaxGroups> g_participants;
@@ -57,7 +58,7 @@ void Participant::Join(int group) {
 
 // An interrupt can leave a connection that the group has not accepted yet.
 bool Participant::Open(StringInfo failures) {
-  return link_.timeline() != 0 || link_.OpenGroup(AddressOf(group_), failures);
+  return link_.timeline() != 0 || link_.OpenGroup(group_, failures);
 }
 
 void Participant::Connect() {
@@ -66,8 +67,13 @@ void Participant::Connect() {
     if (Open(failures)) {
       return;
     }
-    if (remote::ErrorCode(link_.result()) == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE) {
-      RaiseRemoteError(link_.result(), name());
+    if (link_.refused()) {
+      // After a switchover of the pair, the resolver is about to adopt the group.
+      if (GroupSet{OwnSlot().unreachable}.Has(group_) ||
+          waited.HasRun(Min(kAdoptionMs, *Preloaded().timeout_ms))) {
+        RaiseRemoteError(link_.result(), name());
+      }
+      WakeResolver();
     }
     if (waited.HasRun(*Preloaded().timeout_ms)) {
       ereport(ERROR, (errcode(ERRCODE_CONNECTION_FAILURE),

@@ -1,5 +1,6 @@
 #include "extension/sharding/session/transaction.h"
 
+#include "extension/sharding/commit_position.h"
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/remote_error.h"
@@ -12,7 +13,6 @@
 extern "C" {
 #include "access/xlog.h"
 #include "catalog/indexing.h"
-#include "utils/timestamp.h"
 }
 
 namespace pgquorum::sharding {
@@ -188,7 +188,7 @@ void EndParticipants(bool committed) {
     g_two_phase.End(committed);
   }
   for (const int group : committed ? Writers() : GroupSet()) {
-    SlotOfGroup(group).written_us = GetCurrentTimestamp();
+    NoteCommit(group, At(group).link());
   }
   ResetParticipants();
 }

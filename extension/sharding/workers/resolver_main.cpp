@@ -58,9 +58,8 @@ class Resolver final : public ResolverHost {
     slot.undecidable_branches = result.undecidable;
     slot.decisions = result.decisions;
     slot.resolved_branches += result.resolved;
-    for (const int group : std::exchange(known_, groups) - groups) {
-      links_[group].Close();
-    }
+    NoteGroups(groups);
+    RecordServed(result.reached);
     FindDeadlock(result.reached);
     RecordMembers(result.reached);
     AdvanceWatermarks(result.reached);
@@ -147,7 +146,32 @@ class Resolver final : public ResolverHost {
   static constexpr char kQuorumWrite[] =
       "SELECT pg_logical_emit_message(true, 'pgquorum resolver', '')";
 
-  void Connect(int group) {
+  void NoteGroups(GroupSet groups) {
+    for (const int group : known_ - groups) {
+      links_[group].Close();
+    }
+    // The former primary may not have recorded its last commits.
+    for (const int group : groups - known_) {
+      int64_t none = 0;
+      SlotOfGroup(group).written_us.compare_exchange_strong(none, GetCurrentTimestamp());
+    }
+    if (std::exchange(known_, groups).bits != groups.bits) {
+      Shared().backup_check_wanted = true;
+    }
+  }
+
+  void RecordServed(GroupSet reached) {
+    const uint64_t lossless_since = Self().lossless_since;
+    if (has_contacts_ && (!(reached - served_).empty() || lossless_since != recorded_lossless_) &&
+        AskHere("SELECT pgquorum_internal.record_served_groups('" +
+                std::to_string(static_cast<int64_t>(reached.bits)) + "')")) {
+      served_ = reached;
+      recorded_lossless_ = lossless_since;
+    }
+  }
+
+  // False if the link was open.
+  bool Open(int group) {
     Link& link = links_[group];
     bool attempted = false;
     std::ignore = InTransaction([&] {
@@ -156,18 +180,27 @@ class Resolver final : public ResolverHost {
         return;
       }
       attempted = true;
-      if (StringInfo failures = makeStringInfo(); link.OpenGroup(address, failures)) {
+      if (StringInfo failures = makeStringInfo(); link.OpenGroup(group, failures)) {
         SlotOfGroup(group).timeline = link.timeline();
       } else if (!GroupSet{OwnSlot().unreachable}.Has(group)) {
         ereport(WARNING, (errmsg("could not reach shard group \"%s\"", address.name),
                           errdetail_internal("%s", pchomp(failures->data))));
       }
     });
-    if (attempted && has_contacts_) {
-      const bool refused =
-          remote::ErrorCode(link.result()) == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
-      RecordContact(group, nullptr, refused ? remote::ErrorMessage(link.result()) : nullptr);
+    return attempted;
+  }
+
+  void Connect(int group) {
+    const Link& link = links_[group];
+    if (!Open(group) || !has_contacts_) {
+      return;
     }
+    served_ = served_ - GroupSet::Of(group);
+    if (link.refused() && AskHere("SELECT pgquorum_internal.adopt_after_switchover(" +
+                                  std::to_string(group) + ")") == "t") {
+      Open(group);
+    }
+    RecordContact(group, nullptr, link.refused() ? remote::ErrorMessage(link.result()) : nullptr);
   }
 
   static bool RecordContact(int group, const char* watermark, const char* refusal) {
@@ -261,6 +294,8 @@ class Resolver final : public ResolverHost {
 
   std::map<int, Link> links_;
   GroupSet known_;
+  GroupSet served_;  // whose present connection shard_contact knows
+  uint64_t recorded_lossless_ = 0;
   bool has_contacts_ = false;  // not before ALTER EXTENSION UPDATE
   WaitGraph waits_;
   Stopwatch since_members_;

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """A copy of a coordinator or of a shard group serves only after it is adopted, and so does a group that went back in time."""
+import contextlib
+
 import psycopg2
 
 from pgquorum_tap import main, wait_for
@@ -82,29 +84,73 @@ def a_copied_group_needs_adoption(test):
     assert admin(COUNT) == [(1,)]
 
 
-def a_reverted_machine_is_refused(test):
-    cluster, group = with_a_table(test)
+@contextlib.contextmanager
+def reverted_afterwards(group):
     directories = (group.nodes["node1"].data, group.nodes["node1"].state)
     group.stop("node1")
     for directory in directories:
         run("cp", "-a", directory, f"{directory}.old")
     group.start("node1")
     group.await_healthy()
-    write_and_await_watermark(cluster)
+    yield
     group.stop("node1")
     for directory in directories:
         run("find", directory, "-type", "f", "-delete")  # a reverted disk keeps its directories' inodes
         run("cp", "-a", f"{directory}.old/.", directory)
     group.start("node1")
+
+
+def a_reverted_machine_is_refused(test):
+    cluster, group = with_a_table(test)
+    with reverted_afterwards(group):
+        write_and_await_watermark(cluster)
     await_refusal(cluster, "gone back in time")
     cluster.sql(ADOPT % "force => true")
     assert cluster.value(COUNT) == 1
 
 
+def the_last_commit_counts_before_its_watermark(test):
+    cluster, group = with_a_table(test)
+    write_and_await_watermark(cluster)
+    holder, admin = AdminSession(cluster), AdminSession(cluster)
+    holder("BEGIN; LOCK pgquorum_internal.shard_contact IN EXCLUSIVE MODE")  # so that no watermark is recorded
+    cluster.sql("INSERT INTO t VALUES (3)")
+    with reverted_afterwards(group):
+        assert cluster.value(COUNT) == 3
+        cluster.sql("INSERT INTO t SELECT generate_series(1, 1000)")
+    assert "gone back in time" in admin.fails(COUNT, "55000").message_primary
+    holder("ROLLBACK")
+    admin.fails(ADOPT % "", "55000")
+    admin(ADOPT % "force => true")
+    assert cluster.value(COUNT) == 3
+
+
+def a_stopped_coordinator_keeps_its_groups(test):
+    live, group = with_a_table(test)
+    other = test.cluster(nodes=1)
+    write_and_await_watermark(live)
+    admin = AdminSession(other)
+    for table in ("shard_group", "shard_chunk", "shard_contact"):  # all that a copy knows of the group
+        for (row,) in AdminSession(live)(f"SELECT t::text FROM pgquorum_internal.{table} t"):
+            admin(f"INSERT INTO pgquorum_internal.{table} SELECT (%s::pgquorum_internal.{table}).*", (row,))
+    live.stop("node1")
+    wait_for(lambda: not AdminSession(group)("SELECT 1 FROM pg_stat_activity WHERE application_name ~ '^pgquorum shard '"),
+             "the coordinator is gone")
+    assert "belongs to another" in admin.fails(ADOPT % "", "55006").message_primary
+    admin(ADOPT % "force => true")
+    live.start("node1")
+    await_refusal(live, "serves another coordinator")
+    assert "last added or adopted" in AdminSession(live).fails(COUNT, "55000").message_detail
+    other.stop("node1")
+    AdminSession(live).fails(ADOPT % "", "55006")
+    live.sql(ADOPT % "force => true")
+    assert live.value(COUNT) == 2
+
+
 def a_standby_cluster_is_no_copy(test):
     cluster = test.cluster(nodes=1)
-    pair, _, _ = paired(test, nodes=(1, 1), settings=PREPARES)
-    cluster.sql("SELECT system.add_shard_group('pair', %s)", (pair.url(),))
+    pair, first, _ = paired(test, nodes=(1, 1), settings=PREPARES)
+    cluster.sql("SELECT system.add_shard_group('pair', %s)", (first.url(),))
     cluster.sql(TABLE)
     write_and_await_watermark(cluster)
     pair.switch_over("standby")
@@ -112,4 +158,5 @@ def a_standby_cluster_is_no_copy(test):
 
 
 main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
-     a_group_moves_with_its_dump, a_standby_cluster_is_no_copy)
+     a_group_moves_with_its_dump, a_standby_cluster_is_no_copy, the_last_commit_counts_before_its_watermark,
+     a_stopped_coordinator_keeps_its_groups)

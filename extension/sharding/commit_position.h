@@ -1,0 +1,20 @@
+// Where a group's WAL has the last commit. A group that lacks it has gone back in time, which its
+// watermark shows only after the resolver's next round (docs/design/0058-copies.md).
+#pragma once
+
+#include "extension/sharding/session/link.h"
+
+namespace pgquorum::sharding {
+
+// At the group: from now on, this session tells its client the position of each commit.
+void ReportCommitPositions();
+// After a commit or PREPARE TRANSACTION. Does not raise.
+void ReportCommitPosition();
+bool HasCommit(TimeLineID timeline, XLogRecPtr lsn);
+
+// At the coordinator, after a commit that wrote through `link`. Does not raise.
+void NoteCommit(int group, const Link& link);
+// JSON for shard_check_watermark(); null if the recorded watermark covers all commits.
+const char* UnrecordedCommit(int group);
+
+}  // namespace pgquorum::sharding
