@@ -138,6 +138,12 @@ PGQUORUM_FUNCTION(pgquorum_wake_resolver) {
   PG_RETURN_VOID();
 }
 
+PGQUORUM_FUNCTION(pgquorum_wake_backup_check) {
+  static_cast<void>(fcinfo);
+  Shared().backup_check_wanted = true;
+  PG_RETURN_VOID();
+}
+
 PGQUORUM_FUNCTION(pgquorum_lock_chunk) {
   for (const LOCKTAG& tag :
        {TagOf(LockKind::kAllChunks), TagOf(LockKind::kChunk, PG_GETARG_UINT32(0))}) {
@@ -151,8 +157,8 @@ PGQUORUM_FUNCTION(pgquorum_hold_commits) {
   PG_RETURN_VOID();
 }
 
-PGQUORUM_FUNCTION(pgquorum_hold_sole_commits) {
-  SetLock(TagOf(LockKind::kSoleCommit), ShareLock, PG_GETARG_BOOL(0));
+PGQUORUM_FUNCTION(pgquorum_hold_all_commits) {
+  SetLock(TagOf(LockKind::kAnyCommit), ShareLock, PG_GETARG_BOOL(0));
   PG_RETURN_VOID();
 }
 

@@ -13,15 +13,16 @@ namespace pgquorum::sharding {
 
 enum class LockKind : uint16 {
   kChunk = 1,  // shared by a transaction that uses the chunk; a move excludes them for its switch
-  kAllChunks = 2,   // the same for a transaction that uses many
-  kCommit = 3,      // CommitHost::SetCommitLock
-  kRunning = 4,     // CommitHost::SetRunning
-  kSoleCommit = 5,  // shared by commits at one group; a restore point excludes them
+  kAllChunks = 2,  // the same for a transaction that uses many
+  kCommit = 3,     // CommitHost::SetCommitLock
+  kRunning = 4,    // CommitHost::SetRunning
+  kAnyCommit = 5,  // shared by the commits of all databases; a restore point excludes them
 };
 
 inline LOCKTAG TagOf(LockKind kind, uint32 number = 0) {
   LOCKTAG tag;
-  SET_LOCKTAG_OBJECT(tag, MyDatabaseId, AccessMethodRelationId, number, static_cast<uint16>(kind));
+  const Oid database = kind == LockKind::kAnyCommit ? InvalidOid : MyDatabaseId;
+  SET_LOCKTAG_OBJECT(tag, database, AccessMethodRelationId, number, static_cast<uint16>(kind));
   return tag;
 }
 

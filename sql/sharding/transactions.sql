@@ -55,33 +55,6 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     AND c.oid NOT IN (SELECT relid FROM pgquorum_internal.shard_table)
 $$;
 
--- A commit at one group between the points could hold sequence values that the restored coordinator gives again.
-CREATE FUNCTION pgquorum_internal.hold_sole_commits(held boolean) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_hold_sole_commits';
-REVOKE ALL ON FUNCTION pgquorum_internal.hold_sole_commits FROM PUBLIC;
-
--- Here first, while no commit lies between its decision and its end: then the points agree on every distributed transaction.
-CREATE FUNCTION pgquorum_internal.mark_restore_point(point text, pinned boolean) RETURNS pg_lsn
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  lsn pg_lsn;
-BEGIN
-  IF NOT EXISTS (SELECT FROM pgquorum_internal.shard_group) THEN
-    RETURN pg_create_restore_point(point);
-  END IF;
-  PERFORM pgquorum_internal.lock_layout();
-  PERFORM pgquorum_internal.at_group(id, format('SELECT pgquorum_internal.shard_restore_point(%L, %L, true)', point, pinned), false)
-  FROM pgquorum_internal.shard_group WHERE active;
-  PERFORM pgquorum_internal.hold_sole_commits(true), pgquorum_internal.hold_commits(true);
-  lsn := pg_create_restore_point(point);
-  PERFORM pgquorum_internal.ask_group_alone(g, format('SELECT pgquorum_internal.shard_restore_point(%L, %L, false)', point, pinned), 3000)
-  FROM (SELECT DISTINCT ON (hosts, ports) s AS g FROM pgquorum_internal.shard_group s, pgquorum_internal.shard_facts() own
-        WHERE active AND (hosts, ports) <> (own ->> 'hosts', own ->> 'ports')) clusters;
-  PERFORM pgquorum_internal.hold_commits(false), pgquorum_internal.hold_sole_commits(false);
-  RETURN lsn;
-END
-$$;
-
 REVOKE ALL ON FUNCTION pgquorum_internal.prepared_branches, pgquorum_internal.wait_edges, pgquorum_internal.used_ordinary_table,
   pgquorum_internal.mark_restore_point FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.prepared_branches TO pgquorum_monitor;

@@ -5,6 +5,7 @@
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_client.h"
 #include "bgworkers/consensus/restart_order.h"
+#include "bgworkers/consensus/shard_backups.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "cluster/failover/feature_level.h"
 
@@ -117,7 +118,9 @@ void RequestServer::ProposeFor(shared::RequestSlot* slot, const failover::Comman
                                const failover::Change& change) {
   LogRequest(slot->arguments);
   proposer_.ProposeOnce(
-      proposer_.WithAudit(AuditEventOf(slot->arguments, change), command),
+      IsScheduledPointWrite(command, node_.cluster())
+          ? command
+          : proposer_.WithAudit(AuditEventOf(slot->arguments, change), command),
       [slot] { return !shmem::IsAbandoned(slot); },
       [slot, applied = std::move(applied)](const Result<failover::ApplyResult>& outcome) {
         if (outcome.ok()) {

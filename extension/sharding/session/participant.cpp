@@ -296,6 +296,12 @@ void ResetParticipants() {
   g_joined = {};
 }
 
+void DisconnectGroups() {
+  for (Participant& participant : g_participants) {
+    participant.link().Disconnect();
+  }
+}
+
 void Exchange(GroupSet groups) {
   GroupSet asked;
   for (const int group : groups) {

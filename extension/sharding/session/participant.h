@@ -80,6 +80,8 @@ Participant& At(int group);
 GroupSet Participants();
 GroupSet Writers();
 void ResetParticipants();
+// At the end of the process. Otherwise each group would log a lost connection.
+void DisconnectGroups();
 
 // Sends the queues of these groups at once, and waits for all.
 void Exchange(GroupSet groups);

@@ -155,13 +155,15 @@ bool PrepareParticipants(XactEvent event) {
                 "Use REPEATABLE READ.");
   }
   const bool wrote_here = TransactionIdIsValid(GetTopTransactionIdIfAny()) && XactLastRecEnd != 0;
-  if (groups.size() == 1 && (!wrote_here || Writers().empty())) {
+  const bool sole = groups.size() == 1 && (!wrote_here || Writers().empty());
+  if (sole) {
     SecureSequences();
-    SetLock(TagOf(LockKind::kSoleCommit), RowExclusiveLock, true);
-    return false;
   }
-  g_two_phase.Begin(groups);
-  return true;
+  SetLock(TagOf(LockKind::kAnyCommit), RowExclusiveLock, true);
+  if (!sole) {
+    g_two_phase.Begin(groups);
+  }
+  return !sole;
 }
 
 void CommitSoleWriter() {

@@ -59,15 +59,19 @@ void LaunchResolvers() {
   }
 }
 
-void ConnectWorker(Oid database) {
+}  // namespace
+
+void ConnectWorker(Oid database, const char* name) {
   pqsignal(SIGTERM, die);
   pqsignal(SIGHUP, SignalHandlerForConfigReload);
   BackgroundWorkerUnblockSignals();
   compat::DisableTransactionTimeout();
-  BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
+  if (name != nullptr) {
+    BackgroundWorkerInitializeConnection(name, nullptr, BGWORKER_BYPASS_ALLOWCONN);
+  } else {
+    BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
+  }
 }
-
-}  // namespace
 
 void StartWorker(const char* role, Oid database) {
   BackgroundWorker worker =

@@ -11,6 +11,8 @@ extern "C" {
 namespace pgquorum::sharding {
 
 void StartWorker(const char* role, Oid database);
+// To the database of that name, if one is given.
+void ConnectWorker(Oid database, const char* name = nullptr);
 // Connects, and exits if another process has the role.
 void BecomeWorker(Oid database, std::atomic<int32_t> CoordinatorSlot::*pid);
 // Until the latch is set, at most.

@@ -1,0 +1,21 @@
+// What the backups of a coordinator's shard groups mean for its own status.
+#pragma once
+
+#include <string>
+
+#include "bgworkers/consensus/registry.h"
+
+namespace pgquorum::consensus {
+
+struct ShardBackups {
+  std::string problem;
+  bool starting = false;  // no common restore point is archived yet
+};
+
+// As the primary has last recorded it.
+ShardBackups JudgeShardBackups(const NodeState& state);
+
+// Lists or unlists a scheduled restore point. These would soon push all else out of the audit log.
+bool IsScheduledPointWrite(const failover::Command& command, const failover::ClusterState& cluster);
+
+}  // namespace pgquorum::consensus
