@@ -124,7 +124,7 @@ def _restored_shards(setup: Setup, target: str) -> Iterator[Address]:
 
 def backup(plain: Plain, setup: Setup) -> list[Difference]:
     """The copy is compared with the original, which is compared with plain PostgreSQL after each event."""
-    for cluster in setup.affected():
+    for cluster in reversed(setup.affected()):  # groups first, so that each cluster has a repository of its own
         _backed_up(cluster).backup()
     point = next(_restore_points)
     setup.admin().rows(f"SELECT system.create_restore_point('{point}')")

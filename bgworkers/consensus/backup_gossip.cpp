@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/bytes.h"
+#include "bgworkers/consensus/shard_backups.h"
 #include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
 
@@ -78,6 +79,9 @@ BackupHealth JudgeBackups(const backup::BackupState& backups, const NodeState& s
                        ? "the repository ends with WAL that the promotion of the other cluster has "
                          "discarded; restore from that cluster's backups"
                        : FindProblem(backups, BackupRunners(state));
+  if (health.problem.empty() && backups.repository) {
+    health.problem = JudgeShardBackups(state).problem;
+  }
   for (const backup::BackupSet& set : backups.backups) {
     health.last_backup_us = set.restorable() ? set.finished_us : health.last_backup_us;
   }

@@ -67,6 +67,7 @@ CREATE FUNCTION system.configure_backup(repository text, encrypt boolean DEFAULT
 RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   stanza text;
+  former CONSTANT text := (SELECT s.repository FROM system.backup_status s);
 BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
     RAISE EXCEPTION 'must be superuser to choose the backup repository' USING ERRCODE = 'insufficient_privilege',
@@ -84,6 +85,7 @@ BEGIN
   IF current_setting('archive_timeout') = '0' THEN
     PERFORM system.set_parameter('archive_timeout', '50s');
   END IF;
+  PERFORM pgquorum_internal.configure_group_backups(former, repository, encrypt, timeout);
   RETURN stanza;
 END
 $$;
@@ -167,7 +169,7 @@ BEGIN
   RETURN lsn;
 END
 $$;
-COMMENT ON FUNCTION system.create_restore_point(text, boolean) IS 'marks this moment in the WAL as the target name:NAME, also at this database''s shard groups';
+COMMENT ON FUNCTION system.create_restore_point(text, boolean) IS 'marks this moment in the WAL as the target name:NAME, also at the shard groups of all databases';
 
 CREATE FUNCTION system.drop_restore_point(name text)
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';

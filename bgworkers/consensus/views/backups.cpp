@@ -1,5 +1,6 @@
 // The views of sql/cluster/backup.sql.
 #include "bgworkers/consensus/backup_gossip.h"
+#include "bgworkers/consensus/shard_backups.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -14,7 +15,8 @@ void BackupStatusRows(const FunctionCall& /*call*/, const NodeState& state,
   rows.Text(backups.repository->location);
   rows.Text(backups.repository->stanza);
   rows.Bool(backups.repository->encrypted);
-  rows.Text(!health.problem.empty() ? "failing" : backups.CanRecoverLatest() ? "ok" : "starting");
+  const bool complete = backups.CanRecoverLatest() && !JudgeShardBackups(state).starting;
+  rows.Text(!health.problem.empty() ? "failing" : complete ? "ok" : "starting");
   rows.Time(health.last_backup_us);
   rows.TextOrNull(backups.progress ? failover::ToString(backups.progress->position()) : "");
   rows.Time(backups.progress ? backups.progress->last_archived_us : 0);
