@@ -7,6 +7,7 @@
 #include "cli/backup/recovery.h"
 #include "cli/backup/restored_server.h"
 #include "cli/backup/scratch.h"
+#include "cli/backup/sharded_restore.h"
 #include "cli/backup/verbs.h"
 #include "cli/setup/setup_options.h"
 #include "cli/setup/undo_log.h"
@@ -29,24 +30,6 @@ std::optional<InitOptions> FirstNodeOf(const Arguments& arguments) {
   options.socket_directory = arguments["socket_directory"].text;
   options.settings = arguments["set"].list;
   return options;
-}
-
-// Before the long part. Ends as the server's account.
-Status CheckDestination(const fs::path& data, std::optional<InitOptions> first_node) {
-  if (Exists(data) && !IsEmptyDirectory(data)) {
-    return WrongState("data directory " + data.string() + " is not empty")
-        .WithHint("A restore overwrites nothing. On a mount point, name a directory below it.");
-  }
-  if (!first_node) {
-    const Result<Account> account = ServerAccount(data);
-    return account.ok() ? BorrowAccount(account.value()) : account.status();
-  }
-  first_node->dry_run = true;
-  const bool quiet = IsQuiet();
-  SetQuiet(true);
-  Status status = NodeInit(*first_node);
-  SetQuiet(quiet);
-  return status;
 }
 
 Status CreateEmptyDirectory(const fs::path& path, UndoLog& undo) {
@@ -170,17 +153,15 @@ class Restorer {
   };
 };
 
-Result<Json> RestoreData(const Arguments& arguments, const std::optional<InitOptions>& first_node) {
+Result<Json> RestoreData(const Arguments& arguments, const Secrets& secrets) {
   const Result<backup::Target> target = backup::ParseTarget(arguments["to"].text);
-  const Result<Secrets> secrets =
-      target.ok() ? Secrets::OfOption(arguments["secrets"].text) : target.status();
   const Result<Installation> installation =
-      secrets.ok() ? FindInstallation(arguments["bindir"].text) : secrets.status();
+      target.ok() ? FindInstallation(arguments["bindir"].text) : target.status();
   if (!installation.ok()) {
     return installation.status();
   }
-  // Both before the account changes.
-  Restorer restorer(arguments, installation.value(), secrets.value());
+  Restorer restorer(arguments, installation.value(), secrets);
+  // Before the account changes.
   std::vector<BackupFile> chain;
   for (const std::string& path : arguments["input"].list) {
     const Status supported =
@@ -192,7 +173,7 @@ Result<Json> RestoreData(const Arguments& arguments, const std::optional<InitOpt
     chain.push_back(std::move(file).value());
   }
   std::error_code error;
-  const Status usable = CheckDestination(Absolute(arguments["data"].text), first_node);
+  const Status usable = CheckDestination(arguments);
   const Result<Scratch> scratch =
       usable.ok() ? Scratch::Create(fs::temp_directory_path(error)) : usable;
   if (!scratch.ok()) {
@@ -211,9 +192,39 @@ Result<Output> Restore(const Arguments& arguments) {
       !(arguments["node_id"].given && arguments["listen"].given && arguments["raft"].given)) {
     return InvalidArgument("--cluster needs --node-id, --listen and --raft");
   }
+  const Result<Secrets> secrets = Secrets::OfOption(arguments["secrets"].text);
+  if (!secrets.ok()) {
+    return secrets.status();
+  }
+  return arguments["shard_groups"].given ? RestoreShardedSystem(arguments, secrets.value())
+                                         : RestoreCluster(arguments, secrets.value());
+}
+
+}  // namespace
+
+Status CheckDestination(const Arguments& arguments) {
+  const fs::path data = Absolute(arguments["data"].text);
+  std::optional<InitOptions> first_node = FirstNodeOf(arguments);
+  if (Exists(data) && !IsEmptyDirectory(data)) {
+    return WrongState("data directory " + data.string() + " is not empty")
+        .WithHint("A restore overwrites nothing. On a mount point, name a directory below it.");
+  }
+  if (!first_node) {
+    const Result<Account> account = ServerAccount(data);
+    return account.ok() ? BorrowAccount(account.value()) : account.status();
+  }
+  first_node->dry_run = true;
+  const bool quiet = IsQuiet();
+  SetQuiet(true);
+  Status status = NodeInit(*first_node);
+  SetQuiet(quiet);
+  return status;
+}
+
+Result<Output> RestoreCluster(const Arguments& arguments, const Secrets& secrets) {
   const std::string data = Absolute(arguments["data"].text);
   const std::optional<InitOptions> first_node = FirstNodeOf(arguments);
-  Result<Json> facts = RestoreData(arguments, first_node);
+  Result<Json> facts = RestoreData(arguments, secrets);
   if (!facts.ok()) {
     return facts.status();
   }
@@ -232,8 +243,6 @@ Result<Output> Restore(const Arguments& arguments) {
                      (first_node || dry_run ? "" : "; pgquorum node init makes it a new cluster"),
                  json);
 }
-
-}  // namespace
 
 Verb RestoreVerb() {
   std::vector<Parameter> parameters = RepositoryParameters();
@@ -270,6 +279,10 @@ Verb RestoreVerb() {
        TextParameter("--state-directory", "As for node init").Needs("--cluster"),
        TextParameter("--socket-directory", "As for node init").Needs("--cluster"),
        ListParameter("--set", "NAME=VALUE for postgresql.conf; may be repeated").Needs("--cluster"),
+       TextParameter("--shard-groups",
+                     "Directory for this coordinator's shard groups: restore all to a common "
+                     "point, and start them")
+           .Needs("--cluster"),
        DryRunParameter()});
   return LocalVerb("restore", "Restore a backup, to a point in time, as a new server or cluster",
                    std::move(parameters), Restore);
