@@ -1,6 +1,7 @@
 #include "cli/upgrade/old_node.h"
 
 #include "cli/setup/join_source.h"
+#include "cli/common/databases.h"
 #include "cli/common/nodes.h"
 #include "cli/setup/setup_checks.h"
 #include "cli/setup/setup_directories.h"
@@ -28,26 +29,14 @@ constexpr UpgradeObstacle kUpgradeObstacles[] = {
     {"SELECT FROM pgquorum_internal.replication_group",
      "It is a multi-master site, and pg_upgrade discards its commit times and positions.",
      "Add a site of the new version instead: docs/runbooks/major-upgrade.md."},
-    {"SELECT FROM pgquorum_internal.shard_group UNION ALL SELECT FROM "
-     "pgquorum_internal.shard_binding",
-     "It has shard groups or is one, and all of them need the same major version.",
-     "Undistribute the tables and remove the groups first, or use pg_dump."},
+    {"SELECT FROM pgquorum_internal.shard_group WHERE NOT active",
+     "A shard group is being removed.",
+     "Wait for that, or call system.remove_shard_group() with force => true."},
 };
 
-Status CheckDatabaseUpgrade(const OldNode& old, const std::string& name) {
-  ConnectionTarget target;
-  target.data = old.node.data;
-  target.dbname = name;
-  Result<Connection> connection = ConnectTo(target, Statements::kOursInBytes);
-  const Result<Rows> installed =
-      connection.ok() ? connection.value().Query(
-                            "SELECT FROM pg_catalog.pg_extension WHERE extname = 'pgquorum'")
-                      : connection.status();
-  if (!installed.ok() || installed.value().values.empty()) {
-    return installed.status();
-  }
+Status CheckDatabaseUpgrade(const std::string& name, Connection& connection) {
   for (const UpgradeObstacle& obstacle : kUpgradeObstacles) {
-    const Result<Rows> rows = connection.value().Query(obstacle.query);
+    const Result<Rows> rows = connection.Query(obstacle.query);
     if (!rows.ok() || !rows.value().values.empty()) {
       return rows.ok() ? WrongState("database \"" + name + "\" cannot be upgraded")
                              .WithDetail(obstacle.detail)
@@ -179,10 +168,10 @@ Status CheckClusterUpgrade(OldNode& old, const failover::ClusterState& cluster) 
            (SELECT pg_catalog.string_agg(subname, ', ') FROM pg_catalog.pg_subscription
             WHERE subdbid = d.oid) AS subscriptions
     FROM pg_catalog.pg_database d WHERE datallowconn)");
-  Status status = databases.status();
+  Status status =
+      databases.ok() ? ForEachDatabase(old.node.data, CheckDatabaseUpgrade) : databases.status();
   for (std::size_t i = 0; status.ok() && i < databases.value().values.size(); ++i) {
-    status = CheckDatabaseUpgrade(old, databases.value().Text(i, "datname"));
-    if (!status.ok() || MajorVersionOf(old.directory.data) >= 17) {
+    if (MajorVersionOf(old.directory.data) >= 17) {
       continue;
     }
     if (const std::string slots = databases.value().Text(i, "slots"); !slots.empty()) {

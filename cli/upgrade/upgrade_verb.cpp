@@ -8,6 +8,7 @@
 #include "cli/upgrade/carried_settings.h"
 #include "cli/upgrade/pg_upgrade.h"
 #include "cli/upgrade/rollback.h"
+#include "cli/upgrade/shard_groups.h"
 #include "backup/records.h"
 #include "cluster/identity/member.h"
 #include "upgrade/inheritance.h"
@@ -120,6 +121,7 @@ Status NodeUpgrade::CallPgUpgrade(bool check) const {
 // While the old cluster serves.
 Status NodeUpgrade::Prepare(const failover::ClusterState& cluster) {
   Status status = CheckClusterUpgrade(old_, cluster);
+  status = status.ok() ? CheckShardGroupsUpgraded(old_.node.data, version_, dry_run()) : status;
   status = status.ok() ? CreateDirectories(plan_, undo_) : status;
   status = status.ok() ? CreatePki() : status;
   status =
@@ -176,6 +178,7 @@ Result<Output> NodeUpgrade::Open(const failover::ClusterState& cluster) const {
         .WithHint("The data is upgraded. Start " + plan_.data.string() +
                   " and run pgquorum cluster token, or use --rollback.");
   }
+  AdoptUpgradedGroups(plan_.data);
   if (const auto repository = backup::ReadRepository(cluster.records())) {
     Warn("the new cluster has no backups yet; call system.configure_backup() for " +
          repository->location + (repository->encrypted ? ", with encrypt => true" : ""));

@@ -64,10 +64,9 @@ void EstimateSize(Relation relation, int32* widths, BlockNumber* pages, double* 
   *pages = widths == nullptr ? 1 : *pages;
 }
 
-TableAmRoutine MakeRoutine() {
+// What is here: an empty heap, with empty indexes.
+TableAmRoutine MakeLocalRoutine() {
   TableAmRoutine routine = *GetHeapamTableAmRoutine();
-  SetScanCallbacks(routine);
-  SetRowCallbacks(routine);
   routine.*compat::kSetNewStorage = [](Relation relation, const auto* file, char persistence,
                                        TransactionId* frozen, MultiXactId* multi) {
     OnNewStorage(relation);
@@ -76,6 +75,17 @@ TableAmRoutine MakeRoutine() {
     *frozen = InvalidTransactionId;
     *multi = InvalidMultiXactId;
   };
+  routine.relation_needs_toast_table = [](Relation) { return false; };
+  routine.index_build_range_scan = [](Relation relation, auto...) -> double {
+    return relation->rd_rel->reltuples;
+  };
+  return routine;
+}
+
+TableAmRoutine MakeRoutine() {
+  TableAmRoutine routine = MakeLocalRoutine();
+  SetScanCallbacks(routine);
+  SetRowCallbacks(routine);
   routine.relation_nontransactional_truncate = OnNewStorage;
   routine.finish_bulk_insert = [](Relation relation, int) {
     FlushInserts();
@@ -90,13 +100,9 @@ TableAmRoutine MakeRoutine() {
   routine.relation_copy_for_cluster = CopyForVacuumFull;
   routine.relation_vacuum = VacuumChunks;
   routine.relation_estimate_size = EstimateSize;
-  routine.relation_needs_toast_table = [](Relation) { return false; };
   // ANALYZE reads nothing from a table without blocks.
   routine.relation_size = [](Relation, ForkNumber fork) -> uint64 {
     return fork == MAIN_FORKNUM ? BLCKSZ : 0;
-  };
-  routine.index_build_range_scan = [](Relation relation, auto...) -> double {
-    return relation->rd_rel->reltuples;
   };
   routine.index_validate_scan = [](auto...) {};
   return routine;
@@ -105,7 +111,8 @@ TableAmRoutine MakeRoutine() {
 }  // namespace
 
 const TableAmRoutine* DistributedRoutine() {
-  static const TableAmRoutine routine = MakeRoutine();
+  // pg_upgrade reaches no group, but scans a table to add its foreign keys.
+  static const TableAmRoutine routine = IsBinaryUpgrade ? MakeLocalRoutine() : MakeRoutine();
   return &routine;
 }
 

@@ -8,7 +8,6 @@ import subprocess
 from pgquorum_tap import main
 from pgquorum_tap.cluster import bindir, major_version, pgquorum
 from pgquorum_tap.machine import Machine, append, as_account
-from pgquorum_tap.sharding import Sharded
 from pgquorum_tap.upgrade import newer_installation, using
 
 NEW_BINDIR = pathlib.Path(newer_installation()["PGQUORUM_BINDIR"])
@@ -213,12 +212,36 @@ def what_pg_upgrade_would_lose_is_refused(test):
     node.sql("SELECT system.create_replication_group('shop', 'last_writer_wins')")
     assert "multi-master site" in refusal(upgrade(node, *check, check=False))
 
-    sharded = test.cluster(Sharded, groups=1)
-    for cluster in (sharded, sharded.groups["shard1"]):
-        assert "shard groups" in refusal(pgquorum("cluster", "upgrade", "--data", cluster.nodes["node1"].data,
-                                                  "--bindir", NEW_BINDIR, "--new-data", node.home / "new", check=False))
+
+def a_sharded_system_is_upgraded(test):
+    coordinator, group = machine(test, "node1"), machine(test, "node1")
+    for node in (coordinator, group):
+        node.init("--set", "max_prepared_transactions=10", "--hba", "host all link 127.0.0.1/32 trust")
+        node.start()
+        node.sql("CREATE ROLE link LOGIN IN ROLE pgquorum_shard", "CREATE DATABASE shard")
+        node.sql("CREATE EXTENSION pgquorum", database="shard")
+    for name, node in (("near", coordinator), ("far", group)):
+        coordinator.sql(f"SELECT system.add_shard_group('{name}', 'host=127.0.0.1 port={node.port} dbname=shard user=link')")
+    coordinator.sql("CREATE TYPE mood AS ENUM ('good', 'bad')", "CREATE TABLE rates (id int PRIMARY KEY)",
+                    "INSERT INTO rates VALUES (1)",
+                    "CREATE TABLE orders (id serial PRIMARY KEY, gone int, rate int DEFAULT 1 REFERENCES rates, mood mood)",
+                    "SELECT system.create_reference_table('rates')", "SELECT system.distribute_table('orders', 'id', 4)",
+                    "CREATE INDEX ON orders (rate)", "ALTER TABLE orders DROP gone, ADD added int DEFAULT 7",
+                    "INSERT INTO orders (mood) SELECT 'bad' FROM generate_series(1, 100)")
+    assert "far; they come first" in upgrade(coordinator, "--check").stderr
+    assert "not upgraded: far" in refusal(upgrade(coordinator, check=False))
+    upgrade(group)
+    coordinator.await_value("SELECT count(*) FROM system.shard_groups WHERE refusal IS NOT NULL", 1)
+    assert "adopt_shard_groups" not in upgrade(coordinator).stderr
+    query = "SELECT count(*), sum(added), max(orders.id) FROM orders JOIN rates ON rates.id = rate WHERE mood = 'bad'"
+    assert coordinator.sql("ALTER TABLE orders ADD later int", "INSERT INTO orders (mood) VALUES ('bad')", query) == "101|707|101"
+    assert [node.sql(VERSION) for node in (coordinator, group)] == [str(NEW_VERSION)] * 2
+
+    for node in (coordinator, group):
+        roll_back(node, "--confirm-data-loss")
+    coordinator.await_value(query, "100|700|100")
 
 
 main(a_cluster_is_upgraded_and_rolled_back, a_refused_or_failed_upgrade_leaves_the_cluster,
      a_killed_upgrade_is_rolled_back_and_repeated, the_way_back_from_linked_files_leads_through_a_standby,
-     what_pg_upgrade_would_lose_is_refused)
+     what_pg_upgrade_would_lose_is_refused, a_sharded_system_is_upgraded)
