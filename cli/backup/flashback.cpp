@@ -8,13 +8,11 @@ namespace pgquorum::cli {
 
 namespace {
 
-// The role reads every catalog, so the copy must have no password that is still good.
-Status RemoveSecrets(const AuxiliaryServer& server) {
+// The reader sees every catalog, so the copy must have no password that is still good. Nor does it
+// have foreign tables, which would show today's rows.
+Status PrepareDatabases(const AuxiliaryServer& server) {
   return server.RunInEachDatabase(
-      {"SET session_replication_role = replica",
-       "UPDATE pg_authid SET rolpassword = NULL WHERE rolpassword IS NOT NULL",
-       "UPDATE pg_subscription SET subconninfo = '' WHERE subconninfo <> ''",
-       "UPDATE pg_user_mapping SET umoptions = NULL",
+      {"SET session_replication_role = replica", "UPDATE pg_user_mapping SET umoptions = NULL",
        ("DO $$DECLARE c record; BEGIN FOR c IN SELECT attrelid::regclass, attname FROM "
         "pg_attribute JOIN pg_class t ON t.oid = attrelid "
         "WHERE relnamespace = to_regnamespace('pgquorum_internal') AND relkind = 'r' AND attname ~ "
@@ -23,14 +21,16 @@ Status RemoveSecrets(const AuxiliaryServer& server) {
        ("DELETE FROM pg_statistic USING pg_class t WHERE t.oid = starelid AND (relnamespace = "
         "to_regnamespace('pgquorum_internal') OR "
         "t.oid = ANY ('{pg_authid, pg_subscription, pg_user_mapping}'::regclass[]))"),
-       // Foreign tables would show today's rows.
        "UPDATE pg_foreign_data_wrapper SET fdwhandler = 0"});
 }
 
-Status CreateReader(const AuxiliaryServer& server) {
+// Removes the passwords of these too, and creates the reader.
+Status PrepareSharedCatalogs(const AuxiliaryServer& server) {
   const std::string role = backup::kFlashbackRole;
   return server.single_user().Run(
-      "template0", {"CREATE ROLE " + role + " LOGIN BYPASSRLS IN ROLE pg_read_all_data",
+      "template0", {"UPDATE pg_authid SET rolpassword = NULL WHERE rolpassword IS NOT NULL",
+                    "UPDATE pg_subscription SET subconninfo = '' WHERE subconninfo <> ''",
+                    "CREATE ROLE " + role + " LOGIN BYPASSRLS IN ROLE pg_read_all_data",
                     "DO 'DECLARE d name; BEGIN FOR d IN SELECT datname FROM pg_database LOOP "
                     "EXECUTE format(''GRANT CONNECT ON DATABASE %I TO " +
                         role + "'', d); END LOOP; END'"});
@@ -46,8 +46,8 @@ Status ServeFlashback(const Work& work) {
                   : target.status();
   AuxiliaryServer server(work.installation, work.copy(), work.repository.scratch());
   Status status = recovery.ok() ? work.RecoverCopy(recovery.value(), server) : recovery.status();
-  status = status.ok() ? CreateReader(server) : status;
-  status = status.ok() ? RemoveSecrets(server) : status;
+  status = status.ok() ? PrepareSharedCatalogs(server) : status;
+  status = status.ok() ? PrepareDatabases(server) : status;
   // pg_read_all_data does not cover large objects.
   status = status.ok() ? server.Serve({{"lo_compat_privileges", "on"}}) : status;
   if (!status.ok()) {
