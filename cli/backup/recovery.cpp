@@ -98,10 +98,13 @@ Result<Recovery> Recovery::Plan(const Installation& installation, const PgBackRe
                                 backup::Target target) {
   const Status resolved = ResolveTime(installation, repository.scratch(), target);
   Result<backup::Catalog> catalog = resolved.ok() ? repository.ReadCatalog() : resolved;
-  if (!catalog.ok()) {
-    return catalog.status();
-  }
-  Recovery recovery(repository, std::move(catalog).value(), std::move(target));
+  return catalog.ok() ? Plan(repository, std::move(catalog).value(), std::move(target))
+                      : catalog.status();
+}
+
+Result<Recovery> Recovery::Plan(const PgBackRest& repository, backup::Catalog catalog,
+                                backup::Target target) {
+  Recovery recovery(repository, std::move(catalog), std::move(target));
   const Status planned = recovery.Replan();
   return planned.ok() ? Result<Recovery>(std::move(recovery)) : planned;
 }

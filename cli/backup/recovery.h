@@ -17,8 +17,12 @@ class Recovery {
   // A damaged segment counts as a gap. `repository` must outlast the result.
   static Result<Recovery> Plan(const Installation& installation, const PgBackRest& repository,
                                backup::Target target);
+  // With a catalog that was just read. A time in the target must be resolved.
+  static Result<Recovery> Plan(const PgBackRest& repository, backup::Catalog catalog,
+                               backup::Target target);
 
   const backup::RecoveryPlan& plan() const { return plan_; }
+  const backup::Catalog& catalog() const { return catalog_; }
 
   // Leaves what ReplayArchive() does, with all configuration inside. If the backup is damaged, the
   // plan changes to an older one. After an error, the caller empties the directories of `place`.

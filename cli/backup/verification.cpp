@@ -147,7 +147,7 @@ Status VerifyByRestore(const Work& work) {
     target.kind = backup::Target::Kind::kBackup;
     target.text = label;
   }
-  Result<Recovery> recovery = Recovery::Plan(work.installation, work.repository, target);
+  Result<Recovery> recovery = Recovery::Plan(work.repository, catalog.value(), target);
   AuxiliaryServer server(work.installation, work.copy(), work.repository.scratch());
   Status status = recovery.ok() ? work.RecoverCopy(recovery.value(), server) : recovery.status();
   status = status.ok() ? CheckCopy(work, server) : status;
