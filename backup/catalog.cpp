@@ -14,6 +14,28 @@ bool IsAbandoned(const History& history, const BackupSet& backup) {
 
 }  // namespace
 
+std::string TimelineMark::FileName() const {
+  return failover::IdText(highest) + "." + failover::IdText(followed) + ".timeline";
+}
+
+std::optional<TimelineMark> Catalog::MarkFor(Timeline own) const {
+  // An ancestor is what a node has just left, or not left yet.
+  const bool known = own == history.timeline || history.EndOf(own);
+  return known || own > highest_timeline ? std::nullopt
+                                         : std::optional(TimelineMark{highest_timeline, own});
+}
+
+Status Catalog::CheckContinuedBy(const History& server) const {
+  if (!history.end || (server.Contains({history.timeline, history.end}) &&
+                       (history.ancestors.empty() || server.Compatible(history)))) {
+    return Status::Ok();
+  }
+  return Status::Error("55000", "the stanza has WAL that this cluster has not written")
+      .WithDetail("It ends at " + failover::ToString(history.end) + " on timeline " +
+                  failover::IdText(history.timeline) + ".")
+      .WithHint("A restored copy needs a stanza of its own: call system.configure_backup().");
+}
+
 void Catalog::TraceWal() {
   std::set<Lsn> present;
   bool history_is_missing = false;  // then the archive goes on where no recovery can follow
@@ -59,6 +81,11 @@ const BackupSet* Catalog::Find(const std::string& label) const {
   return found == backups.end() ? nullptr : &*found;
 }
 
+const BackupSet* Catalog::FindByJob(const std::string& token) const {
+  const auto found = std::ranges::find(backups.rbegin(), backups.rend(), token, &BackupSet::job);
+  return found == backups.rend() || token.empty() ? nullptr : &*found;
+}
+
 std::vector<std::string> Catalog::Segments(Lsn from, Lsn end) const {
   std::vector<std::string> names;
   for (Lsn at = archive::SegmentStart(from, segment_size); at < end; at = at + segment_size) {
@@ -79,7 +106,7 @@ void FollowArchive(const archive::Progress& progress, BackupSet& backup) {
   // The record lists only the newest ancestors.
   const bool listed = history.ancestors.size() < archive::Progress::kMaxAncestors ||
                       backup.timeline >= history.ancestors.front().timeline;
-  if (backup.timeline < history.timeline && listed && IsAbandoned(history, backup)) {
+  if (backup.timeline != history.timeline && listed && IsAbandoned(history, backup)) {
     backup.wal_end = Lsn();
     backup.wal_open = false;
   }

@@ -3,11 +3,13 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "backup/archive/progress.h"
+#include "base/status.h"
 
 namespace pgquorum::backup {
 
@@ -45,6 +47,16 @@ struct BackupSet {
   void EndAtFusionGap(Lsn since);
 };
 
+// A reinstated cluster follows the other one's timelines, whose ids may be below those that it has
+// archived and given up. So while no id exceeds `highest`, the archive is on `followed`.
+struct TimelineMark {
+  Timeline highest;
+  Timeline followed;
+  bool operator==(const TimelineMark&) const = default;
+
+  std::string FileName() const;
+};
+
 struct Catalog {
   uint64_t segment_size = 0;
   History history;  // the newest that was archived; `end` is that of its last segment
@@ -59,13 +71,22 @@ struct Catalog {
   // As in "15-1". A stanza that was upgraded also has the files of earlier servers.
   std::string archive_id = {};
   std::map<uint64_t, Lsn> descriptions = {};  // by serial number: since when each holds
+  Timeline highest_timeline = {};             // of any backup or history file, abandoned or not
+  // Later than the first of `backups`, and without LSNs. pgBackRest's retention counts them.
+  std::size_t unlisted_backups = 0;
 
+  // What makes `history` that of a server on the settled timeline `own`, if archiving will not.
+  std::optional<TimelineMark> MarkFor(Timeline own) const;
+  // 55000 unless a server with this history can go on where the archive ends.
+  Status CheckContinuedBy(const History& server) const;
   // Sets history.end, and wal_end and wal_open of each backup.
   void TraceWal();
   // For a backup whose files could not be restored. The fault may be in any parent, so the next
   // attempt takes the full backup of its chain, and then an older chain.
   void Discard(const BackupSet& backup);
   const BackupSet* Find(const std::string& label) const;
+  // The newest that the job with this token has taken, or null.
+  const BackupSet* FindByJob(const std::string& token) const;
   // The segments from that of `from` up to `end`.
   std::vector<std::string> Segments(Lsn from, Lsn end) const;
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <nlohmann/json.hpp>
+#include <tuple>
 
 #include "base/text.h"
 #include "backup/retention.h"
@@ -91,6 +92,11 @@ Result<Catalog> ReadStanza(const Json& stanza) {
     if (json.at("database").at("id") != server) {
       continue;
     }
+    // Taken offline, or by an old release. Its range of WAL is not known.
+    if (!json.contains("lsn") || json.at("lsn").at("start").is_null()) {
+      catalog.unlisted_backups += catalog.backups.empty() ? 0 : 1;
+      continue;
+    }
     const std::optional<BackupSet> backup = ReadBackup(json, catalog.segment_size);
     if (!backup) {
       return Unreadable("pgBackRest's description of a backup");
@@ -110,13 +116,32 @@ Result<Catalog> ReadStanza(const Json& stanza) {
   return catalog;
 }
 
-void AddDescription(std::string_view name, Catalog& catalog) {
+// The names of descriptions and of marks begin with two numbers.
+void AddOwnFile(std::string_view name, Catalog& catalog, TimelineMark& newest) {
   const std::string_view rest = name.substr(name.find('.') + 1);
-  const uint64_t serial = ParseUnsigned(name.substr(0, name.find('.'))).value_or(0);
-  const Lsn since(ParseUnsigned(rest.substr(0, rest.find('.'))).value_or(0));
-  if (name == DescriptionFileName(serial, since)) {
-    catalog.descriptions[serial] = since;
+  const uint64_t first = ParseUnsigned(name.substr(0, name.find('.'))).value_or(0);
+  const uint64_t second = ParseUnsigned(rest.substr(0, rest.find('.'))).value_or(0);
+  if (name == DescriptionFileName(first, Lsn(second))) {
+    catalog.descriptions[first] = Lsn(second);
   }
+  if (const TimelineMark mark = {Timeline(static_cast<uint32_t>(first)),
+                                 Timeline(static_cast<uint32_t>(second))};
+      name == mark.FileName() &&
+      std::tie(mark.highest, mark.followed) > std::tie(newest.highest, newest.followed)) {
+    newest = mark;
+  }
+}
+
+void FollowMark(const TimelineMark& mark, Catalog& catalog) {
+  catalog.highest_timeline = catalog.history.timeline;
+  if (mark.highest < catalog.highest_timeline) {
+    return;
+  }
+  catalog.history.timeline = mark.followed;
+  std::erase_if(catalog.wal_files, [&](const auto& file) {
+    const Timeline timeline = archive::ParseWalFile(file.first, catalog.segment_size).timeline;
+    return timeline > mark.followed && timeline <= mark.highest;
+  });
 }
 
 }  // namespace
@@ -132,13 +157,14 @@ Result<Catalog> ParseInfo(std::string_view json) {
 // A segment is stored as NAME-CHECKSUM.EXTENSION, and gets that name only when it is complete.
 void AddWalListing(std::string_view listing, Catalog& catalog) {
   using Kind = archive::WalFile::Kind;
+  TimelineMark mark;
   while (!listing.empty()) {
     const std::string_view path = TakeLine(listing);
     std::string_view name = path.substr(path.rfind('/') + 1);
     if (name.ends_with(".tmp") || !path.starts_with(catalog.archive_id + "/")) {
       continue;
     }
-    AddDescription(name, catalog);
+    AddOwnFile(name, catalog, mark);
     name = name.substr(0, name.find('-'));
     const archive::WalFile file = archive::ParseWalFile(name, catalog.segment_size);
     if (file.kind == Kind::kSegment || file.kind == Kind::kHistory) {
@@ -148,6 +174,7 @@ void AddWalListing(std::string_view listing, Catalog& catalog) {
       catalog.history.timeline = std::max(catalog.history.timeline, file.timeline);
     }
   }
+  FollowMark(mark, catalog);
 }
 
 void AddBackupListing(std::string_view listing, Catalog& catalog) {

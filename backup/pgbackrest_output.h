@@ -22,8 +22,8 @@ inline constexpr char kVerifiedNote[] = "pgquorum_verified_us";
 // repository that cannot be read.
 Result<Catalog> ParseInfo(std::string_view json);
 
-// `repo-ls --recurse` of a stanza's archive: sets `wal_files`, `descriptions` and
-// `history.timeline`.
+// `repo-ls --recurse` of a stanza's archive: sets `wal_files`, `descriptions`,
+// `history.timeline` and `highest_timeline`.
 void AddWalListing(std::string_view listing, Catalog& catalog);
 
 // `repo-ls` of a stanza's backups: one without a folder is damaged.

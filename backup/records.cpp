@@ -58,11 +58,18 @@ auto Tie(Is<WorkOrder> auto& v) {
                   v.workers, v.bytes_per_second, v.retention, v.job, v.target, v.link, v.fusion);
 }
 auto Tie(Is<ClusterDescription> auto& v) {
-  return std::tie(v.settings, v.records);
+  return std::tie(v.settings, v.records, v.cluster_id, v.pins);
 }
 // Fields that an earlier release lacks. They are left out while they have their defaults.
+auto Appended(Is<Repository> auto& v) {
+  return std::tie(v.second_location, v.second_encrypted);
+}
+auto Appended(Is<RepositoryChange> auto& v) {
+  return Appended(v.repository);
+}
 auto Appended(Is<WorkOrder> auto& v) {
-  return std::tie(v.stall_timeout_us, v.description, v.described_since);
+  return std::tuple_cat(std::tie(v.stall_timeout_us, v.description, v.described_since),
+                        Appended(v.repository));
 }
 auto Tie(Is<WorkReport> auto& v) {
   return std::tie(v.phase, v.percent, v.error, v.sqlstate, v.result, v.listed, v.backups,

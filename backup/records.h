@@ -18,11 +18,16 @@ namespace pgquorum::backup {
 inline constexpr char kConfigSpace[] = "backup";
 inline constexpr char kRepositoryKey[] = "repository";
 inline constexpr char kChangeKey[] = "change";
+// The id of the node that archives and schedules in a standby cluster.
+inline constexpr char kLeaderKey[] = "leader";
 // The LSN since which the WAL carries all redo of fusion tables.
 inline constexpr char kFusionChainKey[] = "fusion_chain";
 inline constexpr char kJobSpace[] = "backup.job";      // by id
 inline constexpr char kSetSpace[] = "backup.set";      // by label
 inline constexpr char kPointSpace[] = "backup.point";  // by name
+
+// Of members that know adopted stanzas, a second repository and backups of a standby cluster.
+inline constexpr uint32_t kRepositoriesLevel = 2;
 
 // A repository that the data nodes are checking, or the end of backups if it has no location.
 struct RepositoryChange {
@@ -62,6 +67,7 @@ struct RestorePoint {
   Lsn lsn;
   int64_t created_us = 0;
   bool pinned = false;
+  bool operator==(const RestorePoint&) const = default;
 };
 
 // What the administrator has configured in the cluster state, which no data directory has.
@@ -69,6 +75,8 @@ struct ClusterDescription {
   using Values = std::map<std::string, std::string>;
   Values settings;
   std::map<std::string, Values> records;  // by space
+  uint64_t cluster_id = 0;                // no other cluster may write to its stanza
+  std::map<std::string, RestorePoint> pins = {};
   bool operator==(const ClusterDescription&) const = default;
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <cstdio>
 
 #include "backup/text.h"
@@ -100,6 +101,12 @@ std::string Repository::ConfigPath(const std::string& state_directory) const {
   return state_directory + "/" + kBackupDirectory + "/" + std::to_string(id) + ".conf";
 }
 
+std::string Repository::SecondConfigPath(const std::string& state_directory) const {
+  return second_location.empty()
+             ? ""
+             : state_directory + "/" + kSecondDirectory + "/" + std::to_string(id) + ".conf";
+}
+
 std::string StanzaName(const std::string& cluster_name, uint64_t cluster_id) {
   std::array<char, 17> hex = {};
   std::snprintf(hex.data(), hex.size(), "%016llx", static_cast<unsigned long long>(cluster_id));
@@ -109,6 +116,24 @@ std::string StanzaName(const std::string& cluster_name, uint64_t cluster_id) {
 bool IsOwnStanza(std::string_view name) {
   const std::string_view id = name.substr(name.rfind('-') + 1);
   return id.size() == 16 && ParseUnsigned(id, 16);
+}
+
+Status CheckStanzaToAdopt(std::string_view name) {
+  constexpr std::size_t kMaxStanzaBytes = 63;
+  const auto is_allowed = [](unsigned char c) {
+    return c < 0x80 && (std::isalnum(c) != 0 || c == '_' || c == '-' || c == '.');
+  };
+  if (name.empty() || name.size() > kMaxStanzaBytes || name.front() == '.' ||
+      !std::ranges::all_of(name, is_allowed)) {
+    return Status::Error("22023", "invalid name of a stanza")
+        .WithDetail("It has 1 to 63 letters, digits, hyphens, underscores and inner dots.")
+        .WithHint("pgbackrest info lists the stanzas.");
+  }
+  if (IsOwnStanza(name)) {
+    return Status::Error("22023", "stanza \"" + std::string(name) + "\" belongs to a cluster")
+        .WithHint("system.configure_backup() gives this cluster its own, in the same repository.");
+  }
+  return Status::Ok();
 }
 
 Result<Options> ParseLocation(std::string_view location) {
@@ -122,6 +147,12 @@ Result<Options> ParseLocation(std::string_view location) {
                         : location.starts_with('/') ? SetPath(location, options)
                                                     : BadLocation("It is not an absolute path.");
   return status.ok() ? Result<Options>(options) : status;
+}
+
+bool IsSameLocation(std::string_view one, std::string_view other) {
+  const Result<Options> first = ParseLocation(one);
+  const Result<Options> second = ParseLocation(other);
+  return first.ok() && second.ok() && first.value() == second.value();
 }
 
 Result<std::string> FormatConfig(const Options& options) {

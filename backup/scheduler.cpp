@@ -137,7 +137,8 @@ Write DecideChange(const RecordStore& records, const BackupState& state, Reposit
     return std::nullopt;
   }
   if (!objection->empty()) {
-    change.refusal = *objection;
+    // Two long locations leave little of a record.
+    change.refusal = objection->substr(0, failover::kMaxTextLength - Encode(change).size());
     return Replace(records, kConfigSpace, kChangeKey, Encode(change));
   }
   const Write write = ForgetRepository(records, state, facts.now_us);

@@ -28,6 +28,7 @@ struct ArchiveTask {
   Name source;  // kFetch: the member, and how to connect to it
   Text<2048> conninfo;
   Text<MAXPGPATH> repository_config;  // pgBackRest's; empty: there is no backup repository
+  Text<MAXPGPATH> second_config;      // empty: there is no second one
   Name stanza;
 };
 

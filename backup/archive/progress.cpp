@@ -46,6 +46,10 @@ void Progress::Follow(const History& next, uint64_t segment_size) {
   const auto kept = static_cast<std::ptrdiff_t>(std::min(next.ancestors.size(), kMaxAncestors));
   history.ancestors.assign(next.ancestors.end() - kept, next.ancestors.end());
   history.timeline = next.timeline;
+  // The other cluster of a pair may be on a lower id, which this one has archived as skipped.
+  if (history_files > next.timeline && !next.ancestors.empty()) {
+    history_files = next.ancestors.back().timeline;
+  }
   origin.lsn = std::min(origin.lsn, position());
   std::erase_if(gaps, [this](const Gap& gap) { return gap.start >= position(); });
   if (!gaps.empty()) {

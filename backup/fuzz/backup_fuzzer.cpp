@@ -31,6 +31,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, std::size_t size) {
       EventDecoder().Decode({Lsn(1), manager, info, 1, 0, input});
     }
   }
+  static_cast<void>(CheckStanzaToAdopt(input));
   static_cast<void>(ParseInfo(input));
   static_cast<void>(ParseHistoryFile(Timeline(9), input));
   Catalog catalog;

@@ -18,6 +18,24 @@ TEST(Catalog, AGapEndsAWindow) {
   EXPECT_TRUE(windows[1].last->wal_open);
 }
 
+TEST(Catalog, OnlyTheServerThatWroteItContinuesAnArchive) {
+  const Catalog catalog = CatalogOf({BackupIn(2)}, {2, 3});
+  EXPECT_TRUE(catalog.CheckContinuedBy({{}, Timeline(2), At(9)}).ok());
+  EXPECT_TRUE(catalog.CheckContinuedBy({{{Timeline(2), At(4, 40)}}, Timeline(3), At(9)}).ok());
+  EXPECT_FALSE(catalog.CheckContinuedBy({{{Timeline(2), At(3, 40)}}, Timeline(3), At(9)}).ok());
+  EXPECT_FALSE(catalog.CheckContinuedBy({{{Timeline(1), At(5)}}, Timeline(3), At(9)}).ok());
+}
+
+TEST(Catalog, OnlyASiblingWithALowerIdNeedsAMark) {
+  Catalog catalog;
+  catalog.history = {{{Timeline(2), At(4)}}, Timeline(8), At(9)};
+  catalog.highest_timeline = Timeline(8);
+  EXPECT_EQ(catalog.MarkFor(Timeline(6)), (TimelineMark{Timeline(8), Timeline(6)}));
+  for (const uint32_t id : {2U, 8U, 10U}) {
+    EXPECT_EQ(catalog.MarkFor(Timeline(id)), std::nullopt) << id;
+  }
+}
+
 TEST(Catalog, AbandonedWalAndBackupsDoNotCount) {
   Catalog catalog = CatalogOf({BackupIn(2), BackupIn(4)}, {2, 3, 4, 5});
   catalog.history = {{{Timeline(2), At(4, 100)}}, Timeline(5), Lsn()};

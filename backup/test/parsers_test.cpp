@@ -27,6 +27,13 @@ TEST(Location, BecomesOptions) {
   EXPECT_FALSE(FormatConfig({{"repo1-s3-key", "a\nrepo1-path=/"}}).ok());
 }
 
+TEST(Stanza, OnlyAForeignOneIsAdopted) {
+  EXPECT_TRUE(CheckStanzaToAdopt("Main_15.a-b").ok());
+  for (const char* bad : {"", "..", "a/b", "a b", "*", "prod-0123456789abcdef"}) {
+    EXPECT_EQ(CheckStanzaToAdopt(bad).sqlstate(), "22023") << bad;
+  }
+}
+
 TEST(Target, HasAKindAndAValue) {
   EXPECT_EQ(ParseTarget("SCN:1/A0").value().lsn, Lsn(0x1000000A0));
   EXPECT_EQ(ParseTarget("before-xid:4294967301").value().xid, 5U);
@@ -65,6 +72,20 @@ TEST(PgBackRestOutput, InfoAndListing) {
   EXPECT_EQ(ParseInfo("[]").status().sqlstate(), "XX001");
 }
 
+TEST(PgBackRestOutput, AMarkHoldsUntilAHigherTimelineComes) {
+  const auto listed = [](const std::string& more) {
+    Catalog catalog;
+    catalog.segment_size = uint64_t{16} << 20;
+    AddWalListing("/00000006.history\n/0000000C.history\n/x/0000000C0000000000000005-ab\n" + more,
+                  catalog);
+    return std::pair(catalog.history.timeline.value(), catalog.wal_files.size());
+  };
+  EXPECT_EQ(listed(""), std::pair(12U, std::size_t{3}));
+  EXPECT_EQ(listed("/12.6.timeline\n"), std::pair(6U, std::size_t{1}));
+  EXPECT_EQ(listed("/12.10.timeline\n/12.6.timeline\n").first, 10U);
+  EXPECT_EQ(listed("/12.6.timeline\n/0000000E.history\n").first, 14U);
+}
+
 TEST(PgBackRestOutput, HistoryVerifyAndProgress) {
   EXPECT_EQ(ParseHistoryFile(Timeline(5), "1\t0/10\tno target\n\n# x\n3\t1/0\tat restore point\n")
                 .value()
@@ -88,10 +109,11 @@ TEST(PgBackRestOutput, AnUpgradedStanzaOfAnotherTool) {
       "backup": [{"database": {"id": 1}}, {"database": {"id": 2}, "error": true,
       "archive": {"start": "000000010000000000000002"}, "info": {"size": 9, "repository": {"delta": 7}},
       "label": "L", "lsn": {"start": "0/8000028", "stop": "0/8000100"}, "prior": null, "type": "full",
-      "timestamp": {"start": 10, "stop": 12}}]}])")
+      "timestamp": {"start": 10, "stop": 12}}, {"database": {"id": 2}, "label": "offline"}]}])")
                         .value();
   EXPECT_EQ(catalog.segment_size, uint64_t{64} << 20);
   EXPECT_TRUE(catalog.with_bad_pages.contains("L"));
+  EXPECT_EQ(catalog.unlisted_backups, 1U);
   AddWalListing("14-1/00000005.history\n15-2/3.40.cluster\n15-2/x/000000010000000000000002-ab.gz\n",
                 catalog);
   EXPECT_EQ(catalog.descriptions, (std::map<uint64_t, Lsn>{{3, Lsn(40)}}));

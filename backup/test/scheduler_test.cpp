@@ -246,6 +246,27 @@ TEST(Scheduler, EachDueTimeCountsOnceUnderFailovers) {
   }
 }
 
+TEST(Records, ASecondRepositoryIsAppendedAndItsRefusalFits) {
+  const Repository both = {8,     "/" + std::string(399, 'a'), std::string(63, 's'),
+                           false, "/" + std::string(399, 'b'), true};
+  const Repository first = {both.id, both.location, both.stanza, both.encrypted};
+  EXPECT_TRUE(Encode(both).starts_with(Encode(first)));
+  EXPECT_EQ(Decode<Repository>(Encode(both)), both);
+  WorkOrder order;
+  order.repository = both;
+  EXPECT_EQ(Decode<WorkOrder>(Encode(order)).value_or(WorkOrder()).repository, both);
+
+  failover::RecordStore records;
+  ASSERT_TRUE(
+      records.Put(Replace(records, kConfigSpace, kChangeKey, Encode(RepositoryChange{both, ""})), 1)
+          .ok());
+  SchedulerFacts facts;
+  facts.runners = {{failover::NodeId(1), {}, "n1", true, {}, {8, std::string(440, 'e')}}};
+  const std::string refused = NextWrite(records, facts).value_or(failover::PutRecord()).value;
+  EXPECT_EQ(refused.size(), failover::kMaxTextLength);
+  EXPECT_EQ(Decode<RepositoryChange>(refused).value_or(RepositoryChange()).repository, both);
+}
+
 TEST(Records, StoredFormsStay) {
   using std::string_literals::operator""s;
   EXPECT_EQ(Encode(Repository{7, "/r", "s", true}), "\1\7\0\0\0\0\0\0\0\2\0\0\0/r\1\0\0\0s\1"s);

@@ -1,6 +1,7 @@
 // The archive module of a member. It decides nothing: for each file that PostgreSQL offers, it
 // carries out the consensus worker's tasks until that releases the file (backup/archive/policy.h).
-// With archive_mode = off a background worker runs the same loop, for the backup repository alone.
+// Where PostgreSQL runs no archiver, a background worker runs the same loop for the backup
+// repository alone.
 #include "pgcommon/archive_mailbox.h"
 
 extern "C" {
@@ -71,7 +72,7 @@ Outcome Push(const shared::ArchiveTask& task, const std::string& path, bool offe
     pgstat_report_archiver(file, true);
     return Failed(std::string("could not archive ") + file + ": " + pushed.message());
   }
-  if (!XLogArchivingActive()) {
+  if (MyBgworkerEntry != nullptr) {
     pgstat_report_archiver(file, false);
     return Outcome::kDone;
   }

@@ -9,10 +9,11 @@ extern "C" {
 #include "backup/repository.h"
 
 namespace pgquorum::archiver {
+namespace {
 
-Status PushToRepository(const shared::ArchiveTask& task, const std::string& path) {
-  ChildCommand command = {{"pgbackrest", std::string("--config=") + task.repository_config.data,
-                           std::string("--stanza=") + task.stanza.data, "archive-push",
+Status PushWithConfig(const std::string& config, const std::string& stanza,
+                      const std::string& path) {
+  ChildCommand command = {{"pgbackrest", "--config=" + config, "--stanza=" + stanza, "archive-push",
                            DataDir + ("/" + path)}};
   command.hidden_environment = backup::kPgBackRestEnvironment;
   command.timeout = std::chrono::minutes(10);
@@ -26,6 +27,18 @@ Status PushToRepository(const shared::ArchiveTask& task, const std::string& path
   }
   return result->ok() ? Status::Ok()
                       : Status::Error("58030", "pgbackrest ended with " + result->Describe());
+}
+
+}  // namespace
+
+Status PushToRepository(const shared::ArchiveTask& task, const std::string& path) {
+  Status first = PushWithConfig(task.repository_config.data, task.stanza.data, path);
+  if (!first.ok() || task.second_config.view().empty()) {
+    return first;
+  }
+  const Status second = PushWithConfig(task.second_config.data, task.stanza.data, path);
+  return second.ok() ? second
+                     : Status::Error(second.sqlstate(), "second repository: " + second.message());
 }
 
 }  // namespace pgquorum::archiver

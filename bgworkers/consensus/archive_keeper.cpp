@@ -10,6 +10,7 @@ extern "C" {
 #include <utility>
 
 #include "bgworkers/consensus/archive_keeper.h"
+#include "bgworkers/consensus/backup_leader.h"
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/wall_clock.h"
@@ -42,6 +43,13 @@ bool IsSettledHistory(const failover::ClusterState& cluster, const failover::His
 Lsn ArchiveKeeper::Confirmed(const Inputs& in) {
   const failover::ClusterState& cluster = in.state.cluster;
   const failover::History& history = in.pg.history;
+  // The other cluster sends only what its quorum has.
+  if (leads_standby_ && history.timeline == cluster.appointment().timeline &&
+      !history.ancestors.empty()) {
+    const Lsn replayed = in.pg.replay.end;
+    return std::clamp(StandbyArchiveLimit(in.state).value_or(replayed), Lsn(1),
+                      std::max(replayed, Lsn(1)));
+  }
   if (!IsSettledHistory(cluster, history) || (!in.pg.in_recovery && !in.primary)) {
     return {};
   }
@@ -70,13 +78,13 @@ archive::Facts ArchiveKeeper::GatherFacts(const Inputs& in) {
   facts.stall_timeout = cluster.settings().backup_stall_timeout;
   facts.history = in.pg.history;
   facts.confirmed = Confirmed(in);
-  facts.primary = in.primary && facts.confirmed;
+  facts.primary = (in.primary || leads_standby_) && facts.confirmed;
   facts.records =
       facts.primary &&
       failover::CheckMembersSupport(failover::PutRecord(), cluster, in.state.peers).ok();
   facts.always = ArchiveModeInForce() == ArchiveMode::kAlways;
-  facts.unmarked = ArchiveModeInForce() == ArchiveMode::kOff;
-  facts.paused = facts.primary && !in.gate_open;
+  facts.unmarked = ArchiveModeInForce() == ArchiveMode::kOff || (leads_standby_ && !facts.always);
+  facts.paused = facts.primary && !leads_standby_ && !in.gate_open;
   facts.progress = archive::ReadProgress(cluster.records());
   for (const auto& [id, member] : cluster.members()) {
     if (facts.records && member.data() && id != in.state.self) {
@@ -124,8 +132,9 @@ void ArchiveKeeper::Answer(const Inputs& in, const archive::Task& task, uint64_t
     answer.conninfo.Set(MemberConninfo(in.state.cluster, *source, archive::kFetchApplication));
   }
   if (const auto repository = backup::ReadRepository(in.state.cluster.records());
-      repository && in.primary) {
+      repository && (in.primary || leads_standby_)) {
     answer.repository_config.Set(repository->ConfigPath(in.state_directory));
+    answer.second_config.Set(repository->SecondConfigPath(in.state_directory));
     answer.stanza.Set(repository->stanza);
   }
   mailbox_->task.Publish(answer);
@@ -187,13 +196,20 @@ std::string ArchiveKeeper::FindProblem(const Inputs& in, const archive::Facts& f
 // Whether there is nowhere to archive to.
 bool ArchiveKeeper::Rest(const Inputs& in) {
   const bool off = ArchiveModeInForce() == ArchiveMode::kOff;
-  const bool rests = off && !backup::ReadRepository(in.state.cluster.records());
-  if (std::exchange(resting_, rests) != rests) {
+  const bool has_repository = backup::ReadRepository(in.state.cluster.records()).has_value();
+  const bool rests = off && !has_repository;
+  const bool leads_standby =
+      has_repository && !in.state.cluster.IsPrimaryCluster() && LeadsBackups(in.state);
+  if (resting_ != rests || leads_standby_ != leads_standby) {
+    resting_ = rests;
+    leads_standby_ = leads_standby;
     slot_due_ = 0;
     policy_ = {};
     warning_.clear();
   }
-  worker_error_ = worker_.Keep(off && !rests && in.primary, in.now).message();
+  const bool needs_worker =
+      leads_standby ? ArchiveModeInForce() != ArchiveMode::kAlways : off && !rests && in.primary;
+  worker_error_ = worker_.Keep(needs_worker, in.now).message();
   if (rests && in.now >= slot_due_) {
     HoldWal(in, Lsn());
   }
@@ -247,7 +263,7 @@ std::optional<failover::PutRecord> ArchiveKeeper::Step(const Inputs& in) {
     return std::nullopt;
   }
   const archive::Facts facts = GatherFacts(in);
-  if (facts.records && facts.progress) {
+  if (facts.records && facts.progress && in.primary) {
     archived_ = facts.progress->position();
     confirmed_ = facts.confirmed;
     advances_ = !facts.paused && policy_.problem().empty();

@@ -62,6 +62,7 @@ class ArchiveKeeper {
   uint64_t seen_request_ = 0;
   bool proposing_ = false;
   bool resting_ = false;
+  bool leads_standby_ = false;  // this node archives for a standby cluster
   failover::TimeNs propose_due_ = 0;
   failover::TimeNs slot_due_ = 0;
   failover::TimeNs followed_at_ = 0;  // when the record last followed the primary's timeline

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/bytes.h"
+#include "bgworkers/consensus/backup_leader.h"
 #include "bgworkers/consensus/shard_backups.h"
 #include "cluster/failover/regions.h"
 #include "cluster/failover/topology.h"
@@ -15,12 +16,12 @@ constexpr std::size_t kMaxBackupPhaseBytes = 64;
 
 bool IsBackupStandby(const NodeState& state, failover::NodeId node) {
   const failover::ClusterState& cluster = state.cluster;
-  return cluster.settings().backup_port != 0 && ApplyDelayMs(cluster, node) == 0 &&
-         !IsRemote(cluster, cluster.appointment().node, node) &&
+  return cluster.IsPrimaryCluster() && cluster.settings().backup_port != 0 &&
+         ApplyDelayMs(cluster, node) == 0 && !IsRemote(cluster, cluster.appointment().node, node) &&
          CanBeSource(cluster, state.peers, node, state.Now());
 }
 
-// A cluster that was deposed and reinstated archives nothing, so no later timeline corrects this.
+// After a reinstatement, until the archive follows the other cluster's timeline.
 bool ArchiveEndsOnLostHistory(const backup::BackupState& backups, const NodeState& state) {
   const failover::NodeReport* own = state.FreshReport(state.self);
   if (state.cluster.IsPrimaryCluster() || !backups.repository || !backups.progress ||
@@ -28,7 +29,8 @@ bool ArchiveEndsOnLostHistory(const backup::BackupState& backups, const NodeStat
     return false;
   }
   const failover::History& archived = backups.progress->history;
-  return own->history.timeline > archived.timeline &&
+  return own->history.timeline != archived.timeline &&
+         own->history.timeline == state.cluster.appointment().timeline &&
          !own->history.Contains({archived.timeline, archived.end});
 }
 
@@ -66,7 +68,7 @@ std::vector<backup::Runner> BackupRunners(const NodeState& state) {
     if (const failover::NodeReport* report = state.FreshReport(id);
         report != nullptr && member.data()) {
       const BackupGossip gossip = BackupGossip::Of(state, id);
-      runners.push_back({id, report->boot, member.info.name, id == state.cluster.appointment().node,
+      runners.push_back({id, report->boot, member.info.name, id == BackupLeader(state.cluster),
                          gossip.current, gossip.candidate, IsBackupStandby(state, id)});
     }
   }
@@ -78,7 +80,11 @@ BackupHealth JudgeBackups(const backup::BackupState& backups, const NodeState& s
   health.problem = ArchiveEndsOnLostHistory(backups, state)
                        ? "the repository ends with WAL that the promotion of the other cluster has "
                          "discarded; restore from that cluster's backups"
-                       : FindProblem(backups, BackupRunners(state));
+                       : WhyStandbyArchiveWaits(state);
+  health.archive_waits = !health.problem.empty();
+  if (!health.archive_waits) {
+    health.problem = FindProblem(backups, BackupRunners(state));
+  }
   if (health.problem.empty() && backups.repository) {
     health.problem = JudgeShardBackups(state).problem;
   }

@@ -10,6 +10,11 @@
 namespace pgquorum::consensus {
 
 inline constexpr char kBackupTopic[] = "backup";
+// Of backup_link.h. The other cluster of a pair hears them too.
+// The attempt, and then the certificate unless this end has given up.
+inline constexpr char kLinkTopic[] = "backup_link";
+// The port and, in a second line, the data directory of a primary that serves a standby cluster.
+inline constexpr char kLinkOfferTopic[] = "backup_offer";
 
 struct BackupGossip {
   backup::CheckResult current;
@@ -28,6 +33,7 @@ struct BackupHealth {
   std::string problem;
   int64_t last_backup_us = 0;  // zero: none can be restored
   int64_t pending_jobs = 0;
+  bool archive_waits = false;  // of a standby cluster: no recovery window grows
 };
 BackupHealth JudgeBackups(const backup::BackupState& backups, const NodeState& state);
 

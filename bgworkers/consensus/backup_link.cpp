@@ -1,29 +1,82 @@
 #include "bgworkers/consensus/backup_link.h"
 
+#include "bgworkers/consensus/backup_gossip.h"
+#include "bgworkers/consensus/backup_leader.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
+#include "backup/text.h"
+#include "cluster/failover/partner_status.h"
 
 namespace pgquorum::consensus {
 namespace {
 
-// The attempt, and then the certificate unless this end has given up.
-constexpr char kLinkTopic[] = "backup_link";
 constexpr char kLinkDirectoryTopic[] = "backup_data";
 constexpr failover::TimeNs kLinkTimeout = 30'000 * failover::kMs;
 
-// Null unless a standby takes a backup, and this node is that standby or the primary.
-const backup::Job* LinkedJob(const backup::BackupState& backups, const NodeState& state) {
-  const failover::NodeId primary = state.cluster.appointment().node;
-  for (const auto& [id, job] : backups.jobs) {
-    if (job.state == backup::JobState::kRunning && job.takes_backup() &&
-        (job.node == state.self) != (primary == state.self)) {
-      return &job;
-    }
+// Of a node of either cluster.
+std::string_view SaidBy(const NodeState& state, failover::NodeId node, const std::string& topic) {
+  if (!IsPartnerNode(node)) {
+    return state.Gossip(node, topic);
   }
-  return nullptr;
+  const failover::NodeReport* report = RecentReport(state.peers, node, state.Now());
+  return report != nullptr && report->gossip.contains(topic) ? report->gossip.at(topic)
+                                                             : std::string_view();
+}
+
+bool OffersLink(const backup::BackupState& backups, const NodeState& state) {
+  return state.cluster.paired() && state.cluster.IsPrimaryCluster() && backups.repository &&
+         state.cluster.settings().backup_port != 0 && LeadsBackups(state);
+}
+
+// Without the keys. Its port is zero if there is none.
+backup::PrimaryLink EndOfPrimary(const NodeState& state) {
+  const failover::NodeId node = state.cluster.appointment().node;
+  backup::PrimaryLink link;
+  if (const failover::Member* member = state.cluster.FindMember(node)) {
+    link.host = member->info.listen_host;
+    link.port = static_cast<uint32_t>(state.cluster.settings().backup_port);
+    link.postgres_port = member->info.listen_port;
+    link.data_directory = state.Gossip(node, kLinkDirectoryTopic);
+  } else if (const failover::PartnerNode* other = state.cluster.FindPartnerNode(node)) {
+    std::string_view offer = SaidBy(state, node, kLinkOfferTopic);
+    link.host = other->addresses.listen_host;
+    link.port = static_cast<uint16_t>(backup::ParseUnsigned(backup::TakeLine(offer)).value_or(0));
+    link.postgres_port = other->addresses.listen_port;
+    link.data_directory = offer;
+  }
+  return link;
 }
 
 }  // namespace
+
+bool PartnerOffersLink(const NodeState& state) {
+  return EndOfPrimary(state).port != 0;
+}
+
+BackupLink::Attempt BackupLink::NextAttempt(const backup::BackupState& backups,
+                                            const NodeState& state) const {
+  const failover::NodeId primary = state.cluster.appointment().node;
+  const bool offers = OffersLink(backups, state);
+  if (offers && serves_partner() &&
+      SaidBy(state, attempt_.peer, kLinkTopic).starts_with(attempt_.name)) {
+    return attempt_;
+  }
+  for (const auto& [id, job] : backups.jobs) {
+    if (job.state == backup::JobState::kRunning && job.takes_backup()) {
+      return (job.node == state.self) == (primary == state.self)
+                 ? Attempt()
+                 : Attempt{job.Token() + "-" + std::to_string(job.attempts) + "\n",
+                           primary == state.self ? job.node : primary};
+    }
+  }
+  for (const auto& [id, node] : state.cluster.partner().nodes) {
+    std::string_view said = SaidBy(state, id, kLinkTopic);
+    if (const std::string name(backup::TakeLine(said)); offers && node.data && !said.empty()) {
+      return {name + "\n", id};
+    }
+  }
+  return {};
+}
 
 void BackupLink::Begin(const NodeState& state, TaskHost& host) {
   const Result<transport::Authority> own =
@@ -34,24 +87,25 @@ void BackupLink::Begin(const NodeState& state, TaskHost& host) {
   deadline_ = state.Now() + kLinkTimeout;
 }
 
-void BackupLink::Hear(failover::NodeId peer, const NodeState& state) {
-  const failover::Member* primary = state.cluster.FindMember(state.cluster.appointment().node);
-  const auto port = static_cast<uint32_t>(state.cluster.settings().backup_port);
-  const std::string_view said = state.Gossip(peer, kLinkTopic);
-  if (primary == nullptr || port == 0 || timeline_ != state.cluster.appointment().timeline) {
+void BackupLink::Hear(const NodeState& state) {
+  backup::PrimaryLink link = EndOfPrimary(state);
+  const bool asks_partner = !serves_ && IsPartnerNode(attempt_.peer);
+  const std::string_view said = SaidBy(state, attempt_.peer, kLinkTopic);
+  if (timeline_ != state.cluster.appointment().timeline || (link.port == 0 && !asks_partner)) {
     error_ = "the primary or pgquorum.backup_port has changed";
-  } else if (said == attempt_) {
-    error_ = "node " + state.cluster.NameOf(peer) + " has given up; see its log";
-  } else if (said.starts_with(attempt_)) {
-    established_ = {primary->info.listen_host,
-                    port,
-                    primary->info.listen_port,
-                    std::string(state.Gossip(primary->id, kLinkDirectoryTopic)),
-                    own_.key,
-                    own_.certificate,
-                    std::string(said.substr(attempt_.size()))};
+  } else if (said == attempt_.name) {
+    error_ = "node " + state.cluster.NameOf(attempt_.peer) + " has given up; see its log";
+  } else if (said.starts_with(attempt_.name) && link.port != 0) {
+    link.own_key = own_.key;
+    link.own_certificate = own_.certificate;
+    link.peer_certificate = said.substr(attempt_.name.size());
+    established_ = std::move(link);
+  } else if (asks_partner && link.port != 0) {
+    deadline_ = state.Now() + kLinkTimeout;  // it answers after the backup that it is busy with
   } else if (!established_ && state.Now() > deadline_) {
-    error_ = "node " + state.cluster.NameOf(peer) + " does not answer";
+    error_ = asks_partner ? "the primary cluster does not serve backups. It must answer, and have "
+                            "a repository and pgquorum.backup_port."
+                          : "node " + state.cluster.NameOf(attempt_.peer) + " does not answer";
   }
 }
 
@@ -72,26 +126,27 @@ void BackupLink::Serve(const backup::Repository& repository, const NodeState& st
 }
 
 void BackupLink::Step(const backup::BackupState& backups, const NodeState& state, TaskHost& host) {
-  const backup::Job* job = LinkedJob(backups, state);
-  const std::string attempt =
-      job == nullptr ? "" : job->Token() + "-" + std::to_string(job->attempts) + "\n";
-  if (std::exchange(attempt_, attempt) != attempt) {
+  if (const Attempt next = NextAttempt(backups, state); std::exchange(attempt_, next) != next) {
     server_.Kill();
     established_.reset();
     own_ = {};
-    if (job != nullptr) {
+    if (next.peer) {
       Begin(state, host);
     }
   }
-  const bool serves = job != nullptr && job->node != state.self;
-  if (job != nullptr && error_.empty()) {
-    Hear(serves ? job->node : state.cluster.appointment().node, state);
+  serves_ = attempt_.peer && state.cluster.appointment().node == state.self;
+  if (attempt_.peer && error_.empty()) {
+    Hear(state);
   }
-  if (serves && backups.repository) {
+  if (serves_ && backups.repository) {
     Serve(*backups.repository, state, host);
   }
-  host.Gossip(kLinkDirectoryTopic, serves ? SettingInForce("data_directory") : "");
-  host.Gossip(kLinkTopic, attempt_ + (error_.empty() ? own_.certificate : ""));
+  host.Gossip(kLinkDirectoryTopic, serves_ ? SettingInForce("data_directory") : "");
+  host.Gossip(kLinkOfferTopic, OffersLink(backups, state)
+                                   ? std::to_string(state.cluster.settings().backup_port) + "\n" +
+                                         SettingInForce("data_directory")
+                                   : "");
+  host.Gossip(kLinkTopic, attempt_.name + (error_.empty() ? own_.certificate : ""));
 }
 
 }  // namespace pgquorum::consensus

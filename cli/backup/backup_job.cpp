@@ -182,12 +182,6 @@ Status CopyFiles(const Work& work, const Catalog& catalog) {
   return status;
 }
 
-const BackupSet* BackupOfJob(const Catalog& catalog, const backup::Job& job) {
-  const auto found = std::find_if(catalog.backups.rbegin(), catalog.backups.rend(),
-                                  [&](const BackupSet& one) { return one.job == job.Token(); });
-  return found == catalog.backups.rend() ? nullptr : &*found;
-}
-
 // A backup counts only when the archive has its WAL. Waits as long as the archive grows.
 Result<Catalog> AwaitWal(const Work& work) {
   const std::chrono::seconds stall_timeout(work.order.stall_timeout_us / backup::kSecondUs);
@@ -197,7 +191,8 @@ Result<Catalog> AwaitWal(const Work& work) {
   backup::Lsn end;
   for (std::chrono::milliseconds pause(100);; pause = std::min(pause * 2, kLongestPause)) {
     Result<Catalog> catalog = work.ReadCatalog();
-    const BackupSet* taken = catalog.ok() ? BackupOfJob(catalog.value(), work.order.job) : nullptr;
+    const BackupSet* taken =
+        catalog.ok() ? catalog.value().FindByJob(work.order.job.Token()) : nullptr;
     if (taken == nullptr) {
       return catalog.ok() ? SystemError("the repository does not list the backup")
                           : catalog.status();
@@ -218,9 +213,14 @@ Result<Catalog> AwaitWal(const Work& work) {
   }
 }
 
-// pgBackRest copies such pages, and only warns.
+// pgBackRest copies such pages, and only warns. Nothing may expire then: an older backup may have
+// their only good copy.
+bool EndsWithBadPages(const Catalog& catalog) {
+  return !catalog.backups.empty() && catalog.with_bad_pages.contains(catalog.backups.back().label);
+}
+
 Status CheckPages(const Work& work, const Catalog& catalog) {
-  if (catalog.backups.empty() || !catalog.with_bad_pages.contains(catalog.backups.back().label)) {
+  if (!EndsWithBadPages(catalog)) {
     return Status::Ok();
   }
   const std::string& label = catalog.backups.back().label;
@@ -231,11 +231,7 @@ Status CheckPages(const Work& work, const Catalog& catalog) {
       .WithHint("Use system.repair_block(), and take another backup. Nothing expires until then.");
 }
 
-// Not after a backup with damaged pages: an older one may have their only good copy.
 Status Expire(const Work& work, const Catalog& catalog) {
-  if (Status sound = CheckPages(work, catalog); !sound.ok() || catalog.backups.empty()) {
-    return sound;
-  }
   work.Progress("expiring");
   const backup::Expiry expiry =
       PlanExpiry(catalog.backups, work.order.retention, NowMicroseconds());
@@ -248,21 +244,47 @@ Status Expire(const Work& work, const Catalog& catalog) {
   if (status.ok()) {
     status = work.repository
                  .Call({"expire", "--repo1-retention-archive-type=incr",
-                        "--repo1-retention-archive=" + std::to_string(expiry.with_wal)},
+                        "--repo1-retention-archive=" +
+                            std::to_string(expiry.with_wal + catalog.unlisted_backups)},
                        "expire WAL")
                  .status();
   }
   return status.ok() ? work.ReadCatalog().status() : status;
 }
 
+// A full repository has no room for the backup that would let the old ones go.
+Result<Catalog> MakeRoom(const Work& work) {
+  work.Progress("starting");
+  Result<Catalog> catalog = work.ReadCatalog();
+  if (catalog.ok() && !EndsWithBadPages(catalog.value()) &&
+      PlanExpiry(catalog.value().backups, work.order.retention, NowMicroseconds()).with_wal <
+          catalog.value().backups.size()) {
+    (void)Expire(work, catalog.value());  // it is repeated after the backup, and reported
+  }
+  return catalog;
+}
+
+Status BackUpAndExpire(const Work& work, const Result<Catalog>& before) {
+  if (!before.ok()) {
+    return before.status();
+  }
+  // An earlier attempt may have finished it.
+  const BackupSet* earlier = before.value().FindByJob(work.order.job.Token());
+  const Status copied =
+      earlier != nullptr && earlier->restorable() ? Status::Ok() : CopyFiles(work, before.value());
+  const Result<Catalog> after = copied.ok() ? AwaitWal(work) : copied;
+  const Status sound = after.ok() ? CheckPages(work, after.value()) : after.status();
+  return sound.ok() ? Expire(work, after.value()) : sound;
+}
+
 }  // namespace
 
 Status ServeStandby(const Work& work) {
   const backup::WorkOrder& order = work.order;
+  // A standby cluster has its own stanza. The certificate alone admits the client.
   Command command = PgBackRest(work.repository.config(), "", work.repository.scratch())
                         .Prepare({"server", "--tls-server-address=" + order.link.host,
-                                  std::string("--tls-server-auth=") + backup::kLinkName + "=" +
-                                      order.repository.stanza});
+                                  std::string("--tls-server-auth=") + backup::kLinkName + "=*"});
   // Its children read their options anew. Their lock must not hold up the primary's own attempt.
   command.environment.emplace_back("PGBACKREST_CONFIG", work.repository.config());
   command.environment.emplace_back("PGBACKREST_LOCK_PATH", work.repository.scratch());
@@ -275,23 +297,17 @@ Status ServeStandby(const Work& work) {
                      : status;
 }
 
+// The second repository comes first: the schedule sees only the backups of the first one, and so
+// repeats a job until both have it. Damaged pages are no reason to repeat it.
 Status TakeBackup(const Work& work) {
-  work.Progress("starting");
-  const Result<Catalog> before = work.ReadCatalog();
-  if (!before.ok()) {
-    return before.status();
+  const Result<Catalog> before = MakeRoom(work);
+  Status second =
+      work.OnSecond([](const Work& other) { return BackUpAndExpire(other, MakeRoom(other)); });
+  if (!second.ok() && second.sqlstate() != kDataCorrupted) {
+    return second;
   }
-  // A full repository has no room for the backup that would let the old ones go.
-  const std::vector<BackupSet>& old = before.value().backups;
-  if (PlanExpiry(old, work.order.retention, NowMicroseconds()).with_wal < old.size()) {
-    (void)Expire(work, before.value());  // it is repeated below, and reported
-  }
-  // An earlier attempt may have finished it.
-  const BackupSet* earlier = BackupOfJob(before.value(), work.order.job);
-  const Status copied =
-      earlier != nullptr && earlier->restorable() ? Status::Ok() : CopyFiles(work, before.value());
-  const Result<Catalog> after = copied.ok() ? AwaitWal(work) : copied;
-  return after.ok() ? Expire(work, after.value()) : after.status();
+  const Status first = BackUpAndExpire(work, before);
+  return first.ok() ? second : first;
 }
 
 }  // namespace pgquorum::cli

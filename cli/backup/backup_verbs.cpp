@@ -127,6 +127,20 @@ Result<Rows> WindowsOf(const PgBackRest& /*repository*/, const backup::Catalog& 
   return rows;
 }
 
+Result<Rows> PinsOf(const PgBackRest& repository, const backup::Catalog& catalog) {
+  const auto stored = repository.ReadDescription(catalog, kEndOfTime);
+  if (!stored.ok()) {
+    return stored.status();
+  }
+  Rows rows = {{"name", "lsn", "created_at"}, {kTextColumn, kTextColumn, kTextColumn}, {}, ""};
+  const backup::ClusterDescription description =
+      stored.value().value_or(backup::ClusterDescription());
+  for (const auto& [name, pin] : description.pins) {
+    rows.values.push_back({name, failover::ToString(pin.lsn), UtcText(pin.created_us)});
+  }
+  return rows;
+}
+
 Result<Rows> TransactionsOf(const Arguments& arguments, const PgBackRest& repository,
                             const backup::Catalog& catalog) {
   using Kind = backup::WalEvent::Kind;
@@ -276,6 +290,10 @@ std::vector<Verb> BackupVerbs() {
                      BackupsOf)),
       ReportVerb("backup windows", "Show what can be recovered", reading,
                  ViewOrRepository("TABLE system.recovery_windows", WindowsOf)),
+      ReportVerb(
+          "backup pins", "Show the pinned restore points", reading,
+          ViewOrRepository("SELECT name, lsn, created_at FROM system.restore_points WHERE pinned",
+                           PinsOf)),
       LocalVerb("backup mine", "Show the last commits in a repository's WAL", mining, Mine),
       RestoreVerb()};
 }

@@ -38,8 +38,9 @@ Status AddSecrets(const backup::Repository& repository, const Secrets& secrets,
   const auto missing = [](const std::string& files) {
     return WrongState("the repository needs " + files)
         .WithHint(
-            "A member keeps secrets in the folder backup of its state directory. Other commands "
-            "take --secrets DIRECTORY.");
+            "A member keeps secrets in the folder backup of its state directory, and those of a "
+            "second "
+            "repository in backup/second. Other commands take --secrets DIRECTORY.");
   };
   if (options.contains("repo1-s3-bucket")) {
     if (secrets.s3_key.empty() || secrets.s3_key_secret.empty()) {
@@ -281,7 +282,24 @@ Result<std::optional<backup::ClusterDescription>> PgBackRest::ReadDescription(
   return description;
 }
 
-Result<backup::Catalog> PgBackRest::ReadCatalog() const {
+Result<std::string> PgBackRest::ListArchive(const std::string& archive_id,
+                                            Segments segments) const {
+  if (segments == Segments::kList) {
+    return Call({"repo-ls", "archive/" + stanza_, "--recurse"}, "list the archive");
+  }
+  Result<std::string> names =
+      Call({"repo-ls", "archive/" + stanza_ + "/" + archive_id}, "list the archive");
+  if (!names.ok()) {
+    return names;
+  }
+  std::string paths;
+  for (std::string_view rest = names.value(); !rest.empty();) {
+    paths.append(archive_id).append("/").append(backup::TakeLine(rest)).append("\n");
+  }
+  return paths;
+}
+
+Result<backup::Catalog> PgBackRest::ReadCatalog(Segments segments) const {
   const Result<std::string> info = Call({"info", "--output=json"}, "read the repository");
   Result<backup::Catalog> read = info.ok() ? backup::ParseInfo(info.value()) : info.status();
   if (!read.ok()) {
@@ -289,8 +307,7 @@ Result<backup::Catalog> PgBackRest::ReadCatalog() const {
         "Check that it is mounted, and the passphrase if it is encrypted.");
   }
   // After the backups, so that it has the WAL of each.
-  const Result<std::string> listing =
-      Call({"repo-ls", "archive/" + stanza_, "--recurse"}, "list the archive");
+  const Result<std::string> listing = ListArchive(read.value().archive_id, segments);
   const Result<std::string> folders =
       listing.ok() ? Call({"repo-ls", "backup/" + stanza_}, "list the backups") : listing.status();
   if (!folders.ok()) {

@@ -20,6 +20,8 @@ inline constexpr backup::Lsn kEndOfTime{UINT64_MAX};
 
 class PgBackRest {
  public:
+  enum class Segments : uint8_t { kList, kSkip };
+
   // `scratch` takes logs and fetched files.
   PgBackRest(fs::path config, std::string stanza, fs::path scratch)
       : config_(std::move(config)), stanza_(std::move(stanza)), scratch_(std::move(scratch)) {}
@@ -49,7 +51,8 @@ class PgBackRest {
   // A file of the catalog. Unlike archive-get, this needs no data directory. XX001 if it is
   // damaged.
   Result<std::string> ReadWalFile(const backup::Catalog& catalog, const std::string& name) const;
-  Result<backup::Catalog> ReadCatalog() const;
+  // Without the segments, no backup appears restorable.
+  Result<backup::Catalog> ReadCatalog(Segments segments = Segments::kList) const;
   // The one that held at `lsn`, if the repository has any as old.
   Result<std::optional<backup::ClusterDescription>> ReadDescription(const backup::Catalog& catalog,
                                                                     backup::Lsn lsn) const;
@@ -59,6 +62,8 @@ class PgBackRest {
   const fs::path& scratch() const { return scratch_; }
 
  private:
+  // Paths begin with the archive's id.
+  Result<std::string> ListArchive(const std::string& archive_id, Segments segments) const;
   Result<std::string> ReadArchived(const std::string& path, const std::string& name) const;
 
   fs::path config_;

@@ -23,9 +23,13 @@ Status WithLatestPlan(const RepositoryClone& clone, const Installation& installa
 }
 
 Status RecoverStandby(const SetupPlan& plan, const PgBackRest& repository, Recovery& recovery) {
-  // A restored cluster has its origin's system identifier, so only the stanza tells them apart.
+  // A restored cluster has its origin's system identifier, so only the stanza tells them apart:
+  // by its name or, if it was adopted, by its description.
   const std::string own = backup::StanzaName(plan.node.cluster_name, plan.node.cluster_id);
-  if (repository.stanza() != own) {
+  const auto stored = repository.ReadDescription(recovery.catalog(), kEndOfTime);
+  const auto description = stored.ok() ? stored.value() : std::nullopt;
+  if (repository.stanza() != own &&
+      (!description || description->cluster_id != plan.node.cluster_id)) {
     return InvalidArgument("the backups are of another cluster")
         .WithDetail("Their stanza is " + repository.stanza() + ", and this cluster's is " + own +
                     ".");

@@ -1,10 +1,10 @@
 #include "cli/backup/work.h"
 
+#include <algorithm>
 #include <chrono>
 #include <fstream>
 #include <iostream>
 
-#include "base/crc32c.h"
 #include "base/storage/replace_file.h"
 #include "cli/backup/recovery.h"
 #include "cli/backup/scratch.h"
@@ -23,94 +23,34 @@ void Publish(const WorkOrder& order, const backup::WorkReport& report) {
   (void)ReplaceFile(order.report_file, Encode(report), {.durable = false});
 }
 
-backup::Options MemberOptions(const WorkOrder& order) {
-  backup::Options options = {{"archive-check", "n"},  // the job waits for the WAL itself
-                             {"expire-auto", "n"},
-                             {"repo1-retention-full", "9999999"},
-                             {"repo1-bundle", "y"},
-                             {"start-fast", "y"},
-                             {"compress-type", order.compression_level == 0 ? "none" : "zst"}};
-  if (order.compression_level != 0) {
-    options["compress-level"] = std::to_string(order.compression_level);
-  }
-  return options;
-}
-
-Status PushFile(const Work& work, const std::string& name, const std::string& content) {
-  const fs::path file = work.repository.scratch() / name;
-  const Status written = WriteFile(file, content);
-  return written.ok() ? work.repository.Push(file) : written;
-}
-
-// The primary's part of a check.
-Status CheckContent(const Work& work, const backup::ClusterDescription& description) {
-  const Result<backup::Catalog> read = work.repository.ReadCatalog();
-  if (!read.ok()) {
-    return read.status();
-  }
-  const backup::Catalog& catalog = read.value();
-  if (const auto stored = work.repository.ReadDescription(catalog, kEndOfTime);
-      !stored.ok() || stored.value() != description) {
-    const uint64_t serial =
-        catalog.descriptions.empty() ? 1 : catalog.descriptions.rbegin()->first + 1;
-    if (Status pushed =
-            PushFile(work, backup::DescriptionFileName(serial, work.order.described_since),
-                     SealDescription(description));
-        !pushed.ok()) {
-      return pushed;
-    }
-  }
-  // An older one may be expiring just now.
-  if (work.order.action == WorkOrder::Action::kCheck && !catalog.backups.empty() &&
-      catalog.damaged.contains(catalog.backups.back().label)) {
-    return Status::Error(kDataCorrupted,
-                         "files of backup " + catalog.backups.back().label + " are missing")
-        .WithHint("Take a new backup.");
-  }
-  return Status::Ok();
-}
-
-// A node that finds the primary's file has the primary's repository, and not a directory of the
-// same name on a disk of its own.
-Status CheckRepository(const Work& work, const fs::path& home) {
-  const WorkOrder& order = work.order;
-  const Result<Secrets> secrets = Secrets::Read(home);
-  Status status = secrets.ok() ? PgBackRest::Configure(work.repository.config(), order.repository,
-                                                       secrets.value(), MemberOptions(order))
-                               : secrets.status();
-  const fs::path probe =
-      work.repository.scratch() / (std::to_string(order.repository.id) + ".probe");
-  if (status.ok() && order.action == WorkOrder::Action::kCreate) {
-    status = work.repository
-                 .Call({"stanza-create", "--no-online", "--pg1-path=" + order.data_directory,
-                        "--lock-path=" + work.repository.scratch().string()},
-                       "prepare the repository")
-                 .status();
-    status = status.ok() ? PushFile(work, probe.filename(), "pgquorum\n") : status;
-  }
-  if (!status.ok()) {
-    return status;
-  }
-  if (const Status found =
-          work.repository
-              .Call({"archive-get", probe.filename(), probe, "--pg1-path=" + order.data_directory},
-                    "find the file " + probe.filename().string())
-              .status();
-      !found.ok()) {
-    return Status::Error(found.sqlstate(), "this is not the primary's repository, or not its key")
-        .WithDetail(found.detail().empty() ? found.message() : found.detail());
-  }
-  // Any node may have to archive after a failover. Two must not write one file at a time.
-  status = PushFile(work, std::to_string(Crc32c(order.conninfo)) + ".write", "pgquorum\n");
-  return status.ok() && order.description ? CheckContent(work, *order.description) : status;
-}
-
 Status RunJob(const Work& work) {
   if (work.order.job.takes_backup()) {
     return TakeBackup(work);
   }
-  return work.order.job.kind == backup::JobKind::kChecksums ? VerifyChecksums(work)
-                                                            : VerifyByRestore(work);
+  const auto verify =
+      work.order.job.kind == backup::JobKind::kChecksums ? VerifyChecksums : VerifyByRestore;
+  Status first = verify(work);
+  const auto taken =
+      std::ranges::find(work.report.backups, work.order.job.backup, &backup::BackupSet::label);
+  if (!first.ok() || taken == work.report.backups.end()) {
+    return first;
+  }
+  for (const fs::path& copy :
+       {work.copy(), work.place().tablespaces, work.place().fusion_storage}) {
+    RemoveQuietly(copy, true);
+  }
+  return work.OnSecond([&](const Work& second) {
+    const Result<backup::Catalog> catalog = second.ReadCatalog();
+    if (!catalog.ok()) {
+      return catalog.status();
+    }
+    // A backup from before the second repository has no twin.
+    const backup::BackupSet* twin = catalog.value().FindByJob(taken->job);
+    WorkOrder order = second.order;
+    order.job.backup = twin != nullptr ? twin->label : "";
+    return twin != nullptr ? verify({order, second.installation, second.repository, second.report})
+                           : Status::Ok();
+  });
 }
 
 Status CarryOut(const WorkOrder& order, backup::WorkReport& report) {
@@ -144,7 +84,7 @@ Status CarryOut(const WorkOrder& order, backup::WorkReport& report) {
   }
   Scratch::Sweep(home);
   Scratch::Sweep(copies);
-  return CheckRepository(work, home);
+  return CheckRepositories(work);
 }
 
 }  // namespace
@@ -175,6 +115,24 @@ Result<backup::Catalog> Work::ReadCatalog() const {
     report.backups.assign(all.end() - static_cast<std::ptrdiff_t>(listed), all.end());
   }
   return catalog;
+}
+
+Status Work::OnSecond(const std::function<Status(const Work&)>& action) const {
+  if (order.repository.second_location.empty()) {
+    return Status::Ok();
+  }
+  WorkOrder its_order = order;
+  its_order.repository = order.repository.Second();
+  backup::WorkReport unpublished;  // the cluster state lists the first one's backups
+  const Status status = action({its_order,
+                                installation,
+                                {order.repository.SecondConfigPath(order.state_directory),
+                                 order.repository.stanza, repository.scratch()},
+                                unpublished});
+  return status.ok() ? status
+                     : Status::Error(status.sqlstate(), "second repository: " + status.message())
+                           .WithDetail(status.detail())
+                           .WithHint(status.hint());
 }
 
 RecoveryPlace Work::place() const {

@@ -1,6 +1,7 @@
 // What `pgquorum --backup-work` does for the consensus worker, which starts it and may kill it.
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "cli/backup/recovery.h"
@@ -22,12 +23,16 @@ struct Work {
   ProgressSink sink() const;
   // Also puts its backups into the report.
   Result<backup::Catalog> ReadCatalog() const;
+  // Does the same work on the second repository, if there is one.
+  Status OnSecond(const std::function<Status(const Work&)>& action) const;
   // Into the scratch directory.
   Status RecoverCopy(Recovery& recovery, AuxiliaryServer& server) const;
   RecoveryPlace place() const;
   fs::path copy() const { return repository.scratch() / "data"; }
 };
 
+// Writes this node's configuration of pgBackRest, and shows that it leads to the repositories.
+Status CheckRepositories(const Work& work);
 Status TakeBackup(const Work& work);
 // On the primary, until it is killed.
 Status ServeStandby(const Work& work);

@@ -63,21 +63,34 @@ CREATE FUNCTION pgquorum_internal.configure_backup(url text, encrypt boolean, ti
 RETURNS text LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_command';
 COMMENT ON FUNCTION pgquorum_internal.configure_backup(text, boolean, interval) IS 'has the data nodes check a repository, and adopts it';
 
+CREATE FUNCTION pgquorum_internal.check_repository_choice()
+RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
+    RAISE EXCEPTION 'must be superuser to choose the backup repository' USING ERRCODE = 'insufficient_privilege',
+      DETAIL = 'Whoever chooses it can read all data.';
+  END IF;
+  IF current_database() <> 'postgres' OR (pg_is_in_recovery() AND NOT EXISTS (SELECT FROM system.dr_status WHERE role <> 'primary')) THEN
+    RAISE EXCEPTION 'backups are configured on the primary, in database "postgres"'
+      USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'system.cluster_health names the primary.';
+  END IF;
+END
+$$;
+COMMENT ON FUNCTION pgquorum_internal.check_repository_choice() IS 'raises unless this session may choose a backup repository';
+
 CREATE FUNCTION system.configure_backup(repository text, encrypt boolean DEFAULT false, timeout interval DEFAULT '3 minutes')
 RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   stanza text;
   former CONSTANT text := (SELECT s.repository FROM system.backup_status s);
 BEGIN
-  IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN
-    RAISE EXCEPTION 'must be superuser to choose the backup repository' USING ERRCODE = 'insufficient_privilege',
-      DETAIL = 'Whoever chooses it can read all data.';
-  END IF;
-  IF current_database() <> 'postgres' OR pg_is_in_recovery() THEN
-    RAISE EXCEPTION 'backups are configured on the primary, in database "postgres"'
-      USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'system.cluster_health names the primary.';
-  END IF;
+  PERFORM pgquorum_internal.check_repository_choice();
   stanza := pgquorum_internal.configure_backup(repository, encrypt, timeout);
+  -- A standby cluster gets the privileges from the primary one. It needs the timeout once it is promoted.
+  IF pg_is_in_recovery() THEN
+    PERFORM system.set_parameter('archive_timeout', '50s') WHERE current_setting('archive_timeout') = '0';
+    RETURN stanza;
+  END IF;
   -- What pgBackRest calls. The role can already read every file.
   GRANT EXECUTE ON FUNCTION pg_backup_start(text, boolean), pg_backup_stop(boolean),
     pgquorum_internal.fusion_backup_start(text, boolean), pgquorum_internal.fusion_backup_stop(boolean) TO pgquorum_replicator;

@@ -62,6 +62,13 @@ TEST(Progress, FallsBackToTheEarlierForkOfASiblingTimeline) {
   }
 }
 
+TEST(Progress, ALowerTimelineGetsItsHistoryFileAgain) {
+  Progress progress = ArchivedOnTwo(9);
+  progress.history.timeline = progress.history_files = Timeline(8);
+  progress.Follow({{{Timeline(1), At(2, 1)}}, Timeline(6), At(7)}, kSize);
+  EXPECT_EQ(progress.history_files, Timeline(1));
+}
+
 TEST(Progress, TheLargestOneFitsARecordAndReadsBack) {
   Progress progress = ArchivedOnTwo(5);
   History history{{}, Timeline(100), At(500)};

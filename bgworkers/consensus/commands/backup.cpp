@@ -1,24 +1,31 @@
-// The functions of sql/cluster/backup.sql that change the cluster state.
+// The functions of sql/cluster/backup.sql and backup_repositories.sql that change the cluster
+// state.
 #include <algorithm>
 
 #include "base/text.h"
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "backup/text.h"
+#include "cluster/failover/feature_level.h"
 
 namespace pgquorum::consensus {
 namespace {
 
 using backup::BackupState;
 
-// Ends when the primary has decided on it.
+std::string Locations(const backup::Repository& repository) {
+  return repository.location + (repository.second_location.empty() ? "" : ", ") +
+         repository.second_location;
+}
+
+// Ends when the leader has decided on it.
 CommandPlan ChangeRepository(const NodeState& state, const backup::Repository& wanted) {
   const std::optional<backup::Repository> before = backup::ReadRepository(state.cluster.records());
   CommandPlan plan;
   plan.entry =
       failover::PutRecord{backup::kConfigSpace, backup::kChangeKey,
                           Encode(backup::RepositoryChange{wanted, ""}), std::nullopt, std::nullopt};
-  plan.change = {"backup repository", before ? before->location : "", wanted.location};
+  plan.change = {"backup repository", before ? Locations(*before) : "", Locations(wanted)};
   plan.completion = [wanted](const NodeState& now) -> Outcome {
     const BackupState backups(now.cluster.records());
     if (wanted.location.empty() ? !backups.repository && !backups.change
@@ -38,22 +45,66 @@ CommandPlan ChangeRepository(const NodeState& state, const backup::Repository& w
   return plan;
 }
 
-Result<CommandPlan> ConfigureBackup(const FunctionCall& call, const NodeState& state) {
-  const backup::Repository wanted = {
-      static_cast<uint64_t>(UnixMicroseconds()), call.Text("url").value_or(""),
-      backup::StanzaName(state.cluster.name(), state.cluster.cluster_id()),
-      call.Bool("encrypt").value_or(false)};
+// `wanted` has the id of the present repository.
+Result<CommandPlan> UseRepository(const NodeState& state, backup::Repository wanted) {
   if (const Status valid = backup::ParseLocation(wanted.location).status(); !valid.ok()) {
     return valid;
   }
-  // One that cannot be used is set up anew: it may have been lost. That forgets failed jobs.
+  // One that cannot be used is set up anew: it may have been lost. That forgets failed backups.
   if (const BackupState now(state.cluster.records());
-      now.repository && now.repository->location == wanted.location &&
-      now.repository->encrypted == wanted.encrypted &&
-      FindAccessProblem(now, BackupRunners(state)).empty()) {
+      now.repository == wanted && FindAccessProblem(now, BackupRunners(state)).empty()) {
     return CommandPlan{std::nullopt, [wanted](const NodeState&) { return Outcome(wanted.stanza); }};
   }
+  if ((!wanted.second_location.empty() || !backup::IsOwnStanza(wanted.stanza) ||
+       !state.cluster.IsPrimaryCluster()) &&
+      HasDataMemberBelow(backup::kRepositoriesLevel, state.cluster, state.peers)) {
+    return Status::Error("55000", "a data node has not answered yet, or runs an older release")
+        .WithHint("Start or upgrade it; see system.cluster_health.");
+  }
+  wanted.id = static_cast<uint64_t>(UnixMicroseconds());
   return ChangeRepository(state, wanted);
+}
+
+// The present repository at the call's location. The second one stays, unless it becomes the first.
+backup::Repository Relocated(const FunctionCall& call, const NodeState& state) {
+  backup::Repository wanted =
+      backup::ReadRepository(state.cluster.records()).value_or(backup::Repository());
+  const std::string location = call.Text("url").value_or("");
+  if (backup::IsSameLocation(location, wanted.second_location)) {
+    wanted = wanted.Second();
+  } else if (!backup::IsSameLocation(location, wanted.location)) {
+    wanted.stanza = backup::StanzaName(state.cluster.name(), state.cluster.cluster_id());
+  }
+  wanted.location = location;
+  wanted.encrypted = call.Bool("encrypt").value_or(false);
+  return wanted;
+}
+
+Result<CommandPlan> ConfigureBackup(const FunctionCall& call, const NodeState& state) {
+  return UseRepository(state, Relocated(call, state));
+}
+
+Result<CommandPlan> AdoptRepository(const FunctionCall& call, const NodeState& state) {
+  backup::Repository wanted = Relocated(call, state);
+  wanted.stanza = call.Text("stanza").value_or("");
+  const Status valid = backup::CheckStanzaToAdopt(wanted.stanza);
+  return valid.ok() ? UseRepository(state, wanted) : valid;
+}
+
+Result<CommandPlan> ConfigureSecondRepository(const FunctionCall& call, const NodeState& state) {
+  std::optional<backup::Repository> wanted = backup::ReadRepository(state.cluster.records());
+  const std::optional<std::string> location = call.Text("url");
+  if (const Status valid = location ? backup::ParseLocation(*location).status() : Status::Ok();
+      !valid.ok() || !wanted) {
+    return valid.ok() ? NoBackupRepository() : valid;
+  }
+  wanted->second_location = location.value_or("");
+  wanted->second_encrypted = location && call.Bool("encrypt").value_or(false);
+  if (backup::IsSameLocation(wanted->second_location, wanted->location)) {
+    return Status::Error("22023", "the second repository is the same as the first")
+        .WithHint("Give another location, or NULL for none.");
+  }
+  return UseRepository(state, *wanted);
 }
 
 Result<CommandPlan> DisableBackup(const FunctionCall& /*call*/, const NodeState& state) {
@@ -164,17 +215,23 @@ Result<CommandPlan> DropRestorePoint(const FunctionCall& call, const NodeState& 
   return CommandPlan{backup::Replace(state.cluster.records(), backup::kPointSpace, name, "")};
 }
 
-// Only a primary carries these out.
+// Other roles have no node that would carry these out.
 template <CommandHandler* Handle>
-Result<CommandPlan> OnPrimaryCluster(const FunctionCall& call, const NodeState& state) {
-  return state.cluster.IsPrimaryCluster()
+Result<CommandPlan> WithLeader(const FunctionCall& call, const NodeState& state) {
+  const failover::PairRole role = state.cluster.pair().role;
+  return role == failover::PairRole::kPrimary || role == failover::PairRole::kStandby
              ? Handle(call, state)
-             : Status::Error("55000", "backups are managed on the primary cluster");
+             : Status::Error("55000",
+                             std::string("a ") + ToString(role) + " cluster takes no backups")
+                   .WithHint("See system.dr_status.");
 }
 
-const RegisteredCommand kConfigureBackup("configure_backup", OnPrimaryCluster<ConfigureBackup>);
-const RegisteredCommand kDisableBackup("disable_backup", OnPrimaryCluster<DisableBackup>);
-const RegisteredCommand kQueueBackupJob("queue_backup_job", OnPrimaryCluster<QueueBackupJob>);
+const RegisteredCommand kConfigureBackup("configure_backup", WithLeader<ConfigureBackup>);
+const RegisteredCommand kAdoptRepository("adopt_repository", WithLeader<AdoptRepository>);
+const RegisteredCommand kConfigureSecond("configure_second_repository",
+                                         WithLeader<ConfigureSecondRepository>);
+const RegisteredCommand kDisableBackup("disable_backup", WithLeader<DisableBackup>);
+const RegisteredCommand kQueueBackupJob("queue_backup_job", WithLeader<QueueBackupJob>);
 const RegisteredCommand kCancelJob("cancel_job", CancelJob);
 const RegisteredCommand kRecordRestorePoint("record_restore_point", RecordRestorePoint);
 const RegisteredCommand kDropRestorePoint("drop_restore_point", DropRestorePoint);

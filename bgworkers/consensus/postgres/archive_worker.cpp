@@ -16,6 +16,7 @@ Status ArchiveWorker::Keep(bool wanted, failover::TimeNs now) {
     BackgroundWorker worker =
         pg::Helper(shared::kArchiveModule, "pgquorum_archive_main", "pgquorum archiver");
     worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
+    worker.bgw_start_time = BgWorkerStart_ConsistentState;
     worker.bgw_main_arg = Int32GetDatum(MyProcPid);
     last_start_ = process_.Start(worker);
   }

@@ -1,5 +1,5 @@
-// The background worker that archives into the backup repository where archive_mode is off, and
-// PostgreSQL therefore runs no archiver. Main thread only.
+// The background worker that archives into the backup repository where PostgreSQL runs no archiver:
+// with archive_mode = off, and in a standby cluster. Main thread only.
 #pragma once
 
 #include "base/status.h"

@@ -1,8 +1,9 @@
-// Each data node checks the repository and runs the job that names it. The primary also schedules
+// Each data node checks the repository and runs the job that names it. The leader also schedules
 // (backup/scheduler.h).
 #include <filesystem>
 
 #include "bgworkers/consensus/backup_gossip.h"
+#include "bgworkers/consensus/backup_leader.h"
 #include "bgworkers/consensus/backup_link.h"
 #include "bgworkers/consensus/backup_process.h"
 #include "bgworkers/consensus/order_support.h"
@@ -17,14 +18,16 @@
 namespace pgquorum::consensus {
 namespace {
 
-bool LeadsBackups(const NodeState& state) {
-  const failover::Appointment& appointment = state.cluster.appointment();
-  return appointment.node == state.self && appointment.settled && !state.cluster.recruiting() &&
-         OwnReport(state).pg == failover::PgState::kPrimary;
+backup::ClusterDescription DescribeWithPins(const failover::ClusterState& cluster) {
+  backup::ClusterDescription description = upgrade::Describe(cluster);
+  description.cluster_id = cluster.cluster_id();
+  description.pins = backup::BackupState(cluster.records()).points;
+  std::erase_if(description.pins, [](const auto& point) { return !point.second.pinned; });
+  return description;
 }
 
 // Writes this node's configuration of pgBackRest, and shows that it leads to the repository. The
-// primary's check also stores the cluster's description there.
+// leader's check also stores the cluster's description there.
 class RepositoryCheck {
  public:
   explicit RepositoryCheck(const char* name) : process_(name) {}
@@ -47,11 +50,8 @@ class RepositoryCheck {
     if (!repository) {
       return;
     }
-    if (Inputs inputs = ReadInputs(state, host); inputs != inputs_) {
-      inputs_ = std::move(inputs);
-      changed_at_ = OwnReport(state).history.end;
-      repeat_ = true;
-    }
+    WatchSecrets(state, host);
+    WatchCluster(state);
     if (!process_.running() && (std::exchange(repeat_, false) || state.Now() >= due_)) {
       backup::WorkOrder order = NewWorkOrder(action, *repository, state, host);
       order.description = inputs_.description;
@@ -67,31 +67,57 @@ class RepositoryCheck {
  private:
   static constexpr failover::TimeNs kInterval = 300'000 * failover::kMs;
   static constexpr failover::TimeNs kIntervalAfterFailure = 5'000 * failover::kMs;
+  static constexpr failover::TimeNs kSecretsInterval = 1000 * failover::kMs;
 
   // A change of any of them repeats the check.
   struct Inputs {
     int64_t compression_level = 0;
-    std::vector<std::filesystem::file_time_type> secrets;
+    failover::Timeline timeline;  // this and the description: of the leader
     std::optional<backup::ClusterDescription> description;
     bool operator==(const Inputs&) const = default;
   };
 
-  static Inputs ReadInputs(const NodeState& state, const TaskHost& host) {
+  void WatchSecrets(const NodeState& state, const TaskHost& host) {
+    if (state.Now() < secrets_due_) {
+      return;
+    }
+    secrets_due_ = state.Now() + kSecretsInterval;
+    std::vector<std::filesystem::file_time_type> times;
+    for (const char* folder : {backup::kBackupDirectory, backup::kSecondDirectory}) {
+      for (const char* name :
+           {backup::kPassphraseFile, backup::kS3KeyFile, backup::kS3SecretFile}) {
+        std::error_code missing;
+        times.push_back(std::filesystem::last_write_time(
+            host.state_directory() + "/" + folder + "/" + name, missing));
+      }
+    }
+    repeat_ = std::exchange(secrets_, times) != times || repeat_;
+  }
+
+  void WatchCluster(const NodeState& state) {
+    const bool leads = LeadsBackups(state);
+    if (const std::pair seen(state.cluster.applied_index(), leads);
+        std::exchange(seen_, seen) == seen) {
+      return;
+    }
     Inputs inputs;
     inputs.compression_level = state.cluster.settings().backup_compression_level;
-    for (const char* name : {backup::kPassphraseFile, backup::kS3KeyFile, backup::kS3SecretFile}) {
-      std::error_code missing;
-      inputs.secrets.push_back(std::filesystem::last_write_time(
-          host.state_directory() + "/" + backup::kBackupDirectory + "/" + name, missing));
+    if (leads) {
+      inputs.timeline = state.cluster.appointment().timeline;
+      inputs.description = DescribeWithPins(state.cluster);
     }
-    if (LeadsBackups(state)) {
-      inputs.description = upgrade::Describe(state.cluster);
+    if (inputs != inputs_) {
+      inputs_ = std::move(inputs);
+      changed_at_ = OwnReport(state).history.end;
+      repeat_ = true;
     }
-    return inputs;
   }
 
   BackupProcess process_;
   uint64_t checking_ = 0;
+  std::vector<std::filesystem::file_time_type> secrets_;
+  failover::TimeNs secrets_due_ = 0;
+  std::pair<uint64_t, bool> seen_;  // when `inputs_` were read: the applied index, and if it led
   Inputs inputs_;
   failover::Lsn changed_at_;
   bool repeat_ = false;
@@ -109,10 +135,11 @@ class JobRunner {
       process_.Kill();
       report_.reset();
       job_ = assigned;
-      from_standby_ = job_ && job_->takes_backup() && !LeadsBackups(state);
+      from_standby_ =
+          job_ && job_->takes_backup() && job_->node != state.cluster.appointment().node;
     }
     link_.Step(backups, state, host);
-    if (job_ && !report_ && !process_.running() && (!from_standby_ || link_.established())) {
+    if (job_ && !report_ && !process_.running() && MayStart(*job_)) {
       Start(*job_, backups, state, host);
     }
     if (std::optional<backup::WorkReport> report = Poll(); report && job_) {
@@ -122,7 +149,7 @@ class JobRunner {
     }
     if (job_ && report_ && !proposer_.busy(state)) {
       proposer_.Propose(NextResultWrite(state.cluster.records(), *job_, *report_,
-                                        UnixMicroseconds(), from_standby_),
+                                        UnixMicroseconds(), from_standby_ && !LeadsBackups(state)),
                         state, host);
     }
     return was_running && !process_.running();
@@ -134,6 +161,11 @@ class JobRunner {
   }
 
  private:
+  bool MayStart(const backup::Job& job) const {
+    return from_standby_ ? link_.established().has_value()
+                         : !job.takes_backup() || !link_.serves_partner();
+  }
+
   std::optional<backup::WorkReport> Poll() {
     std::optional<backup::WorkReport> report = process_.Poll();
     if (from_standby_ && !report && !report_ && !link_.error().empty()) {
@@ -166,7 +198,7 @@ class JobRunner {
     backup::WorkOrder order =
         NewWorkOrder(backup::WorkOrder::Action::kRunJob, *backups.repository, state, host);
     order.job = job;
-    order.link = link_.established().value_or(backup::PrimaryLink());
+    order.link = from_standby_ ? link_.established().value_or(order.link) : order.link;
     failover::Lsn& pinned = order.retention.pinned;
     for (const auto& [name, point] : backups.points) {
       pinned = point.pinned && (!pinned || point.lsn < pinned) ? point.lsn : pinned;
@@ -203,8 +235,12 @@ class BackupTask : public Task {
                                            progress.phase, progress.percent}
                                   .Encode());
     const bool deciding = backups.change && backups.change->refusal.empty();
-    if ((backups.repository || deciding) && LeadsBackups(state) && !proposer_.busy(state)) {
-      Schedule(state, host);
+    if ((backups.repository || deciding) && !proposer_.busy(state)) {
+      if (const std::optional<failover::PutRecord> claim = ClaimBackupLead(state)) {
+        proposer_.Propose(*claim, state, host);
+      } else if (LeadsBackups(state)) {
+        Schedule(state, host);
+      }
     }
     const bool busy = deciding || runner_.busy() || current_.running();
     return state.Now() + (busy ? kOrderPoll : kIdleInterval);
@@ -213,7 +249,7 @@ class BackupTask : public Task {
  private:
   static constexpr failover::TimeNs kIdleInterval = 1000 * failover::kMs;
 
-  // The others look for the file that the primary leaves in it.
+  // The others look for the file that the leader leaves in it.
   static std::optional<backup::Repository> Candidate(const backup::BackupState& backups,
                                                      const NodeState& state) {
     const std::optional<backup::RepositoryChange>& change = backups.change;
@@ -221,7 +257,7 @@ class BackupTask : public Task {
       return std::nullopt;
     }
     const backup::CheckResult created =
-        BackupGossip::Of(state, state.cluster.appointment().node).candidate;
+        BackupGossip::Of(state, BackupLeader(state.cluster)).candidate;
     const bool ready = created.repository == change->repository.id && created.error.empty();
     return ready || LeadsBackups(state) ? std::optional(change->repository) : std::nullopt;
   }
@@ -259,19 +295,20 @@ class BackupTask : public Task {
   void RemoveOldConfigs(const backup::BackupState& backups, const std::string& state_directory) {
     const bool deciding = backups.change && backups.change->refusal.empty();
     const std::pair<std::string, std::string> needed = {
-        backups.repository ? backups.repository->ConfigPath(state_directory) : "",
-        deciding ? backups.change->repository.ConfigPath(state_directory) : ""};
+        backups.repository ? std::to_string(backups.repository->id) : "",
+        deciding ? std::to_string(backups.change->repository.id) : ""};
     if (std::exchange(configs_, needed) == needed) {
       return;
     }
-    std::error_code error;
-    for (std::filesystem::directory_iterator
-             file(state_directory + "/" + backup::kBackupDirectory, error),
-         end;
-         !error && file != end; file.increment(error)) {
-      const std::filesystem::path& path = file->path();
-      if (path.extension() == ".conf" && path != needed.first && path != needed.second) {
-        std::filesystem::remove(path, error);
+    for (const char* folder : {backup::kBackupDirectory, backup::kSecondDirectory}) {
+      std::error_code error;
+      for (std::filesystem::directory_iterator file(state_directory + "/" + folder, error), end;
+           !error && file != end; file.increment(error)) {
+        const std::filesystem::path& path = file->path();
+        if (path.extension() == ".conf" && path.stem() != needed.first &&
+            path.stem() != needed.second) {
+          std::filesystem::remove(path, error);
+        }
       }
     }
   }
@@ -286,6 +323,10 @@ class BackupTask : public Task {
          std::nullopt, DrillIntervalUs(settings)},
         BackupRunners(state),
         ArchiveModeInForce() != ArchiveMode::kOff};
+    // The last backup and the WAL since are then all that a standby cluster can have.
+    if (!state.cluster.IsPrimaryCluster() && !PartnerOffersLink(state)) {
+      facts.schedule.full_us = facts.schedule.differential_us = facts.schedule.incremental_us = 0;
+    }
     if (settings.backup_verification != Verification::kOff) {
       facts.schedule.verification = settings.backup_verification == Verification::kRestore
                                         ? backup::JobKind::kTestRestore

@@ -1,4 +1,4 @@
-// The views of sql/cluster/backup.sql.
+// The views of sql/cluster/backup.sql and backup_repositories.sql.
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/shard_backups.h"
 
@@ -23,6 +23,21 @@ void BackupStatusRows(const FunctionCall& /*call*/, const NodeState& state,
   rows.Number(health.pending_jobs);
   rows.TextOrNull(health.problem);
   rows.EndRow();
+}
+
+void BackupRepositoryRows(const FunctionCall& /*call*/, const NodeState& state,
+                          shared::RowWriter& rows) {
+  const backup::Repository first =
+      backup::ReadRepository(state.cluster.records()).value_or(backup::Repository());
+  int64_t number = 0;
+  for (const backup::Repository& repository : {first, first.Second()}) {
+    if (!repository.location.empty()) {
+      rows.Number(++number);
+      rows.Text(repository.location);
+      rows.Bool(repository.encrypted);
+      rows.EndRow();
+    }
+  }
 }
 
 void BackupRows(const FunctionCall& /*call*/, const NodeState& state, shared::RowWriter& rows) {
@@ -70,12 +85,13 @@ void BackupJobRows(const FunctionCall& /*call*/, const NodeState& state, shared:
 void RecoveryWindowRows(const FunctionCall& /*call*/, const NodeState& state,
                         shared::RowWriter& rows) {
   const backup::BackupState backups(state.cluster.records());
+  const bool grows = !JudgeBackups(backups, state).archive_waits;
   for (const backup::RecoveryWindow& window : RecoveryWindows(backups.backups)) {
     rows.Text(window.first->label);
     rows.Time(window.first->finished_us + backup::kSecondUs);
     rows.Text(failover::ToString(window.first->stop));
     rows.Text(failover::ToString(window.last->wal_end));
-    rows.Bool(window.last->wal_open && state.cluster.IsPrimaryCluster());
+    rows.Bool(window.last->wal_open && grows);
     rows.EndRow();
   }
 }
@@ -93,6 +109,7 @@ void RestorePointRows(const FunctionCall& /*call*/, const NodeState& state,
 }
 
 const RegisteredView kBackupStatusView("backup_status", BackupStatusRows);
+const RegisteredView kBackupRepositoriesView("backup_repositories", BackupRepositoryRows);
 const RegisteredView kBackupsView("backups", BackupRows);
 const RegisteredView kBackupJobsView("backup_jobs", BackupJobRows);
 const RegisteredView kRecoveryWindowsView("recovery_windows", RecoveryWindowRows);

@@ -1,6 +1,7 @@
 // system.wal_archive and system.wal_archive_gaps: the progress that the primary has recorded.
 #include "bgworkers/consensus/registry.h"
-#include "backup/archive/progress.h"
+#include "bgworkers/consensus/backup_leader.h"
+#include "backup/records.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -13,11 +14,15 @@ void WalArchiveRows(const FunctionCall& /*call*/, const NodeState& state, shared
   const failover::Appointment& appointment = state.cluster.appointment();
   const bool active = appointment.settled && !state.cluster.recruiting() &&
                       appointment.timeline == progress->history.timeline;
+  // Without a repository, a standby cluster shows the other cluster's position.
+  const failover::NodeId node = backup::ReadRepository(state.cluster.records())
+                                    ? BackupLeader(state.cluster)
+                                    : appointment.node;
   rows.Text(!active ? "stopped" : progress->problem.empty() ? "archiving" : "failing");
-  rows.TextOrNull(active ? state.cluster.NameOf(appointment.node) : "");
+  rows.TextOrNull(active && node ? state.cluster.NameOf(node) : "");
   rows.Number(progress->history.timeline.value());
   rows.Text(failover::ToString(progress->position()));
-  const failover::NodeReport* primary = state.FreshReport(appointment.node);
+  const failover::NodeReport* primary = state.FreshReport(node);
   if (primary != nullptr && primary->history.end >= progress->position()) {
     rows.Number(primary->history.end - progress->position());
   } else {
