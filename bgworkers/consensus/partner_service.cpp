@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/pair_health.h"
 #include "bgworkers/consensus/wall_clock.h"
@@ -43,8 +44,10 @@ Result<std::string> OwnStatus(const NodeState& state, const TaskHost& host, uint
     return authority.status();
   }
   failover::PartnerStatus status = StatusForPartner(cluster, OwnReport(state), leader_term);
-  std::erase_if(status.report.gossip,
-                [](const auto& topic) { return topic.first != stats::kGossipTopic; });
+  std::erase_if(status.report.gossip, [](const auto& topic) {
+    return topic.first != stats::kGossipTopic && topic.first != kLinkTopic &&
+           topic.first != kLinkOfferTopic;
+  });
   // A node that is cut off from its own cluster may not know of its newer members, and a new
   // cluster records its first key a moment after its start.
   if (failover::Partner own = DescribeCluster(cluster, authority.value());
