@@ -243,7 +243,8 @@ std::optional<Progress> Policy::Update(const Facts& facts) {
     return std::nullopt;
   }
   Progress next = facts.progress ? *facts.progress : Begin(facts);
-  if (!FollowsOwnHistory(facts)) {
+  // In a standby cluster a successor is on the same timeline, and known by having done nothing yet.
+  if (!FollowsOwnHistory(facts) || (!pending_since_ && pushed_.empty() && problem_.empty())) {
     inherited_problem_ = next.problem;
   }
   next.Follow(facts.history, facts.segment_size);

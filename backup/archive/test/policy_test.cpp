@@ -139,6 +139,14 @@ TEST_F(ArchivePolicy, KeepsItsPredecessorsProblemUntilASegmentIsArchived) {
   EXPECT_EQ(facts_.progress->problem, "");
 }
 
+TEST_F(ArchivePolicy, KeepsTheProblemOfAPredecessorOnItsOwnTimeline) {
+  Record();
+  facts_.progress->problem = "the disk is full";
+  policy_ = {};
+  Record();
+  EXPECT_EQ(facts_.progress->problem, "the disk is full");
+}
+
 TEST_F(ArchivePolicy, ReportsACommandThatHangs) {
   Record();
   facts_.now += facts_.stall_timeout - 1;
