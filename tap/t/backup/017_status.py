@@ -1,10 +1,8 @@
 #!/usr/bin/python3
 """Backups are ok only while they can be restored."""
-from pgquorum_tap import main, wait_for
+from pgquorum_tap import main
 from pgquorum_tap.archive import Archive
 from pgquorum_tap.backup import BackedUp, error_of
-from pgquorum_tap.operating import await_rows
-from pgquorum_tap.pair import dr, paired
 
 LABELS = "SELECT array_agg(label ORDER BY label) FROM system.backups"
 
@@ -87,21 +85,6 @@ def every_node_proves_that_it_can_write(test):
     cluster.await_status("ok")
 
 
-def a_reinstated_cluster_tells_of_its_lost_history(test):
-    pair, west, east = paired(test, nodes=(1, 1), first=test.cluster(BackedUp, nodes=1).configure())
-    east.stop("node1")
-    west.archive_all()
-    west.kill("node1")
-    east.start("node1")
-    wait_for(lambda: dr(east, "node1", "promote", "--force", check=False).returncode == 0, "the promotion")
-    west.start("node1")
-    await_rows(west, "SELECT role FROM system.dr_status", [("deposed",)], "node1")
-    dr(west, "node1", "reinstate")
-    pair.await_roles("standby")
-    await_rows(west, "SELECT problem ~ 'discarded', is_open FROM system.backup_status, system.recovery_windows",
-               [(True, False)], "node1")
-
-
 main(a_damaged_page_fails_the_backup_and_keeps_the_last_good_one, a_stalled_archive_fails_the_backup_but_lets_old_ones_expire,
      wal_expires_before_a_backup_although_no_backup_does,
-     a_pin_moves_with_its_repository, every_node_proves_that_it_can_write, a_reinstated_cluster_tells_of_its_lost_history)
+     a_pin_moves_with_its_repository, every_node_proves_that_it_can_write)

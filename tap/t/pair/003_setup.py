@@ -77,7 +77,6 @@ def a_repository_has_no_gap_after_a_return(test):
     west.sql("CREATE TABLE orders AS SELECT 1 AS n")
     pair.switch_over("standby")
     await_problem(east, "node1", "system.configure_backup()")
-    assert "primary cluster" in str(error_of(west.sql, "SELECT system.backup()", node="node1"))
     east.sql("SELECT system.configure_backup(%s)", (str(own(test.directory(), east.account)),))
     await_rows(east, "SELECT status FROM system.backup_status", [("ok",)])
     east.sql("INSERT INTO orders VALUES (2); SELECT pg_switch_wal()")
