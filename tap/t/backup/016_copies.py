@@ -7,6 +7,8 @@ import re
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp, Restored, error_of, own, query_copy
 from pgquorum_tap.cluster import pgquorum, run
+from pgquorum_tap.operating import await_rows
+from pgquorum_tap.runbook import Runbook
 
 # A library with WAL records and a worker of its own.
 LIBRARY = r"""
@@ -81,6 +83,15 @@ def flashback_has_the_parameters_and_no_password(_, cluster):
     cluster.sql("SELECT system.flashback_close()")
 
 
+def the_manuals_moving_target_is_restored_once(_, cluster):
+    cluster.sql("CREATE TABLE orders AS SELECT 'ordered' AS state")
+    await_rows(cluster, "SELECT now() > start_time FROM system.recovery_windows", [(True,)])
+    with Runbook("backup/backup-and-restore.md", cluster, "A moving target") as page:
+        assert "ordered" in page.run("A moving target", "node1", replace={"10 minutes": "0"}).stdout
+    assert cluster.value("SELECT count(*) FROM system.flashback_servers") == 1
+    cluster.sql("SELECT system.flashback_close()")
+
+
 def a_restored_cluster_has_the_configuration_of_its_target(test, cluster):
     cluster.set(backup_keep_daily=9, minimum_acks=0)
     cluster.sql("SELECT system.create_alert('backups', 'backup.failing')")
@@ -141,5 +152,6 @@ def libraries_are_loaded_without_their_workers(test, _):
 
 
 main(flashback_has_the_parameters_and_no_password, a_restored_cluster_has_the_configuration_of_its_target,
-     a_missing_include_costs_no_data, a_drill_fires_no_event_trigger_and_tries_the_configuration,
+     the_manuals_moving_target_is_restored_once, a_missing_include_costs_no_data,
+     a_drill_fires_no_event_trigger_and_tries_the_configuration,
      libraries_are_loaded_without_their_workers, shared=one_node)
