@@ -77,6 +77,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION pgquorum_internal.check_repository_choice() IS 'raises unless this session may choose a backup repository';
+REVOKE ALL ON FUNCTION pgquorum_internal.check_repository_choice() FROM PUBLIC;
 
 CREATE FUNCTION system.configure_backup(repository text, encrypt boolean DEFAULT false, timeout interval DEFAULT '3 minutes')
 RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
