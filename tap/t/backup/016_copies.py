@@ -87,7 +87,7 @@ def the_manuals_moving_target_is_restored_once(_, cluster):
     cluster.sql("CREATE TABLE orders AS SELECT 'ordered' AS state")
     await_rows(cluster, "SELECT now() > start_time FROM system.recovery_windows", [(True,)])
     with Runbook("backup/backup-and-restore.md", cluster, "A moving target") as page:
-        assert "ordered" in page.run("A moving target", "node1", replace={"10 minutes": "0"}).stdout
+        assert "ordered" in page.run("A moving target", "node1", replace={"10 minutes": "0"})
     assert cluster.value("SELECT count(*) FROM system.flashback_servers") == 1
     cluster.sql("SELECT system.flashback_close()")
 
