@@ -1,5 +1,6 @@
 #include "cli/upgrade/carried_settings.h"
 
+#include "backup/repository.h"
 #include "cli/config/config_text.h"
 #include "cli/config/configuration.h"
 #include "cli/setup/join_source.h"
@@ -52,9 +53,11 @@ Status CarryLocalFiles(const OldNode& old, const SetupPlan& plan) {
       status = CarryFile(old.directory.data / file, plan.data / file);
     }
   }
-  for (const char* secret : {"backup/passphrase", "backup/s3-key", "backup/s3-key-secret"}) {
-    status =
-        status.ok() ? CarryFile(fs::path(old.node.state) / secret, plan.state / secret) : status;
+  for (const fs::path folder : {backup::kBackupDirectory, backup::kSecondDirectory}) {
+    for (const char* name : {backup::kPassphraseFile, backup::kS3KeyFile, backup::kS3SecretFile}) {
+      status = status.ok() ? CarryFile(old.node.state / folder / name, plan.state / folder / name)
+                           : status;
+    }
   }
   return status;
 }

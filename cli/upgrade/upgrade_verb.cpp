@@ -182,6 +182,10 @@ Result<Output> NodeUpgrade::Open(const failover::ClusterState& cluster) const {
   if (const auto repository = backup::ReadRepository(cluster.records())) {
     Warn("the new cluster has no backups yet; call system.configure_backup() for " +
          repository->location + (repository->encrypted ? ", with encrypt => true" : ""));
+    if (!repository->second_location.empty()) {
+      Warn("then call system.configure_second_repository() for " + repository->second_location +
+           (repository->second_encrypted ? ", with encrypt => true" : ""));
+    }
   }
   if (wanted.uses == 0) {
     return Done();

@@ -80,6 +80,9 @@ def a_cluster_is_upgraded_and_rolled_back(test):
               "SELECT system.set_parameter('random_page_cost', '1.5')", "SELECT system.set_node_tag('node2', 'rack', 'b')",
               "SELECT system.add_region('west', '{node1,node2}')")
     before, identity = configuration(first), first.sql(IDENTITY)
+    secrets = ("backup/passphrase", "backup/second/passphrase")
+    for secret in secrets:
+        append(first.state / secret, secret)
     assert "Upgrade node1 first" in refusal(upgrade(second, check=False))
 
     answer = json.loads(upgrade(first, "--json", "--jobs", 2).stdout)
@@ -96,6 +99,7 @@ def a_cluster_is_upgraded_and_rolled_back(test):
     first.await_value("SELECT nodes FROM system.regions WHERE region = 'west'", "{node1,node2}")
     second.await_value("SHOW random_page_cost", 1.5)
     assert (first.state / "pki/ca.crt").read_text() == (successor(second).state / "pki/ca.crt").read_text()
+    assert tuple((successor(first).state / secret).read_text() for secret in secrets) == secrets
 
     first.await_value("SELECT count(*) FROM system.replication_stats WHERE synchronous", 1)
     first.await_value("SELECT count(*) FROM system.failover('node2', dry_run => true)", 1)
