@@ -39,8 +39,7 @@ Status AddSecrets(const backup::Repository& repository, const Secrets& secrets,
     return WrongState("the repository needs " + files)
         .WithHint(
             "A member keeps secrets in the folder backup of its state directory, and those of a "
-            "second "
-            "repository in backup/second. Other commands take --secrets DIRECTORY.");
+            "second repository in backup/second. Other commands take --secrets DIRECTORY.");
   };
   if (options.contains("repo1-s3-bucket")) {
     if (secrets.s3_key.empty() || secrets.s3_key_secret.empty()) {
