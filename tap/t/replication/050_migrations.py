@@ -226,7 +226,8 @@ def a_rebuild_makes_an_index_valid_at_all_sites(_test, sites):
 def old_values_may_violate_a_domain(_test, sites):
     nested = r'[0:1]={"(\"a b\",\"{-1.0,NULL}\",)",NULL}'
     sites.migrate("node1", "CREATE DOMAIN level AS numeric(3, 1); CREATE DOMAIN depth AS level;"
-                           "CREATE TYPE pair AS (gone int, name text, v level[], none depth); ALTER TYPE pair DROP ATTRIBUTE gone;"
+                           "CREATE TYPE pair AS (gone int, name text, v level[], none depth);"
+                           "ALTER TYPE pair DROP ATTRIBUTE gone;"
                            "CREATE DOMAIN pairs AS pair[]; CREATE TABLE gauge (n int, v depth, p pairs)",
                   f"INSERT INTO gauge VALUES (1, -1, '{nested}'), (2, -2, '{nested}')",
                   "ALTER DOMAIN level ADD CHECK (VALUE > 0) NOT VALID",
