@@ -96,6 +96,7 @@ def reverted_afterwards(group):
     group.stop("node1")
     for directory in directories:
         run("find", directory, "-type", "f", "-delete")  # a reverted disk keeps its directories' inodes
+        run("find", directory, "-path", "*/pg_replslot/*", "-delete")  # but has no later slot
         run("cp", "-a", f"{directory}.old/.", directory)
     group.start("node1")
 
