@@ -108,16 +108,17 @@ Datum RowIn(PG_FUNCTION_ARGS) {
     places = TupleDescAttr(fields, i)->attisdropped ? places : lappend_int(places, i);
   }
   TupleDesc texts = CreateTemplateTupleDesc(list_length(places));
-  for (AttrNumber number = 1; number <= texts->natts; ++number) {
-    TupleDescInitEntry(texts, number, nullptr, TEXTOID, -1, 0);
+  for (int i = 0; i < texts->natts; ++i) {
+    TupleDescInitEntry(texts, static_cast<AttrNumber>(i + 1), nullptr, TEXTOID, -1, 0);
   }
   HeapTupleHeader split = DatumGetHeapTupleHeader(OidInputFunctionCall(
       F_RECORD_IN, PG_GETARG_CSTRING(0), RECORDOID, BlessTupleDesc(texts)->tdtypmod));
   const auto count = static_cast<Size>(fields->natts);
   auto* values = static_cast<Datum*>(palloc0(sizeof(Datum) * count));
   auto* nulls = static_cast<bool*>(memset(palloc(count), true, count));
-  for (AttrNumber number = 1; number <= texts->natts; ++number) {
-    const int place = list_nth_int(places, number - 1);
+  for (int i = 0; i < texts->natts; ++i) {
+    const auto number = static_cast<AttrNumber>(i + 1);
+    const int place = list_nth_int(places, i);
     const Form_pg_attribute field = TupleDescAttr(fields, place);
     if (const Datum part = GetAttributeByNum(split, number, &nulls[place]); !nulls[place]) {
       values[place] = InputOf(field->atttypid).Read(TextDatumGetCString(part), field->atttypmod);
