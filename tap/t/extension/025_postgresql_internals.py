@@ -8,7 +8,7 @@ import re
 import signal
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import bindir, children
+from pgquorum_tap.cluster import bindir, children, is_stopped
 from pgquorum_tap.lone_member import standalone
 from pgquorum_tap.machine import Machine, append, as_account, snapshot
 
@@ -156,6 +156,7 @@ def children_exit_when_the_postmaster_closes_its_pipe(test, _):
         assert any("checkpointer" in title for title in children(postmaster).values())
         os.kill(postmaster, signal.SIGWINCH)
         try:
+            wait_for(lambda: is_stopped(postmaster), "the postmaster has frozen")  # or it would after SIGCONT
             wait_for(lambda: not any(children(postmaster).values()), "only zombies are left, which have no command line")
             assert (server.data / "postmaster.pid").exists()
         finally:
