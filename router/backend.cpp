@@ -16,7 +16,15 @@ Cancellation::Cancellation(Platform& platform, const DataNode& node, Service ser
 
 void Cancellation::OnClosed(const std::string& /*reason*/) {
   socket_.reset();
+  receipts_.clear();
   done_();
+}
+
+void Cancellation::Keep(CancelReceipt receipt) {
+  constexpr std::size_t kMaxReceipts = 16;
+  if (receipts_.size() < kMaxReceipts) {
+    receipts_.push_back(std::move(receipt));
+  }
 }
 
 Backend::Backend(Platform& platform, BackendOwner& owner, const DataNode& node,
@@ -30,23 +38,38 @@ Backend::Backend(Platform& platform, BackendOwner& owner, const DataNode& node,
 }
 
 void Backend::Close() {
-  if (logged_in_ && user_ == nullptr) {
+  if (logged_in_ && user_ == nullptr && !abandoned_) {
     Send(Frame('X'));
   }
   user_ = nullptr;
   Disconnect();
 }
 
-void Backend::Cancel() {
-  if (cancelling()) {
-    return;
+void Backend::Abandon() {
+  user_ = nullptr;
+  abandoned_ = true;
+  Send(Frame('X'));
+  SetReading(true);
+}
+
+// A server that sends this much notices a closed connection by itself.
+void Backend::Drop(std::size_t bytes) {
+  if ((dropped_bytes_ += bytes) >= kWindowBytes) {
+    Fail(Status::Error("08006", "the client has left"));
   }
-  cancellation_ = std::make_unique<Cancellation>(platform_, node_, Service::kServerCancel,
-                                                 CancelRequest(pid_, secret_), [this] {
-                                                   if (connected() && user_ == nullptr) {
-                                                     owner_.OnAvailable(*this);
-                                                   }
-                                                 });
+}
+
+void Backend::Cancel(CancelReceipt receipt) {
+  const auto delivered = [this] {
+    if (connected() && user_ == nullptr && !abandoned_) {
+      owner_.OnAvailable(*this);
+    }
+  };
+  if (!cancelling()) {
+    cancellation_ = std::make_unique<Cancellation>(platform_, node_, Service::kServerCancel,
+                                                   CancelRequest(pid_, secret_), delivered);
+  }
+  cancellation_->Keep(std::move(receipt));
 }
 
 bool Backend::Note(const Message& message) {
@@ -76,6 +99,9 @@ void Backend::OnLoginMessage(const Message& message) {
   if (message.type == 'R' && fields.Int32() != 0) {
     Fail(Status::Error("28000",
                        "pg_hba.conf of node \"" + node_.name + "\" has no entry for the router"));
+  } else if (message.type == kControlMessage &&
+             message.body().starts_with(static_cast<char>(Topic::kDefaults))) {
+    Send(Frame('d', Encode(identity_.defaults)));
   } else if (message.type == 'K') {
     pid_ = fields.Int32();
     secret_ = fields.Int32();
@@ -90,7 +116,10 @@ void Backend::OnLoginMessage(const Message& message) {
 }
 
 void Backend::OnMessage(const Message& message) {
-  if (Note(message)) {
+  if (abandoned_) {
+    return Drop(message.size());
+  }
+  if (tracker_.Observe(message) || Note(message)) {
     return;
   }
   if (user_ != nullptr) {
@@ -120,7 +149,7 @@ void Backend::OnLost(const Status& why) {
   BackendUser* user = std::exchange(user_, nullptr);
   owner_.OnLost(*this, why);
   if (user != nullptr) {
-    user->OnBackendLost(inside_message());
+    user->OnBackendLost();
   }
 }
 

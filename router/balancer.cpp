@@ -43,9 +43,9 @@ const DataNode* Balancer::Choose(const Topology& topology, std::span<const Candi
                                     [](const Candidate& candidate) { return candidate.primary; });
   // Positions of different timelines compare only if the later one is the cluster's.
   const auto is_current = [&](const Candidate& standby) {
-    return standby.position >= request.min_position &&
-           (primary == candidates.end() ||
-            (!standby.node->lags && standby.position.timeline == primary->position.timeline));
+    return !standby.lags &&
+           (standby.position >= request.min_position || (request.may_wait && standby.keeps_up)) &&
+           (primary == candidates.end() || standby.position.timeline == primary->position.timeline);
   };
   qualified_.clear();
   for (const Candidate& candidate : candidates) {

@@ -17,12 +17,15 @@ struct Candidate {
   WalPosition position;
   uint64_t busy_backends = 0;
   bool remote = false;  // in another region than the router
+  bool lags = false;
+  bool keeps_up = false;  // it is probably ahead of `position` by now
 };
 
 struct ReadRequest {
   Workload workload = Workload::kAuto;
   WalPosition min_position;   // what the node must have replayed
   bool with_primary = false;  // also if no policy names it
+  bool may_wait = false;      // the request can run elsewhere if the node does not get there soon
 };
 
 class Balancer {

@@ -19,14 +19,22 @@ inline Status MisplacedTransaction() {
       .WithHint("Retry the transaction: it then runs where it can.");
 }
 
-inline Status UnknownOutcome() {
+inline Status UnknownOutcome(const std::string& detail) {
   return Status::Error("08007", "the server connection was lost during the request")
-      .WithDetail("The request may or may not have been committed.");
+      .WithDetail(!detail.empty() ? detail : "The request may or may not have been committed.");
 }
 
 inline Status Shutdown(const char* detail) {
   return Status::Error("57P01", "terminating connection due to administrator command")
       .WithDetail(detail);
+}
+
+inline Status Cancelled() {
+  return Status::Error("57014", "canceling statement due to user request");
+}
+
+inline Status LostState() {
+  return Shutdown("The server that held the state of this session is gone.");
 }
 
 inline Status StatementsTooLarge() {

@@ -36,7 +36,7 @@ void ClientState::EndLease() {
 
 // Inside a transaction, the error would have to abort it.
 void ClientState::Reject() {
-  PGQUORUM_CHECK(!in_transaction());
+  PGQUORUM_CHECK(!in_transaction() || (transaction_lost() && status_ == 'E'));
   Move(Phase::kIdle, Phase::kRejecting);
 }
 

@@ -24,8 +24,8 @@ class ClientState {
   };
   // As the client knows it.
   enum class Transaction : uint8_t {
-    kNone,  // the only one in kStarting, kAwaitingLogin and kRejecting
-    kOpen,  // or failed. Without a backend, it has only begun, and can begin again on another one.
+    kNone,  // the only one in kStarting and kAwaitingLogin
+    kOpen,  // or failed. Without a backend, it can be resumed on another one.
     kLost,  // its backend is gone, and the client has not been told yet
   };
 

@@ -20,7 +20,7 @@ void ControlLink::Tick() {
   const int64_t now = platform_.NowMs();
   if (!connected() && now >= retry_ms_) {
     heard_ms_ = now;
-    Open(platform_, node_, ProxyLogin(), kControlDatabase);
+    Open(platform_, node_, {.router_node = router_node_}, kControlDatabase);
   } else if (connected() && now - heard_ms_ > kGiveUpMs) {
     Fail(Status::Error("08006", "the server does not answer"));
   }
@@ -33,6 +33,12 @@ void ControlLink::Close() {
 void ControlLink::Ask(const std::string& request, Reply reply) {
   Send(Frame(kControlMessage, request));
   replies_.push_back(std::move(reply));
+}
+
+void ControlLink::TellDemand(const Demand& demand) {
+  if (serves_sessions() && std::exchange(demand_, demand) != demand) {
+    Tell(Topic::kDemand, demand);
+  }
 }
 
 bool ControlLink::responsive() const {
@@ -62,6 +68,12 @@ void ControlLink::OnMessage(const Message& message) {
     case Topic::kLocalConfig:
       config_ = Decode<LocalConfig>(payload);
       return;
+    case Topic::kSignal:
+      if (const auto signal = Decode<Question<ClientSignal>>(payload)) {
+        signals_.push_back(*signal);
+      }
+      return changed_();
+    case Topic::kSync:
     case Topic::kRole:
     case Topic::kRule:
       if (!replies_.empty()) {
@@ -81,6 +93,8 @@ void ControlLink::OnLost(const Status& why) {
   last_error_ = why;
   status_.reset();
   topology_.reset();
+  demand_ = {};
+  knows_clients_ = false;
   for (const Reply& reply : std::exchange(replies_, {})) {
     reply(std::nullopt);
   }
@@ -89,7 +103,8 @@ void ControlLink::OnLost(const Status& why) {
 
 ClusterView::ClusterView(Platform& platform, const DataNode& self)
     : platform_(platform), self_(self.id) {
-  links_[self_] = std::make_unique<ControlLink>(platform_, self, [this] { changed_ = true; });
+  links_[self_] =
+      std::make_unique<ControlLink>(platform_, self_, self, [this] { changed_ = true; });
 }
 
 void ClusterView::Tick() {
@@ -132,14 +147,50 @@ bool ClusterView::Refresh() {
       primary_ = link.get();
     }
   }
+  FollowPrimary();
   return true;
+}
+
+void ClusterView::FollowPrimary() {
+  if (primary_ == nullptr || !primary_->responsive()) {
+    return;
+  }
+  lagging_.clear();
+  for (const DataNode& node : topology_.nodes) {
+    if (node.lags) {
+      lagging_.push_back(node.id);
+    }
+  }
+  last_position_ = primary_->status()->position;
+  if (platform_.NowMs() >= sample_ms_) {
+    sample_ms_ = platform_.NowMs() + 2 * kHeartbeatMs;
+    older_position_ = std::exchange(sampled_position_, last_position_);
+  }
+}
+
+bool ClusterView::Lags(const ControlLink& standby) const {
+  if (primary_ != nullptr) {
+    return standby.node().lags;
+  }
+  return std::ranges::count(lagging_, standby.node().id) != 0 &&
+         standby.status()->position < last_position_;
+}
+
+bool ClusterView::KeepsUp(const ControlLink& standby) const {
+  return standby.serves_sessions() && standby.status()->position >= older_position_;
+}
+
+void ClusterView::SendAnswer(uint64_t node, const Answer& answer) const {
+  if (ControlLink* link = Find(node)) {
+    link->Tell(Topic::kAnswer, answer);
+  }
 }
 
 void ClusterView::FollowMembers() {
   for (const DataNode& node : topology_.nodes) {
     std::unique_ptr<ControlLink>& link = links_[node.id];
     if (link == nullptr) {
-      link = std::make_unique<ControlLink>(platform_, node, [this] { changed_ = true; });
+      link = std::make_unique<ControlLink>(platform_, self_, node, [this] { changed_ = true; });
     }
     link->SetNode(node);
   }

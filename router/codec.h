@@ -12,6 +12,15 @@
 #include "base/status.h"
 
 namespace pgquorum::router {
+
+// A last field that an earlier release neither writes nor reads. Without a value it has no bytes.
+template <typename T>
+struct Appended : std::optional<T> {
+  using std::optional<T>::optional;
+  using IsAppended = void;
+  bool operator==(const Appended&) const = default;
+};
+
 namespace codec {
 
 template <typename T>
@@ -24,6 +33,10 @@ void Put(ByteWriter& out, const T& value) {
     for (const std::string* text :
          {&value.sqlstate(), &value.message(), &value.detail(), &value.hint()}) {
       out.Bytes(*text);
+    }
+  } else if constexpr (requires { typename T::IsAppended; }) {
+    if (value) {
+      Put(out, *value);
     }
   } else if constexpr (requires { value.has_value(); }) {
     out.Bool(value.has_value());
@@ -54,6 +67,10 @@ void Get(ByteReader& in, T& value) {
       value = Status::Error(texts[0], texts[1]).WithDetail(texts[2]).WithHint(texts[3]);
     } else if (!texts[0].empty()) {
       in.Fail();
+    }
+  } else if constexpr (requires { typename T::IsAppended; }) {
+    if (in.remaining() != 0) {
+      Get(in, value.emplace());
     }
   } else if constexpr (requires { value.has_value(); }) {
     const bool present = in.Bool();

@@ -8,6 +8,8 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "router/subscriptions.h"
+#include "router/outcome_resolver.h"
 #include "router/pools.h"
 
 namespace pgquorum::router {
@@ -47,6 +49,10 @@ struct Context {
   RedirectMemory redirects;
   std::map<uint32_t, WalPosition> role_commits;  // for read_your_writes = role, by OID
   Counters counters;
+  SessionCounters session_counters;
+  Subscriptions subscriptions{platform, view, session_counters};
+  OutcomeResolver outcomes{platform, view};
+  std::vector<std::unique_ptr<BackendUser>> ended_leases;  // their calls may still be on the stack
   uint64_t leases = 0;
   bool draining = false;  // clients end between transactions
 };

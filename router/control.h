@@ -51,6 +51,32 @@ enum class Topic : char {
   kParseContext = 'P',  // before ParameterDescription: a hash of the settings in force
   kSiteCommit = 'K',    // the LSN that the client's consistency token has from now on
   kAwaited = 'A',       // a WalPosition that the client's reads must see, whatever its settings
+  kOutcome = 'O',       // outcome.h
+
+  // The rest (session_control.h) is unknown to release 0.2.0. On a control connection:
+  kClient = 'c',      // to the server: a ClientEntry, new or changed
+  kClientGone = 'g',  // to the server: a client's id
+  kSync = 'y',        // to the server, which answers it
+  kDemand = 'd',      // to the server
+  kTerminate = 't',   // to the server: the process id of a pooled backend
+  kSignal = 's',      // from the server: a Question with a ClientSignal
+  kAnswer = 'a',      // to the server, for any Question
+  // From a pooled backend.
+  kDefaults = 'f',      // at its login; the router answers with the RoleDefaults
+  kSequences = 'q',     // the client's sequence values, as bytes that only servers read
+  kSeen = 'v',          // a WalPosition behind every commit that the client may have seen
+  kBehind = 'b',        // the standby has not reached ClientSwitch::min_position
+  kResume = 'r',        // a Resumption, before ReadyForQuery; as a command, its start time
+  kOpaque = 'o',        // the request runs a function that may redirect at any row
+  kRedirectNode = 'n',  // the id of the only node that can serve the request
+  kListen = 'l',        // a Question with a Subscription
+  kStatements = 'p',    // a Question with a statement's name; empty for all
+  // A command to a pooled backend.
+  kSwitch = 'w',
+  // On a listener's connection.
+  kChannels = 'h',  // a ChannelChange, answered with a QueueState
+  kNotification = 'i',
+  kSeal = 'e',  // whether the server has stopped all notifications; the router echoes the end
 };
 
 enum class Purpose : uint8_t {
@@ -60,7 +86,12 @@ enum class Purpose : uint8_t {
   kInstance,     // writes fusion tables on a standby, and redirects the rest
   kControl,
   kAuthenticate,  // runs LDAP, PAM or RADIUS for one client, and ends
+  kOutcome,       // finds out whether lost requests have committed
+  kListen,        // receives the notifications of one database
 };
+inline bool IsPooled(Purpose purpose) {
+  return purpose < Purpose::kControl;
+}
 // Its backends refuse every write, so a request can always run again.
 inline bool IsReader(Purpose purpose) {
   return purpose == Purpose::kReadAttempt || purpose == Purpose::kReadOnly;
@@ -132,6 +163,14 @@ struct Topology {
   }
 };
 
+// One router's part of a server's connections (budget.h).
+struct Allowance {
+  uint32_t limit = 0;         // of its pooled backends
+  bool contended = false;     // somebody needs the place of idle ones
+  uint32_t refused_role = 0;  // another router gets no backend at all for this role
+  static auto Fields(auto& v) { return std::tie(v.limit, v.contended, v.refused_role); }
+};
+
 // What a server says of itself, at least every kHeartbeatMs.
 inline constexpr int64_t kHeartbeatMs = 100;
 struct NodeStatus {
@@ -145,9 +184,10 @@ struct NodeStatus {
   uint32_t connection_slots = 0;
   uint64_t vacate = 0;    // rises when idle backends are in a statement's way
   bool instance = false;  // it can write fusion tables
+  Appended<Allowance> allowance = {};
   static auto Fields(auto& v) {
     return std::tie(v.boot_id, v.standby, v.admits_clients, v.writable, v.epoch, v.paused,
-                    v.position, v.connection_slots, v.vacate, v.instance);
+                    v.position, v.connection_slots, v.vacate, v.instance, v.allowance);
   }
 };
 
@@ -199,8 +239,10 @@ struct ProxyLogin {
   uint32_t role_oid = 0;
   uint32_t database_oid = 0;
   ClientInfo client = {};  // kAuthenticate
+  Appended<uint64_t> router_node = {};
   static auto Fields(auto& v) {
-    return std::tie(v.version, v.purpose, v.boot_id, v.role_oid, v.database_oid, v.client);
+    return std::tie(v.version, v.purpose, v.boot_id, v.role_oid, v.database_oid, v.client,
+                    v.router_node);
   }
 };
 
@@ -210,6 +252,15 @@ struct RoleRequest {
   std::optional<std::string> password = {};  // to be checked
   static auto Fields(auto& v) { return std::tie(v.user, v.database, v.password); }
 };
+
+// One setting of ALTER ROLE or ALTER DATABASE ... SET.
+struct RoleDefault {
+  int32_t source = 0;      // PostgreSQL's GucSource
+  std::string assignment;  // name=value
+  bool operator==(const RoleDefault&) const = default;
+  static auto Fields(auto& v) { return std::tie(v.source, v.assignment); }
+};
+using RoleDefaults = Appended<std::vector<RoleDefault>>;
 
 struct RoleAnswer {
   uint32_t role_oid = 0;
@@ -221,9 +272,10 @@ struct RoleAnswer {
   uint64_t memberships = 0;  // a hash of the roles that it belongs to
   uint64_t defaults = 0;     // a hash of ALTER ROLE and ALTER DATABASE ... SET
   WalPosition position;
+  RoleDefaults default_values = {};
   static auto Fields(auto& v) {
     return std::tie(v.role_oid, v.database_oid, v.verifier, v.mock_nonce, v.password_matches,
-                    v.refusal, v.memberships, v.defaults, v.position);
+                    v.refusal, v.memberships, v.defaults, v.position, v.default_values);
   }
 };
 
@@ -243,6 +295,13 @@ struct RuleAnswer {
   }
 };
 
+struct SessionExtras {
+  std::string custom_names;  // of the custom settings that exist for the client, each terminated
+  bool replay = false;       // pgquorum.router_replay
+  bool operator==(const SessionExtras&) const = default;
+  static auto Fields(auto& v) { return std::tie(v.custom_names, v.replay); }
+};
+
 struct SessionState {
   std::string settings;         // name and value of each that the session has set, both terminated
   std::string pin;              // why the client must keep this backend; empty: it need not
@@ -253,10 +312,11 @@ struct SessionState {
   Workload workload = Workload::kAuto;
   Splitting splitting = Splitting::kDefault;
   int64_t idle_timeout_ms = 0;
+  Appended<SessionExtras> extras = {};
   bool operator==(const SessionState&) const = default;
   static auto Fields(auto& v) {
     return std::tie(v.settings, v.pin, v.pin_is_setting, v.used_sequences, v.read_from_leader,
-                    v.read_your_writes, v.workload, v.splitting, v.idle_timeout_ms);
+                    v.read_your_writes, v.workload, v.splitting, v.idle_timeout_ms, v.extras);
   }
 };
 

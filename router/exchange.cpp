@@ -47,8 +47,13 @@ std::string_view UnknownName(std::string_view name) {
 
 void Exchange::Send(std::string_view bytes, Pending pending) {
   backend_.Send(bytes);
+  // The backend reads a command behind each Close, so no client can send it one.
+  if (pending.type == 'C' && backend_.serves_sessions()) {
+    backend_.Send(Frame('d'));
+  }
   flushed_ = pending.type == 'S' || pending.type == 'Q';
   unsynced_ = !flushed_;
+  ran_ = unsynced_ && (ran_ || pending.type == 'B' || pending.type == 'E');
   pending_.push_back(std::move(pending));
 }
 
@@ -64,18 +69,20 @@ void Exchange::SendHidden(std::string_view sql) {
   Send(Frame('Q', Terminated(sql)), {.type = 'Q', .hidden = true});
 }
 
-void Exchange::Restore(const std::string& settings,
-                       const std::optional<std::string>& application_name, bool own_sequences,
-                       uint64_t site_commit) {
+void Exchange::Restore(const SessionRestore& session) {
   Backend::Contents& contents = backend_.contents();
-  if ((backend_.state()->settings != settings && !PGQUORUM_ROUTER_BUG(kSettingsKept)) ||
-      contents.application_name != application_name || contents.site_commit != site_commit ||
-      (backend_.state()->used_sequences && !own_sequences)) {
-    const SessionRestore session = {settings, application_name, own_sequences, site_commit};
+  if ((backend_.state()->settings != session.settings && !PGQUORUM_ROUTER_BUG(kSettingsKept)) ||
+      contents.application_name != session.application_name ||
+      (backend_.state()->used_sequences && !session.keep_sequences)) {
     SendHidden(SetState(ToHex(Encode(session))));
-    contents.application_name = application_name;
-    contents.site_commit = site_commit;
+    contents.application_name = session.application_name;
   }
+}
+
+void Exchange::SendCommand(std::string_view command) {
+  static const std::string close = AboutStatement('C', kNoStatement);
+  backend_.Send(close);
+  backend_.Send(Frame('d', command));
 }
 
 void Exchange::BeginLostTransaction() {
@@ -83,8 +90,53 @@ void Exchange::BeginLostTransaction() {
 }
 
 bool Exchange::in_doubt() const {
-  return unsynced_ || std::any_of(pending_.begin(), pending_.end(),
-                                  [](const Pending& pending) { return !pending.hidden; });
+  return (unsynced_ && !only_prepared()) ||
+         std::any_of(pending_.begin(), pending_.end(),
+                     [](const Pending& pending) { return !pending.hidden; });
+}
+
+Unanswered Exchange::unanswered() const {
+  Unanswered result;
+  for (const Pending& pending : pending_) {
+    const bool last = pending.type == 'S' || pending.type == 'Q';
+    if (last && pending.hidden) {
+      ++result.hidden_before;
+    } else {
+      result.messages.append(result.requests == 0 ? 1 : 0, pending.type);
+      result.requests += last ? 1 : 0;
+    }
+  }
+  result.requests += unsynced_ ? 1 : 0;
+  return result;
+}
+
+// What the client sends behind a failed BEGIN must not commit by itself.
+char Exchange::status_after_failure(bool in_transaction) const {
+  if (effect_ == BlockEffect::kUncertain || !reusable_ || unanswered().requests != 1) {
+    return 0;
+  }
+  return effect_ == BlockEffect::kBegins || (in_transaction && effect_ != BlockEffect::kEnds) ? 'E'
+                                                                                              : 'I';
+}
+
+bool Exchange::has_later_statement() const {
+  return several_ || std::ranges::count(pending_, 'E', &Pending::type) > 1;
+}
+
+std::vector<NamedStatement> Exchange::Statements(std::string_view name) const {
+  std::vector<NamedStatement> found;
+  const auto add = [&](const auto& entry) {
+    if ((name.empty() || entry.first == name) && entry.second.confirmed()) {
+      found.push_back(entry.second.Named(entry.first));
+    }
+  };
+  std::ranges::for_each(statements_.all(), add);
+  for (const Pending& pending : pending_) {
+    if (pending.closed != nullptr) {
+      add(*pending.closed);
+    }
+  }
+  return found;
 }
 
 Exchange::Forwarded Exchange::Forward(const Message& request, std::string_view settings) {
@@ -125,6 +177,7 @@ Exchange::Forwarded Exchange::Forward(const Message& request, std::string_view s
       Send(request.bytes, {'Q'});
       break;
     default:
+      client_flushed_ = client_flushed_ || type == 'H';
       copying_ = copying_ && type != 'c' && type != 'f';
       backend_.Send(request.bytes);
   }
@@ -151,6 +204,8 @@ Exchange::Forwarded Exchange::ForwardQuery(const Message& request) {
   const std::string_view sql = FieldReader(request.body()).String();
   const QueryClass kind = Classify(sql);
   names_in_doubt_ = names_in_doubt_ || kind == QueryClass::kDeallocate;
+  NoteEffect(request.missing == 0 ? EffectOn(sql) : BlockEffect::kUncertain);
+  several_ = MayHaveSeveral(sql);
   Pending pending{.type = 'Q', .undo = ReplaceUnnamed(nullptr)};
   const std::optional<std::string> call =
       kind == QueryClass::kDefinition ? AsExecuteCall(sql) : std::nullopt;
@@ -159,7 +214,8 @@ Exchange::Forwarded Exchange::ForwardQuery(const Message& request) {
   return Forwarded::kSent;
 }
 
-void Exchange::Parse(const Prepared& prepared, Pending pending) {
+// `parameters`: the types that an earlier Parse has inferred, which a statement keeps for good.
+void Exchange::Parse(const Prepared& prepared, Pending pending, std::string_view parameters) {
   const auto put_in_doubt = [this](const std::shared_ptr<const Statement>& statement) {
     return [this, statement] { backend_.contents().statements.Put({statement, nullptr}); };
   };
@@ -170,7 +226,10 @@ void Exchange::Parse(const Prepared& prepared, Pending pending) {
          {.type = 'C', .hidden = true, .undo = put_in_doubt(evicted->statement)});
   }
   Send(AboutStatement('C', name), {.type = 'C', .hidden = true});
-  Send(ParseMessage(*prepared.statement), std::move(pending));
+  Send(parameters.empty()
+           ? ParseMessage(*prepared.statement)
+           : ParseMessage({name, Terminated(prepared.statement->sql()).append(parameters)}),
+       std::move(pending));
   Send(AboutStatement('D', name), {.type = 'D',
                                    .hidden = true,
                                    .description = prepared.description,
@@ -247,12 +306,19 @@ Exchange::Forwarded Exchange::ForwardUse(const Message& request) {
     copy_bound_ = copy_bound_ || kind == QueryClass::kCopy;
     deallocate_bound_ = deallocate_bound_ || kind == QueryClass::kDeallocate;
   }
+  const auto note_effect = [&,
+                            statement = own != nullptr && binds ? own->statement.get() : nullptr] {
+    if (statement != nullptr) {
+      NoteEffect(EffectOn(statement->sql()));
+    }
+  };
   if (name.empty()) {
     // If the earlier batch fails, the backend may still have another client's statement.
     if (unnamed_in_doubt_ && !batch_sets_unnamed_) {
       return Wait();
     }
     ProvideUnnamed();
+    note_effect();
     Send(request.bytes, {request.type});
     return Forwarded::kSent;
   }
@@ -267,17 +333,19 @@ Exchange::Forwarded Exchange::ForwardUse(const Message& request) {
     // The client may have kept the description, so the new one is compared before anything runs.
     if (reparsed_.statement != own->statement) {
       reparsed_ = {own->statement, std::make_shared<Description>()};
-      Parse(reparsed_, {.type = 'P', .hidden = true});
+      Parse(reparsed_, {.type = 'P', .hidden = true}, own->description->parameters);
     }
     if (!reparsed_.description->known) {
       return Wait();
     }
     stale = reparsed_.description->shape != own->description->shape;
     if (!stale) {
+      reparsed_.description->prepared_at = own->description->prepared_at;
       statements_.Put(name, reparsed_);
     }
   }
   reparsed_ = {};
+  note_effect();
   Send(Renamed(request, name, stale ? kNoStatement : own->statement->server_name),
        {.type = request.type, .stale = stale});
   return Forwarded::kSent;
@@ -295,39 +363,24 @@ Exchange::Forwarded Exchange::ForwardClose(const Message& request) {
     Send(request.bytes, {.type = 'C', .undo = ReplaceUnnamed(nullptr)});
     return Forwarded::kSent;
   }
-  const Prepared closed = statements_.Put(name, {});
-  const auto undo = [this, closed, own_name = std::string(name)] {
-    if (statements_.Find(own_name) == nullptr) {
-      statements_.Put(own_name, closed);
+  const auto closed =
+      std::make_shared<std::pair<std::string, Prepared>>(name, statements_.Put(name, {}));
+  const auto undo = [this, closed] {
+    if (statements_.Find(closed->first) == nullptr) {
+      statements_.Put(closed->first, closed->second);
     }
   };
   batch_changes_names_ = true;
-  const bool shared = closed.statement != nullptr;
-  Send(Renamed(request, name, shared ? kNoStatement : UnknownName(name)),
-       {.type = 'C', .undo = undo});
+  // Under its own name, the backend has it only if SQL has prepared or executed it.
+  Send(Renamed(request, name, UnknownName(name)), {.type = 'C', .closed = closed, .undo = undo});
   return Forwarded::kSent;
 }
 
-void Exchange::OnParseContext(uint64_t settings) {
+void Exchange::OnParseContext(const ParseContext& context) {
   if (!pending_.empty() && pending_.front().description != nullptr) {
-    pending_.front().description->settings = settings;
+    pending_.front().description->settings = context.settings;
+    pending_.front().description->prepared_at = context.time.value_or(0);
   }
-}
-
-void Exchange::NoteShape(const Message& response) {
-  if (pending_.empty() || pending_.front().description == nullptr) {
-    return;
-  }
-  std::string shape(response.type == 't' ? response.body() : "");
-  FieldReader columns(response.type == 'T' ? response.body() : "");
-  for (columns.Bytes(2); !columns.rest().empty(); columns.Bytes(2)) {
-    shape += Terminated(columns.String());
-    columns.Bytes(6);  // the table and column that it comes from
-    shape += columns.Bytes(10);
-  }
-  Description& description = *pending_.front().description;
-  description.shape = description.shape * 31 + std::hash<std::string>()(shape);
-  description.known = response.type != 't';
 }
 
 Exchange::Response Exchange::Complete(std::string_view request_types) {
@@ -340,6 +393,14 @@ Exchange::Response Exchange::Complete(std::string_view request_types) {
   return hidden ? Response::kHidden : Response::kForClient;
 }
 
+void Exchange::Undo(const std::deque<Pending>::iterator& end) {
+  for (auto skipped = end; skipped != pending_.begin();) {
+    if (--skipped; skipped->undo) {
+      skipped->undo();
+    }
+  }
+}
+
 Exchange::Response Exchange::OnError() {
   copying_ = false;
   if (pending_.empty() || pending_.front().type == 'S' || pending_.front().type == 'Q') {
@@ -349,11 +410,7 @@ Exchange::Response Exchange::OnError() {
   const bool stale = pending_.front().stale;
   const auto sync = std::find_if(pending_.begin(), pending_.end(),
                                  [](const Pending& pending) { return pending.type == 'S'; });
-  for (auto skipped = sync; skipped != pending_.begin();) {
-    if (--skipped; skipped->undo) {
-      skipped->undo();
-    }
-  }
+  Undo(sync);
   if (sync == pending_.end()) {
     skipping_ = unsynced_ = true;
     awaiting_copy_ = false;
@@ -371,7 +428,14 @@ Exchange::Response Exchange::OnResponse(const Message& response) {
   }
   if (type == 'Z') {
     status_ = response.body().empty() ? 'E' : response.body()[0];
-    return Complete("SQ");
+    const Response completed = Complete("SQ");
+    if (settled()) {
+      client_flushed_ = several_ = false;
+      effect_.reset();
+    } else if (!hidden && effect_.value_or(BlockEffect::kNone) != BlockEffect::kNone) {
+      effect_ = BlockEffect::kUncertain;
+    }
+    return completed;
   }
   if (type == 'G') {
     // Requests behind a COPY FROM are taken for its data, or ignored.
@@ -382,6 +446,9 @@ Exchange::Response Exchange::OnResponse(const Message& response) {
   if (type == 'A' || (!pending_.empty() && pending_.front().type == 'Q')) {
     return hidden && type != 'A' ? Response::kHidden : Response::kForClient;
   }
+  if (!pending_.empty() && pending_.front().description != nullptr) {
+    pending_.front().description->Note(response);
+  }
   switch (type) {
     case '1':
       return Complete("P");
@@ -391,11 +458,7 @@ Exchange::Response Exchange::OnResponse(const Message& response) {
       return Complete("C");
     case 'T':
     case 'n':
-      NoteShape(response);
       return Complete("D");
-    case 't':
-      NoteShape(response);
-      break;
     case 'C':
     case 'I':
     case 's':

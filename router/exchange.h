@@ -31,15 +31,22 @@ class Exchange {
 
   // A simple query of the router's own.
   void SendHidden(std::string_view sql);
-  // Gives the backend a client's session, unless it has it. The arguments are SessionRestore's.
-  void Restore(const std::string& settings, const std::optional<std::string>& application_name,
-               bool own_sequences, uint64_t site_commit);
+  // Gives a backend of release 0.2.0 a client's session, unless it has it.
+  void Restore(const SessionRestore& session);
+  // Only between requests, and if the backend serves_sessions().
+  void SendCommand(std::string_view command);
+  // Ends a batch that only_prepared().
+  void SendHiddenSync() { Send(Frame('S'), {.type = 'S', .hidden = true}); }
   // Opens a transaction that can only be rolled back.
   void BeginLostTransaction();
   // Parse, Describe and Close must be whole. `settings`: the client's, as last reported.
   Forwarded Forward(const Message& request, std::string_view settings);
   Response OnResponse(const Message& response);
-  void OnParseContext(uint64_t settings);
+  // The backend is gone, and the client gets an error in place of all that is unanswered.
+  void FailAll() { Undo(pending_.end()); }
+  void OnParseContext(const ParseContext& context);
+  // The client's statements as of the request that runs now. An empty name lists all.
+  std::vector<NamedStatement> Statements(std::string_view name) const;
 
   // Of the last ReadyForQuery: I, T or E.
   char transaction_status() const { return status_; }
@@ -49,6 +56,15 @@ class Exchange {
   bool awaits_ready() const { return !pending_.empty() && !unsynced_ && !copying_; }
   // The client has sent something that the server may have acted on, and has not answered.
   bool in_doubt() const;
+  Unanswered unanswered() const;
+  // After the failure of the only unanswered request; 0 if that depends on where it fails.
+  char status_after_failure(bool in_transaction) const;
+  // Everything is answered. No Sync has come, but nothing has run either.
+  bool only_prepared() const { return pending_.empty() && unsynced_ && !ran_ && !skipping_; }
+  // The client waits for nothing but ReadyForQuery.
+  bool may_hold_replies() const { return awaits_ready() && !client_flushed_; }
+  // The client has sent a statement behind the one that runs.
+  bool has_later_statement() const;
   // False once the router cannot tell what the server will still answer.
   bool reusable() const { return reusable_; }
 
@@ -58,7 +74,8 @@ class Exchange {
     bool hidden = false;
     bool stale = false;                             // a Bind that is meant to fail
     std::shared_ptr<Description> description = {};  // of a hidden Describe
-    std::function<void()> undo = {};                // if it fails, or is skipped
+    std::shared_ptr<std::pair<std::string, Prepared>> closed = {};
+    std::function<void()> undo = {};  // if it fails, or is skipped
   };
 
   void Send(std::string_view bytes, Pending pending);
@@ -69,10 +86,11 @@ class Exchange {
   Forwarded ForwardClose(const Message& request);
   std::function<void()> ReplaceUnnamed(const std::shared_ptr<const Statement>& statement);
   void ProvideUnnamed();
-  void Parse(const Prepared& prepared, Pending pending);
+  void Parse(const Prepared& prepared, Pending pending, std::string_view parameters = {});
+  void NoteEffect(BlockEffect effect) { effect_ = effect_ ? Combine(*effect_, effect) : effect; }
+  void Undo(const std::deque<Pending>::iterator& end);
   Response OnError();
   Response Complete(std::string_view request_types);
-  void NoteShape(const Message& response);
 
   Backend& backend_;
   ClientStatements& statements_;
@@ -87,11 +105,15 @@ class Exchange {
   bool deallocate_bound_ = false;  // ... or DEALLOCATE or DISCARD
   bool awaiting_copy_ = false;     // whether the last Execute starts COPY FROM is open
   bool copying_ = false;
-  bool batch_sets_unnamed_ = false;   // after the last Sync
-  bool unnamed_in_doubt_ = false;     // ... or before it, and that is pending
-  bool batch_changes_names_ = false;  // by Parse or Close, after the last Sync
-  bool names_in_doubt_ = false;       // the client's statements depend on a pending request
-  Prepared reparsed_;                 // for the request that waits
+  bool batch_sets_unnamed_ = false;    // after the last Sync
+  bool unnamed_in_doubt_ = false;      // ... or before it, and that is pending
+  bool batch_changes_names_ = false;   // by Parse or Close, after the last Sync
+  bool names_in_doubt_ = false;        // the client's statements depend on a pending request
+  bool ran_ = false;                   // Bind or Execute was sent after the last Sync
+  bool client_flushed_ = false;        // in an unanswered request
+  bool several_ = false;               // the last Query may have several statements
+  std::optional<BlockEffect> effect_;  // of the unanswered statements
+  Prepared reparsed_;                  // for the request that waits
 };
 
 }  // namespace pgquorum::router

@@ -26,6 +26,17 @@ inline ReportedParameters WithParameter(const ReportedParameters& parameters, st
   return std::make_shared<const std::string>(result + added);
 }
 
+inline std::optional<std::string_view> FindParameter(std::string_view messages,
+                                                     std::string_view name) {
+  while (const std::optional<Message> message = FirstMessage(messages)) {
+    messages.remove_prefix(message->bytes.size());
+    if (FieldReader fields(message->body()); fields.String() == name) {
+      return fields.String();
+    }
+  }
+  return std::nullopt;
+}
+
 // The messages that bring a client from `told` to `present`.
 inline std::string ChangedParameters(const ReportedParameters& told,
                                      const ReportedParameters& present) {

@@ -37,13 +37,27 @@ Wish Placement::ForRequest(const SessionState& state, const RequestOutline& requ
       target == Workload::kAuto || state.read_from_leader || (!state.pin.empty() && !read_port_);
   wish.read.workload =
       state.workload == Workload::kAuto ? target.value_or(Workload::kAuto) : state.workload;
-  if (state.read_your_writes == ReadYourWrites::kOff || PGQUORUM_ROUTER_BUG(kPositionIgnored)) {
-    wish.read.min_position = {};
-  } else if (state.read_your_writes == ReadYourWrites::kRole) {
-    wish.read.min_position = std::max(position_, context_.role_commits[identity_->role_oid]);
-  }
-  wish.read.min_position = std::max(wish.read.min_position, awaited_);
+  wish.read.min_position = MinPosition(state);
+  wish.read.may_wait = request.repeatable && !retrying();
+  wish.node = node_;
   return wish;
+}
+
+WalPosition Placement::MinPosition(const SessionState& state) const {
+  if (node_ != 0) {
+    return {};  // the transaction has its snapshot there
+  }
+  if (state.read_your_writes == ReadYourWrites::kOff || PGQUORUM_ROUTER_BUG(kPositionIgnored)) {
+    return awaited_;
+  }
+  const bool of_role = state.read_your_writes == ReadYourWrites::kRole;
+  return std::max(
+      {position_, awaited_, of_role ? context_.role_commits[identity_->role_oid] : WalPosition()});
+}
+
+void Placement::NoteSeen(WalPosition position, bool on_standby) {
+  position_ = std::max(position_, position);
+  seen_on_standby_ = on_standby ? position : WalPosition();
 }
 
 void Placement::NoteCommit(WalPosition position) {
@@ -72,6 +86,7 @@ void Placement::NoteRedirect(Workload target) {
 
 void Placement::NoteAnswer(bool placed) {
   retries_ = 0;
+  node_ = 0;
   if (placed) {
     redirected_.reset();
   }

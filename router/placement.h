@@ -24,15 +24,24 @@ class Placement {
 
   Wish ForLogin() const;
   Routing RoutingOf(const SessionState& state) const;
-  // `first_sql` begins the transaction. A request that is not repeatable gets no standby to try.
+  // `first_sql` begins the transaction. Only a request that is repeatable tries a standby.
   Wish ForRequest(const SessionState& state, const RequestOutline& request,
                   std::string_view first_sql) const;
+  // What a standby must have replayed.
+  WalPosition MinPosition(const SessionState& state) const;
+  // A standby shows a commit before the primary does, which waits for that standby.
+  WalPosition seen_on_standby() const { return seen_on_standby_; }
 
+  void NoteSeen(WalPosition position, bool on_standby);
+  // The next attempt goes to this node.
+  void NoteNode(uint64_t node) { node_ = node; }
   void NoteCommit(WalPosition position);
   // The client has waited for other sites, up to that position of this one.
   void NoteAwaited(WalPosition position) { awaited_ = std::max(awaited_, position); }
   // An attempt has failed. `target`: where its backend says that it belongs.
   void NoteRetry(uint64_t text_key, std::optional<Workload> target);
+  // It was lost, or its standby was behind: neither says anything about the statement.
+  void NoteRepetition() { ++retries_; }
   // A transaction was redirected too late for a retry: the next one follows.
   void NoteRedirect(Workload target);
   // The client has its answer. `placed`: no earlier redirect needs to be followed any more.
@@ -42,11 +51,13 @@ class Placement {
   bool may_retry() const { return retries_ < kMaxRetries; }
 
  private:
-  static constexpr uint8_t kMaxRetries = 3;
+  static constexpr uint8_t kMaxRetries = 4;
 
   Context& context_;
   std::shared_ptr<Identity> identity_;
-  WalPosition position_;  // of its last commit
+  WalPosition position_;  // behind all that it has committed or seen
+  WalPosition seen_on_standby_;
+  uint64_t node_ = 0;
   WalPosition awaited_;
   std::optional<Workload> redirected_;  // kAuto: to the primary
   uint8_t retries_ = 0;

@@ -12,13 +12,17 @@ constexpr int64_t kIdleLifetimeMs = 60'000;
 constexpr int64_t kRetryWriterMs = 100;
 // Reads go to the primary meanwhile.
 constexpr int64_t kRetryReaderMs = 1000;
+constexpr int64_t kStalledMs = 200;
+constexpr int64_t kYieldMs = 300;
+// Then the work of a client that has left gives way to waiting ones.
+constexpr int64_t kAbandonedGraceMs = 1000;
 
 }  // namespace
 
-void Pool::Open(const DataNode& node, uint64_t boot_id) {
-  const ProxyLogin login{kControlVersion, purpose_, boot_id, identity_->role_oid,
-                         identity_->database_oid};
-  entries_.push_back({std::make_unique<Backend>(platform_, *this, node, login, *identity_),
+void Pool::Open(const DataNode& node, uint64_t boot_id, uint64_t router_node) {
+  const ProxyLogin login{kControlVersion,         purpose_, boot_id,    identity_->role_oid,
+                         identity_->database_oid, {},       router_node};
+  entries_.push_back({std::make_shared<Backend>(platform_, *this, node, login, *identity_),
                       Use::kConnecting, platform_.NowMs(), boot_id});
   ++use_.backends;
 }
@@ -41,6 +45,8 @@ bool Pool::MayBecome(Use from, Use to) {
     case Use::kLent:
     case Use::kPinned:
       return to != from && to != Use::kConnecting;
+    case Use::kAbandoned:
+      return to == Use::kClosed;
     case Use::kClosed:
       break;
   }
@@ -55,21 +61,24 @@ void Pool::SetUse(Entry& entry, Use use) {
   if (use == Use::kIdle) {
     PGQUORUM_CHECK(entry.backend->logged_in() && !entry.backend->cancelling());
     idle_.push_back(entry.backend.get());
+    freed_ms_ = platform_.NowMs();
   }
   use_.lent -= entry.use == Use::kLent ? 1 : 0;
   use_.lent += use == Use::kLent ? 1 : 0;
+  pinned_ -= entry.use == Use::kPinned ? 1 : 0;
+  pinned_ += use == Use::kPinned ? 1 : 0;
   entry.use = use;
   entry.since_ms = platform_.NowMs();
 }
 
-Backend* Pool::Lend(uint64_t last_lease) {
+Backend* Pool::Lend(uint32_t client) {
   if (idle_.empty()) {
     return nullptr;
   }
-  const auto own = std::find_if(idle_.begin(), idle_.end(), [last_lease](Backend* backend) {
-    return backend->contents().last_lease == last_lease;
+  const auto own = std::find_if(idle_.rbegin(), idle_.rend(), [client](Backend* backend) {
+    return backend->contents().last_client == client;
   });
-  Backend* backend = own == idle_.end() ? idle_.back() : *own;
+  Backend* backend = own == idle_.rend() ? idle_.back() : *own;
   SetUse(EntryOf(*backend), Use::kLent);
   ++(IsReader(purpose_) ? use_.read_transactions : use_.write_transactions);
   return backend;
@@ -89,6 +98,20 @@ void Pool::Close(Backend& backend) {
   closed_.push_back(std::move(entry.backend));
   std::erase_if(entries_, [](const Entry& other) { return other.backend == nullptr; });
   --use_.backends;
+}
+
+void Pool::Abandon(Backend& backend) {
+  SetUse(EntryOf(backend), Use::kAbandoned);
+  backend.Abandon();
+}
+
+void Pool::Yield(Backend& backend) {
+  Close(backend);
+  retry_ms_ = platform_.NowMs() + kYieldMs;
+}
+
+bool Pool::stalled() const {
+  return platform_.NowMs() - freed_ms_ > kStalledMs;
 }
 
 void Pool::SetPinned(Backend& backend, bool pinned) {
@@ -133,7 +156,8 @@ bool Pool::CloseIdle(int64_t before_ms) {
 }
 
 void Pool::CloseUnused() {
-  for (Backend* backend : InUse({Use::kIdle, Use::kConnecting, Use::kCancelling})) {
+  for (Backend* backend :
+       InUse({Use::kIdle, Use::kConnecting, Use::kCancelling, Use::kAbandoned})) {
     Close(*backend);
   }
 }
@@ -160,6 +184,12 @@ void Pool::Tick() {
   const int64_t now = platform_.NowMs();
   for (Backend* backend : InUse({Use::kConnecting, Use::kCancelling}, now - kLoginTimeoutMs)) {
     backend->Cut(Status::Error("08006", "the server does not answer"));
+  }
+  if (!waiters_.empty()) {
+    for (Backend* backend : InUse({Use::kAbandoned}, now - kAbandonedGraceMs)) {
+      EntryOf(*backend).since_ms = now;
+      backend->Cancel();
+    }
   }
   while (CloseIdle(now - kIdleLifetimeMs)) {
   }

@@ -17,7 +17,8 @@ struct Wish {
   Purpose purpose = Purpose::kReadWrite;
   ReadRequest read = {};
   bool primary_only = false;
-  uint64_t last_lease = 0;  // its backend is preferred
+  uint64_t node = 0;    // of the read port: this one, if it admits clients
+  uint32_t client = 0;  // its last backend is preferred
   int64_t since_ms = 0;
 };
 
@@ -25,6 +26,8 @@ class Borrower {
  public:
   virtual ~Borrower() = default;
   virtual void OnGranted(Backend& backend) = 0;
+  // Its request needs a backend only for a moment, and opens no transaction.
+  virtual bool OnlyPrepares() const = 0;
   // SQLSTATE 53300 after the queue's timeout, or why the server refuses the login.
   virtual void OnRefused(const Status& why) = 0;
 };
@@ -53,11 +56,15 @@ class Pool final : public BackendOwner {
         purpose_(purpose),
         use_(use) {}
 
-  void Open(const DataNode& node, uint64_t boot_id);
+  void Open(const DataNode& node, uint64_t boot_id, uint64_t router_node);
   // Null if none is idle.
-  Backend* Lend(uint64_t last_lease);
+  Backend* Lend(uint32_t client);
   void Release(Backend& backend);
   void Close(Backend& backend);
+  // It counts until its process has ended.
+  void Abandon(Backend& backend);
+  // Closes it, and leaves its place to another router for a moment.
+  void Yield(Backend& backend);
   void SetPinned(Backend& backend, bool pinned);
 
   // Closes the backend that has been idle longest, if that began before `before_ms`.
@@ -76,7 +83,9 @@ class Pool final : public BackendOwner {
   std::size_t size() const { return entries_.size(); }
   std::size_t idle() const { return idle_.size(); }
   std::size_t connecting() const { return CountOf(Use::kConnecting); }
-  std::size_t pinned() const { return CountOf(Use::kPinned); }
+  std::size_t pinned() const { return pinned_; }
+  // No backend has come free for a while.
+  bool stalled() const;
   // Why the last login failed; success after one that did not.
   const Status& login_error() const { return login_error_; }
   // No login is tried for a moment after one has failed.
@@ -92,10 +101,11 @@ class Pool final : public BackendOwner {
     kLent,        // for a transaction; counted in NodeUse::lent
     kPinned,      // lent for as long as it holds the state of a session
     kCancelling,  // released, but a cancel request for it is under way
+    kAbandoned,   // still at work for a client that has left
     kClosed,
   };
   struct Entry {
-    std::unique_ptr<Backend> backend;
+    std::shared_ptr<Backend> backend;
     Use use = Use::kConnecting;
     int64_t since_ms = 0;
     uint64_t boot_id = 0;  // of its server
@@ -116,10 +126,12 @@ class Pool final : public BackendOwner {
   NodeUse& use_;
   std::vector<Entry> entries_;
   std::vector<Backend*> idle_;                    // the longest idle first
-  std::vector<std::unique_ptr<Backend>> closed_;  // their calls may still be on the stack
+  std::vector<std::shared_ptr<Backend>> closed_;  // their calls may still be on the stack
   std::list<Waiter> waiters_;
   Status login_error_;
+  std::size_t pinned_ = 0;
   int64_t retry_ms_ = 0;
+  int64_t freed_ms_ = 0;
 };
 
 }  // namespace pgquorum::router

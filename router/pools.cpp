@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "router/budget.h"
 #include "router/bug.h"
 
 #include "base/pure.h"
@@ -11,14 +12,19 @@
 namespace pgquorum::router {
 namespace {
 
-// The rest is left to direct connections.
-constexpr uint64_t kRoutedSlotsPercent = 90;
+// An idle backend stays this long although others need its place.
+constexpr int64_t kContendedIdleMs = 100;
 
 // Waiting does not help.
 bool IsPermanent(const Status& error) {
   const std::string& sqlstate = error.sqlstate();
   return !error.ok() && !sqlstate.starts_with("08") && !sqlstate.starts_with("53") &&
          !sqlstate.starts_with("57");
+}
+
+std::list<Waiter>::iterator FirstPreparer(std::list<Waiter>& waiters) {
+  return std::ranges::find_if(waiters,
+                              [](const Waiter& waiter) { return waiter.borrower->OnlyPrepares(); });
 }
 
 const char* NameOf(Purpose purpose) {
@@ -70,6 +76,12 @@ Pool& Pools::PoolOf(const Backend& backend) const {
 }
 
 Pool* Pools::Route(const Wish& wish) {
+  if (wish.node != 0 && Admits(view_.Find(wish.node), wish.purpose)) {
+    if (Pool& pool = PoolFor(wish, wish.node, wish.purpose);
+        !pool.backs_off() || pool.size() != 0) {
+      return &pool;
+    }
+  }
   if (wish.purpose != Purpose::kReadWrite && !wish.primary_only) {
     candidates_.clear();
     for (const auto& [id, link] : view_.links()) {
@@ -79,7 +91,8 @@ Pool* Pools::Route(const Wish& wish) {
       if (Admits(link.get(), wish.purpose) && !refuses) {
         candidates_.push_back({&link->node(), link.get() == view_.primary(),
                                link->status()->position, nodes_[id].lent,
-                               link->node().region != view_.own().node().region});
+                               link->node().region != view_.own().node().region, view_.Lags(*link),
+                               view_.KeepsUp(*link)});
       }
     }
     if (const DataNode* node = balancer_.Choose(view_.topology(), candidates_, wish.read)) {
@@ -96,7 +109,7 @@ Pool* Pools::Route(const Wish& wish) {
 Backend* Pools::Request(Borrower& borrower, Wish wish) {
   Pool* pool = Route(wish);
   if (pool != nullptr && pool->waiters().empty()) {
-    if (Backend* backend = pool->Lend(wish.last_lease)) {
+    if (Backend* backend = pool->Lend(wish.client)) {
       return backend;
     }
   }
@@ -113,11 +126,47 @@ void Pools::Withdraw(const Borrower& borrower) {
   }
 }
 
-// Every voter may run a router, and each gets the same share.
-bool Pools::HasRoom(uint64_t node) {
-  const uint64_t slots = view_.Find(node)->status()->connection_slots * kRoutedSlotsPercent / 100;
-  const uint64_t share = slots / std::max<std::size_t>(1, view_.topology().nodes.size());
-  return nodes_[node].backends + 1 < std::max<uint64_t>(share, 2);  // 1: the control connection
+Allowance Pools::AllowanceOn(uint64_t node) const {
+  const ControlLink* link = view_.Find(node);
+  if (link == nullptr || !link->status()) {
+    return {};
+  }
+  if (const auto& allowance = link->status()->allowance) {
+    return *allowance;
+  }
+  // On a server of release 0.2.0, each node's router has the same share, with its control
+  // connection.
+  const auto routers = std::max(1U, static_cast<uint32_t>(view_.topology().nodes.size()));
+  return {std::max(RoutedSlots(link->status()->connection_slots) / routers, 2U) - 1};
+}
+
+int64_t Pools::Excess(const Pool& pool) const {
+  return static_cast<int64_t>(pool.size() - pool.pinned()) - view_.topology().pool_size;
+}
+
+bool Pools::IsWanted(const Backend& backend) const {
+  return waiting_ || AllowanceOn(backend.node().id).contended;
+}
+
+Demand Pools::DemandOn(uint64_t node) {
+  Demand demand;
+  for (const auto& [key, pool] : pools_) {
+    if (pool->node() == node && pool->waiters().size() > pool->connecting() && Excess(*pool) < 0) {
+      demand.waits = demand.waits || !HasRoom(node);
+      if (pool->size() == pool->pinned() && pool->login_error().sqlstate() == "53300") {
+        demand.refused_role = pool->identity().role_oid;
+      }
+    }
+  }
+  return demand;
+}
+
+void Pools::Shed(Pool& pool) {
+  const Allowance allowance = AllowanceOn(pool.node());
+  while ((nodes_[pool.node()].backends > allowance.limit || Excess(pool) > 0) && pool.CloseIdle()) {
+  }
+  while (allowance.contended && pool.CloseIdle(platform_.NowMs() - kContendedIdleMs)) {
+  }
 }
 
 bool Pools::MakeRoom(uint64_t node) {
@@ -133,8 +182,13 @@ void Pools::Release(Backend& backend) {
   if (!Admits(view_.Find(pool.node()), pool.purpose())) {
     return pool.CloseUnused();
   }
-  if (pool.size() - pool.pinned() > view_.topology().pool_size) {
+  const Allowance allowance = AllowanceOn(pool.node());
+  if (Excess(pool) > 0 || nodes_[pool.node()].backends > allowance.limit) {
     return pool.Close(backend);
+  }
+  if (allowance.refused_role != 0 && allowance.refused_role == pool.identity().role_oid &&
+      !pool.backs_off()) {
+    return pool.Yield(backend);
   }
   if (pool.waiters().empty() || HasRoom(pool.node())) {
     return;
@@ -149,22 +203,32 @@ void Pools::Release(Backend& backend) {
   }
 }
 
+// A program may wait for one connection's Parse before it ends the others' transactions. So a full
+// pool that stands still gets one more backend, for such requests alone.
 void Pools::Grow(Pool& pool) {
   const ControlLink* link = view_.Find(pool.node());
-  while (Admits(link, pool.purpose()) && !pool.backs_off() &&
+  const auto may_grow = [&] {
+    return Excess(pool) < 0 || (Excess(pool) == 0 && pool.connecting() == 0 && pool.stalled() &&
+                                FirstPreparer(pool.waiters()) != pool.waiters().end());
+  };
+  while (may_grow() && Admits(link, pool.purpose()) && !pool.backs_off() &&
          pool.connecting() < pool.waiters().size() &&
-         pool.size() - pool.pinned() < view_.topology().pool_size &&
          (HasRoom(pool.node()) || MakeRoom(pool.node()))) {
-    pool.Open(link->node(), link->status()->boot_id);
+    pool.Open(link->node(), link->status()->boot_id, view_.own().node().id);
   }
 }
 
 void Pools::Serve(Pool& pool) {
   std::list<Waiter>& waiters = pool.waiters();
   while (!waiters.empty() && pool.idle() != 0) {
-    const Waiter waiter = std::move(waiters.front());
-    waiters.pop_front();
-    waiter.borrower->OnGranted(*pool.Lend(waiter.wish.last_lease));
+    const auto next = Excess(pool) > 0 ? FirstPreparer(waiters) : waiters.begin();
+    if (next == waiters.end()) {
+      pool.CloseIdle();
+      continue;
+    }
+    const Waiter waiter = std::move(*next);
+    waiters.erase(next);
+    waiter.borrower->OnGranted(*pool.Lend(waiter.wish.client));
   }
   if (!waiters.empty() && pool.size() == 0 && pool.backs_off()) {
     const bool last_resort =
@@ -251,7 +315,9 @@ void Pools::Tick() {
   Expire(unrouted_, "The cluster has no primary that admits clients.");
   for (const auto& [key, pool] : pools_) {
     pool->Tick();
-    if (!pool->waiters().empty()) {
+    if (pool->waiters().empty()) {
+      Shed(*pool);
+    } else {
       Expire(pool->waiters(), pool->login_error().ok()
                                   ? "All connections of the pool are in use."
                                   : "The last login failed: " + pool->login_error().message());

@@ -23,6 +23,9 @@ class Pools {
   void Withdraw(const Borrower& borrower);
   void Release(Backend& backend);
   void Discard(Backend& backend) { PoolOf(backend).Close(backend); }
+  void Abandon(Backend& backend) { PoolOf(backend).Abandon(backend); }
+  // Other clients may wait for it.
+  bool IsWanted(const Backend& backend) const;
   // A pinned backend does not count toward the pool's size.
   void SetPinned(Backend& backend, bool pinned) { PoolOf(backend).SetPinned(backend, pinned); }
   // A switchover waits for the node's backends.
@@ -34,6 +37,7 @@ class Pools {
   void Dispatch();
   void Tick();
 
+  Demand DemandOn(uint64_t node);
   void Count(Counters& counters) const;
   Rows PoolRows() const;
 
@@ -45,7 +49,11 @@ class Pools {
   Pool& PoolOf(const Backend& backend) const;
   bool Admits(const ControlLink* link, Purpose purpose) const;
   bool IsAbandoned(const ControlLink* link, Purpose purpose) const;
-  bool HasRoom(uint64_t node);
+  Allowance AllowanceOn(uint64_t node) const;
+  bool HasRoom(uint64_t node) { return nodes_[node].backends < AllowanceOn(node).limit; }
+  // Of its unpinned backends beyond router_pool_size; negative below that.
+  int64_t Excess(const Pool& pool) const;
+  void Shed(Pool& pool);
   bool MakeRoom(uint64_t node);
   void Serve(Pool& pool);
   void Grow(Pool& pool);

@@ -16,11 +16,36 @@ std::size_t BytesOf(std::string_view name, const Prepared& prepared) {
              : name.size() + prepared.statement->definition.size() + kOverheadBytes;
 }
 
-bool IsConfirmed(const Prepared& prepared) {
-  return prepared.description != nullptr && prepared.description->known;
+}  // namespace
+
+void Description::Note(const Message& response) {
+  known = known || response.type == 'T' || response.type == 'n';
+  if (response.type == 't') {
+    parameters = response.body();
+    shape = std::hash<std::string>()(parameters);
+  } else if (response.type == 'T') {
+    std::string row;
+    std::vector<uint32_t>& types = columns.emplace();
+    FieldReader fields(response.body());
+    for (fields.Bytes(2); !fields.rest().empty(); fields.Bytes(2)) {
+      row += Terminated(fields.String());
+      fields.Bytes(6);  // the table and column that it comes from
+      types.push_back(FieldReader(fields.rest()).Int32());
+      row += fields.Bytes(10);
+    }
+    shape = shape * 31 + std::hash<std::string>()(row);
+  }
 }
 
-}  // namespace
+NamedStatement Prepared::Named(const std::string& name) const {
+  NamedStatement named{name, statement->server_name, std::string(statement->sql()),
+                       {},   description->columns,   description->prepared_at};
+  FieldReader types(description->parameters);
+  for (types.Bytes(2); !types.rest().empty();) {
+    named.parameter_types.push_back(types.Int32());
+  }
+  return named;
+}
 
 std::shared_ptr<const Statement> StatementRegistry::Intern(std::string_view definition,
                                                            std::string_view settings) {
@@ -67,7 +92,7 @@ Prepared ClientStatements::Put(std::string_view name, Prepared prepared) {
 void ClientStatements::Deallocate(std::string_view name) {
   std::vector<std::string> names;
   for (const auto& [own_name, prepared] : by_name_) {
-    if ((name.empty() || own_name == name) && IsConfirmed(prepared)) {
+    if ((name.empty() || own_name == name) && prepared.confirmed()) {
       names.push_back(own_name);
     }
   }
@@ -109,8 +134,7 @@ std::optional<Prepared> BackendStatements::Evict() {
 // A statement whose Parse is still on its way comes after the DEALLOCATE.
 void BackendStatements::Deallocate(const std::string& server_name) {
   std::erase_if(entries_, [&server_name](const auto& entry) {
-    return (server_name.empty() || entry.first == server_name) &&
-           IsConfirmed(entry.second.prepared);
+    return (server_name.empty() || entry.first == server_name) && entry.second.prepared.confirmed();
   });
 }
 

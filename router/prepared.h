@@ -14,6 +14,8 @@
 #include <vector>
 
 #include "router/query_class.h"
+#include "router/session_control.h"
+#include "router/wire.h"
 
 namespace pgquorum::router {
 
@@ -28,23 +30,32 @@ struct Statement {
   std::string_view sql() const { return definition.c_str(); }
 };
 
-// What one Parse has made of a statement, as hashes.
+// What one Parse has made of a statement.
 struct Description {
-  bool known = false;     // the backend has answered
-  uint64_t settings = 0;  // parsing fixes, for example, the time zone of a literal
-  uint64_t shape = 0;     // types of the parameters, names and types of the columns
-  bool operator==(const Description&) const = default;
+  bool known = false;      // the backend has answered
+  uint64_t settings = 0;   // a hash: parsing fixes, for example, the time zone of a literal
+  uint64_t shape = 0;      // a hash of the parameters' types, and the columns' names and types
+  std::string parameters;  // the body of ParameterDescription
+  std::optional<std::vector<uint32_t>> columns;  // their types
+  int64_t prepared_at = 0;
+
+  // Takes in a response to Describe.
+  void Note(const Message& response);
+  bool Matches(const Description& other) const {
+    return known && other.known && settings == other.settings && shape == other.shape;
+  }
 };
 
 struct Prepared {
   std::shared_ptr<const Statement> statement;  // null: there is none
   std::shared_ptr<Description> description;    // null: unnamed, or on a backend in doubt
 
+  bool confirmed() const { return description != nullptr && description->known; }
+  NamedStatement Named(const std::string& name) const;
   // Whether a backend's copy can stand for this one.
   bool IsServedBy(const Prepared& copy) const {
     return copy.description != nullptr &&
-           (copy.description == description ||
-            (description->known && *copy.description == *description));
+           (copy.description == description || description->Matches(*copy.description));
   }
 };
 
@@ -71,6 +82,7 @@ class ClientStatements {
   void Commit() { journal_.reset(); }
   void Rollback();
 
+  const auto& all() const { return by_name_; }
   std::size_t bytes() const { return bytes_; }
 
  private:

@@ -36,6 +36,24 @@ bool HasReadOnlyMode(std::string_view modes) {
   return read_only;
 }
 
+bool IsEnd(std::string_view rest) {
+  return SkipBlanksAndComments(rest, rest.starts_with(';') ? 1 : 0) == rest.size();
+}
+
+BlockEffect EffectOfFirst(std::string_view sql) {
+  using namespace std::string_view_literals;
+  const std::string word = TakeWord(sql);
+  if (word == "begin"sv || word == "start"sv) {
+    return BlockEffect::kBegins;
+  }
+  if (word != "commit"sv && word != "end"sv && word != "rollback"sv && word != "abort"sv) {
+    return word == "prepare"sv ? BlockEffect::kUncertain : BlockEffect::kNone;
+  }
+  std::string next = TakeWord(sql);
+  next = next == "work" || next == "transaction" ? TakeWord(sql) : next;
+  return next.empty() && IsEnd(sql) ? BlockEffect::kEnds : BlockEffect::kUncertain;
+}
+
 }  // namespace
 
 QueryClass Classify(std::string_view sql) {
@@ -60,7 +78,30 @@ bool OnlyBegins(std::string_view sql) {
   }
   while (!TakeWord(sql).empty()) {
   }
-  return SkipBlanksAndComments(sql, sql.starts_with(';') ? 1 : 0) == sql.size();
+  return IsEnd(sql);
+}
+
+// A semicolon in a literal counts too, which can only make the effect uncertain.
+BlockEffect EffectOn(std::string_view sql) {
+  constexpr int kMaxStatements = 64;
+  const BlockEffect effect = EffectOfFirst(sql);
+  int count = 0;
+  for (std::size_t at = sql.find(';'); at != sql.npos; at = sql.find(';', at + 1)) {
+    if (++count > kMaxStatements || EffectOfFirst(sql.substr(at + 1)) != BlockEffect::kNone) {
+      return BlockEffect::kUncertain;
+    }
+  }
+  return effect;
+}
+
+BlockEffect Combine(BlockEffect earlier, BlockEffect later) {
+  return later != BlockEffect::kNone || earlier == BlockEffect::kEnds ? BlockEffect::kUncertain
+                                                                      : earlier;
+}
+
+bool MayHaveSeveral(std::string_view sql) {
+  const std::size_t at = sql.find(';');
+  return at != sql.npos && !IsEnd(sql.substr(at));
 }
 
 std::optional<std::string> AsExecuteCall(std::string_view sql) {

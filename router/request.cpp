@@ -21,15 +21,33 @@ std::string_view SqlOf(const Message& message, const ClientStatements& statement
 
 RequestOutline OutlineRequest(std::string_view input, const ClientStatements& statements) {
   RequestOutline outline;
+  std::string types;  // of the messages that parse, bind or run
+  std::string_view parsed;
+  std::string_view bound;
   while (const std::optional<Message> message = FirstMessage(input)) {
+    const char type = message->type;
     if (outline.sql.empty()) {
       outline.sql = SqlOf(*message, statements);
     }
-    if (message->missing != 0 || std::string_view("PBDEC").find(message->type) == input.npos) {
-      outline.repeatable = message->missing == 0 && (message->type == 'Q' || message->type == 'S');
+    if (message->missing != 0) {
       break;
     }
     input.remove_prefix(message->bytes.size());
+    if (FieldReader names(message->body()); type == 'P') {
+      parsed = names.String();
+    } else if (type == 'B') {
+      bound = (names.String(), names.String());
+    }
+    if (type == 'P' || type == 'B' || type == 'E') {
+      types += type;
+    } else if (type != 'D' && type != 'C' && !(type == 'H' && input.starts_with('S'))) {
+      const bool single =
+          type == 'Q' ? types.empty() : types == "BE" || (types == "PBE" && parsed == bound);
+      outline.repeatable = type == 'Q' || type == 'S';
+      outline.only_prepares = type == 'S' && types.find_first_not_of('P') == types.npos;
+      outline.only_begins = outline.repeatable && single && OnlyBegins(outline.sql);
+      break;
+    }
   }
   return outline;
 }

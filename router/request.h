@@ -12,6 +12,8 @@ struct RequestOutline {
   std::string_view sql;  // of its first statement; empty if unknown
   // It is all in the buffer, and the client expects nothing before its end: it can be sent again.
   bool repeatable = false;
+  bool only_prepares = false;  // it parses or describes, and runs nothing
+  bool only_begins = false;    // it runs `sql` alone, which is a BEGIN
 };
 
 // `input` begins with a message.

@@ -8,17 +8,31 @@
 namespace pgquorum::router {
 namespace {
 
-// A cancel key's pid is positive, above every process id, and names the router's node.
-constexpr unsigned kSerialBits = 24;
 constexpr std::size_t kMaxPassedCancels = 256;
 constexpr int64_t kCancelTimeoutMs = 10'000;
 constexpr uint64_t kTicksPerSessionCheck = 1000 / kTickMs;
 // Functions and plans change, and with them where a statement can run.
 constexpr uint64_t kTicksPerRedirectReset = 60'000 / kTickMs;
 
+// The high bits of a client's id name its router's node.
 uint32_t NodeTag(uint64_t node) {
   return static_cast<uint32_t>(node % 127 + 1);
 }
+
+// A server closes the connection of a cancel request only when it has acted, and clients rely on
+// it.
+class CancelConnection final : public Receiver {
+ public:
+  explicit CancelConnection(std::unique_ptr<Socket> socket) : socket_(std::move(socket)) {
+    socket_->SetReceiver(*this);
+  }
+
+ private:
+  void OnReceived(std::string_view /*bytes*/) override {}
+  void OnClosed(const std::string& /*reason*/) override { socket_.reset(); }
+
+  std::unique_ptr<Socket> socket_;
+};
 
 }  // namespace
 
@@ -28,6 +42,12 @@ void Router::Accept(std::unique_ptr<Socket> socket, bool read_port) {
     logins_.pop_front();
   }
   logins_.push_back(std::make_shared<Login>(context_, *this, std::move(socket), read_port));
+}
+
+void Router::DropLogins() {
+  for (const std::shared_ptr<Login>& login : logins_) {
+    login->Fail(Status::Error("57P03", "the server of this router is down"));
+  }
 }
 
 std::optional<LocalConfig> Router::TakeConfig() {
@@ -54,16 +74,26 @@ std::shared_ptr<Identity> Router::IdentityOf(const Login& login) {
   std::shared_ptr<Identity> identity = identities_[key].lock();
   if (identity == nullptr) {
     identity = std::make_shared<Identity>(Identity{role.role_oid, role.database_oid, startup.user,
-                                                   startup.database, startup.options});
+                                                   startup.database, startup.options,
+                                                   role.default_values});
     identities_[key] = identity;
   }
   return identity;
 }
 
+Session* Router::FindSession(uint32_t pid) const {
+  const auto found = sessions_.find(pid);
+  return found != sessions_.end() && found->second->open() ? found->second.get() : nullptr;
+}
+
 uint32_t Router::NewPid() {
+  // The node's previous router may still have clients.
+  if (last_serial_ == 0) {
+    last_serial_ = FieldReader(context_.platform.crypto().RandomBytes(4)).Int32();
+  }
   for (;;) {
-    last_serial_ = (last_serial_ + 1) % (1U << kSerialBits);
-    const uint32_t pid = NodeTag(context_.view.own().node().id) << kSerialBits | last_serial_;
+    last_serial_ = (last_serial_ + 1) % (1U << kClientSerialBits);
+    const uint32_t pid = NodeTag(context_.view.own().node().id) << kClientSerialBits | last_serial_;
     if (!sessions_.contains(pid)) {
       return pid;
     }
@@ -82,12 +112,33 @@ void Router::OnAuthenticated(Login& login) {
                      login.role().position,
                      pid,
                      FieldReader(context_.platform.crypto().RandomBytes(4)).Int32()};
-  std::unique_ptr<Session>& session = sessions_[pid];
-  session = std::make_unique<Session>(context_, std::move(start), [this, pid] {
-    --context_.counters.clients;
-    closed_sessions_.push_back(pid);
-  });
-  session->Begin(login.unread());
+  sessions_[pid] =
+      std::make_unique<Session>(context_, std::move(start), login.unread(), [this, pid] {
+        --context_.counters.clients;
+        closed_sessions_.push_back(pid);
+      });
+  const auto begin = [this, pid](std::optional<std::string_view> /*answer*/) {
+    if (Session* session = FindSession(pid)) {
+      session->Begin();
+    }
+  };
+  // The primary knows the id before the client does.
+  ControlLink* primary = context_.view.primary();
+  primary != nullptr && primary->serves_sessions()
+      ? primary->Ask(ControlBody(Topic::kSync, pid), begin)
+      : begin(std::nullopt);
+}
+
+void Router::Signal(uint64_t node, const Question<ClientSignal>& question) {
+  Session* session = FindSession(question.subject.id);
+  const bool terminates = question.subject.terminate;
+  const Answer answer{
+      question.ticket, {}, Encode(session != nullptr && terminates ? session->Kill(node) : 0)};
+  const CancelReceipt receipt(
+      nullptr, [&view = context_.view, node, answer](void*) { view.SendAnswer(node, answer); });
+  if (session != nullptr && !terminates) {
+    session->Cancel(receipt);
+  }
 }
 
 // Behind a load balancer, the request may reach another router than the session has.
@@ -95,17 +146,20 @@ void Router::OnCancelRequest(Login& login) {
   login_ended_ = true;
   const uint32_t pid = login.startup().cancel_pid;
   const uint32_t secret = login.startup().cancel_secret;
-  if (const auto session = sessions_.find(pid); session != sessions_.end()) {
-    session->second->Cancel(secret);
+  const CancelReceipt receipt = std::make_shared<CancelConnection>(login.TakeSocket());
+  if (Session* session = FindSession(pid); session != nullptr && session->secret() == secret) {
+    session->Cancel(receipt);
   }
-  if (NodeTag(context_.view.own().node().id) == pid >> kSerialBits) {
+  if (NodeTag(context_.view.own().node().id) == pid >> kClientSerialBits) {
     return;
   }
   for (const DataNode& node : context_.view.topology().nodes) {
-    if (NodeTag(node.id) == pid >> kSerialBits && node.router_port != 0 &&
+    if (NodeTag(node.id) == pid >> kClientSerialBits && node.router_port != 0 &&
         passed_cancels_.size() < kMaxPassedCancels) {
-      passed_cancels_.emplace_back(context_.platform, node, Service::kRouterCancel,
-                                   CancelRequest(pid, secret), [] {});
+      passed_cancels_
+          .emplace_back(context_.platform, node, Service::kRouterCancel, CancelRequest(pid, secret),
+                        [] {})
+          .Keep(receipt);
     }
   }
 }
@@ -125,6 +179,16 @@ void Router::FollowView() {
     if (context_.pools.IsPaused(id)) {
       paused.push_back(id);
     }
+    if (link->TakeNewConnection()) {
+      for (const auto& [pid, session] : sessions_) {
+        if (session->open()) {
+          link->Tell(Topic::kClient, session->Entry());
+        }
+      }
+    }
+    for (const Question<ClientSignal>& question : link->TakeSignals()) {
+      Signal(id, question);
+    }
   }
   const DataNode& self = context_.view.own().node();
   const bool draining = retired_ || self.out_of_service || !self.routes;
@@ -135,6 +199,7 @@ void Router::FollowView() {
     }
   }
   context_.pools.FollowView();
+  context_.subscriptions.FollowView();
   for (const std::shared_ptr<Login>& login : logins_) {
     login->Resume();
   }
@@ -157,6 +222,11 @@ void Router::Tick() {
   context_.view.Tick();
   context_.pools.Tick();
   TickLogins();
+  for (const auto& [id, link] : context_.view.links()) {
+    Demand demand = context_.pools.DemandOn(id);
+    demand.listens_elsewhere = context_.subscriptions.ListensElsewhere(id);
+    link->TellDemand(demand);
+  }
   if (++ticks_ % kTicksPerSessionCheck == 0) {
     for (const auto& [pid, session] : sessions_) {
       session->Check();
@@ -174,7 +244,8 @@ void Router::Tick() {
   for (const std::string& line : std::exchange(log_, {})) {
     own.Send(Frame(kControlMessage, ControlBody(Topic::kLog, line)));
   }
-  const std::string counters = ControlBody(Topic::kCounters, Count()) + Encode(taken_);
+  const std::string counters =
+      ControlBody(Topic::kCounters, CounterReport{Count(), taken_, context_.session_counters});
   if (!retired_ && std::exchange(reported_counters_, counters) != counters) {
     own.Send(Frame(kControlMessage, counters));
   }
@@ -188,7 +259,10 @@ void Router::EndTurn() {
   if (context_.view.Refresh()) {
     FollowView();
   }
+  context_.subscriptions.EndTurn();
+  context_.outcomes.EndTurn();
   context_.pools.Dispatch();
+  context_.ended_leases.clear();
   for (; !closed_sessions_.empty(); closed_sessions_.pop_back()) {
     sessions_.erase(closed_sessions_.back());
   }

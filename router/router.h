@@ -12,7 +12,6 @@
 
 #include "router/login.h"
 #include "router/session.h"
-#include "router/taken_ports.h"
 
 namespace pgquorum::router {
 
@@ -32,6 +31,8 @@ class Router final : public LoginOwner {
   std::optional<LocalConfig> TakeConfig();
   // Ends clients between transactions from now on, for a successor.
   void Retire() { retired_ = true; }
+  // While the own server is down: the clients then try another host.
+  void DropLogins();
   // It knows the cluster, and its node is in service.
   bool serves() const { return !context_.draining && !context_.view.topology().nodes.empty(); }
   bool has_clients() const { return !sessions_.empty(); }
@@ -54,6 +55,9 @@ class Router final : public LoginOwner {
   void OnFailed(Login& login, const Status& why) override;
   std::shared_ptr<Identity> IdentityOf(const Login& login);
   uint32_t NewPid();
+  // Null unless it is open.
+  Session* FindSession(uint32_t pid) const;
+  void Signal(uint64_t node, const Question<ClientSignal>& question);
   Counters Count() const;
   void FollowView();
   void Tick();

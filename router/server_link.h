@@ -19,6 +19,7 @@ class ServerLink : public Receiver {
   void Send(std::string_view bytes);
   bool connected() const { return socket_ != nullptr; }
   bool congested() const { return connected() && socket_->congested(); }
+  bool inside_message() const { return input_.inside_message(); }
   void SetReading(bool reading);
 
  protected:
@@ -32,8 +33,6 @@ class ServerLink : public Receiver {
   virtual void OnMessageRest(std::string_view /*bytes*/) {}
   virtual void OnLost(const Status& why) = 0;
   void Fail(const Status& why);
-
-  bool inside_message() const { return input_.inside_message(); }
 
  private:
   std::unique_ptr<Socket> socket_;

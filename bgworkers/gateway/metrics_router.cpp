@@ -2,6 +2,7 @@
 #include "bgworkers/gateway/router_counters.h"
 
 #include "bgworkers/gateway/metrics_page.h"
+#include "router/counter_report.h"
 #include "pgcommon/router_memory.h"
 
 extern "C" {
@@ -11,6 +12,31 @@ extern "C" {
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::gateway {
+namespace {
+
+router::CounterReport ReadCounterReport() {
+  const bool connected = !shmem::RouterSessions(shared::RouterSession::kOwnControl).empty();
+  return router::DecodeCounters(connected ? shmem::RouterMemory().counters.Read() : "");
+}
+
+void AddRouterSessionMetrics(const router::SessionCounters& counters, MetricsPage& page) {
+  page.Gauge("router_listening_clients", counters.listening_clients,
+             "Clients that have run LISTEN.");
+  page.Gauge("router_notification_bytes", counters.notification_bytes,
+             "Notifications that wait for their clients; at most 256 MB.");
+  page.Counter("router_lost_listeners_total", counters.lost_listeners,
+               "Clients that were disconnected because they may have missed a notification.");
+  page.Gauge("router_pending_outcomes", counters.pending_outcomes,
+             "Clients that wait to learn whether a lost request has committed.");
+  page.Counter("router_outcomes_total",
+               "Lost requests, by `outcome`: committed, aborted or unknown.");
+  page.Add(counters.committed_outcomes, {{"outcome", "committed"}});
+  page.Add(counters.aborted_outcomes, {{"outcome", "aborted"}});
+  page.Add(counters.unknown_outcomes, {{"outcome", "unknown"}});
+  page.Counter("router_replays_total", counters.replays, "Aborted requests that ran again.");
+}
+
+}  // namespace
 
 std::optional<router::Counters> ReadRouterCounters() {
   const auto is_set = [](const char* port) {
@@ -20,9 +46,7 @@ std::optional<router::Counters> ReadRouterCounters() {
       (!is_set("pgquorum.router_port") && !is_set("pgquorum.router_read_port"))) {
     return std::nullopt;
   }
-  const bool connected = !shmem::RouterSessions(shared::RouterSession::kOwnControl).empty();
-  return router::Decode<router::Counters>(connected ? shmem::RouterMemory().counters.Read() : "")
-      .value_or(router::Counters());
+  return ReadCounterReport().counters;
 }
 
 void AddRouterMetrics(const http::Node& own, MetricsPage& page) {
@@ -55,6 +79,8 @@ void AddRouterMetrics(const http::Node& own, MetricsPage& page) {
     page.Add(node.read_transactions, {{"server", node.name}, {"kind", "read"}});
     page.Add(node.write_transactions, {{"server", node.name}, {"kind", "write"}});
   }
+  const router::CounterReport report = own.router ? ReadCounterReport() : router::CounterReport();
+  AddRouterSessionMetrics(report.sessions.value_or(router::SessionCounters()), page);
   page.Enable(true);
 }
 

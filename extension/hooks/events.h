@@ -121,6 +121,7 @@ struct Handlers {
   bool (*serves_primary)();      // the session runs shares of the primary's queries
   void (*needs_primary)();       // before a refusal; raises if the primary can take over
   void (*discard_sequences)();
+  void (*drew_value)(Oid sequence, int64);  // past PostgreSQL's nextval()
 };
 
 // The handlers of one event, in their order.

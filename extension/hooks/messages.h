@@ -8,7 +8,14 @@ namespace pgquorum::hooks {
 
 // In the order in which a message passes them. Those that may refuse come before the router, which
 // reports on what is really sent, and compression hides the content from whatever follows.
-enum class MessageFilter { kSubscriber, kTimeline, kPartner, kRouter, kCompression };
+enum class MessageFilter {
+  kSubscriber,
+  kTimeline,
+  kPartner,
+  kNotifications,
+  kRouter,
+  kCompression
+};
 
 using PutMessage = int (*)(char type, const char* data, std::size_t size);
 

@@ -40,13 +40,13 @@ struct Orders {
     ORDER(create_memory, member, fusion);  // fusion reads whether the server is a member
     ORDER(before_redo, member);
     ORDER(identify, router);
-    ORDER(login, member, replication);  // a refused login needs no restrictions
-    ORDER(report, api, settings);       // secrets are removed from what is left
+    ORDER(login, member, replication);     // a refused login needs no restrictions
+    ORDER(report, api, settings, router);  // secrets are removed from what is left
     ORDER(admit, member, api, settings);
   }
 
   void OfQueries() const {
-    ORDER(after_analysis, settings, backup, member);
+    ORDER(after_analysis, settings, backup, member, router);
     // A standby instance refuses setval() before multi-master replaces the call.
     ORDER(before_plan, api, router, fusion, replication, member);
     // Sharding plans the parts that stay here, and fusion's hint applies to those.
@@ -73,7 +73,7 @@ struct Orders {
     ORDER(run_utility, sharding, member, replication, fusion);
     ORDER(after_utility, settings, router, member);
     ORDER(access_object, router, member, replication, fusion);  // redirected before it is refused
-    ORDER(watches_function, fusion);
+    ORDER(watches_function, router, fusion);
     ORDER(before_function, fusion);
   }
 
@@ -84,11 +84,11 @@ struct Orders {
     // The gate is the last that may refuse, so that the lease is as fresh as it can be.
     ORDER(prepare_commit, sharding, fusion, member);
     // Fusion's commit is durable on shared storage, and a sole writer's in its shard group.
-    ORDER(decide_commit, fusion, sharding);
+    ORDER(decide_commit, fusion, sharding, router);
     // The gate checks the lease once more, when sites and fusion have finished. Shard groups
     // commit when it has released the signals.
     ORDER(end_transaction, replication, fusion, member, router, sharding);
-    ORDER(subtransaction, replication, fusion, sharding);
+    ORDER(subtransaction, replication, fusion, sharding, router);
     ORDER(before_decode, replication, member);  // a refusal need not wait for the quorum
     ORDER(after_decode, fusion);
   }
@@ -103,6 +103,7 @@ struct Orders {
     ORDER(serves_primary, router);
     ORDER(needs_primary, router);
     ORDER(discard_sequences, fusion);
+    ORDER(drew_value, router);
   }
 };
 

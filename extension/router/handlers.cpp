@@ -15,6 +15,9 @@ Handlers RouterHandlers(bool member) {
   if (!member) {  // which refuses a router's login
     return handlers;
   }
+  server::InstallSessionFunctions();
+  handlers.report = [](ErrorData* message) { server::OnLogMessage(message); };
+  handlers.after_analysis = [](ParseState*, Query* query) { server::AfterAnalysis(query); };
   handlers.before_plan = [](Query*&, const char* text) { server::BeforePlan(text); };
   handlers.before_query = [](const QueryStart& start) {
     server::BeforeQuery(start.query, start.writes);
@@ -30,11 +33,11 @@ Handlers RouterHandlers(bool member) {
                          Any<&Handlers::changes_fusion_tables>() ||
                          Any<&Handlers::changes_distributed_tables>());
   };
-  handlers.end_transaction = [](XactEvent event) {
-    if (event == XACT_EVENT_ABORT) {
-      server::AfterAbort();
-    }
-  };
+  handlers.decide_commit = [](const Commit&) { server::DecideCommit(); };
+  handlers.end_transaction = server::EndTransaction;
+  handlers.subtransaction = server::OnSubtransaction;
+  handlers.watches_function = server::WatchesFunction;
+  handlers.drew_value = server::NoteDrawnValue;
   handlers.is_routed = [] { return server::g_purpose.has_value(); };
   handlers.retries_on_primary = server::IsPooledWriter;
   handlers.serves_primary = [] { return server::g_serves_primary; };

@@ -50,7 +50,7 @@ bool g_ended_transaction = false;
 bool g_redirected = false;
 
 bool IsPooled() {
-  return g_purpose && g_purpose != Purpose::kControl;
+  return g_purpose && router::IsPooled(*g_purpose);
 }
 
 bool MayRedirect() {
@@ -372,8 +372,18 @@ void EndRequest() {
   g_committed = g_ended_transaction = g_redirected = false;
 }
 
-void AfterAbort() {
-  g_doomed = false;
+void EndTransaction(XactEvent event) {
+  g_doomed = g_doomed && event != XACT_EVENT_ABORT;
 }
+
+void AfterAnalysis(Query* /*query*/) {}
+void DecideCommit() {}
+void OnSubtransaction(SubXactEvent /*event*/) {}
+void OnLogMessage(const ErrorData* /*message*/) {}
+bool WatchesFunction(Oid /*function*/) {
+  return false;
+}
+void NoteDrawnValue(Oid /*sequence*/, int64 /*value*/) {}
+void InstallSessionFunctions() {}
 
 }  // namespace pgquorum::router::server

@@ -7,11 +7,13 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#include "access/xact.h"
 #include "executor/execdesc.h"
 }
 
 namespace pgquorum::router::server {
 
+void AfterAnalysis(Query* query);
 void BeforePlan(const char* sql);
 void BeforeQuery(const QueryDesc* query, bool writes);
 void BeforeFunction(Oid function);
@@ -19,7 +21,16 @@ void BeforeFunction(Oid function);
 bool BeforeUtility(Node* statement);
 void AfterUtility(Node* statement);
 void BeforeCommit(bool has_changes);
-void AfterAbort();
+// The transaction's commit record is about to be written.
+void DecideCommit();
+void EndTransaction(XactEvent event);
+void OnSubtransaction(SubXactEvent event);
+void OnLogMessage(const ErrorData* message);
+// When the server looks a function up. True: compiled expressions must not call it directly.
+bool WatchesFunction(Oid function);
+void NoteDrawnValue(Oid sequence, int64 value);
+// In the postmaster of a member.
+void InstallSessionFunctions();
 
 // A standby instance is about to refuse something. Raises if the primary can take the request over.
 void BeforeRefusalOfInstance();

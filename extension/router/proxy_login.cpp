@@ -18,6 +18,7 @@ extern "C" {
 }
 
 #include "extension/member/admission.h"
+#include "extension/router/commit_marker.h"
 #include "extension/router/control_session.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
@@ -52,7 +53,7 @@ void TakeLoginOption(Port& port) {
     port.guc_options = list_delete_first_n(options, 2);
   }
   if (g_login == nullptr || g_login->version != kControlVersion ||
-      g_login->purpose > Purpose::kAuthenticate || am_walsender) {
+      g_login->purpose > Purpose::kListen || am_walsender) {
     RefuseRouter(ERRCODE_PROTOCOL_VIOLATION, "its request is not understood");
   }
 }
@@ -99,7 +100,7 @@ void DetectDeadRouter() {
   set("tcp_keepalives_interval", "2");
   set("tcp_keepalives_count", "5");
   // A pooled backend may rightly wait for a slow client.
-  if (g_purpose == Purpose::kControl) {
+  if (g_login != nullptr && !IsPooled(g_login->purpose)) {
     set("tcp_user_timeout", "15s");
   }
 }
@@ -152,11 +153,12 @@ bool AcceptProxyLogin(Port& port) {
     AuthenticateClient();
   }
   const char* role = kReplicatorRole;
-  if (g_purpose == Purpose::kControl) {
+  if (g_purpose == Purpose::kControl || g_purpose == Purpose::kOutcome) {
     PrepareControlSession(local || strcmp(port.peer_cn, root->boot.node_name.data) == 0);
   } else {
     role = GetUserNameFromId(g_login->role_oid, false);
     AdmitPooledSession(role);
+    BeginCommitMarkers();
   }
   // In place: the caller holds the pointer.
   strlcpy(port.user_name, role, sizeof kRouterUser);
@@ -164,6 +166,10 @@ bool AcceptProxyLogin(Port& port) {
   DetectDeadRouter();
   WatchMessages();
   return true;
+}
+
+bool ServesSessions() {
+  return g_login != nullptr && g_login->router_node.has_value();
 }
 
 void CheckProxyIdentity() {

@@ -17,6 +17,9 @@ bool AcceptProxyLogin(Port& port);
 // Once the session has its role and database. Raises FATAL if they are not the ones asked for.
 void CheckProxyIdentity();
 
+// The router is later than release 0.2.0, and knows router/session_control.h.
+bool ServesSessions();
+
 // Empty in every session but a router's.
 extern std::optional<Purpose> g_purpose;
 // The session logged in with kQueryShareName. Each request names the role that it runs as.

@@ -17,6 +17,7 @@ extern "C" {
 
 #include "extension/hooks/messages.h"
 #include "extension/router/control_session.h"
+#include "extension/router/outcome_session.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/session_pins.h"
 #include "pgcommon/boundary.h"
@@ -78,6 +79,8 @@ void BeforeReady(char transaction_status) {
   if (!std::exchange(started, true)) {
     if (g_purpose == Purpose::kControl) {
       RunControlSession();
+    } else if (g_purpose == Purpose::kOutcome) {
+      RunOutcomeSession();
     }
     CheckProxyIdentity();
     NoteLoginSettings();
@@ -127,6 +130,10 @@ void WatchMessages() {
 
 void SendToRouter(std::string_view body) {
   hooks::PassMessage(hooks::MessageFilter::kRouter, kControlMessage, body.data(), body.size());
+}
+
+bool SessionChangedSinceReport() {
+  return false;
 }
 
 void RestoreSiteCommit(uint64_t lsn) {

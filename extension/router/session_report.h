@@ -14,6 +14,9 @@ void WatchMessages();
 // `body` begins with a Topic.
 void SendToRouter(std::string_view body);
 
+// At pre-commit: the commit may leave state that the router does not know yet.
+bool SessionChangedSinceReport();
+
 // Of the client that the session serves from now on, as Topic::kSiteCommit has reported it.
 void RestoreSiteCommit(uint64_t lsn);
 

@@ -13,7 +13,7 @@
 #include "bgworkers/consensus/task.h"
 #include "pgcommon/router_memory.h"
 #include "pgcommon/stats_memory.h"
-#include "router/taken_ports.h"
+#include "router/counter_report.h"
 #include "transport/prober.h"
 
 namespace pgquorum::consensus {
@@ -63,8 +63,9 @@ class TakenPortsTask final : public Task {
  public:
   failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
     const shared::StatsMemory& stats = *shmem::AttachStats();
-    const router::TakenPorts router = router::TakenPortsAfterCounters(
-        OwnRouterConnected() ? shmem::RouterMemory().counters.Read() : "");
+    const router::TakenPorts router =
+        router::DecodeCounters(OwnRouterConnected() ? shmem::RouterMemory().counters.Read() : "")
+            .taken.value_or(router::TakenPorts());
     std::string text;
     const auto add = [&text](const std::string& port, const char* setting) {
       text +=

@@ -1,0 +1,453 @@
+#include "router/lease.h"
+
+#include <utility>
+
+#include "router/bug.h"
+#include "router/client_errors.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::router {
+namespace {
+
+// A client that pipelines is this far ahead of its answers at most. If others wait, it gives the
+// backend up after as many requests.
+constexpr uint32_t kRequestsPerTurn = 32;
+// As much as the server's own send buffer holds.
+constexpr std::size_t kHeldReplyBytes = 8192;
+
+// The server has died, or was stopped at once. Its clients here stay.
+bool IsLastWord(const Message& message) {
+  const std::string_view routine = ErrorField(message.body(), 'R');
+  return routine.starts_with("secure_") || routine == "quickdie";
+}
+
+}  // namespace
+
+Lease::Lease(Context& context, Client& client, LeaseOwner& owner, Backend& backend)
+    : context_(context),
+      client_(client),
+      owner_(owner),
+      backend_(backend.shared_from_this()),
+      exchange_(backend, client.statements, context.statements) {
+  backend.Attach(this);
+  NoteRequest();
+  client.MoveTo(backend, exchange_, ++context.leases);
+}
+
+// ---- from the client ---------------------------------------------------------------------------
+
+// A client that pipelines must come to the end of a transaction before it can change its backend.
+bool Lease::HoldsInput() const {
+  if (resolving_ || backend_->congested() || (attempt_ && attempt_->sent)) {
+    return true;
+  }
+  if (client_.input.inside_message() || requests_ == answers_ || !exchange_.awaits_ready()) {
+    return false;
+  }
+  return paused_ || client_.loss != nullptr || Redirects(backend_->purpose()) ||
+         requests_ - answers_ >= kRequestsPerTurn ||
+         (requests_ >= kRequestsPerTurn && !pinned_ && context_.pools.IsWanted(*backend_));
+}
+
+void Lease::NoteRequest() {
+  if (const ControlLink* link = context_.view.Find(backend_->node().id);
+      link != nullptr && link->status()) {
+    backend_->tracker().NoteRequest(*link->status());
+  }
+}
+
+bool Lease::Forward(const Message& request) {
+  if (answers_ != 0 && exchange_.settled()) {
+    NoteRequest();
+  }
+  if (!attempt_ && !exchange_.in_doubt()) {
+    BeginAttempt();
+  }
+  if (attempt_ && attempt_->sent) {
+    return false;
+  }
+  const Exchange::Forwarded forwarded = exchange_.Forward(request, client_.reported->settings);
+  if (forwarded == Exchange::Forwarded::kLater) {
+    return false;
+  }
+  const bool sent = forwarded == Exchange::Forwarded::kSent;
+  client_.state.NoteMessage(sent);
+  if (sent && (request.type == 'Q' || request.type == 'S' || request.type == 'F')) {
+    ++requests_;
+    if (attempt_) {
+      attempt_->sent = true;
+    }
+  }
+  return true;
+}
+
+void Lease::BeginAttempt() {
+  const bool in_transaction = client_.state.in_transaction();
+  if (!client_.placement.may_retry() || holds_state() ||
+      (in_transaction && client_.resumption.sql.empty())) {
+    return;
+  }
+  const RequestOutline request = OutlineRequest(client_.input.unread(), client_.statements);
+  const bool repeats = !writer() || replays() || PGQUORUM_ROUTER_BUG(kWriteAttempted);
+  // Such a request could not follow a redirect, so its transaction goes to the primary first.
+  const bool moves =
+      !request.repeatable && in_transaction && backend_->purpose() == Purpose::kReadAttempt;
+  // Without a statement, it may continue a portal.
+  if ((in_transaction && request.sql.empty() && request.repeatable) ||
+      !(moves || request.only_begins || (repeats && request.repeatable))) {
+    return;
+  }
+  if (request.only_begins && repeats && !in_transaction) {
+    resumption_.sql = request.sql;
+  }
+  attempt_ = {RedirectMemory::KeyOf(*client_.identity, request.sql), request.only_begins, moves,
+              moves};
+  client_.input.Mark();
+  client_.statements.Begin();
+  if (moves) {
+    Retry();
+  }
+}
+
+// The failed attempt has ended, or its backend is gone.
+void Lease::Retry() {
+  if (backend_->connected() && !exchange_.settled()) {
+    return;
+  }
+  if (backend_->connected() && exchange_.transaction_status() != 'I') {
+    return exchange_.SendHidden("ROLLBACK");
+  }
+  const Attempt attempt = attempt_.value_or(Attempt());
+  writer() || attempt.behind ? client_.placement.NoteRepetition()
+                             : client_.placement.NoteRetry(attempt.text_key, redirect_);
+  owner_.EndLease();
+  client_.statements.Rollback();
+  client_.input.Rewind();
+}
+
+void Lease::Cancel(CancelReceipt receipt) {
+  if (attempt_) {
+    attempt_->cancelled = true;
+  }
+  if (!resolving_) {
+    backend_->Cancel(std::move(receipt));
+  }
+}
+
+void Lease::TerminateBackend() {
+  terminated_ = true;
+  ControlLink* link = context_.view.Find(backend_->node().id);
+  if (!resolving_) {
+    link != nullptr && link->serves_sessions() ? link->Tell(Topic::kTerminate, backend_->pid())
+                                               : backend_->Cancel();
+  }
+}
+
+void Lease::Check() {
+  paused_ = paused_ || context_.pools.IsPaused(backend_->node().id);
+  if (exchange_.only_prepared() && !client_.state.in_transaction() && !attempt_ && !resolving_) {
+    exchange_.SendHiddenSync();
+  }
+}
+
+// ---- from the backend --------------------------------------------------------------------------
+
+void Lease::OnBackendMessage(const Message& message) {
+  if (message.type == kControlMessage) {
+    return OnReport(message.body());
+  }
+  if (message.type != 'N' || !IsLastWord(message)) {
+    OnResponse(message);
+  }
+  if (message.type == 'Z' || !client_.input.unread().empty()) {
+    owner_.Advance();
+  }
+}
+
+void Lease::OnBackendRest(std::string_view bytes) {
+  if (!attempt_) {
+    SendToClient(bytes);
+  }
+}
+
+void Lease::OnReport(std::string_view report) {
+  const Topic topic = report.empty() ? Topic::kLog : static_cast<Topic>(report[0]);
+  report.remove_prefix(report.empty() ? 0 : 1);
+  if (client_.Note(topic, report, *backend_)) {
+    return;
+  }
+  if (topic == Topic::kRedirect) {
+    redirect_ = Decode<Workload>(report).value_or(Workload::kAuto);
+  } else if (topic == Topic::kParseContext) {
+    exchange_.OnParseContext(Decode<ParseContext>(report).value_or(ParseContext()));
+  } else if (topic == Topic::kResume) {
+    resumption_ = Decode<Resumption>(report).value_or(Resumption());
+  } else if (topic == Topic::kListen) {
+    owner_.Subscribe(backend_->node().id,
+                     Decode<Question<Subscription>>(report).value_or(Question<Subscription>()));
+  } else if (topic == Topic::kStatements) {
+    const auto question = Decode<Question<std::string>>(report).value_or(Question<std::string>());
+    context_.view.SendAnswer(backend_->node().id,
+                             {question.ticket, {}, Encode(exchange_.Statements(question.subject))});
+  } else if (attempt_ && topic == Topic::kOpaque) {
+    attempt_->opaque = true;
+  } else if (attempt_ && (topic == Topic::kBehind || topic == Topic::kRedirectNode)) {
+    attempt_->failed = attempt_->behind = true;
+    client_.placement.NoteNode(Decode<uint64_t>(report).value_or(0));
+  }
+}
+
+void Lease::OnResponse(const Message& message) {
+  const Exchange::Response response = exchange_.OnResponse(message);
+  const bool for_client = response == Exchange::Response::kForClient;
+  const bool failed = attempt_ && attempt_->failed;
+  if (message.type == 'E') {
+    OnError(message, response);
+  } else if (response == Exchange::Response::kUnexpected) {
+    owner_.Terminate(Status::Error("08P01", "the server sent an unexpected message"));
+  } else if (message.type == 'Z' && failed) {
+    Retry();
+  } else if (message.type == 'Z' && for_client) {
+    OnReady();
+  } else if (message.type == 'Z' && client_.input.unread().empty()) {
+    ReleaseIfIdle();
+  } else if (for_client && !failed) {
+    Deliver(message.bytes);
+  }
+}
+
+void Lease::OnError(const Message& error, Exchange::Response response) {
+  const std::string_view sqlstate = ErrorField(error.body(), 'C');
+  const bool fatal =
+      ErrorField(error.body(), 'V') != "ERROR" || response == Exchange::Response::kUnexpected;
+  const bool reader = IsReader(backend_->purpose());
+  const bool movable =
+      reader && (attempt_ || (!exchange_.in_doubt() && !client_.resumption.sql.empty()));
+  if (fatal && (movable || IsLastWord(error) || (paused_ && sqlstate == "57P01"))) {
+    return backend_->Cut(ErrorOf(error.body()));
+  }
+  if (fatal) {
+    terminated_ = true;
+    return owner_.Terminate(ErrorOf(error.body()));
+  }
+  // The primary has the last word on any error of a read but a cancel. The read port has only
+  // readers.
+  const bool repeats =
+      client_.read_port ? sqlstate.starts_with("40") : redirect_ || (reader && sqlstate != "57014");
+  if (attempt_ && (repeats || attempt_->failed)) {
+    attempt_->failed = true;
+  } else if (client_.state.transaction_lost()) {
+    client_.state.NoteLossTold();
+    Deliver(ErrorMessage("ERROR", LostTransaction()));
+  } else if (const auto target = std::exchange(redirect_, std::nullopt)) {
+    client_.placement.NoteRedirect(*target);
+    Deliver(ErrorMessage("ERROR", MisplacedTransaction()));
+  } else {
+    response == Exchange::Response::kStaleStatement ? Deliver(StaleStatementError())
+                                                    : Deliver(error.bytes);
+  }
+}
+
+// A writer flushes its replies before it commits. They wait here, as they would have in the server.
+void Lease::Deliver(std::string_view message) {
+  const bool reply = std::string_view("123tTnDCsI").find(message[0]) != std::string_view::npos;
+  const std::size_t size = held_.size() + message.size();
+  if (attempt_ && size < kWindowBytes && (reply || (!writer() && message[0] != 'G'))) {
+    held_ += message;
+    return;
+  }
+  // A later redirect would come too late.
+  if (attempt_ && backend_->purpose() == Purpose::kReadAttempt &&
+      (attempt_->opaque || exchange_.has_later_statement())) {
+    redirect_ = Workload::kAuto;
+    return backend_->Cut(Status::Error("08006", "the request moves to the primary"));
+  }
+  const bool holds = reply && message.size() < kHeldReplyBytes && exchange_.may_hold_replies();
+  if (!holds || size > kHeldReplyBytes) {
+    SendHeld();
+  }
+  holds ? void(held_ += message) : SendToClient(message);
+}
+
+// The client gets its answer from this backend.
+void Lease::SendHeld() {
+  if (std::exchange(attempt_, std::nullopt)) {
+    client_.input.Unmark();
+    client_.statements.Commit();
+    client_.placement.NoteAnswer(true);
+  }
+  if (!held_.empty()) {
+    SendToClient(held_);
+    held_.clear();
+  }
+}
+
+void Lease::SendToClient(std::string_view bytes) {
+  client_.socket->Send(bytes);
+  if (client_.socket->congested()) {
+    backend_->SetReading(false);
+  }
+}
+
+void Lease::OnReady() {
+  SendHeld();
+  // The server skips a Query behind a failed message.
+  answers_ = exchange_.settled() ? requests_ : answers_ + 1;
+  client_.state.NoteReady(exchange_.transaction_status());
+  client_.resumption = std::exchange(resumption_, {});
+  if (client_.state.status() != 'T') {
+    client_.resumption.sql.clear();
+  }
+  owner_.SendReady(backend_->parameters());
+  client_.placement.NoteAnswer(writer());
+  ReleaseIfIdle();
+}
+
+void Lease::ReleaseIfIdle() {
+  if (client_.state.in_transaction() || !backend_->connected()) {
+    return;
+  }
+  redirect_.reset();
+  client_.reported = backend_->state();
+  client_.active_ms = context_.platform.NowMs();
+  const bool moves = Redirects(backend_->purpose()) && client_.reported->pin_is_setting;
+  const bool pinned = (!client_.reported->pin.empty() && !moves) || !exchange_.reusable();
+  if (std::exchange(pinned_, pinned) != pinned) {
+    context_.pools.SetPinned(*backend_, pinned);
+  }
+  if (!pinned && exchange_.settled() && !ForwardsRest()) {
+    owner_.EndLease();
+  }
+}
+
+void Lease::End() {
+  if (std::exchange(resolving_, false)) {
+    --context_.session_counters.pending_outcomes;
+    context_.outcomes.Withdraw(*this);
+  }
+  if (!backend_->connected()) {
+    return;
+  }
+  const bool whole = exchange_.reusable() && !ForwardsRest() && !backend_->inside_message();
+  if (whole && !exchange_.settled()) {
+    context_.pools.Abandon(*backend_);
+  } else if (whole && !terminated_ && exchange_.transaction_status() == 'I' &&
+             backend_->state()->pin.empty()) {
+    context_.pools.Release(*backend_);
+  } else {
+    context_.pools.Discard(*backend_);
+  }
+}
+
+// ---- without the backend -----------------------------------------------------------------------
+
+void Lease::OnBackendLost() {
+  const bool reader = IsReader(backend_->purpose());
+  const bool in_doubt =
+      (exchange_.in_doubt() && !PGQUORUM_ROUTER_BUG(kDoubtIgnored)) || ForwardsRest();
+  if (attempt_ && (reader || attempt_->failed || attempt_->only_begins ||
+                   PGQUORUM_ROUTER_BUG(kWriteAttempted))) {
+    Retry();
+    return owner_.Advance();
+  }
+  if (!in_doubt && !holds_state() &&
+      (!client_.state.in_transaction() || !client_.resumption.sql.empty())) {
+    SendHeld();
+    owner_.EndLease();
+    return owner_.Advance();
+  }
+  ++context_.counters.lost_transactions;
+  if (!reader) {
+    client_.sequences.clear();  // it may have drawn newer values
+  }
+  if (inside_reply()) {
+    owner_.Terminate(UnknownOutcome(""));
+  } else if (in_doubt && reader) {
+    FailRequest(LostTransaction());
+  } else if (in_doubt) {
+    resolving_ = true;
+    ++context_.session_counters.pending_outcomes;
+    context_.outcomes.Ask(*this, backend_->tracker(), exchange_.unanswered());
+  } else if (paused_) {
+    owner_.Terminate(
+        Shutdown("The transaction outlasted router_drain_timeout in a switchover or restart."));
+  } else if (holds_state()) {
+    owner_.Terminate(LostState());
+  } else {
+    PGQUORUM_ROUTER_BUG(kLossNotTold) ? client_.state.NoteReady('I')
+                                      : client_.state.NoteBackendLost();
+    owner_.EndLease();
+  }
+  owner_.Advance();
+}
+
+void Lease::OnOutcome(const Outcome& outcome) {
+  SessionCounters& counters = context_.session_counters;
+  resolving_ = false;
+  --counters.pending_outcomes;
+  client_.placement.NoteCommit(outcome.position);
+  if (outcome.verdict == Verdict::kCommitted) {
+    CompleteRequest(outcome);
+  } else if (outcome.verdict != Verdict::kNotCommitted) {
+    ++counters.unknown_outcomes;
+    owner_.Terminate(UnknownOutcome(outcome.detail));
+  } else if (attempt_ && !attempt_->cancelled && replays() && outcome.replayable &&
+             !holds_state() && client_.loss == nullptr) {
+    ++counters.aborted_outcomes;
+    ++counters.replays;
+    Retry();
+  } else {
+    ++counters.aborted_outcomes;
+    FailRequest(LostTransaction());
+  }
+  owner_.Advance();
+}
+
+void Lease::CompleteRequest(const Outcome& outcome) {
+  const std::string ready = Frame('Z', "I");
+  std::string replies;
+  for (uint32_t hidden = exchange_.unanswered().hidden_before; hidden > 0; --hidden) {
+    replies += ready;
+  }
+  replies += outcome.replies + ready;
+  bool complete = true;
+  for (std::string_view rest = replies; const std::optional<Message> reply = FirstMessage(rest);) {
+    rest.remove_prefix(reply->bytes.size());
+    const Exchange::Response response = exchange_.OnResponse(*reply);
+    complete = complete && response != Exchange::Response::kUnexpected;
+    held_ += response == Exchange::Response::kForClient && reply->type != 'Z' ? reply->bytes : "";
+  }
+  if (!complete || !exchange_.settled()) {
+    ++context_.session_counters.unknown_outcomes;
+    return owner_.Terminate(
+        UnknownOutcome("The request has committed, but its answer is incomplete."));
+  }
+  ++context_.session_counters.committed_outcomes;
+  SendHeld();
+  client_.state.NoteReady('I');
+  client_.resumption = {};
+  client_.active_ms = context_.platform.NowMs();
+  owner_.SendReady(client_.parameters);
+  outcome.session_changed || holds_state() ? owner_.Terminate(LostState()) : owner_.EndLease();
+}
+
+// The client stays only if it loses nothing but its transaction, and that has a certain status.
+void Lease::FailRequest(const Status& error) {
+  const char status = exchange_.status_after_failure(client_.state.in_transaction());
+  if (status == 0 || holds_state()) {
+    return owner_.Terminate(error);
+  }
+  const bool whole = requests_ != answers_;
+  exchange_.FailAll();
+  SendHeld();
+  SendToClient(ErrorMessage("ERROR", error));
+  client_.resumption = {};
+  client_.active_ms = context_.platform.NowMs();
+  client_.state.NoteReady(status);
+  client_.state.NoteBackendLost();
+  owner_.EndLease();
+  whole ? owner_.SendReady(client_.parameters) : client_.state.Reject();
+}
+
+}  // namespace pgquorum::router
