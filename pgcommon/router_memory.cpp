@@ -3,6 +3,10 @@
 #include "pgcommon/attach.h"
 #include "pgcommon/compat.h"
 
+extern "C" {
+#include "common/pg_prng.h"
+}
+
 namespace pgquorum::shared {
 
 void EncodedCell::Publish(std::string_view bytes) {
@@ -42,14 +46,32 @@ std::size_t RouterMemorySize() {
 shared::RouterMemory& RouterMemory() {
   static shared::RouterMemory* memory = nullptr;
   if (memory == nullptr) {
-    memory = AttachOrCreate<shared::RouterMemory>("pgquorum router", RouterMemorySize(),
-                                                  [](shared::RouterMemory&) {});
+    memory = AttachOrCreate<shared::RouterMemory>(
+        "pgquorum router", RouterMemorySize(), [](shared::RouterMemory& created) {
+          created.sender_nonce = pg_prng_uint64(&pg_global_prng_state);
+        });
   }
   return *memory;
 }
 
-void TakeRouterSlot(shared::RouterSession kind) {
-  shared::RouterSlot& slot = RouterSlotOf(static_cast<uint32_t>(compat::MyProcNumber()));
+std::span<shared::RouterSlot> RouterSlots() {
+  return {&RouterSlotOf(0), compat::ProcessSlots()};
+}
+
+shared::RouterSlot& OwnRouterSlot() {
+  return RouterSlotOf(static_cast<uint32_t>(compat::MyProcNumber()));
+}
+
+bool IsTaken(const shared::RouterSlot& slot) {
+  return HoldsRouterSlot(static_cast<uint32_t>(&slot - &RouterSlotOf(0)));
+}
+
+void TakeRouterSlot(shared::RouterSession kind, uint64_t router_node) {
+  shared::RouterSlot& slot = OwnRouterSlot();
+  slot.router_node = router_node;
+  slot.client = slot.directory = 0;
+  slot.pinned = slot.sealed = false;
+  slot.demand.Publish({});
   slot.kind.store(kind);
   slot.pid.store(MyProcPid);
 }

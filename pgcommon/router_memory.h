@@ -1,7 +1,7 @@
 // Shared memory between the consensus worker and the backends that serve routers.
 #pragma once
 
-#include "router/control.h"
+#include "router/session_control.h"
 #include "pgcommon/seqlock.h"
 
 #include "pgcommon/pg.h"
@@ -28,11 +28,33 @@ class EncodedCell {
   SeqLocked<Bytes> cell_;
 };
 
-enum class RouterSession : uint32_t { kPooled, kControl, kOwnControl };
+enum class RouterSession : uint32_t { kPooled, kControl, kOwnControl, kListener };
 
+// Where a process gets a router's answer (extension/router/router_questions.h).
+struct RouterMailbox {
+  std::atomic<uint64_t> ticket;  // that it awaits, or a state of the delivery
+  std::atomic<uint64_t> signal;  // that a control session has yet to pass on
+  uint32_t size;
+  uint32_t segment;  // holds an answer that is longer than `bytes`
+  char bytes[488];
+};
+
+// One for each PGPROC.
 struct RouterSlot {
+  // Of a router's session, valid while the process has this id.
   std::atomic<int32_t> pid;
   std::atomic<RouterSession> kind;
+  std::atomic<uint64_t> router_node;  // 0: a router of release 0.2.0
+  std::atomic<uint32_t> client;       // kPooled: the last one
+  std::atomic<uint64_t> lease;        // kPooled: as in ClientSwitch
+  std::atomic<bool> pinned;           // kPooled
+  std::atomic<bool> sealed;           // kListener
+  std::atomic<uint32_t> directory;    // control: the segment that lists the router's clients
+  SeqLocked<router::Demand> demand;   // control
+
+  // Of any process.
+  std::atomic<uint64_t> commit_from;  // its commit, not visible yet, lies behind this LSN; 0: none
+  RouterMailbox mailbox;
 };
 
 struct RouterMemory {
@@ -42,6 +64,16 @@ struct RouterMemory {
   std::atomic<bool> paused;
   std::atomic<uint64_t> vacate;
   std::atomic<double> olap_cost_threshold;  // 0: no plan is too costly for this node
+  std::atomic<uint64_t> refused_ns;         // when a login last failed for want of a connection
+  std::atomic<uint32_t> tickets;
+  std::atomic<bool> has_had_clients;
+  // Of commits that become visible before they are flushed: those under way, and the last end.
+  std::atomic<uint32_t> async_commits;
+  std::atomic<uint64_t> async_commit_end;
+  std::atomic<uint64_t> notifying_commits;
+  std::atomic<uint64_t> first_notify_ns;
+  std::atomic<bool> sealing;  // a switchover has stopped all notifications
+  uint64_t sender_nonce;      // keeps clients from naming a notification's sender
 };
 
 }  // namespace pgquorum::shared
@@ -52,10 +84,15 @@ std::size_t RouterMemorySize();
 
 // All attach on first use, which takes a lightweight lock and so needs a PGPROC.
 shared::RouterMemory& RouterMemory();
-void TakeRouterSlot(shared::RouterSession kind);
+// By PGPROC number.
+std::span<shared::RouterSlot> RouterSlots();
+shared::RouterSlot& OwnRouterSlot();
+// Whether a router's session holds it.
+bool IsTaken(const shared::RouterSlot& slot);
+void TakeRouterSlot(shared::RouterSession kind, uint64_t router_node);
 // PGPROC numbers.
 std::vector<uint32_t> RouterSessions(shared::RouterSession kind);
-// They send what has changed.
+// They, and the listeners, send what has changed.
 void WakeControlSessions();
 
 }  // namespace pgquorum::shmem

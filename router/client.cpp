@@ -15,21 +15,22 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
     if (!reader) {
       sequences.clear();  // it would not report newer values
     }
-  } else if (const bool writer = backend.purpose() == Purpose::kReadWrite; !stays || !writer) {
+  } else if (!stays || backend.purpose() != Purpose::kReadWrite) {
     const bool same =
         backend.state()->settings == reported->settings || PGQUORUM_ROUTER_BUG(kSettingsKept);
-    const ClientSwitch next{
-        pid,
-        lease,
-        address,
-        port,
-        application_name,
-        same ? std::nullopt : std::optional(reported->settings),
-        reported->extras ? reported->extras->custom_names : "",
-        reader ? "" : sequences,
-        channels,
-        site_commit,
-        writer ? placement.seen_on_standby() : placement.MinPosition(*reported)};
+    const ClientSwitch next{pid,
+                            lease,
+                            address,
+                            port,
+                            tls,
+                            application_name,
+                            same ? std::nullopt : std::optional(reported->settings),
+                            reported->extras ? reported->extras->custom_names : "",
+                            reader ? "" : sequences,
+                            channels,
+                            site_commit,
+                            placement.MinPosition(*reported),
+                            placement.seen_on_standby()};
     exchange.SendCommand(ControlBody(Topic::kSwitch, next));
   }
   contents.last_client = pid;
@@ -51,7 +52,8 @@ bool Client::Note(Topic topic, std::string_view report, Backend& backend) {
     return Decode<WalPosition>(report).value_or(WalPosition());
   };
   if (topic == Topic::kSeen) {
-    placement.NoteSeen(reported_position(), backend.purpose() != Purpose::kReadWrite);
+    const SeenCommits seen = Decode<SeenCommits>(report).value_or(SeenCommits());
+    placement.NoteSeen(seen.position, seen.on_standby);
   } else if (topic == Topic::kCommit) {
     placement.NoteCommit(reported_position());
   } else if (topic == Topic::kAwaited) {

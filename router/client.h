@@ -30,7 +30,7 @@ struct Client : SessionStart {
         started_ms(context.platform.NowMs()),
         active_ms(started_ms) {
     const PeerInfo peer = socket->Peer();
-    address = peer.address;
+    address = peer.address.substr(0, peer.address.find('%'));  // type inet has no zones
     port = peer.port;
     tls = peer.tls;
   }
@@ -57,7 +57,7 @@ struct Client : SessionStart {
   ReportedParameters parameters;                 // as told to it; null before the greeting
   std::shared_ptr<const SessionState> reported;  // as of its last transaction
   std::string sequences;
-  std::vector<std::string> channels;  // sorted
+  std::vector<std::string> channels;
   uint64_t site_commit = 0;
   Resumption resumption;  // as of its last ReadyForQuery
 };

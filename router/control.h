@@ -59,12 +59,13 @@ enum class Topic : char {
   kSync = 'y',        // to the server, which answers it
   kDemand = 'd',      // to the server
   kTerminate = 't',   // to the server: the process id of a pooled backend
+  kHorizon = 'z',     // to the server: an xid that vacuum must keep; answered with its WalPosition
   kSignal = 's',      // from the server: a Question with a ClientSignal
   kAnswer = 'a',      // to the server, for any Question
   // From a pooled backend.
   kDefaults = 'f',      // at its login; the router answers with the RoleDefaults
   kSequences = 'q',     // the client's sequence values, as bytes that only servers read
-  kSeen = 'v',          // a WalPosition behind every commit that the client may have seen
+  kSeen = 'v',          // SeenCommits
   kBehind = 'b',        // the standby has not reached ClientSwitch::min_position
   kResume = 'r',        // a Resumption, before ReadyForQuery; as a command, its start time
   kOpaque = 'o',        // the request runs a function that may redirect at any row
@@ -185,9 +186,11 @@ struct NodeStatus {
   uint64_t vacate = 0;    // rises when idle backends are in a statement's way
   bool instance = false;  // it can write fusion tables
   Appended<Allowance> allowance = {};
+  Appended<uint32_t> horizon =
+      {};  // of a standby: the oldest xid that a routed read needs, or will
   static auto Fields(auto& v) {
     return std::tie(v.boot_id, v.standby, v.admits_clients, v.writable, v.epoch, v.paused,
-                    v.position, v.connection_slots, v.vacate, v.instance, v.allowance);
+                    v.position, v.connection_slots, v.vacate, v.instance, v.allowance, v.horizon);
   }
 };
 
@@ -320,19 +323,13 @@ struct SessionState {
   }
 };
 
+// In place of a ClientSwitch, if the router or the server is of release 0.2.0.
 struct SessionRestore {
   std::string settings;
   std::optional<std::string> application_name;
   bool keep_sequences = false;
-  std::optional<uint64_t> site_commit = {};  // as in kSiteCommit; 0: none
-  static auto Fields(auto& v) {
-    return std::tie(v.settings, v.application_name, v.keep_sequences, v.site_commit);
-  }
+  static auto Fields(auto& v) { return std::tie(v.settings, v.application_name, v.keep_sequences); }
 };
-// A router of release 0.2.0 ends before site_commit, which zeros then leave empty.
-inline std::optional<SessionRestore> DecodeRestore(const std::string& bytes) {
-  return Decode<SessionRestore>(bytes + Encode(std::optional<uint64_t>()));
-}
 
 struct NodeCounters {
   std::string name;

@@ -22,6 +22,12 @@ bool IsLastWord(const Message& message) {
   return routine.starts_with("secure_") || routine == "quickdie";
 }
 
+// Of an unlogged table, or of what needs a transaction id.
+bool IsRefusalOfStandby(const Message& error) {
+  const std::string_view routine = ErrorField(error.body(), 'R');
+  return routine == "get_relation_info" || routine == "PreventCommandDuringRecovery";
+}
+
 }  // namespace
 
 Lease::Lease(Context& context, Client& client, LeaseOwner& owner, Backend& backend)
@@ -240,8 +246,10 @@ void Lease::OnError(const Message& error, Exchange::Response response) {
   } else if (client_.state.transaction_lost()) {
     client_.state.NoteLossTold();
     Deliver(ErrorMessage("ERROR", LostTransaction()));
-  } else if (const auto target = std::exchange(redirect_, std::nullopt)) {
-    client_.placement.NoteRedirect(*target);
+  } else if (redirect_ ||
+             (backend_->purpose() == Purpose::kReadAttempt && IsRefusalOfStandby(error))) {
+    client_.placement.NoteRedirect(
+        std::exchange(redirect_, std::nullopt).value_or(Workload::kAuto));
     Deliver(ErrorMessage("ERROR", MisplacedTransaction()));
   } else {
     response == Exchange::Response::kStaleStatement ? Deliver(StaleStatementError())

@@ -83,12 +83,16 @@ Pool* Pools::Route(const Wish& wish) {
     }
   }
   if (wish.purpose != Purpose::kReadWrite && !wish.primary_only) {
+    if (IsReader(wish.purpose) && !horizon_.Request()) {
+      return nullptr;
+    }
     candidates_.clear();
     for (const auto& [id, link] : view_.links()) {
       const auto pool = pools_.find({wish.identity.get(), id, wish.purpose});
       const bool refuses =
           pool != pools_.end() && pool->second->backs_off() && pool->second->size() == 0;
-      if (Admits(link.get(), wish.purpose) && !refuses) {
+      if (Admits(link.get(), wish.purpose) && !refuses &&
+          (!IsReader(wish.purpose) || horizon_.Covers(id))) {
         candidates_.push_back({&link->node(), link.get() == view_.primary(),
                                link->status()->position, nodes_[id].lent,
                                link->node().region != view_.own().node().region, view_.Lags(*link),
@@ -312,6 +316,12 @@ void Pools::Expire(std::list<Waiter>& queue, const std::string& cause) {
 }
 
 void Pools::Tick() {
+  horizon_.Tick([this](uint64_t node) {
+    return std::ranges::any_of(pools_, [node](const auto& entry) {
+      const Pool& pool = *entry.second;
+      return pool.node() == node && IsReader(pool.purpose()) && pool.size() != pool.idle();
+    });
+  });
   Expire(unrouted_, "The cluster has no primary that admits clients.");
   for (const auto& [key, pool] : pools_) {
     pool->Tick();

@@ -10,6 +10,7 @@
 
 #include "router/cluster_view.h"
 #include "router/pool.h"
+#include "router/read_horizon.h"
 
 namespace pgquorum::router {
 
@@ -62,6 +63,7 @@ class Pools {
   Platform& platform_;
   ClusterView& view_;
   Balancer balancer_;
+  ReadHorizon horizon_{platform_, view_};
   std::vector<Candidate> candidates_;
   std::map<uint64_t, NodeUse> nodes_;
   std::map<Key, std::unique_ptr<Pool>> pools_;

@@ -42,6 +42,7 @@ struct ClientSwitch {
   uint64_t lease = 0;  // rises with each of the router's leases
   std::string address;
   uint16_t port = 0;
+  bool tls = false;
   std::optional<std::string> application_name;
   std::optional<std::string> settings;  // empty: the backend has the same
   std::string custom_names;
@@ -49,11 +50,20 @@ struct ClientSwitch {
   std::vector<std::string> channels;
   uint64_t site_commit = 0;
   // The commits up to here must be visible before the request runs.
-  WalPosition min_position;
+  WalPosition min_position;     // on a standby
+  WalPosition seen_on_standby;  // on the primary
   static auto Fields(auto& v) {
-    return std::tie(v.id, v.lease, v.address, v.port, v.application_name, v.settings,
-                    v.custom_names, v.sequences, v.channels, v.site_commit, v.min_position);
+    return std::tie(v.id, v.lease, v.address, v.port, v.tls, v.application_name, v.settings,
+                    v.custom_names, v.sequences, v.channels, v.site_commit, v.min_position,
+                    v.seen_on_standby);
   }
+};
+
+// Behind every commit that the client may have seen.
+struct SeenCommits {
+  WalPosition position;
+  bool on_standby = false;
+  static auto Fields(auto& v) { return std::tie(v.position, v.on_standby); }
 };
 
 // How an open transaction goes on at another backend.

@@ -267,7 +267,7 @@ std::string Subscriptions::Take(uint32_t client, const std::vector<std::string>&
   for (Inbox& inbox = found->second; !inbox.backlog.empty() && messages.size() < kWindowBytes;
        inbox.backlog.pop_front()) {
     const Waiting& next = inbox.backlog.front();
-    if (std::ranges::binary_search(channels, next.channel)) {
+    if (std::ranges::find(channels, next.channel) != channels.end()) {
       messages += next.message;
     }
     inbox.bytes -= next.bytes();

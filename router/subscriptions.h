@@ -42,7 +42,7 @@ class Subscriptions {
 
   void Subscribe(const Origin& origin, Question<Subscription> question);
   void Leave(uint32_t client);
-  // The client's waiting messages, up to about a window. `channels`, which are sorted, are those
+  // The client's waiting messages, up to about a window. `channels` are those
   // that it has committed.
   std::string Take(uint32_t client, const std::vector<std::string>& channels);
 

@@ -57,14 +57,7 @@ TEST(ReleaseFormats, RouterSession) {
                 SessionState{"settings", "pin", true, false, true, ReadYourWrites::kRole,
                              Workload::kOlap, Splitting::kOff, 11});
   ExpectMessage("commit", Topic::kCommit, WalPosition{11, 12});
-  // The release ignores site_commit, which is appended.
-  const auto released_part = [](const SessionRestore& restore) {
-    const std::string bytes = Encode(restore);
-    return bytes.substr(0, bytes.size() - Encode(restore.site_commit).size());
-  };
-  ExpectReleaseCodec("router_session_restore.bin",
-                     SessionRestore{"settings", "application", true, 7}, released_part,
-                     DecodeRestore);
+  ExpectValue("session_restore", SessionRestore{"settings", "application", true});
 }
 
 TEST(ReleaseFormats, RouterNames) {

@@ -6,6 +6,7 @@
 #include "extension/api/worker_call.h"
 
 extern "C" {
+#include "utils/backend_status.h"
 #include "catalog/pg_authid_d.h"
 #include "common/ip.h"
 #include "libpq/crypt.h"
@@ -122,7 +123,7 @@ void AddLogin(shared::RequestArguments& request) {
   AddArgument(request, "login", MyProcPort->user_name);
   AddArgument(request, "database", MyProcPort->database_name);
   AddArgument(request, "address", address);
-  AddArgument(request, "tls", MyProcPort->ssl_in_use ? "t" : "f");
+  AddArgument(request, "tls", MyBEEntry->st_ssl ? "t" : "f");  // also of a routed client
   const char* why_not = nullptr;
   AddArgument(request, "has_password",
               get_role_password(MyProcPort->user_name, &why_not) != nullptr ? "t" : "f");

@@ -49,8 +49,8 @@ PGQUORUM_FUNCTION(pgquorum_setval) {
   const bool called = PG_NARGS() < 3 || PG_GETARG_BOOL(2);
   InvokeFunctionExecuteHook(F_SETVAL_REGCLASS_INT8);  // a router must learn of the new currval()
   if (!hooks::own_setval::MovesSpreadSequence(sequence)) {
-    return DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence), Int64GetDatum(value),
-                               BoolGetDatum(called));
+    return OidFunctionCall3(F_SETVAL_REGCLASS_INT8_BOOL, ObjectIdGetDatum(sequence),
+                            Int64GetDatum(value), BoolGetDatum(called));
   }
   const bool tells_sites = OidIsValid(hooks::FindInternalFunction("after_setval", 4));
   const char* arguments = psprintf("'%u', '" INT64_FORMAT "'", sequence, value);
@@ -58,8 +58,8 @@ PGQUORUM_FUNCTION(pgquorum_setval) {
       pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.%s(%s)",
                                   tells_sites ? "before_setval" : "rounded_for_setval", arguments));
   const Datum result =
-      DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence),
-                          Int64GetDatum(pg_strtoint64(rounded)), BoolGetDatum(called));
+      OidFunctionCall3(F_SETVAL_REGCLASS_INT8_BOOL, ObjectIdGetDatum(sequence),
+                       Int64GetDatum(pg_strtoint64(rounded)), BoolGetDatum(called));
   if (tells_sites) {
     pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.after_setval(%s, '%s', %s)", arguments,
                                 rounded, called ? "true" : "false"));

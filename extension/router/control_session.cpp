@@ -8,12 +8,9 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
-#include "pgstat.h"
 #include "postmaster/interrupt.h"
 #include "postmaster/postmaster.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
-#include "storage/sinval.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timeout.h"
@@ -24,22 +21,27 @@ extern "C" {
 
 #include "extension/hooks/events.h"
 #include "extension/member/commit_gate.h"
+#include "extension/router/client_directory.h"
+#include "extension/router/client_signals.h"
+#include "extension/router/connection_budget.h"
+#include "extension/router/proxy_login.h"
+#include "extension/router/read_order.h"
+#include "extension/router/router_questions.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/login_setting.h"
-#include "pgcommon/postmaster.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::router::server {
 namespace {
 
-constexpr int kMaxRequestBytes = 1 << 20;
 // While this node is about to become writable, which nothing announces.
 constexpr long kPromotionPollMs = 2;
 constexpr uint64_t kHeartbeatNs = kHeartbeatMs * 900'000;
-constexpr uint64_t kShutdownCheckNs = 1'000'000'000;
+// A router that is frozen must not hold vacuum back for good.
+constexpr uint64_t kHorizonLeaseNs = 30'000'000'000;
 
 bool g_own_router = false;
 // It holds the rules of pg_hba.conf, and a backend deletes it after its login.
@@ -89,6 +91,7 @@ NodeStatus ReadNodeStatus() {
   status.connection_slots = static_cast<uint32_t>(compat::UnreservedConnections());
   status.vacate = memory.vacate.load();
   status.instance = hooks::Any<&hooks::Handlers::is_open_instance>();
+  status.allowance = AllowanceOfOwnRouter();
   return status;
 }
 
@@ -102,19 +105,13 @@ class ControlSession {
       load_ident();
       config_due_ = true;
     }
-    if (catchupInterruptPending) {
-      ProcessCatchupInterrupt();
-    }
     while (ServeRequest()) {
     }
-    const long timeout_ms = SendChanges();
-    if (pq_flush() != 0) {
+    PassSignals();
+    if (TransactionIdIsValid(MyProc->xmin) && shmem::BootTimeNs() > horizon_ns_ + kHorizonLeaseNs) {
       proc_exit(0);
     }
-    WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-                      MyProcPort->sock, timeout_ms, PG_WAIT_EXTENSION);
-    ResetLatch(MyLatch);
-    CHECK_FOR_INTERRUPTS();
+    WaitForRouter(SendChanges());
   }
 
  private:
@@ -132,25 +129,38 @@ class ControlSession {
   }
 
   bool ServeRequest() {
-    unsigned char type = 0;
-    pq_startmsgread();
-    const int available = pq_getbyte_if_available(&type);
-    if (available == 0) {
-      pq_endmsgread();
-      return false;
-    }
-    if (available < 0 || type != kControlMessage ||
-        pq_getmessage(&request_, kMaxRequestBytes) != 0 || request_.len == 0) {
+    const std::optional<std::string_view> request = PollRequest();
+    if (!request) {
       proc_exit(0);
     }
-    const auto topic = static_cast<Topic>(request_.data[0]);
-    const std::string_view payload(request_.data + 1, static_cast<std::size_t>(request_.len - 1));
+    if (request->empty()) {
+      return false;
+    }
+    const auto topic = static_cast<Topic>(request->front());
+    const std::string_view payload = request->substr(1);
     if (topic == Topic::kRole) {
       Judge(topic, payload, JudgeRole);
     } else if (topic == Topic::kRule) {
       Judge(topic, payload, JudgeRule);
     } else if (topic == Topic::kCounters && g_own_router) {
       shmem::RouterMemory().counters.Publish(payload);
+    } else if (topic == Topic::kClient) {
+      clients_.Put(Decode<ClientEntry>(payload).value_or(ClientEntry()));
+    } else if (topic == Topic::kClientGone) {
+      clients_.Remove(Decode<uint32_t>(payload).value_or(0));
+    } else if (topic == Topic::kSync) {
+      SendToRouter(*request);
+    } else if (topic == Topic::kDemand) {
+      shmem::OwnRouterSlot().demand.Publish(Decode<Demand>(payload).value_or(Demand()));
+      shmem::WakeControlSessions();
+    } else if (topic == Topic::kAnswer) {
+      DeliverAnswer(payload);
+    } else if (topic == Topic::kTerminate) {
+      TerminatePooledBackend(Decode<int32_t>(payload).value_or(0));
+    } else if (topic == Topic::kHorizon) {
+      HoldHorizon(Decode<uint32_t>(payload).value_or(0));
+      horizon_ns_ = shmem::BootTimeNs();
+      Report(topic, CurrentPosition());
     } else if (topic == Topic::kLog) {
       const std::string line = PrintableAscii(Decode<std::string>(payload).value_or(""));
       ereport(LOG_SERVER_ONLY, (errmsg_internal("pgquorum: router: %s", line.c_str())));
@@ -176,24 +186,21 @@ class ControlSession {
     if (std::exchange(status_, without_position) != without_position || now >= heartbeat_ns_) {
       heartbeat_ns_ = now + kHeartbeatNs;
       status.position = CurrentPosition();
-      SendToRouter(ControlBody(Topic::kNodeStatus, status));
-    }
-    if (now >= shutdown_check_ns_) {
-      shutdown_check_ns_ = now + kShutdownCheckNs;
-      if (pg::PostmasterIsStopping()) {
-        proc_exit(0);
+      if (status.standby) {
+        status.horizon = HorizonOfReaders();
       }
+      SendToRouter(ControlBody(Topic::kNodeStatus, status));
     }
     const bool promoted = status.standby ? shmem::Attach()->gate.next_timeline.load() != 0
                                          : !status.writable || !status.admits_clients;
     return promoted ? kPromotionPollMs : static_cast<long>((heartbeat_ns_ - now) / 1'000'000 + 1);
   }
 
-  StringInfoData request_ = *makeStringInfo();
+  ClientDirectory clients_;
   std::string status_;
   uint64_t topology_sequence_ = 0;
   uint64_t heartbeat_ns_ = 0;
-  uint64_t shutdown_check_ns_ = 0;
+  uint64_t horizon_ns_ = 0;
   bool config_due_ = true;
 };
 
@@ -212,8 +219,8 @@ void RunControlSession() {
   disable_all_timeouts(false);
   PostmasterContext = g_postmaster_context;
   MemoryContextSwitchTo(TopMemoryContext);
-  shmem::TakeRouterSlot(g_own_router ? shared::RouterSession::kOwnControl
-                                     : shared::RouterSession::kControl);
+  TakeRouterSlot(g_own_router ? shared::RouterSession::kOwnControl
+                              : shared::RouterSession::kControl);
   pg::Boundary([] {
     for (ControlSession session;;) {
       session.Turn();

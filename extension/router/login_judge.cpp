@@ -1,26 +1,23 @@
 #include "extension/router/login_judge.h"
 
 extern "C" {
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xlog.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_control.h"
 #include "catalog/pg_database.h"
-#include "catalog/pg_db_role_setting.h"
 #include "commands/dbcommands.h"
 #include "common/hashfn.h"
 #include "libpq/crypt.h"
 #include "utils/acl.h"
 #include "utils/catcache.h"
-#include "utils/rel.h"
 #include "utils/syscache.h"
 }
 
 #include <netdb.h>
 
+#include "extension/router/login_defaults.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
@@ -51,23 +48,6 @@ uint64_t HashMemberships(Oid role) {
     }
     ReleaseSysCacheList(grants);
   }
-  return hash;
-}
-
-uint64_t HashDefaults(Oid role, Oid database) {
-  Relation catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
-  SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, nullptr, 0, nullptr);
-  uint64_t hash = 0;
-  while (HeapTuple tuple = systable_getnext(scan)) {
-    const auto* row = reinterpret_cast<Form_pg_db_role_setting>(GETSTRUCT(tuple));
-    if ((row->setrole == role || row->setrole == InvalidOid) &&
-        (row->setdatabase == database || row->setdatabase == InvalidOid)) {
-      hash += hash_bytes_extended(reinterpret_cast<const unsigned char*>(row),
-                                  static_cast<int>(tuple->t_len - tuple->t_data->t_hoff), 0);
-    }
-  }
-  systable_endscan(scan);
-  table_close(catalog, AccessShareLock);
   return hash;
 }
 
@@ -196,7 +176,8 @@ RoleAnswer JudgeRole(const RoleRequest& request) {
   answer.mock_nonce.assign(GetMockAuthenticationNonce(), MOCK_AUTH_NONCE_LEN);
   answer.refusal = RefusalOfLogin(request, answer.role_oid, answer.database_oid);
   answer.memberships = HashMemberships(answer.role_oid);
-  answer.defaults = HashDefaults(answer.role_oid, answer.database_oid);
+  answer.default_values = ReadDefaults(answer.role_oid, answer.database_oid);
+  answer.defaults = std::hash<std::string>()(Encode(answer.default_values));
   answer.position = CurrentPosition();
   return answer;
 }

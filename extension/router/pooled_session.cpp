@@ -1,44 +1,44 @@
-#include "extension/router/proxy_login.h"
-
 #include "extension/router/pooled_session.h"
-#include "extension/router/session_report.h"
-#include "extension/router/session_settings.h"
+
 #include "pgcommon/router_memory.h"
 
 extern "C" {
-#include "access/htup_details.h"
 #include "access/transam.h"
-#include "access/xact.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_class.h"
-#include "catalog/pg_language.h"
-#include "catalog/pg_proc.h"
-#include "commands/defrem.h"
 #include "commands/prepare.h"
-#include "commands/proclang.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
-#include "utils/syscache.h"
-#include "utils/varlena.h"
 }
 
-#include <algorithm>
-#include <array>
+#include <utility>
 
+#include "extension/router/builtins.h"
+#include "extension/router/client_identity.h"
+#include "extension/router/client_signals.h"
+#include "extension/router/connection_budget.h"
+#include "extension/router/custom_settings.h"
+#include "extension/router/notifications.h"
+#include "extension/router/proxy_login.h"
+#include "extension/router/read_order.h"
+#include "extension/router/routing_rules.h"
+#include "extension/router/session_channels.h"
 #include "extension/router/session_pins.h"
+#include "extension/router/session_report.h"
+#include "extension/router/session_sequences.h"
+#include "extension/router/session_statements.h"
+#include "extension/router/session_switch.h"
+#include "extension/router/shared_plans.h"
+#include "extension/router/transaction_move.h"
 #include "pgcommon/ask.h"
-#include "pgcommon/boundary.h"
 #include "pgcommon/guc.h"
 
 namespace pgquorum::router::server {
 namespace {
-
-// Volatile, but as good on one node as on another.
-constexpr std::array<std::string_view, 7> kHarmlessFunctions = {
-    "clock_timestamp", "gen_random_uuid", "pg_sleep", "random", "timeofday", "system", "bernoulli"};
 
 // The transaction was redirected or lost. A handler may catch the error, but must not go on.
 bool g_doomed = false;
@@ -48,6 +48,10 @@ bool g_committed = false;
 bool g_ended_transaction = false;
 // The router may run the present request again, so no part of it may commit.
 bool g_redirected = false;
+bool g_cancelled = false;  // before the present request began
+bool g_opaque = false;     // Topic::kOpaque was sent for it
+bool g_prepares = false;   // the transaction ends with PREPARE TRANSACTION
+bool g_on_member = false;
 
 bool IsPooled() {
   return g_purpose && router::IsPooled(*g_purpose);
@@ -59,7 +63,7 @@ bool MayRedirect() {
 
 void ReportRedirect(Workload target) {
   g_redirected = true;
-  pg::Boundary([target] { SendToRouter(ControlBody(Topic::kRedirect, target)); });
+  Report(Topic::kRedirect, target);
 }
 
 // WHEN OTHERS does not catch this SQLSTATE. The report tells it from a cancel.
@@ -70,7 +74,16 @@ void Redirect(Workload target = Workload::kAuto) {
                   errmsg("the router sends this statement to another node"), errhidestmt(true)));
 }
 
+void NoteWrite() {
+  NoteActivity(Activity::kWrites);
+  NoteSequenceUse();  // identity columns call no function
+}
+
 void RefuseIfDoomed() {
+  if (g_cancelled && debug_query_string != nullptr) {
+    ereport(ERROR,
+            (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
+  }
   if (g_doomed || g_redirected) {
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
                     errmsg("the router cannot continue this transaction")));
@@ -87,137 +100,152 @@ void RefuseWriteOfReader() {
   }
 }
 
-void PinOrRedirect(const char* reason) {
-  MayRedirect() ? Redirect() : PinForGood(reason);
-}
-
-bool ReadsForeignTable(const PlannedStmt* plan) {
-  for (int i = 0; i < list_length(plan->rtable); ++i) {
-    if (list_nth_node(RangeTblEntry, plan->rtable, i)->relkind == RELKIND_FOREIGN_TABLE) {
-      return true;
-    }
+void PinOrRedirect(const char* reason, bool for_good) {
+  if (MayRedirect()) {
+    Redirect();
   }
-  return false;
+  AnnouncePin(reason);
+  for_good ? PinForGood(reason) : RecheckPins();
 }
 
-bool KeepsNoState(Oid language) {
-  return language == INTERNALlanguageId || language == ClanguageId || language == SQLlanguageId ||
-         language == get_language_oid("plpgsql", true);
+bool IsMovingReader() {
+  return g_purpose && IsReader(*g_purpose) && CurrentClient() != 0;
 }
 
-bool IsPinFunction(std::string_view name) {
-  List* names = NIL;
-  if (guc::router_pin_functions[0] != '\0') {
-    SplitIdentifierString(pstrdup(guc::router_pin_functions), ',', &names);
-  }
-  for (int i = 0; i < list_length(names); ++i) {
-    if (name == static_cast<char*>(list_nth(names, i))) {
-      return true;
-    }
-  }
-  return name.starts_with("dblink_connect");
-}
-
-// They keep state, act outside the transaction, or fail with errors that a handler could swallow.
-bool IsUnfitForInstance(std::string_view name) {
-  return name.find("advisory") != std::string_view::npos || name.starts_with("dblink") ||
-         name.starts_with("lo_") || name == "txid_current" || name == "pg_current_xact_id";
-}
-
-bool OutlivesTransaction(const Node* statement) {
-  return IsA(statement, PrepareStmt) ||
-         (IsA(statement, DeclareCursorStmt) &&
-          (reinterpret_cast<const DeclareCursorStmt*>(statement)->options & CURSOR_OPT_HOLD) != 0);
-}
-
-bool RunsOnStandby(const Node* statement) {
-  switch (nodeTag(statement)) {
-    case T_TransactionStmt:
-      return reinterpret_cast<const TransactionStmt*>(statement)->kind < TRANS_STMT_PREPARE;
-    case T_CopyStmt:
-      return reinterpret_cast<const CopyStmt*>(statement)->filename == nullptr;
-    case T_ClosePortalStmt:
-    case T_DeallocateStmt:
-    case T_DeclareCursorStmt:
-    case T_ExplainStmt:
-    case T_FetchStmt:
-    case T_VariableSetStmt:
-    case T_VariableShowStmt:
-      return true;
-    default:
-      return false;
-  }
-}
-
-bool EndsTransaction(Node* statement) {
-  if (!IsA(statement, TransactionStmt)) {
-    return false;
-  }
-  const TransactionStmtKind kind = castNode(TransactionStmt, statement)->kind;
-  return kind == TRANS_STMT_ROLLBACK || kind == TRANS_STMT_COMMIT;
-}
-
-// PostgreSQL waits a few seconds for the sessions of the database to leave.
-bool NeedsDatabaseAlone(Node* statement) {
-  return IsA(statement, DropdbStmt) || IsA(statement, CreatedbStmt) ||
-         IsA(statement, AlterDatabaseStmt) ||
-         (IsA(statement, RenameStmt) &&
-          castNode(RenameStmt, statement)->renameType == OBJECT_DATABASE);
+// A split transaction goes to the primary while it still can.
+void BeforeTie() {
+  g_purpose == Purpose::kReadAttempt ? Redirect() : TieTransaction();
 }
 
 void ReportDeallocation(const char* name) {
-  pg::Boundary([name] {
-    SendToRouter(ControlBody(Topic::kDeallocate, std::string(name == nullptr ? "" : name)));
-  });
+  const char* sent =
+      name == nullptr ? "" : pg_server_to_client(name, static_cast<int>(strlen(name)));
+  NoteActivity(Activity::kChangesSession);
+  pg::Boundary([sent] { SendToRouter(ControlBody(Topic::kDeallocate, std::string(sent))); });
 }
 
+void NoteSetting(const char* name, bool local) {
+  NoteActivity(local ? Activity::kAnything : Activity::kChangesSession);
+  // A client's RESET ALL usually finds nothing to reset.
+  if (name != nullptr || !ReportedSettings().values.empty()) {
+    NoteSettingOfPlans(name, local);
+  }
+}
+
+Datum SetConfigOfClient(FunctionCallInfo fcinfo) {
+  if (IsPooled() && !PG_ARGISNULL(0)) {
+    NoteSetting(TextDatumGetCString(PG_GETARG_DATUM(0)), !PG_ARGISNULL(2) && PG_GETARG_BOOL(2));
+  }
+  return set_config_by_name(fcinfo);
+}
+
+bool RunSet(VariableSetStmt* set) {
+  if (set->kind != VAR_SET_VALUE || strcmp(set->name, kStateSetting) != 0) {
+    NoteSetting(set->name, set->is_local || (set->kind == VAR_SET_MULTI &&
+                                             strcmp(set->name, "TRANSACTION") == 0));
+    return false;
+  }
+  const char* value = ExtractSetVariableArgs(set);
+  strcmp(value, kLostTransaction) == 0 ? void(g_doomed = true) : RestoreSession(value);
+  return true;
+}
+
+// Of the state that the router holds for the client. True: the statement is carried out.
 bool RunRouterStatement(Node* statement) {
   if (IsA(statement, VariableSetStmt)) {
-    VariableSetStmt* set = castNode(VariableSetStmt, statement);
-    if (set->kind != VAR_SET_VALUE || strcmp(set->name, kStateSetting) != 0) {
-      return false;
-    }
-    const char* value = ExtractSetVariableArgs(set);
-    strcmp(value, kLostTransaction) == 0 ? void(g_doomed = true) : RestoreSettings(value);
+    return RunSet(castNode(VariableSetStmt, statement));
+  }
+  if (IsA(statement, ListenStmt) && IsPooledWriter() && CurrentClient() != 0 &&
+      !InSecurityRestrictedOperation()) {
+    Listen(castNode(ListenStmt, statement)->conditionname);
     return true;
   }
-  // Drivers free protocol-level statements by SQL, under names that only the router knows.
   const char* name =
       IsA(statement, DeallocateStmt) ? castNode(DeallocateStmt, statement)->name : nullptr;
-  if (name != nullptr && FetchPreparedStatement(name, false) == nullptr) {
+  if (name != nullptr && FetchPreparedStatement(name, false) == nullptr &&
+      (CurrentClient() == 0 || ClientHasStatement(name))) {
     ReportDeallocation(name);
     return true;
+  }
+  if (IsA(statement, VariableShowStmt)) {
+    RefuseHiddenSetting(castNode(VariableShowStmt, statement)->name);
+  } else if (IsA(statement, PrepareStmt) && CurrentClient() != 0 &&
+             ClientHasStatement(castNode(PrepareStmt, statement)->name)) {
+    ereport(ERROR, (errcode(ERRCODE_DUPLICATE_PSTATEMENT),
+                    errmsg("prepared statement \"%s\" already exists",
+                           castNode(PrepareStmt, statement)->name)));
   }
   return false;
 }
 
-void NoteUtility(Node* statement) {
-  switch (nodeTag(statement)) {
-    case T_LoadStmt:
-      return PinOrRedirect("LOAD");
-    case T_DoStmt:
-      for (int i = 0; i < list_length(castNode(DoStmt, statement)->args); ++i) {
-        DefElem* option = list_nth_node(DefElem, castNode(DoStmt, statement)->args, i);
-        if (strcmp(option->defname, "language") == 0 &&
-            !KeepsNoState(get_language_oid(defGetString(option), true))) {
-          PinOrRedirect("a procedural language");
-        }
-      }
-      return;
-    case T_ClosePortalStmt:
-    case T_DeallocateStmt:
-    case T_DeclareCursorStmt:
-    case T_DiscardStmt:
-    case T_ListenStmt:
-    case T_PrepareStmt:
-    case T_UnlistenStmt:
-      return RecheckPins();
-    default:
-      return;
+void NotePins(Node* statement) {
+  if (const char* lasting = LastingPinOf(statement)) {
+    PinOrRedirect(lasting, true);
+  } else if (const char* passing = PassingPinOf(statement)) {
+    PinOrRedirect(passing, false);
+  } else if (IsA(statement, ListenStmt) ||
+             (shmem::OwnRouterSlot().pinned &&
+              (IsA(statement, ClosePortalStmt) || IsA(statement, DeallocateStmt) ||
+               IsA(statement, DiscardStmt) || IsA(statement, UnlistenStmt)))) {
+    RecheckPins();
+  }
+}
+
+// In any session of a member.
+void NoteSharedEffects(Node* statement) {
+  if (IsA(statement, NotifyStmt)) {
+    BeforeNotify(castNode(NotifyStmt, statement)->conditionname);
+  } else if (IsA(statement, ListenStmt)) {
+    TranslateSenders();
+  } else if (IsA(statement, TransactionStmt)) {
+    const TransactionStmtKind kind = castNode(TransactionStmt, statement)->kind;
+    g_prepares = kind == TRANS_STMT_PREPARE;
+    if (kind == TRANS_STMT_COMMIT_PREPARED) {
+      BeginCommit();
+    }
+  }
+}
+
+void NoteUserFunction(const FunctionTraits& traits) {
+  if (traits.keeps_state) {
+    PinOrRedirect("a function that may keep state", true);
+  }
+  if (traits.opaque && g_purpose == Purpose::kReadAttempt && !std::exchange(g_opaque, true)) {
+    Report(Topic::kOpaque, true);
   }
 }
 
 }  // namespace
+
+void InstallSessionFunctions() {
+  g_on_member = true;
+  WrapIdentityFunctions();
+  WrapSignalFunctions();
+  WrapCurrentSetting();
+  WrapBuiltin<SetConfigOfClient>(F_SET_CONFIG);
+  WrapSequenceFunctions();
+  WrapStatementList();
+  WrapChannelList();
+  WrapNotify();
+  WrapSnapshotExport();
+}
+
+// EXECUTE needs its statement before it runs, to describe the result.
+void AfterAnalysis(Query* query) {
+  if (!IsPooled()) {
+    return;
+  }
+  NoteAnalysis();
+  const char* name = CurrentClient() != 0 ? ExecutedStatement(query->utilityStmt) : nullptr;
+  const PreparedStatement* local = name != nullptr ? FetchPreparedStatement(name, false) : nullptr;
+  if (local != nullptr && !local->from_sql) {
+    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_PSTATEMENT),
+                    errmsg("prepared statement \"%s\" does not exist", name)));
+  } else if (name != nullptr && local == nullptr) {
+    PinOrRedirect("PREPARE", false);
+    AdoptStatement(name);
+  }
+}
 
 // Without the extension, the owner of the database may have made a function of that name.
 void BeforePlan(const char* sql) {
@@ -234,12 +262,15 @@ void BeforeQuery(const QueryDesc* query, bool writes) {
   RefuseIfDoomed();
   if (writes) {
     RefuseWriteOfReader();
-    NoteSequenceUse();  // identity columns call no function
+    NoteWrite();
+  }
+  if (IsMovingReader() && !QueryAllowsMove()) {
+    BeforeTie();
   }
   if (g_purpose == Purpose::kReadOnly) {
     XactReadOnly = true;
   } else if (g_purpose == Purpose::kReadAttempt) {
-    if (ReadsForeignTable(query->plannedstmt)) {
+    if (ReadsWhatDiffersOnStandby(query->plannedstmt)) {
       Redirect();
     }
     const double threshold = shmem::RouterMemory().olap_cost_threshold.load();
@@ -257,60 +288,73 @@ void BeforeFunction(Oid function) {
   // An instance calls a function of its own in place of nextval().
   if (g_purpose == Purpose::kInstance || function == F_NEXTVAL ||
       function == F_SETVAL_REGCLASS_INT8 || function == F_SETVAL_REGCLASS_INT8_BOOL) {
-    NoteSequenceUse();
-  } else if (function == F_SETSEED) {
-    PinOrRedirect("setseed()");
+    NoteWrite();
   }
-  const bool built_in = function < FirstNormalObjectId;
-  if (built_in && !MayRedirect() && guc::router_pin_functions[0] == '\0') {
+  if (IsStatefulBuiltin(function)) {
+    PinOrRedirect("a function that may keep state", true);
+  } else if (TakesSessionLock(function)) {
+    MayRedirect() ? Redirect() : AnnouncePin("an advisory lock");
+  }
+  if (function >= FirstNormalObjectId) {
+    NoteActivity(Activity::kAnything);
+  } else if (!MayRedirect() && guc::router_pin_functions[0] == '\0') {
     return;
   }
-  HeapTuple tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-  if (!HeapTupleIsValid(tuple)) {
-    return;
-  }
-  const auto* row = reinterpret_cast<Form_pg_proc>(GETSTRUCT(tuple));
-  const std::string_view name = NameStr(row->proname);
-  const bool pins = !KeepsNoState(row->prolang) || IsPinFunction(name);
-  const bool unfit_for_reader =
-      row->provolatile == PROVOLATILE_VOLATILE
-          ? !built_in || std::count(kHarmlessFunctions.begin(), kHarmlessFunctions.end(), name) == 0
-          : built_in && (name.starts_with("pg_stat_get_") || name == "pg_backend_pid");
-  const bool needs_primary =
-      g_purpose == Purpose::kInstance ? IsUnfitForInstance(name) : unfit_for_reader;
-  ReleaseSysCache(tuple);
-  if (pins) {
-    PinOrRedirect("a function that may keep state");
-  } else if (needs_primary && MayRedirect()) {
+  const FunctionTraits traits = TraitsOf(function);
+  NoteUserFunction(traits);
+  if (MayRedirect() &&
+      (g_purpose == Purpose::kInstance ? traits.unfit_for_instance : traits.unfit_for_reader)) {
     Redirect();
   }
 }
 
+// Triggers, and the functions of types and indexes, pass no other hook.
+bool WatchesFunction(Oid function) {
+  if (function < FirstNormalObjectId) {
+    return IsReplacedBuiltin(function);
+  }
+  if (IsPooled()) {
+    NoteActivity(Activity::kAnything);
+    NoteUserFunction({.keeps_state = TraitsOf(function).keeps_state});
+  }
+  return false;
+}
+
 bool BeforeUtility(Node* statement) {
-  if (NeedsDatabaseAlone(statement) && IsUnderPostmaster && !IsBinaryUpgrade) {
+  if (!g_on_member || !IsUnderPostmaster) {
+    return false;
+  }
+  if (NeedsDatabaseAlone(statement) && !IsBinaryUpgrade) {
     shmem::RouterMemory().vacate.fetch_add(1);
     shmem::WakeControlSessions();
   }
-  if (!IsPooled() || EndsTransaction(statement)) {
-    return false;
+  NoteSharedEffects(statement);
+  if (const bool imported = ImportRoutedSnapshot(statement); imported || !IsPooled()) {
+    return imported;
   }
-  RefuseIfDoomed();
-  if (RunRouterStatement(statement)) {
-    return true;
+  const bool ends = EndsTransaction(statement);
+  if (!ends) {
+    RefuseIfDoomed();
+  }
+  if (IsMovingReader() && !RecordForMove(statement)) {
+    BeforeTie();
+  }
+  if (!IsA(statement, TransactionStmt)) {
+    NoteActivity(Activity::kAnything);
+  }
+  if (ends || RunRouterStatement(statement)) {
+    return !ends;
   }
   if (GetCommandLogLevel(statement) != LOGSTMT_ALL && !IsA(statement, ExplainStmt)) {
     RefuseWriteOfReader();
-    NoteSequenceUse();
+    NoteWrite();
   }
   if (g_purpose == Purpose::kReadOnly) {
     XactReadOnly = true;
-  } else if ((g_purpose == Purpose::kReadAttempt && !RunsOnStandby(statement)) ||
-             (MayRedirect() && OutlivesTransaction(statement))) {
+  } else if (g_purpose == Purpose::kReadAttempt && !RunsOnStandby(statement)) {
     Redirect();
   }
-  if (g_purpose != Purpose::kReadAttempt) {
-    NoteUtility(statement);
-  }
+  NotePins(statement);
   return false;
 }
 
@@ -320,13 +364,22 @@ void AfterUtility(Node* statement) {
   }
   if (IsA(statement, DeallocateStmt)) {
     ReportDeallocation(castNode(DeallocateStmt, statement)->name);
+  } else if (IsA(statement, UnlistenStmt)) {
+    Unlisten(castNode(UnlistenStmt, statement)->conditionname);
   } else if (IsA(statement, DiscardStmt) &&
              castNode(DiscardStmt, statement)->target == DISCARD_ALL) {
     ReportDeallocation(nullptr);
+    NoteSetting(nullptr, false);
+    Unlisten(nullptr);
   }
 }
 
 void BeforeCommit(bool has_changes) {
+  if (g_prepares) {
+    RefusePrepareWithChannels();
+  }
+  SubscribeToNewChannels();
+  AdmitNotifications();
   if (!IsPooled()) {
     return;
   }
@@ -336,13 +389,73 @@ void BeforeCommit(bool has_changes) {
     return;
   }
   RefuseWriteOfReader();
-  g_committed = true;
+  if (CurrentClient() != 0) {
+    NoteLastSequence();
+  }
   Oid temporary_schema = InvalidOid;
   Oid toast_schema = InvalidOid;
   GetTempNamespaceState(&temporary_schema, &toast_schema);
   if (OidIsValid(temporary_schema)) {
     RecheckPins();
   }
+  if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0) {
+    AnnouncePin("a temporary object");
+  }
+  g_committed = true;
+}
+
+void DecideCommit() {
+  if (TransactionIdIsValid(GetTopTransactionIdIfAny())) {
+    BeginCommit();
+  }
+}
+
+void EndTransaction(XactEvent event) {
+  g_doomed = g_doomed && event != XACT_EVENT_ABORT;
+  g_prepares = false;
+  EndCommit();
+  EndNotifications();
+  EndChannelChanges(event == XACT_EVENT_COMMIT);
+  EndRecordForMove();
+}
+
+void OnSubtransaction(SubXactEvent event) {
+  if (event != SUBXACT_EVENT_ABORT_SUB) {
+    return;
+  }
+  AbortChannelChangesOfSubtransaction();
+  // A function has caught an error, which the primary might not have raised.
+  if (g_purpose == Purpose::kReadAttempt && error_context_stack != nullptr && !g_redirected) {
+    ReportRedirect(Workload::kAuto);
+  }
+}
+
+void OnLogMessage(const ErrorData* message) {
+  if (message->sqlerrcode == ERRCODE_TOO_MANY_CONNECTIONS && message->elevel == FATAL &&
+      MyProc != nullptr) {
+    NoteRefusedLogin();
+  }
+}
+
+void NoteDrawnValue(Oid sequence, int64 value) {
+  if (CurrentClient() != 0) {
+    EnterDrawnValue(sequence, value);
+  }
+}
+
+void BeforeResult() {
+  if (g_redirected) {
+    RefuseIfDoomed();
+  }
+}
+
+void RefuseAsBehind() {
+  g_redirected = true;
+  Report(Topic::kBehind, uint64_t{0});
+}
+
+void CancelNextRequest() {
+  g_cancelled = true;
 }
 
 void BeforeRefusalOfInstance() {
@@ -354,6 +467,9 @@ void BeforeRefusalOfInstance() {
 // What PostgreSQL itself refuses on a standby.
 void BeforeError(std::string_view error) {
   using namespace std::string_view_literals;
+  if (g_purpose == Purpose::kReadOnly && IsTransactionBlock()) {
+    TieTransaction();  // a recorded statement may have failed
+  }
   if (g_purpose == Purpose::kInstance && MayRedirect() &&
       (error.find("\0C25006\0"sv) != error.npos || error.find("\0C0A000\0"sv) != error.npos)) {
     ReportRedirect(Workload::kAuto);
@@ -369,21 +485,7 @@ bool IsPooledWriter() {
 }
 
 void EndRequest() {
-  g_committed = g_ended_transaction = g_redirected = false;
+  g_committed = g_ended_transaction = g_redirected = g_cancelled = g_opaque = false;
 }
-
-void EndTransaction(XactEvent event) {
-  g_doomed = g_doomed && event != XACT_EVENT_ABORT;
-}
-
-void AfterAnalysis(Query* /*query*/) {}
-void DecideCommit() {}
-void OnSubtransaction(SubXactEvent /*event*/) {}
-void OnLogMessage(const ErrorData* /*message*/) {}
-bool WatchesFunction(Oid /*function*/) {
-  return false;
-}
-void NoteDrawnValue(Oid /*sequence*/, int64 /*value*/) {}
-void InstallSessionFunctions() {}
 
 }  // namespace pgquorum::router::server

@@ -1,5 +1,4 @@
-// What the hooks do for routers. In any other session each returns at once, but for
-// BeforeUtility().
+// What the hooks do for routers. Most return at once in any other session.
 #pragma once
 
 #include <string_view>
@@ -37,6 +36,11 @@ void BeforeRefusalOfInstance();
 // With the body of an ErrorResponse, and before each ReadyForQuery.
 void BeforeError(std::string_view error);
 void EndRequest();
+// Before a read attempt sends a row or completes a statement. Raises if it has been redirected.
+void BeforeResult();
+// Between requests: the next one fails before it reads anything.
+void RefuseAsBehind();
+void CancelNextRequest();
 // By a commit.
 bool RequestEndedTransaction();
 // A router opened this session to reach the primary.

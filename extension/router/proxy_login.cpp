@@ -19,7 +19,10 @@ extern "C" {
 
 #include "extension/member/admission.h"
 #include "extension/router/commit_marker.h"
+#include "extension/router/connection_budget.h"
 #include "extension/router/control_session.h"
+#include "extension/router/listener_session.h"
+#include "extension/router/login_defaults.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat_login.h"
@@ -70,20 +73,29 @@ void TakeLoginOption(Port& port) {
   proc_exit(0);
 }
 
+void RequireJudgedBoot() {
+  const bool needs_primary = g_purpose == Purpose::kReadWrite || g_purpose == Purpose::kListen;
+  if (g_login->boot_id != shmem::Attach()->boot.boot_id ||
+      (needs_primary && RecoveryInProgress())) {
+    RefuseRouter(ERRCODE_CANNOT_CONNECT_NOW, "the server has restarted");
+  }
+}
+
 void AdmitPooledSession(const char* role) {
   if (Status refusal = RefusalOfRole(g_login->role_oid, role); !refusal.ok()) {
     pg::ErrorText error;
     pg::FillErrorText(error, refusal);
     pg::Report(FATAL, error);
   }
-  shmem::TakeRouterSlot(shared::RouterSession::kPooled);
+  TakeRouterSlot(shared::RouterSession::kPooled);
   if (shmem::RouterMemory().paused.load()) {
     RefuseRouter(ERRCODE_CANNOT_CONNECT_NOW, "a switchover or restart is under way");
   }
-  if (g_login->boot_id != shmem::Attach()->boot.boot_id ||
-      (g_purpose == Purpose::kReadWrite && RecoveryInProgress())) {
-    RefuseRouter(ERRCODE_CANNOT_CONNECT_NOW, "the server has restarted");
+  RequireJudgedBoot();
+  if (ServesSessions() && RoutersOverrunServer()) {
+    RefuseRouter(ERRCODE_TOO_MANY_CONNECTIONS, "the remaining connections are for direct clients");
   }
+  NoteServerSettings();
   admission::CheckService(role);
   if (g_purpose == Purpose::kReadOnly) {
     SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_OVERRIDE);
@@ -155,6 +167,11 @@ bool AcceptProxyLogin(Port& port) {
   const char* role = kReplicatorRole;
   if (g_purpose == Purpose::kControl || g_purpose == Purpose::kOutcome) {
     PrepareControlSession(local || strcmp(port.peer_cn, root->boot.node_name.data) == 0);
+  } else if (g_purpose == Purpose::kListen) {
+    role = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);  // it needs no grant on the database
+    RequireJudgedBoot();
+    TakeRouterSlot(shared::RouterSession::kListener);
+    PrepareListenerSession();
   } else {
     role = GetUserNameFromId(g_login->role_oid, false);
     AdmitPooledSession(role);
@@ -168,12 +185,17 @@ bool AcceptProxyLogin(Port& port) {
   return true;
 }
 
+void TakeRouterSlot(shared::RouterSession kind) {
+  shmem::TakeRouterSlot(kind, g_login->router_node.value_or(0));
+}
+
 bool ServesSessions() {
   return g_login != nullptr && g_login->router_node.has_value();
 }
 
 void CheckProxyIdentity() {
-  if (GetAuthenticatedUserId() != g_login->role_oid || MyDatabaseId != g_login->database_oid) {
+  if ((g_purpose != Purpose::kListen && GetAuthenticatedUserId() != g_login->role_oid) ||
+      MyDatabaseId != g_login->database_oid) {
     ereport(FATAL, (errcode(ERRCODE_UNDEFINED_OBJECT),
                     errmsg("the role or database of this session has been dropped or renamed")));
   }

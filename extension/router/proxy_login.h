@@ -8,6 +8,10 @@
 
 struct Port;
 
+namespace pgquorum::shared {
+enum class RouterSession : uint32_t;
+}
+
 namespace pgquorum::router::server {
 
 // In ClientAuthentication_hook, after a successful authentication. False for any other login.
@@ -19,6 +23,9 @@ void CheckProxyIdentity();
 
 // The router is later than release 0.2.0, and knows router/session_control.h.
 bool ServesSessions();
+
+// Counts this process among the sessions of its router.
+void TakeRouterSlot(shared::RouterSession kind);
 
 // Empty in every session but a router's.
 extern std::optional<Purpose> g_purpose;

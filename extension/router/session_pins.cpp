@@ -10,7 +10,6 @@ extern "C" {
 
 #include "extension/hooks/events.h"
 #include "pgcommon/ask.h"
-#include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 
@@ -32,27 +31,42 @@ const char* g_lasting_pin = nullptr;
 char g_object_pin[64] = "";
 bool g_recheck = false;
 bool g_used_sequences = false;
+bool g_searching = false;
 
 void FindObjects() {
-  StartTransactionCommand();
-  XactIsoLevel = XACT_READ_COMMITTED;
   const char* found = pg::QueryAsSuperuser(kFindObjects);
   strlcpy(g_object_pin, found == nullptr ? "" : found, sizeof g_object_pin);
-  CommitTransactionCommand();
 }
 
 }  // namespace
 
+bool TryInOwnTransaction(void (*work)()) {
+  MemoryContext caller = CurrentMemoryContext;
+  const ErrorData* error = pg::Catch([work] {
+    StartTransactionCommand();
+    XactIsoLevel = XACT_READ_COMMITTED;
+    work();
+    CommitTransactionCommand();
+  });
+  if (error != nullptr) {
+    AbortCurrentTransaction();
+  }
+  MemoryContextSwitchTo(caller);
+  return error == nullptr;
+}
+
+bool IsSearchingPins() {
+  return g_searching;
+}
+
 const char* PinReason() {
   if (g_recheck) {
-    MemoryContext caller = CurrentMemoryContext;
-    pg::ErrorText ignored;
-    g_recheck = !pg::Attempt([] { return pg::Try(FindObjects); }, ignored);
+    g_searching = true;
+    g_recheck = !TryInOwnTransaction(FindObjects);
+    g_searching = false;
     if (g_recheck) {
-      AbortCurrentTransaction();
       strlcpy(g_object_pin, "state that could not be checked", sizeof g_object_pin);
     }
-    MemoryContextSwitchTo(caller);
   }
   if (g_lasting_pin != nullptr) {
     return g_lasting_pin;

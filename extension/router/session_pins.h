@@ -13,7 +13,14 @@ void PinForGood(const char* reason);
 // object.
 void RecheckPins();
 
-// Whether currval() or lastval() may have a value.
+// The search for pins must see the backend's own objects, not the client's.
+bool IsSearchingPins();
+
+// Between transactions. False: `work` has raised an error.
+bool TryInOwnTransaction(void (*work)());
+
+// For a router of release 0.2.0, which cannot carry them: whether currval() or lastval() may have a
+// value.
 bool UsedSequences();
 void NoteSequenceUse();
 void ForgetSequences();

@@ -11,12 +11,24 @@ extern "C" {
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
 }
 
 #include <utility>
 
 #include "extension/hooks/messages.h"
+#include "extension/router/client_identity.h"
+#include "extension/router/connection_budget.h"
 #include "extension/router/control_session.h"
+#include "extension/router/listener_session.h"
+#include "extension/router/login_defaults.h"
+#include "extension/router/read_order.h"
+#include "extension/router/session_channels.h"
+#include "extension/router/session_sequences.h"
+#include "extension/router/session_switch.h"
+#include "extension/router/shared_plans.h"
+#include "extension/router/transaction_move.h"
+#include "pgcommon/router_memory.h"
 #include "extension/router/outcome_session.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/session_pins.h"
@@ -28,6 +40,17 @@ namespace pgquorum::router::server {
 namespace {
 
 XLogRecPtr g_reported_site_commit = InvalidXLogRecPtr;
+WalPosition g_reported_seen;
+SessionSettings g_reported_settings;
+Activity g_activity = Activity::kAnything;
+const char* g_announced_pin = nullptr;
+
+void ReportSeen() {
+  const SeenCommits seen = VisibleCommits();
+  if (std::exchange(g_reported_seen, seen.position) != seen.position) {
+    Report(Topic::kSeen, seen);
+  }
+}
 
 void ReportCommit() {
   static XLogRecPtr reported = InvalidXLogRecPtr;
@@ -55,10 +78,16 @@ void ReportState(const char* pin) {
   pg::Boundary([pin] {
     static std::optional<SessionState> reported;
     static SessionState state;
-    const char* setting_pin = CollectSettings(state.settings);
-    state.pin = pin != nullptr ? pin : setting_pin;
+    if (g_activity != Activity::kReads) {
+      CollectSettings(g_reported_settings);
+      state.settings = g_reported_settings.values;
+      if (ServesSessions()) {
+        state.extras = SessionExtras{g_reported_settings.custom_names, guc::router_replay};
+      }
+    }
+    state.pin = pin != nullptr ? pin : g_reported_settings.pin;
     state.pin_is_setting = pin == nullptr && !state.pin.empty();
-    state.used_sequences = UsedSequences();
+    state.used_sequences = UsedSequences() && !ServesSessions();
     state.read_from_leader = guc::read_from_leader;
     state.read_your_writes = static_cast<ReadYourWrites>(guc::read_your_writes);
     state.workload = static_cast<Workload>(guc::workload);
@@ -69,48 +98,100 @@ void ReportState(const char* pin) {
     state.idle_timeout_ms = IdleSessionTimeout;
     if (reported != state) {
       reported = state;
+      shmem::OwnRouterSlot().pinned = !state.pin.empty();
       SendToRouter(ControlBody(Topic::kSessionState, state));
     }
   });
 }
 
+void EndLogin() {
+  if (g_purpose == Purpose::kControl) {
+    RunControlSession();
+  } else if (g_purpose == Purpose::kOutcome) {
+    RunOutcomeSession();
+  }
+  CheckProxyIdentity();
+  if (g_purpose == Purpose::kListen) {
+    RunListenerSession();
+  }
+  if (ServesSessions()) {
+    AdoptClientDefaults();
+  }
+  NoteLoginSettings();
+  WatchCompiledFunctions();
+}
+
+void ReportIdleSession() {
+  // The router applies it to its client; an idle pooled backend must stay.
+  if (IdleSessionTimeout > 0) {
+    disable_timeout(IDLE_SESSION_TIMEOUT, false);
+  }
+  static TimestampTz reloaded_at = 0;
+  if (std::exchange(reloaded_at, PgReloadTime) != PgReloadTime) {
+    NoteActivity(Activity::kAnything);
+  }
+  if (CurrentClient() != 0 && g_activity != Activity::kReads &&
+      !IsReader(g_purpose.value_or(Purpose::kReadOnly))) {
+    ReportSequences();
+  }
+  if (IsPooledWriter()) {
+    ReportChannels();
+  }
+  ReportState(PinReason());
+  g_activity = Activity::kReads;
+  g_announced_pin = nullptr;
+}
+
 void BeforeReady(char transaction_status) {
   static bool started = false;
   if (!std::exchange(started, true)) {
-    if (g_purpose == Purpose::kControl) {
-      RunControlSession();
-    } else if (g_purpose == Purpose::kOutcome) {
-      RunOutcomeSession();
-    }
-    CheckProxyIdentity();
-    NoteLoginSettings();
+    EndLogin();
   }
+  const bool chained = transaction_status != 'I' && RequestEndedTransaction();
+  EndRequest();
   ReportCommit();
   ReportSiteProgress();
   if (transaction_status == 'I') {
-    // The router applies it to its client; an idle pooled backend must stay.
-    if (IdleSessionTimeout > 0) {
-      disable_timeout(IDLE_SESSION_TIMEOUT, false);
-    }
-    ReportState(PinReason());
-  } else if (RequestEndedTransaction()) {
+    ReportIdleSession();
+  } else if (chained) {
     // The router has not seen the session between the two, and could not restore it.
     ReportState("a chained transaction");
   }
+  if (CurrentClient() != 0 && (transaction_status == 'I' || !IsPooledWriter())) {
+    ReportSeen();
+  }
+  if (CurrentClient() != 0 && transaction_status == 'T' && g_purpose && IsReader(*g_purpose)) {
+    ReportResumption();
+  }
+}
+
+void ReportParseContext() {
+  static SessionSettings settings;
+  if (g_activity != Activity::kReads) {
+    CollectSettings(settings);
+  }
+  const std::string& values =
+      (g_activity != Activity::kReads ? settings : g_reported_settings).values;
+  Report(Topic::kParseContext,
+         ParseContext{std::hash<std::string>()(values), GetCurrentStatementStartTimestamp()});
 }
 
 int PutWatchedMessage(char type, const char* body, size_t size) {
   if (type == 'Z') {
     BeforeReady(body[0]);
-    EndRequest();
   } else if (type == 'E') {
     BeforeError({body, size});
   } else if (type == 't') {
-    pg::Boundary([] {
-      std::string settings;
-      CollectSettings(settings);
-      SendToRouter(ControlBody(Topic::kParseContext, uint64_t{std::hash<std::string>()(settings)}));
-    });
+    ReportParseContext();
+  } else if (type == '3' && ServesSessions() && RunCommand()) {
+    return 0;
+  } else if (type == '3' && shmem::OwnRouterSlot().pinned) {
+    RecheckPins();
+  } else if (type == 'A' && g_purpose == Purpose::kListen) {
+    PassNotification({body, size});
+    return 0;
+  } else if (g_purpose == Purpose::kReadAttempt && strchr("DdCs", type) != nullptr) {
+    BeforeResult();
   }
   const int result = hooks::PassMessage(hooks::MessageFilter::kRouter, type, body, size);
   // The next client's request is on its way, and must not run with the last one's settings.
@@ -128,16 +209,33 @@ void WatchMessages() {
   hooks::FilterMessages(hooks::MessageFilter::kRouter, PutWatchedMessage);
 }
 
-void SendToRouter(std::string_view body) {
-  hooks::PassMessage(hooks::MessageFilter::kRouter, kControlMessage, body.data(), body.size());
+void NoteActivity(Activity activity) {
+  g_activity = std::max(g_activity, activity);
+}
+
+void AnnouncePin(const char* reason) {
+  if (g_announced_pin != nullptr) {
+    return;
+  }
+  if (CurrentClient() != 0) {
+    AdmitLastingUse();
+  }
+  NoteActivity(Activity::kChangesSession);
+  ReportState(g_announced_pin = reason);
+}
+
+const SessionSettings& ReportedSettings() {
+  return g_reported_settings;
 }
 
 bool SessionChangedSinceReport() {
-  return false;
+  return g_activity == Activity::kChangesSession || ChannelsChange() ||
+         (g_activity == Activity::kAnything && TransactionSetsSettings());
 }
 
-void RestoreSiteCommit(uint64_t lsn) {
-  g_reported_site_commit = replication::ProgressOfSession().last_commit = lsn;
+void RestorePositions(uint64_t site_commit) {
+  g_reported_site_commit = replication::ProgressOfSession().last_commit = site_commit;
+  g_reported_seen = {};
 }
 
 WalPosition CurrentPosition() {

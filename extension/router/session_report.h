@@ -2,23 +2,34 @@
 // adds to its answers.
 #pragma once
 
-#include <string_view>
-
-#include "router/control.h"
+#include "extension/router/router_channel.h"
+#include "extension/router/session_settings.h"
 
 namespace pgquorum::router::server {
 
 // Puts this module between the backend and its socket.
 void WatchMessages();
 
-// `body` begins with a Topic.
-void SendToRouter(std::string_view body);
+// What the client has done since the last report. After mere reads with built-in functions, that
+// report still holds.
+enum class Activity : uint8_t {
+  kReads,
+  kWrites,
+  kAnything,
+  kChangesSession,  // for certain
+};
+void NoteActivity(Activity activity);
+// The router must know before the client sees a result, in case this backend is lost. Raises if too
+// many clients are pinned. `reason` is a literal.
+void AnnouncePin(const char* reason);
+
+const SessionSettings& ReportedSettings();
 
 // At pre-commit: the commit may leave state that the router does not know yet.
 bool SessionChangedSinceReport();
 
 // Of the client that the session serves from now on, as Topic::kSiteCommit has reported it.
-void RestoreSiteCommit(uint64_t lsn);
+void RestorePositions(uint64_t site_commit);
 
 // What a standby has replayed, or a primary has flushed.
 WalPosition CurrentPosition();

@@ -5,7 +5,6 @@
 #include <charconv>
 #include <string_view>
 
-#include "base/text_codes.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -14,9 +13,7 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
-#include "extension/router/session_pins.h"
-#include "extension/router/session_report.h"
-#include "pgcommon/boundary.h"
+#include "extension/router/custom_settings.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/setting_transfer.h"
@@ -34,6 +31,26 @@ template <typename Record>
 auto CurrentValue(const config_generic* setting) {
   return *reinterpret_cast<const Record*>(setting)->variable;
 }
+
+bool IsIdentitySetting(std::string_view name) {
+  return name == kIdentitySettings[0] || name == kIdentitySettings[1];
+}
+
+void Set(const char* name, const char* value) {
+  set_config_option(name, value, superuser() ? PGC_SUSET : PGC_USERSET, PGC_S_SESSION,
+                    GUC_ACTION_SET, true, 0, false);
+}
+
+// `only` is one of kIdentitySettings, or null for all others.
+void SetFrom(std::string_view settings, const char* only) {
+  ForEachSetting(settings, [only](const char* name, const char* value) {
+    if (only == nullptr ? !IsIdentitySetting(name) : strcmp(name, only) == 0) {
+      Set(pg::LocalName(name), value);
+    }
+  });
+}
+
+}  // namespace
 
 void AppendValue(std::string& text, config_generic* setting) {
   if (setting->vartype == PGC_BOOL) {
@@ -53,40 +70,23 @@ void AppendValue(std::string& text, config_generic* setting) {
   }
 }
 
-bool IsIdentitySetting(std::string_view name) {
-  return name == kIdentitySettings[0] || name == kIdentitySettings[1];
-}
-
-void Set(const char* name, const char* value, GucSource source = PGC_S_SESSION) {
-  set_config_option(name, value, superuser() ? PGC_SUSET : PGC_USERSET, source, GUC_ACTION_SET,
-                    true, 0, false);
-}
-
-// `only` is one of kIdentitySettings, or null for all others.
-void SetFrom(std::string_view settings, const char* only) {
-  for (const char* name = settings.data(); name < settings.data() + settings.size();) {
-    const char* value = name + strlen(name) + 1;
-    if (only == nullptr ? !IsIdentitySetting(name) : strcmp(name, only) == 0) {
-      Set(pg::LocalName(name), value);
-    }
-    name = value + strlen(value) + 1;
-  }
-}
-
-}  // namespace
-
 void NoteLoginSettings() {
   g_login_user = GetUserId();
   g_login_application_name = MemoryContextStrdup(TopMemoryContext, application_name);
 }
 
-const char* CollectSettings(std::string& settings) {
+void CollectSettings(SessionSettings& collected) {
+  auto& [settings, custom_names, pin] = collected;
   settings.clear();
-  const char* pin = guc::router_pin ? "router_pin" : "";
+  custom_names.clear();
+  pin = guc::router_pin ? "router_pin" : "";
   int count = 0;
   config_generic** all = compat::AllSettings(&count);
   for (int i = 0; i < count; ++i) {
     config_generic* setting = all[i];
+    if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0 && IsOwnCustomSetting(*setting)) {
+      custom_names.append(setting->name).push_back('\0');
+    }
     if (setting->source != PGC_S_SESSION) [[likely]] {
       continue;
     }
@@ -103,43 +103,39 @@ const char* CollectSettings(std::string& settings) {
       settings.push_back('\0');
     }
   }
-  return pin;
 }
 
-void RestoreSettings(const char* hex) {
-  static SessionRestore restore;  // static: the calls below may raise
-  pg::Boundary([hex] {
-    std::optional<SessionRestore> given = DecodeRestore(FromHex(hex).value_or(""));
-    // Each name and each value is terminated.
-    if (!given || std::count(given->settings.begin(), given->settings.end(), '\0') % 2 != 0 ||
-        !(given->settings.empty() || given->settings.ends_with('\0'))) {
-      return Status::Error("22023", std::string(kStateSetting) + " is set only by the router");
-    }
-    restore = std::move(*given);
-    return Status::Ok();
+bool TransactionSetsSettings() {
+  int count = 0;
+  config_generic** all = compat::AllSettings(&count);
+  return std::any_of(all, all + count, [](const config_generic* setting) {
+    return setting->stack != nullptr &&
+           (setting->stack->state == GUC_SET || setting->stack->state == GUC_SET_LOCAL) &&
+           ((setting->flags & GUC_NO_RESET_ALL) == 0 || IsIdentitySetting(setting->name));
   });
+}
+
+void RestoreSettings(const std::string& values) {
+  if (std::ranges::count(values, '\0') % 2 != 0 || !(values.empty() || values.ends_with('\0'))) {
+    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid list of settings")));
+  }
   for (const char* name : kIdentitySettings) {
     Set(name, nullptr);
   }
   ResetAllOptions();
-  Set("application_name",
-      restore.application_name ? restore.application_name->c_str() : g_login_application_name,
-      PGC_S_CLIENT);
-  SetFrom(restore.settings, nullptr);
+  SetFrom(values, nullptr);
   for (const char* name : kIdentitySettings) {
-    SetFrom(restore.settings, name);
-  }
-  if (restore.site_commit) {
-    RestoreSiteCommit(*restore.site_commit);
-  }
-  if (!restore.keep_sequences) {
-    ForgetSequences();
+    SetFrom(values, name);
   }
 }
 
-bool IsRestoreStatement(const char* sql) {
-  const std::string_view text = sql == nullptr ? "" : sql;
-  return text.starts_with("SET ") && text.substr(4).starts_with(kStateSetting);
+void RestoreApplicationName(const std::optional<std::string>& name) {
+  static std::optional<std::string> restored;
+  if (restored != name) {
+    restored = name;
+    SetConfigOption("application_name", name ? name->c_str() : g_login_application_name,
+                    PGC_USERSET, PGC_S_CLIENT);
+  }
 }
 
 }  // namespace pgquorum::router::server

@@ -1,22 +1,42 @@
 // Moves a client's settings from one pooled backend to another.
 #pragma once
 
+#include <cstring>
+#include <optional>
 #include <string>
+#include <string_view>
 
-#include "router/control.h"
+struct config_generic;
 
 namespace pgquorum::router::server {
+
+struct SessionSettings {
+  std::string values;        // as in SessionState::settings
+  std::string custom_names;  // as in SessionExtras
+  const char* pin = "";      // why they pin the session
+};
 
 // Before the session's first statement.
 void NoteLoginSettings();
 
-// As in SessionState::settings. Returns why they pin the session, or "". Raises no error.
-const char* CollectSettings(std::string& settings);
+// Raises no error.
+void CollectSettings(SessionSettings& settings);
+void AppendValue(std::string& text, ::config_generic* setting);
+// Whether a setting would outlast the commit of this transaction.
+bool TransactionSetsSettings();
 
-// Replaces the session's settings by those of a SessionRestore, with the rights of its role.
-void RestoreSettings(const char* hex);
+// In a transaction, and with the rights of the session's role.
+void RestoreSettings(const std::string& values);
+// The one of the client's start-up packet, to which RESET returns.
+void RestoreApplicationName(const std::optional<std::string>& name);
 
-// `sql` may be null.
-bool IsRestoreStatement(const char* sql);
+template <typename Visit>
+void ForEachSetting(std::string_view values, Visit visit) {
+  for (const char* name = values.data(); name < values.data() + values.size();) {
+    const char* value = name + strlen(name) + 1;
+    visit(name, value);
+    name = value + strlen(value) + 1;
+  }
+}
 
 }  // namespace pgquorum::router::server

@@ -2,6 +2,7 @@
 
 #include "base/text_codes.h"
 #include "router/balancer.h"
+#include "router/session_control.h"
 #include "router/query_class.h"
 #include "router/scram.h"
 #include "router/sim/network.h"
@@ -20,13 +21,13 @@ TEST(TextCodes, MatchTheVectorsOfRfc4648) {
   EXPECT_FALSE(FromHex("666") || FromHex("6g") || FromBase64("Z") || FromBase64("Z=g="));
 }
 
-TEST(SessionRestore, OneOfAnEarlierRouterLeavesTheSiteCommitAlone) {
-  const std::string bytes = Encode(SessionRestore{"", "app", true, 7});
-  EXPECT_EQ(DecodeRestore(bytes).value_or(SessionRestore()).site_commit, 7U);
-  const std::string earlier = bytes.substr(0, bytes.size() - Encode(std::optional(7)).size());
-  const SessionRestore restore = DecodeRestore(earlier).value_or(SessionRestore());
-  EXPECT_TRUE(restore.keep_sequences && !restore.site_commit);
-  EXPECT_FALSE(DecodeRestore(""));
+TEST(Codec, AnAppendedFieldIsAbsentForAnEarlierRelease) {
+  const std::string released = Encode(uint64_t{7});
+  const std::string present = Encode(ParseContext{7, 9});
+  EXPECT_EQ(Encode(ParseContext{7}), released);
+  EXPECT_FALSE(Decode<ParseContext>(released).value_or(ParseContext{0, 1}).time);
+  EXPECT_EQ(Decode<ParseContext>(present).value_or(ParseContext()).time.value_or(0), 9);
+  EXPECT_EQ(Decode<uint64_t>(present), 7U);
 }
 
 TEST(QueryClass, ReadsAreKnownByTheirFirstWords) {

@@ -73,6 +73,16 @@ bool AnyPooledBackend() {
   return !std::ranges::all_of(shmem::RouterSessions(RouterSession::kPooled), WaitsForCommand);
 }
 
+bool SealNotifications(bool sealed) {
+  const auto listeners =
+      sealed ? shmem::RouterSessions(RouterSession::kListener) : std::vector<uint32_t>();
+  if ((!sealed || !listeners.empty()) && shmem::RouterMemory().sealing.exchange(sealed) != sealed) {
+    shmem::WakeControlSessions();
+  }
+  return std::ranges::all_of(
+      listeners, [](uint32_t process) { return shmem::RouterSlots()[process].sealed.load(); });
+}
+
 std::vector<std::string> RouterCommandLine() {
   const shared::Boot& boot = shmem::Attach()->boot;
   return {std::filesystem::path(my_exec_path).replace_filename("pgquorum-router"),

@@ -19,6 +19,8 @@ bool AnyRouterConnected();
 bool OwnRouterConnected();
 // Without those that wait for a command: a switchover does not wait for its caller.
 bool AnyPooledBackend();
+// Stops notifications, if a router listens, or allows them again. True: no router lacks any.
+bool SealNotifications(bool sealed);
 
 // The program and its arguments (router/program/options.h).
 std::vector<std::string> RouterCommandLine();

@@ -36,6 +36,7 @@ class RouterPause : public Task {
  private:
   // If the restart fails, the routers come back after this.
   static constexpr TimeNs kRestartGrace = 10'000 * kMs;
+  static constexpr TimeNs kSealTimeout = 2000 * kMs;
 
   // Only a pause that was in force before this step has kept new backends out.
   bool MustWait(const NodeState& state, TimeNs paused_at) const {
@@ -51,7 +52,9 @@ class RouterPause : public Task {
     const failover::FailoverRequest* request = state.cluster.PendingRequest();
     const bool draining = request != nullptr && request->draining && !request->epoch &&
                           state.cluster.appointment().node == state.self;
-    server.SetRoutersBusy(draining && MustWait(state, switchover_at_));
+    const bool pools_busy = draining && MustWait(state, switchover_at_);
+    const bool listeners_busy = StepSeal(state, !pools_busy);
+    server.SetRoutersBusy(pools_busy || (draining && listeners_busy));
     if (!draining || !failover::TargetKeepsUp(state.cluster, state.peers, *request)) {
       // Behind a closed gate it lasts until the server restarts.
       switchover_at_ = server.facts().gate_open ? 0 : switchover_at_;
@@ -59,6 +62,16 @@ class RouterPause : public Task {
       switchover_at_ = state.Now();
     }
     return draining;
+  }
+
+  // After the last routed transaction, the routers get the last notifications. True: not yet.
+  bool StepSeal(const NodeState& state, bool drained) {
+    if (switchover_at_ == 0) {
+      seal_at_ = 0;
+    } else if (seal_at_ == 0 && drained) {
+      seal_at_ = state.Now();
+    }
+    return !SealNotifications(seal_at_ != 0) && state.Now() < seal_at_ + kSealTimeout;
   }
 
   void StepRestart(const NodeState& state) {
@@ -77,6 +90,7 @@ class RouterPause : public Task {
 
   TimeNs switchover_at_ = 0;  // when each pause began; 0: it has not
   TimeNs restart_at_ = 0;
+  TimeNs seal_at_ = 0;
   TimeNs restarted_at_ = 0;
   std::function<void()> restart_;
 };

@@ -15,6 +15,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
+#include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -22,6 +23,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/hooks/events.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
@@ -118,7 +120,7 @@ int64_t NextValue(Oid sequence, bool checks_privilege) {
   }
   WatchSequences();
   Engine& engine = Use();
-  return pg::Boundary([&]() -> Result<int64_t> {
+  const int64_t drawn = pg::Boundary([&]() -> Result<int64_t> {
     Result<int64_t> value = Draw(engine, sequence);
     if (value.ok()) {
       DrawnHere().values[sequence] = value.value();
@@ -126,6 +128,8 @@ int64_t NextValue(Oid sequence, bool checks_privilege) {
     }
     return value;
   });
+  hooks::Notify<&hooks::Handlers::drew_value>(sequence, drawn);
+  return drawn;
 }
 
 // Whether PostgreSQL's currval() or lastval() has a value. Only an error tells.
@@ -160,12 +164,12 @@ Datum CurrentValue(FunctionCallInfo fcinfo) {
   return Int64GetDatum(DrawnHere().values.at(sequence));
 }
 
-Datum LastValue(FunctionCallInfo fcinfo) {
+Datum LastValue(FunctionCallInfo /*fcinfo*/) {
   const Oid sequence = DrawnHere().last;
   if (!OidIsValid(sequence) || get_rel_relkind(sequence) != RELKIND_SEQUENCE ||
       PostgresDefines(lastval, InvalidOid)) {
     DrawnHere().last = InvalidOid;
-    return lastval(fcinfo);
+    return OidFunctionCall0(F_LASTVAL);  // a routed client may have brought a value
   }
   return DirectFunctionCall1(CurrentValue, ObjectIdGetDatum(sequence));
 }

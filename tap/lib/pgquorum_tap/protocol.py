@@ -59,6 +59,10 @@ class Client:
             self.greeting = self.ask(startup(**parameters))
             assert self.greeting[-1] == ("Z", b"I"), self.greeting
 
+    @property
+    def pid(self):
+        return int.from_bytes(dict(self.greeting)["K"][:4], "big")
+
     def send(self, *messages):
         self.socket.sendall(b"".join(messages))
 

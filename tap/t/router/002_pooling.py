@@ -12,7 +12,7 @@ SCHEMA = """CREATE ROLE app LOGIN; CREATE ROLE helper ROLE app; GRANT ALL ON SCH
 CREATE FUNCTION elevate() RETURNS text SECURITY DEFINER LANGUAGE sql AS $$ SELECT set_config('log_statement', 'ddl', false) $$;
 CREATE FUNCTION stateful() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';
 ALTER ROLE app SET pgquorum.router_pin_functions = 'stateful'"""
-STATE = ("SELECT nullif(current_setting('app.tenant', true), ''), current_user, current_setting('TimeZone'), "
+STATE = ("SELECT current_setting('app.tenant', true), current_user, current_setting('TimeZone'), "
          "current_setting('application_name'), current_setting('work_mem'), current_setting('random_page_cost')")
 TEXTS = (STATE, "SELECT 1 / 0", "SELECT generate_series(1, 3)", "SELEC", "DEALLOCATE ALL",
          "SELECT set_config('app.tenant', 'prepared', false)", "")
@@ -26,15 +26,15 @@ def pool_of_two(test):
 
 
 def pinned_by(cluster, client):
-    key = int.from_bytes(dict(client.greeting)["K"][:4], "big")
-    return cluster.value("SELECT pinned_by FROM system.router_clients WHERE client_id = %s", (key,), node="node1")
+    return cluster.value("SELECT pinned_by FROM system.router_clients WHERE client_id = %s", (client.pid,), node="node1")
 
 
 def random_statement(rng):
     number = rng.randrange(1, 9)
     return rng.choice((
         STATE, STATE, STATE, f"SET app.tenant = 't{number}'", f"SET TimeZone = 'Etc/GMT+{number}'", "SET ROLE helper",
-        "RESET ROLE",
+        "RESET ROLE", "SHOW app.tenant", "DEALLOCATE a", "EXECUTE b", "LISTEN news", "UNLISTEN *",
+        "SELECT pg_listening_channels()", "SELECT name, statement, from_sql FROM pg_prepared_statements ORDER BY 1",
         f"SELECT set_config('work_mem', '{number}MB', false)", f"SET random_page_cost = 1.{number}00000001", "RESET ALL",
         f"SET application_name = 'a{number}'", "RESET application_name", "DISCARD ALL", "DEALLOCATE ALL", "SELECT 1 / 0",
         f"SET app.tenant = 'gone{number}'; SELECT 1 / 0", f"BEGIN; SET LOCAL app.tenant = 'local'; {STATE}; COMMIT",
@@ -89,7 +89,7 @@ def random_scripts_answer_alike(_, cluster):
 def a_pin_lasts_until_its_cause_is_gone(_, cluster):
     client = cluster.client(user="app")
     for begin, reason, end in (
-            ("LISTEN news", "LISTEN", "UNLISTEN news"), ("PREPARE one AS SELECT 1", "PREPARE", "DEALLOCATE one"),
+            ("LISTEN news", None, "UNLISTEN news"), ("PREPARE one AS SELECT 1", "PREPARE", "DEALLOCATE one"),
             ("SELECT pg_advisory_lock(1)", "an advisory lock", "SELECT pg_advisory_unlock(1)"),
             ("DECLARE c CURSOR WITH HOLD FOR SELECT 1", "a cursor WITH HOLD", "CLOSE c"),
             ("CREATE TEMP TABLE t (n int)", "a temporary object", "DISCARD ALL"),
@@ -103,31 +103,19 @@ def a_pin_lasts_until_its_cause_is_gone(_, cluster):
     for statement in ("SELECT setseed(0.5)", "SELECT stateful()"):
         client = cluster.client(user="app")
         client.value(statement)
-        backend = client.value("DISCARD ALL") or client.value("SELECT pg_backend_pid()")
+        backend = client.value("DISCARD ALL") or cluster.value("SELECT backend_pid FROM system.router_clients "
+                                                               "WHERE client_id = %s", (client.pid,), node="node1")
         assert pinned_by(cluster, client)
         client.close()
-        wait_for(lambda pid=backend: not cluster.sql("SELECT 1 FROM pg_stat_activity WHERE pid = %s", (pid,)),
+        wait_for(lambda pid=backend: not cluster.sql("SELECT 1 FROM pg_stat_get_activity(%s)", (pid,)),
                  "its backend is closed")
 
 
 def pinned_clients_do_not_use_up_the_pool(_, cluster):
-    listeners = [cluster.client(user="app") for _ in range(4)]
-    for listener in listeners:
-        listener.value("LISTEN news")
-    cluster.client(user="app").value("NOTIFY news, 'hello'")
-    assert all(b"hello" in listener.read("A")[-1][1] for listener in listeners)
-
-
-def currval_is_right_or_fails(_, cluster):
-    first, second, holder = (cluster.client(user="app") for _ in range(3))
-    first.value("CREATE TABLE numbered (id int GENERATED ALWAYS AS IDENTITY)")
-    holder.value("BEGIN")
-    first.value("INSERT INTO numbered DEFAULT VALUES")
-    assert first.value("SELECT lastval()") == "1"
-    assert second.value("SELECT lastval()") == "55000"
-    second.value("INSERT INTO numbered DEFAULT VALUES")
-    assert first.value("SELECT lastval()") == "55000"
-    holder.close()
+    holders = [cluster.client(user="app") for _ in range(4)]
+    for number, holder in enumerate(holders):
+        assert holder.value(f"SELECT pg_try_advisory_lock({number})") == "t"
+    assert cluster.client(user="app").value("SELECT pg_try_advisory_lock(1)") == "f"
 
 
 def parallel_workers_follows_its_client(_, cluster):
@@ -184,7 +172,8 @@ def a_statement_whose_columns_changed_fails_on_every_backend(_, cluster):
     many = [parse(f"s{i}", f"SELECT {i}") for i in range(400)]
     old.ask(*many, SYNC)
     assert [("D", (str(i),)) in old.ask(bind(f"s{i}"), execute(), SYNC) for i in range(400)] == [True] * 400
-    assert int(old.value("SELECT count(*) FROM pg_prepared_statements")) <= 256
+    assert old.value("SELECT count(*) FROM pg_prepared_statements") == "400"
+    assert int(old.value("SELECT count(*) FROM pg_prepared_statements WHERE generic_plans > 0")) <= 256
 
 
 def copy_and_large_messages_stream(_, cluster):
@@ -273,7 +262,7 @@ def pgbench_and_pg_dump_work(_, cluster):
 
 
 main(random_scripts_answer_alike, a_pin_lasts_until_its_cause_is_gone, pinned_clients_do_not_use_up_the_pool,
-     currval_is_right_or_fails, parallel_workers_follows_its_client,
+     parallel_workers_follows_its_client,
      a_request_never_runs_with_another_clients_settings, a_literal_has_the_time_zone_of_its_own_client,
      the_unnamed_statement_of_another_client_is_out_of_reach, a_statement_whose_columns_changed_fails_on_every_backend,
      copy_and_large_messages_stream, a_cancel_reaches_its_session_through_any_router, a_full_pool_queues_and_then_refuses,

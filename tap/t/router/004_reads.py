@@ -2,15 +2,20 @@
 """Read/write splitting, the read port, balancing modes and workload policies. node1 is the primary."""
 import collections
 import contextlib
+import os
+import signal
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.metrics import await_metrics
-from pgquorum_tap.protocol import SYNC, bind, execute, parse, query
+from pgquorum_tap.protocol import FLUSH, SYNC, bind, execute, parse, query
 from pgquorum_tap.routing import Routed
 
 WHERE = "SELECT current_setting('port')"
 SCHEMA = """CREATE USER app; GRANT ALL ON SCHEMA public TO app; SET ROLE app;
 CREATE TABLE items (n int); CREATE UNLOGGED TABLE scratch AS SELECT 5 AS n; CREATE SEQUENCE counter;
+CREATE FUNCTION scratched() RETURNS int STABLE LANGUAGE plpgsql AS $$
+  BEGIN RETURN (TABLE scratch); EXCEPTION WHEN OTHERS THEN RETURN -1; END $$;
 CREATE FUNCTION quiet_insert() RETURNS int LANGUAGE plpgsql AS $$
   BEGIN INSERT INTO items VALUES (0); RETURN 1; EXCEPTION WHEN OTHERS THEN RETURN 0; END $$;
 CREATE FUNCTION hidden_insert() RETURNS int STABLE LANGUAGE plpgsql AS $$
@@ -50,7 +55,7 @@ def what_only_the_primary_can_do_runs_there_once(_, cluster):
             ("SELECT 1; INSERT INTO items VALUES (0)", "1", 1),
             ("WITH new AS (INSERT INTO items VALUES (0) RETURNING 4) TABLE new", "4", 1), ("TABLE scratch", "5", 0),
             ("SELECT n FROM items LIMIT 1 FOR UPDATE", "0", 0), ("SELECT nextval('counter')", "1", 0),
-            ("SELECT 1 / 0", "22012", 0),
+            ("SELECT 1 / 0", "22012", 0), ("SELECT scratched()", "5", 0), ("SELECT last_value FROM counter", "1", 0),
             ("SELECT pg_is_in_recovery()", "f", 0), ("BEGIN READ ONLY; SELECT pg_is_in_recovery(); COMMIT", "f", 0),
             ("SELECT pg_try_advisory_lock(1) AND current_setting('in_hot_standby') = 'off'", "t", 0)):
         client, before = reader(cluster), cluster.value("SELECT count(*) FROM items")
@@ -63,16 +68,38 @@ def what_only_the_primary_can_do_runs_there_once(_, cluster):
     assert [kind for kind, _ in answers] == list("12DC12CZ") and cluster.value("SELECT count(*) FROM items WHERE n = 7") == 1
 
 
-def a_read_only_transaction_is_retried_on_the_primary(_, cluster):
+def a_read_only_transaction_moves_to_the_primary(_, cluster):
     client = reader(cluster)
-    for first, expected in (("", "f"), ("SELECT 1", "40001"), ("SELECT 1", "f")):
-        client.value("BEGIN READ ONLY")
-        if first:
-            client.value(first)
-        assert client.value("SELECT pg_is_in_recovery()") == expected
-        assert expected != "f" or client.value("SHOW transaction_read_only") == "on"
-        client.value("ROLLBACK")
-    assert "node1" not in served_by(cluster, client, 4)
+    state = "SELECT concat_ws(' ', now(), current_setting('work_mem'), current_setting('transaction_read_only'))"
+    for ask in (lambda sql: client.ask(query(sql)), lambda sql: client.ask(parse("", sql), bind(""), execute(), SYNC)):
+        for mover in ("TABLE scratch", "SET CONSTRAINTS ALL DEFERRED", "DECLARE c CURSOR FOR TABLE items",
+                      "SELECT set_config('app.tenant', '7', true)", "SET LOCAL app.name = 'é'"):
+            wait_for(lambda: "node1" not in served_by(cluster, client, 2), "its reads are on standbys")
+            for sql in ("BEGIN READ ONLY", "SET LOCAL work_mem = '5MB' -- x", "SAVEPOINT a", "SET LOCAL work_mem = '6MB'"):
+                ask(sql)
+            before = client.value(state)
+            assert "E" not in dict(ask(mover)), mover
+            assert served_by(cluster, client) == {"node1": 1} and client.value(state) == before
+            assert client.value("ROLLBACK TO a; SHOW work_mem") == "5MB"
+            ask("COMMIT")
+    client.value("BEGIN READ ONLY; SELECT 1")
+    assert "E" not in dict(client.ask(parse("", "TABLE scratch"), bind(""), execute(), FLUSH, until="CE") + client.ask(SYNC))
+    assert client.value("SET TRANSACTION READ WRITE") == "25001"
+    client.value("ROLLBACK")
+    late = "SELECT CASE WHEN n < 500 THEN repeat('x', 1000) ELSE scratched()::text END FROM generate_series(1, 500) n"
+    assert client.value(late) == client.value("SELECT repeat('x', 100000); TABLE scratch") == "5"
+
+
+def a_snapshot_cannot_move(_, cluster):
+    client = reader(cluster)
+    begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
+    wait_for(lambda: "node1" not in served_by(cluster, client, sql=f"{begin}; {WHERE}") or client.value("END"), "it is split")
+    for expected in ("40001", "5"):
+        assert client.value("TABLE scratch") == expected
+        for sql in ("ROLLBACK", begin, "SELECT 1"):
+            client.value(sql)
+    client.value("ROLLBACK")
+    wait_for(lambda: "node1" not in served_by(cluster, client, 4), "its reads leave the primary again")
     assert len(client.ask(query("SELECT repeat('x', 1000) FROM generate_series(1, 500)"))) == 503
 
 
@@ -87,6 +114,80 @@ def clients_read_their_own_writes(_, cluster):
                 (writer, of_role, cluster.client("node2", user="app"), other, careless)]
         assert seen == ["2", "2", "2", "0", "0"], seen
     wait_for(lambda: "node1" not in served_by(cluster, writer), "its reads leave the primary again")
+
+
+def reads_never_go_back(_, cluster):
+    cluster.sql("CREATE TABLE tags (name text PRIMARY KEY); GRANT ALL ON tags TO app")
+    for commit in ("on", "off"):
+        client = reader(cluster)
+        with paused_replay(cluster):
+            cluster.sql(f"SET LOCAL synchronous_commit = {commit}; INSERT INTO tags VALUES ('{commit}')")
+            client.value(f"INSERT INTO tags VALUES ('{commit}') ON CONFLICT DO NOTHING")
+            assert [client.value(f"SELECT name FROM tags WHERE name = '{commit}'") for _ in range(4)] == [commit] * 4
+    client = reader(cluster)
+    with paused_replay(cluster):
+        cluster.sql("DELETE FROM tags")
+        cluster.sql("SELECT pg_wal_replay_resume()", node="node2")
+        wait_for(lambda: client.value("SELECT count(*) FROM tags") == "0", "one standby shows the change")
+        assert {client.value("SELECT count(*) FROM tags") for _ in range(8)} == {"0"}
+
+
+@contextlib.contextmanager
+def frozen(*pids):
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+def the_primary_shows_what_a_standby_has_shown(_, cluster):
+    client, writer = reader(cluster), cluster.client(direct=True)
+    count = "SELECT count(*) FROM items WHERE n = -1"
+    with contextlib.ExitStack() as until_thawed:
+        with paused_replay(cluster):
+            writer.send(query("SET synchronous_commit = remote_apply; INSERT INTO items VALUES (-1)"))
+            wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND pid = %s", (writer.pid,)),
+                     "the commit waits")
+            until_thawed.enter_context(frozen(writer.pid))
+        wait_for(lambda: client.value(count) == "1", "a standby shows the row")
+        assert cluster.value(count) == 0
+        client.send(query(f"SHOW port; {count}"))
+        wait_for(lambda: cluster.sql("SELECT 1 FROM system.router_clients WHERE client_id = %s AND node_id = 'node1'",
+                                     (client.pid,)), "the request waits at the primary")
+    assert ("D", ("1",)) in client.read()
+
+
+def vacuum_keeps_what_a_routed_read_needs(_, cluster):
+    cluster.sql("CREATE TABLE stock AS SELECT 1 AS n; GRANT ALL ON stock TO app")
+    cluster.sql("SELECT system.set_parameter('max_standby_streaming_delay', '0')")
+    report = reader(cluster, read=True)
+    wait_for(lambda: {report.value("SHOW max_standby_streaming_delay") for _ in range(4)} == {"0"}, "replay cancels at once")
+    assert report.value("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE stock") == "1"
+    cluster.sql("UPDATE stock SET n = 2")
+    cluster.sql("VACUUM stock")
+    cluster.sql("UPDATE stock SET n = 3")
+    for node in cluster.standbys():
+        wait_for(lambda n=node: cluster.value("TABLE stock", node=n) == 3, "the vacuum is replayed")
+    assert report.value("TABLE stock; COMMIT") == "1"
+    wait_for(lambda: cluster.value("SELECT bool_and(age(backend_xmin) < age((SELECT xmin FROM stock))) FROM pg_stat_activity "
+                                   "WHERE application_name = 'pgquorum router'"), "the hold moves on")
+    cluster.sql("SELECT system.set_parameter('max_standby_streaming_delay', '30s')")
+
+
+def a_parallel_dump_works_on_the_read_port(_, cluster):
+    exporter = reader(cluster, read=True)
+    snapshot = exporter.value("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()")
+    for node in cluster.data_nodes() * 2:
+        importer = cluster.client(node, read=True, user="app")
+        importer.value("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        assert importer.value(f"SET TRANSACTION SNAPSHOT '{snapshot}'; {WHERE}") == exporter.value(WHERE)
+        importer.close()
+    exporter.close()
+    run(bindir() / "pg_dump", "-Fd", "-j4", "--no-sync", "-n", "public", "-f", cluster.directory / "dump",
+        cluster.router_url("node2", user="app", read=True))
 
 
 def settings_keep_reads_on_the_primary(_, cluster):
@@ -204,7 +305,8 @@ def a_dying_standby_costs_no_answer(_, cluster):
         cluster.start(node)
 
 
-main(what_only_the_primary_can_do_runs_there_once, a_read_only_transaction_is_retried_on_the_primary,
-     clients_read_their_own_writes,
+main(what_only_the_primary_can_do_runs_there_once, a_read_only_transaction_moves_to_the_primary, a_snapshot_cannot_move,
+     clients_read_their_own_writes, reads_never_go_back, the_primary_shows_what_a_standby_has_shown,
+     vacuum_keeps_what_a_routed_read_needs, a_parallel_dump_works_on_the_read_port,
      settings_keep_reads_on_the_primary, the_read_port_only_reads, modes_share_the_reads, policies_choose_the_nodes,
      views_and_metrics_count_by_node, a_dying_standby_costs_no_answer, shared=splitting)

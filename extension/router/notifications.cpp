@@ -1,0 +1,143 @@
+#include "extension/router/notifications.h"
+
+#include "extension/router/builtins.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_database.h"
+#include "commands/async.h"
+#include "miscadmin.h"
+#include "port/pg_bswap.h"
+#include "storage/lmgr.h"
+#include "utils/fmgroids.h"
+}
+
+#include <cinttypes>
+#include <utility>
+
+#include "extension/hooks/messages.h"
+#include "extension/router/client_identity.h"
+#include "extension/router/router_channel.h"
+#include "pgcommon/router_memory.h"
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+// How long a new primary holds notifications for the routers' listeners.
+constexpr uint64_t kListenerGraceNs = 3'000'000'000;
+// Locks on "database 0". The server takes the first behind the write gate, where a wait would hold
+// up a switchover; the second stops known notifiers before it.
+constexpr uint16 kQueueLock = 0;
+constexpr uint16 kAdmissionLock = 1;
+
+bool g_notifies = false;
+
+// The queue has room only for a process id. So a routed sender first sends this, followed by its
+// id, and every receiver removes it.
+std::string_view SenderPrefix() {
+  static std::array<char, 32> prefix = {};
+  if (prefix[0] == '\0') {
+    snprintf(prefix.data(), prefix.size(), "pgquorum %" PRIx64 " ",
+             shmem::RouterMemory().sender_nonce);
+  }
+  return prefix.data();
+}
+
+int PutNotification(char type, const char* body, std::size_t size) {
+  // In network byte order. The notifications of a transaction come together.
+  static uint32_t sender_process = 0;
+  static uint32_t sender_id = 0;
+  if (type != 'A') {
+    return hooks::PassMessage(hooks::MessageFilter::kNotifications, type, body, size);
+  }
+  uint32_t process = 0;
+  memcpy(&process, body, sizeof process);
+  const char* payload = strchr(body + sizeof process, '\0') + 1;
+  if (std::exchange(sender_process, process) != process) {
+    sender_id = process;
+  }
+  if (std::string_view(payload).starts_with(SenderPrefix())) {
+    sender_id =
+        pg_hton32(static_cast<uint32_t>(strtoul(payload + SenderPrefix().size(), nullptr, 10)));
+    return 0;
+  }
+  static std::string changed;
+  changed.assign(body, size);
+  memcpy(changed.data(), &sender_id, sizeof sender_id);
+  return hooks::PassMessage(hooks::MessageFilter::kNotifications, type, changed.data(), size);
+}
+
+void RefuseNotifyInSwitchover() {
+  if (shmem::RouterMemory().sealing) {
+    ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                    errmsg("cannot send notifications while a switchover is under way"),
+                    errhint("Retry the transaction on the new primary.")));
+  }
+}
+
+bool AwaitsListener() {
+  return std::ranges::any_of(shmem::RouterSlots(), [](const shared::RouterSlot& slot) {
+    Demand demand;
+    return shmem::IsTaken(slot) && slot.demand.Read(demand) && demand.listens_elsewhere;
+  });
+}
+
+Datum NotifyAsClient(FunctionCallInfo fcinfo) {
+  BeforeNotify(PG_ARGISNULL(0) ? "" : TextDatumGetCString(PG_GETARG_DATUM(0)));
+  return pg_notify(fcinfo);
+}
+
+}  // namespace
+
+void BeforeNotify(const char* channel) {
+  g_notifies = IsUnderPostmaster && !RecoveryInProgress();
+  if (g_notifies && CurrentClient() != 0) {
+    Async_Notify(channel, psprintf("%s%u", SenderPrefix().data(), CurrentClient()));
+  }
+}
+
+void AdmitNotifications() {
+  if (!g_notifies) {
+    return;
+  }
+  std::atomic<uint64_t>& first_ns = shmem::RouterMemory().first_notify_ns;
+  uint64_t none = 0;
+  first_ns.compare_exchange_strong(none, shmem::BootTimeNs());
+  while (shmem::BootTimeNs() < first_ns + kListenerGraceNs && AwaitsListener()) {
+    Pause(2);
+  }
+  RefuseNotifyInSwitchover();
+  LockSharedObject(DatabaseRelationId, InvalidOid, kAdmissionLock, RowExclusiveLock);
+  RefuseNotifyInSwitchover();
+}
+
+void EndNotifications() {
+  if (std::exchange(g_notifies, false)) {
+    ++shmem::RouterMemory().notifying_commits;
+  }
+}
+
+void TranslateSenders() {
+  SenderPrefix();
+  hooks::FilterMessages(hooks::MessageFilter::kNotifications, PutNotification);
+}
+
+void BlockNotifications() {
+  StartTransactionCommand();
+  LockSharedObjectForSession(DatabaseRelationId, InvalidOid, kAdmissionLock, ShareLock);
+  LockSharedObjectForSession(DatabaseRelationId, InvalidOid, kQueueLock, ShareLock);
+  CommitTransactionCommand();
+}
+
+void UnblockNotifications() {
+  UnlockSharedObjectForSession(DatabaseRelationId, InvalidOid, kQueueLock, ShareLock);
+  UnlockSharedObjectForSession(DatabaseRelationId, InvalidOid, kAdmissionLock, ShareLock);
+}
+
+void WrapNotify() {
+  WrapBuiltin<NotifyAsClient>(F_PG_NOTIFY);
+}
+
+}  // namespace pgquorum::router::server

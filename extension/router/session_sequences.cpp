@@ -1,0 +1,263 @@
+#include "extension/router/session_sequences.h"
+
+#include "extension/router/builtins.h"
+
+extern "C" {
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+#include "utils/syscache.h"
+}
+
+#include <map>
+#include <vector>
+
+#include "extension/hooks/events.h"
+#include "extension/router/client_identity.h"
+#include "extension/router/router_channel.h"
+#include "extension/router/session_pins.h"
+#include "pgcommon/compat_session.h"
+#include "pgcommon/guard.h"
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+using compat::SequenceEntry;
+
+// More would make each transaction slow.
+constexpr std::size_t kMaxCarriedSequences = 2000;
+
+struct CarriedValue {
+  Oid sequence = InvalidOid;
+  Oid file = InvalidOid;
+  int64 last = 0;
+  int64 cached = 0;
+  int64 increment = 0;
+  static auto Fields(auto& v) {
+    return std::tie(v.sequence, v.file, v.last, v.cached, v.increment);
+  }
+};
+
+struct CarriedSequences {
+  uint64_t boot_id = 0;  // a later start, or another node, may give the cached values out again
+  Oid last = InvalidOid;
+  std::vector<CarriedValue> values;
+  static auto Fields(auto& v) { return std::tie(v.boot_id, v.last, v.values); }
+};
+
+HTAB* g_sequence_table = nullptr;
+Oid g_last_sequence = InvalidOid;
+std::map<Oid, int64> g_last_of_cached;  // as last seen, of the entries that have cached values
+std::string g_reported_sequences;
+
+// A hash table's name, which also identifies its memory context, lies at a fixed distance from it.
+std::ptrdiff_t DistanceOfTableName() {
+  HASHCTL layout = {};
+  layout.keysize = layout.entrysize = sizeof(Oid);
+  HTAB* probe = hash_create("probe", 1, &layout, HASH_ELEM | HASH_BLOBS);
+  const std::ptrdiff_t distance =
+      GetMemoryChunkContext(probe)->ident - reinterpret_cast<char*>(probe);
+  hash_destroy(probe);
+  return distance;
+}
+
+void OnSequencesDiscarded(void* /*argument*/) {
+  g_sequence_table = nullptr;
+  g_last_sequence = InvalidOid;
+  g_last_of_cached.clear();
+}
+
+// The server's private table of the session's values; null before their first use. Nothing else
+// shows what an identity column has drawn.
+HTAB* SequenceTable() {
+  for (MemoryContext memory = TopMemoryContext->firstchild;
+       g_sequence_table == nullptr && memory != nullptr; memory = memory->nextchild) {
+    if (memory->ident != nullptr && strcmp(memory->ident, "Sequence values") == 0) {
+      static MemoryContextCallback discarded = {OnSequencesDiscarded, nullptr, nullptr};
+      g_sequence_table =
+          reinterpret_cast<HTAB*>(const_cast<char*>(memory->ident) - DistanceOfTableName());
+      MemoryContextRegisterResetCallback(memory, &discarded);
+    }
+  }
+  return g_sequence_table;
+}
+
+// The server creates it before it finds that there is no such sequence.
+void CreateSequenceTable() {
+  MemoryContext memory = CurrentMemoryContext;
+  ResourceOwner owner = CurrentResourceOwner;
+  BeginInternalSubTransaction(nullptr);
+  pg::Catch([] { DirectFunctionCall1(currval_oid, ObjectIdGetDatum(InvalidOid)); });
+  RollbackAndReleaseCurrentSubTransaction();
+  MemoryContextSwitchTo(memory);
+  CurrentResourceOwner = owner;
+}
+
+template <typename Visit>
+void ForEachEntry(HTAB* table, Visit visit) {
+  if (table != nullptr && hash_get_num_entries(table) != 0) {
+    HASH_SEQ_STATUS scan;
+    hash_seq_init(&scan, table);
+    while (void* entry = hash_seq_search(&scan)) {
+      visit(*static_cast<SequenceEntry*>(entry));
+    }
+  }
+}
+
+// After this, WasDrawn() notices any nextval(), also one that returns the same value again.
+void Settle(SequenceEntry& entry) {
+  if (entry.last == entry.cached) {
+    entry.increment = 0;
+    g_last_of_cached.erase(entry.sequence);
+  } else {
+    g_last_of_cached[entry.sequence] = entry.last;
+  }
+}
+
+bool WasDrawn(const SequenceEntry& entry) {
+  const auto seen = g_last_of_cached.find(entry.sequence);
+  return entry.increment != 0 && (seen == g_last_of_cached.end() || seen->second != entry.last);
+}
+
+// The server's lastval() marks its sequence as locked.
+void AskForLastSequence() {
+  bool free = true;
+  ForEachEntry(g_sequence_table, [&free](SequenceEntry& entry) {
+    free =
+        free && (!WasDrawn(entry) || ConditionalLockRelationOid(entry.sequence, RowExclusiveLock));
+    entry.locked_in = InvalidLocalTransactionId;
+  });
+  Oid user = InvalidOid;
+  int context = 0;
+  GetUserIdAndSecContext(&user, &context);
+  SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, context | SECURITY_LOCAL_USERID_CHANGE);
+  ErrorData* error = free ? pg::Catch([] { DirectFunctionCall1(lastval, 0); }) : nullptr;
+  SetUserIdAndSecContext(user, context);
+  // The other error says that the sequence was dropped, and leaves nothing to clean up.
+  if (error != nullptr && error->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE) {
+    ReThrowError(error);
+  }
+  ForEachEntry(g_sequence_table, [](const SequenceEntry& entry) {
+    g_last_sequence =
+        entry.locked_in != InvalidLocalTransactionId ? entry.sequence : g_last_sequence;
+  });
+}
+
+void Enter(const CarriedValue& value) {
+  if (SequenceTable() == nullptr) {
+    IsTransactionState() ? CreateSequenceTable() : void(TryInOwnTransaction(CreateSequenceTable));
+  }
+  if (SequenceTable() == nullptr) {
+    elog(ERROR, "could not find the session's sequence values");
+  }
+  auto& entry = *static_cast<SequenceEntry*>(
+      hash_search(g_sequence_table, &value.sequence, HASH_ENTER, nullptr));
+  entry = {value.sequence, value.file,     InvalidLocalTransactionId, true, value.last,
+           value.cached,   value.increment};
+  Settle(entry);
+}
+
+Datum OwnLastValue(FunctionCallInfo fcinfo) {
+  if (CurrentClient() == 0) {
+    return lastval(fcinfo);
+  }
+  NoteLastSequence();
+  if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(g_last_sequence))) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("lastval is not yet defined in this session")));
+  }
+  return DirectFunctionCall1(currval_oid, ObjectIdGetDatum(g_last_sequence));
+}
+
+// It changes an entry, but not the sequence of lastval().
+template <PGFunction kOriginal>
+Datum SetOwnValue(FunctionCallInfo fcinfo) {
+  if (CurrentClient() == 0) {
+    return kOriginal(fcinfo);
+  }
+  const Oid sequence = PG_GETARG_OID(0);
+  if (g_last_of_cached.contains(sequence)) {
+    NoteLastSequence();
+  }
+  const Datum result = kOriginal(fcinfo);
+  if (g_last_of_cached.contains(sequence)) {
+    ForEachEntry(g_sequence_table, Settle);
+  }
+  return result;
+}
+
+}  // namespace
+
+void NoteLastSequence() {
+  int drawn = 0;
+  ForEachEntry(SequenceTable(), [&drawn](const SequenceEntry& entry) {
+    if (WasDrawn(entry)) {
+      g_last_sequence = ++drawn == 1 ? entry.sequence : InvalidOid;
+    }
+  });
+  if (drawn > 1) {
+    IsTransactionState() ? AskForLastSequence() : void(TryInOwnTransaction(AskForLastSequence));
+  }
+  if (drawn != 0) {
+    ForEachEntry(g_sequence_table, Settle);
+  }
+}
+
+void EnterDrawnValue(Oid sequence, int64 value) {
+  Enter({sequence, InvalidOid, value, value});
+  g_last_sequence = sequence;
+}
+
+void RestoreSequences(const std::string& values) {
+  if (values.empty() && g_reported_sequences.empty()) {
+    return;
+  }
+  static CarriedSequences carried;  // static: the calls below may raise
+  carried = Decode<CarriedSequences>(values).value_or(CarriedSequences());
+  ForEachEntry(g_sequence_table, [](const SequenceEntry& entry) {
+    hash_search(g_sequence_table, &entry.sequence, HASH_REMOVE, nullptr);
+  });
+  g_last_of_cached.clear();
+  hooks::Notify<&hooks::Handlers::discard_sequences>();
+  for (CarriedValue& value : carried.values) {
+    value.cached = carried.boot_id == shmem::Attach()->boot.boot_id ? value.cached : value.last;
+    Enter(value);
+  }
+  g_last_sequence = carried.last;
+  g_reported_sequences = values;
+}
+
+void ReportSequences() {
+  NoteLastSequence();
+  static CarriedSequences carried;
+  carried = {shmem::Attach()->boot.boot_id, g_last_sequence, {}};
+  ForEachEntry(g_sequence_table, [](const SequenceEntry& entry) {
+    if (entry.last_valid) {
+      carried.values.push_back(
+          {entry.sequence, entry.file, entry.last, entry.cached, entry.increment});
+    }
+  });
+  if (carried.values.size() > kMaxCarriedSequences) {
+    return PinForGood("the values of many sequences");
+  }
+  pg::Boundary([] {
+    if (std::string values = carried.values.empty() ? "" : Encode(carried);
+        values != g_reported_sequences) {
+      SendToRouter(static_cast<char>(Topic::kSequences) + values);
+      g_reported_sequences = std::move(values);
+    }
+  });
+}
+
+void WrapSequenceFunctions() {
+  WrapBuiltin<OwnLastValue>(F_LASTVAL);
+  WrapBuiltin<SetOwnValue<setval_oid>>(F_SETVAL_REGCLASS_INT8);
+  WrapBuiltin<SetOwnValue<setval3_oid>>(F_SETVAL_REGCLASS_INT8_BOOL);
+}
+
+}  // namespace pgquorum::router::server

@@ -1,0 +1,165 @@
+#include "extension/router/shared_plans.h"
+
+#include "pgcommon/compat_session.h"
+
+extern "C" {
+#include "access/transam.h"
+#include "miscadmin.h"
+#include "pgtime.h"
+#include "plpgsql.h"
+#include "utils/plancache.h"
+#include "utils/builtins.h"
+#include "utils/syscache.h"
+#include "catalog/pg_proc.h"
+}
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <tuple>
+#include <utility>
+
+#include "extension/router/session_settings.h"
+#include "pgcommon/entry.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+// What a setting can get into. Each includes those before it.
+enum class Reach : uint8_t { kNothing, kDeclaredTypes, kPlans, kFunctions };
+
+constexpr std::array kPassingSettings = {
+    "application_name", "client_min_messages",   "idle_in_transaction_session_timeout",
+    "lock_timeout",     "statement_timeout",     "synchronous_commit",
+    "transaction",      "transaction_isolation", "transaction_read_only"};
+// The plan cache watches these itself.
+constexpr std::array kNamingSettings = {"role", "search_path", "session_authorization"};
+
+Reach g_changed_reach = Reach::kNothing;  // by the present client
+bool g_has_foreign_plans = false;
+bool g_planned_otherwise = false;  // than with g_literal_settings, those at the handover
+std::tuple<const pg_tz*, int, int> g_literal_settings;
+// Whether each declares a variable of a user's type. PL/pgSQL never frees these.
+std::map<PLpgSQL_function*, bool> g_compiled;
+void (*g_next_setup)(PLpgSQL_execstate*, PLpgSQL_function*) = nullptr;
+
+std::tuple<const pg_tz*, int, int> LiteralSettings() {
+  return {session_timezone, DateOrder, IntervalStyle};
+}
+
+Reach ReachOf(const char* name, bool local) {
+  const auto is_it = [name](const char* listed) { return pg_strcasecmp(name, listed) == 0; };
+  if (std::ranges::any_of(kPassingSettings, is_it)) {
+    return Reach::kNothing;
+  }
+  if (std::ranges::any_of(kNamingSettings, is_it)) {
+    return Reach::kDeclaredTypes;
+  }
+  if (strchr(name, '.') == nullptr || pg_strncasecmp(name, "plpgsql.", 8) == 0) {
+    return Reach::kFunctions;
+  }
+  // A function that reads it and claims to be IMMUTABLE works only if a session has one value.
+  return local ? Reach::kNothing : Reach::kPlans;
+}
+
+void Invalidate(Reach reach) {
+  if (reach == Reach::kNothing) {
+    return;
+  }
+  if (reach >= Reach::kPlans) {
+    ResetPlanCache();
+  }
+  std::erase_if(g_compiled, [reach](const auto& entry) {
+    const bool outdated = entry.second || reach == Reach::kFunctions;
+    if (outdated) {
+      compat::CompiledVersionOf(*entry.first) = InvalidTransactionId;
+    }
+    return outdated;
+  });
+  g_has_foreign_plans = g_has_foreign_plans && reach != Reach::kFunctions;
+}
+
+bool HasUserType(const PLpgSQL_datum* variable) {
+  return (variable->dtype == PLPGSQL_DTYPE_VAR &&
+          reinterpret_cast<const PLpgSQL_var*>(variable)->datatype->typoid >=
+              FirstNormalObjectId) ||
+         (variable->dtype == PLPGSQL_DTYPE_REC &&
+          reinterpret_cast<const PLpgSQL_rec*>(variable)->rectypeid >= FirstNormalObjectId);
+}
+
+// %TYPE leaves no trace of its table.
+bool CopiesType(Oid function) {
+  HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+  if (row == nullptr) {
+    return false;
+  }
+  bool null = false;
+  const bool copies =
+      strcasestr(TextDatumGetCString(SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &null)),
+                 "%type") != nullptr;
+  ReleaseSysCache(row);
+  return copies;
+}
+
+void OnFunctionSetup(PLpgSQL_execstate* state, PLpgSQL_function* function) {
+  pg::Entry([function] {
+    if (OidIsValid(function->fn_oid) && !g_compiled.contains(function)) {
+      const bool names_types =
+          std::any_of(function->datums, function->datums + function->ndatums, HasUserType) ||
+          CopiesType(function->fn_oid);
+      g_compiled[function] = names_types;
+    }
+  });
+  if (g_next_setup != nullptr) {
+    g_next_setup(state, function);
+  }
+}
+
+// Of the settings that `some` has, and `others` has not with that value.
+Reach ReachOfDifference(std::string_view some, std::string_view others) {
+  Reach reach = Reach::kNothing;
+  ForEachSetting(some, [&](const char* name, const char* value) {
+    bool same = false;
+    ForEachSetting(others, [&](const char* other_name, const char* other_value) {
+      same = same || (strcmp(name, other_name) == 0 && strcmp(value, other_value) == 0);
+    });
+    reach = same ? reach : std::max(reach, ReachOf(name, false));
+  });
+  return reach;
+}
+
+}  // namespace
+
+// There is room for one plugin, which may be another library's.
+void WatchCompiledFunctions() {
+  static PLpgSQL_plugin own = {};
+  auto*& plugin = *reinterpret_cast<PLpgSQL_plugin**>(find_rendezvous_variable("PLpgSQL_plugin"));
+  plugin = plugin != nullptr ? plugin : &own;
+  g_next_setup = std::exchange(plugin->func_setup, OnFunctionSetup);
+}
+
+void NoteSettingOfPlans(const char* name, bool local) {
+  const Reach reach = name == nullptr ? Reach::kFunctions : ReachOf(name, local);
+  if (reach > g_changed_reach && g_has_foreign_plans) {
+    Invalidate(reach);
+  }
+  g_changed_reach = std::max(g_changed_reach, reach);
+}
+
+void NoteAnalysis() {
+  g_planned_otherwise = g_planned_otherwise || LiteralSettings() != g_literal_settings;
+}
+
+void HandOverPlans(std::string_view previous, std::string_view next) {
+  g_has_foreign_plans =
+      std::get<0>(std::exchange(g_literal_settings, LiteralSettings())) != nullptr;
+  Reach reach =
+      std::max(std::exchange(g_changed_reach, Reach::kNothing),
+               std::exchange(g_planned_otherwise, false) ? Reach::kPlans : Reach::kNothing);
+  if (previous != next) {
+    reach = std::max({reach, ReachOfDifference(previous, next), ReachOfDifference(next, previous)});
+  }
+  Invalidate(reach);
+}
+
+}  // namespace pgquorum::router::server

@@ -1,0 +1,20 @@
+// A cached plan or compiled function has the settings of its first use: the time zone of a literal,
+// the schema of a type. It serves another client only if that one has the same.
+#pragma once
+
+#include <string_view>
+
+namespace pgquorum::router::server {
+
+// At the login of a pooled backend.
+void WatchCompiledFunctions();
+
+// Before a client changes a setting; a null name stands for all.
+void NoteSettingOfPlans(const char* name, bool local);
+// A statement has been parsed, perhaps under the SET clause of a function.
+void NoteAnalysis();
+
+// Another client has taken over. Both are as in SessionState::settings.
+void HandOverPlans(std::string_view previous, std::string_view next);
+
+}  // namespace pgquorum::router::server

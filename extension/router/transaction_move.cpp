@@ -1,0 +1,155 @@
+#include "extension/router/transaction_move.h"
+
+#include "extension/router/builtins.h"
+
+extern "C" {
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "tcop/pquery.h"
+#include "utils/fmgroids.h"
+#include "utils/snapmgr.h"
+}
+
+#include <cinttypes>
+#include <utility>
+
+#include "extension/router/client_identity.h"
+#include "extension/router/pooled_session.h"
+#include "extension/router/proxy_login.h"
+#include "extension/router/router_channel.h"
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+constexpr std::size_t kMaxResumptionBytes = 16 << 10;
+
+struct MoveRecord {
+  std::string sql;
+  bool begun = false;
+  bool has_read = false;
+  bool tied = false;
+} g_move;
+
+// The read port allows more than can move, such as locks and cursors.
+bool IsMovable() {
+  return !g_move.tied && (!FirstSnapshotSet ||
+                          (g_purpose == Purpose::kReadAttempt && !IsolationUsesXactSnapshot()));
+}
+
+// Some changes of the transaction's mode fail after its first query.
+void RecordFirstRead() {
+  if (FirstSnapshotSet && !std::exchange(g_move.has_read, true)) {
+    g_move.sql += "SELECT;";
+  }
+}
+
+// Empty inside a function, or if settings could change its meaning.
+std::string_view RepeatableTextOf(const Node* statement) {
+  const PlannedStmt* plan = ActivePortal == nullptr ? nullptr : PortalGetPrimaryStmt(ActivePortal);
+  if (plan == nullptr || plan->utilityStmt != statement) {
+    return {};
+  }
+  const char* start = ActivePortal->sourceText + std::max(plan->stmt_location, 0);
+  const std::string_view text(
+      start, plan->stmt_len > 0 ? static_cast<std::size_t>(plan->stmt_len) : strlen(start));
+  return std::ranges::any_of(text, [](char c) { return IS_HIGHBIT_SET(c) || c == '\\'; }) ? ""
+                                                                                          : text;
+}
+
+const char* ImportedSnapshot(const Node* statement) {
+  const auto* set = reinterpret_cast<const VariableSetStmt*>(statement);
+  const bool imports = IsA(statement, VariableSetStmt) && set->kind == VAR_SET_MULTI &&
+                       !set->is_local && strcmp(set->name, "TRANSACTION SNAPSHOT") == 0;
+  return imports ? strVal(&linitial_node(A_Const, set->args)->val) : nullptr;
+}
+
+Datum ExportWithNode(FunctionCallInfo fcinfo) {
+  const Datum name = pg_export_snapshot(fcinfo);
+  if (g_purpose != Purpose::kReadOnly || CurrentClient() == 0) {
+    return name;
+  }
+  return CStringGetTextDatum(
+      psprintf("%s-%" PRIX64, TextDatumGetCString(name), shmem::Attach()->boot.raft_node_id));
+}
+
+}  // namespace
+
+bool RecordForMove(const Node* statement) {
+  if (!IsMovable()) {
+    return true;
+  }
+  if (IsA(statement, TransactionStmt)) {
+    const auto* control = reinterpret_cast<const TransactionStmt*>(statement);
+    if (control->kind == TRANS_STMT_COMMIT || control->kind == TRANS_STMT_ROLLBACK) {
+      return !control->chain || IsAbortedTransactionBlockState();
+    }
+    g_move.begun =
+        g_move.begun || control->kind == TRANS_STMT_BEGIN || control->kind == TRANS_STMT_START;
+  } else if (!IsA(statement, VariableSetStmt)) {
+    return g_purpose == Purpose::kReadAttempt;
+  }
+  const std::string_view text = RepeatableTextOf(statement);
+  if (text.empty() || g_move.sql.size() + text.size() > kMaxResumptionBytes ||
+      RequestEndedTransaction() || ImportedSnapshot(statement) != nullptr) {
+    return false;
+  }
+  RecordFirstRead();
+  g_move.sql.append(text).append("\n;");
+  return true;
+}
+
+// A cursor or named portal outlasts its request.
+bool QueryAllowsMove() {
+  return !IsTransactionBlock() || !IsMovable() || ActivePortal == nullptr ||
+         ActivePortal->name[0] == '\0';
+}
+
+void TieTransaction() {
+  g_move.tied = true;
+}
+
+void EndRecordForMove() {
+  g_move = {};
+}
+
+void ReportResumption() {
+  RecordFirstRead();
+  pg::Boundary([] {
+    const Resumption resumption{g_move.begun && IsMovable() ? g_move.sql : "",
+                                GetCurrentTransactionStartTimestamp()};
+    SendToRouter(ControlBody(Topic::kResume, resumption));
+  });
+}
+
+// The server sets now() this way for a parallel worker, and asserts that it is one.
+void ResumeAt(int64 started_at) {
+  const int worker = std::exchange(ParallelWorkerNumber, 0);
+  SetParallelStartTimestamps(started_at, GetCurrentStatementStartTimestamp());
+  ParallelWorkerNumber = worker;
+}
+
+bool ImportRoutedSnapshot(const Node* statement) {
+  const char* name = ImportedSnapshot(statement);
+  if (name == nullptr || std::ranges::count(std::string_view(name), '-') != 3) {
+    return false;
+  }
+  const char* suffix = strrchr(name, '-');
+  if (const uint64_t node = strtoull(suffix + 1, nullptr, 16);
+      node != shmem::Attach()->boot.raft_node_id) {
+    if (g_purpose && IsReader(*g_purpose)) {
+      Report(Topic::kRedirectNode, node);
+    }
+    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+                    errmsg("snapshot \"%s\" was exported on another node", name),
+                    errhint("Import it through a router's read port.")));
+  }
+  ImportSnapshot(pnstrdup(name, static_cast<std::size_t>(suffix - name)));
+  return true;
+}
+
+void WrapSnapshotExport() {
+  WrapBuiltin<ExportWithNode>(F_PG_EXPORT_SNAPSHOT);
+}
+
+}  // namespace pgquorum::router::server

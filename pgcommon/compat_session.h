@@ -1,0 +1,67 @@
+// The part of compat.h about the state of a session.
+#pragma once
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "storage/proc.h"
+#include "utils/backend_status.h"
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
+}
+
+namespace pgquorum::compat {
+
+inline bool IsInTransaction(const PGPROC& process) {
+#if PG_VERSION_NUM >= 170000
+  return process.vxid.lxid != InvalidLocalTransactionId;
+#else
+  return process.lxid != InvalidLocalTransactionId;
+#endif
+}
+
+// Calls `visit<function>(oid)` for each that takes a process id first, and returns none.
+template <typename Visit>
+void ForEachFunctionOfProcess(Visit visit) {
+  visit.template operator()<pg_log_backend_memory_contexts>(F_PG_LOG_BACKEND_MEMORY_CONTEXTS);
+#if PG_VERSION_NUM >= 180000
+  visit.template operator()<pg_stat_get_backend_io>(F_PG_STAT_GET_BACKEND_IO);
+  visit.template operator()<pg_stat_get_backend_wal>(F_PG_STAT_GET_BACKEND_WAL);
+  visit.template operator()<pg_stat_reset_backend_stats>(F_PG_STAT_RESET_BACKEND_STATS);
+#endif
+}
+
+// PL/pgSQL compiles a function again if this differs from its row in pg_proc.
+template <typename Function>
+TransactionId& CompiledVersionOf(Function& function) {
+#if PG_VERSION_NUM >= 180000
+  return function.cfunc.fn_xmin;
+#else
+  return function.fn_xmin;
+#endif
+}
+
+// SeqTableData, which is private to sequence.c.
+struct SequenceEntry {
+  Oid sequence;
+  Oid file;
+  LocalTransactionId locked_in;
+  bool last_valid;
+  int64 last;
+  int64 cached;  // the session has reserved the values up to here
+  int64
+      increment;  // set by each nextval() that reads the sequence, and read only for cached values
+};
+
+// The first member of AsyncQueueControl, which is private to async.c.
+struct NotifyQueueHead {
+#if PG_VERSION_NUM >= 170000
+  int64 page;
+#else
+  int page;
+#endif
+  int offset;
+};
+static_assert(PG_VERSION_NUM < 190000, "compare the two private structures with the new source");
+
+}  // namespace pgquorum::compat

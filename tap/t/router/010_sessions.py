@@ -1,0 +1,157 @@
+#!/usr/bin/python3
+"""The servers know each routed client, and its state is its own on every backend. node1 is the primary."""
+import random
+
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.protocol import SYNC, bind, close, execute, parse, query
+from pgquorum_tap.routing import Routed
+
+ENDED = [("E", "57P01"), ("", b"")]
+
+
+def small_pool(test):
+    cluster = test.cluster(Routed, own_roles=True, settings={"log_line_prefix": "%m [%p] %r "})
+    cluster.sql("CREATE USER app; CREATE USER stranger")
+    cluster.sql("CREATE DATABASE shop OWNER app TEMPLATE template0")
+    cluster.configure(router_pool_size=2)
+    return cluster
+
+
+def app(cluster, node="node1", **options):
+    return cluster.client(node, user="app", database="shop", **options)
+
+
+def await_event(cluster, client, event):
+    wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_activity WHERE pid = %s AND wait_event = %s", (client.pid, event)), event)
+
+
+def a_client_has_one_id_and_its_own_address(_, cluster):
+    clients = [app(cluster, "node2", application_name=f"named{i}") for i in range(70)]
+    own = ("SELECT concat_ws(' ', pid, client_port, inet_client_port(), application_name, state) FROM pg_stat_activity "
+           "WHERE pid = pg_backend_pid() AND client_addr = inet_client_addr()")
+    for i, client in enumerate(clients[:3]):
+        port = client.socket.getsockname()[1]
+        assert client.value(own) == f"{client.pid} {port} {port} named{i} active"
+    assert client.value("SET jit_above_cost = 0; SELECT pg_backend_pid() FROM generate_series(1, 2)") == str(client.pid)
+    client.value("SELECT 1 / 0")
+    wait_for(lambda: f"({port}) ERROR:  division by zero" in cluster.log("node1"), "the log names the client")
+    named = "SELECT pid FROM pg_stat_activity WHERE application_name LIKE 'named%' ORDER BY 1"
+    for node in cluster.data_nodes():
+        wait_for(lambda n=node: cluster.sql(named, node=n) == sorted((c.pid,) for c in clients), f"{node} lists each once")
+    assert cluster.client(user="stranger").value("SELECT count(client_addr) FROM pg_stat_activity WHERE usename = 'app'") == "0"
+    for client in clients:
+        client.close()
+    wait_for(lambda: not cluster.sql(named), "they are gone")
+
+
+def locks_and_signals_use_that_id(_, cluster):
+    holder, waiter, other = app(cluster), app(cluster, "node2"), app(cluster, "node3")
+    holder.value("CREATE TABLE locked (n int)")
+    holder.value("BEGIN; LOCK locked")
+    for function, answer in (("cancel", [("E", "57014"), ("Z", b"I")]), ("terminate", ENDED)):
+        waiter.send(query("INSERT INTO locked VALUES (1)"))
+        await_event(cluster, waiter, "relation")
+        assert cluster.sql("SELECT pid, pg_blocking_pids(pid) FROM pg_locks WHERE NOT granted") == [(waiter.pid, [holder.pid])]
+        assert cluster.client(user="stranger").value(f"SELECT pg_{function}_backend({waiter.pid})") == "42501"
+        assert other.value(f"SELECT pg_{function}_backend({waiter.pid}{', 30000' * (answer is ENDED)})") == "t"
+        assert waiter.read() == answer
+    assert holder.value("COMMIT; SELECT count(*) FROM locked") == "0"
+    assert other.value(f"SELECT pg_cancel_backend({holder.pid})") == "t" and holder.value("SELECT 1") == "1"
+    root = cluster.client()
+    assert other.value(f"SELECT pg_terminate_backend({root.pid})") == "42501"
+    wait_for(lambda: cluster.value("SELECT pg_terminate_backend(%s)", (holder.pid,), node="node3"), "a standby ends an idle one")
+    assert holder.read() == ENDED
+    assert other.ask(query("SELECT pg_terminate_backend(pg_backend_pid())"))[-2:] == ENDED
+
+
+def a_cancel_that_has_returned_hits_nothing_later(_, cluster):
+    client = app(cluster, "node2")
+    client.value("BEGIN")
+    for node in ("node2", "node3") * 10:
+        client.cancel((cluster.nodes[node].host, cluster.nodes[node].router_port))
+        assert client.value("SELECT 1 FROM pg_sleep(0.02)") == "1"
+
+
+def defaults_are_those_of_the_login(_, cluster):
+    state = "SELECT concat_ws(' ', current_setting('search_path'), current_setting('work_mem'), current_setting('a.b', true))"
+    cluster.sql("CREATE USER released; ALTER ROLE released SET work_mem = '7MB'")
+    old = [cluster.client(user="released") for _ in range(2)]
+    before = old[0].value(f"BEGIN; {state}")
+    cluster.sql("ALTER ROLE released RESET ALL; ALTER ROLE released SET search_path = v2; ALTER ROLE released SET a.b = 1")
+    assert old[1].value(state) == old[1].value(f"RESET ALL; {state}") == before == '"$user", public 7MB'
+    assert cluster.client(user="released").value(state) == "v2 4MB 1"
+
+
+def sequence_values_are_those_of_a_direct_session(_, cluster):
+    statements = ("SELECT nextval('plain')", "SELECT nextval('cached')", "SELECT currval('plain')", "SELECT currval('cached')",
+                  "INSERT INTO numbered DEFAULT VALUES", "SELECT currval('numbered_id_seq')", "SELECT setval('plain', 50)",
+                  "SELECT setval('cached', 900)", "SELECT setval('cached', 7, false)", "TRUNCATE numbered RESTART IDENTITY",
+                  "ALTER SEQUENCE cached RESTART", "SELECT 1 / 0", "DISCARD SEQUENCES") + ("SELECT lastval()",) * 4
+    sides = []
+    for schema in ("direct", "routed"):
+        sides.append([app(cluster, direct=schema == "direct", options=f"-c search_path={schema}") for _ in range(4)])
+        sides[-1][0].value(f"CREATE SCHEMA {schema}; CREATE SEQUENCE plain START 100; CREATE SEQUENCE cached CACHE 5 START 500;"
+                           "CREATE TABLE numbered (id int GENERATED ALWAYS AS IDENTITY)")
+    rng, history = random.Random(1), []
+    for _ in range(600):
+        history.append((rng.randrange(4), ";".join(rng.choices(statements, k=rng.choice((1, 1, 3))))))
+        direct, routed = (side[history[-1][0]].ask(query(history[-1][1])) for side in sides)
+        assert direct == routed, (history[-12:], direct, routed)
+
+
+def cached_plans_have_their_clients_settings(_, cluster):
+    app(cluster).value("""CREATE SCHEMA a CREATE TABLE t (n int); CREATE SCHEMA b CREATE TABLE t (n numeric);
+        SET check_function_bodies = off;
+        CREATE FUNCTION hour() RETURNS int LANGUAGE plpgsql AS $$
+          BEGIN RETURN extract(hour FROM '2020-01-01 12:00'::timestamptz AT TIME ZONE 'UTC'); END $$;
+        CREATE FUNCTION in_tokyo() RETURNS int LANGUAGE sql SET TimeZone = 'Asia/Tokyo' AS 'SELECT hour()';
+        CREATE FUNCTION half() RETURNS text LANGUAGE plpgsql AS $$ DECLARE x t.n%TYPE = 1.5; BEGIN RETURN x; END $$;
+        CREATE FUNCTION claimed() RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT current_setting('app.tenant') $$;
+        CREATE FUNCTION tenant() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN claimed(); END'""")
+    cases = (("", "SELECT in_tokyo()", "3"), ("", "SELECT hour()", "12"), ("SET TimeZone = 'Etc/GMT+1'", "SELECT hour()", "13"),
+             ("", "SELECT hour()", "12"), ("", "SELECT set_config('TimeZone', 'Etc/GMT+2', true); SELECT hour()", "14"),
+             ("SET search_path = a", "SELECT public.half()", "2"), ("", "SET LOCAL search_path = b; SELECT public.half()", "1.5"),
+             ("SET app.tenant = 1", "SELECT tenant()", "1"), ("SET app.tenant = 2", "SELECT tenant()", "2"))
+    clients = [app(cluster, options="-c TimeZone=UTC") for _ in cases]
+    for client, (setting, _, _) in zip(clients, cases):
+        client.value(setting)
+    for client, (_, sql, expected) in list(zip(clients, cases)) * 2:
+        assert client.value(sql) == expected, sql
+
+
+def statements_are_the_clients_own(_, cluster):
+    first, second = app(cluster), app(cluster)
+    listing = "SELECT string_agg(concat(name, parameter_types, from_sql), ' ') FROM pg_prepared_statements"
+    first.value(f"CREATE TABLE amounts (n int); CREATE VIEW listed AS {listing}")
+    first.ask(parse("add", "INSERT INTO amounts VALUES ($1)"), SYNC)
+    second.value("ALTER TABLE amounts ALTER n TYPE bigint")
+    assert second.value("TABLE listed") is None and second.value("EXECUTE add(1)") == second.value("DEALLOCATE add") == "26000"
+    second.ask(parse("add", "INSERT INTO amounts VALUES ($1)"), SYNC)
+    assert "E" not in dict(first.ask(bind("add", "1"), execute(), SYNC))
+    assert first.value("PREPARE add AS SELECT 1") == "42P05"
+    assert first.value("EXECUTE add(2); SELECT sum(n) FROM amounts") == "3"
+    assert [client.value("TABLE listed") for client in (first, second)] == ["add{integer}f", "add{bigint}f"]
+    first.ask(close("add"), SYNC)
+    assert first.value("EXECUTE add(2)") == "26000"
+
+
+def a_replication_origin_stays_with_its_client(_, cluster):
+    cluster.sql("SELECT pg_replication_origin_create('import')")
+    job, other = cluster.client(), cluster.client()
+    job.value("SELECT pg_replication_origin_session_setup('import')")
+    assert [client.value("SELECT pg_replication_origin_session_is_setup()") for client in (other, job)] == ["f", "t"]
+
+
+def a_lock_taken_in_a_lost_transaction_ends_its_client(_, cluster):
+    job, plain = app(cluster, "node3"), app(cluster, "node3")
+    job.value("BEGIN; SELECT pg_advisory_lock(42)")
+    plain.value("BEGIN; SELECT pg_advisory_xact_lock(43)")
+    cluster.kill("node1")
+    assert job.read() == ENDED
+    assert plain.value("SELECT 1") == "40001" and plain.value("ROLLBACK; SELECT pg_backend_pid()") == str(plain.pid)
+
+
+main(a_client_has_one_id_and_its_own_address, locks_and_signals_use_that_id, a_cancel_that_has_returned_hits_nothing_later,
+     defaults_are_those_of_the_login, sequence_values_are_those_of_a_direct_session, cached_plans_have_their_clients_settings,
+     statements_are_the_clients_own, a_replication_origin_stays_with_its_client,
+     a_lock_taken_in_a_lost_transaction_ends_its_client, shared=small_pool)
