@@ -54,6 +54,7 @@ HTAB* g_sequence_table = nullptr;
 Oid g_last_sequence = InvalidOid;
 std::map<Oid, int64> g_last_of_cached;  // as last seen, of the entries that have cached values
 std::string g_reported_sequences;
+bool g_too_many_sequences = false;
 
 // A hash table's name, which also identifies its memory context, lies at a fixed distance from it.
 std::ptrdiff_t DistanceOfTableName() {
@@ -109,6 +110,13 @@ void ForEachEntry(HTAB* table, Visit visit) {
   }
 }
 
+SequenceEntry* FindEntry(Oid sequence) {
+  HTAB* table = SequenceTable();
+  return table == nullptr
+             ? nullptr
+             : static_cast<SequenceEntry*>(hash_search(table, &sequence, HASH_FIND, nullptr));
+}
+
 // After this, WasDrawn() notices any nextval(), also one that returns the same value again.
 void Settle(SequenceEntry& entry) {
   if (entry.last == entry.cached) {
@@ -119,9 +127,11 @@ void Settle(SequenceEntry& entry) {
   }
 }
 
+// A new entry's increment is not initialized.
 bool WasDrawn(const SequenceEntry& entry) {
   const auto seen = g_last_of_cached.find(entry.sequence);
-  return entry.increment != 0 && (seen == g_last_of_cached.end() || seen->second != entry.last);
+  return entry.last_valid && entry.increment != 0 &&
+         (seen == g_last_of_cached.end() || seen->second != entry.last);
 }
 
 // The server's lastval() marks its sequence as locked.
@@ -148,6 +158,21 @@ void AskForLastSequence() {
   });
 }
 
+void FindLastSequence() {
+  int drawn = 0;
+  ForEachEntry(SequenceTable(), [&drawn](const SequenceEntry& entry) {
+    if (WasDrawn(entry)) {
+      g_last_sequence = ++drawn == 1 ? entry.sequence : InvalidOid;
+    }
+  });
+  if (drawn > 1) {
+    IsTransactionState() ? AskForLastSequence() : void(TryInOwnTransaction(AskForLastSequence));
+  }
+  if (drawn != 0) {
+    ForEachEntry(g_sequence_table, Settle);
+  }
+}
+
 void Enter(const CarriedValue& value) {
   if (SequenceTable() == nullptr) {
     IsTransactionState() ? CreateSequenceTable() : void(TryInOwnTransaction(CreateSequenceTable));
@@ -166,7 +191,7 @@ Datum OwnLastValue(FunctionCallInfo fcinfo) {
   if (CurrentClient() == 0) {
     return lastval(fcinfo);
   }
-  NoteLastSequence();
+  FindLastSequence();
   if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(g_last_sequence))) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("lastval is not yet defined in this session")));
@@ -181,12 +206,12 @@ Datum SetOwnValue(FunctionCallInfo fcinfo) {
     return kOriginal(fcinfo);
   }
   const Oid sequence = PG_GETARG_OID(0);
-  if (g_last_of_cached.contains(sequence)) {
-    NoteLastSequence();
+  if (const SequenceEntry* entry = FindEntry(sequence); entry != nullptr && WasDrawn(*entry)) {
+    FindLastSequence();
   }
   const Datum result = kOriginal(fcinfo);
-  if (g_last_of_cached.contains(sequence)) {
-    ForEachEntry(g_sequence_table, Settle);
+  if (SequenceEntry* entry = FindEntry(sequence)) {
+    Settle(*entry);
   }
   return result;
 }
@@ -194,17 +219,8 @@ Datum SetOwnValue(FunctionCallInfo fcinfo) {
 }  // namespace
 
 void NoteLastSequence() {
-  int drawn = 0;
-  ForEachEntry(SequenceTable(), [&drawn](const SequenceEntry& entry) {
-    if (WasDrawn(entry)) {
-      g_last_sequence = ++drawn == 1 ? entry.sequence : InvalidOid;
-    }
-  });
-  if (drawn > 1) {
-    IsTransactionState() ? AskForLastSequence() : void(TryInOwnTransaction(AskForLastSequence));
-  }
-  if (drawn != 0) {
-    ForEachEntry(g_sequence_table, Settle);
+  if (!g_too_many_sequences) {
+    FindLastSequence();
   }
 }
 
@@ -233,7 +249,10 @@ void RestoreSequences(const std::string& values) {
 }
 
 void ReportSequences() {
-  NoteLastSequence();
+  if (g_too_many_sequences) {
+    return;
+  }
+  FindLastSequence();
   static CarriedSequences carried;
   carried = {shmem::Attach()->boot.boot_id, g_last_sequence, {}};
   ForEachEntry(g_sequence_table, [](const SequenceEntry& entry) {
@@ -243,6 +262,7 @@ void ReportSequences() {
     }
   });
   if (carried.values.size() > kMaxCarriedSequences) {
+    g_too_many_sequences = true;
     return PinForGood("the values of many sequences");
   }
   pg::Boundary([] {

@@ -34,7 +34,7 @@ def a_client_has_one_id_and_its_own_address(_, cluster):
         assert client.value(own) == f"{client.pid} {port} {port} named{i} active"
     assert client.value("SET jit_above_cost = 0; SELECT pg_backend_pid() FROM generate_series(1, 2)") == str(client.pid)
     client.value("SELECT 1 / 0")
-    wait_for(lambda: f"({port}) ERROR:  division by zero" in cluster.log("node1"), "the log names the client")
+    wait_for(lambda: f"({port}) ERROR:  division by zero" in cluster.log_since("node1"), "the log names the client")
     named = "SELECT pid FROM pg_stat_activity WHERE application_name LIKE 'named%' ORDER BY 1"
     for node in cluster.data_nodes():
         wait_for(lambda n=node: cluster.sql(named, node=n) == sorted((c.pid,) for c in clients), f"{node} lists each once")
@@ -78,7 +78,8 @@ def defaults_are_those_of_the_login(_, cluster):
     old = [cluster.client(user="released") for _ in range(2)]
     before = old[0].value(f"BEGIN; {state}")
     cluster.sql("ALTER ROLE released RESET ALL; ALTER ROLE released SET search_path = v2; ALTER ROLE released SET a.b = 1")
-    assert old[1].value(state) == old[1].value(f"RESET ALL; {state}") == before == '"$user", public 7MB'
+    seen = [before, old[1].value(state), old[1].value(f"RESET ALL; {state}")]
+    assert seen == ['"$user", public 7MB'] * 3, seen
     assert cluster.client(user="released").value(state) == "v2 4MB 1"
 
 

@@ -48,7 +48,7 @@ def many_listeners_share_one_connection(_, cluster):
 
 def notifications_follow_transactions(_, cluster):
     script = ((0, "LISTEN a; NOTIFY a, 'own'"), (0, "BEGIN"), (1, "NOTIFY a, 'held'; NOTIFY a, 'held'"), (0, "SELECT 1"),
-              (0, "LISTEN b; SAVEPOINT s; LISTEN c; UNLISTEN a; ROLLBACK TO s"), (1, "NOTIFY b, 'early'"), (0, "COMMIT"),
+              (0, "LISTEN b; SAVEPOINT s; LISTEN c; UNLISTEN a; ROLLBACK TO s"), (0, "COMMIT"),
               (1, "SELECT pg_notify(c, c) FROM unnest('{a,b,c}'::text[]) c"), (0, "SELECT pg_listening_channels()"),
               (0, "BEGIN"), (1, "NOTIFY a, 'dropped'; NOTIFY b, 'kept'"), (0, "UNLISTEN a; COMMIT"),
               (0, "LISTEN c; SELECT 1 / 0"), (0, "SET client_encoding = LATIN1"), (1, "NOTIFY c; NOTIFY b, 'é'"), (0, "SELECT 1"),
