@@ -56,7 +56,7 @@ enum class Topic : char {
   // The rest (session_control.h) is unknown to release 0.2.0. On a control connection:
   kClient = 'c',      // to the server: a ClientEntry, new or changed
   kClientGone = 'g',  // to the server: a client's id
-  kSync = 'y',        // to the server, which answers it
+  kSync = 'y',        // to the server, which answers it; or a pooled backend's Question
   kDemand = 'd',      // to the server
   kTerminate = 't',   // to the server: the process id of a pooled backend
   kHorizon = 'z',     // to the server: an xid that vacuum must keep; answered with its WalPosition

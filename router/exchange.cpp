@@ -256,7 +256,8 @@ Exchange::Forwarded Exchange::ForwardParse(const Message& request, std::string_v
     }
     // The server refuses the second of these as it would refuse the client's.
     Parse({existing->statement, std::make_shared<Description>()}, {.type = 'P', .hidden = true});
-    Send(ParseMessage({existing->statement->server_name, std::string(definition)}), {'P'});
+    Send(ParseMessage({existing->statement->server_name, std::string(definition)}),
+         {.type = 'P', .name = std::string(name)});
     return Forwarded::kSent;
   }
   const Prepared prepared{registry_.Intern(definition, settings), std::make_shared<Description>()};
@@ -347,7 +348,7 @@ Exchange::Forwarded Exchange::ForwardUse(const Message& request) {
   reparsed_ = {};
   note_effect();
   Send(Renamed(request, name, stale ? kNoStatement : own->statement->server_name),
-       {.type = request.type, .stale = stale});
+       {.type = request.type, .stale = stale, .name = std::string(name)});
   return Forwarded::kSent;
 }
 
@@ -393,6 +394,17 @@ Exchange::Response Exchange::Complete(std::string_view request_types) {
   return hidden ? Response::kHidden : Response::kForClient;
 }
 
+std::string Exchange::WithOwnName(const Message& error) {
+  const std::string name = std::exchange(failed_name_, {});
+  const std::string_view text = ErrorField(error.body(), 'M');
+  const std::size_t at = text.find(kStatementPrefix);
+  if (name.empty() || at == text.npos) {
+    return std::string(error.bytes);
+  }
+  const std::size_t end = text.find_first_not_of("0123456789", at + kStatementPrefix.size());
+  return Renamed(error, text.substr(at, end - at), name);
+}
+
 void Exchange::Undo(const std::deque<Pending>::iterator& end) {
   for (auto skipped = end; skipped != pending_.begin();) {
     if (--skipped; skipped->undo) {
@@ -407,6 +419,7 @@ Exchange::Response Exchange::OnError() {
     return !pending_.empty() && pending_.front().hidden ? Response::kUnexpected
                                                         : Response::kForClient;
   }
+  failed_name_ = pending_.front().name;
   const bool stale = pending_.front().stale;
   const auto sync = std::find_if(pending_.begin(), pending_.end(),
                                  [](const Pending& pending) { return pending.type == 'S'; });

@@ -42,6 +42,8 @@ class Exchange {
   // Parse, Describe and Close must be whole. `settings`: the client's, as last reported.
   Forwarded Forward(const Message& request, std::string_view settings);
   Response OnResponse(const Message& response);
+  // The last response, an error, with the client's name for its statement.
+  std::string WithOwnName(const Message& error);
   // The backend is gone, and the client gets an error in place of all that is unanswered.
   void FailAll() { Undo(pending_.end()); }
   void OnParseContext(const ParseContext& context);
@@ -74,6 +76,7 @@ class Exchange {
     bool hidden = false;
     bool stale = false;                             // a Bind that is meant to fail
     std::shared_ptr<Description> description = {};  // of a hidden Describe
+    std::string name = {};  // the client's, of a statement that the server knows by another
     std::shared_ptr<std::pair<std::string, Prepared>> closed = {};
     std::function<void()> undo = {};  // if it fails, or is skipped
   };
@@ -113,7 +116,8 @@ class Exchange {
   bool client_flushed_ = false;        // in an unanswered request
   bool several_ = false;               // the last Query may have several statements
   std::optional<BlockEffect> effect_;  // of the unanswered statements
-  Prepared reparsed_;                  // for the request that waits
+  std::string failed_name_;
+  Prepared reparsed_;  // for the request that waits
 };
 
 }  // namespace pgquorum::router

@@ -180,6 +180,7 @@ void Lease::OnBackendRest(std::string_view bytes) {
 void Lease::OnReport(std::string_view report) {
   const Topic topic = report.empty() ? Topic::kLog : static_cast<Topic>(report[0]);
   report.remove_prefix(report.empty() ? 0 : 1);
+  knows_sequences_ = knows_sequences_ || topic == Topic::kSequences;
   if (client_.Note(topic, report, *backend_)) {
     return;
   }
@@ -192,6 +193,8 @@ void Lease::OnReport(std::string_view report) {
   } else if (topic == Topic::kListen) {
     owner_.Subscribe(backend_->node().id,
                      Decode<Question<Subscription>>(report).value_or(Question<Subscription>()));
+  } else if (topic == Topic::kSync) {
+    context_.view.SendAnswer(backend_->node().id, {Decode<uint64_t>(report).value_or(0)});
   } else if (topic == Topic::kStatements) {
     const auto question = Decode<Question<std::string>>(report).value_or(Question<std::string>());
     context_.view.SendAnswer(backend_->node().id,
@@ -253,7 +256,7 @@ void Lease::OnError(const Message& error, Exchange::Response response) {
     Deliver(ErrorMessage("ERROR", MisplacedTransaction()));
   } else {
     response == Exchange::Response::kStaleStatement ? Deliver(StaleStatementError())
-                                                    : Deliver(error.bytes);
+                                                    : Deliver(exchange_.WithOwnName(error));
   }
 }
 
@@ -300,6 +303,7 @@ void Lease::SendToClient(std::string_view bytes) {
 
 void Lease::OnReady() {
   SendHeld();
+  knows_sequences_ = false;
   // The server skips a Query behind a failed message.
   answers_ = exchange_.settled() ? requests_ : answers_ + 1;
   client_.state.NoteReady(exchange_.transaction_status());
@@ -366,9 +370,6 @@ void Lease::OnBackendLost() {
     return owner_.Advance();
   }
   ++context_.counters.lost_transactions;
-  if (!reader) {
-    client_.sequences.clear();  // it may have drawn newer values
-  }
   if (inside_reply()) {
     owner_.Terminate(UnknownOutcome(""));
   } else if (in_doubt && reader) {
@@ -383,6 +384,7 @@ void Lease::OnBackendLost() {
   } else if (holds_state()) {
     owner_.Terminate(LostState());
   } else {
+    ForgetUnreportedSequences();
     PGQUORUM_ROUTER_BUG(kLossNotTold) ? client_.state.NoteReady('I')
                                       : client_.state.NoteBackendLost();
     owner_.EndLease();
@@ -412,6 +414,13 @@ void Lease::OnOutcome(const Outcome& outcome) {
   owner_.Advance();
 }
 
+// The backend may have drawn newer values, so currval() must fail rather than give the old ones.
+void Lease::ForgetUnreportedSequences() {
+  if (!knows_sequences_ && !IsReader(backend_->purpose())) {
+    client_.sequences.clear();
+  }
+}
+
 void Lease::CompleteRequest(const Outcome& outcome) {
   const std::string ready = Frame('Z', "I");
   std::string replies;
@@ -432,6 +441,7 @@ void Lease::CompleteRequest(const Outcome& outcome) {
         UnknownOutcome("The request has committed, but its answer is incomplete."));
   }
   ++context_.session_counters.committed_outcomes;
+  ForgetUnreportedSequences();
   SendHeld();
   client_.state.NoteReady('I');
   client_.resumption = {};
@@ -448,6 +458,7 @@ void Lease::FailRequest(const Status& error) {
   }
   const bool whole = requests_ != answers_;
   exchange_.FailAll();
+  ForgetUnreportedSequences();
   SendHeld();
   SendToClient(ErrorMessage("ERROR", error));
   client_.resumption = {};

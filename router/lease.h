@@ -83,6 +83,7 @@ class Lease final : public BackendUser, public OutcomeReceiver {
   void Deliver(std::string_view message);
   void SendHeld();
   void SendToClient(std::string_view bytes);
+  void ForgetUnreportedSequences();
   void CompleteRequest(const Outcome& outcome);
   void FailRequest(const Status& error);
 
@@ -101,6 +102,7 @@ class Lease final : public BackendUser, public OutcomeReceiver {
   bool paused_ = false;     // a switchover has begun
   bool resolving_ = false;  // the backend is gone, and the outcome is not known yet
   bool terminated_ = false;
+  bool knows_sequences_ = false;  // they were reported before the commit of the present request
 };
 
 }  // namespace pgquorum::router

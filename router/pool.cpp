@@ -155,6 +155,14 @@ bool Pool::CloseIdle(int64_t before_ms) {
   return true;
 }
 
+void Pool::CloseIdleOf(uint32_t client) {
+  for (Backend* backend : InUse({Use::kIdle})) {
+    if (backend->contents().last_client == client) {
+      Close(*backend);
+    }
+  }
+}
+
 void Pool::CloseUnused() {
   for (Backend* backend :
        InUse({Use::kIdle, Use::kConnecting, Use::kCancelling, Use::kAbandoned})) {

@@ -69,6 +69,7 @@ class Pool final : public BackendOwner {
 
   // Closes the backend that has been idle longest, if that began before `before_ms`.
   bool CloseIdle(int64_t before_ms = INT64_MAX);
+  void CloseIdleOf(uint32_t client);
   // Closes all that no client holds.
   void CloseUnused();
   void CutLent(const Status& why);

@@ -130,6 +130,12 @@ void Pools::Withdraw(const Borrower& borrower) {
   }
 }
 
+void Pools::CloseIdleOf(uint32_t client) {
+  for (const auto& [key, pool] : pools_) {
+    pool->CloseIdleOf(client);
+  }
+}
+
 Allowance Pools::AllowanceOn(uint64_t node) const {
   const ControlLink* link = view_.Find(node);
   if (link == nullptr || !link->status()) {

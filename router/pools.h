@@ -25,6 +25,8 @@ class Pools {
   void Release(Backend& backend);
   void Discard(Backend& backend) { PoolOf(backend).Close(backend); }
   void Abandon(Backend& backend) { PoolOf(backend).Abandon(backend); }
+  // Those that it was the last to use, and that the servers show as its own.
+  void CloseIdleOf(uint32_t client);
   // Other clients may wait for it.
   bool IsWanted(const Backend& backend) const;
   // A pinned backend does not count toward the pool's size.

@@ -130,14 +130,10 @@ void Router::OnAuthenticated(Login& login) {
 }
 
 void Router::Signal(uint64_t node, const Question<ClientSignal>& question) {
-  Session* session = FindSession(question.subject.id);
-  const bool terminates = question.subject.terminate;
-  const Answer answer{
-      question.ticket, {}, Encode(session != nullptr && terminates ? session->Kill(node) : 0)};
-  const CancelReceipt receipt(
-      nullptr, [&view = context_.view, node, answer](void*) { view.SendAnswer(node, answer); });
-  if (session != nullptr && !terminates) {
-    session->Cancel(receipt);
+  const CancelReceipt receipt(nullptr, [&view = context_.view, node, ticket = question.ticket](
+                                           void*) { view.SendAnswer(node, {ticket}); });
+  if (Session* session = FindSession(question.subject.id)) {
+    question.subject.terminate ? session->Kill() : session->Cancel(receipt);
   }
 }
 

@@ -178,8 +178,14 @@ void Session::OnGranted(Backend& backend) {
 void Session::Take(Backend& backend) {
   if (client_.state.phase() == Phase::kAwaitingLogin) {
     client_.state.StopWaiting();
-    context_.pools.Release(backend);
-    return Greet();
+    Greet();
+    // The server then shows the backend that this login has started as the client's.
+    if (backend.serves_sessions() && backend.contents().last_lease == 0 && !client_.read_port) {
+      Exchange exchange(backend, client_.statements, context_.statements);
+      client_.reported = backend.state();
+      client_.MoveTo(backend, exchange, ++context_.leases);
+    }
+    return context_.pools.Release(backend);
   }
   client_.state.Lease();
   lease_ = std::make_unique<Lease>(context_, client_, *this, backend);
@@ -274,14 +280,12 @@ void Session::Cancel(CancelReceipt receipt) {
   }
 }
 
-uint32_t Session::Kill(uint64_t node) {
-  uint32_t process = 0;
+void Session::Kill() {
   if (lease_ != nullptr) {
     lease_->TerminateBackend();
-    process = lease_->backend().node().id == node ? lease_->backend().pid() : 0;
   }
   Terminate(Shutdown(""));
-  return process;
+  context_.pools.CloseIdleOf(client_.pid);
 }
 
 bool Session::idle() const {

@@ -23,8 +23,8 @@ class Session final : public Receiver, public Borrower, public LeaseOwner, publi
   void Begin();
   uint32_t secret() const { return client_.secret; }
   void Cancel(CancelReceipt receipt);
-  // For pg_terminate_backend(). Returns the process that ends with it on that node, or 0.
-  uint32_t Kill(uint64_t node);
+  // For pg_terminate_backend().
+  void Kill();
   // Ends a client that is idle for too long, or in the way of a switchover or drain.
   void Check();
   bool open() const { return client_.state.phase() != Phase::kClosed; }

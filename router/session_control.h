@@ -87,7 +87,7 @@ struct Answer {
   static auto Fields(auto& v) { return std::tie(v.ticket, v.error, v.value); }
 };
 
-// Answered, once it has taken effect, with the process that is ending on the asker's node, or 0.
+// Answered once it has taken effect.
 struct ClientSignal {
   uint32_t id = 0;
   bool terminate = false;

@@ -35,11 +35,11 @@ void RequireRightToSignal(Oid role, const char* action) {
   }
 }
 
-bool AwaitExit(int32_t process, int64 timeout_ms) {
+bool AwaitExit(int32_t client, int64 timeout_ms) {
   const TimestampTz start = GetCurrentTimestamp();
-  while (BackendPidGetProc(process) != nullptr) {
+  while (ProcessOf(client) != client) {
     if ((GetCurrentTimestamp() - start) / 1000 >= timeout_ms) {
-      ereport(WARNING, (errmsg("backend with PID %d did not terminate in time", process)));
+      ereport(WARNING, (errmsg("backend with PID %d did not terminate in time", client)));
       return false;
     }
     Pause(10);
@@ -67,9 +67,8 @@ Datum SignalClient(FunctionCallInfo fcinfo) {
                                Int64GetDatum(timeout_ms));
   }
   RequireRightToSignal(client->role, terminates ? "terminate process" : "cancel query");
-  const int32_t ending =
-      Decode<int32_t>(AskForSignal(client->control_process, {client->id, terminates})).value_or(0);
-  return BoolGetDatum(timeout_ms == 0 || AwaitExit(ending, timeout_ms));
+  AskForSignal(client->control_process, {client->id, terminates});
+  return BoolGetDatum(timeout_ms == 0 || AwaitExit(id, timeout_ms));
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "extension/router/pooled_session.h"
 
+#include "pgcommon/port.h"
 #include "pgcommon/router_memory.h"
 
 extern "C" {
@@ -389,8 +390,9 @@ void BeforeCommit(bool has_changes) {
     return;
   }
   RefuseWriteOfReader();
-  if (CurrentClient() != 0) {
-    NoteLastSequence();
+  // The client may ask for lastval() after this server has died in the commit.
+  if (CurrentClient() != 0 && ReportSequences()) {
+    pq_flush();
   }
   Oid temporary_schema = InvalidOid;
   Oid toast_schema = InvalidOid;

@@ -77,12 +77,12 @@ std::string_view AwaitAnswer() {
   return answer.value;
 }
 
-std::string_view AskForSignal(uint32_t control_process, ClientSignal signal) {
+void AskForSignal(uint32_t control_process, ClientSignal signal) {
   NewTicket();
   shmem::OwnRouterSlot().mailbox.signal =
       uint64_t{control_process} << 33 | uint64_t{signal.id} << 1 | (signal.terminate ? 1 : 0);
   SetLatch(&GetPGProcByNumber(control_process)->procLatch);
-  return AwaitAnswer();
+  AwaitAnswer();
 }
 
 void PassSignals() {

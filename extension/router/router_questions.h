@@ -23,7 +23,7 @@ std::string_view AskOwnRouter(Topic topic, MakeSubject subject) {
 }
 
 // Any backend asks the router of that control session, which is a PGPROC number.
-std::string_view AskForSignal(uint32_t control_process, ClientSignal signal);
+void AskForSignal(uint32_t control_process, ClientSignal signal);
 
 // In a control session.
 void PassSignals();

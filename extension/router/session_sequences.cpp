@@ -218,12 +218,6 @@ Datum SetOwnValue(FunctionCallInfo fcinfo) {
 
 }  // namespace
 
-void NoteLastSequence() {
-  if (!g_too_many_sequences) {
-    FindLastSequence();
-  }
-}
-
 void EnterDrawnValue(Oid sequence, int64 value) {
   Enter({sequence, InvalidOid, value, value});
   g_last_sequence = sequence;
@@ -248,9 +242,9 @@ void RestoreSequences(const std::string& values) {
   g_reported_sequences = values;
 }
 
-void ReportSequences() {
+bool ReportSequences() {
   if (g_too_many_sequences) {
-    return;
+    return false;
   }
   FindLastSequence();
   static CarriedSequences carried;
@@ -263,14 +257,16 @@ void ReportSequences() {
   });
   if (carried.values.size() > kMaxCarriedSequences) {
     g_too_many_sequences = true;
-    return PinForGood("the values of many sequences");
+    PinForGood("the values of many sequences");
+    return false;
   }
-  pg::Boundary([] {
-    if (std::string values = carried.values.empty() ? "" : Encode(carried);
-        values != g_reported_sequences) {
-      SendToRouter(static_cast<char>(Topic::kSequences) + values);
-      g_reported_sequences = std::move(values);
+  return pg::Boundary([]() -> Result<bool> {
+    const std::string values = carried.values.empty() ? "" : Encode(carried);
+    if (std::exchange(g_reported_sequences, values) == values) {
+      return false;
     }
+    SendToRouter(static_cast<char>(Topic::kSequences) + values);
+    return true;
   });
 }
 

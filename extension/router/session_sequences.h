@@ -9,10 +9,9 @@ namespace pgquorum::router::server {
 
 // Between transactions. `values` are as Topic::kSequences has reported them.
 void RestoreSequences(const std::string& values);
-void ReportSequences();
+// Between transactions, or before a commit. True: they have changed.
+bool ReportSequences();
 
-// Before a commit, while the sequences are still locked.
-void NoteLastSequence();
 // Of a standby instance, which draws past PostgreSQL's nextval().
 void EnterDrawnValue(Oid sequence, int64 value);
 

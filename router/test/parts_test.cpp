@@ -2,6 +2,7 @@
 
 #include "base/text_codes.h"
 #include "router/balancer.h"
+#include "router/budget.h"
 #include "router/session_control.h"
 #include "router/query_class.h"
 #include "router/scram.h"
@@ -45,6 +46,41 @@ TEST(QueryClass, OnlyALoneBeginCanBeRepeated) {
   EXPECT_TRUE(OnlyBegins("BEGIN") && OnlyBegins("start transaction read only, deferrable; -- c"));
   EXPECT_FALSE(OnlyBegins("BEGIN; DELETE FROM t") || OnlyBegins("SELECT") ||
                OnlyBegins("BEGIN;;x"));
+}
+
+TEST(QueryClass, AnEffectOnTheBlockIsCertainOnlyInSimpleCases) {
+  EXPECT_EQ(EffectOn("INSERT INTO t VALUES (';'); SAVEPOINT a"), BlockEffect::kNone);
+  EXPECT_EQ(EffectOn("BEGIN; SELECT 1;"), BlockEffect::kBegins);
+  EXPECT_EQ(EffectOn("/**/ commit work ;"), BlockEffect::kEnds);
+  for (const char* sql : {"COMMIT AND CHAIN", "ROLLBACK TO a", "END; SELECT 1",
+                          "SELECT 1; -- x\nBEGIN", "PREPARE TRANSACTION 'a'"}) {
+    EXPECT_EQ(EffectOn(sql), BlockEffect::kUncertain) << sql;
+  }
+  EXPECT_EQ(Combine(BlockEffect::kBegins, BlockEffect::kNone), BlockEffect::kBegins);
+  EXPECT_EQ(Combine(BlockEffect::kEnds, BlockEffect::kNone), BlockEffect::kUncertain);
+}
+
+// In each round, one router opens or closes backends as far as its allowance says.
+TEST(Budget, RoutersSettleOnFairSharesOfWhatIsNotPinned) {
+  for (uint64_t seed = 0; seed < 500; ++seed) {
+    Random random(seed);
+    std::map<uint64_t, RouterUse> routers = {
+        {0, {.pinned = 27, .own = 1}}, {1, {.own = 1}}, {2, {.own = 1}}};
+    std::array<uint32_t, 3> wanted = {};
+    for (uint64_t round = 0; round < 60; ++round) {
+      const uint64_t id = round < 40 ? random.Below(3) : round % 3;
+      wanted[id] = round < 40 ? static_cast<uint32_t>(random.Below(80)) : wanted[id];
+      routers[id].shared =
+          std::min(wanted[id], AllowanceOf(id, routers, 100).limit - routers[id].pinned);
+      routers[id].demand.waits = routers[id].shared < wanted[id];
+    }
+    for (const auto& [id, use] : routers) {
+      EXPECT_GE(use.shared, std::min(wanted[id], 20U)) << seed;
+    }
+    EXPECT_EQ(routers[0].shared + routers[1].shared + routers[2].shared,
+              std::min(wanted[0] + wanted[1] + wanted[2], 60U))
+        << seed;
+  }
 }
 
 TEST(QueryClass, OnlyOwnStatementsBecomeCalls) {
@@ -127,6 +163,18 @@ TEST_F(BalancerTest, OnlyStandbysOfThePrimarysTimelineWithTheClientsCommitsServe
   EXPECT_EQ(Shares(4, {.min_position = {1, 400}}), (Counts{{3, 2}, {4, 2}}));
   EXPECT_EQ(Shares(4, {.min_position = {2, 100}}), (Counts{{4, 4}}));
   EXPECT_EQ(Shares(4, {.min_position = {2, 101}}), (Counts{{0, 4}}));
+}
+
+TEST_F(BalancerTest, ALaggingStandbyGetsNoReadsWhileThePrimaryIsPaused) {
+  candidates_[1].lags = true;
+  candidates_.erase(candidates_.begin());
+  EXPECT_EQ(Shares(4), (Counts{{3, 2}, {4, 2}}));
+}
+
+TEST_F(BalancerTest, OnlyARequestThatMayWaitTriesAStandbyAheadOfItsHeartbeat) {
+  candidates_[1].keeps_up = true;
+  EXPECT_EQ(Shares(2, {.min_position = {2, 101}}), (Counts{{0, 2}}));
+  EXPECT_EQ(Shares(2, {.min_position = {2, 101}, .may_wait = true}), (Counts{{2, 2}}));
 }
 
 TEST_F(BalancerTest, AnOlapPolicyReservesItsNodes) {

@@ -82,6 +82,7 @@ class Client:
             return "", b""
         kind, body = chr(header[0]), self._input.read(struct.unpack("!I", header[1:])[0] - 4)
         if kind in "EN":
+            self.last_report = body
             return kind, next(field[1:].decode() for field in body.split(b"\0") if field.startswith(b"C"))
         if kind == "D":
             cells, rest = [], body[2:]

@@ -64,6 +64,15 @@ def locks_and_signals_use_that_id(_, cluster):
     assert other.ask(query("SELECT pg_terminate_backend(pg_backend_pid())"))[-2:] == ENDED
 
 
+def a_role_can_be_locked_out(_, cluster):
+    cluster.sql("CREATE USER clerk")
+    clients = [cluster.client(node, user="clerk") for node in cluster.data_nodes() * 2]
+    assert {client.value("SELECT 1") for client in clients} == {"1"}
+    cluster.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'clerk'")
+    assert all(client.read() == ENDED for client in clients)
+    wait_for(lambda: not cluster.sql("SELECT 1 FROM pg_stat_activity WHERE usename = 'clerk'"), "it has no session", timeout=30)
+
+
 def a_cancel_that_has_returned_hits_nothing_later(_, cluster):
     client = app(cluster, "node2")
     client.value("BEGIN")
@@ -79,7 +88,7 @@ def defaults_are_those_of_the_login(_, cluster):
     before = old[0].value(f"BEGIN; {state}")
     cluster.sql("ALTER ROLE released RESET ALL; ALTER ROLE released SET search_path = v2; ALTER ROLE released SET a.b = 1")
     seen = [before, old[1].value(state), old[1].value(f"RESET ALL; {state}")]
-    assert seen == ['"$user", public 7MB'] * 3, seen
+    assert seen == [cluster.value("SHOW search_path") + " 7MB"] * 3, seen
     assert cluster.client(user="released").value(state) == "v2 4MB 1"
 
 
@@ -129,6 +138,8 @@ def statements_are_the_clients_own(_, cluster):
     assert second.value("TABLE listed") is None and second.value("EXECUTE add(1)") == second.value("DEALLOCATE add") == "26000"
     second.ask(parse("add", "INSERT INTO amounts VALUES ($1)"), SYNC)
     assert "E" not in dict(first.ask(bind("add", "1"), execute(), SYNC))
+    for request in (parse("add", "SELECT 1"), bind("add")):
+        assert first.ask(request, SYNC)[0][0] == "E" and b'statement "add"' in first.last_report
     assert first.value("PREPARE add AS SELECT 1") == "42P05"
     assert first.value("EXECUTE add(2); SELECT sum(n) FROM amounts") == "3"
     assert [client.value("TABLE listed") for client in (first, second)] == ["add{integer}f", "add{bigint}f"]
@@ -154,5 +165,5 @@ def a_lock_taken_in_a_lost_transaction_ends_its_client(_, cluster):
 
 main(a_client_has_one_id_and_its_own_address, locks_and_signals_use_that_id, a_cancel_that_has_returned_hits_nothing_later,
      defaults_are_those_of_the_login, sequence_values_are_those_of_a_direct_session, cached_plans_have_their_clients_settings,
-     statements_are_the_clients_own, a_replication_origin_stays_with_its_client,
+     statements_are_the_clients_own, a_replication_origin_stays_with_its_client, a_role_can_be_locked_out,
      a_lock_taken_in_a_lost_transaction_ends_its_client, shared=small_pool)
