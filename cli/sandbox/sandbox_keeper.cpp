@@ -1,5 +1,6 @@
 // The keeper of a sandbox node, and how the sandbox talks to it:
 //   SIGUSR1  a server that ends from now on is not restarted (the sandbox is about to stop it)
+//   SIGURG   start the server if it has ended (a keeper of an earlier release ignores this)
 //   SIGTERM  kill -9 everything below, then end
 #include <cerrno>
 #include <chrono>
@@ -46,7 +47,7 @@ struct flock WholeFile(int type) {
 sigset_t KeeperSignals() {
   sigset_t set;
   sigemptyset(&set);
-  for (const int signal_number : {SIGCHLD, SIGUSR1, SIGTERM, SIGINT, SIGHUP}) {
+  for (const int signal_number : {SIGCHLD, SIGUSR1, SIGURG, SIGTERM, SIGINT, SIGHUP}) {
     sigaddset(&set, signal_number);
   }
   return set;
@@ -99,10 +100,26 @@ void Keep(const Sandbox& sandbox, const SandboxNode& node) {
     if (Reap(server, &children)) {
       server = 0;
     }
+    if (received == SIGURG && server == 0) {
+      restart = sandbox.supervise;
+      server = StartServer(sandbox, node);
+    }
     if (server == 0 && !restart && !children) {
       return;
     }
   }
+}
+
+// A router that has outlived its postmaster keeps the keeper alive. False: the server runs already,
+// or the keeper has not started it.
+bool StartUnderKeeper(const Sandbox& sandbox, const SandboxNode& node) {
+  const auto runs = [&] { return FindRunningServer(sandbox.Data(node)).has_value(); };
+  const pid_t keeper = FindKeeper(sandbox, node);
+  if (keeper == 0 || runs() || kill(keeper, SIGURG) != 0) {
+    return false;
+  }
+  AwaitUntil(After(kStartDeadline), kPoll, [&] { return runs() || !ProcessLives(keeper); });
+  return runs();
 }
 
 }  // namespace
@@ -146,6 +163,9 @@ pid_t FindKeeper(const Sandbox& sandbox, const SandboxNode& node) {
 }
 
 Status StartKeeper(const Sandbox& sandbox, const SandboxNode& node) {
+  if (StartUnderKeeper(sandbox, node)) {
+    return Status::Ok();
+  }
   if (const pid_t keeper = FindKeeper(sandbox, node); keeper != 0) {
     return WrongState("node " + node.id + " runs already (keeper " + std::to_string(keeper) + ")");
   }

@@ -1,22 +1,24 @@
-// pgquorum-router. The consensus worker starts it; it detaches, so that it outlives restarts of the
-// server, and ends with the postmaster.
+// pgquorum-router. The consensus worker starts it; it detaches, so that it outlives restarts and
+// crashes of the server, and ends when that is stopped.
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <fstream>
+#include <new>
 #include <span>
 #include <string>
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 
 #include "base/runtime/listeners.h"
+#include "router/program/postmaster_watch.h"
 #include "router/program/service.h"
 #include "router/runtime/local_socket.h"
 
@@ -32,7 +34,8 @@ Options ParseOptions(std::span<char*> words) {
   struct stat program = {};
   stat("/proc/self/exe", &program);
   std::string fingerprint = std::to_string(program.st_ino) + " " + std::to_string(program.st_mtime);
-  for (const char* word : words.subspan(1)) {
+  // Without the postmaster: its successor keeps this router.
+  for (const char* word : words.subspan(2)) {
     fingerprint.append(" ").append(word);
   }
   return {static_cast<pid_t>(number(1)),    number(2), number(3), words[4],   words[5],
@@ -56,15 +59,8 @@ int ClaimStatusSocket(const Options& options) {
   return -1;
 }
 
-// A zombie has ended too.
-bool IsRunning(pid_t pid) {
-  std::string line;
-  std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), line);
-  const std::size_t state = line.rfind(") ");
-  return state != std::string::npos && line[state + 2] != 'Z';
-}
-
-[[noreturn]] void Serve(const Options& options, const std::string& last_end) {
+[[noreturn]] void Serve(const Options& options, const std::string& last_end,
+                        const std::atomic<bool>& orphaned) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   for (const int number : {SIGTERM, SIGINT, SIGQUIT}) {
     std::signal(number, SIG_DFL);
@@ -74,7 +70,7 @@ bool IsRunning(pid_t pid) {
     setrlimit(RLIMIT_NOFILE, &files);
   }
   if (const int status_fd = ClaimStatusSocket(options); status_fd >= 0) {
-    RouterService service(options, status_fd);
+    RouterService service(options, status_fd, orphaned);
     service.Log(last_end.empty() ? "started" : "restarted after " + last_end);
     service.Run();
     _exit(0);
@@ -89,7 +85,20 @@ bool IsRunning(pid_t pid) {
     std::signal(number, [](int) { _exit(0); });
   }
   std::string last_end;
-  for (pid_t router = -1; IsRunning(options.postmaster); poll(nullptr, 0, kPollMs)) {
+  // Shared with the child, which so never waits for the data directory's disk.
+  void* memory = mmap(nullptr, sizeof(std::atomic<bool>), PROT_READ | PROT_WRITE,
+                      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  if (memory == MAP_FAILED) {
+    _exit(0);
+  }
+  auto& orphaned = *new (memory) std::atomic<bool>(false);
+  PostmasterWatch postmaster(options.postmaster);
+  for (pid_t router = -1;; poll(nullptr, 0, kPollMs)) {
+    const PostmasterWatch::State state = postmaster.Poll();
+    if (state == PostmasterWatch::State::kStopped) {
+      break;
+    }
+    orphaned = state == PostmasterWatch::State::kCrashed;
     if (int status = 0; router > 0 && waitpid(router, &status, WNOHANG) == router) {
       if (status == 0) {
         break;
@@ -99,7 +108,7 @@ bool IsRunning(pid_t pid) {
       router = -1;
     }
     if (router < 0 && (router = fork()) == 0) {
-      Serve(options, last_end);
+      Serve(options, last_end, orphaned);
     }
   }
   _exit(0);

@@ -17,7 +17,8 @@ struct Options {
   uint16_t port = 0;
   std::string socket_directory;  // empty: the own server is reached by TCP too
   std::string pki_directory;
-  // Of the arguments and the program file. A router with another one replaces this one.
+  // Of the other arguments than the first, and the program file. A router with another one replaces
+  // this one.
   std::string fingerprint;
 };
 

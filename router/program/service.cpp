@@ -12,6 +12,7 @@ namespace {
 
 constexpr int kAcceptsPerTurn = 32;
 constexpr int64_t kRetireTimeoutMs = 60'000;
+constexpr int64_t kOrphanTimeoutMs = 600'000;
 
 DataNode OwnNode(const Options& options) {
   return {options.node_id, options.node_name, options.host, options.port};
@@ -73,8 +74,12 @@ class RouterService::StatusCall final : public Receiver {
   std::string request_;
 };
 
-RouterService::RouterService(const Options& options, int status_fd)
-    : options_(options), status_fd_(status_fd), router_(network_, OwnNode(options)) {
+RouterService::RouterService(const Options& options, int status_fd,
+                             const std::atomic<bool>& orphaned)
+    : options_(options),
+      status_fd_(status_fd),
+      orphaned_(orphaned),
+      router_(network_, OwnNode(options)) {
   status_acceptor_ = std::make_unique<Acceptor>(loop_, status_fd, [this](int fd) {
     PeerIsOwnAccount(fd) ? void(status_calls_.emplace_back(*this, fd)) : void(close(fd));
   });
@@ -142,12 +147,24 @@ void RouterService::Listen(Port& port, uint16_t number, bool read_port) {
   }
 }
 
+// Only the own server can judge a login, so an orphan serves just the clients that it has.
+void RouterService::FollowPostmaster() {
+  if (!orphaned_) {
+    return orphaned_ms_.reset();
+  }
+  orphaned_ms_ = orphaned_ms_.value_or(loop_.now_ms());
+  if (!router_.has_clients() || loop_.now_ms() - *orphaned_ms_ > kOrphanTimeoutMs) {
+    Retire();
+  }
+}
+
 void RouterService::Maintain() {
+  FollowPostmaster();
   if (const std::optional<LocalConfig> config = router_.TakeConfig()) {
     Configure(*config);
   }
   if (config_) {
-    const bool serves = retired_ms_ == 0 && router_.serves();
+    const bool serves = retired_ms_ == 0 && !orphaned_ms_ && router_.serves();
     Listen(port_, serves ? config_->port : 0, false);
     Listen(read_port_, serves ? config_->read_port : 0, true);
     router_.SetListening(serves && port_.acceptors.empty() == (config_->port == 0) &&

@@ -1,6 +1,7 @@
 // The running router: its listeners, its status socket and its main loop.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <list>
 #include <memory>
@@ -20,8 +21,8 @@ inline constexpr std::string_view kSameRouter = "same";
 
 class RouterService {
  public:
-  // Takes over `status_fd`, which listens.
-  RouterService(const Options& options, int status_fd);
+  // Takes over `status_fd`, which listens. `orphaned`: the own postmaster has crashed.
+  RouterService(const Options& options, int status_fd, const std::atomic<bool>& orphaned);
   ~RouterService();
 
   void Log(const std::string& line) { router_.Log(line); }
@@ -42,10 +43,12 @@ class RouterService {
   void Listen(Port& port, uint16_t number, bool read_port);
   std::string Answer(std::string_view request);
   void Retire();
+  void FollowPostmaster();
   void Maintain();
 
   const Options& options_;
   int status_fd_;
+  const std::atomic<bool>& orphaned_;
   EventLoop loop_;
   Streams streams_{loop_};
   Network network_{options_, loop_, streams_};
@@ -56,6 +59,7 @@ class RouterService {
   std::unique_ptr<Acceptor> status_acceptor_;
   std::list<StatusCall> status_calls_;
   int64_t retired_ms_ = 0;
+  std::optional<int64_t> orphaned_ms_;
 };
 
 }  // namespace pgquorum::router

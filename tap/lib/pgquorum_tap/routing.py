@@ -1,6 +1,7 @@
 """A cluster whose nodes run routers."""
 import copy
 import pathlib
+import re
 
 import psycopg2
 
@@ -63,10 +64,10 @@ class Routed(Cluster):
 
     def router_pid(self, node):
         """The child of its supervisor."""
-        wanted = f"pgquorum-router\0{self.postmaster(node)}\0"
+        wanted = re.compile(f"pgquorum-router\0.*\0{re.escape(str(self.nodes[node].state))}/")
         for process in pathlib.Path("/proc").glob("[0-9]*"):
             try:
-                if wanted in (process / "cmdline").read_text() and (found := children(int(process.name))):
+                if wanted.search((process / "cmdline").read_text()) and (found := children(int(process.name))):
                     return next(iter(found))
             except OSError:
                 continue
