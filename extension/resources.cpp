@@ -17,6 +17,7 @@ extern "C" {
 #include "extension/crdt/values.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/compat.h"
+#include "pgcommon/outcome_memory.h"
 #include "pgcommon/router_memory.h"
 #include "pgcommon/settings_memory.h"
 #include "pgcommon/sharding_memory.h"
@@ -155,6 +156,7 @@ void RequestSharedMemory() {
   RequestAddinShmemSpace(shmem::Size(compat::ProcessSlots()));
   RequestAddinShmemSpace(shmem::SettingsMemorySize());
   RequestAddinShmemSpace(shmem::RouterMemorySize());
+  RequestAddinShmemSpace(shmem::OutcomeMemorySize());
   RequestAddinShmemSpace(sizeof(sharding::SharedMemory));
   RequestAddinShmemSpace(crdt_types::SharedMemorySize());
   RequestAddinShmemSpace(fusion::server::MemoryBytes());
