@@ -16,6 +16,7 @@ extern "C" {
 #include <utility>
 
 #include "pgcommon/async_rows.h"
+#include "pgcommon/commit_notes.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/raise.h"
@@ -251,6 +252,7 @@ void Deliver(RequestSlot* slot) {
 
 bool Call(const shared::RequestArguments& arguments, char* text, std::size_t size,
           pg::ErrorText* error) {
+  pg::BeforeEscape();
   const shared::RequestAnswer* answer = Exchange(arguments, error);
   if (answer != nullptr) {
     strlcpy(text, answer->text.data, size);

@@ -7,12 +7,22 @@ namespace pgquorum::router {
 
 enum class Bug : uint8_t {
   kNone,
-  kDoubtIgnored,     // a request whose backend is lost counts as rolled back
-  kSettingsKept,     // a backend keeps its last client's settings
-  kPositionIgnored,  // a standby serves a client whose commits it lacks
-  kLossNotTold,      // a transaction goes on after its backend is lost
-  kPauseIgnored,     // backends are lent during a switchover
-  kWriteAttempted,   // a request to the primary is repeated like a read
+  kDoubtIgnored,          // a request whose backend is lost counts as rolled back
+  kSettingsKept,          // a backend keeps its last client's settings
+  kPositionIgnored,       // a standby serves a client whose commits it lacks
+  kLossNotTold,           // a transaction goes on after its backend is lost
+  kPauseIgnored,          // backends are lent during a switchover
+  kWriteAttempted,        // a request to the primary is repeated like a read
+  kMarkerSuffices,        // a marker without its commit record counts as a commit
+  kBackendNotEnded,       // the WAL is searched while the backend can still commit
+  kGapIgnored,            // WAL that cannot be read counts as empty
+  kLossIgnored,           // a commit that a failover may have lost counts as rolled back
+  kEscapeIgnored,         // the search overlooks an escape's marker
+  kWarningIgnored,        // the router overlooks that a backend is unguarded
+  kOldServerTrusted,      // a backend that marks nothing has committed nothing
+  kPartialCompleted,      // any commit completes its request
+  kLockReplayed,          // a request is replayed although its backend has forbidden that
+  kSessionChangeIgnored,  // a client goes on without the settings that it has committed
 };
 
 inline Bug g_injected_bug = Bug::kNone;

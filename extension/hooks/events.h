@@ -94,6 +94,7 @@ struct Handlers {
   bool (*before_utility)(UtilityCall&);  // not for transaction control
   void (*run_utility)(RunUtility next, UtilityCall);
   void (*after_utility)(Node*);
+  void (*end_utility)(const UtilityCall&);  // once for all its parts, and as it came
 
   // Objects and functions.
   void (*access_object)(ObjectAccessType, Oid catalog, Oid object, int part);

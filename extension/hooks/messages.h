@@ -7,13 +7,15 @@
 namespace pgquorum::hooks {
 
 // In the order in which a message passes them. Those that may refuse come before the router, which
-// reports on what is really sent, and compression hides the content from whatever follows.
+// reports on what is really sent. Commit markers count that, and compression hides the content from
+// whatever follows.
 enum class MessageFilter {
   kSubscriber,
   kTimeline,
   kPartner,
   kNotifications,
   kRouter,
+  kCommitMarker,
   kCompression
 };
 

@@ -53,14 +53,14 @@ struct Orders {
     ORDER(plan, sharding, fusion);
     ORDER(describe_relation, fusion);
     ORDER(set_paths, sharding);
-    ORDER(before_table_write, replication);
+    ORDER(before_table_write, replication, router);
     // The router redirects a write before the gate refuses it. The wait for other sites replaces
     // the snapshot, so fusion numbers it last.
     ORDER(before_query, settings, router, member, replication, fusion);
     ORDER(start_query, fusion);
     ORDER(after_query_start, sharding, fusion);
-    ORDER(run_query, member, settings, fusion);  // the latency covers everything
-    ORDER(finish_query, sharding, fusion);       // queued inserts go after the AFTER triggers
+    ORDER(run_query, member, router, settings, fusion);  // the latency covers everything
+    ORDER(finish_query, sharding, fusion);  // queued inserts go after the AFTER triggers
   }
 
   void OfUtilityStatements() const {
@@ -72,9 +72,10 @@ struct Orders {
     // Other groups and sites get the statement as the user wrote it; fusion then rewrites it.
     ORDER(run_utility, sharding, member, replication, fusion);
     ORDER(after_utility, settings, router, member);
+    ORDER(end_utility, router);
     ORDER(access_object, router, member, replication, fusion);  // redirected before it is refused
     ORDER(watches_function, router, fusion);
-    ORDER(before_function, fusion);
+    ORDER(before_function, router, fusion);
   }
 
   void OfTransactions() const {
@@ -82,7 +83,8 @@ struct Orders {
     // interruptible, and it may change rows. An abort rolls its prepared branches back.
     ORDER(check_commit, replication, router, fusion, sharding);
     // The gate is the last that may refuse, so that the lease is as fresh as it can be.
-    ORDER(prepare_commit, sharding, fusion, member);
+    // The router's marker needs sharding's decision, and may wait, which must be interruptible.
+    ORDER(prepare_commit, sharding, fusion, router, member);
     // Fusion's commit is durable on shared storage, and a sole writer's in its shard group.
     ORDER(decide_commit, fusion, sharding, router);
     // The gate checks the lease once more, when sites and fusion have finished. Shard groups

@@ -63,6 +63,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
   auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
   UtilityCall call = {next,   statement,   query, read_only_tree, context,
                       params, environment, dest,  completion};
+  const UtilityCall original = call;
   List* parts = NIL;
   Notify<&Handlers::expand_utility>(statement, parts);
   if (parts == NIL) {
@@ -76,6 +77,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     CommandCounterIncrement();            // the parts of ALTER ROLE change the same row
     call.next = standard_ProcessUtility;  // other libraries see one statement
   }
+  Notify<&Handlers::end_utility>(original);
 }
 
 }  // namespace

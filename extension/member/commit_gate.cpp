@@ -135,7 +135,7 @@ void RaiseSynchronousCommit(shared::Root& root, bool needs_quorum) {
   if (synchronous_commit >= SYNCHRONOUS_COMMIT_REMOTE_FLUSH) {
     return;
   }
-  if (!needs_quorum && !ConfirmsLocalFlush() && MaySkipQuorum()) {
+  if (SkipsQuorum(needs_quorum)) {
     root.counters.synchronous_commit_lowered.fetch_add(1, std::memory_order_relaxed);
     return;
   }
@@ -238,6 +238,11 @@ void AbortCommit() {
   if (g_commit.active) {
     Release(*shmem::Attach());
   }
+}
+
+bool SkipsQuorum(bool needs_quorum) {
+  return synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH && !needs_quorum &&
+         !ConfirmsLocalFlush() && MaySkipQuorum();
 }
 
 bool IsOpen() {

@@ -23,6 +23,10 @@ void EndCommit();
 // The transaction failed after BeginCommit(), or never came to it.
 void AbortCommit();
 
+// Whether this transaction's commit would be visible before a quorum has it, by its
+// synchronous_commit. The argument is BeginCommit()'s.
+bool SkipsQuorum(bool needs_quorum);
+
 // Whether a commit could begin now.
 bool IsOpen();
 

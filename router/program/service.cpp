@@ -152,6 +152,7 @@ void RouterService::FollowPostmaster() {
   if (!orphaned_) {
     return orphaned_ms_.reset();
   }
+  router_.DropLogins();
   orphaned_ms_ = orphaned_ms_.value_or(loop_.now_ms());
   if (!router_.has_clients() || loop_.now_ms() - *orphaned_ms_ > kOrphanTimeoutMs) {
     Retire();

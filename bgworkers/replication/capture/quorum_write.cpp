@@ -31,6 +31,7 @@ extern "C" {
 #include "bgworkers/replication/launcher/promoted_standby.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/send/spool_state.h"
+#include "pgcommon/commit_notes.h"
 #include "pgcommon/site_progress.h"
 #include "pgcommon/stopwatch.h"
 #include "pgcommon/ask.h"
@@ -212,6 +213,8 @@ void EndReplicatedWrite(XactEvent event) {
       if (g_write.wrote) {
         TakeNames();
         RefuseIfOutOfReach();
+        // Its commit record says nothing of other sites, nor of the session's consistency token.
+        g_write.wanted.Others() ? pg::BeforeEscape() : pg::NoteSessionChange();
         AwaitCommitTime();
       }
       break;

@@ -15,6 +15,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/catalogue.h"
+#include "pgcommon/commit_notes.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/remote/conninfo.h"
 
@@ -51,6 +52,7 @@ void GreetSite(remote::Connection* link, uint16_t own_site) {
 
 void OpenLink(remote::Connection* link, const char* conninfo, const char* application_name,
               uint16_t own_site) {
+  pg::BeforeEscape();
   link->Open({.conninfo = conninfo,
               .settings = pinned::kBetweenClusters,
               .application_name = application_name,

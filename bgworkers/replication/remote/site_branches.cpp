@@ -37,6 +37,7 @@ extern "C" {
 #include "bgworkers/replication/table_owner.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/branch_origin.h"
+#include "pgcommon/commit_notes.h"
 #include "pgcommon/compat_replication.h"
 #include "bgworkers/replication/transaction_events.h"
 
@@ -279,6 +280,7 @@ void CloseAtExit(int, Datum) {
 }
 
 void Open(const char* conninfo, const char* name) {
+  pg::BeforeEscape();
   if (static bool registered = false; !std::exchange(registered, true)) {
     on_proc_exit(CloseAtExit, 0);
   }

@@ -12,7 +12,7 @@ from pgquorum_tap.metrics import await_metrics
 from pgquorum_tap.protocol import SYNC, bind, execute, parse, query
 from pgquorum_tap.routing import Routed
 
-POSSIBLE_ROWS = {"committed": (1,), "08007": (0, 1), "57P01": (0, 1), "40001": (0,)}
+POSSIBLE_ROWS = {"committed": (1,), "40001": (0,)}
 numbers = itertools.count()
 
 
@@ -142,7 +142,7 @@ def a_crash_repeats_no_write(_, cluster):
             fail(old)
             await_commits()
             assert idle.value("SHOW app.tenant") == "kept"
-            assert busy.read()[-2] == ("E", "08007") and pinned.read()[-2] == chained.read()[-2] == ("E", "57P01")
+            assert busy.read()[-2] == ("E", "40001") and pinned.read()[-2] == chained.read()[-2] == ("E", "57P01")
             assert inserts.ask(query("INSERT INTO numbered VALUES (-2, '')"))[-2:] == [("E", "40001"), ("Z", b"E")]
             assert inserts.value("SELECT 1") == "25P02"
             assert commits.ask(query("COMMIT"))[-2:] == [("E", "40001"), ("Z", b"I")]
