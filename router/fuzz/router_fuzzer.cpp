@@ -32,6 +32,30 @@ std::string AnswerTo(const std::string& input) {
   return std::string(client->arrived.unread());
 }
 
+// As a marker, as a backend's messages, and as questions and findings.
+void JudgeOutcomes(const std::string& bytes) {
+  Decode<std::vector<OutcomeQuestion>>(bytes);
+  auto findings = Decode<std::vector<Finding>>(bytes).value_or(std::vector<Finding>());
+  const Marker marker = ParseMarker(std::string(kMarkerMagic) + bytes).value();
+  PGQUORUM_CHECK(ParseMarker(MarkerRecord(marker)) == marker);
+  findings.push_back({Finding::Kind::kCommit, marker});
+  findings.push_back(
+      {Finding::Kind::kCommit, {0, 0, MarkerKind::kExtended, false, 2, AsMessages(bytes, "2CD")}});
+  const std::string messages =
+      Frame(kControlMessage, OutcomeBody(OutcomeKind::kMarking, Encode(Marking()))) +
+      AsMessages(bytes.substr(0, 64), "rCEZD");
+  CommitTracker tracker;
+  for (std::string_view rest = messages; const auto message = FirstMessage(rest);) {
+    rest.remove_prefix(message->size());
+    tracker.Observe(*message);
+    for (const Finding& finding : findings) {
+      const Outcome outcome = tracker.Judge(finding, {0, 1, "BES"});
+      PGQUORUM_CHECK(outcome.verdict != Verdict::kCommitted ||
+                     finding.kind == Finding::Kind::kCommit);
+    }
+  }
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
@@ -40,6 +64,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, std::size_t size) {
   Decode<Topology>(bytes);
   Decode<RoleAnswer>(bytes);
   Decode<ProxyLogin>(bytes);
+  JudgeOutcomes(bytes);
   AsExecuteCall("ALTER " + bytes);
 
   sim::Network crypto(1, nullptr);

@@ -17,7 +17,7 @@ int main(int count, char** words) {
   const uint64_t end = option == "--seed" ? number + 1 : number;
   std::map<std::string, long> outcomes;
   for (uint64_t seed = option == "--seed" ? number : 0; seed < end; ++seed) {
-    World world(seed, seed % 4 == 0 ? Faults::kSwitchovers : Faults::kCrashes);
+    World world(seed, static_cast<Faults>(seed % 3));
     if (const std::string violation = world.Run(); !violation.empty()) {
       std::printf("seed %s: %s\n", std::to_string(seed).c_str(), violation.c_str());
       return 1;

@@ -10,17 +10,6 @@ namespace {
 
 constexpr uint64_t kDrainTimeoutMs = 300;
 
-template <typename T>
-std::string Report(Topic topic, const T& value) {
-  return Frame(kControlMessage, ControlBody(topic, value));
-}
-
-std::string StateReport(const std::string& tenant) {
-  SessionState state;
-  state.settings = tenant;
-  return Report(Topic::kSessionState, state);
-}
-
 }  // namespace
 
 DataNode Servers::NodeOf(uint64_t id) {
@@ -36,14 +25,17 @@ void Servers::Accept(const DataNode& node, Service service, std::shared_ptr<Pipe
   connections_.push_back({std::move(pipe), node.id});
 }
 
-uint64_t Servers::PositionOf(uint64_t node) const {
-  return node == primary_ ? rows_.size() : replayed_[node];
+Servers::Replayed Servers::ReplayedBy(uint64_t node) const {
+  return node == primary_ ? Replayed{{wal_.end().timeline, wal_.confirmed()}, rows().size()}
+                          : replayed_[node];
 }
 
 void Servers::CutOneBackend() {
   if (!connections_.empty()) {
     const auto chosen = static_cast<long>(random_.Below(connections_.size()));
-    std::next(connections_.begin(), chosen)->pipe->peer_closed = true;
+    Connection& connection = *std::next(connections_.begin(), chosen);
+    connection.pipe->peer_closed = true;
+    connection.stalled_until_ms = now_ms_ + random_.Below(40);
   }
 }
 
@@ -55,20 +47,26 @@ void Servers::SayOnOneBackend(std::string_view bytes) {
   }
 }
 
-void Servers::FailPrimary(bool frozen) {
+void Servers::FailPrimary(Failure failure) {
   if (primary_ == 0) {
     return;
   }
   for (Connection& connection : connections_) {
     if (connection.node == primary_) {
-      (frozen ? connection.frozen : connection.pipe->peer_closed) = true;
+      (failure == Failure::kFrozen ? connection.frozen : connection.pipe->peer_closed) = true;
+      connection.backend.reset();
+      if (std::string& unsent = connection.pipe->to_router; database_.lossy) {
+        unsent.resize(random_.Between(0, unsent.size()));
+      }
     }
   }
+  const uint64_t lost = failure == Failure::kLossy ? std::min<uint64_t>(wal_.confirmed(), 10) : 0;
+  wal_.Fork(random_.Between(wal_.confirmed() - lost, wal_.end().lsn));
   ++restarts_[primary_];
   primary_ = 0;
   paused_ = false;
   paused_ms_ = 0;
-  ++epoch_;
+  epoch_ += failure == Failure::kResumed ? 0 : 1;
   promotion_ms_ = now_ms_ + random_.Between(5, 100);
 }
 
@@ -88,9 +86,19 @@ void Servers::LogIn(Connection& connection) {
   if (purpose == Purpose::kReadWrite && (connection.node != primary_ || paused_)) {
     connection.pipe->to_router += ErrorMessage("FATAL", Status::Error("57P03", "not now"));
     connection.pipe->peer_closed = true;
+  } else if (purpose == Purpose::kOutcome) {
+    connection.pipe->peer_closed = connection.node == old_node_;
+    connection.pipe->to_router +=
+        connection.node == old_node_
+            ? ErrorMessage("FATAL", Status::Error("08P01", "not understood"))
+            : AuthenticationMessage(0);
   } else if (purpose != Purpose::kControl) {
-    connection.pipe->to_router += Frame('S', Terminated("server_version") + Terminated("15")) +
-                                  StateReport("") + Frame('Z', "I");
+    std::optional<Marking> marking;
+    if (purpose == Purpose::kReadWrite && connection.node != old_node_) {
+      marking = {++last_backend_, restarts_[connection.node] + 1, 0, wal_.end()};
+    }
+    connection.backend = std::make_unique<PooledBackend>(database_, *connection.pipe, purpose,
+                                                         connection.node != old_node_, marking);
   }
 }
 
@@ -101,7 +109,7 @@ void Servers::Control(Connection& connection) {
     topology.nodes.push_back(NodeOf(id));
   }
   const bool primary = connection.node == primary_;
-  const WalPosition position{1, PositionOf(connection.node)};
+  const WalPosition position = ReplayedBy(connection.node).position;
   const uint64_t boot = restarts_[connection.node] + 1;
   NodeStatus status{boot, !primary, true, primary, {0, epoch_}, primary && paused_,
                     {},   100,      0,    false};
@@ -126,67 +134,59 @@ void Servers::Control(Connection& connection) {
   }
 }
 
-std::string Servers::Commit(Connection& connection) {
-  const std::vector<StoredRow> rows = std::exchange(connection.uncommitted, {});
-  connection.status = 'I';
-  if (std::exchange(connection.doomed, false)) {
-    return "40001";
+bool Servers::EndBackend(uint64_t backend) {
+  for (Connection& connection : connections_) {
+    if (connection.backend != nullptr && connection.backend->identity() == backend) {
+      connection.terminated = true;
+      return false;
+    }
   }
-  rows_.insert(rows_.end(), rows.begin(), rows.end());
-  connection.pipe->to_router += Report(Topic::kCommit, WalPosition{1, rows_.size()});
-  return "";
+  return true;
 }
 
-std::string Servers::Run(Connection& connection, const std::string& sql) {
-  const std::string argument = sql.substr(std::min(sql.find(' '), sql.size() - 1) + 1);
-  if (sql.ends_with("'lost'")) {
-    connection.status = 'T';
-    connection.doomed = true;
-  } else if (sql.starts_with(std::string("SET ") + kStateSetting)) {
-    const std::size_t from = sql.find('\'') + 1;
-    const std::string bytes = FromHex(sql.substr(from, sql.size() - from - 1)).value_or("");
-    connection.tenant = Decode<SessionRestore>(bytes).value_or(SessionRestore()).settings;
-  } else if (sql == "ROLLBACK" || (sql == "COMMIT" && connection.status == 'E')) {
-    connection.uncommitted.clear();
-    connection.status = 'I';
-    connection.doomed = false;
-  } else if (sql == "COMMIT") {
-    return Commit(connection);
-  } else if (connection.doomed || connection.status == 'E') {
-    return connection.status == 'E' ? "25P02" : "40001";
-  } else if (sql == "BEGIN") {
-    connection.status = 'T';
-  } else if (sql.starts_with("SET ")) {
-    connection.tenant = argument;
-  } else if (sql == "SELECT") {
-    connection.pipe->to_router += Frame('D', std::to_string(PositionOf(connection.node)));
-  } else if (connection.purpose != Purpose::kReadWrite) {
-    connection.pipe->to_router += Report(Topic::kRedirect, Workload::kAuto);
-    return "57014";
+std::optional<uint64_t> Servers::FlushToQuorum() {
+  if (random_.Chance(1, 10)) {
+    return std::nullopt;  // the lease has lapsed
+  }
+  wal_.Confirm(wal_.AppendNoop(0, "fence"));
+  return wal_.confirmed();
+}
+
+bool Servers::Scan(uint64_t start_lsn, uint64_t end_lsn, MarkerScan& scan) {
+  searched_ = true;
+  return wal_.Scan(start_lsn, end_lsn, scan);
+}
+
+void Servers::AnswerQuestions(Connection& connection) {
+  if (const std::optional<Message> request = connection.pipe->arrived.Peek()) {
+    connection.pipe->arrived.Consume(*request);
+    const auto questions =
+        DecodeOutcomeBody<std::vector<OutcomeQuestion>>(OutcomeKind::kQuestions, request->body())
+            .value();
+    const std::vector<Finding> findings = connection.node == primary_
+                                              ? Search(*this, wal_.history(), questions)
+                                              : std::vector<Finding>(questions.size());
+    connection.pipe->to_router +=
+        Frame(kControlMessage, OutcomeBody(OutcomeKind::kFindings, Encode(findings)));
+  }
+}
+
+void Servers::Serve(Connection& connection) {
+  Pipe& pipe = *connection.pipe;
+  if (PooledBackend* backend = connection.backend.get()) {
+    if (now_ms_ >= connection.stalled_until_ms) {
+      backend->Step(ReplayedBy(connection.node).rows);
+    }
+    if ((connection.terminated && !backend->awaits_quorum()) || (pipe.ended() && backend->idle())) {
+      connection.backend.reset();
+      pipe.peer_closed = true;
+    }
+  } else if (connection.frozen || pipe.peer_closed) {
+    return;
+  } else if (!connection.purpose) {
+    LogIn(connection);
   } else {
-    connection.uncommitted.push_back({argument, connection.tenant});
-    return connection.status == 'I' ? Commit(connection) : "";
-  }
-  return "";
-}
-
-void Servers::Query(Connection& connection, const std::string& sql) {
-  std::string& output = connection.pipe->to_router;
-  const std::size_t before = output.size();
-  const std::string sqlstate = Run(connection, sql.empty() ? "?" : sql);
-  if (!sqlstate.empty() && connection.status == 'T') {
-    connection.status = 'E';
-  }
-  output += sqlstate.empty() ? Frame('C', Terminated("OK"))
-                             : ErrorMessage("ERROR", Status::Error(sqlstate, "failed"));
-  if (connection.status == 'I' &&
-      std::exchange(connection.reported_tenant, connection.tenant) != connection.tenant) {
-    output += StateReport(connection.tenant);
-  }
-  output += Frame('Z', {&connection.status, 1});
-  if (lossy_ && random_.Chance(1, 100)) {
-    output.resize(random_.Between(before, output.size()));
-    connection.pipe->peer_closed = true;
+    connection.purpose == Purpose::kOutcome ? AnswerQuestions(connection) : Control(connection);
   }
 }
 
@@ -195,35 +195,24 @@ void Servers::Step() {
   if (primary_ == 0 && now_ms_ >= promotion_ms_) {
     primary_ = (epoch_ - 1) % kNodes + 1;
   }
-  if (random_.Chance(1, 10)) {
-    replayed_[random_.Between(1, kNodes)] = rows_.size();
-  }
   if (primary_ != 0) {
-    replayed_[primary_] = rows_.size();
+    wal_.Confirm(random_.Between(wal_.confirmed(), wal_.end().lsn));
+    replayed_[primary_] = ReplayedBy(primary_);
+    if (random_.Chance(1, 10)) {
+      replayed_[random_.Between(1, kNodes)] = replayed_[primary_];
+    }
   }
   bool drained = true;
   for (Connection& connection : connections_) {
-    MessageBuffer& input = connection.pipe->arrived;
-    if (connection.frozen || connection.pipe->peer_closed) {
-      continue;
-    }
-    if (!connection.purpose) {
-      LogIn(connection);
-    } else if (connection.purpose == Purpose::kControl) {
-      Control(connection);
-    } else if (const std::optional<Message> request = input.Peek()) {
-      input.Consume(*request);
-      request->type == 'Q' ? Query(connection, std::string(FieldReader(request->body()).String()))
-                           : void(connection.pipe->peer_closed = true);
-    }
-    drained = drained && (connection.node != primary_ || connection.purpose == Purpose::kControl);
+    Serve(connection);
+    drained = drained && (connection.node != primary_ || connection.backend == nullptr);
   }
   connections_.remove_if([](const Connection& connection) {
-    return connection.pipe->peer_closed ||
-           (connection.pipe->ended() && (connection.frozen || !connection.pipe->arrived.Peek()));
+    return connection.backend == nullptr &&
+           (connection.pipe->peer_closed || connection.pipe->ended());
   });
   if (paused_ && (drained || ++paused_ms_ > kDrainTimeoutMs)) {
-    FailPrimary(false);
+    FailPrimary(Failure::kKilled);
   }
 }
 

@@ -14,7 +14,11 @@
 
 namespace pgquorum::router::sim {
 
-enum class Faults : uint8_t { kSwitchovers, kCrashes };
+enum class Faults : uint8_t {
+  kSwitchovers,  // no client may see an error
+  kCrashes,      // and broken connections; no outcome may stay unknown
+  kEverything,   // also lost and recycled WAL, an earlier release, and requests without a proof
+};
 
 class World {
  public:
@@ -39,10 +43,17 @@ class World {
     std::string error;
     uint64_t min_rows = 0;
     int64_t asked_ms = 0;
+    std::string expected = {};  // the types of the replies to the front of the script
+    std::string received = {};
+    std::string pipelined = {};  // the number of an INSERT that is sent right behind it
   };
 
   void StepClient(Client& client, bool begins_more);
   void BeginTransaction(Client& client);
+  void BeginUnusualRequest(Client& client);
+  std::string NewWrite(Client& client, const char* verb);
+  void SendRequest(Client& client);
+  void OnReady(Client& client, bool idle);
   void OnAnswer(Client& client, const Message& answer);
   void Conclude(Client& client, const std::string& outcome);
   void InjectFault();

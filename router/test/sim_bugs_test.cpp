@@ -7,10 +7,12 @@
 namespace pgquorum::router::sim {
 namespace {
 
-std::string FirstViolation(Bug bug, Faults faults) {
+// A defect may show in several ways.
+std::string FindViolation(Bug bug, Faults faults, const char* symptom) {
   g_injected_bug = bug;
   std::string violation;
-  for (uint64_t seed = 0; seed < 100 && violation.empty(); ++seed) {
+  for (uint64_t seed = 0;
+       seed < 100 && (violation.empty() || violation.find(symptom) == violation.npos); ++seed) {
     violation = World(seed, faults).Run();
   }
   return violation;
@@ -24,12 +26,23 @@ TEST(RouterSimBugs, EachIsCaught) {
       {Bug::kLossNotTold, Faults::kCrashes, "exists 0 times after ok"},
       {Bug::kPauseIgnored, Faults::kSwitchovers, "in a switchover"},
       {Bug::kWriteAttempted, Faults::kCrashes, "exists 2 times"},
+      {Bug::kMarkerSuffices, Faults::kCrashes, "exists 0 times after ok"},
+      {Bug::kBackendNotEnded, Faults::kCrashes, "exists 1 times after 40001"},
+      {Bug::kGapIgnored, Faults::kEverything, "exists 1 times after 40001"},
+      {Bug::kLossIgnored, Faults::kEverything, "exists 1 times after 40001"},
+      {Bug::kEscapeIgnored, Faults::kEverything, "exists 1 times after 40001"},
+      {Bug::kEscapeIgnored, Faults::kEverything, "exists 2 times"},
+      {Bug::kWarningIgnored, Faults::kEverything, "exists 1 times after 40001"},
+      {Bug::kOldServerTrusted, Faults::kEverything, "exists 1 times after 40001"},
+      {Bug::kPartialCompleted, Faults::kEverything, "got the replies"},
+      {Bug::kLockReplayed, Faults::kCrashes, "lock was replayed"},
+      {Bug::kSessionChangeIgnored, Faults::kEverything, "another client's settings"},
   };
   for (const auto& [bug, faults, symptom] : cases) {
-    const std::string violation = FirstViolation(bug, faults);
+    const std::string violation = FindViolation(bug, faults, symptom);
     EXPECT_NE(violation.find(symptom), std::string::npos) << symptom << ", but: " << violation;
   }
-  EXPECT_EQ(FirstViolation(Bug::kNone, Faults::kCrashes), "");
+  EXPECT_EQ(FindViolation(Bug::kNone, Faults::kEverything, ""), "");
 }
 
 }  // namespace

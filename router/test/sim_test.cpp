@@ -8,7 +8,7 @@ namespace {
 TEST(RouterSim, ClientsAreToldTheTruthThroughCrashes) {
   std::map<std::string, int> outcomes;
   for (uint64_t seed = 0; seed < 100; ++seed) {
-    World world(seed, Faults::kCrashes);
+    World world(seed, seed % 2 == 0 ? Faults::kCrashes : Faults::kEverything);
     ASSERT_EQ(world.Run(), "") << "seed " << seed;
     outcomes.insert(world.outcomes().begin(), world.outcomes().end());
   }
