@@ -11,6 +11,7 @@ namespace {
 
 constexpr int64_t kAskAgainMs = 10;
 constexpr int64_t kReconnectOutcomeLinkMs = 100;
+constexpr int64_t kOutcomeLoginTimeoutMs = 5000;
 
 }  // namespace
 
@@ -18,7 +19,9 @@ constexpr int64_t kReconnectOutcomeLinkMs = 100;
 class OutcomeResolver::Link final : public ServerLink {
  public:
   Link(Platform& platform, const ControlLink& primary)
-      : node_(primary.node().id), boot_id_(primary.status()->boot_id) {
+      : node_(primary.node().id),
+        boot_id_(primary.status()->boot_id),
+        opened_ms_(platform.NowMs()) {
     Open(platform, primary.node(), {.purpose = Purpose::kOutcome}, kControlDatabase);
   }
 
@@ -32,6 +35,9 @@ class OutcomeResolver::Link final : public ServerLink {
   std::vector<Finding> TakeFindings() { return std::exchange(findings_, {}); }
   bool busy() const { return asked_ != 0; }
   bool authenticated() const { return authenticated_; }
+  bool stuck(int64_t now_ms) const {
+    return !authenticated_ && now_ms - opened_ms_ > kOutcomeLoginTimeoutMs;
+  }
   // A server of release 0.2.0 does not know the purpose.
   bool refused() const { return refused_; }
 
@@ -54,6 +60,7 @@ class OutcomeResolver::Link final : public ServerLink {
 
   uint64_t node_;
   uint64_t boot_id_;
+  int64_t opened_ms_;
   std::size_t asked_ = 0;
   std::vector<Finding> findings_;
   bool authenticated_ = false;
@@ -112,7 +119,8 @@ void OutcomeResolver::EndTurn() {
 // One whose batch nobody awaits any more may be silent for good.
 bool OutcomeResolver::IsOfUse(const Link& link, const ControlLink* primary) const {
   const auto awaits = [&link](const Case& open) { return open.asked_as || !link.busy(); };
-  return link.connected() && (primary == nullptr || link.Reaches(*primary)) &&
+  return link.connected() && !link.stuck(platform_.NowMs()) &&
+         (primary == nullptr || link.Reaches(*primary)) &&
          std::any_of(cases_.begin(), cases_.end(), awaits);
 }
 

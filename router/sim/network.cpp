@@ -54,7 +54,9 @@ void Network::Step() {
     if (pipe->receiver == nullptr || !pipe->reading) {
       continue;
     }
-    if (const std::string piece = TakePiece(pipe->to_router); !piece.empty()) {
+    const std::string piece =
+        pipe->in_one_piece ? std::exchange(pipe->to_router, "") : TakePiece(pipe->to_router);
+    if (!piece.empty()) {
       pipe->receiver->OnReceived(piece);
     } else if (pipe->to_router.empty() && pipe->peer_closed && random_.Chance(1, 2)) {
       std::exchange(pipe->receiver, nullptr)->OnClosed("the connection was closed");

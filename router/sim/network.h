@@ -19,6 +19,7 @@ struct Pipe {
   MessageBuffer arrived;  // of from_router
   Receiver* receiver = nullptr;
   bool reading = true;
+  bool in_one_piece = false;  // to_router
   bool router_closed = false;
   bool peer_closed = false;
 

@@ -9,6 +9,7 @@ namespace pgquorum::router::sim {
 namespace {
 
 constexpr uint64_t kDrainTimeoutMs = 300;
+constexpr int64_t kQueueTimeoutMs = 11'000;  // a frozen control connection is given up before
 
 }  // namespace
 
@@ -103,8 +104,8 @@ void Servers::LogIn(Connection& connection) {
 }
 
 void Servers::Control(Connection& connection) {
-  Topology topology{{0, epoch_}, epoch_, {},  BalanceMode::kRoundRobin, 0, Routing::kSplit,
-                    2,           100,    5000};
+  Topology topology{{0, epoch_},     epoch_, {},  BalanceMode::kRoundRobin, 0,
+                    Routing::kSplit, 2,      100, kQueueTimeoutMs};
   for (uint64_t id = 1; id <= kNodes; ++id) {
     topology.nodes.push_back(NodeOf(id));
   }

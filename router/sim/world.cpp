@@ -110,6 +110,8 @@ void World::Conclude(Client& client, const std::string& outcome) {
 void World::SendRequest(Client& client) {
   const bool extended = random_.Chance(1, 2);
   std::string& output = client.pipe->to_router;
+  // A COMMIT whose Sync the router has not seen yet may be only a part of its request.
+  client.pipe->in_one_piece = faults_ == Faults::kCrashes && client.script.front() == "COMMIT";
   client.expected.clear();
   for (std::string rest = client.script.front() + "; "; !rest.empty();) {
     const std::string sql = rest.substr(0, rest.find("; "));
