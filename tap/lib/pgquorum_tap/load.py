@@ -110,7 +110,7 @@ class _Client(threading.Thread):
     def abandon_if_late(self, now):
         """Called by the watchdog: shuts the socket down, so that libpq sees the end of the connection."""
         began, connection = self._statement_began, self._connection
-        if began is None or connection is None or now - began < STATEMENT_TIMEOUT_S:
+        if began is None or connection is None or now - began < self._load.statement_timeout:
             return
         try:
             with socket.socket(fileno=socket.dup(connection.fileno())) as copy:
@@ -123,9 +123,10 @@ class WriteLoad:
     """`clients` roam: each finds the primary through the multi-host string, hosts in random order. add_client()
     adds others: stuck to one node, or inside its namespace."""
 
-    def __init__(self, cluster, clients=3, interval=0.01, table=None):
+    def __init__(self, cluster, clients=3, interval=0.01, table=None, statement_timeout=STATEMENT_TIMEOUT_S):
         self.account = cluster.owner_role or cluster.account
         self.interval = interval
+        self.statement_timeout = statement_timeout
         # Numbers start at 1 in every load, so each has a table of its own.
         self.table = table or f"load_{os.getpid()}_{next(_numbers)}"
         self.stopping = threading.Event()
