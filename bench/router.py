@@ -2,6 +2,9 @@
 """What the router costs beside other proxies, and what its clients see of failovers. Three nodes on localhost, no TLS to clients.
 
 cpu         the proxy's CPU time for each transaction of pgbench -S with 8 clients; medians of alternating rounds
+total       the same for proxy and backends together, with 8 clients on 20 backends and with 200
+markers     the throughput of TPC-B that commit markers cost
+listeners   server connections for 1,000 clients that LISTEN
 memory      growth of the proxy's resident memory for 10,000 idle clients that have run one query
 login       time of a connection with SCRAM and one query
 switchover  longest pause of writers, and their errors, in 20 switchovers
@@ -40,6 +43,20 @@ from pgquorum_tap.waiting import wait_for  # noqa: E402
 
 ROUNDS, ROUND_SECONDS, IDLE_CLIENTS = effort(5, 1), effort(3, 1), effort(10_000, 500)
 SWITCHOVERS, FAILOVERS = effort(20, 2), effort(5, 1)
+POOL_SIZE = 20  # PgBouncer's default
+LISTENERS = 1000
+TPC_B = r"""\set aid random(1, 100000 * :scale)
+\set bid random(1, :scale)
+\set tid random(1, 10 * :scale)
+\set delta random(-5000, 5000)
+BEGIN;
+UPDATE pgbench_accounts SET abalance = abalance + :delta WHERE aid = :aid;
+SELECT abalance, CASE WHEN aid < 0 THEN {never_called} END FROM pgbench_accounts WHERE aid = :aid;
+UPDATE pgbench_tellers SET tbalance = tbalance + :delta WHERE tid = :tid;
+UPDATE pgbench_branches SET bbalance = bbalance + :delta WHERE bid = :bid;
+INSERT INTO pgbench_history VALUES (:tid, :bid, :aid, :delta, CURRENT_TIMESTAMP);
+END;
+"""
 # Port, and the process whose tree does the work.
 Proxy = tuple[int, int]
 # Command line, and configuration. Each reaches the server as the router does: by its Unix socket.
@@ -128,6 +145,64 @@ def cpu(cluster: Routed) -> Iterator[Figure]:
             yield Figure("the same with splitting", median["splitting"] / median["PgBouncer"], "×", 1.25)
 
 
+def server_cpu_seconds(postmaster: int) -> float:
+    """Of its client backends, and of all its children that have ended."""
+    fields = pathlib.Path(f"/proc/{postmaster}/stat").read_text().rpartition(") ")[2].split()
+    ended = (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+    return ended + cpu_seconds([pid for pid, title in children(postmaster).items() if " postgres postgres " in title])
+
+
+def total(cluster: Routed) -> Iterator[Figure]:
+    run(bindir() / "pgbench", "-iq", cluster.url())
+    cluster.configure(router_pool_size=POOL_SIZE)
+
+    def total_us(proxy: Proxy, clients: int) -> float:
+        def used() -> float:
+            return cpu_seconds([proxy[1]]) + server_cpu_seconds(cluster.postmaster("node1"))
+        before = used()
+        output = run(bindir() / "pgbench", "-nS", "-c", clients, "-j2", "-T", ROUND_SECONDS,
+                     f"host=127.0.0.1 port={proxy[0]} user=postgres sslmode=disable").stdout
+        return (used() - before) * 1e6 / int(re.findall(r"processed: (\d+)", output)[0])
+    with rival(cluster, "PgBouncer") as pgbouncer:
+        for clients in (8, 200):
+            rounds = [(total_us(own_router(cluster), clients), total_us(pgbouncer, clients)) for _ in range(ROUNDS)]
+            ours, theirs = map(statistics.median, zip(*rounds))
+            yield Figure(f"CPU with backends ÷ PgBouncer, {clients} clients on {POOL_SIZE}", ours / theirs, "×", 1.05,
+                         f"{ours:.1f} against {theirs:.1f} µs")
+
+
+def markers(cluster: Routed) -> Iterator[Figure]:
+    """No setting turns markers off, but a backend writes none while its statements name a function that could escape."""
+    scale = effort(10, 1)
+    run(bindir() / "pgbench", "-iq", "-s", scale, cluster.url())
+
+    def throughput(marked: bool) -> float:
+        script = TPC_B.format(never_called="pg_sleep(0)" if marked else "pg_drop_replication_slot('')")
+        # Options of its own give each side its own pool.
+        output = run(bindir() / "pgbench", "-n", "-f-", "-s", scale, "-c8", "-j2", "-Mprepared", "-T", ROUND_SECONDS,
+                     f"host=127.0.0.1 port={own_router(cluster)[0]} user=postgres sslmode=disable options=-cbench.on={marked}",
+                     input=script).stdout
+        return float(re.findall(r"tps = ([\d.]+)", output)[0])
+    costs = []
+    for number in range(4 * ROUNDS):
+        tps = {marked: throughput(marked) for marked in (number % 2 == 0, number % 2 == 1)}
+        costs.append(100 * (1 - tps[True] / tps[False]))
+    low, median, high = statistics.quantiles(costs)
+    yield Figure("TPC-B throughput lost to commit markers", median, "%", 2, f"quartiles {low:.1f} and {high:.1f} %")
+
+
+def listeners(cluster: Routed) -> Iterator[Figure]:
+    sessions = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'"
+    before = cluster.value(sessions)
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(cluster.client())) for _ in range(LISTENERS)]
+        for client in clients:
+            assert client.value("LISTEN news") is None
+        cluster.sql("NOTIFY news")
+        assert all(client.read(until="A")[-1][0] == "A" for client in clients)
+        yield Figure(f"further server connections for {LISTENERS:,} listeners", cluster.value(sessions) - before, "", 2)
+
+
 def idle_bytes(proxy: Proxy) -> float:
     def resident() -> int:
         return int(pathlib.Path(f"/proc/{proxy[1]}/statm").read_text().split()[1]) * resource.getpagesize()
@@ -214,7 +289,7 @@ def saturation(cluster: Routed) -> Iterator[Figure]:
     yield Figure("failovers in ten minutes of saturation", cluster.value(history) - before, "", 0)
 
 
-PARTS = {part.__name__: part for part in (cpu, memory, login, saturation, switchover, failover)}
+PARTS = {part.__name__: part for part in (cpu, total, markers, listeners, memory, login, saturation, switchover, failover)}
 
 
 def main() -> int:

@@ -1,5 +1,6 @@
-# The router beside PgBouncer, Pgpool-II and HAProxy, and what its clients see of failovers; eight minutes on an idle machine.
-# ONLY="a b": some of cpu, memory, login, switchover, failover and saturation. JSON=yes: JSON, not a table.
+# The router beside PgBouncer, Pgpool-II and HAProxy, and what its clients see of failovers; twelve minutes on an idle machine.
+# ONLY="a b": some of cpu, total, markers, listeners, memory, login, switchover, failover and saturation.
+# JSON=yes: JSON, not a table.
 .PHONY: bench-router
 bench-router: temp-install
 	@scripts/install-deps long
