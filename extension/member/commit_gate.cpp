@@ -81,7 +81,8 @@ const char* Explain(Verdict verdict) {
   return "";
 }
 
-[[noreturn]] void Refuse(shared::Root& root, Verdict verdict) {
+// Routers know this error by the function's name.
+[[noreturn]] void RefuseAtGate(shared::Root& root, Verdict verdict) {
   static shared::NodeView view;  // too large for the stack
   bool known =
       root.node.Read(view) && view.primary_id != 0 && view.primary_id != root.boot.raft_node_id;
@@ -200,7 +201,7 @@ void BeginCommit(bool needs_quorum) {
   Verdict verdict = Judge(*root);
   if (verdict != Verdict::kOpen) {
     root->counters.commits_refused.fetch_add(1, std::memory_order_relaxed);
-    Refuse(*root, verdict);
+    RefuseAtGate(*root, verdict);
   }
   RaiseSynchronousCommit(*root, needs_quorum);
   HoldSignals();
@@ -217,7 +218,7 @@ void BeginCommit(bool needs_quorum) {
   if (verdict != Verdict::kOpen) {
     Release(*root);
     root->counters.commits_refused.fetch_add(1, std::memory_order_relaxed);
-    Refuse(*root, verdict);
+    RefuseAtGate(*root, verdict);
   }
 }
 
@@ -258,7 +259,7 @@ void RefuseWrites() {
   Verdict verdict = Judge(*root);
   if (verdict != Verdict::kOpen) {
     root->counters.writes_refused.fetch_add(1, std::memory_order_relaxed);
-    Refuse(*root, verdict);
+    RefuseAtGate(*root, verdict);
   }
 }
 

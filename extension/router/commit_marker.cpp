@@ -3,6 +3,7 @@
 #include "extension/router/proxy_login.h"
 #include "router/outcome_messages.h"
 #include "extension/router/router_channel.h"
+#include "extension/router/router_questions.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/port.h"
 
@@ -48,7 +49,8 @@ struct MarkerState {
   std::string record;
   ReplyLog replies;
   TransactionNotes transaction;
-  bool unguarded = false;
+  bool warned = false;     // kUnguarded was sent
+  bool unguarded = false;  // ... and the router is certain to learn of it
   uint64_t series_end_ns = 0;
 };
 MarkerState* g_marking = nullptr;
@@ -72,12 +74,12 @@ std::string_view RecordOf(MarkerKind kind, std::string_view tag) {
 
 void BecomeIdle(MarkerState& state) {
   const bool escaped = std::exchange(state.transaction, {}).escaped;
-  if (!state.unguarded) {
+  if (!state.warned) {
     return;
   }
   const uint64_t now = shmem::BootTimeNs();
   if (now >= state.series_end_ns) {
-    state.unguarded = false;
+    state.warned = state.unguarded = false;
     TellRouter(OutcomeKind::kGuarded);
   }
   if (escaped) {
@@ -171,12 +173,13 @@ void AnnounceEscape() {
     return;
   }
   if (!g_marking->unguarded) {
-    commit_gate::RefuseWrites();
-    for (const uint64_t end = FlushNoop(RecordOf(MarkerKind::kEscape, {}));
-         !AwaitQuorumBriefly(end);) {
-      commit_gate::RefuseWrites();
-    }
+    const uint64_t end = FlushNoop(RecordOf(MarkerKind::kEscape, {}));
     TellRouter(OutcomeKind::kUnguarded);
+    g_marking->warned = true;
+    // Either will do. A command may be meant to repair the quorum.
+    if (!AwaitQuorumBriefly(end)) {
+      AskOwnRouter(Topic::kSync, [] { return 0; });
+    }
     g_marking->unguarded = true;
   }
   g_marking->transaction.escaped = true;

@@ -7,6 +7,7 @@ from pgquorum_tap.outcomes import HELD, INSERT, SLEEP, Request, extended, outcom
 from pgquorum_tap.protocol import message, query
 
 OBJECTS = """SET ROLE app; CREATE TABLE side (n int); CREATE VIEW ruled AS TABLE numbered; CREATE TABLE deferred (n int);
+CREATE SEQUENCE drawn START 42;
 CREATE RULE ruled AS ON INSERT TO ruled DO INSTEAD (INSERT INTO numbered VALUES (new.n); DELETE FROM side WHERE false);
 CREATE PROCEDURE store(INOUT n int) LANGUAGE plpgsql AS 'BEGIN INSERT INTO numbered VALUES (n); n = 0; END';
 CREATE FUNCTION late() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE r record; BEGIN
@@ -30,6 +31,7 @@ def a_commit_that_the_standbys_have_gets_its_answer(_, cluster):
     for request in undisturbed:
         request.send().expect("ok")
     notify, role = Request(cluster, HELD, "NOTIFY news"), Request(cluster, HELD, f"SET ROLE app; {INSERT}", user="replayed")
+    drawing = Request(cluster, HELD, "INSERT INTO numbered SELECT {n} WHERE nextval('drawn') > 0")
     marked = Request(cluster, f"{INSERT}; NOTIFY news")
     partial = [Request(cluster, HELD, *steps, encode=encode) for encode, steps in (
         (query, [f"{INSERT}; COMMIT; SELECT 1"]), (query, [f"DO 'BEGIN {INSERT}; COMMIT; END'"]),
@@ -38,7 +40,7 @@ def a_commit_that_the_standbys_have_gets_its_answer(_, cluster):
     cluster.hold_answers()
     notify.send("SyncRep")
     marked.send("object")  # between its marker and its commit record, for the lock of NOTIFY
-    for request in (*held, role, *partial):
+    for request in (*held, drawing, role, *partial):
         request.send("SyncRep")
     cluster.await_standbys_have_wal()
     with cluster.primary_killed():
@@ -46,6 +48,8 @@ def a_commit_that_the_standbys_have_gets_its_answer(_, cluster):
             request.expect("ok")
             assert request.answers == model.answers, (request.sql, request.answers, model.answers)
             assert request.client.value("SHOW synchronous_commit") == "remote_apply", request.sql
+        drawing.expect("ok")
+        assert drawing.client.value("SELECT lastval()") == "42"
         notify.expect("ok", rows=0)
         marked.expect("40001")
         role.expect("ok")
@@ -99,11 +103,11 @@ def an_escape_leaves_the_outcome_open(test, cluster):
     cluster.hold_answers()
     escaped[-1].send("SyncRep")
     cluster.freeze_walsenders(place.id)
-    lowered.send("Extension")  # it cannot announce that, and so does not commit
+    escaped.append(lowered.send("PgSleep"))  # without a quorum, the router confirms the announcement
     with cluster.primary_killed():
         for request in escaped:
             request.expect("08007")
-        for request in (*guarded, lowered):
+        for request in guarded:
             request.expect("40001")
 
 

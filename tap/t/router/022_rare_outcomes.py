@@ -10,6 +10,7 @@ import socket
 import psycopg2
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.metrics import await_metrics
 from pgquorum_tap.outcomes import HELD, INSERT, ROUTER, SLEEP, Request, frozen, outcome_cluster
 
 RUNNING = f"{INSERT}; {SLEEP}"
@@ -151,6 +152,22 @@ def a_replay_needs_its_rights_again(_, cluster):
     cluster.sql("GRANT INSERT ON numbered TO app", user=cluster.account)
 
 
+def a_write_that_the_gate_refuses_is_replayed(_, cluster):
+    old = cluster.await_primary()
+    holder = cluster.client(old, direct=True)
+    holder.value("BEGIN; LOCK numbered IN SHARE MODE")
+    request = Request(cluster, INSERT, user="replayed").send("relation")
+    since = cluster.log_size(old)
+    with frozen(cluster.router_pid(ROUTER)), contextlib.ExitStack() as stack:
+        for node in cluster.standbys():
+            stack.enter_context(frozen(*cluster.server_processes(node, "pgquorum consensus")))
+        await_metrics(cluster.nodes[old], lambda m: m.value("write_gate_open") == 0, "its lease has lapsed")
+        holder.close()
+        cluster.await_log(old, "this node may not write now", since)
+    request.expect("ok")
+    cluster.await_voters()
+
+
 def recycled_wal_leaves_only_the_old_request_open(_, cluster):
     old = Request(cluster, RUNNING).send("PgSleep")
     segment = cluster.nodes[cluster.await_primary()].data / "pg_wal" / cluster.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
@@ -184,4 +201,5 @@ def a_failover_that_may_lose_commits_proves_nothing(_, cluster):
 
 main(only_the_link_breaks, the_primary_resumes, a_deposed_primary_wakes_up, the_successor_reuses_the_transaction_id_and_dies,
      the_successor_dies_in_the_replayed_commit, a_replay_needs_its_rights_again, recycled_wal_leaves_only_the_old_request_open,
-     a_failover_that_may_lose_commits_proves_nothing, shared=with_little_kept_wal)
+     a_write_that_the_gate_refuses_is_replayed, a_failover_that_may_lose_commits_proves_nothing,
+     shared=with_little_kept_wal)
