@@ -23,6 +23,10 @@ enum class Bug : uint8_t {
   kPartialCompleted,      // any commit completes its request
   kLockReplayed,          // a request is replayed although its backend has forbidden that
   kSessionChangeIgnored,  // a client goes on without the settings that it has committed
+  kSealAssumed,           // a listener reconnects although its primary was not sealed
+  kRevocationIgnored,     // ... or was, in a switchover that was called off
+  kUsedQueueIgnored,      // a listener that comes late to the new primary goes on
+  kEpochSkipped,          // a listener goes on although it has missed a whole primary
 };
 
 inline Bug g_injected_bug = Bug::kNone;

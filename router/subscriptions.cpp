@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "router/bug.h"
 #include "router/client_errors.h"
 
 #include "base/pure.h"
@@ -106,8 +107,11 @@ class Subscriptions::Link final : public ServerLink {
 
   void OnAnswer(const QueueState& queue) {
     // The last primary was sealed. No other may lie in between, and this one must have been silent.
+    const bool late = queue.used && !PGQUORUM_ROUTER_BUG(kUsedQueueIgnored);
+    const bool skips = queue.epoch > Epoch{epoch_.generation, epoch_.number + 1} &&
+                       !PGQUORUM_ROUTER_BUG(kEpochSkipped);
     if (!std::exchange(attached_, true) && std::exchange(sealed_until_ms_, 0) != 0 &&
-        (queue.used || queue.epoch > Epoch{epoch_.generation, epoch_.number + 1})) {
+        (late || skips)) {
       return GiveUp(Status::Error("08006", "the router has reached the new primary too late"));
     }
     epoch_ = queue.epoch;
@@ -150,14 +154,14 @@ class Subscriptions::Link final : public ServerLink {
     } else if (topic == Topic::kSeal && Decode<bool>(payload).value_or(false)) {
       sealed_until_ms_ = all_.platform_.NowMs() + kSealLeaseMs;
     } else if (topic == Topic::kSeal) {
-      sealed_until_ms_ = 0;
+      sealed_until_ms_ = PGQUORUM_ROUTER_BUG(kRevocationIgnored) ? sealed_until_ms_ : 0;
       Send(message.bytes);
     }
   }
 
   void OnLost(const Status& why) override {
     attached_ = false;
-    if (!sealed()) {
+    if (!sealed() && !PGQUORUM_ROUTER_BUG(kSealAssumed)) {
       GiveUp(why);
     }
   }

@@ -1,4 +1,4 @@
-set(router_sim_sources network.cpp pooled_backend.cpp servers.cpp wal.cpp world.cpp)
+set(router_sim_sources listen_world.cpp network.cpp pooled_backend.cpp servers.cpp wal.cpp world.cpp)
 pgquorum_pure_library(pgquorum_router_sim ${router_sim_sources} LIBS pgquorum_router_core)
 pgquorum_program(router_sim main.cpp LIBS pgquorum_router_sim)
 

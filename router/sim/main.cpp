@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <string_view>
 
+#include "router/sim/listen_world.h"
 #include "router/sim/world.h"
 
 using namespace pgquorum::router::sim;
@@ -18,7 +19,8 @@ int main(int count, char** words) {
   std::map<std::string, long> outcomes;
   for (uint64_t seed = option == "--seed" ? number : 0; seed < end; ++seed) {
     World world(seed, static_cast<Faults>(seed % 3));
-    if (const std::string violation = world.Run(); !violation.empty()) {
+    if (const std::string violation = world.Run() + RunListenWorld(seed, true).violation;
+        !violation.empty()) {
       std::printf("seed %s: %s\n", std::to_string(seed).c_str(), violation.c_str());
       return 1;
     }

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/text_codes.h"
+
 namespace pgquorum::router::sim {
 namespace {
 
@@ -25,6 +27,19 @@ class PipeEnd final : public Socket {
 };
 
 }  // namespace
+
+std::optional<ProxyLogin> TakeLogin(Pipe& pipe) {
+  FieldReader fields(pipe.arrived.unread());
+  const std::size_t length = fields.Int32();
+  FieldReader packet(fields.Bytes(length - 4));
+  if (!fields.ok()) {
+    return std::nullopt;
+  }
+  for (packet.Int32(); packet.ok() && packet.String() != kLoginOption;) {
+  }
+  pipe.arrived.Skip(length);
+  return Decode<ProxyLogin>(FromHex(packet.String()).value_or("")).value_or(ProxyLogin());
+}
 
 std::unique_ptr<Socket> Network::Open(const std::shared_ptr<Pipe>& pipe) {
   pipes_.push_back(pipe);

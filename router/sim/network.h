@@ -27,6 +27,9 @@ struct Pipe {
   bool ended() const { return router_closed && from_router.empty(); }
 };
 
+// The start-up packet of a router, once it has arrived whole.
+std::optional<ProxyLogin> TakeLogin(Pipe& pipe);
+
 // No secrets: SHA-256 and the others are stand-ins of the right length.
 class Network final : public Platform, public Crypto {
  public:

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/text_codes.h"
-
 namespace pgquorum::router::sim {
 namespace {
 
@@ -72,17 +70,11 @@ void Servers::FailPrimary(Failure failure) {
 }
 
 void Servers::LogIn(Connection& connection) {
-  FieldReader fields(connection.pipe->arrived.unread());
-  const std::size_t length = fields.Int32();
-  FieldReader packet(fields.Bytes(length - 4));
-  if (!fields.ok()) {
+  const std::optional<ProxyLogin> login = TakeLogin(*connection.pipe);
+  if (!login) {
     return;
   }
-  for (packet.Int32(); packet.ok() && packet.String() != kLoginOption;) {
-  }
-  const auto login = Decode<ProxyLogin>(FromHex(packet.String()).value_or(""));
-  const Purpose purpose = login.value_or(ProxyLogin()).purpose;
-  connection.pipe->arrived.Skip(length);
+  const Purpose purpose = login->purpose;
   connection.purpose = purpose;
   if (purpose == Purpose::kReadWrite && (connection.node != primary_ || paused_)) {
     connection.pipe->to_router += ErrorMessage("FATAL", Status::Error("57P03", "not now"));

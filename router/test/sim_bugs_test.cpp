@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "router/bug.h"
+#include "router/sim/listen_world.h"
 #include "router/sim/world.h"
 
 namespace pgquorum::router::sim {
@@ -43,6 +44,18 @@ TEST(RouterSimBugs, EachIsCaught) {
     EXPECT_NE(violation.find(symptom), std::string::npos) << symptom << ", but: " << violation;
   }
   EXPECT_EQ(FindViolation(Bug::kNone, Faults::kEverything, ""), "");
+}
+
+TEST(RouterSimBugs, EachMissedNotificationIsCaught) {
+  for (const Bug bug :
+       {Bug::kSealAssumed, Bug::kRevocationIgnored, Bug::kUsedQueueIgnored, Bug::kEpochSkipped}) {
+    g_injected_bug = bug;
+    std::string violation;
+    for (uint64_t seed = 0; seed < 3000 && violation.empty(); ++seed) {
+      violation = RunListenWorld(seed, true).violation;
+    }
+    EXPECT_NE(violation, "") << static_cast<int>(bug);
+  }
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include "router/sim/listen_world.h"
 #include "router/sim/world.h"
 
 namespace pgquorum::router::sim {
@@ -25,6 +26,16 @@ TEST(RouterSim, BackendsOfAnEarlierBootAreGivenUp) {
 TEST(RouterSim, SwitchoversShowNoError) {
   for (uint64_t seed = 0; seed < 50; ++seed) {
     ASSERT_EQ(World(seed, Faults::kSwitchovers).Run(), "") << "seed " << seed;
+  }
+}
+
+TEST(RouterSim, AListenerGetsEveryNotificationOrIsTold) {
+  for (uint64_t seed = 0; seed < 200; ++seed) {
+    EXPECT_EQ(RunListenWorld(seed, true).violation, "") << seed;
+    const ListenResult calm = RunListenWorld(seed, false);
+    EXPECT_EQ(calm.violation, "") << seed;
+    EXPECT_EQ(calm.lost_clients, 0) << seed;
+    EXPECT_GT(calm.switchovers, 0) << seed;
   }
 }
 
