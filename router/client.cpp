@@ -45,6 +45,9 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
       exchange.SendCommand(ControlBody(Topic::kResume, resumption.started_at));
     }
   }
+  if (std::exchange(cancelled, false) && backend.serves_sessions()) {
+    exchange.SendCommand(ControlBody(Topic::kSignal, pid));  // the backend fails the request
+  }
 }
 
 bool Client::Note(Topic topic, std::string_view report, Backend& backend) {

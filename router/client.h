@@ -43,6 +43,7 @@ struct Client : SessionStart {
   std::string address;
   uint16_t port = 0;
   bool tls = false;
+  bool cancelled = false;  // while its request was between two backends
   ClientState state;
   Placement placement;
   MessageBuffer input;

@@ -119,7 +119,7 @@ char Exchange::status_after_failure(bool in_transaction) const {
                                                                                               : 'I';
 }
 
-bool Exchange::has_later_statement() const {
+bool Exchange::may_redirect_late() const {
   return several_ || std::ranges::count(pending_, 'E', &Pending::type) > 1;
 }
 
@@ -164,6 +164,7 @@ Exchange::Forwarded Exchange::Forward(const Message& request, std::string_view s
       return ForwardClose(request);
     case 'E':
       awaiting_copy_ = copy_bound_;
+      several_ = several_ || !request.bytes.ends_with(Int32(0));
       names_in_doubt_ = names_in_doubt_ || deallocate_bound_;
       Send(request.bytes, {type});
       break;
@@ -203,9 +204,9 @@ std::function<void()> Exchange::ReplaceUnnamed(const std::shared_ptr<const State
 Exchange::Forwarded Exchange::ForwardQuery(const Message& request) {
   const std::string_view sql = FieldReader(request.body()).String();
   const QueryClass kind = Classify(sql);
-  names_in_doubt_ = names_in_doubt_ || kind == QueryClass::kDeallocate;
-  NoteEffect(request.missing == 0 ? EffectOn(sql) : BlockEffect::kUncertain);
   several_ = MayHaveSeveral(sql);
+  names_in_doubt_ = names_in_doubt_ || several_ || kind == QueryClass::kDeallocate;
+  NoteEffect(request.missing == 0 ? EffectOn(sql) : BlockEffect::kUncertain);
   Pending pending{.type = 'Q', .undo = ReplaceUnnamed(nullptr)};
   const std::optional<std::string> call =
       kind == QueryClass::kDefinition ? AsExecuteCall(sql) : std::nullopt;
@@ -339,7 +340,7 @@ Exchange::Forwarded Exchange::ForwardUse(const Message& request) {
     if (!reparsed_.description->known) {
       return Wait();
     }
-    stale = reparsed_.description->shape != own->description->shape;
+    stale = !own->IsRenewedBy(*reparsed_.description);
     if (!stale) {
       reparsed_.description->prepared_at = own->description->prepared_at;
       statements_.Put(name, reparsed_);
@@ -381,6 +382,7 @@ void Exchange::OnParseContext(const ParseContext& context) {
   if (!pending_.empty() && pending_.front().description != nullptr) {
     pending_.front().description->settings = context.settings;
     pending_.front().description->prepared_at = context.time.value_or(0);
+    pending_.front().description->encoding = context.encoding.value_or(0);
   }
 }
 

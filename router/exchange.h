@@ -65,8 +65,8 @@ class Exchange {
   bool only_prepared() const { return pending_.empty() && unsynced_ && !ran_ && !skipping_; }
   // The client waits for nothing but ReadyForQuery.
   bool may_hold_replies() const { return awaits_ready() && !client_flushed_; }
-  // The client has sent a statement behind the one that runs.
-  bool has_later_statement() const;
+  // The client has sent a statement behind the one that runs, or may suspend a portal.
+  bool may_redirect_late() const;
   // False once the router cannot tell what the server will still answer.
   bool reusable() const { return reusable_; }
 
@@ -108,13 +108,13 @@ class Exchange {
   bool deallocate_bound_ = false;  // ... or DEALLOCATE or DISCARD
   bool awaiting_copy_ = false;     // whether the last Execute starts COPY FROM is open
   bool copying_ = false;
-  bool batch_sets_unnamed_ = false;    // after the last Sync
-  bool unnamed_in_doubt_ = false;      // ... or before it, and that is pending
-  bool batch_changes_names_ = false;   // by Parse or Close, after the last Sync
-  bool names_in_doubt_ = false;        // the client's statements depend on a pending request
-  bool ran_ = false;                   // Bind or Execute was sent after the last Sync
-  bool client_flushed_ = false;        // in an unanswered request
-  bool several_ = false;               // the last Query may have several statements
+  bool batch_sets_unnamed_ = false;   // after the last Sync
+  bool unnamed_in_doubt_ = false;     // ... or before it, and that is pending
+  bool batch_changes_names_ = false;  // by Parse or Close, after the last Sync
+  bool names_in_doubt_ = false;       // the client's statements depend on a pending request
+  bool ran_ = false;                  // Bind or Execute was sent after the last Sync
+  bool client_flushed_ = false;       // in an unanswered request
+  bool several_ = false;  // a Query may have several statements, or an Execute has a limit
   std::optional<BlockEffect> effect_;  // of the unanswered statements
   std::string failed_name_;
   Prepared reparsed_;  // for the request that waits

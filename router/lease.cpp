@@ -125,6 +125,7 @@ void Lease::Retry() {
     return exchange_.SendHidden("ROLLBACK");
   }
   const Attempt attempt = attempt_.value_or(Attempt());
+  client_.cancelled = attempt.cancelled;
   writer() || attempt.behind ? client_.placement.NoteRepetition()
                              : client_.placement.NoteRetry(attempt.text_key, redirect_);
   owner_.EndLease();
@@ -231,8 +232,9 @@ void Lease::OnError(const Message& error, Exchange::Response response) {
   const bool fatal =
       ErrorField(error.body(), 'V') != "ERROR" || response == Exchange::Response::kUnexpected;
   const bool reader = IsReader(backend_->purpose());
-  const bool movable =
-      reader && (attempt_ || (!exchange_.in_doubt() && !client_.resumption.sql.empty()));
+  const bool timed_out = sqlstate.starts_with("25");
+  const bool movable = reader && !timed_out &&
+                       (attempt_ || (!exchange_.in_doubt() && !client_.resumption.sql.empty()));
   if (fatal && (movable || IsLastWord(error) || (paused_ && sqlstate == "57P01"))) {
     return backend_->Cut(ErrorOf(error.body()));
   }
@@ -270,7 +272,7 @@ void Lease::Deliver(std::string_view message) {
   }
   // A later redirect would come too late.
   if (attempt_ && backend_->purpose() == Purpose::kReadAttempt &&
-      (attempt_->opaque || exchange_.has_later_statement())) {
+      (attempt_->opaque || exchange_.may_redirect_late())) {
     redirect_ = Workload::kAuto;
     return backend_->Cut(Status::Error("08006", "the request moves to the primary"));
   }

@@ -9,6 +9,9 @@
 namespace pgquorum::router {
 namespace {
 
+// The server ignores the rest.
+constexpr std::size_t kMaxStatementNameBytes = 63;
+
 std::size_t BytesOf(std::string_view name, const Prepared& prepared) {
   constexpr std::size_t kOverheadBytes = 512;
   return prepared.statement == nullptr
@@ -35,6 +38,14 @@ void Description::Note(const Message& response) {
     }
     shape = shape * 31 + std::hash<std::string>()(row);
   }
+}
+
+bool Prepared::IsRenewedBy(const Description& again) const {
+  const bool recoded =
+      again.encoding != description->encoding && again.encoding != 0 && description->encoding != 0;
+  return again.shape == description->shape &&
+         !(recoded &&
+           std::ranges::any_of(statement->sql(), [](char c) { return (c & 0x80) != 0; }));
 }
 
 NamedStatement Prepared::Named(const std::string& name) const {
@@ -66,11 +77,12 @@ std::shared_ptr<const Statement> StatementRegistry::Intern(std::string_view defi
 }
 
 const Prepared* ClientStatements::Find(std::string_view name) const {
-  const auto found = by_name_.find(name);
+  const auto found = by_name_.find(name.substr(0, kMaxStatementNameBytes));
   return found == by_name_.end() ? nullptr : &found->second;
 }
 
 Prepared ClientStatements::Put(std::string_view name, Prepared prepared) {
+  name = name.substr(0, kMaxStatementNameBytes);
   auto entry = by_name_.find(name);
   if (entry == by_name_.end()) {
     if (prepared.statement == nullptr) {

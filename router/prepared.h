@@ -38,6 +38,7 @@ struct Description {
   std::string parameters;  // the body of ParameterDescription
   std::optional<std::vector<uint32_t>> columns;  // their types
   int64_t prepared_at = 0;
+  int32_t encoding = 0;  // in which the server has read the text; 0: not told
 
   // Takes in a response to Describe.
   void Note(const Message& response);
@@ -52,6 +53,8 @@ struct Prepared {
 
   bool confirmed() const { return description != nullptr && description->known; }
   NamedStatement Named(const std::string& name) const;
+  // Whether another Parse has made the same of it, as far as the client may rely on that.
+  bool IsRenewedBy(const Description& again) const;
   // Whether a backend's copy can stand for this one.
   bool IsServedBy(const Prepared& copy) const {
     return copy.description != nullptr &&

@@ -211,6 +211,7 @@ void Session::Reject(const Status& error) {
   client_.socket->Send(ErrorMessage("ERROR", error));
   client_.placement.NoteAnswer(true);
   const std::optional<Message> request = client_.input.Peek();
+  client_.cancelled = false;
   client_.state.Reject();
   if (request && IsOneOf(request->type, "QF")) {
     client_.input.Consume(*request);
@@ -277,6 +278,8 @@ void Session::Cancel(CancelReceipt receipt) {
     context_.pools.Withdraw(*this);
     client_.state.StopWaiting();
     Reject(Cancelled());
+  } else if (client_.state.phase() == Phase::kWaiting) {
+    client_.cancelled = true;
   }
 }
 

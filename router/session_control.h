@@ -98,7 +98,8 @@ struct ClientSignal {
 struct ParseContext {
   uint64_t settings = 0;
   Appended<int64_t> time = {};
-  static auto Fields(auto& v) { return std::tie(v.settings, v.time); }
+  Appended<int32_t> encoding = {};  // the client's
+  static auto Fields(auto& v) { return std::tie(v.settings, v.time, v.encoding); }
 };
 
 // The answer to Topic::kStatements lists these. Texts are in the client's encoding.

@@ -9,6 +9,8 @@ extern "C" {
 
 #include <vector>
 
+#include "extension/router/client_identity.h"
+#include "extension/router/pooled_session.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::router::server {
@@ -53,8 +55,9 @@ bool AnyName(const std::string& names, Test test) {
 
 template <PGFunction kOriginal>
 Datum OwnSetting(FunctionCallInfo fcinfo) {
-  if (!g_hidden_settings.empty()) {
+  if (CurrentClient() != 0) {
     const char* name = TextDatumGetCString(PG_GETARG_DATUM(0));
+    BeforeSettingIsRead(name);
     if (PG_NARGS() > 1 && PG_GETARG_BOOL(1) && IsHiddenSetting(name)) {
       PG_RETURN_NULL();
     }

@@ -7,7 +7,6 @@ extern "C" {
 #include "access/transam.h"
 #include "catalog/namespace.h"
 #include "commands/prepare.h"
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
@@ -32,7 +31,7 @@ extern "C" {
 #include "extension/router/session_report.h"
 #include "extension/router/session_sequences.h"
 #include "extension/router/session_statements.h"
-#include "extension/router/session_switch.h"
+#include "extension/router/state_statements.h"
 #include "extension/router/shared_plans.h"
 #include "extension/router/transaction_move.h"
 #include "pgcommon/ask.h"
@@ -101,14 +100,6 @@ void RefuseWriteOfReader() {
   }
 }
 
-void PinOrRedirect(const char* reason, bool for_good) {
-  if (MayRedirect()) {
-    Redirect();
-  }
-  AnnouncePin(reason);
-  for_good ? PinForGood(reason) : RecheckPins();
-}
-
 bool IsMovingReader() {
   return g_purpose && IsReader(*g_purpose) && CurrentClient() != 0;
 }
@@ -116,67 +107,6 @@ bool IsMovingReader() {
 // A split transaction goes to the primary while it still can.
 void BeforeTie() {
   g_purpose == Purpose::kReadAttempt ? Redirect() : TieTransaction();
-}
-
-void ReportDeallocation(const char* name) {
-  const char* sent =
-      name == nullptr ? "" : pg_server_to_client(name, static_cast<int>(strlen(name)));
-  NoteActivity(Activity::kChangesSession);
-  pg::Boundary([sent] { SendToRouter(ControlBody(Topic::kDeallocate, std::string(sent))); });
-}
-
-void NoteSetting(const char* name, bool local) {
-  NoteActivity(local ? Activity::kAnything : Activity::kChangesSession);
-  // A client's RESET ALL usually finds nothing to reset.
-  if (name != nullptr || !ReportedSettings().values.empty()) {
-    NoteSettingOfPlans(name, local);
-  }
-}
-
-Datum SetConfigOfClient(FunctionCallInfo fcinfo) {
-  if (IsPooled() && !PG_ARGISNULL(0)) {
-    NoteSetting(TextDatumGetCString(PG_GETARG_DATUM(0)), !PG_ARGISNULL(2) && PG_GETARG_BOOL(2));
-  }
-  return set_config_by_name(fcinfo);
-}
-
-bool RunSet(VariableSetStmt* set) {
-  if (set->kind != VAR_SET_VALUE || strcmp(set->name, kStateSetting) != 0) {
-    NoteSetting(set->name, set->is_local || (set->kind == VAR_SET_MULTI &&
-                                             strcmp(set->name, "TRANSACTION") == 0));
-    return false;
-  }
-  const char* value = ExtractSetVariableArgs(set);
-  strcmp(value, kLostTransaction) == 0 ? void(g_doomed = true) : RestoreSession(value);
-  return true;
-}
-
-// Of the state that the router holds for the client. True: the statement is carried out.
-bool RunRouterStatement(Node* statement) {
-  if (IsA(statement, VariableSetStmt)) {
-    return RunSet(castNode(VariableSetStmt, statement));
-  }
-  if (IsA(statement, ListenStmt) && IsPooledWriter() && CurrentClient() != 0 &&
-      !InSecurityRestrictedOperation()) {
-    Listen(castNode(ListenStmt, statement)->conditionname);
-    return true;
-  }
-  const char* name =
-      IsA(statement, DeallocateStmt) ? castNode(DeallocateStmt, statement)->name : nullptr;
-  if (name != nullptr && FetchPreparedStatement(name, false) == nullptr &&
-      (CurrentClient() == 0 || ClientHasStatement(name))) {
-    ReportDeallocation(name);
-    return true;
-  }
-  if (IsA(statement, VariableShowStmt)) {
-    RefuseHiddenSetting(castNode(VariableShowStmt, statement)->name);
-  } else if (IsA(statement, PrepareStmt) && CurrentClient() != 0 &&
-             ClientHasStatement(castNode(PrepareStmt, statement)->name)) {
-    ereport(ERROR, (errcode(ERRCODE_DUPLICATE_PSTATEMENT),
-                    errmsg("prepared statement \"%s\" already exists",
-                           castNode(PrepareStmt, statement)->name)));
-  }
-  return false;
 }
 
 void NotePins(Node* statement) {
@@ -211,6 +141,9 @@ void NoteUserFunction(const FunctionTraits& traits) {
   if (traits.keeps_state) {
     PinOrRedirect("a function that may keep state", true);
   }
+  if (traits.opaque && traits.immutable) {
+    NoteImmutableCall();
+  }
   if (traits.opaque && g_purpose == Purpose::kReadAttempt && !std::exchange(g_opaque, true)) {
     Report(Topic::kOpaque, true);
   }
@@ -218,12 +151,24 @@ void NoteUserFunction(const FunctionTraits& traits) {
 
 }  // namespace
 
+void PinOrRedirect(const char* reason, bool for_good) {
+  if (MayRedirect()) {
+    Redirect();
+  }
+  AnnouncePin(reason);
+  for_good ? PinForGood(reason) : RecheckPins();
+}
+
+void DoomTransaction() {
+  g_doomed = true;
+}
+
 void InstallSessionFunctions() {
   g_on_member = true;
   WrapIdentityFunctions();
   WrapSignalFunctions();
   WrapCurrentSetting();
-  WrapBuiltin<SetConfigOfClient>(F_SET_CONFIG);
+  WrapSetConfig();
   WrapSequenceFunctions();
   WrapStatementList();
   WrapChannelList();
@@ -343,7 +288,7 @@ bool BeforeUtility(Node* statement) {
   if (!IsA(statement, TransactionStmt)) {
     NoteActivity(Activity::kAnything);
   }
-  if (ends || RunRouterStatement(statement)) {
+  if (ends || RunStateStatement(statement)) {
     return !ends;
   }
   if (GetCommandLogLevel(statement) != LOGSTMT_ALL && !IsA(statement, ExplainStmt)) {
@@ -360,18 +305,8 @@ bool BeforeUtility(Node* statement) {
 }
 
 void AfterUtility(Node* statement) {
-  if (!IsPooled()) {
-    return;
-  }
-  if (IsA(statement, DeallocateStmt)) {
-    ReportDeallocation(castNode(DeallocateStmt, statement)->name);
-  } else if (IsA(statement, UnlistenStmt)) {
-    Unlisten(castNode(UnlistenStmt, statement)->conditionname);
-  } else if (IsA(statement, DiscardStmt) &&
-             castNode(DiscardStmt, statement)->target == DISCARD_ALL) {
-    ReportDeallocation(nullptr);
-    NoteSetting(nullptr, false);
-    Unlisten(nullptr);
+  if (IsPooled()) {
+    AfterStateStatement(statement);
   }
 }
 
@@ -445,9 +380,20 @@ void NoteDrawnValue(Oid sequence, int64 value) {
   }
 }
 
-void BeforeResult() {
+void BeforeResult(char type) {
+  if (type == 's' && IsMovingReader() && HasMovableBlock()) {
+    Redirect();  // a suspended portal could not follow
+  }
   if (g_redirected) {
     RefuseIfDoomed();
+  }
+}
+
+void BeforeSettingIsRead(const char* name) {
+  NoteSettingRead();
+  if (g_purpose == Purpose::kReadAttempt && !IsTransactionBlock() &&
+      pg_strcasecmp(name, "transaction_read_only") == 0) {
+    Redirect();
   }
 }
 

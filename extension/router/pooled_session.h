@@ -37,7 +37,12 @@ void BeforeRefusalOfInstance();
 void BeforeError(std::string_view error);
 void EndRequest();
 // Before a read attempt sends a row or completes a statement. Raises if it has been redirected.
-void BeforeResult();
+void BeforeResult(char type);
+void BeforeSettingIsRead(const char* name);
+// `reason` is a literal.
+void PinOrRedirect(const char* reason, bool for_good);
+// It stands for one that was lost, and can only be rolled back.
+void DoomTransaction();
 // Between requests: the next one fails before it reads anything.
 void RefuseAsBehind();
 void CancelNextRequest();

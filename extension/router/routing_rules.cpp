@@ -49,13 +49,20 @@ bool IsPinFunction(std::string_view name) {
       return true;
     }
   }
-  return name.starts_with("dblink_connect");
+  return name.starts_with("dblink_connect") || name == "isn_weak";
 }
 
 // They keep state, act outside the transaction, or fail with errors that a handler could swallow.
 bool IsUnfitForInstance(std::string_view name) {
   return name.find("advisory") != std::string_view::npos || name.starts_with("dblink") ||
          name.starts_with("lo_") || name == "txid_current" || name == "pg_current_xact_id";
+}
+
+// Stable built-in functions that give another answer on a standby, or may fail there at a late row.
+bool DependsOnNode(std::string_view name) {
+  return name.starts_with("pg_stat_get_") || name.find("_to_xml") != std::string_view::npos ||
+         name == "pg_backend_pid" || name == "pg_current_xact_id" ||
+         name == "pg_show_all_settings" || name == "txid_current";
 }
 
 bool IsOfStatefulLibrary(HeapTuple function) {
@@ -80,9 +87,10 @@ FunctionTraits TraitsOf(Oid function) {
       !KeepsNoState(row->prolang) || IsPinFunction(name) ||
           (is_volatile && IsOfStatefulLibrary(tuple)),
       is_volatile ? !built_in || std::ranges::count(kHarmlessFunctions, name) == 0
-                  : built_in && (name.starts_with("pg_stat_get_") || name == "pg_backend_pid"),
+                  : built_in && DependsOnNode(name),
       IsUnfitForInstance(name),
-      !built_in && row->prolang != ClanguageId && row->prolang != INTERNALlanguageId};
+      !built_in && row->prolang != ClanguageId && row->prolang != INTERNALlanguageId,
+      row->provolatile == PROVOLATILE_IMMUTABLE};
   ReleaseSysCache(tuple);
   return traits;
 }

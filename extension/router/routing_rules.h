@@ -14,6 +14,7 @@ struct FunctionTraits {
   bool unfit_for_reader = false;
   bool unfit_for_instance = false;
   bool opaque = false;  // it runs statements of its own
+  bool immutable = false;
 };
 FunctionTraits TraitsOf(Oid function);
 // These need no catalog.

@@ -7,6 +7,7 @@
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
+#include "mb/pg_wchar.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
@@ -173,7 +174,8 @@ void ReportParseContext() {
   const std::string& values =
       (g_activity != Activity::kReads ? settings : g_reported_settings).values;
   Report(Topic::kParseContext,
-         ParseContext{std::hash<std::string>()(values), GetCurrentStatementStartTimestamp()});
+         ParseContext{std::hash<std::string>()(values), GetCurrentStatementStartTimestamp(),
+                      pg_get_client_encoding()});
 }
 
 int PutWatchedMessage(char type, const char* body, size_t size) {
@@ -191,7 +193,7 @@ int PutWatchedMessage(char type, const char* body, size_t size) {
     PassNotification({body, size});
     return 0;
   } else if (g_purpose == Purpose::kReadAttempt && strchr("DdCs", type) != nullptr) {
-    BeforeResult();
+    BeforeResult(type);
   }
   const int result = hooks::PassMessage(hooks::MessageFilter::kRouter, type, body, size);
   // The next client's request is on its way, and must not run with the last one's settings.

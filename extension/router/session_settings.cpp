@@ -91,7 +91,7 @@ void CollectSettings(SessionSettings& collected) {
       continue;
     }
     const std::string_view name = setting->name;
-    if (name == "seed" || name == "temp_buffers") {
+    if (name == "temp_buffers") {
       pin = setting->name;
     } else if (setting->context == PGC_SUSET && setting->srole != g_login_user) {
       pin = "a setting made with another role's rights";

@@ -58,6 +58,9 @@ void Obey(Topic topic, std::string_view command) {
   if (topic == Topic::kResume) {
     return ResumeAt(Decode<int64_t>(command).value_or(0));
   }
+  if (topic == Topic::kSignal) {
+    return CancelNextRequest();
+  }
   client = topic == Topic::kSwitch ? Decode<ClientSwitch>(command) : std::nullopt;
   if (!client || IsTransactionOrTransactionBlock()) {
     ereport(ERROR, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid command of a router")));

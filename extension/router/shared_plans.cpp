@@ -37,7 +37,8 @@ constexpr std::array kNamingSettings = {"role", "search_path", "session_authoriz
 
 Reach g_changed_reach = Reach::kNothing;  // by the present client
 bool g_has_foreign_plans = false;
-bool g_planned_otherwise = false;  // than with g_literal_settings, those at the handover
+bool g_planned_otherwise = false;  // than the next client might
+bool g_called_immutable = false;
 std::tuple<const pg_tz*, int, int> g_literal_settings;
 // Whether each declares a variable of a user's type. PL/pgSQL never frees these.
 std::map<PLpgSQL_function*, bool> g_compiled;
@@ -58,7 +59,7 @@ Reach ReachOf(const char* name, bool local) {
   if (strchr(name, '.') == nullptr || pg_strncasecmp(name, "plpgsql.", 8) == 0) {
     return Reach::kFunctions;
   }
-  // A function that reads it and claims to be IMMUTABLE works only if a session has one value.
+  // Many applications name their tenant like this in each transaction; see NoteSettingRead().
   return local ? Reach::kNothing : Reach::kPlans;
 }
 
@@ -150,7 +151,17 @@ void NoteAnalysis() {
   g_planned_otherwise = g_planned_otherwise || LiteralSettings() != g_literal_settings;
 }
 
+void NoteImmutableCall() {
+  g_called_immutable = true;
+}
+
+void NoteSettingRead() {
+  const bool in_function = error_context_stack != nullptr;
+  g_planned_otherwise = g_planned_otherwise || (g_called_immutable && in_function);
+}
+
 void HandOverPlans(std::string_view previous, std::string_view next) {
+  g_called_immutable = false;
   g_has_foreign_plans =
       std::get<0>(std::exchange(g_literal_settings, LiteralSettings())) != nullptr;
   Reach reach =

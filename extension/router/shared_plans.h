@@ -13,6 +13,9 @@ void WatchCompiledFunctions();
 void NoteSettingOfPlans(const char* name, bool local);
 // A statement has been parsed, perhaps under the SET clause of a function.
 void NoteAnalysis();
+// A function that claims to be IMMUTABLE may read a setting, and the planner keeps its result.
+void NoteImmutableCall();
+void NoteSettingRead();
 
 // Another client has taken over. Both are as in SessionState::settings.
 void HandOverPlans(std::string_view previous, std::string_view next);

@@ -99,10 +99,13 @@ bool RecordForMove(const Node* statement) {
   return true;
 }
 
+bool HasMovableBlock() {
+  return IsTransactionBlock() && IsMovable();
+}
+
 // A cursor or named portal outlasts its request.
 bool QueryAllowsMove() {
-  return !IsTransactionBlock() || !IsMovable() || ActivePortal == nullptr ||
-         ActivePortal->name[0] == '\0';
+  return !HasMovableBlock() || ActivePortal == nullptr || ActivePortal->name[0] == '\0';
 }
 
 void TieTransaction() {

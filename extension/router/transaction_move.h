@@ -12,6 +12,7 @@ namespace pgquorum::router::server {
 bool RecordForMove(const Node* statement);
 // Likewise for the query that is starting.
 bool QueryAllowsMove();
+bool HasMovableBlock();
 void TieTransaction();
 void EndRecordForMove();
 

@@ -100,7 +100,7 @@ def a_pin_lasts_until_its_cause_is_gone(_, cluster):
         assert pinned_by(cluster, client) == reason, begin
         client.value(end)
         assert pinned_by(cluster, client) is None, end
-    for statement in ("SELECT setseed(0.5)", "SELECT stateful()"):
+    for statement in ("SELECT setseed(0.5)", "BEGIN; SET LOCAL seed = 0.5; ROLLBACK", "SELECT stateful()"):
         client = cluster.client(user="app")
         client.value(statement)
         backend = client.value("DISCARD ALL") or cluster.value("SELECT backend_pid FROM system.router_clients "

@@ -56,6 +56,8 @@ def what_only_the_primary_can_do_runs_there_once(_, cluster):
             ("WITH new AS (INSERT INTO items VALUES (0) RETURNING 4) TABLE new", "4", 1), ("TABLE scratch", "5", 0),
             ("SELECT n FROM items LIMIT 1 FOR UPDATE", "0", 0), ("SELECT nextval('counter')", "1", 0),
             ("SELECT 1 / 0", "22012", 0), ("SELECT scratched()", "5", 0), ("SELECT last_value FROM counter", "1", 0),
+            ("SELECT current_setting('transaction_read_only')", "off", 0),
+            ("SELECT CASE WHEN n > 9000 THEN txid_current() > 0 END FROM generate_series(1, 9001) n", "t", 0),
             ("SELECT pg_is_in_recovery()", "f", 0), ("BEGIN READ ONLY; SELECT pg_is_in_recovery(); COMMIT", "f", 0),
             ("SELECT pg_try_advisory_lock(1) AND current_setting('in_hot_standby') = 'off'", "t", 0)):
         client, before = reader(cluster), cluster.value("SELECT count(*) FROM items")
@@ -88,6 +90,27 @@ def a_read_only_transaction_moves_to_the_primary(_, cluster):
     client.value("ROLLBACK")
     late = "SELECT CASE WHEN n < 500 THEN repeat('x', 1000) ELSE scratched()::text END FROM generate_series(1, 500) n"
     assert client.value(late) == client.value("SELECT repeat('x', 100000); TABLE scratch") == "5"
+
+
+def a_split_transaction_keeps_its_portals_cancels_and_timeouts(_, cluster):
+    client, holder = reader(cluster), reader(cluster)
+    client.value("BEGIN READ ONLY")
+    client.ask(parse("", "SELECT generate_series(1, 3)"), bind(""), execute(rows=1), SYNC)
+    assert client.ask(execute(rows=1), FLUSH, until="sE")[0] == ("D", ("2",))
+    client.close()
+    client = reader(cluster)
+    cluster.configure(router_pool_size=1)
+    holder.value("BEGIN")
+    client.value("BEGIN READ ONLY; SAVEPOINT a")
+    client.send(query("TABLE scratch"))
+    wait_for(lambda: cluster.value("SELECT sum(waiting) FROM system.router_pools") == 1, "it waits for the primary")
+    client.cancel()
+    holder.close()
+    assert client.read() == [("E", "57014"), ("Z", b"E")] and client.value("ROLLBACK TO a; TABLE scratch; END") == "5"
+    cluster.configure(router_pool_size=None)
+    client = reader(cluster)
+    client.value("BEGIN READ ONLY; SET LOCAL idle_in_transaction_session_timeout = 50")
+    assert client.read() == [("E", "25P03"), ("", b"")]
 
 
 def a_snapshot_cannot_move(_, cluster):
@@ -306,6 +329,7 @@ def a_dying_standby_costs_no_answer(_, cluster):
 
 
 main(what_only_the_primary_can_do_runs_there_once, a_read_only_transaction_moves_to_the_primary, a_snapshot_cannot_move,
+     a_split_transaction_keeps_its_portals_cancels_and_timeouts,
      clients_read_their_own_writes, reads_never_go_back, the_primary_shows_what_a_standby_has_shown,
      vacuum_keeps_what_a_routed_read_needs, a_parallel_dump_works_on_the_read_port,
      settings_keep_reads_on_the_primary, the_read_port_only_reads, modes_share_the_reads, policies_choose_the_nodes,

@@ -12,7 +12,7 @@ ENDED = [("E", "57P01"), ("", b"")]
 def small_pool(test):
     cluster = test.cluster(Routed, own_roles=True, settings={"log_line_prefix": "%m [%p] %r "})
     cluster.sql("CREATE USER app; CREATE USER stranger")
-    cluster.sql("CREATE DATABASE shop OWNER app TEMPLATE template0")
+    cluster.sql("CREATE DATABASE shop OWNER app TEMPLATE template0 ENCODING UTF8")
     cluster.configure(router_pool_size=2)
     return cluster
 
@@ -121,7 +121,8 @@ def cached_plans_have_their_clients_settings(_, cluster):
     cases = (("", "SELECT in_tokyo()", "3"), ("", "SELECT hour()", "12"), ("SET TimeZone = 'Etc/GMT+1'", "SELECT hour()", "13"),
              ("", "SELECT hour()", "12"), ("", "SELECT set_config('TimeZone', 'Etc/GMT+2', true); SELECT hour()", "14"),
              ("SET search_path = a", "SELECT public.half()", "2"), ("", "SET LOCAL search_path = b; SELECT public.half()", "1.5"),
-             ("SET app.tenant = 1", "SELECT tenant()", "1"), ("SET app.tenant = 2", "SELECT tenant()", "2"))
+             ("SET app.tenant = 1", "SELECT tenant()", "1"), ("SET app.tenant = 2", "SELECT tenant()", "2"),
+             ("", "SET LOCAL app.tenant = 3; SELECT tenant()", "3"), ("", "SET LOCAL app.tenant = 4; SELECT tenant()", "4"))
     clients = [app(cluster, options="-c TimeZone=UTC") for _ in cases]
     for client, (setting, _, _) in zip(clients, cases):
         client.value(setting)
@@ -145,6 +146,12 @@ def statements_are_the_clients_own(_, cluster):
     assert [client.value("TABLE listed") for client in (first, second)] == ["add{integer}f", "add{bigint}f"]
     first.ask(close("add"), SYNC)
     assert first.value("EXECUTE add(2)") == "26000"
+    name = "n" * 70
+    first.send(parse(name, "SELECT 1"), SYNC, query(f"SELECT 1; DEALLOCATE {name}"), parse(name, "SELECT length('é')"), SYNC)
+    assert "E" not in dict(first.read() + first.read() + first.read())
+    first.value("SET client_encoding = LATIN1")
+    second.value("DEALLOCATE ALL")
+    assert ("D", ("2",)) not in first.ask(bind(name), execute(), SYNC)
 
 
 def a_replication_origin_stays_with_its_client(_, cluster):
