@@ -235,7 +235,10 @@ void Lease::OnError(const Message& error, Exchange::Response response) {
   const bool timed_out = sqlstate.starts_with("25");
   const bool movable = reader && !timed_out &&
                        (attempt_ || (!exchange_.in_doubt() && !client_.resumption.sql.empty()));
-  if (fatal && (movable || IsLastWord(error) || (paused_ && sqlstate == "57P01"))) {
+  // The write gate closes when the primary is about to go, so a replay waits for the next one.
+  const bool gated = attempt_ && replays() && !holds_state() && sqlstate == "40001" &&
+                     ErrorField(error.body(), 'R') == "RefuseAtGate";
+  if (gated || (fatal && (movable || IsLastWord(error) || (paused_ && sqlstate == "57P01")))) {
     return backend_->Cut(ErrorOf(error.body()));
   }
   if (fatal) {
