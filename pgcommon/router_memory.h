@@ -47,6 +47,7 @@ struct RouterSlot {
   std::atomic<uint64_t> router_node;  // 0: a router of release 0.2.0
   std::atomic<uint32_t> client;       // kPooled: the last one
   std::atomic<uint64_t> lease;        // kPooled: as in ClientSwitch
+  bool client_tls;                    // kPooled, for the process itself
   std::atomic<bool> pinned;           // kPooled
   std::atomic<bool> sealed;           // kListener
   std::atomic<uint32_t> directory;    // control: the segment that lists the router's clients

@@ -6,7 +6,6 @@
 #include "extension/api/worker_call.h"
 
 extern "C" {
-#include "utils/backend_status.h"
 #include "catalog/pg_authid_d.h"
 #include "common/ip.h"
 #include "libpq/crypt.h"
@@ -27,6 +26,7 @@ extern "C" {
 #include "pgcommon/port.h"
 #include "pgcommon/row_codec.h"
 #include "pgcommon/rows.h"
+#include "pgcommon/router_memory.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::api {
@@ -123,7 +123,9 @@ void AddLogin(shared::RequestArguments& request) {
   AddArgument(request, "login", MyProcPort->user_name);
   AddArgument(request, "database", MyProcPort->database_name);
   AddArgument(request, "address", address);
-  AddArgument(request, "tls", MyBEEntry->st_ssl ? "t" : "f");  // also of a routed client
+  const shared::RouterSlot& slot = shmem::OwnRouterSlot();
+  const bool routed = shmem::IsTaken(slot) && slot.client != 0;
+  AddArgument(request, "tls", (routed ? slot.client_tls : MyProcPort->ssl_in_use) ? "t" : "f");
   const char* why_not = nullptr;
   AddArgument(request, "has_password",
               get_role_password(MyProcPort->user_name, &why_not) != nullptr ? "t" : "f");

@@ -190,6 +190,7 @@ Datum ClientActivity(FunctionCallInfo fcinfo) {
     if (const ClientRecord* client = FindClient(ids.clients(), id);
         client != nullptr && MaySeeActivityOf(client->role)) {
       row.Set("backend_start", TimestampTzGetDatum(client->started_at));
+      row.Set("ssl", BoolGetDatum(client->tls));
     }
     return !IsClientId(wanted) || is_wanted(id);
   });
@@ -278,16 +279,16 @@ void AssumeIdentity(const ClientSwitch& client) {
   shared::RouterSlot& slot = shmem::OwnRouterSlot();
   slot.client.store(g_client = client.id, std::memory_order_release);
   slot.lease.store(client.lease, std::memory_order_release);
+  slot.client_tls = client.tls;
   strlcpy(host.data(), client.address.c_str(), host.size());
   *std::to_chars(port.begin(), port.end() - 1, client.port).ptr = '\0';
   MyProcPort->remote_host = host.data();
   MyProcPort->remote_port = port.data();
   MyProcPort->raddr = AddressOf(client);
+  // The TLS status stays the router's: by it, the backends of a removed member are found.
   PGSTAT_BEGIN_WRITE_ACTIVITY(MyBEEntry);
   MyBEEntry->st_clientaddr = MyProcPort->raddr;
   MyBEEntry->st_clienthostname[0] = MyBEEntry->st_activity_raw[0] = '\0';
-  MyBEEntry->st_ssl = client.tls;
-  *MyBEEntry->st_sslstatus = {};
   PGSTAT_END_WRITE_ACTIVITY(MyBEEntry);
 }
 

@@ -95,7 +95,7 @@ bool AwaitKnownCommits(const ClientSwitch& client) {
     if (QueryCancelPending || (standby && waited_ns > kReplayWaitNs)) {
       return false;
     }
-    pg_usleep(pause_us);
+    pg_usleep(pause_us);  // lint: allow(sleep) nothing sets a latch, and a millisecond is too long
     Pause(0);
   }
   return true;

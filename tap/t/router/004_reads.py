@@ -172,8 +172,8 @@ def the_primary_shows_what_a_standby_has_shown(_, cluster):
     with contextlib.ExitStack() as until_thawed:
         with paused_replay(cluster):
             writer.send(query("SET synchronous_commit = remote_apply; INSERT INTO items VALUES (-1)"))
-            wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND pid = %s", (writer.pid,)),
-                     "the commit waits")
+            wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND pid = %s",
+                                         (writer.pid,)), "the commit waits")
             until_thawed.enter_context(frozen(writer.pid))
         wait_for(lambda: client.value(count) == "1", "a standby shows the row")
         assert cluster.value(count) == 0

@@ -11,7 +11,7 @@ from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.routing import Routed
 
 WHERE = "SELECT current_setting('port')"
-ORDER = {"after_analysis": "settings backup member", "before_plan": "api router member",
+ORDER = {"after_analysis": "settings backup member router", "before_plan": "api router member",
          "before_query": "settings router member replication fusion", "after_utility": "settings router member",
          "check_commit": "replication router sharding", "end_transaction": "replication member router sharding"}
 

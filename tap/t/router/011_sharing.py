@@ -125,9 +125,13 @@ def listeners_last_through_switchovers(_, cluster):
     workers, sender, preparer = [listener(cluster, node) for node in cluster.data_nodes()], app(cluster, "node3"), app(cluster)
     preparer.ask(parse("job", "SELECT 1"), describe("job"), FLUSH, until="T")
     sent = 0
+
+    def switch_to(node):
+        cluster.sql("SELECT system.failover(%s)", (node,))
+        cluster.await_routers()
     with concurrent.futures.ThreadPoolExecutor() as threads:
         for target in ("node2", "node1"):
-            switchover = threads.submit(lambda t=target: (cluster.sql("SELECT system.failover(%s)", (t,)), cluster.await_routers()))
+            switchover = threads.submit(switch_to, target)
             while not switchover.done():
                 assert sender.value(f"NOTIFY jobs, '{sent}'") is None
                 for worker in workers:
@@ -145,5 +149,6 @@ def a_listener_that_may_have_missed_something_ends(_, cluster):
 
 
 main(many_listeners_share_one_connection, notifications_follow_transactions, pinned_clients_leave_room,
-     a_router_gives_up_what_another_needs, abandoned_requests_count_and_give_way, pipelines_take_turns, a_full_pool_still_prepares,
-     listeners_last_through_switchovers, a_listener_that_may_have_missed_something_ends, shared=few_connections)
+     a_router_gives_up_what_another_needs, abandoned_requests_count_and_give_way, pipelines_take_turns,
+     a_full_pool_still_prepares, listeners_last_through_switchovers, a_listener_that_may_have_missed_something_ends,
+     shared=few_connections)
