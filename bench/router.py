@@ -166,7 +166,7 @@ def total(cluster: Routed) -> Iterator[Figure]:
     with rival(cluster, "PgBouncer") as pgbouncer:
         for clients in (8, 200):
             rounds = [(total_us(own_router(cluster), clients), total_us(pgbouncer, clients)) for _ in range(ROUNDS)]
-            ours, theirs = map(statistics.median, zip(*rounds))
+            ours, theirs = (statistics.median(pair[side] for pair in rounds) for side in (0, 1))
             yield Figure(f"CPU with backends ÷ PgBouncer, {clients} clients on {POOL_SIZE}", ours / theirs, "×", 1.05,
                          f"{ours:.1f} against {theirs:.1f} µs")
 

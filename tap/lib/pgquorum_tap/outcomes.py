@@ -80,7 +80,8 @@ class Outcomes(Routed):
         """With synchronous_commit = remote_apply, commits then reach the standbys and wait."""
         for node in self.standbys():
             self.sql(f"SELECT pg_wal_replay_{'pause' if held else 'resume'}()", node=node, user=self.account)
-            wait_for(lambda n=node: not held or self.value("SELECT pg_get_wal_replay_pause_state()", node=n) == "paused", "a pause")
+            wait_for(lambda n=node: not held or self.value("SELECT pg_get_wal_replay_pause_state()", node=n) == "paused",
+                     "replay pauses")
 
     def await_standbys_have_wal(self):
         lsn = self.value("SELECT pg_current_wal_flush_lsn()")

@@ -93,7 +93,8 @@ def an_escape_leaves_the_outcome_open(test, cluster):
                then_sleep("TABLE far; TABLE system.cluster_health")]
     escaped = [then_sleep(*steps) for steps in (
         ["INSERT INTO far VALUES ({n}); COMMIT"], ["BEGIN", "INSERT INTO parted VALUES ({n})", "COMMIT"],
-        [f"SELECT dblink_exec('own', '{INSERT}')"], ["INSERT INTO triggered VALUES (1)"], ["INSERT INTO unlogged VALUES (1); COMMIT"],
+        [f"SELECT dblink_exec('own', '{INSERT}')"], ["INSERT INTO triggered VALUES (1)"],
+        ["INSERT INTO unlogged VALUES (1); COMMIT"],
         [f"BEGIN; {INSERT}; PREPARE TRANSACTION 'open'"], ["COPY numbered TO '/dev/null'"],
         ["SELECT system.set_node_weight('node1', 3)"], ["SELECT pg_logical_emit_message(false, 'a', 'b')"])]
     test.on_end(cluster.sql, "ROLLBACK PREPARED 'open'", None, None, cluster.account)

@@ -170,7 +170,8 @@ def a_write_that_the_gate_refuses_is_replayed(_, cluster):
 
 def recycled_wal_leaves_only_the_old_request_open(_, cluster):
     old = Request(cluster, RUNNING).send("PgSleep")
-    segment = cluster.nodes[cluster.await_primary()].data / "pg_wal" / cluster.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
+    name = cluster.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
+    segment = cluster.nodes[cluster.await_primary()].data / "pg_wal" / name
 
     def recycled():
         cluster.sql("SELECT pg_switch_wal(); CHECKPOINT", user=cluster.account)

@@ -18,7 +18,8 @@ class FusionOutcomes(Outcomes, Instances):
 def a_sole_shard_escapes_and_a_two_phase_commit_does_not(test):
     cluster = test.cluster(ShardedOutcomes, nodes=3)
     Bank(cluster)
-    first, second = (f"INSERT INTO ledger (payer, id) VALUES ({cluster.key_at('ledger', group)}, {{n}})" for group in cluster.groups)
+    first, second = (f"INSERT INTO ledger (payer, id) VALUES ({cluster.key_at('ledger', group)}, {{n}})"
+                     for group in cluster.groups)
     user = cluster.owner_role
     sole = Request(cluster, f"{first}; COMMIT; {SLEEP}", user=user).send("PgSleep")
     decided, lost = (Request(cluster, HELD, "BEGIN", first, second, "COMMIT", user=user) for _ in range(2))
@@ -48,7 +49,8 @@ def a_fusion_commit_escapes(test):
 
 def a_commit_that_awaits_other_sites_escapes(test):
     other = test.cluster(Sites, nodes=1, own_roles=True)
-    settings = {name: value for name, value in SETTINGS.items() if name not in ("shared_preload_libraries", "wal_sender_timeout", "fsync")}
+    settings = {name: value for name, value in SETTINGS.items()
+                if name not in ("shared_preload_libraries", "wal_sender_timeout", "fsync")}
     cluster = test.cluster(Outcomes, own_roles=True, settings=settings | {"hot_standby_feedback": "on"})
     for site in (other, cluster):
         site.sql("CREATE EXTENSION IF NOT EXISTS pgquorum; CREATE TABLE t (n int PRIMARY KEY); GRANT ALL ON t TO PUBLIC")
