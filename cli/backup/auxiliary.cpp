@@ -26,6 +26,17 @@ bool IsReady(const fs::path& data, pid_t pid) {
 
 }  // namespace
 
+AuxiliaryServer::Settings WalSizeSettings(const ControlData& control) {
+  constexpr uint64_t kDefaultMinMb = 80;
+  constexpr uint64_t kDefaultMaxMb = 1024;
+  const uint64_t least_mb = 2 * (control.wal_segment_bytes >> 20);
+  if (least_mb <= kDefaultMinMb) {
+    return {};
+  }
+  return {{"min_wal_size", std::to_string(least_mb) + "MB"},
+          {"max_wal_size", std::to_string(std::max(2 * least_mb, kDefaultMaxMb)) + "MB"}};
+}
+
 void AuxiliaryServer::Kill() {
   if (process_.running()) {
     process_.Signal(SIGQUIT);
@@ -57,6 +68,7 @@ Status AuxiliaryServer::WriteSettings(Settings settings) {
   for (const auto& [name, value] : limits_) {
     settings.emplace(name, std::to_string(value));
   }
+  settings.merge(WalSizeSettings(control.value()));
   settings.insert({{"data_directory", data_},
                    {"listen_addresses", ""},
                    {"port", backup::kAuxiliaryPort},

@@ -65,4 +65,7 @@ class AuxiliaryServer {
   bool ended_well_ = false;  // of a server that has ended by itself
 };
 
+// A server with large WAL segments does not start with the built-in sizes. Empty for others.
+AuxiliaryServer::Settings WalSizeSettings(const ControlData& control);
+
 }  // namespace pgquorum::cli

@@ -24,12 +24,13 @@ Status PrepareDatabases(const AuxiliaryServer& server) {
        "UPDATE pg_foreign_data_wrapper SET fdwhandler = 0"});
 }
 
-// Removes the passwords of these too, and creates the reader.
+// Removes the passwords of these too, and creates and admits the reader.
 Status PrepareSharedCatalogs(const AuxiliaryServer& server) {
   const std::string role = backup::kFlashbackRole;
   return server.single_user().Run(
       "template0", {"UPDATE pg_authid SET rolpassword = NULL WHERE rolpassword IS NOT NULL",
                     "UPDATE pg_subscription SET subconninfo = '' WHERE subconninfo <> ''",
+                    "UPDATE pg_database SET datconnlimit = -1 WHERE datconnlimit = 0",
                     "CREATE ROLE " + role + " LOGIN BYPASSRLS IN ROLE pg_read_all_data",
                     "DO 'DECLARE d name; BEGIN FOR d IN SELECT datname FROM pg_database LOOP "
                     "EXECUTE format(''GRANT CONNECT ON DATABASE %I TO " +

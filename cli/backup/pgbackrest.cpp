@@ -70,12 +70,18 @@ Result<std::string> ChooseStanza(std::string_view listing, const std::string& wa
   std::vector<std::string> fitting;
   while (!listing.empty()) {
     const std::string& name = all.emplace_back(backup::TakeLine(listing));
-    if (wanted.empty() || name == wanted || name.substr(0, name.rfind('-')) == wanted) {
+    if (wanted.empty() || name == wanted ||
+        (backup::IsOwnStanza(name) && name.substr(0, name.rfind('-')) == wanted)) {
       fitting.push_back(name);
     }
   }
   if (fitting.size() == 1) {
     return fitting.front();
+  }
+  // No other word could choose this one.
+  if (std::erase(fitting, wanted) != 0) {
+    Warn("using stanza " + wanted + "; the clusters of that name have " + JoinWords(fitting, ", "));
+    return wanted;
   }
   if (all.empty()) {
     return InvalidArgument("there is no backup repository at this location")

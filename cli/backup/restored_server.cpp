@@ -23,6 +23,9 @@ Status AddMissingConfiguration(const Installation& installation, const fs::path&
   for (const auto& [name, value] : control.value().limits) {
     settings += name + " = " + std::to_string(value) + "\n";
   }
+  for (const auto& [name, value] : WalSizeSettings(control.value())) {
+    settings.append(name).append(" = ").append(value).append("\n");
+  }
   settings += control.value().commit_timestamps ? "track_commit_timestamp = on\n" : "";
   const std::map<std::string, std::string> defaults = {{"postgresql.conf", settings},
                                                        {"pg_hba.conf", "local all all peer\n"},

@@ -165,6 +165,7 @@ Result<ControlData> ReadControlData(const Installation& installation, const fs::
   control.system_identifier = *identifier;
   control.timeline = static_cast<uint32_t>(
       Number(ControlValue(text, "Latest checkpoint's TimeLineID")).value_or(0));
+  control.wal_segment_bytes = Number(ControlValue(text, "Bytes per WAL segment")).value_or(0);
   control.checksums = ControlValue(text, "Data page checksum version") != "0";
   control.commit_timestamps = ControlValue(text, "track_commit_timestamp setting") == "on";
   for (const auto& [name, label] : {std::pair("max_connections", "max_connections"),

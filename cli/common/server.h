@@ -51,6 +51,7 @@ struct ControlData {
   bool commit_timestamps = false;
   ReplayLimits limits;
   uint32_t timeline = 0;  // of the latest checkpoint
+  uint64_t wal_segment_bytes = 0;
 };
 Result<ControlData> ReadControlData(const Installation& installation, const fs::path& data);
 
