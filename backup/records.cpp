@@ -75,6 +75,9 @@ auto Tie(Is<WorkReport> auto& v) {
   return std::tie(v.phase, v.percent, v.error, v.sqlstate, v.result, v.listed, v.backups,
                   v.recovered_to);
 }
+auto Appended(Is<WorkReport> auto& v) {
+  return std::tie(v.unchanged_until_us);
+}
 
 namespace {
 

@@ -135,7 +135,8 @@ struct WorkReport {
   std::string result;   // the label of the backup; the directory of a flashback server
   bool listed = false;  // `backups` is what the repository holds
   std::vector<BackupSet> backups;
-  std::string recovered_to = {};  // of a flashback server
+  std::string recovered_to = {};   // of a flashback server
+  int64_t unchanged_until_us = 0;  // likewise, as in RecoveryPlan
 };
 
 // For the types above, Repository and BackupSet. Decoding ignores what a later release appends.

@@ -84,9 +84,11 @@ class Planner {
     }
     WalEvent last;
     bool complete = false;
+    int64_t next_us = INT64_MAX;
     const Status status =
         ScanForwards(catalog_, read_, backup->stop, backup->wal_end, [&](const WalEvent& event) {
           if (event.time_us > target.time_us) {
+            next_us = std::min(next_us, event.time_us);
             complete = event.ends_transaction() || event.cut;
           } else if (event.time_us != 0) {
             last = event;
@@ -107,8 +109,12 @@ class Planner {
           [&](const WalEvent& cut) { return cut.time_us <= target.time_us; });
     }
     const std::string what = InUtc(target.time_us);
-    return last.lsn ? Plan(*backup, StopPoint::After(last.lsn), what)
-                    : ToLastRecord(*backup, backup->stop, what);
+    Result<RecoveryPlan> plan = last.lsn ? Plan(*backup, StopPoint::After(last.lsn), what)
+                                         : ToLastRecord(*backup, backup->stop, what);
+    if (plan.ok()) {
+      plan.value().unchanged_until_us = next_us;
+    }
+    return plan;
   }
 
   // The newest that matches.

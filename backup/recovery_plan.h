@@ -47,6 +47,8 @@ struct RecoveryPlan {
   Timeline timeline;
   std::string description;  // of the point that is reached
   Lsn fusion_cut = {};      // zero: the backup has no fusion tables
+  // If the target is a time: every later time before this one gives the same rows. Zero: unknown.
+  int64_t unchanged_until_us = 0;
 
   // recovery_target_lsn and its like.
   std::map<std::string, std::string> Settings() const;

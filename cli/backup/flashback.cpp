@@ -55,6 +55,7 @@ Status ServeFlashback(const Work& work) {
     return status;
   }
   work.report.recovered_to = recovery.value().plan().description;
+  work.report.unchanged_until_us = recovery.value().plan().unchanged_until_us;
   work.report.result = server.socket_directory();
   work.Progress(backup::kFlashbackReady, 100);
   while (server.Runs() && !WasInterrupted()) {

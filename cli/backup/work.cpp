@@ -98,7 +98,15 @@ void Work::Progress(const std::string& phase, uint32_t percent) const {
   if (phase != report.phase || percent != report.percent) {
     report.phase = phase;
     report.percent = percent;
-    Publish(order, {phase, percent, "", "", report.result, false, {}, report.recovered_to});
+    Publish(order, {phase,
+                    percent,
+                    "",
+                    "",
+                    report.result,
+                    false,
+                    {},
+                    report.recovered_to,
+                    report.unchanged_until_us});
   }
 }
 

@@ -32,12 +32,19 @@ CREATE FUNCTION pgquorum_internal.flashback_fetch(socket_directory text, query t
 RETURNS SETOF text LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_flashback', 'pgquorum_flashback_fetch';
 COMMENT ON FUNCTION pgquorum_internal.flashback_fetch(text, text) IS 'the one column of a query on a flashback server';
 
--- A time and "latest" mean something else in another session or a moment later.
+CREATE FUNCTION pgquorum_internal.flashback_periods(OUT opened text, OUT unchanged_until timestamptz)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
+COMMENT ON FUNCTION pgquorum_internal.flashback_periods() IS 'for each ready copy whose target is a time: when the next transaction ended';
+REVOKE ALL ON FUNCTION pgquorum_internal.flashback_periods() FROM PUBLIC;
+
+-- A time and "latest" mean something else in another session or a moment later. An open copy serves all times that have its rows.
 CREATE FUNCTION pgquorum_internal.fixed_target(target text)
 RETURNS text LANGUAGE sql VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
   SELECT CASE
-    WHEN target ILIKE 'time:%' THEN
-      'time:' || to_char(substr(target, 6)::timestamptz AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US"+00"')
+    WHEN target ILIKE 'time:%' THEN coalesce(
+      (SELECT max(opened COLLATE "C") FROM pgquorum_internal.flashback_periods()
+       WHERE substr(target, 6)::timestamptz <@ tstzrange(substr(opened, 6)::timestamptz, unchanged_until)),
+      'time:' || to_char(substr(target, 6)::timestamptz AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US"+00"'))
     WHEN lower(target) <> 'latest' THEN target
     WHEN pg_is_in_recovery() THEN 'lsn:' || (SELECT archived_lsn FROM system.backup_status)
     ELSE 'lsn:' || pg_current_wal_insert_lsn()

@@ -89,6 +89,16 @@ class FlashbackTask : public Task {
     }
   }
 
+  void WritePeriods(shared::RowWriter& rows) const {
+    for (const Server& server : servers_) {
+      if (server.ready() && !server.closing && server.report.unchanged_until_us != 0) {
+        rows.Text(server.target);
+        rows.Time(server.report.unchanged_until_us);
+        rows.EndRow();
+      }
+    }
+  }
+
  private:
   static constexpr std::ptrdiff_t kMaxServers = 2;
   static constexpr int64_t kIdleUs = 3600 * backup::kSecondUs;
@@ -159,10 +169,16 @@ void FlashbackRows(const FunctionCall& /*call*/, const NodeState& /*state*/,
   TaskOf<FlashbackTask>().WriteRows(rows);
 }
 
+void FlashbackPeriodRows(const FunctionCall& /*call*/, const NodeState& /*state*/,
+                         shared::RowWriter& rows) {
+  TaskOf<FlashbackTask>().WritePeriods(rows);
+}
+
 const RegisteredTask<FlashbackTask> kFlashbackTask;
 const RegisteredCommand kFlashbackStart("flashback_start", FlashbackStart);
 const RegisteredCommand kFlashbackStop("flashback_stop", FlashbackStop);
 const RegisteredView kFlashbackServersView("flashback_servers", FlashbackRows);
+const RegisteredView kFlashbackPeriodsView("flashback_periods", FlashbackPeriodRows);
 
 }  // namespace
 }  // namespace pgquorum::consensus

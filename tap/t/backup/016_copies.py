@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """A restored copy answers as its origin did, but has no file, callback, worker or password of it."""
+import datetime
 import os
 import pathlib
 import re
@@ -92,6 +93,20 @@ def the_manuals_moving_target_is_restored_once(_, cluster):
     cluster.sql("SELECT system.flashback_close()")
 
 
+def a_copy_serves_until_the_next_commit(_, cluster):
+    await_rows(cluster, "SELECT now() > start_time FROM system.recovery_windows", [(True,)])
+    cluster.sql("CREATE TABLE visits AS SELECT 1 AS n")
+    first = cluster.value("SELECT clock_timestamp()")
+    cluster.sql("UPDATE visits SET n = 2")
+    last = cluster.value("SELECT clock_timestamp()")
+    # So close together that no commit of a background worker falls between them.
+    times = [f"time:{first + datetime.timedelta(microseconds=n)}" for n in range(3)]
+    assert [past(cluster, "TABLE visits", time) for time in (*times, f"time:{last}")] == ["1", "1", "1", "2"]
+    cluster.sql("SELECT system.flashback_close(%s)", (times[-1],))
+    assert cluster.value("SELECT count(*) FROM system.flashback_servers") == 1
+    cluster.sql("SELECT system.flashback_close()")
+
+
 def a_restored_cluster_has_the_configuration_of_its_target(test, cluster):
     cluster.set(backup_keep_daily=9, minimum_acks=0)
     cluster.sql("SELECT system.create_alert('backups', 'backup.failing')")
@@ -151,7 +166,8 @@ def libraries_are_loaded_without_their_workers(test, _):
     assert set((home / "workers").read_text().split()) == {str(cluster.nodes["node1"].data)}
 
 
-main(flashback_has_the_parameters_and_no_password, a_restored_cluster_has_the_configuration_of_its_target,
+main(flashback_has_the_parameters_and_no_password, a_copy_serves_until_the_next_commit,
+     a_restored_cluster_has_the_configuration_of_its_target,
      the_manuals_moving_target_is_restored_once, a_missing_include_costs_no_data,
      a_drill_fires_no_event_trigger_and_tries_the_configuration,
      libraries_are_loaded_without_their_workers, shared=one_node)
