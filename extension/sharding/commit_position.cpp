@@ -20,6 +20,14 @@ constexpr char kPositionParameter[] = "pgquorum.commit_position";
 
 bool g_reports_positions = false;
 
+constexpr int kTimelineShift = 32;
+
+// Each start of a member begins a timeline, but a reverted machine uses its number again. So the
+// time of the start is in the lower bits.
+uint64 OwnTimelineTag() {
+  return uint64{GetWALInsertionTimeLine()} << kTimelineShift | static_cast<uint32>(PgStartTime);
+}
+
 void RaiseTo(std::atomic<uint64_t>& highest, uint64_t value) {
   uint64_t seen = highest;
   while (seen < value && !highest.compare_exchange_weak(seen, value)) {
@@ -39,17 +47,18 @@ void ReportCommitPosition() {
   // A failover may lose what the quorum has not confirmed.
   const XLogRecPtr position = ProcLastRecPtr + 1;
   if (pg::QuorumFlushLsn(GetFlushRecPtr(nullptr)) >= position) {
-    std::array<char, 64> message = {};
-    const int length =
-        snprintf(message.data(), message.size(), "%s%c%" PRIu64, kPositionParameter, 0, position);
+    std::array<char, 80> message = {};
+    const int length = snprintf(message.data(), message.size(), "%s%c%" PRIu64 " %" PRIu64,
+                                kPositionParameter, 0, OwnTimelineTag(), position);
     pq_putmessage('S', message.data(), static_cast<Size>(length) + 1);
   }
 }
 
-bool HasCommit(TimeLineID timeline, XLogRecPtr lsn) {
+bool HasCommit(uint64 timeline_tag, XLogRecPtr lsn) {
+  const auto timeline = static_cast<TimeLineID>(timeline_tag >> kTimelineShift);
   const TimeLineID own = GetWALInsertionTimeLine();
   if (timeline == own) {
-    return lsn <= GetFlushRecPtr(nullptr);
+    return timeline_tag == OwnTimelineTag() && lsn <= GetFlushRecPtr(nullptr);
   }
   List* history = readTimeLineHistory(own);
   return tliInHistory(timeline, history) && lsn <= tliSwitchPoint(timeline, history, nullptr);
@@ -59,8 +68,9 @@ bool HasCommit(TimeLineID timeline, XLogRecPtr lsn) {
 void NoteCommit(int group, const Link& link) {
   GroupSlot& slot = SlotOfGroup(group);
   if (const char* position = link.timeline() != 0 ? link.Parameter(kPositionParameter) : nullptr) {
-    RaiseTo(slot.commit_timeline, link.timeline());
-    RaiseTo(slot.commit_lsn, strtou64(position, nullptr, 10));
+    char* lsn = nullptr;
+    RaiseTo(slot.commit_timeline, strtou64(position, &lsn, 10));
+    RaiseTo(slot.commit_lsn, strtou64(lsn, nullptr, 10));
   }
   slot.written_us = GetCurrentTimestamp();
 }

@@ -10,7 +10,8 @@ namespace pgquorum::sharding {
 void ReportCommitPositions();
 // After a commit or PREPARE TRANSACTION. Does not raise.
 void ReportCommitPosition();
-bool HasCommit(TimeLineID timeline, XLogRecPtr lsn);
+// For a position that this server or an earlier primary has reported.
+bool HasCommit(uint64 timeline_tag, XLogRecPtr lsn);
 
 // At the coordinator, after a commit that wrote through `link`. Does not raise.
 void NoteCommit(int group, const Link& link);

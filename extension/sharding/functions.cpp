@@ -56,7 +56,7 @@ PGQUORUM_FUNCTION(pgquorum_shard_timeline) {
 
 PGQUORUM_FUNCTION(pgquorum_shard_has_commit) {
   RequireServingPrimary();
-  PG_RETURN_BOOL(HasCommit(static_cast<TimeLineID>(PG_GETARG_INT64(0)), PG_GETARG_LSN(1)));
+  PG_RETURN_BOOL(HasCommit(static_cast<uint64>(PG_GETARG_INT64(0)), PG_GETARG_LSN(1)));
 }
 
 PGQUORUM_FUNCTION(pgquorum_unrecorded_commit) {

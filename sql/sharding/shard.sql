@@ -135,7 +135,7 @@ BEGIN
 END
 $$;
 
--- Whether this server's history has the WAL of that timeline up to there.
+-- Whether this server's history has the WAL up to there. `timeline` is a tag (extension/sharding/commit_position.cpp).
 CREATE FUNCTION pgquorum_internal.shard_has_commit(timeline bigint, lsn pg_lsn) RETURNS boolean STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_has_commit';
 

@@ -126,6 +126,19 @@ def the_last_commit_counts_before_its_watermark(test):
     assert cluster.value(COUNT) == 3
 
 
+def new_wal_does_not_hide_a_lost_commit(test):
+    cluster, group = with_a_table(test)
+    write_and_await_watermark(cluster)
+    holder = AdminSession(cluster)
+    holder("BEGIN; LOCK pgquorum_internal.shard_contact IN EXCLUSIVE MODE")
+    with reverted_afterwards(group):
+        cluster.sql("INSERT INTO t SELECT generate_series(1, 1000)")
+    group.await_healthy()
+    for _ in range(2):
+        group.sql("SELECT pg_logical_emit_message(true, 'test', ''), pg_switch_wal()")
+    assert "gone back in time" in AdminSession(cluster).fails(COUNT, "55000").message_primary
+
+
 def a_stopped_coordinator_keeps_its_groups(test):
     live, group = with_a_table(test)
     other = test.cluster(nodes=1)
@@ -160,4 +173,4 @@ def a_standby_cluster_is_no_copy(test):
 
 main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
      a_group_moves_with_its_dump, a_standby_cluster_is_no_copy, the_last_commit_counts_before_its_watermark,
-     a_stopped_coordinator_keeps_its_groups)
+     a_stopped_coordinator_keeps_its_groups, new_wal_does_not_hide_a_lost_commit)
