@@ -58,7 +58,7 @@ auto Tie(Is<WorkOrder> auto& v) {
                   v.workers, v.bytes_per_second, v.retention, v.job, v.target, v.link, v.fusion);
 }
 auto Tie(Is<ClusterDescription> auto& v) {
-  return std::tie(v.settings, v.records, v.cluster_id, v.pins);
+  return std::tie(v.settings, v.records, v.cluster_id, v.pins, v.partner_id);
 }
 // Fields that an earlier release lacks. They are left out while they have their defaults.
 auto Appended(Is<Repository> auto& v) {

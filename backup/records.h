@@ -70,6 +70,11 @@ struct RestorePoint {
   bool operator==(const RestorePoint&) const = default;
 };
 
+// A common restore point that a coordinator has made by itself (sql/sharding/backups.sql).
+inline bool IsScheduledPoint(std::string_view name, const RestorePoint& point) {
+  return name.starts_with("scheduled-") && !point.pinned;
+}
+
 // What the administrator has configured in the cluster state, which no data directory has.
 struct ClusterDescription {
   using Values = std::map<std::string, std::string>;
@@ -77,6 +82,7 @@ struct ClusterDescription {
   std::map<std::string, Values> records;  // by space
   uint64_t cluster_id = 0;                // no other cluster may write to its stanza
   std::map<std::string, RestorePoint> pins = {};
+  uint64_t partner_id = 0;  // the other cluster of its pair, which has the same WAL
   bool operator==(const ClusterDescription&) const = default;
 };
 

@@ -87,12 +87,20 @@ bool IsLost(const BackupState& state, const RestorePoint& point) {
 // ---- a change of repository --------------------------------------------------------------------
 
 // Restore points stay: the next repository may be this one, moved, and its expiry must know the
-// pins.
+// pins. A scheduled one would make a sharded system ok, although no new backup reaches it.
 Write ForgetRepository(const RecordStore& records, const BackupState& state, int64_t now_us) {
   if (const Job* job = NewestJob(state, [](const Job& one) { return one.pending(); })) {
     return StoreJob(records, Ended(*job, JobState::kCancelled, kRepositoryChanged, now_us));
   }
-  return RemoveAny(records, kSetSpace);
+  if (Write write = RemoveAny(records, kSetSpace)) {
+    return write;
+  }
+  for (const auto& [name, point] : state.points) {
+    if (IsScheduledPoint(name, point)) {
+      return Replace(records, kPointSpace, name, "");
+    }
+  }
+  return std::nullopt;
 }
 
 // A position that stands still would later be taken for a gap.

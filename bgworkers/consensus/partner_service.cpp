@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "bgworkers/consensus/backup_gossip.h"
+#include "bgworkers/consensus/shard_backups.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/pair_health.h"
 #include "bgworkers/consensus/wall_clock.h"
@@ -46,7 +47,7 @@ Result<std::string> OwnStatus(const NodeState& state, const TaskHost& host, uint
   failover::PartnerStatus status = StatusForPartner(cluster, OwnReport(state), leader_term);
   std::erase_if(status.report.gossip, [](const auto& topic) {
     return topic.first != stats::kGossipTopic && topic.first != kLinkTopic &&
-           topic.first != kLinkOfferTopic;
+           topic.first != kLinkOfferTopic && topic.first != kShardBackupsTopic;
   });
   // A node that is cut off from its own cluster may not know of its newer members, and a new
   // cluster records its first key a moment after its start.

@@ -1,5 +1,6 @@
 #include "cli/backup/common_point.h"
 
+#include <algorithm>
 #include <map>
 #include <sstream>
 
@@ -15,6 +16,7 @@ using backup::Lsn;
 using backup::WalEvent;
 
 constexpr std::string_view kMemberPrefix = "shard:";
+constexpr std::string_view kCoordinatorMember = "coordinator";
 // More than the record of a restore point takes, with the header of a page.
 constexpr uint64_t kPointRecordBytes = 256;
 // How far past a target the list of an earlier point is looked for.
@@ -65,27 +67,26 @@ class PointReader {
 class GroupArchives {
  public:
   GroupArchives(const PgBackRest& coordinator, const std::string& location, const Secrets& secrets,
-                std::string stanzas)
-      : coordinator_(coordinator),
-        location_(location),
-        secrets_(secrets),
-        stanzas_(std::move(stanzas)) {}
+                std::string_view listing)
+      : coordinator_(coordinator), location_(location), secrets_(secrets) {
+    while (!listing.empty()) {
+      stanzas_.emplace_back(backup::TakeLine(listing));
+    }
+  }
 
   // 22023 if a cluster cannot be restored to it.
   Result<CommonPoint> Resolve(const WalEvent& event, const std::map<std::string, Lsn>& members) {
     CommonPoint point = {event.name, event.time_us, {}};
     for (const auto& [id, lsn] : members) {
-      if (coordinator_.stanza().ends_with(id)) {
+      if (id == kCoordinatorMember) {
         point.clusters.insert(point.clusters.begin(), {coordinator_.stanza(), lsn});
         continue;
       }
-      const Result<const Archive*> archive = Open(id);
-      const Status found =
-          archive.ok() ? HasPoint(*archive.value(), event.name, lsn) : archive.status();
-      if (!found.ok()) {
-        return found;
+      const Result<std::string> stanza = FindStanza(id, event.name, lsn);
+      if (!stanza.ok()) {
+        return stanza.status();
       }
-      point.clusters.push_back({archive.value()->repository.stanza(), lsn});
+      point.clusters.push_back({stanza.value(), lsn});
     }
     return point;
   }
@@ -95,22 +96,35 @@ class GroupArchives {
     Scratch scratch;
     PgBackRest repository;
     backup::Catalog catalog;
+    backup::ClusterDescription description;
   };
 
-  Result<const Archive*> Open(const std::string& id) {
-    if (const auto known = archives_.find(id); known != archives_.end()) {
-      return &known->second;
+  // The cluster's own stanza, one that it has adopted, or one of the other cluster of its pair.
+  Result<std::string> FindStanza(const std::string& id, const std::string& point, Lsn lsn) {
+    Status status = WrongState("the repository has no backups of the shard groups in cluster " + id)
+                        .WithHint(
+                            "If they are in another, or have another passphrase, restore each "
+                            "cluster by itself: docs/sharding/backups.md.");
+    const auto is_own = [&id](const std::string& stanza) { return stanza.ends_with(id); };
+    const std::optional<uint64_t> number = backup::ParseUnsigned(id, 16);
+    std::partition(stanzas_.begin(), stanzas_.end(), is_own);  // then the others are seldom read
+    for (const std::string& stanza : stanzas_) {
+      if (!archives_.contains(stanza)) {
+        archives_.emplace(stanza, Open(stanza));
+      }
+      const Result<Archive>& archive = archives_.at(stanza);
+      if (is_own(stanza) || (archive.ok() && (archive.value().description.cluster_id == number ||
+                                              archive.value().description.partner_id == number))) {
+        status = archive.ok() ? HasPoint(archive.value(), point, lsn) : archive.status();
+        if (status.sqlstate() != kInvalidArgument) {
+          return status.ok() ? Result<std::string>(stanza) : status;
+        }
+      }
     }
-    std::string stanza;
-    for (std::string_view rest = stanzas_; !rest.empty();) {
-      const std::string_view name = backup::TakeLine(rest);
-      stanza = name.ends_with(id) ? std::string(name) : stanza;
-    }
-    if (stanza.empty()) {
-      return WrongState("the repository has no backups of the shard groups in cluster " + id)
-          .WithHint(
-              "If they are in another, restore each cluster by itself: docs/sharding/backups.md.");
-    }
+    return status;
+  }
+
+  Result<Archive> Open(const std::string& stanza) const {
     Result<Scratch> scratch = Scratch::Create(coordinator_.scratch());
     const Result<PgBackRest> repository =
         scratch.ok() ? PgBackRest::Open(location_, stanza, secrets_, scratch.value().path())
@@ -120,10 +134,10 @@ class GroupArchives {
     if (!catalog.ok()) {
       return catalog.status();
     }
-    return &archives_
-                .emplace(id,
-                         Archive{std::move(scratch).value(), repository.value(), catalog.value()})
-                .first->second;
+    const auto read = repository.value().ReadDescription(catalog.value(), kEndOfTime);
+    const auto description = read.ok() ? read.value() : std::nullopt;
+    return Archive{std::move(scratch).value(), repository.value(), catalog.value(),
+                   description.value_or(backup::ClusterDescription())};
   }
 
   // After a failover that lost the point, its LSN names other WAL.
@@ -153,8 +167,8 @@ class GroupArchives {
   const PgBackRest& coordinator_;
   const std::string& location_;
   const Secrets& secrets_;
-  std::string stanzas_;                      // one a line
-  std::map<std::string, Archive> archives_;  // by cluster id
+  std::vector<std::string> stanzas_;
+  std::map<std::string, Result<Archive>> archives_;  // by stanza
 };
 
 Status NoCommonPoint() {

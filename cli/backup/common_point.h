@@ -2,7 +2,8 @@
 //
 // In the coordinator's WAL, such a point is followed by one more for each cluster, named
 // "shard:END COUNT CLUSTER LSN": where the point ends, the number of clusters, and for one of them
-// its id and where its own point ends (mark_restore_point() in sql/sharding/backups.sql).
+// its id or "coordinator", and where its own point ends (mark_restore_point() in
+// sql/sharding/backups.sql).
 #pragma once
 
 #include <string>

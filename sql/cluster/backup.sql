@@ -99,7 +99,8 @@ BEGIN
   IF current_setting('archive_timeout') = '0' THEN
     PERFORM system.set_parameter('archive_timeout', '50s');
   END IF;
-  PERFORM pgquorum_internal.configure_group_backups(former, repository, encrypt, timeout);
+  PERFORM pgquorum_internal.configure_group_backups(1, former, repository, encrypt, timeout);
+  PERFORM pgquorum_internal.configure_group_backups(2, NULL, r.repository, r.encrypted, timeout) FROM system.backup_repositories r WHERE number = 2;
   RETURN stanza;
 END
 $$;

@@ -30,9 +30,12 @@ COMMENT ON FUNCTION pgquorum_internal.configure_second_repository(text, boolean,
 
 CREATE FUNCTION system.configure_second_repository(repository text, encrypt boolean DEFAULT false, timeout interval DEFAULT '3 minutes')
 RETURNS void LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  former CONSTANT text := (SELECT r.repository FROM system.backup_repositories r WHERE number = 2);
 BEGIN
   PERFORM pgquorum_internal.check_repository_choice();
   PERFORM pgquorum_internal.configure_second_repository(repository, encrypt, timeout);
+  PERFORM pgquorum_internal.configure_group_backups(2, former, repository, encrypt, timeout);
 END
 $$;
 COMMENT ON FUNCTION system.configure_second_repository(text, boolean, interval) IS

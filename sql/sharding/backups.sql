@@ -56,23 +56,25 @@ BEGIN
          FROM split_part(pgquorum_internal.shard_facts() ->> 'database', '/', 1) id$q$, points, call), 3000)::jsonb || points;
   END LOOP;
   PERFORM pgquorum_internal.hold_all_commits(false);
-  PERFORM pg_create_restore_point(format('shard:%s %s %s %s', own, count(*) OVER (), key, value)) FROM jsonb_each_text(points);
+  PERFORM pg_create_restore_point(format('shard:%s %s %s %s', own, count(*) OVER (), replace(key, cluster_id, 'coordinator'), value))
+  FROM jsonb_each_text(points), system.node_status;
   RETURN own;
 END
 $$;
 
--- For system.configure_backup(), after this cluster has left `former`. A group keeps a repository of its own.
-CREATE FUNCTION pgquorum_internal.configure_group_backups(former text, repository text, encrypt boolean, timeout interval) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+-- After this cluster has left `former` as its first or second repository. A group keeps a repository of its own.
+CREATE FUNCTION pgquorum_internal.configure_group_backups(number integer, former text, repository text, encrypt boolean, timeout interval)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   done text[] := ARRAY(SELECT cluster_id FROM system.node_status);
   member record;
   state jsonb;
+  present jsonb;
   hint text;
   detail text;
 BEGIN
-  -- A group that also coordinates does not pass the call on: it could come back.
-  IF (SELECT backend_type FROM pg_stat_activity WHERE pid = pg_backend_pid()) = 'pgquorum sharding call' THEN
+  -- A standby cluster cannot reach the groups. A group that also coordinates does not pass the call on: it could come back.
+  IF pg_is_in_recovery() OR (SELECT backend_type FROM pg_stat_activity WHERE pid = pg_backend_pid()) = 'pgquorum sharding call' THEN
     RETURN;
   END IF;
   FOR member IN SELECT * FROM pgquorum_internal.ask_all_groups(NULL) LOOP
@@ -82,15 +84,17 @@ BEGIN
         'SELECT pgquorum_internal.at_group(%s, %L, false)', (member.g).id, 'SELECT pgquorum_internal.shard_backup_state(NULL)'));
       CONTINUE WHEN state ->> 'cluster_id' = ANY (done);
       done := done || (state ->> 'cluster_id');
-      CONTINUE WHEN state @> jsonb_build_object('repository', repository, 'encrypted', encrypt IS TRUE, 'problem', NULL);
-      IF state ->> 'repository' IS NOT NULL AND (member.has_residency OR state ->> 'repository' NOT IN (coalesce(former, ''), repository)) THEN
+      present := state -> 'repositories' -> (number - 1);
+      CONTINUE WHEN present IS NULL AND repository IS NULL
+                 OR present @> jsonb_build_object('repository', repository, 'encrypted', encrypt IS TRUE) AND state ->> 'problem' IS NULL;
+      IF present IS NOT NULL AND (member.has_residency OR (present ->> 'repository' IN (former, repository)) IS NOT TRUE) THEN
         RAISE NOTICE 'shard group "%" keeps its own repository', (member.g).name;
       ELSIF member.has_residency THEN
         RAISE object_not_in_prerequisite_state USING MESSAGE = 'its database has rules of data residency',
-          HINT = 'At the group, call system.configure_backup() with a repository where its rows may be stored.';
+          HINT = 'At the group, make this call with a repository where its rows may be stored.';
       ELSE
-        PERFORM pgquorum_internal.ask_group_alone(member.g, format('SELECT pgquorum_internal.shard_configure_backup(%L, %L, %L)',
-          repository, encrypt, timeout), least(extract(epoch FROM coalesce(timeout, '3 min')) + 10, 86400)::integer * 1000);
+        PERFORM pgquorum_internal.ask_group_alone(member.g, format('SELECT pgquorum_internal.shard_configure_backup(%s, %L, %L, %L)',
+          number, repository, encrypt, timeout), least(extract(epoch FROM coalesce(timeout, '3 min')) + 10, 86400)::integer * 1000);
       END IF;
     EXCEPTION WHEN OTHERS THEN
       GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, detail = PG_EXCEPTION_DETAIL;
@@ -125,8 +129,10 @@ BEGIN
   points AS (SELECT key, count(*) FILTER (WHERE value::boolean) = (SELECT count(*) FROM states) AS common, bool_and(value::boolean) AS archived
              FROM states, jsonb_each(state -> 'points') GROUP BY key)
   SELECT count(name) AS groups, bool_and((state -> 'recoverable')::boolean) AS recoverable,
-         min(name || CASE WHEN state ->> 'repository' IS NULL THEN ' has no backups; see system.configure_backup()'
-                          ELSE ': ' || (state ->> 'problem') END) AS problem,
+         min(name || CASE WHEN state -> 'repositories' -> 0 IS NULL THEN ' has no backups; see system.configure_backup()'
+                          WHEN state ->> 'problem' IS NOT NULL THEN ': ' || (state ->> 'problem')
+                          WHEN state -> 'repositories' -> 1 IS NULL AND EXISTS (SELECT FROM system.backup_repositories WHERE number = 2)
+                            THEN ' has no second repository; see system.configure_second_repository()' END) AS problem,
          (SELECT max(key) FROM points WHERE common) AS common, (SELECT bool_and(archived) IS NOT FALSE FROM points) AS archived
   INTO seen FROM states;
   IF seen.groups = 0 THEN

@@ -5,15 +5,17 @@ CREATE FUNCTION pgquorum_internal.ask_database(database name, statement text) RE
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_ask_database';
 
 -- Only for a login that could read and write the same files by itself.
-CREATE FUNCTION pgquorum_internal.shard_configure_backup(repository text, encrypt boolean, timeout interval) RETURNS void SECURITY DEFINER
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION pgquorum_internal.shard_configure_backup(number integer, repository text, encrypt boolean, timeout interval) RETURNS void
+SECURITY DEFINER LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  verb CONSTANT text := CASE number WHEN 1 THEN 'configure_backup' ELSE 'configure_second_repository' END;
 BEGIN
   IF NOT (pg_has_role(session_user, 'pg_read_server_files', 'USAGE') AND pg_has_role(session_user, 'pg_write_server_files', 'USAGE')) THEN
     RAISE insufficient_privilege USING MESSAGE = format('role "%s" may not choose the backup repository', session_user),
-      HINT = format('At the group, call system.configure_backup(), or run GRANT pg_read_server_files, pg_write_server_files TO %I '
-                    'and repeat this call.', session_user);
+      HINT = format('At the group, call system.%s(), or run GRANT pg_read_server_files, pg_write_server_files TO %I '
+                    'and repeat this call.', verb, session_user);
   END IF;
-  PERFORM pgquorum_internal.ask_database('postgres', format('SELECT system.configure_backup(%L, %L, %L)', repository, encrypt, timeout));
+  PERFORM pgquorum_internal.ask_database('postgres', format('SELECT system.%I(%L, %L, %L)', verb, repository, encrypt, timeout));
 END
 $$;
 
@@ -35,7 +37,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT pg_switch_wal() FROM pgquorum_internal.scheduled_points(coordinator_cluster)
   WHERE pg_walfile_name(lsn) = pg_walfile_name(pg_current_wal_insert_lsn());
   SELECT jsonb_build_object(
-    'cluster_id', cluster_id, 'repository', repository, 'encrypted', encrypted,
+    'cluster_id', cluster_id, 'repositories', ARRAY(SELECT r FROM system.backup_repositories r ORDER BY number),
     'problem', CASE WHEN problem NOT LIKE 'shard groups: %' THEN problem END,
     'recoverable', EXISTS (SELECT FROM system.recovery_windows WHERE is_open),
     'points', (SELECT coalesce(jsonb_object_agg(name, (lsn <= archived_lsn) IS TRUE), '{}') FROM pgquorum_internal.scheduled_points(coordinator_cluster)))

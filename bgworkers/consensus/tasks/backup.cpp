@@ -21,6 +21,7 @@ namespace {
 backup::ClusterDescription DescribeWithPins(const failover::ClusterState& cluster) {
   backup::ClusterDescription description = upgrade::Describe(cluster);
   description.cluster_id = cluster.cluster_id();
+  description.partner_id = cluster.partner().cluster_id;
   description.pins = backup::BackupState(cluster.records()).points;
   std::erase_if(description.pins, [](const auto& point) { return !point.second.pinned; });
   return description;

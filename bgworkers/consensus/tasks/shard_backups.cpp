@@ -1,10 +1,16 @@
 // On the primary of a coordinator: has the backups of its shard groups checked and common restore
-// points made (sql/sharding/backups.sql), and records the verdict for all nodes.
+// points made (sql/sharding/backups.sql), and records the verdict for all nodes. A standby cluster
+// records what that primary tells it.
 #include "bgworkers/consensus/shard_backups.h"
 
+#include <algorithm>
+
 #include "backup/records.h"
+#include "backup/text.h"
+#include "bgworkers/consensus/backup_leader.h"
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_helper.h"
+#include "cluster/failover/partner_status.h"
 #include "pgcommon/sharding_memory.h"
 #include "pgcommon/shmem.h"
 #include "pgcommon/worker.h"
@@ -20,20 +26,60 @@ std::string RecordedShardVerdict(const NodeState& state) {
   return record == nullptr ? "" : record->value;
 }
 
+std::string VerdictForStandbyCluster(const NodeState& state, const std::string& verdict) {
+  const backup::BackupState backups(state.cluster.records());
+  failover::Lsn last;
+  for (const auto& [name, point] : backups.points) {
+    last = backup::IsScheduledPoint(name, point) ? std::max(last, point.lsn) : last;
+  }
+  return failover::ToString(last) + "\n" +
+         (backups.repository
+              ? verdict
+              : "the primary cluster has no repository, and so makes no common restore points");
+}
+
+// Nullopt while the primary is not heard.
+std::optional<std::string> VerdictFromPrimaryCluster(const NodeState& state) {
+  const failover::NodeReport* primary =
+      RecentReport(state.peers, state.cluster.appointment().node, state.Now());
+  if (primary == nullptr) {
+    return std::nullopt;
+  }
+  if (!primary->gossip.contains(kShardBackupsTopic)) {
+    return "";
+  }
+  std::string_view said = primary->gossip.at(kShardBackupsTopic);
+  const failover::Lsn point = backup::ParseLsn(backup::TakeLine(said)).value_or(failover::Lsn());
+  const bool reached = std::ranges::any_of(
+      backup::BackupState(state.cluster.records()).backups,
+      [point](const backup::BackupSet& set) { return set.wal_open && set.stop <= point; });
+  return said.empty() && !reached ? sharding::kBackupsStarting : std::string(said);
+}
+
 class ShardBackupTask : public Task {
  public:
   failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
     const std::string recorded = RecordedShardVerdict(state);
-    const bool coordinates =
-        shmem::GateIsOpen() &&
-        (!recorded.empty() || sharding::Shared().Sum(&sharding::CoordinatorSlot::decisions) >= 0);
-    if (coordinates && backup::ReadRepository(state.cluster.records())) {
+    const bool has_groups =
+        !recorded.empty() || sharding::Shared().Sum(&sharding::CoordinatorSlot::decisions) >= 0;
+    const bool coordinates = shmem::GateIsOpen() && has_groups;
+    const uint64_t repository =
+        backup::ReadRepository(state.cluster.records()).value_or(backup::Repository()).id;
+    if (std::exchange(repository_, repository) == repository && repository != 0 && coordinates) {
       Check(state);
     } else {
-      // The first backup of the coordinator must not make it ok.
+      // The coordinator's first backup in a repository must not make it ok.
       verdict_ = coordinates ? std::optional(sharding::kBackupsStarting) : std::nullopt;
       judged_at_ = state.Now();
       started_at_ = 0;
+    }
+    if (state.Now() >= exchange_due_) {
+      exchange_due_ = state.Now() + kPoll;
+      const bool primary = state.cluster.IsPrimaryCluster();
+      host.Gossip(kShardBackupsTopic, primary && has_groups && state.cluster.paired()
+                                          ? VerdictForStandbyCluster(state, recorded)
+                                          : "");
+      verdict_ = !primary && LeadsBackups(state) ? VerdictFromPrimaryCluster(state) : verdict_;
     }
     if (verdict_ && *verdict_ != recorded) {
       proposer_.Propose(backup::Replace(state.cluster.records(), backup::kConfigSpace,
@@ -77,9 +123,11 @@ class ShardBackupTask : public Task {
   }
 
   HelperProcess process_;
+  uint64_t repository_ = 0;
   std::optional<std::string> verdict_;
   failover::TimeNs started_at_ = 0;
   failover::TimeNs judged_at_ = 0;
+  failover::TimeNs exchange_due_ = 0;  // with the other cluster of a pair
   StepProposer proposer_;
 };
 
@@ -90,13 +138,13 @@ const RegisteredTask<ShardBackupTask> kShardBackupTask;
 bool IsScheduledPointWrite(const failover::Command& command,
                            const failover::ClusterState& cluster) {
   const auto* put = std::get_if<failover::PutRecord>(&command);
-  if (put == nullptr || put->space != backup::kPointSpace || !put->key.starts_with("scheduled-")) {
+  if (put == nullptr || put->space != backup::kPointSpace) {
     return false;
   }
   const failover::Record* listed = cluster.records().Find(put->space, put->key);
   const auto point =
       backup::Decode<backup::RestorePoint>(listed != nullptr ? listed->value : put->value);
-  return point && !point->pinned;
+  return point && backup::IsScheduledPoint(put->key, *point);
 }
 
 ShardBackups JudgeShardBackups(const NodeState& state) {

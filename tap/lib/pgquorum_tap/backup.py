@@ -125,6 +125,14 @@ class BackedUp(Cluster):
         return json.loads(pgquorum("backup", *words, *self.reading, "--json").stdout)
 
 
+class StandbyBackedUp(BackedUp):
+    """A standby cluster, which has no primary to send statements to."""
+    asked = "node1"
+
+    def sql(self, query, parameters=None, node=None, user=None):
+        return super().sql(query, parameters, node or self.asked, user)
+
+
 class Restored(ByHand):
     """A new cluster of one node, from the backups of `source`."""
 

@@ -2,7 +2,7 @@
 """A standby cluster archives and takes backups, into a repository of its own."""
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.archive import Archive, await_progress, write_segment
-from pgquorum_tap.backup import BackedUp, error_of
+from pgquorum_tap.backup import BackedUp, StandbyBackedUp, error_of
 from pgquorum_tap.operating import await_rows
 from pgquorum_tap.pair import Pair, dr
 from pgquorum_tap.ports import free_ports
@@ -10,18 +10,10 @@ from pgquorum_tap.ports import free_ports
 ROWS = "SELECT array_agg(n ORDER BY n) FROM t"
 
 
-class Standby(BackedUp):
-    """It has no primary to send statements to."""
-    asked = "node1"
-
-    def sql(self, query, parameters=None, node=None, user=None):
-        return super().sql(query, parameters, node or self.asked, user)
-
-
 def backed_up_pair(test, nodes=1, **arguments):
     west = test.cluster(BackedUp, nodes=1, **arguments).configure()
     west.sql("CREATE TABLE t AS SELECT 1 AS n")
-    east = test.cluster(Standby, nodes=nodes, standby_of=west)
+    east = test.cluster(StandbyBackedUp, nodes=nodes, standby_of=west)
     return Pair(west, east).await_roles("sandbox"), west, east
 
 

@@ -1,16 +1,20 @@
 #!/usr/bin/python3
 """A coordinator and the shard groups of its databases are backed up and restored as one system."""
 import json
+import shutil
 import threading
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.backup import BackedUp
+from pgquorum_tap.archive import await_progress
+from pgquorum_tap.backup import BackedUp, StandbyBackedUp
 from pgquorum_tap.cluster import pgquorum
-from pgquorum_tap.machine import Machine
+from pgquorum_tap.machine import Machine, as_account
+from pgquorum_tap.pair import Pair
 from pgquorum_tap.ports import free_ports
 from pgquorum_tap.sharding import PREPARES, AdminSession, in_background
 
 CONFIGURE = "SELECT system.configure_backup(%s)"
+SECOND = "SELECT system.configure_second_repository(%s)"
 TRANSFER = "BEGIN; INSERT INTO orders SELECT FROM generate_series(1, 40); UPDATE total SET n = n + 40; COMMIT"
 AGREES = "SELECT count(*) = (TABLE total) AND nextval('orders_id_seq') > max(id) FROM orders"
 
@@ -139,4 +143,76 @@ def one_command_restores_all(test):
     assert shop(AGREES) == [(True,)]
 
 
-main(one_statement_configures_all, a_group_keeps_its_own_repository, one_command_restores_all)
+def shop_with_orders(test):
+    live, group, shop = sharded_shop(test)
+    allow_configuration(group)
+    shop("CREATE TABLE orders AS SELECT 1 id; SELECT system.distribute_table('orders', 'id', 1)")
+    return live, group
+
+
+def restored_orders(test, coordinator):
+    return restore(test, coordinator)[0].sql("TABLE orders", database="shop")
+
+
+def a_new_repository_gets_a_common_point(test):
+    live, _ = shop_with_orders(test)
+    live.set(rpo_target=3600)
+    live.configure()
+    live.reading[1] = live.home / "moved"
+    live.configure(live.reading[1])
+    assert restore(test, live, "--dry-run")[1]["restore_point"].startswith("scheduled-")
+
+
+def the_second_repository_has_the_groups(test):
+    live, group = shop_with_orders(test)
+    second, present = str(live.home / "second"), "SELECT repository FROM system.backup_repositories WHERE number = 2"
+    live.configure().sql(SECOND, (second,))
+    assert group.sql(present) == [(second,)]
+    live.sql(SECOND, (None,))
+    assert group.sql(present) == []
+    live.sql(SECOND, (second,))
+    group.sql(SECOND, (None,))
+    live.await_status("failing", "has no second repository")
+    live.configure()  # as for a group that was added
+    for cluster in (live, group):
+        cluster.kill("node1")
+    shutil.rmtree(live.repository)
+    live.reading[1] = second
+    assert restored_orders(test, live) == "1"
+
+
+def adopted_stanzas_are_found(test):
+    live, group = shop_with_orders(test)
+    live.stanza = "main"
+    for cluster, stanza in ((group, "main-2"), (live, live.stanza)):
+        as_account("pgbackrest", "--no-config", "stanza-create", "--no-online", f"--stanza={stanza}", "--log-level-file=off",
+                   f"--repo1-path={live.repository}", f"--pg1-path={cluster.nodes['node1'].data}", f"--lock-path={cluster.home}")
+        cluster.sql("SELECT system.adopt_repository(%s, %s)", (str(live.repository), stanza))
+    live.await_status("ok")
+    assert restored_orders(test, live) == "1"
+
+
+def standby_clusters_judge_and_restore_the_system(test):
+    live, group = shop_with_orders(test)
+    live.configure().set(rpo_target=0)
+    far_live, far_group = (test.cluster(StandbyBackedUp, nodes=1, standby_of=cluster) for cluster in (live, group))
+    for cluster, standby in ((group, far_group), (live, far_live)):
+        Pair(cluster, standby).await_roles("sandbox")
+        cluster.set(backup_port=free_ports(1))
+        standby.set(test_frequency_days=0)
+        standby.configure(far_live.repository)
+    for cluster, standby in ((group, far_group), (live, far_live)):
+        cluster.sql("SELECT pg_logical_emit_message(true, 'test', '')")
+        await_progress(standby, f"archived_lsn >= '{cluster.value('SELECT pg_switch_wal()')}'", "node1")
+    group.sql("SELECT system.disable_backup()")
+    far_live.await_status("failing", "has no backups")
+    live.sql("SELECT system.disable_backup()")
+    far_live.await_status("failing", "no common restore points")
+    for cluster in (live, group, far_live, far_group):
+        cluster.kill("node1")
+    assert restored_orders(test, far_live) == "1"
+
+
+main(one_statement_configures_all, a_group_keeps_its_own_repository, one_command_restores_all,
+     a_new_repository_gets_a_common_point, the_second_repository_has_the_groups, adopted_stanzas_are_found,
+     standby_clusters_judge_and_restore_the_system)
