@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """The new version restores the repository and the backup files that a release wrote, and continues the repository."""
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.backup import query_copy, write_secrets
+from pgquorum_tap.backup import error_of, query_copy, write_secrets
 from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.operating import await_promotable
 from pgquorum_tap.upgrade import UpgradableBackedUp, release_installation, using
 
 STEPS = "SELECT array_agg(step ORDER BY step) FROM steps"
@@ -55,4 +56,21 @@ def a_sealed_file_is_restored(test):
     assert query_copy(data, cluster.account, STEPS) == [([1, 2, 3],)]
 
 
-main(a_repository_is_restored_and_continued, a_sealed_file_is_restored)
+def new_repositories_wait_for_the_last_node(test):
+    cluster = test.cluster(UpgradableBackedUp, nodes=2).configure()
+    new, = cluster.standbys()
+    cluster.upgrade_in_service(new)
+    await_promotable(cluster)
+    cluster.sql("SELECT system.failover(%s)", (new,), node=new)
+    cluster.await_healthy()
+    cluster.update_extension()
+    second, location = "SELECT system.configure_second_repository(%s)", (str(cluster.home / "second"),)
+    for call in (second, "SELECT system.adopt_repository(%s, 'main')"):
+        assert "runs an older release" in error_of(cluster.sql, call, location).pgerror
+    assert cluster.sql("SELECT repository FROM system.backup_repositories") == [(str(cluster.repository),)]
+    cluster.upgrade_the_rest()
+    cluster.sql(second, location)
+    cluster.await_status("ok")
+
+
+main(a_repository_is_restored_and_continued, a_sealed_file_is_restored, new_repositories_wait_for_the_last_node)
