@@ -15,6 +15,7 @@ namespace {
 constexpr uint32_t kRequestsPerTurn = 32;
 // As much as the server's own send buffer holds.
 constexpr std::size_t kHeldReplyBytes = 8192;
+constexpr int64_t kEscapeSeriesMs = 1000;
 
 // The server has died, or was stopped at once. Its clients here stay.
 bool IsLastWord(const Message& message) {
@@ -38,6 +39,11 @@ Lease::Lease(Context& context, Client& client, LeaseOwner& owner, Backend& backe
       exchange_(backend, client.statements, context.statements) {
   backend.Attach(this);
   NoteRequest();
+  // One client's escapes must not cost another its outcome.
+  if (!backend.tracker().guarded() && context.platform.NowMs() >= client.escapes_until_ms) {
+    exchange_.SendCommand(OutcomeBody(OutcomeKind::kGuarded));
+    backend.tracker().NoteGuardCommand();
+  }
   client.MoveTo(backend, exchange_, ++context.leases);
 }
 
@@ -345,6 +351,9 @@ void Lease::End() {
   }
   if (!backend_->connected()) {
     return;
+  }
+  if (!backend_->tracker().guarded()) {
+    client_.escapes_until_ms = context_.platform.NowMs() + kEscapeSeriesMs;
   }
   const bool whole = exchange_.reusable() && !ForwardsRest() && !backend_->inside_message();
   if (whole && !exchange_.settled()) {

@@ -44,6 +44,10 @@ class CommitTracker {
   // Before a request, while none is unanswered. `status`: the last heartbeat of the backend's node.
   void NoteRequest(const NodeStatus& status);
 
+  bool guarded() const { return guard_ == Guard::kOn; }
+  // The backend has been told to announce its next escape again.
+  void NoteGuardCommand() { guard_ = Guard::kOn; }
+
   // Empty if no search could prove anything; Judge() then ignores the finding.
   std::optional<OutcomeQuestion> question() const;
   Outcome Judge(const Finding& finding, const Unanswered& unanswered) const;

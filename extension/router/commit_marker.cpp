@@ -185,6 +185,12 @@ void AnnounceEscape() {
   g_marking->transaction.escaped = true;
 }
 
+void ResumeGuard() {
+  if (MarksCommits()) {
+    g_marking->warned = g_marking->unguarded = false;
+  }
+}
+
 bool HasEscaped() {
   return !MarksCommits() || g_marking->transaction.escaped;
 }

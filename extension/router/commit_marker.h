@@ -20,6 +20,8 @@ bool MarksCommits();
 void MarkCommit(const hooks::Commit& commit);
 // Before an effect that no commit record decides. May wait for the quorum, and raise.
 void AnnounceEscape();
+// Between requests, at the router's command.
+void ResumeGuard();
 // Whether the transaction may send a notification; false at its end.
 void NoteNotify(bool notifies = true);
 // Tells the router not to run this transaction again unseen.

@@ -9,6 +9,7 @@ extern "C" {
 }
 
 #include "extension/router/client_identity.h"
+#include "extension/router/commit_marker.h"
 #include "extension/router/custom_settings.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/read_order.h"
@@ -57,6 +58,9 @@ void Obey(Topic topic, std::string_view command) {
   static std::optional<ClientSwitch> client;
   if (topic == Topic::kResume) {
     return ResumeAt(Decode<int64_t>(command).value_or(0));
+  }
+  if (topic == Topic::kOutcome) {
+    return ResumeGuard();
   }
   if (topic == Topic::kSignal) {
     return CancelNextRequest();

@@ -69,6 +69,8 @@ void PooledBackend::Plan(const Message& request) {
   } else if (request.type == 'd' && request.body().starts_with(static_cast<char>(Topic::kSwitch))) {
     const auto next = Decode<ClientSwitch>(request.body().substr(1)).value_or(ClientSwitch());
     tenant_before_ = tenant_ = next.settings.value_or(tenant_);
+  } else if (request.type == 'd' && request.body() == OutcomeBody(OutcomeKind::kGuarded)) {
+    unguarded_ = false;
   } else if (request.type != 'C') {  // which precedes a command
     pipe_.peer_closed = true;
   }

@@ -91,6 +91,8 @@ def an_escape_leaves_the_outcome_open(test, cluster):
         return Request(cluster, *steps[:-1], f"{steps[-1]}; {SLEEP}", user=cluster.account).send("PgSleep")
     guarded = [then_sleep("INSERT INTO far VALUES (0)", INSERT), then_sleep(f"{INSERT} RETURNING uuid_generate_v4()"),
                then_sleep("TABLE far; TABLE system.cluster_health")]
+    Request(cluster, *["SELECT txid_current()"] * 4)  # leaves the pool's next backend unguarded
+    guarded.append(Request(cluster, f"{INSERT}; {SLEEP}").send("PgSleep"))
     escaped = [then_sleep(*steps) for steps in (
         ["INSERT INTO far VALUES ({n}); COMMIT"], ["BEGIN", "INSERT INTO parted VALUES ({n})", "COMMIT"],
         [f"SELECT dblink_exec('own', '{INSERT}')"], ["INSERT INTO triggered VALUES (1)"],
