@@ -4,6 +4,8 @@ import os
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.operating import await_promotable
+from pgquorum_tap.protocol import query
 from pgquorum_tap.upgrade import UpgradableRouted, copy_installation, install_over, release_installation
 
 
@@ -68,4 +70,33 @@ def routers_and_servers_differ_in_version(test):
     replaced("node3")
 
 
-main(routers_and_servers_differ_in_version)
+def an_outcome_needs_a_new_router_and_two_new_servers(test):
+    installation = copy_installation(release_installation(), test.directory())
+    cluster = test.cluster(UpgradableRouted, release=installation)
+    install_over(installation)
+    pgquorum("node", "upgrade", "node2", "--url", cluster.url("any"))
+
+    def errors_after_a_kill(successor):
+        """By router. The killed primary comes back with the new version."""
+        wait_for(lambda: runs_installed_router(cluster, "node2"), "node2 runs the new router", errors=OSError)
+        cluster.await_routers()
+        await_promotable(cluster)
+        old, clients = cluster.await_primary(), {node: cluster.client(node) for node in cluster.standbys()}
+        for node, client in clients.items():
+            cluster.sql("SELECT system.set_priority(%s, %s)", (node, 100 if node == successor else 0))
+            client.value("CREATE TABLE IF NOT EXISTS marked (); INSERT INTO marked DEFAULT VALUES")
+            client.send(query("INSERT INTO marked DEFAULT VALUES; SELECT pg_sleep(50)"))
+        wait_for(lambda: cluster.value("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == 2, "both sleep")
+        cluster.kill(old)
+        errors = {node: dict(client.read())["E"] for node, client in clients.items()}
+        assert cluster.await_primary() == successor
+        cluster.start(old)
+        return errors
+
+    assert errors_after_a_kill("node2") == {"node2": "08007", "node3": "08007"}  # an old server marks nothing
+    assert errors_after_a_kill("node1") == {"node1": "40001", "node3": "08007"}  # an old router does not ask
+    assert cluster.runs_release("node3")
+    assert errors_after_a_kill("node3") == {"node2": "08007", "node3": "08007"}  # an old server cannot answer
+
+
+main(routers_and_servers_differ_in_version, an_outcome_needs_a_new_router_and_two_new_servers)
