@@ -161,9 +161,6 @@ void RouterService::FollowPostmaster() {
 
 void RouterService::Maintain() {
   FollowPostmaster();
-  if (const std::optional<LocalConfig> config = router_.TakeConfig()) {
-    Configure(*config);
-  }
   if (config_) {
     const bool serves = retired_ms_ == 0 && !orphaned_ms_ && router_.serves();
     Listen(port_, serves ? config_->port : 0, false);
@@ -190,6 +187,10 @@ void RouterService::Run() {
     }
     do {
       router_.EndTurn();
+      // At once: a client may connect right behind the reload.
+      if (const std::optional<LocalConfig> config = router_.TakeConfig()) {
+        Configure(*config);
+      }
     } while (streams_.Flush());
     streams_.Collect();
   }
