@@ -175,6 +175,8 @@ def the_primary_shows_what_a_standby_has_shown(_, cluster):
             wait_for(lambda: cluster.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND pid = %s",
                                          (writer.pid,)), "the commit waits")
             until_thawed.enter_context(frozen(writer.pid))
+        for node in cluster.standbys():
+            wait_for(lambda n=node: cluster.value(count, node=n) == 1, "the commit is replayed")
         wait_for(lambda: client.value(count) == "1", "a standby shows the row")
         assert cluster.value(count) == 0
         client.send(query(f"SHOW port; {count}"))
