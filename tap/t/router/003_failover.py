@@ -103,12 +103,14 @@ def a_switchover_ends_pinned_clients_and_long_transactions(_, cluster):
     cluster.configure(router_drain_timeout="1s")
     target = cluster.standbys()[0]
     idle, pinned, slow = (cluster.client(target) for _ in range(3))
-    pinned.value("LISTEN news")
+    idle.value("LISTEN news")
+    pinned.value("SELECT pg_advisory_lock(1)")
     slow.value("BEGIN; INSERT INTO numbered VALUES (-1, '')")
     cluster.sql("SELECT system.failover(%s)", (target,), node=target)
     for client in (pinned, slow):
         assert client.read()[-2:] == [("E", "57P01"), ("", b"")]
     assert idle.value("SELECT count(*) FROM numbered WHERE n = -1") == "0"
+    assert "A" in dict(idle.ask(query("NOTIFY news")))
     cluster.await_routers()  # the old primary restarts
     cluster.configure(router_drain_timeout=None)
 
