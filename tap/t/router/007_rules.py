@@ -70,23 +70,32 @@ def the_clusters_authority_admits_no_client(test, cluster):
                    sslcert=str(cluster.nodes["node2"].state / "pki" / "node.crt")) is None
 
 
+def process_of(cluster, client):
+    """pg_backend_pid() would give the client's id."""
+    client.value("BEGIN")
+    process = cluster.value("SELECT backend_pid FROM system.router_clients WHERE client_id = %s", (client.pid,), node="node1")
+    client.value("COMMIT")
+    assert process
+    return process
+
+
 def a_reused_name_gets_no_backend_of_the_old_role(_, cluster):
     cluster.sql("CREATE USER tenant")
     old = cluster.client(user="tenant")
-    backend = old.value("SELECT pg_backend_pid()")
+    backend = process_of(cluster, old)
     cluster.sql("ALTER ROLE tenant RENAME TO former; CREATE USER tenant")
     new = cluster.client(user="tenant")
-    assert new.value("SELECT session_user") == "tenant" and new.value("SELECT pg_backend_pid()") != backend
+    assert new.value("SELECT session_user") == "tenant" and process_of(cluster, new) != backend
     assert old.value("SELECT session_user") == "former"
 
 
 def a_loaded_library_stays_with_its_client(_, cluster):
     client = cluster.client()
     client.value("LOAD 'auto_explain'")
-    backend = client.value("SELECT pg_backend_pid()")
+    backend = process_of(cluster, client)
     assert cluster.client().value("SELECT count(*) FROM pg_settings WHERE name LIKE 'auto_explain.%'") == "0"
     client.close()
-    wait_for(lambda: not cluster.sql("SELECT 1 FROM pg_stat_activity WHERE pid = %s", (backend,)), "its backend is closed")
+    wait_for(lambda: not cluster.sql("SELECT 1 FROM pg_stat_get_activity(%s)", (backend,)), "its backend is closed")
 
 
 def a_delayed_standby_gets_no_reads(_, cluster):
