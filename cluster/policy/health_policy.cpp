@@ -179,6 +179,12 @@ HealthVerdict JudgeWork(const HealthInputs& in) {
 }
 
 std::string WarningOf(const HealthInputs& in) {
+  // A deposed cluster refuses them on purpose.
+  if (in.view->report->pg == PgState::kStandby && !in.view->report->clients_admitted &&
+      in.cluster.FindMember(in.node)->data() &&
+      in.cluster.pair().role != failover::PairRole::kDeposed) {
+    return "it does not admit clients yet";
+  }
   if (const std::string problem = VirtualIpProblem(in.cluster, *in.view->report);
       !problem.empty() && in.cluster.appointment().node == in.node) {
     return "it lacks its virtual IP address: " + problem;

@@ -59,7 +59,7 @@ class HealthPolicy : public ::testing::Test {
     NodeReport standby;
     standby.node = NodeId(2);
     standby.pg = PgState::kStandby;
-    standby.receiver_running = true;
+    standby.receiver_running = standby.clients_admitted = true;
     standby.upstream = NodeId(1);
     standby.receive_timeline = timeline_;
     standby.receive_lsn = failover::Lsn(900);
@@ -113,6 +113,11 @@ TEST_F(HealthPolicy, StandbyMoreThanTwoSecondsBehindIsDegraded) {
   standby_.report->replay_lag_ms = 2000;
   EXPECT_EQ(Judge(2).health, Health::kHealthy);
   standby_.report->replay_lag_ms = 2001;
+  EXPECT_EQ(Judge(2).health, Health::kDegraded);
+}
+
+TEST_F(HealthPolicy, StandbyThatRefusesClientsIsDegraded) {
+  standby_.report->clients_admitted = false;
   EXPECT_EQ(Judge(2).health, Health::kDegraded);
 }
 
