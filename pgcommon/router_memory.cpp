@@ -70,7 +70,7 @@ void TakeRouterSlot(shared::RouterSession kind, uint64_t router_node) {
   shared::RouterSlot& slot = OwnRouterSlot();
   slot.router_node = router_node;
   slot.client = slot.directory = 0;
-  slot.pinned = slot.sealed = false;
+  slot.pinned = slot.holds_replay = slot.sealed = false;
   slot.demand.Publish({});
   slot.kind.store(kind);
   slot.pid.store(MyProcPid);

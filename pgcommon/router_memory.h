@@ -49,6 +49,7 @@ struct RouterSlot {
   std::atomic<uint64_t> lease;        // kPooled: as in ClientSwitch
   bool client_tls;                    // kPooled, for the process itself
   std::atomic<bool> pinned;           // kPooled
+  std::atomic<bool> holds_replay;     // kPooled: replay waits for its transactions
   std::atomic<bool> sealed;           // kListener
   std::atomic<uint32_t> directory;    // control: the segment that lists the router's clients
   SeqLocked<router::Demand> demand;   // control
@@ -68,6 +69,8 @@ struct RouterMemory {
   std::atomic<uint64_t> refused_ns;         // when a login last failed for want of a connection
   std::atomic<uint32_t> tickets;
   std::atomic<bool> has_had_clients;
+  std::atomic<bool> replay_waits;        // for a routed read
+  std::atomic<bool> login_needs_replay;  // since that wait began
   // Of commits that become visible before they are flushed: those under way, and the last end.
   std::atomic<uint32_t> async_commits;
   std::atomic<uint64_t> async_commit_end;

@@ -171,7 +171,7 @@ void ClusterView::FollowPrimary() {
 
 bool ClusterView::Lags(const ControlLink& standby) const {
   if (primary_ != nullptr) {
-    return standby.node().lags;
+    return standby.node().lags || standby.status()->replay_waits.value_or(false);
   }
   return std::ranges::count(lagging_, standby.node().id) != 0 &&
          standby.status()->position < last_position_;

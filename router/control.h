@@ -23,9 +23,10 @@ static_assert(sizeof kRouterUser == 64);
 inline constexpr char kLoginOption[] = "pgquorum.router_login";
 // In its place, the application name of a primary that gives a standby shares of its queries.
 inline constexpr char kQueryShareName[] = "pgquorum query share";
-// SET takes a SessionRestore in hexadecimal, or kLostTransaction.
+// SET takes a SessionRestore in hexadecimal, or one of the next two.
 inline constexpr char kStateSetting[] = "pgquorum.session_state";
 inline constexpr char kLostTransaction[] = "lost";
+inline constexpr char kFailedTransaction[] = "failed";  // an error in every release
 // The type of the protocol messages that carry the structs below, behind a Topic.
 inline constexpr char kControlMessage = 'r';
 // Begins the call that stands for one of pgquorum's own statements.
@@ -186,11 +187,13 @@ struct NodeStatus {
   uint64_t vacate = 0;    // rises when idle backends are in a statement's way
   bool instance = false;  // it can write fusion tables
   Appended<Allowance> allowance = {};
-  Appended<uint32_t> horizon =
-      {};  // of a standby: the oldest xid that a routed read needs, or will
+  // Of a standby: the oldest xid that a routed read needs, or will.
+  Appended<uint32_t> horizon = {};
+  Appended<bool> replay_waits = {};  // for a routed read; only with `horizon`
   static auto Fields(auto& v) {
     return std::tie(v.boot_id, v.standby, v.admits_clients, v.writable, v.epoch, v.paused,
-                    v.position, v.connection_slots, v.vacate, v.instance, v.allowance, v.horizon);
+                    v.position, v.connection_slots, v.vacate, v.instance, v.allowance, v.horizon,
+                    v.replay_waits);
   }
 };
 

@@ -19,6 +19,7 @@ extern "C" {
 
 struct LogicalDecodingContext;
 struct Port;
+struct XLogReaderState;
 struct XLogRecordBuffer;
 
 namespace pgquorum::hooks {
@@ -66,7 +67,8 @@ struct Handlers {
   void (*request_memory)();
   void (*create_memory)();
   void (*before_redo)();
-  void (*identify)(Login&);  // before other libraries' hooks
+  void (*before_replay)(XLogReaderState*);  // of a record that may conflict with a lock or pin
+  void (*identify)(Login&);                 // before other libraries' hooks
   void (*login)(const Login&);
   void (*report)(ErrorData*);  // a message for the server log; must not raise
 

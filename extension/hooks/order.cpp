@@ -39,6 +39,7 @@ struct Orders {
     ORDER(request_memory, member);
     ORDER(create_memory, member, fusion);  // fusion reads whether the server is a member
     ORDER(before_redo, member);
+    ORDER(before_replay, router);
     ORDER(identify, router);
     ORDER(login, member, replication);     // a refused login needs no restrictions
     ORDER(report, api, settings, router);  // secrets are removed from what is left

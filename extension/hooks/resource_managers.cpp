@@ -14,6 +14,7 @@ namespace pgquorum::hooks {
 namespace {
 
 std::array<decltype(RmgrData::rm_decode), RM_MAX_ID + 1> g_decoders;
+std::array<decltype(RmgrData::rm_redo), RM_MAX_ID + 1> g_replayers;
 void (*g_next_redo_start)() = nullptr;
 
 void OnDecode(LogicalDecodingContext* context, XLogRecordBuffer* record) {
@@ -34,12 +35,23 @@ void OnRedoStart() {
   }
 }
 
+void OnReplay(XLogReaderState* record) {
+  Notify<&Handlers::before_replay>(record);
+  g_replayers[XLogRecGetRmid(record)](record);
+}
+
 }  // namespace
 
 void InstallResourceManagers() {
   if (IsHandled<&Handlers::before_redo>()) {
     g_next_redo_start = RmgrTable[RM_XACT_ID].rm_startup;
     RmgrTable[RM_XACT_ID].rm_startup = OnRedoStart;
+  }
+  if (IsHandled<&Handlers::before_replay>()) {
+    for (const auto id : {RM_STANDBY_ID, RM_HEAP2_ID, RM_BTREE_ID, RM_HASH_ID}) {
+      g_replayers[id] = RmgrTable[id].rm_redo;
+      RmgrTable[id].rm_redo = OnReplay;
+    }
   }
   if (!IsHandled<&Handlers::before_decode>() && !IsHandled<&Handlers::after_decode>()) {
     return;

@@ -188,6 +188,7 @@ class ControlSession {
       status.position = CurrentPosition();
       if (status.standby) {
         status.horizon = HorizonOfReaders();
+        status.replay_waits = shmem::RouterMemory().replay_waits.load();
       }
       SendToRouter(ControlBody(Topic::kNodeStatus, status));
     }

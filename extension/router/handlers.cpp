@@ -5,6 +5,7 @@
 #include "extension/router/escapes.h"
 #include "extension/router/handlers.h"
 #include "extension/router/pooled_session.h"
+#include "extension/router/replay_wait.h"
 
 namespace pgquorum::hooks {
 namespace {
@@ -45,6 +46,7 @@ Handlers RouterHandlers(bool member) {
     return handlers;
   }
   server::InstallSessionFunctions();
+  handlers.before_replay = server::AwaitRoutedReads;
   handlers.report = [](ErrorData* message) { server::OnLogMessage(message); };
   handlers.after_analysis = [](ParseState*, Query* query) { server::AfterAnalysis(query); };
   handlers.before_plan = [](Query*&, const char* text) { server::BeforePlan(text); };

@@ -21,6 +21,7 @@ extern "C" {
 #include "extension/router/session_report.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/router_memory.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -187,6 +188,9 @@ RuleAnswer JudgeRule(const RuleRequest& request) {
   RuleAnswer answer;
   // A rule may name a group.
   answer.behind = HashMemberships(get_role_oid(client.user.c_str(), true)) != request.memberships;
+  if (answer.behind) {
+    shmem::RouterMemory().login_needs_replay = true;
+  }
   Port port = PortOf(client);
   hba_getauthmethod(&port);
   const HbaLine& rule = *port.hba;

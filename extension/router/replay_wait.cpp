@@ -1,0 +1,183 @@
+#include "extension/router/replay_wait.h"
+
+#include "pgcommon/router_memory.h"
+
+extern "C" {
+#include "access/hash_xlog.h"
+#include "access/nbtxlog.h"
+#include "access/xact.h"
+#include "access/xlogrecovery.h"
+#include "miscadmin.h"
+#include "replication/walreceiver.h"
+#include "storage/pmsignal.h"
+#include "storage/standbydefs.h"
+#include "utils/wait_event.h"
+}
+
+#include <algorithm>
+#include <utility>
+
+#include "pgcommon/compat.h"
+#include "pgcommon/compat_replay.h"
+#include "pgcommon/compat_session.h"
+#include "pgcommon/wal_files.h"
+
+namespace pgquorum::router::server {
+namespace {
+
+constexpr long kLongestReplayPauseUs = 10'000;
+
+// The WAL that has arrived behind a record.
+class ReplayBacklog {
+ public:
+  explicit ReplayBacklog(XLogRecPtr start) : start_(start), last_record_(start) {}
+
+  // Only replay restarts a receiver that has ended, and a failover has to replay the backlog.
+  bool MayGrow() {
+    const XLogRecPtr end = GetWalRcvFlushRecPtr(nullptr, nullptr);
+    return WalRcvStreaming() && end < start_ + (static_cast<uint64_t>(max_wal_size_mb) << 20) &&
+           (std::exchange(end_, end) == end || !HasRemoteApplyCommit());
+  }
+
+ private:
+  bool HasRemoteApplyCommit() {
+    TimeLineID timeline = 0;
+    GetCurrentReplayRecPtr(&timeline);
+    const failover::TimelineSwitch history[] = {{failover::Timeline(timeline), {}}};
+    pg::WalFiles files(history);
+    XLogReaderState* reader = files.reader();
+    XLogBeginRead(reader, last_record_);
+    for (char* error = nullptr;
+         reader->EndRecPtr < end_ && XLogReadRecord(reader, &error) != nullptr;) {
+      last_record_ = reader->ReadRecPtr;
+      if (AwaitsReplay(reader)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  static bool AwaitsReplay(XLogReaderState* record) {
+    const int kind = XLogRecGetInfo(record) & XLOG_XACT_OPMASK;
+    xl_xact_parsed_commit commit = {};
+    if (XLogRecGetRmid(record) == RM_XACT_ID &&
+        (kind == XLOG_XACT_COMMIT || kind == XLOG_XACT_COMMIT_PREPARED)) {
+      ParseCommitRecord(XLogRecGetInfo(record),
+                        reinterpret_cast<xl_xact_commit*>(XLogRecGetData(record)), &commit);
+    }
+    return XactCompletionApplyFeedback(commit.xinfo);
+  }
+
+  XLogRecPtr start_;
+  XLogRecPtr last_record_;
+  XLogRecPtr end_ = InvalidXLogRecPtr;
+};
+
+// On a standby, only replay holds the locks of tables that others wait for. The waiter may be the
+// read itself; PostgreSQL resolves that deadlock.
+bool SessionNeedsReplay() {
+  const auto awaits_table = [](const PGPROC& process) {
+    return process.wait_event_info == (PG_WAIT_LOCK | LOCKTAG_RELATION);
+  };
+  return shmem::RouterMemory().login_needs_replay ||
+         std::any_of(ProcGlobal->allProcs, ProcGlobal->allProcs + MaxBackends, awaits_table);
+}
+
+template <typename Test>
+bool AnyRoutedRead(Test test) {
+  const std::span slots = shmem::RouterSlots();
+  for (std::size_t i = 0; i < slots.size(); ++i) {
+    const PGPROC& process = *GetPGProcByNumber(i);
+    if (slots[i].holds_replay && shmem::IsTaken(slots[i]) && compat::IsInTransaction(process) &&
+        test(process)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+bool IsHeldByRoutedRead(const xl_standby_lock& lock) {
+  LOCKTAG tag;
+  SET_LOCKTAG_RELATION(tag, lock.dbOid, lock.relOid);
+  int count = 0;
+  const VirtualTransactionId* holders = GetLockConflicts(&tag, AccessExclusiveLock, &count);
+  return count != 0 && AnyRoutedRead([&](const PGPROC& process) {
+           VirtualTransactionId reader;
+           GET_VXID_FROM_PGPROC(reader, process);
+           return std::any_of(holders, holders + count, [reader](VirtualTransactionId holder) {
+             return VirtualTransactionIdEquals(holder, reader);
+           });
+         });
+}
+
+// Of its first block.
+bool TakesCleanupLock(XLogReaderState* record) {
+  const int kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
+  switch (XLogRecGetRmid(record)) {
+    case RM_HEAP2_ID:
+      return compat::PrunesUnderCleanupLock(record);
+    case RM_BTREE_ID:
+      return kind == XLOG_BTREE_VACUUM;
+    case RM_HASH_ID:
+      return kind == XLOG_HASH_DELETE || kind == XLOG_HASH_MOVE_PAGE_CONTENTS ||
+             kind == XLOG_HASH_SQUEEZE_PAGE || kind == XLOG_HASH_VACUUM_ONE_PAGE ||
+             kind == XLOG_HASH_SPLIT_ALLOCATE_PAGE;
+    default:
+      return false;
+  }
+}
+
+// Nothing says who holds a pin, so any routed read may.
+bool MayBePinnedByRoutedRead(XLogReaderState* record) {
+  BufferTag tag =
+      compat::TagOfBlock(*XLogRecGetBlock(record, XLogRecHasBlockRef(record, 0) ? 0 : 1));
+  const uint32 hash = BufTableHashCode(&tag);
+  LWLockAcquire(BufMappingPartitionLock(hash), LW_SHARED);
+  const int buffer = BufTableLookup(&tag, hash);
+  LWLockRelease(BufMappingPartitionLock(hash));
+  return buffer >= 0 &&
+         BUF_STATE_GET_REFCOUNT(
+             pg_atomic_read_u32(&GetBufferDescriptor(static_cast<uint32>(buffer))->state)) != 0 &&
+         AnyRoutedRead([](const PGPROC&) { return true; });
+}
+
+// Outside the lock's queue, where it would block other reads. The wait event is PostgreSQL's own,
+// so a failover ends this wait as it ends those.
+template <typename Conflicts>
+void HoldReplayWhile(const XLogReaderState* record, uint32 wait_event, Conflicts conflicts) {
+  ReplayBacklog backlog(record->ReadRecPtr);
+  shmem::RouterMemory().login_needs_replay.store(false, std::memory_order_relaxed);
+  for (long pause_us = 50; conflicts() && PostmasterIsAlive();
+       pause_us = std::min(2 * pause_us, kLongestReplayPauseUs)) {
+    if (pause_us == kLongestReplayPauseUs) {
+      if (SessionNeedsReplay() || !backlog.MayGrow()) {
+        break;
+      }
+      shmem::RouterMemory().replay_waits = true;
+    }
+    pgstat_report_wait_start(wait_event);
+    pg_usleep(pause_us);  // lint: allow(sleep) the end of a read sets no latch
+  }
+  pgstat_report_wait_end();
+  shmem::RouterMemory().replay_waits.store(false, std::memory_order_relaxed);
+}
+
+}  // namespace
+
+void AwaitRoutedReads(XLogReaderState* record) {
+  if (!IsUnderPostmaster || !shmem::RouterMemory().has_had_clients) {
+    return;
+  }
+  if (TakesCleanupLock(record)) {
+    HoldReplayWhile(record, compat::kBufferPinWaitClass,
+                    [record] { return MayBePinnedByRoutedRead(record); });
+  } else if (XLogRecGetRmid(record) == RM_STANDBY_ID &&
+             (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_STANDBY_LOCK) {
+    const auto* wanted = reinterpret_cast<const xl_standby_locks*>(XLogRecGetData(record));
+    HoldReplayWhile(record, PG_WAIT_LOCK | LOCKTAG_RELATION, [wanted] {
+      return std::any_of(wanted->locks, wanted->locks + wanted->nlocks, IsHeldByRoutedRead);
+    });
+  }
+}
+
+}  // namespace pgquorum::router::server
