@@ -15,7 +15,7 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
     if (!reader) {
       sequences.clear();  // it would not report newer values
     }
-  } else if (!stays || backend.purpose() != Purpose::kReadWrite) {
+  } else if (!stays || state.in_transaction() || backend.purpose() != Purpose::kReadWrite) {
     const bool same =
         backend.state()->settings == reported->settings || PGQUORUM_ROUTER_BUG(kSettingsKept);
     const ClientSwitch next{pid,
@@ -30,7 +30,8 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
                             channels,
                             site_commit,
                             placement.MinPosition(*reported),
-                            placement.seen_on_standby()};
+                            placement.seen_on_standby(),
+                            state.in_transaction()};
     exchange.SendCommand(ControlBody(Topic::kSwitch, next));
   }
   contents.last_client = pid;
@@ -40,7 +41,8 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
   if (state.transaction_lost()) {
     exchange.BeginLostTransaction();
   } else if (state.in_transaction()) {
-    exchange.SendHidden(resumption.sql);
+    state.status() == 'E' ? exchange.BeginFailedTransaction(resumption.sql)
+                          : exchange.SendHidden(resumption.sql);
     if (resumption.started_at != 0 && backend.serves_sessions()) {
       exchange.SendCommand(ControlBody(Topic::kResume, resumption.started_at));
     }

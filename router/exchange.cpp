@@ -89,6 +89,11 @@ void Exchange::BeginLostTransaction() {
   SendHidden("BEGIN; " + SetState(kLostTransaction));
 }
 
+void Exchange::BeginFailedTransaction(const std::string& sql) {
+  SendHidden(sql + SetState(kFailedTransaction));
+  pending_.back().fails = true;
+}
+
 bool Exchange::in_doubt() const {
   return (unsynced_ && !only_prepared()) ||
          std::any_of(pending_.begin(), pending_.end(),
@@ -349,7 +354,7 @@ Exchange::Forwarded Exchange::ForwardUse(const Message& request) {
   reparsed_ = {};
   note_effect();
   Send(Renamed(request, name, stale ? kNoStatement : own->statement->server_name),
-       {.type = request.type, .stale = stale, .name = std::string(name)});
+       {.type = request.type, .fails = stale, .name = std::string(name)});
   return Forwarded::kSent;
 }
 
@@ -378,11 +383,12 @@ Exchange::Forwarded Exchange::ForwardClose(const Message& request) {
   return Forwarded::kSent;
 }
 
-void Exchange::OnParseContext(const ParseContext& context) {
-  if (!pending_.empty() && pending_.front().description != nullptr) {
-    pending_.front().description->settings = context.settings;
-    pending_.front().description->prepared_at = context.time.value_or(0);
-    pending_.front().description->encoding = context.encoding.value_or(0);
+void Exchange::OnParseContext(std::string_view report) {
+  const std::optional<ParseContext> context = Decode<ParseContext>(report);
+  if (context && !pending_.empty() && pending_.front().description != nullptr) {
+    pending_.front().description->settings = context->settings;
+    pending_.front().description->prepared_at = context->time.value_or(0);
+    pending_.front().description->encoding = context->encoding.value_or(0);
   }
 }
 
@@ -418,11 +424,13 @@ void Exchange::Undo(const std::deque<Pending>::iterator& end) {
 Exchange::Response Exchange::OnError() {
   copying_ = false;
   if (pending_.empty() || pending_.front().type == 'S' || pending_.front().type == 'Q') {
-    return !pending_.empty() && pending_.front().hidden ? Response::kUnexpected
-                                                        : Response::kForClient;
+    if (pending_.empty() || !pending_.front().hidden) {
+      return Response::kForClient;
+    }
+    return pending_.front().fails ? Response::kHidden : Response::kUnexpected;
   }
   failed_name_ = pending_.front().name;
-  const bool stale = pending_.front().stale;
+  const bool stale = pending_.front().fails;
   const auto sync = std::find_if(pending_.begin(), pending_.end(),
                                  [](const Pending& pending) { return pending.type == 'S'; });
   Undo(sync);

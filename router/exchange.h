@@ -39,6 +39,8 @@ class Exchange {
   void SendHiddenSync() { Send(Frame('S'), {.type = 'S', .hidden = true}); }
   // Opens a transaction that can only be rolled back.
   void BeginLostTransaction();
+  // Opens one with `sql`, and lets it fail.
+  void BeginFailedTransaction(const std::string& sql);
   // Parse, Describe and Close must be whole. `settings`: the client's, as last reported.
   Forwarded Forward(const Message& request, std::string_view settings);
   Response OnResponse(const Message& response);
@@ -46,7 +48,7 @@ class Exchange {
   std::string WithOwnName(const Message& error);
   // The backend is gone, and the client gets an error in place of all that is unanswered.
   void FailAll() { Undo(pending_.end()); }
-  void OnParseContext(const ParseContext& context);
+  void OnParseContext(std::string_view report);
   // The client's statements as of the request that runs now. An empty name lists all.
   std::vector<NamedStatement> Statements(std::string_view name) const;
 
@@ -74,7 +76,7 @@ class Exchange {
   struct Pending {
     char type = 0;
     bool hidden = false;
-    bool stale = false;                             // a Bind that is meant to fail
+    bool fails = false;  // on purpose: a stale statement's Bind, or a hidden query
     std::shared_ptr<Description> description = {};  // of a hidden Describe
     std::string name = {};  // the client's, of a statement that the server knows by another
     std::shared_ptr<std::pair<std::string, Prepared>> closed = {};

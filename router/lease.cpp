@@ -15,7 +15,6 @@ namespace {
 constexpr uint32_t kRequestsPerTurn = 32;
 // As much as the server's own send buffer holds.
 constexpr std::size_t kHeldReplyBytes = 8192;
-constexpr int64_t kEscapeSeriesMs = 1000;
 
 // The server has died, or was stopped at once. Its clients here stay.
 bool IsLastWord(const Message& message) {
@@ -101,10 +100,15 @@ void Lease::BeginAttempt() {
     return;
   }
   const RequestOutline request = OutlineRequest(client_.input.unread(), client_.statements);
+  client_.resumption.only_to_end = client_.resumption.only_to_end && !request.ends_first;
+  if (in_transaction && !client_.resumption.possible()) {
+    return;
+  }
   const bool repeats = !writer() || replays() || PGQUORUM_ROUTER_BUG(kWriteAttempted);
   // Such a request could not follow a redirect, so its transaction goes to the primary first.
   const bool moves =
-      !request.repeatable && in_transaction && backend_->purpose() == Purpose::kReadAttempt;
+      in_transaction && backend_->purpose() == Purpose::kReadAttempt &&
+      (!request.repeatable || (client_.state.status() == 'E' && !request.ends_first));
   // Without a statement, it may continue a portal.
   if ((in_transaction && request.sql.empty() && request.repeatable) ||
       !(moves || request.only_begins || (repeats && request.repeatable))) {
@@ -132,6 +136,7 @@ void Lease::Retry() {
   }
   const Attempt attempt = attempt_.value_or(Attempt());
   client_.cancelled = attempt.cancelled;
+  client_.sequences = attempt.sequences.value_or(client_.sequences);
   writer() || attempt.behind ? client_.placement.NoteRepetition()
                              : client_.placement.NoteRetry(attempt.text_key, redirect_);
   owner_.EndLease();
@@ -162,6 +167,14 @@ void Lease::Check() {
   if (exchange_.only_prepared() && !client_.state.in_transaction() && !attempt_ && !resolving_) {
     exchange_.SendHiddenSync();
   }
+  // Its next statement would read old data here, and its locks may be what replay waits for.
+  const ControlLink* link = context_.view.Find(backend_->node().id);
+  if (IsReader(backend_->purpose()) && client_.resumption.possible() && exchange_.settled() &&
+      !attempt_ && !holds_state() && link != nullptr && link->status() &&
+      context_.view.Lags(*link)) {
+    owner_.EndLease();
+    owner_.Advance();
+  }
 }
 
 // ---- from the backend --------------------------------------------------------------------------
@@ -187,14 +200,16 @@ void Lease::OnBackendRest(std::string_view bytes) {
 void Lease::OnReport(std::string_view report) {
   const Topic topic = report.empty() ? Topic::kLog : static_cast<Topic>(report[0]);
   report.remove_prefix(report.empty() ? 0 : 1);
-  knows_sequences_ = knows_sequences_ || topic == Topic::kSequences;
+  if (attempt_ && !attempt_->sequences && topic == Topic::kSequences) {
+    attempt_->sequences = client_.sequences;
+  }
   if (client_.Note(topic, report, *backend_)) {
     return;
   }
   if (topic == Topic::kRedirect) {
     redirect_ = Decode<Workload>(report).value_or(Workload::kAuto);
   } else if (topic == Topic::kParseContext) {
-    exchange_.OnParseContext(Decode<ParseContext>(report).value_or(ParseContext()));
+    exchange_.OnParseContext(report);
   } else if (topic == Topic::kResume) {
     resumption_ = Decode<Resumption>(report).value_or(Resumption());
   } else if (topic == Topic::kListen) {
@@ -234,13 +249,14 @@ void Lease::OnResponse(const Message& message) {
 }
 
 void Lease::OnError(const Message& error, Exchange::Response response) {
+  resumption_ = {};
   const std::string_view sqlstate = ErrorField(error.body(), 'C');
   const bool fatal =
       ErrorField(error.body(), 'V') != "ERROR" || response == Exchange::Response::kUnexpected;
   const bool reader = IsReader(backend_->purpose());
   const bool timed_out = sqlstate.starts_with("25");
   const bool movable = reader && !timed_out &&
-                       (attempt_ || (!exchange_.in_doubt() && !client_.resumption.sql.empty()));
+                       (attempt_ || (!exchange_.in_doubt() && client_.resumption.possible()));
   // The write gate closes when the primary is about to go, so a replay waits for the next one.
   const bool gated = attempt_ && replays() && !holds_state() && sqlstate == "40001" &&
                      ErrorField(error.body(), 'R') == "RefuseAtGate";
@@ -250,6 +266,9 @@ void Lease::OnError(const Message& error, Exchange::Response response) {
   if (fatal) {
     terminated_ = true;
     return owner_.Terminate(ErrorOf(error.body()));
+  }
+  if (response == Exchange::Response::kHidden) {
+    return;
   }
   // The primary has the last word on any error of a read but a cancel. The read port has only
   // readers.
@@ -297,7 +316,7 @@ void Lease::SendHeld() {
   if (std::exchange(attempt_, std::nullopt)) {
     client_.input.Unmark();
     client_.statements.Commit();
-    client_.placement.NoteAnswer(true);
+    client_.placement.NoteAnswer(client_.state.status() != 'E');  // its retry is yet to come
   }
   if (!held_.empty()) {
     SendToClient(held_);
@@ -314,12 +333,11 @@ void Lease::SendToClient(std::string_view bytes) {
 
 void Lease::OnReady() {
   SendHeld();
-  knows_sequences_ = false;
   // The server skips a Query behind a failed message.
   answers_ = exchange_.settled() ? requests_ : answers_ + 1;
   client_.state.NoteReady(exchange_.transaction_status());
   client_.resumption = std::exchange(resumption_, {});
-  if (client_.state.status() != 'T') {
+  if (!client_.state.in_transaction()) {
     client_.resumption.sql.clear();
   }
   owner_.SendReady(backend_->parameters());
@@ -378,7 +396,7 @@ void Lease::OnBackendLost() {
     return owner_.Advance();
   }
   if (!in_doubt && !holds_state() &&
-      (!client_.state.in_transaction() || !client_.resumption.sql.empty())) {
+      (!client_.state.in_transaction() || client_.resumption.possible())) {
     SendHeld();
     owner_.EndLease();
     return owner_.Advance();
@@ -398,7 +416,7 @@ void Lease::OnBackendLost() {
   } else if (holds_state()) {
     owner_.Terminate(LostState());
   } else {
-    ForgetUnreportedSequences();
+    client_.resumption = {};
     PGQUORUM_ROUTER_BUG(kLossNotTold) ? client_.state.NoteReady('I')
                                       : client_.state.NoteBackendLost();
     owner_.EndLease();
@@ -428,13 +446,6 @@ void Lease::OnOutcome(const Outcome& outcome) {
   owner_.Advance();
 }
 
-// The backend may have drawn newer values, so currval() must fail rather than give the old ones.
-void Lease::ForgetUnreportedSequences() {
-  if (!knows_sequences_ && !IsReader(backend_->purpose())) {
-    client_.sequences.clear();
-  }
-}
-
 void Lease::CompleteRequest(const Outcome& outcome) {
   const std::string ready = Frame('Z', "I");
   std::string replies;
@@ -455,7 +466,6 @@ void Lease::CompleteRequest(const Outcome& outcome) {
         UnknownOutcome("The request has committed, but its answer is incomplete."));
   }
   ++context_.session_counters.committed_outcomes;
-  ForgetUnreportedSequences();
   SendHeld();
   client_.state.NoteReady('I');
   client_.resumption = {};
@@ -472,7 +482,6 @@ void Lease::FailRequest(const Status& error) {
   }
   const bool whole = requests_ != answers_;
   exchange_.FailAll();
-  ForgetUnreportedSequences();
   SendHeld();
   SendToClient(ErrorMessage("ERROR", error));
   client_.resumption = {};

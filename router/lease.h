@@ -36,7 +36,8 @@ class Lease final : public BackendUser, public OutcomeReceiver {
   void Cancel(CancelReceipt receipt);
   // Ends the backend's process, whatever it runs.
   void TerminateBackend();
-  // Follows a pause, and frees a backend that has only prepared statements.
+  // Follows a pause, frees a backend that has only prepared statements, and leaves a standby that
+  // lags.
   void Check();
   void End();
 
@@ -56,6 +57,7 @@ class Lease final : public BackendUser, public OutcomeReceiver {
     bool behind = false;  // Topic::kBehind
     bool opaque = false;  // Topic::kOpaque
     bool cancelled = false;
+    std::optional<std::string> sequences = {};  // the client's, if it has changed them
   };
 
   void OnBackendMessage(const Message& message) override;
@@ -83,7 +85,6 @@ class Lease final : public BackendUser, public OutcomeReceiver {
   void Deliver(std::string_view message);
   void SendHeld();
   void SendToClient(std::string_view bytes);
-  void ForgetUnreportedSequences();
   void CompleteRequest(const Outcome& outcome);
   void FailRequest(const Status& error);
 
@@ -102,7 +103,6 @@ class Lease final : public BackendUser, public OutcomeReceiver {
   bool paused_ = false;     // a switchover has begun
   bool resolving_ = false;  // the backend is gone, and the outcome is not known yet
   bool terminated_ = false;
-  bool knows_sequences_ = false;  // they were reported before the commit of the present request
 };
 
 }  // namespace pgquorum::router

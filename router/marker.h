@@ -32,11 +32,13 @@ struct Marker {
   uint64_t request = 0;  // the ReadyForQuery messages that it has sent before
   MarkerKind kind = MarkerKind::kEscape;
   bool session_changed = false;
-  uint64_t replies = 0;   // of the request, with a command tag that follows the commit
-  std::string tail = {};  // the last of them, framed
+  uint64_t replies = 0;           // of the request, with a command tag that follows the commit
+  std::string tail = {};          // the last of them, framed
+  uint32_t sequence_reports = 0;  // of the request
   bool operator==(const Marker&) const = default;
   static auto Fields(auto& v) {
-    return std::tie(v.backend, v.request, v.kind, v.session_changed, v.replies, v.tail);
+    return std::tie(v.backend, v.request, v.kind, v.session_changed, v.replies, v.tail,
+                    v.sequence_reports);
   }
 };
 
@@ -50,6 +52,7 @@ inline std::string MarkerRecord(const Marker& marker, std::string used = {}) {
   out.Bool(marker.session_changed);
   out.U64(marker.replies);
   out.Bytes(marker.tail);
+  out.U32(marker.sequence_reports);
   return std::move(out).Take();
 }
 
@@ -61,6 +64,7 @@ inline std::optional<Marker> ParseMarker(std::string_view record) {
   }
   Marker marker{in.U64(), in.U64(), static_cast<MarkerKind>(in.U8()), in.Bool(), in.U64()};
   marker.tail = in.Bytes(in.remaining());
+  marker.sequence_reports = in.U32();
   if (!in.ok() || marker.kind > MarkerKind::kExtended) {
     marker.kind = MarkerKind::kEscape;
   }
@@ -71,6 +75,10 @@ inline std::optional<Marker> ParseMarker(std::string_view record) {
 inline bool IsReply(char type) {
   return type != 'N' && type != 'A' && type != 'S' && type != 'E' && type != 'Z' &&
          type != kControlMessage;
+}
+
+inline bool IsSequenceReport(char type, std::string_view body) {
+  return type == kControlMessage && body.starts_with(static_cast<char>(Topic::kSequences));
 }
 
 // It holds no data, and so may stand in the WAL.
@@ -85,11 +93,14 @@ class ReplyLog {
   void Note(char type, std::string_view body) {
     if (type == 'Z') {
       ++request_;
-      replies_ = 0;
+      replies_ = sequence_reports_ = 0;
       tail_.clear();
       needs_flush_ = failed_ = false;
     } else if (type == 'E') {
       failed_ = true;
+    } else if (IsSequenceReport(type, body)) {
+      ++sequence_reports_;
+      needs_flush_ = true;
     } else if (IsReply(type)) {
       ++replies_;
       if (IsAcknowledgement(type) && tail_.size() + body.size() < kMaxTailBytes) {
@@ -110,6 +121,7 @@ class ReplyLog {
     marker.kind = failed_ && kind != MarkerKind::kEscape ? MarkerKind::kPartial : kind;
     marker.replies = replies_;
     marker.tail = tail_;
+    marker.sequence_reports = sequence_reports_;
     if (!tag.empty()) {
       ++marker.replies;
       Append(marker.tail, 'C', tag);
@@ -124,6 +136,7 @@ class ReplyLog {
 
   uint64_t request_ = 0;
   uint64_t replies_ = 0;
+  uint32_t sequence_reports_ = 0;
   std::string tail_;
   bool needs_flush_ = false;
   bool failed_ = false;

@@ -63,10 +63,12 @@ bool CommitTracker::Observe(const Message& message) {
     replayable_ = replayable_ && type != 'G' && type != 'H';
   } else if (type == 'Z') {
     ++answered_;
-    replies_ = 0;
+    replies_ = sequence_reports_ = 0;
     failed_ = false;
     guard_ = guard_ == Guard::kOnAfterReady ? Guard::kOn : guard_;
     replayable_ = replayable_ || message.body() == "I";
+  } else if (IsSequenceReport(type, message.body())) {
+    ++sequence_reports_;
   } else if (type == 'E') {
     failed_ = failed_ || ErrorField(message.body(), 'V') == "ERROR";
   } else if (type == kControlMessage &&
@@ -151,7 +153,9 @@ Outcome CommitTracker::JudgeCommit(const Marker& marker, const Unanswered& unans
   }
   outcome.verdict = Verdict::kCommitted;
   outcome.detail.clear();
-  outcome.session_changed = marker.session_changed && !PGQUORUM_ROUTER_BUG(kSessionChangeIgnored);
+  outcome.session_changed =
+      (marker.session_changed || marker.sequence_reports > (begun ? sequence_reports_ : 0)) &&
+      !PGQUORUM_ROUTER_BUG(kSessionChangeIgnored);
   for (const Message& reply : *missing) {
     outcome.replies += reply.bytes;
   }

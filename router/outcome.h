@@ -64,7 +64,8 @@ class CommitTracker {
   uint64_t answered_ = 0;  // ReadyForQuery messages
   // Since the last of them.
   uint64_t replies_ = 0;
-  bool last_reply_open_ = false;  // a long row, whose end may be missing
+  uint32_t sequence_reports_ = 0;  // likewise
+  bool last_reply_open_ = false;   // a long row, whose end may be missing
   bool failed_ = false;
 };
 

@@ -26,6 +26,9 @@ enum class OutcomeKind : char {
 };
 
 inline constexpr std::size_t kMaxQuestions = 1024;
+// Each announcement waits for the quorum, so a backend whose escapes follow each other within this
+// time stays unguarded between them.
+inline constexpr int64_t kEscapeSeriesMs = 1000;
 
 struct Marking {
   uint64_t backend = 0;

@@ -40,6 +40,8 @@ bool IsEnd(std::string_view rest) {
   return SkipBlanksAndComments(rest, rest.starts_with(';') ? 1 : 0) == rest.size();
 }
 
+}  // namespace
+
 BlockEffect EffectOfFirst(std::string_view sql) {
   using namespace std::string_view_literals;
   const std::string word = TakeWord(sql);
@@ -51,10 +53,9 @@ BlockEffect EffectOfFirst(std::string_view sql) {
   }
   std::string next = TakeWord(sql);
   next = next == "work" || next == "transaction" ? TakeWord(sql) : next;
-  return next.empty() && IsEnd(sql) ? BlockEffect::kEnds : BlockEffect::kUncertain;
+  return next.empty() && (sql.empty() || sql.starts_with(';')) ? BlockEffect::kEnds
+                                                               : BlockEffect::kUncertain;
 }
-
-}  // namespace
 
 QueryClass Classify(std::string_view sql) {
   const std::string word = TakeWord(sql);
@@ -91,7 +92,7 @@ BlockEffect EffectOn(std::string_view sql) {
       return BlockEffect::kUncertain;
     }
   }
-  return effect;
+  return effect == BlockEffect::kEnds && MayHaveSeveral(sql) ? BlockEffect::kUncertain : effect;
 }
 
 BlockEffect Combine(BlockEffect earlier, BlockEffect later) {

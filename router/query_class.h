@@ -24,6 +24,7 @@ enum class BlockEffect : uint8_t {
   kUncertain,
 };
 BlockEffect EffectOn(std::string_view sql);
+BlockEffect EffectOfFirst(std::string_view sql);
 // Of one statement after others.
 BlockEffect Combine(BlockEffect earlier, BlockEffect later);
 

@@ -33,19 +33,25 @@ RequestOutline OutlineRequest(std::string_view input, const ClientStatements& st
       break;
     }
     input.remove_prefix(message->bytes.size());
-    if (FieldReader names(message->body()); type == 'P') {
+    if (FieldReader names(message->body()); type == 'P' && types.empty()) {
       parsed = names.String();
-    } else if (type == 'B') {
+    } else if (type == 'B' && types.size() == 1) {
       bound = (names.String(), names.String());
     }
     if (type == 'P' || type == 'B' || type == 'E') {
       types += type;
     } else if (type != 'D' && type != 'C' && !(type == 'H' && input.starts_with('S'))) {
-      const bool single =
-          type == 'Q' ? types.empty() : types == "BE" || (types == "PBE" && parsed == bound);
+      const bool runs_sql =
+          type == 'Q' ? types.empty()
+                      : types.starts_with("BE") || (types.starts_with("PBE") && parsed == bound);
       outline.repeatable = type == 'Q' || type == 'S';
       outline.only_prepares = type == 'S' && types.find_first_not_of('P') == types.npos;
-      outline.only_begins = outline.repeatable && single && OnlyBegins(outline.sql);
+      const BlockEffect first =
+          outline.repeatable && runs_sql ? EffectOfFirst(outline.sql) : BlockEffect::kNone;
+      outline.ends_first = first == BlockEffect::kEnds;
+      outline.only_begins = first == BlockEffect::kBegins &&
+                            (type == 'Q' || types == "BE" || types == "PBE") &&
+                            OnlyBegins(outline.sql);
       break;
     }
   }

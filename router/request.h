@@ -14,6 +14,7 @@ struct RequestOutline {
   bool repeatable = false;
   bool only_prepares = false;  // it parses or describes, and runs nothing
   bool only_begins = false;    // it runs `sql` alone, which is a BEGIN
+  bool ends_first = false;     // it runs a COMMIT or ROLLBACK before anything else
 };
 
 // `input` begins with a message.

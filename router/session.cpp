@@ -10,6 +10,8 @@ namespace pgquorum::router {
 namespace {
 
 constexpr std::string_view kRequestTypes = "QPBDECSHFXdcf";
+// Other nodes learn only of transactions that take this long.
+constexpr int64_t kAnnouncedAfterMs = 500;
 
 bool IsOneOf(char type, std::string_view types) {
   return types.find(type) != std::string_view::npos;
@@ -26,8 +28,10 @@ Session::Session(Context& context, SessionStart start, std::string_view input,
 }
 
 void Session::Announce() const {
-  const ClientEntry entry = Entry();
+  ClientEntry entry = Entry();
   for (const auto& [id, link] : context_.view.links()) {
+    const bool serves = lease_ != nullptr && lease_->backend().node().id == id;
+    entry.activity = serves ? ClientActivity::kIdle : announced_;
     link->Tell(Topic::kClient, entry);
   }
 }
@@ -145,7 +149,8 @@ bool Session::Handle(const Message& request) {
 Wish Session::NextWish() {
   // Only the primary can tell a listener what was notified before its request ended.
   const bool chooses =
-      !client_.state.transaction_lost() && client_.channels.empty() &&
+      !client_.state.transaction_lost() && client_.state.status() != 'E' &&
+      client_.channels.empty() &&
       (client_.read_port || client_.placement.RoutingOf(*client_.reported) != Routing::kPrimary);
   const auto request =
       chooses ? OutlineRequest(client_.input.unread(), client_.statements) : RequestOutline();
@@ -189,6 +194,9 @@ void Session::Take(Backend& backend) {
   }
   client_.state.Lease();
   lease_ = std::make_unique<Lease>(context_, client_, *this, backend);
+  if (announced_ != ClientActivity::kIdle) {
+    Announce();
+  }
 }
 
 void Session::EndLease() {
@@ -232,7 +240,9 @@ void Session::SendReady(const ReportedParameters& parameters) {
   if (!changed.empty()) {
     client_.socket->Send(changed);
   }
-  if (FindParameter(changed, "application_name")) {
+  const bool rests = !client_.state.in_transaction() &&
+                     std::exchange(announced_, ClientActivity::kIdle) != ClientActivity::kIdle;
+  if (rests || FindParameter(changed, "application_name")) {
     Announce();
   }
   const char ready[] = {'Z', 0, 0, 0, 5, client_.state.status()};
@@ -298,6 +308,13 @@ bool Session::idle() const {
               : client_.state.phase() == Phase::kIdle && client_.input.unread().empty());
 }
 
+ClientActivity Session::activity() const {
+  if (client_.state.queued() || (lease_ != nullptr && !lease_->exchange().settled())) {
+    return ClientActivity::kActive;
+  }
+  return client_.state.in_transaction() ? ClientActivity::kInTransaction : ClientActivity::kIdle;
+}
+
 void Session::EndIfInTheWay() {
   if (open() && client_.loss != nullptr && (lease_ == nullptr || !lease_->exchange().in_doubt())) {
     Terminate(*client_.loss);
@@ -314,6 +331,10 @@ void Session::Check() {
     lease_->Check();
   }
   EndIfInTheWay();
+  if (open() && context_.platform.NowMs() - client_.active_ms >= kAnnouncedAfterMs &&
+      std::exchange(announced_, activity()) != activity()) {
+    Announce();
+  }
   if (idle() && client_.reported->idle_timeout_ms > 0 &&
       context_.platform.NowMs() - client_.active_ms > client_.reported->idle_timeout_ms) {
     Terminate(Status::Error("57P05", "terminating connection due to idle-session timeout"));
@@ -359,10 +380,6 @@ ClientEntry Session::Entry() const {
 }
 
 std::vector<std::string> Session::Row() const {
-  const char* state = client_.state.queued()                               ? "waiting"
-                      : lease_ != nullptr && !lease_->exchange().settled() ? "active"
-                      : client_.state.in_transaction()                     ? "idle in transaction"
-                                                                           : "idle";
   return {std::to_string(client_.pid),
           client_.identity->user,
           client_.identity->database,
@@ -371,7 +388,7 @@ std::vector<std::string> Session::Row() const {
           std::to_string(client_.port),
           client_.tls ? "t" : "f",
           client_.read_port ? "t" : "f",
-          state,
+          client_.state.queued() ? "waiting" : NameOf(activity()),
           lease_ == nullptr ? "" : lease_->backend().node().name,
           lease_ == nullptr ? "" : std::to_string(lease_->backend().pid()),
           client_.reported == nullptr ? "" : client_.reported->pin};

@@ -50,6 +50,7 @@ class Session final : public Receiver, public Borrower, public LeaseOwner, publi
   void OnNotificationsLost(const Status& why) override;
 
   bool idle() const;
+  ClientActivity activity() const;
   bool Step();
   bool Handle(const Message& request);
   void Borrow(Wish wish);
@@ -66,6 +67,7 @@ class Session final : public Receiver, public Borrower, public LeaseOwner, publi
   Client client_;
   std::function<void()> closed_;
   std::unique_ptr<Lease> lease_;  // in kLeased
+  ClientActivity announced_ = ClientActivity::kIdle;
 };
 
 }  // namespace pgquorum::router

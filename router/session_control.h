@@ -21,6 +21,13 @@ inline bool IsClientId(int32_t pid) {
   return pid >= (1 << kClientSerialBits);
 }
 
+enum class ClientActivity : uint8_t { kIdle, kActive, kInTransaction };
+inline const char* NameOf(ClientActivity activity) {
+  return activity == ClientActivity::kIdle     ? "idle"
+         : activity == ClientActivity::kActive ? "active"
+                                               : "idle in transaction";
+}
+
 struct ClientEntry {
   uint32_t id = 0;
   uint32_t role_oid = 0;
@@ -30,9 +37,10 @@ struct ClientEntry {
   uint16_t port = 0;
   bool tls = false;
   int64_t age_ms = 0;
+  ClientActivity activity = ClientActivity::kIdle;  // outside the node that is told
   static auto Fields(auto& v) {
     return std::tie(v.id, v.role_oid, v.database_oid, v.application_name, v.address, v.port, v.tls,
-                    v.age_ms);
+                    v.age_ms, v.activity);
   }
 };
 
@@ -52,10 +60,11 @@ struct ClientSwitch {
   // The commits up to here must be visible before the request runs.
   WalPosition min_position;     // on a standby
   WalPosition seen_on_standby;  // on the primary
+  bool in_transaction = false;  // the router's next request reopens it
   static auto Fields(auto& v) {
     return std::tie(v.id, v.lease, v.address, v.port, v.tls, v.application_name, v.settings,
                     v.custom_names, v.sequences, v.channels, v.site_commit, v.min_position,
-                    v.seen_on_standby);
+                    v.seen_on_standby, v.in_transaction);
   }
 };
 
@@ -68,9 +77,12 @@ struct SeenCommits {
 
 // How an open transaction goes on at another backend.
 struct Resumption {
-  std::string sql = {};    // empty: it cannot
-  int64_t started_at = 0;  // now(), as PostgreSQL counts; 0: the client has not seen it
-  static auto Fields(auto& v) { return std::tie(v.sql, v.started_at); }
+  std::string sql = {};      // empty: it cannot
+  int64_t started_at = 0;    // now(), as PostgreSQL counts; 0: the client has not seen it
+  bool only_to_end = false;  // it has a snapshot, which stays behind
+  static auto Fields(auto& v) { return std::tie(v.sql, v.started_at, v.only_to_end); }
+
+  bool possible() const { return !sql.empty() && !only_to_end; }
 };
 
 template <typename T>

@@ -90,6 +90,7 @@ void ClientDirectory::Put(const ClientEntry& entry) {
                       entry.port,
                       entry.tls,
                       {},
+                      {},
                       {}};
   if (const auto known = places_.find(entry.id); known != places_.end()) {
     PlacesIn(segment_)[known->second].Read(record);
@@ -102,6 +103,7 @@ void ClientDirectory::Put(const ClientEntry& entry) {
   }
   strlcpy(record.application_name, PrintableAscii(entry.application_name).c_str(),
           sizeof record.application_name);
+  record.activity = entry.activity;
   strlcpy(record.address, entry.address.c_str(), sizeof record.address);
   PlacesIn(segment_)[places_[entry.id]].Publish(record);
 }

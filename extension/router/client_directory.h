@@ -21,6 +21,7 @@ struct ClientRecord {
   int64_t started_at;
   uint16_t port;
   bool tls;
+  ClientActivity activity;  // elsewhere
   char application_name[NAMEDATALEN];
   char address[48];
 };

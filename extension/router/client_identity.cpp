@@ -92,8 +92,9 @@ class ActivityIds {
       const PgBackendStatus& backend = compat::BackendStatusAt(i)->backendStatus;
       const ClientTag tag = TagOf(backend);
       pooled_ = tag.id != 0 ? lappend_int(pooled_, backend.st_procpid) : pooled_;
-      if (tag.id != 0 &&
-          (backend.st_state != STATE_IDLE || FindClient(clients_, tag.id) != nullptr)) {
+      const ClientRecord* client = FindClient(clients_, tag.id);
+      if (tag.id != 0 && (backend.st_state != STATE_IDLE ||
+                          (client != nullptr && client->activity == ClientActivity::kIdle))) {
         *end++ = {tag, backend.st_procpid};
       }
     }
@@ -148,7 +149,7 @@ void StoreClientRow(const ClientRecord& client, ReturnSetInfo& result) {
   row.Set("application_name", CStringGetTextDatum(client.application_name));
   row.Set("query", CStringGetTextDatum(visible ? "" : "<insufficient privilege>"));
   if (visible) {
-    row.Set("state", CStringGetTextDatum("idle"));
+    row.Set("state", CStringGetTextDatum(NameOf(client.activity)));
     row.Set("backend_start", TimestampTzGetDatum(client.started_at));
     row.Set("backend_type", CStringGetTextDatum("router client"));
     row.Set("client_port", Int32GetDatum(client.port));
@@ -168,7 +169,7 @@ Datum CallWithPid(PGFunction function, FunctionCallInfo fcinfo, int32_t pid) {
   return result;
 }
 
-Datum ClientActivity(FunctionCallInfo fcinfo) {
+Datum ActivityOfClients(FunctionCallInfo fcinfo) {
   constexpr int32_t kAll = -1;
   if (!ShowsClients()) {
     return pg_stat_get_activity(fcinfo);
@@ -309,7 +310,7 @@ int32_t ProcessOf(int32_t id) {
 void WrapIdentityFunctions() {
   WrapBuiltin<OwnId>(F_PG_BACKEND_PID);
   WrapBuiltin<IdOfBackend>(F_PG_STAT_GET_BACKEND_PID);
-  WrapBuiltin<ClientActivity>(F_PG_STAT_GET_ACTIVITY);
+  WrapBuiltin<ActivityOfClients>(F_PG_STAT_GET_ACTIVITY);
   WrapBuiltin<WithIdColumns<pg_stat_get_progress_info>>(F_PG_STAT_GET_PROGRESS_INFO);
   WrapBuiltin<WithIdColumns<pg_get_replication_slots>>(F_PG_GET_REPLICATION_SLOTS);
   WrapBuiltin<ClientLocks>(F_PG_LOCK_STATUS);

@@ -30,9 +30,7 @@ extern "C" {
 namespace pgquorum::router::server {
 namespace {
 
-// Each announcement waits for the quorum, so a backend whose escapes follow each other within this
-// time stays unguarded between them.
-constexpr uint64_t kEscapeSeriesNs = 1'000'000'000;
+constexpr uint64_t kEscapeSeriesNs = kEscapeSeriesMs * 1'000'000;
 constexpr int kQuorumPolls = 100;
 
 // Since the last ReadyForQuery outside of a transaction.

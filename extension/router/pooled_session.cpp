@@ -22,6 +22,7 @@ extern "C" {
 #include "extension/router/client_signals.h"
 #include "extension/router/connection_budget.h"
 #include "extension/router/custom_settings.h"
+#include "extension/router/early_cancel.h"
 #include "extension/router/notifications.h"
 #include "extension/router/proxy_login.h"
 #include "extension/router/read_order.h"
@@ -48,9 +49,8 @@ bool g_committed = false;
 bool g_ended_transaction = false;
 // The router may run the present request again, so no part of it may commit.
 bool g_redirected = false;
-bool g_cancelled = false;  // before the present request began
-bool g_opaque = false;     // Topic::kOpaque was sent for it
-bool g_prepares = false;   // the transaction ends with PREPARE TRANSACTION
+bool g_opaque = false;    // Topic::kOpaque was sent for it
+bool g_prepares = false;  // the transaction ends with PREPARE TRANSACTION
 bool g_on_member = false;
 
 bool IsPooled() {
@@ -80,10 +80,7 @@ void NoteWrite() {
 }
 
 void RefuseIfDoomed() {
-  if (g_cancelled && debug_query_string != nullptr) {
-    ereport(ERROR,
-            (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
-  }
+  RaiseEarlyCancel();
   if (g_doomed || g_redirected) {
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
                     errmsg("the router cannot continue this transaction")));
@@ -326,8 +323,8 @@ void BeforeCommit(bool has_changes) {
   }
   RefuseWriteOfReader();
   // The client may ask for lastval() after this server has died in the commit.
-  if (CurrentClient() != 0 && ReportSequences()) {
-    pq_flush();
+  if (CurrentClient() != 0) {
+    ReportSequences();
   }
   Oid temporary_schema = InvalidOid;
   Oid toast_schema = InvalidOid;
@@ -402,10 +399,6 @@ void RefuseAsBehind() {
   Report(Topic::kBehind, uint64_t{0});
 }
 
-void CancelNextRequest() {
-  g_cancelled = true;
-}
-
 void BeforeRefusalOfInstance() {
   if (MayRedirect()) {
     Redirect();
@@ -433,7 +426,8 @@ bool IsPooledWriter() {
 }
 
 void EndRequest() {
-  g_committed = g_ended_transaction = g_redirected = g_cancelled = g_opaque = false;
+  g_committed = g_ended_transaction = g_redirected = g_opaque = false;
+  EndEarlyCancel();
 }
 
 }  // namespace pgquorum::router::server

@@ -45,7 +45,6 @@ void PinOrRedirect(const char* reason, bool for_good);
 void DoomTransaction();
 // Between requests: the next one fails before it reads anything.
 void RefuseAsBehind();
-void CancelNextRequest();
 // By a commit.
 bool RequestEndedTransaction();
 // A router opened this session to reach the primary.

@@ -10,6 +10,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "utils/wait_event.h"
 }
 
 #include <algorithm>
@@ -95,7 +96,9 @@ bool AwaitKnownCommits(const ClientSwitch& client) {
     if (QueryCancelPending || (standby && waited_ns > kReplayWaitNs)) {
       return false;
     }
+    pgstat_report_wait_start(PG_WAIT_EXTENSION);
     pg_usleep(pause_us);  // lint: allow(sleep) nothing sets a latch, and a millisecond is too long
+    pgstat_report_wait_end();
     Pause(0);
   }
   return true;

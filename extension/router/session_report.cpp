@@ -122,6 +122,11 @@ void EndLogin() {
   WatchCompiledFunctions();
 }
 
+bool MayHaveDrawn() {
+  return CurrentClient() != 0 && g_activity != Activity::kReads &&
+         !IsReader(g_purpose.value_or(Purpose::kReadOnly));
+}
+
 void ReportIdleSession() {
   // The router applies it to its client; an idle pooled backend must stay.
   if (IdleSessionTimeout > 0) {
@@ -131,8 +136,7 @@ void ReportIdleSession() {
   if (std::exchange(reloaded_at, PgReloadTime) != PgReloadTime) {
     NoteActivity(Activity::kAnything);
   }
-  if (CurrentClient() != 0 && g_activity != Activity::kReads &&
-      !IsReader(g_purpose.value_or(Purpose::kReadOnly))) {
+  if (MayHaveDrawn()) {
     ReportSequences();
   }
   if (IsPooledWriter()) {
@@ -161,7 +165,8 @@ void BeforeReady(char transaction_status) {
   if (CurrentClient() != 0 && (transaction_status == 'I' || !IsPooledWriter())) {
     ReportSeen();
   }
-  if (CurrentClient() != 0 && transaction_status == 'T' && g_purpose && IsReader(*g_purpose)) {
+  if (CurrentClient() != 0 && ((transaction_status != 'I' && g_purpose == Purpose::kReadAttempt) ||
+                               (transaction_status == 'T' && g_purpose == Purpose::kReadOnly))) {
     ReportResumption();
   }
 }
@@ -194,6 +199,8 @@ int PutWatchedMessage(char type, const char* body, size_t size) {
     return 0;
   } else if (g_purpose == Purpose::kReadAttempt && strchr("DdCs", type) != nullptr) {
     BeforeResult(type);
+  } else if ((type == 'C' || type == 's') && MayHaveDrawn() && IsTransactionState()) {
+    ReportDrawnValues();  // they outlast the transaction, even if this server does not
   }
   const int result = hooks::PassMessage(hooks::MessageFilter::kRouter, type, body, size);
   // The next client's request is on its way, and must not run with the last one's settings.

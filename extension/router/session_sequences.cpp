@@ -54,6 +54,7 @@ HTAB* g_sequence_table = nullptr;
 Oid g_last_sequence = InvalidOid;
 std::map<Oid, int64> g_last_of_cached;  // as last seen, of the entries that have cached values
 std::string g_reported_sequences;
+bool g_sequences_changed = false;  // in their values, since the last report
 bool g_too_many_sequences = false;
 
 // A hash table's name, which also identifies its memory context, lies at a fixed distance from it.
@@ -69,6 +70,7 @@ std::ptrdiff_t DistanceOfTableName() {
 
 void OnSequencesDiscarded(void* /*argument*/) {
   g_sequence_table = nullptr;
+  g_sequences_changed = true;
   g_last_sequence = InvalidOid;
   g_last_of_cached.clear();
 }
@@ -119,6 +121,7 @@ SequenceEntry* FindEntry(Oid sequence) {
 
 // After this, WasDrawn() notices any nextval(), also one that returns the same value again.
 void Settle(SequenceEntry& entry) {
+  g_sequences_changed = true;
   if (entry.last == entry.cached) {
     entry.increment = 0;
     g_last_of_cached.erase(entry.sequence);
@@ -240,13 +243,15 @@ void RestoreSequences(const std::string& values) {
   }
   g_last_sequence = carried.last;
   g_reported_sequences = values;
+  g_sequences_changed = false;
 }
 
-bool ReportSequences() {
-  if (g_too_many_sequences) {
-    return false;
+void ReportSequences() {
+  if (g_too_many_sequences || (SequenceTable() == nullptr && g_reported_sequences.empty())) {
+    return;
   }
   FindLastSequence();
+  g_sequences_changed = false;
   static CarriedSequences carried;
   carried = {shmem::Attach()->boot.boot_id, g_last_sequence, {}};
   ForEachEntry(g_sequence_table, [](const SequenceEntry& entry) {
@@ -257,17 +262,23 @@ bool ReportSequences() {
   });
   if (carried.values.size() > kMaxCarriedSequences) {
     g_too_many_sequences = true;
-    PinForGood("the values of many sequences");
-    return false;
+    return PinForGood("the values of many sequences");
   }
-  return pg::Boundary([]() -> Result<bool> {
+  pg::Boundary([] {
     const std::string values = carried.values.empty() ? "" : Encode(carried);
-    if (std::exchange(g_reported_sequences, values) == values) {
-      return false;
+    if (std::exchange(g_reported_sequences, values) != values) {
+      SendToRouter(static_cast<char>(Topic::kSequences) + values);
     }
-    SendToRouter(static_cast<char>(Topic::kSequences) + values);
-    return true;
   });
+}
+
+void ReportDrawnValues() {
+  if (!g_too_many_sequences) {
+    FindLastSequence();
+  }
+  if (g_sequences_changed) {
+    ReportSequences();
+  }
 }
 
 void WrapSequenceFunctions() {

@@ -9,8 +9,10 @@ namespace pgquorum::router::server {
 
 // Between transactions. `values` are as Topic::kSequences has reported them.
 void RestoreSequences(const std::string& values);
-// Between transactions, or before a commit. True: they have changed.
-bool ReportSequences();
+// If they have changed. Not in a failed transaction.
+void ReportSequences();
+// Cheaper, for each statement: it misses only the loss of cached values.
+void ReportDrawnValues();
 
 // Of a standby instance, which draws past PostgreSQL's nextval().
 void EnterDrawnValue(Oid sequence, int64 value);

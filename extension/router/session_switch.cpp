@@ -8,10 +8,13 @@ extern "C" {
 #include "miscadmin.h"
 }
 
+#include "extension/hooks/events.h"
 #include "extension/router/client_identity.h"
 #include "extension/router/commit_marker.h"
 #include "extension/router/custom_settings.h"
+#include "extension/router/early_cancel.h"
 #include "extension/router/pooled_session.h"
+#include "extension/router/proxy_login.h"
 #include "extension/router/read_order.h"
 #include "extension/router/session_channels.h"
 #include "extension/router/session_pins.h"
@@ -20,6 +23,7 @@ extern "C" {
 #include "extension/router/session_settings.h"
 #include "extension/router/shared_plans.h"
 #include "extension/router/transaction_move.h"
+#include "pgcommon/router_memory.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -29,6 +33,10 @@ void SwitchTo(const ClientSwitch& client) {
   const bool another = client.id != CurrentClient();
   const SessionSettings& previous = ReportedSettings();
   AssumeIdentity(client);
+  if (g_purpose && IsReader(*g_purpose)) {
+    // The other instances wait for this one's replay.
+    shmem::OwnRouterSlot().holds_replay = !hooks::Any<&hooks::Handlers::is_open_instance>();
+  }
   RestoreApplicationName(client.application_name);
   // First, because the client's role may be new to a standby.
   const bool current = AwaitKnownCommits(client);
@@ -51,6 +59,9 @@ void SwitchTo(const ClientSwitch& client) {
   RestorePositions(client.site_commit);
   if (!current && !QueryCancelPending) {
     RefuseAsBehind();
+  }
+  if (client.in_transaction) {
+    ExpectHiddenRequest();
   }
 }
 
@@ -88,11 +99,7 @@ bool RunCommand() {
     error->elevel = FATAL;
     ThrowErrorData(error);
   }
-  QueryCancelHoldoffCount = 0;  // as after any error that was caught meanwhile
-  // The server would forget it while it reads that request.
-  if (QueryCancelPending) {
-    CancelNextRequest();
-  }
+  KeepPendingCancel();
   return true;
 }
 

@@ -55,6 +55,10 @@ bool RunSet(VariableSetStmt* set) {
     return false;
   }
   const char* value = ExtractSetVariableArgs(set);
+  if (strcmp(value, kFailedTransaction) == 0) {
+    ereport(ERROR, (errcode(ERRCODE_IN_FAILED_SQL_TRANSACTION),
+                    errmsg("the transaction has failed on another node"), errhidestmt(true)));
+  }
   strcmp(value, kLostTransaction) == 0 ? DoomTransaction() : RestoreSession(value);
   return true;
 }

@@ -73,12 +73,7 @@ Datum ExportWithNode(FunctionCallInfo fcinfo) {
       psprintf("%s-%" PRIX64, TextDatumGetCString(name), shmem::Attach()->boot.raft_node_id));
 }
 
-}  // namespace
-
-bool RecordForMove(const Node* statement) {
-  if (!IsMovable()) {
-    return true;
-  }
+bool Record(const Node* statement) {
   if (IsA(statement, TransactionStmt)) {
     const auto* control = reinterpret_cast<const TransactionStmt*>(statement);
     if (control->kind == TRANS_STMT_COMMIT || control->kind == TRANS_STMT_ROLLBACK) {
@@ -96,6 +91,17 @@ bool RecordForMove(const Node* statement) {
   }
   RecordFirstRead();
   g_move.sql.append(text).append("\n;");
+  return true;
+}
+
+}  // namespace
+
+// With a snapshot, the record serves a request that ends the transaction and goes on.
+bool RecordForMove(const Node* statement) {
+  if (IsMovable()) {
+    return Record(statement);
+  }
+  g_move.tied = g_move.tied || !Record(statement);
   return true;
 }
 
@@ -117,10 +123,16 @@ void EndRecordForMove() {
 }
 
 void ReportResumption() {
-  RecordFirstRead();
   pg::Boundary([] {
-    const Resumption resumption{g_move.begun && IsMovable() ? g_move.sql : "",
-                                GetCurrentTransactionStartTimestamp()};
+    Resumption resumption{"", GetCurrentTransactionStartTimestamp()};
+    if (IsAbortedTransactionBlockState() && !IsSubTransaction()) {
+      resumption.sql = "BEGIN;";  // the failure has undone all else
+    } else if (g_move.begun && !g_move.tied &&
+               (IsMovable() || (g_purpose == Purpose::kReadAttempt && !IsSubTransaction()))) {
+      RecordFirstRead();
+      resumption.sql = g_move.sql;
+      resumption.only_to_end = !IsMovable();
+    }
     SendToRouter(ControlBody(Topic::kResume, resumption));
   });
 }

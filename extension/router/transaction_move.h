@@ -16,7 +16,7 @@ bool HasMovableBlock();
 void TieTransaction();
 void EndRecordForMove();
 
-// Before ReadyForQuery in an open transaction.
+// Before ReadyForQuery in an open or failed transaction.
 void ReportResumption();
 void ResumeAt(int64 started_at);
 

@@ -69,6 +69,16 @@ TEST_F(OutcomeTest, LostRowsAreNeitherSuccessNorRollback) {
   EXPECT_EQ(Judge("Q").verdict, Verdict::kUnknown);
 }
 
+TEST_F(OutcomeTest, LostSequenceValuesAreLostState) {
+  const std::string report(1, static_cast<char>(Topic::kSequences));
+  log_.Note(kControlMessage, report);
+  Commit(MarkerKind::kQuery, "INSERT 0 1");
+  EXPECT_TRUE(log_.needs_flush());
+  EXPECT_TRUE(Judge("Q").session_changed);
+  tracker_.Observe({kControlMessage, Frame(kControlMessage, report)});
+  EXPECT_FALSE(Judge("Q").session_changed);
+}
+
 TEST_F(OutcomeTest, ACommitOfTheRoutersOwnRequestCompletesNothing) {
   Commit(MarkerKind::kQuery, "SET");
   EXPECT_EQ(tracker_.Judge(finding_, {1, 1, "Q"}).verdict, Verdict::kUnknown);
@@ -101,8 +111,9 @@ TEST_F(OutcomeTest, AFindingOfALaterReleaseProvesNothing) {
 
 TEST(Marker, KeepsItsFormat) {
   using namespace std::string_literals;
-  const Marker marker{1, 2, MarkerKind::kQuery, true, 3, "tail"};
-  std::string record = "PQOC\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\2\1\3\0\0\0\0\0\0\0\4\0\0\0tail"s;
+  const Marker marker{1, 2, MarkerKind::kQuery, true, 3, "tail", 5};
+  std::string record =
+      "PQOC\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\2\1\3\0\0\0\0\0\0\0\4\0\0\0tail\5\0\0\0"s;
   EXPECT_EQ(MarkerRecord(marker), record);
   EXPECT_EQ(ParseMarker(record + "a later field"), marker);
   EXPECT_EQ(ParseMarker("fence"), std::nullopt);

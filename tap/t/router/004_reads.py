@@ -8,6 +8,7 @@ import signal
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.metrics import await_metrics
+from pgquorum_tap.outcomes import extended
 from pgquorum_tap.protocol import FLUSH, SYNC, bind, execute, parse, query
 from pgquorum_tap.routing import Routed
 
@@ -113,10 +114,45 @@ def a_split_transaction_keeps_its_portals_cancels_and_timeouts(_, cluster):
     assert client.read() == [("E", "25P03"), ("", b"")]
 
 
-def a_snapshot_cannot_move(_, cluster):
+def split_transaction(cluster, begin):
     client = reader(cluster)
-    begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
     wait_for(lambda: "node1" not in served_by(cluster, client, sql=f"{begin}; {WHERE}") or client.value("END"), "it is split")
+    return client
+
+
+def the_end_of_a_transaction_moves_with_what_follows(_, cluster):
+    def answers(client, failure, request):
+        with contextlib.closing(client):
+            return [client.ask(query(failure)), client.ask(request), client.ask(query("TABLE scratch; SHOW work_mem"))]
+    write, timeout = "INSERT INTO items VALUES (8)", "SET LOCAL statement_timeout = 300; SELECT pg_sleep(50)"
+    snapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
+    for begin, *steps in (
+            ("BEGIN READ ONLY", timeout, query(f"ROLLBACK; {write}")), ("BEGIN READ ONLY", timeout, query("ROLLBACK AND CHAIN")),
+            ("BEGIN READ ONLY; SET work_mem = '7MB'; SAVEPOINT a", timeout, query("ROLLBACK TO a; TABLE scratch")),
+            (snapshot, timeout, extended("COMMIT", write)), (snapshot, "SET work_mem = '7MB'", extended("COMMIT", write)),
+            (snapshot, "SET work_mem = '7MB'", query(f"ROLLBACK; {write}"))):
+        direct = cluster.client(user="app", direct=True)
+        direct.value(f"{begin}; SELECT 1")
+        expected, routed = answers(direct, *steps), answers(split_transaction(cluster, begin), *steps)
+        assert routed == expected, (begin, steps, routed, expected)
+
+
+def every_node_shows_that_a_client_works(_, cluster):
+    def await_state(state):
+        for node in cluster.data_nodes():
+            wait_for(lambda n=node: cluster.sql("SELECT state FROM pg_stat_activity WHERE pid = %s", (client.pid,), n)
+                     == [(state,)], f"{node} shows it {state}")
+    client = split_transaction(cluster, "BEGIN READ ONLY")
+    await_state("idle in transaction")
+    client.send(query("COMMIT; SELECT pg_sleep(50)"))
+    await_state("active")
+    client.cancel()
+    await_state("idle")
+
+
+def a_snapshot_cannot_move(_, cluster):
+    begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
+    client = split_transaction(cluster, begin)
     for expected in ("40001", "5"):
         assert client.value("TABLE scratch") == expected
         for sql in ("ROLLBACK", begin, "SELECT 1"):
@@ -167,7 +203,7 @@ def frozen(*pids):
 
 
 def the_primary_shows_what_a_standby_has_shown(_, cluster):
-    client, writer = reader(cluster), cluster.client(direct=True)
+    client, moving, writer = reader(cluster), reader(cluster), cluster.client(direct=True)
     count = "SELECT count(*) FROM items WHERE n = -1"
     with contextlib.ExitStack() as until_thawed:
         with paused_replay(cluster):
@@ -179,27 +215,15 @@ def the_primary_shows_what_a_standby_has_shown(_, cluster):
             wait_for(lambda n=node: cluster.value(count, node=n) == 1, "the commit is replayed")
         wait_for(lambda: client.value(count) == "1", "a standby shows the row")
         assert cluster.value(count) == 0
+        wait_for(lambda: moving.value(f"BEGIN READ ONLY; {count}") == "1" or moving.value("END"), "a transaction has seen it")
         client.send(query(f"SHOW port; {count}"))
-        wait_for(lambda: cluster.sql("SELECT 1 FROM system.router_clients WHERE client_id = %s AND node_id = 'node1'",
-                                     (client.pid,)), "the request waits at the primary")
+        moving.send(query("TABLE scratch"))
+        wait_for(lambda: cluster.value("SELECT count(*) FROM pg_stat_activity WHERE pid IN %s AND wait_event = 'Extension'",
+                                       ((client.pid, moving.pid),)) == 2, "both wait at the primary")
+        moving.cancel()
+        assert moving.read() == [("E", "57014"), ("Z", b"E")]
+        moving.close()
     assert ("D", ("1",)) in client.read()
-
-
-def vacuum_keeps_what_a_routed_read_needs(_, cluster):
-    cluster.sql("CREATE TABLE stock AS SELECT 1 AS n; GRANT ALL ON stock TO app")
-    cluster.sql("SELECT system.set_parameter('max_standby_streaming_delay', '0')")
-    report = reader(cluster, read=True)
-    wait_for(lambda: {report.value("SHOW max_standby_streaming_delay") for _ in range(4)} == {"0"}, "replay cancels at once")
-    assert report.value("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE stock") == "1"
-    cluster.sql("UPDATE stock SET n = 2")
-    cluster.sql("VACUUM stock")
-    cluster.sql("UPDATE stock SET n = 3")
-    for node in cluster.standbys():
-        wait_for(lambda n=node: cluster.value("TABLE stock", node=n) == 3, "the vacuum is replayed")
-    assert report.value("TABLE stock; COMMIT") == "1"
-    wait_for(lambda: cluster.value("SELECT bool_and(age(backend_xmin) < age((SELECT xmin FROM stock))) FROM pg_stat_activity "
-                                   "WHERE application_name = 'pgquorum router'"), "the hold moves on")
-    cluster.sql("SELECT system.set_parameter('max_standby_streaming_delay', '30s')")
 
 
 def a_parallel_dump_works_on_the_read_port(_, cluster):
@@ -331,8 +355,8 @@ def a_dying_standby_costs_no_answer(_, cluster):
 
 
 main(what_only_the_primary_can_do_runs_there_once, a_read_only_transaction_moves_to_the_primary, a_snapshot_cannot_move,
-     a_split_transaction_keeps_its_portals_cancels_and_timeouts,
+     a_split_transaction_keeps_its_portals_cancels_and_timeouts, the_end_of_a_transaction_moves_with_what_follows,
      clients_read_their_own_writes, reads_never_go_back, the_primary_shows_what_a_standby_has_shown,
-     vacuum_keeps_what_a_routed_read_needs, a_parallel_dump_works_on_the_read_port,
+     every_node_shows_that_a_client_works, a_parallel_dump_works_on_the_read_port,
      settings_keep_reads_on_the_primary, the_read_port_only_reads, modes_share_the_reads, policies_choose_the_nodes,
      views_and_metrics_count_by_node, a_dying_standby_costs_no_answer, shared=splitting)

@@ -32,6 +32,7 @@ def a_commit_that_the_standbys_have_gets_its_answer(_, cluster):
         request.send().expect("ok")
     notify, role = Request(cluster, HELD, "NOTIFY news"), Request(cluster, HELD, f"SET ROLE app; {INSERT}", user="replayed")
     drawing = Request(cluster, HELD, "INSERT INTO numbered SELECT {n} WHERE nextval('drawn') > 0")
+    drew = Request(cluster, "SELECT nextval('drawn')", HELD, INSERT)
     marked = Request(cluster, f"{INSERT}; NOTIFY news")
     partial = [Request(cluster, HELD, *steps, encode=encode) for encode, steps in (
         (query, [f"{INSERT}; COMMIT; SELECT 1"]), (query, [f"DO 'BEGIN {INSERT}; COMMIT; END'"]),
@@ -40,7 +41,7 @@ def a_commit_that_the_standbys_have_gets_its_answer(_, cluster):
     cluster.hold_answers()
     notify.send("SyncRep")
     marked.send("object")  # between its marker and its commit record, for the lock of NOTIFY
-    for request in (*held, drawing, role, *partial):
+    for request in (*held, drawing, drew, role, *partial):
         request.send("SyncRep")
     cluster.await_standbys_have_wal()
     with cluster.primary_killed():
@@ -49,7 +50,8 @@ def a_commit_that_the_standbys_have_gets_its_answer(_, cluster):
             assert request.answers == model.answers, (request.sql, request.answers, model.answers)
             assert request.client.value("SHOW synchronous_commit") == "remote_apply", request.sql
         drawing.expect("ok")
-        assert drawing.client.value("SELECT lastval()") == "42"
+        drew.expect("ok")
+        assert [request.client.value("SELECT lastval()") for request in (drew, drawing)] == ["42", "43"]
         notify.expect("ok", rows=0)
         marked.expect("40001")
         role.expect("ok")
@@ -59,7 +61,10 @@ def a_commit_that_the_standbys_have_gets_its_answer(_, cluster):
 
 
 def a_commit_that_the_standbys_lack_fails_or_is_replayed(_, cluster):
-    running = Request(cluster, f"{INSERT}; {SLEEP}").send("PgSleep")
+    cluster.sql("CREATE SEQUENCE kept; GRANT ALL ON kept TO app", user=cluster.account)
+    running = Request(cluster, "SELECT nextval('kept')", f"{INSERT}; {SLEEP}").send("PgSleep")
+    idle = Request(cluster, "BEGIN", "SELECT nextval('kept')", "COMMIT")
+    drawing = Request(cluster, "SELECT nextval('kept')", f"{INSERT} RETURNING lastval(), nextval('kept') > 0", user="replayed")
     lost = [Request(cluster, *steps, encode=encode) for encode in (query, extended)
             for steps in ([INSERT], ["BEGIN", INSERT, "COMMIT"], [f"{INSERT} RETURNING n"])]
     replayed = [Request(cluster, f"{INSERT} RETURNING n", encode=encode, user="replayed") for encode in (query, extended)]
@@ -67,11 +72,15 @@ def a_commit_that_the_standbys_lack_fails_or_is_replayed(_, cluster):
         ["BEGIN", INSERT, "COMMIT"], [f"{INSERT} RETURNING pg_advisory_xact_lock(n)"],
         [f"{INSERT}; LOCK numbered IN ROW SHARE MODE"], [f"{INSERT}; SELECT FROM numbered LIMIT 1 FOR UPDATE SKIP LOCKED"])]
     cluster.freeze_walsenders(cluster.await_primary())
-    for request in (*lost, *replayed, *excluded):
+    for request in (*lost, *replayed, *excluded, drawing):
         request.send("SyncRep")
     with cluster.primary_killed():
         for request in (running, *lost, *excluded):
             request.expect("40001")
+        idle.send().expect("40001")
+        assert [request.client.value("SELECT lastval()") for request in (running, idle)] == ["1", "2"]
+        drawing.expect("ok")
+        assert ("D", ("3", "t")) in drawing.answers, drawing.answers
         for request in replayed:
             request.expect("ok")
             assert [content for kind, content in request.answers if kind == "D"] == [(str(request.number),)], request.answers
