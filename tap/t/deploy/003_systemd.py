@@ -13,6 +13,8 @@ import sys
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import NOT_YET, bindir, children, run
+from pgquorum_tap.ports import free_ports
+from pgquorum_tap.routing import Routed
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[3] / "deploy"
 INSIDE = "PGQUORUM_TAP_SYSTEMD"
@@ -75,6 +77,10 @@ class Services(ByHand):
     def start(self, node):
         systemctl("enable", "--now", self.unit(node))
 
+    def down(self):
+        systemctl("stop", *map(self.unit, self.members()))  # a killed server would start again
+        super().down()
+
 
 @contextlib.contextmanager
 def three_services():
@@ -116,6 +122,26 @@ def a_killed_primary_comes_back_by_itself(_test, cluster):
     assert cluster.sql("TABLE kept") == [(1,)]
 
 
+def only_the_router_outlives_its_postmaster(_test, cluster):
+    node, port = cluster.standbys()[0], free_ports(1)
+    cluster.sql(f"ALTER SYSTEM SET pgquorum.router_port = {port}", node=node)
+    systemctl("restart", cluster.unit(node))
+    cluster.await_healthy()
+    cluster.sql("CREATE USER app")
+    routed = wait_for(lambda: cluster.connect(node, port=port, user="app"), "the router listens", errors=NOT_YET).cursor()
+    direct = cluster.connect(node)
+    os.kill(direct.info.backend_pid, signal.SIGSTOP)  # no server starts while it has the shared memory
+    postmaster = cluster.postmaster(node)
+    os.kill(postmaster, signal.SIGKILL)
+    wait_for(lambda: cluster.shows(node, "MainPID")[0] not in ("0", str(postmaster)), "the service is started again")
+    cluster.await_healthy()
+    routed.execute("SELECT pg_current_xact_id()")
+    systemctl("stop", cluster.unit(node))
+    wait_for(lambda: Routed.router_pid(cluster, node) is None, "a stop ends the router")
+    systemctl("start", cluster.unit(node))
+    cluster.await_healthy()
+
+
 def stop_start_restart_and_reload(_test, cluster):
     old = cluster.await_primary()
     systemctl("stop", cluster.unit(old))
@@ -136,4 +162,4 @@ def stop_start_restart_and_reload(_test, cluster):
 
 enter()
 main(a_switchover_does_not_disturb_the_service, a_killed_primary_comes_back_by_itself, stop_start_restart_and_reload,
-     shared=shared_services)
+     only_the_router_outlives_its_postmaster, shared=shared_services)
