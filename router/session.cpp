@@ -312,6 +312,9 @@ ClientActivity Session::activity() const {
   if (client_.state.queued() || (lease_ != nullptr && !lease_->exchange().settled())) {
     return ClientActivity::kActive;
   }
+  if (client_.state.status() == 'E') {
+    return ClientActivity::kFailed;
+  }
   return client_.state.in_transaction() ? ClientActivity::kInTransaction : ClientActivity::kIdle;
 }
 
@@ -388,7 +391,8 @@ std::vector<std::string> Session::Row() const {
           std::to_string(client_.port),
           client_.tls ? "t" : "f",
           client_.read_port ? "t" : "f",
-          client_.state.queued() ? "waiting" : NameOf(activity()),
+          client_.state.queued() ? "waiting"
+                                 : NameOf(std::min(activity(), ClientActivity::kInTransaction)),
           lease_ == nullptr ? "" : lease_->backend().node().name,
           lease_ == nullptr ? "" : std::to_string(lease_->backend().pid()),
           client_.reported == nullptr ? "" : client_.reported->pin};

@@ -5,6 +5,7 @@
 // *question* is answered on the control connection, because requests may be queued on its own.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -21,11 +22,11 @@ inline bool IsClientId(int32_t pid) {
   return pid >= (1 << kClientSerialBits);
 }
 
-enum class ClientActivity : uint8_t { kIdle, kActive, kInTransaction };
+enum class ClientActivity : uint8_t { kIdle, kActive, kInTransaction, kFailed };
 inline const char* NameOf(ClientActivity activity) {
-  return activity == ClientActivity::kIdle     ? "idle"
-         : activity == ClientActivity::kActive ? "active"
-                                               : "idle in transaction";
+  constexpr std::array kNames = {"idle", "active", "idle in transaction",
+                                 "idle in transaction (aborted)"};
+  return kNames[static_cast<std::size_t>(activity) % kNames.size()];
 }
 
 struct ClientEntry {

@@ -240,11 +240,15 @@ void BeforeFunction(Oid function) {
   }
   if (function >= FirstNormalObjectId) {
     NoteActivity(Activity::kAnything);
-  } else if (!MayRedirect() && guc::router_pin_functions[0] == '\0') {
+  } else if (!MayRedirect() && g_purpose != Purpose::kReadOnly &&
+             guc::router_pin_functions[0] == '\0') {
     return;
   }
   const FunctionTraits traits = TraitsOf(function);
   NoteUserFunction(traits);
+  if (g_purpose == Purpose::kReadOnly && traits.unfit_for_reader) {
+    TieTransaction();
+  }
   if (MayRedirect() &&
       (g_purpose == Purpose::kInstance ? traits.unfit_for_instance : traits.unfit_for_reader)) {
     Redirect();
@@ -379,7 +383,7 @@ void NoteDrawnValue(Oid sequence, int64 value) {
 
 void BeforeResult(char type) {
   if (type == 's' && IsMovingReader() && HasMovableBlock()) {
-    Redirect();  // a suspended portal could not follow
+    BeforeTie();  // a suspended portal could not follow
   }
   if (g_redirected) {
     RefuseIfDoomed();

@@ -36,7 +36,7 @@ void BeforeRefusalOfInstance();
 // With the body of an ErrorResponse, and before each ReadyForQuery.
 void BeforeError(std::string_view error);
 void EndRequest();
-// Before a read attempt sends a row or completes a statement. Raises if it has been redirected.
+// Before a reader sends a row or completes a statement. Raises if it has been redirected.
 void BeforeResult(char type);
 void BeforeSettingIsRead(const char* name);
 // `reason` is a literal.

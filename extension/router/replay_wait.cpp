@@ -26,6 +26,8 @@ namespace pgquorum::router::server {
 namespace {
 
 constexpr long kLongestReplayPauseUs = 10'000;
+constexpr int kPausesPerSecond = 100;
+constexpr int kPausesPerMinute = 60 * kPausesPerSecond;
 
 // The WAL that has arrived behind a record.
 class ReplayBacklog {
@@ -83,31 +85,32 @@ bool SessionNeedsReplay() {
          std::any_of(ProcGlobal->allProcs, ProcGlobal->allProcs + MaxBackends, awaits_table);
 }
 
+// The id of its client; 0 if there is none.
 template <typename Test>
-bool AnyRoutedRead(Test test) {
+uint32_t FindRoutedRead(Test test) {
   const std::span slots = shmem::RouterSlots();
   for (std::size_t i = 0; i < slots.size(); ++i) {
     const PGPROC& process = *GetPGProcByNumber(i);
     if (slots[i].holds_replay && shmem::IsTaken(slots[i]) && compat::IsInTransaction(process) &&
         test(process)) {
-      return true;
+      return slots[i].client;
     }
   }
-  return false;
+  return 0;
 }
 
-bool IsHeldByRoutedRead(const xl_standby_lock& lock) {
+uint32_t RoutedHolderOf(const xl_standby_lock& lock) {
   LOCKTAG tag;
   SET_LOCKTAG_RELATION(tag, lock.dbOid, lock.relOid);
   int count = 0;
   const VirtualTransactionId* holders = GetLockConflicts(&tag, AccessExclusiveLock, &count);
-  return count != 0 && AnyRoutedRead([&](const PGPROC& process) {
-           VirtualTransactionId reader;
-           GET_VXID_FROM_PGPROC(reader, process);
-           return std::any_of(holders, holders + count, [reader](VirtualTransactionId holder) {
-             return VirtualTransactionIdEquals(holder, reader);
-           });
-         });
+  return count == 0 ? 0 : FindRoutedRead([&](const PGPROC& process) {
+    VirtualTransactionId reader;
+    GET_VXID_FROM_PGPROC(reader, process);
+    return std::any_of(holders, holders + count, [reader](VirtualTransactionId holder) {
+      return VirtualTransactionIdEquals(holder, reader);
+    });
+  });
 }
 
 // Of its first block.
@@ -128,32 +131,39 @@ bool TakesCleanupLock(XLogReaderState* record) {
 }
 
 // Nothing says who holds a pin, so any routed read may.
-bool MayBePinnedByRoutedRead(XLogReaderState* record) {
+uint32_t RoutedHolderOfPin(XLogReaderState* record) {
   BufferTag tag =
       compat::TagOfBlock(*XLogRecGetBlock(record, XLogRecHasBlockRef(record, 0) ? 0 : 1));
   const uint32 hash = BufTableHashCode(&tag);
   LWLockAcquire(BufMappingPartitionLock(hash), LW_SHARED);
   const int buffer = BufTableLookup(&tag, hash);
   LWLockRelease(BufMappingPartitionLock(hash));
-  return buffer >= 0 &&
-         BUF_STATE_GET_REFCOUNT(
-             pg_atomic_read_u32(&GetBufferDescriptor(static_cast<uint32>(buffer))->state)) != 0 &&
-         AnyRoutedRead([](const PGPROC&) { return true; });
+  const bool pinned =
+      buffer >= 0 && BUF_STATE_GET_REFCOUNT(pg_atomic_read_u32(
+                         &GetBufferDescriptor(static_cast<uint32>(buffer))->state)) != 0;
+  return pinned ? FindRoutedRead([](const PGPROC&) { return true; }) : 0;
 }
 
 // Outside the lock's queue, where it would block other reads. The wait event is PostgreSQL's own,
 // so a failover ends this wait as it ends those.
-template <typename Conflicts>
-void HoldReplayWhile(const XLogReaderState* record, uint32 wait_event, Conflicts conflicts) {
+template <typename FindClient>
+void HoldReplayWhile(const XLogReaderState* record, uint32 wait_event, FindClient find_client) {
   ReplayBacklog backlog(record->ReadRecPtr);
   shmem::RouterMemory().login_needs_replay.store(false, std::memory_order_relaxed);
-  for (long pause_us = 50; conflicts() && PostmasterIsAlive();
+  uint32_t client = 0;
+  int pauses = 0;
+  for (long pause_us = 50; (client = find_client()) != 0 && PostmasterIsAlive();
        pause_us = std::min(2 * pause_us, kLongestReplayPauseUs)) {
     if (pause_us == kLongestReplayPauseUs) {
       if (SessionNeedsReplay() || !backlog.MayGrow()) {
         break;
       }
       shmem::RouterMemory().replay_waits = true;
+    }
+    if (++pauses % kPausesPerMinute == kPausesPerSecond) {
+      ereport(LOG,
+              (errmsg("pgquorum: replay waits for the transaction of routed client %u", client),
+               errhint("pg_terminate_backend(%u) ends it.", client)));
     }
     pgstat_report_wait_start(wait_event);
     pg_usleep(pause_us);  // lint: allow(sleep) the end of a read sets no latch
@@ -170,12 +180,16 @@ void AwaitRoutedReads(XLogReaderState* record) {
   }
   if (TakesCleanupLock(record)) {
     HoldReplayWhile(record, compat::kBufferPinWaitClass,
-                    [record] { return MayBePinnedByRoutedRead(record); });
+                    [record] { return RoutedHolderOfPin(record); });
   } else if (XLogRecGetRmid(record) == RM_STANDBY_ID &&
              (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == XLOG_STANDBY_LOCK) {
     const auto* wanted = reinterpret_cast<const xl_standby_locks*>(XLogRecGetData(record));
     HoldReplayWhile(record, PG_WAIT_LOCK | LOCKTAG_RELATION, [wanted] {
-      return std::any_of(wanted->locks, wanted->locks + wanted->nlocks, IsHeldByRoutedRead);
+      uint32_t client = 0;
+      for (int i = 0; i < wanted->nlocks && client == 0; ++i) {
+        client = RoutedHolderOf(wanted->locks[i]);
+      }
+      return client;
     });
   }
 }

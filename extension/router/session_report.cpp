@@ -45,6 +45,7 @@ WalPosition g_reported_seen;
 SessionSettings g_reported_settings;
 Activity g_activity = Activity::kAnything;
 const char* g_announced_pin = nullptr;
+bool g_keeps_sequences = false;  // until the transaction ends
 
 void ReportSeen() {
   const SeenCommits seen = VisibleCommits();
@@ -127,6 +128,14 @@ bool MayHaveDrawn() {
          !IsReader(g_purpose.value_or(Purpose::kReadOnly));
 }
 
+// Sequence values outlast their transaction, even if this server does not.
+void ReportStatementEnd() {
+  if (g_announced_pin == nullptr && !g_keeps_sequences && !ReportDrawnValues()) {
+    g_keeps_sequences = true;
+    ReportState("the values of many sequences");
+  }
+}
+
 void ReportIdleSession() {
   // The router applies it to its client; an idle pooled backend must stay.
   if (IdleSessionTimeout > 0) {
@@ -145,6 +154,7 @@ void ReportIdleSession() {
   ReportState(PinReason());
   g_activity = Activity::kReads;
   g_announced_pin = nullptr;
+  g_keeps_sequences = false;
 }
 
 void BeforeReady(char transaction_status) {
@@ -197,10 +207,10 @@ int PutWatchedMessage(char type, const char* body, size_t size) {
   } else if (type == 'A' && g_purpose == Purpose::kListen) {
     PassNotification({body, size});
     return 0;
-  } else if (g_purpose == Purpose::kReadAttempt && strchr("DdCs", type) != nullptr) {
+  } else if (g_purpose && IsReader(*g_purpose) && strchr("DdCs", type) != nullptr) {
     BeforeResult(type);
   } else if ((type == 'C' || type == 's') && MayHaveDrawn() && IsTransactionState()) {
-    ReportDrawnValues();  // they outlast the transaction, even if this server does not
+    ReportStatementEnd();
   }
   const int result = hooks::PassMessage(hooks::MessageFilter::kRouter, type, body, size);
   // The next client's request is on its way, and must not run with the last one's settings.

@@ -272,13 +272,20 @@ void ReportSequences() {
   });
 }
 
-void ReportDrawnValues() {
-  if (!g_too_many_sequences) {
-    FindLastSequence();
+bool ReportDrawnValues() {
+  constexpr std::size_t kMaxBytesPerTransaction = 2 << 20;
+  static TimestampTz transaction = 0;
+  static std::size_t bytes = 0;
+  if (transaction != GetCurrentTransactionStartTimestamp()) {
+    transaction = GetCurrentTransactionStartTimestamp();
+    bytes = 0;
   }
+  FindLastSequence();
   if (g_sequences_changed) {
     ReportSequences();
+    bytes += g_reported_sequences.size();
   }
+  return bytes < kMaxBytesPerTransaction && !g_too_many_sequences;
 }
 
 void WrapSequenceFunctions() {

@@ -11,8 +11,9 @@ namespace pgquorum::router::server {
 void RestoreSequences(const std::string& values);
 // If they have changed. Not in a failed transaction.
 void ReportSequences();
-// Cheaper, for each statement: it misses only the loss of cached values.
-void ReportDrawnValues();
+// Cheaper, for each statement: it misses only the loss of cached values. False: the transaction
+// should stop paying for it.
+bool ReportDrawnValues();
 
 // Of a standby instance, which draws past PostgreSQL's nextval().
 void EnterDrawnValue(Oid sequence, int64 value);

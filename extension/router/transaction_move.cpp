@@ -26,15 +26,15 @@ constexpr std::size_t kMaxResumptionBytes = 16 << 10;
 
 struct MoveRecord {
   std::string sql;
+  std::size_t first_savepoint = 0;  // in `sql`
   bool begun = false;
+  bool chains = false;
   bool has_read = false;
   bool tied = false;
 } g_move;
 
-// The read port allows more than can move, such as locks and cursors.
 bool IsMovable() {
-  return !g_move.tied && (!FirstSnapshotSet ||
-                          (g_purpose == Purpose::kReadAttempt && !IsolationUsesXactSnapshot()));
+  return !g_move.tied && (!FirstSnapshotSet || !IsolationUsesXactSnapshot());
 }
 
 // Some changes of the transaction's mode fail after its first query.
@@ -77,12 +77,16 @@ bool Record(const Node* statement) {
   if (IsA(statement, TransactionStmt)) {
     const auto* control = reinterpret_cast<const TransactionStmt*>(statement);
     if (control->kind == TRANS_STMT_COMMIT || control->kind == TRANS_STMT_ROLLBACK) {
+      g_move.chains = control->chain;
       return !control->chain || IsAbortedTransactionBlockState();
+    }
+    if (control->kind == TRANS_STMT_SAVEPOINT && !IsSubTransaction()) {
+      g_move.first_savepoint = g_move.sql.size();
     }
     g_move.begun =
         g_move.begun || control->kind == TRANS_STMT_BEGIN || control->kind == TRANS_STMT_START;
   } else if (!IsA(statement, VariableSetStmt)) {
-    return g_purpose == Purpose::kReadAttempt;
+    return g_purpose == Purpose::kReadAttempt;  // the read port allows more, such as LOCK
   }
   const std::string_view text = RepeatableTextOf(statement);
   if (text.empty() || g_move.sql.size() + text.size() > kMaxResumptionBytes ||
@@ -101,7 +105,7 @@ bool RecordForMove(const Node* statement) {
   if (IsMovable()) {
     return Record(statement);
   }
-  g_move.tied = g_move.tied || !Record(statement);
+  g_move.tied = !Record(statement) || g_move.tied;
   return true;
 }
 
@@ -118,8 +122,11 @@ void TieTransaction() {
   g_move.tied = true;
 }
 
+// Nothing has recorded how a chained transaction began.
 void EndRecordForMove() {
+  const bool chained = g_move.chains && g_move.tied;
   g_move = {};
+  g_move.tied = chained;
 }
 
 void ReportResumption() {
@@ -127,11 +134,15 @@ void ReportResumption() {
     Resumption resumption{"", GetCurrentTransactionStartTimestamp()};
     if (IsAbortedTransactionBlockState() && !IsSubTransaction()) {
       resumption.sql = "BEGIN;";  // the failure has undone all else
-    } else if (g_move.begun && !g_move.tied &&
-               (IsMovable() || (g_purpose == Purpose::kReadAttempt && !IsSubTransaction()))) {
+    } else if (g_move.begun && !g_move.tied) {
       RecordFirstRead();
       resumption.sql = g_move.sql;
       resumption.only_to_end = !IsMovable();
+    }
+    // If the request fails before the end, no ROLLBACK TO may go on with another snapshot.
+    if (resumption.only_to_end && IsSubTransaction()) {
+      resumption.sql.insert(g_move.first_savepoint, "SAVEPOINT pgquorum_move;")
+          .append("RELEASE pgquorum_move;");
     }
     SendToRouter(ControlBody(Topic::kResume, resumption));
   });

@@ -130,11 +130,18 @@ def the_end_of_a_transaction_moves_with_what_follows(_, cluster):
             ("BEGIN READ ONLY", timeout, query(f"ROLLBACK; {write}")), ("BEGIN READ ONLY", timeout, query("ROLLBACK AND CHAIN")),
             ("BEGIN READ ONLY; SET work_mem = '7MB'; SAVEPOINT a", timeout, query("ROLLBACK TO a; TABLE scratch")),
             (snapshot, timeout, extended("COMMIT", write)), (snapshot, "SET work_mem = '7MB'", extended("COMMIT", write)),
+            (snapshot, "SAVEPOINT a; SET work_mem = '7MB'", query(f"COMMIT; {write}")),
+            (snapshot, "COMMIT AND CHAIN", query("ROLLBACK AND CHAIN; COMMIT")),
             (snapshot, "SET work_mem = '7MB'", query(f"ROLLBACK; {write}"))):
         direct = cluster.client(user="app", direct=True)
         direct.value(f"{begin}; SELECT 1")
         expected, routed = answers(direct, *steps), answers(split_transaction(cluster, begin), *steps)
         assert routed == expected, (begin, steps, routed, expected)
+
+
+def a_snapshot_that_was_left_behind_is_not_replaced(_, cluster):
+    client = split_transaction(cluster, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SAVEPOINT a")
+    assert [client.value(sql) for sql in ("COMMIT; mistyped", "ROLLBACK TO a", "END")] == ["42601", "3B001", None]
 
 
 def every_node_shows_that_a_client_works(_, cluster):
@@ -144,9 +151,11 @@ def every_node_shows_that_a_client_works(_, cluster):
                      == [(state,)], f"{node} shows it {state}")
     client = split_transaction(cluster, "BEGIN READ ONLY")
     await_state("idle in transaction")
-    client.send(query("COMMIT; SELECT pg_sleep(50)"))
+    client.send(query("SELECT pg_sleep(50)"))
     await_state("active")
     client.cancel()
+    await_state("idle in transaction (aborted)")
+    client.send(query("END"))
     await_state("idle")
 
 
@@ -357,6 +366,7 @@ def a_dying_standby_costs_no_answer(_, cluster):
 main(what_only_the_primary_can_do_runs_there_once, a_read_only_transaction_moves_to_the_primary, a_snapshot_cannot_move,
      a_split_transaction_keeps_its_portals_cancels_and_timeouts, the_end_of_a_transaction_moves_with_what_follows,
      clients_read_their_own_writes, reads_never_go_back, the_primary_shows_what_a_standby_has_shown,
-     every_node_shows_that_a_client_works, a_parallel_dump_works_on_the_read_port,
+     a_snapshot_that_was_left_behind_is_not_replaced, every_node_shows_that_a_client_works,
+     a_parallel_dump_works_on_the_read_port,
      settings_keep_reads_on_the_primary, the_read_port_only_reads, modes_share_the_reads, policies_choose_the_nodes,
      views_and_metrics_count_by_node, a_dying_standby_costs_no_answer, shared=splitting)

@@ -63,6 +63,7 @@ def replay_waits_for_a_lock(_, cluster):
     report, table = in_the_way_of_truncation(cluster)
     await_held_replay(cluster)
     wait_for(lambda: cluster.node_of_port(careless.value(WHERE)) == "node1", "new reads go elsewhere")
+    wait_for(lambda: f"transaction of routed client {report.pid}" in cluster.log_since("node2"), "the log names the read")
     assert cluster.value(f"TABLE {table}", node="node2") == 1
     assert report.value(f"TABLE {table}; COMMIT") == "1"
 
@@ -78,9 +79,14 @@ def replay_waits_for_a_pin(_, cluster):
 
 
 def a_transaction_without_a_snapshot_makes_way(_, cluster):
-    report, table = in_the_way_of_truncation(cluster, "BEGIN READ ONLY")
-    cluster.await_caught_up()
-    assert report.value(f"TABLE {table}; COMMIT") == "1"
+    for read in (False, True):
+        report, table = in_the_way_of_truncation(cluster, "BEGIN READ ONLY", read=read)
+        cluster.sql(f"UPDATE {table} SET n = 2")
+        cluster.await_caught_up()
+        assert report.value(f"TABLE {table}; COMMIT") == "2"
+    report, _ = in_the_way_of_truncation(cluster, "BEGIN; SELECT set_config('app.tenant', '7', true)", read=True)
+    wait_for(lambda: f"routed client {report.pid}" in cluster.log_since("node2"), "one with state stays")
+    assert report.value("SHOW app.tenant; COMMIT") == "7"
 
 
 def a_direct_session_is_cancelled(_, cluster):

@@ -165,8 +165,11 @@ def a_lock_taken_in_a_lost_transaction_ends_its_client(_, cluster):
     job, plain = app(cluster, "node3"), app(cluster, "node3")
     job.value("BEGIN; SELECT pg_advisory_lock(42)")
     plain.value("BEGIN; SELECT pg_advisory_xact_lock(43)")
+    loader = app(cluster, "node2")
+    loader.value(";".join(f"CREATE SEQUENCE s{i}; SELECT nextval('s{i}')" for i in range(100)))
+    loader.value("BEGIN;" + "SELECT nextval('s0');" * 1000)  # more than is reported statement by statement
     cluster.kill("node1")
-    assert job.read() == ENDED
+    assert job.read() == loader.read() == ENDED
     assert plain.value("SELECT 1") == "40001" and plain.value("ROLLBACK; SELECT pg_backend_pid()") == str(plain.pid)
 
 
