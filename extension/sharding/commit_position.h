@@ -1,5 +1,5 @@
 // Where a group's WAL has the last commit. A group that lacks it has gone back in time, which its
-// watermark shows only after the resolver's next round (docs/design/0058-copies.md).
+// watermark shows only after the resolver's next round (docs/design/0053).
 #pragma once
 
 #include "extension/sharding/session/link.h"

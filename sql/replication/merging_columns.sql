@@ -1,4 +1,4 @@
--- Multi-master: ordinary columns that merge as counters, and schema changes of them and of CRDT columns (docs/design/0014).
+-- Multi-master: ordinary columns that merge as counters, and schema changes of them and of CRDT columns (docs/design/0019).
 
 -- The constraints of a table that use crdt.is_counter(), and the column that each declares; NULL: it has another form.
 -- bgworkers/replication/metadata/counter_columns.cpp finds the same columns.

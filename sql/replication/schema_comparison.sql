@@ -1,4 +1,4 @@
--- Multi-master: whether the sites have the same schema (docs/design/0018). They compare a hash, and the objects if that differs.
+-- Multi-master: whether the sites have the same schema (docs/design/0033). They compare a hash, and the objects if that differs.
 -- The result counts only if no site was in a schema change from before the first look until after the last.
 
 -- Changes with every row of the catalogs that schema_objects() reads, and is much cheaper.

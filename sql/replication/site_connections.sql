@@ -1,5 +1,5 @@
 -- Multi-master: the connection strings by which this site reaches the others. They also say who the others are: a site is the
--- server at its address, and any other one with its catalog is a copy (docs/design/0058-copies.md).
+-- server at its address, and any other one with its catalog is a copy (docs/design/0029).
 
 CREATE FUNCTION pgquorum_internal.uri_as_keywords(uri text) RETURNS text
 LANGUAGE c IMMUTABLE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_uri_as_keywords';

@@ -1,4 +1,4 @@
--- Multi-master: a database that is replicated as a whole replicates its new schemas too (docs/design/0018).
+-- Multi-master: a database that is replicated as a whole replicates its new schemas too (docs/design/0033).
 
 -- Has a row after system.add_replicated_database(), whatever local schemas there are.
 CREATE TABLE pgquorum_internal.replicates_new_schemas (only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one));

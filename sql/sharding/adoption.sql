@@ -1,4 +1,4 @@
--- Distributed tables: a coordinator takes shard groups over (docs/design/0058-copies.md).
+-- Distributed tables: a coordinator takes shard groups over (docs/design/0053).
 
 -- The other cluster of a pair. `switchover_epoch` is the epoch in which it gave this one its role without loss, if it did.
 CREATE FUNCTION pgquorum_internal.pair_partner(OUT cluster_id text, OUT hosts text, OUT ports text, OUT switchover_epoch bigint)

@@ -4,7 +4,7 @@
 CREATE TABLE pgquorum_internal.shard_binding (key text PRIMARY KEY, coordinator text NOT NULL, epoch bigint NOT NULL) USING heap;
 -- Any other chunk here is the unfinished copy of a move.
 CREATE TABLE pgquorum_internal.shard_owned (chunk integer PRIMARY KEY) USING heap;
--- The database that was bound, so that a copy of it can tell (docs/design/0058-copies.md). At most one row.
+-- The database that was bound, so that a copy of it can tell (docs/design/0053). At most one row.
 CREATE TABLE pgquorum_internal.shard_identity (
   only_one boolean PRIMARY KEY DEFAULT true CHECK (only_one),
   cluster_id text NOT NULL,

@@ -91,7 +91,7 @@ void CheckPeer() {
 
 // Whoever is that site's primary now has what this site has of it, or nothing more is taken. After
 // a failover its rows are taken anew: it has no place for this site, and what it decodes begins
-// later (docs/design/0024).
+// later (docs/design/0029).
 void FollowPrimary() {
   char* primaries = g->link.AskForText("SELECT pgquorum_internal.site_primaries()::text");
   MemoryContext memory = CurrentMemoryContext;
