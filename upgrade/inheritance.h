@@ -1,5 +1,5 @@
 // What the cluster that a major upgrade or a restore founds takes over from its predecessor: the
-// configuration, and nothing about WAL (docs/design/0055-major-upgrades.md).
+// configuration, and nothing about WAL (docs/design/0054).
 #pragma once
 
 #include <optional>

@@ -1,4 +1,4 @@
-// Which file may be archived now (docs/design/0030-wal-archiving.md).
+// Which file may be archived now (docs/design/0049-backup.md).
 //
 // PostgreSQL's archiver offers one file at a time and keeps offering it until it is released.
 // Meanwhile it carries out tasks, one at a time, which may concern other files.

@@ -1,5 +1,5 @@
 // The promotion, and what keeps it and the standbys' way to the new timeline short
-// (docs/design/0021-connected-before-the-promotion.md).
+// (docs/design/0021-failover.md).
 #include "pgcommon/pg.h"
 
 #include <algorithm>

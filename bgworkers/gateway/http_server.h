@@ -1,5 +1,5 @@
 // HTTP on sockets that the caller has accepted, without a thread. libmicrohttpd parses and writes;
-// this class adds the limits of monitoring/http/counters.h (docs/design/0043-http-gateway.md).
+// this class adds the limits of monitoring/http/counters.h (docs/design/0042-alerts.md).
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // pgquorum cluster upgrade: takes this machine's node to another major version of PostgreSQL
-// (docs/design/0055-major-upgrades.md).
+// (docs/design/0054).
 #include "cli/setup/cluster_join.h"
 #include "cli/grammar/commands.h"
 #include "cli/setup/join_source.h"

@@ -1,5 +1,5 @@
 // Commands of an operator that outlive the call: each is a record, which the node that it concerns
-// carries out and updates by compare-and-set (docs/design/0039-orders.md).
+// carries out and updates by compare-and-set (docs/design/0001).
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The regions of a stretched cluster, and what they mean for the quorums
-// (docs/design/0050-regions.md).
+// (docs/design/0051-cluster-pair.md).
 #pragma once
 
 #include <cstddef>

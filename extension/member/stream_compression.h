@@ -1,4 +1,4 @@
-// pgquorum.wal_stream_compression (docs/design/0056-stream-compression.md).
+// pgquorum.wal_stream_compression (docs/design/0051-cluster-pair.md).
 #pragma once
 
 #include "pgcommon/port.h"

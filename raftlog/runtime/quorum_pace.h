@@ -4,7 +4,7 @@
 // again. Where the followers confirm about when the leader's own disk does, waiting for them halves
 // the batches and costs less than one of them. Where they are far away, batches must overlap. One
 // batch at a time is timed to tell which it is
-// (docs/design/0027-batches-wait-for-a-near-quorum.md).
+// (docs/design/0010-raft.md).
 #pragma once
 
 #include <algorithm>
