@@ -43,7 +43,7 @@ These rows are `partly`:
 | FEAT-12, SYS-40 | block change tracking for a repository | pgBackRest reads changed files | backup files, PostgreSQL 17 |
 | OBI-02 | `METRICS_DB_PASSWORD` | the stack takes passwords from files | the secret `metrics_password` |
 | SYS-63 | a test with TimescaleDB | Debian has no package of it | |
-| ENUM-25 | an exact stop in every case | a known fault | check the restored data |
+| TGT-22 | a failover that no client notices | an open transaction dies with its instance | retry it |
 | BEN-08 | a success rate of 99.9 % | ten takeovers cannot show it | |
 
 A title gives the required spelling of a statement, setting, view, command, metric or endpoint:
