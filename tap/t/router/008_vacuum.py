@@ -36,16 +36,24 @@ def on_standby(cluster, sql, **options):
     return client
 
 
+def replay_waits(cluster):
+    return cluster.value("SELECT wait_event_type IN ('Lock', 'BufferPin') FROM pg_stat_activity WHERE backend_type = 'startup'",
+                         node="node2")
+
+
 def await_held_replay(cluster):
-    wait_for(lambda: cluster.value("SELECT wait_event_type IN ('Lock', 'BufferPin') FROM pg_stat_activity "
-                                   "WHERE backend_type = 'startup'", node="node2"), "replay waits", timeout=30)
+    wait_for(lambda: replay_waits(cluster), "replay waits")
+
+
+def vacuum_until(cluster, table, condition):
+    """One vacuum may skip a page that is being written."""
+    wait_for(lambda: cluster.sql(f"VACUUM (INDEX_CLEANUP ON) {table}") or condition(), "vacuum has its effect")
 
 
 def in_the_way_of_truncation(cluster, begin=SNAPSHOT, **options):
     table = table_without(cluster, "n > 1")
     report = on_standby(cluster, f"{begin}; TABLE {table}", **options)
-    cluster.sql(f"VACUUM {table}")
-    assert cluster.value("SELECT pg_relation_size(%s)", (table,)) == 8192
+    vacuum_until(cluster, table, lambda: cluster.value("SELECT pg_relation_size(%s)", (table,)) == 8192)
     return report, table
 
 
@@ -73,8 +81,7 @@ def replay_waits_for_a_pin(_, cluster):
         table = table_without(cluster, f"n = {deleted}")
         report = on_standby(cluster, f"BEGIN; SET enable_sort = off; DECLARE c CURSOR FOR TABLE {table} {order}; FETCH c",
                             read=True)
-        cluster.sql(f"VACUUM (INDEX_CLEANUP ON) {table}")
-        await_held_replay(cluster)
+        vacuum_until(cluster, table, lambda: replay_waits(cluster))
         assert report.value("FETCH ALL c; COMMIT") == "2000"
 
 
