@@ -106,6 +106,8 @@ Status ReplayArchive(const PgBackRest& repository, const backup::RecoveryPlan& p
   }
   AuxiliaryServer::Settings settings = plan.Settings();
   settings.insert({{"restore_command", kRestoreCommand},
+                   // pgBackRest has just flushed each file.
+                   {"recovery_init_sync_method", "syncfs"},
                    {"recovery_target_action", place.standby ? "shutdown" : "promote"}});
   status = Replay(place, server, settings,
                   {{"WAL_LIST", list},
