@@ -15,11 +15,13 @@ extern "C" {
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/readiness.h"
+#include "cluster/policy/health_policy.h"
 #include "cluster/policy/probe_policy.h"
 #include "base/storage/files.h"
 #include "cluster/identity/repair_failure.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/postmaster.h"
+#include "pgcommon/router_memory.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::consensus {
@@ -255,6 +257,11 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
   facts_.receiver_streaming = pg.receiver.streaming && pg.receiver.connected;
   facts_.readiness.receiver_connecting = pg.receiver.running && !pg.receiver.connected;
   facts_.readiness.replay_paused = pg.replay.paused;
+  if (const uint32_t client = shmem::RouterMemory().replay_held_by; client != 0) {
+    facts_.detail = consensus::kReplayHeld + std::to_string(client);
+  } else if (facts_.detail.starts_with(consensus::kReplayHeld)) {
+    facts_.detail.clear();
+  }
   if (pg.receiver.flushed_moved) {
     facts_.receive_timeline = pg.receiver.timeline;
     facts_.receive_lsn = pg.receiver.flushed;

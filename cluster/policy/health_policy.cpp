@@ -132,6 +132,7 @@ HealthVerdict JudgeStandby(const HealthInputs& in, const NodeReport& report) {
     v.parts.replication = stats::JudgeLag(v.staleness_ms - v.apply_delay_ms);
     if (v.lag_ms - v.apply_delay_ms > kHealthyLagMs) {
       v.reason = "replay is more than two seconds behind";
+      v.reason += report.detail.starts_with(kReplayHeld) ? ": " + report.detail : "";
     } else if (v.lag_bytes > kHealthyLagBytes) {
       v.reason = "it lacks more than 16 MB of the primary's WAL";
     } else {

@@ -12,6 +12,9 @@
 
 namespace pgquorum::consensus {
 
+// Begins NodeReport::detail, followed by the client's id.
+inline constexpr char kReplayHeld[] = "it waits for the transaction of routed client ";
+
 enum class Health : uint8_t { kUnknown, kHealthy, kDegraded, kFailed, kFenced, kDrained };
 const char* NameOf(Health health);
 

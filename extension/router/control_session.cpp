@@ -188,7 +188,7 @@ class ControlSession {
       status.position = CurrentPosition();
       if (status.standby) {
         status.horizon = HorizonOfReaders();
-        status.replay_waits = shmem::RouterMemory().replay_waits.load();
+        status.replay_waits = shmem::RouterMemory().replay_held_by != 0;
       }
       SendToRouter(ControlBody(Topic::kNodeStatus, status));
     }

@@ -26,6 +26,7 @@ extern "C" {
 #include "extension/router/notifications.h"
 #include "extension/router/proxy_login.h"
 #include "extension/router/read_order.h"
+#include "extension/router/replay_wait.h"
 #include "extension/router/routing_rules.h"
 #include "extension/router/session_channels.h"
 #include "extension/router/session_pins.h"
@@ -206,6 +207,9 @@ void BeforeQuery(const QueryDesc* query, bool writes) {
   if (writes) {
     RefuseWriteOfReader();
     NoteWrite();
+  }
+  if (IsMovingReader()) {
+    RefuseStaleRead();
   }
   if (IsMovingReader() && !QueryAllowsMove()) {
     BeforeTie();

@@ -10,7 +10,9 @@ extern "C" {
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
 #include "storage/pmsignal.h"
-#include "storage/standbydefs.h"
+#include "storage/standby.h"
+#include "tcop/pquery.h"
+#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
@@ -28,6 +30,8 @@ namespace {
 constexpr long kLongestReplayPauseUs = 10'000;
 constexpr int kPausesPerSecond = 100;
 constexpr int kPausesPerMinute = 60 * kPausesPerSecond;
+// A router needs this long to take away the transactions that can move.
+constexpr int kLeastReplayDelayMs = 2000;
 
 // The WAL that has arrived behind a record.
 class ReplayBacklog {
@@ -144,6 +148,24 @@ uint32_t RoutedHolderOfPin(XLogReaderState* record) {
   return pinned ? FindRoutedRead([](const PGPROC&) { return true; }) : 0;
 }
 
+void PublishHolder(uint32_t client) {
+  TimestampTz received_at = 0;
+  bool streamed = false;
+  GetXLogReceiptTime(&received_at, &streamed);
+  shmem::RouterMemory().replay_held_since = received_at;
+  shmem::RouterMemory().replay_held_by = client;
+}
+
+// When the client asked for the snapshot of the present query; 0 if that was judged already.
+TimestampTz SnapshotRequestTime() {
+  if (IsolationUsesXactSnapshot()) {
+    return shmem::OwnRouterSlot().pinned ? GetCurrentTransactionStartTimestamp() : 0;
+  }
+  const bool of_function =
+      ActivePortal == nullptr || (ActivePortal->visible && ActivePortal->name[0] == '<');
+  return of_function ? 0 : ActivePortal->creation_time;
+}
+
 // Outside the lock's queue, where it would block other reads. The wait event is PostgreSQL's own,
 // so a failover ends this wait as it ends those.
 template <typename FindClient>
@@ -158,7 +180,7 @@ void HoldReplayWhile(const XLogReaderState* record, uint32 wait_event, FindClien
       if (SessionNeedsReplay() || !backlog.MayGrow()) {
         break;
       }
-      shmem::RouterMemory().replay_waits = true;
+      PublishHolder(client);
     }
     if (++pauses % kPausesPerMinute == kPausesPerSecond) {
       ereport(LOG,
@@ -169,7 +191,7 @@ void HoldReplayWhile(const XLogReaderState* record, uint32 wait_event, FindClien
     pg_usleep(pause_us);  // lint: allow(sleep) the end of a read sets no latch
   }
   pgstat_report_wait_end();
-  shmem::RouterMemory().replay_waits.store(false, std::memory_order_relaxed);
+  shmem::RouterMemory().replay_held_by.store(0, std::memory_order_relaxed);
 }
 
 }  // namespace
@@ -191,6 +213,18 @@ void AwaitRoutedReads(XLogReaderState* record) {
       }
       return client;
     });
+  }
+}
+
+void RefuseStaleRead() {
+  const uint32_t holder = shmem::RouterMemory().replay_held_by;
+  if (holder != 0 && max_standby_streaming_delay >= 0 &&
+      TimestampDifferenceExceeds(shmem::RouterMemory().replay_held_since, SnapshotRequestTime(),
+                                 std::max(max_standby_streaming_delay, kLeastReplayDelayMs))) {
+    ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                    errmsg("this standby's data is older than max_standby_streaming_delay"),
+                    errdetail("Replay waits for the transaction of routed client %u.", holder),
+                    errhint("Retry the transaction; if the session is pinned, reconnect first.")));
   }
 }
 

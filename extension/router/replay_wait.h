@@ -9,5 +9,8 @@ namespace pgquorum::router::server {
 
 // In the startup process, before it replays the record.
 void AwaitRoutedReads(XLogReaderState* record);
+// Before a reader's query. The wait protects reads that have begun; a new one must not get older
+// data than PostgreSQL would give it.
+void RefuseStaleRead();
 
 }  // namespace pgquorum::router::server

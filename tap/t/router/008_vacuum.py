@@ -96,6 +96,19 @@ def a_transaction_without_a_snapshot_makes_way(_, cluster):
     assert report.value("SHOW app.tenant; COMMIT") == "7"
 
 
+def await_reason(cluster, client):
+    wait_for(lambda: cluster.sql("SELECT 1 FROM system.cluster_health WHERE reason LIKE %s", (f"%routed client {client.pid}",)),
+             "the health names the client")
+
+
+def a_transaction_that_stays_starts_no_stale_read(_, cluster):
+    report, table = in_the_way_of_truncation(cluster, "BEGIN; DECLARE c CURSOR FOR SELECT 7", read=True)
+    cluster.sql(f"UPDATE {table} SET n = 2")
+    await_reason(cluster, report)
+    wait_for(lambda: report.value(f"SAVEPOINT a; TABLE {table}") == "40001", "it stops showing the old row")
+    assert report.value("ROLLBACK TO a; FETCH c; COMMIT") == "7"
+
+
 def a_direct_session_is_cancelled(_, cluster):
     report, _ = in_the_way_of_truncation(cluster, direct=True)
     assert report.read()[0] == ("E", "40001")
@@ -136,5 +149,6 @@ def the_wait_ends_when_the_cluster_needs_replay(_, cluster):
 
 
 main(vacuum_keeps_what_a_routed_read_needs, replay_waits_for_a_lock, replay_waits_for_a_pin,
+     a_transaction_that_stays_starts_no_stale_read,
      a_transaction_without_a_snapshot_makes_way, a_direct_session_is_cancelled, the_wait_blocks_no_other_table,
      the_wait_ends_when_the_cluster_needs_replay, shared=impatient_replay)
