@@ -18,6 +18,7 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
   } else if (!stays || state.in_transaction() || backend.purpose() != Purpose::kReadWrite) {
     const bool same =
         backend.state()->settings == reported->settings || PGQUORUM_ROUTER_BUG(kSettingsKept);
+    const bool names_resume = !resumption.custom_names.empty() || !reported->extras;
     const ClientSwitch next{pid,
                             lease,
                             address,
@@ -25,7 +26,7 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
                             tls,
                             application_name,
                             same ? std::nullopt : std::optional(reported->settings),
-                            reported->extras ? reported->extras->custom_names : "",
+                            names_resume ? resumption.custom_names : reported->extras->custom_names,
                             reader ? "" : sequences,
                             channels,
                             site_commit,

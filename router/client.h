@@ -48,7 +48,8 @@ struct Client : SessionStart {
   Placement placement;
   MessageBuffer input;
   int64_t started_ms;
-  int64_t active_ms;  // when it began to wait, or became idle
+  int64_t active_ms;     // when it began to wait, or became idle
+  int64_t ready_ms = 0;  // of its last ReadyForQuery
   uint64_t last_lease = 0;
   int64_t escapes_until_ms = 0;  // until then, it is expected to escape again
   // It has lost state, and gets this error as soon as no request of its is in doubt.

@@ -170,8 +170,8 @@ void Lease::Check() {
   // Its next statement would read old data here, and its locks may be what replay waits for.
   const ControlLink* link = context_.view.Find(backend_->node().id);
   if (IsReader(backend_->purpose()) && client_.resumption.possible() && exchange_.settled() &&
-      !attempt_ && !holds_state() && link != nullptr && link->status() &&
-      context_.view.Lags(*link)) {
+      !client_.resumption.has_portal && !attempt_ && !holds_state() && link != nullptr &&
+      link->status() && context_.view.Lags(*link)) {
     owner_.EndLease();
     owner_.Advance();
   }

@@ -245,6 +245,7 @@ void Session::SendReady(const ReportedParameters& parameters) {
   if (rests || FindParameter(changed, "application_name")) {
     Announce();
   }
+  client_.ready_ms = context_.platform.NowMs();
   const char ready[] = {'Z', 0, 0, 0, 5, client_.state.status()};
   client_.socket->Send({ready, sizeof ready});
 }
@@ -341,6 +342,10 @@ void Session::Check() {
   if (idle() && client_.reported->idle_timeout_ms > 0 &&
       context_.platform.NowMs() - client_.active_ms > client_.reported->idle_timeout_ms) {
     Terminate(Status::Error("57P05", "terminating connection due to idle-session timeout"));
+  } else if (client_.state.phase() == Phase::kIdle && client_.input.unread().empty() &&
+             client_.resumption.idle_timeout_ms > 0 &&
+             context_.platform.NowMs() - client_.ready_ms > client_.resumption.idle_timeout_ms) {
+    Terminate(Status::Error("25P03", "terminating connection due to idle-in-transaction timeout"));
   }
 }
 

@@ -81,7 +81,13 @@ struct Resumption {
   std::string sql = {};      // empty: it cannot
   int64_t started_at = 0;    // now(), as PostgreSQL counts; 0: the client has not seen it
   bool only_to_end = false;  // it has a snapshot, which stays behind
-  static auto Fields(auto& v) { return std::tie(v.sql, v.started_at, v.only_to_end); }
+  bool has_portal = false;   // the unnamed one is bound, and would stay behind too
+  int64_t idle_timeout_ms = 0;
+  std::string custom_names = {};  // of a failed transaction, whose `sql` does not create them
+  static auto Fields(auto& v) {
+    return std::tie(v.sql, v.started_at, v.only_to_end, v.has_portal, v.idle_timeout_ms,
+                    v.custom_names);
+  }
 
   bool possible() const { return !sql.empty() && !only_to_end; }
 };

@@ -5,6 +5,7 @@
 extern "C" {
 #include "access/parallel.h"
 #include "access/xact.h"
+#include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
@@ -17,6 +18,7 @@ extern "C" {
 #include "extension/router/pooled_session.h"
 #include "extension/router/proxy_login.h"
 #include "extension/router/router_channel.h"
+#include "extension/router/session_settings.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::router::server {
@@ -134,6 +136,9 @@ void ReportResumption() {
     Resumption resumption{"", GetCurrentTransactionStartTimestamp()};
     if (IsAbortedTransactionBlockState() && !IsSubTransaction()) {
       resumption.sql = "BEGIN;";  // the failure has undone all else
+      SessionSettings settings;
+      CollectSettings(settings);
+      resumption.custom_names = settings.custom_names;
     } else if (g_move.begun && !g_move.tied) {
       RecordFirstRead();
       resumption.sql = g_move.sql;
@@ -144,6 +149,10 @@ void ReportResumption() {
       resumption.sql.insert(g_move.first_savepoint, "SAVEPOINT pgquorum_move;")
           .append("RELEASE pgquorum_move;");
     }
+    const PortalData* unnamed = GetPortalByName("");
+    resumption.has_portal =
+        unnamed != nullptr && unnamed->status == PORTAL_READY && !unnamed->atEnd;
+    resumption.idle_timeout_ms = IdleInTransactionSessionTimeout;
     SendToRouter(ControlBody(Topic::kResume, resumption));
   });
 }

@@ -129,6 +129,7 @@ def the_end_of_a_transaction_moves_with_what_follows(_, cluster):
     for begin, *steps in (
             ("BEGIN READ ONLY", timeout, query(f"ROLLBACK; {write}")), ("BEGIN READ ONLY", timeout, query("ROLLBACK AND CHAIN")),
             ("BEGIN READ ONLY; SET work_mem = '7MB'; SAVEPOINT a", timeout, query("ROLLBACK TO a; TABLE scratch")),
+            ("BEGIN READ ONLY; SET a.b = 1", timeout, query(f"ROLLBACK; {write}; SELECT current_setting('a.b', true)")),
             (snapshot, timeout, extended("COMMIT", write)), (snapshot, "SET work_mem = '7MB'", extended("COMMIT", write)),
             (snapshot, "SAVEPOINT a; SET work_mem = '7MB'", query(f"COMMIT; {write}")),
             (snapshot, "COMMIT AND CHAIN", query("ROLLBACK AND CHAIN; COMMIT")),

@@ -3,6 +3,7 @@
 import itertools
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.protocol import SYNC, bind, execute, parse
 from pgquorum_tap.routing import Routed
 
 SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
@@ -109,6 +110,18 @@ def a_transaction_that_stays_starts_no_stale_read(_, cluster):
     assert report.value("ROLLBACK TO a; FETCH c; COMMIT") == "7"
 
 
+def making_way_loses_nothing(_, cluster):
+    table = table_without(cluster, "n > 1")
+    bound = on_standby(cluster, "BEGIN", read=True)
+    bound.ask(parse("", "SELECT 7"), bind(""), SYNC)
+    report = on_standby(cluster, f"BEGIN; TABLE {table}", read=True)
+    report.value("SET LOCAL idle_in_transaction_session_timeout = '3s'")
+    cluster.sql(f"DROP TABLE {table}")
+    assert report.read() == [("E", "25P03"), ("", b"")]
+    assert ("D", ("7",)) in bound.ask(execute(), SYNC)
+    bound.close()
+
+
 def a_direct_session_is_cancelled(_, cluster):
     report, _ = in_the_way_of_truncation(cluster, direct=True)
     assert report.read()[0] == ("E", "40001")
@@ -149,6 +162,6 @@ def the_wait_ends_when_the_cluster_needs_replay(_, cluster):
 
 
 main(vacuum_keeps_what_a_routed_read_needs, replay_waits_for_a_lock, replay_waits_for_a_pin,
-     a_transaction_that_stays_starts_no_stale_read,
+     a_transaction_that_stays_starts_no_stale_read, making_way_loses_nothing,
      a_transaction_without_a_snapshot_makes_way, a_direct_session_is_cancelled, the_wait_blocks_no_other_table,
      the_wait_ends_when_the_cluster_needs_replay, shared=impatient_replay)
