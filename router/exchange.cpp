@@ -5,6 +5,7 @@
 
 #include "base/text_codes.h"
 #include "router/bug.h"
+#include "router/statement_messages.h"
 
 #include "base/pure.h"
 
@@ -13,34 +14,9 @@ namespace {
 
 // More than the server's send buffer holds of the shortest responses.
 constexpr std::size_t kMaxPending = 8192;
-constexpr std::string_view kNoStatement = "pgquorum_statement_none";
 
 std::string SetState(std::string_view value) {
   return std::string("SET ") + kStateSetting + " = '" + std::string(value) + "'";
-}
-
-std::string AboutStatement(char type, std::string_view name) {
-  return Frame(type, 'S' + Terminated(name));
-}
-
-std::string ParseMessage(const Statement& statement) {
-  return Frame('P', Terminated(statement.server_name) + statement.definition);
-}
-
-// `name` is a part of the request.
-std::string Renamed(const Message& request, std::string_view name, std::string_view new_name) {
-  const auto at = static_cast<std::size_t>(name.data() - request.bytes.data());
-  const std::size_t length = request.size() - 1 - name.size() + new_name.size();
-  std::string bytes;
-  bytes.reserve(request.bytes.size() + new_name.size());
-  bytes.append(1, request.type).append(Int32(static_cast<uint32_t>(length)));
-  bytes.append(request.bytes.substr(kHeaderBytes, at - kHeaderBytes)).append(new_name);
-  return std::move(bytes.append(request.bytes.substr(at + name.size())));
-}
-
-// Other clients' statements do not exist for this one.
-std::string_view UnknownName(std::string_view name) {
-  return name.starts_with(kStatementPrefix) ? kNoStatement : name;
 }
 
 }  // namespace
@@ -265,6 +241,11 @@ Exchange::Forwarded Exchange::ForwardParse(const Message& request, std::string_v
     Send(ParseMessage({existing->statement->server_name, std::string(definition)}),
          {.type = 'P', .name = std::string(name)});
     return Forwarded::kSent;
+  }
+  // Only the backend knows whether SQL's PREPARE, which pins, has taken the name.
+  if (!backend_.state()->pin.empty() && UnknownName(name) == name) {
+    Send(ParseMessage({std::string(name), std::string(3, '\0')}), {.type = 'P', .hidden = true});
+    Send(AboutStatement('C', name), {.type = 'C', .hidden = true});
   }
   const Prepared prepared{registry_.Intern(definition, settings), std::make_shared<Description>()};
   statements_.Put(name, prepared);

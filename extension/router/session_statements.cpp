@@ -87,11 +87,16 @@ bool ClientHasStatement(const char* name) {
 void AdoptStatement(const char* name) {
   check_stack_depth();  // it may execute itself
   const std::vector<NamedStatement>& found = ClientStatements(name);
+  if (found.empty()) {
+    return;
+  }
   ParseState* state = make_parsestate(nullptr);
-  state->p_sourcetext = found.empty() ? "" : FromClient(found[0].sql);
+  state->p_sourcetext = FromClient(found[0].sql);
   const List* parsed = pg_parse_query(state->p_sourcetext);
   if (parsed == NIL) {
-    return;
+    CachedPlanSource* empty = CreateCachedPlan(nullptr, state->p_sourcetext, CMDTAG_UNKNOWN);
+    CompleteCachedPlan(empty, NIL, nullptr, nullptr, 0, nullptr, nullptr, 0, true);
+    return StorePreparedStatement(name, empty, true);
   }
   PrepareStmt* prepare = makeNode(PrepareStmt);
   prepare->name = pstrdup(name);

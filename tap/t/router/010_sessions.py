@@ -154,6 +154,15 @@ def statements_are_the_clients_own(_, cluster):
     assert ("D", ("2",)) not in first.ask(bind(name), execute(), SYNC)
 
 
+def sql_and_the_protocol_share_their_names(_, cluster):
+    requests = (parse("empty", "") + SYNC, query("EXECUTE empty"), query("PREPARE taken AS SELECT 1"),
+                parse("taken", "SELECT 2") + SYNC, parse("free", "SELECT 3") + bind("free") + execute() + SYNC,
+                bind("taken") + execute() + SYNC, query("DEALLOCATE ALL"))
+    direct, routed = app(cluster, direct=True), app(cluster)
+    for request in requests:
+        assert routed.ask(request) == direct.ask(request), request
+
+
 def a_replication_origin_stays_with_its_client(_, cluster):
     cluster.sql("SELECT pg_replication_origin_create('import')")
     job, other = cluster.client(), cluster.client()
@@ -176,4 +185,4 @@ def a_lock_taken_in_a_lost_transaction_ends_its_client(_, cluster):
 main(a_client_has_one_id_and_its_own_address, locks_and_signals_use_that_id, a_cancel_that_has_returned_hits_nothing_later,
      defaults_are_those_of_the_login, sequence_values_are_those_of_a_direct_session, cached_plans_have_their_clients_settings,
      statements_are_the_clients_own, a_replication_origin_stays_with_its_client, a_role_can_be_locked_out,
-     a_lock_taken_in_a_lost_transaction_ends_its_client, shared=small_pool)
+     sql_and_the_protocol_share_their_names, a_lock_taken_in_a_lost_transaction_ends_its_client, shared=small_pool)
