@@ -138,6 +138,18 @@ def only_the_router_outlives_its_postmaster(_test, cluster):
     routed.execute("SELECT pg_current_xact_id()")
     systemctl("stop", cluster.unit(node))
     wait_for(lambda: Routed.router_pid(cluster, node) is None, "a stop ends the router")
+
+    impatience = UNITS / "pgquorum-node@.service.d" / "impatient.conf"
+    impatience.parent.mkdir(exist_ok=True)
+    impatience.write_text("[Service]\nTimeoutStopSec=1\n")
+    systemctl("daemon-reload")
+    systemctl("start", cluster.unit(node))
+    routed = wait_for(lambda: cluster.connect(node, port=port, user="app"), "the router listens", errors=NOT_YET)
+    os.kill(cluster.postmaster(node), signal.SIGSTOP)
+    systemctl("stop", cluster.unit(node))
+    wait_for(lambda: Routed.router_pid(cluster, node) is None, "so does a stop that times out")
+    impatience.unlink()
+    systemctl("daemon-reload")
     systemctl("start", cluster.unit(node))
     cluster.await_healthy()
 
