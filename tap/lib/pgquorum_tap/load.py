@@ -19,7 +19,6 @@ import time
 
 import psycopg2
 
-from .cluster import NOT_YET
 from .waiting import wait_for
 
 # Errors of these SQLSTATE classes (connection, operator intervention, system, internal) leave the outcome open.
@@ -234,10 +233,6 @@ class Checker:
 
     def problems(self, nodes=None):
         """Sentences, none when all is well. Waits until every node has what the primary has."""
-        # A fault that is over can still lead to a failover.
-        return wait_for(lambda: [self._problems(nodes)], "every node answers", errors=NOT_YET)[0]
-
-    def _problems(self, nodes):
         self._cluster.await_caught_up()
         found = []
         for node in nodes or self._cluster.data_nodes():

@@ -29,8 +29,10 @@ def write_through(cluster, fault, before=200, after=200, clients=3, prepare=None
         if recover:
             recover(old)
         cluster.await_healthy()
-    return Result(load, old, new, load.outage(began).milliseconds, load.overlap_ms(), began,
-                  Checker(cluster, load).problems())
+    # A fault that was undone without a new primary can still lead to a failover.
+    late_failover = (psycopg2.OperationalError,) if recover and new == old else ()
+    problems, = wait_for(lambda: [Checker(cluster, load).problems()], "every node answers", errors=late_failover)
+    return Result(load, old, new, load.outage(began).milliseconds, load.overlap_ms(), began, problems)
 
 
 def time_until(condition, what, timeout=90, errors=(psycopg2.Error,)):
