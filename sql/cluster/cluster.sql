@@ -82,7 +82,7 @@ COMMENT ON COLUMN system.cluster_health.timeline IS 'timeline that the node is o
 COMMENT ON COLUMN system.cluster_health.lsn IS 'end of the WAL that the node wrote (primary) or replayed (standby)';
 COMMENT ON COLUMN system.cluster_health.lag_bytes IS 'WAL of the primary that is not on the node''s disk yet';
 COMMENT ON COLUMN system.cluster_health.lag_ms IS 'age of what was replayed last while something is outstanding';
-COMMENT ON COLUMN system.cluster_health.priority IS 'higher is preferred as primary, 0 is never one by itself';
+COMMENT ON COLUMN system.cluster_health.priority IS 'higher is preferred as primary, 0 only if no other can lead';
 COMMENT ON COLUMN system.cluster_health.last_seen IS 'time of the last report that reached this node';
 COMMENT ON COLUMN system.cluster_health.reason IS 'why the status is not healthy';
 COMMENT ON COLUMN system.cluster_health.is_self IS 'true for the node that answers';

@@ -67,7 +67,7 @@ COMMENT ON FUNCTION system.restart_node(text, interval, boolean) IS
 CREATE FUNCTION system.set_priority(node text, priority integer)
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_set_priority';
 COMMENT ON FUNCTION system.set_priority(text, integer) IS
-  'priority of a node as primary, 0 to 100: higher is preferred, 0 is never chosen by itself';
+  'priority of a node as primary, 0 to 100: higher is preferred, 0 only if no other can lead';
 
 CREATE FUNCTION system.pause_failover()
 RETURNS void LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_pause_failover';
