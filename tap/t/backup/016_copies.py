@@ -155,7 +155,9 @@ def libraries_are_loaded_without_their_workers(test, _):
     cluster = one_node(test)
     home = own(test.directory(), cluster.account)
     (home / "notes.c").write_text(LIBRARY)
-    run("cc", "-shared", "-fPIC", f'-DHOME="{home}"', "-I", server_headers(), "-o", home / "notes.so", home / "notes.c")
+    (home / "xlocale.h").touch()  # conda-forge's headers include it, and glibc has none
+    run("cc", "-shared", "-fPIC", f'-DHOME="{home}"', "-I", server_headers(), "-idirafter", home,
+        "-o", home / "notes.so", home / "notes.c")
     configure_file(cluster, f"shared_preload_libraries = '{home}/notes, pgquorum'")
     cluster.stop("node1")
     cluster.start("node1")
