@@ -107,10 +107,11 @@ void Lease::BeginAttempt() {
   const bool repeats = !writer() || replays() || PGQUORUM_ROUTER_BUG(kWriteAttempted);
   // Such a request could not follow a redirect, so its transaction goes to the primary first.
   const bool moves =
-      in_transaction && backend_->purpose() == Purpose::kReadAttempt &&
+      in_transaction && Redirects(backend_->purpose()) &&
       (!request.repeatable || (client_.state.status() == 'E' && !request.ends_first));
   // Without a statement, it may continue a portal.
-  if ((in_transaction && request.sql.empty() && request.repeatable) ||
+  if ((in_transaction && request.sql.empty() &&
+       (request.repeatable || client_.resumption.has_portal)) ||
       !(moves || request.only_begins || (repeats && request.repeatable))) {
     return;
   }

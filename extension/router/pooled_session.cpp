@@ -50,8 +50,9 @@ bool g_committed = false;
 bool g_ended_transaction = false;
 // The router may run the present request again, so no part of it may commit.
 bool g_redirected = false;
-bool g_opaque = false;    // Topic::kOpaque was sent for it
-bool g_prepares = false;  // the transaction ends with PREPARE TRANSACTION
+bool g_opaque = false;     // Topic::kOpaque was sent for it
+bool g_prepares = false;   // the transaction ends with PREPARE TRANSACTION
+bool g_repeatable = true;  // the present request began where its transaction could move
 bool g_on_member = false;
 
 bool IsPooled() {
@@ -98,13 +99,14 @@ void RefuseWriteOfReader() {
   }
 }
 
-bool IsMovingReader() {
-  return g_purpose && IsReader(*g_purpose) && CurrentClient() != 0;
+void BeforeWrite() {
+  RefuseWriteOfReader();
+  NoteWrite();
+  TieTransaction();
 }
 
-// A split transaction goes to the primary while it still can.
-void BeforeTie() {
-  g_purpose == Purpose::kReadAttempt ? Redirect() : TieTransaction();
+bool RecordsMoves() {
+  return IsPooled() && !IsPooledWriter() && CurrentClient() != 0;
 }
 
 void NotePins(Node* statement) {
@@ -148,6 +150,11 @@ void NoteUserFunction(const FunctionTraits& traits) {
 }
 
 }  // namespace
+
+void BeforeTie() {
+  const bool unseen = RecordsMoves() && MayRedirect() && g_repeatable && HasMovableBlock();
+  unseen || g_purpose == Purpose::kReadAttempt ? Redirect() : TieTransaction();
+}
 
 void PinOrRedirect(const char* reason, bool for_good) {
   if (MayRedirect()) {
@@ -205,17 +212,18 @@ void BeforeQuery(const QueryDesc* query, bool writes) {
   }
   RefuseIfDoomed();
   if (writes) {
-    RefuseWriteOfReader();
-    NoteWrite();
+    BeforeWrite();
   }
-  if (IsMovingReader()) {
+  if (RecordsMoves()) {
     RefuseStaleRead();
   }
-  if (IsMovingReader() && !QueryAllowsMove()) {
+  if (RecordsMoves() && !QueryAllowsMove()) {
     BeforeTie();
   }
   if (g_purpose == Purpose::kReadOnly) {
     XactReadOnly = true;
+  } else if (g_purpose == Purpose::kInstance && ReadsWhatDiffersOnStandby(query->plannedstmt)) {
+    MayRedirect() && g_repeatable ? Redirect() : TieTransaction();
   } else if (g_purpose == Purpose::kReadAttempt) {
     if (ReadsWhatDiffersOnStandby(query->plannedstmt)) {
       Redirect();
@@ -257,6 +265,9 @@ void BeforeFunction(Oid function) {
       (g_purpose == Purpose::kInstance ? traits.unfit_for_instance : traits.unfit_for_reader)) {
     Redirect();
   }
+  if (g_purpose == Purpose::kInstance && traits.ties_transaction) {
+    BeforeTie();
+  }
 }
 
 // Triggers, and the functions of types and indexes, pass no other hook.
@@ -287,7 +298,7 @@ bool BeforeUtility(Node* statement) {
   if (!ends) {
     RefuseIfDoomed();
   }
-  if (IsMovingReader() && !RecordForMove(statement)) {
+  if (RecordsMoves() && !RecordForMove(statement)) {
     BeforeTie();
   }
   if (!IsA(statement, TransactionStmt)) {
@@ -297,8 +308,7 @@ bool BeforeUtility(Node* statement) {
     return !ends;
   }
   if (GetCommandLogLevel(statement) != LOGSTMT_ALL && !IsA(statement, ExplainStmt)) {
-    RefuseWriteOfReader();
-    NoteWrite();
+    BeforeWrite();
   }
   if (g_purpose == Purpose::kReadOnly) {
     XactReadOnly = true;
@@ -312,6 +322,11 @@ bool BeforeUtility(Node* statement) {
 void AfterUtility(Node* statement) {
   if (IsPooled()) {
     AfterStateStatement(statement);
+    ConfirmRecord();
+  }
+  // PostgreSQL never fails such a transaction with 40001, so programs like pg_dump do not retry.
+  if (g_purpose == Purpose::kInstance && BeginsSnapshotRead()) {
+    BeforeTie();
   }
 }
 
@@ -366,6 +381,7 @@ void OnSubtransaction(SubXactEvent event) {
     return;
   }
   AbortChannelChangesOfSubtransaction();
+  DoubtRecord();
   // A function has caught an error, which the primary might not have raised.
   if (g_purpose == Purpose::kReadAttempt && error_context_stack != nullptr && !g_redirected) {
     ReportRedirect(Workload::kAuto);
@@ -386,7 +402,7 @@ void NoteDrawnValue(Oid sequence, int64 value) {
 }
 
 void BeforeResult(char type) {
-  if (type == 's' && IsMovingReader() && HasMovableBlock()) {
+  if (type == 's' && RecordsMoves() && HasMovableBlock()) {
     BeforeTie();  // a suspended portal could not follow
   }
   if (g_redirected) {
@@ -416,9 +432,6 @@ void BeforeRefusalOfInstance() {
 // What PostgreSQL itself refuses on a standby.
 void BeforeError(std::string_view error) {
   using namespace std::string_view_literals;
-  if (g_purpose == Purpose::kReadOnly && IsTransactionBlock()) {
-    TieTransaction();  // a recorded statement may have failed
-  }
   if (g_purpose == Purpose::kInstance && MayRedirect() &&
       (error.find("\0C25006\0"sv) != error.npos || error.find("\0C0A000\0"sv) != error.npos)) {
     ReportRedirect(Workload::kAuto);
@@ -433,7 +446,12 @@ bool IsPooledWriter() {
   return g_purpose == Purpose::kReadWrite;
 }
 
-void EndRequest() {
+void EndRequest(char transaction_status) {
+  const bool reports =
+      RecordsMoves() &&
+      (transaction_status == 'T' || (transaction_status == 'E' && g_purpose != Purpose::kReadOnly));
+  g_repeatable =
+      (reports ? ReportResumption() : transaction_status == 'I') && !shmem::OwnRouterSlot().pinned;
   g_committed = g_ended_transaction = g_redirected = g_opaque = false;
   EndEarlyCancel();
 }

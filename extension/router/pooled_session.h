@@ -35,10 +35,12 @@ void InstallSessionFunctions();
 void BeforeRefusalOfInstance();
 // With the body of an ErrorResponse, and before each ReadyForQuery.
 void BeforeError(std::string_view error);
-void EndRequest();
+void EndRequest(char transaction_status);
 // Before a reader sends a row or completes a statement. Raises if it has been redirected.
 void BeforeResult(char type);
 void BeforeSettingIsRead(const char* name);
+// The transaction is about to get state that cannot move. Raises if it goes to the primary instead.
+void BeforeTie();
 // `reason` is a literal.
 void PinOrRedirect(const char* reason, bool for_good);
 // It stands for one that was lost, and can only be rolled back.

@@ -30,6 +30,10 @@ namespace {
 constexpr std::array<std::string_view, 7> kHarmlessFunctions = {
     "clock_timestamp", "gen_random_uuid", "pg_sleep", "random", "timeofday", "system", "bernoulli"};
 
+// Volatile, but their effects follow a client to another instance.
+constexpr std::array<std::string_view, 4> kCarriedFunctions = {"currval", "lastval", "nextval",
+                                                               "set_config"};
+
 // Their volatile functions keep variables, or change the user, for the session.
 constexpr std::array<std::string_view, 5> kStatefulLibraries = {"hypopg", "orafce", "pg_variables",
                                                                 "session_variable", "set_user"};
@@ -53,9 +57,11 @@ bool IsPinFunction(std::string_view name) {
 }
 
 // They keep state, act outside the transaction, or fail with errors that a handler could swallow.
+// pg_dump leaves out unlogged rows if it is told that the server is in recovery.
 bool IsUnfitForInstance(std::string_view name) {
   return name.find("advisory") != std::string_view::npos || name.starts_with("dblink") ||
-         name.starts_with("lo_") || name == "txid_current" || name == "pg_current_xact_id";
+         name.starts_with("lo_") || name == "txid_current" || name == "pg_current_xact_id" ||
+         name == "pg_is_in_recovery" || name == "pg_export_snapshot";
 }
 
 // Stable built-in functions that give another answer on a standby, or may fail there at a late row.
@@ -83,14 +89,19 @@ FunctionTraits TraitsOf(Oid function) {
   const std::string_view name = NameStr(row->proname);
   const bool built_in = function < FirstNormalObjectId;
   const bool is_volatile = row->provolatile == PROVOLATILE_VOLATILE;
+  const bool compiled =
+      built_in || row->prolang == ClanguageId || row->prolang == INTERNALlanguageId;
+  const auto is_among = [&](const auto& names) {
+    return built_in && std::ranges::count(names, name) != 0;
+  };
   const FunctionTraits traits{
       !KeepsNoState(row->prolang) || IsPinFunction(name) ||
           (is_volatile && IsOfStatefulLibrary(tuple)),
-      is_volatile ? !built_in || std::ranges::count(kHarmlessFunctions, name) == 0
-                  : built_in && DependsOnNode(name),
+      is_volatile ? !is_among(kHarmlessFunctions) : built_in && DependsOnNode(name),
       IsUnfitForInstance(name),
-      !built_in && row->prolang != ClanguageId && row->prolang != INTERNALlanguageId,
-      row->provolatile == PROVOLATILE_IMMUTABLE};
+      !compiled,
+      row->provolatile == PROVOLATILE_IMMUTABLE,
+      is_volatile && compiled && !is_among(kHarmlessFunctions) && !is_among(kCarriedFunctions)};
   ReleaseSysCache(tuple);
   return traits;
 }
@@ -174,6 +185,11 @@ bool RunsOnStandby(const Node* statement) {
     default:
       return false;
   }
+}
+
+bool IsTransparent(const Node* statement) {
+  return IsA(statement, CallStmt) || IsA(statement, CopyStmt) || IsA(statement, DeallocateStmt) ||
+         IsA(statement, DoStmt) || IsA(statement, ExplainStmt) || IsA(statement, VariableShowStmt);
 }
 
 bool EndsTransaction(Node* statement) {

@@ -15,6 +15,7 @@ struct FunctionTraits {
   bool unfit_for_instance = false;
   bool opaque = false;  // it runs statements of its own
   bool immutable = false;
+  bool ties_transaction = false;  // it may leave something in it that no hook sees
 };
 FunctionTraits TraitsOf(Oid function);
 // These need no catalog.
@@ -24,6 +25,8 @@ bool IsStatefulBuiltin(Oid function);
 // A standby has other values of a sequence, and other connections for a foreign table.
 bool ReadsWhatDiffersOnStandby(const PlannedStmt* plan);
 bool RunsOnStandby(const Node* statement);
+// Whatever it leaves in its transaction passes a hook of its own.
+bool IsTransparent(const Node* statement);
 // Why it pins its client until the object is gone, or for good; null if it does not.
 const char* PassingPinOf(const Node* statement);
 const char* LastingPinOf(Node* statement);

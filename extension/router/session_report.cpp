@@ -28,7 +28,6 @@ extern "C" {
 #include "extension/router/session_sequences.h"
 #include "extension/router/session_switch.h"
 #include "extension/router/shared_plans.h"
-#include "extension/router/transaction_move.h"
 #include "pgcommon/router_memory.h"
 #include "extension/router/outcome_session.h"
 #include "extension/router/pooled_session.h"
@@ -163,7 +162,7 @@ void BeforeReady(char transaction_status) {
     EndLogin();
   }
   const bool chained = transaction_status != 'I' && RequestEndedTransaction();
-  EndRequest();
+  EndRequest(transaction_status);
   ReportCommit();
   ReportSiteProgress();
   if (transaction_status == 'I') {
@@ -174,10 +173,6 @@ void BeforeReady(char transaction_status) {
   }
   if (CurrentClient() != 0 && (transaction_status == 'I' || !IsPooledWriter())) {
     ReportSeen();
-  }
-  if (CurrentClient() != 0 && ((transaction_status != 'I' && g_purpose == Purpose::kReadAttempt) ||
-                               (transaction_status == 'T' && g_purpose == Purpose::kReadOnly))) {
-    ReportResumption();
   }
 }
 

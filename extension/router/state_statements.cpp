@@ -19,6 +19,7 @@ extern "C" {
 #include "extension/router/session_statements.h"
 #include "extension/router/session_switch.h"
 #include "extension/router/shared_plans.h"
+#include "extension/router/transaction_move.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -43,7 +44,14 @@ void NoteSetting(const char* name, bool local) {
 
 Datum SetConfigOfClient(FunctionCallInfo fcinfo) {
   if (g_purpose && IsPooled(*g_purpose) && !PG_ARGISNULL(0)) {
-    NoteSetting(TextDatumGetCString(PG_GETARG_DATUM(0)), !PG_ARGISNULL(2) && PG_GETARG_BOOL(2));
+    const char* name = TextDatumGetCString(PG_GETARG_DATUM(0));
+    const bool local = !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
+    NoteSetting(name, local);
+    if (g_purpose == Purpose::kInstance &&
+        !RecordSettingForMove(
+            name, PG_ARGISNULL(1) ? nullptr : TextDatumGetCString(PG_GETARG_DATUM(1)), local)) {
+      BeforeTie();
+    }
   }
   return set_config_by_name(fcinfo);
 }

@@ -5,9 +5,11 @@
 extern "C" {
 #include "access/parallel.h"
 #include "access/xact.h"
+#include "miscadmin.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/snapmgr.h"
 }
 
@@ -18,6 +20,7 @@ extern "C" {
 #include "extension/router/pooled_session.h"
 #include "extension/router/proxy_login.h"
 #include "extension/router/router_channel.h"
+#include "extension/router/routing_rules.h"
 #include "extension/router/session_settings.h"
 #include "pgcommon/shmem.h"
 
@@ -33,6 +36,9 @@ struct MoveRecord {
   bool chains = false;
   bool has_read = false;
   bool tied = false;
+  bool unconfirmed = false;  // the last statement in `sql` is running
+  bool has_calls = false;    // of set_config(), which a function's handler can roll back unseen
+  std::optional<bool> read_only;  // as asked for; the server's own flag is always on at a standby
 } g_move;
 
 bool IsMovable() {
@@ -46,17 +52,42 @@ void RecordFirstRead() {
   }
 }
 
-// Empty inside a function, or if settings could change its meaning.
+// False: settings could change its meaning, or the record is full.
+bool AppendToRecord(std::string_view text) {
+  if (text.empty() || g_move.sql.size() + text.size() > kMaxResumptionBytes ||
+      RequestEndedTransaction() ||
+      std::ranges::any_of(text, [](char c) { return IS_HIGHBIT_SET(c) || c == '\\'; })) {
+    return false;
+  }
+  RecordFirstRead();
+  g_move.sql.append(text).append("\n;");
+  return true;
+}
+
+void NoteTransactionModes(const List* modes) {
+  for (int i = 0; i < list_length(modes); ++i) {
+    const DefElem* mode = list_nth_node(DefElem, modes, i);
+    if (strcmp(mode->defname, "transaction_read_only") == 0) {
+      g_move.read_only = intVal(&castNode(A_Const, mode->arg)->val) != 0;
+    }
+  }
+}
+
+// Such a function restores settings when it returns.
+bool IsInFunctionWithSettings() {
+  const int level = NewGUCNestLevel();
+  AtEOXact_GUC(true, level);
+  return level != GetCurrentTransactionNestLevel() + 1;
+}
+
+// Empty inside a function.
 std::string_view RepeatableTextOf(const Node* statement) {
   const PlannedStmt* plan = ActivePortal == nullptr ? nullptr : PortalGetPrimaryStmt(ActivePortal);
   if (plan == nullptr || plan->utilityStmt != statement) {
     return {};
   }
   const char* start = ActivePortal->sourceText + std::max(plan->stmt_location, 0);
-  const std::string_view text(
-      start, plan->stmt_len > 0 ? static_cast<std::size_t>(plan->stmt_len) : strlen(start));
-  return std::ranges::any_of(text, [](char c) { return IS_HIGHBIT_SET(c) || c == '\\'; }) ? ""
-                                                                                          : text;
+  return {start, plan->stmt_len > 0 ? static_cast<std::size_t>(plan->stmt_len) : strlen(start)};
 }
 
 const char* ImportedSnapshot(const Node* statement) {
@@ -87,17 +118,17 @@ bool Record(const Node* statement) {
     }
     g_move.begun =
         g_move.begun || control->kind == TRANS_STMT_BEGIN || control->kind == TRANS_STMT_START;
-  } else if (!IsA(statement, VariableSetStmt)) {
-    return g_purpose == Purpose::kReadAttempt;  // the read port allows more, such as LOCK
+    NoteTransactionModes(control->options);
+  } else if (IsA(statement, VariableSetStmt)) {
+    const auto* set = reinterpret_cast<const VariableSetStmt*>(statement);
+    NoteTransactionModes(
+        set->kind == VAR_SET_MULTI && strcmp(set->name, "TRANSACTION") == 0 ? set->args : NIL);
+  } else if (!IsA(statement, ConstraintsSetStmt)) {
+    // A split read redirects all that is not harmless.
+    return g_purpose == Purpose::kReadAttempt || IsTransparent(statement);
   }
-  const std::string_view text = RepeatableTextOf(statement);
-  if (text.empty() || g_move.sql.size() + text.size() > kMaxResumptionBytes ||
-      RequestEndedTransaction() || ImportedSnapshot(statement) != nullptr) {
-    return false;
-  }
-  RecordFirstRead();
-  g_move.sql.append(text).append("\n;");
-  return true;
+  g_move.unconfirmed = true;
+  return ImportedSnapshot(statement) == nullptr && AppendToRecord(RepeatableTextOf(statement));
 }
 
 }  // namespace
@@ -109,6 +140,30 @@ bool RecordForMove(const Node* statement) {
   }
   g_move.tied = !Record(statement) || g_move.tied;
   return true;
+}
+
+bool RecordSettingForMove(const char* name, const char* value, bool local) {
+  if (g_move.tied || !IsTransactionBlock()) {
+    return true;
+  }
+  g_move.has_calls = true;
+  return GetUserId() == GetOuterUserId() && !IsInFunctionWithSettings() &&
+         AppendToRecord(psprintf(
+             "SELECT pg_catalog.set_config(%s, %s, %s)", quote_literal_cstr(name),
+             value == nullptr ? "NULL" : quote_literal_cstr(value), local ? "true" : "false"));
+}
+
+void ConfirmRecord() {
+  g_move.unconfirmed = false;
+}
+
+void DoubtRecord() {
+  g_move.tied = g_move.tied || g_move.unconfirmed || g_move.has_calls;
+}
+
+bool BeginsSnapshotRead() {
+  return HasMovableBlock() && IsolationUsesXactSnapshot() &&
+         g_move.read_only.value_or(DefaultXactReadOnly);
 }
 
 bool HasMovableBlock() {
@@ -131,8 +186,9 @@ void EndRecordForMove() {
   g_move.tied = chained;
 }
 
-void ReportResumption() {
-  pg::Boundary([] {
+bool ReportResumption() {
+  bool possible = false;
+  pg::Boundary([&possible] {
     Resumption resumption{"", GetCurrentTransactionStartTimestamp()};
     if (IsAbortedTransactionBlockState() && !IsSubTransaction()) {
       resumption.sql = "BEGIN;";  // the failure has undone all else
@@ -154,7 +210,9 @@ void ReportResumption() {
         unnamed != nullptr && unnamed->status == PORTAL_READY && !unnamed->atEnd;
     resumption.idle_timeout_ms = IdleInTransactionSessionTimeout;
     SendToRouter(ControlBody(Topic::kResume, resumption));
+    possible = resumption.possible();
   });
+  return possible;
 }
 
 // The server sets now() this way for a parallel worker, and asserts that it is one.

@@ -38,6 +38,10 @@ def writer(cluster, nodes):
     return client
 
 
+def begin_on(cluster, client, node):
+    wait_for(lambda: cluster.node_of_port(client.value("BEGIN; SHOW port")) == node or client.value("END"), f"{node} begins")
+
+
 def count(cluster, table):
     return cluster.value(f"SELECT count(*) FROM {table}")
 
@@ -66,6 +70,42 @@ def the_rest_goes_to_the_primary_once(_, cluster):
         assert (count(cluster, "plain"), count(cluster, "shared")) == (before[0] + plain, before[1] + shared), requests
 
 
+def a_transaction_that_has_only_read_moves_unseen(_, cluster):
+    cluster.sql("""CREATE FUNCTION undone() RETURNS void LANGUAGE plpgsql SET work_mem = '8MB' AS $$
+                     BEGIN PERFORM set_config('work_mem', '9MB', true); END $$""")
+    state = "SELECT concat_ws(' ', now(), current_setting('app.tenant'), current_setting('work_mem'), lastval())"
+    client = writer(cluster, ["node2"])
+    for steps, where in (
+            ([], "node2"), (["SET CONSTRAINTS ALL DEFERRED", "DO 'BEGIN PERFORM 1; END'"], "node2"),
+            (["SELECT set_config('app.tenant', 'it''s', true)", "SAVEPOINT a", "SET work_mem = '7MB'"], "node2"),
+            (["SAVEPOINT a", "SET work_mem = '8MB'", "SELECT 1 / 0", "ROLLBACK TO a"], "node1"), (["SELECT undone()"], "node1"),
+            (["DECLARE c CURSOR FOR TABLE shared"], "node1"), (["LOCK shared IN ROW SHARE MODE"], "node1"),
+            (["SELECT pg_advisory_xact_lock(1)"], "node1")):
+        begin_on(cluster, client, "node2")
+        for sql in ("SET LOCAL app.tenant = 7", *steps):
+            assert client.value(sql) != "40001", sql
+        assert cluster.node_of_port(client.value("SHOW port")) == where, steps
+        before, rows = client.value(state), count(cluster, "plain")
+        assert client.value("INSERT INTO plain VALUES (1) RETURNING n") == "1", steps
+        assert client.value(f"{state}; COMMIT") == before and count(cluster, "plain") == rows + 1, steps
+
+
+def a_write_a_row_lock_or_a_snapshot_is_not_left_behind(_, cluster):
+    client = writer(cluster, ["node2"])
+    for sql in (INSERT, f"DO 'BEGIN {INSERT}; END'", "SELECT 1 FROM shared LIMIT 1 FOR UPDATE",
+                "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1"):
+        begin_on(cluster, client, "node2")
+        client.value(sql)
+        assert [client.value(sql) for sql in ("INSERT INTO plain VALUES (1)", "ROLLBACK")] == ["40001", None], sql
+
+
+def a_dump_has_all_rows(_, cluster):
+    cluster.sql("CREATE UNLOGGED TABLE scratch USING heap AS SELECT 'unlogged row'")
+    writer(cluster, ["node2"])
+    url = cluster.router_url("node2", user=cluster.owner_role)
+    assert "unlogged row" in run(bindir() / "pg_dump", "-n", "public", "-T", "pgbench*", url).stdout
+
+
 def a_client_gets_no_sequence_value_of_another(_, cluster):
     first, second = writer(cluster, ["node2"]), cluster.client()
     second.value("SET read_your_writes = off")
@@ -80,7 +120,7 @@ def a_request_that_has_committed_is_not_repeated(_, cluster):
     assert client.value(f"BEGIN; {INSERT}; COMMIT; CREATE TABLE late ()") == "25006"
     assert count(cluster, "shared") == before + 1
     for expected in ("40001", None):
-        answers = [client.value(sql) for sql in ("BEGIN", "SELECT 1", "CREATE TABLE late ()", "COMMIT")]
+        answers = [client.value(sql) for sql in ("BEGIN", f"{INSERT} RETURNING 1", "CREATE TABLE late ()", "COMMIT")]
         assert answers == [None, "1", expected, None]
     client = writer(cluster, ["node3"])
     before = count(cluster, "shared")
@@ -114,5 +154,6 @@ def a_higher_quorum_holds_an_eviction_back(_, cluster):
 
 
 main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_client_gets_no_sequence_value_of_another,
+     a_transaction_that_has_only_read_moves_unseen, a_write_a_row_lock_or_a_snapshot_is_not_left_behind, a_dump_has_all_rows,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
      shared=all_instances)
