@@ -7,10 +7,7 @@ from pgquorum_tap import main
 from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import Node, bindir, run
 from pgquorum_tap.ports import free_ports
-from pgquorum_tap.tour import ROOT, steps
-
-BINDIR, DIRECTORY = "/usr/lib/postgresql/15/bin", "/tmp/pgquorum-tour"
-SEPARATOR = "-- end of step --"
+from pgquorum_tap.tour import BINDIR, DIRECTORY, ROOT, paste, steps
 
 
 class Tour(ByHand):
@@ -26,16 +23,8 @@ class Tour(ByHand):
         self.now_members(self.nodes)
 
     def paste(self, *blocks):
-        """Feeds the blocks to one shell without a pause, stopping at the first error; returns the output of each."""
-        text = "exec 2>&1\n" + "".join(f"{block}echo '{SEPARATOR}'\n" for block in blocks)
-        text = re.sub(r"\b54([45])([123])\b",
-                      lambda port: str(self._port + (self.size if port[1] == "5" else 0) + int(port[2]) - 1), text)
-        text = text.replace(BINDIR, str(bindir())).replace(DIRECTORY, str(self.directory))
-        done = run(ROOT / "scripts" / "as-owner", "env", "HOME=/", "bash", "-eu", "-o", "pipefail", input=text, timeout=300,
-                   cwd="/", env={"PATH": "/usr/bin:/bin"})
-        outputs = done.stdout.split(SEPARATOR)[:-1]
-        assert len(outputs) == len(blocks), done.stdout
-        return outputs
+        ports = (5441, 5442, 5443, 5451, 5452, 5453)
+        return paste(blocks, self.directory, {shown: self._port + i for i, shown in enumerate(ports)})
 
     def resume(self, block):
         """Pastes a block into a new shell that stands where the tour's did."""
