@@ -30,6 +30,7 @@ enum class SectorKind : uint32_t {
   kTruncation = 6,   // how many pages at the beginning of a transaction table are gone
   kRedoHold = 7,     // redo_hold.h
   kLocations = 8,    // locations.h
+  kMountProbe = 9,   // mount_probe.h
 };
 inline constexpr uint64_t kSectorMagic = 0x6F69737546517067;  // "gpQFusio"
 // What is written. Version 2 says that pages may hold chains of overflow pages; the sectors

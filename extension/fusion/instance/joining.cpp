@@ -30,6 +30,8 @@ namespace {
 
 // Catalog changes wait for the replay of every member.
 constexpr uint64_t kMaxReplayLagBytes = uint64_t{16} << 20;
+constexpr char kMountWithoutCache[] =
+    "Mount the same storage on every host, without a cache of file contents.";
 
 Status NotAnInstance(std::string detail) {
   return Status::Error("55000", "this node cannot use fusion tables")
@@ -41,6 +43,12 @@ Status NotTheClusters(std::string detail) {
   return Status::Error(kErrForeignStorage, "the fusion storage is not this cluster's")
       .WithDetail(std::move(detail))
       .WithHint("Check pgquorum.fusion_storage, and that the storage is mounted.");
+}
+
+Status CachesFailedLookups(const std::string& node) {
+  return Status::Error("55000", "the fusion storage's mount on " + node + " caches failed look-ups")
+      .WithDetail("It misses files that another host has created.")
+      .WithHint("Mount it without that cache (GlusterFS: negative-timeout=0), and restart the node.");
 }
 
 Result<bool> RoleAllowsJoining(const Roster& roster) {
@@ -238,6 +246,43 @@ Result<bool> Joining::Adopt(Roster& roster) {
   return true;
 }
 
+// The first instance has nobody to test its mount with, so each joiner tests the members' too.
+Result<bool> Joining::ProbeMounts(const RosterEntry& member, const std::string& name,
+                                  const RosterEntry& self) {
+  const uint64_t now = ServerWaits().NowUs();
+  const MountProbe probe(PosixFileSystem(), Directory(), member.node, member.boot);
+  Probing& probing = probes_.try_emplace(member.incarnation, Probing{probe, now}).first->second;
+  if (probing.result == ProbeResult::kPending) {
+    const Result<ProbeResult> result = probing.probe.Ask(self.node, self.boot ^ probing.since_us);
+    if (!result.ok()) {
+      return result.status();
+    }
+    probing.result = result.value();
+  }
+  const std::string other = "node \"" + name + "\"";
+  switch (probing.result) {
+    case ProbeResult::kCoherent:
+    case ProbeResult::kNotOffered:
+      return true;
+    case ProbeResult::kJoinerMissesFiles:
+      return CachesFailedLookups("this node");
+    case ProbeResult::kMemberMissesFiles:
+      return CachesFailedLookups(other);
+    case ProbeResult::kMemberCachesPages:
+      return Status::Error("55000", other + " uses the fusion storage without direct I/O")
+          .WithHint("Set pgquorum.fusion_direct_io to on there, and restart that node.");
+    case ProbeResult::kPending:
+      break;
+  }
+  if (now - probing.since_us <= kVoteLeaseMs * 1000) {
+    return false;
+  }
+  probes_.erase(member.incarnation);
+  return Status::Error(kErrForeignStorage,
+                       other + " does not see what this host writes to the fusion storage")
+      .WithHint(kMountWithoutCache);
+}
+
 // Members on this host must share the lock file. Those on others must be seen to renew their votes,
 // which a copy, or a file system that caches, would not show.
 Result<bool> Joining::SeesMembers(const Roster& roster, const RosterEntry& self) {
@@ -270,9 +315,14 @@ Result<bool> Joining::SeesMembers(const Roster& roster, const RosterEntry& self)
       return Status::Error(
                  kErrForeignStorage,
                  "what another instance writes to the fusion storage cannot be seen from this host")
-          .WithHint("Mount the same storage on every host, without a cache of file contents.");
+          .WithHint(kMountWithoutCache);
     }
-    all = all && renewal != first.renewal;
+    Result<bool> coherent =
+        renewal != first.renewal ? ProbeMounts(entry, node->name.data, self) : false;
+    if (!coherent.ok()) {
+      return coherent;
+    }
+    all = all && coherent.value();
   }
   return all;
 }

@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 
+#include "cachefusion/storage/mount_probe.h"
 #include "cachefusion/storage/votes.h"
 #include "extension/fusion/instance/links.h"
 
@@ -23,12 +24,20 @@ class Joining {
   Result<bool> Claim(Roster& roster, RosterEntry& self);
   Result<bool> Adopt(Roster& roster);
   Result<bool> SeesMembers(const Roster& roster, const RosterEntry& self);
+  Result<bool> ProbeMounts(const RosterEntry& member, const std::string& name,
+ const RosterEntry& self);
 
   struct FirstLook {
     uint64_t renewal = 0;
     uint64_t at_us = 0;
   };
   std::map<Incarnation, FirstLook> votes_;
+  struct Probing {
+    MountProbe probe;
+    uint64_t since_us = 0;
+    ProbeResult result = ProbeResult::kPending;  // stands until one of the two restarts
+  };
+  std::map<Incarnation, Probing> probes_;
   VoteWatch standalone_;
   bool proposed_ = false;
 };

@@ -135,6 +135,10 @@ uint64_t TransfersATick() {
   return least;
 }
 
+MountProbe MailboxOf(const RosterEntry& member) {
+  return {PosixFileSystem(), Directory(), member.node, member.boot};
+}
+
 class ServiceLoop {
  public:
   ServiceLoop(Links& links, Engine& engine, const RosterEntry& self)
@@ -303,6 +307,9 @@ class ServiceLoop {
       lockers_.Tick(service_);
       freeze_.Tick(service_);
     }
+    if (Member().roster.has_fence_command.load()) {  // or no other host joins
+      (void)MailboxOf(self_).Answer(guc::fusion_direct_io);  // the joiner reports the silence
+    }
     backup_.Tick();
     links_.Tick();
     if (!links_.AllConnected()) {
@@ -435,6 +442,7 @@ Status Live() {
   const Result<Roster> roster = AppliedRoster();
   Status begun = roster.ok() ? BeginLife(engine->storage, Files(), roster.value().storage_id, self)
                              : roster.status();
+  begun = begun.ok() ? MailboxOf(self).Offer() : begun;
   if (!begun.ok()) {
     return begun;
   }

@@ -19,10 +19,11 @@ class Hosts(Instances):
         self.start_on_host(node, uuid.uuid4(), self.mounts[node])
 
 
-def hosts_with(test, *mount_options):
+def hosts_with(test, *mount_options, only=None):
     storage = SharedStorage(test)
     cluster = test.cluster(Hosts, fusion=False, supervise=True, settings=SETTINGS)
-    cluster.mounts = {node: storage.mount(node, *mount_options) / "fusion" for node in cluster.nodes}
+    cluster.mounts = {node: storage.mount(node, *(mount_options if only in (None, node) else ())) / "fusion"
+                      for node in cluster.nodes}
     cluster.storage.mkdir()
     cluster.mounts["node1"].mkdir(0o700)
     shutil.chown(cluster.mounts["node1"], cluster.account)
@@ -64,13 +65,30 @@ def each_host_dies_under_load(test):
     cluster.assert_intact()
 
 
-def a_mount_that_keeps_old_data_does_not_join(test):
+def refusal(test, option, only=None):
     try:
-        hosts_with(test, "--fopen-keep-cache=on")
+        hosts_with(test, option, only=only)
     except CommandFailed as error:
-        assert "cannot be seen from this host" in str(error), error
-    else:
-        raise AssertionError("it has joined")
+        return str(error)
+    raise AssertionError("it has joined")
 
 
-main(the_books_balance_although_sizes_are_cached, each_host_dies_under_load, a_mount_that_keeps_old_data_does_not_join)
+def a_mount_that_keeps_old_data_does_not_join(test):
+    assert "cannot be seen from this host" in (error := refusal(test, "--fopen-keep-cache=on")), error
+
+
+def a_mount_that_caches_failed_lookups_does_not_join(test):
+    assert "on this node caches failed look-ups" in (error := refusal(test, "--negative-timeout=5", "standby")), error
+
+
+def nobody_joins_a_first_instance_that_caches_failed_lookups(test):
+    assert '" caches failed look-ups' in (error := refusal(test, "--negative-timeout=5", "primary")), error
+
+
+def nobody_joins_a_first_instance_that_keeps_old_data(test):
+    assert "does not see what this host writes" in (error := refusal(test, "--fopen-keep-cache=on", "primary")), error
+
+
+main(the_books_balance_although_sizes_are_cached, each_host_dies_under_load, a_mount_that_keeps_old_data_does_not_join,
+     a_mount_that_caches_failed_lookups_does_not_join, nobody_joins_a_first_instance_that_caches_failed_lookups,
+     nobody_joins_a_first_instance_that_keeps_old_data)
