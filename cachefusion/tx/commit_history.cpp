@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/atomics.h"
+
 #include "base/pure.h"
 
 namespace pgquorum::fusion {
@@ -67,11 +69,19 @@ Scn CommitHistory::Bound(Scn latest) {
 }
 
 Scn CommitHistory::Advance(Scn horizon) {
-  uint64_t known = memory_.horizon.load();
-  while (known < horizon.value() &&
-         !memory_.horizon.compare_exchange_weak(known, horizon.value())) {
+  RaiseTo(*horizon_, horizon.value());
+  return Scn(std::max(horizon_->load(), memory_.horizon.load()));
+}
+
+bool CommitHistory::ConfineTo(uint32_t database) {
+  for (HistoryMemory::DatabaseHorizon& entry : memory_.databases) {
+    uint32_t owner = 0;
+    if (entry.database.compare_exchange_strong(owner, database) || owner == database) {
+      horizon_ = &entry.horizon;
+      return true;
+    }
   }
-  return std::max(horizon, Scn(known));
+  return false;
 }
 
 }  // namespace pgquorum::fusion

@@ -31,6 +31,13 @@ struct HistoryMemory {
   std::atomic<uint64_t> count;    // of entries, ever
   std::atomic<uint64_t> horizon;  // the highest that any process has computed
   Entry entries[kEntries];
+
+  // The same for the processes of one database, in the order of first use.
+  struct DatabaseHorizon {
+    std::atomic<uint32_t> database;
+    std::atomic<uint64_t> horizon;
+  };
+  DatabaseHorizon databases[4096];
 };
 
 class CommitHistory {
@@ -54,6 +61,9 @@ class CommitHistory {
   Scn Bound(Scn latest);
   // A horizon stays valid for ever, whereas bounds may fall. Returns the highest so far.
   Scn Advance(Scn horizon);
+  // This process's horizons hold for one database alone. False if there is no room for it: they
+  // must then go on to hold for all.
+  bool ConfineTo(uint32_t database);
 
  private:
   const HistoryMemory::Entry& At(uint64_t i) const {
@@ -63,6 +73,7 @@ class CommitHistory {
 
   HistoryMemory& memory_;
   OldestSnapshot oldest_;
+  std::atomic<uint64_t>* horizon_ = &memory_.horizon;
   uint64_t settled_ = 0;  // no snapshot is older than the first so many entries
 };
 

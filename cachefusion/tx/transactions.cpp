@@ -76,6 +76,12 @@ void Transactions::TakeSnapshot(Scn number) {
 
 void Transactions::EndSnapshots() {
   slot().oldest_snapshot.store(0);
+  slot().without_snapshot.store(false, std::memory_order_release);
+}
+
+void Transactions::AdvanceClock() {
+  const LatchHold hold(storage_.latches(), kCommitLatch, LatchMode::kExclusive);
+  storage_.shared().scn.fetch_add(1);
 }
 
 void Transactions::Finished() {
@@ -93,10 +99,10 @@ Scn Transactions::LocalHorizon() const {
     // Before the slots: a snapshot that this misses has been numbered, and is in its slot.
     horizon = history_->Bound(Scn(horizon)).value();
   }
-  for (const TxSlot& slot : slots_) {
-    uint64_t snapshot = slot.oldest_snapshot.load();
-    if (snapshot != 0) {
-      horizon = std::min(horizon, snapshot);
+  for (std::size_t i = 0; i < slots_.size(); ++i) {
+    uint64_t snapshot = slots_[i].oldest_snapshot.load();
+    if (snapshot != 0 && snapshot < horizon && (counts_ == nullptr || counts_(i))) {
+      horizon = snapshot;
     }
   }
   // After the latest number was read: a commit that it counts is held from before.

@@ -40,6 +40,8 @@ struct TxSlot {
   std::atomic<uint64_t> oldest_snapshot;
   // PostgreSQL's id of a serializable transaction from before its commit there to its publication.
   std::atomic<SerialTransaction> serial_commit;
+  // It has used rows while PostgreSQL had no snapshot; until EndSnapshots().
+  std::atomic<bool> without_snapshot;
 };
 
 struct Outcome {
@@ -106,6 +108,10 @@ class Transactions {
   Scn Horizon() const;
   // The same for the snapshots of this instance.
   Scn LocalHorizon() const;
+  // Both leave out the slots for which `counts` is false.
+  void CountSnapshotsIf(bool (*counts)(std::size_t slot)) { counts_ = counts; }
+  // Later snapshots of this instance get a higher number than all earlier ones.
+  void AdvanceClock();
   // For the control file: all transactions with smaller numbers have their final entry.
   uint64_t OldestUnresolved() const;
   // No transaction of the instance with a smaller number is running.
@@ -153,6 +159,7 @@ class Transactions {
   std::array<Known, 512> known_;
   SerialWriters* serial_;
   CommitHistory* history_;
+  bool (*counts_)(std::size_t slot) = nullptr;
 };
 
 }  // namespace pgquorum::fusion

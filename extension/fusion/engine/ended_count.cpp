@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 
+#include "extension/fusion/engine/horizon.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -73,7 +74,7 @@ EndedCount OldestEndedAnywhere() {
     PGPROC& process = ProcGlobal->allProcs[i];
     const EndedCount ended = OldestOf(process);
     // VACUUM and the WAL senders of standbys keep an xmin for long and run no queries with it.
-    if (ended < oldest && OidIsValid(process.databaseId) &&
+    if (ended < oldest && OidIsValid(process.databaseId) && SharesHorizon(i) &&
         (process.statusFlags & (PROC_IN_VACUUM | PROC_IS_AUTOVACUUM)) == 0) {
       oldest = ended;
     }

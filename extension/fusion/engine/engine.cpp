@@ -4,6 +4,7 @@
 
 #include "base/storage/errors.h"
 #include "base/storage/file.h"
+#include "extension/fusion/engine/horizon.h"
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/engine/storage_lock.h"
 #include "extension/fusion/instance/catalog_changes.h"
@@ -149,6 +150,8 @@ Engine::Engine()
       transactions(storage, ThisInstance(), Slots(),
                    static_cast<std::size_t>(compat::MyProcNumber()), &serial, &history),
       visibility(transactions, own) {
+  ConfineHorizon(history);
+  transactions.CountSnapshotsIf(HoldsHorizonBack);
   if (IsInstance()) {
     storage.Connect(Client());
   }

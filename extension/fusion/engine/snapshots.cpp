@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "extension/fusion/engine/ended_count.h"
+#include "extension/fusion/engine/horizon.h"
 #include "extension/fusion/engine/serializable.h"
 #include "extension/fusion/instance/catalog_changes.h"
 
@@ -131,6 +132,7 @@ Snapshot SeenBy(SnapshotData* snapshot) {
 }
 
 void Announce(Engine& engine) {
+  KeepHorizonIfNoSnapshot();
   if (!engine.mine.snapshots) {
     engine.mine.snapshots = true;
     // Low enough for every snapshot of this transaction, also those without a number yet.

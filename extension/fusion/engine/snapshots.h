@@ -17,8 +17,8 @@ Snapshot SeenBy(SnapshotData* snapshot);
 // is no longer known: 40001, or false when it is no `must`.
 bool FindMoment(Engine& engine, SnapshotData* snapshot, bool must, Scn& moment);
 
-// Who walks through an index: no page that is deleted from now on is used again before the end of
-// the transaction.
+// Who walks through an index: no page that is deleted from now on is used again while this
+// process holds the horizon back (horizon.h).
 void Announce(Engine& engine);
 
 // For an index that is made while others write. PostgreSQL has waited until nobody is left who does

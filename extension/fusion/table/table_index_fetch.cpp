@@ -109,6 +109,10 @@ bool FetchTuple(IndexFetchTableData* fetch, ItemPointer tid, SnapshotData* snaps
   }
   if (all_dead != nullptr) {
     *all_dead = pg::Boundary([&] { return IsDeadChain(engine, engine.hot); });
+    // PostgreSQL withholds this on a standby, but our horizon is that of all instances.
+    if (IndexScanDesc scan = reinterpret_cast<IndexFetch*>(fetch)->scan) {
+      scan->kill_prior_tuple = *all_dead;
+    }
   }
   return false;
 }
