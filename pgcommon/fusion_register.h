@@ -31,6 +31,7 @@ struct RosterRegister {
   SeqLocked<RosterValue> proposal;  // by the service; tried once
   std::atomic<bool> standbys_join;  // ha_mode is rac
   std::atomic<bool> has_fence_command;
+  std::atomic<bool> all_know_visibility_map;  // every data member has reported such a release
   // Before a switchover, so that the others have next to nothing to replay: asked for by the
   // consensus worker, and done when the two are equal.
   std::atomic<uint64_t> checkpoint_wanted;

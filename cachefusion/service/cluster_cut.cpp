@@ -84,6 +84,7 @@ Status SealCopy(const StorageFiles& copy, ClusterCut cut, const StorageIdentity&
   Status status;
   for (auto& [instance, control] : cut.controls) {
     first.next_scn = std::max(first.next_scn, control.next_scn);
+    first.visibility_map = first.visibility_map || control.visibility_map;
     control.storage_id = identity.storage_id;
     status =
         status.ok() && instance != kStandalone ? CreateControl(copy, instance, control) : status;

@@ -55,9 +55,9 @@ Status ServiceClient::RequestPage(PageId page, BlockMode mode) {
   return Ask(RequestKind::kPage, {page.segment, page.block, static_cast<uint64_t>(mode), 0});
 }
 
-Status ServiceClient::RequestRun(PageId first, uint32_t count) {
+Status ServiceClient::RequestRun(PageId first, uint32_t count, BlockMode mode) {
   return Ask(RequestKind::kPageRun,
-             {first.segment, first.block, static_cast<uint64_t>(BlockMode::kShared), count});
+             {first.segment, first.block, static_cast<uint64_t>(mode), count});
 }
 
 Status ServiceClient::ForgetSegment(uint64_t segment) {

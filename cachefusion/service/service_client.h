@@ -19,7 +19,7 @@ class ServiceClient final : public Interconnect {
       : shared_(memory.shared), slot_(memory.slots[mine]), mine_(mine), waits_(waits) {}
 
   Status RequestPage(PageId page, BlockMode mode) override;
-  Status RequestRun(PageId first, uint32_t count) override;
+  Status RequestRun(PageId first, uint32_t count, BlockMode mode) override;
   void WakeService() override { waits_.WakeService(); }
   void AwaitResume() override;
   Status ForgetSegment(uint64_t segment) override;

@@ -344,7 +344,7 @@ void Cache::RequestAhead(PageId first, ForwardScan& forward, ScanFrames* scan) {
     }
     frames[count++] = frame.value();
   }
-  if (count > 1 && interconnect_->RequestRun(first, count).ok()) {
+  if (count > 1 && interconnect_->RequestRun(first, count, forward.mode).ok()) {
     memory_.shared->read_ahead.fetch_add(count, std::memory_order_relaxed);
   }
   forward.ahead_to = first.block + std::max(count, 1U);

@@ -79,6 +79,7 @@ struct ForwardScan {
   uint32_t end = 0;
   uint32_t ahead_from = 0;
   uint32_t ahead_to = 0;
+  BlockMode mode = BlockMode::kShared;  // what other instances are asked for
 };
 
 class Cache;

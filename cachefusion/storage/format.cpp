@@ -70,7 +70,8 @@ Result<std::string> DecodeSector(SectorKind kind, std::string_view sector) {
   const auto is = [&](SectorKind other) { return found_kind == static_cast<uint32_t>(other); };
   uint32_t newest = is(SectorKind::kDoubleWrite) ? kLongBatchSectorVersion : kSectorVersion;
   if ((is(SectorKind::kStorage) && version == kClusterSectorVersion) ||
-      (is(SectorKind::kControl) && version == kHotSectorVersion)) {
+      (is(SectorKind::kControl) &&
+       (version == kHotSectorVersion || version == kVisibilityMapSectorVersion))) {
     newest = version;
   }
   if (version < kOldestSectorVersion || version > newest) {
@@ -125,7 +126,8 @@ std::string EncodeControl(const ControlState& state) {
   out.U64(state.next_transaction);
   out.U64(state.next_scn);
   out.U64(state.oldest_unresolved);
-  return EncodeSector(SectorKind::kControl, out.data(), kHotSectorVersion);
+  return EncodeSector(SectorKind::kControl, out.data(),
+                      state.visibility_map ? kVisibilityMapSectorVersion : kHotSectorVersion);
 }
 
 Result<ControlState> DecodeControl(std::string_view sector) {
@@ -143,6 +145,8 @@ Result<ControlState> DecodeControl(std::string_view sector) {
   state.next_transaction = in.U64();
   state.next_scn = in.U64();
   state.oldest_unresolved = in.U64();
+  state.visibility_map =
+      ByteReader(sector.substr(sizeof(kSectorMagic))).U32() == kVisibilityMapSectorVersion;
   return in.Finished() ? Result<ControlState>(state) : Malformed("control");
 }
 

@@ -46,6 +46,9 @@ inline constexpr uint32_t kClusterSectorVersion = 4;
 // Of a control sector alone: table pages may hold HOT chains, whose rows a server that does not
 // know them would not find through an index.
 inline constexpr uint32_t kHotSectorVersion = 5;
+// Of a control sector alone: pages may be marked all-visible, and a server that does not know that
+// would change them and leave the mark.
+inline constexpr uint32_t kVisibilityMapSectorVersion = 6;
 inline constexpr std::size_t kSectorPayloadMax = kSectorBytes - 24;
 
 // A sector of 512 bytes: magic, version, kind, payload length, payload, zeros, checksum in the last
@@ -76,6 +79,7 @@ struct ControlState {
   uint64_t next_transaction = 1;
   uint64_t next_scn = 1;
   uint64_t oldest_unresolved = 1;  // every transaction before it has its final state in its page
+  bool visibility_map = false;     // kVisibilityMapSectorVersion
 };
 std::string EncodeControl(const ControlState& state);
 Result<ControlState> DecodeControl(std::string_view sector);

@@ -18,8 +18,8 @@ class Interconnect {
   // caller is one of CacheFrame::grantees.
   virtual Status RequestPage(PageId page, BlockMode mode) = 0;
   // Waits until those of `count` pages that the caller has pinned, and that had no mode, have had
-  // one. Nothing keeps another instance from taking them again.
-  virtual Status RequestRun(PageId first, uint32_t count) = 0;
+  // `mode`. Nothing keeps another instance from taking them again.
+  virtual Status RequestRun(PageId first, uint32_t count, BlockMode mode) = 0;
   // A page that another instance waits for may be free now.
   virtual void WakeService() = 0;
   // Before a change of pages begins: waits out the short pause for the cut of a backup.

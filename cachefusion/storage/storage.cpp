@@ -74,6 +74,7 @@ Status Storage::Open(const ControlState& control) {
   shared_.next_transaction.store(control.next_transaction);
   shared_.scn.store(control.next_scn);
   shared_.lazy_commits.store(0);
+  shared_.visibility_map.store(control.visibility_map);
   Status status = redo_.Start(control.storage_id, control.incarnation);
   if (status.ok()) {
     status = WriteControl(RedoAddress(kFirstRedoAddress), control.oldest_unresolved, false);
@@ -101,6 +102,7 @@ Status Storage::WriteControl(RedoAddress checkpoint, uint64_t oldest_unresolved,
   state.next_transaction = shared_.next_transaction.load();
   state.next_scn = shared_.scn.load();
   state.oldest_unresolved = oldest_unresolved;
+  state.visibility_map = shared_.visibility_map.load();
   Status written = WriteControlSlot(fs_, directory_, instance_, state);
   if (written.ok()) {
     shared_.control_sequence.store(state.sequence);
@@ -145,6 +147,25 @@ Status Storage::SaveCounters(uint64_t oldest_unresolved) {
   return flushed.ok()
              ? WriteControl(RedoAddress(shared_.checkpoint.load()), oldest_unresolved, false)
              : flushed;
+}
+
+Status Storage::EnableVisibilityMap() {
+  LatchHold hold(latches_, kCheckpointLatch, LatchMode::kExclusive);
+  Result<ControlState> control =
+      broken() ? BrokenStorage() : ReadControl(fs_, directory_, instance_);
+  if (!control.ok() || shared_.redo_held.load() != 0) {
+    return control.status();
+  }
+  control.value().sequence = shared_.control_sequence.load() + 1;
+  control.value().visibility_map = true;
+  Status written = WriteControlSlot(fs_, directory_, instance_, control.value());
+  if (written.ok()) {
+    shared_.control_sequence.store(control.value().sequence);
+    shared_.visibility_map.store(true);
+  } else {
+    shared_.redo.broken.store(1);
+  }
+  return written;
 }
 
 Result<ControlState> Storage::HoldRedo() {

@@ -44,6 +44,7 @@ struct StorageShared {
   std::atomic<uint64_t> redo_held;         // a backup needs the redo from here on; 0: there is none
   std::atomic<uint64_t> past_images_from;  // they need the redo from here on; 0: there are none
   std::atomic<uint64_t> lazy_commits;      // where the redo of commits that nobody waited for ends
+  std::atomic<bool> visibility_map;        // as in ControlState
 };
 
 class Storage {
@@ -73,6 +74,9 @@ class Storage {
   Status Checkpoint(uint64_t oldest_unresolved);
   // Makes the counters in the control file current, without a checkpoint.
   Status SaveCounters(uint64_t oldest_unresolved);
+  // Closes the storage to releases without an all-visible map, for good. None may be using it.
+  // Does nothing during a backup, whose copy would not say so.
+  Status EnableVisibilityMap();
   // Trims the redo that a recovery would replay to about `max_redo_bytes`, a bounded step at a
   // time. Returns the number of pages written; 0: nothing to do.
   Result<std::size_t> WriteBehind(uint64_t max_redo_bytes, std::size_t max_pages);

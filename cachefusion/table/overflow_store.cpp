@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/storage/errors.h"
+#include "cachefusion/table/visibility_map.h"
 
 #include "base/pure.h"
 
@@ -38,8 +39,7 @@ Result<PageGuard> OverflowStore::TakeEmptyPage() {
     near_ = block.value() + 1;
     std::size_t room = 0;
     {
-      Result<PageGuard> guard =
-          storage_.pages().Fetch({segment_, block.value()}, LatchMode::kExclusive);
+      Result<PageGuard> guard = VisibilityMap(storage_, segment_).FetchForChange(block.value());
       if (!guard.ok()) {
         return guard.status();
       }
@@ -202,13 +202,9 @@ Status OverflowStore::MakeEmpty(PageGuard guard) {
 
 Result<bool> OverflowStore::FreeSecond(const ChainLink& chain, uint32_t second) {
   PageGuard guards[2];
-  const uint32_t blocks[2] = {std::min(chain.head, second), std::max(chain.head, second)};
-  for (int i = 0; i < 2; ++i) {
-    Result<PageGuard> guard = storage_.pages().Fetch({segment_, blocks[i]}, LatchMode::kExclusive);
-    if (!guard.ok()) {
-      return guard.status();
-    }
-    guards[i] = std::move(guard).value();
+  Status fetched = VisibilityMap(storage_, segment_).FetchForChange(chain.head, second, guards);
+  if (!fetched.ok()) {
+    return fetched;
   }
   PageGuard& head = guards[chain.head < second ? 0 : 1];
   PageGuard& page = guards[chain.head < second ? 1 : 0];
@@ -228,7 +224,7 @@ Result<bool> OverflowStore::FreeSecond(const ChainLink& chain, uint32_t second) 
 
 Result<bool> OverflowStore::FreeSome(const ChainLink& chain, std::size_t max_pages) {
   for (std::size_t i = 0; i < max_pages; ++i) {
-    Result<PageGuard> head = storage_.pages().Fetch({segment_, chain.head}, LatchMode::kExclusive);
+    Result<PageGuard> head = VisibilityMap(storage_, segment_).FetchForChange(chain.head);
     if (!head.ok()) {
       return head.status();
     }

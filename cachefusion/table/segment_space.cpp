@@ -6,6 +6,7 @@
 
 #include "base/storage/errors.h"
 #include "cachefusion/page/table_page.h"
+#include "cachefusion/table/map_page.h"
 
 #include "base/pure.h"
 
@@ -14,8 +15,8 @@ namespace {
 
 // The header page's content.
 constexpr std::size_t kBlocksOffset = kPageHeaderBytes;
+constexpr std::size_t kAllVisibleOffset = kBlocksOffset + sizeof(uint32_t);
 
-static_assert(kPageHeaderBytes + kMapEntries <= kPageBytes);
 static_assert(kMaxBlocksAdded + 3 <= kMaxRedoPages);
 
 // Rounded down: what the map promises is there.
@@ -23,8 +24,10 @@ uint8_t UnitsOf(std::size_t room) {
   return static_cast<uint8_t>(std::min<std::size_t>(room / kRoomUnit, UINT8_MAX));
 }
 
-std::size_t EntryOffset(uint32_t block) {
-  return kPageHeaderBytes + (block - SegmentSpace::MapOf(block) - 1);
+// The block's entry with another room.
+uint8_t WithRoom(const char* map, uint32_t block, std::size_t room) {
+  const uint8_t kept = VisibilityMask(map);
+  return static_cast<uint8_t>((UnitsOf(room) & ~kept) | (MapEntryOf(map, block) & kept));
 }
 
 uint32_t BlocksOn(const PageGuard& header) {
@@ -60,6 +63,29 @@ Result<uint32_t> SegmentSpace::Blocks() {
   return header.ok() ? Result<uint32_t>(BlocksOn(header.value())) : header.status();
 }
 
+Result<uint32_t> SegmentSpace::AllVisibleBlocks() {
+  Result<PageGuard> header = storage_.pages().Fetch({segment_, 0}, LatchMode::kShared);
+  if (!header.ok()) {
+    return header.status();
+  }
+  uint32_t blocks = 0;
+  std::memcpy(&blocks, header.value().page() + kAllVisibleOffset, sizeof(blocks));
+  return blocks;
+}
+
+Status SegmentSpace::NoteAllVisibleBlocks(uint32_t blocks) {
+  if (Result<uint32_t> before = AllVisibleBlocks(); !before.ok() || before.value() == blocks) {
+    return before.status();
+  }
+  Result<PageGuard> header = storage_.pages().Fetch({segment_, 0}, LatchMode::kExclusive);
+  if (!header.ok()) {
+    return header.status();
+  }
+  Mutation mutation(storage_.pages(), 0);
+  mutation.Change(header.value()).Put(kAllVisibleOffset, blocks);
+  return mutation.Commit().status();
+}
+
 Result<std::optional<uint32_t>> SegmentSpace::FindInMap(std::size_t bytes, uint32_t near) {
   uint32_t map = MapOf(near);
   Result<PageGuard> guard = storage_.pages().Fetch({segment_, map}, LatchMode::kShared);
@@ -74,10 +100,13 @@ Result<std::optional<uint32_t>> SegmentSpace::FindInMap(std::size_t bytes, uint3
       static_cast<uint8_t>(std::min<std::size_t>((bytes + kRoomUnit - 1) / kRoomUnit, UINT8_MAX));
   const auto* entries = reinterpret_cast<const uint8_t*>(guard.value().page() + kPageHeaderBytes);
   uint32_t start = near == map ? 0 : near - map - 1;
-  for (uint32_t i = 0; i < kMapEntries; ++i) {
-    uint32_t entry = (start + i) % kMapEntries;
-    if (entries[entry] >= units) {
-      return std::optional<uint32_t>(map + 1 + entry);
+  const auto fits = [units, mask = VisibilityMask(guard.value().page())](uint8_t entry) {
+    return (entry & ~mask) >= units;
+  };
+  for (const auto& [from, to] : {std::pair(start, kMapEntries), std::pair(0U, start)}) {
+    if (const uint8_t* found = std::find_if(entries + from, entries + to, fits);
+        found != entries + to) {
+      return std::optional(map + 1 + static_cast<uint32_t>(found - entries));
     }
   }
   return std::optional<uint32_t>();
@@ -102,13 +131,12 @@ Result<std::optional<uint32_t>> SegmentSpace::Find(std::size_t bytes, uint32_t n
 
 Status SegmentSpace::Note(uint32_t block, std::size_t room) {
   PageId map{segment_, MapOf(block)};
-  uint8_t units = UnitsOf(room);
   {
     Result<PageGuard> guard = storage_.pages().Fetch(map, LatchMode::kShared);
     if (!guard.ok()) {
       return guard.status();
     }
-    if (static_cast<uint8_t>(guard.value().page()[EntryOffset(block)]) == units) {
+    if (MapEntryOf(guard.value().page(), block) == WithRoom(guard.value().page(), block, room)) {
       return Status::Ok();
     }
   }
@@ -117,11 +145,15 @@ Status SegmentSpace::Note(uint32_t block, std::size_t room) {
     return guard.status();
   }
   Mutation mutation(storage_.pages(), 0);
-  mutation.Change(guard.value()).Put(EntryOffset(block), units);
+  mutation.Change(guard.value())
+      .Put(EntryOffset(block), WithRoom(guard.value().page(), block, room));
   return mutation.Commit().status();
 }
 
 Result<std::vector<PageGuard>> SegmentSpace::FetchWithMap(uint32_t first, uint32_t end) {
+  // Before the map is latched. Nobody who holds one of these waits for the header.
+  ForwardScan extent = {.end = end, .mode = BlockMode::kExclusive};
+  storage_.pages().ReadAhead({segment_, first}, extent, nullptr);
   std::vector<PageGuard> guards;  // the map first: ascending, as the latch order demands
   for (uint32_t block = MapOf(first); block < end; block = block < first ? first : block + 1) {
     Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kExclusive);
@@ -163,8 +195,8 @@ Result<uint32_t> SegmentSpace::Extend() {
     PageChange& change = mutation.Change(guards[i]);
     change.Format(PageKind::kTable);
     // The first is the caller's, who fills it; the others are for everybody.
-    map.Put(EntryOffset(guards[i].id().block),
-            i == 1 ? uint8_t{0} : UnitsOf(RoomFor(change.page())));
+    const uint32_t block = guards[i].id().block;
+    map.Put(EntryOffset(block), WithRoom(map.page(), block, i == 1 ? 0 : RoomFor(change.page())));
   }
   mutation.Change(header.value()).Put(kBlocksOffset, first + add);
   Status status = mutation.Commit().status();

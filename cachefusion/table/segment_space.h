@@ -4,7 +4,7 @@
 //   block 1      map: a byte for each of the next kMapEntries blocks, its room in units of 32 bytes
 //   blocks 2 …   rows; after kMapEntries of them the next map, and so on
 //
-// The map is a hint that may be wrong in both directions; whoever finds it wrong corrects it. Its
+// The room is a hint that may be wrong in both directions; whoever finds it wrong corrects it. Its
 // changes go through the redo like all others, so a recovered map is as good as it was.
 #pragma once
 
@@ -29,6 +29,9 @@ class SegmentSpace {
   Status Create();
   // With header and maps; 0 when the segment does not exist.
   Result<uint32_t> Blocks();
+  // For the planner: how many the last vacuum has left all-visible.
+  Result<uint32_t> AllVisibleBlocks();
+  Status NoteAllVisibleBlocks(uint32_t blocks);
   static bool HoldsRows(uint32_t block) {
     return block != 0 && (block - 1) % (kMapEntries + 1) != 0;
   }

@@ -169,6 +169,13 @@ Result<bool> TableCheck::Step(Visibility& visibility, Scn horizon) {
   } else if (kind != PageKind::kTable && kind != PageKind::kOverflow) {
     Tell("page " + std::to_string(block_) + " is of a kind that tables do not have");
   }
+  if (status.ok() && second_pass_ && faults_.empty()) {
+    const Result<bool> agrees = table_.all_visible().Verify(block_, visibility);
+    status = agrees.status();
+    if (agrees.ok() && !agrees.value()) {
+      Tell("page " + std::to_string(block_) + ": the all-visible map is wrong");
+    }
+  }
   ++block_;
   return status.ok() ? Result<bool>(true) : status;
 }

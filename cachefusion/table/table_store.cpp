@@ -176,8 +176,7 @@ Result<PageGuard> TableStore::FetchWithRoom(std::size_t bytes, std::size_t reser
     if (!place.ok()) {
       return place.status();
     }
-    Result<PageGuard> guard =
-        storage_.pages().Fetch({segment_, place.value()}, LatchMode::kExclusive);
+    Result<PageGuard> guard = all_visible().FetchForChange(place.value());
     if (!guard.ok()) {
       return guard;
     }
@@ -246,19 +245,6 @@ Result<Touch> TableStore::Look(const PageGuard& guard, RowAddress address, RowLo
                        : visibility.MayTouch(HeaderOfVersion(bytes), address, lock, writer.command);
 }
 
-// Both pages at once, in the order of their blocks, so that a change of them is one record.
-Status TableStore::FetchBoth(uint32_t one, uint32_t other, std::span<PageGuard, 2> guards) {
-  for (uint32_t i = 0; i < (one != other ? 2U : 1U); ++i) {
-    uint32_t block = i == 1 ? std::max(one, other) : std::min(one, other);
-    Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kExclusive);
-    if (!guard.ok()) {
-      return guard.status();
-    }
-    guards[i] = std::move(guard).value();
-  }
-  return Status::Ok();
-}
-
 Result<Replaced> TableStore::Replace(RowAddress address, const NewRow& row, RowLock lock,
                                      const Writer& writer, Visibility& visibility) {
   Status size = CheckSize(row);
@@ -275,7 +261,7 @@ Result<Replaced> TableStore::Replace(RowAddress address, const NewRow& row, RowL
   for (;;) {
     PageGuard guards[2];
     bool two = other != home;
-    if (Status fetched = FetchBoth(home, other, guards); !fetched.ok()) {
+    if (Status fetched = all_visible().FetchForChange(home, other, guards); !fetched.ok()) {
       return fetched;
     }
     PageGuard& old_page = guards[two && home > other ? 1 : 0];
@@ -331,8 +317,7 @@ Result<Replaced> TableStore::Replace(RowAddress address, const NewRow& row, RowL
 
 Result<Touch> TableStore::Remove(RowAddress address, const Writer& writer, Visibility& visibility,
                                  bool moved) {
-  Result<PageGuard> guard =
-      storage_.pages().Fetch({segment_, address.block()}, LatchMode::kExclusive);
+  Result<PageGuard> guard = all_visible().FetchForChange(address.block());
   if (!guard.ok()) {
     return guard.status();
   }

@@ -29,6 +29,7 @@
 #include "cachefusion/page/table_page.h"
 #include "cachefusion/table/overflow_store.h"
 #include "cachefusion/table/segment_space.h"
+#include "cachefusion/table/visibility_map.h"
 #include "cachefusion/tx/visibility.h"
 
 namespace pgquorum::fusion {
@@ -74,6 +75,7 @@ class TableStore {
 
   SegmentSpace& space() { return space_; }
   OverflowStore& overflow() { return overflow_; }
+  VisibilityMap all_visible() { return {storage_, segment_}; }
 
   // `reserve` bytes of a page stay free for updates.
   Result<RowAddress> Insert(const NewRow& row, const Writer& writer, std::size_t reserve = 0);
@@ -121,7 +123,6 @@ class TableStore {
   Result<RowAddress> Put(std::string_view version, const Writer& writer, std::size_t reserve);
   // A page with room for a version of `bytes`, held exclusively.
   Result<PageGuard> FetchWithRoom(std::size_t bytes, std::size_t reserve);
-  Status FetchBoth(uint32_t one, uint32_t other, std::span<PageGuard, 2> guards);
   // Looks at the version at `address` on a page that is held.
   Result<Touch> Look(const PageGuard& guard, RowAddress address, RowLock lock, const Writer& writer,
                      Visibility& visibility);

@@ -6,6 +6,7 @@
 #include "bgworkers/consensus/order_support.h"
 #include "cachefusion/service/roster.h"
 #include "backup/records.h"
+#include "cluster/failover/feature_level.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
 
@@ -16,6 +17,7 @@ using failover::TimeNs;
 
 constexpr char kRosterSpace[] = "fusion";
 constexpr char kRosterKey[] = "roster";
+constexpr uint32_t kVisibilityMapLevel = 2;
 
 class FusionRosterTask : public Task {
  public:
@@ -52,6 +54,8 @@ class FusionRosterTask : public Task {
     const failover::Settings& settings = state.cluster.settings();
     shared.standbys_join.store(settings.ha_mode == failover::Settings::HaMode::kRac);
     shared.has_fence_command.store(!settings.fusion_fence_command.empty());
+    shared.all_know_visibility_map.store(
+        !HasDataMemberBelow(kVisibilityMapLevel, state.cluster, state.peers));
     if (published_ != record.version) {
       published_ = record.version;
       shared.applied.Publish(shared::RosterValue::Of(record.version, record.value));

@@ -69,6 +69,7 @@ uint64_t Counters::Checked(const PageGuard& guard, uint64_t acknowledged) {
 Status Counters::Read(Process& process, uint32_t block) {
   const uint64_t acknowledged = acknowledged_[block];
   if (ForwardScan forward = {static_cast<uint32_t>(acknowledged_.size()), 0, 0}; block % 8 == 0) {
+    forward.mode = cluster_.Below(2) == 0 ? BlockMode::kShared : BlockMode::kExclusive;
     process.storage.pages().ReadAhead({segment_, block}, forward, nullptr);
   }
   const Result<PageGuard> guard =

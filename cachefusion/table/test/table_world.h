@@ -7,6 +7,7 @@
 
 #include "cachefusion/storage/test/world.h"
 #include "cachefusion/table/table_store.h"
+#include "cachefusion/table/vacuum_scan.h"
 
 namespace pgquorum::fusion {
 
@@ -23,7 +24,8 @@ class TableSession {
   TableSession(Storage& storage, std::span<TxSlot> slots, std::size_t mine)
       : transactions(storage, kInstance, slots, mine),
         visibility(transactions, own),
-        table(storage, kAccounts) {}
+        table(storage, kAccounts),
+        storage_(storage) {}
 
   void Begin() {
     own.Clear();
@@ -108,10 +110,12 @@ class TableSession {
     if (!blocks.ok()) {
       return blocks.status();
     }
-    for (uint32_t block = 0; block < blocks.value(); ++block) {
-      if (!SegmentSpace::HoldsRows(block)) {
-        continue;
-      }
+    const Status enabled =
+        storage_.shared().visibility_map ? Status::Ok() : storage_.EnableVisibilityMap();
+    VacuumScan scan(storage_, kAccounts, blocks.value(), true);
+    Result<bool> more = enabled.ok() ? scan.Next() : enabled;
+    for (; more.ok() && more.value(); more = scan.Next()) {
+      const uint32_t block = scan.block();
       std::vector<ChainLink> chains;
       Status status = table.ChainsToFree(block, transactions.Horizon(), visibility, chains);
       for (const ChainLink& chain : chains) {
@@ -131,11 +135,15 @@ class TableSession {
       if (status.ok() && !slots.empty()) {
         status = table.RemoveDead(block, slots);
       }
+      if (status.ok()) {
+        status = table.all_visible().Mark(block, visibility).status();
+      }
       if (!status.ok()) {
         return status;
       }
     }
-    return Status::Ok();
+    transactions.AdvanceClock();
+    return more.status();
   }
 
   Transactions transactions;
@@ -145,6 +153,9 @@ class TableSession {
   std::vector<TxWord> words;
   Scn snapshot;
   uint32_t command = 0;
+
+ private:
+  Storage& storage_;
 };
 
 }  // namespace pgquorum::fusion

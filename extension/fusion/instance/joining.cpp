@@ -48,7 +48,8 @@ Status NotTheClusters(std::string detail) {
 Status CachesFailedLookups(const std::string& node) {
   return Status::Error("55000", "the fusion storage's mount on " + node + " caches failed look-ups")
       .WithDetail("It misses files that another host has created.")
-      .WithHint("Mount it without that cache (GlusterFS: negative-timeout=0), and restart the node.");
+      .WithHint(
+          "Mount it without that cache (GlusterFS: negative-timeout=0), and restart the node.");
 }
 
 Result<bool> RoleAllowsJoining(const Roster& roster) {

@@ -25,7 +25,7 @@ class Joining {
   Result<bool> Adopt(Roster& roster);
   Result<bool> SeesMembers(const Roster& roster, const RosterEntry& self);
   Result<bool> ProbeMounts(const RosterEntry& member, const std::string& name,
- const RosterEntry& self);
+                           const RosterEntry& self);
 
   struct FirstLook {
     uint64_t renewal = 0;

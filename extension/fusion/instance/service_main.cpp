@@ -307,7 +307,7 @@ class ServiceLoop {
       lockers_.Tick(service_);
       freeze_.Tick(service_);
     }
-    if (Member().roster.has_fence_command.load()) {  // or no other host joins
+    if (Member().roster.has_fence_command.load()) {          // or no other host joins
       (void)MailboxOf(self_).Answer(guc::fusion_direct_io);  // the joiner reports the silence
     }
     backup_.Tick();

@@ -93,6 +93,7 @@ void CopyForCluster(Relation from, Relation to, Relation index, bool use_sort, T
 struct IndexFetch {
   IndexFetchTableData base;
   IndexScanDescData* scan;  // null: there is nothing to ask
+  bool numbered_late;       // the snapshot got its number after the scan had begun
 };
 // What the row behind an index entry is now, for a check of uniqueness. Own changes count as
 // committed.

@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include "pgcommon/boundary.h"
+#include "pgcommon/compat_snapshot.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -75,6 +76,22 @@ bool FetchCurrent(IndexFetch& fetch, ItemPointer tid, TupleTableSlot* slot) {
   }
 }
 
+// PostgreSQL's own map is empty, so an index-only scan asks for every row. It only wants to know
+// whether there is one, and never looks into the slot.
+bool IsKnownVisible(IndexFetch& fetch, ItemPointer tid, SnapshotData* snapshot) {
+  if (fetch.scan == nullptr || !fetch.scan->xs_want_itup ||
+      snapshot->snapshot_type != SNAPSHOT_MVCC || MarksReads(fetch.base.rel, snapshot)) {
+    return false;
+  }
+  fetch.numbered_late = fetch.numbered_late || compat::SnapshotNumber(snapshot) == 0;
+  if (fetch.numbered_late) {
+    return false;
+  }
+  const Scn scn = SeenBy(snapshot).scn;
+  VisibilityMap map(Attached()->storage, SegmentOf(fetch.base.rel));
+  return pg::Boundary([&] { return map.IsAllVisible(AddressOf(tid).block(), scn); });
+}
+
 // Of several members that a snapshot of another kind than MVCC shows, the newest alone is given.
 bool FetchTuple(IndexFetchTableData* fetch, ItemPointer tid, SnapshotData* snapshot,
                 TupleTableSlot* slot, bool* call_again, bool* all_dead) {
@@ -87,6 +104,9 @@ bool FetchTuple(IndexFetchTableData* fetch, ItemPointer tid, SnapshotData* snaps
     snapshot->xmax = InvalidTransactionId;
     snapshot->speculativeToken = 0;
     return FetchCurrent(*reinterpret_cast<IndexFetch*>(fetch), tid, slot);
+  }
+  if (IsKnownVisible(*reinterpret_cast<IndexFetch*>(fetch), tid, snapshot)) {
+    return true;
   }
   Relation table = fetch->rel;
   const View view = ViewOf(snapshot);

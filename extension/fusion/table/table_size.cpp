@@ -1,4 +1,5 @@
 // The size of a table, for the planner and ANALYZE.
+#include <algorithm>
 #include <utility>
 
 #include "extension/fusion/table/table_am.h"
@@ -61,6 +62,10 @@ void EstimateSize(Relation rel, int32* widths, BlockNumber* pages, double* tuple
   table_block_relation_estimate_size(rel, widths, pages, tuples, all_visible,
                                      kVersionHeaderBytes + sizeof(uint32_t),
                                      kPageBytes - kPageHeaderBytes);
+  // ANALYZE would overwrite relallvisible from PostgreSQL's own map.
+  SegmentSpace space(Use().storage, SegmentOf(rel));
+  const double marked = pg::Boundary([&] { return space.AllVisibleBlocks(); });
+  *all_visible = *pages == 0 ? 0 : std::min(marked / *pages, 1.0);
 }
 
 }  // namespace

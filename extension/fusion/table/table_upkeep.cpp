@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cachefusion/index/key_order.h"
+#include "cachefusion/table/vacuum_scan.h"
 
 #include "extension/fusion/table/table_am.h"
 
@@ -72,7 +73,11 @@ PageCounts CollectPage(Engine& engine, uint64_t segment, uint32_t block, DeadLis
     for (RowAddress at : dead) {
       list.rows[list.count++] = at;
     }
-    return counts;
+    if (!counts.ok() || !dead.empty()) {
+      return counts;
+    }
+    const Status marked = table.value()->all_visible().Mark(block, engine.visibility).status();
+    return marked.ok() ? counts : marked;
   });
 }
 
@@ -94,7 +99,11 @@ Result<std::size_t> RemovePage(Engine& engine, uint64_t segment, const DeadList&
   }
   std::vector<SlotNumber> slots;
   std::size_t next = OnePage(list, first, slots);
-  Status removed = table.value()->RemoveDead(list.rows[first].block(), slots);
+  const uint32_t block = list.rows[first].block();
+  Status removed = table.value()->RemoveDead(block, slots);
+  if (removed.ok()) {
+    removed = table.value()->all_visible().Mark(block, engine.visibility).status();
+  }
   return removed.ok() ? Result<std::size_t>(next) : removed;
 }
 
@@ -181,6 +190,36 @@ uint32_t Truncate(Engine& engine, uint64_t segment) {
   });
 }
 
+// A node of release 0.2.0 would change a page and leave its mark.
+Status EnableMapIfSafe(Storage& storage) {
+  if (storage.shared().visibility_map.load()) {
+    return Status::Ok();
+  }
+  if (IsInstance() && !Member().roster.all_know_visibility_map.load()) {
+    const Result<std::map<InstanceId, ControlState>> controls = ReadControls(Files());
+    const auto enabled = [](const auto& control) { return control.second.visibility_map; };
+    if (!controls.ok() || std::ranges::none_of(controls.value(), enabled)) {
+      return controls.status();
+    }
+  }
+  return storage.EnableVisibilityMap();
+}
+
+// For the snapshots and the plans from now on.
+Status PublishMarks(Engine& engine, uint64_t segment, uint32_t blocks) {
+  engine.transactions.AdvanceClock();
+  uint32_t count = 0;
+  for (uint64_t map = 1; map < blocks; map += kMapEntries + 1) {
+    const Result<MarkedPages> marked =
+        VisibilityMap(engine.storage, segment).Read(static_cast<uint32_t>(map));
+    if (!marked.ok()) {
+      return marked.status();
+    }
+    count += static_cast<uint32_t>(marked.value().entries.count());
+  }
+  return SegmentSpace(engine.storage, segment).NoteAllVisibleBlocks(count);
+}
+
 void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
   Engine& engine = Use();
   uint64_t segment = SegmentOf(rel);
@@ -201,15 +240,15 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
   list.rows = static_cast<RowAddress*>(
       MemoryContextAllocHuge(CurrentMemoryContext, list.room * sizeof(RowAddress)));
   BeginReport(rel, blocks, list);
+  pg::Boundary([&] { return EnableMapIfSafe(engine.storage); });
   PageCounts counts;
-  for (uint32_t block = 0; block < blocks; ++block) {
-    Report(PROGRESS_VACUUM_HEAP_BLKS_SCANNED, block);
-    if (!SegmentSpace::HoldsRows(block)) {
-      continue;
-    }
+  VacuumScan scan(engine.storage, segment, blocks,
+                  (params->options & VACOPT_DISABLE_PAGE_SKIPPING) == 0);
+  while (pg::Boundary([&] { return scan.Next(); })) {
+    Report(PROGRESS_VACUUM_HEAP_BLKS_SCANNED, scan.block());
     Pace(VacuumCostPageHit);
     std::size_t before = list.count;
-    const PageCounts page = CollectPage(engine, segment, block, list);
+    const PageCounts page = CollectPage(engine, segment, scan.block(), list);
     counts.kept += page.kept;
     counts.removed += page.removed;
     if (!removes) {
@@ -220,6 +259,7 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
       RemoveListed(rel, list, indexes, strategy);
     }
   }
+  counts.kept += scan.skipped_rows();
   Report(PROGRESS_VACUUM_HEAP_BLKS_SCANNED, blocks);
   if (list.count > 0) {
     RemoveListed(rel, list, indexes, strategy);
@@ -229,6 +269,7 @@ void Vacuum(Relation rel, VacuumParams* params, BufferAccessStrategy strategy) {
     blocks = Truncate(engine, segment);
   }
   Report(PROGRESS_VACUUM_PHASE, PROGRESS_VACUUM_PHASE_FINAL_CLEANUP);
+  pg::Boundary([&] { return PublishMarks(engine, segment, blocks); });
   NoteIndexes(indexes);
   vac_close_indexes(indexes.count, indexes.opened, NoLock);
   // Rows hold no transaction ids, but a rewrite sets relfrozenxid all the same. Unless it advances,

@@ -10,6 +10,7 @@ SPREAD = "SELECT /*+ PARALLEL(3) */ count(*), sum(id) FROM facts"
 def both_versions_share_the_storage(test):
     cluster = test.cluster(UpgradableInstances, settings={"min_parallel_table_scan_size": 0})
     cluster.sql("CREATE TABLE facts USING fusion AS SELECT generate_series(1, 20000) id; CREATE SEQUENCE numbers")
+    cluster.sql("CREATE TABLE keys (id int PRIMARY KEY) USING fusion; INSERT INTO keys VALUES (1)")
     history = History(cluster)
     test.on_end(history.stop)
     drawn = []
@@ -19,6 +20,9 @@ def both_versions_share_the_storage(test):
         cluster.await_instances()
         history.await_commits(cluster.nodes)
         for node in cluster.nodes:
+            cluster.sql("VACUUM keys")  # the release would leave an all-visible mark
+            cluster.sql("BEGIN; INSERT INTO keys VALUES (2); ROLLBACK", node=node)
+            assert cluster.sql("SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT id FROM keys WHERE id > 0") == [(1,)]
             assert cluster.sql(SPREAD, node=node) == [(20000, 200010000)]
             drawn.append(cluster.value("SELECT nextval('numbers')", node=node))  # a call to the primary
 
