@@ -7,9 +7,10 @@ bench-fusion: temp-install
 	@/usr/bin/python3 bench/fusion.py $(BUILD) --scale $(SCALE) --rounds $(RUNS) $(if $(PROFILE),--profile)
 	@$(MAKE) --no-print-directory bench-instances
 
-# Two instances beside one, and one beside a standalone server.
+# Two instances beside one, and one beside a standalone server; data beyond the cache beside heap.
 bench-instances: temp-install
 	@/usr/bin/python3 bench/instances.py $(BUILD) --rounds $(RUNS)
+	@/usr/bin/python3 bench/beyond_cache.py $(BUILD) --rounds $(RUNS)
 	@scripts/compile $(BUILD) $(JOBS) fusion_block_rate >/dev/null
 	@$(BUILD)/cachefusion/service/fusion_block_rate $(RUNS)
 

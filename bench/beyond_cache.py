@@ -1,0 +1,66 @@
+#!/usr/bin/python3
+"""beyond_cache.py BUILD [--rounds N]: processor time for data ten times the cache, divided by heap's.
+
+A cluster of two instances and a witness, with as much in shared_buffers as in pgquorum.fusion_cache. One session on the primary
+works on a heap table and on a fusion table in turn. The time is that of all processes of all nodes, so heap's includes the
+standby's replay. The median of the rounds' ratios is reported. The operating system caches the files of both.
+"""
+import argparse
+import os
+import pathlib
+import statistics
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT / "tap" / "lib"))
+from cost import processor_seconds  # noqa: E402
+from effort import effort  # noqa: E402
+from pgquorum_tap.instances import Instances  # noqa: E402
+from pgquorum_tap.sharding import Session  # noqa: E402
+
+SETTINGS = {"pgquorum.fusion_cache": "8MB", "shared_buffers": "8MB", "autovacuum": "off", "max_parallel_workers_per_gather": 0}
+ROWS = effort(340_000, 5000)  # 80 MB
+FOR_RANDOM_KEYS = (f"DO $$DECLARE k int; BEGIN FOR i IN 1..{ROWS // 16} LOOP k := 1 + floor(random() * {ROWS}); "
+                   "{}; END LOOP; END$$")
+# Name, goal, statements; those without a name are not measured.
+STEPS = (("load", 2, [f"INSERT INTO big SELECT g, 0, repeat('x', 190) FROM generate_series(1, {ROWS}) g"]),
+         ("", 0, ["VACUUM ANALYZE big"]),
+         ("repeated VACUUM", 3, ["VACUUM big"] * effort(50, 1)),
+         ("count by index", 3, [f"SELECT count(*) FROM big WHERE id <= {ROWS // 5}"] * effort(20, 1)),
+         ("random lookups", 2, [FOR_RANDOM_KEYS.format("PERFORM n FROM big WHERE id = k")]),
+         ("random updates", 2, [FOR_RANDOM_KEYS.format("UPDATE big SET n = n + 1 WHERE id = k")]))
+
+
+def costs(cluster: Instances, session: Session, method: str) -> list[float]:
+    session(f"CREATE TABLE big (id int PRIMARY KEY, n int, body text) USING {method}")
+    seconds = []
+    with cluster.connect("node2").cursor() as standby:
+        for _, _, statements in STEPS:
+            before = sum(processor_seconds(cluster).values())
+            for statement in statements:
+                session(statement)
+            flushed = session("SELECT pg_current_wal_flush_lsn()")[0][0]
+            standby.execute(f"DO $$BEGIN WHILE pg_last_wal_replay_lsn() < '{flushed}' LOOP PERFORM pg_sleep(0.02); END LOOP; END$$")
+            seconds.append(sum(processor_seconds(cluster).values()) - before)
+    session("DROP TABLE big")
+    return seconds
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", type=pathlib.Path)
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+    os.environ.update(line.split("=", 1) for line in (options.build / "tmp_install" / "env").read_text().splitlines())
+    with Instances(witness=True, settings=SETTINGS) as cluster:
+        cluster.await_instances()
+        session = Session(cluster)
+        rounds = [(costs(cluster, session, "fusion"), costs(cluster, session, "heap")) for _ in range(options.rounds)]
+    for step, (name, goal, _) in enumerate(STEPS):
+        if name:
+            ratio = statistics.median(fusion[step] / heap[step] for fusion, heap in rounds)
+            seconds = statistics.median(fusion[step] for fusion, _ in rounds)
+            print(f"{'beyond the cache, CPU / heap, ' + name:46} {ratio:.1f} (goal: at most {goal}; {seconds:.2f} s)")
+
+
+main()
