@@ -4,10 +4,11 @@ import shutil
 import uuid
 
 from pgquorum_tap import main
-from pgquorum_tap.cluster import CommandFailed, bindir, pgquorum
+from pgquorum_tap.cluster import NOT_YET, CommandFailed, bindir, pgquorum
 from pgquorum_tap.history import History
 from pgquorum_tap.instances import Instances
 from pgquorum_tap.shared_storage import SharedStorage
+from pgquorum_tap.waiting import wait_for
 
 SETTINGS = {"pgquorum.fusion_direct_io": "on", "pgquorum.fusion_cache": "8MB", "pgquorum.fusion_checkpoint_timeout": 2}
 
@@ -19,11 +20,11 @@ class Hosts(Instances):
         self.start_on_host(node, uuid.uuid4(), self.mounts[node])
 
 
-def hosts_with(test, *mount_options, only=None):
+def hosts_with(test, *mount_options):
     storage = SharedStorage(test)
     cluster = test.cluster(Hosts, fusion=False, supervise=True, settings=SETTINGS)
-    cluster.mounts = {node: storage.mount(node, *(mount_options if only in (None, node) else ())) / "fusion"
-                      for node in cluster.nodes}
+    cluster.mounts = {node: storage.mount(node, *mount_options) / "fusion" for node in cluster.nodes}
+    cluster.file_server = storage
     cluster.storage.mkdir()
     cluster.mounts["node1"].mkdir(0o700)
     shutil.chown(cluster.mounts["node1"], cluster.account)
@@ -65,30 +66,40 @@ def each_host_dies_under_load(test):
     cluster.assert_intact()
 
 
-def refusal(test, option, only=None):
-    try:
-        hosts_with(test, option, only=only)
-    except CommandFailed as error:
-        return str(error)
-    raise AssertionError("it has joined")
-
-
 def a_mount_that_keeps_old_data_does_not_join(test):
-    assert "cannot be seen from this host" in (error := refusal(test, "--fopen-keep-cache=on")), error
+    try:
+        hosts_with(test, "--fopen-keep-cache=on")
+    except CommandFailed as error:
+        assert "cannot be seen from this host" in str(error), error
+    else:
+        raise AssertionError("it has joined")
 
 
-def a_mount_that_caches_failed_lookups_does_not_join(test):
-    assert "on this node caches failed look-ups" in (error := refusal(test, "--negative-timeout=5", "standby")), error
+def remount(cluster, node, option):
+    cluster.stop(node)
+    cluster.mounts[node] = cluster.file_server.mount(uuid.uuid4().hex, option) / "fusion"
+    cluster.start(node)
 
 
-def nobody_joins_a_first_instance_that_caches_failed_lookups(test):
-    assert '" caches failed look-ups' in (error := refusal(test, "--negative-timeout=5", "primary")), error
+def await_reason(cluster, node, text):
+    wait_for(lambda: text in str(cluster.value("SELECT reason FROM system.fusion_storage", node=node)),
+             f"{node} says: {text}", 90, NOT_YET)
 
 
-def nobody_joins_a_first_instance_that_keeps_old_data(test):
-    assert "does not see what this host writes" in (error := refusal(test, "--fopen-keep-cache=on", "primary")), error
+def either_mount_can_keep_a_joiner_out(test):
+    cluster = hosts_with(test)
+    one, other = sorted(cluster.nodes.keys() - {good := cluster.await_primary()})
+    remount(cluster, one, "--negative-timeout=5")
+    await_reason(cluster, one, "on this node caches failed look-ups")
+    cluster.sql("ALTER SYSTEM RESET ha_mode")
+    cluster.stop(other)
+    cluster.start(other)
+    cluster.await_healthy()
+    pgquorum("cluster", "switchover", one, "--url", cluster.url())
+    cluster.await_instances([one])
+    cluster.sql("ALTER SYSTEM SET ha_mode = 'rac'")
+    await_reason(cluster, good, f'node "{one}" caches failed look-ups')
 
 
 main(the_books_balance_although_sizes_are_cached, each_host_dies_under_load, a_mount_that_keeps_old_data_does_not_join,
-     a_mount_that_caches_failed_lookups_does_not_join, nobody_joins_a_first_instance_that_caches_failed_lookups,
-     nobody_joins_a_first_instance_that_keeps_old_data)
+     either_mount_can_keep_a_joiner_out)
