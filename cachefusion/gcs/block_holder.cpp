@@ -67,7 +67,7 @@ void BlockHolder::Wake(PageId page, Frame& frame) {
     if (frame.mode < waiter.mode || Blocks(frame, waiter.mode)) {
       return;
     }
-    frame.waiters.pop_front();
+    frame.waiters.erase(frame.waiters.begin());
     ++(waiter.mode == BlockMode::kExclusive ? frame.pins_exclusive : frame.pins_shared);
     Action& action = out_.Add(ActionType::kGranted, page);
     action.id = waiter.id;

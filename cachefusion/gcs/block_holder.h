@@ -14,7 +14,6 @@
 
 #include <array>
 #include <cstdint>
-#include <deque>
 #include <optional>
 #include <unordered_map>
 #include <unordered_set>
@@ -82,7 +81,7 @@ struct Frame {
   InstanceId master;  // of the conversion under way
   std::optional<Demand> demand;
   std::optional<PastImage> past;
-  std::deque<Waiter> waiters;
+  std::vector<Waiter> waiters;  // few; an empty deque would be most of a frame's memory
 
   uint32_t pins() const { return pins_shared + pins_exclusive; }
   // The documented name of a frame that is about to lose or lower its mode.

@@ -55,7 +55,7 @@ PageService::PageService(Instance& instance, Storage& storage, DeadRedo& dead_re
 
 // ---- frames ---------------------------------------------------------------------------------
 
-// Only a clean frame is evicted, and one that is taken again has no mode.
+// Only a clean frame is evicted. One that is taken again has its retained mode, or none.
 void PageService::EvictIfGone(PageId page, std::optional<uint32_t> frame) {
   const Frame* held = instance_.blocks().Find(page);
   if (held != nullptr && held->mode != BlockMode::kNull &&
@@ -95,12 +95,12 @@ void PageService::DetachIdle() {
   });
 }
 
-// Tells the protocol of all evictions. Returns the frames that it has pinned: copies that may be
-// the last of their version.
-std::unordered_map<PageId, uint32_t> PageService::Reconcile(bool pin_unsaved) {
+// Tells the protocol of evictions. For a rebuild it also gives up the retained grants, and returns
+// the frames that it has pinned: copies that may be the last of their version.
+std::unordered_map<PageId, uint32_t> PageService::Reconcile(bool rebuild) {
   std::vector<PageId> pages;
   for (const auto& [page, held] : instance_.blocks().frames()) {
-    if (held.mode != BlockMode::kNull) {
+    if (held.mode != BlockMode::kNull && (rebuild || !frames_.IsRetained(page))) {
       pages.push_back(page);
     }
   }
@@ -109,8 +109,7 @@ std::unordered_map<PageId, uint32_t> PageService::Reconcile(bool pin_unsaved) {
     const std::optional<uint32_t> frame = frames_.PinIfPresent(page);
     EvictIfGone(page, frame);
     const Frame* held = instance_.blocks().Find(page);
-    if (frame && pin_unsaved && held != nullptr && held->unsaved &&
-        held->mode == BlockMode::kShared) {
+    if (frame && rebuild && held != nullptr && held->unsaved && held->mode == BlockMode::kShared) {
       pinned.emplace(page, *frame);
     } else if (frame) {
       frames_.Unpin(*frame);
@@ -322,7 +321,9 @@ void PageService::Tick() {
     Replay(page, id);
   }
   Drain();
-  if (instance_.blocks().frames().size() > 2 * std::size_t{frames_.frame_count()}) {
+  const std::size_t retained = RetainedGrants::SlotsFor(frames_.frame_count());
+  if (instance_.blocks().frames().size() >
+      2 * std::size_t{frames_.frame_count()} + retained * 5 / 4) {
     Reconcile(false);
     Drain();
   }
@@ -427,7 +428,7 @@ void PageService::Mirror(PageId page, GrantKind came_by) {
   const Frame& held = *instance_.blocks().Find(page);
   Busy& busy = Occupy(page);
   busy.came_by = came_by;
-  if (held.dirty) {
+  if (held.dirty && frames_.IsLoaded(busy.frame)) {
     frames_.MarkDirty(busy.frame);
   }
   frames_.Raise(busy.frame, held.mode);

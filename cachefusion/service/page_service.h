@@ -2,7 +2,7 @@
 //
 // A granted frame is used, written and evicted by the instance's processes without a word to the
 // protocol. It learns what has become of a page just before a message about it is delivered:
-//   - a page that has left the cache is evicted there too
+//   - a page that has left the cache is evicted there too, and loses its retained grant
 //   - a demand waits here until the page is unlatched, its redo durable and, for a write or recall,
 //     the page clean. Then it is served at once. To the protocol that is a slow network.
 // A frame is pinned while anything about its page is under way.
@@ -75,7 +75,7 @@ class PageService {
   void PromotePast(PageId page);
   void ReadVersion(const Action& action);
   void Replay(PageId page, uint64_t id);
-  std::unordered_map<PageId, uint32_t> Reconcile(bool pin_unsaved);
+  std::unordered_map<PageId, uint32_t> Reconcile(bool rebuild);
   void TendPastImages();
 
   struct Past {

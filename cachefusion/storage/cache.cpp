@@ -96,10 +96,14 @@ bool Cache::Evict(uint32_t frame) {
   }
   Unlink(frame);
   f.state.store(kOnePin, std::memory_order_release);
-  if (f.mode.exchange(0) != 0) {
+  const auto mode = static_cast<BlockMode>(f.mode.exchange(0));
+  const uint64_t turn = memory_.shared->evictions.fetch_add(1, std::memory_order_relaxed);
+  if (mode != BlockMode::kNull) {
     memory_.shared->gate.Returned();
+    if (interconnect_ != nullptr && (mode == BlockMode::kExclusive || (state & kReceived) == 0)) {
+      memory_.retained.Keep(IdOf(frame), mode, turn);
+    }
   }
-  memory_.shared->evictions.fetch_add(1, std::memory_order_relaxed);
   return true;
 }
 
@@ -181,6 +185,9 @@ Result<uint32_t> Cache::PinPage(PageId id, ScanFrames* scan, uint32_t usage) {
   }
   frame.segment.store(id.segment, std::memory_order_relaxed);
   frame.block.store(id.block, std::memory_order_relaxed);
+  if (interconnect_ != nullptr) {
+    frame.mode.store(static_cast<uint32_t>(memory_.retained.Take(id)));
+  }
   frame.next = HeadOf(id);
   HeadOf(id) = taken.value() + 1;
   frame.state.store(kLinked | kOnePin | usage, std::memory_order_release);
@@ -344,7 +351,9 @@ void Cache::RequestAhead(PageId first, ForwardScan& forward, ScanFrames* scan) {
     }
     frames[count++] = frame.value();
   }
-  if (count > 1 && interconnect_->RequestRun(first, count, forward.mode).ok()) {
+  const auto lacks_mode = [this](uint32_t frame) { return memory_.frames[frame].mode.load() == 0; };
+  if (std::count_if(frames.begin(), frames.begin() + count, lacks_mode) > 1 &&
+      interconnect_->RequestRun(first, count, forward.mode).ok()) {
     memory_.shared->read_ahead.fetch_add(count, std::memory_order_relaxed);
   }
   forward.ahead_to = first.block + std::max(count, 1U);
@@ -427,6 +436,11 @@ void Cache::Forget(uint64_t segment) {
     } else {
       ++i;
     }
+  }
+  // After the frames, one of which may have been evicted meanwhile.
+  for (uint32_t partition = 0; interconnect_ != nullptr && partition < kPartitions; ++partition) {
+    LatchHold hold(latches_, kPartitionLatches + partition, LatchMode::kExclusive);
+    memory_.retained.Forget(segment, partition);
   }
   memory_.shared->removals.fetch_add(1, std::memory_order_release);
 }

@@ -24,6 +24,7 @@
 #include "cachefusion/storage/interconnect.h"
 #include "cachefusion/storage/latches.h"
 #include "cachefusion/storage/redo_log.h"
+#include "cachefusion/storage/retained_grants.h"
 #include "cachefusion/storage/segment_store.h"
 
 namespace pgquorum::fusion {
@@ -64,6 +65,7 @@ struct CacheMemory {
   uint32_t* heads = nullptr;  // hash chains, `frame_count` of them
   char* pages = nullptr;
   uint32_t frame_count = 0;
+  RetainedGrants retained;  // among instances
 };
 
 // Frames of a scan that is larger than the cache can hold: it uses them again, so that it does not

@@ -12,9 +12,21 @@
 namespace pgquorum::fusion {
 
 std::optional<uint32_t> FrameAccess::PinIfPresent(PageId page) {
-  const LatchHold hold(storage_.latches(), Cache::PartitionOf(page), LatchMode::kShared);
-  const uint32_t frame = cache_.FindAndPin(page, 0);
-  return frame == frame_state::kNoFrame ? std::nullopt : std::optional(frame);
+  const LatchHold hold(storage_.latches(), Cache::PartitionOf(page), LatchMode::kExclusive);
+  if (const uint32_t frame = cache_.FindAndPin(page, 0); frame != frame_state::kNoFrame) {
+    return frame;
+  }
+  cache_.memory_.retained.Take(page);
+  return std::nullopt;
+}
+
+bool FrameAccess::IsRetained(PageId page) const {
+  const LatchHold hold(storage_.latches(), Cache::PartitionOf(page), LatchMode::kExclusive);
+  return cache_.memory_.retained.Has(page);
+}
+
+bool FrameAccess::IsLoaded(uint32_t frame) const {
+  return (At(frame).state.load() & frame_state::kValid) != 0;
 }
 
 BlockMode FrameAccess::ModeOf(uint32_t frame) const {
@@ -32,7 +44,7 @@ void FrameAccess::Fill(uint32_t frame, std::string_view bytes) {
   if (!bytes.empty()) {
     PGQUORUM_CHECK(bytes.size() == kPageBytes);
     std::memcpy(cache_.PageOf(frame), bytes.data(), kPageBytes);
-    At(frame).state.fetch_or(frame_state::kValid);
+    At(frame).state.fetch_or(frame_state::kValid | frame_state::kReceived);
   }
 }
 

@@ -16,7 +16,11 @@ class FrameAccess {
  public:
   explicit FrameAccess(Storage& storage) : storage_(storage), cache_(storage.pages()) {}
 
+  // A page that is not present loses its retained grant.
   std::optional<uint32_t> PinIfPresent(PageId page);
+  bool IsRetained(PageId page) const;
+  // False of a frame with a mode: the disk has its version.
+  bool IsLoaded(uint32_t frame) const;
   // Takes a frame if the page has none.
   Result<uint32_t> Pin(PageId page) { return cache_.PinPage(page, nullptr, 0); }
   void Unpin(uint32_t frame) { cache_.Unpin(frame); }

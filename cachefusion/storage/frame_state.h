@@ -17,6 +17,7 @@ inline constexpr uint32_t kDirty = 1U << 26;      // changed since it was last w
 inline constexpr uint32_t kWriting = 1U << 27;    // a copy is on its way to the disk
 inline constexpr uint32_t kRedirtied = 1U << 28;  // changed after that copy was taken
 inline constexpr uint32_t kDemanded = 1U << 29;   // another instance waits: no new use begins
+inline constexpr uint32_t kReceived = 1U << 30;   // not read from the disk, which may lack it
 
 constexpr uint32_t PinsOf(uint32_t state) {
   return state & kPinMask;

@@ -24,8 +24,12 @@ std::size_t FramesOffset() {
 std::size_t HeadsOffset(const StorageSizes& sizes) {
   return FramesOffset() + Lines(sizeof(CacheFrame) * sizes.frames);
 }
-std::size_t RingOffset(const StorageSizes& sizes) {
+std::size_t RetainedOffset(const StorageSizes& sizes) {
   return HeadsOffset(sizes) + Lines(sizeof(uint32_t) * sizes.frames);
+}
+std::size_t RingOffset(const StorageSizes& sizes) {
+  return RetainedOffset(sizes) +
+         Lines(sizeof(RetainedGrants::Slot) * RetainedGrants::SlotsFor(sizes.frames));
 }
 std::size_t PagesOffset(const StorageSizes& sizes) {
   // Pages begin at a multiple of their size within the region.
@@ -49,6 +53,9 @@ CacheMemory Storage::Lay(const StorageSizes& sizes, void* memory, StorageShared&
   lay.heads = reinterpret_cast<uint32_t*>(base + HeadsOffset(sizes));
   lay.pages = base + PagesOffset(sizes);
   lay.frame_count = sizes.frames;
+  lay.retained =
+      RetainedGrants({reinterpret_cast<RetainedGrants::Slot*>(base + RetainedOffset(sizes)),
+                      RetainedGrants::SlotsFor(sizes.frames)});
   return lay;
 }
 

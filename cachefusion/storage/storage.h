@@ -31,7 +31,7 @@ struct StorageSizes {
   uint32_t LatchCount() const { return kFrameLatches + frames; }
 };
 
-// At the start of the region; frames, chains, ring and pages follow.
+// At the start of the region; frames, chains, retained grants, ring and pages follow.
 struct StorageShared {
   RedoShared redo;
   CacheShared cache;

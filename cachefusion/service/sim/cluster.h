@@ -26,6 +26,7 @@ enum class Point {
   kCatalogChangeSeen,
   kPreparedCommitted,
   kPreparedAborted,
+  kGrantRetained,
   kCount,
 };
 const char* Name(Point point);

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "cachefusion/service/catalog_protocol.h"
+#include "cachefusion/storage/frame_access.h"
 #include "cachefusion/tx/cluster_commit.h"
 
 namespace pgquorum::fusion::instances_sim {
@@ -123,6 +124,22 @@ Status Counters::ReadAll(Process& process) {
     status = Locked([&] { return Read(process, block); });
   }
   return status;
+}
+
+Status Counters::Evict(Process& process) {
+  constexpr uint64_t kUnusedSegment = 0x500004200;
+  FrameAccess frames(process.storage);
+  for (uint32_t block = 0; block < 3 * frames.frame_count(); ++block) {
+    const Result<uint32_t> frame = frames.Pin({kUnusedSegment, block});
+    if (!frame.ok()) {
+      return frame.status();
+    }
+    frames.Unpin(frame.value());
+  }
+  if (frames.IsRetained({segment_, 0})) {
+    cluster_.Hit(Point::kGrantRetained);
+  }
+  return Status::Ok();
 }
 
 Status Counters::Remove(Process& process) {

@@ -21,6 +21,8 @@ class Counters {
 
   Status Step(Process& process);
   Status ReadAll(Process& process);
+  // Drives idle pages out of the process's cache, without a word to its service.
+  Status Evict(Process& process);
   // On the primary, like DROP TABLE. The next one finishes a removal that was interrupted.
   Status Remove(Process& process);
 

@@ -10,9 +10,9 @@ namespace pgquorum::fusion::instances_sim {
 
 const char* Name(Point point) {
   constexpr std::array<const char*, static_cast<std::size_t>(Point::kCount)> kNames = {
-      "page-recovered",     "bucket-moved",    "power-lost",      "commit-seen",
-      "segment-removed",    "lock-granted",    "lock-value-read", "catalog-change-seen",
-      "prepared-committed", "prepared-aborted"};
+      "page-recovered",     "bucket-moved",     "power-lost",      "commit-seen",
+      "segment-removed",    "lock-granted",     "lock-value-read", "catalog-change-seen",
+      "prepared-committed", "prepared-aborted", "grant-retained"};
   return kNames[static_cast<std::size_t>(point)];
 }
 
@@ -26,7 +26,8 @@ World::World(uint64_t seed, const WorldBugs& bugs, Coverage& coverage, bool trac
       dropped_(cluster_, 0x500004002, 2),
       commits_(cluster_),
       catalog_(cluster_),
-      locks_(cluster_) {
+      locks_(cluster_),
+      evicts_(seed % 3 == 0) {
   cluster_.fs.LoseSyncs(bugs.syncs_lost);
 }
 
@@ -47,7 +48,7 @@ Status World::Step(Process& process) {
     case 6:
       return commits_.Read(process);
     default:
-      return table_.Step(process);
+      return evicts_ && cluster_.Below(4) == 0 ? table_.Evict(process) : table_.Step(process);
   }
 }
 

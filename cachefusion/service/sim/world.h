@@ -44,6 +44,7 @@ class World {
   Commits commits_;
   CatalogChanges catalog_;
   Locks locks_;
+  bool evicts_;
   std::array<std::unique_ptr<Life>, 3> lives_;
 };
 
