@@ -53,6 +53,7 @@ def main() -> None:
     options = parser.parse_args()
     os.environ.update(line.split("=", 1) for line in (options.build / "tmp_install" / "env").read_text().splitlines())
     with Instances(witness=True, settings=SETTINGS) as cluster:
+        cluster.up()
         cluster.await_instances()
         session = Session(cluster)
         rounds = [(costs(cluster, session, "fusion"), costs(cluster, session, "heap")) for _ in range(options.rounds)]

@@ -75,8 +75,9 @@ def a_standby_marks_dead_index_entries(_, cluster):
 
 
 def all_visible_pages_are_not_read(_, cluster):
-    owner = with_table(cluster, "wide", 6000, 1900)  # 1500 pages
-    assert pages(cluster, "node1", "read_ahead", lambda: owner("VACUUM ANALYZE wide")) > 300
+    assert pages(cluster, "node1", "read_ahead", lambda: with_table(cluster, "wide", 6000, 1900)) > 1000  # of 1500
+    owner = Session(cluster, user="app")
+    owner("VACUUM ANALYZE wide")
     assert pages(cluster, "node1", "hits + misses", lambda: owner("VACUUM wide")) < 300
     assert pages(cluster, "node1", "hits + misses", lambda: owner("VACUUM (DISABLE_PAGE_SKIPPING) wide")) > 1500
     assert kept(owner, "wide") == 6000
@@ -84,6 +85,18 @@ def all_visible_pages_are_not_read(_, cluster):
     for node in NODES:
         reader = Session(cluster, node, user="app")
         assert pages(cluster, node, "misses", lambda: reader("SELECT count(id) FROM wide")) < 300
+
+
+def evicted_pages_are_read_again_without_asking_until_they_change(_, cluster):
+    owner, reader = with_table(cluster, "large", 6000, 1900), Session(cluster, "node2", user="app")
+    scan, granted = "SELECT sum(length(body)) FROM large", "SELECT sum(pages) FROM system.fusion_transfers"
+    with_table(cluster, "filler", 12000, 1900)  # the primary evicts the table
+    assert reader(scan) == reader(scan) == [(6000 * 1900,)]
+    before = cluster.value(granted, node="node2")
+    assert pages(cluster, "node2", "misses", lambda: reader(scan)) > 400
+    assert cluster.value(granted, node="node2") - before < 200
+    owner("UPDATE large SET body = '' WHERE id % 4 = 0")
+    assert reader(scan) == [(4500 * 1900,)]
 
 
 def an_index_only_scan_sees_what_its_snapshot_does(_, cluster):
@@ -114,4 +127,5 @@ def autovacuum_counts_a_standbys_changes_after_a_failover(_, cluster):
 
 main(an_idle_transaction_holds_rows_only_with_a_snapshot, a_snapshot_holds_rows_only_in_its_database,
      a_standby_marks_dead_index_entries, all_visible_pages_are_not_read, an_index_only_scan_sees_what_its_snapshot_does,
+     evicted_pages_are_read_again_without_asking_until_they_change,
      autovacuum_counts_a_standbys_changes_after_a_failover, shared=instances)
