@@ -39,8 +39,8 @@ def costs(cluster: Instances, session: Session, method: str) -> list[float]:
             before = sum(processor_seconds(cluster).values())
             for statement in statements:
                 session(statement)
-            flushed = session("SELECT pg_current_wal_flush_lsn()")[0][0]
-            standby.execute(f"DO $$BEGIN WHILE pg_last_wal_replay_lsn() < '{flushed}' LOOP PERFORM pg_sleep(0.02); END LOOP; END$$")
+            end = session("SELECT pg_current_wal_flush_lsn()")[0][0]
+            standby.execute(f"DO $$BEGIN WHILE pg_last_wal_replay_lsn() < '{end}' LOOP PERFORM pg_sleep(0.02); END LOOP; END$$")
             seconds.append(sum(processor_seconds(cluster).values()) - before)
     session("DROP TABLE big")
     return seconds

@@ -5,6 +5,7 @@ from pgquorum_tap.history import History
 from pgquorum_tap.upgrade import UpgradableInstances
 
 SPREAD = "SELECT /*+ PARALLEL(3) */ count(*), sum(id) FROM facts"
+INDEX_ONLY = "SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT id FROM keys WHERE id > 0"
 
 
 def both_versions_share_the_storage(test):
@@ -22,7 +23,7 @@ def both_versions_share_the_storage(test):
         for node in cluster.nodes:
             cluster.sql("VACUUM keys")  # the release would leave an all-visible mark
             cluster.sql("BEGIN; INSERT INTO keys VALUES (2); ROLLBACK", node=node)
-            assert cluster.sql("SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT id FROM keys WHERE id > 0") == [(1,)]
+            assert cluster.sql(INDEX_ONLY) == [(1,)]
             assert cluster.sql(SPREAD, node=node) == [(20000, 200010000)]
             drawn.append(cluster.value("SELECT nextval('numbers')", node=node))  # a call to the primary
 
