@@ -11,7 +11,6 @@ namespace pgquorum::fusion {
 namespace {
 
 // Room is left for rows that come later; above the leaves for more of them.
-constexpr std::size_t kLeafFill = kIndexCapacity * 9 / 10;
 constexpr std::size_t kUpperFill = kIndexCapacity * 7 / 10;
 
 }  // namespace
@@ -70,7 +69,7 @@ Status IndexBuilder::AddTo(uint32_t level, const std::string& entry) {
     levels_.emplace_back();
     levels_.back().block = next_block_++;
   }
-  std::size_t fill = level == 0 ? kLeafFill : kUpperFill;
+  std::size_t fill = level == 0 ? leaf_fill_ : kUpperFill;
   if (levels_[level].entries.size() >= 2 &&
       levels_[level].bytes + IndexEntryCost(entry.size()) > fill) {
     Status closed = Close(level, entry);

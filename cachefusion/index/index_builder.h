@@ -3,6 +3,7 @@
 // a crash as well: its owner removes the segment with the table's transaction.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -15,8 +16,13 @@ namespace pgquorum::fusion {
 
 class IndexBuilder {
  public:
-  IndexBuilder(Storage& storage, uint64_t segment, KeyOrder& order)
-      : storage_(storage), segment_(segment), order_(order) {}
+  IndexBuilder(Storage& storage, uint64_t segment, KeyOrder& order,
+               unsigned fill_factor = kDefaultFillFactor)
+      : storage_(storage),
+        segment_(segment),
+        order_(order),
+        leaf_fill_(
+            std::min(kIndexCapacity * fill_factor / 100, kIndexCapacity - IndexEntryCost(0))) {}
 
   // The segment must not exist: kErrForeignStorage.
   Status Begin();
@@ -44,6 +50,7 @@ class IndexBuilder {
   Storage& storage_;
   uint64_t segment_;
   KeyOrder& order_;
+  std::size_t leaf_fill_;
   std::vector<Level> levels_;
   uint32_t next_block_ = 1;
   std::string last_;  // the latest entry

@@ -82,6 +82,11 @@ bool IndexEntryFits(std::size_t key_bytes, std::size_t payload_bytes) {
 
 std::string EncodeIndexEntry(std::string_view key, RowAddress at, std::string_view payload) {
   PGQUORUM_CHECK(IndexEntryFits(key.size(), payload.size()));
+  return EncodeLongEntry(key, at, payload);
+}
+
+std::string EncodeLongEntry(std::string_view key, RowAddress at, std::string_view payload) {
+  PGQUORUM_CHECK(key.size() < kPageBytes);
   EntryHead head{static_cast<uint16_t>(key.size()), at};
   std::string bytes(BytesOf(head));
   bytes.append(key);
@@ -138,6 +143,14 @@ uint32_t ChildOn(const char* page, unsigned number) {
   return child;
 }
 
+void ReadRows(const char* page, unsigned first, std::span<uint64_t> rows) {
+  PGQUORUM_CHECK(first + rows.size() <= EntryCount(page) + 1);
+  const Slot* slot = Slots(page) + first;
+  for (uint64_t& row : rows) {
+    row = PackRow(reinterpret_cast<const EntryHead*>(page + slot++->offset)->at);
+  }
+}
+
 unsigned EntryOfChild(const char* page, uint32_t child) {
   for (unsigned i = 1; i <= EntryCount(page); ++i) {
     if (ChildOn(page, i) == child) {
@@ -168,7 +181,7 @@ bool LooksLikeIndexMeta(const char* page) {
          MetaOf(page).level < kMaxIndexLevels;
 }
 
-std::string_view FindIndexPageFault(const char* page) {
+std::string_view FindEntryFault(const char* page) {
   if (!LooksLikeIndexPage(page)) {
     return "no page of an index";
   }
@@ -198,9 +211,15 @@ std::string_view FindIndexPageFault(const char* page) {
       return "entries overlap";
     }
   }
-  if (HasFlag(page, kIndexDeleted)) {
-    return {};
+  return {};
+}
+
+std::string_view FindIndexPageFault(const char* page) {
+  if (std::string_view fault = FindEntryFault(page);
+      !fault.empty() || HasFlag(page, kIndexDeleted)) {
+    return fault;
   }
+  const IndexSpecial& special = SpecialOf(page);
   if (HasHighKey(page) != (special.right != 0)) {
     return "a high key without a right neighbour, or a right neighbour without";
   }

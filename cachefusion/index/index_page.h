@@ -69,6 +69,8 @@ inline constexpr std::size_t kMaxIndexEntryBytes = 2696;
 bool IndexEntryFits(std::size_t key_bytes, std::size_t payload_bytes);
 
 std::string EncodeIndexEntry(std::string_view key, RowAddress at, std::string_view payload);
+// For trees without high keys, whose entries may fill a page.
+std::string EncodeLongEntry(std::string_view key, RowAddress at, std::string_view payload);
 std::string EncodeChildEntry(std::string_view key, RowAddress at, uint32_t child);
 // `bytes` are an entry's; the views point into them.
 IndexEntry ParseIndexEntry(std::string_view bytes);
@@ -79,6 +81,8 @@ bool LooksLikeIndexPage(const char* page);
 bool LooksLikeIndexMeta(const char* page);
 // What is wrong with the page's inside, order aside; empty when nothing is.
 std::string_view FindIndexPageFault(const char* page);
+// The same without what holds in a B-tree alone.
+std::string_view FindEntryFault(const char* page);
 
 const IndexMeta& MetaOf(const char* page);
 const IndexSpecial& SpecialOf(const char* page);
@@ -93,6 +97,15 @@ std::string_view EntryBytesOn(const char* page, unsigned number);
 // Nobody sees the row any more: the entry counts for nothing and may go when room is needed.
 bool EntryIsGone(const char* page, unsigned number);
 uint32_t ChildOn(const char* page, unsigned number);
+// A row's address as a number that sorts like it.
+inline uint64_t PackRow(RowAddress at) {
+  return uint64_t{at.block()} << 16 | at.slot;
+}
+inline RowAddress UnpackRow(uint64_t row) {
+  return RowAddress::Of(static_cast<uint32_t>(row >> 16), static_cast<SlotNumber>(row));
+}
+// Fills `rows` with the packed addresses of the entries from `first` on.
+void ReadRows(const char* page, unsigned first, std::span<uint64_t> rows);
 // The entry that points to a child; 0: none.
 unsigned EntryOfChild(const char* page, uint32_t child);
 // The longest entry that InsertIndexEntry accepts.

@@ -17,13 +17,13 @@ Result<PageGuard> FetchFreshMeta(Storage& storage, uint64_t segment) {
   return meta;
 }
 
-Status IndexTree::Damage(uint32_t block, const std::string& what) const {
+Status IndexSegment::Damage(uint32_t block, const std::string& what) const {
   return Status::Error(kErrDamaged, "page " + std::to_string(block) + " of fusion index segment " +
                                         std::to_string(segment_) + ": " + what)
       .WithHint("REINDEX makes the index anew from its table.");
 }
 
-Result<PageGuard> IndexTree::Fetch(uint32_t block, LatchMode mode) {
+Result<PageGuard> IndexSegment::Fetch(uint32_t block, LatchMode mode) {
   if (block == 0) {
     return Damage(0, "a link leads to the meta page");
   }
@@ -34,7 +34,7 @@ Result<PageGuard> IndexTree::Fetch(uint32_t block, LatchMode mode) {
   return guard;
 }
 
-Result<PageGuard> IndexTree::FetchMeta(LatchMode mode) {
+Result<PageGuard> IndexSegment::FetchMeta(LatchMode mode) {
   Result<PageGuard> guard = storage_.pages().Fetch({segment_, 0}, mode);
   if (!guard.ok()) {
     return guard;
@@ -53,7 +53,7 @@ Result<PageGuard> IndexTree::FetchMeta(LatchMode mode) {
   return guard;
 }
 
-Status IndexTree::Create() {
+Status IndexSegment::Create() {
   Result<PageGuard> root = storage_.pages().Fetch({segment_, 1}, LatchMode::kExclusive);
   if (!root.ok()) {
     return root.status();
@@ -68,7 +68,7 @@ Status IndexTree::Create() {
   return mutation.Commit().status();
 }
 
-Result<IndexShape> IndexTree::Shape() {
+Result<IndexShape> IndexSegment::Shape() {
   Result<PageGuard> meta = FetchMeta(LatchMode::kShared);
   if (!meta.ok()) {
     return meta.status();

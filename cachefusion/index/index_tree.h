@@ -106,14 +106,33 @@ struct IndexVacuum {
 // Sets dead[i] for rows[i] that are to go; called without a latch, some row perhaps twice.
 using DeadRows = std::function<Status(std::span<const RowAddress> rows, std::vector<bool>& dead)>;
 
-class IndexTree {
+// What trees of every kind share: the meta page, and pages of entries.
+class IndexSegment {
  public:
-  IndexTree(Storage& storage, uint64_t segment, KeyOrder& order, Transactions& transactions)
-      : storage_(storage), segment_(segment), order_(order), transactions_(transactions) {}
+  IndexSegment(Storage& storage, uint64_t segment) : storage_(storage), segment_(segment) {}
 
   // Makes the segment, empty. It must not exist: kErrForeignStorage.
   Status Create();
   Result<IndexShape> Shape();
+  Status Damage(uint32_t block, const std::string& what) const;
+
+ protected:
+  Result<PageGuard> Fetch(uint32_t block, LatchMode mode);
+  Result<PageGuard> FetchMeta(LatchMode mode);
+  // A deleted page that the horizon has passed, or a new one. The meta page is held exclusively,
+  // and the caller's record must write `meta` to it.
+  Result<PageGuard> FetchUnused(IndexMeta& meta, Transactions& transactions);
+
+  Storage& storage_;
+  uint64_t segment_;
+};
+
+inline constexpr unsigned kDefaultFillFactor = 90;
+
+class IndexTree : public IndexSegment {
+ public:
+  IndexTree(Storage& storage, uint64_t segment, KeyOrder& order, Transactions& transactions)
+      : IndexSegment(storage, segment), order_(order), transactions_(transactions) {}
 
   // 54000 when key and payload are too long, kErrDamaged when the index has the row already.
   // `judge` is needed unless kNone.
@@ -132,7 +151,8 @@ class IndexTree {
   Status MarkGone(uint32_t block, Psn version, std::span<const unsigned> numbers);
   KeyOrder& order() { return order_; }
   void Observe(LeafObserver* observer) { observer_ = observer; }
-  Status Damage(uint32_t block, const std::string& what) const;
+  // How full a leaf that grows at its end is left when it is divided, in percent.
+  void SetFillFactor(unsigned percent) { fill_factor_ = percent; }
 
  private:
   friend class IndexDeletion;
@@ -151,8 +171,6 @@ class IndexTree {
   };
 
   Status Copy(const PageGuard& guard, char* copy);
-  Result<PageGuard> Fetch(uint32_t block, LatchMode mode);
-  Result<PageGuard> FetchMeta(LatchMode mode);
   // The page where the last search began, when one may begin there again; else not held.
   Result<PageGuard> FetchLastStart();
   Result<uint32_t> FindRoot();
@@ -190,11 +208,10 @@ class IndexTree {
 
   Result<uint32_t> RemoveFrom(uint32_t block, const DeadRows& dead, IndexVacuum& counts);
 
-  Storage& storage_;
-  uint64_t segment_;
   KeyOrder& order_;
   Transactions& transactions_;
   LeafObserver* observer_ = nullptr;
+  unsigned fill_factor_ = kDefaultFillFactor;
   uint32_t start_ = 0;  // the last root that was found
 };
 

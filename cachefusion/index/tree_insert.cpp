@@ -11,13 +11,10 @@
 namespace pgquorum::fusion {
 namespace {
 
-// A page that grows at its end is left this full when it is divided.
-constexpr std::size_t kFullAtEnd = kIndexCapacity * 9 / 10;
-
 // How many entries stay on the left page. Both pages must fit: the left one gets a key as long as
 // the first entry on the right, at most.
 std::size_t LeftCount(const std::vector<std::string_view>& entries, std::size_t high_bytes,
-                      bool at_end) {
+                      bool at_end, unsigned fill_factor) {
   std::size_t total = 0;
   for (std::string_view entry : entries) {
     total += IndexEntryCost(entry.size());
@@ -33,7 +30,7 @@ std::size_t LeftCount(const std::vector<std::string_view>& entries, std::size_t 
     if (left_page > kIndexCapacity || right_page > kIndexCapacity) {
       continue;
     }
-    std::size_t wanted = at_end ? kFullAtEnd : (left_page + right_page) / 2;
+    std::size_t wanted = at_end ? kIndexCapacity * fill_factor / 100 : (left_page + right_page) / 2;
     std::size_t distance = left_page > wanted ? left_page - wanted : wanted - left_page;
     if (distance < best_distance) {
       best = count;
@@ -254,7 +251,9 @@ Result<std::optional<PageGuard>> IndexTree::Put(PageGuard& page, unsigned number
     return status.ok() ? Result<std::optional<PageGuard>>(std::nullopt) : status;
   }
   bool at_end = SpecialOf(bytes).right == 0 && number > count;
-  Result<PageGuard> right = Divide(page, entries, LeftCount(entries, high_bytes, at_end), child);
+  unsigned fill = SpecialOf(bytes).level == 0 ? fill_factor_ : kDefaultFillFactor;
+  Result<PageGuard> right =
+      Divide(page, entries, LeftCount(entries, high_bytes, at_end, fill), child);
   return right.ok() ? Result<std::optional<PageGuard>>(std::move(right).value()) : right.status();
 }
 
@@ -321,36 +320,43 @@ Result<PageGuard> IndexTree::Divide(PageGuard& page, const std::vector<std::stri
   return status.ok() ? Result<PageGuard>(std::move(right)) : status;
 }
 
+Result<PageGuard> IndexSegment::FetchUnused(IndexMeta& meta, Transactions& transactions) {
+  if (meta.free_first != 0) {
+    Result<PageGuard> page = Fetch(meta.free_first, LatchMode::kExclusive);
+    if (!page.ok()) {
+      return page.status();
+    }
+    if (!HasFlag(page.value().page(), kIndexDeleted)) {
+      return Damage(meta.free_first, "in the list of deleted pages, and not deleted");
+    }
+    IndexSpecial special = SpecialOf(page.value().page());
+    if (Scn(special.stamp) < transactions.Horizon()) {
+      meta.free_first = special.next_free;
+      meta.free_last = special.next_free == 0 ? 0 : meta.free_last;
+      return page;
+    }
+  }
+  if (meta.blocks == UINT32_MAX) {
+    return Status::Error("54000", "fusion index has reached its largest size");
+  }
+  Result<PageGuard> page = storage_.pages().Fetch({segment_, meta.blocks}, LatchMode::kExclusive);
+  if (!page.ok()) {
+    return page.status();
+  }
+  meta.blocks += 1;
+  return page;
+}
+
 Result<IndexTree::Fresh> IndexTree::Allocate() {
   Result<PageGuard> meta = FetchMeta(LatchMode::kExclusive);
   if (!meta.ok()) {
     return meta.status();
   }
   IndexMeta changed = MetaOf(meta.value().page());
-  if (changed.free_first != 0) {
-    Result<PageGuard> page = Fetch(changed.free_first, LatchMode::kExclusive);
-    if (!page.ok()) {
-      return page.status();
-    }
-    if (!HasFlag(page.value().page(), kIndexDeleted)) {
-      return Damage(changed.free_first, "in the list of deleted pages, and not deleted");
-    }
-    IndexSpecial special = SpecialOf(page.value().page());
-    if (Scn(special.stamp) < transactions_.Horizon()) {
-      changed.free_first = special.next_free;
-      changed.free_last = special.next_free == 0 ? 0 : changed.free_last;
-      return Fresh{std::move(meta).value(), std::move(page).value(), changed};
-    }
-  }
-  if (changed.blocks == UINT32_MAX) {
-    return Status::Error("54000", "fusion index has reached its largest size");
-  }
-  Result<PageGuard> page =
-      storage_.pages().Fetch({segment_, changed.blocks}, LatchMode::kExclusive);
+  Result<PageGuard> page = FetchUnused(changed, transactions_);
   if (!page.ok()) {
     return page.status();
   }
-  changed.blocks += 1;
   return Fresh{std::move(meta).value(), std::move(page).value(), changed};
 }
 
