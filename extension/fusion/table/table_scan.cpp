@@ -3,6 +3,7 @@
 // A scan copies a page, decides once which of its versions it shows, and hands them out from the
 // copy: no pin and no latch is held between two calls.
 #include <algorithm>
+#include <numeric>
 
 #include "cachefusion/grd/ring.h"
 #include "extension/fusion/engine/serializable.h"
@@ -21,6 +22,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "extension/fusion/table/bitmap_rows.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_access.h"
@@ -66,7 +68,9 @@ uint32_t BlocksOf(Engine& engine, uint64_t segment) {
   });
 }
 
-Result<int> LoadPage(Engine& engine, TableScan& scan) {
+// `choose` puts the slots that are to be judged into scan.shown, and returns how many.
+template <typename F>
+Result<int> LoadPage(Engine& engine, TableScan& scan, F choose) {
   Result<TableStore*> table = engine.Table(scan.segment);
   if (!table.ok()) {
     return table.status();
@@ -79,8 +83,8 @@ Result<int> LoadPage(Engine& engine, TableScan& scan) {
   }
   scan.rows = there.value();
   int count = 0;
-  SlotNumber slots = scan.rows ? SlotCount(scan.page) : SlotNumber{0};
-  for (SlotNumber slot = 1; slot <= slots; ++slot) {
+  for (int i = 0, chosen = scan.rows ? choose() : 0; i < chosen; ++i) {
+    SlotNumber slot = scan.shown[i];
     std::string_view version = VersionAt(scan.page, slot);
     if (version.empty()) {
       continue;
@@ -96,7 +100,8 @@ Result<int> LoadPage(Engine& engine, TableScan& scan) {
   return count;
 }
 
-void Load(TableScan& scan) {
+template <typename F>
+void Load(TableScan& scan, F choose) {
   CHECK_FOR_INTERRUPTS();
   Engine& engine = Use();
   scan.count = 0;
@@ -104,12 +109,19 @@ void Load(TableScan& scan) {
       (scan.share_set >> scan.block / kBlocksPerBucketRun % scan.shares & 1) == 0) {
     return;
   }
-  scan.count = pg::Boundary([&] { return LoadPage(engine, scan); });
+  scan.count = pg::Boundary([&] { return LoadPage(engine, scan, choose); });
   SnapshotData* snapshot = scan.base.rs_snapshot;
   if ((scan.base.rs_flags & kWholeTable) != 0 && scan.rows &&
       MarksReads(scan.base.rs_rd, snapshot)) {
     TellUnseen(scan.base.rs_rd, snapshot, scan.view, scan.page, nullptr, 0);
   }
+}
+
+void Load(TableScan& scan) {
+  Load(scan, [&] {
+    std::iota(scan.shown, scan.shown + SlotCount(scan.page), SlotNumber{1});
+    return int{SlotCount(scan.page)};
+  });
 }
 
 void StoreOnly(TableScan& scan, TupleTableSlot* slot) {
@@ -355,32 +367,18 @@ bool SampleNextTuple(TableScanDesc desc, SampleScanState* state, TupleTableSlot*
 
 // ---- bitmaps ------------------------------------------------------------------------------------
 
-// The slots of the versions that the bitmap's entries stand for, ascending; returns how many.
-int MembersOf(const char* page, const compat::BitmapPage& wanted, OffsetNumber* slots) {
-  const RootMap roots = RootsOf(page);
-  const OffsetNumber* first = &wanted.offsets[0];
-  int count = 0;
-  for (SlotNumber slot = 1; slot <= SlotCount(page); ++slot) {
-    if (std::binary_search(first, first + wanted.ntuples, OffsetNumber{roots[slot]})) {
-      slots[count++] = slot;
-    }
-  }
-  return count;
-}
-
 // Those rows of a page that the bitmap names and the snapshot shows. Returns as MembersOf().
 int LoadWanted(TableScan& scan, const compat::BitmapPage& wanted, OffsetNumber* slots) {
-  Load(scan);
-  if (wanted.ntuples < 0 || !scan.rows) {
+  if (wanted.ntuples < 0) {
+    Load(scan);
     return 0;
   }
-  const int count = MembersOf(scan.page, wanted, slots);
-  scan.count =
-      static_cast<int>(std::remove_if(scan.shown, scan.shown + scan.count,
-                                      [&](SlotNumber slot) {
-                                        return !std::binary_search(slots, slots + count, slot);
-                                      }) -
-                       scan.shown);
+  int count = 0;
+  Load(scan, [&] {
+    count = MembersOf(scan.page, wanted, slots);
+    std::copy_n(slots, count, scan.shown);
+    return count;
+  });
   return count;
 }
 
