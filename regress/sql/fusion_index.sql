@@ -295,8 +295,8 @@ EXECUTE next_page (7, 4, 2);
 DROP TABLE pairs;
 DROP FUNCTION wrong_pairs;
 -- what there is not
-CREATE INDEX ON account USING hash (id);
-CREATE INDEX ON account (id) WITH (fillfactor = 50);
+CREATE INDEX ON account USING spgist (owner);
+CREATE INDEX ON account (id) WITH (deduplicate_items = on);
 CREATE TABLE heap (a int);
 CREATE INDEX ON heap USING fusion_btree (a);
 RESET ALL;

@@ -46,9 +46,9 @@ INSERT INTO moved VALUES (3);
 DELETE FROM moved WHERE id = 3;
 UPDATE moved SET v = v || v WHERE id = 25 RETURNING length(v);
 UPDATE moved SET v = left(v, length(v) / 2) WHERE id = 25 RETURNING length(v);
-CREATE INDEX moved_hash ON moved USING hash (place);
+CREATE INDEX moved_other ON moved USING spgist ((place::text));
 ALTER TABLE moved SET ACCESS METHOD fusion;
-DROP INDEX moved_hash;
+DROP INDEX moved_other;
 ALTER TABLE moved SET ACCESS METHOD fusion, ALTER added TYPE bigint;
 SELECT c.relname, a.amname FROM pg_class c JOIN pg_am a ON a.oid = relam
   WHERE c.oid = 'moved'::regclass OR c.oid IN (SELECT indexrelid FROM pg_index WHERE indrelid = 'moved'::regclass) ORDER BY 1;

@@ -100,7 +100,8 @@ class Server:
                        port=port):
             time.sleep(0.01)
         return self.sql("""SELECT records, (SELECT coalesce(sum(pg_stat_get_numscans(c.oid)), 0)
-                                            FROM pg_class c JOIN pg_am a ON a.oid = relam WHERE amname LIKE 'fusion%')
+                                            FROM pg_class c JOIN pg_am a ON a.oid::bigint = relam::bigint
+                                            WHERE amname LIKE 'fusion%')
                            FROM system.fusion_redo""", port=port)[0]
 
     def use_since(self, before):

@@ -8,7 +8,7 @@ from .. import ROOT, lists, psql
 
 LISTS = ROOT / "regress" / "postgresql"
 REFUSALS = [entry.message for entry in lists.load().of("instances").accepted if entry.kind == "refusal"]
-IGNORED_PARAMETER = re.compile(r"^.*WARNING: +storage parameter .* has no effect on fusion table .*\n(HINT: .*\n?)?", re.M)
+IGNORED_PARAMETER = re.compile(r"^.*WARNING: +storage parameter .* has no effect on fusion .*\n(HINT: .*\n?)?", re.M)
 KINDS = ("refused", "plan", "order", "listed")
 COLUMNS = ("file", "fusion", "steps", "lost", *KINDS)
 KEY_LENGTH = 110

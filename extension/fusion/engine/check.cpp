@@ -2,13 +2,14 @@
 
 #include <algorithm>
 #include <string>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
 #include "cachefusion/index/index_check.h"
 #include "cachefusion/table/table_check.h"
 
-#include "extension/fusion/index/index_am.h"
+#include "extension/fusion/index/index_store.h"
 #include "extension/fusion/engine/segments.h"
 #include "extension/fusion/instance/catalog_changes.h"
 #include "extension/fusion/table/table_am.h"
@@ -36,8 +37,6 @@ constexpr std::size_t kMostProblems = 100;  // of one index
 
 // An index's entries, by row.
 struct Entries {
-  Entries(Engine& engine, Relation index) : opened(engine, index) {}
-
   void Sort() {
     std::sort(found.begin(), found.end(),
               [](const auto& a, const auto& b) { return CompareRows(a.first, b.first) < 0; });
@@ -49,7 +48,9 @@ struct Entries {
     return place != found.end() && place->first == at ? &place->second : nullptr;
   }
 
-  OpenIndex opened;
+  IndexStore* store = nullptr;
+  OpenIndex* btree = nullptr;  // if there is no store
+  MemoryContext scratch = nullptr;
   std::vector<std::pair<RowAddress, std::string>> found;
   std::vector<std::string> faults;
 };
@@ -77,11 +78,19 @@ void ReadEntries(IndexCheck& check) {
   uint64_t segment = SegmentOf(check.index);
   pg::Boundary([&]() -> Status {
     Entries& entries = *check.entries;
+    std::unordered_set<uint64_t> rows;  // GIN has many entries for each
+    auto visit = [&](const IndexEntry& e) {
+      if (entries.store == nullptr) {
+        entries.found.emplace_back(e.at, std::string(e.key));
+      } else if (rows.insert(PackRow(e.at)).second) {
+        entries.found.emplace_back(e.at, std::string());
+      }
+      return Status::Ok();
+    };
     Result<IndexReport> report =
-        CheckIndex(check.engine->storage, segment, entries.opened.order, [&](const IndexEntry& e) {
-          entries.found.emplace_back(e.at, std::string(e.key));
-          return Status::Ok();
-        });
+        entries.store != nullptr
+            ? entries.store->Check(visit)
+            : CheckIndex(check.engine->storage, segment, entries.btree->order, visit);
     if (!report.ok()) {
       return report.status();
     }
@@ -96,13 +105,23 @@ void CheckRow(Relation index, ItemPointer tid, Datum* values, bool* nulls, bool,
   auto& check = *static_cast<IndexCheck*>(argument);
   RowAddress at = AddressOf(tid);
   const std::string* key = check.entries->Find(at);
+  if (IndexStore* store = check.entries->store) {
+    bool covered = false;
+    WithScratch(check.entries->scratch, [&] {
+      covered = store->Covers({values, nulls, tid}, key != nullptr);
+    });
+    if (!covered) {
+      TellRow(check, "no entry for row", at);
+    }
+    return;
+  }
   if (key == nullptr) {
     TellRow(check, "no entry for row", at);
     return;
   }
   IndexTuple formed = FormKey(index, values, nulls);
   bool equal = pg::Boundary([&]() -> Result<bool> {
-    ServerKeyOrder& order = check.entries->opened.order;
+    ServerKeyOrder& order = check.entries->btree->order;
     int compared = order.Compare(KeyOf(formed), *key);
     return order.failed() ? Result<bool>(order.TakeError()) : Result<bool>(compared == 0);
   });
@@ -136,17 +155,26 @@ void CheckEntries(IndexCheck& check) {
 void CheckOneIndex(Relation table, Relation index, bool whole, const Problems& problems) {
   Engine& engine = Use();
   Announce(engine);
-  FindComparisons(index);
   MemoryContext context =
       AllocSetContextCreate(CurrentMemoryContext, "fusion index check", ALLOCSET_DEFAULT_SIZES);
   IndexCheck check = {&engine, table, index, nullptr, &problems, 0};
-  check.entries = NewIn<Entries>(context, engine, index);
+  check.entries = NewIn<Entries>(context);
+  MemoryContext before = MemoryContextSwitchTo(context);
+  check.entries->store = OpenStore(index);
+  check.entries->scratch = NewIndexContext();
+  MemoryContextSwitchTo(before);
+  if (check.entries->store == nullptr) {
+    FindComparisons(index);
+    check.entries->btree = NewIn<OpenIndex>(context, engine, index);
+  }
   ReadEntries(check);
   for (const std::string& fault : check.entries->faults) {
     Tell(check, fault.c_str());
   }
   // What CREATE INDEX CONCURRENTLY leaves when it fails may lack rows, and nobody searches in it.
-  if (whole && index->rd_index->indisvalid) {
+  // A store is searched for each row, which needs a sound tree.
+  if (whole && index->rd_index->indisvalid &&
+      (check.entries->store == nullptr || check.entries->faults.empty())) {
     IndexInfo* info = BuildIndexInfo(index);
     table_index_build_scan(table, index, info, false, false, CheckRow, &check, nullptr);
   }

@@ -152,7 +152,7 @@ bool AddsKey(const AlterTableCmd* command) {
     return false;
   }
   ConstrType type = castNode(Constraint, command->def)->contype;
-  return type == CONSTR_PRIMARY || type == CONSTR_UNIQUE;
+  return type == CONSTR_PRIMARY || type == CONSTR_UNIQUE || type == CONSTR_EXCLUSION;
 }
 
 bool IndexesColumn(Oid index, AttrNumber column) {
@@ -222,7 +222,9 @@ void ShowIndexAsBtree(Oid index) {
   if (!RelationIsValid(rel)) {
     return;
   }
-  if (IsFusionIndex(rel) && rel->rd_rel->relam != BTREE_AM_OID) {
+  if (IsFusionIndex(rel) && MethodOf(rel)->builtin != BTREE_AM_OID) {
+    rel->rd_rel->relam = MethodOf(rel)->builtin;
+  } else if (IsFusionIndex(rel) && rel->rd_rel->relam != BTREE_AM_OID) {
     rel->rd_rel->relam = BTREE_AM_OID;
     // The planner asks a btree for its height, which is here before it is read from a file. Both go
     // with the next invalidation. What else the planner would do with a btree: DescribeIndexes.
@@ -302,21 +304,6 @@ bool RebuildsIndexes(Node* statement) {
     }
   }
   return false;
-}
-
-HeapTuple NameBtree() {
-  Oid method = get_index_am_oid(kIndexAmName, true);
-  HeapTuple row = OidIsValid(method) ? SearchSysCache1(AMOID, ObjectIdGetDatum(method)) : nullptr;
-  if (HeapTupleIsValid(row)) {
-    namestrcpy(&reinterpret_cast<Form_pg_am>(GETSTRUCT(row))->amname, "btree");
-  }
-  return row;
-}
-
-void NameFusionBtree(HeapTuple method) {
-  if (HeapTupleIsValid(method)) {
-    namestrcpy(&reinterpret_cast<Form_pg_am>(GETSTRUCT(method))->amname, kIndexAmName);
-  }
 }
 
 }  // namespace pgquorum::fusion::server

@@ -23,7 +23,7 @@ PlannedStmt* PassingAsHeap(PlannedStmt* statement);
 // until the next invalidation. The statement's locks are taken first, since a wait for them brings
 // invalidations.
 void ShowIndexesAsBtree(Node* statement);
-void ShowIndexAsBtree(Oid index);
+void ShowIndexAsBtree(Oid index);  // or as the other built-in method that it stands for
 void ShowPartitionsAsBtree(Oid table);
 
 // A rule ON SELECT turns an empty table into a view, without telling its access method. Raises.
@@ -36,10 +36,8 @@ bool SetRefreshing(bool refreshing);  // what it was before
 bool IsRefreshing();
 
 // ALTER COLUMN TYPE makes indexes anew from their texts, and there is no operator class of
-// fusion_btree: while it runs, this process's copy of that access method's row bears btree's name.
+// our methods: it runs under WithBuiltinMethodNames().
 bool RebuildsIndexes(Node* statement);
-HeapTuple NameBtree();
-void NameFusionBtree(HeapTuple method);
 
 // Object access: a relation has been made, or its row in pg_class has changed; neither is seen yet
 // (table_method.cpp).

@@ -13,25 +13,12 @@ extern "C" {
 #include "pgcommon/compat_access.h"
 
 namespace pgquorum::fusion::server {
-namespace {
 
-void BuildEmpty(Relation) {
+void RefuseUnloggedIndex(Relation) {
   ereport(ERROR,
           (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("fusion indexes cannot be unlogged"),
            errhint("Use the access method heap for unlogged tables.")));
 }
-
-// There are none; what a user gives is refused (AdoptIndex too, which comes later).
-bytea* Options(Datum options, bool validate) {
-  if (validate && options != PointerGetDatum(nullptr)) {
-    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-                    errmsg("fusion indexes have no storage parameters"),
-                    errhint("Create the index without WITH.")));
-  }
-  return nullptr;
-}
-
-}  // namespace
 
 IndexAmRoutine* MakeFusionIndexRoutine() {
   IndexAmRoutine* routine = makeNode(IndexAmRoutine);
@@ -51,10 +38,10 @@ IndexAmRoutine* MakeFusionIndexRoutine() {
   routine->amcaninclude = true;
   routine->amkeytype = InvalidOid;
   routine->ambuild = BuildFusionIndex;
-  routine->ambuildempty = BuildEmpty;
+  routine->ambuildempty = RefuseUnloggedIndex;
   routine->aminsert = InsertIntoIndex;
   routine->amcostestimate = btcostestimate;
-  routine->amoptions = Options;
+  routine->amoptions = ParseIndexParameters<btoptions>;
   routine->ambuildphasename = btbuildphasename;  // a build has the same phases
   routine->amvalidate = btvalidate;
   compat::DeclareBtreeStrategies(routine);
@@ -65,7 +52,7 @@ IndexAmRoutine* MakeFusionIndexRoutine() {
 
 bool IsFusionIndex(Relation rel) {
   return rel->rd_rel->relkind == RELKIND_INDEX && rel->rd_indam != nullptr &&
-         rel->rd_indam->ambuild == BuildFusionIndex;
+         rel->rd_indam->ambuildempty == RefuseUnloggedIndex;
 }
 
 void FindComparisons(Relation index) {
@@ -79,12 +66,12 @@ OpenIndex::OpenIndex(Engine& engine, Relation index)
       marks(index),
       tree(engine.storage, SegmentOf(index), order, engine.transactions) {
   tree.Observe(&marks);
+  tree.SetFillFactor(FillFactorOf(index));
 }
 
 IndexShape ShapeOf(Relation index) {
   Engine& engine = Use();
-  FindComparisons(index);
-  return pg::Boundary([&] { return OpenIndex(engine, index).tree.Shape(); });
+  return pg::Boundary([&] { return IndexSegment(engine.storage, SegmentOf(index)).Shape(); });
 }
 
 }  // namespace pgquorum::fusion::server

@@ -7,6 +7,7 @@
 #include "cachefusion/index/index_tree.h"
 
 #include "extension/fusion/engine/engine.h"
+#include "extension/fusion/index/index_methods.h"
 #include "extension/fusion/index/index_order.h"
 #include "extension/fusion/index/leaf_marks.h"
 
@@ -21,10 +22,9 @@ extern "C" {
 
 namespace pgquorum::fusion::server {
 
-inline constexpr char kIndexAmName[] = "fusion_btree";
-
 // In the current memory context, as PostgreSQL wants it.
 IndexAmRoutine* MakeFusionIndexRoutine();
+// Of any method (index_methods.h).
 bool IsFusionIndex(Relation rel);
 IndexShape ShapeOf(Relation index);
 inline uint64_t IndexBytes(Relation index) {
@@ -51,18 +51,24 @@ bool NeverConflicts(Relation index, const bool* nulls);
 
 // ---- what fills the routine ---------------------------------------------------------------------
 IndexBuildResult* BuildFusionIndex(Relation table, Relation index, IndexInfo* info);
+void RequireFusionTable(Relation table, Relation index);
+void RefuseUnloggedIndex(Relation index);
 void FillIndexScans(IndexAmRoutine& routine);  // index_scan.cpp
+// What every amgettuple begins with. True: the scan has its row, a conflict that is known.
+bool PrepareRowFetch(IndexScanDesc scan);
 // The entry that the scan has given last.
 bool EntryIsStillThere(IndexScanDesc scan);
 void FillIndexUpkeep(IndexAmRoutine& routine);  // index_vacuum.cpp
 
 // ---- hooks --------------------------------------------------------------------------------------
-// An index has been made, its catalog rows not yet seen: on a fusion table a B-tree becomes ours.
+// An index has been made, its catalog rows not yet seen: on a fusion table it becomes ours.
 void AdoptIndex(Oid index);
-// In its row of pg_class. Raises for an index with storage parameters, which ours do not have.
+// For a method that fusion tables lack.
+[[noreturn]] void RefuseIndexMethod(const char* index);
+// In its row of pg_class.
 void ChangeIndexMethod(Oid index, Oid method);
-// The statement with `fusion_btree` said as btree, for the reason in index_ddl.cpp; itself when
-// there is nothing to change. Raises for tables that are no fusion tables.
+// The statement with our methods said as built-in ones, for the reason in index_ddl.cpp; itself
+// when there is nothing to change. Raises for tables that are no fusion tables.
 PlannedStmt* SayBtree(PlannedStmt* statement);
 // The planner does not find the size of fusion indexes by itself. `query`: what is planned.
 void DescribeIndexes(const Query* query, RelOptInfo* info);

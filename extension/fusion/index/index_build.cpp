@@ -26,7 +26,7 @@ namespace {
 
 struct Builder {
   Builder(Engine& engine, Relation index)
-      : order(engine, index), pages(engine.storage, SegmentOf(index), order) {}
+      : order(engine, index), pages(engine.storage, SegmentOf(index), order, FillFactorOf(index)) {}
   ServerKeyOrder order;
   IndexBuilder pages;
 };
@@ -101,15 +101,19 @@ void FillPages(Sorting& sorting, Relation table, Builder& builder, bool unique) 
 
 }  // namespace
 
-IndexBuildResult* BuildFusionIndex(Relation table, Relation index, IndexInfo* info) {
+void RequireFusionTable(Relation table, Relation index) {
   if (!IsFusionTable(table)) {
     ereport(ERROR,
             (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-             errmsg("access method \"%s\" indexes fusion tables only", kIndexAmName),
+             errmsg("access method \"%s\" indexes fusion tables only", MethodOf(index)->name),
              errdetail("Table \"%s\" is not a fusion table.", RelationGetRelationName(table)),
              errhint("Drop the index \"%s\", and create it anew on the table.",
                      RelationGetRelationName(index))));
   }
+}
+
+IndexBuildResult* BuildFusionIndex(Relation table, Relation index, IndexInfo* info) {
+  RequireFusionTable(table, index);
   Engine& engine = Use();
   FindComparisons(index);
   ClearIndexSegment(SegmentOf(index), RelationGetRelid(index));

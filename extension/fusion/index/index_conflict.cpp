@@ -50,7 +50,7 @@ void PrepareTable(ResultRelInfo* target) {
   ExecOpenIndices(target, false);
   for (int i = 0; i < target->ri_NumIndices; ++i) {
     IndexInfo* info = target->ri_IndexRelationInfo[i];
-    if (info->ii_Unique) {
+    if (info->ii_Unique && info->ii_ExclusionOps == nullptr) {
       PrepareIndex(target->ri_IndexRelationDescs[i], info);
     }
   }

@@ -4,7 +4,7 @@
 // a btree, foreign keys want operator classes of btree. So every index of a fusion table is created
 // as a btree, with btree's operator classes; when its catalog rows have been written and before it
 // is built, this file gives it the access method fusion_btree. All B-tree operator classes work,
-// those of other extensions as well.
+// those of other extensions as well. The same goes for the other methods of index_methods.h.
 #include "extension/fusion/index/index_am.h"
 
 #include "extension/fusion/engine/segments.h"
@@ -35,8 +35,6 @@ extern "C" {
 
 namespace pgquorum::fusion::server {
 namespace {
-
-constexpr char kBtree[] = "btree";
 
 // InvalidOid for other relations.
 Oid MethodOfNewIndex(Oid relation) {
@@ -124,7 +122,11 @@ Oid HandlerOf(Oid method) {
 }
 
 bool IsOurName(const char* method) {
-  return method != nullptr && strcmp(method, kIndexAmName) == 0;
+  return FindFusionMethod(method) != nullptr;
+}
+
+void SayBuiltin(char*& method) {
+  method = pstrdup(FindFusionMethod(method)->builtin_name);
 }
 
 // The first EXCLUDE USING fusion_btree that ALTER TABLE adds, or null.
@@ -141,16 +143,16 @@ Constraint* NextExclusion(AlterTableStmt* stmt) {
 }
 
 // Partitioned tables may have fusion partitions.
-void RequireFusion(const RangeVar* name) {
+void RequireFusion(const RangeVar* name, const IndexMethod& method) {
   Oid table = RangeVarGetRelid(name, NoLock, true);
   if (!OidIsValid(table) || get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE ||
       IsFusionTableNumber(table)) {
     return;
   }
   ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                  errmsg("access method \"%s\" indexes fusion tables only", kIndexAmName),
+                  errmsg("access method \"%s\" indexes fusion tables only", method.name),
                   errdetail("\"%s\" is not a fusion table.", name->relname),
-                  errhint("Write USING btree, which suits every table.")));
+                  errhint("Write USING %s, which suits every table.", method.builtin_name)));
 }
 
 }  // namespace
@@ -162,10 +164,10 @@ void ChangeIndexMethod(Oid index, Oid method) {
   if (!HeapTupleIsValid(row)) {
     elog(ERROR, "cache lookup failed for relation %u", index);
   }
-  if (!heap_attisnull(row, Anum_pg_class_reloptions, nullptr)) {
-    ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-                    errmsg("fusion indexes have no storage parameters"),
-                    errhint("Create the index without WITH.")));
+  bool none = false;
+  Datum parameters = heap_getattr(row, Anum_pg_class_reloptions, RelationGetDescr(catalog), &none);
+  if (!none && FindFusionMethod(method) != nullptr) {
+    WarnOfIgnoredIndexParameters(parameters);
   }
   reinterpret_cast<Form_pg_class>(GETSTRUCT(row))->relam = method;
   ItemPointerData locked = row->t_self;
@@ -177,26 +179,32 @@ void ChangeIndexMethod(Oid index, Oid method) {
   ChangeRoutine(index, HandlerOf(method));
 }
 
+void RefuseIndexMethod(const char* index) {
+  ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                  errmsg("fusion tables cannot have indexes of other access methods"),
+                  errdetail("Index \"%s\" would be recovered from the write-ahead log, its table "
+                            "from the fusion redo.",
+                            index),
+                  errhint("Drop the index and use btree, hash, gin, gist or brin, or use access "
+                          "method heap for the table.")));
+  pg_unreachable();
+}
+
 void AdoptIndex(Oid index) {
   Oid requested = Memory() != nullptr ? MethodOfNewIndex(index) : InvalidOid;
   if (!OidIsValid(requested) || !IsFusionTableNumber(TableOf(index))) {
     return;
   }
-  Oid method = get_index_am_oid(kIndexAmName, false);
+  const IndexMethod* method = FindCounterpart(requested);
   CommandCounterIncrement();
   // The build refuses these too, but CONCURRENTLY has committed an invalid index by then.
-  if (requested != BTREE_AM_OID && requested != method) {
-    ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                    errmsg("fusion tables cannot have indexes of other access methods"),
-                    errdetail("Index \"%s\" would be recovered from the write-ahead log, its table "
-                              "from the fusion redo.",
-                              get_rel_name(index)),
-                    errhint("Create a B-tree, or use access method heap for the table.")));
+  if (method == nullptr) {
+    RefuseIndexMethod(get_rel_name(index));
   }
   if (OidIsValid(get_rel_tablespace(index))) {
     RaiseTablespace(get_rel_name(index));
   }
-  ChangeIndexMethod(index, method);
+  ChangeIndexMethod(index, FusionMethodOid(*method));
 }
 
 PlannedStmt* SayBtree(PlannedStmt* statement) {
@@ -207,7 +215,7 @@ PlannedStmt* SayBtree(PlannedStmt* statement) {
       return statement;
     }
     if (!stmt->transformed) {  // LIKE copies the name, also for a heap table
-      RequireFusion(stmt->relation);
+      RequireFusion(stmt->relation, *FindFusionMethod(stmt->accessMethod));
     }
   } else if (!IsA(node, AlterTableStmt) ||
              NextExclusion(castNode(AlterTableStmt, node)) == nullptr) {
@@ -216,20 +224,18 @@ PlannedStmt* SayBtree(PlannedStmt* statement) {
   // A statement may be kept by a plan cache.
   auto* copy = static_cast<PlannedStmt*>(copyObjectImpl(statement));
   if (IsA(copy->utilityStmt, IndexStmt)) {
-    castNode(IndexStmt, copy->utilityStmt)->accessMethod = pstrdup(kBtree);
+    SayBuiltin(castNode(IndexStmt, copy->utilityStmt)->accessMethod);
     return copy;
   }
   auto* stmt = castNode(AlterTableStmt, copy->utilityStmt);
   while (Constraint* constraint = NextExclusion(stmt)) {
-    constraint->access_method = pstrdup(kBtree);
+    SayBuiltin(constraint->access_method);
   }
   return copy;
 }
 
 void DescribeIndexes(const Query* query, RelOptInfo* info) {
-  Oid method = info->indexlist == NIL ? InvalidOid
-               : ComparesRows(query)  ? BTREE_AM_OID
-                                      : get_index_am_oid(kIndexAmName, false);
+  bool compares_rows = info->indexlist != NIL && ComparesRows(query);
   ListCell* cell;
   foreach (cell, info->indexlist) {
     auto* described = lfirst_node(IndexOptInfo, cell);
@@ -239,7 +245,9 @@ void DescribeIndexes(const Query* query, RelOptInfo* info) {
       double known = index->rd_rel->reltuples;
       described->pages = shape.blocks;
       described->tree_height = static_cast<int>(shape.level);
-      described->relam = method;  // the relation cache may say btree: statements.h
+      // The relation cache may say the built-in method: statements.h
+      described->relam =
+          compares_rows ? MethodOf(index)->builtin : FusionMethodOid(*MethodOf(index));
       described->tuples =
           described->indpred == NIL || known < 0 || known > info->tuples ? info->tuples : known;
     }

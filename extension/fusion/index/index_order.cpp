@@ -1,4 +1,4 @@
-#include "extension/fusion/index/index_order.h"
+#include "extension/fusion/index/index_store.h"
 
 #include <algorithm>
 #include <cstring>
@@ -48,13 +48,8 @@ ServerKeyOrder::ServerKeyOrder(Engine& engine, Relation index)
 
 template <typename F>
 bool ServerKeyOrder::Guard(F body) {
-  // An error would let interrupts in, while lightweight locks hold them back.
-  uint32 held_back = InterruptHoldoffCount;
-  engine_.comparing = true;
-  Status status = pg::Try(body);
-  engine_.comparing = false;
+  Status status = CallOperatorClass(engine_, body);
   if (!status.ok()) {
-    InterruptHoldoffCount = held_back;
     Fail(std::move(status));
     return false;
   }

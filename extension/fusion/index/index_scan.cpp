@@ -3,7 +3,9 @@
 
 #include "cachefusion/index/index_scan.h"
 
+#include "extension/fusion/index/gist_index.h"
 #include "extension/fusion/index/index_am.h"
+#include "extension/fusion/index/inverted_index.h"
 #include "extension/fusion/index/scan_keys.h"
 #include "extension/fusion/table/table_am.h"
 #include "extension/fusion/standby/upserts.h"
@@ -202,17 +204,11 @@ bool NextEntry(IndexScanDesc scan, ScanDirection direction) {
 }
 
 bool GetTuple(IndexScanDesc scan, ScanDirection direction) {
-  if (const ItemPointerData* conflict = KnownConflict(scan->heapRelation);
-      conflict != nullptr && scan->xs_snapshot->snapshot_type == SNAPSHOT_DIRTY) {
-    scan->xs_heaptid = *conflict;
-    scan->xs_recheck = false;
+  if (PrepareRowFetch(scan)) {
     return true;
   }
   scan->xs_recheck = NeedsRecheck(scan);
   bool found = NextEntry(scan, direction);
-  if (scan->xs_heapfetch != nullptr) {
-    reinterpret_cast<IndexFetch*>(scan->xs_heapfetch)->scan = scan;
-  }
   if (found && scan->xs_want_itup) {
     // In the scan's copy of the page, which stays until the next call.
     scan->xs_itup = TupleOf(WalkOf(scan).walk->scan.entry().key);
@@ -254,8 +250,24 @@ void RestoreMark(IndexScanDesc scan) {
 
 }  // namespace
 
+bool PrepareRowFetch(IndexScanDesc scan) {
+  if (const ItemPointerData* conflict = KnownConflict(scan->heapRelation);
+      conflict != nullptr && scan->xs_snapshot->snapshot_type == SNAPSHOT_DIRTY) {
+    scan->xs_heaptid = *conflict;
+    scan->xs_recheck = false;
+    return true;
+  }
+  if (scan->xs_heapfetch != nullptr) {
+    reinterpret_cast<IndexFetch*>(scan->xs_heapfetch)->scan = scan;
+  }
+  return false;
+}
+
 bool EntryIsStillThere(IndexScanDesc scan) {
   Use();
+  if (Oid method = MethodOf(scan->indexRelation)->builtin; method != BTREE_AM_OID) {
+    return method == HASH_AM_OID ? HashEntryIsStillThere(scan) : GistEntryIsStillThere(scan);
+  }
   return pg::Boundary([&] { return WalkOf(scan).walk->scan.IsStillThere(); });
 }
 

@@ -1,5 +1,7 @@
 // Vacuum of indexes: entries of dead rows go before the rows do.
-#include "extension/fusion/index/index_am.h"
+#include <algorithm>
+
+#include "extension/fusion/index/index_store.h"
 
 #include "extension/fusion/table/table_am.h"
 
@@ -11,7 +13,6 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
-#include "extension/fusion/engine/owned.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat_access.h"
 #include "pgcommon/guard.h"
@@ -49,28 +50,27 @@ IndexBulkDeleteResult* BulkDelete(IndexVacuumInfo* info, IndexBulkDeleteResult* 
   }
   MemoryContext context =
       AllocSetContextCreate(CurrentMemoryContext, "fusion index vacuum", ALLOCSET_SMALL_SIZES);
-  FindComparisons(info->index);
-  auto* opened = NewIn<OpenIndex>(context, engine, info->index);
+  MemoryContext before = MemoryContextSwitchTo(context);
+  IndexStore* store = OpenStore(info->index);
+  MemoryContextSwitchTo(before);
+  if (store == nullptr) {
+    FindComparisons(info->index);
+  }
   Asking asking{callback, state};
-  IndexVacuum counts;
-  IndexShape shape;
-  pg::Boundary([&]() -> Status {
-    Result<IndexVacuum> done =
-        opened->tree.RemoveRows([&](std::span<const RowAddress> rows, std::vector<bool>& dead) {
-          return asking.Ask(rows, dead);
-        });
-    if (!done.ok()) {
-      return done.status();
-    }
-    counts = done.value();
-    Result<IndexShape> found = opened->tree.Shape();
-    shape = found.ok() ? found.value() : IndexShape{};
-    return found.status();
+  IndexVacuum counts = pg::Boundary([&] {
+    DeadRows ask = [&](std::span<const RowAddress> rows, std::vector<bool>& dead) {
+      return asking.Ask(rows, dead);
+    };
+    return store != nullptr ? store->RemoveRows(ask)
+                            : OpenIndex(engine, info->index).tree.RemoveRows(ask);
   });
   MemoryContextDelete(context);
-  stats->num_pages = shape.blocks;
+  stats->num_pages = ShapeOf(info->index).blocks;
   stats->estimated_count = false;
   stats->num_index_tuples = static_cast<double>(counts.remaining);
+  if (MethodOf(info->index)->builtin == GIN_AM_OID) {  // it has many entries for a row
+    stats->num_index_tuples = std::clamp(info->num_heap_tuples, 0.0, stats->num_index_tuples);
+  }
   stats->tuples_removed += static_cast<double>(counts.removed);
   stats->pages_newly_deleted += counts.deleted_pages;
   stats->pages_deleted += counts.deleted_pages;

@@ -34,17 +34,10 @@ bool ImportsSnapshot(Node* node) {
   return set->kind == VAR_SET_MULTI && strcmp(set->name, "TRANSACTION SNAPSHOT") == 0;
 }
 
-// The row stays in the cache until the end: who reads it anew gets another copy.
 void RebuildIndexes(RunUtility next, const UtilityCall& c) {
-  HeapTuple method = fusion::server::NameBtree();
-  PG_TRY();
-  { next(c); }
-  PG_FINALLY();
-  { fusion::server::NameFusionBtree(method); }
-  PG_END_TRY();
-  if (method != nullptr) {
-    ReleaseSysCache(method);
-  }
+  auto run = [&] { next(c); };
+  fusion::server::WithBuiltinMethodNames([](void* p) { (*static_cast<decltype(run)*>(p))(); },
+                                         &run);
 }
 
 void RefreshView(RunUtility next, const UtilityCall& c) {

@@ -8,6 +8,7 @@
 #include "extension/fusion/engine/snapshots.h"
 #include "extension/fusion/engine/statements.h"
 #include "extension/fusion/engine/transaction.h"
+#include "extension/fusion/index/catalog_names.h"
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/instance/advisory_locks.h"
 #include "extension/fusion/instance/catalog_changes.h"
@@ -52,6 +53,7 @@ void RewriteForFusion(Query*& query, const char* /*text*/) {
   }
   server::RedirectAdvisoryLocks(query);
   relation_sizes::ReplaceCalls(query);
+  server::ShowBuiltinIndexMethods(query);
 }
 
 void NumberSnapshot(const QueryStart& start) {

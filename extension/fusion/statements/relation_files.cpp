@@ -18,6 +18,8 @@ extern "C" {
 #include <array>
 #include <string_view>
 
+#include "extension/fusion/index/index_methods.h"
+
 namespace pgquorum::hooks::relation_files {
 namespace {
 
@@ -75,7 +77,7 @@ void RefuseFusionArgument(FunctionCallInfo fcinfo) {
     return;
   }
   const bool table = method == get_am_oid("fusion", true);
-  if (table || method == get_am_oid("fusion_btree", true)) {
+  if (table || fusion::server::FindFusionMethod(method) != nullptr) {
     ereport(ERROR,
             (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
              errmsg("function %s cannot be used on fusion %s \"%s\"",

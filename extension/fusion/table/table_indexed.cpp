@@ -22,20 +22,6 @@ extern "C" {
 namespace pgquorum::fusion::server {
 namespace {
 
-[[noreturn]] void RefuseIndex(Relation index) {
-  // An index of PostgreSQL's is recovered from another log than the rows: after a crash it could
-  // lack rows, or lead to others.
-  ereport(
-      ERROR,
-      (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-       errmsg("fusion tables cannot have indexes of other access methods"),
-       errdetail("Index \"%s\" would be recovered from the write-ahead log, its table from the "
-                 "fusion redo.",
-                 RelationGetRelationName(index)),
-       errhint("Drop the index, and create one without USING: it will be a %s.", kIndexAmName)));
-  pg_unreachable();
-}
-
 // The rows of a table in the order of their addresses, with what an index would hold of them.
 struct Rows {
   Relation table;
@@ -169,7 +155,7 @@ double BuildIndex(Relation table, Relation index, IndexInfo* info, bool, bool, b
                   BlockNumber, BlockNumber, IndexBuildCallback callback, void* state,
                   TableScanDesc) {
   if (!IsFusionIndex(index)) {
-    RefuseIndex(index);
+    RefuseIndexMethod(RelationGetRelationName(index));
   }
   FenceLockedTables();
   // CONCURRENTLY, while others write: what a snapshot sees now, the rest comes by ValidateIndex.

@@ -58,14 +58,15 @@ void ChangeIndexes(Relation table, bool to_fusion) {
   foreach (cell, indexes) {
     Relation index = RelationIdGetRelation(lfirst_oid(cell));
     bool ours = RelationIsValid(index) && IsFusionIndex(index);
-    bool btree = RelationIsValid(index) && !ours && index->rd_rel->relam == BTREE_AM_OID;
+    const IndexMethod* method =
+        RelationIsValid(index) ? FindCounterpart(index->rd_rel->relam) : nullptr;
     if (RelationIsValid(index)) {
       RelationClose(index);
     }
-    if (to_fusion && btree) {
-      ChangeIndexMethod(lfirst_oid(cell), get_index_am_oid(kIndexAmName, false));
+    if (to_fusion && !ours && method != nullptr) {
+      ChangeIndexMethod(lfirst_oid(cell), FusionMethodOid(*method));
     } else if (!to_fusion && ours) {
-      ChangeIndexMethod(lfirst_oid(cell), BTREE_AM_OID);
+      ChangeIndexMethod(lfirst_oid(cell), method->builtin);
       Use().index_files = true;  // their segments go with the commit
     }
   }

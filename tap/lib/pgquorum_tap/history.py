@@ -73,14 +73,19 @@ def _of_time(writes, reads, final):
 
 
 class History:
-    """Two clients on each node until stop(). They reconnect after any error."""
+    """Two clients on each node until stop(). They reconnect after any error.
 
-    def __init__(self, cluster, table="lists", using="fusion"):
+    `indexes`: {definition: a condition that all rows meet}; each read then goes through one of them."""
+
+    def __init__(self, cluster, table="lists", using="fusion", indexes=None):
         self.cluster, self.table = cluster, table
         self.writes, self.reads, self.errors = [], [], collections.Counter()
         self.commits = collections.Counter()  # by node
         cluster.sql(f"CREATE TABLE {table} (key int PRIMARY KEY, numbers int[] NOT NULL) USING {using};"
                     f"INSERT INTO {table} SELECT generate_series(0, {KEYS - 1}), '{{}}'")
+        self._indexes = indexes or {}
+        for definition in self._indexes:
+            cluster.sql(f"CREATE INDEX ON {table} USING {definition}")
         self._numbers = itertools.count(1)
         self._stopping = threading.Event()
         self._threads = [threading.Thread(target=self._client, args=(node,), daemon=True) for node in cluster.data_nodes() * 2]
@@ -130,7 +135,10 @@ class History:
 
     def _read(self, node, cursor):
         began = time.monotonic()
-        cursor.execute(f"SELECT key, cardinality(numbers), numbers[cardinality(numbers)] FROM {self.table}")
+        query = f"SELECT key, cardinality(numbers), numbers[cardinality(numbers)] FROM {self.table}"
+        if self._indexes:
+            query = f"SET enable_seqscan = off; {query} WHERE {random.choice(list(self._indexes.values()))}"
+        cursor.execute(query)
         rows = cursor.fetchall()
         lists = dict.fromkeys(range(KEYS), (0, None)) | {key: (length, last) for key, length, last in rows}
         self.errors["rows"] += len(rows) != KEYS

@@ -16,6 +16,10 @@ CREATE TABLE purchase_second PARTITION OF purchase FOR VALUES FROM ('2026-07-01'
 RESET default_table_access_method;
 CREATE INDEX ON purchase (day DESC, customer) INCLUDE (price);
 CREATE INDEX named ON customer (lower(name)) WHERE id > 10;
+CREATE INDEX ON customer USING gin (to_tsvector('simple', name));
+CREATE INDEX ON customer USING hash (note) WITH (fillfactor = 60);
+CREATE INDEX ON customer USING brin (id int8_minmax_multi_ops (values_per_range = 16));
+ALTER TABLE customer ADD EXCLUDE USING gist (int8range(id, id + 1) WITH &&);
 INSERT INTO purchase SELECT i % 1000 + 1, '2026-01-01'::date + i % 365, i FROM generate_series(1, 5000) i;
 CREATE MATERIALIZED VIEW sums USING fusion AS SELECT customer, sum(price) FROM purchase GROUP BY 1;
 CREATE UNIQUE INDEX ON sums (customer);
@@ -40,10 +44,11 @@ def restored_in_one_transaction(test):
     before = text("postgres")
     assert len(before) > 6000 and text("restored") == before
     found = run(bindir() / "psql", *where, "-XAt", "-d", "restored", "-c",
-                "SELECT amname, count(*) FROM pg_class JOIN pg_am ON pg_am.oid = relam "
+                "SELECT amname, count(*) FROM pg_class JOIN pg_am ON pg_am.oid::bigint = relam::bigint "
                 "WHERE relnamespace = 'public'::regnamespace GROUP BY 1 ORDER BY 1; "
                 "SELECT count(*) FROM system.fusion_check()").stdout.split()
-    assert found == ["btree|1", "fusion|4", "fusion_btree|6", "0"], found
+    assert found == ["btree|1", "fusion|4", "fusion_brin|1", "fusion_btree|6", "fusion_gin|1", "fusion_gist|1", "fusion_hash|1",
+                     "0"], found
 
 
 def pgbench(test):

@@ -27,10 +27,10 @@ FIXTURES = {
 }
 STATE = """
 SELECT c.relname, c.relkind, c.relpersistence, c.relowner, c.relacl::text, c.reloptions, c.reltablespace, c.relreplident,
-  obj_description(c.oid, 'pg_class'), replace(pg_get_indexdef(c.oid), 'fusion_btree', 'btree'),
+  obj_description(c.oid, 'pg_class'), pg_get_indexdef(c.oid),
   (SELECT (indisvalid, indisclustered, indisreplident)::text FROM pg_index WHERE indexrelid = c.oid),
   ARRAY(SELECT inhparent::regclass::text FROM pg_inherits WHERE inhrelid = c.oid),
-  ARRAY(SELECT conname || ' ' || replace(pg_get_constraintdef(oid), 'fusion_btree', 'btree') FROM pg_constraint
+  ARRAY(SELECT conname || ' ' || pg_get_constraintdef(oid) FROM pg_constraint
         WHERE conrelid = c.oid ORDER BY 1),
   CASE WHEN c.relkind IN ('r', 'm') AND c.relispopulated THEN
     query_to_xml(format('SELECT md5(string_agg(x::text, '''' ORDER BY x::text)) FROM ONLY %s x', c.oid::regclass),
@@ -39,7 +39,7 @@ FROM pg_class c WHERE c.relnamespace::regnamespace::text IN ('s', 'elsewhere') O
 # Whatever a case has made of t, these have the same outcome on both sides.
 PROBES = ("INSERT INTO t (id) VALUES (1000)", "INSERT INTO t (id) VALUES (1000)", "DELETE FROM t WHERE id = 7",
           "SET enable_seqscan = off; SELECT id FROM t WHERE id > 0 ORDER BY id")
-NOT_FUSION = """SELECT relname FROM pg_class JOIN pg_am a ON a.oid = relam
+NOT_FUSION = """SELECT relname FROM pg_class JOIN pg_am a ON a.oid::bigint = relam::bigint
                 WHERE relnamespace = 's'::regnamespace AND relkind <> 'I' AND amname NOT LIKE 'fusion%'"""
 
 # Commands that the cases need not show.
