@@ -1,22 +1,20 @@
-// Built-in functions that show a session's state must show a routed client's. They pass no hook,
-// and the database may lack the extension, so their entries in the server's table are replaced.
+// Built-in functions that show a session's state must show a routed client's.
 #pragma once
 
 #include <algorithm>
 #include <array>
 
 #include "pgcommon/rows.h"
-#include "pgcommon/entry.h"
+#include "extension/hooks/builtin_table.h"
 
 namespace pgquorum::router::server {
 
-void ReplaceBuiltin(Oid function, PGFunction replacement);
-bool IsReplacedBuiltin(Oid function);
+using hooks::IsReplacedBuiltin;
 
 // In the postmaster. The wrapper reaches the original by its C name.
 template <PGFunction kWrapper>
 void WrapBuiltin(Oid function) {
-  ReplaceBuiltin(function, [](FunctionCallInfo fcinfo) {
+  hooks::ReplaceBuiltin(function, [](FunctionCallInfo fcinfo) {
     return pg::Entry([fcinfo] { return kWrapper(fcinfo); });
   });
 }
