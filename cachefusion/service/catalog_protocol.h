@@ -25,6 +25,8 @@ class CatalogProtocol {
     catalog_.owned.store(true);
     client_.WakeService();
   }
+  // Grows with each takeover that this instance has heard of.
+  uint64_t reign() const { return catalog_.decided.load() >> kTicketEpochShift; }
   bool owned() const { return catalog_.owned.load(); }
 
   // Joiners are admitted after the change.

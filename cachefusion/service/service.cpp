@@ -169,6 +169,7 @@ void Service::OnAction(const Action& action) {
   } else if (action.type == ActionType::kLockEnded) {
     locks_.OnEnded(action);
   } else if (action.type == ActionType::kVictim) {
+    last_victim_ = WaitId(action.id);
     for (ServiceSlot& slot : memory_.slots) {
       if (slot.wait.load() == action.id && slot.victim.exchange(action.id) != action.id) {
         ++memory_.shared.counters.deadlocks;

@@ -36,7 +36,7 @@ class Service {
   // One in which this life is not fenced.
   void SetRoster(const Roster& roster);
   void Receive(InstanceId from, std::string_view datagram);
-  // `local`: needed only while ServiceCounters::lock_waits is not 0.
+  // `local`: needed only while ServiceCounters::lock_waits is not 0, or one has an owner.
   void Tick(std::span<const LocalWait> local = {});
   void Turn(const LocalStatus& local);
   bool busy() const { return more_demands_ || Scans(); }
@@ -48,6 +48,8 @@ class Service {
 
   void SetOptions(const InstanceOptions& options) { instance_.SetOptions(options); }
   void LimitTransfers(uint64_t pages_a_tick) { pages_.LimitTransfers(pages_a_tick); }
+  // The caller ends it if it is a LocalWait. One that it misses is chosen again.
+  WaitId last_victim() const { return last_victim_; }
   Peers& peers() { return peers_; }
   // The directory is rebuilt, and the control files of the roster's dead lives are complete.
   bool unfrozen() const { return !instance_.frozen(); }
@@ -93,6 +95,7 @@ class Service {
   uint64_t last_errand_ = 0;
   std::vector<Call> calls_;
   bool more_demands_ = false;
+  WaitId last_victim_;
   Epoch retired_in_;
   Status failure_;
   Status scan_problem_;

@@ -71,25 +71,27 @@ void ServiceClient::AwaitResume() {
   }
 }
 
-Result<std::string> ServiceClient::AskForReply(RequestKind kind, const CallArguments& arguments) {
-  if (Status asked = Ask(kind, arguments); !asked.ok()) {
+Result<std::string> ServiceClient::AskForReply(RequestKind kind, const CallArguments& arguments,
+                                               std::string_view body) {
+  PGQUORUM_CHECK(body.size() <= slot_.body.size());
+  slot_.body_size.store(static_cast<uint32_t>(body.copy(slot_.body.data(), body.size())));
+  Status asked = Ask(kind, arguments);
+  slot_.body_size.store(0);
+  if (!asked.ok()) {
     return asked;
   }
   return std::string(slot_.reply.data(), slot_.reply_size);
 }
 
-Result<std::string> ServiceClient::CallPrimary(const CallArguments& arguments) {
-  return AskForReply(RequestKind::kCallPrimary, arguments);
+Result<std::string> ServiceClient::CallPrimary(const CallArguments& arguments,
+                                               std::string_view body) {
+  return AskForReply(RequestKind::kCallPrimary, arguments, body);
 }
 
 Result<std::string> ServiceClient::Call(InstanceId callee, CallArguments arguments,
                                         std::string_view body) {
-  PGQUORUM_CHECK(body.size() <= slot_.body.size());
   arguments.back() = callee.value();
-  slot_.body_size.store(static_cast<uint32_t>(body.copy(slot_.body.data(), body.size())));
-  Result<std::string> reply = AskForReply(RequestKind::kCallOne, arguments);
-  slot_.body_size.store(0);
-  return reply;
+  return AskForReply(RequestKind::kCallOne, arguments, body);
 }
 
 Status ServiceClient::Tell(InstanceId callee, CallArguments arguments) {

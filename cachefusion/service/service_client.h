@@ -31,7 +31,7 @@ class ServiceClient final : public Interconnect {
   uint64_t OldestTransaction(InstanceId instance) const override;
 
   // The reply of the instance that owns the catalogs. The call may be carried out more than once.
-  Result<std::string> CallPrimary(const CallArguments& arguments);
+  Result<std::string> CallPrimary(const CallArguments& arguments, std::string_view body = {});
   // Likewise of any instance, also this one; empty if it is no member. It sets the last argument.
   Result<std::string> Call(InstanceId callee, CallArguments arguments, std::string_view body = {});
   // The same without a wait for the callee.
@@ -64,7 +64,8 @@ class ServiceClient final : public Interconnect {
  private:
   Status Ask(RequestKind kind, const CallArguments& arguments,
              const std::function<bool()>& give_up = nullptr);
-  Result<std::string> AskForReply(RequestKind kind, const CallArguments& arguments);
+  Result<std::string> AskForReply(RequestKind kind, const CallArguments& arguments,
+                                  std::string_view body);
   Status Await(Event& event, const std::function<bool()>& done);
   Status MayGoOn(uint64_t since_us);
 

@@ -16,7 +16,8 @@ namespace pgquorum::fusion {
 struct LocalWait {
   uint32_t waiter = 0;
   uint32_t holder = 0;
-  uint64_t since = 0;  // tells it from the waiter's other waits
+  uint64_t since = 0;    // tells it from the waiter's other waits, and lies above their numbers
+  LockOwner owner = {};  // the process of another instance for which the holder has the lock
 };
 
 inline LockOwner ProcessOwner(InstanceId instance, std::size_t slot) {
@@ -38,14 +39,14 @@ inline std::vector<WaitEdge> WaitEdges(InstanceId self, std::span<const ServiceS
     if (wait != 0 && slots[i].wait.load() == wait) {
       edges.push_back({process,
                        holder.instance() == self ? PassiveWait(wait) : WaitId(wait),
-                       MakeOwner(holder.instance(), holder.number()),
+                       LockOwner(holder.bits()),  // a transaction, or a ProcessOwner()
                        {}});
     }
   }
   for (const LocalWait& wait : local) {
     edges.push_back({ProcessOwner(self, wait.waiter),
-                     PassiveWait(wait.since),
-                     ProcessOwner(self, wait.holder),
+                     wait.owner ? WaitId(wait.since) : PassiveWait(wait.since),
+                     wait.owner ? wait.owner : ProcessOwner(self, wait.holder),
                      {}});
   }
   return edges;

@@ -32,5 +32,19 @@ TEST(WaitGraph, TheVictimIsAWaitThatCanBeEnded) {
   EXPECT_EQ(victims[0].owner, ProcessOwner(two, 0));
 }
 
+TEST(WaitGraph, AWaitForAProxyIsOneForItsOwner) {
+  const InstanceId one(1);
+  const InstanceId two(2);
+  std::vector<ServiceSlot> here(2);
+  std::vector<ServiceSlot> there(1);
+  // Here, 0 waits for the proxy of the process there, which waits for 0 to leave a table.
+  there[0].holder = ProcessOwner(one, 0).value();
+  there[0].wait = 1;
+  const std::array<LocalWait, 1> table = {{{0, 1, 77, ProcessOwner(two, 0)}}};
+  const WaitEdge out = WaitEdges(one, here, table).at(0);
+  EXPECT_EQ(out.wait, WaitId(77));
+  EXPECT_EQ(FindCycle({out, WaitEdges(two, there, {}).at(0)}).size(), 2U);
+}
+
 }  // namespace
 }  // namespace pgquorum::fusion
