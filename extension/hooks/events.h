@@ -124,7 +124,10 @@ struct Handlers {
   bool (*serves_primary)();      // the session runs shares of the primary's queries
   void (*needs_primary)();       // before a refusal; raises if the primary can take over
   void (*discard_sequences)();
-  void (*drew_value)(Oid sequence, int64);  // past PostgreSQL's nextval()
+  void (*drew_value)(Oid sequence, int64);                   // past PostgreSQL's nextval()
+  void (*set_value)(Oid sequence, int64);                    // past its setval()
+  void (*notifies_for)(const char* channel, uint32 sender);  // a session of another instance
+  void (*listens)();                                         // without the statement
 };
 
 // The handlers of one event, in their order.

@@ -13,6 +13,7 @@ enum class MessageFilter {
   kSubscriber,
   kTimeline,
   kPartner,
+  kPublication,  // needs the process id that the next one replaces
   kNotifications,
   kRouter,
   kCommitMarker,

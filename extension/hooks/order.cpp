@@ -39,7 +39,7 @@ struct Orders {
     ORDER(request_memory, member);
     ORDER(create_memory, member, fusion);  // fusion reads whether the server is a member
     ORDER(before_redo, member);
-    ORDER(before_replay, router);
+    ORDER(before_replay, fusion, router);  // replay does not wait for a lock that it skips
     ORDER(identify, router);
     ORDER(login, member, replication);     // a refused login needs no restrictions
     ORDER(report, api, settings, router);  // secrets are removed from what is left
@@ -48,7 +48,6 @@ struct Orders {
 
   void OfQueries() const {
     ORDER(after_analysis, settings, backup, member, router);
-    // A standby instance refuses setval() before multi-master replaces the call.
     ORDER(before_plan, api, router, fusion, replication, member);
     // Sharding plans the parts that stay here, and fusion's hint applies to those.
     ORDER(plan, sharding, fusion);
@@ -107,6 +106,9 @@ struct Orders {
     ORDER(needs_primary, router);
     ORDER(discard_sequences, fusion);
     ORDER(drew_value, router);
+    ORDER(set_value, router);
+    ORDER(notifies_for, router);
+    ORDER(listens, fusion);
   }
 };
 

@@ -4,8 +4,10 @@
 #include "extension/router/commit_marker.h"
 #include "extension/router/escapes.h"
 #include "extension/router/handlers.h"
+#include "extension/router/notifications.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/replay_wait.h"
+#include "extension/router/session_sequences.h"
 
 namespace pgquorum::hooks {
 namespace {
@@ -79,6 +81,8 @@ Handlers RouterHandlers(bool member) {
            (server::MarksCommits() && escapes::MayEscape(function));
   };
   handlers.drew_value = server::NoteDrawnValue;
+  handlers.set_value = server::EnterSetValue;
+  handlers.notifies_for = server::NameSender;
   handlers.is_routed = [] { return server::g_purpose.has_value(); };
   handlers.retries_on_primary = server::IsPooledWriter;
   handlers.serves_primary = [] { return server::g_serves_primary; };

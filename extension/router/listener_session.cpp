@@ -23,6 +23,7 @@ extern "C" {
 }
 
 #include "extension/router/connection_budget.h"
+#include "extension/hooks/events.h"
 #include "extension/router/notifications.h"
 #include "extension/router/router_channel.h"
 #include "pgcommon/ask.h"
@@ -182,6 +183,7 @@ void RunListenerSession() {
   MemoryContextSwitchTo(TopMemoryContext);
   BelongToDatabaseOwner();
   TranslateSenders();
+  hooks::Notify<&hooks::Handlers::listens>();
   pg::Boundary([] {
     for (ListenerSession session;;) {
       session.Turn();

@@ -91,10 +91,14 @@ Datum NotifyAsClient(FunctionCallInfo fcinfo) {
 
 }  // namespace
 
+void NameSender(const char* channel, uint32_t id) {
+  Async_Notify(channel, psprintf("%s%u", SenderPrefix().data(), id));
+}
+
 void BeforeNotify(const char* channel) {
   g_notifies = IsUnderPostmaster && !RecoveryInProgress();
   if (g_notifies && CurrentClient() != 0) {
-    Async_Notify(channel, psprintf("%s%u", SenderPrefix().data(), CurrentClient()));
+    NameSender(channel, CurrentClient());
   }
 }
 

@@ -226,6 +226,12 @@ void EnterDrawnValue(Oid sequence, int64 value) {
   g_last_sequence = sequence;
 }
 
+void EnterSetValue(Oid sequence, int64 value) {
+  if (CurrentClient() != 0) {
+    Enter({sequence, InvalidOid, value, value});
+  }
+}
+
 void RestoreSequences(const std::string& values) {
   if (values.empty() && g_reported_sequences.empty()) {
     return;

@@ -17,6 +17,7 @@ bool ReportDrawnValues();
 
 // Of a standby instance, which draws past PostgreSQL's nextval().
 void EnterDrawnValue(Oid sequence, int64 value);
+void EnterSetValue(Oid sequence, int64 value);
 
 void WrapSequenceFunctions();
 
