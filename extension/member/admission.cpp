@@ -17,6 +17,7 @@ extern "C" {
 
 #include "backup/archive/task.h"
 #include "cluster/policy/probe_policy.h"
+#include "extension/hooks/events.h"
 #include "extension/member/commit_gate.h"
 #include "extension/member/member_tls.h"
 #include "extension/member/node_certificate.h"
@@ -300,16 +301,20 @@ Refusal Judge(const shared::Root* root, const CountedName& name, const Port& con
   return JudgeMember(name, member);
 }
 
+void PauseForGate() {
+  constexpr long kLookMs = 10;
+  CHECK_FOR_INTERRUPTS();
+  WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kLookMs, PG_WAIT_EXTENSION);
+  ResetLatch(MyLatch);
+}
+
 }  // namespace
 
 void AwaitSettling() {
-  constexpr long kLookMs = 10;
   shared::Root* root = shmem::Attach();
   while (root != nullptr && !am_walsender &&
          shmem::BootTimeNs() < root->gate.settling_until_ns.load(std::memory_order_acquire)) {
-    CHECK_FOR_INTERRUPTS();
-    WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, kLookMs, PG_WAIT_EXTENSION);
-    ResetLatch(MyLatch);
+    PauseForGate();
   }
 }
 
@@ -436,6 +441,11 @@ bool OnlyMonitors() {
 void RefuseUserData() {
   shared::Root* root = shmem::Attach();
   AwaitSettling();
+  // A transaction of a fusion instance outlasts its server's promotion, however long that takes.
+  while (AdministratorsOnly(root) && root->gate.settling_until_ns.load() != 0 &&
+         hooks::Any<&hooks::Handlers::writes_on_standby>()) {
+    PauseForGate();
+  }
   if (AdministratorsOnly(root)) {
     Refuse(root, ERROR);
   }
