@@ -98,5 +98,6 @@ void _PG_init(void) {
   }
   if (member && fusion::server::Configured()) {
     hooks::InstallAccessMode();
+    hooks::WrapFunctionsOfInstance();
   }
 }

@@ -1,4 +1,4 @@
-// The part of compat.h about this backend's entries in the lock manager.
+// The part of compat.h about the entries of the lock manager.
 #pragma once
 
 #include <span>
@@ -8,6 +8,7 @@
 extern "C" {
 #include "storage/lock.h"
 #include "storage/proc.h"
+#include "utils/acl.h"
 }
 
 namespace pgquorum::compat {
@@ -37,6 +38,40 @@ void ForEachOwnLock(F visit) {
     }
     LWLockRelease(LockHashPartitionLockByIndex(i));
   }
+}
+
+// Calls `visit(process)` for each holder. The caller has locked the partition.
+template <typename F>
+void ForEachHolder(const LOCK& lock, F visit) {
+#if PG_VERSION_NUM >= 160000
+  const dlist_node* head = &lock.procLocks.head;
+#else
+  const SHM_QUEUE* head = &lock.procLocks;
+#endif
+  for (const auto* link = head->next; link != head; link = link->next) {
+    const auto* entry = reinterpret_cast<const PROCLOCK*>(reinterpret_cast<const char*>(link) -
+                                                          offsetof(PROCLOCK, lockLink));
+    if (entry->holdMask != 0) {
+      visit(*entry->tag.myProc);
+    }
+  }
+}
+
+inline LocalTransactionId LocalTransactionOf(const LockInstanceData& lock) {
+#if PG_VERSION_NUM >= 170000
+  return lock.vxid.localTransactionId;
+#else
+  return lock.lxid;
+#endif
+}
+
+// By LOCK TABLE, in any mode.
+inline bool MayLockTable(Oid table) {
+  AclMode any = ACL_UPDATE | ACL_DELETE | ACL_TRUNCATE;
+#if PG_VERSION_NUM >= 170000
+  any |= ACL_MAINTAIN;
+#endif
+  return pg_class_aclcheck(table, GetUserId(), any) == ACLCHECK_OK;
 }
 
 }  // namespace pgquorum::compat

@@ -322,7 +322,8 @@ class Instances(Setup):
 
     name = "instances"
     database_settings = {"default_table_access_method": "fusion"}
-    waiters_query = f"{Setup.waiters_query} UNION SELECT pid FROM system.fusion_lock_waits"
+    waiters_query = f"""{Setup.waiters_query} UNION SELECT pid FROM system.fusion_lock_waits
+                        EXCEPT SELECT pid FROM pg_stat_activity WHERE backend_type = 'pgquorum fusion lock'"""
 
     def fixture(self) -> Any:
         return instances.Instances(settings=SERVER_SETTINGS | {"hot_standby_feedback": "on", "pgquorum.fusion_cache": "32MB",

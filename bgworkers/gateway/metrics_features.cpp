@@ -92,7 +92,7 @@ constexpr auto kFusionMetrics = std::to_array<FieldMetric<FusionStats>>({
     {"cache_fusion_global_locks", &FusionStats::global_locks,
      "Advisory locks that sessions hold or await across instances."},
     {"cache_fusion_lock_waits", &FusionStats::lock_waits,
-     "Sessions that wait for a row or an advisory lock of another instance."},
+     "Sessions that wait for a row, table or advisory lock of another instance."},
     {"cache_fusion_recovery_overdue", &FusionStats::recovery_overdue,
      "1 while the recovery of a dead instance has exceeded pgquorum.fusion_recovery_timeout."},
     {"cache_fusion_deadlocks_total", &FusionStats::deadlocks,

@@ -109,7 +109,7 @@ COMMENT ON FUNCTION pgquorum_internal.fusion_lock_waits() IS 'rows of system.fus
 REVOKE ALL ON FUNCTION pgquorum_internal.fusion_lock_waits() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_lock_waits() TO pgquorum_monitor;
 CREATE VIEW system.fusion_lock_waits AS SELECT * FROM pgquorum_internal.fusion_lock_waits();
-COMMENT ON VIEW system.fusion_lock_waits IS 'sessions of this instance that wait for a row or an advisory lock of another';
+COMMENT ON VIEW system.fusion_lock_waits IS 'sessions of this instance that wait for a row, table or advisory lock of another';
 REVOKE ALL ON system.fusion_lock_waits FROM PUBLIC;
 GRANT SELECT ON system.fusion_lock_waits TO pgquorum_monitor;
 

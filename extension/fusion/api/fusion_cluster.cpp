@@ -129,7 +129,7 @@ void PutWaits(ReturnSetInfo* rows) {
     }
     Row row;
     row.Int(ProcGlobal->allProcs[process].pid);
-    row.Text(for_row ? "row" : "advisory");
+    row.Text(!for_row ? "advisory" : fusion::TxWord(slot.holder.load()).group() ? "table" : "row");
     for_row ? row.Int(holder.value()) : row.Null();
     row.PutInto(rows);
   }

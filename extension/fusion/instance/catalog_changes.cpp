@@ -4,19 +4,24 @@
 
 #include <unistd.h>
 
+#include <bit>
+#include <map>
+#include <optional>
+#include <vector>
+
 #include "cachefusion/service/catalog_protocol.h"
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/transaction.h"
 #include "extension/fusion/index/index_am.h"
+#include "extension/fusion/instance/lock_table.h"
 #include "extension/fusion/instance/remote_waits.h"
+#include "extension/fusion/instance/table_locks.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "catalog/index.h"
-#include "catalog/namespace.h"
 #include "commands/defrem.h"
 #include "miscadmin.h"
 #include "replication/syncrep.h"
@@ -25,9 +30,9 @@ extern "C" {
 #include "storage/pmsignal.h"
 #include "storage/standby.h"
 #include "tcop/utility.h"
-#include "utils/acl.h"
-#include "utils/memutils.h"
+#include "utils/inval.h"
 #include "utils/relcache.h"
+#include "utils/resowner.h"
 }
 
 #include "pgcommon/boundary.h"
@@ -43,10 +48,19 @@ struct CatalogChange {
   int statements = 0;  // that are running; one of them may span transactions
   int flags_before = 0;
   bool changed = false;
-  List* fenced = NIL;  // in TopTransactionContext
+  std::map<Oid, LOCKMODE> fenced = {};
   bool announced = false;
 };
 CatalogChange g_change;
+
+// Of a statement with CONCURRENTLY. After each of its commits, PostgreSQL waits for the table's
+// users on this server only.
+struct ConcurrentStep {
+  LOCKMODE awaits = AccessExclusiveLock;  // the transactions that conflict with this mode
+  std::vector<Oid> tables;
+  std::optional<pg::ErrorText> failure;  // of the wait, which cannot raise it
+};
+ConcurrentStep g_step;
 
 CatalogProtocol Catalog() {
   return CatalogProtocol(Client());
@@ -69,56 +83,85 @@ void AwaitInstances(F done) {
   }
 }
 
-List* LockedRelations(LOCKMODE weakest) {
-  const LockData* all = GetLockStatusData();
-  List* relations = NIL;
-  for (const LockInstanceData& lock : std::span(all->locks, static_cast<Size>(all->nelements))) {
-    const LOCKTAG& tag = lock.locktag;
-    if (lock.pid == MyProcPid && tag.locktag_type == LOCKTAG_RELATION &&
-        tag.locktag_field1 == MyDatabaseId && lock.holdMask >= LOCKBIT_ON(weakest)) {
-      relations = lappend_oid(relations, tag.locktag_field2);
-    }
-  }
-  pfree(all->locks);
-  return relations;
-}
-
-void Fence(LOCKMODE weakest) {
-  List* tables = NIL;
-  ListCell* cell = nullptr;
-  foreach (cell, LockedRelations(weakest)) {
-    if (!list_member_oid(g_change.fenced, lfirst_oid(cell)) && NeedsFence(lfirst_oid(cell))) {
-      tables = lappend_oid(tables, lfirst_oid(cell));
-    }
-  }
-  if (tables == NIL) {
-    return;
-  }
-  OwnCatalogs();
-  LogAccessExclusiveLockPrepare();
-  foreach (cell, tables) {
-    LogAccessExclusiveLock(MyDatabaseId, lfirst_oid(cell));
-  }
-  const XLogRecPtr lsn = XactLastRecEnd;
+void AwaitReplayEverywhere(XLogRecPtr lsn) {
   XLogFlush(lsn);
   Catalog().AskForReplay(lsn);
   // The writers of a dead instance hold no lock, but may still commit.
   AwaitInstances([lsn] { return Catalog().IsReplayed(lsn) && !Member().unresolved.load(); });
-  MemoryContext before = MemoryContextSwitchTo(TopTransactionContext);
-  g_change.fenced = list_concat(g_change.fenced, tables);
-  MemoryContextSwitchTo(before);
 }
 
-// Of an option that is given twice, the last one counts.
-bool HasOption(List* options, const char* name) {
-  bool on = false;
-  ListCell* cell = nullptr;
-  foreach (cell, options) {
-    if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0) {
-      on = defGetBoolean(lfirst_node(DefElem, cell));
+void AwaitUsersAfterStep(ResourceReleasePhase phase, bool commit, bool top_level,
+                         void* /*argument*/) {
+  if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !top_level) {
+    return;
+  }
+  for (const Oid table : std::exchange(g_step.tables, {})) {
+    const auto await = [table] { return AwaitLockersElsewhere(table, g_step.awaits).status(); };
+    if (pg::ErrorText error = {}; commit && !g_step.failure && !pg::Attempt(await, error)) {
+      g_step.failure = error;
     }
   }
-  return on;
+}
+
+void RaiseFailureOfStep() {
+  if (g_step.failure) {
+    CHECK_FOR_INTERRUPTS();
+    pg::Raise(*g_step.failure);
+  }
+}
+
+// The instances that need no lock from the WAL.
+Reached ReachWithoutReplay(Oid table, LOCKMODE mode, bool wait) {
+  if (mode != ShareUpdateExclusiveLock) {
+    return mode == AccessExclusiveLock ? Reached() : LockAtInstances(table, mode, wait);
+  }
+  // This mode conflicts only with those that are taken at the primary too.
+  if (g_change.statements > 0) {
+    if (static bool watching = false; !std::exchange(watching, true)) {
+      RegisterResourceReleaseCallback(AwaitUsersAfterStep, nullptr);
+    }
+    g_step.tables.push_back(table);
+  }
+  return pg::Boundary([table] { return AwaitLockersElsewhere(table, NoLock); });
+}
+
+// Calls `visit(table, strongest mode)` for the tables that need a fence.
+template <typename F>
+void ForEachLockedTable(LOCKMODE weakest, F visit) {
+  const LockData* all = GetLockStatusData();
+  for (const LockInstanceData& lock : std::span(all->locks, static_cast<Size>(all->nelements))) {
+    const LOCKTAG& tag = lock.locktag;
+    if (lock.pid == MyProcPid && tag.locktag_type == LOCKTAG_RELATION &&
+        tag.locktag_field1 == MyDatabaseId && lock.holdMask >= LOCKBIT_ON(weakest) &&
+        NeedsFence(tag.locktag_field2)) {
+      visit(tag.locktag_field2,
+            static_cast<LOCKMODE>(std::bit_width(static_cast<unsigned>(lock.holdMask))) - 1);
+    }
+  }
+  pfree(all->locks);
+}
+
+void Fence(LOCKMODE weakest, bool wait = true) {
+  RaiseFailureOfStep();
+  bool logged = false;
+  ForEachLockedTable(weakest, [&](Oid table, LOCKMODE mode) {
+    if (g_change.fenced[table] < mode) {
+      OwnCatalogs();
+      LogLockExcept(table, ReachWithoutReplay(table, mode, wait).boots());
+      g_change.fenced[table] = mode;
+      logged = true;
+    }
+  });
+  if (logged) {
+    AwaitReplayEverywhere(XactLastRecEnd);
+  }
+}
+
+// The lock of an aborted transaction lasts on the standbys until they replay the abort.
+void AwaitAbortsUnless(bool wait) {
+  if (!wait && HasOtherInstances()) {
+    AwaitReplayEverywhere(FlushAllWal());
+  }
 }
 
 bool IsVacuumFull(Node* statement) {
@@ -152,23 +195,82 @@ bool MayChangeCatalogs(Node* statement) {
           IsA(statement, TruncateStmt) || IsA(statement, LockStmt) || IsVacuumFull(statement));
 }
 
-void FenceBeforeReindex(Node* statement) {
-  const ReindexStmt* reindex =
-      IsA(statement, ReindexStmt) ? castNode(ReindexStmt, statement) : nullptr;
-  if (reindex == nullptr || reindex->relation == nullptr ||
-      HasOption(reindex->params, "concurrently")) {
-    return;
+bool HasOption(List* options, const char* name) {
+  bool on = false;
+  ListCell* cell = nullptr;
+  foreach (cell, options) {
+    if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0) {
+      on = defGetBoolean(lfirst_node(DefElem, cell));
+    }
   }
-  const Oid named = RangeVarGetRelid(reindex->relation, NoLock, true);
-  const Oid table = reindex->kind == REINDEX_OBJECT_INDEX ? IndexGetRelation(named, true) : named;
-  if (OidIsValid(table) && NeedsFence(table) && compat::OwnsRelation(table)) {
-    LockRelationOid(table, ShareLock);
-    FenceLockedTables();
-  }
+  return on;
 }
 
-void EnterCatalogStatement() {
+bool HasOtherInstances() {
+  return Catalog().owned() && Memory()->state.load() == OpenState::kOpen &&
+         Member().service.catalog.commits_everywhere.load() != UINT64_MAX;
+}
+
+uint64_t CatalogReign() {
+  return Catalog().reign();
+}
+
+bool LockExclusivelyEverywhere(Oid relation, bool wait) {
+  const LOCKTAG tag = RelationTag(MyDatabaseId, relation);
+  if (compat::HoldsLock(tag, AccessExclusiveLock)) {
+    return false;
+  }
+  const auto lock_here = [&] {
+    if (!LockUnlogged(tag, AccessExclusiveLock, false, wait)) {
+      RaiseLockNotAvailable(relation);
+    }
+  };
+  lock_here();
+  OwnCatalogs();
+  AwaitAbortsUnless(wait);
+  if (TransactionIdIsValid(GetTopTransactionIdIfAny())) {
+    // Each standby snapshot would log the lock of such a transaction. A weaker one keeps its place.
+    LockRelationOid(relation, ShareUpdateExclusiveLock);
+    UnlockRelationOid(relation, AccessExclusiveLock);
+    LockAtInstances(relation, AccessExclusiveLock, wait);
+    lock_here();
+    UnlockRelationOid(relation, ShareUpdateExclusiveLock);
+  } else {
+    LockAtInstances(relation, AccessExclusiveLock, wait);
+  }
+  AcceptInvalidationMessages();
+  return true;
+}
+
+// If the statement failed before the replay, that would meet the next users of the relations.
+void LogExclusiveLocks(List* relations) {
+  if (relations == NIL) {
+    return;
+  }
+  ListCell* cell = nullptr;
+  foreach (cell, relations) {
+    LogLockExcept(lfirst_oid(cell), {});
+    if (NeedsFence(lfirst_oid(cell))) {
+      g_change.fenced[lfirst_oid(cell)] = AccessExclusiveLock;
+    }
+  }
+  AwaitReplayEverywhere(XactLastRecEnd);
+}
+
+// An announcement does that, also in release 0.2.0. So does a takeover that is still to come.
+void VoidSequenceRanges() {
+  if (!OnPrimary() || !StandbysMayJoin() || Memory()->state.load() > OpenState::kOpen) {
+    return;
+  }
+  AwaitTakeover();
+  const uint64_t ticket = Catalog().Announce();
+  Catalog().Decide(InvalidXLogRecPtr);
+  AwaitInstances([ticket] { return Catalog().IsHeard(ticket); });
+}
+
+void EnterCatalogStatement(Node* statement) {
   if (g_change.statements++ == 0) {
+    g_step.awaits = IsA(statement, IndexStmt) ? ShareLock : AccessExclusiveLock;
     constexpr int kTemporary = XACT_FLAGS_ACCESSEDTEMPNAMESPACE;
     g_change.flags_before = MyXactFlags & kTemporary;
     MyXactFlags &= ~kTemporary;
@@ -201,10 +303,20 @@ void OwnCatalogs() {
   Catalog().BeginChange();
 }
 
-void FenceLockedTables() {
+void FenceLockedTables(bool wait) {
   if (OnPrimary() && !IsInParallelMode()) {
-    Fence(ShareLock);
+    AwaitAbortsUnless(wait);
+    Fence(ShareLock, wait);
   }
+}
+
+void FenceBeforePrepare() {
+  List* tables = NIL;
+  if (OnPrimary() && (g_change.changed || !g_change.fenced.empty())) {
+    ForEachLockedTable(ShareLock,
+                       [&](Oid table, LOCKMODE /*mode*/) { tables = lappend_oid(tables, table); });
+  }
+  LogExclusiveLocks(tables);
 }
 
 void FenceInCatalogStatement() {
@@ -214,13 +326,12 @@ void FenceInCatalogStatement() {
 }
 
 bool AnnounceCatalogChange() {
+  RaiseFailureOfStep();
   if (!OnPrimary() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
-      !(g_change.changed || g_change.statements > 0 || g_change.fenced != NIL ||
+      !(g_change.changed || g_change.statements > 0 || !g_change.fenced.empty() ||
         HasSegmentChanges())) {
     return false;
   }
-  // Statements that run beside writers, such as each step of CREATE INDEX CONCURRENTLY, wait for
-  // the writers of this server only. The others must not go on with what they knew before.
   Fence(ShareUpdateExclusiveLock);
   if (!Catalog().owned() || Member().service.stopped.load()) {
     return false;
@@ -239,7 +350,7 @@ void ExitIfOrphaned() {
 }
 
 void NoteCatalogCommit() {
-  if (!g_change.announced || (g_change.fenced == NIL && !HasSegmentChanges())) {
+  if (!g_change.announced || (g_change.fenced.empty() && !HasSegmentChanges())) {
     return;
   }
   Engine& engine = *Attached();
@@ -270,6 +381,7 @@ void AwaitCatalogReplay() {
 
 void EndCatalogChange() {
   g_change = {g_change.statements};
+  g_step.failure.reset();
   if (IsInstance()) {
     Catalog().EndChange();
   }
@@ -277,8 +389,8 @@ void EndCatalogChange() {
 
 // The standbys release what it has logged.
 void ForgetFences() {
-  g_change.changed |= g_change.fenced != NIL;
-  g_change.fenced = NIL;
+  g_change.changed |= !g_change.fenced.empty();
+  g_change.fenced.clear();
 }
 
 bool CatalogCommitIsUndecided() {

@@ -1,7 +1,7 @@
 // Makes the primary's catalog changes safe beside the other instances (docs/design/0045).
 //
 //   fence     A fusion table that the transaction has locked against writers is locked on every
-//             standby too, through the WAL, before it is read and before the commit.
+//             standby too, in the same mode, before it is read and before the commit.
 //   announce  A standby may replay the commit before its rows are published, or before it has the
 //             quorum. So fusion tables wait there from just before the commit to its outcome.
 //   replay    The commit is answered, and dropped segments go, when every instance has replayed it.
@@ -15,18 +15,29 @@
 
 extern "C" {
 #include "access/xlogdefs.h"
-#include "nodes/nodes.h"
+#include "nodes/pg_list.h"
 }
 
 namespace pgquorum::fusion::server {
 
 // Whether the utility statement must run between the next two calls.
 bool MayChangeCatalogs(Node* statement);
-// Before it: REINDEX logs the lock of an index first, which would deadlock with a standby's
-// writers.
-void FenceBeforeReindex(Node* statement);
-void EnterCatalogStatement();
+void EnterCatalogStatement(Node* statement);
 void LeaveCatalogStatement();  // also after an error; raises nothing
+
+// Of an option that is given twice, the last one counts.
+bool HasOption(List* options, const char* name);
+
+// This primary has the storage open, and shares it. Raises nothing.
+bool HasOtherInstances();
+// Grows with each primary that takes the catalogs over. Raises nothing.
+uint64_t CatalogReign();
+// Takes an ACCESS EXCLUSIVE lock without WAL, so it can still be given up. Unless the result is
+// false, LogExclusiveLocks() must follow before the relation changes.
+bool LockExclusivelyEverywhere(Oid relation, bool wait);
+void LogExclusiveLocks(List* relations);
+// After setval(): no instance draws from a range that it has reserved before.
+void VoidSequenceRanges();
 
 // Before segments are made or removed: waits until this instance has taken the catalogs over.
 void OwnCatalogs();
@@ -36,7 +47,9 @@ void ExitIfOrphaned();
 // Until this primary has ended the transactions of the last one.
 void AwaitTakeover();
 bool NeedsFence(Oid relation);
-void FenceLockedTables();
+void FenceLockedTables(bool wait = true);
+// A prepared transaction outlives its proxies, so replay takes their place.
+void FenceBeforePrepare();
 // Before a snapshot gets its number.
 void FenceInCatalogStatement();
 

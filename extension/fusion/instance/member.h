@@ -9,6 +9,7 @@
 
 #include "cachefusion/service/life_files.h"
 #include "cachefusion/service/service_client.h"
+#include "extension/fusion/instance/helper_memory.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shared_state.h"
 
@@ -25,13 +26,7 @@ struct SequenceRange {
   int64_t increment;
   uint32_t left;
   uint32_t asked;  // its size
-};
-
-// Where a helper process of the primary leaves its reply.
-struct HelperReply {
-  std::atomic<bool> ready;
-  uint32_t size;
-  std::array<char, 400> bytes;
+  uint64_t reserved_at_us;
 };
 
 // In shared memory; a life of the instance lasts as long as that does.
@@ -53,8 +48,9 @@ struct MemberMemory {
 
   std::atomic<uint64_t> query_leaders;  // sessions with a running Instance Gather
 
-  std::array<SequenceRange, 512> ranges;  // under kSequenceLatch
-  std::array<HelperReply, 2> replies;
+  std::array<SequenceRange, 4096> ranges;  // under kSequenceLatch
+  std::array<CallMailbox, 4> calls;
+  std::array<ProxyMailbox, 256> proxies;
 };
 
 // This server has a fusion storage and belongs to a cluster.

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "extension/fusion/instance/catalog_changes.h"
-#include "pgcommon/pg.h"
+#include "extension/fusion/standby/notifications.h"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -13,8 +13,11 @@ extern "C" {
 #include "access/xlog.h"
 #include "catalog/pg_sequence.h"
 #include "commands/sequence.h"
+#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
+#include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/syscache.h"
 }
@@ -28,6 +31,8 @@ namespace pgquorum::fusion::server {
 namespace {
 
 constexpr std::size_t kSqlstateBytes = 5;
+// A helper that waited for one sequence would keep the others waiting. Release 0.2.0 ignores it.
+constexpr uint64_t kWithoutWaiting = uint64_t{1} << 32;
 
 // A reply is an SQLSTATE, and then the values or the message.
 std::string EncodeReply(const Result<ReservedValues>& values) {
@@ -60,38 +65,60 @@ ReservedValues DrawValues(Oid sequence, uint32_t count) {
   return values;
 }
 
-void Reserve(const CallArguments& arguments, HelperReply& reply) {
+// Raises.
+ReservedValues ServeSequence(const CallArguments& arguments) {
+  const auto sequence = static_cast<Oid>(arguments[2]);
+  const bool sets = arguments[0] == kSetValue;
+  if ((sets || (arguments[3] & kWithoutWaiting) != 0) &&
+      !ConditionalLockRelationOid(sequence, RowExclusiveLock)) {
+    ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg("the sequence is locked")));
+  }
+  ResetSequenceCaches();  // setval() does not reach the values that an earlier call has cached
   ReservedValues values;
-  const Status status = pg::Try([&] {
-    SetConfigOption("synchronous_commit", "on", PGC_USERSET, PGC_S_OVERRIDE);
-    StartTransactionCommand();
-    values = DrawValues(static_cast<Oid>(arguments[2]), static_cast<uint32_t>(arguments[3]));
-    AwaitAllWalAtQuorum();
-    GetTopTransactionId();  // so the commit checks that this node is still the primary
-    CommitTransactionCommand();
-  });
-  const std::string bytes = EncodeReply(status.ok() ? Result<ReservedValues>(values) : status);
-  reply.size = static_cast<uint32_t>(bytes.copy(reply.bytes.data(), reply.bytes.size()));
-  reply.ready.store(true);
+  if (sets) {
+    OidFunctionCall3(F_SETVAL_REGCLASS_INT8_BOOL, ObjectIdGetDatum(sequence),
+                     UInt64GetDatum(arguments[3]), BoolGetDatum(arguments[2] >> 32 != 0));
+  } else {
+    values = DrawValues(sequence, static_cast<uint32_t>(arguments[3]));
+  }
+  AwaitAllWalAtQuorum();
+  GetTopTransactionId();  // so the commit checks that this node is still the primary
+  return values;
 }
 
-[[noreturn]] void ReserveMain(std::size_t place) {
-  CallArguments arguments;
-  memcpy(arguments.data(), MyBgworkerEntry->bgw_extra, sizeof(arguments));
+void ServeCall(CallMailbox& mailbox) {
+  ReservedValues values;
+  const Status status = pg::Try([&] {
+    SetCurrentStatementStartTimestamp();
+    StartTransactionCommand();
+    if (mailbox.arguments[0] == kNotify) {
+      SendNotifyBatch({mailbox.bytes.data(), mailbox.size});
+    } else {
+      values = ServeSequence(mailbox.arguments);
+    }
+    CommitTransactionCommand();
+  });
+  AbortOutOfAnyTransaction();
+  const std::string bytes = EncodeReply(status.ok() ? Result<ReservedValues>(values) : status);
+  mailbox.size = static_cast<uint32_t>(bytes.copy(mailbox.bytes.data(), mailbox.bytes.size()));
+}
+
+[[noreturn]] void ServeCalls(CallMailbox& mailbox) {
   pqsignal(SIGTERM, die);
+  pqsignal(SIGHUP, SignalHandlerForConfigReload);
   BackgroundWorkerUnblockSignals();
   compat::DisableTransactionTimeout();
-  BackgroundWorkerInitializeConnectionByOid(static_cast<Oid>(arguments[1]), InvalidOid, 0);
-  Reserve(arguments, Member().replies[place]);
-  ServerWaits().WakeService();
+  BackgroundWorkerInitializeConnectionByOid(static_cast<Oid>(mailbox.arguments[1]), InvalidOid, 0);
+  SetConfigOption("synchronous_commit", "on", PGC_USERSET, PGC_S_OVERRIDE);
+  SetConfigOption("default_transaction_read_only", "off", PGC_USERSET, PGC_S_OVERRIDE);
+  for (; AwaitOrder(mailbox); FinishOrder(mailbox)) {
+    ServeCall(mailbox);
+  }
   proc_exit(0);
 }
 
-}  // namespace
-
-Result<ReservedValues> ReserveAtPrimary(uint32_t database, uint32_t sequence, uint32_t count) {
-  const Result<std::string> reply =
-      Client().CallPrimary({kReserveValues, database, sequence, count});
+Result<ReservedValues> AskPrimary(const CallArguments& arguments, std::string_view body = {}) {
+  const Result<std::string> reply = Client().CallPrimary(arguments, body);
   if (!reply.ok()) {
     return reply.status();
   }
@@ -101,9 +128,34 @@ Result<ReservedValues> ReserveAtPrimary(uint32_t database, uint32_t sequence, ui
     return Status::Error(sqlstate, std::string(in.Raw(in.remaining())));
   }
   const ReservedValues values = {in.I64(), in.I64(), in.U32()};
-  return in.Finished() && values.count > 0
+  return in.Finished() && (values.count > 0 || arguments[0] != kReserveValues)
              ? Result<ReservedValues>(values)
-             : Status::Error("RX321", "the primary's range of a sequence cannot be read");
+             : Status::Error("RX321", "the primary's reply cannot be read");
+}
+
+}  // namespace
+
+Result<ReservedValues> ReserveAtPrimary(uint32_t database, uint32_t sequence, uint32_t count) {
+  return AskPrimary({kReserveValues, database, sequence, count | kWithoutWaiting});
+}
+
+Status SetValueAtPrimary(uint32_t database, uint32_t sequence, int64_t value, bool called) {
+  return AskPrimary(
+             {kSetValue, database, uint64_t{called} << 32 | sequence, static_cast<uint64_t>(value)})
+      .status();
+}
+
+Status NotifyAtPrimary(uint32_t database, std::string_view batch) {
+  const uint64_t id = Member().self.boot + ++Member().service.waits;
+  const uint64_t whole = static_cast<uint64_t>(compat::MyProcNumber()) << 32 | batch.size() << 16;
+  for (std::size_t offset = 0;; offset += kMaxCallBodyBytes) {
+    Status status =
+        AskPrimary({kNotify, database, id, whole | offset}, batch.substr(offset, kMaxCallBodyBytes))
+            .status();
+    if (!status.ok() || offset + kMaxCallBodyBytes >= batch.size()) {
+      return status;
+    }
+  }
 }
 
 // On a standby, only fusion tables have such counts.
@@ -123,23 +175,76 @@ void SendRowCounts(Service& service) {
   }
 }
 
-void PrimaryCalls::Start(Service& service, std::size_t place) {
-  const Service::Call call = waiting_.front();
-  waiting_.pop_front();
-  BackgroundWorker worker =
-      pg::Helper("pgquorum", "pgquorum_fusion_sequence_main", "pgquorum fusion sequence");
-  worker.bgw_notify_pid = 0;
-  worker.bgw_main_arg = UInt64GetDatum(place);
-  memcpy(worker.bgw_extra, call.arguments.data(), sizeof(call.arguments));
-  Member().replies[place].ready.store(false);
-  BackgroundWorkerHandle* helper = nullptr;
-  if (RegisterDynamicBackgroundWorker(&worker, &helper)) {
-    running_[place] = Running{call, helper};
-    return;
+bool PrimaryCalls::HandOut(Service& service, const Service::Call& call) {
+  constexpr int kHelpersOfDatabase = 2;
+  const auto idle = [](const Helper& h) { return h.process.serves() && !h.call; };
+  const auto fits = [&](const Helper& h) {
+    return h.process.serves() && h.database == call.arguments[1];
+  };
+  const auto fitting = std::ranges::count_if(helpers_, fits);
+  auto* helper =
+      std::ranges::find_if(helpers_, [&](const Helper& h) { return idle(h) && fits(h); });
+  if (helper == helpers_.end() && fitting < kHelpersOfDatabase) {
+    helper = std::ranges::find_if(helpers_, [](const Helper& h) { return !h.process.started(); });
+  }
+  if (helper != helpers_.end()) {
+    const auto place = static_cast<std::size_t>(helper - helpers_.begin());
+    CallMailbox& mailbox = Member().calls[place];
+    mailbox.arguments = call.arguments;
+    mailbox.size =
+        static_cast<uint32_t>(call.body.copy(mailbox.bytes.data(), mailbox.bytes.size()));
+    if (helper->process.started() ||
+        helper->process.Start(mailbox, place, "pgquorum_fusion_sequence_main",
+                              "pgquorum fusion sequence")) {
+      helper->database = call.arguments[1];
+      helper->call = call;
+      helper->process.Order();
+      return true;
+    }
+  }
+  if (auto* other = std::ranges::find_if(helpers_, idle); fitting == 0 && other != helpers_.end()) {
+    other->process.Dismiss();
+  }
+  if (std::ranges::any_of(helpers_, [](const Helper& h) { return h.process.started(); })) {
+    return false;
   }
   service.Reply(
-      call, EncodeReply(Status::Error(
-                "53400", "the primary needs a higher max_worker_processes to serve a sequence")));
+      call,
+      EncodeReply(Status::Error(
+          "53400", "the primary needs a higher max_worker_processes to serve other instances")));
+  return true;
+}
+
+void PrimaryCalls::Enqueue(Service& service, const Service::Call& call) {
+  // One of each backend, unless callers have given up.
+  if (waiting_.size() < kMaxInstances * static_cast<std::size_t>(MaxBackends)) {
+    waiting_.push_back(call);
+  } else {
+    service.Reply(call, EncodeReply(Status::Error("53400", "too many calls wait for the primary")));
+  }
+}
+
+// A part comes again when the roster changes, and then possibly to another primary.
+void PrimaryCalls::AddToBatch(Service& service, Service::Call call) {
+  const std::size_t size = call.arguments[3] >> 16 & UINT16_MAX;
+  const std::size_t offset = call.arguments[3] & UINT16_MAX;
+  Batch& batch = batches_[ProcessOwner(call.from, call.arguments[3] >> 32)];
+  if (batch.id != call.arguments[2]) {
+    batch = {call.arguments[2]};
+  }
+  if (offset > batch.received || size > kMaxNotifyBatchBytes) {
+    return service.Reply(
+        call, EncodeReply(Status::Error("40001", "the primary lacks a part of the notifications")));
+  }
+  if (offset == batch.received && offset < size) {
+    batch.bytes += call.body;
+    batch.received += call.body.size();
+    if (batch.received == size) {
+      call.body = std::exchange(batch.bytes, {});
+      return Enqueue(service, call);
+    }
+  }
+  service.Reply(call, EncodeReply(ReservedValues()));
 }
 
 void PrimaryCalls::Add(Service& service, const Service::Call& call) {
@@ -153,29 +258,37 @@ void PrimaryCalls::Add(Service& service, const Service::Call& call) {
     if (!pg::Try([&] { compat::AddRowCounts(counts); }).ok()) {
       LWLockReleaseAll();  // out of memory, which costs only these counts
     }
-  } else if (a[0] == kReserveValues) {
-    waiting_.push_back(call);
+  } else if (a[0] == kReserveValues || a[0] == kSetValue) {
+    Enqueue(service, call);
+  } else if (a[0] == kNotify) {
+    AddToBatch(service, call);
   } else {
     service.Reply(call, EncodeReply(Status::Error("0A000", "the primary runs an older pgquorum")));
   }
 }
 
 void PrimaryCalls::Continue(Service& service) {
-  for (std::size_t place = 0; place < running_.size(); ++place) {
-    std::optional<Running>& running = running_[place];
-    const HelperReply& reply = Member().replies[place];
-    pid_t pid = 0;
-    if (running &&
-        (reply.ready.load() || GetBackgroundWorkerPid(running->helper, &pid) == BGWH_STOPPED)) {
-      service.Reply(running->call, reply.ready.load()
-                                       ? std::string(reply.bytes.data(), reply.size)
-                                       : EncodeReply(Status::Error(
-                                             "40001", "the primary could not serve a sequence")));
-      pfree(running->helper);
-      running.reset();
+  for (std::size_t place = 0; place < helpers_.size(); ++place) {
+    if (Helper& helper = helpers_[place]; helper.call && !helper.process.busy()) {
+      const CallMailbox& mailbox = Member().calls[place];
+      service.Reply(*helper.call, std::string(mailbox.bytes.data(), mailbox.size));
+      helper.call.reset();
     }
-    if (!running && !waiting_.empty()) {
-      Start(service, place);
+  }
+  while (!waiting_.empty() && HandOut(service, waiting_.front())) {
+    waiting_.pop_front();
+  }
+}
+
+void PrimaryCalls::Tick(Service& service) {
+  for (Helper& helper : helpers_) {
+    const bool ended = helper.process.HasEnded();
+    if (!helper.call) {
+      helper.process.TickUnused();
+    } else if (ended && helper.process.busy()) {
+      service.Reply(*helper.call, EncodeReply(Status::Error(
+                                      "40001", "the primary could not serve this instance")));
+      helper.call.reset();
     }
   }
 }
@@ -184,5 +297,6 @@ void PrimaryCalls::Continue(Service& service) {
 
 PGQUORUM_EXPORT void pgquorum_fusion_sequence_main(Datum);
 void pgquorum_fusion_sequence_main(Datum place) {
-  pgquorum::fusion::server::ReserveMain(DatumGetUInt64(place));
+  namespace server = pgquorum::fusion::server;
+  server::ServeCalls(server::Member().calls[DatumGetUInt64(place)]);
 }

@@ -43,14 +43,24 @@ Result<bool> HasEnded(Engine& engine, TxWord word, bool wait) {
 
 }  // namespace
 
+Status CheckLockTimeout(uint64_t since_us) {
+  return LockTimeout > 0 &&
+                 (ServerWaits().NowUs() - since_us) / 1000 >= static_cast<uint64_t>(LockTimeout)
+             ? Status::Error("55P03", "canceling statement due to lock timeout")
+                   .WithDetail("The statement waited for another fusion instance.")
+             : Status::Ok();
+}
+
 void CheckLockWait(uint64_t since_us) {
   CHECK_FOR_INTERRUPTS();
-  if (LockTimeout > 0 &&
-      (ServerWaits().NowUs() - since_us) / 1000 >= static_cast<uint64_t>(LockTimeout)) {
-    ereport(ERROR,
-            (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg("canceling statement due to lock timeout"),
-             errdetail("The statement waited for another fusion instance.")));
-  }
+  pg::Boundary([since_us] { return CheckLockTimeout(since_us); });
+}
+
+void PauseInWait(uint64_t since_us) {
+  constexpr uint64_t kLongestMs = 50;
+  const uint64_t quarter_ms = (ServerWaits().NowUs() - since_us) / 4000;
+  WaitLatch(nullptr, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+            static_cast<long>(std::clamp<uint64_t>(quarter_ms, 1, kLongestMs)), PG_WAIT_EXTENSION);
 }
 
 void ShowTransaction(TxWord word) {

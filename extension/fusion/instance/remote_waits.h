@@ -12,6 +12,9 @@ inline constexpr uint64_t kLockWaitSliceUs = 1000;
 
 // Raises for an interrupt, or if lock_timeout has passed since then.
 void CheckLockWait(uint64_t since_us);
+Status CheckLockTimeout(uint64_t since_us);
+// Between two looks at something that wakes nobody; longer as the wait goes on. Raises nothing.
+void PauseInWait(uint64_t since_us);
 
 // Tells the deadlock detector this process's top-level transaction, or that it has none.
 void ShowTransaction(TxWord word);

@@ -12,8 +12,8 @@
 #include "extension/fusion/engine/freeze.h"
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/instance/joining.h"
-#include "extension/fusion/instance/lockers.h"
 #include "extension/fusion/instance/primary_calls.h"
+#include "extension/fusion/instance/proxy_host.h"
 #include "extension/fusion/instance/remote_waits.h"
 #include "extension/fusion/parallel/protocol.h"
 #include "extension/fusion/parallel/share_host.h"
@@ -204,6 +204,7 @@ class ServiceLoop {
       Answer(call);
     }
     calls_.Continue(service_);
+    proxies_.Continue(service_);
     shares_.Continue(service_);
     service_.peers().Flush();
     if (service_.unfrozen() && Member().unfrozen_epoch.load() != roster_.epoch.value()) {
@@ -218,8 +219,8 @@ class ServiceLoop {
   }
 
   void Answer(const Service::Call& call) {
-    if (call.arguments[0] == kAwaitLockers) {
-      lockers_.Add(service_, call);
+    if (call.arguments[0] == kTableLockCall) {
+      proxies_.Answer(service_, call);
     } else if (call.arguments[0] == kShareCall) {
       shares_.Answer(service_, call);
     } else if (call.arguments[0] == kFreezeCall) {
@@ -298,13 +299,14 @@ class ServiceLoop {
     local_.oldest_transaction = engine_.transactions.OldestUnresolved();
     if (!broken_) {
       ApplySettings();
-      const bool waits = Member().service.counters.lock_waits.load() != 0;
+      const bool waits = Member().service.counters.lock_waits.load() != 0 || !proxies_.empty();
       // This locks PostgreSQL's lock table, so only twice in a round of the detector.
       if (!waits || ticks_ % kLocalWaitTicks == 0) {
         local_waits_ = waits ? LocalWaits() : std::vector<LocalWait>();
       }
+      proxies_.Tick(service_, roster_, local_waits_);
       service_.Tick(local_waits_);
-      lockers_.Tick(service_);
+      calls_.Tick(service_);
       freeze_.Tick(service_);
     }
     if (Member().roster.has_fence_command.load()) {          // or no other host joins
@@ -410,7 +412,7 @@ class ServiceLoop {
   const StorageFiles files_ = Files();
   Service service_;
   PrimaryCalls calls_;
-  LockerWatch lockers_;
+  ProxyHost proxies_;
   FreezeWatch freeze_;
   ShareHost shares_;
   BackupHold backup_{engine_.storage, engine_.transactions, Member().service, ServerWaits()};

@@ -15,7 +15,6 @@ extern "C" {
 #include "parser/parse_relation.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/acl.h"
-#include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/rls.h"
 }
@@ -27,8 +26,7 @@ namespace pgquorum::fusion::server {
 namespace {
 
 bool DrawsFromSequence(Node* node) {
-  return IsA(node, NextValueExpr) ||
-         (IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_NEXTVAL);
+  return IsA(node, NextValueExpr);
 }
 
 // The option DEFAULT lets the input ask for the default of a column that it has.
@@ -83,7 +81,7 @@ void RunCopyWithSequences(PlannedStmt* plan, const char* query, bool /*read_only
                           QueryCompletion* completion) {
   const CopyStmt* copy = castNode(CopyStmt, plan->utilityStmt);
   if (copy->whereClause != nullptr) {
-    RaiseNeedsPrimary("fill a column from its sequence in COPY with WHERE");
+    RaiseNeedsPrimary("fill an identity column in COPY with WHERE");
   }
   PreventCommandIfParallelMode("COPY FROM");
   ParseState* parse = make_parsestate(nullptr);

@@ -1,6 +1,6 @@
-// COPY FROM on a standby instance that leaves a column to its sequence. COPY evaluates defaults
-// without the planner, which is where nextval() is replaced, and has no hook between preparing and
-// using them. So such a statement is run here, from PostgreSQL's parts.
+// COPY FROM on a standby instance that fills an identity column. COPY evaluates defaults without
+// the planner, which is where that is replaced, and has no hook between preparing and using them.
+// So such a statement is run here, from PostgreSQL's parts.
 #pragma once
 
 #include "pgcommon/utility_call.h"

@@ -1,19 +1,24 @@
-// nextval(), currval() and lastval() on a standby instance. Values come from ranges that the
+// The sequence functions of an instance. On a standby, values come from ranges that the
 // primary reserves, which grow with use and are shared by the instance's sessions.
 #include "extension/fusion/engine/engine.h"
 
 #include <unordered_map>
 #include <utility>
 
+#include "extension/fusion/instance/catalog_changes.h"
 #include "extension/fusion/instance/primary_calls.h"
+#include "extension/fusion/instance/remote_waits.h"
+#include "extension/fusion/instance/table_locks.h"
 #include "extension/fusion/standby/standby_plans.h"
 #include "extension/fusion/standby/standby_writes.h"
 
 extern "C" {
 #include "access/xact.h"
 #include "commands/sequence.h"
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
@@ -23,10 +28,12 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "extension/hooks/builtin_table.h"
 #include "extension/hooks/events.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/sequence_state.h"
 #include "sqlstates.h"
 
 namespace pgquorum::fusion::server {
@@ -35,7 +42,7 @@ namespace {
 constexpr uint32_t kRangeGrowth = 8;
 
 // What this session has drawn in standby transactions. After a promotion PostgreSQL draws, also
-// where no plan of ours sees it. So each of these counts only until PostgreSQL has a value itself.
+// for identity columns, unseen. So each of these counts only until PostgreSQL has a value itself.
 struct Drawn {
   std::unordered_map<Oid, int64_t> values;
   Oid last = InvalidOid;
@@ -46,11 +53,17 @@ Drawn& DrawnHere() {
 }
 bool g_ran_on_primary = false;  // a transaction of the primary has ended
 
-// The latch is held. A place that another sequence has is taken from it.
+// The latch is held. A sequence has a set of places, and takes that of the oldest range.
 SequenceRange& RangeOf(Oid sequence, uint64_t announced) {
-  SequenceRange& range = Member().ranges[(sequence + MyDatabaseId) % Member().ranges.size()];
+  constexpr std::size_t kWays = 8;
+  const std::size_t set =
+      murmurhash32(sequence ^ murmurhash32(MyDatabaseId)) % (Member().ranges.size() / kWays);
+  const auto places = std::span(Member().ranges).subspan(set * kWays, kWays);
+  SequenceRange& range = *std::ranges::min_element(places, {}, [sequence](const SequenceRange& r) {
+    return std::pair(r.database != MyDatabaseId || r.sequence != sequence, r.reserved_at_us);
+  });
   if (range.database != MyDatabaseId || range.sequence != sequence || range.announced < announced) {
-    range = {MyDatabaseId, sequence, announced, 0, 0, 0, 0};
+    range = {MyDatabaseId, sequence, announced, 0, 0, 0, 0, ServerWaits().NowUs()};
   }
   return range;
 }
@@ -62,7 +75,9 @@ int64_t TakeFrom(SequenceRange& range) {
 }
 
 Result<int64_t> Draw(Engine& engine, Oid sequence) {
-  const uint64_t announced = Member().service.catalog.announced.load();
+  // After a promotion, this instance is the one that announces.
+  const CatalogShared& catalog = Member().service.catalog;
+  const uint64_t announced = std::max(catalog.announced.load(), catalog.commits.load());
   uint32_t count = 0;
   {
     const LatchHold hold(engine.latches, kSequenceLatch, LatchMode::kExclusive);
@@ -76,8 +91,9 @@ Result<int64_t> Draw(Engine& engine, Oid sequence) {
   if (!got.ok()) {
     return got.status();
   }
-  SequenceRange fresh = {MyDatabaseId,          sequence,          announced, got.value().first,
-                         got.value().increment, got.value().count, count};
+  SequenceRange fresh = {
+      MyDatabaseId,          sequence,          announced, got.value().first,
+      got.value().increment, got.value().count, count,     ServerWaits().NowUs()};
   const int64_t value = TakeFrom(fresh);
   const LatchHold hold(engine.latches, kSequenceLatch, LatchMode::kExclusive);
   if (SequenceRange& range = RangeOf(sequence, announced);
@@ -110,9 +126,38 @@ void WatchSequences() {
   }
 }
 
-int64_t NextValue(Oid sequence, bool checks_privilege) {
+// Repeats a call while the sequence is locked at the primary, or the primary hands its role over.
+template <typename F>
+void CallUntilServed(Oid sequence, F call) {
+  pg::ErrorText error;  // filled if there is one
+  for (uint64_t since = 0; !pg::Attempt(call, error); PauseInWait(since)) {
+    CHECK_FOR_INTERRUPTS();
+    since = since == 0 ? ServerWaits().NowUs() : since;
+    const std::string_view code = error.sqlstate;
+    if (code == "55P03") {
+      CheckLockWait(since);
+      pg::Boundary([&] { return AwaitLockersElsewhere(sequence, RowExclusiveLock).status(); });
+    } else if (code == "0A000") {
+      RaiseNeedsPrimary("change this sequence");
+    } else if ((code != "40001" && code != "25006") ||
+               std::cmp_greater((ServerWaits().NowUs() - since) / 1000,
+                                guc::fusion_transfer_timeout)) {
+      pg::Raise(error);
+    }
+  }
+}
+
+// Otherwise PostgreSQL's function does the work, or says why not.
+bool IsServedByPrimary(Oid sequence) {
+  if (!WritesOnStandby() || !UserMayWrite()) {
+    return false;
+  }
   LockRelationOid(sequence, RowExclusiveLock);
-  if (!WritesOnStandby() || !UserMayWrite() || get_rel_relkind(sequence) != RELKIND_SEQUENCE) {
+  return get_rel_relkind(sequence) == RELKIND_SEQUENCE;
+}
+
+int64_t NextValue(Oid sequence, bool checks_privilege) {
+  if (!IsServedByPrimary(sequence)) {
     return nextval_internal(sequence, checks_privilege);
   }
   if (checks_privilege) {
@@ -120,16 +165,47 @@ int64_t NextValue(Oid sequence, bool checks_privilege) {
   }
   WatchSequences();
   Engine& engine = Use();
-  const int64_t drawn = pg::Boundary([&]() -> Result<int64_t> {
-    Result<int64_t> value = Draw(engine, sequence);
+  int64_t drawn = 0;
+  CallUntilServed(sequence, [&] {
+    const Result<int64_t> value = Draw(engine, sequence);
     if (value.ok()) {
-      DrawnHere().values[sequence] = value.value();
+      DrawnHere().values[sequence] = drawn = value.value();
       DrawnHere().last = sequence;
     }
-    return value;
+    return value.status();
   });
   hooks::Notify<&hooks::Handlers::drew_value>(sequence, drawn);
   return drawn;
+}
+
+Datum CallNextValue(PGFunction next, FunctionCallInfo fcinfo) {
+  return IsStandbyTransaction() ? Int64GetDatum(NextValue(PG_GETARG_OID(0), true)) : next(fcinfo);
+}
+
+Datum SetSequenceValue(PGFunction next, FunctionCallInfo fcinfo) {
+  const Oid sequence = PG_GETARG_OID(0);
+  if (!IsServedByPrimary(sequence)) {
+    const Datum result = next(fcinfo);
+    if (get_rel_persistence(sequence) != RELPERSISTENCE_TEMP) {
+      VoidSequenceRanges();
+    }
+    return result;
+  }
+  RequirePrivilege(sequence, ACL_UPDATE);
+  PreventCommandIfParallelMode("setval()");
+  if (guc::replication_databases[0] != '\0' && pg::MayBeSpread(sequence)) {
+    RaiseNeedsPrimary("set a sequence of several sites");
+  }
+  Use();
+  const int64_t value = PG_GETARG_INT64(1);
+  const bool called = PG_NARGS() < 3 || PG_GETARG_BOOL(2);
+  CallUntilServed(sequence,
+                  [&] { return SetValueAtPrimary(MyDatabaseId, sequence, value, called); });
+  if (called) {
+    DrawnHere().values[sequence] = value;
+    hooks::Notify<&hooks::Handlers::set_value>(sequence, value);
+  }
+  return Int64GetDatum(value);
 }
 
 // Whether PostgreSQL's currval() or lastval() has a value. Only an error tells.
@@ -152,32 +228,36 @@ bool PostgresDefines(PGFunction function, Oid sequence) {
   return defined;
 }
 
-Datum CurrentValue(FunctionCallInfo fcinfo) {
+Datum CurrentValue(PGFunction next, FunctionCallInfo fcinfo) {
   const Oid sequence = PG_GETARG_OID(0);
   if (DrawnHere().values.contains(sequence) && PostgresDefines(currval_oid, sequence)) {
     DrawnHere().values.erase(sequence);
   }
   if (!DrawnHere().values.contains(sequence)) {
-    return currval_oid(fcinfo);
+    return next(fcinfo);
   }
   RequirePrivilege(sequence, ACL_USAGE | ACL_SELECT);
   return Int64GetDatum(DrawnHere().values.at(sequence));
 }
 
-Datum LastValue(FunctionCallInfo /*fcinfo*/) {
+Datum LastValue(PGFunction next, FunctionCallInfo fcinfo) {
   const Oid sequence = DrawnHere().last;
   if (!OidIsValid(sequence) || get_rel_relkind(sequence) != RELKIND_SEQUENCE ||
       PostgresDefines(lastval, InvalidOid)) {
     DrawnHere().last = InvalidOid;
-    return OidFunctionCall0(F_LASTVAL);  // a routed client may have brought a value
+    return next(fcinfo);  // a routed client may have brought a value
   }
-  return DirectFunctionCall1(CurrentValue, ObjectIdGetDatum(sequence));
+  return OidFunctionCall1(F_CURRVAL, ObjectIdGetDatum(sequence));
 }
 
 }  // namespace
 
-bool HasDrawnValues() {
-  return !DrawnHere().values.empty() || OidIsValid(DrawnHere().last);
+void WrapSequencesOfInstance() {
+  hooks::AroundBuiltin<F_NEXTVAL, CallNextValue>();
+  hooks::AroundBuiltin<F_CURRVAL, CurrentValue>();
+  hooks::AroundBuiltin<F_LASTVAL, LastValue>();
+  hooks::AroundBuiltin<F_SETVAL_REGCLASS_INT8, SetSequenceValue>();
+  hooks::AroundBuiltin<F_SETVAL_REGCLASS_INT8_BOOL, SetSequenceValue>();
 }
 
 void EndTransactionOfSequences() {
@@ -190,18 +270,19 @@ void ForgetDrawnValues() {
 
 }  // namespace pgquorum::fusion::server
 
-PGQUORUM_FUNCTION(pgquorum_fusion_nextval) {
-  return Int64GetDatum(pgquorum::fusion::server::NextValue(PG_GETARG_OID(0), true));
-}
-
 PGQUORUM_FUNCTION(pgquorum_fusion_next_identity) {
   return Int64GetDatum(pgquorum::fusion::server::NextValue(PG_GETARG_OID(0), false));
 }
 
+// The catalogs name the other three for the plans of release 0.2.0.
+PGQUORUM_FUNCTION(pgquorum_fusion_nextval) {
+  return Int64GetDatum(pgquorum::fusion::server::NextValue(PG_GETARG_OID(0), true));
+}
+
 PGQUORUM_FUNCTION(pgquorum_fusion_currval) {
-  return pgquorum::fusion::server::CurrentValue(fcinfo);
+  return OidFunctionCall1(F_CURRVAL, PG_GETARG_DATUM(0));
 }
 
 PGQUORUM_FUNCTION(pgquorum_fusion_lastval) {
-  return pgquorum::fusion::server::LastValue(fcinfo);
+  return pgquorum::fusion::server::LastValue(lastval, fcinfo);
 }

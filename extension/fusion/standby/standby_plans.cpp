@@ -1,16 +1,10 @@
-#include "extension/fusion/instance/member.h"
-
 #include "extension/fusion/standby/standby_plans.h"
 
 extern "C" {
-#include "access/htup_details.h"
-#include "catalog/pg_language.h"
-#include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/parse_coerce.h"
-#include "utils/fmgroids.h"
 }
 
 #include "pgcommon/internal_function.h"
@@ -18,10 +12,6 @@ extern "C" {
 
 namespace pgquorum::fusion::server {
 namespace {
-
-constexpr std::array<hooks::Replacement, 3> kSequenceFunctions = {
-    {{F_NEXTVAL, "fusion_nextval"}, {F_CURRVAL, "fusion_currval"}, {F_LASTVAL, "fusion_lastval"}}};
-constexpr auto kSequenceReaders = std::span(kSequenceFunctions).last<2>();
 
 // The argument is of type internal, so SQL cannot call the function. Null without it.
 Node* CallOf(const char* name, Oid result, uint32_t argument) {
@@ -72,22 +62,9 @@ Node* RewriteWrites(Node* node, void* context) {
 }  // namespace
 
 Query* RewriteForStandby(Query* query) {
-  hooks::CallInternalFunctions(query, kSequenceFunctions);
   return query->commandType == CMD_SELECT && !query->hasModifyingCTE
              ? query
              : castNode(Query, RewriteWrites(reinterpret_cast<Node*>(query), nullptr));
-}
-
-void RewriteAfterPromotion(Query* query) {
-  if (HasDrawnValues()) {
-    hooks::CallInternalFunctions(query, kSequenceReaders);
-  }
-}
-
-bool MustNotBeInlined(HeapTuple function) {
-  const auto* row = reinterpret_cast<Form_pg_proc>(GETSTRUCT(function));
-  return row->prolang == SQLlanguageId && row->provolatile == PROVOLATILE_VOLATILE &&
-         (IsStandbyTransaction() || HasDrawnValues());
 }
 
 }  // namespace pgquorum::fusion::server

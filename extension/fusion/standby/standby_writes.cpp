@@ -11,9 +11,7 @@ extern "C" {
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
-#include "nodes/nodeFuncs.h"
 #include "tcop/utility.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -22,7 +20,6 @@ extern "C" {
 #include "extension/fusion/standby/standby_plans.h"
 #include "extension/hooks/events.h"
 #include "pgcommon/compat.h"
-#include "pgcommon/tree_walk.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -43,18 +40,6 @@ void RequireFusion(Oid relation, LOCKMODE mode) {
     }
     table_close(rel, NoLock);
   }
-}
-
-bool NeedsPrimary(Oid function) {
-  return function == F_PG_NOTIFY || function == F_SETVAL_REGCLASS_INT8 ||
-         function == F_SETVAL_REGCLASS_INT8_BOOL;
-}
-
-bool RefuseCall(Node* node) {
-  if (IsA(node, FuncExpr) && NeedsPrimary(castNode(FuncExpr, node)->funcid)) {
-    RaiseNeedsPrimary(psprintf("call %s()", get_func_name(castNode(FuncExpr, node)->funcid)));
-  }
-  return false;
 }
 
 }  // namespace
@@ -99,18 +84,11 @@ bool MayRunUtilityOnStandby(Node* statement) {
         RowExclusiveLock);
     return true;
   }
-  const bool strong_lock =
-      IsA(statement, LockStmt) && castNode(LockStmt, statement)->mode > RowExclusiveLock;
-  if (GetCommandLogLevel(statement) == LOGSTMT_DDL || strong_lock || IsA(statement, TruncateStmt) ||
-      IsA(statement, VacuumStmt) || IsA(statement, ReindexStmt) || IsA(statement, NotifyStmt) ||
-      IsA(statement, ListenStmt)) {
+  if (GetCommandLogLevel(statement) == LOGSTMT_DDL || IsA(statement, TruncateStmt) ||
+      IsA(statement, VacuumStmt) || IsA(statement, ReindexStmt) || IsA(statement, ListenStmt)) {
     RaiseNeedsPrimary(psprintf("execute %s", CreateCommandName(statement)));
   }
   return false;
-}
-
-void RefuseFunctionsOfPrimary(Query* query) {
-  pg::AnyNode(reinterpret_cast<Node*>(query), RefuseCall);
 }
 
 bool NoteAccessMode(bool read_only) {

@@ -25,7 +25,6 @@ bool UserMayWrite();
 // Whether the read-only flag is to be lifted. Each raises for what only the primary can do.
 bool MayRunOnStandby(const PlannedStmt* plan);
 bool MayRunUtilityOnStandby(Node* statement);
-void RefuseFunctionsOfPrimary(Query* query);
 
 // The check hook of transaction_read_only: notes what the user wants. False with an error message.
 bool NoteAccessMode(bool read_only);

@@ -7,7 +7,6 @@ extern "C" {
 }
 
 #include "extension/fusion/instance/advisory_locks.h"
-#include "extension/fusion/standby/standby_plans.h"
 #include "extension/fusion/statements/relation_files.h"
 #include "extension/fusion/statements/relation_sizes.h"
 
@@ -28,7 +27,6 @@ bool FunctionIs(Oid function, bool (*predicate)(HeapTuple)) {
 
 bool IsHooked(HeapTuple function) {
   return relation_files::IsReader(function) || relation_sizes::MayCall(function) ||
-         fusion::server::MustNotBeInlined(function) ||
          fusion::server::MayTakeAdvisoryLock(function);
 }
 

@@ -8,10 +8,12 @@
 #include "extension/fusion/engine/snapshots.h"
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/instance/catalog_changes.h"
-#include "extension/fusion/instance/lockers.h"
 #include "extension/fusion/standby/copy.h"
+#include "extension/fusion/standby/lock_statement.h"
+#include "extension/fusion/standby/notifications.h"
 #include "extension/fusion/standby/standby_plans.h"
 #include "extension/fusion/standby/standby_writes.h"
+#include "extension/fusion/statements/exclusive_locks.h"
 
 extern "C" {
 #include "access/xact.h"
@@ -74,8 +76,28 @@ void RunStatement(RunUtility next, UtilityCall call) {
   }
 }
 
+// What PostgreSQL refuses during recovery, and an instance does in its own way.
+bool RunInPlaceOfServer(const UtilityCall& call) {
+  Node* node = call.statement->utilityStmt;
+  if (IsA(node, NotifyStmt)) {
+    const NotifyStmt* notify = castNode(NotifyStmt, node);
+    fusion::server::NotifyOnStandby(notify->conditionname,
+                                    notify->payload != nullptr ? notify->payload : "");
+    return true;
+  }
+  if (IsA(node, LockStmt) && castNode(LockStmt, node)->mode > RowExclusiveLock) {
+    RequireTransactionBlock(call.context == PROCESS_UTILITY_TOPLEVEL, "LOCK TABLE");
+    fusion::server::LockOnStandby(castNode(LockStmt, node));
+    return true;
+  }
+  return false;
+}
+
 // With the flag off, PostgreSQL would skip its checks of what a standby cannot do.
 void RunOnStandby(RunUtility next, UtilityCall call) {
+  if (fusion::server::UserMayWrite() && !IsInParallelMode() && RunInPlaceOfServer(call)) {
+    return;
+  }
   const bool before = XactReadOnly;
   XactReadOnly = !fusion::server::MayRunUtilityOnStandby(call.statement->utilityStmt);
   const bool changed = XactReadOnly != before;
@@ -91,6 +113,9 @@ void RunOnStandby(RunUtility next, UtilityCall call) {
 }  // namespace
 
 void Before(const UtilityCall& call) {
+  if (IsA(call.statement->utilityStmt, ListenStmt) && fusion::server::Memory() != nullptr) {
+    fusion::server::HoldEarlyNotifications();
+  }
   if (ImportsSnapshot(call.statement->utilityStmt)) {
     fusion::server::NoteImportedSnapshot();
   } else if (ActiveSnapshotSet()) {
@@ -105,11 +130,13 @@ void Run(RunUtility next, UtilityCall call) {
   } else if (fusion::server::WritesOnStandby()) {
     RunOnStandby(next, call);
   } else if (fusion::server::MayChangeCatalogs(node)) {
-    fusion::server::AwaitLockersElsewhere(node);
-    fusion::server::FenceBeforeReindex(node);
-    fusion::server::EnterCatalogStatement();
+    if (IsA(node, LockStmt)) {
+      RequireTransactionBlock(call.context == PROCESS_UTILITY_TOPLEVEL, "LOCK TABLE");
+    }
+    fusion::server::TakeExclusiveLocks(node);
+    fusion::server::EnterCatalogStatement(node);
     pg::Finally([&] { RunStatement(next, call); }, [] { fusion::server::LeaveCatalogStatement(); });
-    fusion::server::FenceLockedTables();
+    fusion::server::FenceLockedTables(!IsA(node, LockStmt) || !castNode(LockStmt, node)->nowait);
   } else {
     RunStatement(next, call);
   }

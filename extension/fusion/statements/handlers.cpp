@@ -12,8 +12,11 @@
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/instance/advisory_locks.h"
 #include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/lock_table.h"
 #include "extension/fusion/instance/member.h"
+#include "extension/fusion/instance/table_locks.h"
 #include "extension/fusion/parallel/parallel_hint.h"
+#include "extension/fusion/standby/notifications.h"
 #include "extension/fusion/standby/standby_plans.h"
 #include "extension/fusion/standby/standby_writes.h"
 #include "extension/fusion/standby/upserts.h"
@@ -43,13 +46,8 @@ namespace {
 namespace server = fusion::server;
 
 void RewriteForFusion(Query*& query, const char* /*text*/) {
-  if (server::WritesOnStandby()) {
-    server::RefuseFunctionsOfPrimary(query);
-  }
   if (server::IsStandbyTransaction()) {
     query = server::RewriteForStandby(query);
-  } else {
-    server::RewriteAfterPromotion(query);
   }
   server::RedirectAdvisoryLocks(query);
   relation_sizes::ReplaceCalls(query);
@@ -131,7 +129,10 @@ void FollowObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
 }
 
 void PrepareFusionCommit(Commit& commit) {
-  if (!commit.prepares && server::AnnounceCatalogChange()) {
+  if (commit.prepares) {
+    server::RefuseToPrepareNotifications();
+    server::FenceBeforePrepare();
+  } else if (server::AnnounceCatalogChange()) {
     commit.needs_quorum = true;
   }
   if (server::HasChanges()) {
@@ -142,7 +143,10 @@ void PrepareFusionCommit(Commit& commit) {
 }
 
 void SetTransactionHandlers(Handlers& handlers) {
-  handlers.check_commit = [](const Commit&) { server::RefusePartialCommit(); };
+  handlers.check_commit = [](const Commit&) {
+    server::RefusePartialCommit();
+    server::RequireTableLocks();
+  };
   handlers.prepare_commit = PrepareFusionCommit;
   handlers.decide_commit = [](const Commit& commit) {
     commit.prepares ? server::BeforePrepare() : server::BeforeCommit();
@@ -151,10 +155,18 @@ void SetTransactionHandlers(Handlers& handlers) {
   handlers.end_transaction = [](XactEvent event) {
     const bool aborts = event == XACT_EVENT_ABORT || event == XACT_EVENT_PARALLEL_ABORT;
     aborts ? server::AfterAbort() : server::AfterCommit();
+    server::ReleaseTableLocks(InvalidSubTransactionId);
+    if (aborts) {
+      server::ForgetNotifications(InvalidSubTransactionId);
+    }
   };
   handlers.subtransaction = [](SubXactEvent event) {
     if (event == SUBXACT_EVENT_COMMIT_SUB || event == SUBXACT_EVENT_ABORT_SUB) {
       server::EndSubtransaction(event == SUBXACT_EVENT_COMMIT_SUB);
+    }
+    if (event == SUBXACT_EVENT_ABORT_SUB) {
+      server::ReleaseTableLocks(GetCurrentSubTransactionId());
+      server::ForgetNotifications(GetCurrentSubTransactionId());
     }
   };
   handlers.changes_fusion_tables = server::HasChanges;
@@ -177,6 +189,8 @@ void SetStorageHandlers(Handlers& handlers) {
     return server::IsInstance() && server::Memory()->state.load() == server::OpenState::kOpen;
   };
   handlers.discard_sequences = server::ForgetDrawnValues;
+  handlers.before_replay = server::SkipExceptedLock;
+  handlers.listens = server::HoldEarlyNotifications;
 }
 
 }  // namespace
@@ -208,6 +222,11 @@ Handlers FusionHandlers() {
     SetStorageHandlers(handlers);
   }
   return handlers;
+}
+
+void WrapFunctionsOfInstance() {
+  server::WrapSequencesOfInstance();
+  server::WrapNotifyOfInstance();
 }
 
 Handlers FusionUpgradeHandlers() {

@@ -179,7 +179,7 @@ def concurrent_index_commands_await_users_elsewhere(_, cluster):
     for statement in ("REINDEX INDEX CONCURRENTLY indexed_n", "DROP INDEX CONCURRENTLY indexed_n"):
         writer = begin(cluster, user, "INSERT INTO indexed VALUES (1)")
         change = pool.submit(cluster.sql, statement)
-        wait_for(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted", node=user), "replay waits")
+        wait_for(lambda: cluster.sql("SELECT kind FROM system.fusion_lock_waits") == [("table",)], "it waits")
         assert not change.done()
         writer.execute("COMMIT")
         change.result()

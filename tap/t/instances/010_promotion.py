@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Sessions of a standby instance go on after its promotion, with their plans, cursors and values of sequences."""
+import concurrent.futures
 import io
 import types
 
@@ -14,7 +15,7 @@ CREATE TABLE purchase (id serial PRIMARY KEY, buyer text);
 CREATE TABLE ticket (id int GENERATED ALWAYS AS IDENTITY (START 5000), buyer text);
 CREATE TABLE line (purchase bigint DEFAULT currval('purchase_id_seq'));
 CREATE TABLE tally (key int PRIMARY KEY, n int); CREATE TABLE ordinary (LIKE tally INCLUDING ALL) USING heap;
-CREATE SEQUENCE other START 9000;
+CREATE SEQUENCE other START 9000; CREATE TABLE reading (id serial PRIMARY KEY);
 CREATE FUNCTION simple_current() RETURNS bigint LANGUAGE plpgsql AS $$BEGIN RETURN currval('purchase_id_seq'); END$$;
 CREATE FUNCTION simple_last() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN lastval(); END';
 CREATE FUNCTION inlined_current() RETURNS bigint RETURN currval('purchase_id_seq');
@@ -29,7 +30,7 @@ PREPARE upsert_ordinary AS INSERT INTO ordinary VALUES (1, 1) ON CONFLICT (key) 
 CURRENT = ("EXECUTE current", "EXECUTE by_default", "SELECT simple_current()", "SELECT inlined_current()",
            "SELECT currval('purchase_id_seq')")
 LAST = ("EXECUTE last", "SELECT simple_last()", "SELECT inlined_last()", "SELECT lastval()")
-CLIENTS = ("idle", "open", "drawing", "setting", "dropping", "bereft", "discarding", "chaining")
+CLIENTS = ("idle", "open", "drawing", "setting", "dropping", "bereft", "discarding", "chaining", "busy")
 
 
 class Client(Session):
@@ -61,7 +62,14 @@ def promoted(test):
     clients.open("BEGIN; DECLARE lazy CURSOR FOR SELECT currval('purchase_id_seq') FROM generate_series(1, 9); FETCH lazy")
     clients.chaining("BEGIN")
     clients.drawing("BEGIN; EXECUTE buy")
-    pgquorum("cluster", "switchover", "node2", "--url", cluster.node_url("node1"))
+    clients.busy("BEGIN")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        switchover = pool.submit(pgquorum, "cluster", "switchover", "node2", "--url", cluster.node_url("node1"))
+        cluster.busy_outcomes = set()
+        while not switchover.done():  # each setval() is a call to the primary
+            cluster.busy_outcomes.add(clients.busy.outcome(
+                "INSERT INTO reading SELECT setval('reading_id_seq', nextval('reading_id_seq')) FROM pg_sleep(0.01)"))
+        switchover.result()
     cluster.await_instances()
     return cluster
 
@@ -73,6 +81,10 @@ def an_open_transaction_goes_on(_, cluster):
     assert client.value("FETCH lazy") == drawn != client.drawn
     client("COMMIT")
     client.expect(drawn, drawn)
+
+
+def a_busy_transaction_sees_no_error(_, cluster):
+    assert cluster.busy_outcomes == {"INSERT 0 1"} and cluster.clients.busy("COMMIT") == "COMMIT", cluster.busy_outcomes
 
 
 def a_chained_transaction_is_read_only(_, cluster):
@@ -133,4 +145,4 @@ def lastval_does_not_go_back_when_its_sequence_is_dropped(_, cluster):
 
 main(an_open_transaction_goes_on, a_chained_transaction_is_read_only, values_of_the_standby_count_until_the_session_draws_again,
      old_plans_see_every_new_value, setval_and_discard_replace_the_values, lastval_does_not_go_back_when_its_sequence_is_dropped,
-     shared=promoted)
+     a_busy_transaction_sees_no_error, shared=promoted)

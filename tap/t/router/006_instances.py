@@ -99,6 +99,20 @@ def a_write_a_row_lock_or_a_snapshot_is_not_left_behind(_, cluster):
         assert [client.value(sql) for sql in ("INSERT INTO plain VALUES (1)", "ROLLBACK")] == ["40001", None], sql
 
 
+def a_transaction_that_has_written_notifies_locks_and_sets_a_sequence(_, cluster):
+    cluster.sql("CREATE SEQUENCE placed")
+    client, listener = writer(cluster, ["node2"]), cluster.routed()
+    listener.cursor().execute("LISTEN jobs")
+    begin_on(cluster, client, "node2")
+    drawn = client.value(f"{INSERT} RETURNING id")
+    assert [client.value(sql) for sql in ("NOTIFY jobs", "LOCK shared", "SELECT setval('placed', 7)", "COMMIT")] == \
+        [None, None, "7", None]
+    assert client.value("SELECT currval('placed') || ' ' || lastval()") == f"7 {drawn}"
+    wait_for(lambda: listener.poll() or listener.notifies, "the notification")
+    assert [str(heard.pid) for heard in listener.notifies] == [client.value("SELECT pg_backend_pid()")]
+    listener.close()
+
+
 def a_dump_has_all_rows(_, cluster):
     cluster.sql("CREATE UNLOGGED TABLE scratch USING heap AS SELECT 'unlogged row'")
     writer(cluster, ["node2"])
@@ -155,5 +169,6 @@ def a_higher_quorum_holds_an_eviction_back(_, cluster):
 
 main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_client_gets_no_sequence_value_of_another,
      a_transaction_that_has_only_read_moves_unseen, a_write_a_row_lock_or_a_snapshot_is_not_left_behind, a_dump_has_all_rows,
+     a_transaction_that_has_written_notifies_locks_and_sets_a_sequence,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
      shared=all_instances)

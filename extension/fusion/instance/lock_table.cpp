@@ -1,0 +1,159 @@
+#include "extension/fusion/instance/lock_table.h"
+
+#include <algorithm>
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "access/xloginsert.h"
+#include "access/xlogutils.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "storage/standby.h"
+}
+
+#include "pgcommon/compat_locks.h"
+#include "pgcommon/guard.h"
+#include "pgcommon/shmem.h"
+
+namespace pgquorum::fusion::server {
+namespace {
+
+// The boot ids follow it. PostgreSQL's replay does not look at them.
+struct SingleLockRecord {
+  int count;
+  xl_standby_lock lock;
+};
+static_assert(offsetof(SingleLockRecord, lock) == offsetof(xl_standby_locks, locks));
+
+std::span<PGPROC> AllProcesses() {
+  return {ProcGlobal->allProcs, compat::ProcessSlots()};
+}
+
+// Of the auxiliary processes, only the startup process locks tables.
+bool IsReplay(const PGPROC& process) {
+  const std::ptrdiff_t number = &process - ProcGlobal->allProcs;
+  return number >= MaxBackends && number < MaxBackends + NUM_AUXILIARY_PROCS;
+}
+
+// Calls `act(lock, hash)` if the process waits, and keeps it waiting meanwhile.
+template <typename F>
+void WithAwaitedLock(PGPROC& process, F act) {
+  LOCK* lock = static_cast<volatile PGPROC&>(process).waitLock;
+  if (lock == nullptr) {
+    return;
+  }
+  const uint32 hash = LockTagHashCode(&lock->tag);
+  LWLockAcquire(LockHashPartitionLock(hash), LW_EXCLUSIVE);
+  if (process.waitLock == lock && LockTagHashCode(&lock->tag) == hash &&
+      process.waitStatus == PROC_WAIT_STATUS_WAITING) {
+    act(*lock, hash);
+  }
+  LWLockRelease(LockHashPartitionLock(hash));
+}
+
+}  // namespace
+
+LOCKTAG RelationTag(Oid database, Oid relation) {
+  LOCKTAG tag;
+  SET_LOCKTAG_RELATION(tag, database, relation);
+  return tag;
+}
+
+// LockAcquire() decides both by variables of this process.
+bool LockUnlogged(const LOCKTAG& tag, LOCKMODE mode, bool session, bool wait) {
+  const int level = wal_level;
+  InRecovery = RecoveryInProgress();
+  wal_level = WAL_LEVEL_MINIMAL;
+  bool locked = false;
+  pg::Finally([&] { locked = LockAcquire(&tag, mode, session, !wait) != LOCKACQUIRE_NOT_AVAIL; },
+              [level] {
+                InRecovery = false;
+                wal_level = level;
+              });
+  return locked;
+}
+
+void LogLockExcept(Oid relation, std::span<const uint64_t> boots) {
+  SingleLockRecord record = {1, {GetCurrentTransactionId(), MyDatabaseId, relation}};
+  XLogBeginInsert();
+  XLogRegisterData(reinterpret_cast<char*>(&record), sizeof(record));
+  if (!boots.empty()) {
+    XLogRegisterData(reinterpret_cast<char*>(const_cast<uint64_t*>(boots.data())),
+                     static_cast<uint16_t>(boots.size_bytes()));
+  }
+  XLogInsert(RM_STANDBY_ID, XLOG_STANDBY_LOCK);
+  MyXactFlags |= XACT_FLAGS_ACQUIREDACCESSEXCLUSIVELOCK;
+}
+
+void SkipExceptedLock(XLogReaderState* record) {
+  if (XLogRecGetRmid(record) != RM_STANDBY_ID ||
+      (XLogRecGetInfo(record) & ~XLR_INFO_MASK) != XLOG_STANDBY_LOCK) {
+    return;
+  }
+  char* data = XLogRecGetData(record);
+  int& count = reinterpret_cast<xl_standby_locks*>(data)->nlocks;
+  const uint64_t boot = shmem::Attach()->boot.boot_id;
+  for (std::size_t at = sizeof(SingleLockRecord);
+       count == 1 && at + sizeof(boot) <= XLogRecGetDataLen(record); at += sizeof(boot)) {
+    count = memcmp(data + at, &boot, sizeof(boot)) == 0 ? 0 : 1;
+  }
+}
+
+// By the lock table itself: GetLockConflicts() misses a transaction that PostgreSQL has ended, and
+// whose fusion rows are not published yet. That one has the id 0 within its process.
+LockReply FindLocker(const LockOrder& order) {
+  const LOCKTAG tag = RelationTag(order.database, order.relation);
+  const LOCKMASK conflicts = GetLockTagsMethodTable(&tag)->conflictTab[order.mode];
+  LockReply least = {LockAnswer::kDone, -1, UINT64_MAX};
+  LockData* all = GetLockStatusData();
+  for (const LockInstanceData& lock : std::span(all->locks, static_cast<Size>(all->nelements))) {
+    if ((lock.holdMask & conflicts) == 0 || lock.pid == 0 ||
+        memcmp(&lock.locktag, &tag, sizeof(tag)) != 0) {
+      continue;
+    }
+    const int64_t process =
+        std::ranges::find(AllProcesses(), lock.pid, &PGPROC::pid) - AllProcesses().begin();
+    const uint64_t id = static_cast<uint64_t>(process) << 32 | compat::LocalTransactionOf(lock);
+    if (process < MaxBackends && id >= order.from && id < least.transaction) {
+      least = {LockAnswer::kWaiting, process, id};
+    }
+  }
+  pfree(all->locks);
+  pfree(all);
+  return least;
+}
+
+void GrantBesideReplay(std::span<const int32_t> proxies) {
+  const auto grant = [proxies](PGPROC& waiter) {
+    WithAwaitedLock(waiter, [&](LOCK& lock, uint32 /*hash*/) {
+      bool with_replay = IsReplay(waiter);
+      bool in_use = false;
+      compat::ForEachHolder(lock, [&](const PGPROC& holder) {
+        with_replay |= IsReplay(holder);
+        in_use |=
+            !IsReplay(holder) && std::ranges::count(proxies, &holder - ProcGlobal->allProcs) == 0;
+      });
+      if (with_replay && !in_use && lock.tag.locktag_type == LOCKTAG_RELATION) {
+        GrantLock(&lock, waiter.waitProcLock, waiter.waitLockMode);
+        ProcWakeup(&waiter, PROC_WAIT_STATUS_OK);
+      }
+    });
+  };
+  std::ranges::for_each(AllProcesses().last(NUM_AUXILIARY_PROCS), grant);
+  for (const int32_t proxy : proxies) {
+    grant(ProcGlobal->allProcs[proxy]);
+  }
+}
+
+void FailLockWait(uint32_t process, uint64_t since) {
+  PGPROC& waiter = ProcGlobal->allProcs[process];
+  WithAwaitedLock(waiter, [&](LOCK& /*lock*/, uint32 hash) {
+    if (pg_atomic_read_u64(&waiter.waitStart) == since) {
+      RemoveFromWaitQueue(&waiter, hash);
+      SetLatch(&waiter.procLatch);
+    }
+  });
+}
+
+}  // namespace pgquorum::fusion::server

@@ -1,0 +1,36 @@
+// What table locks across instances need of PostgreSQL's lock manager, beyond its usual functions.
+#pragma once
+
+#include <span>
+
+#include "extension/fusion/instance/lock_protocol.h"
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "storage/lock.h"
+}
+
+struct XLogReaderState;
+
+namespace pgquorum::fusion::server {
+
+LOCKTAG RelationTag(Oid database, Oid relation);
+// On this server alone: in any mode during recovery, and without WAL. Raises.
+bool LockUnlogged(const LOCKTAG& tag, LOCKMODE mode, bool session, bool wait);
+
+// Logs an ACCESS EXCLUSIVE lock, which the servers with these boot ids do not replay. Raises.
+void LogLockExcept(Oid relation, std::span<const uint64_t> boots);
+// In the startup process, before each record that may take a lock.
+void SkipExceptedLock(XLogReaderState* record);
+
+// The rest is for the service.
+
+// The transaction with the least virtual id from `order.from` on that conflicts with the order.
+LockReply FindLocker(const LockOrder& order);
+// Replay and proxies both only keep sessions out, often for the same transaction. So this ends the
+// waits of one for the other.
+void GrantBesideReplay(std::span<const int32_t> proxies);
+// The wait that the process began at that time fails as in a deadlock.
+void FailLockWait(uint32_t process, uint64_t since);
+
+}  // namespace pgquorum::fusion::server

@@ -1,0 +1,151 @@
+#include "extension/fusion/instance/proxy_host.h"
+
+#include <vector>
+
+#include "extension/fusion/engine/memory.h"
+#include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/lock_table.h"
+
+extern "C" {
+#include "access/xlog.h"
+#include "postmaster/interrupt.h"
+#include "storage/proc.h"
+}
+
+namespace pgquorum::fusion::server {
+namespace {
+
+// The commit of a dead primary may still be replayed here, until its successor has taken over.
+bool OwnerHasEnded(const LockCall& call, const Roster& roster) {
+  if (call.reign != 0) {
+    return CatalogReign() > call.reign || !RecoveryInProgress();
+  }
+  const RosterEntry* life = roster.Find(Incarnation(call.life));
+  return life == nullptr || (!life->live() && life->resolved);
+}
+
+bool WaitsForLock(const HelperProcess& helper) {
+  return helper.process() >= 0 && ProcGlobal->allProcs[helper.process()].waitLock != nullptr;
+}
+
+// The primary then locks through the WAL. A joiner needs that: its sessions wait for their
+// admission with their tables locked.
+bool Declines(const LockCall& call) {
+  return call.order.verb != LockVerb::kRelease &&
+         (call.order.mode > AccessExclusiveLock ||
+          (call.order.verb != LockVerb::kFindLocker && ShutdownRequestPending != 0) ||
+          (call.reign != 0 && Memory()->state.load() != OpenState::kOpen));
+}
+
+}  // namespace
+
+void ProxyHost::Proxy::Reply(Service& service, const LockReply& reply) {
+  if (call) {
+    service.Reply(*call, EncodeLockReply(reply));
+    call.reset();
+  }
+}
+
+ProxyHost::Proxy* ProxyHost::Find(const LockCall& call) {
+  for (auto& [place, proxy] : proxies_) {
+    if (proxy.owner && proxy.wanted.life == call.life && proxy.wanted.process == call.process) {
+      return &proxy;
+    }
+  }
+  return nullptr;
+}
+
+ProxyHost::Proxy* ProxyHost::FindFree() {
+  std::size_t unused = 0;
+  for (auto& [place, proxy] : proxies_) {
+    if (!proxy.owner && proxy.helper.serves()) {
+      return &proxy;
+    }
+    unused += place == unused ? 1 : 0;
+  }
+  Proxy proxy;
+  const bool started = unused < Member().proxies.size() &&
+                       proxy.helper.Start(Member().proxies[unused], unused,
+                                          "pgquorum_fusion_lock_main", "pgquorum fusion lock");
+  return started ? &(proxies_[unused] = proxy) : nullptr;
+}
+
+void ProxyHost::Answer(Service& service, const Service::Call& call) {
+  const std::optional<LockCall> wanted = DecodeLockCall(call.body);
+  if (!wanted || Declines(*wanted)) {
+    return service.Reply(call, EncodeLockReply({LockAnswer::kDeclined}));
+  }
+  if (wanted->order.verb == LockVerb::kFindLocker) {
+    return service.Reply(call, EncodeLockReply(FindLocker(wanted->order)));
+  }
+  const bool releases = wanted->order.verb == LockVerb::kRelease;
+  Proxy* proxy = Find(*wanted);
+  proxy = proxy != nullptr || releases ? proxy : FindFree();
+  if (proxy == nullptr) {
+    return service.Reply(call,
+                         EncodeLockReply({releases ? LockAnswer::kDone : LockAnswer::kNoWorker}));
+  }
+  proxy->owner = ProcessOwner(call.from, wanted->process);
+  proxy->wanted = *wanted;
+  proxy->call = call;
+}
+
+void ProxyHost::Continue(Service& service) {
+  std::vector<int32_t> processes;
+  for (auto& [place, proxy] : proxies_) {
+    if (!proxy.owner) {
+      continue;
+    }
+    const LockOrder& order = proxy.wanted.order;
+    if (proxy.helper.process() >= 0) {
+      processes.push_back(proxy.helper.process());
+    }
+    if (proxy.helper.busy()) {
+      if ((order.number != proxy.ordered || ShutdownRequestPending != 0) &&
+          WaitsForLock(proxy.helper)) {
+        proxy.helper.Cancel();
+      }
+    } else if (std::exchange(proxy.ordered, order.number) != order.number) {
+      Member().proxies[place].order = order;
+      proxy.helper.Order();
+    } else {
+      proxy.Reply(service, {Member().proxies[place].answer});
+      if (order.verb == LockVerb::kRelease && order.from == 0) {
+        proxy.owner = LockOwner();
+        proxy.ordered = 0;
+      }
+    }
+  }
+  if (!processes.empty()) {
+    GrantBesideReplay(processes);
+  }
+}
+
+void ProxyHost::Tick(Service& service, const Roster& roster, std::span<LocalWait> waits) {
+  for (auto& [place, proxy] : proxies_) {
+    if (proxy.helper.HasEnded()) {
+      proxy.Reply(service, {LockAnswer::kDeclined});
+    } else if (!proxy.owner) {
+      proxy.helper.TickUnused();
+    } else if (OwnerHasEnded(proxy.wanted, roster)) {
+      proxy.Reply(service, {LockAnswer::kDeclined});
+      proxy.wanted.order = {LockVerb::kRelease, NoLock, InvalidOid, InvalidOid, UINT64_MAX, 0};
+    } else if (!proxy.helper.busy()) {
+      for (LocalWait& wait : waits) {
+        wait.owner = std::cmp_equal(wait.holder, proxy.helper.process()) ? proxy.owner : wait.owner;
+      }
+    } else if (proxy.wanted.order.verb != LockVerb::kRelease) {
+      // The caller looks at its timeouts, and asks again.
+      proxy.Reply(service,
+                  {LockAnswer::kWaiting, WaitsForLock(proxy.helper) ? proxy.helper.process() : -1});
+    }
+  }
+  std::erase_if(proxies_, [](const auto& entry) { return !entry.second.helper.started(); });
+  for (const LocalWait& wait : waits) {
+    if (wait.owner && WaitId(wait.since) == service.last_victim()) {
+      FailLockWait(wait.waiter, wait.since);
+    }
+  }
+}
+
+}  // namespace pgquorum::fusion::server

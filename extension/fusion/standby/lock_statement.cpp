@@ -1,0 +1,74 @@
+#include "cachefusion/service/catalog_protocol.h"
+#include "extension/fusion/engine/engine.h"
+
+#include "extension/fusion/standby/lock_statement.h"
+
+#include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/table_locks.h"
+#include "extension/fusion/standby/standby_writes.h"
+
+extern "C" {
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+}
+
+#include "pgcommon/compat_locks.h"
+
+namespace pgquorum::fusion::server {
+namespace {
+
+// Beside the classes of PostgreSQL's advisory locks, and that of fusion transactions.
+constexpr uint16_t kTableQueueClass = 23;
+
+void LockFromStandby(Oid table, const LockStmt* statement) {
+  // An ordinary table lags here, so its lock would not make it current.
+  if (!NeedsFence(table) && get_rel_relkind(table) != '\0') {
+    RaiseNeedsPrimary("execute LOCK TABLE");
+  }
+  // This instance's sessions queue here, and not each with a worker at the primary.
+  LOCKTAG queue;
+  SET_LOCKTAG_ADVISORY(queue, MyDatabaseId, 0, table, kTableQueueClass);
+  if (LockAcquire(&queue, statement->mode, false, statement->nowait) == LOCKACQUIRE_NOT_AVAIL) {
+    RaiseLockNotAvailable(table);
+  }
+  Use();
+  CatalogProtocol(Client()).BeginChange();  // holds joiners back, if this instance is promoted
+  const Reached reached = LockAtInstances(table, statement->mode, !statement->nowait);
+  if (reached.lacked_worker) {
+    ereport(ERROR, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+                    errmsg("another fusion instance has no free worker to hold the lock"),
+                    errhint("Raise max_worker_processes.")));
+  }
+  if (!reached.all) {
+    RaiseNeedsPrimary("execute LOCK TABLE");
+  }
+  AcceptInvalidationMessages();
+}
+
+}  // namespace
+
+void LockOnStandby(const LockStmt* statement) {
+  ListCell* cell = nullptr;
+  foreach (cell, statement->relations) {
+    const RangeVar* name = lfirst_node(RangeVar, cell);
+    Oid table = InvalidOid;
+    // After a wait, the name may be that of another table.
+    for (Oid named = InvalidOid; (named = RangeVarGetRelid(name, NoLock, false)) != table;
+         table = named) {
+      if (!compat::MayLockTable(named)) {
+        aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_TABLE, name->relname);
+      }
+      LockFromStandby(named, statement);
+    }
+    const List* family = name->inh ? find_all_inheritors(table, NoLock, nullptr) : NIL;
+    for (int i = 1; i < list_length(family); ++i) {
+      LockFromStandby(list_nth_oid(family, i), statement);
+    }
+  }
+}
+
+}  // namespace pgquorum::fusion::server
