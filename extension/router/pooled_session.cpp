@@ -17,6 +17,7 @@ extern "C" {
 
 #include <utility>
 
+#include "extension/hooks/events.h"
 #include "extension/router/builtins.h"
 #include "extension/router/client_identity.h"
 #include "extension/router/client_signals.h"
@@ -53,6 +54,7 @@ bool g_redirected = false;
 bool g_opaque = false;     // Topic::kOpaque was sent for it
 bool g_prepares = false;   // the transaction ends with PREPARE TRANSACTION
 bool g_repeatable = true;  // the present request began where its transaction could move
+bool g_notifies = false;   // an instance's transaction, which gets no id for that
 bool g_on_member = false;
 
 bool IsPooled() {
@@ -103,6 +105,18 @@ void BeforeWrite() {
   RefuseWriteOfReader();
   NoteWrite();
   TieTransaction();
+}
+
+// An instance lets NOTIFY and the sequence functions pass, which any other standby refuses.
+void BeforeEffectAtPrimary() {
+  if (hooks::Any<&hooks::Handlers::writes_on_standby>()) {
+    RefuseWriteOfReader();
+  }
+}
+
+void BeforeNotification() {
+  BeforeEffectAtPrimary();
+  g_notifies = g_purpose == Purpose::kInstance;
 }
 
 bool RecordsMoves() {
@@ -240,10 +254,12 @@ void BeforeFunction(Oid function) {
   if (!IsPooled()) {
     return;
   }
-  // An instance calls a function of its own in place of nextval().
-  if (g_purpose == Purpose::kInstance || function == F_NEXTVAL ||
-      function == F_SETVAL_REGCLASS_INT8 || function == F_SETVAL_REGCLASS_INT8_BOOL) {
+  if (function == F_NEXTVAL || function == F_SETVAL_REGCLASS_INT8 ||
+      function == F_SETVAL_REGCLASS_INT8_BOOL) {
+    BeforeEffectAtPrimary();
     NoteWrite();
+  } else if (function == F_PG_NOTIFY) {
+    BeforeNotification();
   }
   if (IsStatefulBuiltin(function)) {
     PinOrRedirect("a function that may keep state", true);
@@ -309,6 +325,8 @@ bool BeforeUtility(Node* statement) {
   }
   if (GetCommandLogLevel(statement) != LOGSTMT_ALL && !IsA(statement, ExplainStmt)) {
     BeforeWrite();
+  } else if (IsA(statement, NotifyStmt)) {
+    BeforeNotification();
   }
   if (g_purpose == Purpose::kReadOnly) {
     XactReadOnly = true;
@@ -341,7 +359,7 @@ void BeforeCommit(bool has_changes) {
   }
   RefuseIfDoomed();
   g_ended_transaction = g_ended_transaction || debug_query_string != nullptr;
-  if (!has_changes) {
+  if (!has_changes && !g_notifies) {
     return;
   }
   RefuseWriteOfReader();
@@ -369,7 +387,7 @@ void DecideCommit() {
 
 void EndTransaction(XactEvent event) {
   g_doomed = g_doomed && event != XACT_EVENT_ABORT;
-  g_prepares = false;
+  g_prepares = g_notifies = false;
   EndCommit();
   EndNotifications();
   EndChannelChanges(event == XACT_EVENT_COMMIT);

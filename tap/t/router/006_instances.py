@@ -76,7 +76,8 @@ def a_transaction_that_has_only_read_moves_unseen(_, cluster):
     state = "SELECT concat_ws(' ', now(), current_setting('app.tenant'), current_setting('work_mem'), lastval())"
     client = writer(cluster, ["node2"])
     for steps, where in (
-            ([], "node2"), (["SET CONSTRAINTS ALL DEFERRED", "DO 'BEGIN PERFORM 1; END'"], "node2"),
+            ([], "node2"),
+            (["SELECT nextval('shared_id_seq')", "SET CONSTRAINTS ALL DEFERRED", "DO 'BEGIN PERFORM 1; END'"], "node2"),
             (["SELECT set_config('app.tenant', 'it''s', true)", "SAVEPOINT a", "SET work_mem = '7MB'"], "node2"),
             (["SAVEPOINT a", "SET work_mem = '8MB'", "SELECT 1 / 0", "ROLLBACK TO a"], "node1"), (["SELECT undone()"], "node1"),
             (["DECLARE c CURSOR FOR TABLE shared"], "node1"), (["LOCK shared IN ROW SHARE MODE"], "node1"),
@@ -111,6 +112,14 @@ def a_transaction_that_has_written_notifies_locks_and_sets_a_sequence(_, cluster
     wait_for(lambda: listener.poll() or listener.notifies, "the notification")
     assert [str(heard.pid) for heard in listener.notifies] == [client.value("SELECT pg_backend_pid()")]
     listener.close()
+
+
+def no_notification_is_repeated_or_sent_by_a_reader(_, cluster):
+    client, reader = writer(cluster, ["node2"]), cluster.client(read=True)
+    assert client.value("DO 'BEGIN NOTIFY news; COMMIT; INSERT INTO plain VALUES (1); END'") == "25006"
+    for sql in ("NOTIFY news", "SELECT pg_notify('news', '')", "SELECT setval('shared_id_seq', 9000)"):
+        begin_on(cluster, reader, "node2")
+        assert [reader.value(sql), reader.value("END")] == ["25006", None], sql
 
 
 def a_dump_has_all_rows(_, cluster):
@@ -169,6 +178,7 @@ def a_higher_quorum_holds_an_eviction_back(_, cluster):
 
 main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_client_gets_no_sequence_value_of_another,
      a_transaction_that_has_only_read_moves_unseen, a_write_a_row_lock_or_a_snapshot_is_not_left_behind, a_dump_has_all_rows,
+     no_notification_is_repeated_or_sent_by_a_reader,
      a_transaction_that_has_written_notifies_locks_and_sets_a_sequence,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
      shared=all_instances)
