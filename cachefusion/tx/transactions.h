@@ -42,6 +42,8 @@ struct TxSlot {
   std::atomic<SerialTransaction> serial_commit;
   // It has used rows while PostgreSQL had no snapshot; until EndSnapshots().
   std::atomic<bool> without_snapshot;
+  // The id of the last process here that has listened for notifications.
+  std::atomic<int32_t> listener;
 };
 
 struct Outcome {

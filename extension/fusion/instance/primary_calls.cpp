@@ -261,6 +261,7 @@ void PrimaryCalls::Add(Service& service, const Service::Call& call) {
   } else if (a[0] == kReserveValues || a[0] == kSetValue) {
     Enqueue(service, call);
   } else if (a[0] == kNotify) {
+    notifiers_.Add(call.from);
     AddToBatch(service, call);
   } else {
     service.Reply(call, EncodeReply(Status::Error("0A000", "the primary runs an older pgquorum")));
@@ -277,6 +278,16 @@ void PrimaryCalls::Continue(Service& service) {
   }
   while (!waiting_.empty() && HandOut(service, waiting_.front())) {
     waiting_.pop_front();
+  }
+}
+
+void PrimaryCalls::WatchNotifiers(const Roster& before, const Roster& now) {
+  for (const RosterEntry& life : before.entries) {
+    const RosterEntry* present = now.Find(life.incarnation);
+    if (notifiers_.Has(life.instance) && (present == nullptr || present->resolved)) {
+      notifiers_.Remove(life.instance);
+      DisconnectListeners();
+    }
   }
 }
 

@@ -46,6 +46,8 @@ class PrimaryCalls {
   // Replies for the helpers that have finished, and hands out the next calls.
   void Continue(Service& service);
   void Tick(Service& service);
+  // An instance that has notified may have died between a commit and its notifications.
+  void WatchNotifiers(const Roster& before, const Roster& now);
 
  private:
   struct Helper {
@@ -67,6 +69,7 @@ class PrimaryCalls {
   std::deque<Service::Call> waiting_;
   std::array<Helper, std::tuple_size_v<decltype(MemberMemory::calls)>> helpers_;
   std::map<LockOwner, Batch> batches_;  // the latest of each process
+  InstanceSet notifiers_;
 };
 
 }  // namespace pgquorum::fusion::server

@@ -259,6 +259,7 @@ class ServiceLoop {
     if (roster.value().epoch != roster_.epoch) {
       shares_.EndAll();
     }
+    calls_.WatchNotifiers(roster_, roster.value());
     roster_ = std::move(roster).value();
     const RosterEntry* own = roster_.Find(self_.incarnation);
     if (own == nullptr || own->state != LifeState::kMember ||

@@ -3,6 +3,7 @@
 
 #include "extension/fusion/standby/notifications.h"
 
+#include <csignal>
 #include <set>
 #include <string>
 #include <utility>
@@ -188,7 +189,20 @@ void SendNotifyBatch(std::string_view batch) {
   }
 }
 
-void HoldEarlyNotifications() {
+void DisconnectListeners() {
+  for (int process = 0; process < MaxBackends; ++process) {
+    const int pid = Slots()[static_cast<std::size_t>(process)].listener.exchange(0);
+    if (pid != 0 && pid == ProcGlobal->allProcs[process].pid) {
+      ereport(LOG, (errmsg("pgquorum: ending process %d, which may have missed a notification of "
+                           "an instance that has stopped",
+                           pid)));
+      kill(pid, SIGTERM);
+    }
+  }
+}
+
+void RegisterListener() {
+  Slots()[static_cast<std::size_t>(compat::MyProcNumber())].listener = MyProcPid;
   hooks::FilterMessages(hooks::MessageFilter::kPublication, PutWhenPublished);
 }
 

@@ -21,6 +21,8 @@ void ForgetNotifications(SubTransactionId since);
 void SendNotifyBatch(std::string_view batch);
 
 // In a session that begins to listen.
-void HoldEarlyNotifications();
+void RegisterListener();
+// Tells them that they may have missed a notification, as the crash of one server would.
+void DisconnectListeners();
 
 }  // namespace pgquorum::fusion::server

@@ -114,7 +114,7 @@ void RunOnStandby(RunUtility next, UtilityCall call) {
 
 void Before(const UtilityCall& call) {
   if (IsA(call.statement->utilityStmt, ListenStmt) && fusion::server::Memory() != nullptr) {
-    fusion::server::HoldEarlyNotifications();
+    fusion::server::RegisterListener();
   }
   if (ImportsSnapshot(call.statement->utilityStmt)) {
     fusion::server::NoteImportedSnapshot();

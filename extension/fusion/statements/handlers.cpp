@@ -190,7 +190,7 @@ void SetStorageHandlers(Handlers& handlers) {
   };
   handlers.discard_sequences = server::ForgetDrawnValues;
   handlers.before_replay = server::SkipExceptedLock;
-  handlers.listens = server::HoldEarlyNotifications;
+  handlers.listens = server::RegisterListener;
 }
 
 }  // namespace

@@ -236,12 +236,15 @@ def a_prepared_transaction_keeps_its_lock(_, cluster):
 
 
 def locks_end_with_their_instance_and_outlast_a_failover(_, cluster):
-    with clients(cluster, 0, 1) as (primary, standby):
+    with clients(cluster, 0, 0, 1) as (primary, listener, standby):
+        listener("LISTEN news")
+        standby("NOTIFY news")
         primary("CREATE TABLE lost (n int); CREATE TABLE lasting (n serial)")
         standby("BEGIN; LOCK lost")
         insert = primary.waits_in("INSERT INTO lost VALUES (1)")
         cluster.kill(standby.node)
         assert insert.result() == "INSERT 0 1"
+        wait_for(lambda: not cluster.sql("SELECT 1 FROM pg_stat_activity WHERE pid = %s", (listener.pid,)), "listeners are told")
         cluster.start(standby.node)
     cluster.await_healthy()
     with clients(cluster, 0, 1, 2) as (primary, holder, other):
