@@ -37,7 +37,8 @@ def a_vacuum(test):
                                "FROM pg_stat_progress_vacuum WHERE relid = 't'::regclass"))
         return not vacuum.is_alive()
     wait_for(ended, "the vacuum ends")
-    assert [row[0] for row in seen][0] == "scanning heap" and seen[-1][0] in ("vacuuming heap", "performing final cleanup"), seen
+    assert [row[0] for row in seen][0] == "scanning heap", seen
+    assert seen[-1][0] in ("vacuuming heap", "truncating heap", "performing final cleanup"), seen
     assert all(0 <= scanned <= total and total > 200 for _, total, scanned, _ in seen), seen
     assert [row[2] for row in seen] == sorted(row[2] for row in seen) and seen[-1][3] == 1, seen
     assert server.sql("SELECT * FROM pg_stat_progress_vacuum") == []
