@@ -225,8 +225,7 @@ int64 GetBitmap(IndexScanDesc scan, TIDBitmap* bitmap) {
   return found;
 }
 
-// Every entry holds all columns. The executor looks at the row all the same, for no page of a
-// fusion table is known to be visible to everybody.
+// Every entry holds all columns.
 bool CanReturn(Relation, int) {
   return true;
 }
