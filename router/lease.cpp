@@ -339,7 +339,7 @@ void Lease::OnReady() {
   client_.state.NoteReady(exchange_.transaction_status());
   client_.resumption = std::exchange(resumption_, {});
   if (!client_.state.in_transaction()) {
-    client_.resumption.sql.clear();
+    client_.resumption = {};
   }
   owner_.SendReady(backend_->parameters());
   client_.placement.NoteAnswer(writer());

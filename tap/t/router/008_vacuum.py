@@ -115,9 +115,14 @@ def making_way_loses_nothing(_, cluster):
     bound = on_standby(cluster, "BEGIN", read=True)
     bound.ask(parse("", "SELECT 7"), bind(""), SYNC)
     report = on_standby(cluster, f"BEGIN; TABLE {table}", read=True)
-    report.value("SET LOCAL idle_in_transaction_session_timeout = '3s'")
+    timeout = "SET LOCAL idle_in_transaction_session_timeout = '5s'"
+    ended = on_standby(cluster, f"BEGIN; {timeout}", read=True)
+    move = "DO $$ BEGIN IF current_setting('in_hot_standby') THEN RAISE SQLSTATE '40001'; END IF; END $$"
+    assert ended.value(f"{move}; END") is None
+    report.value(timeout)
     cluster.sql(f"DROP TABLE {table}")
     assert report.read() == [("E", "25P03"), ("", b"")]
+    assert ended.value("SELECT 1") == "1"
     assert ("D", ("7",)) in bound.ask(execute(), SYNC)
     bound.close()
 
