@@ -143,7 +143,7 @@ bool RecordForMove(const Node* statement) {
 }
 
 bool RecordSettingForMove(const char* name, const char* value, bool local) {
-  if (g_move.tied || !IsTransactionBlock()) {
+  if (g_move.tied) {
     return true;
   }
   g_move.has_calls = true;

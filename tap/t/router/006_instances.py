@@ -3,6 +3,7 @@
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.instances import Instances
+from pgquorum_tap.outcomes import extended
 from pgquorum_tap.protocol import query
 from pgquorum_tap.routing import Routed
 
@@ -89,6 +90,14 @@ def a_transaction_that_has_only_read_moves_unseen(_, cluster):
         before, rows = client.value(state), count(cluster, "plain")
         assert client.value("INSERT INTO plain VALUES (1) RETURNING n") == "1", steps
         assert client.value(f"{state}; COMMIT") == before and count(cluster, "plain") == rows + 1, steps
+
+
+def a_setting_from_before_the_begin_of_a_batch_moves(_, cluster):
+    client = writer(cluster, ["node2"])
+    batch = extended("SELECT set_config('app.tenant', '7', true)", "BEGIN")
+    wait_for(lambda: client.ask(batch) and (cluster.node_of_port(client.value("SHOW port")) == "node2" or client.value("END")),
+             "node2 begins")
+    assert client.value("INSERT INTO plain VALUES (1) RETURNING current_setting('app.tenant', true); END") == "7"
 
 
 def a_write_a_row_lock_or_a_snapshot_is_not_left_behind(_, cluster):
@@ -178,7 +187,7 @@ def a_higher_quorum_holds_an_eviction_back(_, cluster):
 
 main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, a_client_gets_no_sequence_value_of_another,
      a_transaction_that_has_only_read_moves_unseen, a_write_a_row_lock_or_a_snapshot_is_not_left_behind, a_dump_has_all_rows,
-     no_notification_is_repeated_or_sent_by_a_reader,
+     no_notification_is_repeated_or_sent_by_a_reader, a_setting_from_before_the_begin_of_a_batch_moves,
      a_transaction_that_has_written_notifies_locks_and_sets_a_sequence,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
      shared=all_instances)
