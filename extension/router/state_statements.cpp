@@ -53,7 +53,9 @@ Datum SetConfigOfClient(FunctionCallInfo fcinfo) {
       BeforeTie();
     }
   }
-  return set_config_by_name(fcinfo);
+  const Datum value = set_config_by_name(fcinfo);
+  ConfirmRecord();
+  return value;
 }
 
 bool RunSet(VariableSetStmt* set) {

@@ -146,7 +146,7 @@ bool RecordSettingForMove(const char* name, const char* value, bool local) {
   if (g_move.tied) {
     return true;
   }
-  g_move.has_calls = true;
+  g_move.has_calls = g_move.unconfirmed = true;
   return GetUserId() == GetOuterUserId() && !IsInFunctionWithSettings() &&
          AppendToRecord(psprintf(
              "SELECT pg_catalog.set_config(%s, %s, %s)", quote_literal_cstr(name),
@@ -158,7 +158,8 @@ void ConfirmRecord() {
 }
 
 void DoubtRecord() {
-  g_move.tied = g_move.tied || g_move.unconfirmed || g_move.has_calls;
+  const bool in_function = ActivePortal != nullptr || error_context_stack != nullptr;
+  g_move.tied = g_move.tied || g_move.unconfirmed || (g_move.has_calls && in_function);
 }
 
 bool BeginsSnapshotRead() {

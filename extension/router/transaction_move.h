@@ -12,7 +12,7 @@ namespace pgquorum::router::server {
 bool RecordForMove(const Node* statement);
 // Likewise before set_config().
 bool RecordSettingForMove(const char* name, const char* value, bool local);
-// The utility statement has succeeded.
+// The statement or call has succeeded.
 void ConfirmRecord();
 // The abort of a subtransaction may undo what was recorded.
 void DoubtRecord();

@@ -80,6 +80,7 @@ def a_transaction_that_has_only_read_moves_unseen(_, cluster):
             ([], "node2"),
             (["SELECT nextval('shared_id_seq')", "SET CONSTRAINTS ALL DEFERRED", "DO 'BEGIN PERFORM 1; END'"], "node2"),
             (["SELECT set_config('app.tenant', 'it''s', true)", "SAVEPOINT a", "SET work_mem = '7MB'"], "node2"),
+            (["SAVEPOINT a", "SELECT set_config('app.tenant', '8', true)", "ROLLBACK TO a"], "node2"),
             (["SAVEPOINT a", "SET work_mem = '8MB'", "SELECT 1 / 0", "ROLLBACK TO a"], "node1"), (["SELECT undone()"], "node1"),
             (["DECLARE c CURSOR FOR TABLE shared"], "node1"), (["LOCK shared IN ROW SHARE MODE"], "node1"),
             (["SELECT pg_advisory_xact_lock(1)"], "node1")):
