@@ -65,7 +65,7 @@ bool Client::Note(Topic topic, std::string_view report, Backend& backend) {
   } else if (topic == Topic::kAwaited) {
     placement.NoteAwaited(reported_position());
   } else if (topic == Topic::kSequences) {
-    sequences = report;
+    report.starts_with(kAppendedSequences) ? sequences += report : sequences = report;
   } else if (topic == Topic::kSiteCommit) {
     site_commit = Decode<uint64_t>(report).value_or(0);
   } else if (topic == Topic::kDeallocate) {

@@ -113,12 +113,18 @@ struct ClientSignal {
   static auto Fields(auto& v) { return std::tie(v.id, v.terminate); }
 };
 
+// Begins a Topic::kSequences that adds to the earlier ones. Any other replaces them.
+inline constexpr char kAppendedSequences = '+';
+
 // Topic::kParseContext.
 struct ParseContext {
   uint64_t settings = 0;
   Appended<int64_t> time = {};
   Appended<int32_t> encoding = {};  // the client's
-  static auto Fields(auto& v) { return std::tie(v.settings, v.time, v.encoding); }
+  Appended<bool> standard_strings = {};
+  static auto Fields(auto& v) {
+    return std::tie(v.settings, v.time, v.encoding, v.standard_strings);
+  }
 };
 
 // The answer to Topic::kStatements lists these. Texts are in the client's encoding.

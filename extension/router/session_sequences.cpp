@@ -14,6 +14,7 @@ extern "C" {
 }
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "extension/hooks/events.h"
@@ -30,7 +31,9 @@ namespace {
 using compat::SequenceEntry;
 
 // More would make each transaction slow.
-constexpr std::size_t kMaxCarriedSequences = 2000;
+constexpr long kMaxCarriedSequences = 2000;
+constexpr std::size_t kMinRoomForChanges = 256;
+constexpr char kAllSequences = '=';
 
 struct CarriedValue {
   Oid sequence = InvalidOid;
@@ -55,6 +58,8 @@ Oid g_last_sequence = InvalidOid;
 std::map<Oid, int64> g_last_of_cached;  // as last seen, of the entries that have cached values
 std::string g_reported_sequences;
 bool g_sequences_changed = false;  // in their values, since the last report
+std::set<Oid> g_changed_sequences;
+std::size_t g_room_for_changes = 0;
 bool g_too_many_sequences = false;
 
 // A hash table's name, which also identifies its memory context, lies at a fixed distance from it.
@@ -70,6 +75,7 @@ std::ptrdiff_t DistanceOfTableName() {
 
 void OnSequencesDiscarded(void* /*argument*/) {
   g_sequence_table = nullptr;
+  g_room_for_changes = 0;
   g_sequences_changed = true;
   g_last_sequence = InvalidOid;
   g_last_of_cached.clear();
@@ -165,6 +171,7 @@ void FindLastSequence() {
   int drawn = 0;
   ForEachEntry(SequenceTable(), [&drawn](const SequenceEntry& entry) {
     if (WasDrawn(entry)) {
+      g_changed_sequences.insert(entry.sequence);
       g_last_sequence = ++drawn == 1 ? entry.sequence : InvalidOid;
     }
   });
@@ -214,21 +221,42 @@ Datum SetOwnValue(FunctionCallInfo fcinfo) {
   }
   const Datum result = kOriginal(fcinfo);
   if (SequenceEntry* entry = FindEntry(sequence)) {
+    g_changed_sequences.insert(sequence);
     Settle(*entry);
   }
   return result;
 }
 
+std::string TakeReport(char kind) {
+  CarriedSequences carried = {shmem::Attach()->boot.boot_id, g_last_sequence, {}};
+  ForEachEntry(g_sequence_table, [&](const SequenceEntry& entry) {
+    if (entry.last_valid &&
+        (kind == kAllSequences || g_changed_sequences.contains(entry.sequence))) {
+      carried.values.push_back(
+          {entry.sequence, entry.file, entry.last, entry.cached, entry.increment});
+    }
+  });
+  g_changed_sequences.clear();
+  g_sequences_changed = false;
+  ByteWriter report;
+  if (kind != kAllSequences || !carried.values.empty()) {
+    report.U8(kind);
+    report.Bytes(Encode(carried));
+  }
+  return std::move(report).Take();
+}
+
 }  // namespace
 
 void EnterDrawnValue(Oid sequence, int64 value) {
-  Enter({sequence, InvalidOid, value, value});
+  EnterSetValue(sequence, value);
   g_last_sequence = sequence;
 }
 
 void EnterSetValue(Oid sequence, int64 value) {
   if (CurrentClient() != 0) {
     Enter({sequence, InvalidOid, value, value});
+    g_changed_sequences.insert(sequence);
   }
 }
 
@@ -236,19 +264,23 @@ void RestoreSequences(const std::string& values) {
   if (values.empty() && g_reported_sequences.empty()) {
     return;
   }
-  static CarriedSequences carried;  // static: the calls below may raise
-  carried = Decode<CarriedSequences>(values).value_or(CarriedSequences());
   ForEachEntry(g_sequence_table, [](const SequenceEntry& entry) {
     hash_search(g_sequence_table, &entry.sequence, HASH_REMOVE, nullptr);
   });
   g_last_of_cached.clear();
+  g_last_sequence = InvalidOid;
   hooks::Notify<&hooks::Handlers::discard_sequences>();
-  for (CarriedValue& value : carried.values) {
-    value.cached = carried.boot_id == shmem::Attach()->boot.boot_id ? value.cached : value.last;
-    Enter(value);
+  for (ByteReader reports(values); reports.U8() != 0;) {
+    static CarriedSequences carried;  // static: the calls below may raise
+    carried = Decode<CarriedSequences>(reports.Bytes(values.size())).value_or(CarriedSequences());
+    for (CarriedValue& value : carried.values) {
+      value.cached = carried.boot_id == shmem::Attach()->boot.boot_id ? value.cached : value.last;
+      Enter(value);
+    }
+    g_last_sequence = carried.last;
   }
-  g_last_sequence = carried.last;
   g_reported_sequences = values;
+  g_room_for_changes = 0;
   g_sequences_changed = false;
 }
 
@@ -257,41 +289,34 @@ void ReportSequences() {
     return;
   }
   FindLastSequence();
-  g_sequences_changed = false;
-  static CarriedSequences carried;
-  carried = {shmem::Attach()->boot.boot_id, g_last_sequence, {}};
-  ForEachEntry(g_sequence_table, [](const SequenceEntry& entry) {
-    if (entry.last_valid) {
-      carried.values.push_back(
-          {entry.sequence, entry.file, entry.last, entry.cached, entry.increment});
-    }
-  });
-  if (carried.values.size() > kMaxCarriedSequences) {
+  if (g_sequence_table != nullptr &&
+      hash_get_num_entries(g_sequence_table) > kMaxCarriedSequences) {
     g_too_many_sequences = true;
     return PinForGood("the values of many sequences");
   }
   pg::Boundary([] {
-    const std::string values = carried.values.empty() ? "" : Encode(carried);
+    const std::string values = TakeReport(kAllSequences);
+    g_room_for_changes = values.size();
     if (std::exchange(g_reported_sequences, values) != values) {
       SendToRouter(static_cast<char>(Topic::kSequences) + values);
     }
   });
 }
 
+// Changes are appended until they outweigh a whole report, so the bytes grow with the draws alone.
 bool ReportDrawnValues() {
-  constexpr std::size_t kMaxBytesPerTransaction = 2 << 20;
-  static TimestampTz transaction = 0;
-  static std::size_t bytes = 0;
-  if (transaction != GetCurrentTransactionStartTimestamp()) {
-    transaction = GetCurrentTransactionStartTimestamp();
-    bytes = 0;
-  }
   FindLastSequence();
-  if (g_sequences_changed) {
+  if (g_sequences_changed && g_room_for_changes < kMinRoomForChanges) {
     ReportSequences();
-    bytes += g_reported_sequences.size();
+  } else if (g_sequences_changed) {
+    pg::Boundary([] {
+      const std::string changes = TakeReport(kAppendedSequences);
+      g_room_for_changes -= std::min(g_room_for_changes, changes.size());
+      g_reported_sequences += changes;
+      SendToRouter(static_cast<char>(Topic::kSequences) + changes);
+    });
   }
-  return bytes < kMaxBytesPerTransaction && !g_too_many_sequences;
+  return !g_too_many_sequences;
 }
 
 void WrapSequenceFunctions() {

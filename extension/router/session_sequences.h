@@ -11,8 +11,8 @@ namespace pgquorum::router::server {
 void RestoreSequences(const std::string& values);
 // If they have changed. Not in a failed transaction.
 void ReportSequences();
-// Cheaper, for each statement: it misses only the loss of cached values. False: the transaction
-// should stop paying for it.
+// Cheaper, for each statement: it misses only the loss of cached values. False: there are too many
+// to carry.
 bool ReportDrawnValues();
 
 // Of a standby instance, which draws past PostgreSQL's nextval().
