@@ -4,6 +4,9 @@
 #include "pgcommon/pg.h"
 
 extern "C" {
+#if PG_VERSION_NUM >= 180000
+#include "storage/aio.h"
+#endif
 #include "storage/proc.h"
 #include "utils/backend_status.h"
 #include "utils/fmgroids.h"
@@ -38,6 +41,14 @@ TransactionId& CompiledVersionOf(Function& function) {
   return function.cfunc.fn_xmin;
 #else
   return function.fn_xmin;
+#endif
+}
+
+// Of a buffer descriptor that is all zeros.
+template <typename Descriptor>
+void ClearPendingIo([[maybe_unused]] Descriptor& buffer) {
+#if PG_VERSION_NUM >= 180000
+  pgaio_wref_clear(&buffer.io_wref);
 #endif
 }
 

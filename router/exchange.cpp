@@ -370,6 +370,7 @@ void Exchange::OnParseContext(std::string_view report) {
     pending_.front().description->settings = context->settings;
     pending_.front().description->prepared_at = context->time.value_or(0);
     pending_.front().description->encoding = context->encoding.value_or(0);
+    pending_.front().description->standard_strings = context->standard_strings;
   }
 }
 

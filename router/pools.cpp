@@ -22,6 +22,11 @@ bool IsPermanent(const Status& error) {
          !sqlstate.starts_with("57");
 }
 
+// A login has just failed, and no backend is going to come free.
+bool Refuses(const Pool& pool) {
+  return pool.backs_off() && pool.size() == pool.pinned();
+}
+
 std::list<Waiter>::iterator FirstPreparer(std::list<Waiter>& waiters) {
   return std::ranges::find_if(waiters,
                               [](const Waiter& waiter) { return waiter.borrower->OnlyPrepares(); });
@@ -77,8 +82,7 @@ Pool& Pools::PoolOf(const Backend& backend) const {
 
 Pool* Pools::Route(const Wish& wish) {
   if (wish.node != 0 && Admits(view_.Find(wish.node), wish.purpose)) {
-    if (Pool& pool = PoolFor(wish, wish.node, wish.purpose);
-        !pool.backs_off() || pool.size() != 0) {
+    if (Pool& pool = PoolFor(wish, wish.node, wish.purpose); !Refuses(pool)) {
       return &pool;
     }
   }
@@ -89,8 +93,7 @@ Pool* Pools::Route(const Wish& wish) {
     candidates_.clear();
     for (const auto& [id, link] : view_.links()) {
       const auto pool = pools_.find({wish.identity.get(), id, wish.purpose});
-      const bool refuses =
-          pool != pools_.end() && pool->second->backs_off() && pool->second->size() == 0;
+      const bool refuses = pool != pools_.end() && Refuses(*pool->second);
       if (Admits(link.get(), wish.purpose) && !refuses &&
           (!IsReader(wish.purpose) || horizon_.Covers(id))) {
         candidates_.push_back({&link->node(), link.get() == view_.primary(),
@@ -240,7 +243,7 @@ void Pools::Serve(Pool& pool) {
     waiters.erase(next);
     waiter.borrower->OnGranted(*pool.Lend(waiter.wish.client));
   }
-  if (!waiters.empty() && pool.size() == 0 && pool.backs_off()) {
+  if (!waiters.empty() && Refuses(pool)) {
     const bool last_resort =
         view_.Find(pool.node()) == view_.primary() && !Redirects(pool.purpose());
     if (!last_resort) {

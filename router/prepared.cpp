@@ -43,7 +43,10 @@ void Description::Note(const Message& response) {
 bool Prepared::IsRenewedBy(const Description& again) const {
   const bool recoded =
       again.encoding != description->encoding && again.encoding != 0 && description->encoding != 0;
+  const bool reescaped = again.standard_strings && description->standard_strings &&
+                         again.standard_strings != description->standard_strings;
   return again.shape == description->shape &&
+         !(reescaped && statement->sql().find('\\') != std::string_view::npos) &&
          !(recoded &&
            std::ranges::any_of(statement->sql(), [](char c) { return (c & 0x80) != 0; }));
 }

@@ -38,7 +38,8 @@ struct Description {
   std::string parameters;  // the body of ParameterDescription
   std::optional<std::vector<uint32_t>> columns;  // their types
   int64_t prepared_at = 0;
-  int32_t encoding = 0;  // in which the server has read the text; 0: not told
+  int32_t encoding = 0;                  // in which the server has read the text; 0: not told
+  std::optional<bool> standard_strings;  // likewise
 
   // Takes in a response to Describe.
   void Note(const Message& response);

@@ -50,7 +50,9 @@ Handlers RouterHandlers(bool member) {
   server::InstallSessionFunctions();
   handlers.before_replay = server::AwaitRoutedReads;
   handlers.report = [](ErrorData* message) { server::OnLogMessage(message); };
-  handlers.after_analysis = [](ParseState*, Query* query) { server::AfterAnalysis(query); };
+  handlers.after_analysis = [](ParseState* state, Query* query) {
+    server::AfterAnalysis(query, state->p_sourcetext);
+  };
   handlers.before_plan = [](Query*&, const char* text) { server::BeforePlan(text); };
   handlers.before_query = [](const QueryStart& start) {
     server::BeforeQuery(start.query, start.writes);

@@ -87,6 +87,29 @@ void ApplyDefault(const RoleDefault& given) {
   set_config_option(name, value, PGC_USERSET, source, GUC_ACTION_SET, true, DEBUG1, false);
 }
 
+bool ChangesNoResult(const config_generic& setting) {
+  return setting.group == LOGGING_WHEN || setting.group == LOGGING_WHAT ||
+         setting.group == STATS_MONITORING || setting.group == STATS_CUMULATIVE ||
+         setting.group == LOCK_MANAGEMENT || setting.group == RESOURCES_DISK;
+}
+
+// The client must not go on under, say, another session_replication_role than it began with.
+void RequireSamePrivilegedDefaults(const std::vector<RoleDefault>& some,
+                                   const std::vector<RoleDefault>& others) {
+  for (const RoleDefault& given : some) {
+    const config_generic* setting =
+        FindSetting(given.assignment.substr(0, given.assignment.find('=')).c_str());
+    if (setting != nullptr && setting->context != PGC_USERSET && !ChangesNoResult(*setting) &&
+        std::ranges::find(others, given) == others.end()) {
+      ereport(FATAL,
+              (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+               errmsg("the default of \"%s\" has changed since this session began", setting->name),
+               errdetail("A router cannot restore a setting that only a superuser may change."),
+               errhint("Connect again.")));
+    }
+  }
+}
+
 }  // namespace
 
 std::vector<RoleDefault> ReadDefaults(Oid role, Oid database) {
@@ -119,7 +142,10 @@ void AdoptClientDefaults() {
   ExitOnAnyError = true;
   const RoleDefaults wanted = Decode<RoleDefaults>(ReadCommand()).value_or(RoleDefaults());
   StartTransactionCommand();
-  if (wanted && *wanted != ReadDefaults(GetAuthenticatedUserId(), MyDatabaseId)) {
+  const std::vector<RoleDefault> stored = ReadDefaults(GetAuthenticatedUserId(), MyDatabaseId);
+  if (wanted && *wanted != stored) {
+    RequireSamePrivilegedDefaults(*wanted, stored);
+    RequireSamePrivilegedDefaults(stored, *wanted);
     UndoDefaults();
     std::ranges::for_each(*wanted, ApplyDefault);
     RestoreCustomSettings("");

@@ -196,11 +196,12 @@ void InstallSessionFunctions() {
 }
 
 // EXECUTE needs its statement before it runs, to describe the result.
-void AfterAnalysis(Query* query) {
+void AfterAnalysis(Query* query, const char* source) {
   if (!IsPooled()) {
     return;
   }
-  NoteAnalysis();
+  const char* sql = source == nullptr ? "" : source + std::max(query->stmt_location, 0);
+  NoteAnalysis({sql, query->stmt_len > 0 ? strnlen(sql, query->stmt_len) : strlen(sql)});
   const char* name = CurrentClient() != 0 ? ExecutedStatement(query->utilityStmt) : nullptr;
   const PreparedStatement* local = name != nullptr ? FetchPreparedStatement(name, false) : nullptr;
   if (local != nullptr && !local->from_sql) {

@@ -12,7 +12,7 @@ extern "C" {
 
 namespace pgquorum::router::server {
 
-void AfterAnalysis(Query* query);
+void AfterAnalysis(Query* query, const char* source);
 void BeforePlan(const char* sql);
 void BeforeQuery(const QueryDesc* query, bool writes);
 void BeforeFunction(Oid function);

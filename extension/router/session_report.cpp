@@ -8,6 +8,7 @@ extern "C" {
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
 #include "mb/pg_wchar.h"
+#include "parser/parser.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
@@ -22,6 +23,7 @@ extern "C" {
 #include "extension/router/connection_budget.h"
 #include "extension/router/control_session.h"
 #include "extension/router/listener_session.h"
+#include "extension/router/local_buffers.h"
 #include "extension/router/login_defaults.h"
 #include "extension/router/read_order.h"
 #include "extension/router/session_channels.h"
@@ -120,6 +122,7 @@ void EndLogin() {
   }
   NoteLoginSettings();
   WatchCompiledFunctions();
+  ShareLocalBuffers();
 }
 
 bool MayHaveDrawn() {
@@ -183,9 +186,11 @@ void ReportParseContext() {
   }
   const std::string& values =
       (g_activity != Activity::kReads ? settings : g_reported_settings).values;
+  const TimestampTz now = GetCurrentStatementStartTimestamp();
   Report(Topic::kParseContext,
-         ParseContext{std::hash<std::string>()(values), GetCurrentStatementStartTimestamp(),
-                      pg_get_client_encoding()});
+         ParseContext{std::hash<std::string>()(values) +
+                          static_cast<uint64_t>(AnalysisReadClock() ? now : 0),
+                      now, pg_get_client_encoding(), standard_conforming_strings});
 }
 
 int PutWatchedMessage(char type, const char* body, size_t size) {

@@ -13,6 +13,7 @@ extern "C" {
 #include "extension/router/commit_marker.h"
 #include "extension/router/custom_settings.h"
 #include "extension/router/early_cancel.h"
+#include "extension/router/local_buffers.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/proxy_login.h"
 #include "extension/router/read_order.h"
@@ -33,6 +34,9 @@ void SwitchTo(const ClientSwitch& client) {
   const bool another = client.id != CurrentClient();
   const SessionSettings& previous = ReportedSettings();
   AssumeIdentity(client);
+  if (another) {
+    HandOverLocalBuffers();
+  }
   if (g_purpose && IsReader(*g_purpose)) {
     // The other instances wait for this one's replay.
     shmem::OwnRouterSlot().holds_replay = !hooks::Any<&hooks::Handlers::is_open_instance>();

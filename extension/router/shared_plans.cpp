@@ -39,6 +39,7 @@ Reach g_changed_reach = Reach::kNothing;  // by the present client
 bool g_has_foreign_plans = false;
 bool g_planned_otherwise = false;  // than the next client might
 bool g_called_immutable = false;
+bool g_read_clock = false;
 std::tuple<const pg_tz*, int, int> g_literal_settings;
 // Whether each declares a variable of a user's type. PL/pgSQL never frees these.
 std::map<PLpgSQL_function*, bool> g_compiled;
@@ -46,6 +47,28 @@ void (*g_next_setup)(PLpgSQL_execstate*, PLpgSQL_function*) = nullptr;
 
 std::tuple<const pg_tz*, int, int> LiteralSettings() {
   return {session_timezone, DateOrder, IntervalStyle};
+}
+
+// Also within a range or an array. A wrong yes costs only a new plan.
+bool HasClockLiteral(std::string_view sql) {
+  constexpr std::array<std::string_view, 4> kWords = {"now", "today", "tomorrow", "yesterday"};
+  std::size_t at = sql.find('\'');
+  while (at < sql.size()) {
+    const std::size_t start = at;
+    while (at < sql.size() &&
+           (isalpha(static_cast<unsigned char>(sql[at])) != 0 || sql[at] == '_')) {
+      ++at;
+    }
+    const auto is_it = [&](std::string_view word) {
+      return at - start == word.size() &&
+             pg_strncasecmp(&sql[start], word.data(), word.size()) == 0;
+    };
+    if (at < sql.size() && sql[at] != '(' && std::ranges::any_of(kWords, is_it)) {
+      return true;
+    }
+    ++at;
+  }
+  return false;
 }
 
 Reach ReachOf(const char* name, bool local) {
@@ -147,8 +170,14 @@ void NoteSettingOfPlans(const char* name, bool local) {
   g_changed_reach = std::max(g_changed_reach, reach);
 }
 
-void NoteAnalysis() {
-  g_planned_otherwise = g_planned_otherwise || LiteralSettings() != g_literal_settings;
+void NoteAnalysis(std::string_view sql) {
+  g_read_clock = HasClockLiteral(sql);
+  g_planned_otherwise =
+      g_planned_otherwise || g_read_clock || LiteralSettings() != g_literal_settings;
+}
+
+bool AnalysisReadClock() {
+  return g_read_clock;
 }
 
 void NoteImmutableCall() {

@@ -12,7 +12,9 @@ void WatchCompiledFunctions();
 // Before a client changes a setting; a null name stands for all.
 void NoteSettingOfPlans(const char* name, bool local);
 // A statement has been parsed, perhaps under the SET clause of a function.
-void NoteAnalysis();
+void NoteAnalysis(std::string_view sql);
+// The last one may have turned a literal such as 'today' into a constant.
+bool AnalysisReadClock();
 // A function that claims to be IMMUTABLE may read a setting, and the planner keeps its result.
 void NoteImmutableCall();
 void NoteSettingRead();

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The servers know each routed client, and its state is its own on every backend. node1 is the primary."""
 import random
+import re
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.protocol import SYNC, bind, close, execute, parse, query
@@ -163,6 +164,35 @@ def sql_and_the_protocol_share_their_names(_, cluster):
         assert routed.ask(request) == direct.ask(request), request
 
 
+def a_literal_keeps_its_text_and_has_no_other_clients_time(_, cluster):
+    first, second = (app(cluster, options="-c escape_string_warning=off") for _ in range(2))
+    first.value("CREATE FUNCTION frozen() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN RETURN now() = 'now'; END $$")
+    assert [client.value("SELECT frozen()") for client in (first, second)] == ["t", "t"]
+    first.ask(parse("escape", r"SELECT length('\n')"), SYNC)
+    first.value("SET standard_conforming_strings = off")
+    second.value("DEALLOCATE ALL")
+    assert first.ask(bind("escape"), execute(), SYNC)[0] == ("E", "0A000")
+
+
+def temp_buffers_are_fixed_only_by_the_clients_own_tables(_, cluster):
+    first, second = (app(cluster, options="-c temp_buffers=100") for _ in range(2))
+    fill = "CREATE TEMP TABLE t ON COMMIT DROP AS SELECT generate_series(1, 50000) n"
+    first.value(fill)
+    assert first.value("SET temp_buffers = 400") == "22023"
+    plan = second.value(f"SET temp_buffers = 400; {fill}; EXPLAIN (ANALYZE, BUFFERS, FORMAT YAML) TABLE t")
+    assert re.search(r"Local Hit Blocks: 2\d\d\s+Local Read Blocks: 0", plan), plan
+    assert second.value(f"{fill}; SELECT sum(n) FROM t") == "1250025000"
+
+
+def a_privileged_default_does_not_change_under_a_client(_, cluster):
+    cluster.sql("CREATE USER loader; ALTER ROLE loader SET session_replication_role = replica")
+    client, *holders = (cluster.client(user="loader") for _ in range(3))
+    for change, answer in (("SET log_statement = ddl", "replica"), ("RESET session_replication_role", "55000")):
+        cluster.sql(f"ALTER ROLE loader {change}")
+        holders[answer == "replica"].value("SET pgquorum.router_pin = on")  # takes the pool's only backend
+        assert client.value("SHOW session_replication_role") == answer
+
+
 def a_replication_origin_stays_with_its_client(_, cluster):
     cluster.sql("SELECT pg_replication_origin_create('import')")
     job, other = cluster.client(), cluster.client()
@@ -176,13 +206,16 @@ def a_lock_taken_in_a_lost_transaction_ends_its_client(_, cluster):
     plain.value("BEGIN; SELECT pg_advisory_xact_lock(43)")
     loader = app(cluster, "node2")
     loader.value(";".join(f"CREATE SEQUENCE s{i}; SELECT nextval('s{i}')" for i in range(100)))
-    loader.value("BEGIN;" + "SELECT nextval('s0');" * 1000)  # more than is reported statement by statement
+    loader.value("BEGIN;" + "SELECT nextval('s0');" * 1000 + "SELECT setval('s1', 7)")
     cluster.kill("node1")
-    assert job.read() == loader.read() == ENDED
+    assert job.read() == ENDED and loader.value("SELECT 1") == "40001"
+    assert loader.value("ROLLBACK; SELECT concat_ws(' ', lastval(), currval('s1'), currval('s2'))") == "1001 7 1"
     assert plain.value("SELECT 1") == "40001" and plain.value("ROLLBACK; SELECT pg_backend_pid()") == str(plain.pid)
 
 
 main(a_client_has_one_id_and_its_own_address, locks_and_signals_use_that_id, a_cancel_that_has_returned_hits_nothing_later,
      defaults_are_those_of_the_login, sequence_values_are_those_of_a_direct_session, cached_plans_have_their_clients_settings,
      statements_are_the_clients_own, a_replication_origin_stays_with_its_client, a_role_can_be_locked_out,
+     a_literal_keeps_its_text_and_has_no_other_clients_time, temp_buffers_are_fixed_only_by_the_clients_own_tables,
+     a_privileged_default_does_not_change_under_a_client,
      sql_and_the_protocol_share_their_names, a_lock_taken_in_a_lost_transaction_ends_its_client, shared=small_pool)
