@@ -9,6 +9,8 @@ bench-fusion: temp-install
 
 # Two instances beside one, and one beside a standalone server; data beyond the cache beside heap.
 bench-instances: temp-install
+	@scripts/install-deps long
+	@/usr/bin/python3 bench/routed_instances.py $(BUILD) --rounds $(RUNS)
 	@/usr/bin/python3 bench/instances.py $(BUILD) --rounds $(RUNS)
 	@/usr/bin/python3 bench/beyond_cache.py $(BUILD) --rounds $(RUNS)
 	@scripts/compile $(BUILD) $(JOBS) fusion_block_rate >/dev/null

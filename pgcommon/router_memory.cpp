@@ -72,6 +72,7 @@ void TakeRouterSlot(shared::RouterSession kind, uint64_t router_node) {
   slot.client = slot.directory = 0;
   slot.pinned = slot.holds_replay = slot.sealed = false;
   slot.demand.Publish({});
+  slot.followed.Publish({});
   slot.kind.store(kind);
   slot.pid.store(MyProcPid);
 }

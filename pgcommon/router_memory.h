@@ -39,20 +39,23 @@ struct RouterMailbox {
   char bytes[488];
 };
 
+using FollowedTables = std::array<uint32_t, router::kMaxFollowedTables>;  // filled up with 0
+
 // One for each PGPROC.
 struct RouterSlot {
   // Of a router's session, valid while the process has this id.
   std::atomic<int32_t> pid;
   std::atomic<RouterSession> kind;
-  std::atomic<uint64_t> router_node;  // 0: a router of release 0.2.0
-  std::atomic<uint32_t> client;       // kPooled: the last one
-  std::atomic<uint64_t> lease;        // kPooled: as in ClientSwitch
-  bool client_tls;                    // kPooled, for the process itself
-  std::atomic<bool> pinned;           // kPooled
-  std::atomic<bool> holds_replay;     // kPooled: replay waits for its transactions
-  std::atomic<bool> sealed;           // kListener
-  std::atomic<uint32_t> directory;    // control: the segment that lists the router's clients
-  SeqLocked<router::Demand> demand;   // control
+  std::atomic<uint64_t> router_node;   // 0: a router of release 0.2.0
+  std::atomic<uint32_t> client;        // kPooled: the last one
+  std::atomic<uint64_t> lease;         // kPooled: as in ClientSwitch
+  bool client_tls;                     // kPooled, for the process itself
+  std::atomic<bool> pinned;            // kPooled
+  std::atomic<bool> holds_replay;      // kPooled: replay waits for its transactions
+  std::atomic<bool> sealed;            // kListener
+  std::atomic<uint32_t> directory;     // control: the segment that lists the router's clients
+  SeqLocked<router::Demand> demand;    // control
+  SeqLocked<FollowedTables> followed;  // control
 
   // Of any process.
   std::atomic<uint64_t> commit_from;  // its commit, not visible yet, lies behind this LSN; 0: none

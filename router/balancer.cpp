@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/affinity.h"
+
 #include "base/pure.h"
 
 namespace pgquorum::router {
@@ -37,6 +39,13 @@ int64_t Share(const Topology& topology, const DataNode& node) {
 
 }  // namespace
 
+const DataNode* Balancer::ChooseHome(uint32_t table) const {
+  const auto id_of = [](const Candidate* candidate) { return candidate->node->id; };
+  std::vector<uint64_t> nodes(qualified_.size());
+  std::ranges::transform(qualified_, nodes.begin(), id_of);
+  return (*std::ranges::find(qualified_, HomeOf(table, followed_, nodes), id_of))->node;
+}
+
 const DataNode* Balancer::Choose(const Topology& topology, std::span<const Candidate> candidates,
                                  const ReadRequest& request) {
   const auto primary = std::find_if(candidates.begin(), candidates.end(),
@@ -62,6 +71,9 @@ const DataNode* Balancer::Choose(const Topology& topology, std::span<const Candi
   std::erase_if(qualified_, [&](const Candidate* c) {
     return c->remote && (local_reader || (local_primary && !c->node->olap && !c->node->oltp));
   });
+  if (request.followed_table != 0 && !qualified_.empty()) {
+    return ChooseHome(request.followed_table);
+  }
   uint64_t fewest = UINT64_MAX;
   for (const Candidate* candidate : qualified_) {
     fewest = std::min(fewest, candidate->busy_backends);

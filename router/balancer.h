@@ -26,6 +26,7 @@ struct ReadRequest {
   WalPosition min_position;   // what the node must have replayed
   bool with_primary = false;  // also if no policy names it
   bool may_wait = false;      // the request can run elsewhere if the node does not get there soon
+  uint32_t followed_table = 0;
 };
 
 class Balancer {
@@ -34,7 +35,13 @@ class Balancer {
   const DataNode* Choose(const Topology& topology, std::span<const Candidate> candidates,
                          const ReadRequest& request);
 
+  // Of all routers, which thus choose the same node for each.
+  void SetFollowedTables(std::vector<uint32_t> tables) { followed_ = std::move(tables); }
+
  private:
+  const DataNode* ChooseHome(uint32_t table) const;
+
+  std::vector<uint32_t> followed_;
   // Smooth weighted round robin: each choice credits all, and debits the chosen one.
   std::map<uint64_t, int64_t> credit_;
   std::vector<const Candidate*> qualified_;

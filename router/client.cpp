@@ -36,6 +36,7 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
     exchange.SendCommand(ControlBody(Topic::kSwitch, next));
   }
   contents.last_client = pid;
+  placement.NoteTransaction();
   if (backend.serves_sessions() || !reader) {
     contents.last_lease = last_lease = lease;
   }
@@ -62,6 +63,11 @@ bool Client::Note(Topic topic, std::string_view report, Backend& backend) {
     placement.NoteSeen(seen.position, seen.on_standby);
   } else if (topic == Topic::kCommit) {
     placement.NoteCommit(reported_position());
+  } else if (topic == Topic::kChanged) {
+    placement.NoteChanges(
+        Decode<std::vector<ChangedPage>>(report).value_or(std::vector<ChangedPage>()));
+  } else if (topic == Topic::kMigrates) {
+    placement.NoteMigration();
   } else if (topic == Topic::kAwaited) {
     placement.NoteAwaited(reported_position());
   } else if (topic == Topic::kSequences) {

@@ -73,6 +73,7 @@ void ControlLink::OnMessage(const Message& message) {
         signals_.push_back(*signal);
       }
       return changed_();
+    case Topic::kFollowed:
     case Topic::kHorizon:
     case Topic::kSync:
     case Topic::kRole:

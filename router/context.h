@@ -8,6 +8,7 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "router/affinity.h"
 #include "router/subscriptions.h"
 #include "router/outcome_resolver.h"
 #include "router/pools.h"
@@ -47,6 +48,7 @@ struct Context {
   ClusterView view;
   Pools pools{platform, view};
   RedirectMemory redirects;
+  PageHeat heat;
   std::map<uint32_t, WalPosition> role_commits;  // for read_your_writes = role, by OID
   Counters counters;
   SessionCounters session_counters;

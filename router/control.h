@@ -61,6 +61,7 @@ enum class Topic : char {
   kDemand = 'd',      // to the server
   kTerminate = 't',   // to the server: the process id of a pooled backend
   kHorizon = 'z',     // to the server: an xid that vacuum must keep; answered with its WalPosition
+  kFollowed = 'u',    // to the server: tables (affinity.h); answered with those of all routers
   kSignal = 's',      // from the server: a Question with a ClientSignal
   kAnswer = 'a',      // to the server, for any Question
   // From a pooled backend.
@@ -69,6 +70,8 @@ enum class Topic : char {
   kSeen = 'v',          // SeenCommits
   kBehind = 'b',        // the standby has not reached ClientSwitch::min_position
   kResume = 'r',        // a Resumption, before ReadyForQuery; as a command, its start time
+  kChanged = 'm',       // a transaction's first ChangedPages
+  kMigrates = 'k',      // the client has changed the schema at an instance
   kOpaque = 'o',        // the request runs a function that may redirect at any row
   kRedirectNode = 'n',  // the id of the only node that can serve the request
   kListen = 'l',        // a Question with a Subscription

@@ -33,12 +33,14 @@ Wish Placement::ForRequest(const SessionState& state, const RequestOutline& requ
     target =
         target ? target : context_.redirects.Find(RedirectMemory::KeyOf(*identity_, request.sql));
   }
-  wish.primary_only =
-      target == Workload::kAuto || state.read_from_leader || (!state.pin.empty() && !read_port_);
+  wish.primary_only = target == Workload::kAuto || state.read_from_leader ||
+                      (!state.pin.empty() && !read_port_) ||
+                      (wish.read.with_primary && context_.platform.NowMs() < migrates_until_ms_);
   wish.read.workload =
       state.workload == Workload::kAuto ? target.value_or(Workload::kAuto) : state.workload;
   wish.read.min_position = MinPosition(state);
   wish.read.may_wait = request.repeatable && !retrying();
+  wish.read.followed_table = wish.read.with_primary ? affinity_.table() : 0;
   wish.node = node_;
   return wish;
 }
@@ -53,6 +55,12 @@ WalPosition Placement::MinPosition(const SessionState& state) const {
   const bool of_role = state.read_your_writes == ReadYourWrites::kRole;
   return std::max(
       {position_, awaited_, of_role ? context_.role_commits[identity_->role_oid] : WalPosition()});
+}
+
+void Placement::NoteChanges(std::span<const ChangedPage> pages) {
+  const int64_t now_ms = context_.platform.NowMs();
+  affinity_.NoteHotTable(context_.heat.Note(pages, now_ms));
+  context_.heat.NoteFollower(affinity_.table(), now_ms);
 }
 
 void Placement::NoteSeen(WalPosition position, bool on_standby) {

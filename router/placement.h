@@ -32,6 +32,10 @@ class Placement {
   // A standby shows a commit before the primary does, which waits for that standby.
   WalPosition seen_on_standby() const { return seen_on_standby_; }
 
+  void NoteTransaction() { affinity_.NoteTransaction(); }
+  void NoteChanges(std::span<const ChangedPage> pages);
+  // Its next steps may write before their DDL, and migration tools do not retry after a 40001.
+  void NoteMigration() { migrates_until_ms_ = context_.platform.NowMs() + kMigrationMs; }
   void NoteSeen(WalPosition position, bool on_standby);
   // The next attempt goes to this node.
   void NoteNode(uint64_t node) { node_ = node; }
@@ -52,6 +56,7 @@ class Placement {
 
  private:
   static constexpr uint8_t kMaxRetries = 4;
+  static constexpr int64_t kMigrationMs = 10'000;
 
   Context& context_;
   std::shared_ptr<Identity> identity_;
@@ -59,6 +64,8 @@ class Placement {
   WalPosition seen_on_standby_;
   uint64_t node_ = 0;
   WalPosition awaited_;
+  Affinity affinity_;
+  int64_t migrates_until_ms_ = 0;
   std::optional<Workload> redirected_;  // kAuto: to the primary
   uint8_t retries_ = 0;
   bool read_port_;

@@ -161,6 +161,19 @@ bool Pools::IsWanted(const Backend& backend) const {
   return waiting_ || AllowanceOn(backend.node().id).contended;
 }
 
+void Pools::ShareFollowedTables(const std::vector<uint32_t>& tables) {
+  ControlLink* primary = view_.primary();
+  if (primary != nullptr && primary->serves_sessions() && primary->responsive() &&
+      primary->status().value_or(NodeStatus()).instance) {
+    primary->Ask(ControlBody(Topic::kFollowed, tables),
+                 [this](std::optional<std::string_view> all) {
+                   if (auto decoded = Decode<std::vector<uint32_t>>(all.value_or(""))) {
+                     balancer_.SetFollowedTables(std::move(*decoded));
+                   }
+                 });
+  }
+}
+
 Demand Pools::DemandOn(uint64_t node) {
   Demand demand;
   for (const auto& [key, pool] : pools_) {

@@ -40,6 +40,9 @@ class Pools {
   void Dispatch();
   void Tick();
 
+  // Tells the primary which tables this router's clients follow, and learns those of the others.
+  void ShareFollowedTables(const std::vector<uint32_t>& tables);
+
   Demand DemandOn(uint64_t node);
   void Count(Counters& counters) const;
   Rows PoolRows() const;

@@ -227,6 +227,7 @@ void Router::Tick() {
     for (const auto& [pid, session] : sessions_) {
       session->Check();
     }
+    context_.pools.ShareFollowedTables(context_.heat.FollowedTables(context_.platform.NowMs()));
     std::erase_if(identities_, [](const auto& entry) { return entry.second.expired(); });
   }
   if (ticks_ % kTicksPerRedirectReset == 0) {

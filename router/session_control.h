@@ -140,6 +140,16 @@ struct NamedStatement {
   }
 };
 
+// A fusion page in which a transaction has updated or deleted a row.
+struct ChangedPage {
+  uint32_t table = 0;  // a hash, never 0
+  uint32_t block = 0;
+  bool operator==(const ChangedPage&) const = default;
+  static auto Fields(auto& v) { return std::tie(v.table, v.block); }
+};
+// Of one router. Further ones get their instances by hash alone.
+inline constexpr std::size_t kMaxFollowedTables = 32;
+
 // What a router needs from a server.
 struct Demand {
   bool waits = false;              // clients wait for a backend that the server has no room for

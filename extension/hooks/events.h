@@ -119,6 +119,7 @@ struct Handlers {
   bool (*changes_distributed_tables)();
   bool (*writes_on_standby)();  // this standby takes writes, for fusion tables
   bool (*is_open_instance)();
+  void (*changed_page)(Oid table, uint32 block);  // by an update or deletion of a fusion row
   bool (*is_routed)();
   bool (*retries_on_primary)();  // a router sends the client's retry to the next primary
   bool (*serves_primary)();      // the session runs shares of the primary's queries

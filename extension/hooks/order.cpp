@@ -100,6 +100,7 @@ struct Orders {
     ORDER(changes_distributed_tables, sharding);
     ORDER(writes_on_standby, fusion);
     ORDER(is_open_instance, fusion);
+    ORDER(changed_page, router);
     ORDER(is_routed, router);
     ORDER(retries_on_primary, router);
     ORDER(serves_primary, router);

@@ -27,6 +27,7 @@ extern "C" {
 #include "extension/router/proxy_login.h"
 #include "extension/router/read_order.h"
 #include "extension/router/router_questions.h"
+#include "extension/router/hot_pages.h"
 #include "extension/router/session_report.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
@@ -153,6 +154,8 @@ class ControlSession {
     } else if (topic == Topic::kDemand) {
       shmem::OwnRouterSlot().demand.Publish(Decode<Demand>(payload).value_or(Demand()));
       shmem::WakeControlSessions();
+    } else if (topic == Topic::kFollowed) {
+      AnswerFollowedTables(payload);
     } else if (topic == Topic::kAnswer) {
       DeliverAnswer(payload);
     } else if (topic == Topic::kTerminate) {

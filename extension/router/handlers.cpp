@@ -4,6 +4,7 @@
 #include "extension/router/commit_marker.h"
 #include "extension/router/escapes.h"
 #include "extension/router/handlers.h"
+#include "extension/router/hot_pages.h"
 #include "extension/router/notifications.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/replay_wait.h"
@@ -85,6 +86,7 @@ Handlers RouterHandlers(bool member) {
   handlers.drew_value = server::NoteDrawnValue;
   handlers.set_value = server::EnterSetValue;
   handlers.notifies_for = server::NameSender;
+  handlers.changed_page = server::NoteChangedPage;
   handlers.is_routed = [] { return server::g_purpose.has_value(); };
   handlers.retries_on_primary = server::IsPooledWriter;
   handlers.serves_primary = [] { return server::g_serves_primary; };

@@ -10,7 +10,6 @@ extern "C" {
 
 #include <utility>
 
-#include "extension/router/session_settings.h"
 #include "pgcommon/compat_session.h"
 
 namespace pgquorum::router::server {
@@ -65,7 +64,8 @@ bool CheckTempBuffers(int* count, void** extra, GucSource source) {
 }  // namespace
 
 void ShareLocalBuffers() {
-  auto* setting = reinterpret_cast<config_int*>(FindSetting("temp_buffers"));
+  auto* setting = reinterpret_cast<config_int*>(
+      const_cast<config_generic*>(compat::FindSetting("temp_buffers")));
   g_check_temp_buffers = std::exchange(setting->check_hook, CheckTempBuffers);
 }
 

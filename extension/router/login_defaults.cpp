@@ -98,7 +98,7 @@ void RequireSamePrivilegedDefaults(const std::vector<RoleDefault>& some,
                                    const std::vector<RoleDefault>& others) {
   for (const RoleDefault& given : some) {
     const config_generic* setting =
-        FindSetting(given.assignment.substr(0, given.assignment.find('=')).c_str());
+        compat::FindSetting(given.assignment.substr(0, given.assignment.find('=')).c_str());
     if (setting != nullptr && setting->context != PGC_USERSET && !ChangesNoResult(*setting) &&
         std::ranges::find(others, given) == others.end()) {
       ereport(FATAL,

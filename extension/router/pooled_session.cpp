@@ -24,6 +24,7 @@ extern "C" {
 #include "extension/router/connection_budget.h"
 #include "extension/router/custom_settings.h"
 #include "extension/router/early_cancel.h"
+#include "extension/router/hot_pages.h"
 #include "extension/router/notifications.h"
 #include "extension/router/proxy_login.h"
 #include "extension/router/read_order.h"
@@ -227,7 +228,7 @@ void BeforeQuery(const QueryDesc* query, bool writes) {
   }
   RefuseIfDoomed();
   if (writes) {
-    BeforeWrite();
+    g_purpose == Purpose::kInstance ? NoteWrite() : BeforeWrite();  // it may find no row
   }
   if (RecordsMoves()) {
     RefuseStaleRead();
@@ -342,6 +343,9 @@ void AfterUtility(Node* statement) {
   if (IsPooled()) {
     AfterStateStatement(statement);
     ConfirmRecord();
+    if (GetCommandLogLevel(statement) == LOGSTMT_DDL) {
+      NoteSchemaChange();
+    }
   }
   // PostgreSQL never fails such a transaction with 40001, so programs like pg_dump do not retry.
   if (g_purpose == Purpose::kInstance && BeginsSnapshotRead()) {
@@ -466,6 +470,9 @@ bool IsPooledWriter() {
 }
 
 void EndRequest(char transaction_status) {
+  if (g_purpose == Purpose::kInstance && hooks::Any<&hooks::Handlers::changes_fusion_tables>()) {
+    TieTransaction();
+  }
   const bool reports =
       RecordsMoves() &&
       (transaction_status == 'T' || (transaction_status == 'E' && g_purpose != Purpose::kReadOnly));

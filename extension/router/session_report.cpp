@@ -22,6 +22,7 @@ extern "C" {
 #include "extension/router/client_identity.h"
 #include "extension/router/connection_budget.h"
 #include "extension/router/control_session.h"
+#include "extension/router/hot_pages.h"
 #include "extension/router/listener_session.h"
 #include "extension/router/local_buffers.h"
 #include "extension/router/login_defaults.h"
@@ -153,6 +154,7 @@ void ReportIdleSession() {
   if (IsPooledWriter()) {
     ReportChannels();
   }
+  ReportChanges();
   ReportState(PinReason());
   g_activity = Activity::kReads;
   g_announced_pin = nullptr;

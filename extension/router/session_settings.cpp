@@ -70,15 +70,6 @@ void AppendValue(std::string& text, config_generic* setting) {
   }
 }
 
-config_generic* FindSetting(const char* name) {
-  int count = 0;
-  config_generic** all = compat::AllSettings(&count);
-  config_generic** found = std::find_if(all, all + count, [name](const config_generic* setting) {
-    return pg_strcasecmp(setting->name, name) == 0;
-  });
-  return found == all + count ? nullptr : *found;
-}
-
 void NoteLoginSettings() {
   g_login_user = GetUserId();
   g_login_application_name = MemoryContextStrdup(TopMemoryContext, application_name);

@@ -19,9 +19,6 @@ struct SessionSettings {
 // Before the session's first statement.
 void NoteLoginSettings();
 
-// Null if there is none.
-::config_generic* FindSetting(const char* name);
-
 // Raises no error.
 void CollectSettings(SessionSettings& settings);
 void AppendValue(std::string& text, ::config_generic* setting);

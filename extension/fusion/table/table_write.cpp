@@ -17,6 +17,7 @@ extern "C" {
 #include "utils/datum.h"
 }
 
+#include "extension/hooks/events.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_access.h"
@@ -180,6 +181,8 @@ TM_Result Apply(const Change& change, CommandId command, SnapshotData* crosschec
     waiting.Done();
     switch (done.touch.result) {
       case TouchResult::kOk:
+        hooks::Notify<&hooks::Handlers::changed_page>(RelationGetRelid(change.rel),
+                                                      change.at.block());
         return TM_Ok;
       case TouchResult::kWait:
         return TM_BeingModified;

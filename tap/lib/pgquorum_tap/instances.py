@@ -5,6 +5,7 @@ import re
 import psycopg2
 
 from .cluster import NOT_YET, Cluster, bindir, run
+from .routing import Routed
 from .waiting import wait_for
 
 BOOKS = ("SELECT (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(tbalance) FROM pgbench_tellers),"
@@ -70,3 +71,7 @@ class Instances(Cluster):
 
     def books_balance(self, node=None):
         return len(set(self.sql(BOOKS, node=node)[0])) == 1
+
+
+class RoutedInstances(Routed, Instances):
+    pass

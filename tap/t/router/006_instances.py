@@ -2,19 +2,14 @@
 """With query_routing = all_instances, writes spread over the fusion instances, and the rest goes to the primary."""
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import bindir, run
-from pgquorum_tap.instances import Instances
+from pgquorum_tap.instances import RoutedInstances
 from pgquorum_tap.outcomes import extended
 from pgquorum_tap.protocol import query
-from pgquorum_tap.routing import Routed
 
 SCHEMA = """CREATE TABLE shared (id serial, port text DEFAULT current_setting('port')); CREATE TABLE plain (n int) USING heap;
 CREATE FUNCTION quiet_insert() RETURNS int LANGUAGE plpgsql AS $$
   BEGIN INSERT INTO plain VALUES (0); RETURN 1; EXCEPTION WHEN OTHERS THEN RETURN 0; END $$"""
 INSERT = "INSERT INTO shared DEFAULT VALUES"
-
-
-class RoutedInstances(Routed, Instances):
-    pass
 
 
 def all_instances(test):
@@ -27,11 +22,11 @@ def all_instances(test):
     return cluster
 
 
-def writer(cluster, nodes):
+def writer(cluster, nodes, router="node1"):
     for node in cluster.nodes:
         cluster.sql("SELECT system.set_node_weight(%s, %s)", (node, int(node in nodes)))
     cluster.await_told()
-    client = cluster.client()
+    client = cluster.client(router)
     client.value("SET read_your_writes = off")
     cluster.await_caught_up()
     wait_for(lambda: {cluster.node_of_port(client.value(f"{INSERT} RETURNING port")) for _ in range(6)} == set(nodes),
@@ -47,12 +42,21 @@ def count(cluster, table):
     return cluster.value(f"SELECT count(*) FROM {table}")
 
 
+def set_affinity(cluster, value):
+    for node in cluster.nodes:
+        cluster.sql(f"ALTER SYSTEM SET pgquorum.fusion_affinity = {value}", node=node)
+        cluster.sql("SELECT pg_reload_conf()", node=node)
+        wait_for(lambda n=node: cluster.value("SHOW pgquorum.fusion_affinity", node=n) == value, "the reload")
+
+
 def unmodified_pgbench_uses_every_instance(_, cluster):
     url = cluster.router_url("node2", user=cluster.owner_role)
     run(bindir() / "pgbench", "-i", "-q", "-I", "dtgvp", url)
+    set_affinity(cluster, "off")  # its one branch is hot
     writer(cluster, cluster.nodes)
     assert "processed: 300/300" in run(bindir() / "pgbench", "-n", "-M", "prepared", "-c", 3, "-j", 3, "-t", 100, url).stdout
     assert cluster.value("SELECT min(write_transactions) FROM system.router_stats", node="node2") > 30
+    set_affinity(cluster, "on")
     assert cluster.value("SELECT sum(delta) = (SELECT sum(bbalance) FROM pgbench_branches) FROM pgbench_history")
     assert count(cluster, "pgbench_history") == 300
 
@@ -79,6 +83,7 @@ def a_transaction_that_has_only_read_moves_unseen(_, cluster):
     for steps, where in (
             ([], "node2"),
             (["SELECT nextval('shared_id_seq')", "SET CONSTRAINTS ALL DEFERRED", "DO 'BEGIN PERFORM 1; END'"], "node2"),
+            (["UPDATE shared SET port = '' WHERE id < 0"], "node2"),
             (["SELECT set_config('app.tenant', 'it''s', true)", "SAVEPOINT a", "SET work_mem = '7MB'"], "node2"),
             (["SAVEPOINT a", "SELECT set_config('app.tenant', '8', true)", "ROLLBACK TO a"], "node2"),
             (["SAVEPOINT a", "SET work_mem = '8MB'", "SELECT 1 / 0", "ROLLBACK TO a"], "node1"), (["SELECT undone()"], "node1"),
@@ -130,6 +135,43 @@ def no_notification_is_repeated_or_sent_by_a_reader(_, cluster):
     for sql in ("NOTIFY news", "SELECT pg_notify('news', '')", "SELECT setval('shared_id_seq', 9000)"):
         begin_on(cluster, reader, "node2")
         assert [reader.value(sql), reader.value("END")] == ["25006", None], sql
+
+
+def work_on_the_same_hot_pages_stays_on_one_instance(_, cluster):
+    writer(cluster, cluster.nodes)
+    cluster.sql(";".join(f"CREATE TABLE hot_{name} AS SELECT 0 n" for name in "abc"))
+    routers = zip("aabbcc", ("node1", "node2", "node2", "node3", "node3", "node1"))  # none sees all tables
+    clients = [(name, cluster.client(node)) for name, node in routers]
+
+    def places(sql):
+        return {(name, client.value(sql.format(name))) for name, client in clients for _ in range(9)}
+
+    def each_has_its_own():
+        found = places("UPDATE hot_{} SET n = n + 1 RETURNING current_setting('port')")
+        return len(found) == len({port for _, port in found}) == 3
+    wait_for(each_has_its_own, "each table has an instance of its own")
+    wait_for(lambda: len(places("SHOW port")) == 9, "other work is spread again")
+
+
+def a_migration_stays_on_the_primary(_, cluster):
+    client = writer(cluster, ["node2"])
+    for sql in ("CREATE TABLE versions (n int)", "BEGIN", "INSERT INTO versions VALUES (1)", "CREATE TABLE step ()", "COMMIT"):
+        assert client.value(sql) is None, sql
+
+
+def a_reading_transaction_moves_to_a_new_primary(_, cluster):
+    client = writer(cluster, ["node2"], router="node2")
+    begin_on(cluster, client, "node2")
+    began = client.value("SET LOCAL app.tenant = 7; SELECT now() FROM shared LIMIT 1")
+    cluster.kill("node1")
+    assert client.value("INSERT INTO plain VALUES (current_setting('app.tenant')::int) RETURNING now()") == began
+    assert client.value("COMMIT; SELECT count(*) FROM plain WHERE n = 7") == "1"
+    cluster.start("node1")
+    cluster.await_instances()
+    cluster.await_healthy()
+    cluster.sql("SELECT system.failover('node1')", node="node1")
+    cluster.await_routers()
+    cluster.await_instances()
 
 
 def a_dump_has_all_rows(_, cluster):
@@ -190,5 +232,7 @@ main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, 
      a_transaction_that_has_only_read_moves_unseen, a_write_a_row_lock_or_a_snapshot_is_not_left_behind, a_dump_has_all_rows,
      no_notification_is_repeated_or_sent_by_a_reader, a_setting_from_before_the_begin_of_a_batch_moves,
      a_transaction_that_has_written_notifies_locks_and_sets_a_sequence,
+     work_on_the_same_hot_pages_stays_on_one_instance, a_migration_stays_on_the_primary,
+     a_reading_transaction_moves_to_a_new_primary,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
      shared=all_instances)
