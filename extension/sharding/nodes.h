@@ -20,6 +20,7 @@ extern "C" {
 #include <utility>
 
 #include "pgcommon/compat.h"
+#include "pgcommon/new_array.h"
 
 namespace pgquorum::sharding {
 
@@ -56,10 +57,7 @@ T* New() {
   static_assert(std::is_trivially_destructible_v<T>);
   return new (palloc(sizeof(T))) T();
 }
-template <typename T>
-T* NewArray(int count) {
-  return static_cast<T*>(palloc0(sizeof(T[1]) * static_cast<Size>(count)));
-}
+using pg::NewArray;
 
 inline MemoryContext NewContext(MemoryContext parent) {
   constexpr Size kFirstBlock = 8192;

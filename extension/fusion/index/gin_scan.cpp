@@ -14,6 +14,7 @@ extern "C" {
 }
 
 #include "extension/fusion/engine/owned.h"
+#include "pgcommon/new_array.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -32,11 +33,6 @@ struct GinCondition {
   // A matching row is in one of these. None: the condition only filters.
   std::span<PostingCursor*> required;
 };
-
-template <typename T>
-T* ZeroedArray(std::size_t count) {
-  return static_cast<T*>(palloc0(sizeof(T[1]) * count));
-}
 
 uint64_t RowFrom(PostingCursor& cursor, uint64_t row) {
   if (!cursor.Seek(row)) {
@@ -124,8 +120,8 @@ bool ExtractTerms(GinState& state, const ScanKeyData& given, GinCondition& condi
   }
   key.nentries = key.queryValues != nullptr && count > 0 ? static_cast<uint32>(count) : 0;
   key.nuserentries = key.nentries;
-  key.entryRes = ZeroedArray<GinTernaryValue>(key.nentries + 1);
-  key.queryCategories = ZeroedArray<GinNullCategory>(key.nentries);
+  key.entryRes = pg::NewArray<GinTernaryValue>(key.nentries + 1);
+  key.queryCategories = pg::NewArray<GinNullCategory>(key.nentries);
   for (uint32 i = 0; nulls != nullptr && i < key.nentries; ++i) {
     key.queryCategories[i] = nulls[i] ? GIN_CAT_NULL_KEY : GIN_CAT_NORM_KEY;
   }
@@ -135,7 +131,7 @@ bool ExtractTerms(GinState& state, const ScanKeyData& given, GinCondition& condi
 // Puts the fewest of the rarest terms into `required` whose absence rules a row out.
 std::size_t ChooseRequiredTerms(GinCondition& condition, PostingCursor** required) {
   GinScanKeyData& key = condition.key;
-  auto* rarest = ZeroedArray<uint32>(key.nentries);
+  auto* rarest = pg::NewArray<uint32>(key.nentries);
   for (uint32 i = 0; i < key.nentries; ++i) {
     rarest[i] = i;
     RowFrom(*condition.terms[i], 0);
@@ -159,11 +155,11 @@ std::size_t ChooseRequiredTerms(GinCondition& condition, PostingCursor** require
 void OpenCondition(const GinWalk& walk, GinCondition& condition,
                    std::span<const GinCondition> all) {
   const GinScanKeyData& key = condition.key;
-  condition.terms = ZeroedArray<PostingCursor*>(key.nentries);
+  condition.terms = pg::NewArray<PostingCursor*>(key.nentries);
   for (uint32 i = 0; i < key.nentries; ++i) {
     condition.terms[i] = OpenTerm(walk, condition, i);
   }
-  auto** required = ZeroedArray<PostingCursor*>(key.nentries + 1);
+  auto** required = pg::NewArray<PostingCursor*>(key.nentries + 1);
   std::size_t count = 0;
   const auto excludes_nulls = [&](const GinCondition& other) {
     return other.key.attnum == key.attnum &&
@@ -218,7 +214,7 @@ bool ConditionHolds(GinCondition& condition, uint64_t row, bool& recheck) {
 }
 
 int64 SearchGin(const GinWalk& walk, std::span<const ScanKeyData> keys, TIDBitmap* bitmap) {
-  const std::span conditions(ZeroedArray<GinCondition>(keys.size()), keys.size());
+  const std::span conditions(pg::NewArray<GinCondition>(keys.size()), keys.size());
   for (std::size_t i = 0; i < keys.size(); ++i) {
     if (!ExtractTerms(walk.index->state(), keys[i], conditions[i])) {
       return 0;

@@ -17,19 +17,16 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
+#include "pgcommon/new_array.h"
+
 namespace pgquorum::fusion::server {
 namespace {
 
-template <typename T>
-T* NewArray(int count) {
-  return static_cast<T*>(palloc(static_cast<Size>(count) * sizeof(T)));
-}
-
 void PrepareIndex(Relation index, IndexInfo* info) {
   int count = info->ii_NumIndexKeyAttrs;
-  info->ii_UniqueOps = NewArray<Oid>(count);
-  info->ii_UniqueProcs = NewArray<Oid>(count);
-  info->ii_UniqueStrats = NewArray<uint16>(count);
+  info->ii_UniqueOps = pg::NewArray<Oid>(count);
+  info->ii_UniqueProcs = pg::NewArray<Oid>(count);
+  info->ii_UniqueStrats = pg::NewArray<uint16>(count);
   for (int i = 0; i < count; ++i) {
     Oid type = index->rd_opcintype[i];
     info->ii_UniqueStrats[i] = BTEqualStrategyNumber;
