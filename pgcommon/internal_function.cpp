@@ -40,13 +40,17 @@ void RedirectCall(FuncExpr& call, const char* name) {
 
 }  // namespace
 
+void CallInternalFunction(Node* node, std::span<const Replacement> replacements) {
+  for (const Replacement& function : replacements) {
+    if (IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == function.oid) {
+      RedirectCall(*castNode(FuncExpr, node), function.name);
+    }
+  }
+}
+
 void CallInternalFunctions(Query* query, std::span<const Replacement> replacements) {
   pg::AnyNode(reinterpret_cast<Node*>(query), [replacements](Node* node) {
-    for (const Replacement& function : replacements) {
-      if (IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == function.oid) {
-        RedirectCall(*castNode(FuncExpr, node), function.name);
-      }
-    }
+    CallInternalFunction(node, replacements);
     return false;
   });
 }

@@ -22,5 +22,7 @@ struct Replacement {
 // Redirects the query's calls of these functions. A call that the user may not make stays, and
 // fails.
 void CallInternalFunctions(Query* query, std::span<const Replacement> replacements);
+// The same for one node, without its children.
+void CallInternalFunction(Node* node, std::span<const Replacement> replacements);
 
 }  // namespace pgquorum::hooks

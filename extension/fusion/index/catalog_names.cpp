@@ -70,19 +70,20 @@ void TranslateOperands(OpExpr* comparison, const QueryLevel* level) {
   }
 }
 
-bool TranslateMethodJoins(Node* node, void* level) {
+bool TranslateMethods(Node* node, void* level) {
   if (node == nullptr) {
     return false;
   }
   if (IsA(node, Query)) {
     QueryLevel inner = {castNode(Query, node), static_cast<QueryLevel*>(level)};
-    return query_tree_walker(inner.query, compat::Walker(TranslateMethodJoins), &inner, 0);
+    return query_tree_walker(inner.query, compat::Walker(TranslateMethods), &inner, 0);
   }
+  hooks::CallInternalFunction(node, kDefinitionFunctions);
   if (IsA(node, OpExpr) && (castNode(OpExpr, node)->opfuncid == F_OIDEQ ||
                             castNode(OpExpr, node)->opfuncid == F_OIDNE)) {
     TranslateOperands(castNode(OpExpr, node), static_cast<QueryLevel*>(level));
   }
-  return expression_tree_walker(node, compat::Walker(TranslateMethodJoins), level);
+  return expression_tree_walker(node, compat::Walker(TranslateMethods), level);
 }
 
 // The method follows the first USING outside quotes.
@@ -115,8 +116,7 @@ Datum DefinitionWithBuiltinMethod(FunctionCallInfo fcinfo, PGFunction builtin) {
 }  // namespace
 
 void ShowBuiltinIndexMethods(Query* query) {
-  hooks::CallInternalFunctions(query, kDefinitionFunctions);
-  TranslateMethodJoins(reinterpret_cast<Node*>(query), nullptr);
+  TranslateMethods(reinterpret_cast<Node*>(query), nullptr);
 }
 
 }  // namespace pgquorum::fusion::server
