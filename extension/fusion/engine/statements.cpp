@@ -201,11 +201,46 @@ void ShowForAlterTable(const AlterTableStmt* stmt) {
   }
 }
 
+// SET UNLOGGED on a fusion table, in a statement that chooses no access method.
+bool MakesFusionTableUnlogged(Node* node) {
+  if (!IsA(node, AlterTableStmt)) {
+    return false;
+  }
+  const auto* stmt = castNode(AlterTableStmt, node);
+  bool unlogged = false;
+  ListCell* cell;
+  foreach (cell, stmt->cmds) {
+    const AlterTableType type = lfirst_node(AlterTableCmd, cell)->subtype;
+    if (type == AT_SetAccessMethod) {
+      return false;
+    }
+    unlogged = unlogged || type == AT_SetUnLogged;
+  }
+  const Oid table = unlogged ? NumberOf(stmt->relation) : InvalidOid;
+  return IsFusionRelation(table) && get_rel_relkind(table) == RELKIND_RELATION;
+}
+
+PlannedStmt* WithConversionToHeap(const PlannedStmt* statement) {
+  auto* copy = static_cast<PlannedStmt*>(copyObjectImpl(statement));
+  auto* stmt = castNode(AlterTableStmt, copy->utilityStmt);
+  AlterTableCmd* conversion = makeNode(AlterTableCmd);
+  conversion->subtype = AT_SetAccessMethod;
+  conversion->name = pstrdup(kHeap);
+  stmt->cmds = lappend(stmt->cmds, conversion);
+  ereport(WARNING,
+          (errmsg("SET UNLOGGED converts fusion table \"%s\" to heap", stmt->relation->relname),
+           errhint("To undo it, use SET LOGGED, SET ACCESS METHOD fusion.")));
+  return copy;
+}
+
 }  // namespace
 
 PlannedStmt* PassingAsHeap(PlannedStmt* statement) {
   if (Memory() == nullptr || strcmp(default_table_access_method, kTableAmName) != 0) {
     return statement;
+  }
+  if (MakesFusionTableUnlogged(statement->utilityStmt)) {
+    return WithConversionToHeap(statement);
   }
   char** method = MethodOfPassing(statement->utilityStmt);
   if (method == nullptr || *method != nullptr) {

@@ -105,5 +105,19 @@ def an_application_finds_its_methods_and_parameters(_, server):
         assert ["has no effect" in notice for notice in app.connection.notices] == [True]
 
 
+def set_unlogged_converts_a_table_with_its_indexes(_, server):
+    with session(server, """CREATE TABLE lease (id serial PRIMARY KEY, n int) USING fusion;
+                            CREATE INDEX ON lease USING gin (n); INSERT INTO lease (n) VALUES (7)""") as app:
+        assert sqlstate(app.execute, "ALTER TABLE lease SET UNLOGGED") == "0A000"
+        app.execute("SET default_table_access_method = fusion; SET enable_seqscan = off")
+        for change, kind in (("UNLOGGED", ("heap", "u")), ("LOGGED, SET ACCESS METHOD fusion", ("fusion", "p"))):
+            app.execute(f"""ALTER TABLE lease SET {change}; SELECT amname, relpersistence
+                            FROM lease l JOIN pg_class c ON c.oid = l.tableoid JOIN pg_am a ON a.oid = relam WHERE n = 7""")
+            assert app.fetchall() == [kind]
+        assert ["to heap" in notice for notice in app.connection.notices] == [True]
+    assert server.sql("SELECT * FROM system.fusion_check()") == []
+
+
 main(searches_agree_with_heap, large_builds_and_long_values, write_skew_is_found_through_each_method,
-     the_check_misses_no_method, an_application_finds_its_methods_and_parameters, shared=one_server)
+     the_check_misses_no_method, an_application_finds_its_methods_and_parameters,
+     set_unlogged_converts_a_table_with_its_indexes, shared=one_server)
