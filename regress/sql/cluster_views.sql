@@ -47,7 +47,8 @@ WHERE pronamespace IN ('system'::regnamespace, 'pgquorum_internal'::regnamespace
     'chunk_of', 'create_reference_table', 'distribute_table', 'undistribute_table', 'register_distribution', 'rewrite_table',
     'is_enforced_foreign_key', 'session_may_act_as', 'advisory_lock_value', 'set_advisory_lock_value', 'exact_text',
     'folded_sites', 'nextval', 'next_identity', 'publication_tables', 'shard_group_binding',
-    'builtin_index_method', 'pg_get_constraintdef', 'pg_get_indexdef')
+    'builtin_index_method', 'pg_get_constraintdef', 'pg_get_indexdef', 'gin_clean_pending_list',
+    'brin_summarize_new_values', 'brin_summarize_range', 'brin_desummarize_range')
   AND has_function_privilege('public', p.oid, 'EXECUTE');
 CREATE ROLE regress_monitor IN ROLE pgquorum_monitor;
 CREATE ROLE regress_admin IN ROLE pgquorum_admin;

@@ -56,3 +56,23 @@ CREATE FUNCTION pgquorum_internal.pg_get_constraintdef(oid, boolean) RETURNS tex
 LANGUAGE c STABLE STRICT PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_get_constraintdef';
 COMMENT ON FUNCTION pgquorum_internal.pg_get_constraintdef(oid, boolean) IS 'pg_get_constraintdef() with built-in index methods';
 GRANT EXECUTE ON FUNCTION pgquorum_internal.pg_get_constraintdef(oid, boolean) TO PUBLIC;
+
+CREATE FUNCTION pgquorum_internal.gin_clean_pending_list(regclass) RETURNS bigint
+LANGUAGE c STRICT AS 'MODULE_PATHNAME', 'pgquorum_gin_clean_pending_list';
+COMMENT ON FUNCTION pgquorum_internal.gin_clean_pending_list(regclass) IS 'gin_clean_pending_list() that accepts fusion indexes';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.gin_clean_pending_list(regclass) TO PUBLIC;
+
+CREATE FUNCTION pgquorum_internal.brin_summarize_new_values(regclass) RETURNS integer
+LANGUAGE c STRICT AS 'MODULE_PATHNAME', 'pgquorum_brin_summarize_new_values';
+COMMENT ON FUNCTION pgquorum_internal.brin_summarize_new_values(regclass) IS 'brin_summarize_new_values() that accepts fusion indexes';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.brin_summarize_new_values(regclass) TO PUBLIC;
+
+CREATE FUNCTION pgquorum_internal.brin_summarize_range(regclass, bigint) RETURNS integer
+LANGUAGE c STRICT AS 'MODULE_PATHNAME', 'pgquorum_brin_summarize_range';
+COMMENT ON FUNCTION pgquorum_internal.brin_summarize_range(regclass, bigint) IS 'brin_summarize_range() that accepts fusion indexes';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.brin_summarize_range(regclass, bigint) TO PUBLIC;
+
+CREATE FUNCTION pgquorum_internal.brin_desummarize_range(regclass, bigint) RETURNS void
+LANGUAGE c STRICT AS 'MODULE_PATHNAME', 'pgquorum_brin_desummarize_range';
+COMMENT ON FUNCTION pgquorum_internal.brin_desummarize_range(regclass, bigint) IS 'brin_desummarize_range() that accepts fusion indexes';
+GRANT EXECUTE ON FUNCTION pgquorum_internal.brin_desummarize_range(regclass, bigint) TO PUBLIC;

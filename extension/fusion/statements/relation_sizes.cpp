@@ -19,11 +19,15 @@ namespace pgquorum::hooks::relation_sizes {
 namespace {
 
 // pg_relation_size(regclass) is a SQL function that calls the first.
-constexpr std::array<Replacement, 4> kFunctions = {
+constexpr std::array<Replacement, 8> kFunctions = {
     {{F_PG_RELATION_SIZE_REGCLASS_TEXT, "pg_relation_size"},
      {F_PG_TABLE_SIZE, "pg_table_size"},
      {F_PG_INDEXES_SIZE, "pg_indexes_size"},
-     {F_PG_TOTAL_RELATION_SIZE, "pg_total_relation_size"}}};
+     {F_PG_TOTAL_RELATION_SIZE, "pg_total_relation_size"},
+     {F_GIN_CLEAN_PENDING_LIST, "gin_clean_pending_list"},
+     {F_BRIN_SUMMARIZE_NEW_VALUES, "brin_summarize_new_values"},
+     {F_BRIN_SUMMARIZE_RANGE, "brin_summarize_range"},
+     {F_BRIN_DESUMMARIZE_RANGE, "brin_desummarize_range"}}};
 
 // `body` is a function's source or its stored parse tree.
 bool Mentions(const char* body, const Replacement& function) {

@@ -1,5 +1,6 @@
 // pg_relation_size() and its siblings measure PostgreSQL's files. Built-in functions have no hook,
-// so plans call functions of pgquorum_internal instead, which add the fusion storage.
+// so plans call functions of pgquorum_internal instead, which add the fusion storage. The same
+// goes for the functions that maintain the files of BRIN and GIN indexes.
 #pragma once
 
 #include "pgcommon/pg.h"

@@ -118,6 +118,23 @@ def set_unlogged_converts_a_table_with_its_indexes(_, server):
     assert server.sql("SELECT * FROM system.fusion_check()") == []
 
 
+def maintenance_functions_work_as_on_heap(_, server):
+    for method in ("heap", "fusion"):
+        with session(server, f"""CREATE TABLE kept USING {method} AS SELECT 1 AS n;
+                CREATE INDEX ranges ON kept USING brin (n); CREATE INDEX terms ON kept USING gin (n);
+                CREATE FUNCTION clean() RETURNS bigint RETURN gin_clean_pending_list('terms')""") as app:
+            app.execute("""SELECT clean(), brin_summarize_new_values('ranges'), brin_desummarize_range('ranges', 0),
+                                  brin_summarize_range('ranges', 0)""")
+            assert app.fetchall() == [(0, 0, "", int(method == "heap"))]
+            assert len(app.connection.notices) == int(method == "fusion")
+            assert sqlstate(app.execute, "SELECT brin_summarize_range('ranges', -1)") == "22003"
+            assert sqlstate(app.execute, "SELECT gin_clean_pending_list('ranges')") == "42809"
+            with contextlib.closing(server.connect(user=server.account)) as other:
+                assert sqlstate(other.cursor().execute, "SET ROLE pg_monitor; SELECT clean()") == "42501"
+            app.execute("DROP TABLE kept CASCADE")
+
+
 main(searches_agree_with_heap, large_builds_and_long_values, write_skew_is_found_through_each_method,
      the_check_misses_no_method, an_application_finds_its_methods_and_parameters,
-     set_unlogged_converts_a_table_with_its_indexes, shared=one_server)
+     set_unlogged_converts_a_table_with_its_indexes,
+     maintenance_functions_work_as_on_heap, shared=one_server)
