@@ -43,6 +43,7 @@ uint64_t RowFrom(PostingCursor& cursor, uint64_t row) {
 }
 
 PostingCursor* OpenExactTerm(const GinWalk& walk, const InvertedKey& key) {
+  walk.index->MarkKey(key);
   const std::string_view bytes = walk.index->order().Encode(key);
   return NewIn<PostingCursor>(CurrentMemoryContext, walk.index->tree(), bytes);
 }
@@ -50,6 +51,7 @@ PostingCursor* OpenExactTerm(const GinWalk& walk, const InvertedKey& key) {
 // `compare` works like an operator class's comparePartial.
 template <typename F>
 PostingCursor* OpenRangeTerm(const GinWalk& walk, const InvertedKey& first, F compare) {
+  walk.index->MarkLeaves();
   const InvertedOrder& order = walk.index->order();
   const auto filter = [&order, column = first.column,
                        compare](std::string_view stored) -> Result<KeyMatch> {

@@ -60,7 +60,9 @@ bool SeekHashCode(IndexScanDesc scan, bool forward) {
   const uint32 code = OidIsValid(key.sk_subtype) && key.sk_subtype != index->rd_opcintype[0]
                           ? _hash_datum2hashkey_type(index, key.sk_argument, key.sk_subtype)
                           : _hash_datum2hashkey(index, key.sk_argument);
-  walk.key = walk.index->order().Encode({1, GIN_CAT_NORM_KEY, UInt32GetDatum(code)});
+  const InvertedKey wanted = {1, GIN_CAT_NORM_KEY, UInt32GetDatum(code)};
+  walk.index->MarkKey(wanted);
+  walk.key = walk.index->order().Encode(wanted);
   MemoryContextSwitchTo(before);
   pg::Boundary([&] {
     return forward ? walk.entries->SeekForward(KeyPosition::Before(walk.key))

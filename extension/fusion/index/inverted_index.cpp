@@ -10,8 +10,11 @@ extern "C" {
 #include "access/hash.h"
 #include "access/heaptoast.h"
 #include "access/toast_internals.h"
+#include "common/hashfn.h"
+#include "storage/predicate.h"
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
 }
 
 #include "extension/fusion/engine/owned.h"
@@ -39,6 +42,23 @@ Datum StorableValue(Datum value, const FormData_pg_attribute* type) {
 
 bool IsHashIndex(Relation index) {
   return MethodOf(index)->builtin == HASH_AM_OID;
+}
+
+// The page number that stands for a key in predicate locks: its hash, above the numbers of leaves.
+// None if equal keys may differ in their bytes.
+std::optional<BlockNumber> LockPageOf(const GinState& state, const InvertedKey& key) {
+  const Oid comparison = state.compareFn[key.column - 1].fn_oid;
+  uint32 hash = 0;
+  if (key.category != GIN_CAT_NORM_KEY) {
+    hash = static_cast<uint8>(key.category);
+  } else if (comparison == F_BTINT4CMP) {
+    hash = hash_bytes_uint32(DatumGetUInt32(key.value));
+  } else if (comparison == F_GIN_COMPARE_JSONB || comparison == F_GIN_CMP_TSLEXEME) {
+    hash = DatumGetUInt32(DirectFunctionCall1(hashvarlena, key.value));
+  } else {
+    return std::nullopt;
+  }
+  return std::min(hash_combine(hash, key.column) | 1U << 31, MaxBlockNumber);
 }
 
 }  // namespace
@@ -205,8 +225,11 @@ void InvertedIndex::Insert(const IndexedRow& row, bool new_keys) {
     const IndexRow entry = {order_.Encode(key), AddressOf(row.tid), {}};
     const InsertOutcome outcome =
         pg::Boundary([&] { return tree_.Insert(entry, Uniqueness::kNone, nullptr); });
-    if (new_keys) {
+    if (new_keys && IsolationIsSerializable()) {
       AskReadersOfLeaf(state_.index, outcome.leaf);
+      if (const std::optional<BlockNumber> page = LockPageOf(state_, key)) {
+        AskReadersOfLeaf(state_.index, *page);
+      }
     }
   });
 }
@@ -233,7 +256,19 @@ bool InvertedIndex::Covers(const IndexedRow& row, bool /*visited*/) {
 void InvertedIndex::BeginSearch(IndexScanDesc scan) {
   Announce(Use());
   compat::CountIndexSearch(scan);
-  marks_.ReadFor(scan->xs_snapshot);
+  snapshot_ = scan->xs_snapshot;
+  marks_.ReadFor(nullptr);
+}
+
+void InvertedIndex::MarkKey(const InvertedKey& key) {
+  if (!IsolationIsSerializable()) {
+    return;
+  }
+  if (const std::optional<BlockNumber> page = LockPageOf(state_, key)) {
+    PredicateLockPage(state_.index, *page, snapshot_);
+  } else {
+    MarkLeaves();
+  }
 }
 
 }  // namespace pgquorum::fusion::server

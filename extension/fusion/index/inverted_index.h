@@ -46,6 +46,9 @@ class InvertedIndex final : public IndexStore {
   bool Covers(const IndexedRow& row, bool visited) override;
 
   void BeginSearch(IndexScanDesc scan);
+  // For SERIALIZABLE, before a search reads the entries of one key, or of a range of keys.
+  void MarkKey(const InvertedKey& key);
+  void MarkLeaves() { marks_.ReadFor(snapshot_); }
   GinState& state() { return state_; }
   const InvertedOrder& order() const { return order_; }
   IndexTree& tree() { return tree_; }
@@ -60,6 +63,7 @@ class InvertedIndex final : public IndexStore {
   InvertedOrder order_;
   LeafMarks marks_;
   IndexTree tree_;
+  SnapshotData* snapshot_ = nullptr;  // of the search
   // A build sorts maintenance_work_mem of entries at a time.
   BuildAccumulator batch_ = {};
   MemoryContext batch_memory_ = nullptr;

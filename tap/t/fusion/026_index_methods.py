@@ -134,7 +134,24 @@ def maintenance_functions_work_as_on_heap(_, server):
             app.execute("DROP TABLE kept CASCADE")
 
 
+def serializable_searches_conflict_by_key(_, server):
+    for index, search, other_key in (
+            ("hash (n)", "n = {}", None), ("gin ((ARRAY[n::int]))", "ARRAY[n::int] @> ARRAY[{}]", None),
+            ("gin (doc)", "doc @> '{}.0'", None), ("gin (words)", "words @@ '{}'", None),
+            ("gin (words)", "words @@ '{}:*'", "40001"), ("gin ((ARRAY[n]))", "ARRAY[n] @> ARRAY[{}.0]", "40001")):
+        read = f"BEGIN ISOLATION LEVEL SERIALIZABLE; SET LOCAL enable_seqscan = off; SELECT FROM keyed WHERE {search}"
+        write = "INSERT INTO keyed VALUES ({0}, '{0}', '{0}'); COMMIT"
+        for key, outcome in ((1, "40001"), (3, other_key)):
+            server.sql("CREATE TABLE keyed (n numeric, doc jsonb, words tsvector) USING fusion;"
+                       f"CREATE INDEX ON keyed USING {index}")
+            with session(server, read.format(1)) as one, session(server, read.format(2)) as two:
+                one.execute(write.format(2))
+                assert sqlstate(two.execute, write.format(key)) == outcome, (search, key)
+            server.sql("DROP TABLE keyed")
+
+
 main(searches_agree_with_heap, large_builds_and_long_values, write_skew_is_found_through_each_method,
      the_check_misses_no_method, an_application_finds_its_methods_and_parameters,
      set_unlogged_converts_a_table_with_its_indexes,
-     maintenance_functions_work_as_on_heap, shared=one_server)
+     maintenance_functions_work_as_on_heap,
+     serializable_searches_conflict_by_key, shared=one_server)
