@@ -26,6 +26,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include "extension/fusion/engine/speculation.h"
 #include "extension/fusion/instance/advisory_locks.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
@@ -69,6 +70,14 @@ void BeginWord(Engine& engine, int level, ResourceOwner owner) {
   });
 }
 
+void UnlockWord(TxWord word) {
+  LOCKTAG tag = TagOf(word);
+  ResourceOwner before = CurrentResourceOwner;
+  CurrentResourceOwner = CurTransactionResourceOwner;
+  LockRelease(&tag, ExclusiveLock, false);
+  CurrentResourceOwner = before;
+}
+
 // A committed subtransaction hands its word to a parent that has none. Otherwise it gives up its
 // lock, or a loop of savepoints would fill the lock table: waiters go on to the parent's.
 void MergeIntoParent(std::vector<OwnState::Level>& levels) {
@@ -77,11 +86,7 @@ void MergeIntoParent(std::vector<OwnState::Level>& levels) {
     --child.level;
     return;
   }
-  LOCKTAG tag = TagOf(child.word);
-  ResourceOwner before = CurrentResourceOwner;
-  CurrentResourceOwner = CurTransactionResourceOwner;
-  LockRelease(&tag, ExclusiveLock, false);
-  CurrentResourceOwner = before;
+  UnlockWord(child.word);
   levels.pop_back();
 }
 
@@ -241,6 +246,26 @@ Writer CurrentWriter(uint32_t command) {
     }
   }
   return {levels.back().word, command};
+}
+
+Writer BeginSpeculation(uint32_t command) {
+  CurrentWriter(command);
+  Engine& engine = Use();
+  BeginWord(engine, GetCurrentTransactionNestLevel(), CurTransactionResourceOwner);
+  engine.mine.levels.pop_back();  // nothing else is written under it
+  return {engine.mine.words.back(), command};
+}
+
+void EndSpeculation(TxWord word, bool succeeded) {
+  Engine& engine = Use();
+  // An abort would take later words along, which a function in an index may have begun.
+  if (!succeeded && word == engine.mine.words.back()) {
+    pg::Boundary([&] { engine.mine.levels.push_back({GetCurrentTransactionNestLevel(), word}); });
+    HOLD_INTERRUPTS();
+    AbortLevels(engine, 1);
+    RESUME_INTERRUPTS();
+  }
+  UnlockWord(word);
 }
 
 bool AwaitEnd(TxWord word, Patience patience) {

@@ -16,8 +16,13 @@ extern "C" {
 namespace pgquorum::fusion::server {
 namespace {
 
+struct RowFetch : IndexFetch {
+  bool begun;
+  RowAddress awaited;  // see FetchCurrent
+};
+
 IndexFetchTableData* BeginFetch(Relation table) {
-  auto* fetch = static_cast<IndexFetch*>(palloc0(sizeof(IndexFetch)));
+  auto* fetch = static_cast<RowFetch*>(palloc0(sizeof(RowFetch)));
   fetch->base.rel = table;
   return &fetch->base;
 }
@@ -48,7 +53,16 @@ Result<std::size_t> FindShown(Engine& engine, const View& view) {
 // What is, not what a snapshot sees: for exclusion constraints and the first look of ON CONFLICT.
 // PostgreSQL would wait for the transaction that decides by its id, which ours need not have: so
 // the wait is here, where nothing is latched.
-bool FetchCurrent(IndexFetch& fetch, ItemPointer tid, TupleTableSlot* slot) {
+//
+// Under an exclusion constraint, only PostgreSQL knows whether the row conflicts and whether to
+// wait. So it gets the undecided row, with the id of a transaction that has ended. If it waits for
+// that, it begins a new scan with the row still in its slot, and that scan waits in earnest.
+bool FetchCurrent(RowFetch& fetch, ItemPointer tid, SnapshotData* snapshot, TupleTableSlot* slot) {
+  if (!std::exchange(fetch.begun, true) && !TTS_EMPTY(slot)) {
+    fetch.awaited = AddressOf(&slot->tts_tid);
+  }
+  const bool excludes =
+      fetch.scan != nullptr && fetch.scan->indexRelation->rd_index->indisexclusion;
   Relation table = fetch.base.rel;
   Engine& engine = Use();
   const RowAddress root = AddressOf(tid);
@@ -64,13 +78,17 @@ bool FetchCurrent(IndexFetch& fetch, ItemPointer tid, TupleTableSlot* slot) {
     CHECK_FOR_INTERRUPTS();
     ReadHotChain(engine, table, root);
     const ChainState found = pg::Boundary([&] { return StateOfChain(engine, engine.hot); });
-    if (found.state == VersionState::kLive) {
-      StoreScratch(engine, table, TakeMember(engine, root, found.member), slot);
+    const bool undecided =
+        found.state == VersionState::kNotYet || found.state == VersionState::kRemoving;
+    if (!undecided && found.state != VersionState::kLive) {
+      return false;
+    }
+    const RowAddress at = TakeMember(engine, root, found.member);
+    if (!undecided || (excludes && at != fetch.awaited)) {
+      snapshot->xmin = undecided ? FrozenTransactionId : InvalidTransactionId;
+      StoreScratch(engine, table, at, slot);
       *tid = slot->tts_tid;
       return fetch.scan == nullptr || EntryIsStillThere(fetch.scan);
-    }
-    if (found.state != VersionState::kNotYet && found.state != VersionState::kRemoving) {
-      return false;
     }
     AwaitEnd(found.other, Patience::kWait);
   }
@@ -103,7 +121,7 @@ bool FetchTuple(IndexFetchTableData* fetch, ItemPointer tid, SnapshotData* snaps
     snapshot->xmin = InvalidTransactionId;
     snapshot->xmax = InvalidTransactionId;
     snapshot->speculativeToken = 0;
-    return FetchCurrent(*reinterpret_cast<IndexFetch*>(fetch), tid, slot);
+    return FetchCurrent(*reinterpret_cast<RowFetch*>(fetch), tid, snapshot, slot);
   }
   if (IsKnownVisible(*reinterpret_cast<IndexFetch*>(fetch), tid, snapshot)) {
     return true;

@@ -5,16 +5,20 @@
 #include "extension/fusion/engine/mixed.h"
 #include "extension/fusion/table/row_locks.h"
 #include "extension/fusion/engine/serializable.h"
+#include "extension/fusion/engine/speculation.h"
 #include "extension/fusion/standby/upserts.h"
 
 extern "C" {
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/index.h"
+#include "common/pg_prng.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "storage/latch.h"
 #include "utils/datum.h"
+#include "utils/syscache.h"
 }
 
 #include "extension/hooks/events.h"
@@ -45,12 +49,7 @@ void NoteInserted(Relation rel, TupleTableSlot* slot, RowAddress at) {
   slot->tts_tableOid = RelationGetRelid(rel);
 }
 
-void Insert(Relation rel, TupleTableSlot* slot, CommandId command, int, BulkInsertStateData*) {
-  if (TakeStoredRow(rel)) {
-    return;
-  }
-  NoteFusionRows(rel);
-  Writer writer = CurrentWriter(command);
+void InsertAs(Relation rel, TupleTableSlot* slot, const Writer& writer) {
   RowBytes row = NewRowOf(rel, slot, writer);
   Engine& engine = Use();
   uint64_t segment = SegmentOf(rel);
@@ -64,6 +63,13 @@ void Insert(Relation rel, TupleTableSlot* slot, CommandId command, int, BulkInse
   NoteSameKeys(rel, {});  // the place may have been that of an updated row
   NoteInserted(rel, slot, at);
   pgstat_count_heap_insert(rel, 1);
+}
+
+void Insert(Relation rel, TupleTableSlot* slot, CommandId command, int, BulkInsertStateData*) {
+  if (!TakeStoredRow(rel)) {
+    NoteFusionRows(rel);
+    InsertAs(rel, slot, CurrentWriter(command));
+  }
 }
 
 // COPY brings up to a thousand rows, 64 kB in all.
@@ -102,26 +108,64 @@ void MultiInsert(Relation rel, TupleTableSlot** slots, int count, CommandId comm
   pfree(rows);
 }
 
+bool HasExclusionConstraint(Relation rel) {
+  bool found = false;
+  List* indexes = RelationGetIndexList(rel);
+  ListCell* cell;
+  foreach (cell, indexes) {
+    if (HeapTuple row = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(cell)))) {
+      found = found || reinterpret_cast<Form_pg_index>(GETSTRUCT(row))->indisexclusion;
+      ReleaseSysCache(row);
+    }
+  }
+  list_free(indexes);
+  return found;
+}
+
+// Two speculative rows that meet are both taken back. A random pause keeps that from repeating.
+void BackOffAfterSpeculation(bool succeeded) {
+  constexpr uint64 kLongestMs = 63;
+  static uint64 limit_ms = 0;
+  limit_ms = succeeded ? 0 : std::min(2 * limit_ms + 1, kLongestMs);
+  if (const uint64 pause_ms = pg_prng_uint64_range(&pg_global_prng_state, 0, limit_ms)) {
+    WaitLatch(nullptr, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, static_cast<long>(pause_ms),
+              PG_WAIT_EXTENSION);
+  }
+}
+
 // ON CONFLICT: the entries of the unique indexes are made afterwards, and when one of them finds
 // another row, this one is taken back. Nobody needs the token: who meets the row waits for its
-// transaction, or finds it taken back.
-void InsertSpeculative(Relation rel, TupleTableSlot* slot, CommandId command, int options,
-                       BulkInsertStateData* state, uint32) {
-  Insert(rel, slot, command, options, state);
+// word. An exclusion constraint is checked after its entry is made, so there others meet rows that
+// will be taken back.
+void InsertSpeculative(Relation rel, TupleTableSlot* slot, CommandId command, int,
+                       BulkInsertStateData*, uint32) {
+  NoteFusionRows(rel);
+  InsertAs(rel, slot,
+           HasExclusionConstraint(rel) ? BeginSpeculation(command) : CurrentWriter(command));
 }
 
 void CompleteSpeculative(Relation rel, TupleTableSlot* slot, uint32, bool succeeded) {
-  if (succeeded) {
+  const bool own_word = HasExclusionConstraint(rel);
+  if (succeeded && !own_word) {
     return;
   }
-  Writer writer = CurrentWriter(GetCurrentCommandId(true));
   Engine& engine = Use();
   uint64_t segment = SegmentOf(rel);
   RowAddress at = AddressOf(&slot->tts_tid);
-  pg::Boundary([&]() -> Status {
-    Result<TableStore*> table = engine.Table(segment);
-    return table.ok() ? table.value()->TakeBack(at, writer) : table.status();
-  });
+  if (!ReadScratch(engine, rel, at)) {
+    elog(ERROR, "a speculative row of a fusion table is gone");
+  }
+  const Writer writer = {CreatorOf(HeaderOfVersion(engine.scratch)), GetCurrentCommandId(true)};
+  if (!succeeded) {
+    pg::Boundary([&]() -> Status {
+      Result<TableStore*> table = engine.Table(segment);
+      return table.ok() ? table.value()->TakeBack(at, writer) : table.status();
+    });
+  }
+  if (own_word) {
+    EndSpeculation(writer.word, succeeded);
+    BackOffAfterSpeculation(succeeded);
+  }
 }
 
 // A version of another snapshot's than the statement's is not to be changed: foreign keys of

@@ -2,6 +2,7 @@
 """All instances write GIN, hash, GiST and BRIN indexes at once, and each finds what a heap table has."""
 import concurrent.futures
 import contextlib
+import threading
 
 import psycopg2
 
@@ -37,6 +38,42 @@ def exclusion_holds_across_instances(_, cluster):
         cluster.sql("DROP TABLE booking")
 
 
+def upserts_under_exclusion_do_not_deadlock(_, cluster):
+    def book(node):
+        with contextlib.closing(cluster.connect(node)) as link, link.cursor() as cursor:
+            for room in range(15):
+                together.wait()
+                cursor.execute(f"BEGIN; INSERT INTO stay VALUES ({room}) ON CONFLICT DO NOTHING")
+                if cursor.rowcount == 1:
+                    cursor.execute("COMMIT")
+                together.wait()  # nobody may be waiting for a loser's transaction
+                cursor.execute("COMMIT")
+    # The expression keeps each row speculative for a while.
+    cluster.sql("""CREATE FUNCTION slowly(n int) RETURNS int IMMUTABLE RETURN (SELECT n FROM pg_sleep(0.002));
+                   CREATE TABLE stay (room int, EXCLUDE USING gist (slowly(room) WITH =)) USING fusion""")
+    together = threading.Barrier(2 * len(NODES), timeout=60)
+    with concurrent.futures.ThreadPoolExecutor(together.parties) as pool:
+        list(pool.map(book, 2 * NODES))
+    assert cluster.sql("SELECT room FROM stay ORDER BY 1") == [(room,) for room in range(15)]
+
+
+def exclusion_waits_where_heap_does(_, cluster):
+    for method, node in (("heap", "node1"), ("fusion", "node1"), ("fusion", "node2")):
+        cluster.sql(f"""CREATE TABLE zone (id int UNIQUE, area circle, n int, EXCLUDE USING gist (area WITH &&),
+                                           EXCLUDE (n WITH =) INITIALLY DEFERRED) USING {method}""")
+        insert = "BEGIN; SET LOCAL lock_timeout = '{}'; INSERT INTO zone VALUES "
+        with contextlib.closing(cluster.connect()) as link, link.cursor() as first:
+            first.execute("BEGIN; INSERT INTO zone VALUES (1, '(0,0),10', 1) ON CONFLICT (id) DO NOTHING")
+            # Only the bounding boxes overlap, and the other check is deferred.
+            cluster.sql(insert.format("30s") + "(2, '(19,19),10', 1); ROLLBACK", node=node)
+            for rest in ("(2, '(1,1),1')", "(2, '(1,1),1') ON CONFLICT (id) DO NOTHING", "(2, NULL, 1); COMMIT",
+                         "(2, '(1,1),1') ON CONFLICT ON CONSTRAINT zone_area_excl DO NOTHING"):
+                assert cluster.error(insert.format("50ms") + rest, node=node).pgcode == "55P03", (method, rest)
+            first.execute("ROLLBACK")
+        assert cluster.sql("TABLE zone", node=node) == []
+        cluster.sql("DROP TABLE zone")
+
+
 def searches_agree_with_heap_through_a_kill(_, cluster):
     def write(node, start):
         for first in range(start, start + 200, 50):
@@ -58,4 +95,5 @@ def searches_agree_with_heap_through_a_kill(_, cluster):
     cluster.assert_intact()
 
 
-main(exclusion_holds_across_instances, searches_agree_with_heap_through_a_kill, shared=three_instances)
+main(exclusion_holds_across_instances, upserts_under_exclusion_do_not_deadlock, exclusion_waits_where_heap_does,
+     searches_agree_with_heap_through_a_kill, shared=three_instances)
