@@ -10,6 +10,7 @@ import psycopg2
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp, query_copy
 from pgquorum_tap.cluster import NOT_YET, pgquorum
+from pgquorum_tap.index_methods import SCHEMA, changes, compare_searches, create_indexes
 from pgquorum_tap.instances import Instances
 from pgquorum_tap.operating import await_rows
 from pgquorum_tap.ports import free_ports
@@ -33,6 +34,12 @@ class BackedUpInstances(BackedUp, Instances):
 
 def a_restore_point_is_exact_and_becomes_a_cluster(test):
     cluster = test.cluster(BackedUpInstances, nodes=2, settings=SETTINGS)
+    # Half of the indexes' entries come from the backup, and half from archived redo.
+    cluster.sql(SCHEMA + changes("plain", 1, 600))
+    create_indexes(cluster)
+    cluster.sql(changes("item", 1, 300))
+    cluster.backup("incremental")
+    cluster.sql(changes("item", 301, 600), node="node2")
     with contextlib.closing(cluster.connect("node2")) as unfinished:
         unfinished.cursor().execute("BEGIN; INSERT INTO orders VALUES (9)")
         cluster.sql("INSERT INTO orders VALUES (2)", node="node2")
@@ -49,6 +56,8 @@ def a_restore_point_is_exact_and_becomes_a_cluster(test):
     cluster.nodes["again"] = cluster.nodes["node1"]._replace(port=port)
     cluster.await_open("again")
     assert cluster.value(f"INSERT INTO orders VALUES (9); {ORDERS}", node="again") == [1, 2, 9]
+    compare_searches(cluster, 1, "again")
+    assert cluster.sql("SELECT * FROM system.fusion_check() WHERE relation IS NOT NULL", node="again") == []
     assert not list(cluster.nodes["node1"].data.glob("pgquorum_fusion_backup*"))
 
 

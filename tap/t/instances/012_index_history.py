@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The history check, with every read through a GIN, hash, GiST or BRIN index."""
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.history import History
 from pgquorum_tap.instances import Instances
 
@@ -25,6 +25,8 @@ def reads_through_indexes_have_no_anomalies(test):
         cluster.await_instances()
     assert not history.anomalies() and not history.errors["rows"]
     assert not any(str(code).startswith("XX") for code in history.errors), history.errors
+    unused = "SELECT indexrelname FROM pg_stat_user_indexes WHERE indexrelname ~ '^lists_.*idx' AND idx_scan = 0"
+    wait_for(lambda: cluster.sql(unused, node="node2") == [], "the reads have used every index")
     cluster.assert_intact()
 
 
