@@ -1,6 +1,7 @@
 // PostgreSQL's maintenance functions for BRIN and GIN, as plans call them (relation_sizes.h). A
 // fusion index has no unsummarized range and no pending list, so they find no work there.
 #include "extension/fusion/index/index_methods.h"
+#include "extension/fusion/standby/standby_writes.h"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -19,6 +20,9 @@ namespace {
 
 // False: the call is left to PostgreSQL's function, which also raises the errors for bad arguments.
 bool MaintainsFusionIndex(FunctionCallInfo fcinfo, Oid builtin, int64 max_block = 0) {
+  if (WritesOnStandby()) {
+    RaiseNeedsPrimary("maintain an index");
+  }
   const int64 block = PG_NARGS() > 1 ? PG_GETARG_INT64(1) : 0;
   if (RecoveryInProgress() || block < 0 || block > max_block) {
     return false;

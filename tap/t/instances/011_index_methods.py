@@ -81,6 +81,7 @@ def searches_agree_with_heap_through_a_kill(_, cluster):
     cluster.sql(changes("plain", 1, 1100))
     cluster.sql(changes("item", 1, 300))
     create_indexes(cluster)
+    assert cluster.error("SELECT gin_clean_pending_list('index_0_')", node="node2").pgcode == "25006"
     with concurrent.futures.ThreadPoolExecutor() as pool:
         written = pool.map(write, NODES, (301, 501, 701))
         cluster.sql("VACUUM item")
