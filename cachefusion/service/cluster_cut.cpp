@@ -61,6 +61,12 @@ Result<std::optional<ClusterCut>> CutTaker::Take(const std::function<void(Cluste
                                             &ThreadState::redo_end, &ThreadState::redo_end)) {
     return std::optional<ClusterCut>();
   }
+  // The first page may have been marked since the control files were read.
+  const auto latest = HasVisibilityMap(controls.value()) ? controls : ReadControls(files_);
+  if (!latest.ok()) {
+    return latest.status();
+  }
+  cut.visibility_map = HasVisibilityMap(latest.value());
   cut.last = roster_.last;
   cut.controls = controls.value();
   // The transactions of a life that is gone are resolved.
@@ -84,7 +90,7 @@ Status SealCopy(const StorageFiles& copy, ClusterCut cut, const StorageIdentity&
   Status status;
   for (auto& [instance, control] : cut.controls) {
     first.next_scn = std::max(first.next_scn, control.next_scn);
-    first.visibility_map = first.visibility_map || control.visibility_map;
+    control.visibility_map = cut.visibility_map;
     control.storage_id = identity.storage_id;
     status =
         status.ok() && instance != kStandalone ? CreateControl(copy, instance, control) : status;

@@ -26,6 +26,7 @@ struct ClusterCut {
   ThreadEnds ends;     // of the members
   ThreadEnds ended;    // of the lives that have ended since the cut that was shipped before
   std::map<InstanceId, ControlState> controls;
+  bool visibility_map = false;  // as in ControlState, of any instance
 };
 
 // Everything fails with 40001 unless the roster is the present one, and has nothing but members.

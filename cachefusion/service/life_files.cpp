@@ -74,6 +74,10 @@ Result<std::map<InstanceId, ControlState>> ReadControls(const StorageFiles& file
   return controls;
 }
 
+bool HasVisibilityMap(const std::map<InstanceId, ControlState>& controls) {
+  return std::ranges::any_of(controls, [](const auto& one) { return one.second.visibility_map; });
+}
+
 Result<StorageHistory> ReadStorageHistory(const StorageFiles& files) {
   const Result<std::map<InstanceId, ControlState>> controls = ReadControls(files);
   if (!controls.ok()) {

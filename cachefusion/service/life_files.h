@@ -33,6 +33,8 @@ Status BeginLife(Storage& storage, const StorageFiles& files, uint64_t storage_i
                  const RosterEntry& self);
 // By instance, of all that have one.
 Result<std::map<InstanceId, ControlState>> ReadControls(const StorageFiles& files);
+// Whether any instance has closed the storage to releases without an all-visible map.
+bool HasVisibilityMap(const std::map<InstanceId, ControlState>& controls);
 
 // The highest incarnation and commit number in any control file. Once no life is unresolved, the
 // number is above that of every commit of a former life.

@@ -12,6 +12,8 @@ constexpr std::string_view kShipmentMagic = "pgquorum fusion";
 // A new format gets a new kind.
 constexpr uint8_t kChunkKind = 1;
 constexpr uint8_t kCutKind = 2;
+// The same bytes. Release 0.2.0 must not restore pages that may be marked all-visible.
+constexpr uint8_t kCutWithVisibilityMapKind = 3;
 
 ByteWriter BeginShipment(uint8_t kind) {
   ByteWriter out;
@@ -29,9 +31,9 @@ ThreadEnds ReadEnds(ByteReader& in) {
   return ends;
 }
 
-ClusterCut ReadCut(ByteReader& in) {
+ClusterCut ReadCut(ByteReader& in, bool visibility_map) {
   ClusterCut cut{in.U64(),     in.I64(),     in.U64(), Incarnation(in.U64()),
-                 ReadEnds(in), ReadEnds(in), {}};
+                 ReadEnds(in), ReadEnds(in), {},       visibility_map};
   for (std::size_t left = in.Count(kMaxInstances, 1); left > 0; --left) {
     ControlState& control = cut.controls[InstanceId(in.U8())];
     control.incarnation = Incarnation(in.U64());
@@ -54,7 +56,7 @@ std::string EncodeShipment(const RedoChunk& chunk) {
 }
 
 std::string EncodeShipment(const ClusterCut& cut) {
-  ByteWriter out = BeginShipment(kCutKind);
+  ByteWriter out = BeginShipment(cut.visibility_map ? kCutWithVisibilityMapKind : kCutKind);
   out.U64(cut.lsn);
   out.I64(cut.unix_us);
   out.U64(cut.chain);
@@ -85,8 +87,8 @@ Result<Shipment> DecodeShipment(std::string_view bytes) {
   Shipment shipment;
   if (const uint8_t kind = in.U8(); kind == kChunkKind) {
     shipment = RedoChunk{Incarnation(in.U64()), RedoAddress(in.U64()), in.Raw(in.remaining())};
-  } else if (kind == kCutKind) {
-    shipment = ReadCut(in);
+  } else if (kind == kCutKind || kind == kCutWithVisibilityMapKind) {
+    shipment = ReadCut(in, kind == kCutWithVisibilityMapKind);
   } else {
     return Status::Error(kErrUnknownFormat, "the WAL holds fusion redo of a later release");
   }

@@ -143,6 +143,16 @@ TEST(FusionArchive, RecoversTheLastCutThatWasExported) {
   EXPECT_LT(whole, 2000);
 }
 
+TEST(FusionArchive, KeepsAStorageClosedToOlderReleases) {
+  for (const bool marked : {false, true}) {
+    ArchivedThreads threads(1);
+    ArchiveRecovery recovery({threads.fs, "copy", kFileBytes}, threads.cut);
+    threads.cut.visibility_map = marked;
+    ASSERT_TRUE(threads.Ship(recovery).ok() && recovery.Finish({1, 1}).ok());
+    EXPECT_EQ(ReadControl(threads.fs, "copy", InstanceId(1)).value().visibility_map, marked);
+  }
+}
+
 TEST(FusionArchive, NoticesRedoThatIsMissing) {
   ArchivedThreads threads(1);
   ArchiveRecovery recovery({threads.fs, "copy", kFileBytes}, threads.cut);

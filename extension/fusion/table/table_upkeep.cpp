@@ -197,8 +197,7 @@ Status EnableMapIfSafe(Storage& storage) {
   }
   if (IsInstance() && !Member().roster.all_know_visibility_map.load()) {
     const Result<std::map<InstanceId, ControlState>> controls = ReadControls(Files());
-    const auto enabled = [](const auto& control) { return control.second.visibility_map; };
-    if (!controls.ok() || std::ranges::none_of(controls.value(), enabled)) {
+    if (!controls.ok() || !HasVisibilityMap(controls.value())) {
       return controls.status();
     }
   }
