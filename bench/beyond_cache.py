@@ -2,8 +2,9 @@
 """beyond_cache.py BUILD [--rounds N]: processor time for data ten times the cache, divided by heap's.
 
 A cluster of two instances and a witness, with as much in shared_buffers as in pgquorum.fusion_cache. One session on the primary
-works on a heap table and on a fusion table in turn. The time is that of all processes of all nodes, so heap's includes the
-standby's replay. The median of the rounds' ratios is reported. The operating system caches the files of both.
+works on a heap table and on a fusion table in turn. The goal compares all processes of all nodes for fusion with those of the
+primary alone for heap; the ratio with the standby's replay of heap is shown too. Each is the median of the rounds' ratios. The
+operating system caches the files of both.
 """
 import argparse
 import os
@@ -31,17 +32,23 @@ STEPS = (("load", 2, [f"INSERT INTO big SELECT g, 0, repeat('x', 190) FROM gener
          ("random updates", 2, [FOR_RANDOM_KEYS.format("UPDATE big SET n = n + 1 WHERE id = k")]))
 
 
-def costs(cluster: Instances, session: Session, method: str) -> list[float]:
+def seconds_by_node(cluster: Instances) -> dict[str, float]:
+    return {node: sum(processor_seconds(cluster, [node]).values()) for node in cluster.nodes}
+
+
+def costs(cluster: Instances, session: Session, method: str) -> list[tuple[float, float]]:
+    """Of each step: the seconds of all nodes, and of the primary."""
     session(f"CREATE TABLE big (id int PRIMARY KEY, n int, body text) USING {method}")
     seconds = []
     with cluster.connect("node2").cursor() as standby:
         for _, _, statements in STEPS:
-            before = sum(processor_seconds(cluster).values())
+            before = seconds_by_node(cluster)
             for statement in statements:
                 session(statement)
             end = session("SELECT pg_current_wal_flush_lsn()")[0][0]
             standby.execute(f"DO $$BEGIN WHILE pg_last_wal_replay_lsn() < '{end}' LOOP PERFORM pg_sleep(0.02); END LOOP; END$$")
-            seconds.append(sum(processor_seconds(cluster).values()) - before)
+            spent = {node: now - before[node] for node, now in seconds_by_node(cluster).items()}
+            seconds.append((sum(spent.values()), spent["node1"]))
     session("DROP TABLE big")
     return seconds
 
@@ -59,9 +66,10 @@ def main() -> None:
         rounds = [(costs(cluster, session, "fusion"), costs(cluster, session, "heap")) for _ in range(options.rounds)]
     for step, (name, goal, _) in enumerate(STEPS):
         if name:
-            ratio = statistics.median(fusion[step] / heap[step] for fusion, heap in rounds)
-            seconds = statistics.median(fusion[step] for fusion, _ in rounds)
-            print(f"{'beyond the cache, CPU / heap, ' + name:46} {ratio:.1f} (goal: at most {goal}; {seconds:.2f} s)")
+            replayed, ratio = (statistics.median(fusion[step][0] / heap[step][i] for fusion, heap in rounds) for i in (0, 1))
+            seconds = statistics.median(fusion[step][0] for fusion, _ in rounds)
+            print(f"{'beyond the cache, CPU / heap, ' + name:46} {ratio:.1f} (goal: at most {goal}; {seconds:.2f} s; "
+                  f"{replayed:.1f} with heap's standby)")
 
 
 main()

@@ -42,11 +42,11 @@ def _kind(title):
     return next((kind for kind in KINDS if re.search(rf"\b{kind}", title)), "session")
 
 
-def processor_seconds(cluster):
+def processor_seconds(cluster, nodes=None):
     """{kind of process: seconds since its start}, summed over the cluster's nodes. What has ended counts as a session: the
     servers' own processes live as long as the servers."""
     seconds = {}
-    for node in cluster.nodes:
+    for node in nodes or cluster.nodes:
         postmaster = cluster.postmaster(node)
         seconds["postmaster"] = seconds.get("postmaster", 0) + own_seconds(postmaster)
         seconds["session"] = seconds.get("session", 0) + ended_seconds(postmaster)
