@@ -45,6 +45,9 @@ enum class Bug {
   kAnnouncementNotAwaited,    // a catalog change commits before all instances expect it
   kOutcomeBeforePublication,  // its outcome is announced before its rows are visible
   kAdmissionNotReplayed,      // a joiner does not replay up to its admission
+  kWholeExtentTaken,          // also the pages of an extent that its grant leaves out
+  kCededGrantsKept,           // grants are used after they were given back
+  kGrantsOutliveEpoch,        // retained grants stay although the new directory lacks them
 };
 
 #ifdef PGQUORUM_FUSION_BUGS

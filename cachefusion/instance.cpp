@@ -13,8 +13,8 @@ namespace pgquorum::fusion {
 Instance::Instance(InstanceId self, Incarnation life, const InstanceOptions& options)
     : life_(life),
       options_(options),
-      blocks_(out_, map_),
-      block_master_(out_, options.directory_entries),
+      blocks_(out_, map_, options.directory_extents != 0),
+      block_master_(out_, options.directory_entries, options.directory_extents),
       lock_master_(out_),
       locks_(out_, map_),
       affinity_(options.affinity),

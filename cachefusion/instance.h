@@ -27,6 +27,7 @@ namespace pgquorum::fusion {
 
 struct InstanceOptions {
   std::size_t directory_entries = 1'000'000;  // up to 10,000,000
+  std::size_t directory_extents = 0;          // 0: pages are granted and taken one by one
   AffinityOptions affinity;
   uint64_t affinity_interval_ticks = 600;  // 0: buckets never move
   uint64_t drain_cap_ticks = 2;            // a bucket that can not be drained so fast stays

@@ -28,6 +28,9 @@ enum class MessageType : uint8_t {
   kOnDisk = 13,        // M to holders of past images, and to who asked
   kRecall = 14,        // M to H: the directory is full, write and give the page up
   kRecalled = 15,      // H to M
+  // With extents (grd/extent.h): a kRequest with `last` accepts them. The `data` of kGrant and
+  // kUpgrade are further pages; those of kNoPage and kInvalidated, pages lowered to `have`.
+  //
   // Locks. C is the instance of the lock's owner.
   kLock = 20,         // C to M: lock or convert
   kLockGranted = 21,  // M to C

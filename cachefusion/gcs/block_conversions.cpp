@@ -71,22 +71,26 @@ void BlockMaster::MoveOn(Entry& entry) {
   conversion.step = Conversion::Step::kMoving;
   InstanceId requester = conversion.request.from;
   BlockMode mode = conversion.request.mode;
-  if (conversion.in_place) {
-    ++counters_.upgraded;
-    Message upgrade;
-    upgrade.type = MessageType::kUpgrade;
-    upgrade.to = requester;
-    upgrade.page = entry.page;
-    upgrade.dirty = conversion.pass_dirty;
-    upgrade.conversion = conversion.id;
-    out_.Send(std::move(upgrade));
-  } else if (conversion.source) {
+  if (conversion.source && !conversion.in_place) {
     ++counters_.shipped;
     SendTo(conversion.source, MessageType::kShip, entry, mode, {}, requester);
+    return;
+  }
+  Message grant;
+  if (conversion.in_place) {
+    ++counters_.upgraded;
+    grant.type = MessageType::kUpgrade;
+    grant.dirty = conversion.pass_dirty;
   } else {
     ++counters_.granted_from_disk;
-    SendTo(requester, MessageType::kGrant, entry, mode);
+    grant.type = MessageType::kGrant;
+    grant.mode = mode;
   }
+  grant.to = requester;
+  grant.page = entry.page;
+  grant.conversion = conversion.id;
+  grant.data = EncodePageSet(GrantExtent(entry.page, conversion));
+  out_.Send(std::move(grant));
 }
 
 void BlockMaster::BeginWrite(Entry& entry, Conversion& conversion) {

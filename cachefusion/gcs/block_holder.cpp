@@ -95,12 +95,20 @@ void BlockHolder::Ask(PageId page, Frame& frame) {
   request.page = page;
   request.mode = strongest;
   request.have = frame.mode;
+  request.last = takes_extents_;
   out_.Send(std::move(request));
 }
 
 void BlockHolder::AnswerNoPage(const Message& demand) {
+  Cede(demand, {}, BlockMode::kNull);
+}
+
+void BlockHolder::Cede(const Message& demand, const PageSet& pages, BlockMode keep) {
   Message answer;
-  answer.type = MessageType::kNoPage;
+  answer.type =
+      demand.type == MessageType::kInvalidate ? MessageType::kInvalidated : MessageType::kNoPage;
+  answer.have = keep;
+  answer.data = EncodePageSet(pages);
   answer.to = demand.from;
   answer.page = demand.page;
   answer.conversion = demand.conversion;
@@ -349,9 +357,13 @@ void BlockHolder::PageRead(PageId page, uint64_t id, Psn psn) {
 
 void BlockHolder::OnUpgrade(const Message& message) {
   auto found = frames_.find(message.page);
-  PGQUORUM_CHECK(found != frames_.end() && found->second.mode == BlockMode::kShared);
+  PGQUORUM_CHECK(found != frames_.end() && found->second.wanted == BlockMode::kExclusive);
   Frame& frame = found->second;
-  PGQUORUM_CHECK(frame.wanted == BlockMode::kExclusive);
+  if (takes_extents_ && frame.mode == BlockMode::kNull && !message.dirty) {
+    // While the request was delayed, the copy was invalidated and the page granted with its extent.
+    return OnGrant(message);
+  }
+  PGQUORUM_CHECK(frame.mode == BlockMode::kShared);
   ++counters_.upgrades;
   frame.master = message.from;
   frame.mode = BlockMode::kExclusive;

@@ -19,6 +19,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "cachefusion/grd/extent.h"
 #include "cachefusion/grd/ring.h"
 #include "cachefusion/output.h"
 #include "cachefusion/types.h"
@@ -96,7 +97,8 @@ enum class EvictResult : uint8_t {
 
 class BlockHolder {
  public:
-  BlockHolder(Outbox& out, const BucketMap& map) : out_(out), map_(map) {}
+  BlockHolder(Outbox& out, const BucketMap& map, bool takes_extents)
+      : out_(out), map_(map), takes_extents_(takes_extents) {}
 
   // --- the engine ---
   // Ends in kGranted with `waiter` as its id (perhaps at once), until Withdraw().
@@ -123,6 +125,11 @@ class BlockHolder {
   // What has become of the page since it was granted. Its redo is durable; `redo` is the first own
   // change that the disk lacks, and 0 if the page is clean.
   void Sync(PageId page, Psn psn, RedoAddress redo);
+  // The engine has read the page under a grant that it had kept, or got with an extent.
+  void Restore(PageId page, BlockMode mode) { frames_[page].mode = mode; }
+  // Answers a kShip or kInvalidate for a page that is not here. The disk has `pages` of its extent,
+  // whose grants the engine has lowered to `keep`.
+  void Cede(const Message& demand, const PageSet& pages, BlockMode keep);
   // Asks the page's owner to write, so that the past image can go.
   void RequestWrite(PageId page);
   // The segment is being removed: its frames go without any action.
@@ -176,6 +183,7 @@ class BlockHolder {
 
   Outbox& out_;
   const BucketMap& map_;
+  bool takes_extents_;
   Frames frames_;
   RedoAddress durable_;
   bool frozen_ = true;

@@ -36,6 +36,9 @@ void BlockMaster::SendTo(InstanceId to, MessageType type, const Entry& entry, Bl
 void BlockMaster::OnRequest(const Message& message) {
   QueuedRequest request{message.type, message.from, message.mode, message.have, message.psn};
   ++counters_.requests;
+  if (message.last) {
+    takes_extents_.Add(message.from);
+  }
   Enqueue(request, message.page);
 }
 
@@ -66,16 +69,20 @@ void BlockMaster::Enqueue(const QueuedRequest& request, PageId page) {
   }
 }
 
-// Recalls idle entries, so that there is room for what waits and a tenth to spare.
+// Folds or recalls idle entries, so that there is room for what waits and a tenth to spare.
 void BlockMaster::Reclaim() {
   if (frozen_) {
     return;
   }
-  for (std::size_t i = 0; i < kRecallAhead && directory_.nearly_full(); ++i) {
+  for (std::size_t i = 0; i < kRecallAhead && directory_.nearly_full();) {
     Entry* oldest = directory_.Oldest(kRecallLook);
     if (oldest == nullptr || draining_.contains(BucketOf(oldest->page))) {
       break;
     }
+    if (directory_.Fold(*oldest)) {
+      continue;
+    }
+    ++i;
     directory_.Touch(*oldest);
     ++counters_.recalled;
     oldest->Work().queue.push_back({MessageType::kRecall, out_.self, {}, {}, {}});
@@ -156,6 +163,7 @@ void BlockMaster::Forget(uint64_t segment) {
     }
     directory_.Erase(page);
   }
+  directory_.extents().Forget(segment);
   Admit();
 }
 
@@ -180,6 +188,7 @@ void BlockMaster::OnInvalidated(const Message& message) {
   if (entry == nullptr) {
     return;
   }
+  TakeBackExtent(message);
   Conversion& conversion = *entry->work->active;
   entry->sharers.Remove(message.from);
   if (entry->owner == message.from) {
@@ -219,6 +228,7 @@ void BlockMaster::OnNoPage(const Message& message) {
     return;
   }
   ++counters_.restarted;
+  TakeBackExtent(message);
   entry->sharers.Remove(message.from);
   if (entry->owner == message.from) {
     entry->owner = InstanceId();

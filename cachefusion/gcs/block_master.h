@@ -41,8 +41,9 @@ struct MasterCounters {
 
 class BlockMaster {
  public:
-  // `capacity`: entries of the directory.
-  BlockMaster(Outbox& out, std::size_t capacity) : out_(out), directory_(capacity) {}
+  // `capacity`, `extents`: of the directory.
+  BlockMaster(Outbox& out, std::size_t capacity, std::size_t extents = 0)
+      : out_(out), directory_(capacity, extents) {}
 
   // --- messages ---
   void OnRequest(const Message& message);  // kRequest, kWriteRequest, kRecover
@@ -94,6 +95,9 @@ class BlockMaster {
   void BeginRecover(Entry& entry, Conversion& conversion);
   // All acknowledgements are there.
   void MoveOn(Entry& entry);
+  // The further pages that go with a grant or an upgrade.
+  PageSet GrantExtent(PageId page, const Conversion& conversion);
+  void TakeBackExtent(const Message& answer);
   void Finish(Entry& entry);
   void SendTo(InstanceId to, MessageType type, const Entry& entry, BlockMode mode = {},
               Psn psn = {}, InstanceId peer = {});
@@ -109,6 +113,7 @@ class BlockMaster {
   std::deque<std::pair<PageId, QueuedRequest>> no_room_;
   std::set<Bucket> draining_;
   std::map<Bucket, uint32_t> active_;  // conversions under way
+  InstanceSet takes_extents_;
   bool frozen_ = true;
   bool built_ = false;
   uint64_t adoptions_ = 0;

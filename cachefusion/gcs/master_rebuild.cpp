@@ -15,6 +15,7 @@ void BlockMaster::Freeze() {
   built_ = false;
   adoptions_ = 0;
   directory_.Clear();
+  takes_extents_ = InstanceSet();
   no_room_.clear();
   draining_.clear();
   active_.clear();
@@ -169,7 +170,7 @@ bool BlockMaster::Drained(Bucket bucket) const {
 }
 
 std::vector<EntryState> BlockMaster::Extract(Bucket bucket) {
-  std::vector<EntryState> states;
+  std::vector<EntryState> states = directory_.extents().Extract(bucket);
   for (PageId page : directory_.PagesOf(bucket)) {
     Entry* entry = directory_.Find(page);
     EntryState state{entry->page,       entry->owner, entry->sharers,

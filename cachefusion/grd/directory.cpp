@@ -1,6 +1,7 @@
 #include "cachefusion/grd/directory.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/check.h"
 
@@ -33,6 +34,11 @@ Entry& Directory::Create(PageId page) {
   if (fresh) {
     Entry& entry = place->second;
     entry.page = page;
+    if (ExtentEntry* extent = extents_.Find(page)) {
+      const ExtentEntry::Holders holders = extent->Take(page);
+      entry.owner = holders.owner;
+      entry.sharers = holders.sharers;
+    }
     LinkNewest(entry);
     Entry*& first = buckets_[BucketOf(page)];
     entry.next = first;
@@ -52,6 +58,28 @@ void Directory::Erase(PageId page) {
   entries_.erase(found);
 }
 
+bool Directory::Fold(const Entry& entry) {
+  const bool plain = !entry.busy() && !entry.recovering && entry.pasts.empty();
+  ExtentEntry* extent = plain ? extents_.FindOrAdd(entry.page) : nullptr;
+  if (extent != nullptr) {
+    extent->Put(entry.page, {entry.owner, entry.sharers});
+    Erase(entry.page);
+  }
+  return extent != nullptr;
+}
+
+PageSet Directory::FoldExtent(PageId page) {
+  PageSet left;
+  const auto found = buckets_.find(BucketOf(page));
+  for (const Entry* next = found == buckets_.end() ? nullptr : found->second; next != nullptr;) {
+    const Entry& entry = *std::exchange(next, next->next);
+    if (PageOfExtent(entry.page) == PageOfExtent(page) && !Fold(entry)) {
+      left.set(PlaceInExtent(entry.page));
+    }
+  }
+  return ~left;
+}
+
 void Directory::Touch(Entry& entry) {
   if (newest_ != &entry) {
     Unlink(entry);
@@ -61,6 +89,7 @@ void Directory::Touch(Entry& entry) {
 
 void Directory::Clear() {
   entries_.clear();
+  extents_.Clear();
   buckets_.clear();
   newest_ = oldest_ = nullptr;
 }

@@ -1,6 +1,7 @@
 // The directory of the buckets that this instance masters: for each page who has it. An entry
 // without any holder says nothing and is not kept; the number of entries is bounded, and the least
-// recently used one is recalled when room is needed (gcs/block_master.h).
+// recently used one is folded into its extent, or else recalled, when room is needed
+// (gcs/block_master.h). A page is named by an entry or by its extent, never by both.
 #pragma once
 
 #include <cstddef>
@@ -11,6 +12,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "cachefusion/grd/extent_table.h"
 #include "cachefusion/grd/ring.h"
 #include "cachefusion/message.h"
 #include "cachefusion/types.h"
@@ -65,13 +67,20 @@ struct Entry {
 
 class Directory {
  public:
-  explicit Directory(std::size_t capacity) : capacity_(capacity) {}
+  explicit Directory(std::size_t capacity, std::size_t extents = 0)
+      : capacity_(capacity), extents_(extents) {}
 
   Entry* Find(PageId page);
   const Entry* Find(PageId page) const;
   // Never fails; whether there is room is the caller's question (full()).
   Entry& Create(PageId page);
   void Erase(PageId page);
+  // Moves an entry that has nothing but holders into its extent, if there is room.
+  bool Fold(const Entry& entry);
+  // The same for all of the page's extent. Returns the pages that have no entry afterwards.
+  PageSet FoldExtent(PageId page);
+  ExtentTable& extents() { return extents_; }
+  const ExtentTable& extents() const { return extents_; }
   void Touch(Entry& entry);
   void Clear();
   // The least recently used entry that is not busy, looking at no more than `limit`; null: none.
@@ -94,6 +103,7 @@ class Directory {
   void LinkNewest(Entry& entry);
 
   std::size_t capacity_;
+  ExtentTable extents_;
   std::unordered_map<PageId, Entry> entries_;
   std::unordered_map<Bucket, Entry*> buckets_;  // first entry of each that has one
   Entry* newest_ = nullptr;

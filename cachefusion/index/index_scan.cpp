@@ -137,6 +137,7 @@ void IndexScan::Restore() {
 Result<bool> IndexScan::StepRight() {
   uint32_t block = SpecialOf(page_->data()).right;
   while (block != 0) {
+    tree_.ReadAhead(block, run_.StepTo(block));
     auto copy = std::make_shared<PageCopy>();
     Status copied = tree_.CopyPage(block, copy->data());
     if (!copied.ok()) {

@@ -63,6 +63,7 @@ class IndexScan {
   std::shared_ptr<const PageCopy> behind_;
   unsigned number_ = 0;  // 0 and EntryCount + 1: beside the page's entries
   Place marked_;
+  AscendingRun run_;
   std::vector<unsigned> gone_;  // on `page_`
 };
 

@@ -1,6 +1,7 @@
 // Ways through the tree.
 #include "cachefusion/index/index_tree.h"
 
+#include <algorithm>
 #include <cstring>
 
 #include "base/storage/errors.h"
@@ -197,6 +198,16 @@ Status IndexTree::Copy(const PageGuard& guard, char* copy) {
     std::memcpy(copy, guard.page(), kPageBytes);
   }
   return read;
+}
+
+void IndexTree::ReadAhead(uint32_t block, uint32_t count) {
+  if (count < 2 || storage_.pages().HasGranted({segment_, block})) {
+    return;
+  }
+  if (const Result<IndexShape> shape = Shape(); shape.ok()) {
+    ForwardScan forward = {.end = std::min(shape.value().blocks, block + count)};
+    storage_.pages().ReadAhead({segment_, block}, forward, nullptr);
+  }
 }
 
 Status IndexTree::CopyPage(uint32_t block, char* copy) {

@@ -144,6 +144,8 @@ class IndexTree : public IndexSegment {
 
   // For scans: copies of pages, kPageBytes, aligned to 8. The leaf whose range holds the position.
   Status CopyLeaf(const KeyPosition& position, char* copy);
+  // Before CopyPage(): up to `count` pages from `block` on come in at once.
+  void ReadAhead(uint32_t block, uint32_t count);
   // A deleted page is copied as it is.
   Status CopyPage(uint32_t block, char* copy);
   // Marks entries of a page whose rows nobody will see any more, if the page is still the version

@@ -55,23 +55,13 @@ PageService::PageService(Instance& instance, Storage& storage, DeadRedo& dead_re
 
 // ---- frames ---------------------------------------------------------------------------------
 
-// Only a clean frame is evicted. One that is taken again has its retained mode, or none.
-void PageService::EvictIfGone(PageId page, std::optional<uint32_t> frame) {
-  const Frame* held = instance_.blocks().Find(page);
-  if (held != nullptr && held->mode != BlockMode::kNull &&
-      (!frame || frames_.ModeOf(*frame) == BlockMode::kNull)) {
-    instance_.blocks().Sync(page, held->psn, RedoAddress());
-    PGQUORUM_CHECK(instance_.blocks().Evict(page) == EvictResult::kGone);
-  }
-}
-
 // Null if the page has no frame.
 PageService::Busy* PageService::Attach(PageId page) {
   if (const auto found = busy_.find(page); found != busy_.end()) {
     return &found->second;
   }
   const std::optional<uint32_t> frame = frames_.PinIfPresent(page);
-  EvictIfGone(page, frame);
+  Reconcile(page, frame);
   return frame ? &busy_.emplace(page, Busy{*frame}).first->second : nullptr;
 }
 
@@ -93,29 +83,6 @@ void PageService::DetachIdle() {
     frames_.Unpin(entry.second.frame);
     return true;
   });
-}
-
-// Tells the protocol of evictions. For a rebuild it also gives up the retained grants, and returns
-// the frames that it has pinned: copies that may be the last of their version.
-std::unordered_map<PageId, uint32_t> PageService::Reconcile(bool rebuild) {
-  std::vector<PageId> pages;
-  for (const auto& [page, held] : instance_.blocks().frames()) {
-    if (held.mode != BlockMode::kNull && (rebuild || !frames_.IsRetained(page))) {
-      pages.push_back(page);
-    }
-  }
-  std::unordered_map<PageId, uint32_t> pinned;
-  for (const PageId page : pages) {
-    const std::optional<uint32_t> frame = frames_.PinIfPresent(page);
-    EvictIfGone(page, frame);
-    const Frame* held = instance_.blocks().Find(page);
-    if (frame && rebuild && held != nullptr && held->unsaved && held->mode == BlockMode::kShared) {
-      pinned.emplace(page, *frame);
-    } else if (frame) {
-      frames_.Unpin(*frame);
-    }
-  }
-  return pinned;
 }
 
 // ---- inputs ---------------------------------------------------------------------------------
@@ -166,6 +133,8 @@ void PageService::Dispatch(const Message& message) {
     const bool adopts = message.type == MessageType::kAdopt && !message.past;
     if (adopts) {
       Attach(message.page);
+    } else if (message.type == MessageType::kGrant || message.type == MessageType::kUpgrade) {
+      AcceptExtent(message);
     }
     instance_.Deliver(message);
     if (adopts || message.type == MessageType::kUpgrade) {
@@ -178,7 +147,11 @@ void PageService::Dispatch(const Message& message) {
   }
   Busy* busy = Attach(message.page);
   if (busy == nullptr || frames_.ModeOf(busy->frame) == BlockMode::kNull) {
-    instance_.Deliver(message);
+    if (message.type == MessageType::kShip || message.type == MessageType::kInvalidate) {
+      CedeExtent(message, ModeAfter(message));
+    } else {
+      instance_.Deliver(message);
+    }
     if (IsTransactionTable(message.page)) {
       waits_.Signal(shared_.outcomes);
     }
@@ -248,7 +221,7 @@ bool PageService::ServeDemands() {
 }
 
 void PageService::NewMembership(const Membership& membership) {
-  for (const auto& [page, frame] : std::exchange(pinned_while_frozen_, Reconcile(true))) {
+  for (const auto& [page, frame] : std::exchange(pinned_while_frozen_, ReconcileAll())) {
     frames_.Unpin(frame);
   }
   CarryOutActions();
@@ -321,10 +294,8 @@ void PageService::Tick() {
     Replay(page, id);
   }
   Drain();
-  const std::size_t retained = RetainedGrants::SlotsFor(frames_.frame_count());
-  if (instance_.blocks().frames().size() >
-      2 * std::size_t{frames_.frame_count()} + retained * 5 / 4) {
-    Reconcile(false);
+  if (instance_.blocks().frames().size() > 2 * std::size_t{frames_.frame_count()}) {
+    ForgetEvicted();
     Drain();
   }
   TendPastImages();

@@ -3,6 +3,7 @@
 // A granted frame is used, written and evicted by the instance's processes without a word to the
 // protocol. It learns what has become of a page just before a message about it is delivered:
 //   - a page that has left the cache is evicted there too, and loses its retained grant
+//   - a page that has come in under a retained grant is held there too
 //   - a demand waits here until the page is unlatched, its redo durable and, for a write or recall,
 //     the page clean. Then it is served at once. To the protocol that is a slow network.
 // A frame is pinned while anything about its page is under way.
@@ -62,7 +63,6 @@ class PageService {
 
   Busy* Attach(PageId page);
   Busy& Occupy(PageId page);
-  void EvictIfGone(PageId page, std::optional<uint32_t> frame);
   void DetachIdle();
   void Acquire(const Request& request);
   void Dispatch(const Message& message);
@@ -75,8 +75,14 @@ class PageService {
   void PromotePast(PageId page);
   void ReadVersion(const Action& action);
   void Replay(PageId page, uint64_t id);
-  std::unordered_map<PageId, uint32_t> Reconcile(bool rebuild);
   void TendPastImages();
+
+  // page_grants.cpp
+  void Reconcile(PageId page, std::optional<uint32_t> frame);
+  void ForgetEvicted();
+  std::unordered_map<PageId, uint32_t> ReconcileAll();
+  void AcceptExtent(const Message& grant);
+  void CedeExtent(const Message& demand, BlockMode keep);
 
   struct Past {
     std::string bytes;

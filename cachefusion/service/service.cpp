@@ -208,7 +208,8 @@ void Service::Tick(std::span<const LocalWait> local) {
     ContinueScan();
   }
   ServiceCounters& counters = memory_.shared.counters;
-  counters.directory_entries.store(instance_.block_master().directory().size());
+  const Directory& directory = instance_.block_master().directory();
+  counters.directory_entries.store(directory.size() + directory.extents().size());
   std::ranges::copy(instance_.blocks().counters().shipped_by_writers,
                     counters.sent_by_writers.begin());
   counters.remastered.store(instance_.remastered());

@@ -1,10 +1,6 @@
 #include "cachefusion/storage/cache.h"
 
-#include <algorithm>
-#include <array>
 #include <cstring>
-#include <memory>
-#include <vector>
 
 #include "base/check.h"
 #include "base/storage/errors.h"
@@ -24,7 +20,8 @@ Cache::Cache(CacheMemory memory, SegmentStore& segments, DoubleWrite& double_wri
       double_write_(double_write),
       redo_(redo),
       redo_shared_(redo_shared),
-      latches_(latches) {}
+      latches_(latches),
+      retained_(memory.shared->retained, memory.retained, latches) {}
 
 LatchId Cache::PartitionOf(PageId id) {
   return kPartitionLatches + static_cast<LatchId>(std::hash<PageId>{}(id) % kPartitions);
@@ -97,11 +94,11 @@ bool Cache::Evict(uint32_t frame) {
   Unlink(frame);
   f.state.store(kOnePin, std::memory_order_release);
   const auto mode = static_cast<BlockMode>(f.mode.exchange(0));
-  const uint64_t turn = memory_.shared->evictions.fetch_add(1, std::memory_order_relaxed);
+  memory_.shared->evictions.fetch_add(1, std::memory_order_relaxed);
   if (mode != BlockMode::kNull) {
     memory_.shared->gate.Returned();
     if (interconnect_ != nullptr && (mode == BlockMode::kExclusive || (state & kReceived) == 0)) {
-      memory_.retained.Keep(IdOf(frame), mode, turn);
+      retained_.Keep(IdOf(frame), mode);
     }
   }
   return true;
@@ -186,7 +183,7 @@ Result<uint32_t> Cache::PinPage(PageId id, ScanFrames* scan, uint32_t usage) {
   frame.segment.store(id.segment, std::memory_order_relaxed);
   frame.block.store(id.block, std::memory_order_relaxed);
   if (interconnect_ != nullptr) {
-    frame.mode.store(static_cast<uint32_t>(memory_.retained.Take(id)));
+    frame.mode.store(static_cast<uint32_t>(retained_.Take(id)));
   }
   frame.next = HeadOf(id);
   HeadOf(id) = taken.value() + 1;
@@ -304,103 +301,10 @@ Result<PageGuard> Cache::Fetch(PageId id, LatchMode mode, ScanFrames* scan) {
   return PageGuard(this, frame.value(), mode);
 }
 
-bool Cache::Has(PageId id) {
-  LatchHold hold(latches_, PartitionOf(id), LatchMode::kShared);
-  return Find(id) != kNoFrame;
-}
-
-uint32_t Cache::TakeEmpty(PageId id, ScanFrames* scan) {
-  if (Has(id)) {
-    return kNoFrame;
-  }
-  Result<uint32_t> frame = PinPage(id, scan, 0);
-  if (!frame.ok()) {
-    return kNoFrame;
-  }
-  LatchId latch = kFrameLatches + frame.value();
-  if (latches_.TryAcquire(latch, LatchMode::kExclusive)) {
-    bool valid =
-        (memory_.frames[frame.value()].state.load(std::memory_order_acquire) & kValid) != 0;
-    if (!valid && Grant(frame.value()).ok()) {
-      return frame.value();
-    }
-    latches_.Release(latch);
-  }
-  Unpin(frame.value());
-  return kNoFrame;
-}
-
-uint32_t Cache::PagesAhead(PageId first, const ForwardScan& forward) const {
-  uint32_t left = forward.end > first.block ? forward.end - first.block : 0;
-  return std::min({left, memory_.frame_count / 16, kReadAhead});
-}
-
 bool Cache::HasGranted(PageId id) {
   LatchHold hold(latches_, PartitionOf(id), LatchMode::kShared);
   const uint32_t frame = Find(id);
   return frame != kNoFrame && memory_.frames[frame].mode.load() != 0;
-}
-
-void Cache::RequestAhead(PageId first, ForwardScan& forward, ScanFrames* scan) {
-  std::array<uint32_t, kReadAhead> frames;
-  uint32_t count = 0;
-  for (PageId id = first; count < PagesAhead(first, forward) && !HasGranted(id); ++id.block) {
-    const Result<uint32_t> frame = PinPage(id, scan, 0);
-    if (!frame.ok()) {
-      break;
-    }
-    frames[count++] = frame.value();
-  }
-  const auto lacks_mode = [this](uint32_t frame) { return memory_.frames[frame].mode.load() == 0; };
-  if (std::count_if(frames.begin(), frames.begin() + count, lacks_mode) > 1 &&
-      interconnect_->RequestRun(first, count, forward.mode).ok()) {
-    memory_.shared->read_ahead.fetch_add(count, std::memory_order_relaxed);
-  }
-  forward.ahead_to = first.block + std::max(count, 1U);
-  std::for_each_n(frames.begin(), count, [this](uint32_t frame) { Unpin(frame); });
-}
-
-// The frames are latched before the disk is read: a page that somebody changes, writes and gives up
-// meanwhile would come back as it was.
-void Cache::ReadAhead(PageId first, ForwardScan& forward, ScanFrames* scan) {
-  if (first.block >= forward.ahead_from && first.block < forward.ahead_to) {
-    return;
-  }
-  forward.ahead_from = first.block;
-  forward.ahead_to = first.block + 1;
-  if (interconnect_ != nullptr) {
-    return RequestAhead(first, forward, scan);  // the disk may be behind another instance's cache
-  }
-  if (Has(first)) {
-    return;  // most scans find most pages: nothing is allocated for them
-  }
-  uint32_t count = PagesAhead(first, forward);
-  auto pages = std::make_unique_for_overwrite<PageRoom[]>(count);
-  std::vector<uint32_t> frames;
-  frames.reserve(count);
-  while (frames.size() < count) {
-    PageId id{first.segment, first.block + static_cast<uint32_t>(frames.size())};
-    uint32_t frame = TakeEmpty(id, scan);
-    if (frame == kNoFrame) {
-      break;
-    }
-    frames.push_back(frame);
-  }
-  NoticeRemovals();
-  auto wanted = static_cast<uint32_t>(frames.size());
-  forward.ahead_to = first.block + std::max(wanted, 1U);
-  Result<uint32_t> read =
-      wanted == 0 ? Result<uint32_t>(0) : segments_.ReadRun(first, wanted, pages[0].bytes);
-  for (uint32_t i = 0; i < wanted; ++i) {
-    const char* page = pages[i].bytes;
-    if (read.ok() && i < read.value() && CheckPage(page, IdOf(frames[i])) != PageCheck::kDamaged) {
-      std::memcpy(PageOf(frames[i]), page, kPageBytes);
-      memory_.frames[frames[i]].state.fetch_or(kValid, std::memory_order_acq_rel);
-      memory_.shared->read_ahead.fetch_add(1, std::memory_order_relaxed);
-    }
-    latches_.Release(kFrameLatches + frames[i]);
-    Unpin(frames[i]);
-  }
 }
 
 void Cache::NoticeRemovals() {
@@ -437,10 +341,12 @@ void Cache::Forget(uint64_t segment) {
       ++i;
     }
   }
-  // After the frames, one of which may have been evicted meanwhile.
-  for (uint32_t partition = 0; interconnect_ != nullptr && partition < kPartitions; ++partition) {
-    LatchHold hold(latches_, kPartitionLatches + partition, LatchMode::kExclusive);
-    memory_.retained.Forget(segment, partition);
+  if (interconnect_ != nullptr) {
+    // An eviction that the loop has missed keeps its grant before it lets go of the partition.
+    for (uint32_t partition = 0; partition < kPartitions; ++partition) {
+      LatchHold wait(latches_, kPartitionLatches + partition, LatchMode::kShared);
+    }
+    retained_.Forget(segment);
   }
   memory_.shared->removals.fetch_add(1, std::memory_order_release);
 }

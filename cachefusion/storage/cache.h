@@ -13,6 +13,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -47,6 +48,7 @@ static_assert(sizeof(CacheFrame) == 64);
 
 struct CacheShared {
   LocalGate gate;
+  RetainedGrants::Shared retained;
   std::atomic<uint64_t> hand;
   std::atomic<uint64_t> hits;  // a process adds its own kHitsAtOnce at a time
   std::atomic<uint64_t> misses;
@@ -65,7 +67,7 @@ struct CacheMemory {
   uint32_t* heads = nullptr;  // hash chains, `frame_count` of them
   char* pages = nullptr;
   uint32_t frame_count = 0;
-  RetainedGrants retained;  // among instances
+  std::span<RetainedGrants::Slot> retained;  // among instances
 };
 
 // Frames of a scan that is larger than the cache can hold: it uses them again, so that it does not
@@ -82,6 +84,16 @@ struct ForwardScan {
   uint32_t ahead_from = 0;
   uint32_t ahead_to = 0;
   BlockMode mode = BlockMode::kShared;  // what other instances are asked for
+};
+
+// For a scan that learns its blocks one by one. While they ascend in short steps, it reads as far
+// ahead as it has come.
+struct AscendingRun {
+  uint32_t last = 0;
+  uint32_t length = 0;
+
+  // Returns how many pages to read, from `block` on.
+  uint32_t StepTo(uint32_t block);
 };
 
 class Cache;
@@ -137,6 +149,8 @@ class Cache {
   // Before the scan fetches `page`: that one and those behind it, up to the first that is here or
   // that somebody else is reading, are read at once. Errors are left to who fetches the page.
   void ReadAhead(PageId page, ForwardScan& forward, ScanFrames* scan);
+  // Whether the page has a frame with a mode.
+  bool HasGranted(PageId id);
 
   // Writes dirty pages whose first unwritten change is older than `before`, waiting for their
   // latches; at most `max_pages`. Returns how many. The caller holds no latch.
@@ -198,16 +212,15 @@ class Cache {
   bool Evict(uint32_t frame);
   // `usage`: as for FindAndPin.
   Result<uint32_t> PinPage(PageId id, ScanFrames* scan, uint32_t usage);
-  bool Has(PageId id);
-  bool HasGranted(PageId id);
   uint32_t PagesAhead(PageId first, const ForwardScan& forward) const;
-  void RequestAhead(PageId first, ForwardScan& forward, ScanFrames* scan);
+  // Whether the pinned frame is granted and empty. Then it is latched exclusively.
+  bool LatchIfEmpty(uint32_t frame);
+  // Fills latched frames of consecutive pages, and releases the latches.
+  void LoadRun(std::span<const uint32_t> frames);
   Status LatchPage(uint32_t frame, LatchMode mode);
   Status LatchGranted(uint32_t frame, LatchMode mode);
   Status Load(uint32_t frame);
   Status Grant(uint32_t frame);
-  // Exclusively latched, pinned and without content: to be filled and given back by the caller.
-  uint32_t TakeEmpty(PageId id, ScanFrames* scan);
   void MarkDirty(uint32_t frame);
 
   enum class CopyResult : uint8_t {
@@ -236,6 +249,7 @@ class Cache {
   RedoLog& redo_;
   RedoShared& redo_shared_;
   Latches& latches_;
+  RetainedGrants retained_;
   Interconnect* interconnect_ = nullptr;
   std::unique_ptr<PageRoom[]> batch_room_;
   std::size_t batch_room_pages_ = 0;

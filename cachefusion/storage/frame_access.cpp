@@ -16,13 +16,31 @@ std::optional<uint32_t> FrameAccess::PinIfPresent(PageId page) {
   if (const uint32_t frame = cache_.FindAndPin(page, 0); frame != frame_state::kNoFrame) {
     return frame;
   }
-  cache_.memory_.retained.Take(page);
+  retained().Take(page);
   return std::nullopt;
 }
 
-bool FrameAccess::IsRetained(PageId page) const {
-  const LatchHold hold(storage_.latches(), Cache::PartitionOf(page), LatchMode::kExclusive);
-  return cache_.memory_.retained.Has(page);
+// By the chains, whose latch awaits a frame that has taken its grant and is not linked yet.
+std::vector<PageId> FrameAccess::Pages() const {
+  std::vector<PageId> pages;
+  for (uint32_t partition = 0; partition < kPartitions; ++partition) {
+    const LatchHold hold(storage_.latches(), kPartitionLatches + partition, LatchMode::kShared);
+    for (uint32_t chain = partition; chain < frame_count(); chain += kPartitions) {
+      for (uint32_t at = cache_.memory_.heads[chain]; at != 0; at = At(at - 1).next) {
+        pages.push_back(cache_.IdOf(at - 1));
+      }
+    }
+  }
+  return pages;
+}
+
+bool FrameAccess::RetainIfAbsent(PageId page, BlockMode mode) {
+  const LatchHold hold(storage_.latches(), Cache::PartitionOf(page), LatchMode::kShared);
+  const bool absent = cache_.Find(page) == frame_state::kNoFrame;
+  if (absent) {
+    retained().Keep(page, mode);
+  }
+  return absent;
 }
 
 bool FrameAccess::IsLoaded(uint32_t frame) const {

@@ -18,7 +18,13 @@ class FrameAccess {
 
   // A page that is not present loses its retained grant.
   std::optional<uint32_t> PinIfPresent(PageId page);
-  bool IsRetained(PageId page) const;
+  // Whether it has a frame with a mode.
+  bool IsGranted(PageId page) { return cache_.HasGranted(page); }
+  // All that have a frame throughout the call, and perhaps others.
+  std::vector<PageId> Pages() const;
+  // False: it has a frame, which may be newer than the disk or waiting for a grant.
+  bool RetainIfAbsent(PageId page, BlockMode mode);
+  RetainedGrants& retained() { return cache_.retained_; }
   // False of a frame with a mode: the disk has its version.
   bool IsLoaded(uint32_t frame) const;
   // Takes a frame if the page has none.

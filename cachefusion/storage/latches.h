@@ -2,8 +2,8 @@
 // in the server, mutexes in tests. They are numbered; each name below says what it protects.
 //
 // Order: pages as ../README.md says, then checkpoint (shared, while a segment is removed; or
-// alone), commit, at most one partition, redo insert, double write, redo flush. Nobody waits for a
-// page's latch while holding one of the others.
+// alone), commit, at most one partition, one stripe of grants, redo insert, double write, redo
+// flush. Nobody waits for a page's latch while holding one of the others.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,9 @@ inline constexpr LatchId kSequenceLatch = 6;     // ranges of sequences; held al
 inline constexpr LatchId kRemovalLatch = 7;      // keeps segments for a freezer; before all others
 inline constexpr LatchId kPartitionLatches = 8;
 inline constexpr uint32_t kPartitions = 64;  // of the map from pages to frames
-inline constexpr LatchId kFrameLatches = kPartitionLatches + kPartitions;
+inline constexpr LatchId kGrantLatches = kPartitionLatches + kPartitions;
+inline constexpr uint32_t kGrantStripes = 32;  // of the retained grants
+inline constexpr LatchId kFrameLatches = kGrantLatches + kGrantStripes;
 
 enum class LatchMode : uint8_t { kShared = 1, kExclusive = 2 };
 

@@ -1,80 +1,63 @@
-// The grants of evicted pages whose version is on disk. The directory still names this instance, so
-// such a page is read again without a message. The service takes a grant away before it tells the
-// protocol that the page is gone.
+// The grants of pages that have no frame and whose version is on disk: those that were evicted, or
+// granted with their extent. The directory names this instance, so such a page is read without a
+// message. The service takes a grant away before it tells the protocol that the page is gone.
 //
-// A set-associative table in shared memory. A set belongs to the cache partition of its pages,
-// whose latch the caller holds exclusively. A full set forgets one grant, which costs a request.
+// A set-associative table of extents in shared memory. A full set forgets one extent, which costs
+// a request. A grant moves between here and a frame under the latch of its page's partition.
 #pragma once
 
-#include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <span>
-#include <utility>
 
+#include "cachefusion/grd/extent.h"
 #include "cachefusion/storage/latches.h"
-#include "cachefusion/types.h"
 
 namespace pgquorum::fusion {
 
 class RetainedGrants {
  public:
   struct Slot {
-    uint64_t segment;
-    uint32_t block;
-    BlockMode mode;  // kNull: free
+    PageId first;
+    PageSet held;       // none: the slot is free
+    PageSet exclusive;  // of these
+  };
+  struct Shared {
+    std::atomic<bool> suspended;
+    std::atomic<uint32_t> turn;  // whom a full set forgets
   };
 
-  // Each grant also takes memory of the services, and time at a change of members.
-  static constexpr std::size_t SlotsFor(uint32_t frames) {
-    return std::size_t{std::min(frames, kMaxSets)} / kPartitions * kPartitions * kWays;
-  }
+  // For data of 512 times the cache.
+  static constexpr std::size_t SlotsFor(uint32_t frames) { return std::size_t{frames} * 4; }
 
-  RetainedGrants() = default;
-  explicit RetainedGrants(std::span<Slot> slots) : slots_(slots) {}
+  RetainedGrants(Shared& shared, std::span<Slot> slots, Latches& latches)
+      : shared_(shared), slots_(slots), latches_(latches) {}
 
-  // The page has none here. `turn`: any number that varies, to choose whom it replaces.
-  void Keep(PageId page, BlockMode mode, uint64_t turn) {
-    const std::span<Slot> set = SetOf(page);
-    const auto free = std::ranges::find(set, BlockMode::kNull, &Slot::mode);
-    (free != set.end() ? *free : set[turn % kWays]) = {page.segment, page.block, mode};
-  }
-
-  bool Has(PageId page) const { return Find(page) != nullptr; }
-
-  BlockMode Take(PageId page) {
-    Slot* slot = Find(page);
-    return slot == nullptr ? BlockMode::kNull : std::exchange(slot->mode, BlockMode::kNull);
-  }
-
-  void Forget(uint64_t segment, uint32_t partition) {
-    for (std::size_t set = partition; set < slots_.size() / kWays; set += kPartitions) {
-      for (Slot& slot : slots_.subspan(set * kWays, kWays)) {
-        if (slot.segment == segment) {
-          slot.mode = BlockMode::kNull;
-        }
-      }
-    }
-  }
+  // Never lowers a grant.
+  void Keep(PageId page, BlockMode mode);
+  BlockMode Take(PageId page);
+  // The pages of its extent that have at least `mode`.
+  PageSet Held(PageId page, BlockMode mode) const;
+  // Lowers all grants of its extent to Shared or Null; returns the pages that had one.
+  PageSet Lower(PageId page, BlockMode keep);
+  void Forget(uint64_t segment);
+  // Forgets all, and keeps none until Resume().
+  void Suspend();
+  void Resume() { shared_.suspended.store(false); }
 
  private:
-  static constexpr std::size_t kWays = 16;
-  static constexpr uint32_t kMaxSets = 16'384;
+  static constexpr std::size_t kWays = 8;
 
-  std::span<Slot> SetOf(PageId page) const {
-    return slots_.subspan(std::hash<PageId>{}(page) % (slots_.size() / kWays) * kWays, kWays);
-  }
+  std::size_t SetOf(PageId page) const;
+  LatchHold Latch(std::size_t set) const;
+  std::span<Slot> Slots(std::size_t set) const { return slots_.subspan(set * kWays, kWays); }
+  Slot* Find(std::size_t set, PageId page) const;
+  template <typename F>
+  void ForgetIf(F matches);
 
-  Slot* Find(PageId page) const {
-    for (Slot& slot : SetOf(page)) {
-      if (slot.block == page.block && slot.segment == page.segment &&
-          slot.mode != BlockMode::kNull) {
-        return &slot;
-      }
-    }
-    return nullptr;
-  }
-
+  Shared& shared_;
   std::span<Slot> slots_;
+  Latches& latches_;
 };
 
 }  // namespace pgquorum::fusion

@@ -53,9 +53,8 @@ CacheMemory Storage::Lay(const StorageSizes& sizes, void* memory, StorageShared&
   lay.heads = reinterpret_cast<uint32_t*>(base + HeadsOffset(sizes));
   lay.pages = base + PagesOffset(sizes);
   lay.frame_count = sizes.frames;
-  lay.retained =
-      RetainedGrants({reinterpret_cast<RetainedGrants::Slot*>(base + RetainedOffset(sizes)),
-                      RetainedGrants::SlotsFor(sizes.frames)});
+  lay.retained = {reinterpret_cast<RetainedGrants::Slot*>(base + RetainedOffset(sizes)),
+                  RetainedGrants::SlotsFor(sizes.frames)};
   return lay;
 }
 

@@ -20,6 +20,9 @@ constexpr Defect kLibraryDefects[] = {
     {"announcement-not-awaited", Bug::kAnnouncementNotAwaited},
     {"outcome-before-publication", Bug::kOutcomeBeforePublication},
     {"admission-not-replayed", Bug::kAdmissionNotReplayed},
+    {"whole-extent-taken", Bug::kWholeExtentTaken},
+    {"ceded-grants-kept", Bug::kCededGrantsKept},
+    {"grants-outlive-epoch", Bug::kGrantsOutliveEpoch},
 };
 #else
 constexpr std::span<const Defect> kLibraryDefects;

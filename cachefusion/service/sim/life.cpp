@@ -151,6 +151,8 @@ void Life::Propose(const Findings& findings) {
 void Life::RunService(Process& process) {
   InstanceOptions options;
   options.directory_entries = 100;
+  // None, as in release 0.2.0; too few; enough.
+  options.directory_extents = std::array<std::size_t, 4>{0, 2, 100, 100}[cluster_.Below(4)];
   options.affinity.remote_accesses = 3;
   options.affinity.capacity = 1 + cluster_.Below(3);
   options.affinity_interval_ticks = 4;

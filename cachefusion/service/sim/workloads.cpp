@@ -136,7 +136,7 @@ Status Counters::Evict(Process& process) {
     }
     frames.Unpin(frame.value());
   }
-  if (frames.IsRetained({segment_, 0})) {
+  if (frames.retained().Held({segment_, 0}, BlockMode::kShared).any()) {
     cluster_.Hit(Point::kGrantRetained);
   }
   return Status::Ok();

@@ -108,7 +108,8 @@ InstanceOptions OptionsHere() {
   options.directory_entries =
       guc::fusion_directory_entries != 0
           ? std::max<std::size_t>(Sizes().frames, guc::fusion_directory_entries)
-          : std::size_t{2} * Sizes().frames + RetainedGrants::SlotsFor(Sizes().frames);
+          : std::size_t{2} * Sizes().frames;
+  options.directory_extents = RetainedGrants::SlotsFor(Sizes().frames);
   static const long cores = std::max(sysconf(_SC_NPROCESSORS_ONLN), 1L);
   options.affinity.decay = guc::fusion_affinity_decay / 100.0;
   options.affinity.remote_accesses = guc::fusion_remaster_threshold;

@@ -48,6 +48,7 @@ struct TableScan {
   bool floods;  // the table is larger than what a scan may take of the cache
   ScanFrames frames;
   ForwardScan forward;
+  AscendingRun run;  // of a bitmap
   // In a parallel scan: which blocks are this process's.
   ParallelBlockTableScanWorkerData mine;
   uint32_t shares;  // not 0: see SetScanShares()
@@ -394,6 +395,8 @@ bool BitmapNextBlock(TableScanDesc desc, const compat::BitmapPage* wanted) {
   if (scan.block >= scan.blocks && !marks) {
     return false;
   }
+  const uint32_t ahead = scan.run.StepTo(scan.block);
+  scan.forward.end = ahead > 1 ? std::min(scan.blocks, scan.block + ahead) : 0;
   OffsetNumber slots[kMaxSlots];
   LoadWanted(scan, *wanted, slots);
   if (scan.rows && marks) {
