@@ -143,8 +143,7 @@ void BlockMaster::Finish(Entry& entry) {
   if (entry.work->queue.empty()) {
     entry.work.reset();
     if (EraseIfEmpty(entry)) {
-      Admit();
-      return;
+      Admit();  // perhaps not yet: a bucket that has moved here can overfill the directory
     }
   } else {
     Start(entry);
