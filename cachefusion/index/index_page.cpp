@@ -55,6 +55,11 @@ std::string_view BytesOf(const T& value) {
   return std::string_view(reinterpret_cast<const char*>(&value), sizeof(T));
 }
 
+void Prefetch(const char* address) {
+  __builtin_prefetch(address);
+  asm volatile("");  // or GCC drops the calls of a function that only prefetches
+}
+
 bool SlotIsRight(const char* page, const Slot& slot) {
   std::size_t length = LengthOf(slot);
   if (slot.offset % 8 != 0 || slot.offset < HeaderOf(page).upper || length < sizeof(EntryHead) ||
@@ -88,10 +93,10 @@ std::string EncodeIndexEntry(std::string_view key, RowAddress at, std::string_vi
 std::string EncodeLongEntry(std::string_view key, RowAddress at, std::string_view payload) {
   PGQUORUM_CHECK(key.size() < kPageBytes);
   EntryHead head{static_cast<uint16_t>(key.size()), at};
-  std::string bytes(BytesOf(head));
-  bytes.append(key);
-  bytes.resize(PayloadOffset(key.size()));
-  bytes.append(payload);
+  std::string bytes(PayloadOffset(key.size()) + payload.size(), '\0');
+  std::memcpy(bytes.data(), &head, sizeof(head));
+  key.copy(bytes.data() + sizeof(head), key.size());
+  payload.copy(bytes.data() + PayloadOffset(key.size()), payload.size());
   return bytes;
 }
 
@@ -127,8 +132,34 @@ IndexEntry ParseIndexEntry(std::string_view bytes) {
           bytes.substr(PayloadOffset(head.key_length))};
 }
 
-IndexEntry EntryOn(const char* page, unsigned number) {
+[[gnu::flatten]] IndexEntry EntryOn(const char* page, unsigned number) {
   return ParseIndexEntry(EntryBytesOn(page, number));
+}
+
+void PrefetchForInsertion(const char* page) {
+  constexpr std::size_t kCacheLineBytes = 64;
+  for (std::size_t at = kPageHeaderBytes; at < HeaderOf(page).lower; at += kCacheLineBytes) {
+    Prefetch(page + at);
+  }
+  Prefetch(page + HeaderOf(page).upper - 1);
+}
+
+void PrefetchEntries(const char* page, unsigned low, unsigned high) {
+  const auto fetch = [page](unsigned from, unsigned to) {
+    const unsigned middle = from + (to - from) / 2;
+    if (from < to) {
+      Prefetch(page + Slots(page)[middle].offset);
+    }
+    return middle;
+  };
+  const unsigned middle = fetch(low, high);
+  for (const auto& [from, to] : {std::pair(low, middle), std::pair(middle + 1, high)}) {
+    if (from < to) {
+      const unsigned quarter = fetch(from, to);
+      fetch(from, quarter);
+      fetch(quarter + 1, to);
+    }
+  }
 }
 
 bool EntryIsGone(const char* page, unsigned number) {

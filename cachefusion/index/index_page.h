@@ -94,6 +94,10 @@ bool HasHighKey(const char* page);
 // `number`: 1 … EntryCount; 0 for the high key, when there is one.
 IndexEntry EntryOn(const char* page, unsigned number);
 std::string_view EntryBytesOn(const char* page, unsigned number);
+// Has the processor fetch what three steps of a binary search in [low, high) may look at.
+void PrefetchEntries(const char* page, unsigned low, unsigned high);
+// Likewise the slots, and the place of the next entry.
+void PrefetchForInsertion(const char* page);
 // Nobody sees the row any more: the entry counts for nothing and may go when room is needed.
 bool EntryIsGone(const char* page, unsigned number);
 uint32_t ChildOn(const char* page, unsigned number);

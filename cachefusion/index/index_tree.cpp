@@ -113,6 +113,9 @@ Result<PageGuard> IndexTree::Settle(uint32_t block, const KeyPosition& position,
       return guard;
     }
     const char* page = guard.value().page();
+    if (mode == LatchMode::kExclusive) {
+      PrefetchForInsertion(page);
+    }
     if (path != nullptr && HasFlag(page, kIndexSplitting)) {
       guard.value().Release();
       Status finished = FinishSplit(block, *path);

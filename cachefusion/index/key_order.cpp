@@ -25,10 +25,14 @@ int ComparePosition(KeyOrder& order, const KeyPosition& position, const IndexEnt
   return compared == 0 && position.edge == Edge::kBeforeRow ? -1 : compared;
 }
 
-unsigned FirstNotBefore(KeyOrder& order, const char* page, const KeyPosition& position) {
+[[gnu::flatten]] unsigned FirstNotBefore(KeyOrder& order, const char* page,
+                                         const KeyPosition& position) {
   unsigned low = 1;
   unsigned high = EntryCount(page) + 1;
-  while (low < high) {
+  for (unsigned step = 0; low < high; ++step) {
+    if (step % 3 == 0) {
+      PrefetchEntries(page, low, high);
+    }
     unsigned middle = low + (high - low) / 2;
     if (ComparePosition(order, position, EntryOn(page, middle)) > 0) {
       low = middle + 1;
@@ -39,7 +43,8 @@ unsigned FirstNotBefore(KeyOrder& order, const char* page, const KeyPosition& po
   return low;
 }
 
-unsigned ChildEntryFor(KeyOrder& order, const char* page, const KeyPosition& position) {
+[[gnu::flatten]] unsigned ChildEntryFor(KeyOrder& order, const char* page,
+                                        const KeyPosition& position) {
   // The last one that is not greater than the position; the first has no key and never is.
   unsigned low = 1;
   unsigned high = EntryCount(page);
