@@ -31,8 +31,9 @@ void FormatPage(char* page, PageKind kind, std::size_t special_bytes) {
 }
 
 void Append(std::string& delta, PageOperation operation, const uint16_t* numbers, int count) {
-  delta.push_back(static_cast<char>(operation));
-  delta.append(reinterpret_cast<const char*>(numbers), sizeof(uint16_t) * unsigned(count));
+  char bytes[1 + 3 * sizeof(uint16_t)] = {static_cast<char>(operation)};
+  std::memcpy(bytes + 1, numbers, sizeof(uint16_t) * unsigned(count));
+  delta.append(bytes, 1 + sizeof(uint16_t) * unsigned(count));
 }
 
 }  // namespace

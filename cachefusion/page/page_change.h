@@ -27,6 +27,11 @@ class PageChange {
  public:
   // `page` outlives this and is held exclusively.
   explicit PageChange(char* page) : page_(page) {}
+  // Begins an empty delta, in the memory of the last one.
+  void Restart(char* page) {
+    page_ = page;
+    delta_.clear();
+  }
 
   // Ranges lie behind the header's fixed part or are its free-space fields (see the checks).
   void Write(std::size_t offset, std::string_view bytes);

@@ -183,7 +183,7 @@ SlotNumber InsertVersion(PageChange& change, std::string_view version) {
 }
 
 std::size_t AppendVersions(PageChange& change, uint32_t block,
-                           std::span<const std::string> versions, std::size_t reserve) {
+                           std::span<const std::string_view> versions, std::size_t reserve) {
   const PageHeader& header = change.header();
   const SlotNumber before = SlotCount(change.page());
   const std::size_t upper = header.upper;

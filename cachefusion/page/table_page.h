@@ -115,7 +115,7 @@ SlotNumber InsertVersion(PageChange& change, std::string_view version);
 // number; they have the slots behind those that there were. The redo holds little but the versions.
 // `reserve` bytes stay free.
 std::size_t AppendVersions(PageChange& change, uint32_t block,
-                           std::span<const std::string> versions, std::size_t reserve = 0);
+                           std::span<const std::string_view> versions, std::size_t reserve = 0);
 // `index`: in the version's list of chains.
 void SetChainFlags(PageChange& change, SlotNumber slot, std::size_t index, uint16_t flags);
 // Nothing but slots that are not used.

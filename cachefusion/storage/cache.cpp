@@ -35,6 +35,11 @@ uint32_t& Cache::HeadOf(PageId id) {
 
 uint32_t Cache::Find(PageId id) {
   uint32_t at = HeadOf(id);
+  if (at != 0) {
+    // Mostly it is the first. Then the cache misses of frame, header and special space overlap.
+    __builtin_prefetch(PageOf(at - 1));
+    __builtin_prefetch(PageOf(at - 1) + kPageBytes - 1);
+  }
   while (at != 0 && IdOf(at - 1) != id) {
     at = memory_.frames[at - 1].next;
   }
@@ -121,7 +126,7 @@ Result<uint32_t> Cache::TakeFrame() {
       frame.state.compare_exchange_strong(state, state - kOneUsage);
     } else {
       if ((state & kDirty) != 0) {
-        Result<Written> written = WriteNext(at, 4 * kDoubleWritePages, kDoubleWritePages);
+        Result<Written> written = WriteNext(at, 4 * kEvictionBatch, kEvictionBatch);
         if (!written.ok()) {
           return written.status();
         }
@@ -288,6 +293,7 @@ Status Cache::LatchGranted(uint32_t frame, LatchMode mode) {
 }
 
 Result<PageGuard> Cache::Fetch(PageId id, LatchMode mode, ScanFrames* scan) {
+  ++fetches_;
   Result<uint32_t> frame = PinPage(id, scan, scan == nullptr ? kOneUsage : 0);
   if (!frame.ok()) {
     return frame.status();

@@ -10,6 +10,7 @@
 // Eviction never waits for a page's latch, so it may happen while other pages are latched.
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -145,6 +146,8 @@ class Cache {
   // is in use.
   // With `scan` the page does not stay for its sake.
   Result<PageGuard> Fetch(PageId id, LatchMode mode, ScanFrames* scan = nullptr);
+  // How often this process has called that.
+  uint64_t fetches() const { return fetches_; }
 
   // Before the scan fetches `page`: that one and those behind it, up to the first that is here or
   // that somebody else is reading, are read at once. Errors are left to who fetches the page.
@@ -190,7 +193,16 @@ class Cache {
     PageId id;
   };
 
+  // What a Mutation works in. The next one uses it again, and so allocates nothing.
+  struct MutationRoom {
+    std::array<uint32_t, kMaxRedoPages> frames = {};
+    std::vector<PageChange> changes{kMaxRedoPages, PageChange(nullptr)};
+    RedoRecord record;
+    std::string bytes;
+  };
+
   static constexpr uint32_t kHitsAtOnce = 32;
+  static constexpr uint32_t kEvictionBatch = 128;  // pages that share the syncs of one write
   static constexpr uint32_t kReadAhead = ScanFrames::kCount / 2;
 
   static LatchId PartitionOf(PageId id);
@@ -251,8 +263,10 @@ class Cache {
   Latches& latches_;
   RetainedGrants retained_;
   Interconnect* interconnect_ = nullptr;
+  std::unique_ptr<MutationRoom> mutation_room_;
   std::unique_ptr<PageRoom[]> batch_room_;
   std::size_t batch_room_pages_ = 0;
+  uint64_t fetches_ = 0;
   uint64_t removals_seen_ = 0;
   uint32_t hits_ = 0;       // not in CacheShared yet
   uint64_t hand_seen_ = 0;  // by WriteAhead
@@ -275,14 +289,10 @@ class Mutation {
   Result<RedoAddress> Commit();
 
  private:
-  struct Part {
-    uint32_t frame;
-    PageChange change;
-  };
-
   Cache& cache_;
   uint64_t transaction_;
-  std::vector<std::unique_ptr<Part>> parts_;
+  std::unique_ptr<Cache::MutationRoom> room_;  // from the first change on
+  std::size_t pages_ = 0;
   bool committed_ = false;
 };
 

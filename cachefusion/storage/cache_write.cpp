@@ -124,8 +124,6 @@ Status Cache::WriteCopies(const std::vector<Copy>& copies, PageRoom* pages) {
     }
     images.push_back({copies[i].id, page});
   }
-  std::sort(images.begin(), images.end(),
-            [](const PageImage& a, const PageImage& b) { return a.id < b.id; });
   Status status = redo_.Flush(RedoAddress(redo));
   if (status.ok()) {
     NoticeRemovals();
@@ -238,44 +236,51 @@ RedoAddress Cache::OldestDirty(RedoAddress end) const {
 }
 
 Mutation::~Mutation() {
-  PGQUORUM_CHECK(committed_ || parts_.empty());
+  PGQUORUM_CHECK(committed_ || pages_ == 0);
+  if (room_ != nullptr) {
+    cache_.mutation_room_ = std::move(room_);
+  }
 }
 
 PageChange& Mutation::Change(PageGuard& guard) {
   PGQUORUM_CHECK(guard.held() && guard.mode_ == LatchMode::kExclusive && !committed_);
-  for (const std::unique_ptr<Part>& part : parts_) {
-    if (part->frame == guard.frame_) {
-      return part->change;
+  for (std::size_t i = 0; i < pages_; ++i) {
+    if (room_->frames[i] == guard.frame_) {
+      return room_->changes[i];
     }
   }
-  PGQUORUM_CHECK(parts_.size() < kMaxRedoPages);
-  if (parts_.empty() && cache_.interconnect_ != nullptr) {
-    cache_.interconnect_->AwaitResume();
+  PGQUORUM_CHECK(pages_ < kMaxRedoPages);
+  if (pages_ == 0) {
+    if (cache_.interconnect_ != nullptr) {
+      cache_.interconnect_->AwaitResume();
+    }
+    room_ = cache_.mutation_room_ != nullptr ? std::move(cache_.mutation_room_)
+                                             : std::make_unique<Cache::MutationRoom>();
   }
   cache_.MarkDirty(guard.frame_);
-  parts_.push_back(
-      std::make_unique<Part>(Part{guard.frame_, PageChange(cache_.PageOf(guard.frame_))}));
-  return parts_.back()->change;
+  room_->frames[pages_] = guard.frame_;
+  room_->changes[pages_].Restart(cache_.PageOf(guard.frame_));
+  return room_->changes[pages_++];
 }
 
 Result<RedoAddress> Mutation::Commit() {
-  PGQUORUM_CHECK(!committed_ && !parts_.empty());
+  PGQUORUM_CHECK(!committed_ && pages_ != 0);
   committed_ = true;
-  RedoRecord record;
+  RedoRecord& record = room_->record;
   record.transaction = transaction_;
-  record.pages = parts_.size();
-  for (std::size_t i = 0; i < parts_.size(); ++i) {
-    const Part& part = *parts_[i];
-    record.page[i] = {cache_.IdOf(part.frame), Psn(part.change.header().psn), part.change.delta()};
+  record.pages = pages_;
+  for (std::size_t i = 0; i < pages_; ++i) {
+    const PageChange& change = room_->changes[i];
+    record.page[i] = {cache_.IdOf(room_->frames[i]), Psn(change.header().psn), change.delta()};
   }
-  std::string bytes = EncodeRecord(record);
-  Result<RedoRange> range = cache_.redo_.Append(bytes);
+  room_->bytes = EncodeRecord(record, std::move(room_->bytes));
+  Result<RedoRange> range = cache_.redo_.Append(room_->bytes);
   if (!range.ok()) {
     return range.status();
   }
-  for (const std::unique_ptr<Part>& part : parts_) {
-    PageId id = cache_.IdOf(part->frame);
-    PageHeader& header = HeaderOf(cache_.PageOf(part->frame));
+  for (const uint32_t frame : std::span(room_->frames).first(pages_)) {
+    PageId id = cache_.IdOf(frame);
+    PageHeader& header = HeaderOf(cache_.PageOf(frame));
     SetPageVersion(header, id, header.psn + 1);
     header.redo_incarnation = cache_.redo_.incarnation().value();
     header.redo_address = range.value().end.value();

@@ -86,7 +86,9 @@ bool PlacesFollow(PageId before, PageId id) {
          id.block % kSegmentPartBlocks != 0;
 }
 
-Status WritePlaces(SegmentStore& segments, const std::vector<PageImage>& pages) {
+// Sorted only here, so that the images go out as they lie in memory.
+Status WritePlaces(SegmentStore& segments, std::vector<PageImage> pages) {
+  std::ranges::sort(pages, {}, &PageImage::id);
   return WriteRuns(pages, PlacesFollow, [&](std::size_t first, std::string_view bytes) {
     return segments.WriteRun(pages[first].id, bytes);
   });

@@ -51,6 +51,8 @@ void Cache::LoadRun(std::span<const uint32_t> frames) {
   for (std::size_t i = 0; i < frames.size(); ++i) {
     const char* page = pages[i].bytes;
     if (read.ok() && i < read.value() && CheckPage(page, IdOf(frames[i])) != PageCheck::kDamaged) {
+      // A process's first read of shared memory maps the neighbours too; a first write does not.
+      (void)*static_cast<const volatile char*>(PageOf(frames[i]));
       std::memcpy(PageOf(frames[i]), page, kPageBytes);
       memory_.frames[frames[i]].state.fetch_or(frame_state::kValid, std::memory_order_acq_rel);
     }

@@ -29,13 +29,11 @@ Status Invalid() {
 
 }  // namespace
 
-std::string EncodeRecord(const RedoRecord& record) {
+std::string EncodeRecord(const RedoRecord& record, std::string used) {
   PGQUORUM_CHECK(record.pages <= kMaxRedoPages);
-  ByteWriter out;
-  out.U32(0);
-  out.U32(0);
-  out.U64(0);
-  out.U64(0);
+  ByteWriter out(std::move(used));
+  constexpr char kLengthCrcAndPlace[kPlaceOffset + 2 * sizeof(uint64_t)] = {};
+  out.Raw({kLengthCrcAndPlace, sizeof(kLengthCrcAndPlace)});
   out.U64(record.transaction);
   out.U8(static_cast<uint8_t>(record.type));
   out.U8(static_cast<uint8_t>(record.pages));

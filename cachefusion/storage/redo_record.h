@@ -41,7 +41,8 @@ struct RedoRecord {
 };
 
 // The record without its place: incarnation and address are filled in by SealRecord.
-std::string EncodeRecord(const RedoRecord& record);
+// It uses the memory of `used`.
+std::string EncodeRecord(const RedoRecord& record, std::string used = {});
 // Places a record at `address`; its bytes stay as long as they were.
 void SealRecord(std::string& bytes, Incarnation incarnation, RedoAddress address);
 // Views point into `bytes`. kErrDamaged when they do not verify for this thread and place; `record`

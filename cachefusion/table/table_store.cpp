@@ -12,24 +12,31 @@
 namespace pgquorum::fusion {
 namespace {
 
-std::string NewVersion(const NewRow& row, const Writer& writer) {
+std::size_t BytesOfRow(const NewRow& row) {
+  return row.bytes.size() + (row.chains.empty() ? 0 : row.chains.size_bytes() + kChainCountBytes);
+}
+
+void AppendNewVersion(const NewRow& row, const Writer& writer, std::string& bytes) {
   VersionHeader header{};
   header.creator = writer.word.bits();
   header.creator_command = writer.command;
   header.marks = row.chains.empty() ? 0 : kVersionHasChains;
-  std::string bytes(reinterpret_cast<const char*>(&header), kVersionHeaderBytes);
+  bytes.append(reinterpret_cast<const char*>(&header), kVersionHeaderBytes);
   bytes.append(row.bytes);
   if (!row.chains.empty()) {
     bytes.append(ChainList(row.chains));
   }
+}
+
+std::string NewVersion(const NewRow& row, const Writer& writer) {
+  std::string bytes;
+  bytes.reserve(kVersionHeaderBytes + BytesOfRow(row));
+  AppendNewVersion(row, writer, bytes);
   return bytes;
 }
 
 Status CheckSize(const NewRow& row) {
-  std::size_t row_bytes = row.bytes.size();
-  if (!row.chains.empty()) {
-    row_bytes += row.chains.size_bytes() + kChainCountBytes;
-  }
+  std::size_t row_bytes = BytesOfRow(row);
   if (row_bytes + kVersionHeaderBytes <= kMaxVersionBytes) {
     return Status::Ok();
   }
@@ -202,14 +209,22 @@ Result<RowAddress> TableStore::Put(std::string_view version, const Writer& write
 
 Status TableStore::InsertMany(std::span<const NewRow> rows, const Writer& writer, RowAddress* at,
                               std::size_t reserve) {
-  std::vector<std::string> versions;
-  versions.reserve(rows.size());
+  std::size_t total = 0;
   for (const NewRow& row : rows) {
     Status size = CheckSize(row);
     if (!size.ok()) {
       return size;
     }
-    versions.push_back(NewVersion(row, writer));
+    total += kVersionHeaderBytes + BytesOfRow(row);
+  }
+  std::string bytes;
+  bytes.reserve(total);  // so that the views stay valid
+  std::vector<std::string_view> versions;
+  versions.reserve(rows.size());
+  for (const NewRow& row : rows) {
+    const std::size_t begin = bytes.size();
+    AppendNewVersion(row, writer, bytes);
+    versions.push_back(std::string_view(bytes).substr(begin));
   }
   for (std::size_t done = 0; done < versions.size();) {
     Result<PageGuard> guard = FetchWithRoom(versions[done].size(), reserve);
@@ -220,8 +235,7 @@ Status TableStore::InsertMany(std::span<const NewRow> rows, const Writer& writer
     SlotNumber before = SlotCount(guard.value().page());
     Mutation mutation(storage_.pages(), writer.word.bits());
     PageChange& change = mutation.Change(guard.value());
-    std::size_t count = AppendVersions(
-        change, block, std::span<const std::string>(versions).subspan(done), reserve);
+    std::size_t count = AppendVersions(change, block, std::span(versions).subspan(done), reserve);
     for (std::size_t i = 0; i < count; ++i) {
       at[done + i] = RowAddress::Of(block, static_cast<SlotNumber>(before + i + 1));
     }

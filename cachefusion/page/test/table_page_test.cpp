@@ -62,7 +62,8 @@ TEST(TablePage, BehavesLikeAMapUnderRandomChanges) {
           versions.push_back(Version(random.Next(), random.Between(0, 400), 'b'));
         }
         SlotNumber before = SlotCount(page.data());
-        std::size_t count = AppendVersions(change, 70000, versions);
+        std::size_t count = AppendVersions(
+            change, 70000, std::vector<std::string_view>(versions.begin(), versions.end()));
         ASSERT_TRUE(count > 0 || versions.empty() || SlotCount(page.data()) > expected.size() ||
                     versions[0].size() > RoomFor(page.data()));
         for (std::size_t i = 0; i < count; ++i) {

@@ -94,6 +94,9 @@ struct IndexFetch {
   IndexFetchTableData base;
   IndexScanDescData* scan;  // null: there is nothing to ask
   bool numbered_late;       // the snapshot got its number after the scan had begun
+  // The last block that was found all-visible, and Cache::fetches() then; 0: none.
+  uint32_t visible_block;
+  uint64_t visible_at;
 };
 // What the row behind an index entry is now, for a check of uniqueness. Own changes count as
 // committed.

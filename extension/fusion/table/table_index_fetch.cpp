@@ -27,7 +27,9 @@ IndexFetchTableData* BeginFetch(Relation table) {
   return &fetch->base;
 }
 
-void ResetFetch(IndexFetchTableData* /*fetch*/) {}
+void ResetFetch(IndexFetchTableData* fetch) {
+  reinterpret_cast<IndexFetch*>(fetch)->visible_at = 0;
+}
 
 void EndFetch(IndexFetchTableData* fetch) {
   pfree(fetch);
@@ -105,9 +107,18 @@ bool IsKnownVisible(IndexFetch& fetch, ItemPointer tid, SnapshotData* snapshot) 
   if (fetch.numbered_late) {
     return false;
   }
+  // An answer holds for all entries that the scan had copied by then.
+  Storage& storage = Attached()->storage;
+  const uint32_t block = AddressOf(tid).block();
+  if (fetch.visible_block == block && fetch.visible_at == storage.pages().fetches()) {
+    return true;
+  }
   const Scn scn = SeenBy(snapshot).scn;
-  VisibilityMap map(Attached()->storage, SegmentOf(fetch.base.rel));
-  return pg::Boundary([&] { return map.IsAllVisible(AddressOf(tid).block(), scn); });
+  VisibilityMap map(storage, SegmentOf(fetch.base.rel));
+  const bool visible = pg::Boundary([&] { return map.IsAllVisible(block, scn); });
+  fetch.visible_block = block;
+  fetch.visible_at = visible ? storage.pages().fetches() : 0;
+  return visible;
 }
 
 // Of several members that a snapshot of another kind than MVCC shows, the newest alone is given.

@@ -115,6 +115,17 @@ def an_index_only_scan_sees_what_its_snapshot_does(_, cluster):
     assert reader(count) == [(150,)] and reader(f"COMMIT; {count}") == [(151,)]
 
 
+def an_index_only_scan_asks_the_map_again_for_its_next_leaf(_, cluster):
+    owner = Session(cluster, user="app")
+    owner("CREATE TABLE one_page (id int) USING fusion; INSERT INTO one_page SELECT generate_series(1, 100);"
+          "CREATE INDEX ON one_page (id, repeat(id::text, 100))")
+    owner("VACUUM one_page")
+    owner(f"{BY_INDEX}; BEGIN; DECLARE ids CURSOR FOR SELECT id FROM one_page ORDER BY id; FETCH ids")
+    cluster.sql("INSERT INTO one_page VALUES (101)", node="node2", user="app")
+    assert owner("FETCH ALL ids")[-1] == (100,)
+    owner("COMMIT")
+
+
 def autovacuum_counts_a_standbys_changes_after_a_failover(_, cluster):
     with_table(cluster, "visit", 500)("ALTER TABLE visit RESET (autovacuum_enabled)")
     cluster.kill("node1")
@@ -128,4 +139,5 @@ def autovacuum_counts_a_standbys_changes_after_a_failover(_, cluster):
 main(an_idle_transaction_holds_rows_only_with_a_snapshot, a_snapshot_holds_rows_only_in_its_database,
      a_standby_marks_dead_index_entries, all_visible_pages_are_not_read, an_index_only_scan_sees_what_its_snapshot_does,
      evicted_pages_are_read_again_without_asking_until_they_change,
+     an_index_only_scan_asks_the_map_again_for_its_next_leaf,
      autovacuum_counts_a_standbys_changes_after_a_failover, shared=instances)
