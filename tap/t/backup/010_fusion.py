@@ -32,6 +32,12 @@ class BackedUpInstances(BackedUp, Instances):
         return f"name:{name}"
 
 
+def closed_to_older_releases(storage):
+    """Whether a control sector has the version of the all-visible map."""
+    controls = [path.read_bytes() for path in storage.glob("control-*")]
+    return any(slots[at + 8] == 6 for slots in controls for at in (0, len(slots) // 2))
+
+
 def a_restore_point_is_exact_and_becomes_a_cluster(test):
     cluster = test.cluster(BackedUpInstances, nodes=2, settings=SETTINGS)
     # Half of the indexes' entries come from the backup, and half from archived redo.
@@ -43,6 +49,7 @@ def a_restore_point_is_exact_and_becomes_a_cluster(test):
     with contextlib.closing(cluster.connect("node2")) as unfinished:
         unfinished.cursor().execute("BEGIN; INSERT INTO orders VALUES (9)")
         cluster.sql("INSERT INTO orders VALUES (2)", node="node2")
+        wait_for(lambda: cluster.sql("VACUUM orders") or closed_to_older_releases(cluster.storage), "pages are marked")
         cluster.sql("SELECT system.create_restore_point('before')")
     cluster.sql("INSERT INTO orders VALUES (3); DROP TABLE orders")
     cluster.mark("after")
@@ -51,6 +58,8 @@ def a_restore_point_is_exact_and_becomes_a_cluster(test):
     data, done = cluster.restore("name:before", "--cluster", "again", "--node-id", "n1", "--listen", f"127.0.0.1:{port}",
                                  "--raft", f"127.0.0.1:{port + 1}", "--set", "pgquorum.http_port=0")
     assert "the consistent cut at LSN" in done.stdout
+    (restored,) = {path.parent for path in cluster.directory.rglob("control-*")} - {cluster.storage}
+    assert closed_to_older_releases(restored)
     pgquorum("node", "start", "--data", data)
     test.on_end(pgquorum, "node", "stop", "--data", data, "--mode", "immediate")
     cluster.nodes["again"] = cluster.nodes["node1"]._replace(port=port)
