@@ -48,7 +48,15 @@ void BlockMaster::Enqueue(const QueuedRequest& request, PageId page) {
     if (request.type == MessageType::kRecall) {
       return;
     }
-    if (directory_.full() && !frozen_ && !PGQUORUM_FUSION_BUG(kDirectoryUnbounded)) {
+    // The pages to recover can fill the directory alone, so their recovery must not wait for room.
+    if (request.type == MessageType::kRecover && !frozen_) {
+      Entry none;
+      none.page = page;
+      return SendTo(request.from, MessageType::kRecoverSkipped, none);
+    }
+    // Nor does a page wait that can be folded again after its conversion.
+    if (directory_.full() && !frozen_ && directory_.extents().FindOrAdd(page) == nullptr &&
+        !PGQUORUM_FUSION_BUG(kDirectoryUnbounded)) {
       ++counters_.waited_for_room;
       no_room_.emplace_back(page, request);
       Reclaim();
@@ -142,7 +150,7 @@ void BlockMaster::Finish(Entry& entry) {
   }
   if (entry.work->queue.empty()) {
     entry.work.reset();
-    if (EraseIfEmpty(entry)) {
+    if (EraseIfEmpty(entry) || (directory_.full() && directory_.Fold(entry))) {
       Admit();  // perhaps not yet: a bucket that has moved here can overfill the directory
     }
   } else {

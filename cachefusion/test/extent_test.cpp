@@ -82,6 +82,24 @@ TEST_F(Extents, AreBoundedAndMoveWithTheirBucket) {
   EXPECT_EQ(master_.directory().extents().size(), 0U);
 }
 
+TEST_F(Extents, AreServedWhilePagesToRecoverFillTheDirectory) {
+  master_.Freeze();
+  for (uint32_t block = 0; block < 40; ++block) {
+    master_.AddMarks({{{kTable, block}, Psn(1)}});
+  }
+  master_.Rebuild();
+  master_.Unfreeze();
+  EXPECT_EQ(Accept(Ask(kA, 50, BlockMode::kShared)), 87U);
+  EXPECT_EQ(Accept(Ask(kA, 128, BlockMode::kShared)), 127U);
+  EXPECT_EQ(master_.directory().size(), 40U);
+  Message recover;
+  recover.type = MessageType::kRecover;
+  recover.from = kB;
+  recover.page = {kTable, 256};
+  master_.OnRequest(recover);
+  EXPECT_EQ(LastSent().type, MessageType::kRecoverSkipped);
+}
+
 TEST_F(Extents, MakeAnUpgradeWithoutACopyReadTheDisk) {
   BucketMap map;
   map.Reset(InstanceSet(InstanceSet::Bit(kA)));
