@@ -102,6 +102,9 @@ struct FusionStats {
   int64_t recovery_overdue = -1;
   int64_t messages_sent = -1;
   int64_t unacknowledged = -1;
+  int64_t queued_calls = -1;
+  int64_t refused_calls = -1;
+  int64_t notification_losses = -1;
 };
 
 // Another site of a multi-master group; see system.replication_peers.

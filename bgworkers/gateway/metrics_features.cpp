@@ -101,6 +101,12 @@ constexpr auto kFusionMetrics = std::to_array<FieldMetric<FusionStats>>({
      "Messages sent on the interconnect."},
     {"cache_fusion_unacknowledged_messages", &FusionStats::unacknowledged,
      "Messages that other instances have not acknowledged yet."},
+    {"cache_fusion_queued_calls", &FusionStats::queued_calls,
+     "Calls of standbys for sequences and notifications that wait at this primary."},
+    {"cache_fusion_refused_calls_total", &FusionStats::refused_calls,
+     "Calls of standbys that found this primary's queue full, or no free worker."},
+    {"cache_fusion_notification_losses_total", &FusionStats::notification_losses,
+     "Times that listeners were disconnected because a standby's notifications may be lost."},
 });
 
 void AddAlerts(const shared::AlertCounters& alerts, MetricsPage& page) {

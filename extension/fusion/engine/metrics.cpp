@@ -66,6 +66,9 @@ void MeasureInstance(shared::FusionStats& stats) {
   stats.recovery_overdue = counters.recovery_overdue.load() ? 1 : 0;
   stats.messages_sent = read(counters.messages_sent);
   stats.unacknowledged = read(counters.unacknowledged);
+  stats.queued_calls = read(Member().call_counters.queued);
+  stats.refused_calls = read(Member().call_counters.refused);
+  stats.notification_losses = read(Member().call_counters.notification_losses);
 }
 
 }  // namespace

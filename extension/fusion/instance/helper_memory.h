@@ -24,6 +24,12 @@ struct CallMailbox : Mailbox {
   std::array<char, kMaxNotifyBatchBytes> bytes;  // the call's body, and then the reply
 };
 
+struct CallCounters {
+  std::atomic<uint64_t> queued;
+  std::atomic<uint64_t> refused;
+  std::atomic<uint64_t> notification_losses;
+};
+
 // Both are sent between instances. Values are never renumbered.
 enum class LockVerb : uint8_t { kLock = 1, kTry = 2, kRelease = 3, kFindLocker = 4 };
 enum class LockAnswer : uint8_t {

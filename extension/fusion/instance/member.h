@@ -50,6 +50,7 @@ struct MemberMemory {
 
   std::array<SequenceRange, 4096> ranges;  // under kSequenceLatch
   std::array<CallMailbox, 4> calls;
+  CallCounters call_counters;
   std::array<ProxyMailbox, 256> proxies;
 };
 
