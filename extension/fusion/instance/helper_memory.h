@@ -15,13 +15,11 @@ struct Mailbox {
   std::atomic<int32_t> process;  // its number; -1 until it runs
 };
 
-inline constexpr std::size_t kMaxNotifyBatchBytes = 16384;
-
 // Of a process that serves calls to the primary.
 struct CallMailbox : Mailbox {
   CallArguments arguments;
   uint32_t size;
-  std::array<char, kMaxNotifyBatchBytes> bytes;  // the call's body, and then the reply
+  std::array<char, kMaxCallBodyBytes> bytes;  // the call's body, and then the reply
 };
 
 struct CallCounters {

@@ -11,6 +11,7 @@
 #include "extension/fusion/engine/engine.h"
 #include "extension/fusion/engine/freeze.h"
 #include "extension/fusion/engine/settings.h"
+#include "extension/fusion/instance/call_host.h"
 #include "extension/fusion/instance/joining.h"
 #include "extension/fusion/instance/primary_calls.h"
 #include "extension/fusion/instance/proxy_host.h"
@@ -204,7 +205,7 @@ class ServiceLoop {
     for (const Service::Call& call : service_.TakeCalls()) {
       Answer(call);
     }
-    calls_.Continue(service_);
+    calls_.Continue();
     proxies_.Continue(service_);
     shares_.Continue(service_);
     service_.peers().Flush();
@@ -229,7 +230,7 @@ class ServiceLoop {
     } else if (call.arguments[0] == kBackupCall) {
       service_.Reply(call, backup_.Answer(call));
     } else {
-      calls_.Add(service_, call);
+      calls_.Add(call);
     }
   }
 
@@ -260,7 +261,6 @@ class ServiceLoop {
     if (roster.value().epoch != roster_.epoch) {
       shares_.EndAll();
     }
-    calls_.WatchNotifiers(roster_, roster.value());
     roster_ = std::move(roster).value();
     const RosterEntry* own = roster_.Find(self_.incarnation);
     if (own == nullptr || own->state != LifeState::kMember ||
@@ -308,7 +308,7 @@ class ServiceLoop {
       }
       proxies_.Tick(service_, roster_, local_waits_);
       service_.Tick(local_waits_);
-      calls_.Tick(service_);
+      calls_.Tick(roster_);
       freeze_.Tick(service_);
     }
     if (Member().roster.has_fence_command.load()) {          // or no other host joins
@@ -413,7 +413,7 @@ class ServiceLoop {
   const RosterEntry self_;
   const StorageFiles files_ = Files();
   Service service_;
-  PrimaryCalls calls_;
+  CallHost calls_{service_};
   ProxyHost proxies_;
   FreezeWatch freeze_;
   ShareHost shares_;

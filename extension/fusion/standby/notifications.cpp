@@ -35,52 +35,39 @@ namespace {
 
 // As in PostgreSQL, a payload is shorter than this.
 constexpr std::size_t kPayloadLimit = BLCKSZ - NAMEDATALEN - 128;
-static_assert(BLCKSZ < kMaxNotifyBatchBytes);
 
 // A batch is a run of notifications, each a sender's id, a channel and a payload.
 std::set<std::string> g_notifications;
 std::vector<std::pair<std::set<std::string>::iterator, SubTransactionId>> g_notified_in;
+bool g_primary_awaits_outcome = false;
 
-// The transaction has committed, so a cancel request does not end this.
-Status DeliverBatch(std::string_view batch) {
-  for (const uint64_t since = ServerWaits().NowUs();; PauseInWait(since)) {
-    Status status = NotifyAtPrimary(MyDatabaseId, batch);
-    QueryCancelPending = false;
-    if (status.ok() || ProcDiePending != 0 ||
-        (ServerWaits().NowUs() - since) / 1000 >
-            static_cast<uint64_t>(guc::fusion_transfer_timeout)) {
-      return status;
-    }
-  }
-}
-
-Status DeliverNotifications() {
+Status HandOverNotifications() {
   std::string batch;
   for (const auto& [notification, subtransaction] : g_notified_in) {
-    if (batch.size() + notification->size() > kMaxNotifyBatchBytes) {
-      if (Status status = DeliverBatch(std::exchange(batch, {})); !status.ok()) {
-        return status;
-      }
-    }
     batch += *notification;
   }
-  return DeliverBatch(batch);
+  return PrepareNotifyAtPrimary(MyDatabaseId, batch);
 }
 
 // Without locks, which could hold up the failover that this may wait for.
-void NotifyAfterCommit(ResourceReleasePhase phase, bool commit, bool top_level,
-                       void* /*argument*/) {
-  if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !commit || !top_level || g_notified_in.empty()) {
+void SendOutcomeToPrimary(ResourceReleasePhase phase, bool commit, bool top_level,
+                          void* /*argument*/) {
+  if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !top_level ||
+      !std::exchange(g_primary_awaits_outcome, false)) {
     return;
   }
-  if (pg::ErrorText error = {}; !pg::Attempt(DeliverNotifications, error)) {
+  pg::ErrorText error = {};
+  const bool sent =
+      pg::Attempt([commit] { return EndNotifyAtPrimary(MyDatabaseId, commit); }, error);
+  QueryCancelPending = false;  // it would report a committed transaction as failed
+  if (commit && !sent) {
     ereport(WARNING, (errmsg("the transaction has committed, but its notifications may be lost"),
                       errdetail_internal("%s", error.message)));
   }
   ForgetNotifications(InvalidSubTransactionId);
 }
 
-// After the commit it would be too late to refuse.
+// At the commit it would be too late for the router to move the transaction.
 void RequireNotifyingPrimary() {
   static uint64_t tested_in = 0;
   Use();
@@ -88,8 +75,7 @@ void RequireNotifyingPrimary() {
   if (reign == tested_in) {
     return;
   }
-  if (pg::ErrorText error = {};
-      !pg::Attempt([] { return NotifyAtPrimary(MyDatabaseId, ""); }, error)) {
+  if (pg::ErrorText error = {}; !pg::Attempt([] { return IdentifyPrimary().status(); }, error)) {
     strcmp(error.sqlstate, "0A000") == 0 ? RaiseNeedsPrimary("execute NOTIFY") : pg::Raise(error);
   }
   tested_in = reign;
@@ -147,7 +133,7 @@ void NotifyOnStandby(const char* channel, const char* payload) {
   }
   RequireNotifyingPrimary();
   if (static bool watching = false; !std::exchange(watching, true)) {
-    RegisterResourceReleaseCallback(NotifyAfterCommit, nullptr);
+    RegisterResourceReleaseCallback(SendOutcomeToPrimary, nullptr);
   }
   const uint32_t sender = DatumGetUInt32(OidFunctionCall0(F_PG_BACKEND_PID));  // or a routed client
   pg::Boundary([&] {
@@ -159,6 +145,22 @@ void NotifyOnStandby(const char* channel, const char* payload) {
       g_notified_in.emplace_back(notification, GetCurrentSubTransactionId());
     }
   });
+}
+
+void PrepareNotifications() {
+  if (g_notified_in.empty()) {
+    return;
+  }
+  g_primary_awaits_outcome = true;
+  pg::ErrorText error = {};
+  for (const uint64_t since = ServerWaits().NowUs(); !pg::Attempt(HandOverNotifications, error);
+       PauseInWait(since)) {
+    CHECK_FOR_INTERRUPTS();
+    if (strcmp(error.sqlstate, "40001") != 0 ||
+        std::cmp_greater((ServerWaits().NowUs() - since) / 1000, guc::fusion_transfer_timeout)) {
+      pg::Raise(error);
+    }
+  }
 }
 
 void RefuseToPrepareNotifications() {
@@ -189,12 +191,14 @@ void SendNotifyBatch(std::string_view batch) {
   }
 }
 
-void DisconnectListeners() {
+void DisconnectListeners(Oid database) {
+  ++Member().call_counters.notification_losses;
   for (int process = 0; process < MaxBackends; ++process) {
-    const int pid = Slots()[static_cast<std::size_t>(process)].listener.exchange(0);
-    if (pid != 0 && pid == ProcGlobal->allProcs[process].pid) {
+    const PGPROC& backend = ProcGlobal->allProcs[process];
+    const int pid = Slots()[static_cast<std::size_t>(process)].listener;
+    if (pid != 0 && pid == backend.pid && backend.databaseId == database) {
       ereport(LOG, (errmsg("pgquorum: ending process %d, which may have missed a notification of "
-                           "an instance that has stopped",
+                           "another instance",
                            pid)));
       kill(pid, SIGTERM);
     }

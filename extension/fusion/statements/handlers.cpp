@@ -11,6 +11,7 @@
 #include "extension/fusion/index/catalog_names.h"
 #include "extension/fusion/index/index_am.h"
 #include "extension/fusion/instance/advisory_locks.h"
+#include "extension/fusion/instance/call_helper.h"
 #include "extension/fusion/instance/catalog_changes.h"
 #include "extension/fusion/instance/lock_table.h"
 #include "extension/fusion/instance/member.h"
@@ -130,7 +131,6 @@ void FollowObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
 
 void PrepareFusionCommit(Commit& commit) {
   if (commit.prepares) {
-    server::RefuseToPrepareNotifications();
     server::FenceBeforePrepare();
   } else if (server::AnnounceCatalogChange()) {
     commit.needs_quorum = true;
@@ -143,13 +143,15 @@ void PrepareFusionCommit(Commit& commit) {
 }
 
 void SetTransactionHandlers(Handlers& handlers) {
-  handlers.check_commit = [](const Commit&) {
+  handlers.check_commit = [](const Commit& commit) {
     server::RefusePartialCommit();
+    commit.prepares ? server::RefuseToPrepareNotifications() : server::PrepareNotifications();
     server::RequireTableLocks();
   };
   handlers.prepare_commit = PrepareFusionCommit;
   handlers.decide_commit = [](const Commit& commit) {
     commit.prepares ? server::BeforePrepare() : server::BeforeCommit();
+    server::AwaitOutcomeOfNotifier();
   };
   // A parallel worker never commits by itself, but it has announced what it reads.
   handlers.end_transaction = [](XactEvent event) {
