@@ -48,7 +48,8 @@ void InstallResourceManagers() {
     RmgrTable[RM_XACT_ID].rm_startup = OnRedoStart;
   }
   if (IsHandled<&Handlers::before_replay>()) {
-    for (const auto id : {RM_STANDBY_ID, RM_HEAP2_ID, RM_BTREE_ID, RM_HASH_ID}) {
+    for (const auto id :
+         {RM_STANDBY_ID, RM_HEAP2_ID, RM_BTREE_ID, RM_HASH_ID, RM_SMGR_ID, RM_XLOG_ID}) {
       g_replayers[id] = RmgrTable[id].rm_redo;
       RmgrTable[id].rm_redo = OnReplay;
     }

@@ -4,7 +4,6 @@
 
 #include <unistd.h>
 
-#include <bit>
 #include <map>
 #include <optional>
 #include <vector>
@@ -13,7 +12,9 @@
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/transaction.h"
 #include "extension/fusion/index/index_am.h"
+#include "extension/fusion/instance/lock_records.h"
 #include "extension/fusion/instance/lock_table.h"
+#include "extension/fusion/instance/locked_relations.h"
 #include "extension/fusion/instance/remote_waits.h"
 #include "extension/fusion/instance/table_locks.h"
 #include "extension/fusion/table/table_am.h"
@@ -31,7 +32,7 @@ extern "C" {
 #include "storage/standby.h"
 #include "tcop/utility.h"
 #include "utils/inval.h"
-#include "utils/relcache.h"
+#include "utils/lsyscache.h"
 #include "utils/resowner.h"
 }
 
@@ -49,6 +50,7 @@ struct CatalogChange {
   int flags_before = 0;
   bool changed = false;
   std::map<Oid, LOCKMODE> fenced = {};
+  bool fenced_writers = false;  // of a table with NeedsFence()
   bool announced = false;
 };
 CatalogChange g_change;
@@ -113,7 +115,7 @@ void RaiseFailureOfStep() {
 // The instances that need no lock from the WAL.
 Reached ReachWithoutReplay(Oid table, LOCKMODE mode, bool wait) {
   if (mode != ShareUpdateExclusiveLock) {
-    return mode == AccessExclusiveLock ? Reached() : LockAtInstances(table, mode, wait);
+    return LockAtInstances(table, mode, wait);
   }
   // This mode conflicts only with those that are taken at the primary too.
   if (g_change.statements > 0) {
@@ -125,35 +127,39 @@ Reached ReachWithoutReplay(Oid table, LOCKMODE mode, bool wait) {
   return pg::Boundary([table] { return AwaitLockersElsewhere(table, NoLock); });
 }
 
-// Calls `visit(table, strongest mode)` for the tables that need a fence.
-template <typename F>
-void ForEachLockedTable(LOCKMODE weakest, F visit) {
-  const LockData* all = GetLockStatusData();
-  for (const LockInstanceData& lock : std::span(all->locks, static_cast<Size>(all->nelements))) {
-    const LOCKTAG& tag = lock.locktag;
-    if (lock.pid == MyProcPid && tag.locktag_type == LOCKTAG_RELATION &&
-        tag.locktag_field1 == MyDatabaseId && lock.holdMask >= LOCKBIT_ON(weakest) &&
-        NeedsFence(tag.locktag_field2)) {
-      visit(tag.locktag_field2,
-            static_cast<LOCKMODE>(std::bit_width(static_cast<unsigned>(lock.holdMask))) - 1);
-    }
-  }
-  pfree(all->locks);
-}
-
 void Fence(LOCKMODE weakest, bool wait = true) {
   RaiseFailureOfStep();
-  bool logged = false;
-  ForEachLockedTable(weakest, [&](Oid table, LOCKMODE mode) {
-    if (g_change.fenced[table] < mode) {
+  bool needs_replay = false;
+  const std::span relations = LockedRelations(weakest);
+  for (const LockedRelation& relation : relations) {
+    if ((relation.needs_fence || HasOtherInstances()) &&
+        g_change.fenced[relation.id] < relation.mode) {
       OwnCatalogs();
-      LogLockExcept(table, ReachWithoutReplay(table, mode, wait).boots());
-      g_change.fenced[table] = mode;
-      logged = true;
+      const Reached reached = ReachWithoutReplay(relation.id, relation.mode, wait);
+      LogLockExcept(relation.id, reached.boots());
+      g_change.fenced[relation.id] = relation.mode;
+      needs_replay |= relation.needs_fence || !reached.all;
     }
-  });
-  if (logged) {
+    g_change.fenced_writers |= relation.needs_fence;
+  }
+  pfree(relations.data());
+  if (needs_replay) {
     AwaitReplayEverywhere(XactLastRecEnd);
+  }
+}
+
+bool HasLockedExclusively() {
+  return (MyXactFlags & XACT_FLAGS_ACQUIREDACCESSEXCLUSIVELOCK) != 0;
+}
+
+// Keeps PromiseToLogLocks(), also while this instance is alone or closed.
+void FenceExclusiveLocks() {
+  Fence(AccessExclusiveLock);
+  for (const LockedRelation& relation : LockedRelations(AccessExclusiveLock)) {
+    const auto fenced = g_change.fenced.find(relation.id);
+    if (fenced == g_change.fenced.end() || fenced->second < AccessExclusiveLock) {
+      LogLockExcept(relation.id, {});
+    }
   }
 }
 
@@ -174,20 +180,6 @@ bool HasSegmentChanges() {
 }
 
 }  // namespace
-
-// A table that this transaction has dropped has no entry any more, but its lock is logged anyway.
-bool NeedsFence(Oid relation) {
-  Relation rel = RelationIdGetRelation(relation);
-  if (!RelationIsValid(rel)) {
-    return false;
-  }
-  const bool needs = rel->rd_createSubid == InvalidSubTransactionId &&
-                     rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
-                     (IsFusionTable(rel) || (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE &&
-                                             Member().roster.standbys_join.load()));
-  RelationClose(rel);
-  return needs;
-}
 
 bool MayChangeCatalogs(Node* statement) {
   return OnPrimary() &&
@@ -220,41 +212,23 @@ bool LockExclusivelyEverywhere(Oid relation, bool wait) {
   if (compat::HoldsLock(tag, AccessExclusiveLock)) {
     return false;
   }
-  const auto lock_here = [&] {
-    if (!LockUnlogged(tag, AccessExclusiveLock, false, wait)) {
+  // A standby's nextval() may need the primary, so a sequence is locked here last.
+  const bool here_last = get_rel_relkind(relation) == RELKIND_SEQUENCE;
+  const auto lock_here = [&](LOCKMODE mode) {
+    if (!LockUnlogged(tag, mode, false, wait)) {
       RaiseLockNotAvailable(relation);
     }
   };
-  lock_here();
+  MyXactFlags |= XACT_FLAGS_ACQUIREDACCESSEXCLUSIVELOCK;
+  lock_here(here_last ? ShareUpdateExclusiveLock : AccessExclusiveLock);
   OwnCatalogs();
   AwaitAbortsUnless(wait);
-  if (TransactionIdIsValid(GetTopTransactionIdIfAny())) {
-    // Each standby snapshot would log the lock of such a transaction. A weaker one keeps its place.
-    LockRelationOid(relation, ShareUpdateExclusiveLock);
-    UnlockRelationOid(relation, AccessExclusiveLock);
-    LockAtInstances(relation, AccessExclusiveLock, wait);
-    lock_here();
-    UnlockRelationOid(relation, ShareUpdateExclusiveLock);
-  } else {
-    LockAtInstances(relation, AccessExclusiveLock, wait);
+  LockAtInstances(relation, AccessExclusiveLock, wait);
+  if (here_last) {
+    lock_here(AccessExclusiveLock);
   }
   AcceptInvalidationMessages();
   return true;
-}
-
-// If the statement failed before the replay, that would meet the next users of the relations.
-void LogExclusiveLocks(List* relations) {
-  if (relations == NIL) {
-    return;
-  }
-  ListCell* cell = nullptr;
-  foreach (cell, relations) {
-    LogLockExcept(lfirst_oid(cell), {});
-    if (NeedsFence(lfirst_oid(cell))) {
-      g_change.fenced[lfirst_oid(cell)] = AccessExclusiveLock;
-    }
-  }
-  AwaitReplayEverywhere(XactLastRecEnd);
 }
 
 // An announcement does that, also in release 0.2.0. So does a takeover that is still to come.
@@ -311,12 +285,21 @@ void FenceLockedTables(bool wait) {
 }
 
 void FenceBeforePrepare() {
-  List* tables = NIL;
-  if (OnPrimary() && (g_change.changed || !g_change.fenced.empty())) {
-    ForEachLockedTable(ShareLock,
-                       [&](Oid table, LOCKMODE /*mode*/) { tables = lappend_oid(tables, table); });
+  if (!OnPrimary() || !(g_change.changed || HasLockedExclusively())) {
+    return;
   }
-  LogExclusiveLocks(tables);
+  bool has_proxies = false;
+  for (const LockedRelation& relation : LockedRelations(ShareLock)) {
+    if (relation.needs_fence || HasOtherInstances()) {
+      OwnCatalogs();
+      LockAtInstances(relation.id, AccessExclusiveLock, true);
+      has_proxies = true;
+    }
+    LogLockExcept(relation.id, {});
+  }
+  if (has_proxies) {
+    AwaitReplayEverywhere(XactLastRecEnd);
+  }
 }
 
 void FenceInCatalogStatement() {
@@ -327,6 +310,9 @@ void FenceInCatalogStatement() {
 
 bool AnnounceCatalogChange() {
   RaiseFailureOfStep();
+  if (HasLockedExclusively() && OnPrimary()) {
+    FenceExclusiveLocks();
+  }
   if (!OnPrimary() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
       !(g_change.changed || g_change.statements > 0 || !g_change.fenced.empty() ||
         HasSegmentChanges())) {
@@ -350,7 +336,7 @@ void ExitIfOrphaned() {
 }
 
 void NoteCatalogCommit() {
-  if (!g_change.announced || (g_change.fenced.empty() && !HasSegmentChanges())) {
+  if (!g_change.announced || (!g_change.fenced_writers && !HasSegmentChanges())) {
     return;
   }
   Engine& engine = *Attached();
@@ -382,6 +368,7 @@ void AwaitCatalogReplay() {
 void EndCatalogChange() {
   g_change = {g_change.statements};
   g_step.failure.reset();
+  ForgetDroppedRelations();
   if (IsInstance()) {
     Catalog().EndChange();
   }
@@ -391,6 +378,7 @@ void EndCatalogChange() {
 void ForgetFences() {
   g_change.changed |= !g_change.fenced.empty();
   g_change.fenced.clear();
+  g_change.fenced_writers = false;
 }
 
 bool CatalogCommitIsUndecided() {

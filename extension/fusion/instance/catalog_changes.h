@@ -1,7 +1,8 @@
 // Makes the primary's catalog changes safe beside the other instances (docs/design/0045).
 //
 //   fence     A fusion table that the transaction has locked against writers is locked on every
-//             standby too, in the same mode, before it is read and before the commit.
+//             standby too, in the same mode, before it is read and before the commit. So is
+//             any relation that it has locked against readers.
 //   announce  A standby may replay the commit before its rows are published, or before it has the
 //             quorum. So fusion tables wait there from just before the commit to its outcome.
 //   replay    The commit is answered, and dropped segments go, when every instance has replayed it.
@@ -32,10 +33,8 @@ bool HasOption(List* options, const char* name);
 bool HasOtherInstances();
 // Grows with each primary that takes the catalogs over. Raises nothing.
 uint64_t CatalogReign();
-// Takes an ACCESS EXCLUSIVE lock without WAL, so it can still be given up. Unless the result is
-// false, LogExclusiveLocks() must follow before the relation changes.
+// Takes an ACCESS EXCLUSIVE lock, which the next fence logs. False: it was held already.
 bool LockExclusivelyEverywhere(Oid relation, bool wait);
-void LogExclusiveLocks(List* relations);
 // After setval(): no instance draws from a range that it has reserved before.
 void VoidSequenceRanges();
 
@@ -46,7 +45,6 @@ void OwnCatalogs();
 void ExitIfOrphaned();
 // Until this primary has ended the transactions of the last one.
 void AwaitTakeover();
-bool NeedsFence(Oid relation);
 void FenceLockedTables(bool wait = true);
 // A prepared transaction outlives its proxies, so replay takes their place.
 void FenceBeforePrepare();

@@ -3,28 +3,17 @@
 #include <algorithm>
 
 extern "C" {
-#include "access/xact.h"
 #include "access/xlog.h"
-#include "access/xloginsert.h"
 #include "access/xlogutils.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
-#include "storage/standby.h"
 }
 
 #include "pgcommon/compat_locks.h"
 #include "pgcommon/guard.h"
-#include "pgcommon/shmem.h"
 
 namespace pgquorum::fusion::server {
 namespace {
-
-// The boot ids follow it. PostgreSQL's replay does not look at them.
-struct SingleLockRecord {
-  int count;
-  xl_standby_lock lock;
-};
-static_assert(offsetof(SingleLockRecord, lock) == offsetof(xl_standby_locks, locks));
 
 std::span<PGPROC> AllProcesses() {
   return {ProcGlobal->allProcs, compat::ProcessSlots()};
@@ -72,32 +61,6 @@ bool LockUnlogged(const LOCKTAG& tag, LOCKMODE mode, bool session, bool wait) {
                 wal_level = level;
               });
   return locked;
-}
-
-void LogLockExcept(Oid relation, std::span<const uint64_t> boots) {
-  SingleLockRecord record = {1, {GetCurrentTransactionId(), MyDatabaseId, relation}};
-  XLogBeginInsert();
-  XLogRegisterData(reinterpret_cast<char*>(&record), sizeof(record));
-  if (!boots.empty()) {
-    XLogRegisterData(reinterpret_cast<char*>(const_cast<uint64_t*>(boots.data())),
-                     static_cast<uint16_t>(boots.size_bytes()));
-  }
-  XLogInsert(RM_STANDBY_ID, XLOG_STANDBY_LOCK);
-  MyXactFlags |= XACT_FLAGS_ACQUIREDACCESSEXCLUSIVELOCK;
-}
-
-void SkipExceptedLock(XLogReaderState* record) {
-  if (XLogRecGetRmid(record) != RM_STANDBY_ID ||
-      (XLogRecGetInfo(record) & ~XLR_INFO_MASK) != XLOG_STANDBY_LOCK) {
-    return;
-  }
-  char* data = XLogRecGetData(record);
-  int& count = reinterpret_cast<xl_standby_locks*>(data)->nlocks;
-  const uint64_t boot = shmem::Attach()->boot.boot_id;
-  for (std::size_t at = sizeof(SingleLockRecord);
-       count == 1 && at + sizeof(boot) <= XLogRecGetDataLen(record); at += sizeof(boot)) {
-    count = memcmp(data + at, &boot, sizeof(boot)) == 0 ? 0 : 1;
-  }
 }
 
 // By the lock table itself: GetLockConflicts() misses a transaction that PostgreSQL has ended, and

@@ -10,18 +10,11 @@ extern "C" {
 #include "storage/lock.h"
 }
 
-struct XLogReaderState;
-
 namespace pgquorum::fusion::server {
 
 LOCKTAG RelationTag(Oid database, Oid relation);
 // On this server alone: in any mode during recovery, and without WAL. Raises.
 bool LockUnlogged(const LOCKTAG& tag, LOCKMODE mode, bool session, bool wait);
-
-// Logs an ACCESS EXCLUSIVE lock, which the servers with these boot ids do not replay. Raises.
-void LogLockExcept(Oid relation, std::span<const uint64_t> boots);
-// In the startup process, before each record that may take a lock.
-void SkipExceptedLock(XLogReaderState* record);
 
 // The rest is for the service.
 

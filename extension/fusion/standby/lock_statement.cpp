@@ -3,7 +3,7 @@
 
 #include "extension/fusion/standby/lock_statement.h"
 
-#include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/locked_relations.h"
 #include "extension/fusion/instance/table_locks.h"
 #include "extension/fusion/standby/standby_writes.h"
 

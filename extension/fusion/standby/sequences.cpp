@@ -136,7 +136,9 @@ void CallUntilServed(Oid sequence, F call) {
     const std::string_view code = error.sqlstate;
     if (code == "55P03") {
       CheckLockWait(since);
+      UnlockRelationOid(sequence, RowExclusiveLock);  // the holder may be waiting for it here
       pg::Boundary([&] { return AwaitLockersElsewhere(sequence, RowExclusiveLock).status(); });
+      LockRelationOid(sequence, RowExclusiveLock);
     } else if (code == "0A000") {
       RaiseNeedsPrimary("change this sequence");
     } else if ((code != "40001" && code != "25006") ||

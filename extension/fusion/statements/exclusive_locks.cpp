@@ -4,6 +4,7 @@
 #include <array>
 
 #include "extension/fusion/instance/catalog_changes.h"
+#include "extension/fusion/instance/lock_records.h"
 
 extern "C" {
 #include "access/genam.h"
@@ -76,16 +77,14 @@ List* ForeignKeyPeers(Oid table, F concerns) {
 class ExclusiveLocks {
  public:
   void OfStatement(Node* statement);
-  List* taken() const { return taken_; }
+  bool taken() const { return taken_; }
 
  private:
   void Lock(Oid relation) {
-    // A standby's nextval() waits for the primary with its sequence locked.
     const char kind = relation >= FirstNormalObjectId ? get_rel_relkind(relation) : '\0';
-    if (kind != '\0' && kind != RELKIND_SEQUENCE &&
-        get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT &&
+    if (kind != '\0' && get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT &&
         LockExclusivelyEverywhere(relation, wait_)) {
-      taken_ = lappend_oid(taken_, relation);
+      taken_ = true;
     }
   }
 
@@ -127,7 +126,7 @@ class ExclusiveLocks {
   void OfRename(const RenameStmt* rename);
 
   bool wait_ = true;
-  List* taken_ = NIL;
+  bool taken_ = false;
 };
 
 void ExclusiveLocks::OfCommand(Oid table, AlterTableCmd* command) {
@@ -180,7 +179,7 @@ void ExclusiveLocks::OfDrop(const DropStmt* drop, List* name) {
     return;
   }
   if (drop->concurrent || (type != OBJECT_TABLE && type != OBJECT_INDEX && type != OBJECT_VIEW &&
-                           type != OBJECT_MATVIEW)) {
+                           type != OBJECT_MATVIEW && type != OBJECT_SEQUENCE)) {
     return;
   }
   const Oid relation = PermittedRelation(makeRangeVarFromNameList(name));
@@ -245,14 +244,6 @@ const RangeVar* SoleLockedRelation(Node* statement) {
       const RefreshMatViewStmt* refresh = castNode(RefreshMatViewStmt, statement);
       return refresh->concurrent ? nullptr : refresh->relation;
     }
-    case T_VacuumStmt: {
-      // It commits before it locks the table, so this only waits for the present users.
-      const VacuumStmt* vacuum = castNode(VacuumStmt, statement);
-      return list_length(vacuum->rels) == 1 && !IsTransactionBlock() &&
-                     !HasOption(vacuum->options, "skip_locked")
-                 ? linitial_node(VacuumRelation, vacuum->rels)->relation
-                 : nullptr;
-    }
     case T_ViewStmt:
       return castNode(ViewStmt, statement)->replace ? castNode(ViewStmt, statement)->view : nullptr;
     default:
@@ -277,7 +268,7 @@ void ExclusiveLocks::OfStatement(Node* statement) {
   } else if (IsA(statement, LockStmt)) {
     const LockStmt* lock = castNode(LockStmt, statement);
     wait_ = !lock->nowait;
-    LockNamed(lock->mode == AccessExclusiveLock ? lock->relations : NIL, compat::MayLockTable);
+    LockNamed(lock->relations, compat::MayLockTable);
   } else if (IsA(statement, CreateStmt) && castNode(CreateStmt, statement)->partbound != nullptr) {
     const CreateStmt* create = castNode(CreateStmt, statement);
     if (!create->if_not_exists || !OidIsValid(RangeVarGetRelid(create->relation, NoLock, true))) {
@@ -291,10 +282,18 @@ void ExclusiveLocks::OfStatement(Node* statement) {
 }  // namespace
 
 void TakeExclusiveLocks(Node* statement) {
-  if (HasOtherInstances() && !IsInParallelMode() && (!XactReadOnly || IsA(statement, LockStmt))) {
-    ExclusiveLocks locks;
-    locks.OfStatement(statement);
-    LogExclusiveLocks(locks.taken());
+  const bool may_lock = IsA(statement, LockStmt)
+                            ? castNode(LockStmt, statement)->mode == AccessExclusiveLock
+                            : !XactReadOnly || IsA(statement, VacuumStmt) ||
+                                  IsA(statement, ReindexStmt) || IsA(statement, ClusterStmt);
+  if (!may_lock || !HasOtherInstances() || IsInParallelMode()) {
+    return;
+  }
+  PromiseToLogLocks();
+  ExclusiveLocks locks;
+  locks.OfStatement(statement);
+  if (locks.taken()) {
+    FenceLockedTables();
   }
 }
 

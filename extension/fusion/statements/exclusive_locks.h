@@ -1,6 +1,6 @@
-// PostgreSQL logs an ACCESS EXCLUSIVE lock as soon as it has it, and replay then cancels the
-// relation's users. No hook comes in between. So the relations that a statement is going to lock
-// are found here, and locked at every instance first. One that is missed is left to replay.
+// Takes the ACCESS EXCLUSIVE locks that can be told from a statement at every instance before it
+// runs. The fence would take them afterwards. But then a standby's transaction that the statement
+// waits for could need a sequence that it has locked meanwhile, and a timeout would waste its work.
 #pragma once
 
 struct Node;

@@ -13,7 +13,8 @@
 #include "extension/fusion/instance/advisory_locks.h"
 #include "extension/fusion/instance/call_helper.h"
 #include "extension/fusion/instance/catalog_changes.h"
-#include "extension/fusion/instance/lock_table.h"
+#include "extension/fusion/instance/lock_records.h"
+#include "extension/fusion/instance/locked_relations.h"
 #include "extension/fusion/instance/member.h"
 #include "extension/fusion/instance/table_locks.h"
 #include "extension/fusion/parallel/parallel_hint.h"
@@ -119,6 +120,7 @@ void FollowObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
   } else if (access == OAT_POST_ALTER && relation) {
     server::TableAltered(object);
   } else if (access == OAT_DROP && relation) {
+    server::NoteDroppedRelation(object);
     server::RelationDropped(object);
   } else if (access == OAT_POST_ALTER && catalog == InheritsRelationId) {
     server::NoteMaybePublished(object);
@@ -191,7 +193,7 @@ void SetStorageHandlers(Handlers& handlers) {
     return server::IsInstance() && server::Memory()->state.load() == server::OpenState::kOpen;
   };
   handlers.discard_sequences = server::ForgetDrawnValues;
-  handlers.before_replay = server::SkipExceptedLock;
+  handlers.before_replay = server::FilterReplayedLocks;
   handlers.listens = server::RegisterListener;
 }
 
