@@ -35,6 +35,14 @@ enum class Bug {
   kVictimAfterOneSample,    // deadlock victims are chosen from a single sample, as it is
   kCancelForgotten,         // a cancelled wait is not answered
   kDuplicateDelivered,      // the session hands a repeated message up
+  // For table_lock_sim_bugs.
+  kPrimaryNotFirst,       // a standby locks a table in the roster's order
+  kDeadWritersIgnored,    // it counts as locked while a dead instance may still commit
+  kProxyEndsAtDeath,      // a proxy lets go before its dead owner has an outcome
+  kStaleProxyAnswer,      // a new order gets the answer to the last one
+  kProxyNotCancelled,     // a proxy goes on waiting for a lock that was given up
+  kUpgradeQueues,         // a holder queues behind those that wait for it
+  kUpgradePassesHolders,  // it also passes locks that are in use
   // For instances_sim_bugs (cachefusion/service/sim).
   kEchoNotAwaited,            // a commit is published before all instances have its number
   kScnBeforePage,             // the number is drawn before the transaction table's page is held

@@ -40,7 +40,7 @@ void ForEachOwnLock(F visit) {
   }
 }
 
-// Calls `visit(process)` for each holder. The caller has locked the partition.
+// Calls `visit(process, modes)` for each holder. The caller has locked the partition.
 template <typename F>
 void ForEachHolder(const LOCK& lock, F visit) {
 #if PG_VERSION_NUM >= 160000
@@ -52,7 +52,7 @@ void ForEachHolder(const LOCK& lock, F visit) {
     const auto* entry = reinterpret_cast<const PROCLOCK*>(reinterpret_cast<const char*>(link) -
                                                           offsetof(PROCLOCK, lockLink));
     if (entry->holdMask != 0) {
-      visit(*entry->tag.myProc);
+      visit(*entry->tag.myProc, entry->holdMask);
     }
   }
 }

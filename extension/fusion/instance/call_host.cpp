@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cachefusion/service/table_lock_rules.h"
 #include "extension/fusion/standby/notifications.h"
 
 extern "C" {
@@ -228,11 +229,8 @@ void CallHost::Continue() {
 }
 
 void CallHost::Tick(const Roster& roster) {
-  const auto has_ended = [&roster](uint64_t life) {
-    const RosterEntry* entry = roster.Find(Incarnation(life));
-    return entry == nullptr || entry->resolved;
-  };
-  waiting_.remove_if([&](const Job& job) { return job.caller && has_ended(job.id.life); });
+  waiting_.remove_if(
+      [&](const Job& job) { return job.caller && HasOutcomes(roster, Incarnation(job.id.life)); });
   for (Helper& helper : helpers_) {
     const bool ended = helper.process.HasEnded();
     if (helper.job && ended) {
@@ -242,7 +240,7 @@ void CallHost::Tick(const Roster& roster) {
     }
   }
   if (notifier_.helper != nullptr && !notifier_.helper->job &&
-      (!notifier_.helper->process.started() || has_ended(notifier_.life) ||
+      (!notifier_.helper->process.started() || HasOutcomes(roster, Incarnation(notifier_.life)) ||
        std::cmp_greater((ServerWaits().NowUs() - notifier_.replied_at_us) / 1000,
                         guc::fusion_transfer_timeout))) {
     AbandonNotifier();

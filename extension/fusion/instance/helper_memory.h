@@ -48,6 +48,7 @@ struct LockOrder {
   // kRelease: the locks from this number on; 0 ends the transaction.
   // kFindLocker: the least virtual transaction id of interest.
   uint64_t from;
+  uint8_t held = 0;  // kLock: the strongest mode that the caller has at its own instance alone
 };
 
 // Of a process that holds table locks for another instance.

@@ -37,6 +37,7 @@ inline std::string EncodeLockCall(const LockCall& call) {
   out.U32(call.order.relation);
   out.U64(call.order.number);
   out.U64(call.order.from);
+  out.U8(call.order.held);
   return std::move(out).Take();
 }
 
@@ -46,7 +47,7 @@ inline std::optional<LockCall> DecodeLockCall(std::string_view bytes) {
       in.U64(),
       in.U32(),
       in.U64(),
-      {static_cast<LockVerb>(in.U8()), in.U8(), in.U32(), in.U32(), in.U64(), in.U64()}};
+      {static_cast<LockVerb>(in.U8()), in.U8(), in.U32(), in.U32(), in.U64(), in.U64(), in.U8()}};
   const bool known = call.order.verb >= LockVerb::kLock && call.order.verb <= LockVerb::kFindLocker;
   return in.Finished() && known ? std::optional(call) : std::nullopt;
 }

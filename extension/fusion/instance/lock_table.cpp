@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "cachefusion/service/table_lock_rules.h"
+
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlogutils.h"
@@ -63,6 +65,13 @@ bool LockUnlogged(const LOCKTAG& tag, LOCKMODE mode, bool session, bool wait) {
   return locked;
 }
 
+LOCKMODE HeldMode(Oid relation, LOCKMODE limit) {
+  while (limit != NoLock && !compat::HoldsLock(RelationTag(MyDatabaseId, relation), limit)) {
+    --limit;
+  }
+  return limit;
+}
+
 // By the lock table itself: GetLockConflicts() misses a transaction that PostgreSQL has ended, and
 // whose fusion rows are not published yet. That one has the id 0 within its process.
 LockReply FindLocker(const LockOrder& order) {
@@ -92,7 +101,7 @@ void GrantBesideReplay(std::span<const int32_t> proxies) {
     WithAwaitedLock(waiter, [&](LOCK& lock, uint32 /*hash*/) {
       bool with_replay = IsReplay(waiter);
       bool in_use = false;
-      compat::ForEachHolder(lock, [&](const PGPROC& holder) {
+      compat::ForEachHolder(lock, [&](const PGPROC& holder, LOCKMASK /*modes*/) {
         with_replay |= IsReplay(holder);
         in_use |=
             !IsReplay(holder) && std::ranges::count(proxies, &holder - ProcGlobal->allProcs) == 0;
@@ -107,6 +116,38 @@ void GrantBesideReplay(std::span<const int32_t> proxies) {
   for (const int32_t proxy : proxies) {
     grant(ProcGlobal->allProcs[proxy]);
   }
+}
+
+std::optional<std::vector<uint32_t>> AdvanceUpgrade(int32_t proxy, const LockOrder& order) {
+  std::optional<std::vector<uint32_t>> blockers;
+  if (proxy < 0 || order.held == NoLock) {
+    return blockers;
+  }
+  PGPROC& waiter = ProcGlobal->allProcs[proxy];
+  const LOCKTAG tag = RelationTag(order.database, order.relation);
+  const LOCKMASK* conflicts = GetLockTagsMethodTable(&tag)->conflictTab;
+  const LockUpgrade upgrade = {conflicts[order.held], conflicts[order.mode]};
+  WithAwaitedLock(waiter, [&](LOCK& lock, uint32 /*hash*/) {
+    const LOCKMASK own = waiter.waitProcLock->holdMask | LOCKBIT_ON(order.mode);
+    LOCKMASK of_others = 0;
+    for (LOCKMODE mode = AccessShareLock; mode <= AccessExclusiveLock; ++mode) {
+      of_others |= lock.requested[mode] > (own >> mode & 1) ? LOCKBIT_ON(mode) : 0;
+    }
+    if (memcmp(&lock.tag, &tag, sizeof(tag)) != 0 || !upgrade.Passes(of_others)) {
+      return;
+    }
+    std::vector<uint32_t>& holders = blockers.emplace();
+    compat::ForEachHolder(lock, [&](const PGPROC& holder, LOCKMASK modes) {
+      if (&holder != &waiter && upgrade.WaitsForHolder(modes)) {
+        holders.push_back(static_cast<uint32_t>(&holder - ProcGlobal->allProcs));
+      }
+    });
+    if (holders.empty()) {
+      GrantLock(&lock, waiter.waitProcLock, waiter.waitLockMode);
+      ProcWakeup(&waiter, PROC_WAIT_STATUS_OK);
+    }
+  });
+  return blockers;
 }
 
 void FailLockWait(uint32_t process, uint64_t since) {

@@ -1,7 +1,9 @@
 // What table locks across instances need of PostgreSQL's lock manager, beyond its usual functions.
 #pragma once
 
+#include <optional>
 #include <span>
+#include <vector>
 
 #include "extension/fusion/instance/lock_protocol.h"
 #include "pgcommon/pg.h"
@@ -15,6 +17,8 @@ namespace pgquorum::fusion::server {
 LOCKTAG RelationTag(Oid database, Oid relation);
 // On this server alone: in any mode during recovery, and without WAL. Raises.
 bool LockUnlogged(const LOCKTAG& tag, LOCKMODE mode, bool session, bool wait);
+// The strongest mode up to `limit` that this process holds, or NoLock.
+LOCKMODE HeldMode(Oid relation, LOCKMODE limit);
 
 // The rest is for the service.
 
@@ -23,6 +27,9 @@ LockReply FindLocker(const LockOrder& order);
 // Replay and proxies both only keep sessions out, often for the same transaction. So this ends the
 // waits of one for the other.
 void GrantBesideReplay(std::span<const int32_t> proxies);
+// If the proxy waits, and may pass others as a LockUpgrade: the processes that it still waits for.
+// Without any, it is granted the lock.
+std::optional<std::vector<uint32_t>> AdvanceUpgrade(int32_t proxy, const LockOrder& order);
 // The wait that the process began at that time fails as in a deadlock.
 void FailLockWait(uint32_t process, uint64_t since);
 

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "cachefusion/service/table_lock_rules.h"
 #include "extension/fusion/engine/memory.h"
 #include "extension/fusion/instance/catalog_changes.h"
 #include "extension/fusion/instance/lock_table.h"
@@ -20,8 +21,7 @@ bool OwnerHasEnded(const LockCall& call, const Roster& roster) {
   if (call.reign != 0) {
     return CatalogReign() > call.reign || !RecoveryInProgress();
   }
-  const RosterEntry* life = roster.Find(Incarnation(call.life));
-  return life == nullptr || (!life->live() && life->resolved);
+  return HasOutcomes(roster, Incarnation(call.life));
 }
 
 bool WaitsForLock(const HelperProcess& helper) {
@@ -32,7 +32,7 @@ bool WaitsForLock(const HelperProcess& helper) {
 // admission with their tables locked.
 bool Declines(const LockCall& call) {
   return call.order.verb != LockVerb::kRelease &&
-         (call.order.mode > AccessExclusiveLock ||
+         (call.order.mode > AccessExclusiveLock || call.order.held > RowExclusiveLock ||
           (call.order.verb != LockVerb::kFindLocker && ShutdownRequestPending != 0) ||
           (call.reign != 0 && Memory()->state.load() != OpenState::kOpen));
 }
@@ -100,12 +100,16 @@ void ProxyHost::Continue(Service& service) {
     if (proxy.helper.process() >= 0) {
       processes.push_back(proxy.helper.process());
     }
-    if (proxy.helper.busy()) {
-      if ((order.number != proxy.ordered || ShutdownRequestPending != 0) &&
-          WaitsForLock(proxy.helper)) {
+    const ProxyStep step = NextProxyStep(proxy.helper.busy(), proxy.ordered, order.number);
+    proxy.blockers.reset();
+    if (step == ProxyStep::kWait && ShutdownRequestPending == 0) {
+      proxy.blockers = AdvanceUpgrade(proxy.helper.process(), order);
+    } else if (step == ProxyStep::kWait || step == ProxyStep::kCancel) {
+      if (WaitsForLock(proxy.helper)) {
         proxy.helper.Cancel();
       }
-    } else if (std::exchange(proxy.ordered, order.number) != order.number) {
+    } else if (step == ProxyStep::kOrder) {
+      proxy.ordered = order.number;
       Member().proxies[place].order = order;
       proxy.helper.Order();
     } else {
@@ -121,7 +125,7 @@ void ProxyHost::Continue(Service& service) {
   }
 }
 
-void ProxyHost::Tick(Service& service, const Roster& roster, std::span<LocalWait> waits) {
+void ProxyHost::Tick(Service& service, const Roster& roster, std::vector<LocalWait>& waits) {
   for (auto& [place, proxy] : proxies_) {
     if (proxy.helper.HasEnded()) {
       proxy.Reply(service, {LockAnswer::kDeclined});
@@ -135,6 +139,10 @@ void ProxyHost::Tick(Service& service, const Roster& roster, std::span<LocalWait
         wait.owner = std::cmp_equal(wait.holder, proxy.helper.process()) ? proxy.owner : wait.owner;
       }
     } else if (proxy.wanted.order.verb != LockVerb::kRelease) {
+      std::erase_if(waits, [&waiting = proxy](const LocalWait& wait) {
+        return waiting.blockers && std::cmp_equal(wait.waiter, waiting.helper.process()) &&
+               std::ranges::count(*waiting.blockers, wait.holder) == 0;
+      });
       // The caller looks at its timeouts, and asks again.
       proxy.Reply(service,
                   {LockAnswer::kWaiting, WaitsForLock(proxy.helper) ? proxy.helper.process() : -1});

@@ -4,7 +4,7 @@
 
 #include <map>
 #include <optional>
-#include <span>
+#include <vector>
 
 #include "cachefusion/service/service.h"
 #include "extension/fusion/instance/helper_process.h"
@@ -17,7 +17,7 @@ class ProxyHost {
   void Answer(Service& service, const Service::Call& call);
   void Continue(Service& service);
   // Before the service's own. A wait for a proxy becomes one for its owner.
-  void Tick(Service& service, const Roster& roster, std::span<LocalWait> waits);
+  void Tick(Service& service, const Roster& roster, std::vector<LocalWait>& waits);
   bool empty() const { return proxies_.empty(); }
 
  private:
@@ -25,8 +25,9 @@ class ProxyHost {
     HelperProcess helper;
     LockOwner owner;  // none: it is free
     LockCall wanted;
-    uint64_t ordered = 0;               // the number of the order in its mailbox
-    std::optional<Service::Call> call;  // that has no reply yet
+    uint64_t ordered = 0;                           // the number of the order in its mailbox
+    std::optional<Service::Call> call;              // that has no reply yet
+    std::optional<std::vector<uint32_t>> blockers;  // by AdvanceUpgrade()
 
     void Reply(Service& service, const LockReply& reply);
   };

@@ -1,10 +1,10 @@
+#include "cachefusion/service/table_lock_rules.h"
 #include "extension/fusion/instance/remote_waits.h"
 
 #include "extension/fusion/instance/table_locks.h"
 
 #include <algorithm>
 #include <optional>
-#include <set>
 #include <vector>
 
 #include "extension/fusion/instance/catalog_changes.h"
@@ -71,41 +71,34 @@ class TableWait {
   TableWait& operator=(const TableWait&) = delete;
   ~TableWait() { Client().EndRowWait(); }
 
-  // `visit` gives the answer of each live instance, also of those that join meanwhile. The primary
-  // comes first, so conflicting requests queue there and do not deadlock.
+  // `visit` gives the answer of each instance on the route.
   template <typename F>
   Result<Reached> VisitAll(F visit) {
     Reached reached;
-    for (std::set<uint64_t> visited;;) {
+    for (LockRoute route;;) {
       Result<Roster> roster = AwaitRoster();
       if (Status status = roster.ok() ? Check() : roster.status(); !status.ok()) {
         return status;
       }
-      std::vector<RosterEntry> left = roster.value().entries;
-      std::erase_if(left,
-                    [&](const RosterEntry& e) { return !e.live() || visited.contains(e.boot); });
-      if (left.empty()) {
-        // The writers of a dead instance hold no lock, but may still commit.
-        if (roster.value().Unresolved().empty()) {
-          latest_life_ = roster.value().last;
-          return reached;
-        }
+      if (route.IsComplete(roster.value())) {
+        latest_life_ = roster.value().last;
+        return reached;
+      }
+      const RosterEntry* life = route.Next(roster.value());
+      if (life == nullptr) {
         Pause();
         continue;
       }
-      const auto primary =
-          std::ranges::find(left, roster.value().primary, &RosterEntry::incarnation);
-      const RosterEntry& life = primary != left.end() ? *primary : left.front();
-      const Result<LockAnswer> answer = visit(life.instance);
+      const Result<LockAnswer> answer = visit(life->instance);
       if (!answer.ok()) {
         return answer.status();
       }
       if (answer.value() == LockAnswer::kWaiting) {
         continue;
       }
-      visited.insert(life.boot);
+      route.Visit(*life);
       if (answer.value() == LockAnswer::kDone && reached.count < reached.boot_ids.size()) {
-        reached.boot_ids[reached.count++] = life.boot;
+        reached.boot_ids[reached.count++] = life->boot;
       } else {
         reached.all = false;
         reached.lacked_worker |= answer.value() == LockAnswer::kNoWorker;
@@ -220,7 +213,8 @@ Reached LockAtInstances(Oid relation, LOCKMODE mode, bool wait) {
       return *lock.reached;
     }
   }
-  const LockOrder order = NewLockOrder(wait ? LockVerb::kLock : LockVerb::kTry, relation, mode);
+  LockOrder order = NewLockOrder(wait ? LockVerb::kLock : LockVerb::kTry, relation, mode);
+  order.held = static_cast<uint8_t>(HeldMode(relation, RowExclusiveLock));
   return pg::Boundary([&] {
     g_table_locks.push_back({order, GetCurrentSubTransactionId(), std::nullopt});
     TableWait table;

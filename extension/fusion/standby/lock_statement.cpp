@@ -3,6 +3,7 @@
 
 #include "extension/fusion/standby/lock_statement.h"
 
+#include "extension/fusion/instance/lock_table.h"
 #include "extension/fusion/instance/locked_relations.h"
 #include "extension/fusion/instance/table_locks.h"
 #include "extension/fusion/standby/standby_writes.h"
@@ -24,17 +25,28 @@ namespace {
 // Beside the classes of PostgreSQL's advisory locks, and that of fusion transactions.
 constexpr uint16_t kTableQueueClass = 23;
 
-void LockFromStandby(Oid table, const LockStmt* statement) {
-  // An ordinary table lags here, so its lock would not make it current.
-  if (!NeedsFence(table) && get_rel_relkind(table) != '\0') {
-    RaiseNeedsPrimary("execute LOCK TABLE");
-  }
-  // This instance's sessions queue here, and not each with a worker at the primary.
+// This instance's sessions queue here, and not each with a worker at the primary. One that has
+// locked the table already must not get behind those that wait for it.
+void QueueAtInstance(Oid table, const LockStmt* statement) {
   LOCKTAG queue;
   SET_LOCKTAG_ADVISORY(queue, MyDatabaseId, 0, table, kTableQueueClass);
+  const LOCKMODE held = HeldMode(table, AccessExclusiveLock);
+  if (held > RowExclusiveLock ||
+      (held != NoLock && LockAcquire(&queue, held, false, true) == LOCKACQUIRE_NOT_AVAIL)) {
+    return;
+  }
   if (LockAcquire(&queue, statement->mode, false, statement->nowait) == LOCKACQUIRE_NOT_AVAIL) {
     RaiseLockNotAvailable(table);
   }
+}
+
+void LockFromStandby(Oid table, const LockStmt* statement) {
+  // An ordinary table lags here, so its lock would not make it current.
+  if (!NeedsFence(table) && get_rel_relkind(table) != '\0') {
+    RaiseNeedsPrimary(psprintf("lock \"%s\", which is not a fusion table, above ROW EXCLUSIVE mode",
+                               get_rel_name(table)));
+  }
+  QueueAtInstance(table, statement);
   Use();
   CatalogProtocol(Client()).BeginChange();  // holds joiners back, if this instance is promoted
   const Reached reached = LockAtInstances(table, statement->mode, !statement->nowait);
