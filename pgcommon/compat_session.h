@@ -23,14 +23,14 @@ inline bool IsInTransaction(const PGPROC& process) {
 #endif
 }
 
-// Calls `visit<function>(oid)` for each that takes a process id first, and returns none.
+// Calls `visit<oid>()` for each function that takes a process id first, and returns none.
 template <typename Visit>
 void ForEachFunctionOfProcess(Visit visit) {
-  visit.template operator()<pg_log_backend_memory_contexts>(F_PG_LOG_BACKEND_MEMORY_CONTEXTS);
+  visit.template operator()<F_PG_LOG_BACKEND_MEMORY_CONTEXTS>();
 #if PG_VERSION_NUM >= 180000
-  visit.template operator()<pg_stat_get_backend_io>(F_PG_STAT_GET_BACKEND_IO);
-  visit.template operator()<pg_stat_get_backend_wal>(F_PG_STAT_GET_BACKEND_WAL);
-  visit.template operator()<pg_stat_reset_backend_stats>(F_PG_STAT_RESET_BACKEND_STATS);
+  visit.template operator()<F_PG_STAT_GET_BACKEND_IO>();
+  visit.template operator()<F_PG_STAT_GET_BACKEND_WAL>();
+  visit.template operator()<F_PG_STAT_RESET_BACKEND_STATS>();
 #endif
 }
 

@@ -9,15 +9,8 @@
 
 namespace pgquorum::router::server {
 
+using hooks::AroundBuiltin;
 using hooks::IsReplacedBuiltin;
-
-// In the postmaster. The wrapper reaches the original by its C name.
-template <PGFunction kWrapper>
-void WrapBuiltin(Oid function) {
-  hooks::ReplaceBuiltin(function, [](FunctionCallInfo fcinfo) {
-    return pg::Entry([fcinfo] { return kWrapper(fcinfo); });
-  });
-}
 
 // A result row whose columns differ between the server's versions. It begins with nulls.
 class NamedRow {

@@ -169,13 +169,13 @@ Datum CallWithPid(PGFunction function, FunctionCallInfo fcinfo, int32_t pid) {
   return result;
 }
 
-Datum ActivityOfClients(FunctionCallInfo fcinfo) {
+Datum ActivityOfClients(PGFunction next, FunctionCallInfo fcinfo) {
   constexpr int32_t kAll = -1;
   if (!ShowsClients()) {
-    return pg_stat_get_activity(fcinfo);
+    return next(fcinfo);
   }
   const int32_t wanted = PG_ARGISNULL(0) ? kAll : PG_GETARG_INT32(0);
-  CallWithPid(pg_stat_get_activity, fcinfo, IsClientId(wanted) ? kAll : wanted);
+  CallWithPid(next, fcinfo, IsClientId(wanted) ? kAll : wanted);
   const auto is_wanted = [wanted](uint32_t id) {
     return wanted == kAll || id == static_cast<uint32_t>(wanted);
   };
@@ -203,9 +203,8 @@ Datum ActivityOfClients(FunctionCallInfo fcinfo) {
   return 0;
 }
 
-template <PGFunction kOriginal>
-Datum WithIdColumns(FunctionCallInfo fcinfo) {
-  kOriginal(fcinfo);
+Datum WithIdColumns(PGFunction next, FunctionCallInfo fcinfo) {
+  next(fcinfo);
   if (ShowsClients()) {
     RewriteRows(fcinfo, [](NamedRow& row) {
       TranslateProcess(row, "pid");
@@ -216,8 +215,8 @@ Datum WithIdColumns(FunctionCallInfo fcinfo) {
   return 0;
 }
 
-Datum ClientLocks(FunctionCallInfo fcinfo) {
-  const Datum lock = pg_lock_status(fcinfo);
+Datum ClientLocks(PGFunction next, FunctionCallInfo fcinfo) {
+  const Datum lock = next(fcinfo);
   if (fcinfo->isnull || !ShowsClients()) {
     return lock;
   }
@@ -230,9 +229,8 @@ Datum ClientLocks(FunctionCallInfo fcinfo) {
   return HeapTupleGetDatum(row.Form());
 }
 
-template <PGFunction kOriginal>
-Datum WithProcessArgument(FunctionCallInfo fcinfo) {
-  return CallWithPid(kOriginal, fcinfo, ProcessOf(PG_GETARG_INT32(0)));
+Datum WithProcessArgument(PGFunction next, FunctionCallInfo fcinfo) {
+  return CallWithPid(next, fcinfo, ProcessOf(PG_GETARG_INT32(0)));
 }
 
 Datum TranslateArray(Datum pids, int32_t (*translate)(int32_t)) {
@@ -243,23 +241,21 @@ Datum TranslateArray(Datum pids, int32_t (*translate)(int32_t)) {
   return PointerGetDatum(array);
 }
 
-template <PGFunction kOriginal>
-Datum BlockingClients(FunctionCallInfo fcinfo) {
-  return TranslateArray(WithProcessArgument<kOriginal>(fcinfo), IdOf);
+Datum BlockingClients(PGFunction next, FunctionCallInfo fcinfo) {
+  return TranslateArray(WithProcessArgument(next, fcinfo), IdOf);
 }
 
-Datum ClientIsBlocked(FunctionCallInfo fcinfo) {
-  return DirectFunctionCall2(pg_isolation_test_session_is_blocked,
-                             Int32GetDatum(ProcessOf(PG_GETARG_INT32(0))),
+Datum ClientIsBlocked(PGFunction next, FunctionCallInfo fcinfo) {
+  return DirectFunctionCall2(next, Int32GetDatum(ProcessOf(PG_GETARG_INT32(0))),
                              TranslateArray(PG_GETARG_DATUM(1), ProcessOf));
 }
 
-Datum OwnId(FunctionCallInfo fcinfo) {
-  return g_client != 0 ? UInt32GetDatum(g_client) : pg_backend_pid(fcinfo);
+Datum OwnId(PGFunction next, FunctionCallInfo fcinfo) {
+  return g_client != 0 ? UInt32GetDatum(g_client) : next(fcinfo);
 }
 
-Datum IdOfBackend(FunctionCallInfo fcinfo) {
-  const Datum process = pg_stat_get_backend_pid(fcinfo);
+Datum IdOfBackend(PGFunction next, FunctionCallInfo fcinfo) {
+  const Datum process = next(fcinfo);
   return fcinfo->isnull || !ShowsClients()
              ? process
              : Int32GetDatum(ActivityIds().Of(DatumGetInt32(process)));
@@ -308,18 +304,17 @@ int32_t ProcessOf(int32_t id) {
 }
 
 void WrapIdentityFunctions() {
-  WrapBuiltin<OwnId>(F_PG_BACKEND_PID);
-  WrapBuiltin<IdOfBackend>(F_PG_STAT_GET_BACKEND_PID);
-  WrapBuiltin<ActivityOfClients>(F_PG_STAT_GET_ACTIVITY);
-  WrapBuiltin<WithIdColumns<pg_stat_get_progress_info>>(F_PG_STAT_GET_PROGRESS_INFO);
-  WrapBuiltin<WithIdColumns<pg_get_replication_slots>>(F_PG_GET_REPLICATION_SLOTS);
-  WrapBuiltin<ClientLocks>(F_PG_LOCK_STATUS);
-  WrapBuiltin<BlockingClients<pg_blocking_pids>>(F_PG_BLOCKING_PIDS);
-  WrapBuiltin<BlockingClients<pg_safe_snapshot_blocking_pids>>(F_PG_SAFE_SNAPSHOT_BLOCKING_PIDS);
-  WrapBuiltin<ClientIsBlocked>(F_PG_ISOLATION_TEST_SESSION_IS_BLOCKED);
-  compat::ForEachFunctionOfProcess([]<PGFunction kOriginal>(Oid function) {
-    WrapBuiltin<WithProcessArgument<kOriginal>>(function);
-  });
+  AroundBuiltin<F_PG_BACKEND_PID, OwnId>();
+  AroundBuiltin<F_PG_STAT_GET_BACKEND_PID, IdOfBackend>();
+  AroundBuiltin<F_PG_STAT_GET_ACTIVITY, ActivityOfClients>();
+  AroundBuiltin<F_PG_STAT_GET_PROGRESS_INFO, WithIdColumns>();
+  AroundBuiltin<F_PG_GET_REPLICATION_SLOTS, WithIdColumns>();
+  AroundBuiltin<F_PG_LOCK_STATUS, ClientLocks>();
+  AroundBuiltin<F_PG_BLOCKING_PIDS, BlockingClients>();
+  AroundBuiltin<F_PG_SAFE_SNAPSHOT_BLOCKING_PIDS, BlockingClients>();
+  AroundBuiltin<F_PG_ISOLATION_TEST_SESSION_IS_BLOCKED, ClientIsBlocked>();
+  compat::ForEachFunctionOfProcess(
+      []<Oid kFunction>() { AroundBuiltin<kFunction, WithProcessArgument>(); });
 }
 
 }  // namespace pgquorum::router::server

@@ -48,13 +48,12 @@ bool AwaitExit(int32_t client, int64 timeout_ms) {
 }
 
 // Only the router knows which backend is the client's at a moment.
-template <PGFunction kOriginal>
-Datum SignalClient(FunctionCallInfo fcinfo) {
+Datum SignalClient(PGFunction next, FunctionCallInfo fcinfo) {
   const int32_t id = PG_GETARG_INT32(0);
   const bool terminates = PG_NARGS() > 1;
   const int64 timeout_ms = terminates ? PG_GETARG_INT64(1) : 0;
   if (!IsClientId(id) || timeout_ms < 0) {
-    return kOriginal(fcinfo);
+    return next(fcinfo);
   }
   const bool own = static_cast<uint32_t>(id) == CurrentClient();
   const ClientRecord* client = own ? nullptr : FindClient(ReadClients(), static_cast<uint32_t>(id));
@@ -63,7 +62,7 @@ Datum SignalClient(FunctionCallInfo fcinfo) {
     const PGPROC* process = BackendPidGetProc(ProcessOf(id));
     const bool works =
         process != nullptr && compat::IsInTransaction(*process) && ProcessOf(id) == process->pid;
-    return DirectFunctionCall2(kOriginal, Int32GetDatum(works ? process->pid : id),
+    return DirectFunctionCall2(next, Int32GetDatum(works ? process->pid : id),
                                Int64GetDatum(timeout_ms));
   }
   RequireRightToSignal(client->role, terminates ? "terminate process" : "cancel query");
@@ -74,8 +73,8 @@ Datum SignalClient(FunctionCallInfo fcinfo) {
 }  // namespace
 
 void WrapSignalFunctions() {
-  WrapBuiltin<SignalClient<pg_cancel_backend>>(F_PG_CANCEL_BACKEND);
-  WrapBuiltin<SignalClient<pg_terminate_backend>>(F_PG_TERMINATE_BACKEND);
+  AroundBuiltin<F_PG_CANCEL_BACKEND, SignalClient>();
+  AroundBuiltin<F_PG_TERMINATE_BACKEND, SignalClient>();
 }
 
 void TerminatePooledBackend(int32_t process) {

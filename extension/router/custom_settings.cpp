@@ -53,8 +53,7 @@ bool AnyName(const std::string& names, Test test) {
   return false;
 }
 
-template <PGFunction kOriginal>
-Datum OwnSetting(FunctionCallInfo fcinfo) {
+Datum OwnSetting(PGFunction next, FunctionCallInfo fcinfo) {
   if (CurrentClient() != 0) {
     const char* name = TextDatumGetCString(PG_GETARG_DATUM(0));
     BeforeSettingIsRead(name);
@@ -63,7 +62,7 @@ Datum OwnSetting(FunctionCallInfo fcinfo) {
     }
     RefuseHiddenSetting(name);
   }
-  return kOriginal(fcinfo);
+  return next(fcinfo);
 }
 
 }  // namespace
@@ -104,8 +103,8 @@ void RefuseHiddenSetting(const char* name) {
 }
 
 void WrapCurrentSetting() {
-  WrapBuiltin<OwnSetting<show_config_by_name>>(F_CURRENT_SETTING_TEXT);
-  WrapBuiltin<OwnSetting<show_config_by_name_missing_ok>>(F_CURRENT_SETTING_TEXT_BOOL);
+  AroundBuiltin<F_CURRENT_SETTING_TEXT, OwnSetting>();
+  AroundBuiltin<F_CURRENT_SETTING_TEXT_BOOL, OwnSetting>();
 }
 
 }  // namespace pgquorum::router::server

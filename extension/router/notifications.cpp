@@ -84,9 +84,9 @@ bool AwaitsListener() {
   });
 }
 
-Datum NotifyAsClient(FunctionCallInfo fcinfo) {
+Datum NotifyAsClient(PGFunction next, FunctionCallInfo fcinfo) {
   BeforeNotify(PG_ARGISNULL(0) ? "" : TextDatumGetCString(PG_GETARG_DATUM(0)));
-  return pg_notify(fcinfo);
+  return next(fcinfo);
 }
 
 }  // namespace
@@ -141,7 +141,7 @@ void UnblockNotifications() {
 }
 
 void WrapNotify() {
-  WrapBuiltin<NotifyAsClient>(F_PG_NOTIFY);
+  AroundBuiltin<F_PG_NOTIFY, NotifyAsClient>();
 }
 
 }  // namespace pgquorum::router::server

@@ -40,13 +40,13 @@ void Apply(const ChannelAction& action, std::vector<std::string>& channels) {
   }
 }
 
-Datum OwnChannels(FunctionCallInfo fcinfo) {
+Datum OwnChannels(PGFunction next, FunctionCallInfo fcinfo) {
   if (CurrentClient() == 0 || g_purpose != Purpose::kReadWrite || IsSearchingPins()) {
-    return pg_listening_channels(fcinfo);
+    return next(fcinfo);
   }
   FuncCallContext* calls = SRF_IS_FIRSTCALL() ? SRF_FIRSTCALL_INIT() : SRF_PERCALL_SETUP();
-  if (const uint64 next = calls->call_cntr; next < g_channels.size()) {
-    SRF_RETURN_NEXT(calls, CStringGetTextDatum(g_channels[next].c_str()));
+  if (const uint64 index = calls->call_cntr; index < g_channels.size()) {
+    SRF_RETURN_NEXT(calls, CStringGetTextDatum(g_channels[index].c_str()));
   }
   SRF_RETURN_DONE(calls);
 }
@@ -135,7 +135,7 @@ void ReportChannels() {
 }
 
 void WrapChannelList() {
-  WrapBuiltin<OwnChannels>(F_PG_LISTENING_CHANNELS);
+  AroundBuiltin<F_PG_LISTENING_CHANNELS, OwnChannels>();
 }
 
 }  // namespace pgquorum::router::server

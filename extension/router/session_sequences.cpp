@@ -197,9 +197,9 @@ void Enter(const CarriedValue& value) {
   Settle(entry);
 }
 
-Datum OwnLastValue(FunctionCallInfo fcinfo) {
+Datum OwnLastValue(PGFunction next, FunctionCallInfo fcinfo) {
   if (CurrentClient() == 0) {
-    return lastval(fcinfo);
+    return next(fcinfo);
   }
   FindLastSequence();
   if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(g_last_sequence))) {
@@ -210,16 +210,15 @@ Datum OwnLastValue(FunctionCallInfo fcinfo) {
 }
 
 // It changes an entry, but not the sequence of lastval().
-template <PGFunction kOriginal>
-Datum SetOwnValue(FunctionCallInfo fcinfo) {
+Datum SetOwnValue(PGFunction next, FunctionCallInfo fcinfo) {
   if (CurrentClient() == 0) {
-    return kOriginal(fcinfo);
+    return next(fcinfo);
   }
   const Oid sequence = PG_GETARG_OID(0);
   if (const SequenceEntry* entry = FindEntry(sequence); entry != nullptr && WasDrawn(*entry)) {
     FindLastSequence();
   }
-  const Datum result = kOriginal(fcinfo);
+  const Datum result = next(fcinfo);
   if (SequenceEntry* entry = FindEntry(sequence)) {
     g_changed_sequences.insert(sequence);
     Settle(*entry);
@@ -320,9 +319,9 @@ bool ReportDrawnValues() {
 }
 
 void WrapSequenceFunctions() {
-  WrapBuiltin<OwnLastValue>(F_LASTVAL);
-  WrapBuiltin<SetOwnValue<setval_oid>>(F_SETVAL_REGCLASS_INT8);
-  WrapBuiltin<SetOwnValue<setval3_oid>>(F_SETVAL_REGCLASS_INT8_BOOL);
+  AroundBuiltin<F_LASTVAL, OwnLastValue>();
+  AroundBuiltin<F_SETVAL_REGCLASS_INT8, SetOwnValue>();
+  AroundBuiltin<F_SETVAL_REGCLASS_INT8_BOOL, SetOwnValue>();
 }
 
 }  // namespace pgquorum::router::server

@@ -59,8 +59,8 @@ void StoreStatementRow(const NamedStatement& statement, ReturnSetInfo& result) {
   row.StoreIn(result);
 }
 
-Datum OwnStatements(FunctionCallInfo fcinfo) {
-  pg_prepared_statement(fcinfo);
+Datum OwnStatements(PGFunction next, FunctionCallInfo fcinfo) {
+  next(fcinfo);
   if (CurrentClient() == 0 || IsSearchingPins()) {
     return 0;
   }
@@ -110,7 +110,7 @@ void AdoptStatement(const char* name) {
 }
 
 void WrapStatementList() {
-  WrapBuiltin<OwnStatements>(F_PG_PREPARED_STATEMENT);
+  AroundBuiltin<F_PG_PREPARED_STATEMENT, OwnStatements>();
 }
 
 }  // namespace pgquorum::router::server

@@ -42,7 +42,7 @@ void NoteSetting(const char* name, bool local) {
   }
 }
 
-Datum SetConfigOfClient(FunctionCallInfo fcinfo) {
+Datum SetConfigOfClient(PGFunction next, FunctionCallInfo fcinfo) {
   if (g_purpose && IsPooled(*g_purpose) && !PG_ARGISNULL(0)) {
     const char* name = TextDatumGetCString(PG_GETARG_DATUM(0));
     const bool local = !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
@@ -53,7 +53,7 @@ Datum SetConfigOfClient(FunctionCallInfo fcinfo) {
       BeforeTie();
     }
   }
-  const Datum value = set_config_by_name(fcinfo);
+  const Datum value = next(fcinfo);
   ConfirmRecord();
   return value;
 }
@@ -116,7 +116,7 @@ void AfterStateStatement(Node* statement) {
 }
 
 void WrapSetConfig() {
-  WrapBuiltin<SetConfigOfClient>(F_SET_CONFIG);
+  AroundBuiltin<F_SET_CONFIG, SetConfigOfClient>();
 }
 
 }  // namespace pgquorum::router::server

@@ -97,8 +97,8 @@ const char* ImportedSnapshot(const Node* statement) {
   return imports ? strVal(&linitial_node(A_Const, set->args)->val) : nullptr;
 }
 
-Datum ExportWithNode(FunctionCallInfo fcinfo) {
-  const Datum name = pg_export_snapshot(fcinfo);
+Datum ExportWithNode(PGFunction next, FunctionCallInfo fcinfo) {
+  const Datum name = next(fcinfo);
   if (g_purpose != Purpose::kReadOnly || CurrentClient() == 0) {
     return name;
   }
@@ -243,7 +243,7 @@ bool ImportRoutedSnapshot(const Node* statement) {
 }
 
 void WrapSnapshotExport() {
-  WrapBuiltin<ExportWithNode>(F_PG_EXPORT_SNAPSHOT);
+  AroundBuiltin<F_PG_EXPORT_SNAPSHOT, ExportWithNode>();
 }
 
 }  // namespace pgquorum::router::server
