@@ -15,7 +15,7 @@ pgquorum_test(cachefusion_test
   LIBS pgquorum_cachefusion)
 
 # Parts with libraries of their own.
-foreach(sub sim fuzz page storage tx table index service bench)
+foreach(sub sim fuzz page storage tx table index service table_lock_sim bench)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${sub}/CMakeLists.txt)
     add_subdirectory(${sub})
   endif()

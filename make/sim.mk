@@ -1,11 +1,12 @@
 # The simulators. `make sim SEEDS=100000` runs that many seeds of each; `make sim SIM=fusion SEED=17`
-# replays one with a trace (SIM is raft, failover, pair, fusion, multimaster, router or sharding; or instances, whose seeds take far longer).
-SIM ?= raft failover pair fusion multimaster router sharding
+# replays one with a trace (SIM is raft, failover, pair, fusion, table_lock, multimaster, router or sharding; or instances, whose seeds take far longer).
+SIM ?= raft failover pair fusion table_lock multimaster router sharding
 SIM_PROGRAM_raft = $(BUILD)-sim/raftlog/sim/raft_sim
 SIM_PROGRAM_failover = $(BUILD)-sim/cluster/failover/sim/failover_sim
 SIM_PROGRAM_pair = $(BUILD)-sim/cluster/failover/pair_sim/pair_sim
 SIM_PROGRAM_multimaster = $(BUILD)-sim/multimaster/sim/multimaster_sim
 SIM_PROGRAM_fusion = $(BUILD)-sim/cachefusion/sim/fusion_sim
+SIM_PROGRAM_table_lock = $(BUILD)-sim/cachefusion/table_lock_sim/table_lock_sim
 SIM_PROGRAM_instances = $(BUILD)-sim/cachefusion/service/sim/instances_sim
 SIM_PROGRAM_router = $(BUILD)-sim/router/sim/router_sim
 SIM_PROGRAM_sharding = $(BUILD)-sim/sharding/sharding_sim

@@ -1,0 +1,314 @@
+#include "cachefusion/table_lock_sim/world.h"
+
+#include <cinttypes>
+#include <cstdio>
+#include <utility>
+
+#include "base/sim/defects.h"
+
+#include "base/pure.h"
+
+namespace pgquorum::fusion {
+namespace {
+Bug g_table_lock_bug = Bug::kNone;
+}
+
+#ifdef PGQUORUM_FUSION_BUGS
+bool BugEnabled(Bug bug) {
+  return bug == g_table_lock_bug;
+}
+#endif
+
+namespace table_lock_sim {
+namespace {
+
+using CoreDefect = pgquorum::sim::CoreDefect<Bug>;
+
+#ifdef PGQUORUM_FUSION_BUGS
+constexpr auto kCore = std::to_array<CoreDefect>({
+    {"primary-not-first", Bug::kPrimaryNotFirst},
+    {"dead-writers-ignored", Bug::kDeadWritersIgnored},
+    {"proxy-ends-at-death", Bug::kProxyEndsAtDeath},
+    {"stale-proxy-answer", Bug::kStaleProxyAnswer},
+    {"proxy-not-cancelled", Bug::kProxyNotCancelled},
+    {"upgrade-queues", Bug::kUpgradeQueues},
+    {"upgrade-passes-holders", Bug::kUpgradePassesHolders},
+});
+#else
+constexpr std::span<const CoreDefect> kCore;
+#endif
+constexpr auto kWorld = std::to_array<pgquorum::sim::WorldDefect<WorldBugs>>({
+    {"joiner-admitted-at-once", [](WorldBugs& bugs) { bugs.joiner_admitted_at_once = true; }},
+});
+constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);
+
+}  // namespace
+
+const char* Name(Point point) {
+  constexpr std::array kNames = {"locked",   "passed", "cancelled", "repeated",
+                                 "deadlock", "death",  "failover",  "join"};
+  return kNames.at(static_cast<std::size_t>(point));
+}
+
+std::vector<std::string> BugNames() {
+  return kDefects.Names();
+}
+
+bool EnableBug(std::string_view name, WorldBugs& world) {
+  return kDefects.Enable(name, world, g_table_lock_bug);
+}
+
+void World::Note(Point point, uint64_t whose) {
+  coverage_.Hit(point);
+  if (trace_) {
+    std::printf("%s %" PRIu64 "\n", Name(point), whose);
+  }
+}
+
+void World::Join() {
+  RosterEntry entry;
+  entry.boot = ++last_number_;
+  if (!roster_.Join(entry).ok()) {
+    return;
+  }
+  Note(Point::kJoin, roster_.last.value());
+  Server& server = servers_[roster_.last];
+  for (std::size_t id = 0; id < transactions_.size() && !bugs_.joiner_admitted_at_once; ++id) {
+    if (transactions_[id].modes >> (kRowExclusive + 1) != 0) {
+      server.admitted_after.insert(id);
+    }
+  }
+}
+
+void World::ChangeRoster() {
+  RosterEntry& life = roster_.entries[random_.Below(roster_.entries.size())];
+  if (!life.live()) {
+    life.resolved = true;
+  } else if (!servers_.contains(roster_.primary)) {
+    Note(Point::kFailover, life.incarnation.value());
+    roster_.primary = life.incarnation;
+  } else if (servers_.size() > 2) {
+    Note(Point::kDeath, life.incarnation.value());
+    life.state = LifeState::kFenced;
+    servers_.erase(life.incarnation);
+  } else {
+    Join();
+  }
+}
+
+void World::Begin() {
+  const auto& [life, server] =
+      *std::next(servers_.begin(), static_cast<int>(random_.Below(servers_.size())));
+  if (std::ranges::all_of(server.admitted_after, [this](std::size_t id) {
+        return transactions_[id].phase == Phase::kEnded;
+      })) {
+    transactions_.push_back({life, random_.Between(1, 3)});
+  }
+}
+
+void World::Release(std::size_t id, uint64_t from) {
+  Transaction& transaction = transactions_[id];
+  transaction.phase = Phase::kReleasing;
+  transaction.order = {{id, 0, ++last_number_}, 0, from};
+  transaction.modes = from == 0 ? 0 : transaction.modes;
+  servers_.at(transaction.home).lock.Release(id, UINT64_MAX);
+}
+
+bool World::Ask(Transaction& transaction, Incarnation life) {
+  const Claim& claim = transaction.order.claim;
+  Server& server = servers_.at(life);
+  if (life == transaction.home) {
+    if (std::exchange(transaction.asked_home, claim.number) != claim.number) {
+      progressed_ = true;
+      server.lock.Request(claim);
+    }
+    return !server.lock.Waits(claim.owner);
+  }
+  Proxy& proxy = server.proxies[claim.owner];
+  if (std::exchange(proxy.sent, claim.number) != claim.number) {
+    proxy.in_flight.push_back(transaction.order);
+  } else if (random_.Chance(1, 50)) {
+    Note(Point::kRepeated, claim.owner);
+    proxy.in_flight.push_back(transaction.order);
+  }
+  return proxy.answered == claim.number;
+}
+
+void World::ContinueLock(std::size_t id) {
+  Transaction& transaction = transactions_[id];
+  const std::size_t mode = transaction.order.claim.mode;
+  // On the primary, PostgreSQL has taken the lock before the route begins.
+  if ((mode <= kRowExclusive || transaction.home == transaction.primary) &&
+      !Ask(transaction, transaction.home)) {
+    return;
+  }
+  if (mode > kRowExclusive && !transaction.route.IsComplete(roster_)) {
+    const RosterEntry* life = transaction.route.Next(roster_);
+    if (life != nullptr && Ask(transaction, life->incarnation)) {
+      progressed_ = true;
+      transaction.route.Visit(*life);
+    }
+    return;
+  }
+  Note(Point::kLocked, id);
+  for (const Transaction& other : transactions_) {
+    if (&other != &transaction && (other.modes & kConflicts[mode]) != 0) {
+      broken_ = "two transactions have conflicting locks";
+    }
+  }
+  transaction.modes |= 1 << mode;
+  transaction.phase = Phase::kIdle;
+}
+
+void World::Step(std::size_t id) {
+  Transaction& transaction = transactions_[id];
+  if (transaction.phase == Phase::kLocking) {
+    ContinueLock(id);
+  } else if (transaction.phase == Phase::kReleasing) {
+    if (std::ranges::all_of(servers_, [&](const auto& entry) {
+          return !entry.second.proxies.contains(id) || Ask(transaction, entry.first);
+        })) {
+      servers_.at(transaction.home).lock.Release(id, transaction.order.from);
+      transaction.phase = transaction.order.from == 0 ? Phase::kEnded : Phase::kIdle;
+    }
+  } else if (transaction.locks_left-- == 0) {
+    Release(id, 0);
+  } else {
+    std::size_t held = kRowExclusive;
+    while (held != 0 && (transaction.modes >> held & 1) == 0) {
+      --held;
+    }
+    transaction.order = {{id, random_.Between(1, kAccessExclusive), ++last_number_}, held};
+    transaction.route = {};
+    transaction.primary = roster_.primary;
+    transaction.phase = Phase::kLocking;
+    if (trace_) {
+      std::printf("%zu at %" PRIu64 " wants mode %zu\n", id, uint64_t{transaction.home.value()},
+                  transaction.order.claim.mode);
+    }
+  }
+}
+
+void World::StepProxy(Server& server, std::size_t owner, Proxy& proxy) {
+  if (!proxy.in_flight.empty()) {
+    progressed_ = true;
+    proxy.wanted = proxy.in_flight.front();
+    proxy.in_flight.pop_front();
+  }
+  if (HasOutcomes(roster_, transactions_[owner].home)) {
+    proxy.wanted = {{owner, 0, UINT64_MAX}};
+  }
+  const Claim& claim = proxy.wanted.claim;
+  switch (NextProxyStep(server.lock.Waits(owner), proxy.ordered, claim.number)) {
+    case ProxyStep::kWait:
+      if (!server.lock.AdvanceUpgrade(claim, proxy.wanted.held)) {
+        return;
+      }
+      Note(Point::kPassed, owner);
+      break;
+    case ProxyStep::kCancel:
+      server.lock.Release(owner, UINT64_MAX);
+      break;
+    case ProxyStep::kOrder:
+      proxy.ordered = claim.number;
+      claim.mode == 0 ? server.lock.Release(owner, proxy.wanted.from) : server.lock.Request(claim);
+      break;
+    case ProxyStep::kReply:
+      if (std::exchange(proxy.answered, claim.number) == claim.number) {
+        return;
+      }
+  }
+  progressed_ = true;
+}
+
+void World::Round(uint64_t odds) {
+  for (Transaction& transaction : transactions_) {
+    if (transaction.phase != Phase::kEnded && roster_.Find(transaction.home)->resolved) {
+      transaction.modes = 0;
+      transaction.phase = Phase::kEnded;
+    }
+  }
+  for (std::size_t id = 0; id < transactions_.size(); ++id) {
+    const Phase before = transactions_[id].phase;
+    if (before != Phase::kEnded && servers_.contains(transactions_[id].home) &&
+        random_.Chance(1, before == Phase::kIdle ? odds * odds * odds : odds)) {
+      Step(id);
+      progressed_ |= transactions_[id].phase != before;
+    }
+  }
+  for (auto& [life, server] : servers_) {
+    for (auto& [owner, proxy] : server.proxies) {
+      if (random_.Chance(1, odds)) {
+        StepProxy(server, owner, proxy);
+      }
+    }
+  }
+}
+
+// Runs all transactions to their ends, and breaks the deadlocks as the detector would.
+void World::Drain() {
+  for (RosterEntry& life : roster_.entries) {
+    life.resolved = !life.live();
+  }
+  while (broken_.empty()) {
+    do {
+      Round(1);
+    } while (std::exchange(progressed_, false));
+    std::vector<std::size_t> waiting;
+    int holders = 0;
+    int sharers = 0;
+    bool failed_over = !servers_.contains(roster_.primary);
+    for (std::size_t id = 0; id < transactions_.size(); ++id) {
+      if (transactions_[id].phase == Phase::kReleasing) {
+        broken_ = "a release waits";
+      } else if (transactions_[id].phase == Phase::kLocking) {
+        waiting.push_back(id);
+        holders += transactions_[id].modes != 0 ? 1 : 0;
+        sharers +=
+            (transactions_[id].modes | 1 << transactions_[id].order.claim.mode) >> kShare & 1;
+        failed_over |= transactions_[id].primary != roster_.primary;
+      }
+    }
+    if (waiting.empty()) {
+      return;
+    }
+    if ((holders == 0 || (holders == 1 && sharers < 2)) && !failed_over) {
+      broken_ = "a deadlock that one server would not have";
+    }
+    const std::size_t victim = waiting[random_.Below(waiting.size())];
+    Note(Point::kDeadlock, victim);
+    Release(victim, 0);
+  }
+}
+
+std::string World::Run() {
+  constexpr int kRounds = 200;
+  for (uint64_t left = random_.Between(2, 4); left > 0; --left) {
+    Join();
+  }
+  roster_.primary = roster_.entries[random_.Below(roster_.entries.size())].incarnation;
+  const bool calm = random_.Chance(1, 2);
+  for (int round = 0; round < kRounds && broken_.empty(); ++round) {
+    if (random_.Chance(1, 10)) {
+      Begin();
+    }
+    if (!calm && random_.Chance(1, 20)) {
+      ChangeRoster();
+    }
+    // As by lock_timeout, within a savepoint or not.
+    if (const std::size_t id = random_.Below(100); id < transactions_.size() &&
+                                                   transactions_[id].phase == Phase::kLocking &&
+                                                   servers_.contains(transactions_[id].home)) {
+      Note(Point::kCancelled, id);
+      Release(id, random_.Chance(1, 2) ? transactions_[id].order.claim.number : 0);
+    }
+    random_.Chance(1, 60) ? Drain() : Round(2);
+  }
+  Drain();
+  const bool released =
+      std::ranges::all_of(servers_, [](const auto& entry) { return entry.second.lock.empty(); });
+  return broken_.empty() && !released ? "a lock has outlived its transaction" : broken_;
+}
+
+}  // namespace table_lock_sim
+}  // namespace pgquorum::fusion
