@@ -7,12 +7,15 @@ import signal
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.instances import Instances
+from pgquorum_tap.metrics import await_metrics
 from pgquorum_tap.sharding import Session
 
 MODES = ("ACCESS SHARE", "ROW SHARE", "ROW EXCLUSIVE", "SHARE UPDATE EXCLUSIVE", "SHARE", "SHARE ROW EXCLUSIVE", "EXCLUSIVE",
          "ACCESS EXCLUSIVE")
 WAITS = "SELECT pid FROM pg_locks WHERE NOT granted UNION SELECT pid FROM system.fusion_lock_waits"
-pool = concurrent.futures.ThreadPoolExecutor()
+QUEUE_HOLDER = ("SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid)"
+                " WHERE locktype = 'object' AND mode = 'AccessExclusiveLock' AND wait_event = 'Extension'")
+pool = concurrent.futures.ThreadPoolExecutor(8)
 
 
 class Client(Session):
@@ -33,7 +36,7 @@ class Client(Session):
 
     def hears(self, count):
         heard = self.connection.notifies
-        wait_for(lambda: self.connection.poll() or len(heard) >= count, f"{count} notifications")
+        wait_for(lambda: self("SELECT 1") and len(heard) >= count, f"{count} notifications")
         self.connection.notifies = []
         return [(notification.pid, notification.payload) for notification in heard]
 
@@ -57,6 +60,16 @@ def clients(cluster, *places):
         client.connection.close()
 
 
+@contextlib.contextmanager
+def silenced(cluster, node):
+    """Commits and setval() wait for this instance."""
+    cluster.signal_processes(node, "pgquorum fusion service", signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        cluster.signal_processes(node, "pgquorum fusion service", signal.SIGCONT)
+
+
 def setval_holds_on_every_instance(_, cluster):
     with clients(cluster, 0, 1, 2) as everyone:
         everyone[0]("CREATE TABLE invoice (number serial PRIMARY KEY); CREATE SEQUENCE other CACHE 5")
@@ -72,6 +85,23 @@ def setval_holds_on_every_instance(_, cluster):
         for query, code in (("SELECT setval('secret', 5)", "42501"), ("SELECT setval('other', 0)", "22003"),
                             ("BEGIN READ ONLY; SELECT setval('other', 5)", "25006")):
             standby.fails(query, code)
+
+
+def setval_runs_once_when_the_roster_changes(_, cluster):
+    with clients(cluster, 0, 1, 2) as (primary, setter, third):
+        primary("CREATE SEQUENCE once")
+        with silenced(cluster, third.node):
+            outcome = pool.submit(setter.outcome, "SELECT setval('once', 50)")
+            wait_for(lambda: primary.value("SELECT last_value FROM once") == 50, "it is set")
+            cluster.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'pgquorum fusion sequence'")
+            assert outcome.result() == "40003"
+        cluster.signal_processes(third.node, "pgquorum fusion service", signal.SIGSTOP)
+        outcome = pool.submit(setter.outcome, "SELECT setval('once', 100)")
+        wait_for(lambda: primary.value("SELECT last_value FROM once") == 100, "it is set")
+        assert primary.value("SELECT nextval('once')") == 101
+        cluster.kill(third.node)
+        assert outcome.result() == [(100,)] and primary.value("SELECT nextval('once')") == 102
+        cluster.start(third.node)
 
 
 def sequences_do_not_disturb_each_other(_, cluster):
@@ -115,17 +145,66 @@ def a_notification_follows_its_rows(_, cluster):
         sender("INSERT INTO job VALUES (1); NOTIFY jobs, '1'")
         sender("BEGIN; INSERT INTO job VALUES (2); NOTIFY jobs, '2'")
         silent, activity = cluster.standbys()[0], "SELECT 1 FROM pg_stat_activity WHERE pid = %s AND wait_event = 'Extension'"
-        cluster.signal_processes(silent, "pgquorum fusion service", signal.SIGSTOP)
-        try:
+        with silenced(cluster, silent):
             commits = []
             for client in sender, listener:
                 commits.append(pool.submit(client, "COMMIT"))
                 wait_for(lambda pid=client.pid: commits[-1].done() or cluster.sql(activity, (pid,)), "it waits")
             assert "2" not in [notification.payload for notification in listener.connection.notifies]
-        finally:
-            cluster.signal_processes(silent, "pgquorum fusion service", signal.SIGCONT)
         concurrent.futures.wait(commits)
         assert len(listener.hears(2)) == listener.value("SELECT count(*) FROM job")
+
+
+def notifications_keep_the_commit_order(_, cluster):
+    def count_up(client):
+        for _ in range(25):
+            client("UPDATE counter SET n = n + 1 RETURNING pg_notify('counts', n::text)")
+    with clients(cluster, 0, 0, 1, 1, 2) as (listener, *senders):
+        listener("CREATE TABLE counter AS SELECT 0 AS n; LISTEN counts")
+        list(pool.map(count_up, senders))
+        assert [int(payload) for _, payload in listener.hears(100)] == list(range(1, 101))
+
+
+def notifications_arrive_once_or_listeners_are_disconnected(_, cluster):
+    def commit_in_doubt(sender):
+        outcome = pool.submit(sender.outcome, "COMMIT")
+        wait_for(lambda: cluster.sql(QUEUE_HOLDER), "the notifications are prepared")
+        return outcome
+
+    def await_loss(listener, losses):
+        wait_for(lambda: not cluster.sql("SELECT 1 FROM pg_stat_activity WHERE pid = %s", (listener.pid,)), "listeners are told")
+        await_metrics(cluster.nodes[listener.node], lambda m: m.value("cache_fusion_notification_losses_total") >= losses,
+                      "it is counted")
+    with clients(cluster, 0, 1, 1, 1, 2) as (listener, sender, queued, cancelled, third):
+        listener("CREATE TABLE event (); LISTEN events")
+        for client in third, queued, cancelled:
+            client("NOTIFY unheard")
+        sender("BEGIN; INSERT INTO event DEFAULT VALUES; NOTIFY events, 'a'")
+        cluster.signal_processes(third.node, "pgquorum fusion service", signal.SIGSTOP)
+        outcomes = [commit_in_doubt(sender), pool.submit(queued.outcome, "NOTIFY events, 'b'"),
+                    pool.submit(cancelled.outcome, "NOTIFY events, 'undone'")]
+        await_metrics(cluster.nodes[listener.node], lambda m: m.value("cache_fusion_queued_calls") == 2, "the others wait")
+        cancelled.connection.cancel()
+        assert outcomes.pop().result() == "57014"
+        cluster.kill(third.node)
+        assert [outcome.result() for outcome in outcomes] == ["COMMIT", "NOTIFY"]
+        cluster.start(third.node)
+        cluster.await_instances()
+        cancelled("NOTIFY events, 'c'")
+        assert [payload for _, payload in listener.hears(3)] == ["a", "b", "c"]
+    with clients(cluster, 0, 0, 1, 2) as (first, second, sender, third):
+        for losses, (listener, fault) in enumerate((
+                (first, lambda: cluster.sql(f"SELECT pg_terminate_backend(({QUEUE_HOLDER}), 60000)")),
+                (second, lambda: cluster.kill(sender.node))), 1):
+            listener("LISTEN events")
+            sender("BEGIN; INSERT INTO event DEFAULT VALUES; NOTIFY events")
+            with silenced(cluster, third.node):
+                outcome = commit_in_doubt(sender)
+                fault()
+            outcome.result()
+            await_loss(listener, losses)
+        third("NOTIFY events")
+        cluster.start(sender.node)
 
 
 def lock_modes_conflict_as_on_one_server(_, cluster):
@@ -213,6 +292,65 @@ def exclusive_schema_changes_wait_outside_replay(_, cluster):
         assert cluster.sql("SET lock_timeout = '20s'; TABLE a", node=report.node, user="app") == []
 
 
+def indirect_exclusive_locks_wait_outside_replay(_, cluster):
+    with clients(cluster, 0, 0, 1) as (primary, beside, report):
+        cluster.sql("CREATE SCHEMA old AUTHORIZATION app; CREATE ROLE gone; GRANT gone TO app;"
+                    "CREATE TABLE owned (); ALTER TABLE owned OWNER TO gone")
+        primary("CREATE TABLE old.f (k serial PRIMARY KEY, t text); CREATE TABLE old.h (k int PRIMARY KEY) USING heap;"
+                "CREATE DOMAIN tag AS int; CREATE TABLE tagged (t tag); CREATE SEQUENCE drawn;"
+                "CREATE FUNCTION one() RETURNS int RETURN 1; CREATE VIEW ones AS SELECT one();"
+                "CREATE TABLE whole (k int) PARTITION BY LIST (k); CREATE TABLE part PARTITION OF whole FOR VALUES IN (1)")
+        beside("SET statement_timeout = '20s'")
+        for use, change in (("TABLE old.f", "VACUUM FULL old.h, old.f"), ("TABLE old.h", "VACUUM FULL old.f, old.h"),
+                            ("TABLE old.h", "REINDEX SCHEMA old"), ("TABLE old.f", "DROP SCHEMA old CASCADE"),
+                            ("TABLE owned", "DROP OWNED BY gone"), ("TABLE ones", "DROP FUNCTION one CASCADE"),
+                            ("INSERT INTO tagged VALUES (1)", "DROP DOMAIN tag CASCADE"),
+                            ("SELECT nextval('drawn')", "DROP SEQUENCE drawn"),
+                            ("TABLE part", "ALTER TABLE whole DETACH PARTITION part CONCURRENTLY"),
+                            ("TABLE part", "BEGIN; LOCK part IN SHARE MODE; PREPARE TRANSACTION 'part'")):
+            report(f"BEGIN; {use}")
+            outcome = primary.waits_in(change)
+            cluster.sql("CHECKPOINT")  # logs the locks again
+            beside("CREATE TYPE passing AS ENUM (); DROP TYPE passing")
+            report(f"{use}; COMMIT")
+            assert outcome.result().split()[0] in change, (change, outcome.result())
+        primary("COMMIT PREPARED 'part'")
+
+
+def vacuum_truncates_no_ordinary_table_under_its_reader(_, cluster):
+    with clients(cluster, 0, 1) as (primary, report):
+        primary("CREATE TABLE emptied (n int) USING heap")
+        primary("BEGIN; INSERT INTO emptied SELECT generate_series(1, 1000); ROLLBACK")
+        report("BEGIN; LOCK emptied IN ACCESS SHARE MODE")
+        wait_for(lambda: primary("VACUUM emptied") and primary.value("SELECT pg_relation_size('emptied')") == 0, "it is cut")
+        wait_for(lambda: report("SELECT FROM pg_locks WHERE relation = 'emptied'::regclass AND NOT granted"), "replay waits")
+
+
+def a_holder_passes_those_that_wait_for_it(_, cluster):
+    with clients(cluster, 0, 1, 1, 2) as (primary, holder, beside, third):
+        primary("CREATE TABLE upgraded (n int)")
+        for waiters in ([primary], [beside], [third, primary, beside]):
+            holder("BEGIN; TABLE upgraded")
+            outcomes = [waiter.waits_in("BEGIN; LOCK upgraded; COMMIT") for waiter in waiters]
+            holder("LOCK upgraded IN SHARE MODE; LOCK upgraded; COMMIT")
+            assert [outcome.result() for outcome in outcomes] == ["COMMIT"] * len(waiters)
+        holder("BEGIN; INSERT INTO upgraded VALUES (1)")
+        third("BEGIN; TABLE upgraded")
+        build = primary.waits_in("CREATE INDEX ON upgraded (n)")
+        holder.fails("SAVEPOINT s; SET lock_timeout = '2s'; LOCK upgraded", "55P03")
+        third("COMMIT")
+        holder("ROLLBACK TO s; LOCK upgraded; COMMIT")
+        assert build.result() == "CREATE INDEX"
+
+
+def a_standby_says_what_needs_the_primary(_, cluster):
+    with clients(cluster, 0, 1) as (primary, standby):
+        primary("CREATE TABLE ordinary () USING heap; CREATE VIEW shown AS SELECT 1")
+        for statement, named in (("LOCK ordinary", '"ordinary"'), ("LOCK shown", '"shown"'), ("LISTEN news", "LISTEN")):
+            error = standby.fails(f"SELECT 1; {statement}", "25006")
+            assert named in error.message_primary and primary.node in error.message_hint
+
+
 def deadlocks_through_table_locks_are_found(_, cluster):
     with clients(cluster, 0, 1) as (primary, standby):
         primary("CREATE TABLE x (n int); CREATE TABLE y (n int)")
@@ -236,15 +374,12 @@ def a_prepared_transaction_keeps_its_lock(_, cluster):
 
 
 def locks_end_with_their_instance_and_outlast_a_failover(_, cluster):
-    with clients(cluster, 0, 0, 1) as (primary, listener, standby):
-        listener("LISTEN news")
-        standby("NOTIFY news")
+    with clients(cluster, 0, 1) as (primary, standby):
         primary("CREATE TABLE lost (n int); CREATE TABLE lasting (n serial)")
         standby("BEGIN; LOCK lost")
         insert = primary.waits_in("INSERT INTO lost VALUES (1)")
         cluster.kill(standby.node)
         assert insert.result() == "INSERT 0 1"
-        wait_for(lambda: not cluster.sql("SELECT 1 FROM pg_stat_activity WHERE pid = %s", (listener.pid,)), "listeners are told")
         cluster.start(standby.node)
     cluster.await_healthy()
     with clients(cluster, 0, 1, 2) as (primary, holder, other):
@@ -266,4 +401,7 @@ main(setval_holds_on_every_instance, sequences_do_not_disturb_each_other, sql_fu
      a_standby_notifies_as_the_primary_does, a_notification_follows_its_rows, lock_modes_conflict_as_on_one_server,
      a_table_lock_serializes_writers, weak_schema_changes_pass_readers_and_writers, exclusive_schema_changes_wait_outside_replay,
      deadlocks_through_table_locks_are_found, a_prepared_transaction_keeps_its_lock,
+     notifications_keep_the_commit_order, indirect_exclusive_locks_wait_outside_replay, a_holder_passes_those_that_wait_for_it,
+     vacuum_truncates_no_ordinary_table_under_its_reader, a_standby_says_what_needs_the_primary,
+     setval_runs_once_when_the_roster_changes, notifications_arrive_once_or_listeners_are_disconnected,
      locks_end_with_their_instance_and_outlast_a_failover, shared=three_instances)

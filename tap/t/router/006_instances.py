@@ -1,7 +1,10 @@
 #!/usr/bin/python3
 """With query_routing = all_instances, writes spread over the fusion instances, and the rest goes to the primary."""
+import concurrent.futures
+import threading
+
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.cluster import bindir, pgquorum, run
 from pgquorum_tap.instances import RoutedInstances
 from pgquorum_tap.outcomes import extended
 from pgquorum_tap.protocol import query
@@ -129,6 +132,40 @@ def a_transaction_that_has_written_notifies_locks_and_sets_a_sequence(_, cluster
     listener.close()
 
 
+def a_listen_and_a_lock_that_need_the_primary_move_unseen(_, cluster):
+    cluster.sql("CREATE VIEW shown AS TABLE shared")
+    for sql in ("LOCK plain", "LOCK shown IN SHARE MODE", "LOCK shared, plain", "LISTEN moved"):
+        client = writer(cluster, ["node2"])
+        begin_on(cluster, client, "node2")
+        client.value("SELECT count(*) FROM shared")
+        assert [client.value(sql), cluster.node_of_port(client.value("SHOW port; COMMIT"))] == [None, "node1"], sql
+    assert client.value("SELECT pg_listening_channels(); UNLISTEN moved") == "moved"
+
+
+def a_listener_misses_no_notification_of_a_standby_in_a_switchover(_, cluster):
+    def send():
+        sent = []
+        while not done.is_set():
+            sent.append(str(len(sent)))
+            sender.cursor().execute(f"{INSERT}; NOTIFY turns, '{sent[-1]}'")
+        return sent
+    listener, sender, done = cluster.routed("node3"), cluster.connect("node3"), threading.Event()
+    listener.cursor().execute("LISTEN turns")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        sending = pool.submit(send)
+        try:
+            for node in ("node2", "node1"):
+                pgquorum("cluster", "switchover", node, "--url", cluster.node_url("node3"))
+                cluster.await_healthy()
+                cluster.await_instances()
+        finally:
+            done.set()
+    wait_for(lambda: listener.cursor().execute("SELECT 1") or len(listener.notifies) >= len(sending.result()), "all arrive")
+    assert [heard.payload for heard in listener.notifies] == sending.result()
+    listener.close()
+    sender.close()
+
+
 def no_notification_is_repeated_or_sent_by_a_reader(_, cluster):
     client, reader = writer(cluster, ["node2"]), cluster.client(read=True)
     assert client.value("DO 'BEGIN NOTIFY news; COMMIT; INSERT INTO plain VALUES (1); END'") == "25006"
@@ -234,5 +271,6 @@ main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, 
      a_transaction_that_has_written_notifies_locks_and_sets_a_sequence,
      work_on_the_same_hot_pages_stays_on_one_instance, a_migration_stays_on_the_primary,
      a_reading_transaction_moves_to_a_new_primary,
+     a_listen_and_a_lock_that_need_the_primary_move_unseen, a_listener_misses_no_notification_of_a_standby_in_a_switchover,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
      shared=all_instances)
