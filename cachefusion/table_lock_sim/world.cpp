@@ -180,7 +180,7 @@ void World::Step(std::size_t id) {
     }
     transaction.order = {{id, random_.Between(1, kAccessExclusive), ++last_number_}, held};
     transaction.route = {};
-    transaction.primary = roster_.primary;
+    transaction.primary = transaction.modes == 0 ? roster_.primary : transaction.primary;
     transaction.phase = Phase::kLocking;
     if (trace_) {
       std::printf("%zu at %" PRIu64 " wants mode %zu\n", id, uint64_t{transaction.home.value()},

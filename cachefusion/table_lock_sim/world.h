@@ -75,7 +75,7 @@ class World {
     Order order = {};
     LockRoute route = {};
     uint64_t asked_home = 0;   // the order's number
-    Incarnation primary = {};  // when the order began
+    Incarnation primary = {};  // when it last asked without holding a lock
   };
 
   void Note(Point point, uint64_t whose);
