@@ -284,7 +284,7 @@ void BeforeFunction(Oid function) {
     Redirect();
   }
   if (g_purpose == Purpose::kInstance && traits.ties_transaction) {
-    BeforeTie();
+    traits.administers&& MayRedirect() && g_repeatable ? Redirect() : BeforeTie();
   }
 }
 

@@ -101,7 +101,8 @@ FunctionTraits TraitsOf(Oid function) {
       IsUnfitForInstance(name),
       !compiled,
       row->provolatile == PROVOLATILE_IMMUTABLE,
-      is_volatile && compiled && !is_among(kHarmlessFunctions) && !is_among(kCarriedFunctions)};
+      is_volatile && compiled && !is_among(kHarmlessFunctions) && !is_among(kCarriedFunctions),
+      built_in && is_volatile && name.starts_with("pg_") && function != F_PG_NOTIFY};
   ReleaseSysCache(tuple);
   return traits;
 }

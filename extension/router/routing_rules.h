@@ -16,6 +16,7 @@ struct FunctionTraits {
   bool opaque = false;  // it runs statements of its own
   bool immutable = false;
   bool ties_transaction = false;  // it may leave something in it that no hook sees
+  bool administers = false;       // it inspects or changes its own server
 };
 FunctionTraits TraitsOf(Oid function);
 // These need no catalog.

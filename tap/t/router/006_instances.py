@@ -65,14 +65,14 @@ def unmodified_pgbench_uses_every_instance(_, cluster):
 
 
 def the_rest_goes_to_the_primary_once(_, cluster):
-    client = writer(cluster, ["node2"])
     for requests, plain, shared in (
             (["CREATE TABLE more ()"], 0, 0), (["SELECT quiet_insert()"], 1, 0),
-            ([f"{INSERT}; SELECT pg_current_xact_id()"], 0, 1),
+            ([f"{INSERT}; SELECT pg_current_xact_id()"], 0, 1), (["SELECT pg_current_wal_lsn()"], 0, 0),
             (["BEGIN", "INSERT INTO plain VALUES (1)", "COMMIT"], 1, 0),
             (["BEGIN ISOLATION LEVEL SERIALIZABLE", INSERT, "COMMIT"], 0, 1),
             (["SELECT pg_advisory_lock(1)", "BEGIN", "SELECT 1", "DROP TABLE more", "COMMIT", "SELECT pg_advisory_unlock(1)"], 0,
              0)):
+        client = writer(cluster, ["node2"])  # one that has run DDL stays on the primary
         before = count(cluster, "plain"), count(cluster, "shared")
         assert not [answer for sql in requests for answer in client.ask(query(sql)) if answer[0] == "E"], requests
         assert (count(cluster, "plain"), count(cluster, "shared")) == (before[0] + plain, before[1] + shared), requests
