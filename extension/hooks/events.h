@@ -126,6 +126,7 @@ struct Handlers {
   void (*needs_primary)();       // before a refusal; raises if the primary can take over
   void (*discard_sequences)();
   void (*drew_value)(Oid sequence, int64);                   // past PostgreSQL's nextval()
+  bool (*find_value)(Oid sequence, int64*);                  // a routed client's currval()
   void (*set_value)(Oid sequence, int64);                    // past its setval()
   void (*notifies_for)(const char* channel, uint32 sender);  // a session of another instance
   void (*listens)();                                         // without the statement

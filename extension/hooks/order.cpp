@@ -107,6 +107,7 @@ struct Orders {
     ORDER(needs_primary, router);
     ORDER(discard_sequences, fusion);
     ORDER(drew_value, router);
+    ORDER(find_value, router);
     ORDER(set_value, router);
     ORDER(notifies_for, router);
     ORDER(listens, fusion);

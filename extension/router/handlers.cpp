@@ -84,6 +84,7 @@ Handlers RouterHandlers(bool member) {
            (server::MarksCommits() && escapes::MayEscape(function));
   };
   handlers.drew_value = server::NoteDrawnValue;
+  handlers.find_value = server::FindCurrentValue;
   handlers.set_value = server::EnterSetValue;
   handlers.notifies_for = server::NameSender;
   handlers.changed_page = server::NoteChangedPage;

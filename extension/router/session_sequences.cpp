@@ -259,6 +259,15 @@ void EnterSetValue(Oid sequence, int64 value) {
   }
 }
 
+bool FindCurrentValue(Oid sequence, int64* value) {
+  const SequenceEntry* entry = CurrentClient() != 0 ? FindEntry(sequence) : nullptr;
+  if (entry == nullptr || !entry->last_valid) {
+    return false;
+  }
+  *value = entry->last;
+  return true;
+}
+
 void RestoreSequences(const std::string& values) {
   if (values.empty() && g_reported_sequences.empty()) {
     return;

@@ -18,6 +18,7 @@ bool ReportDrawnValues();
 // Of a standby instance, which draws past PostgreSQL's nextval().
 void EnterDrawnValue(Oid sequence, int64 value);
 void EnterSetValue(Oid sequence, int64 value);
+bool FindCurrentValue(Oid sequence, int64* value);
 
 void WrapSequenceFunctions();
 

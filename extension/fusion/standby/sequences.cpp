@@ -40,12 +40,14 @@ namespace pgquorum::fusion::server {
 namespace {
 
 constexpr uint32_t kRangeGrowth = 8;
+constexpr uint32_t kSingleDraws = 16;
 
 // What this session has drawn in standby transactions. After a promotion PostgreSQL draws, also
 // for identity columns, unseen. So each of these counts only until PostgreSQL has a value itself.
 struct Drawn {
   std::unordered_map<Oid, int64_t> values;
   Oid last = InvalidOid;
+  uint32_t passed_ranges = 0;
 };
 Drawn& DrawnHere() {
   static Drawn drawn;
@@ -74,7 +76,20 @@ int64_t TakeFrom(SequenceRange& range) {
   return value;
 }
 
+std::optional<int64_t> LastValueOfSession(Oid sequence) {
+  if (const auto own = DrawnHere().values.find(sequence); own != DrawnHere().values.end()) {
+    return own->second;
+  }
+  int64 carried = 0;
+  return hooks::Any<&hooks::Handlers::find_value>(sequence, &carried)
+             ? std::optional<int64_t>(carried)
+             : std::nullopt;
+}
+
+// A session's values never go back, although a routed one comes from other instances. If it is past
+// the range it gets single values, and a new range only for many: each one dropped leaves a gap.
 Result<int64_t> Draw(Engine& engine, Oid sequence) {
+  const std::optional<int64_t> last = LastValueOfSession(sequence);
   // After a promotion, this instance is the one that announces.
   const CatalogShared& catalog = Member().service.catalog;
   const uint64_t announced = std::max(catalog.announced.load(), catalog.commits.load());
@@ -82,10 +97,15 @@ Result<int64_t> Draw(Engine& engine, Oid sequence) {
   {
     const LatchHold hold(engine.latches, kSequenceLatch, LatchMode::kExclusive);
     SequenceRange& range = RangeOf(sequence, announced);
-    if (range.left > 0) {
+    if (range.left > 0 && (!last || (range.increment > 0) == (range.next > *last))) {
       return TakeFrom(range);
     }
-    count = std::clamp<uint32_t>(range.asked * kRangeGrowth, 1, guc::fusion_sequence_range);
+    if (range.left > 0 && ++DrawnHere().passed_ranges % kSingleDraws == 0) {
+      range.left = range.asked = 0;
+    }
+    count = range.left > 0
+                ? 1
+                : std::clamp<uint32_t>(range.asked * kRangeGrowth, 1, guc::fusion_sequence_range);
   }
   const Result<ReservedValues> got = ReserveAtPrimary(MyDatabaseId, sequence, count);
   if (!got.ok()) {

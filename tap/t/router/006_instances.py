@@ -226,6 +226,13 @@ def a_client_gets_no_sequence_value_of_another(_, cluster):
         assert second.value(f"INSERT INTO shared (id) VALUES ({call}) RETURNING id") == "55000"
 
 
+def a_clients_values_ascend_over_all_instances(_, cluster):
+    client = writer(cluster, cluster.nodes)
+    draw = "SELECT string_agg(nextval('shared_id_seq')::text, ' ') FROM generate_series(1, {})"
+    values = [int(value) for count in (1, 2, 40, 1) * 6 for value in client.value(draw.format(count)).split()]
+    assert values == sorted(set(values)), values
+
+
 def a_request_that_has_committed_is_not_repeated(_, cluster):
     client = writer(cluster, ["node3"])
     before = count(cluster, "shared")
@@ -270,7 +277,7 @@ main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, 
      no_notification_is_repeated_or_sent_by_a_reader, a_setting_from_before_the_begin_of_a_batch_moves,
      a_transaction_that_has_written_notifies_locks_and_sets_a_sequence,
      work_on_the_same_hot_pages_stays_on_one_instance, a_migration_stays_on_the_primary,
-     a_reading_transaction_moves_to_a_new_primary,
+     a_reading_transaction_moves_to_a_new_primary, a_clients_values_ascend_over_all_instances,
      a_listen_and_a_lock_that_need_the_primary_move_unseen, a_listener_misses_no_notification_of_a_standby_in_a_switchover,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,
      shared=all_instances)
