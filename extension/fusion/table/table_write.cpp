@@ -108,13 +108,17 @@ void MultiInsert(Relation rel, TupleTableSlot** slots, int count, CommandId comm
   pfree(rows);
 }
 
-bool HasExclusionConstraint(Relation rel) {
+// Whether others can meet a speculative row that will be taken back: by its entry in one unique
+// index before it loses in the next, or under an exclusion constraint, which is checked afterwards.
+bool MayExposeLoser(Relation rel) {
   bool found = false;
+  int unique = 0;
   List* indexes = RelationGetIndexList(rel);
   ListCell* cell;
   foreach (cell, indexes) {
     if (HeapTuple row = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(cell)))) {
-      found = found || reinterpret_cast<Form_pg_index>(GETSTRUCT(row))->indisexclusion;
+      const auto* index = reinterpret_cast<Form_pg_index>(GETSTRUCT(row));
+      found = found || index->indisexclusion || (index->indisunique && ++unique > 1);
       ReleaseSysCache(row);
     }
   }
@@ -135,17 +139,15 @@ void BackOffAfterSpeculation(bool succeeded) {
 
 // ON CONFLICT: the entries of the unique indexes are made afterwards, and when one of them finds
 // another row, this one is taken back. Nobody needs the token: who meets the row waits for its
-// word. An exclusion constraint is checked after its entry is made, so there others meet rows that
-// will be taken back.
+// word.
 void InsertSpeculative(Relation rel, TupleTableSlot* slot, CommandId command, int,
                        BulkInsertStateData*, uint32) {
   NoteFusionRows(rel);
-  InsertAs(rel, slot,
-           HasExclusionConstraint(rel) ? BeginSpeculation(command) : CurrentWriter(command));
+  InsertAs(rel, slot, MayExposeLoser(rel) ? BeginSpeculation(command) : CurrentWriter(command));
 }
 
 void CompleteSpeculative(Relation rel, TupleTableSlot* slot, uint32, bool succeeded) {
-  const bool own_word = HasExclusionConstraint(rel);
+  const bool own_word = MayExposeLoser(rel);
   if (succeeded && !own_word) {
     return;
   }

@@ -6,7 +6,7 @@ import threading
 
 import psycopg2
 
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.index_methods import SCHEMA, changes, compare_searches, create_indexes
 from pgquorum_tap.instances import Instances
 
@@ -57,6 +57,27 @@ def upserts_under_exclusion_do_not_deadlock(_, cluster):
     assert cluster.sql("SELECT room FROM stay ORDER BY 1") == [(room,) for room in range(15)]
 
 
+def nobody_waits_for_an_upsert_that_lost_in_its_second_index(_, cluster):
+    def await_waiters(count):
+        wait_for(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted") == count, f"{count} wait")
+    cluster.sql("""CREATE TABLE gate () USING heap;
+        CREATE FUNCTION passed(halts bool) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS $$
+          BEGIN IF halts THEN PERFORM FROM public.gate; END IF; RETURN halts; END $$;
+        CREATE TABLE pair (a int UNIQUE, b int, halts bool) USING fusion;
+        CREATE INDEX ON pair (passed(halts)); CREATE UNIQUE INDEX ON pair (b)""")
+    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.closing(cluster.connect()) as loser:
+        with contextlib.closing(cluster.connect()) as keeper:
+            keeper.cursor().execute("BEGIN; LOCK gate")
+            lost = pool.submit(loser.cursor().execute, "BEGIN; INSERT INTO pair VALUES (1, 1, true) ON CONFLICT DO NOTHING")
+            await_waiters(1)
+            cluster.sql("INSERT INTO pair VALUES (2, 1, false)")
+            waiter = pool.submit(cluster.sql, "INSERT INTO pair VALUES (1, 2, false) ON CONFLICT DO NOTHING")
+            await_waiters(2)
+        lost.result(30)
+        waiter.result(30)
+    assert cluster.sql("SELECT a, b FROM pair ORDER BY a") == [(1, 2), (2, 1)]
+
+
 def exclusion_waits_where_heap_does(_, cluster):
     for method, node in (("heap", "node1"), ("fusion", "node1"), ("fusion", "node2")):
         cluster.sql(f"""CREATE TABLE zone (id int UNIQUE, area circle, n int, EXCLUDE USING gist (area WITH &&),
@@ -97,4 +118,4 @@ def searches_agree_with_heap_through_a_kill(_, cluster):
 
 
 main(exclusion_holds_across_instances, upserts_under_exclusion_do_not_deadlock, exclusion_waits_where_heap_does,
-     searches_agree_with_heap_through_a_kill, shared=three_instances)
+     nobody_waits_for_an_upsert_that_lost_in_its_second_index, searches_agree_with_heap_through_a_kill, shared=three_instances)
