@@ -3,7 +3,7 @@
 
 A cluster of two instances and a witness; the data fits the caches. One session on the primary fills an indexed table and searches
 it, as a fusion table and as a heap table in turn. All processes of all nodes count for fusion, those of the primary alone for
-heap. Heap's inserts include emptying GIN's pending list, which fusion does not have. The median of the rounds' ratios is reported.
+heap. Heap's inserts include emptying GIN's pending list, which fusion does not have. A figure is the median of the rounds.
 """
 import argparse
 import os
@@ -18,7 +18,8 @@ from effort import effort  # noqa: E402
 from pgquorum_tap.instances import Instances  # noqa: E402
 from pgquorum_tap.sharding import Session  # noqa: E402
 
-SETTINGS = {"pgquorum.fusion_cache": "128MB", "shared_buffers": "128MB", "autovacuum": "off", "jit": "off", "enable_seqscan": "off"}
+SETTINGS = {"pgquorum.fusion_cache": "128MB", "shared_buffers": "128MB", "autovacuum": "off", "jit": "off",
+            "enable_seqscan": "off"}
 ROWS, SEARCHES = effort(40_000, 500), effort(4000, 50)
 GOALS = {"inserts": 3, "searches": 2}
 # The value of row i, the index, and search i.
