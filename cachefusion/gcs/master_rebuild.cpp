@@ -210,6 +210,9 @@ void BlockMaster::Install(const std::vector<EntryState>& states) {
       entry.recovering = state.recovering;
       entry.pasts = state.pasts;
     }
+  }
+  // Only now: a grant takes the pages of its extent for free that the directory does not name.
+  for (const EntryState& state : states) {
     for (const QueuedRequest& request : state.queue) {
       Enqueue(request, state.page);
     }

@@ -82,6 +82,14 @@ TEST_F(Extents, AreBoundedAndMoveWithTheirBucket) {
   EXPECT_EQ(master_.directory().extents().size(), 0U);
 }
 
+TEST_F(Extents, AreGrantedOnlyWhenTheirWholeBucketHasArrived) {
+  Accept(Ask(kA, 128, BlockMode::kShared));
+  const QueuedRequest waiting = {MessageType::kRequest, kA, BlockMode::kShared, {}, {}};
+  master_.Install(
+      {{{kTable, 0}, {}, {}, false, {}, {waiting}}, {{kTable, 1}, kB, {}, false, {}, {}}});
+  EXPECT_EQ(Accept(LastSent()), 126U);
+}
+
 TEST_F(Extents, AreServedWhilePagesToRecoverFillTheDirectory) {
   master_.Freeze();
   for (uint32_t block = 0; block < 40; ++block) {
