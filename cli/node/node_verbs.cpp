@@ -87,18 +87,20 @@ Status StartLocalServer(const Arguments& arguments) {
   return NodeStart(options);
 }
 
+// Also without a drain in sight: a node that has just started may not have applied it yet.
 Result<Output> EndDrain(const Arguments& arguments, const std::string& name) {
   Result<Connection> connection = arguments.Connect();
   const Result<Rows> ended =
       connection.ok()
           ? AskMember(connection.value(),
-                      "SELECT system.undrain_node(node_id) FROM system.drains WHERE node_id = $1",
+                      "SELECT EXISTS (SELECT FROM system.drains WHERE node_id = $1) AS drained, "
+                      "system.undrain_node($1)",
                       {name})
           : connection.status();
   if (!ended.ok() && !NeedsNewerExtension(ended.status())) {
     return ended.status();
   }
-  const bool undrained = ended.ok() && !ended.value().values.empty();
+  const bool undrained = ended.ok() && ended.value().Text(0, "drained") == "t";
   return Message(name + " is in service" + (undrained ? "; its drain has ended" : ""));
 }
 
