@@ -202,7 +202,7 @@ void AfterAnalysis(Query* query, const char* source) {
     return;
   }
   const char* sql = source == nullptr ? "" : source + std::max(query->stmt_location, 0);
-  NoteAnalysis({sql, query->stmt_len > 0 ? strnlen(sql, query->stmt_len) : strlen(sql)});
+  NoteAnalysis(query, {sql, query->stmt_len > 0 ? strnlen(sql, query->stmt_len) : strlen(sql)});
   const char* name = CurrentClient() != 0 ? ExecutedStatement(query->utilityStmt) : nullptr;
   const PreparedStatement* local = name != nullptr ? FetchPreparedStatement(name, false) : nullptr;
   if (local != nullptr && !local->from_sql) {
@@ -284,7 +284,8 @@ void BeforeFunction(Oid function) {
     Redirect();
   }
   if (g_purpose == Purpose::kInstance && traits.ties_transaction) {
-    traits.administers&& MayRedirect() && g_repeatable ? Redirect() : BeforeTie();
+    const bool moves = traits.administers && MayRedirect() && g_repeatable;
+    moves ? Redirect() : BeforeTie();
   }
 }
 

@@ -5,8 +5,10 @@
 extern "C" {
 #include "access/transam.h"
 #include "miscadmin.h"
+#include "parser/parse_coerce.h"
 #include "pgtime.h"
 #include "plpgsql.h"
+#include "utils/lsyscache.h"
 #include "utils/plancache.h"
 #include "utils/builtins.h"
 #include "utils/syscache.h"
@@ -21,6 +23,7 @@ extern "C" {
 
 #include "extension/router/session_settings.h"
 #include "pgcommon/entry.h"
+#include "pgcommon/tree_walk.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -49,10 +52,9 @@ std::tuple<const pg_tz*, int, int> LiteralSettings() {
   return {session_timezone, DateOrder, IntervalStyle};
 }
 
-// Also within a range or an array. A wrong yes costs only a new plan.
-bool HasClockLiteral(std::string_view sql) {
+bool HasClockWord(std::string_view sql) {
   constexpr std::array<std::string_view, 4> kWords = {"now", "today", "tomorrow", "yesterday"};
-  std::size_t at = sql.find('\'');
+  std::size_t at = sql.find_first_of("'$");
   while (at < sql.size()) {
     const std::size_t start = at;
     while (at < sql.size() &&
@@ -69,6 +71,26 @@ bool HasClockLiteral(std::string_view sql) {
     ++at;
   }
   return false;
+}
+
+// A date or time, or a value that may have one inside.
+bool MayBeTemporal(Oid type) {
+  const Oid element = get_element_type(type);
+  type = getBaseType(OidIsValid(element) ? element : type);
+  const TYPCATEGORY category = TypeCategory(type);
+  return category == TYPCATEGORY_DATETIME || category == TYPCATEGORY_RANGE ||
+         category == TYPCATEGORY_COMPOSITE || category == TYPCATEGORY_ARRAY ||
+         (type >= FirstNormalObjectId && category != TYPCATEGORY_ENUM &&
+          category != TYPCATEGORY_STRING);
+}
+
+// A wrong yes costs only a new plan. The constants of a utility statement cannot be walked.
+bool HasClockLiteral(Query* query, std::string_view sql) {
+  return HasClockWord(sql) && (query->commandType == CMD_UTILITY ||
+                               pg::AnyNode(reinterpret_cast<Node*>(query), [](Node* node) {
+                                 return IsA(node, Const) &&
+                                        MayBeTemporal(castNode(Const, node)->consttype);
+                               }));
 }
 
 Reach ReachOf(const char* name, bool local) {
@@ -170,8 +192,8 @@ void NoteSettingOfPlans(const char* name, bool local) {
   g_changed_reach = std::max(g_changed_reach, reach);
 }
 
-void NoteAnalysis(std::string_view sql) {
-  g_read_clock = HasClockLiteral(sql);
+void NoteAnalysis(Query* query, std::string_view sql) {
+  g_read_clock = HasClockLiteral(query, sql);
   g_planned_otherwise =
       g_planned_otherwise || g_read_clock || LiteralSettings() != g_literal_settings;
 }

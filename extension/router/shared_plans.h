@@ -4,6 +4,8 @@
 
 #include <string_view>
 
+struct Query;
+
 namespace pgquorum::router::server {
 
 // At the login of a pooled backend.
@@ -12,7 +14,7 @@ void WatchCompiledFunctions();
 // Before a client changes a setting; a null name stands for all.
 void NoteSettingOfPlans(const char* name, bool local);
 // A statement has been parsed, perhaps under the SET clause of a function.
-void NoteAnalysis(std::string_view sql);
+void NoteAnalysis(Query* query, std::string_view sql);
 // The last one may have turned a literal such as 'today' into a constant.
 bool AnalysisReadClock();
 // A function that claims to be IMMUTABLE may read a setting, and the planner keeps its result.

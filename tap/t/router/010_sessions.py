@@ -166,12 +166,22 @@ def sql_and_the_protocol_share_their_names(_, cluster):
 
 def a_literal_keeps_its_text_and_has_no_other_clients_time(_, cluster):
     first, second = (app(cluster, options="-c escape_string_warning=off") for _ in range(2))
-    first.value("CREATE FUNCTION frozen() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN RETURN now() = 'now'; END $$")
-    assert [client.value("SELECT frozen()") for client in (first, second)] == ["t", "t"]
+    for test in ("= 'now'", "= $q$now$q$", "= ANY ('{now}')", "<@ tstzrange '[now,now]'"):
+        first.value(f"CREATE OR REPLACE FUNCTION frozen() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN RETURN now() {test}; END $$")
+        assert [client.value("SELECT frozen()") for client in (first, second)] == ["t", "t"], test
     first.ask(parse("escape", r"SELECT length('\n')"), SYNC)
     first.value("SET standard_conforming_strings = off")
     second.value("DEALLOCATE ALL")
     assert first.ask(bind("escape"), execute(), SYNC)[0] == ("E", "0A000")
+
+
+def a_word_of_time_in_plain_data_leaves_the_plans(_, cluster):
+    first, second = app(cluster), app(cluster)
+    first.value("""CREATE FUNCTION folded() RETURNS float8 IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN random(); END';
+                   CREATE FUNCTION plan_id() RETURNS float8 LANGUAGE plpgsql AS 'BEGIN RETURN folded(); END'""")
+    ask = "SELECT plan_id() || ' see you tomorrow'"
+    second.value(ask)
+    assert first.value(ask) == second.value(ask)
 
 
 def temp_buffers_are_fixed_only_by_the_clients_own_tables(_, cluster):
@@ -217,5 +227,5 @@ main(a_client_has_one_id_and_its_own_address, locks_and_signals_use_that_id, a_c
      defaults_are_those_of_the_login, sequence_values_are_those_of_a_direct_session, cached_plans_have_their_clients_settings,
      statements_are_the_clients_own, a_replication_origin_stays_with_its_client, a_role_can_be_locked_out,
      a_literal_keeps_its_text_and_has_no_other_clients_time, temp_buffers_are_fixed_only_by_the_clients_own_tables,
-     a_privileged_default_does_not_change_under_a_client,
+     a_privileged_default_does_not_change_under_a_client, a_word_of_time_in_plain_data_leaves_the_plans,
      sql_and_the_protocol_share_their_names, a_lock_taken_in_a_lost_transaction_ends_its_client, shared=small_pool)
