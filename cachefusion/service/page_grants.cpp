@@ -1,14 +1,14 @@
-// The grants that the cache holds without the protocol's knowledge (storage/retained_grants.h).
+#include "cachefusion/service/page_grants.h"
+
 #include "base/check.h"
 #include "cachefusion/bug.h"
-#include "cachefusion/service/page_service.h"
 
 #include "base/pure.h"
 
 namespace pgquorum::fusion {
 
 // Only a clean frame is evicted. One that is taken again has its retained mode, or none.
-void PageService::Reconcile(PageId page, std::optional<uint32_t> frame) {
+void PageGrants::Reconcile(PageId page, std::optional<uint32_t> frame) {
   const Frame* held = instance_.blocks().Find(page);
   const bool known = held != nullptr && held->mode != BlockMode::kNull;
   const BlockMode mode = frame ? frames_.ModeOf(*frame) : BlockMode::kNull;
@@ -20,7 +20,7 @@ void PageService::Reconcile(PageId page, std::optional<uint32_t> frame) {
   }
 }
 
-void PageService::ForgetEvicted() {
+void PageGrants::ForgetEvicted() {
   std::vector<PageId> pages;
   for (const auto& [page, held] : instance_.blocks().frames()) {
     if (!frames_.IsGranted(page)) {
@@ -32,9 +32,7 @@ void PageService::ForgetEvicted() {
   }
 }
 
-// The new directory will name the frames alone, so all other grants end. Returns the frames that
-// it has pinned: copies that may be the last of their version.
-std::unordered_map<PageId, uint32_t> PageService::ReconcileAll() {
+std::unordered_map<PageId, uint32_t> PageGrants::ReconcileAll() {
   if (!PGQUORUM_FUSION_BUG(kGrantsOutliveEpoch)) {
     frames_.retained().Suspend();
   }
@@ -54,7 +52,7 @@ std::unordered_map<PageId, uint32_t> PageService::ReconcileAll() {
   return pinned;
 }
 
-void PageService::AcceptExtent(const Message& grant) {
+void PageGrants::AcceptExtent(const Message& grant) {
   if (grant.data.empty()) {
     return;
   }
@@ -71,7 +69,7 @@ void PageService::AcceptExtent(const Message& grant) {
 }
 
 // Who wants one page that is not in use here will probably want its neighbours.
-void PageService::CedeExtent(const Message& demand, BlockMode keep) {
+void PageGrants::CedeExtent(const Message& demand, BlockMode keep) {
   const PageSet pages = PGQUORUM_FUSION_BUG(kCededGrantsKept)
                             ? frames_.retained().Held(demand.page, BlockMode::kShared)
                             : frames_.retained().Lower(demand.page, keep);

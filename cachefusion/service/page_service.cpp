@@ -61,7 +61,7 @@ PageService::Busy* PageService::Attach(PageId page) {
     return &found->second;
   }
   const std::optional<uint32_t> frame = frames_.PinIfPresent(page);
-  Reconcile(page, frame);
+  grants_.Reconcile(page, frame);
   return frame ? &busy_.emplace(page, Busy{*frame}).first->second : nullptr;
 }
 
@@ -134,7 +134,7 @@ void PageService::Dispatch(const Message& message) {
     if (adopts) {
       Attach(message.page);
     } else if (message.type == MessageType::kGrant || message.type == MessageType::kUpgrade) {
-      AcceptExtent(message);
+      grants_.AcceptExtent(message);
     }
     instance_.Deliver(message);
     if (adopts || message.type == MessageType::kUpgrade) {
@@ -148,7 +148,7 @@ void PageService::Dispatch(const Message& message) {
   Busy* busy = Attach(message.page);
   if (busy == nullptr || frames_.ModeOf(busy->frame) == BlockMode::kNull) {
     if (message.type == MessageType::kShip || message.type == MessageType::kInvalidate) {
-      CedeExtent(message, ModeAfter(message));
+      grants_.CedeExtent(message, ModeAfter(message));
     } else {
       instance_.Deliver(message);
     }
@@ -221,7 +221,7 @@ bool PageService::ServeDemands() {
 }
 
 void PageService::NewMembership(const Membership& membership) {
-  for (const auto& [page, frame] : std::exchange(pinned_while_frozen_, ReconcileAll())) {
+  for (const auto& [page, frame] : std::exchange(pinned_while_frozen_, grants_.ReconcileAll())) {
     frames_.Unpin(frame);
   }
   CarryOutActions();
@@ -295,7 +295,7 @@ void PageService::Tick() {
   }
   Drain();
   if (instance_.blocks().frames().size() > 2 * std::size_t{frames_.frame_count()}) {
-    ForgetEvicted();
+    grants_.ForgetEvicted();
     Drain();
   }
   TendPastImages();

@@ -17,6 +17,7 @@
 #include "cachefusion/instance.h"
 #include "cachefusion/service/dead_redo.h"
 #include "cachefusion/service/migratory_pages.h"
+#include "cachefusion/service/page_grants.h"
 #include "cachefusion/service/peers.h"
 #include "cachefusion/service/request.h"
 #include "cachefusion/storage/frame_access.h"
@@ -77,13 +78,6 @@ class PageService {
   void Replay(PageId page, uint64_t id);
   void TendPastImages();
 
-  // page_grants.cpp
-  void Reconcile(PageId page, std::optional<uint32_t> frame);
-  void ForgetEvicted();
-  std::unordered_map<PageId, uint32_t> ReconcileAll();
-  void AcceptExtent(const Message& grant);
-  void CedeExtent(const Message& demand, BlockMode keep);
-
   struct Past {
     std::string bytes;
     RedoAddress redo;
@@ -92,6 +86,7 @@ class PageService {
   Instance& instance_;
   Storage& storage_;
   FrameAccess frames_;
+  PageGrants grants_{instance_, frames_};
   DeadRedo& dead_redo_;
   Peers& peers_;
   Requests& requests_;

@@ -1,7 +1,7 @@
 pgquorum_pure_library(pgquorum_fusion_storage
   backup.cpp cache.cpp cache_write.cpp double_write.cpp format.cpp frame_access.cpp recovery.cpp redo_hold.cpp redo_log.cpp
   locations.cpp mount_options.cpp mount_probe.cpp redo_reader.cpp redo_record.cpp segment_copy.cpp segment_store.cpp storage.cpp votes.cpp
-  read_ahead.cpp retained_grants.cpp
+  retained_grants.cpp
   LIBS pgquorum_fusion_page pgquorum_cachefusion pgquorum_base_storage pgquorum_base)
 
 pgquorum_test(fusion_storage_test
