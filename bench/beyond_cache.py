@@ -7,7 +7,6 @@ primary alone for heap; the ratio with the standby's replay of heap is shown too
 operating system caches the files of both.
 """
 import argparse
-import os
 import pathlib
 import statistics
 import sys
@@ -18,8 +17,8 @@ from cost import processor_seconds  # noqa: E402
 from effort import effort  # noqa: E402
 from pgquorum_tap.instances import Instances  # noqa: E402
 from pgquorum_tap.sharding import Session  # noqa: E402
+from two_instances import two_instances  # noqa: E402
 
-SETTINGS = {"pgquorum.fusion_cache": "8MB", "shared_buffers": "8MB", "autovacuum": "off", "max_parallel_workers_per_gather": 0}
 ROWS = effort(340_000, 5000)  # 80 MB
 FOR_RANDOM_KEYS = (f"DO $$DECLARE k int; BEGIN FOR i IN 1..{ROWS // 16} LOOP k := 1 + floor(random() * {ROWS}); "
                    "{}; END LOOP; END$$")
@@ -58,11 +57,7 @@ def main() -> None:
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
-    os.environ.update(line.split("=", 1) for line in (options.build / "tmp_install" / "env").read_text().splitlines())
-    with Instances(witness=True, settings=SETTINGS) as cluster:
-        cluster.up()
-        cluster.await_instances()
-        session = Session(cluster)
+    with two_instances(options.build, "8MB", max_parallel_workers_per_gather="0") as (cluster, session):
         rounds = [(costs(cluster, session, "fusion"), costs(cluster, session, "heap")) for _ in range(options.rounds)]
     for step, (name, goal, _) in enumerate(STEPS):
         if name:

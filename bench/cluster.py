@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """cluster.py BUILD [--runs N]: what the size of a cluster costs a failover, and what quorum commit costs a client."""
 import argparse
-import os
 import pathlib
 import statistics
 import sys
@@ -10,6 +9,7 @@ from collections.abc import Callable
 from contextlib import closing
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "tap" / "lib"))
+from installation import use_installation  # noqa: E402
 from pgquorum_tap import Cluster, wait_for  # noqa: E402
 from pgquorum_tap.scenarios import write_through  # noqa: E402
 
@@ -62,8 +62,7 @@ def main() -> None:
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--runs", type=int, default=3)
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     print(f"| measure, {options.runs} runs | median ms | range |\n|---|---|---|")
     for size in SIZES:
         with Cluster(nodes=size) as cluster:

@@ -40,6 +40,7 @@ sys.path.insert(0, str(ROOT / "tap" / "lib"))
 import loaded  # noqa: E402
 import rewind  # noqa: E402
 import steps  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap import Cluster, Network  # noqa: E402
 from pgquorum_tap.cluster import bindir, run  # noqa: E402
 from pgquorum_tap.scenarios import (time_to_rejoin, with_everybody, worker_memory_kb,  # noqa: E402
@@ -233,10 +234,6 @@ def saturate(cluster, seconds):
     return 1 if problems else 0
 
 
-def use(build):
-    os.environ.update(line.split("=", 1) for line in (build / "tmp_install" / "env").read_text().splitlines())
-
-
 def under_load(cluster, profile, idle, runs):
     """Prints the figures of one profile; `idle` has the outages without load. Returns the problems."""
     bench = Bench(cluster, cluster.network)
@@ -258,7 +255,7 @@ def beside_release(build, release, runs):
     with contextlib.ExitStack() as stack:
         benches = {}
         for side in (build, release):
-            use(side)
+            use_installation(side)
             benches[side] = Bench(Cluster(supervise=True, settings={"log_line_prefix": steps.LOG_PREFIX}), None)
             stack.callback(benches[side].cluster.down)
             stack.callback(use, side)
@@ -267,7 +264,7 @@ def beside_release(build, release, runs):
         for name, title in TAKEOVERS.items():
             times = {side: [] for side in benches}
             for side in list(benches) * runs:
-                use(side)
+                use_installation(side)
                 times[side].append(getattr(benches[side], name)())
             cells = [f"{statistics.median(ms):.0f} ({min(ms):.0f}–{max(ms):.0f})" for ms in times.values()]
             ratio = statistics.median(a / b for a, b in zip(*times.values()))
@@ -293,8 +290,7 @@ def main():
     parser.add_argument("--saturate", type=int, default=600, metavar="SECONDS")
     parser.add_argument("--release", type=pathlib.Path, metavar="BUILD")
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     print(f"machine: {machine()}", flush=True)
     began = time.monotonic()
     if options.only == "release":

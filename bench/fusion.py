@@ -22,6 +22,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
 from effort import effort  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap.cluster import bindir, children, run  # noqa: E402
 from pgquorum_tap.fusion import FusionServer  # noqa: E402
 
@@ -181,8 +182,7 @@ def main():
     parser.add_argument("--only", action="append", choices=[*GOALS, "size", "recovery"])
     parser.add_argument("--profile", action="store_true")
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     settings = {"shared_buffers": options.cache, "pgquorum.fusion_cache": options.cache} | SETTINGS
     server = FusionServer(settings=settings)
     options.directory = server.directory

@@ -6,7 +6,6 @@ it, as a fusion table and as a heap table in turn. All processes of all nodes co
 heap. Heap's inserts include emptying GIN's pending list, which fusion does not have. A figure is the median of the rounds.
 """
 import argparse
-import os
 import pathlib
 import statistics
 import sys
@@ -17,9 +16,8 @@ from cost import processor_seconds  # noqa: E402
 from effort import effort  # noqa: E402
 from pgquorum_tap.instances import Instances  # noqa: E402
 from pgquorum_tap.sharding import Session  # noqa: E402
+from two_instances import two_instances  # noqa: E402
 
-SETTINGS = {"pgquorum.fusion_cache": "128MB", "shared_buffers": "128MB", "autovacuum": "off", "jit": "off",
-            "enable_seqscan": "off"}
 ROWS, SEARCHES = effort(40_000, 500), effort(4000, 50)
 GOALS = {"inserts": 3, "searches": 2}
 # The value of row i, the index, and search i.
@@ -57,11 +55,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", action="append", choices=CASES)
     options = parser.parse_args()
-    os.environ.update(line.split("=", 1) for line in (options.build / "tmp_install" / "env").read_text().splitlines())
-    with Instances(witness=True, settings=SETTINGS) as cluster:
-        cluster.up()
-        cluster.await_instances()
-        session = Session(cluster)
+    with two_instances(options.build, "128MB", jit="off", enable_seqscan="off") as (cluster, session):
         session("CREATE EXTENSION pg_trgm")
         for name in options.only or CASES:
             value, index, search = CASES[name]

@@ -20,6 +20,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 from effort import effort  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap.cluster import Cluster, bindir, run  # noqa: E402
 from pgquorum_tap.fusion import FusionServer  # noqa: E402
 from pgquorum_tap.instances import Instances  # noqa: E402
@@ -117,9 +118,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=effort(3, 1))
     parser.add_argument("--only", default="", help="the measures whose name contains this")
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        name, value = line.split("=", 1)
-        os.environ[name] = value
+    use_installation(options.build)
     sole, two = Instances(witness=True, settings=SETTINGS), Instances(witness=True, settings=SETTINGS)
     setups = {"standalone": FusionServer(settings=SETTINGS), "sole": sole, "two": two}
     with contextlib.ExitStack() as stack:

@@ -14,6 +14,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
+from installation import use_installation  # noqa: E402
 import agreement  # noqa: E402
 import applying  # noqa: E402
 import commits  # noqa: E402
@@ -37,8 +38,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", nargs="+", choices=MEASURES, default=list(MEASURES))
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     rivals.install_pglogical(options.pg_config)
     print("settings: " + "; ".join(f"{key} = {value}" for key, value in rivals.SETTINGS.items()), flush=True)
     servers = rivals.Rivals()

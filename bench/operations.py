@@ -14,7 +14,6 @@ import contextlib
 import copy
 import dataclasses
 import json
-import os
 import pathlib
 import re
 import select
@@ -32,6 +31,7 @@ import alerts  # noqa: E402
 from cost import ENDED, own_seconds  # noqa: E402
 from effort import SHORT  # noqa: E402
 from failover import machine  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap import Cluster  # noqa: E402
 from pgquorum_tap.cluster import NOT_YET, children  # noqa: E402
 from pgquorum_tap.load import Checker, WriteLoad  # noqa: E402
@@ -209,8 +209,7 @@ def begin(description: str | None) -> argparse.Namespace:
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the clusters are taken down
     return options
 
@@ -234,8 +233,7 @@ def main() -> int:
     options = parser.parse_args()
     if options.runs < 1 or options.seconds < 1:
         parser.error("--runs and --seconds must be at least 1")
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the cluster is taken down
     described = machine()
     with Cluster() as cluster:

@@ -7,7 +7,6 @@ the instances' shares of the transactions in that round. The instances share the
 """
 import argparse
 import concurrent.futures
-import os
 import pathlib
 import re
 import sys
@@ -15,6 +14,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tap" / "lib"))
 from effort import effort  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap.cluster import run  # noqa: E402
 from pgquorum_tap.instances import RoutedInstances  # noqa: E402
 
@@ -64,7 +64,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=effort(10, 1))
     options = parser.parse_args()
-    os.environ.update(line.split("=", 1) for line in (options.build / "tmp_install" / "env").read_text().splitlines())
+    use_installation(options.build)
     with RoutedInstances(settings=SETTINGS) as cluster:
         cluster.up()
         for role in "abc":

@@ -33,6 +33,7 @@ sys.path.insert(0, str(ROOT / "tap" / "lib"))
 from effort import effort  # noqa: E402
 from failover import machine  # noqa: E402
 from operations import Figure, cpu_seconds, report  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap import protocol  # noqa: E402
 from pgquorum_tap.cluster import NOT_YET, bindir, children, run  # noqa: E402
 from pgquorum_tap.load import Checker, WriteLoad  # noqa: E402
@@ -298,8 +299,7 @@ def main() -> int:
     parser.add_argument("--only", nargs="+", choices=PARTS, default=set(PARTS) - {"saturation"})
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the cluster is taken down
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     described = machine()

@@ -30,6 +30,7 @@ sys.path.insert(0, str(ROOT / "tap" / "lib"))
 # pylint: disable=wrong-import-position
 import cost  # noqa: E402
 from effort import effort  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap import Cluster, wait_for  # noqa: E402
 from pgquorum_tap.cluster import bindir, run  # noqa: E402
 from pgquorum_tap.stock import StockCluster  # noqa: E402
@@ -261,8 +262,7 @@ def main():
     parser.add_argument("--seconds", type=int, default=effort(6, 1), help="of each side in a pair")
     parser.add_argument("--idle", type=int, default=effort(30, 1), help="seconds without clients; all probes recur in 30")
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     if options.idle:
         measure_idle(options.idle)
     if options.rounds:

@@ -2,7 +2,6 @@
 """The CPU time of schema changes where no capability is in use, beside a plain server (docs/performance.md)."""
 import argparse
 import contextlib
-import os
 import pathlib
 import sys
 
@@ -13,6 +12,7 @@ sys.path.insert(0, str(ROOT / "tap" / "lib"))
 import cost  # noqa: E402
 from comparison import Comparison  # noqa: E402
 from effort import effort  # noqa: E402
+from installation import use_installation  # noqa: E402
 from pgquorum_tap.stock import StockCluster  # noqa: E402
 
 SETTINGS = {"autovacuum": "off", "fsync": "off"}
@@ -53,8 +53,7 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("build", type=pathlib.Path)
     options = parser.parse_args()
-    for line in (options.build / "tmp_install" / "env").read_text().splitlines():
-        os.environ.setdefault(*line.split("=", 1))
+    use_installation(options.build)
     with contextlib.ExitStack() as stack:
         ours, plain = session(stack, preloads=True), session(stack, preloads=False)
         table = Comparison()
