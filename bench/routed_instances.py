@@ -19,12 +19,14 @@ from pgquorum_tap.cluster import run  # noqa: E402
 from pgquorum_tap.instances import RoutedInstances  # noqa: E402
 
 SETTINGS = {"pgquorum.fusion_cache": "256MB", "default_table_access_method": "fusion"}
-LOADS = {"one table": "aaa", "a table each": "abc"}  # the role, and so the schema, of each process
+# The script, and the role and so the schema of each process.
+LOADS = {"one table": ("oltp_read_write", "aaa"), "a table each": ("oltp_read_write", "abc"),
+         "inserts with a serial key": ("oltp_insert", "abc")}
 
 
 def sysbench(cluster: RoutedInstances, node: str, role: str, *words: str) -> float:
     place = cluster.nodes[node]
-    done = run("sysbench", "oltp_read_write", "--db-driver=pgsql", f"--pgsql-host={place.host}", "--pgsql-db=postgres",
+    done = run("sysbench", "--db-driver=pgsql", f"--pgsql-host={place.host}", "--pgsql-db=postgres",
                f"--pgsql-port={place.router_port}", f"--pgsql-user={role}", *words, timeout=900)
     found = re.search(r"transactions: +\d+ +\(([0-9.]+)", done.stdout)
     return float(found[1]) if found else 0.0
@@ -36,11 +38,12 @@ def transactions(cluster: RoutedInstances) -> list[int]:
     return [sum(count for count, in rows) for rows in zip(*counts)]
 
 
-def rate(cluster: RoutedInstances, routing: str, roles: str, seconds: int) -> tuple[float, list[float]]:
+def rate(cluster: RoutedInstances, routing: str, load: str, seconds: int) -> tuple[float, list[float]]:
+    script, roles = LOADS[load]
     cluster.configure(query_routing=routing)
     before = transactions(cluster)
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        total = sum(pool.map(lambda node, role: sysbench(cluster, node, role, "--threads=2", f"--time={seconds}", "run"),
+        total = sum(pool.map(lambda node, role: sysbench(cluster, node, role, "--threads=2", f"--time={seconds}", script, "run"),
                              cluster.nodes, roles))
     counts = [after - earlier for after, earlier in zip(transactions(cluster), before)]
     return total, sorted(count / sum(counts) for count in counts)
@@ -50,12 +53,13 @@ def measure(cluster: RoutedInstances, name: str, rounds: int, seconds: int) -> N
     results = []
     for turn in range(rounds):
         order = ("all_instances", "primary")[::-1 if turn % 2 else 1]
-        rates = {routing: rate(cluster, routing, LOADS[name], seconds) for routing in order}
+        rates = {routing: rate(cluster, routing, name, seconds) for routing in order}
         spread, shares = rates["all_instances"]
         results.append((spread / rates["primary"][0], spread, shares))
     ratio, spread, shares = sorted(results)[(rounds - 1) // 2]
-    print(f"sysbench, {name}, three instances / primary: {ratio:.2f} (goal: 0.7; {spread:.0f} a second); "
-          f"shares {', '.join(f'{share:.2f}' for share in shares)} (goal: 0.2 each)", flush=True)
+    goals = " (goals: 0.7, and 0.2 each)" if LOADS[name][0] == "oltp_read_write" else ""
+    print(f"sysbench, {name}, three instances / primary: {ratio:.2f} ({spread:.0f} a second); "
+          f"shares {', '.join(f'{share:.2f}' for share in shares)}{goals}", flush=True)
 
 
 def main() -> None:
@@ -69,7 +73,7 @@ def main() -> None:
         cluster.up()
         for role in "abc":
             cluster.sql(f"CREATE USER {role}; CREATE SCHEMA AUTHORIZATION {role}")
-            sysbench(cluster, "node1", role, "prepare")
+            sysbench(cluster, "node1", role, "oltp_read_write", "prepare")
         for name in LOADS:
             measure(cluster, name, options.rounds, options.seconds)
 
