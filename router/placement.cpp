@@ -57,6 +57,16 @@ WalPosition Placement::MinPosition(const SessionState& state) const {
       {position_, awaited_, of_role ? context_.role_commits[identity_->role_oid] : WalPosition()});
 }
 
+const char* Placement::AffinityName(const SessionState& state) const {
+  if (RoutingOf(state) != Routing::kAllInstances) {
+    return "";
+  }
+  if (context_.platform.NowMs() < migrates_until_ms_) {
+    return "schema change";
+  }
+  return affinity_.table() != 0 ? "hot pages" : "";
+}
+
 void Placement::NoteChanges(std::span<const ChangedPage> pages) {
   const int64_t now_ms = context_.platform.NowMs();
   affinity_.NoteHotTable(context_.heat.Note(pages, now_ms));

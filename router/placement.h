@@ -31,6 +31,8 @@ class Placement {
   WalPosition MinPosition(const SessionState& state) const;
   // A standby shows a commit before the primary does, which waits for that standby.
   WalPosition seen_on_standby() const { return seen_on_standby_; }
+  // Why its transactions are not spread over the instances; empty if they are.
+  const char* AffinityName(const SessionState& state) const;
 
   void NoteTransaction() { affinity_.NoteTransaction(); }
   void NoteChanges(std::span<const ChangedPage> pages);

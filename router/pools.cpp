@@ -163,7 +163,8 @@ bool Pools::IsWanted(const Backend& backend) const {
 
 void Pools::ShareFollowedTables(const std::vector<uint32_t>& tables) {
   ControlLink* primary = view_.primary();
-  if (primary != nullptr && primary->serves_sessions() && primary->responsive() &&
+  if (view_.topology().routing == Routing::kAllInstances && primary != nullptr &&
+      primary->serves_sessions() && primary->responsive() &&
       primary->status().value_or(NodeStatus()).instance) {
     primary->Ask(ControlBody(Topic::kFollowed, tables),
                  [this](std::optional<std::string_view> all) {

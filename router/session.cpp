@@ -400,7 +400,8 @@ std::vector<std::string> Session::Row() const {
                                  : NameOf(std::min(activity(), ClientActivity::kInTransaction)),
           lease_ == nullptr ? "" : lease_->backend().node().name,
           lease_ == nullptr ? "" : std::to_string(lease_->backend().pid()),
-          client_.reported == nullptr ? "" : client_.reported->pin};
+          client_.reported == nullptr ? "" : client_.reported->pin,
+          client_.reported == nullptr ? "" : client_.placement.AffinityName(*client_.reported)};
 }
 
 }  // namespace pgquorum::router

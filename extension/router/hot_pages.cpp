@@ -26,7 +26,7 @@ bool g_changed_schema = false;
 }  // namespace
 
 void NoteChangedPage(Oid table, uint32 block) {
-  if (CurrentClient() == 0 || !guc::fusion_affinity ||
+  if (CurrentClient() == 0 || !guc::fusion_affinity || !shmem::RouterMemory().spreads_writes ||
       g_changed_pages.size() == kMaxReportedPages) {
     return;
   }

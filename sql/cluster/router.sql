@@ -27,16 +27,20 @@ COMMENT ON VIEW system.workload_policies IS 'the nodes that serve the routed rea
 CREATE FUNCTION pgquorum_internal.router_clients(
   OUT client_id integer, OUT user_name text, OUT database text, OUT application_name text, OUT client_addr text,
   OUT client_port integer, OUT tls boolean, OUT read_port boolean, OUT state text, OUT node_id text, OUT backend_pid integer,
-  OUT pinned_by text)
+  OUT pinned_by text, OUT affinity text)
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_router_clients';
 COMMENT ON FUNCTION pgquorum_internal.router_clients() IS 'rows of system.router_clients';
 
-CREATE VIEW system.router_clients AS SELECT * FROM pgquorum_internal.router_clients();
+CREATE VIEW system.router_clients AS
+SELECT client_id, user_name, database, application_name, client_addr, client_port, tls, read_port, state, node_id, backend_pid,
+       pinned_by, affinity
+FROM pgquorum_internal.router_clients();
 COMMENT ON VIEW system.router_clients IS 'the clients of the router on the node that runs the query';
 COMMENT ON COLUMN system.router_clients.client_id IS 'the process id that the client was given; no process has it';
 COMMENT ON COLUMN system.router_clients.state IS 'idle, waiting (for a server connection), active or idle in transaction';
 COMMENT ON COLUMN system.router_clients.node_id IS 'where its server connection is; NULL while it has none';
 COMMENT ON COLUMN system.router_clients.pinned_by IS 'why it keeps its server connection between transactions';
+COMMENT ON COLUMN system.router_clients.affinity IS 'why all_instances keeps it on one instance: hot pages or schema change';
 
 CREATE FUNCTION pgquorum_internal.router_pools(
   OUT node_id text, OUT database text, OUT user_name text, OUT purpose text, OUT connections integer, OUT idle integer,

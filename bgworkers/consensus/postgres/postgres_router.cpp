@@ -41,8 +41,10 @@ std::string FirstSocketDirectory() {
 
 }  // namespace
 
-void PublishToRouters(const std::string& topology, double olap_cost_threshold) {
+void PublishToRouters(const std::string& topology, double olap_cost_threshold,
+                      bool spreads_writes) {
   shmem::RouterMemory().olap_cost_threshold.store(olap_cost_threshold);
+  shmem::RouterMemory().spreads_writes.store(spreads_writes);
   shmem::RouterMemory().topology.Publish(topology);
   shmem::WakeControlSessions();
 }

@@ -9,7 +9,7 @@
 namespace pgquorum::consensus {
 
 // `olap_cost_threshold`: 0 if no plan is too costly for this node.
-void PublishToRouters(const std::string& topology, double olap_cost_threshold);
+void PublishToRouters(const std::string& topology, double olap_cost_threshold, bool spreads_writes);
 // The members' health, as last published. Empty until then.
 std::vector<shared::MemberView> PublishedMembers();
 

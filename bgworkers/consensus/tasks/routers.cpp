@@ -128,7 +128,8 @@ class TopologyPublisher : public Task {
       }
     }
     if (const std::string bytes = router::Encode(topology); std::exchange(sent_, bytes) != bytes) {
-      PublishToRouters(bytes, olap_elsewhere && !olap_here ? settings.olap_cost_threshold : 0);
+      PublishToRouters(bytes, olap_elsewhere && !olap_here ? settings.olap_cost_threshold : 0,
+                       topology.routing == router::Routing::kAllInstances);
     }
     return state.Now() + 200 * kMs;
   }

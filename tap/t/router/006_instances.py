@@ -45,6 +45,10 @@ def count(cluster, table):
     return cluster.value(f"SELECT count(*) FROM {table}")
 
 
+def affinity(cluster, client, router="node1"):
+    return cluster.value("SELECT affinity FROM system.router_clients WHERE client_id = %s", (client.pid,), node=router)
+
+
 def set_affinity(cluster, value):
     for node in cluster.nodes:
         cluster.sql(f"ALTER SYSTEM SET pgquorum.fusion_affinity = {value}", node=node)
@@ -55,13 +59,19 @@ def set_affinity(cluster, value):
 def unmodified_pgbench_uses_every_instance(_, cluster):
     url = cluster.router_url("node2", user=cluster.owner_role)
     run(bindir() / "pgbench", "-i", "-q", "-I", "dtgvp", url)
-    set_affinity(cluster, "off")  # its one branch is hot
     writer(cluster, cluster.nodes)
-    assert "processed: 300/300" in run(bindir() / "pgbench", "-n", "-M", "prepared", "-c", 3, "-j", 3, "-t", 100, url).stdout
-    assert cluster.value("SELECT min(write_transactions) FROM system.router_stats", node="node2") > 30
+
+    def least_share(*options):
+        ask = "SELECT write_transactions FROM system.router_stats ORDER BY node_id"
+        before = cluster.sql(ask, node="node2")
+        assert "processed: 300/300" in run(bindir() / "pgbench", "-n", "-M", "prepared", "-c3", "-t100", *options, url).stdout
+        return min(now - earlier for (now,), (earlier,) in zip(cluster.sql(ask, node="node2"), before))
+    set_affinity(cluster, "off")  # its one branch is hot
+    assert least_share() > 30
     set_affinity(cluster, "on")
     assert cluster.value("SELECT sum(delta) = (SELECT sum(bbalance) FROM pgbench_branches) FROM pgbench_history")
-    assert count(cluster, "pgbench_history") == 300
+    assert least_share("--builtin=simple-update") > 30
+    assert count(cluster, "pgbench_history") == 600
 
 
 def the_rest_goes_to_the_primary_once(_, cluster):
@@ -187,13 +197,41 @@ def work_on_the_same_hot_pages_stays_on_one_instance(_, cluster):
         found = places("UPDATE hot_{} SET n = n + 1 RETURNING current_setting('port')")
         return len(found) == len({port for _, port in found}) == 3
     wait_for(each_has_its_own, "each table has an instance of its own")
+    assert affinity(cluster, clients[0][1]) == "hot pages"
     wait_for(lambda: len(places("SHOW port")) == 9, "other work is spread again")
+    assert affinity(cluster, clients[0][1]) is None
 
 
 def a_migration_stays_on_the_primary(_, cluster):
     client = writer(cluster, ["node2"])
     for sql in ("CREATE TABLE versions (n int)", "BEGIN", "INSERT INTO versions VALUES (1)", "CREATE TABLE step ()", "COMMIT"):
         assert client.value(sql) is None, sql
+    assert affinity(cluster, client) == "schema change"
+
+
+def restore_first_primary(cluster):
+    cluster.start("node1")
+    cluster.await_instances()
+    cluster.await_healthy()
+    cluster.sql("SELECT system.failover('node1')", node="node1")
+    cluster.await_routers()
+    cluster.await_instances()
+
+
+def hot_tables_get_new_instances_after_a_failover(_, cluster):
+    writer(cluster, cluster.nodes)
+    cluster.sql(";".join(f"CREATE TABLE busy_{name} AS SELECT 0 n" for name in "abc"))
+    clients = [(name, cluster.client(node)) for name in "abc" for node in ("node2", "node3")]
+
+    def dealt_to(nodes):
+        found = {(name, client.value(f"UPDATE busy_{name} SET n = n + 1 RETURNING current_setting('port')"))
+                 for name, client in clients for _ in range(9)}
+        return len(found) == 3 and {port for _, port in found} == {str(cluster.nodes[node].port) for node in nodes}
+    wait_for(lambda: dealt_to(cluster.nodes), "each table has an instance")
+    cluster.kill("node1")
+    cluster.await_instances(["node2", "node3"])
+    wait_for(lambda: dealt_to(["node2", "node3"]), "the routers agree again")
+    restore_first_primary(cluster)
 
 
 def a_reading_transaction_moves_to_a_new_primary(_, cluster):
@@ -203,12 +241,7 @@ def a_reading_transaction_moves_to_a_new_primary(_, cluster):
     cluster.kill("node1")
     assert client.value("INSERT INTO plain VALUES (current_setting('app.tenant')::int) RETURNING now()") == began
     assert client.value("COMMIT; SELECT count(*) FROM plain WHERE n = 7") == "1"
-    cluster.start("node1")
-    cluster.await_instances()
-    cluster.await_healthy()
-    cluster.sql("SELECT system.failover('node1')", node="node1")
-    cluster.await_routers()
-    cluster.await_instances()
+    restore_first_primary(cluster)
 
 
 def a_dump_has_all_rows(_, cluster):
@@ -277,6 +310,7 @@ main(unmodified_pgbench_uses_every_instance, the_rest_goes_to_the_primary_once, 
      no_notification_is_repeated_or_sent_by_a_reader, a_setting_from_before_the_begin_of_a_batch_moves,
      a_transaction_that_has_written_notifies_locks_and_sets_a_sequence,
      work_on_the_same_hot_pages_stays_on_one_instance, a_migration_stays_on_the_primary,
+     hot_tables_get_new_instances_after_a_failover,
      a_reading_transaction_moves_to_a_new_primary, a_clients_values_ascend_over_all_instances,
      a_listen_and_a_lock_that_need_the_primary_move_unseen, a_listener_misses_no_notification_of_a_standby_in_a_switchover,
      a_session_outlives_its_instance, a_higher_quorum_holds_an_eviction_back, a_request_that_has_committed_is_not_repeated,

@@ -1,8 +1,11 @@
--- Ends what 30_alerts.sql has begun.
+-- Ends what 30_signatures.sql has begun.
 COMMENT ON FUNCTION pgquorum_internal.alert_rules() IS 'rows of system.alert_rules';
 COMMENT ON FUNCTION pgquorum_internal.alert_notifications() IS 'rows of system.alert_notifications';
-REVOKE ALL ON FUNCTION pgquorum_internal.alert_rules(), pgquorum_internal.alert_notifications() FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.alert_rules(), pgquorum_internal.alert_notifications() TO pgquorum_monitor;
+COMMENT ON FUNCTION pgquorum_internal.router_clients() IS 'rows of system.router_clients';
+REVOKE ALL ON FUNCTION pgquorum_internal.alert_rules(), pgquorum_internal.alert_notifications(),
+  pgquorum_internal.router_clients() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.alert_rules(), pgquorum_internal.alert_notifications(),
+  pgquorum_internal.router_clients() TO pgquorum_monitor;
 
 -- Each new function gets the administrator's grants and revocations of the old one.
 DO $$
@@ -16,7 +19,7 @@ BEGIN
          JOIN pg_catalog.pg_proc n ON (n.pronamespace, 'old_' || n.proname) = (o.pronamespace, o.proname)
          JOIN pg_catalog.pg_init_privs i ON (i.classoid, i.objoid) = (n.tableoid, n.oid)
     WHERE o.oid = ANY ('{system.old_create_alert, pgquorum_internal.old_alert_rules,
-                         pgquorum_internal.old_alert_notifications}'::pg_catalog.regproc[])
+                         pgquorum_internal.old_alert_notifications, pgquorum_internal.old_router_clients}'::pg_catalog.regproc[])
   LOOP
     EXECUTE pg_catalog.format('REVOKE ALL ON FUNCTION %s FROM pgquorum_admin, pgquorum_monitor', moved.new);
     FOR granted IN SELECT * FROM pg_catalog.aclexplode(moved.proacl) WHERE grantee <> moved.proowner LOOP
