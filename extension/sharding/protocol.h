@@ -23,6 +23,15 @@ inline constexpr int kNoChunk = -2;         // ordinary tables
 inline constexpr int kNewSnapshot = 0;  // taken for one cursor
 inline constexpr int kTransactionSnapshot = -1;
 
+// What a group can do. It tells each connection in a ParameterStatus message: with the greeting,
+// and with the first answer after ALTER EXTENSION UPDATE.
+enum class GroupLevel {
+  kBase = 0,        // release 0.2.0, which says nothing
+  kOperations = 1,  // the library of 0.3.0: operations from 32 on
+  kObjects = 2,     // also its SQL objects
+};
+inline constexpr char kLevelParameter[] = "pgquorum.shard_level";
+
 enum class Op {
   kRelease = 1,   // snapshot or cursor
   kSnapshot = 2,  // snapshot

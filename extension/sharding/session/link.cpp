@@ -79,6 +79,11 @@ bool Link::refused() const {
   return remote::ErrorCode(result()) == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 }
 
+GroupLevel Link::level() const {
+  const char* level = Parameter(kLevelParameter);
+  return level == nullptr ? GroupLevel::kBase : static_cast<GroupLevel>(strtol(level, nullptr, 10));
+}
+
 void Link::SendRequest(std::string_view first, std::string_view second) {
   StringInfoData request;
   initStringInfo(&request);

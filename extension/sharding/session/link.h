@@ -26,6 +26,8 @@ class Link : public remote::Connection {
   bool LeadsTo(const GroupAddress& address) const {
     return timeline() != 0 && fingerprint_ == address.Fingerprint();
   }
+  // As of the last answer; kBase without a connection.
+  GroupLevel level() const;
 
   void SendRequest(std::string_view first, std::string_view second = {});
   // Valid until the next request.

@@ -101,6 +101,14 @@ void Participant::AwaitSettled() {
   }
 }
 
+bool Participant::Supports(GroupLevel level) {
+  if (link_.timeline() == 0) {
+    RequireIntact();
+    Connect();
+  }
+  return link_.level() >= level;
+}
+
 bool Participant::TryBegin() {
   // The first attempt may find a connection that the group has closed.
   for (int attempts = link_.is_open() ? 2 : 1; !in_block() && attempts > 0; --attempts) {

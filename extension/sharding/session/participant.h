@@ -28,6 +28,8 @@ class Participant {
   // Both wait for pgquorum.shard_timeout at most.
   void Connect();
   void AwaitSettled();
+  // Connects if need be.
+  bool Supports(GroupLevel level);
   // Connects and begins the block without waiting for a failover. False if that fails.
   bool TryBegin();
   // After TryBegin() or a lost answer, for a transaction that can do without the group.

@@ -6,6 +6,8 @@
 #include "extension/sharding/shard/primary_settings.h"
 #include "extension/sharding/shard/primary_snapshot.h"
 #include "pgcommon/guard.h"
+#include "pgcommon/installed_version.h"
+#include "pgcommon/port.h"
 #include "extension/sharding/shard/load.h"
 
 extern "C" {
@@ -81,8 +83,8 @@ class Request {
   void Run() {
     while (in_->cursor < in_->len) {
       CHECK_FOR_INTERRUPTS();
-      const auto op = static_cast<Op>(GetBetween(in_, 0, static_cast<int>(Op::kInspect)));
-      op >= Op::kAppend ? RunOnChunk(op) : RunOther(op);
+      const auto op = Get<Op>(in_);
+      op >= Op::kAppend && op <= Op::kInspect ? RunOnChunk(op) : RunOther(op);
     }
     CloseChunks();
     if (imported_.snapshot != nullptr) {
@@ -223,6 +225,22 @@ class Request {
   bool wrote_ = false;
 };
 
+void ReportLevel() {
+  static GroupLevel reported = GroupLevel::kBase;
+  if (reported == GroupLevel::kObjects || MyProcPort == nullptr) {
+    return;
+  }
+  const GroupLevel level =
+      pg::InstalledVersion() == "0.2.0" ? GroupLevel::kOperations : GroupLevel::kObjects;
+  if (std::exchange(reported, level) != level) {
+    StringInfoData message;
+    pq_beginmessage(&message, 'S');
+    pq_sendstring(&message, kLevelParameter);
+    pq_sendstring(&message, psprintf("%d", static_cast<int>(level)));
+    pq_endmessage(&message);
+  }
+}
+
 }  // namespace
 
 void RequireServingPrimary() {
@@ -235,6 +253,7 @@ void RequireServingPrimary() {
     ereport(ERROR, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
                     errmsg("this server is not the primary of a cluster")));
   }
+  ReportLevel();
 }
 
 bytea* ServeRequest(const bytea* request) {
