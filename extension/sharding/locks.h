@@ -13,10 +13,12 @@ namespace pgquorum::sharding {
 
 enum class LockKind : uint16 {
   kChunk = 1,  // shared by a transaction that uses the chunk; a move excludes them for its switch
-  kAllChunks = 2,  // the same for a transaction that uses many
-  kCommit = 3,     // CommitHost::SetCommitLock
-  kRunning = 4,    // CommitHost::SetRunning
-  kAnyCommit = 5,  // shared by the commits of all databases; a restore point excludes them
+  kAllChunks = 2,    // the same for a transaction that uses many
+  kCommit = 3,       // CommitHost::SetCommitLock
+  kRunning = 4,      // CommitHost::SetRunning
+  kAnyCommit = 5,    // shared by the commits of all databases; a restore point excludes them
+  kCommitLane = 32,  // session/commit_lanes.h
+  kBranch = 33,      // at a group: shard/branches.h
 };
 
 inline LOCKTAG TagOf(LockKind kind, uint32 number = 0) {

@@ -6,6 +6,7 @@
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/snapshot.h"
 #include "extension/sharding/session/transaction.h"
+#include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/server.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/indexes.h"
@@ -17,6 +18,9 @@ namespace pgquorum::sharding {
 namespace {
 
 bool BeforeGate(XactEvent event) {
+  if (event == XACT_EVENT_PRE_PREPARE) {
+    MarkBranch();
+  }
   EndServedTransaction(true);
   SyncRewrittenTables();
   ForgetRows(true);

@@ -51,6 +51,8 @@ enum class Op {
   kLock = 20,     // tid, mode, wait policy, flags -> outcome, tid, row
   kMirror = 21,   // old row, new row or null
   kInspect = 22,  // tid -> is live, is the transaction's own
+  // Snapshots, from GroupLevel::kOperations on.
+  kAwaitBranches = 32,  // timeout, chunks
 };
 
 template <typename... Numbers>

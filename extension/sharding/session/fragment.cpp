@@ -38,6 +38,7 @@ Placement Placement::OfChunks(const ChunkSet& chunks) {
     if (chunks[chunk]) {
       count == 1 ? PinChunks(LockKind::kChunk, static_cast<int>(chunk))
                  : PinChunks(LockKind::kAllChunks);
+      NoteReadChunk(static_cast<int>(chunk));
       placement.groups.Add(GroupOfChunk(static_cast<int>(chunk)));
       --left;
     }

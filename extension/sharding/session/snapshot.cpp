@@ -1,18 +1,39 @@
 #include "extension/sharding/session/snapshot.h"
 
 #include "extension/sharding/locks.h"
+#include "extension/sharding/session/commit_lanes.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/table/ddl.h"
+
+extern "C" {
+#include "access/xlog.h"
+}
 
 namespace pgquorum::sharding {
 namespace {
 
 GroupSnapshot* g_snapshots = nullptr;
 GroupSet g_in_transaction_snapshot;
+List* g_read_chunks = NIL;
 
 // A row lock that this transaction got may come from a commit that is still under way elsewhere.
 bool MayDependOnCommit() {
   return !Writers().empty() || TransactionIdIsValid(GetTopTransactionIdIfAny());
+}
+
+// So that the group's next snapshot has every commit that is visible anywhere now.
+void AwaitCommitsAt(int group) {
+  const bool waits = *Preloaded().atomic_reads || MayDependOnCommit();
+  if (waits && RecoveryInProgress()) {
+    StringInfo out = At(group).Queue(Access::kRead);
+    Put(out, Op::kAwaitBranches, *Preloaded().timeout_ms, list_length(g_read_chunks));
+    for (int i = 0; i < list_length(g_read_chunks); ++i) {
+      Put(out, list_nth_int(g_read_chunks, i));
+    }
+  } else if (waits) {
+    CommitsUnderWay(GroupSet::Of(group)).Await();
+  }
+  At(group).AwaitSettled();
 }
 
 // False if a group was in doubt or silent. The lock is never held while waiting for either.
@@ -82,6 +103,14 @@ void RequireTransactionSnapshot(GroupSet groups) {
 
 void ResetTransactionSnapshot() {
   g_in_transaction_snapshot = {};
+  g_read_chunks = NIL;
+}
+
+void NoteReadChunk(int chunk) {
+  if (RecoveryInProgress()) {
+    InContext(TopTransactionContext,
+              [chunk] { g_read_chunks = list_append_unique_int(g_read_chunks, chunk); });
+  }
 }
 
 GroupSnapshot* GroupSnapshot::Make(bool latest) {
@@ -134,10 +163,7 @@ void GroupSnapshot::Take(bool read_once) {
     return;
   }
   Participant& only = At(needed_.front());
-  if (MayDependOnCommit()) {
-    WaitForLockers(TagOf(LockKind::kCommit), ShareLock, false);
-  }
-  only.AwaitSettled();
+  AwaitCommitsAt(needed_.front());
   if (read_once && scans_ == 1) {
     number_ = kNewSnapshot;
   } else {

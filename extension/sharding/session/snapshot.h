@@ -35,6 +35,9 @@ class GroupSnapshot {
   int number_ = kNewSnapshot;
 };
 
+// A standby's snapshots wait for the prepared branches on the chunks that its transaction reads.
+void NoteReadChunk(int chunk);
+
 // Above READ COMMITTED, before the first use of a group. Raises if the snapshot lacks one of these.
 void RequireTransactionSnapshot(GroupSet groups);
 void ResetTransactionSnapshot();

@@ -2,6 +2,7 @@
 
 #include "extension/sharding/commit_position.h"
 #include "extension/sharding/locks.h"
+#include "extension/sharding/session/commit_lanes.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/remote_error.h"
 #include "sharding/commit.h"
@@ -25,6 +26,7 @@ class SessionCommit final : public CommitHost {
     if (!pg_strong_random(&branch_.transaction, sizeof branch_.transaction)) {
       elog(ERROR, "could not generate a transaction identifier");
     }
+    groups_ = groups;
     commit_.Prepare(*this, groups);
   }
   bool active() const { return commit_.state() != TwoPhaseCommit::State::kIdle; }
@@ -50,15 +52,18 @@ class SessionCommit final : public CommitHost {
   }
   void SetCommitLock(bool held) override {
     SetLock(TagOf(LockKind::kCommit), RowExclusiveLock, held);
+    held ? EnterCommitLane(groups_) : LeaveCommitLane();
   }
 
   bool Prepare(GroupSet groups) override {
+    const CommitsUnderWay earlier(groups);
     for (const int group : groups) {
       At(group).SendLast(Command("PREPARE TRANSACTION", group));
     }
     for (const int group : groups) {
       At(group).Receive();
     }
+    earlier.Await();
     return true;
   }
 
@@ -104,6 +109,7 @@ class SessionCommit final : public CommitHost {
   }
 
   Branch branch_;
+  GroupSet groups_;
   TwoPhaseCommit commit_;
 };
 
@@ -157,7 +163,10 @@ bool PrepareParticipants(XactEvent event) {
   const bool wrote_here = TransactionIdIsValid(GetTopTransactionIdIfAny()) && XactLastRecEnd != 0;
   const bool sole = groups.size() == 1 && (!wrote_here || Writers().empty());
   if (sole) {
+    // A commit must not overtake one that its session may have seen elsewhere.
+    const CommitsUnderWay earlier(groups);
     SecureSequences();
+    earlier.Await();
   }
   SetLock(TagOf(LockKind::kAnyCommit), RowExclusiveLock, true);
   if (!sole) {

@@ -1,6 +1,8 @@
 #include "extension/sharding/shard/chunk_writer.h"
 
+#include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/cursor.h"
+#include "extension/sharding/shard/ownership.h"
 #include "pgcommon/compat_executor.h"
 
 extern "C" {
@@ -27,13 +29,19 @@ bool IsOwnVersion(TupleTableSlot* row) {
 }
 
 Relation OpenChunk(int table, int chunk) {
-  Relation relation =
-      table_openrv(makeRangeVar(ChunkSchema(chunk), ChunkName(table, chunk == kReferenceChunk), -1),
-                   RowExclusiveLock);
+  const RangeVar* name =
+      makeRangeVar(ChunkSchema(chunk), ChunkName(table, chunk == kReferenceChunk), -1);
+  Relation relation = table_openrv_extended(name, RowExclusiveLock, true);
+  if (relation == nullptr) {
+    RequireOwned(chunk);
+    relation = table_openrv(name, RowExclusiveLock);
+  }
   if (relation->rd_rel->relowner != GetUserId() ||
       relation->rd_tableam != GetHeapamTableAmRoutine()) {
     aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, RelationGetRelationName(relation));
   }
+  RequireServed(relation->rd_id, chunk, nullptr);
+  NoteWrittenChunk(chunk);
   return relation;
 }
 

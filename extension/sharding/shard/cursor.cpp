@@ -1,5 +1,7 @@
 #include "extension/sharding/shard/cursor.h"
 
+#include "extension/sharding/shard/branches.h"
+#include "extension/sharding/shard/ownership.h"
 #include "extension/sharding/shard/plans.h"
 #include "pgcommon/compat_executor.h"
 #include "extension/sharding/shard/load.h"
@@ -11,6 +13,27 @@ extern "C" {
 
 namespace pgquorum::sharding {
 namespace {
+
+bool g_expects_moved_chunks = false;
+
+// No check beforehand would do: the table may be dropped while the parser waits for its lock.
+void BlameMove(void* /*argument*/) {
+  if (g_expects_moved_chunks && geterrcode() == ERRCODE_UNDEFINED_TABLE) {
+    errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
+    errhint("The chunk has been moved or rewritten. Run the transaction again.");
+  }
+}
+
+void RequireChunk(const PlannedStmt* statement, int chunk, Snapshot snapshot) {
+  for (const RangeTblEntry* entry : Each<RangeTblEntry>(statement->rtable)) {
+    if (entry->rtekind == RTE_RELATION) {
+      RequireServed(entry->relid, chunk, snapshot);
+    }
+  }
+  if (statement->commandType != CMD_SELECT || statement->hasModifyingCTE) {
+    NoteWrittenChunk(chunk);
+  }
+}
 
 bool CountScanned(PlanState* node, void* total) {
   if (IsA(node, SeqScanState) || IsA(node, IndexScanState) || IsA(node, IndexOnlyScanState) ||
@@ -42,6 +65,10 @@ void RequireTables(const PlannedStmt* statement, const List* tables) {
 }
 
 }  // namespace
+
+void ExpectMovedChunks() {
+  g_expects_moved_chunks = true;
+}
 
 void AdvanceCommandPast(CommandId command) {
   while (GetCurrentCommandId(true) <= command) {
@@ -215,14 +242,19 @@ void ShardCursor::RunChunk(int chunk) {
   }
   QueryEnvironment* inputs = InputsOf(chunk);
   ResourceOwner owner = reusable ? CurrentResourceOwner : nullptr;
+  ErrorContextCallback planning = {error_context_stack, BlameMove, nullptr};
+  error_context_stack = &planning;
   CachedPlan* plan = GetCachedPlan(FragmentPlan(sql_, parameters_, chunk, inputs, reusable),
                                    parameters_, owner, inputs);
+  error_context_stack = planning.previous;
   if (list_length(plan->stmt_list) != 1 ||
       linitial_node(PlannedStmt, plan->stmt_list)->commandType == CMD_UTILITY) {
     elog(ERROR, "a fragment is one query");
   }
   if (chunk == kNoChunk) {
     RequireTables(linitial_node(PlannedStmt, plan->stmt_list), ordinary_tables_);
+  } else {
+    RequireChunk(linitial_node(PlannedStmt, plan->stmt_list), chunk, snapshot_);
   }
   Execute(linitial_node(PlannedStmt, plan->stmt_list), inputs);
   ReleaseCachedPlan(plan, owner);

@@ -63,6 +63,9 @@ class ShardCursor {
   double scanned_ = 0;
 };
 
+// The session's coordinator is a standby, whose map can be old. A missing table then gives 40001.
+void ExpectMovedChunks();
+
 // Rows carry the coordinator's command ids, so that its statements see each other's changes as on
 // one server. This lets the group's own statements see them too.
 void AdvanceCommandPast(CommandId command);

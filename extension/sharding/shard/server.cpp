@@ -1,8 +1,10 @@
 #include "extension/sharding/shard/server.h"
 
 #include "extension/sharding/coordinator.h"
+#include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/chunk_writer.h"
 #include "extension/sharding/shard/cursor.h"
+#include "extension/sharding/shard/ownership.h"
 #include "extension/sharding/shard/primary_settings.h"
 #include "extension/sharding/shard/primary_snapshot.h"
 #include "pgcommon/guard.h"
@@ -84,7 +86,7 @@ class Request {
     while (in_->cursor < in_->len) {
       CHECK_FOR_INTERRUPTS();
       const auto op = Get<Op>(in_);
-      op >= Op::kAppend && op <= Op::kInspect ? RunOnChunk(op) : RunOther(op);
+      op >= Op::kAppend&& op <= Op::kInspect ? RunOnChunk(op) : RunOther(op);
     }
     CloseChunks();
     if (imported_.snapshot != nullptr) {
@@ -154,6 +156,9 @@ class Request {
                         ? GetTransactionSnapshot()
                         : GetLatestSnapshot(),
                     nullptr);
+      case Op::kAwaitBranches:
+        ExpectMovedChunks();
+        return AwaitBranches(number, in_);
       case Op::kImport:
         return Import(static_cast<Oid>(number));
       case Op::kInput:
@@ -290,6 +295,8 @@ void EndServedTransaction(bool commits) {
     ReleaseHeld(static_cast<Held*>(linitial(g_held))->number);
   }
   g_held = NIL;
+  EndOwnershipChecks();
+  ForgetWrittenChunks();
 }
 
 }  // namespace pgquorum::sharding
