@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "cachefusion/bug.h"
+#include "cachefusion/ges/soft_edges.h"
 
 #include "base/pure.h"
 
@@ -20,6 +21,63 @@ struct Step {
   LockOwner owner;
   Edges::const_iterator next;
 };
+
+// None for a hard edge.
+std::optional<DeadlockVictim> RemedyFor(const WaitEdge& edge, const Edges& requests) {
+  if (edge.resource == kQueuedBehind) {
+    return DeadlockVictim{edge.waiter, edge.wait};
+  }
+  for (auto [request, end] = requests.equal_range(edge.holder); request != end; ++request) {
+    if (EndsByYield(edge, request->second)) {
+      return DeadlockVictim{edge.holder, request->second.wait};
+    }
+  }
+  return std::nullopt;
+}
+
+std::vector<DeadlockVictim> BreakHardCycles(std::set<WaitEdge> edges) {
+  std::vector<DeadlockVictim> victims;
+  for (std::vector<WaitEdge> cycle = FindCycle(edges); !cycle.empty(); cycle = FindCycle(edges)) {
+    WaitEdge youngest = std::ranges::max(cycle, {}, [](const WaitEdge& edge) {
+      return std::tuple(edge.wait.value() < kPassiveWait, AgeOf(edge.waiter), edge.waiter);
+    });
+    // A cycle of passive waits lies within one server, which breaks it.
+    if (youngest.wait.value() >= kPassiveWait) {
+      edges.erase(youngest);
+      continue;
+    }
+    victims.push_back({youngest.waiter, youngest.wait});
+    std::erase_if(edges, [&](const WaitEdge& e) { return e.waiter == youngest.waiter; });
+  }
+  return victims;
+}
+
+std::vector<DeadlockVictim> BreakSoftCycles(std::set<WaitEdge> edges, const Edges& requests) {
+  // One that waits for a holder gains nothing yet by passing the queue.
+  std::set<LockOwner> held_up;
+  for (const WaitEdge& edge : edges) {
+    if (edge.resource != kQueuedBehind) {
+      held_up.insert(edge.waiter);
+    }
+  }
+  std::erase_if(edges, [&](const WaitEdge& edge) {
+    return edge.resource == kQueuedBehind && held_up.contains(edge.waiter);
+  });
+  std::vector<DeadlockVictim> victims;
+  for (std::vector<WaitEdge> cycle = FindCycle(edges); !cycle.empty(); cycle = FindCycle(edges)) {
+    // A fixed rank keeps two requests from yielding to each other in turns.
+    const WaitEdge chosen = std::ranges::max(cycle, {}, [&](const WaitEdge& edge) {
+      return std::tuple(RemedyFor(edge, requests).has_value(), edge.resource != kQueuedBehind,
+                        edge.holder);
+    });
+    edges.erase(chosen);
+    if (const std::optional<DeadlockVictim> remedy = RemedyFor(chosen, requests)) {
+      victims.push_back(*remedy);
+      std::erase_if(edges, [&](const WaitEdge& edge) { return edge.waiter == remedy->owner; });
+    }
+  }
+  return victims;
+}
 
 }  // namespace
 
@@ -110,20 +168,20 @@ std::vector<DeadlockVictim> DeadlockDetector::AddEdges(InstanceId from, uint64_t
 }
 
 std::vector<DeadlockVictim> DeadlockDetector::Victims(std::set<WaitEdge> edges) const {
-  std::vector<DeadlockVictim> victims;
-  for (std::vector<WaitEdge> cycle = FindCycle(edges); !cycle.empty(); cycle = FindCycle(edges)) {
-    WaitEdge youngest = std::ranges::max(cycle, {}, [](const WaitEdge& edge) {
-      return std::tuple(edge.wait.value() < kPassiveWait, AgeOf(edge.waiter), edge.waiter);
-    });
-    // A cycle of passive waits lies within one server, which breaks it.
-    if (youngest.wait.value() >= kPassiveWait) {
-      edges.erase(youngest);
-      continue;
+  // Of both samples: edges may outlast the request that made them soft.
+  Edges requests;
+  for (const std::set<WaitEdge>* sample : {&previous_, &current_}) {
+    for (const WaitEdge& edge : *sample) {
+      if (IsRequest(edge)) {
+        requests.emplace(edge.waiter, edge);
+      }
     }
-    victims.push_back({youngest.waiter, youngest.wait});
-    std::erase_if(edges, [&](const WaitEdge& e) { return e.waiter == youngest.waiter; });
   }
-  return victims;
+  std::erase_if(edges, IsRequest);
+  std::set<WaitEdge> hard = edges;
+  std::erase_if(hard, [&](const WaitEdge& edge) { return RemedyFor(edge, requests).has_value(); });
+  std::vector<DeadlockVictim> victims = BreakHardCycles(std::move(hard));
+  return victims.empty() ? BreakSoftCycles(std::move(edges), requests) : victims;
 }
 
 }  // namespace pgquorum::fusion

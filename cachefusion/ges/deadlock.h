@@ -7,6 +7,9 @@
 // lock, nor begin to give one up. It may have begun before: so the members also say whose holds and
 // waits are ending, or have ended since their last answer, and such edges do not count. The cycle
 // was real at that time. The victim is the youngest owner whose wait is not passive.
+//
+// A cycle with a soft edge (soft_edges.h) is no deadlock. Its victim is a passive wait, which does
+// not fail, but changes the order of the requests.
 #pragma once
 
 #include <cstdint>

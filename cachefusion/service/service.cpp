@@ -169,8 +169,12 @@ void Service::OnAction(const Action& action) {
   } else if (action.type == ActionType::kLockEnded) {
     locks_.OnEnded(action);
   } else if (action.type == ActionType::kVictim) {
-    last_victim_ = WaitId(action.id);
+    victims_.emplace_back(action.id);
     for (ServiceSlot& slot : memory_.slots) {
+      if (const uint64_t attempt = slot.table_request.attempt.load();
+          PassiveWait(attempt) == victims_.back()) {
+        slot.table_request.victim.store(attempt);
+      }
       if (slot.wait.load() == action.id && slot.victim.exchange(action.id) != action.id) {
         ++memory_.shared.counters.deadlocks;
       }
@@ -192,6 +196,7 @@ void Service::ContinueScan() {
 }
 
 void Service::Tick(std::span<const LocalWait> local) {
+  victims_.clear();
   peers_.Tick();
   peers_.ShareLoads(instance_.affinity(), instance_.map().masters());
   pages_.Tick();

@@ -48,8 +48,11 @@ class Service {
 
   void SetOptions(const InstanceOptions& options) { instance_.SetOptions(options); }
   void LimitTransfers(uint64_t pages_a_tick) { pages_.LimitTransfers(pages_a_tick); }
-  // The caller ends it if it is a LocalWait. One that it misses is chosen again.
-  WaitId last_victim() const { return last_victim_; }
+  // Since the last tick. The caller acts on each LocalWait; one that it misses is chosen again.
+  const std::vector<WaitId>& victims() const { return victims_; }
+  const TableRequest& RequestOf(std::size_t slot) const {
+    return memory_.slots[slot].table_request;
+  }
   Peers& peers() { return peers_; }
   // The directory is rebuilt, and the control files of the roster's dead lives are complete.
   bool unfrozen() const { return !instance_.frozen(); }
@@ -95,7 +98,7 @@ class Service {
   uint64_t last_errand_ = 0;
   std::vector<Call> calls_;
   bool more_demands_ = false;
-  WaitId last_victim_;
+  std::vector<WaitId> victims_;
   Epoch retired_in_;
   Status failure_;
   Status scan_problem_;

@@ -57,6 +57,16 @@ using CallArguments = std::array<uint64_t, 4>;
 inline constexpr std::size_t kMaxCallBodyBytes = 4096;
 inline constexpr std::size_t kMaxCallReplyBytes = 16384;
 
+// A table lock on its way through the instances (ges/soft_edges.h).
+struct TableRequest {
+  std::atomic<uint64_t> attempt;  // numbered like waits, and set last; 0: none
+  std::atomic<uint64_t> table_mode;
+  std::atomic<bool> kept_at_home;
+  std::atomic<uint64_t> victim;  // an attempt
+
+  bool MustYield() const { return attempt.load() != 0 && victim.load() == attempt.load(); }
+};
+
 // One for each process.
 struct alignas(64) ServiceSlot {
   // The process makes it odd when it asks. Who makes it even first decides: the service adds 1 when
@@ -72,6 +82,7 @@ struct alignas(64) ServiceSlot {
   std::atomic<uint64_t> wait;  // for a row: its number, never used twice; 0: none
   std::atomic<uint64_t> holder;
   std::atomic<uint64_t> victim;  // a wait that must end
+  TableRequest table_request;
 
   // On the primary: lower bounds for its numbers in CatalogShared; 0: it has none.
   std::atomic<uint64_t> catalog_change;

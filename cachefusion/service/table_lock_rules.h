@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <set>
 
 #include "cachefusion/bug.h"
@@ -18,6 +19,9 @@ class LockRoute {
   const RosterEntry* Next(const Roster& roster) const {
     const RosterEntry* next = nullptr;
     for (const RosterEntry& life : roster.entries) {
+      if (life.live() && life.boot == resumes_at_ && visited_.empty()) {
+        return &life;
+      }
       const bool first =
           life.incarnation == roster.primary && !PGQUORUM_FUSION_BUG(kPrimaryNotFirst);
       if (life.live() && !visited_.contains(life.boot) && (next == nullptr || first)) {
@@ -27,6 +31,12 @@ class LockRoute {
     return next;
   }
   void Visit(const RosterEntry& life) { visited_.insert(life.boot); }
+  // The request has given its locks back. It begins again where it waited, so that it takes none
+  // while that wait lasts, and a deadlock there stays visible.
+  void Yield(const RosterEntry& waited_at) {
+    visited_.clear();
+    resumes_at_ = waited_at.boot;
+  }
   // The writers of a dead instance hold no lock, but may still commit.
   bool IsComplete(const Roster& roster) const {
     return Next(roster) == nullptr &&
@@ -35,6 +45,7 @@ class LockRoute {
 
  private:
   std::set<uint64_t> visited_;
+  std::optional<uint64_t> resumes_at_;
 };
 
 // No transaction of this life can commit any more.

@@ -6,6 +6,7 @@
 #include <span>
 #include <vector>
 
+#include "cachefusion/ges/soft_edges.h"
 #include "cachefusion/message.h"
 #include "cachefusion/service/shared.h"
 #include "cachefusion/tx/word.h"
@@ -16,8 +17,11 @@ namespace pgquorum::fusion {
 struct LocalWait {
   uint32_t waiter = 0;
   uint32_t holder = 0;
-  uint64_t since = 0;    // tells it from the waiter's other waits, and lies above their numbers
-  LockOwner owner = {};  // the process of another instance for which the holder has the lock
+  uint64_t since = 0;     // tells it from the waiter's other waits, and lies above their numbers
+  LockOwner owner = {};   // the process of another instance for which the holder has the lock
+  ResourceId cause = {};  // kQueuedBehind, HeldTable() or nothing
+
+  WaitId id() const { return owner && cause != kQueuedBehind ? WaitId(since) : PassiveWait(since); }
 };
 
 inline LockOwner ProcessOwner(InstanceId instance, std::size_t slot) {
@@ -34,6 +38,11 @@ inline std::vector<WaitEdge> WaitEdges(InstanceId self, std::span<const ServiceS
     if (const TxWord own(slots[i].transaction.load()); !own.none()) {
       edges.push_back({MakeOwner(self, own.number()), PassiveWait(own.number()), process, {}});
     }
+    const TableRequest& request = slots[i].table_request;
+    if (const uint64_t attempt = request.attempt.load(); attempt != 0) {
+      edges.push_back(
+          RequestOnRoute(process, attempt, request.table_mode.load(), request.kept_at_home.load()));
+    }
     const uint64_t wait = slots[i].wait.load();
     const TxWord holder(slots[i].holder.load());
     if (wait != 0 && slots[i].wait.load() == wait) {
@@ -44,10 +53,8 @@ inline std::vector<WaitEdge> WaitEdges(InstanceId self, std::span<const ServiceS
     }
   }
   for (const LocalWait& wait : local) {
-    edges.push_back({ProcessOwner(self, wait.waiter),
-                     wait.owner ? WaitId(wait.since) : PassiveWait(wait.since),
-                     wait.owner ? wait.owner : ProcessOwner(self, wait.holder),
-                     {}});
+    edges.push_back({ProcessOwner(self, wait.waiter), wait.id(),
+                     wait.owner ? wait.owner : ProcessOwner(self, wait.holder), wait.cause});
   }
   return edges;
 }

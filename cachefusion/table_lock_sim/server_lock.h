@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <map>
 #include <vector>
 
 #include "cachefusion/service/table_lock_rules.h"
@@ -21,6 +22,7 @@ struct Claim {
   std::size_t owner = 0;
   std::size_t mode = 0;
   uint64_t number = 0;
+  uint32_t table = 0;
 };
 
 class ServerLock {
@@ -50,6 +52,31 @@ class ServerLock {
     held_.push_back(claim);
     Release(claim.owner, UINT64_MAX);
     return true;
+  }
+  void PassQueue(const Claim& claim) {
+    if (Waits(claim.owner) && (Modes(held_, claim.owner, false) & kConflicts[claim.mode]) == 0) {
+      held_.push_back(claim);
+      Release(claim.owner, UINT64_MAX);
+    }
+  }
+  // Whom a waiting claim waits for, each with its conflicting modes: none if it is only ahead.
+  std::map<std::size_t, int> Blockers(const Claim& claim, std::size_t held) const {
+    const LockUpgrade upgrade = {kConflicts[held], kConflicts[claim.mode]};
+    const bool passes =
+        upgrade.Passes(Modes(held_, claim.owner, false) | Modes(queue_, claim.owner, false));
+    std::map<std::size_t, int> blockers;
+    for (auto ahead = queue_.begin(); !passes && ahead->owner != claim.owner; ++ahead) {
+      if ((kConflicts[claim.mode] >> ahead->mode & 1) != 0) {
+        blockers[ahead->owner] = 0;
+      }
+    }
+    for (const Claim& other : held_) {
+      const int modes = Modes(held_, other.owner, true) & kConflicts[claim.mode];
+      if (other.owner != claim.owner && modes != 0 && (!passes || upgrade.WaitsForHolder(modes))) {
+        blockers[other.owner] = modes;
+      }
+    }
+    return blockers;
   }
   bool Waits(std::size_t owner) const { return Modes(queue_, owner, true) != 0; }
   bool empty() const { return held_.empty() && queue_.empty(); }

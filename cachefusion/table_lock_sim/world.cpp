@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/sim/defects.h"
+#include "cachefusion/ges/soft_edges.h"
 
 #include "base/pure.h"
 
@@ -39,14 +40,23 @@ constexpr std::span<const CoreDefect> kCore;
 #endif
 constexpr auto kWorld = std::to_array<pgquorum::sim::WorldDefect<WorldBugs>>({
     {"joiner-admitted-at-once", [](WorldBugs& bugs) { bugs.joiner_admitted_at_once = true; }},
+    {"queue-edges-hard", [](WorldBugs& bugs) { bugs.queue_edges_hard = true; }},
+    {"requests-hidden", [](WorldBugs& bugs) { bugs.requests_hidden = true; }},
+    {"yield-forgets-place", [](WorldBugs& bugs) { bugs.yield_forgets_place = true; }},
 });
 constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);
+
+constexpr WaitId kQueueWait = PassiveWait(0);
+
+LockOwner OwnerOf(std::size_t id) {
+  return MakeOwner(InstanceId(1), id);
+}
 
 }  // namespace
 
 const char* Name(Point point) {
-  constexpr std::array kNames = {"locked",   "passed", "cancelled", "repeated",
-                                 "deadlock", "death",  "failover",  "join"};
+  constexpr std::array kNames = {"locked",   "passed",   "reordered", "yielded",  "cancelled",
+                                 "repeated", "deadlock", "death",     "failover", "join"};
   return kNames.at(static_cast<std::size_t>(point));
 }
 
@@ -74,7 +84,7 @@ void World::Join() {
   Note(Point::kJoin, roster_.last.value());
   Server& server = servers_[roster_.last];
   for (std::size_t id = 0; id < transactions_.size() && !bugs_.joiner_admitted_at_once; ++id) {
-    if (transactions_[id].modes >> (kRowExclusive + 1) != 0) {
+    if (std::ranges::max(transactions_[id].modes) >> (kRowExclusive + 1) != 0) {
       server.admitted_after.insert(id);
     }
   }
@@ -110,8 +120,8 @@ void World::Release(std::size_t id, uint64_t from) {
   Transaction& transaction = transactions_[id];
   transaction.phase = Phase::kReleasing;
   transaction.order = {{id, 0, ++last_number_}, 0, from};
-  transaction.modes = from == 0 ? 0 : transaction.modes;
-  servers_.at(transaction.home).lock.Release(id, UINT64_MAX);
+  transaction.modes = from == 0 ? Modes() : transaction.modes;
+  servers_.at(transaction.home).Release(id, UINT64_MAX);
 }
 
 bool World::Ask(Transaction& transaction, Incarnation life) {
@@ -120,9 +130,9 @@ bool World::Ask(Transaction& transaction, Incarnation life) {
   if (life == transaction.home) {
     if (std::exchange(transaction.asked_home, claim.number) != claim.number) {
       progressed_ = true;
-      server.lock.Request(claim);
+      server.locks[claim.table].Request(claim);
     }
-    return !server.lock.Waits(claim.owner);
+    return !server.Waits(claim.owner);
   }
   Proxy& proxy = server.proxies[claim.owner];
   if (std::exchange(proxy.sent, claim.number) != claim.number) {
@@ -137,12 +147,12 @@ bool World::Ask(Transaction& transaction, Incarnation life) {
 void World::ContinueLock(std::size_t id) {
   Transaction& transaction = transactions_[id];
   const std::size_t mode = transaction.order.claim.mode;
-  // On the primary, PostgreSQL has taken the lock before the route begins.
-  if ((mode <= kRowExclusive || transaction.home == transaction.primary) &&
-      !Ask(transaction, transaction.home)) {
+  const uint32_t table = transaction.order.claim.table;
+  if (mode <= kRowExclusive && !Ask(transaction, transaction.home)) {
     return;
   }
-  if (mode > kRowExclusive && !transaction.route.IsComplete(roster_)) {
+  const bool has_it = (transaction.modes[table] >> mode & 1) != 0;
+  if (mode > kRowExclusive && !has_it && !transaction.route.IsComplete(roster_)) {
     const RosterEntry* life = transaction.route.Next(roster_);
     if (life != nullptr && Ask(transaction, life->incarnation)) {
       progressed_ = true;
@@ -152,11 +162,11 @@ void World::ContinueLock(std::size_t id) {
   }
   Note(Point::kLocked, id);
   for (const Transaction& other : transactions_) {
-    if (&other != &transaction && (other.modes & kConflicts[mode]) != 0) {
+    if (&other != &transaction && (other.modes[table] & kConflicts[mode]) != 0) {
       broken_ = "two transactions have conflicting locks";
     }
   }
-  transaction.modes |= 1 << mode;
+  transaction.modes[table] |= 1 << mode;
   transaction.phase = Phase::kIdle;
 }
 
@@ -168,23 +178,27 @@ void World::Step(std::size_t id) {
     if (std::ranges::all_of(servers_, [&](const auto& entry) {
           return !entry.second.proxies.contains(id) || Ask(transaction, entry.first);
         })) {
-      servers_.at(transaction.home).lock.Release(id, transaction.order.from);
+      servers_.at(transaction.home).Release(id, transaction.order.from);
       transaction.phase = transaction.order.from == 0 ? Phase::kEnded : Phase::kIdle;
     }
+  } else if (const std::optional<Order> again = std::exchange(transaction.yielded, {})) {
+    transaction.order = *again;
+    transaction.order.claim.number = ++last_number_;
+    transaction.phase = Phase::kLocking;
   } else if (transaction.locks_left-- == 0) {
     Release(id, 0);
   } else {
+    const auto table = static_cast<uint32_t>(random_.Below(tables_));
     std::size_t held = kRowExclusive;
-    while (held != 0 && (transaction.modes >> held & 1) == 0) {
+    while (held != 0 && (transaction.modes[table] >> held & 1) == 0) {
       --held;
     }
-    transaction.order = {{id, random_.Between(1, kAccessExclusive), ++last_number_}, held};
+    transaction.order = {{id, random_.Between(1, kAccessExclusive), ++last_number_, table}, held};
     transaction.route = {};
-    transaction.primary = transaction.modes == 0 ? roster_.primary : transaction.primary;
     transaction.phase = Phase::kLocking;
     if (trace_) {
-      std::printf("%zu at %" PRIu64 " wants mode %zu\n", id, uint64_t{transaction.home.value()},
-                  transaction.order.claim.mode);
+      std::printf("%zu at %" PRIu64 " wants mode %zu of %u\n", id,
+                  uint64_t{transaction.home.value()}, transaction.order.claim.mode, table);
     }
   }
 }
@@ -199,19 +213,20 @@ void World::StepProxy(Server& server, std::size_t owner, Proxy& proxy) {
     proxy.wanted = {{owner, 0, UINT64_MAX}};
   }
   const Claim& claim = proxy.wanted.claim;
-  switch (NextProxyStep(server.lock.Waits(owner), proxy.ordered, claim.number)) {
+  switch (NextProxyStep(server.Waits(owner), proxy.ordered, claim.number)) {
     case ProxyStep::kWait:
-      if (!server.lock.AdvanceUpgrade(claim, proxy.wanted.held)) {
+      if (!server.locks[claim.table].AdvanceUpgrade(claim, proxy.wanted.held)) {
         return;
       }
       Note(Point::kPassed, owner);
       break;
     case ProxyStep::kCancel:
-      server.lock.Release(owner, UINT64_MAX);
+      server.Release(owner, UINT64_MAX);
       break;
     case ProxyStep::kOrder:
       proxy.ordered = claim.number;
-      claim.mode == 0 ? server.lock.Release(owner, proxy.wanted.from) : server.lock.Request(claim);
+      claim.mode == 0 ? server.Release(owner, proxy.wanted.from)
+                      : server.locks[claim.table].Request(claim);
       break;
     case ProxyStep::kReply:
       if (std::exchange(proxy.answered, claim.number) == claim.number) {
@@ -224,7 +239,7 @@ void World::StepProxy(Server& server, std::size_t owner, Proxy& proxy) {
 void World::Round(uint64_t odds) {
   for (Transaction& transaction : transactions_) {
     if (transaction.phase != Phase::kEnded && roster_.Find(transaction.home)->resolved) {
-      transaction.modes = 0;
+      transaction.modes = {};
       transaction.phase = Phase::kEnded;
     }
   }
@@ -245,39 +260,97 @@ void World::Round(uint64_t odds) {
   }
 }
 
-// Runs all transactions to their ends, and breaks the deadlocks as the detector would.
+// At a standstill, when each transaction waits at one server.
+std::vector<WaitEdge> World::Edges() const {
+  std::vector<WaitEdge> edges;
+  for (const auto& [life, server] : servers_) {
+    for (std::size_t id = 0; id < transactions_.size(); ++id) {
+      const Transaction& transaction = transactions_[id];
+      const Claim& claim = transaction.order.claim;
+      if (!server.locks[claim.table].Waits(id)) {
+        continue;
+      }
+      const std::size_t held = life == transaction.home ? 0 : transaction.order.held;
+      for (const auto& [other, modes] : server.locks[claim.table].Blockers(claim, held)) {
+        const bool queued = modes == 0 && !bugs_.queue_edges_hard;
+        edges.push_back({OwnerOf(id), queued ? kQueueWait : WaitId(claim.number), OwnerOf(other),
+                         queued ? kQueuedBehind : HeldTable(TableModes(claim.table, modes))});
+      }
+      if (claim.mode > kRowExclusive && !bugs_.requests_hidden) {
+        edges.push_back(RequestOnRoute(OwnerOf(id), claim.number,
+                                       TableModes(claim.table, 1 << claim.mode), false));
+      }
+    }
+  }
+  return edges;
+}
+
+bool World::IsDeadlockedOnOneServer(std::size_t id) const {
+  std::set<std::size_t> awaited;
+  for (std::deque<std::size_t> open = {id}; !open.empty(); open.pop_front()) {
+    const Claim& claim = transactions_[open.front()].order.claim;
+    for (std::size_t other = 0; other < transactions_.size(); ++other) {
+      if (other != claim.owner &&
+          (transactions_[other].modes[claim.table] & kConflicts[claim.mode]) != 0 &&
+          awaited.insert(other).second) {
+        open.push_back(other);
+      }
+    }
+  }
+  return awaited.contains(id);
+}
+
+void World::Treat(const DeadlockVictim& victim) {
+  const std::size_t id = AgeOf(victim.owner);
+  Transaction& transaction = transactions_[id];
+  const Claim claim = transaction.order.claim;
+  if (victim.wait == kQueueWait) {
+    Note(Point::kReordered, id);
+    for (auto& [life, server] : servers_) {
+      server.locks[claim.table].PassQueue(claim);
+    }
+  } else if (victim.wait == PassiveWait(claim.number)) {
+    Note(Point::kYielded, id);
+    transaction.route.Yield(*transaction.route.Next(roster_));
+    transaction.route = bugs_.yield_forgets_place ? LockRoute() : transaction.route;
+    transaction.yielded = transaction.order;
+    Release(id, claim.number);
+  } else {
+    Note(Point::kDeadlock, id);
+    if (!IsDeadlockedOnOneServer(id)) {
+      broken_ = "a deadlock that one server would not have";
+    }
+    Release(id, 0);
+  }
+}
+
+// Runs all transactions to their ends.
 void World::Drain() {
   for (RosterEntry& life : roster_.entries) {
     life.resolved = !life.live();
   }
-  while (broken_.empty()) {
+  constexpr int kMostStandstills = 200;
+  for (int standstills = 0; broken_.empty(); ++standstills) {
     do {
       Round(1);
     } while (std::exchange(progressed_, false));
-    std::vector<std::size_t> waiting;
-    int holders = 0;
-    int sharers = 0;
-    bool failed_over = !servers_.contains(roster_.primary);
-    for (std::size_t id = 0; id < transactions_.size(); ++id) {
-      if (transactions_[id].phase == Phase::kReleasing) {
-        broken_ = "a release waits";
-      } else if (transactions_[id].phase == Phase::kLocking) {
-        waiting.push_back(id);
-        holders += transactions_[id].modes != 0 ? 1 : 0;
-        sharers +=
-            (transactions_[id].modes | 1 << transactions_[id].order.claim.mode) >> kShare & 1;
-        failed_over |= transactions_[id].primary != roster_.primary;
+    if (std::ranges::count(transactions_, Phase::kReleasing, &Transaction::phase) != 0) {
+      broken_ = "a release waits";
+    } else if (std::ranges::count(transactions_, Phase::kLocking, &Transaction::phase) == 0) {
+      return;
+    } else if (standstills == kMostStandstills) {
+      broken_ = "the detector does not end a standstill";
+    } else {
+      DeadlockDetector detector;
+      detector.Reset(InstanceSet(InstanceSet::Bit(InstanceId(1))));
+      const std::vector<WaitEdge> edges = Edges();
+      while (detector.round() < 2 && detector.StartRound()) {
+        for (const DeadlockVictim& victim :
+             detector.AddEdges(InstanceId(1), detector.round(), edges, {})) {
+          Treat(victim);
+        }
       }
     }
-    if (waiting.empty()) {
-      return;
-    }
-    if ((holders == 0 || (holders == 1 && sharers < 2)) && !failed_over) {
-      broken_ = "a deadlock that one server would not have";
-    }
-    const std::size_t victim = waiting[random_.Below(waiting.size())];
-    Note(Point::kDeadlock, victim);
-    Release(victim, 0);
   }
 }
 
@@ -287,6 +360,7 @@ std::string World::Run() {
     Join();
   }
   roster_.primary = roster_.entries[random_.Below(roster_.entries.size())].incarnation;
+  tables_ = random_.Between(1, kTables);
   const bool calm = random_.Chance(1, 2);
   for (int round = 0; round < kRounds && broken_.empty(); ++round) {
     if (random_.Chance(1, 10)) {
@@ -305,8 +379,9 @@ std::string World::Run() {
     random_.Chance(1, 60) ? Drain() : Round(2);
   }
   Drain();
-  const bool released =
-      std::ranges::all_of(servers_, [](const auto& entry) { return entry.second.lock.empty(); });
+  const bool released = std::ranges::all_of(servers_, [](const auto& entry) {
+    return std::ranges::all_of(entry.second.locks, &ServerLock::empty);
+  });
   return broken_.empty() && !released ? "a lock has outlived its transaction" : broken_;
 }
 

@@ -1,14 +1,15 @@
-// Transactions lock one table by the rules of service/table_lock_rules.h, while calls are delayed
+// Transactions lock tables by the rules of service/table_lock_rules.h, while calls are delayed
 // and repeated, waits are cancelled, and instances die and join. The promises:
 //
 //   - No two transactions that may still commit have conflicting locks.
-//   - A deadlock needs a change of the primary, two holders that both want more, or one such
-//     holder and two transactions that hold or want SHARE.
+//   - The detector ends every standstill. It fails a transaction only in a cycle of waits for
+//     complete locks, which no order of one server's queues would break.
 //   - A release never waits, and no lock is left at the end.
 #pragma once
 
 #include <deque>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -16,6 +17,7 @@
 
 #include "base/random.h"
 #include "base/sim/coverage.h"
+#include "cachefusion/ges/deadlock.h"
 #include "cachefusion/table_lock_sim/server_lock.h"
 
 namespace pgquorum::fusion::table_lock_sim {
@@ -23,6 +25,8 @@ namespace pgquorum::fusion::table_lock_sim {
 enum class Point {
   kLocked,
   kPassed,
+  kReordered,
+  kYielded,
   kCancelled,
   kRepeated,
   kDeadlock,
@@ -36,6 +40,9 @@ using Coverage = pgquorum::sim::Coverage<Point>;
 
 struct WorldBugs {
   bool joiner_admitted_at_once = false;
+  bool queue_edges_hard = false;
+  bool requests_hidden = false;
+  bool yield_forgets_place = false;
 };
 std::vector<std::string> BugNames();
 bool EnableBug(std::string_view name, WorldBugs& world);
@@ -48,6 +55,9 @@ class World {
   std::string Run();
 
  private:
+  static constexpr uint32_t kTables = 3;
+  using Modes = std::array<int, kTables>;
+
   // Without a mode, it releases the locks from number `from` on.
   struct Order {
     Claim claim;
@@ -62,20 +72,29 @@ class World {
     uint64_t answered = 0;
   };
   struct Server {
-    ServerLock lock;
+    std::array<ServerLock, kTables> locks;
     std::map<std::size_t, Proxy> proxies;
     std::set<std::size_t> admitted_after;  // transactions
+
+    bool Waits(std::size_t owner) const {
+      return std::ranges::any_of(locks, [owner](const ServerLock& l) { return l.Waits(owner); });
+    }
+    void Release(std::size_t owner, uint64_t from) {
+      for (ServerLock& lock : locks) {
+        lock.Release(owner, from);
+      }
+    }
   };
   enum class Phase { kIdle, kLocking, kReleasing, kEnded };
   struct Transaction {
     Incarnation home;
     uint64_t locks_left = 0;
     Phase phase = Phase::kIdle;
-    int modes = 0;  // that it relies on
+    Modes modes = {};  // that it relies on
     Order order = {};
     LockRoute route = {};
-    uint64_t asked_home = 0;   // the order's number
-    Incarnation primary = {};  // when it last asked without holding a lock
+    uint64_t asked_home = 0;            // the order's number
+    std::optional<Order> yielded = {};  // to be asked again after the release
   };
 
   void Note(Point point, uint64_t whose);
@@ -90,6 +109,9 @@ class World {
   void StepProxy(Server& server, std::size_t owner, Proxy& proxy);
   // Each actor takes a step, with a chance of one in `odds`.
   void Round(uint64_t odds);
+  std::vector<WaitEdge> Edges() const;
+  bool IsDeadlockedOnOneServer(std::size_t id) const;
+  void Treat(const DeadlockVictim& victim);
   void Drain();
 
   Random random_;
@@ -99,6 +121,7 @@ class World {
   Roster roster_;
   std::map<Incarnation, Server> servers_;  // the live ones
   std::vector<Transaction> transactions_;
+  uint64_t tables_ = 1;
   uint64_t last_number_ = 0;
   bool progressed_ = false;
   std::string broken_;

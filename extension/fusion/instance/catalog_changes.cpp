@@ -85,13 +85,6 @@ void AwaitInstances(F done) {
   }
 }
 
-void AwaitReplayEverywhere(XLogRecPtr lsn) {
-  XLogFlush(lsn);
-  Catalog().AskForReplay(lsn);
-  // The writers of a dead instance hold no lock, but may still commit.
-  AwaitInstances([lsn] { return Catalog().IsReplayed(lsn) && !Member().unresolved.load(); });
-}
-
 void AwaitUsersAfterStep(ResourceReleasePhase phase, bool commit, bool top_level,
                          void* /*argument*/) {
   if (phase != RESOURCE_RELEASE_AFTER_LOCKS || !top_level) {
@@ -207,25 +200,38 @@ uint64_t CatalogReign() {
   return Catalog().reign();
 }
 
-bool LockExclusivelyEverywhere(Oid relation, bool wait) {
-  const LOCKTAG tag = RelationTag(MyDatabaseId, relation);
-  if (compat::HoldsLock(tag, AccessExclusiveLock)) {
+void AwaitReplayEverywhere(XLogRecPtr lsn) {
+  XLogFlush(lsn);
+  Catalog().AskForReplay(lsn);
+  // The writers of a dead instance hold no lock, but may still commit.
+  AwaitInstances([lsn] { return Catalog().IsReplayed(lsn) && !Member().unresolved.load(); });
+}
+
+bool LockEverywhere(Oid relation, LOCKMODE mode, bool wait) {
+  const LOCKTAG tag = RelationTag(LockDatabaseOf(relation), relation);
+  if (HeldMode(relation, AccessExclusiveLock) >= mode) {
     return false;
   }
   // A standby's nextval() may need the primary, so a sequence is locked here last.
   const bool here_last = get_rel_relkind(relation) == RELKIND_SEQUENCE;
-  const auto lock_here = [&](LOCKMODE mode) {
-    if (!LockUnlogged(tag, mode, false, wait)) {
+  const auto lock_here = [&](LOCKMODE here) {
+    if (!LockUnlogged(tag, here, false, wait)) {
       RaiseLockNotAvailable(relation);
     }
   };
-  MyXactFlags |= XACT_FLAGS_ACQUIREDACCESSEXCLUSIVELOCK;
-  lock_here(here_last ? ShareUpdateExclusiveLock : AccessExclusiveLock);
+  MyXactFlags |= mode == AccessExclusiveLock ? XACT_FLAGS_ACQUIREDACCESSEXCLUSIVELOCK : 0;
+  lock_here(here_last ? ShareUpdateExclusiveLock : mode);
+  if (mode != AccessExclusiveLock) {
+    AcceptInvalidationMessages();
+    if (!NeedsFence(relation)) {
+      return true;
+    }
+  }
   OwnCatalogs();
   AwaitAbortsUnless(wait);
-  LockAtInstances(relation, AccessExclusiveLock, wait);
+  LockAtInstances(relation, mode, wait, here_last ? AtHome::kNothing : AtHome::kLock);
   if (here_last) {
-    lock_here(AccessExclusiveLock);
+    lock_here(mode);
   }
   AcceptInvalidationMessages();
   return true;

@@ -33,8 +33,10 @@ bool HasOption(List* options, const char* name);
 bool HasOtherInstances();
 // Grows with each primary that takes the catalogs over. Raises nothing.
 uint64_t CatalogReign();
-// Takes an ACCESS EXCLUSIVE lock, which the next fence logs. False: it was held already.
-bool LockExclusivelyEverywhere(Oid relation, bool wait);
+// Takes a lock from SHARE upward, which the next fence logs. False: it was held already.
+bool LockEverywhere(Oid relation, LOCKMODE mode, bool wait);
+// Until every instance has replayed the WAL up to `lsn`.
+void AwaitReplayEverywhere(XLogRecPtr lsn);
 // After setval(): no instance draws from a range that it has reserved before.
 void VoidSequenceRanges();
 

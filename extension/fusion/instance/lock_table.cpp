@@ -7,6 +7,7 @@
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlogutils.h"
+#include "catalog/catalog.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 }
@@ -16,6 +17,9 @@ extern "C" {
 
 namespace pgquorum::fusion::server {
 namespace {
+
+// Beside the classes of PostgreSQL's advisory locks, and that of fusion transactions.
+constexpr uint16_t kTableQueueClass = 23;
 
 std::span<PGPROC> AllProcesses() {
   return {ProcGlobal->allProcs, compat::ProcessSlots()};
@@ -43,11 +47,33 @@ void WithAwaitedLock(PGPROC& process, F act) {
   LWLockRelease(LockHashPartitionLock(hash));
 }
 
+void GrantOutOfTurn(LOCK& lock, PGPROC& waiter) {
+  GrantLock(&lock, waiter.waitProcLock, waiter.waitLockMode);
+  ProcWakeup(&waiter, PROC_WAIT_STATUS_OK);
+}
+
+Oid TableOfTag(const LOCKTAG& tag) {
+  if (tag.locktag_type == LOCKTAG_ADVISORY && tag.locktag_field4 == kTableQueueClass) {
+    return tag.locktag_field3;
+  }
+  return tag.locktag_type == LOCKTAG_RELATION ? tag.locktag_field2 : InvalidOid;
+}
+
 }  // namespace
 
 LOCKTAG RelationTag(Oid database, Oid relation) {
   LOCKTAG tag;
   SET_LOCKTAG_RELATION(tag, database, relation);
+  return tag;
+}
+
+Oid LockDatabaseOf(Oid relation) {
+  return IsSharedRelation(relation) ? InvalidOid : MyDatabaseId;
+}
+
+LOCKTAG TableQueueTag(Oid table) {
+  LOCKTAG tag;
+  SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, table, kTableQueueClass);
   return tag;
 }
 
@@ -66,7 +92,8 @@ bool LockUnlogged(const LOCKTAG& tag, LOCKMODE mode, bool session, bool wait) {
 }
 
 LOCKMODE HeldMode(Oid relation, LOCKMODE limit) {
-  while (limit != NoLock && !compat::HoldsLock(RelationTag(MyDatabaseId, relation), limit)) {
+  while (limit != NoLock &&
+         !compat::HoldsLock(RelationTag(LockDatabaseOf(relation), relation), limit)) {
     --limit;
   }
   return limit;
@@ -107,8 +134,7 @@ void GrantBesideReplay(std::span<const int32_t> proxies) {
             !IsReplay(holder) && std::ranges::count(proxies, &holder - ProcGlobal->allProcs) == 0;
       });
       if (with_replay && !in_use && lock.tag.locktag_type == LOCKTAG_RELATION) {
-        GrantLock(&lock, waiter.waitProcLock, waiter.waitLockMode);
-        ProcWakeup(&waiter, PROC_WAIT_STATUS_OK);
+        GrantOutOfTurn(lock, waiter);
       }
     });
   };
@@ -143,11 +169,45 @@ std::optional<std::vector<uint32_t>> AdvanceUpgrade(int32_t proxy, const LockOrd
       }
     });
     if (holders.empty()) {
-      GrantLock(&lock, waiter.waitProcLock, waiter.waitLockMode);
-      ProcWakeup(&waiter, PROC_WAIT_STATUS_OK);
+      GrantOutOfTurn(lock, waiter);
     }
   });
   return blockers;
+}
+
+std::optional<ResourceId> CauseOfWait(PGPROC& waiter, const PGPROC& blocker) {
+  std::optional<ResourceId> cause;
+  WithAwaitedLock(waiter, [&](LOCK& lock, uint32 /*hash*/) {
+    LOCKMASK held = 0;
+    compat::ForEachHolder(lock, [&](const PGPROC& holder, LOCKMASK modes) {
+      held |= &holder == &blocker || holder.lockGroupLeader == &blocker ? modes : 0;
+    });
+    held &= GetLocksMethodTable(&lock)->conflictTab[waiter.waitLockMode];
+    cause = held == 0 ? kQueuedBehind : HeldTable(TableModes(TableOfTag(lock.tag), held));
+  });
+  return cause;
+}
+
+void PassLockQueue(uint32_t process, uint64_t since) {
+  PGPROC& waiter = ProcGlobal->allProcs[process];
+  WithAwaitedLock(waiter, [&](LOCK& lock, uint32 /*hash*/) {
+    if (pg_atomic_read_u64(&waiter.waitStart) == since &&
+        !LockCheckConflicts(GetLocksMethodTable(&lock), waiter.waitLockMode, &lock,
+                            waiter.waitProcLock)) {
+      GrantOutOfTurn(lock, waiter);
+    }
+  });
+}
+
+void WakeToYield(uint32_t process, const TableRequest& request) {
+  PGPROC& waiter = ProcGlobal->allProcs[process];
+  WithAwaitedLock(waiter, [&](LOCK& lock, uint32 /*hash*/) {
+    if (request.MustYield() &&
+        request.table_mode.load() ==
+            TableModes(TableOfTag(lock.tag), LOCKBIT_ON(waiter.waitLockMode))) {
+      GrantOutOfTurn(lock, waiter);
+    }
+  });
 }
 
 void FailLockWait(uint32_t process, uint64_t since) {

@@ -37,6 +37,19 @@ bool Declines(const LockCall& call) {
           (call.reign != 0 && Memory()->state.load() != OpenState::kOpen));
 }
 
+void TreatVictims(const Service& service, const std::vector<LocalWait>& waits) {
+  for (const LocalWait& wait : waits) {
+    const bool chosen = std::ranges::count(service.victims(), wait.id()) != 0;
+    if (const TableRequest& request = service.RequestOf(wait.waiter); request.MustYield()) {
+      WakeToYield(wait.waiter, request);
+    } else if (chosen && wait.cause == kQueuedBehind) {
+      PassLockQueue(wait.waiter, wait.since);
+    } else if (chosen && wait.owner) {
+      FailLockWait(wait.waiter, wait.since);
+    }
+  }
+}
+
 }  // namespace
 
 void ProxyHost::Proxy::Reply(Service& service, const LockReply& reply) {
@@ -149,11 +162,7 @@ void ProxyHost::Tick(Service& service, const Roster& roster, std::vector<LocalWa
     }
   }
   std::erase_if(proxies_, [](const auto& entry) { return !entry.second.helper.started(); });
-  for (const LocalWait& wait : waits) {
-    if (wait.owner && WaitId(wait.since) == service.last_victim()) {
-      FailLockWait(wait.waiter, wait.since);
-    }
-  }
+  TreatVictims(service, waits);
 }
 
 }  // namespace pgquorum::fusion::server

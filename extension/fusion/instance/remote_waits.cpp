@@ -1,5 +1,7 @@
 #include "extension/fusion/instance/remote_waits.h"
 
+#include "extension/fusion/instance/lock_table.h"
+
 extern "C" {
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -88,10 +90,13 @@ std::vector<LocalWait> LocalWaits() {
     const int count =
         blockers != nullptr ? ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)) : 0;
     for (int i = 0; i < count; ++i) {
-      if (const PGPROC* holder =
-              BackendPidGetProc(reinterpret_cast<int32*>(ARR_DATA_PTR(blockers))[i])) {
+      const PGPROC* holder = BackendPidGetProc(reinterpret_cast<int32*>(ARR_DATA_PTR(blockers))[i]);
+      if (const auto cause = holder != nullptr ? CauseOfWait(process, *holder) : std::nullopt) {
         waits.push_back({static_cast<uint32_t>(waiter),
-                         static_cast<uint32_t>(holder - ProcGlobal->allProcs), since});
+                         static_cast<uint32_t>(holder - ProcGlobal->allProcs),
+                         since,
+                         {},
+                         *cause});
       }
     }
   }

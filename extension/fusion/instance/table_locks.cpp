@@ -38,7 +38,8 @@ InstanceSet g_asked_instances;
 Incarnation g_latest_life;  // when the first lock was complete
 
 LockOrder NewLockOrder(LockVerb verb, Oid relation, LOCKMODE mode) {
-  return {verb, static_cast<uint8_t>(mode), MyDatabaseId, relation, ++Member().service.waits, 0};
+  return {verb,     static_cast<uint8_t>(mode), LockDatabaseOf(relation),
+          relation, ++Member().service.waits,   0};
 }
 
 Result<std::string> SendLockOrder(InstanceId instance, const LockOrder& order) {
@@ -46,6 +47,24 @@ Result<std::string> SendLockOrder(InstanceId instance, const LockOrder& order) {
                          static_cast<uint32_t>(compat::MyProcNumber()),
                          IsStandbyTransaction() ? 0 : CatalogReign(), order};
   return Client().Call(instance, {kTableLockCall, 0, 0, 0}, EncodeLockCall(call));
+}
+
+// A call fails only when this life ends, and then the others release its locks.
+void ReleaseAtProxies(uint64_t from) {
+  LockOrder order = NewLockOrder(LockVerb::kRelease, InvalidOid, NoLock);
+  order.from = from;
+  WaitWithoutLimit(true);
+  g_asked_instances.ForEach([&](InstanceId at) {
+    pg::ErrorText ignored = {};
+    pg::Attempt([&] { return SendLockOrder(at, order).status(); }, ignored);
+  });
+  WaitWithoutLimit(false);
+}
+
+void ReleaseIfHeld(const LOCKTAG& tag, LOCKMODE mode) {
+  if (compat::HoldsLock(tag, mode)) {
+    LockRelease(&tag, mode, false);
+  }
 }
 
 // It cannot be read while the consensus worker writes it.
@@ -69,7 +88,18 @@ class TableWait {
   TableWait() = default;
   TableWait(const TableWait&) = delete;
   TableWait& operator=(const TableWait&) = delete;
-  ~TableWait() { Client().EndRowWait(); }
+  ~TableWait() {
+    Client().EndRowWait();
+    request_.attempt.store(0);
+  }
+
+  // Lets the deadlock detector ask the order to yield, which gives it a new number.
+  void Show(LockOrder& order, AtHome home) {
+    shown_ = &order;
+    request_.table_mode.store(TableModes(order.relation, LOCKBIT_ON(order.mode)));
+    request_.kept_at_home.store(home == AtHome::kNothing);
+    request_.attempt.store(order.number);
+  }
 
   // `visit` gives the answer of each instance on the route.
   template <typename F>
@@ -92,6 +122,13 @@ class TableWait {
       const Result<LockAnswer> answer = visit(life->instance);
       if (!answer.ok()) {
         return answer.status();
+      }
+      // Before the answer counts: it may come from WakeToYield().
+      if (shown_ != nullptr && request_.MustYield()) {
+        Yield(*shown_);
+        route.Yield(*life);
+        reached = {};
+        continue;
       }
       if (answer.value() == LockAnswer::kWaiting) {
         continue;
@@ -134,6 +171,18 @@ class TableWait {
  private:
   uint64_t WaitedUs() const { return ServerWaits().NowUs() - since_us_; }
 
+  void Yield(LockOrder& order) {
+    Client().EndRowWait();
+    holder_ = {};
+    if (!request_.kept_at_home.load()) {
+      ReleaseIfHeld(RelationTag(order.database, order.relation), order.mode);
+      ReleaseIfHeld(TableQueueTag(order.relation), order.mode);
+    }
+    ReleaseAtProxies(order.number);
+    order.number = ++Member().service.waits;
+    request_.attempt.store(order.number);
+  }
+
   // Also while interrupts are held back, and nothing may be raised.
   Status Check() const {
     if (Status status = pg::Try([] { CHECK_FOR_INTERRUPTS(); }); !status.ok()) {
@@ -150,20 +199,32 @@ class TableWait {
   }
 
   uint64_t since_us_ = ServerWaits().NowUs();
+  TableRequest& request_ = Client().slot().table_request;
+  LockOrder* shown_ = nullptr;
   LockOwner holder_;
   Incarnation latest_life_;
 };
 
-Result<LockAnswer> LockAt(TableWait& wait, InstanceId instance, const LockOrder& order) {
+// Raises.
+bool LockAtHome(const LockOrder& order) {
+  const LOCKTAG tag = RelationTag(order.database, order.relation);
+  if (compat::HoldsLock(tag, order.mode) || LockUnlogged(tag, order.mode, false, false)) {
+    return true;
+  }
+  // PostgreSQL's detector would take those that queue behind this request for waiting for a holder.
+  ReleaseIfHeld(TableQueueTag(order.relation), order.mode);
+  return order.verb == LockVerb::kLock && LockUnlogged(tag, order.mode, false, true);
+}
+
+Result<LockAnswer> LockAt(TableWait& wait, InstanceId instance, const LockOrder& order,
+                          AtHome home) {
   Result<LockReply> reply = LockReply{LockAnswer::kDone};
   if (instance != Member().self.instance) {
     g_asked_instances.Add(instance);
     reply = wait.Ask(instance, order);
-  } else if (IsStandbyTransaction()) {
+  } else if (home == AtHome::kLock) {
     bool locked = false;
-    const LOCKTAG tag = RelationTag(order.database, order.relation);
-    const Status status = pg::Try(
-        [&] { locked = LockUnlogged(tag, order.mode, false, order.verb == LockVerb::kLock); });
+    const Status status = pg::Try([&] { locked = LockAtHome(order); });
     reply =
         status.ok()
             ? Result<LockReply>(LockReply{locked ? LockAnswer::kDone : LockAnswer::kNotAvailable})
@@ -207,7 +268,7 @@ void RaiseLockNotAvailable(Oid relation) {
   pg_unreachable();
 }
 
-Reached LockAtInstances(Oid relation, LOCKMODE mode, bool wait) {
+Reached LockAtInstances(Oid relation, LOCKMODE mode, bool wait, AtHome home) {
   for (const TableLock& lock : g_table_locks) {
     if (lock.order.relation == relation && lock.order.mode == mode && lock.reached) {
       return *lock.reached;
@@ -218,8 +279,9 @@ Reached LockAtInstances(Oid relation, LOCKMODE mode, bool wait) {
   return pg::Boundary([&] {
     g_table_locks.push_back({order, GetCurrentSubTransactionId(), std::nullopt});
     TableWait table;
+    table.Show(order, home);
     Result<Reached> reached =
-        table.VisitAll([&](InstanceId at) { return LockAt(table, at, order); });
+        table.VisitAll([&](InstanceId at) { return LockAt(table, at, order, home); });
     if (reached.ok()) {
       g_table_locks.back().reached = reached.value();
       g_latest_life = g_table_locks.size() == 1 ? table.latest_life() : g_latest_life;
@@ -251,25 +313,19 @@ void RequireTableLocks() {
   });
 }
 
-// A call fails only when this life ends, and then the others release its locks.
 void ReleaseTableLocks(SubTransactionId since) {
   const auto first = std::ranges::find_if(
       g_table_locks, [since](const TableLock& lock) { return lock.taken_in >= since; });
   if (first == g_table_locks.end()) {
     return;
   }
-  LockOrder order = NewLockOrder(LockVerb::kRelease, InvalidOid, NoLock);
-  order.from = first == g_table_locks.begin() ? 0 : first->order.number;
+  const uint64_t from = first == g_table_locks.begin() ? 0 : first->order.number;
   g_table_locks.erase(first, g_table_locks.end());
   if (!IsStandbyTransaction()) {
     FlushAllWal();  // replay keeps its locks until it has the abort, which nobody else flushes soon
   }
-  WaitWithoutLimit(true);
-  g_asked_instances.ForEach([&](InstanceId at) {
-    pg::ErrorText ignored = {};
-    pg::Attempt([&] { return SendLockOrder(at, order).status(); }, ignored);
-  });
-  WaitWithoutLimit(false);
+  Client().slot().table_request.attempt.store(0);  // FATAL runs no destructor
+  ReleaseAtProxies(from);
   g_asked_instances = g_table_locks.empty() ? InstanceSet() : g_asked_instances;
 }
 

@@ -27,9 +27,14 @@ struct Reached {
   std::span<const uint64_t> boots() const { return std::span(boot_ids).first(count); }
 };
 
-// Until the (sub)transaction ends. A transaction of the primary has the lock there already; any
-// other gets it at its own instance too. Raises.
-Reached LockAtInstances(Oid relation, LOCKMODE mode, bool wait);
+// What a request does at the caller's own instance.
+enum class AtHome : uint8_t {
+  kNothing,
+  kLock,  // unless the caller has just taken it. It may be given back and taken again.
+};
+
+// Until the (sub)transaction ends. Raises.
+Reached LockAtInstances(Oid relation, LOCKMODE mode, bool wait, AtHome home = AtHome::kNothing);
 [[noreturn]] void RaiseLockNotAvailable(Oid relation);
 
 // Until the transactions of other instances have ended that hold a conflicting lock now. With

@@ -22,14 +22,9 @@ extern "C" {
 namespace pgquorum::fusion::server {
 namespace {
 
-// Beside the classes of PostgreSQL's advisory locks, and that of fusion transactions.
-constexpr uint16_t kTableQueueClass = 23;
-
-// This instance's sessions queue here, and not each with a worker at the primary. One that has
-// locked the table already must not get behind those that wait for it.
+// One that has locked the table already must not get behind those that wait for it.
 void QueueAtInstance(Oid table, const LockStmt* statement) {
-  LOCKTAG queue;
-  SET_LOCKTAG_ADVISORY(queue, MyDatabaseId, 0, table, kTableQueueClass);
+  const LOCKTAG queue = TableQueueTag(table);
   const LOCKMODE held = HeldMode(table, AccessExclusiveLock);
   if (held > RowExclusiveLock ||
       (held != NoLock && LockAcquire(&queue, held, false, true) == LOCKACQUIRE_NOT_AVAIL)) {
@@ -49,7 +44,8 @@ void LockFromStandby(Oid table, const LockStmt* statement) {
   QueueAtInstance(table, statement);
   Use();
   CatalogProtocol(Client()).BeginChange();  // holds joiners back, if this instance is promoted
-  const Reached reached = LockAtInstances(table, statement->mode, !statement->nowait);
+  const Reached reached =
+      LockAtInstances(table, statement->mode, !statement->nowait, AtHome::kLock);
   if (reached.lacked_worker) {
     ereport(ERROR, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
                     errmsg("another fusion instance has no free worker to hold the lock"),

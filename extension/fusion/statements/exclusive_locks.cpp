@@ -33,6 +33,14 @@ bool MayTruncate(Oid table) {
   return pg_class_aclcheck(table, GetUserId(), ACL_TRUNCATE) == ACLCHECK_OK;
 }
 
+bool MayReference(Oid table) {
+  return pg_class_aclcheck(table, GetUserId(), ACL_REFERENCES) == ACLCHECK_OK;
+}
+
+bool MayAddTrigger(Oid table) {
+  return pg_class_aclcheck(table, GetUserId(), ACL_TRIGGER) == ACLCHECK_OK;
+}
+
 // InvalidOid if the statement is going to fail: who may not lock must not hold others up.
 Oid PermittedRelation(const RangeVar* name, bool (*may)(Oid) = compat::OwnsRelation) {
   const Oid relation = name != nullptr ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
@@ -80,25 +88,30 @@ class ExclusiveLocks {
   bool taken() const { return taken_; }
 
  private:
-  void Lock(Oid relation) {
+  void Lock(Oid relation, LOCKMODE mode = AccessExclusiveLock) {
     const char kind = relation >= FirstNormalObjectId ? get_rel_relkind(relation) : '\0';
     if (kind != '\0' && get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT &&
-        LockExclusivelyEverywhere(relation, wait_)) {
+        LockEverywhere(relation, mode, wait_)) {
       taken_ = true;
     }
   }
 
-  void LockAll(const List* relations) {
+  void LockAll(const List* relations, LOCKMODE mode = AccessExclusiveLock) {
     for (int i = 0; i < list_length(relations); ++i) {
-      Lock(list_nth_oid(relations, i));
+      Lock(list_nth_oid(relations, i), mode);
     }
   }
 
-  void LockFamily(Oid table, bool with_children = true) {
-    Lock(table);
+  void LockFamily(Oid table, bool with_children = true, LOCKMODE mode = AccessExclusiveLock) {
+    Lock(table, mode);
     LockAll(with_children && get_rel_relkind(table) != '\0'
                 ? find_all_inheritors(table, NoLock, nullptr)
-                : NIL);
+                : NIL,
+            mode);
+  }
+
+  void LockPartitions(Oid table, LOCKMODE mode, bool recurses = true) {
+    LockFamily(table, recurses && get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE, mode);
   }
 
   void LockParent(Oid table) {
@@ -106,12 +119,12 @@ class ExclusiveLocks {
     Lock(get_default_partition_oid(table));
   }
 
-  List* LockNamed(const List* names, bool (*may)(Oid)) {
+  List* LockNamed(const List* names, bool (*may)(Oid), LOCKMODE mode = AccessExclusiveLock) {
     List* tables = NIL;
     for (int i = 0; i < list_length(names); ++i) {
       const RangeVar* name = list_nth_node(RangeVar, names, i);
       if (const Oid table = PermittedRelation(name, may); OidIsValid(table)) {
-        LockFamily(table, name->inh);
+        LockFamily(table, name->inh, mode);
         tables = lappend_oid(tables, table);
       }
     }
@@ -138,6 +151,10 @@ void ExclusiveLocks::OfCommand(Oid table, AlterTableCmd* command) {
       Lock(get_default_partition_oid(table));
       LockFamily(PermittedRelation(partition->name));
     }
+  } else if (type == AT_AddConstraint &&
+             castNode(Constraint, command->def)->contype == CONSTR_FOREIGN) {
+    LockPartitions(PermittedRelation(castNode(Constraint, command->def)->pktable, MayReference),
+                   ShareRowExclusiveLock);
   } else if (type == AT_DropConstraint) {
     LockAll(ForeignKeyPeers(table, [&](const auto& key, auto /*columns*/, bool is_own) {
       return is_own && strcmp(NameStr(key.conname), command->name) == 0;
@@ -153,11 +170,13 @@ void ExclusiveLocks::OfCommand(Oid table, AlterTableCmd* command) {
 
 void ExclusiveLocks::OfAlterTable(const AlterTableStmt* alter) {
   const Oid table = PermittedRelation(alter->relation);
-  const bool exclusive = AlterTableGetLockLevel(alter->cmds) == AccessExclusiveLock;
+  const LOCKMODE mode = AlterTableGetLockLevel(alter->cmds);
   for (int i = 0; OidIsValid(table) && i < list_length(alter->cmds); ++i) {
     AlterTableCmd* command = list_nth_node(AlterTableCmd, alter->cmds, i);
-    if (exclusive) {
+    if (mode == AccessExclusiveLock) {
       LockFamily(table, alter->relation->inh && RecursesToChildren(command->subtype));
+    } else if (mode >= ShareLock) {
+      Lock(table, mode);
     }
     OfCommand(table, command);
   }
@@ -203,6 +222,7 @@ void ExclusiveLocks::OfReindex(const ReindexStmt* reindex) {
                         ? InvalidOid
                         : PermittedRelation(reindex->relation);
   const Oid table = reindex->kind == REINDEX_OBJECT_INDEX ? IndexGetRelation(named, true) : named;
+  Lock(table, ShareLock);
   if (Relation rel = OidIsValid(table) ? try_relation_open(table, ShareLock) : nullptr) {
     const List* indexes = table == named ? RelationGetIndexList(rel) : list_make1_oid(named);
     relation_close(rel, NoLock);
@@ -268,7 +288,14 @@ void ExclusiveLocks::OfStatement(Node* statement) {
   } else if (IsA(statement, LockStmt)) {
     const LockStmt* lock = castNode(LockStmt, statement);
     wait_ = !lock->nowait;
-    LockNamed(lock->relations, compat::MayLockTable);
+    LockNamed(lock->relations, compat::MayLockTable, lock->mode);
+  } else if (IsA(statement, IndexStmt) && !castNode(IndexStmt, statement)->concurrent) {
+    const RangeVar* table = castNode(IndexStmt, statement)->relation;
+    LockPartitions(PermittedRelation(table), ShareLock, table->inh);
+  } else if (IsA(statement, CreateTrigStmt)) {
+    const CreateTrigStmt* trigger = castNode(CreateTrigStmt, statement);
+    LockPartitions(PermittedRelation(trigger->relation, MayAddTrigger), ShareRowExclusiveLock,
+                   trigger->row);
   } else if (IsA(statement, CreateStmt) && castNode(CreateStmt, statement)->partbound != nullptr) {
     const CreateStmt* create = castNode(CreateStmt, statement);
     if (!create->if_not_exists || !OidIsValid(RangeVarGetRelid(create->relation, NoLock, true))) {
@@ -283,7 +310,7 @@ void ExclusiveLocks::OfStatement(Node* statement) {
 
 void TakeExclusiveLocks(Node* statement) {
   const bool may_lock = IsA(statement, LockStmt)
-                            ? castNode(LockStmt, statement)->mode == AccessExclusiveLock
+                            ? castNode(LockStmt, statement)->mode >= ShareLock
                             : !XactReadOnly || IsA(statement, VacuumStmt) ||
                                   IsA(statement, ReindexStmt) || IsA(statement, ClusterStmt);
   if (!may_lock || !HasOtherInstances() || IsInParallelMode()) {
