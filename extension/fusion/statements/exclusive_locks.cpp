@@ -5,11 +5,13 @@
 
 #include "extension/fusion/instance/catalog_changes.h"
 #include "extension/fusion/instance/lock_records.h"
+#include "extension/fusion/statements/drop_cascade.h"
 
 extern "C" {
 #include "access/genam.h"
 #include "access/relation.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/heap.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -31,6 +33,10 @@ namespace {
 
 bool MayTruncate(Oid table) {
   return pg_class_aclcheck(table, GetUserId(), ACL_TRUNCATE) == ACLCHECK_OK;
+}
+
+bool MayDrop(Oid relation) {
+  return compat::OwnsRelation(relation) || compat::OwnsSchema(get_rel_namespace(relation));
 }
 
 bool MayReference(Oid table) {
@@ -133,11 +139,13 @@ class ExclusiveLocks {
 
   void OfCommand(Oid table, AlterTableCmd* command);
   void OfAlterTable(const AlterTableStmt* alter);
-  void OfDrop(const DropStmt* drop, List* name);
+  void OfDrop(const DropStmt* drop, Node* object);
+  void OfDropRelation(const DropStmt* drop, List* name);
   void OfReindex(const ReindexStmt* reindex);
   void OfTruncate(const TruncateStmt* truncate);
   void OfRename(const RenameStmt* rename);
 
+  List* dependents_ = NIL;  // of dropped relations; locked after all that are named
   bool wait_ = true;
   bool taken_ = false;
 };
@@ -165,6 +173,9 @@ void ExclusiveLocks::OfCommand(Oid table, AlterTableCmd* command) {
     LockAll(ForeignKeyPeers(table, [&](const auto& /*key*/, auto columns, bool is_own) {
       return (is_own || both_ways) && std::ranges::count(columns, column) != 0;
     }));
+    if (type == AT_DropColumn && column > 0) {
+      LockAll(RelationsDroppedWith({RelationRelationId, table, column}, command->behavior));
+    }
   }
 }
 
@@ -182,28 +193,31 @@ void ExclusiveLocks::OfAlterTable(const AlterTableStmt* alter) {
   }
 }
 
-void ExclusiveLocks::OfDrop(const DropStmt* drop, List* name) {
+void ExclusiveLocks::OfDrop(const DropStmt* drop, Node* object) {
   const ObjectType type = drop->removeType;
   if (type == OBJECT_TRIGGER || type == OBJECT_POLICY || type == OBJECT_RULE) {
+    const List* name = castNode(List, object);
     List* table = list_truncate(list_copy(name), list_length(name) - 1);
     Relation rel = nullptr;
     const Oid relation = PermittedRelation(makeRangeVarFromNameList(table));
     // With IF EXISTS and no such object, the table does not stay locked.
-    if (OidIsValid(relation) && OidIsValid(get_object_address(type, reinterpret_cast<Node*>(name),
-                                                              &rel, AccessShareLock, true)
-                                               .objectId)) {
+    if (OidIsValid(relation) &&
+        OidIsValid(get_object_address(type, object, &rel, AccessShareLock, true).objectId)) {
       relation_close(rel, NoLock);
       Lock(relation);
     }
-    return;
+  } else if (type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_VIEW ||
+             type == OBJECT_MATVIEW || type == OBJECT_SEQUENCE || type == OBJECT_FOREIGN_TABLE) {
+    OfDropRelation(drop, castNode(List, object));
+  } else if (drop->behavior == DROP_CASCADE || type == OBJECT_EXTENSION) {
+    LockAll(RelationsDroppedWith(drop, object));
   }
-  if (drop->concurrent || (type != OBJECT_TABLE && type != OBJECT_INDEX && type != OBJECT_VIEW &&
-                           type != OBJECT_MATVIEW && type != OBJECT_SEQUENCE)) {
-    return;
-  }
-  const Oid relation = PermittedRelation(makeRangeVarFromNameList(name));
+}
+
+void ExclusiveLocks::OfDropRelation(const DropStmt* drop, List* name) {
+  const Oid relation = PermittedRelation(makeRangeVarFromNameList(name), MayDrop);
   const char kind = get_rel_relkind(relation);
-  if (type == OBJECT_INDEX) {
+  if (drop->removeType == OBJECT_INDEX) {
     LockFamily(IndexGetRelation(relation, true), kind == RELKIND_PARTITIONED_INDEX);
   } else if (OidIsValid(relation)) {
     const bool cascades = drop->behavior == DROP_CASCADE;
@@ -213,6 +227,8 @@ void ExclusiveLocks::OfDrop(const DropStmt* drop, List* name) {
     LockAll(ForeignKeyPeers(relation, [&](const auto& key, auto /*columns*/, bool is_own) {
       return (is_own && !OidIsValid(key.conparentid)) || (!is_own && cascades);
     }));
+    dependents_ = list_concat(
+        dependents_, RelationsDroppedWith({RelationRelationId, relation, 0}, drop->behavior));
   }
 }
 
@@ -237,6 +253,12 @@ void ExclusiveLocks::OfTruncate(const TruncateStmt* truncate) {
              truncate->behavior == DROP_CASCADE ? heap_truncate_find_FKs(tables) : NIL) {
     LockAll(more);
     tables = list_concat(tables, more);
+  }
+  for (int i = 0; truncate->restart_seqs && i < list_length(tables); ++i) {
+    if (const Oid table = list_nth_oid(tables, i);
+        get_rel_relkind(table) != '\0' && compat::OwnsRelation(table)) {
+      LockAll(getOwnedSequences(table));
+    }
   }
 }
 
@@ -276,9 +298,12 @@ void ExclusiveLocks::OfStatement(Node* statement) {
     OfAlterTable(castNode(AlterTableStmt, statement));
   } else if (IsA(statement, DropStmt)) {
     const DropStmt* drop = castNode(DropStmt, statement);
-    for (int i = 0; i < list_length(drop->objects) && IsA(list_nth(drop->objects, i), List); ++i) {
-      OfDrop(drop, list_nth_node(List, drop->objects, i));
+    for (int i = 0; i < list_length(drop->objects) && !drop->concurrent; ++i) {
+      OfDrop(drop, static_cast<Node*>(list_nth(drop->objects, i)));
     }
+    LockAll(dependents_);
+  } else if (IsA(statement, DropOwnedStmt)) {
+    LockAll(RelationsDroppedWith(castNode(DropOwnedStmt, statement)));
   } else if (IsA(statement, ReindexStmt)) {
     OfReindex(castNode(ReindexStmt, statement));
   } else if (IsA(statement, TruncateStmt)) {
