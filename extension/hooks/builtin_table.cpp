@@ -1,6 +1,7 @@
 #include "extension/hooks/builtin_table.h"
 
 extern "C" {
+#include "access/tableam.h"
 #include "utils/fmgrtab.h"
 }
 
@@ -16,7 +17,7 @@ namespace {
 std::vector<Oid> g_replaced_builtins;
 
 // The kernel says so, where a store would end the process.
-bool IsWritable(PGFunction* entry) {
+bool IsWritable(void* entry) {
   std::array<int, 2> ends = {};
   if (pipe(ends.data()) != 0) {
     ereport(FATAL, (errmsg("pgquorum: could not create a pipe: %m")));
@@ -26,27 +27,36 @@ bool IsWritable(PGFunction* entry) {
   return writable;
 }
 
-void Protect(PGFunction* entry, int access) {
+void Protect(void* entry, int access) {
   const auto offset = reinterpret_cast<uintptr_t>(entry) % static_cast<uintptr_t>(getpagesize());
   if (mprotect(reinterpret_cast<char*>(entry) - offset, 1, access) != 0) {
     ereport(FATAL, (errmsg("pgquorum: could not change the table of built-in functions: %m")));
   }
 }
 
-}  // namespace
-
 // The loader has usually made the table read-only.
-PGFunction ReplaceBuiltin(Oid function, PGFunction replacement) {
-  auto* entry = const_cast<PGFunction*>(&fmgr_builtins[fmgr_builtin_oid_index[function]].func);
-  const PGFunction former = *static_cast<volatile PGFunction*>(entry);
+template <typename F>
+F ReplaceEntry(const F& constant, F replacement) {
+  auto* entry = const_cast<F*>(&constant);
+  const F former = *static_cast<volatile F*>(entry);
   const bool writable = IsWritable(entry);
   Protect(entry, PROT_READ | PROT_WRITE);
-  *static_cast<volatile PGFunction*>(entry) = replacement;
+  *static_cast<volatile F*>(entry) = replacement;
   if (!writable) {
     Protect(entry, PROT_READ);
   }
-  g_replaced_builtins.push_back(function);
   return former;
+}
+
+}  // namespace
+
+PGFunction ReplaceBuiltin(Oid function, PGFunction replacement) {
+  g_replaced_builtins.push_back(function);
+  return ReplaceEntry(fmgr_builtins[fmgr_builtin_oid_index[function]].func, replacement);
+}
+
+HeapVacuum ReplaceHeapVacuum(HeapVacuum replacement) {
+  return ReplaceEntry(GetHeapamTableAmRoutine()->relation_vacuum, replacement);
 }
 
 bool IsReplacedBuiltin(Oid function) {

@@ -4,11 +4,19 @@
 
 #include "pgcommon/pg.h"
 
+struct BufferAccessStrategyData;
+struct RelationData;
+struct VacuumParams;
+
 namespace pgquorum::hooks {
 
 // Returns the former entry.
 PGFunction ReplaceBuiltin(Oid function, PGFunction replacement);
 bool IsReplacedBuiltin(Oid function);
+
+// The same in heap's access method, for autovacuum passes no hook either.
+using HeapVacuum = void (*)(RelationData*, VacuumParams*, BufferAccessStrategyData*);
+HeapVacuum ReplaceHeapVacuum(HeapVacuum replacement);
 
 // The wrapper runs around those that came before it.
 template <Oid kFunction, Datum (*kWrapper)(PGFunction next, FunctionCallInfo)>

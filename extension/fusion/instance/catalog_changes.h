@@ -17,6 +17,7 @@
 extern "C" {
 #include "access/xlogdefs.h"
 #include "nodes/pg_list.h"
+#include "storage/lockdefs.h"
 }
 
 namespace pgquorum::fusion::server {

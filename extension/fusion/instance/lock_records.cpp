@@ -6,6 +6,8 @@
 #include <array>
 #include <map>
 
+#include "extension/fusion/instance/lock_table.h"
+
 extern "C" {
 #include "access/transam.h"
 #include "access/xact.h"
@@ -64,11 +66,7 @@ void FilterLockRecord(xl_standby_locks& record, std::size_t size) {
   const std::span locks(&record.locks[0], static_cast<std::size_t>(record.nlocks));
   record.nlocks = 0;
   for (const xl_standby_lock lock : locks) {
-    if (lock.relOid >= FirstNormalObjectId && OidIsValid(lock.dbOid)) {
-      g_last_skipped_lock[lock.xid] = lock;
-    } else {
-      record.locks[record.nlocks++] = lock;
-    }
+    g_last_skipped_lock[lock.xid] = lock;
   }
 }
 
@@ -103,7 +101,7 @@ void PromiseToLogLocks() {
 }
 
 void LogLockExcept(Oid relation, std::span<const uint64_t> boots) {
-  InsertLockRecord({1, {GetCurrentTransactionId(), MyDatabaseId, relation}}, boots);
+  InsertLockRecord({1, {GetCurrentTransactionId(), LockDatabaseOf(relation), relation}}, boots);
   MyXactFlags |= XACT_FLAGS_ACQUIREDACCESSEXCLUSIVELOCK;
 }
 

@@ -58,7 +58,9 @@ std::span<LockedRelation> LockedRelations(LOCKMODE weakest) {
   const std::span locks(all->locks, static_cast<Size>(all->nelements));
   const auto is_own = [weakest](const LockInstanceData& lock) {
     return lock.pid == MyProcPid && lock.locktag.locktag_type == LOCKTAG_RELATION &&
-           lock.locktag.locktag_field1 == MyDatabaseId && lock.holdMask >= LOCKBIT_ON(weakest);
+           (lock.locktag.locktag_field1 == MyDatabaseId ||
+            lock.locktag.locktag_field1 == InvalidOid) &&
+           lock.holdMask >= LOCKBIT_ON(weakest);
   };
   auto* const first = static_cast<LockedRelation*>(
       palloc(static_cast<Size>(std::ranges::count_if(locks, is_own)) * sizeof(LockedRelation)));
@@ -69,7 +71,7 @@ std::span<LockedRelation> LockedRelations(LOCKMODE weakest) {
       const auto mode =
           static_cast<LOCKMODE>(std::bit_width(static_cast<unsigned>(lock.holdMask))) - 1;
       *end = {id, mode, NeedsFence(id), rank};
-      end += end->needs_fence || (mode == AccessExclusiveLock && id >= FirstNormalObjectId) ? 1 : 0;
+      end += end->needs_fence || mode == AccessExclusiveLock ? 1 : 0;
     }
   }
   pfree(all->locks);

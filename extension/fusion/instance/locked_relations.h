@@ -22,8 +22,7 @@ struct LockedRelation {
   int rank;
 };
 
-// In the order in which queries lock them; from palloc(). System catalogs are left to replay.
-// Raises.
+// In the order in which queries lock them; from palloc(). Raises.
 std::span<LockedRelation> LockedRelations(LOCKMODE weakest);
 
 // Before a relation is dropped: its lock outlasts its catalog entry. Raises.

@@ -25,6 +25,7 @@
 #include "extension/fusion/statements/function_calls.h"
 #include "extension/fusion/statements/fusion_utility.h"
 #include "extension/fusion/statements/handlers.h"
+#include "extension/fusion/statements/heap_truncation.h"
 #include "extension/fusion/statements/relation_info.h"
 #include "extension/fusion/statements/relation_sizes.h"
 #include "extension/fusion/statements/slot_warning.h"
@@ -231,6 +232,7 @@ Handlers FusionHandlers() {
 void WrapFunctionsOfInstance() {
   server::WrapSequencesOfInstance();
   server::WrapNotifyOfInstance();
+  server::WrapHeapVacuumOfInstance();
 }
 
 Handlers FusionUpgradeHandlers() {
