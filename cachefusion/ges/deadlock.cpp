@@ -65,9 +65,10 @@ std::vector<DeadlockVictim> BreakSoftCycles(std::set<WaitEdge> edges, const Edge
   });
   std::vector<DeadlockVictim> victims;
   for (std::vector<WaitEdge> cycle = FindCycle(edges); !cycle.empty(); cycle = FindCycle(edges)) {
-    // A fixed rank keeps two requests from yielding to each other in turns.
+    // Passing comes first, or a request would yield what it has just gained by it. A fixed rank
+    // keeps two requests from yielding to each other in turns.
     const WaitEdge chosen = std::ranges::max(cycle, {}, [&](const WaitEdge& edge) {
-      return std::tuple(RemedyFor(edge, requests).has_value(), edge.resource != kQueuedBehind,
+      return std::tuple(RemedyFor(edge, requests).has_value(), edge.resource == kQueuedBehind,
                         edge.holder);
     });
     edges.erase(chosen);

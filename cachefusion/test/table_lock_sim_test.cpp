@@ -8,7 +8,7 @@
 namespace pgquorum::fusion::table_lock_sim {
 namespace {
 
-constexpr uint64_t kSeeds = 500;
+constexpr uint64_t kSeeds = 2000;
 
 TEST(TableLockSim, KeepsItsPromises) {
   Coverage coverage;

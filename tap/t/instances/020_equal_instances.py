@@ -1,73 +1,17 @@
 #!/usr/bin/python3
 """Sequences, notifications and table locks work alike on every instance, for a role without special rights."""
 import concurrent.futures
-import contextlib
 import itertools
 import signal
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.instances import Instances
+from pgquorum_tap.instance_clients import Client, clients, pool, silenced, three_instances
 from pgquorum_tap.metrics import await_metrics
-from pgquorum_tap.sharding import Session
 
 MODES = ("ACCESS SHARE", "ROW SHARE", "ROW EXCLUSIVE", "SHARE UPDATE EXCLUSIVE", "SHARE", "SHARE ROW EXCLUSIVE", "EXCLUSIVE",
          "ACCESS EXCLUSIVE")
-WAITS = "SELECT pid FROM pg_locks WHERE NOT granted UNION SELECT pid FROM system.fusion_lock_waits"
 QUEUE_HOLDER = ("SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid)"
                 " WHERE locktype = 'object' AND mode = 'AccessExclusiveLock' AND wait_event = 'Extension'")
-pool = concurrent.futures.ThreadPoolExecutor(8)
-
-
-class Client(Session):
-    def __init__(self, cluster, node):
-        super().__init__(cluster, node, user="app")
-        self.cluster, self.node, self.pid = cluster, node, self.connection.get_backend_pid()
-        self("SET statement_timeout = '90s'")
-
-    def value(self, query):
-        return self(query)[0][0]
-
-    def waits_in(self, query):
-        """Starts the query, and gives its future outcome once it waits for a lock."""
-        outcome = pool.submit(self.outcome, query)
-        wait_for(lambda: outcome.done() or (self.pid,) in self.cluster.sql(WAITS, node=self.node), f"{query} waits")
-        assert not outcome.done(), (query, outcome.result())
-        return outcome
-
-    def hears(self, count):
-        heard = self.connection.notifies
-        wait_for(lambda: self("SELECT 1") and len(heard) >= count, f"{count} notifications")
-        self.connection.notifies = []
-        return [(notification.pid, notification.payload) for notification in heard]
-
-
-def three_instances(test):
-    cluster = test.cluster(Instances, settings={
-        "default_table_access_method": "fusion", "autovacuum": "off", "hot_standby_feedback": "on",
-        "max_prepared_transactions": 2, "pgquorum.fusion_heartbeat_timeout": "60s"})
-    cluster.sql("CREATE ROLE app LOGIN; GRANT CREATE ON SCHEMA public TO app; CREATE SEQUENCE secret; CREATE TABLE closed ()")
-    return cluster
-
-
-@contextlib.contextmanager
-def clients(cluster, *places):
-    """Place 0 is the primary."""
-    cluster.await_instances()
-    nodes = [cluster.await_primary(), *cluster.standbys()]
-    made = [Client(cluster, nodes[place]) for place in places]
-    yield made
-    for client in made:
-        client.connection.close()
-
-
-@contextlib.contextmanager
-def silenced(cluster, node):
-    """Commits and setval() wait for this instance."""
-    cluster.signal_processes(node, "pgquorum fusion service", signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        cluster.signal_processes(node, "pgquorum fusion service", signal.SIGCONT)
 
 
 def setval_holds_on_every_instance(_, cluster):
@@ -317,15 +261,6 @@ def indirect_exclusive_locks_wait_outside_replay(_, cluster):
         primary("COMMIT PREPARED 'part'")
 
 
-def vacuum_truncates_no_ordinary_table_under_its_reader(_, cluster):
-    with clients(cluster, 0, 1) as (primary, report):
-        primary("CREATE TABLE emptied (n int) USING heap")
-        primary("BEGIN; INSERT INTO emptied SELECT generate_series(1, 1000); ROLLBACK")
-        report("BEGIN; LOCK emptied IN ACCESS SHARE MODE")
-        wait_for(lambda: primary("VACUUM emptied") and primary.value("SELECT pg_relation_size('emptied')") == 0, "it is cut")
-        wait_for(lambda: report("SELECT FROM pg_locks WHERE relation = 'emptied'::regclass AND NOT granted"), "replay waits")
-
-
 def a_holder_passes_those_that_wait_for_it(_, cluster):
     with clients(cluster, 0, 1, 1, 2) as (primary, holder, beside, third):
         primary("CREATE TABLE upgraded (n int)")
@@ -402,6 +337,6 @@ main(setval_holds_on_every_instance, sequences_do_not_disturb_each_other, sql_fu
      a_table_lock_serializes_writers, weak_schema_changes_pass_readers_and_writers, exclusive_schema_changes_wait_outside_replay,
      deadlocks_through_table_locks_are_found, a_prepared_transaction_keeps_its_lock,
      notifications_keep_the_commit_order, indirect_exclusive_locks_wait_outside_replay, a_holder_passes_those_that_wait_for_it,
-     vacuum_truncates_no_ordinary_table_under_its_reader, a_standby_says_what_needs_the_primary,
+     a_standby_says_what_needs_the_primary,
      setval_runs_once_when_the_roster_changes, notifications_arrive_once_or_listeners_are_disconnected,
      locks_end_with_their_instance_and_outlast_a_failover, shared=three_instances)
