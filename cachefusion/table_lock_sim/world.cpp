@@ -99,6 +99,7 @@ void World::ChangeRoster() {
     roster_.primary = life.incarnation;
   } else if (servers_.size() > 2) {
     Note(Point::kDeath, life.incarnation.value());
+    routes_differ_ = true;
     life.state = LifeState::kFenced;
     servers_.erase(life.incarnation);
   } else {
@@ -148,7 +149,8 @@ void World::ContinueLock(std::size_t id) {
   Transaction& transaction = transactions_[id];
   const std::size_t mode = transaction.order.claim.mode;
   const uint32_t table = transaction.order.claim.table;
-  if (mode <= kRowExclusive && !Ask(transaction, transaction.home)) {
+  // On the primary, the lock is taken before the route begins.
+  if ((mode <= kRowExclusive || transaction.home_first) && !Ask(transaction, transaction.home)) {
     return;
   }
   const bool has_it = (transaction.modes[table] >> mode & 1) != 0;
@@ -195,6 +197,7 @@ void World::Step(std::size_t id) {
     }
     transaction.order = {{id, random_.Between(1, kAccessExclusive), ++last_number_, table}, held};
     transaction.route = {};
+    transaction.home_first = transaction.home == roster_.primary;
     transaction.phase = Phase::kLocking;
     if (trace_) {
       std::printf("%zu at %" PRIu64 " wants mode %zu of %u\n", id,
@@ -261,7 +264,7 @@ void World::Round(uint64_t odds) {
 }
 
 // At a standstill, when each transaction waits at one server.
-std::vector<WaitEdge> World::Edges() const {
+std::vector<WaitEdge> World::Edges() {
   std::vector<WaitEdge> edges;
   for (const auto& [life, server] : servers_) {
     for (std::size_t id = 0; id < transactions_.size(); ++id) {
@@ -272,6 +275,9 @@ std::vector<WaitEdge> World::Edges() const {
       }
       const std::size_t held = life == transaction.home ? 0 : transaction.order.held;
       for (const auto& [other, modes] : server.locks[claim.table].Blockers(claim, held)) {
+        if (modes != 0 && (modes & ~kConflicts[held]) == 0) {
+          broken_ = "a holder waits for a request that waits for it";
+        }
         const bool queued = modes == 0 && !bugs_.queue_edges_hard;
         edges.push_back({OwnerOf(id), queued ? kQueueWait : WaitId(claim.number), OwnerOf(other),
                          queued ? kQueuedBehind : HeldTable(TableModes(claim.table, modes))});
@@ -311,8 +317,10 @@ void World::Treat(const DeadlockVictim& victim) {
     }
   } else if (victim.wait == PassiveWait(claim.number)) {
     Note(Point::kYielded, id);
+    routes_differ_ = true;
     transaction.route.Yield(*transaction.route.Next(roster_));
     transaction.route = bugs_.yield_forgets_place ? LockRoute() : transaction.route;
+    transaction.home_first = false;
     transaction.yielded = transaction.order;
     Release(id, claim.number);
   } else {
@@ -338,6 +346,10 @@ void World::Drain() {
       broken_ = "a release waits";
     } else if (std::ranges::count(transactions_, Phase::kLocking, &Transaction::phase) == 0) {
       return;
+    } else if (!routes_differ_ && std::ranges::all_of(transactions_, [](const auto& t) {
+                 return t.modes == Modes();
+               })) {
+      broken_ = "requests with the same route wait for each other";
     } else if (standstills == kMostStandstills) {
       broken_ = "the detector does not end a standstill";
     } else {

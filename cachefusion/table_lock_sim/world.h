@@ -4,6 +4,8 @@
 //   - No two transactions that may still commit have conflicting locks.
 //   - The detector ends every standstill. It fails a transaction only in a cycle of waits for
 //     complete locks, which no order of one server's queues would break.
+//   - A holder passes the requests that wait for it, without the detector.
+//   - Requests with the same route need no detector, unless one of them holds a lock.
 //   - A release never waits, and no lock is left at the end.
 #pragma once
 
@@ -93,6 +95,7 @@ class World {
     Modes modes = {};  // that it relies on
     Order order = {};
     LockRoute route = {};
+    bool home_first = false;
     uint64_t asked_home = 0;            // the order's number
     std::optional<Order> yielded = {};  // to be asked again after the release
   };
@@ -109,7 +112,7 @@ class World {
   void StepProxy(Server& server, std::size_t owner, Proxy& proxy);
   // Each actor takes a step, with a chance of one in `odds`.
   void Round(uint64_t odds);
-  std::vector<WaitEdge> Edges() const;
+  std::vector<WaitEdge> Edges();
   bool IsDeadlockedOnOneServer(std::size_t id) const;
   void Treat(const DeadlockVictim& victim);
   void Drain();
@@ -123,6 +126,7 @@ class World {
   std::vector<Transaction> transactions_;
   uint64_t tables_ = 1;
   uint64_t last_number_ = 0;
+  bool routes_differ_ = false;  // after a death or a yield
   bool progressed_ = false;
   std::string broken_;
 };

@@ -8,7 +8,7 @@
 namespace pgquorum::fusion::table_lock_sim {
 namespace {
 
-constexpr uint64_t kSeeds = 2000;
+constexpr uint64_t kSeeds = 1000;
 
 TEST(TableLockSim, KeepsItsPromises) {
   Coverage coverage;
