@@ -51,9 +51,20 @@ enum class Op {
   kLock = 20,     // tid, mode, wait policy, flags -> outcome, tid, row
   kMirror = 21,   // old row, new row or null
   kInspect = 22,  // tid -> is live, is the transaction's own
+  // Likewise, from GroupLevel::kOperations on.
+  kQueuedInsert = 48,   // number (shard/numbered_rows.h), row
+  kQueuedChange = 49,   // number, tid of a locked row, new row or null
+  kUpsertAndLock = 50,  // lock mode or kNoRowLock, then as kUpsert -> the same, is locked
   // Snapshots, from GroupLevel::kOperations on.
   kAwaitBranches = 32,  // timeout, chunks
 };
+
+inline constexpr int kNoRowLock = -1;  // below each LockTupleMode
+
+inline bool IsChunkOperation(Op op) {
+  return (op >= Op::kAppend && op <= Op::kInspect) ||
+         (op >= Op::kQueuedInsert && op <= Op::kUpsertAndLock);
+}
 
 template <typename... Numbers>
 void Put(StringInfo out, Numbers... numbers) {

@@ -3,6 +3,7 @@
 #include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/cursor.h"
 #include "extension/sharding/shard/ownership.h"
+#include "extension/sharding/shard/numbered_rows.h"
 #include "pgcommon/compat_executor.h"
 
 extern "C" {
@@ -61,6 +62,7 @@ ChunkWriter::ChunkWriter(EState* executor, int table, int chunk)
 }
 
 ItemPointerData ChunkWriter::FetchVersion(ItemPointerData tid) {
+  tid = ResolveTid(tid);
   if (!BlockNumberIsValid(ItemPointerGetBlockNumberNoCheck(&tid)) ||
       !table_tuple_fetch_row_version(relation_, &tid, SnapshotAny, old_)) {
     elog(ERROR, "the chunk has no such row version");
@@ -88,10 +90,9 @@ void ChunkWriter::Flush() {
   }
 }
 
-void ChunkWriter::Upsert(StringInfo in, StringInfo out, Snapshot transaction_snapshot) {
-  codec_.Read(GetBytes(in), new_);
+void ChunkWriter::ReadArbiters(StringInfo in) {
   target_->ri_onConflictArbiterIndexes = NIL;
-  for (int left = GetBetween(in, 1, in->len); left > 0; --left) {
+  for (int left = GetBetween(in, 0, in->len); left > 0; --left) {
     const char* prefix = psprintf("i%u_", Get<Oid>(in));
     for (int i = 0; i < target_->ri_NumIndices; ++i) {
       if (Relation index = target_->ri_IndexRelationDescs[i];
@@ -101,6 +102,9 @@ void ChunkWriter::Upsert(StringInfo in, StringInfo out, Snapshot transaction_sna
       }
     }
   }
+}
+
+bool ChunkWriter::InsertIfAbsent(Snapshot transaction_snapshot) {
   ItemPointerData conflict = {};
   while (compat::HasNoConflict(target_, new_, executor_, &conflict,
                                target_->ri_onConflictArbiterIndexes)) {
@@ -112,17 +116,57 @@ void ChunkWriter::Upsert(StringInfo in, StringInfo out, Snapshot transaction_sna
     SpeculativeInsertionLockRelease(GetCurrentTransactionId());
     if (inserted) {
       ExecARInsertTriggers(executor_, target_, new_, NIL, nullptr);
-      PutTid(out, new_->tts_tid);
-      return PutBytes(out, {});
+      return true;
     }
   }
-  PutTid(out, FetchVersion(conflict));
+  FetchVersion(conflict);
   if (transaction_snapshot != nullptr && !IsOwnVersion(old_) &&
       !table_tuple_satisfies_snapshot(relation_, old_, transaction_snapshot)) {
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
                     errmsg("could not serialize access due to concurrent update")));
   }
-  codec_.WriteSized(out, old_);
+  return false;
+}
+
+bool ChunkWriter::Upsert(StringInfo in, StringInfo out, int lock, Snapshot transaction_snapshot) {
+  codec_.Read(GetBytes(in), new_);
+  ReadArbiters(in);
+  while (!InsertIfAbsent(transaction_snapshot)) {
+    CHECK_FOR_INTERRUPTS();
+    ItemPointerData tid = old_->tts_tid;
+    TM_FailureData failure = {};
+    const TM_Result result =
+        lock == kNoRowLock
+            ? TM_WouldBlock
+            : table_tuple_lock(relation_, &tid, GetActiveSnapshot(), old_, command_,
+                               static_cast<LockTupleMode>(lock), LockWaitBlock, 0, &failure);
+    // The coordinator asks again for a lock that has failed, and raises the error.
+    if (transaction_snapshot != nullptr || (result != TM_Updated && result != TM_Deleted)) {
+      PutTid(out, tid);
+      codec_.WriteSized(out, old_);
+      return result == TM_Ok;
+    }
+  }
+  PutTid(out, new_->tts_tid);
+  PutBytes(out, {});
+  return false;
+}
+
+void ChunkWriter::RunQueued(Op op, StringInfo in) {
+  const int number = GetBetween(in, 0, kMaxNumberedRows);
+  if (op == Op::kQueuedInsert) {
+    const TupleTableSlot* row = Append(GetBytes(in));
+    Flush();
+    return RememberTid(number, row->tts_tid);
+  }
+  const ItemPointerData tid = FetchVersion(GetTid(in));
+  const std::string_view row = GetBytes(in);
+  TM_FailureData failure = {};
+  LockTupleMode mode = LockTupleExclusive;
+  if (Change(tid, row, InvalidSnapshot, failure, mode) != TM_Ok) {
+    elog(ERROR, "a row has changed although the statement had locked it");
+  }
+  RememberTid(row.data() == nullptr ? 0 : number, new_->tts_tid);
 }
 
 TM_Result ChunkWriter::Change(ItemPointerData tid, std::string_view row, Snapshot crosscheck,
@@ -208,7 +252,15 @@ void ChunkWriter::Run(Op op, StringInfo in, StringInfo out, Snapshot transaction
       return PutTid(out, row->tts_tid);
     }
     case Op::kUpsert:
-      return Upsert(in, out, transaction_snapshot);
+      Upsert(in, out, kNoRowLock, transaction_snapshot);
+      return;
+    case Op::kUpsertAndLock: {
+      const int lock = GetBetween(in, kNoRowLock, LockTupleExclusive);
+      return Put(out, Upsert(in, out, lock, transaction_snapshot));
+    }
+    case Op::kQueuedInsert:
+    case Op::kQueuedChange:
+      return RunQueued(op, in);
     case Op::kChange: {
       const ItemPointerData tid = FetchVersion(GetTid(in));
       Snapshot crosscheck = Get<bool>(in) && !IsOwnVersion(old_) ? transaction_snapshot : nullptr;

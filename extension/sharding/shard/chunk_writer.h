@@ -23,7 +23,12 @@ class ChunkWriter {
 
  private:
   TupleTableSlot* Append(std::string_view row);
-  void Upsert(StringInfo in, StringInfo out, Snapshot transaction_snapshot);
+  void ReadArbiters(StringInfo in);
+  // Of new_. Otherwise the conflicting row is in old_.
+  bool InsertIfAbsent(Snapshot transaction_snapshot);
+  // True if it has locked a conflicting row.
+  bool Upsert(StringInfo in, StringInfo out, int lock, Snapshot transaction_snapshot);
+  void RunQueued(Op op, StringInfo in);
   // Deletes the row if `row` is null.
   TM_Result Change(ItemPointerData tid, std::string_view row, Snapshot crosscheck,
                    TM_FailureData& failure, LockTupleMode& mode);

@@ -209,6 +209,7 @@ void ShardCursor::Execute(PlannedStmt* statement, QueryEnvironment* inputs) {
     wrote_ = true;
     AdvanceCommandPast(command_);
   }
+  wrote_ = wrote_ || statement->rowMarks != NIL;  // the locks must last
   PushCopiedSnapshot(snapshot_);
   GetActiveSnapshot()->curcid = command_;
   QueryDesc* query =

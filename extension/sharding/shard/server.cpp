@@ -86,7 +86,7 @@ class Request {
     while (in_->cursor < in_->len) {
       CHECK_FOR_INTERRUPTS();
       const auto op = Get<Op>(in_);
-      op >= Op::kAppend&& op <= Op::kInspect ? RunOnChunk(op) : RunOther(op);
+      IsChunkOperation(op) ? RunOnChunk(op) : RunOther(op);
     }
     CloseChunks();
     if (imported_.snapshot != nullptr) {
