@@ -176,6 +176,10 @@ Datum ValueCodec::Read(StringInfo in, bool* is_null) {
   if (kind_ == Kind::kXml && bytes.len > 0 && bytes.data[0] == kTextMark) {
     return ReadMarkedText(bytes, type_);
   }
+  // tsqueryrecv() refuses a query without words, which a search for a stop word is.
+  if (type_ == TSQUERYOID && BytesOf(bytes) == std::string_view("\0\0\0\0", 4)) {
+    return PointerGetDatum(cstring_to_text_with_len(bytes.data, bytes.len));
+  }
   if (kind_ == Kind::kWord) {
     value = Int32GetDatum(Get(&bytes));
   } else if (kind_ == Kind::kDoubleWord) {
