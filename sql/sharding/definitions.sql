@@ -47,8 +47,8 @@ BEGIN
                    'Add the key to its columns, or make the table a reference table.'
   FROM indexes WHERE indisunique AND t.key <> 0 AND t.key <> ALL (indkey[0:indnkeyatts - 1])
   UNION ALL SELECT format('The shard groups cannot enforce %s.', indexrelid::regclass),
-                   'Use a unique index that is not deferrable, and has only built-in functions and types.'
-  FROM indexes WHERE indisexclusion OR NOT indimmediate OR NOT pgquorum_internal.is_portable(i)
+                   'Use a unique index that is not deferrable, and has only functions and types that all groups have.'
+  FROM indexes WHERE indisexclusion OR NOT indimmediate OR NOT (pgquorum_internal.is_portable(i) OR pgquorum_internal.is_extension_index(i))
   LIMIT 1;
   IF FOUND THEN
     RAISE feature_not_supported USING MESSAGE = format('table %s cannot be distributed in this form', target::regclass),
@@ -61,7 +61,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.table_definition(target oid, key integer) RETURNS jsonb
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET datestyle = ISO SET intervalstyle = postgres SET timezone = UTC
 SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings = on SET quote_all_identifiers = off AS $$
-  SELECT jsonb_build_object(
+  SELECT pgquorum_internal.shared_extensions(target) || jsonb_build_object(
     'hash', min(pgquorum_internal.hash_family(atttypid)) FILTER (WHERE attnum = key),
     'columns', coalesce(jsonb_object_agg(attnum, jsonb_build_object(
       'name', attname,
@@ -70,7 +70,7 @@ SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings
       'missing', pgquorum_internal.stored_missing_value(target, attnum),
       'type', concat(format_type(pgquorum_internal.storage_type(atttypid), -1), CASE WHEN attcollation <> 0 AND NOT pgquorum_internal.is_opaque(a)
                      THEN ' COLLATE ' || attcollation::regcollation END))), '{}'),
-    'indexes', (
+    'indexes', pgquorum_internal.extension_indexes(target) || (
       SELECT coalesce(jsonb_object_agg(format('i%s_%s%s', c.oid, relfilenode, CASE WHEN indisprimary THEN 'p' END), jsonb_build_object(
         'verb', verb, 'primary', indisprimary,
         'using', substr(pg_get_indexdef(c.oid), 1 + length(format('%s %I ON %s ', verb, relname, target::regclass))))), '{}')

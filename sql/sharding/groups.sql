@@ -121,6 +121,7 @@ BEGIN
   PERFORM pgquorum_internal.mark_database(true);
   PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.forget_commit_position(g.id),
           pgquorum_internal.reset_group(g.id, true);
+  PERFORM pgquorum_internal.require_shared_extensions(g);
   PERFORM pgquorum_internal.at_group(g.id, 'SELECT pgquorum_internal.shard_create_chunk(-1)');
   FOR t IN SELECT * FROM pgquorum_internal.shard_table WHERE key = 0 LOOP
     RAISE NOTICE 'copying reference table %', t.relid::regclass;
