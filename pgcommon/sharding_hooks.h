@@ -31,6 +31,7 @@ struct ModuleHooks {
   PlannedStmt* (*plan)(Query*, const PlanRequest&);
   set_rel_pathlist_hook_type set_paths;
   void (*after_start)(QueryDesc*);
+  void (*before_full_run)(QueryDesc*);
   void (*after_run)();
   void (*before_ddl)(Node*);
   void (*after_ddl)(Node*);

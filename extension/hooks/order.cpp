@@ -59,7 +59,7 @@ struct Orders {
     ORDER(before_query, settings, router, member, replication, fusion);
     ORDER(start_query, fusion);
     ORDER(after_query_start, sharding, fusion);
-    ORDER(run_query, member, router, settings, fusion);  // the latency covers everything
+    ORDER(run_query, member, router, settings, sharding, fusion);  // the latency covers everything
     ORDER(finish_query, sharding, fusion);  // queued inserts go after the AFTER triggers
   }
 

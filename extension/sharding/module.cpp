@@ -62,6 +62,7 @@ void AtSubtransaction(SubXactEvent event) {
 constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,
                                       .set_paths = SetDistributedPaths,
                                       .after_start = AfterExecutorStart,
+                                      .before_full_run = BeforeFullRun,
                                       .after_run = FlushInserts,
                                       .before_ddl = BeforeDdl,
                                       .after_ddl = AfterDdl,

@@ -6,6 +6,7 @@ extern "C" {
 #include "parser/parse_collate.h"
 #include "parser/parse_func.h"
 #include "parser/parse_oper.h"
+#include "rewrite/rewriteManip.h"
 #include "utils/fmgroids.h"
 }
 
@@ -162,23 +163,22 @@ class Lifter {
   bool failed_ = false;
 };
 
-// The rows that a chunk can contribute to LIMIT and OFFSET.
-Node* LimitOfChunk(const Query* query) {
-  if (query->limitCount == nullptr || query->limitOffset == nullptr) {
-    return query->limitCount;
-  }
-  const auto call = [](Oid function, Node* a, Node* b) {
-    return AsNode(makeFuncExpr(function, INT8OID, list_make2(a, b), InvalidOid, InvalidOid,
-                               COERCE_EXPLICIT_CALL));
+// Whether the coordinator is to compute this output, from parts that the fragment returns.
+bool IsComputedLast(const Query* query, const TargetEntry* target, const Shipment& shipment) {
+  Node* expression = AsNode(target->expr);
+  // As a parameter, a user's function would be called also if there is no row.
+  const auto calls_user = [](Node* node, int) {
+    return IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid >= FirstNormalObjectId;
   };
-  Node* half = BigInteger(PG_INT64_MAX / 2);
-  return call(F_INT8PL, call(F_INT8SMALLER, query->limitCount, half),
-              call(F_INT8SMALLER, OrZero(query->limitOffset), half));
+  return query->commandType == CMD_SELECT && target->ressortgroupref == 0 &&
+         !IsA(expression, Var) && !expression_returns_set(expression) &&
+         !contain_volatile_functions(expression) && !checkExprHasSubLink(expression) &&
+         (AnyInTree(expression, 0, calls_user) || !shipment.AcceptsOutput(expression));
 }
 
 // The chunks compute the final rows. With `limits`, they also drop those that cannot be among them.
-Split FinalRows(Query* query, const Query* from, bool limits) {
-  const Split split = WholeQuery(query);
+Split FinalRows(Query* query, const Query* from, bool limits, const Shipment& shipment) {
+  const Split split = WholeQuery(query, shipment);
   Query& fragment = *split.fragment;
   Query& merge = *split.merge;
   fragment.rtable = from->rtable;
@@ -200,6 +200,19 @@ Split FinalRows(Query* query, const Query* from, bool limits) {
 
 }  // namespace
 
+Node* LimitOfChunk(const Query* query) {
+  if (query->limitCount == nullptr || query->limitOffset == nullptr) {
+    return query->limitCount;
+  }
+  const auto call = [](Oid function, Node* a, Node* b) {
+    return AsNode(makeFuncExpr(function, INT8OID, list_make2(a, b), InvalidOid, InvalidOid,
+                               COERCE_EXPLICIT_CALL));
+  };
+  Node* half = BigInteger(PG_INT64_MAX / 2);
+  return call(F_INT8PL, call(F_INT8SMALLER, query->limitCount, half),
+              call(F_INT8SMALLER, OrZero(query->limitOffset), half));
+}
+
 Node* AllOf(List* conditions) {
   return conditions == NIL ? nullptr : AsNode(make_ands_explicit(conditions));
 }
@@ -216,20 +229,32 @@ Query* FromClauseOf(const Query* query) {
   return from;
 }
 
-Split WholeQuery(Query* query) {
+Split WholeQuery(Query* query, const Shipment& shipment) {
   const Split split = {ShallowCopy(query), FromClauseOf(query)};
   split.merge->cteList = query->cteList;
   split.merge->jointree = FromFragment(nullptr);
   List*& outputs =
       query->commandType == CMD_SELECT ? split.fragment->targetList : split.fragment->returningList;
+  const auto output = [&](void* expression, Index reference) {
+    TargetEntry* entry =
+        makeTargetEntry(AsExpr(expression), static_cast<AttrNumber>(list_length(outputs) + 1),
+                        pstrdup(kOutputName), false);
+    entry->ressortgroupref = reference;
+    outputs = lappend(outputs, entry);
+    return AsNode(makeVarFromTargetEntry(1, entry));
+  };
+  const List* groups = get_sortgrouplist_exprs(query->groupClause, query->targetList);
+  const auto output_part = [&](Node* node, int) {
+    const bool is_part =
+        IsA(node, Var) || IsA(node, Aggref) || IsA(node, WindowFunc) || list_member(groups, node);
+    return is_part ? output(node, 0) : nullptr;
+  };
   for (TargetEntry* target : Each<TargetEntry>(std::exchange(outputs, NIL))) {
-    TargetEntry* output = flatCopyTargetEntry(target);
-    output->resname = pstrdup(kOutputName);
-    output->resjunk = false;
-    outputs = lappend(outputs, output);
-    split.merge->targetList = lappend(split.merge->targetList, flatCopyTargetEntry(target));
-    llast_node(TargetEntry, split.merge->targetList)->expr =
-        AsExpr(makeVarFromTargetEntry(1, target));
+    TargetEntry* merged = flatCopyTargetEntry(target);
+    merged->expr = AsExpr(IsComputedLast(query, target, shipment)
+                              ? Substitute(target->expr, 0, output_part)
+                              : output(target->expr, target->ressortgroupref));
+    split.merge->targetList = lappend(split.merge->targetList, merged);
   }
   return split;
 }
@@ -252,7 +277,8 @@ Split SplitQuery(Query* query, const Query* from, List* local, const Colocation&
     final = final && locus.Confines(window->partitionClause, query->targetList);
   }
   for (const bool limits : {true, false}) {
-    if (const Split split = final ? FinalRows(query, from, limits) : Split(); works(split)) {
+    if (const Split split = final ? FinalRows(query, from, limits, colocation.shipment()) : Split();
+        works(split)) {
       return split;
     }
   }

@@ -11,8 +11,10 @@ struct Split {
   Query* merge = nullptr;     // without a range table
 };
 
-// The fragment is the query itself.
-Split WholeQuery(Query* query);
+// The fragment is the query itself, but for outputs that the coordinator can compute afterwards.
+Split WholeQuery(Query* query, const Shipment& shipment);
+// The rows that a chunk can contribute to LIMIT and OFFSET.
+Node* LimitOfChunk(const Query* query);
 
 // `from` has the query's FROM and the conditions that ship; `local` lists the others. Leaves as
 // much as it can to the fragment.

@@ -1,6 +1,9 @@
 #include "extension/sharding/plan/paths.h"
 
 #include "extension/sharding/plan/locus.h"
+#include "extension/sharding/plan/group_objects.h"
+#include "extension/sharding/plan/scan_clauses.h"
+#include "extension/sharding/table/row_locks.h"
 #include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/scan.h"
@@ -11,11 +14,11 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/pathnode.h"
+#include "optimizer/paths.h"
 #include "optimizer/prep.h"
 #include "optimizer/restrictinfo.h"
 #include "parser/parsetree.h"
 #include "rewrite/rewriteManip.h"
-#include "utils/ruleutils.h"
 #include "utils/syscache.h"
 }
 
@@ -125,10 +128,10 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
       plan.columns = lappend_int(plan.columns, number);
     }
   }
-  // A key is safe at any copy: whoever deletes the row does so at all.
   const PlanRowMark* mark = get_plan_rowmark(root->rowMarks, rel->relid);
   plan.spec.first_copy =
-      plan.spec.keeps_rows && (mark == nullptr || mark->strength > LCS_FORKEYSHARE);
+      plan.spec.keeps_rows &&
+      (mark == nullptr || mark->strength > LCS_FORKEYSHARE || !SharesKeysAtAnyCopy(relation));
   plan.spec.chunks = table.chunks;
   plan.spec.joins = path->path.param_info != nullptr ? kNestedLoopJoin : 0;
   if (const HashEquality route = RouteOfTable(table, rel, plan.recheck); route.right != nullptr) {
@@ -138,19 +141,16 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
   const char* tid = !plan.spec.keeps_rows ? "" : plan.columns == NIL ? "ctid" : "ctid, ";
   plan.sql = psprintf("SELECT %s%s FROM %s", tid, ColumnList(relation->rd_att, plan.columns),
                       table.ChunkName());
+  Shipment shipment = {rel->relid};
   if (plan.recheck != NIL) {
-    Shipment shipment = {rel->relid};
-    Node* condition = Substitute(
-        shipment.Parameterize(make_ands_explicit(plan.recheck)), 0, [&](Node* node, int) {
-          return IsA(node, Var)
-                     ? AsNode(KeyColumn(table.relation, castNode(Var, node)->varattno, 1))
-                     : nullptr;
-        });
-    plan.sql = psprintf(
-        "%s WHERE %s", plan.sql,
-        deparse_expression(condition, deparse_context_for("t", table.relation), false, false));
-    plan.parameters = shipment.parameters;
+    plan.sql =
+        psprintf("%s WHERE %s", plan.sql,
+                 PrintExpression(make_ands_explicit(plan.recheck), table.relation, shipment));
   }
+  if (local == NIL) {
+    AddScanClauses(root, rel, table, shipment, plan);
+  }
+  plan.parameters = shipment.parameters;
   table_close(relation, NoLock);
   CustomScan* node = plan.ToNode(targets, local);
   node->scan.scanrelid = rel->relid;
@@ -165,6 +165,56 @@ List* TakePaths(RelOptInfo* rel) {
   rel->consider_parallel = false;
   rel->partial_pathlist = NIL;
   return std::exchange(rel->pathlist, NIL);
+}
+
+bool GroupsCanFollow(RelOptInfo* rel, Path* path) {
+  List* parts = NIL;
+  if (IsA(path, IndexPath)) {
+    List* conditions = NIL;
+    for (const IndexClause* clause : Each<IndexClause>(castNode(IndexPath, path)->indexclauses)) {
+      conditions = lappend(conditions, clause->rinfo);
+    }
+    return GroupsHaveIndex(castNode(IndexPath, path)->indexinfo->indexoid) &&
+           list_length(ShippedConditions(rel, conditions)) == list_length(conditions);
+  }
+  if (IsA(path, BitmapHeapPath)) {
+    parts = list_make1(castNode(BitmapHeapPath, path)->bitmapqual);
+  } else if (IsA(path, BitmapAndPath)) {
+    parts = castNode(BitmapAndPath, path)->bitmapquals;
+  } else if (IsA(path, BitmapOrPath)) {
+    parts = castNode(BitmapOrPath, path)->bitmapquals;
+  }
+  bool can = true;
+  for (Path* part : Each<Path>(parts)) {
+    can = can && GroupsCanFollow(rel, part);
+  }
+  return can;
+}
+
+List* TakeUsablePaths(RelOptInfo* rel) {
+  List* usable = NIL;
+  for (Path* path : Each<Path>(TakePaths(rel))) {
+    usable = GroupsCanFollow(rel, path) ? lappend(usable, path) : usable;
+  }
+  return usable;
+}
+
+// The local paths that tell what the groups' work costs.
+List* TakePathsOfChunks(PlannerInfo* root, RelOptInfo* rel) {
+  const int count = list_length(rel->pathlist);
+  if (List* usable = TakeUsablePaths(rel); list_length(usable) == count) {
+    return usable;
+  }
+  // The others may have displaced the best usable ones, so each index gets a turn alone.
+  List* paths = list_make1(create_seqscan_path(root, rel, rel->lateral_relids, 0));
+  List* indexes = rel->indexlist;
+  for (IndexOptInfo* index : Each<IndexOptInfo>(indexes)) {
+    rel->indexlist = list_make1(index);
+    create_index_paths(root, rel);
+    paths = list_concat(paths, TakeUsablePaths(rel));
+  }
+  rel->indexlist = indexes;
+  return paths;
 }
 
 void AddRemotePath(RelOptInfo* rel, const Path* local, const CustomPathMethods* methods,
@@ -253,8 +303,7 @@ void SetDistributedPaths(PlannerInfo* root, RelOptInfo* rel, Index /*index*/,
   if (IsDistributed(relation)) {
     const Table table = TableToScan(relation);
     RefuseWhatNeedsBlocks(root, rel, entry);
-    // The chunks have the same indexes, so a local path tells what the groups' work costs.
-    for (const Path* local : Each<Path>(TakePaths(rel))) {
+    for (const Path* local : Each<Path>(TakePathsOfChunks(root, rel))) {
       List* joining = local->param_info == nullptr
                           ? NIL
                           : ShippedConditions(rel, local->param_info->ppi_clauses);

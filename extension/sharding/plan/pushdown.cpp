@@ -3,6 +3,8 @@
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/plan/inputs.h"
 #include "extension/sharding/plan/paths.h"
+#include "extension/sharding/plan/policies.h"
+#include "extension/sharding/plan/upsert_node.h"
 #include "extension/sharding/plan/standby_split.h"
 #include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/ddl.h"
@@ -12,6 +14,7 @@ extern "C" {
 #include "commands/trigger.h"
 #include "optimizer/optimizer.h"
 #include "parser/parsetree.h"
+#include "rewrite/rewriteManip.h"
 }
 
 namespace pgquorum::sharding {
@@ -78,7 +81,8 @@ ScanPlan PlanFor(const Census& census, const PlanRequest& request) {
   return plan;
 }
 
-bool PushWhole(Query* query, const Census& census, ScanPlan plan) {
+// Replaces `level`, of which `query` is the form with inlined policies.
+bool PushWhole(Query* level, Query* query, const Census& census, ScanPlan plan) {
   const Colocation colocation = {.chunks = census.chunks, .runs_once = true};
   Node* key = census.chunks == 0 ? nullptr : SoleKey(query, colocation);
   if (key != nullptr) {
@@ -92,11 +96,12 @@ bool PushWhole(Query* query, const Census& census, ScanPlan plan) {
   } else {
     return false;
   }
-  if (!Shipment().Accepts(query)) {
+  const Split split = WholeQuery(query, {});
+  if (!Shipment().Accepts(split.fragment)) {
     return false;
   }
   constexpr double kRowsOfKey = 10;
-  InstallSplit(query, WholeQuery(query), plan, kRowsOfKey);
+  InstallSplit(level, split, plan, kRowsOfKey);
   return true;
 }
 
@@ -113,11 +118,12 @@ void PushSelect(Query* query, bool top, const PlanRequest& request) {
     return;
   }
   ScanPlan plan = PlanFor(census, request);
-  if (PushWhole(query, census, plan) || !*Preloaded().distributed_query ||
+  Query* inlined = InlinePolicies(query);
+  if (PushWhole(query, inlined, census, plan) || !*Preloaded().distributed_query ||
       census.rows < *Preloaded().threshold_rows) {
     return;
   }
-  const Split split = SplitPartitioned(query, {census.chunks}, plan);
+  const Split split = SplitPartitioned(inlined, {census.chunks}, plan);
   if (Query* fragment = split.fragment;
       fragment != nullptr &&
       (ReducesRows(fragment) || plan.inputs != NIL || Census(fragment).tables > 1)) {
@@ -155,10 +161,17 @@ bool ChangesRowsAlone(const Query* query, Relation relation, const Table& table)
     pull_varattnos(AsNode(stringToNode(constraints->check[i].ccbin)), 1, &watched);
     alone = alone && constraints->check[i].ccvalid && !bms_is_member(bit(0), watched);
   }
+  // The old row has passed such a check as a policy, and the new one has the same values.
+  for (const WithCheckOption* check : Each<WithCheckOption>(query->withCheckOptions)) {
+    alone = alone && !checkExprHasSubLink(check->qual) &&
+            list_member(rt_fetch(query->resultRelation, query->rtable)->securityQuals, check->qual);
+    pull_varattnos(alone ? check->qual : nullptr, static_cast<Index>(query->resultRelation),
+                   &watched);
+  }
   for (const TargetEntry* target : Each<TargetEntry>(query->targetList)) {
     alone = alone && !target->resjunk && !bms_is_member(bit(target->resno), watched);
   }
-  return alone && query->withCheckOptions == NIL;
+  return alone;
 }
 
 // A chunk stores null for it. The planner puts in the expression, so table scans do not ask for it.
@@ -184,7 +197,12 @@ PlannedStmt* PushChange(Query* query, const Table& table, const PlanRequest& req
   const Census census(query);
   ScanPlan plan = PlanFor(census, request);
   plan.spec.writes = true;
-  if (!alone || AnyInTree(query, -1, ReadsVirtualColumn) || !PushWhole(query, census, plan)) {
+  if (!alone || AnyInTree(query, -1, ReadsVirtualColumn)) {
+    return nullptr;
+  }
+  Query unchecked = *InlinePolicies(query);
+  unchecked.withCheckOptions = NIL;
+  if (!PushWhole(query, &unchecked, census, plan)) {
     return nullptr;
   }
   PlannedStmt* statement = request.Plan(query);
@@ -300,7 +318,9 @@ PlannedStmt* PlanWithFragments(Query* query, const PlanRequest& request) {
       return false;
     });
   }
-  return request.Plan(query);
+  const bool upserts = target != nullptr && query->onConflict != nullptr &&
+                       FindTable(target->relid).value_or(Table()).chunks > 0;
+  return upserts ? PlanUpsert(query, request) : request.Plan(query);
 }
 
 }  // namespace pgquorum::sharding

@@ -3,7 +3,10 @@
 #include "extension/sharding/plan/scan_plan.h"
 #include "extension/sharding/session/standby_cursor.h"
 #include "extension/sharding/table/indexes.h"
-#include "extension/sharding/table/row_versions.h"
+#include "extension/sharding/plan/upsert_node.h"
+#include "extension/sharding/session/participant.h"
+#include "extension/sharding/table/rows.h"
+#include "extension/sharding/table/write_history.h"
 #include "extension/sharding/table/scan.h"
 
 extern "C" {
@@ -87,7 +90,8 @@ class DistributedScan {
       ExplainPropertyList("Join", joins, output);
     }
     if (output->verbose) {
-      ExplainPropertyText("Remote SQL", plan_.sql, output);
+      ExplainPropertyText("Remote SQL",
+                          plan_.spec.lock == kNoRowLock ? plan_.sql : plan_.locking_sql, output);
       ExplainChunks(output);
     }
     if (output->analyze) {
@@ -102,10 +106,28 @@ class DistributedScan {
     }
   }
 
-  // A row's tid is valid only while its snapshot is held.
-  bool reads_once() const { return !plan_.spec.keeps_rows; }
+  // A row's tid is valid only while its snapshot is held, or its lock. A group of release 0.2.0
+  // keeps a fragment's locks only if it has a snapshot to keep.
+  bool reads_once() const {
+    if (!plan_.spec.keeps_rows) {
+      return true;
+    }
+    // Either could write before the scan begins, which then takes no locks.
+    const TriggerDesc* triggers = state_.ss.ss_currentRelation->trigdesc;
+    const bool runs_first = state_.ss.ps.state->es_plannedstmt->subplans == NIL &&
+                            (triggers == nullptr || !(triggers->trig_update_before_statement ||
+                                                      triggers->trig_delete_before_statement));
+    return runs_first && locks() && placement_.groups.size() == 1 &&
+           At(placement_.groups.front()).Supports(GroupLevel::kOperations);
+  }
+  void ExpectDraining() { drained_ = true; }
 
  private:
+  // A group would skip a row that a later command has changed, for which UPDATE raises an error.
+  bool locks() const {
+    return plan_.spec.lock != kNoRowLock && (drained_ || !plan_.spec.locks_if_drained) &&
+           !HasChangesAfter(state_.ss.ps.state->es_snapshot->curcid);
+  }
   TupleTableSlot* slot() const { return state_.ss.ss_ScanTupleSlot; }
   ExprContext* context() const { return state_.ss.ps.ps_ExprContext; }
 
@@ -158,6 +180,9 @@ class DistributedScan {
 
   void Open() {
     EState* executor = state_.ss.ps.state;
+    if (plan_.spec.writes) {
+      NoteChange(executor->es_output_cid);
+    }
     Fragment fragment = {
         .sql = plan_.sql,
         .parameters = makeParamList(list_length(parameters_)),
@@ -178,6 +203,11 @@ class DistributedScan {
     if (standbys_ != nullptr) {
       return standbys_->Run(fragment, plan_.spec.split, plan_.spec.parallel, executor->es_snapshot);
     }
+    lock_ = locks() ? plan_.spec.lock : kNoRowLock;
+    if (lock_ != kNoRowLock) {
+      fragment.sql = plan_.locking_sql;
+      fragment.writes = true;
+    }
     cursor_.Begin(late_route_ ? Placement::OfChunks(RoutedChunks()) : placement_);
     for (int i = 0; i < list_length(inputs_); ++i) {
       cursor_.SendInput(i, static_cast<PlanState*>(list_nth(inputs_, i)),
@@ -197,7 +227,8 @@ class DistributedScan {
       const auto* remote = reinterpret_cast<ItemPointer>(
           DatumGetPointer(DirectFunctionCall1(tidrecv, PointerGetDatum(&value))));
       row.remove_prefix(static_cast<Size>(in.cursor));
-      tid = KeepRow({placement_.groups.front(), *remote, row});
+      tid = KeepRow({placement_.groups.front(), *remote, row, lock_,
+                     state_.ss.ps.state->es_snapshot->curcid});
     }
     codec_.Read(row, slot());
     slot()->tts_tid = tid;
@@ -216,6 +247,8 @@ class DistributedScan {
   ExprState* recheck_ = nullptr;
   bool late_route_ = false;  // the key comes from another node
   bool open_ = false;
+  bool drained_ = false;
+  int lock_ = kNoRowLock;  // of the rows in the cursor
   GroupSnapshot* snapshot_ = nullptr;
   Placement placement_;
   FragmentCursor cursor_;
@@ -253,13 +286,38 @@ Node* DistributedScan::Create(CustomScan* node) {
   return AsNode(scan);
 }
 
+bool IsDistributedScan(PlanState* node) {
+  return IsA(node, CustomScanState) && castNode(CustomScanState, node)->methods == &kExecMethods;
+}
+
+bool AnnounceDraining(PlanState* node, void* context) {
+  if (IsDistributedScan(node)) {
+    DistributedScan::Of(node).ExpectDraining();
+  }
+  return planstate_tree_walker(node, compat::Walker(AnnounceDraining), context);
+}
+
+// A queued write can still fail, which it must do before any AFTER trigger runs. No hook lies
+// between the end of a WITH's changes and their triggers.
+void FlushAtEndOf(PlanState* change) {
+  static const ExecProcNodeMtd modify = change->ExecProcNodeReal;
+  if (change->ExecProcNodeReal == modify) {
+    ExecSetExecProcNode(change, [](PlanState* node) {
+      TupleTableSlot* row = modify(node);
+      if (TupIsNull(row)) {
+        FlushInserts();
+      }
+      return row;
+    });
+  }
+}
+
 // No node scans its outer side again by itself. A named portal may be fetched much later.
 bool BeginsWithOnlyRead(PlanState* node) {
   while (outerPlanState(node) != nullptr) {
     node = outerPlanState(node);
   }
-  return IsA(node, CustomScanState) && castNode(CustomScanState, node)->methods == &kExecMethods &&
-         DistributedScan::Of(node).reads_once() &&
+  return IsDistributedScan(node) && DistributedScan::Of(node).reads_once() &&
          (ActivePortal == nullptr || ActivePortal->name[0] == '\0');
 }
 
@@ -276,7 +334,8 @@ ScanPlan ScanPlan::From(const CustomScan* node) {
           part(0),
           part(1),
           part(2),
-          part(3)};
+          part(3),
+          strVal(lfourth(node->custom_private))};
 }
 
 CustomScan* ScanPlan::ToNode(List* targets, List* conditions) const {
@@ -287,12 +346,26 @@ CustomScan* ScanPlan::ToNode(List* targets, List* conditions) const {
   node->scan.plan.qual = conditions;
   Const* bytes = makeConst(INTERNALOID, -1, InvalidOid, sizeof spec,
                            PointerGetDatum(&(*New<ScanSpec>() = spec)), false, false);
-  node->custom_private = list_make3(bytes, makeString(sql), columns);
+  node->custom_private = list_make4(bytes, makeString(sql), columns,
+                                    makeString(locking_sql != nullptr ? locking_sql : sql));
   node->custom_exprs = list_make4(parameters, route, inputs, recheck);
   return node;
 }
 
+void BeforeFullRun(QueryDesc* query) {
+  if (query->plannedstmt->rowMarks != NIL) {
+    AnnounceDraining(query->planstate, nullptr);
+  }
+  EnableUpsertBatches(query->planstate);
+}
+
 void AfterExecutorStart(QueryDesc* query) {
+  if (IsA(query->planstate, ModifyTableState)) {
+    FlushAtEndOf(query->planstate);
+  }
+  for (PlanState* change : Each<PlanState>(query->estate->es_auxmodifytables)) {
+    FlushAtEndOf(change);
+  }
   if (query->operation == CMD_INSERT || query->plannedstmt->hasModifyingCTE) {
     PrepareUpserts(query->estate);
   }

@@ -19,8 +19,10 @@ struct ScanSpec {
   Oid split = InvalidOid;  // the ordinary table whose blocks $1 and $2 select
   bool route_is_array = false;
   bool writes = false;
-  bool keeps_rows = false;  // the first column is the tid, and all others follow
-  bool first_copy = false;  // of a reference table, where its writers meet
+  bool keeps_rows = false;        // the first column is the tid, and all others follow
+  bool first_copy = false;        // of a reference table, where its writers meet
+  int lock = kNoRowLock;          // the LockTupleMode of `locking_sql`
+  bool locks_if_drained = false;  // rows that nobody fetches must stay unlocked
   std::array<int, kMaxInputs> input_keys = {};  // the column to hash; 0: broadcast
 };
 
@@ -32,6 +34,7 @@ struct ScanPlan {
   List* route = NIL;    // none, or the key's value
   List* inputs = NIL;   // subplans
   List* recheck = NIL;  // the shipped conditions, for a row that has changed meanwhile
+  char* locking_sql = nullptr;
 
   static ScanPlan From(const CustomScan* node);
   CustomScan* ToNode(List* targets, List* conditions) const;

@@ -2,6 +2,10 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
+#include "extension/sharding/plan/extension_calls.h"
+#include "extension/sharding/plan/group_objects.h"
+#include "extension/sharding/plan/locus.h"
+#include "extension/sharding/plan/using_joins.h"
 
 extern "C" {
 #include "catalog/pg_proc.h"
@@ -61,7 +65,7 @@ bool Ships(Node* node);
 
 bool QueryShips(Query* query) {
   List* targets = query->targetList;
-  bool ships = CanCompare(query->sortClause, targets, true) &&
+  bool ships = JoinsArePrintable(query) && CanCompare(query->sortClause, targets, true) &&
                CanCompare(query->groupClause, targets, false) &&
                CanCompare(query->distinctClause, targets, false);
   for (const WindowClause* window : Each<WindowClause>(query->windowClause)) {
@@ -117,6 +121,35 @@ bool IsKnownExpression(Node* node) {
   }
 }
 
+// It is printed by its name, since its OID may differ at a group.
+bool IsSharedConfiguration(Node* node) {
+  const auto* value = reinterpret_cast<Const*>(node);
+  return IsA(node, Const) && value->consttype == REGCONFIGOID && !value->constisnull &&
+         GroupsHaveConfiguration(DatumGetObjectId(value->constvalue));
+}
+
+bool IsTextSearch(Node* node) {
+  return IsA(node, FuncExpr) && list_length(OperandsOf(node)) > 1 &&
+         exprType(AsNode(linitial(OperandsOf(node)))) == REGCONFIGOID;
+}
+
+// Whatever the type of its result.
+bool CallShips(Node* call) {
+  bool ships = OperandsOf(call) != NIL &&
+               ((IsKnownExpression(call) && !CallsForeignFunction(call)) || IsExtensionCall(call));
+  for (Node* operand : Each(OperandsOf(call))) {
+    if (!HasExtensionType(operand)) {
+      ships = ships && ((IsTextSearch(call) && IsSharedConfiguration(operand)) || Ships(operand));
+    } else if (IsA(operand, Param)) {
+      // The printer leaves out the parameter that stands for a subquery's column.
+      ships = ships && castNode(Param, operand)->paramkind == PARAM_EXTERN;
+    } else {
+      ships = ships && (IsStoredLeaf(operand) || CallShips(operand));
+    }
+  }
+  return ships;
+}
+
 // Of a parameterized tree.
 bool Ships(Node* node) {
   if (IsA(node, Query)) {
@@ -130,6 +163,9 @@ bool Ships(Node* node) {
       IsA(node, OpExpr) && (call->opfuncid == F_ENUM_EQ || call->opfuncid == F_ENUM_NE)) {
     return IsEnumLeaf(linitial(call->args)) && IsEnumLeaf(lsecond(call->args));
   }
+  if (OperandsOf(node) != NIL) {
+    return IsPlain(node) && CallShips(node);
+  }
   const bool structure = IsA(node, List) || IsA(node, TargetEntry) || IsA(node, FromExpr) ||
                          IsA(node, JoinExpr) || IsA(node, RangeTblRef) ||
                          IsA(node, SortGroupClause);
@@ -141,13 +177,17 @@ bool IsLeaf(Node* node) {
   return IsA(node, Const) || IsA(node, Param) || IsA(node, Var) || IsA(node, SQLValueFunction);
 }
 
-// A branch that is not taken must not raise, so there a call stays where it is.
+// A branch that is not taken must not raise, so there a call stays where it is. Built-in ones
+// without arguments, such as now(), are harmless.
 bool IsWorthHoisting(Node* node, bool conditional) {
-  if (IsLeaf(node) || (IsA(node, FuncExpr) && castNode(FuncExpr, node)->args == NIL)) {
-    return true;
+  if (IsLeaf(node) || (IsA(node, FuncExpr) && castNode(FuncExpr, node)->args == NIL &&
+                       castNode(FuncExpr, node)->funcid < FirstGenbkiObjectId)) {
+    return !IsSharedConfiguration(node);
   }
-  return !conditional && (IsA(node, CoerceToDomain) || IsA(node, ArrayExpr) ||
-                          (IsKnownExpression(node) && CallsForeignFunction(node)));
+  return !conditional &&
+         (IsA(node, CoerceToDomain) || IsA(node, ArrayExpr) ||
+          (IsTextSearch(node) && !IsSharedConfiguration(AsNode(linitial(OperandsOf(node))))) ||
+          (IsKnownExpression(node) && CallsForeignFunction(node)));
 }
 
 // A printed query leaves implicit casts out, and special syntax needs constants.
@@ -192,7 +232,17 @@ Node* ParameterFor(Shipment& shipment, Node* value, int depth) {
 Node* Hoist(Shipment& shipment, Node* tree, int top_depth, bool conditional) {
   return Substitute(tree, top_depth, [&](Node* node, int depth) -> Node* {
     if (!conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr))) {
-      return Hoist(shipment, node, depth, true);
+      if (shipment.IsValue(node, depth)) {
+        return ParameterFor(shipment, node, depth);
+      }
+      // Every row meets the first condition.
+      const void* first = IsA(node, CaseExpr)
+                              ? linitial_node(CaseWhen, castNode(CaseExpr, node)->args)->expr
+                              : nullptr;
+      return Substitute(node, depth, [&](Node* part, int) {
+        const bool frame = part == node || IsA(part, List) || IsA(part, CaseWhen);
+        return frame ? nullptr : Hoist(shipment, part, depth, part != first);
+      });
     }
     return IsWorthHoisting(node, conditional) && shipment.IsValue(node, depth)
                ? ParameterFor(shipment, node, depth)
@@ -238,6 +288,20 @@ List* ColumnNames(Oid relation) {
   return names;
 }
 
+// With `qualify`, or for an extension's sake, all names outside pg_catalog get their schemas.
+template <typename Print>
+char* PrintForGroup(Node* tree, bool qualify, Print print) {
+  const bool extended = AnyInTree(tree, 0, UsesExtension);
+  const int level = NewGUCNestLevel();
+  if (qualify || extended) {
+    set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
+                      GUC_ACTION_SAVE, true, 0, false);
+  }
+  char* text = print(extended ? DecodeOperands(tree) : tree);
+  AtEOXact_GUC(true, level);
+  return text;
+}
+
 }  // namespace
 
 bool Shipment::IsValue(void* expression, int depth) const {
@@ -265,7 +329,7 @@ Node* Shipment::Parameterize(void* node) {
 bool Shipment::Accepts(void* node) const {
   Node* copy = Shipment{relation}.Parameterize(node);
   return Ships(copy) && !AnyInTree(copy, 0, HidesCollation) &&
-         (has_settings || !AnyInTree(copy, 0, MayReadSettings));
+         !AnyInTree(copy, 0, has_settings ? &UsesExtension : &MayReadSettings);
 }
 
 bool Shipment::AcceptsOutput(void* expression) const {
@@ -296,13 +360,23 @@ char* PrintQuery(Query* query, Shipment& shipment) {
       ordinary = false;
     }
   });
+  AnyInTree(query, -1, [](Node* node, int) {
+    if (IsA(node, Query)) {
+      SpellOutJoins(castNode(Query, node));
+    }
+    return false;
+  });
+  const auto print = [&] {
+    return PrintForGroup(AsNode(query), ordinary,
+                         [](Node* tree) { return pg_get_querydef(castNode(Query, tree), false); });
+  };
   if (target != nullptr) {
     // The printer needs the real table here, so its name is cut out afterwards.
     target->alias = makeAlias("pgquorum target", NIL);
     target->inFromCl = false;
     target->inh = true;
     const char* verb = query->commandType == CMD_UPDATE ? "UPDATE " : "DELETE FROM ";
-    const char* text = strstr(pg_get_querydef(query, false), verb) + strlen(verb);
+    const char* text = strstr(print(), verb) + strlen(verb);
     for (bool quoted = false; quoted || *text != ' '; ++text) {
       quoted = quoted != (*text == '"');
     }
@@ -314,14 +388,16 @@ char* PrintQuery(Query* query, Shipment& shipment) {
   unused->rtekind = RTE_RESULT;
   unused->eref = makeAlias("unused", NIL);
   query->rtable = lappend(list_copy(query->rtable), unused);
-  const int level = NewGUCNestLevel();
-  if (ordinary) {
-    set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-                      GUC_ACTION_SAVE, true, 0, false);
-  }
-  char* text = pg_get_querydef(query, false);
-  AtEOXact_GUC(true, level);
-  return text;
+  return print();
+}
+
+char* PrintExpression(void* expression, Oid relation, Shipment& shipment) {
+  Node* own = Substitute(shipment.Parameterize(expression), 0, [relation](Node* node, int) {
+    return IsA(node, Var) ? AsNode(KeyColumn(relation, castNode(Var, node)->varattno, 1)) : nullptr;
+  });
+  return PrintForGroup(own, false, [relation](Node* tree) {
+    return deparse_expression(tree, deparse_context_for("t", relation), false, false);
+  });
 }
 
 }  // namespace pgquorum::sharding

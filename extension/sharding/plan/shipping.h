@@ -1,6 +1,6 @@
-// What a group may evaluate: built-in immutable functions on built-in types. Constants, and stable
-// expressions without columns, are evaluated here and sent as parameters, so a fragment's text
-// holds no value.
+// What a group may evaluate: built-in immutable functions on built-in types, and what
+// group_objects.h adds. Constants, and stable expressions without columns, are evaluated here and
+// sent as parameters, so a fragment's text holds no value.
 #pragma once
 
 #include "extension/sharding/nodes.h"
@@ -25,6 +25,8 @@ struct Shipment {
 
 // The text of a query whose tables are named as their chunks, or by schema if they are ordinary.
 char* PrintQuery(Query* query, Shipment& shipment);
+// The text of an expression on the columns of one table.
+char* PrintExpression(void* expression, Oid relation, Shipment& shipment);
 // Makes the entry print as this unqualified name.
 void NameEntry(RangeTblEntry* entry, char* name, List* columns);
 

@@ -150,6 +150,13 @@ void RunDistributed(RunUtility next, UtilityCall call) {
   }
 }
 
+void AnnounceFullRun(RunQuery next, QueryRun run) {
+  if (run.count == 0 && ScanDirectionIsForward(run.direction)) {
+    Forward<&sharding::ModuleHooks::before_full_run>(run.query);
+  }
+  next(run);
+}
+
 void SendQueuedInserts(FinishQuery next, QueryDesc* query) {
   next(query);
   if (Writes(query)) {
@@ -177,6 +184,7 @@ Handlers ShardingHandlers() {
   handlers.after_query_start = [](const QueryStart& start) {
     Forward<&ModuleHooks::after_start>(start.query);
   };
+  handlers.run_query = AnnounceFullRun;
   handlers.finish_query = SendQueuedInserts;
   handlers.run_utility = RunDistributed;
   handlers.check_commit = RefuseFusionChanges;

@@ -21,6 +21,7 @@ ItemPointerData KeepRow(const RowVersion& version) {
   Put(&record, version.group);
   PutTid(&record, version.tid);
   PutBytes(&record, version.row);
+  Put(&record, version.lock, version.read_by, version.inserted_into, version.subtransaction);
   const int64 position = g_kept_rows->Append(BytesOf(record));
   pfree(record.data);
   const int64 block = position / kOffsets;
@@ -33,9 +34,28 @@ RowVersion KeptRow(const ItemPointerData& tid) {
       ItemPointerGetBlockNumberNoCheck(&tid) == InvalidBlockNumber) {
     elog(ERROR, "the transaction has not read this row of a distributed table");
   }
-  StringInfo record = makeStringInfo();
-  g_kept_rows->Read(ItemPointerGetBlockNumberNoCheck(&tid) * kOffsets + tid.ip_posid - 1, record);
-  return {Get(record), GetTid(record), GetBytes(record)};
+  int64 position = PositionOf(tid);
+  return ReadKeptRow(position, makeStringInfo());
+}
+
+int64 PositionOf(const ItemPointerData& tid) {
+  return ItemPointerGetBlockNumberNoCheck(&tid) * kOffsets + tid.ip_posid - 1;
+}
+
+int64 EndOfKeptRows() {
+  return g_kept_rows == nullptr ? 0 : g_kept_rows->end();
+}
+
+RowVersion ReadKeptRow(int64& position, StringInfo buffer) {
+  resetStringInfo(buffer);
+  position = g_kept_rows->Read(position, buffer);
+  return {Get(buffer),
+          GetTid(buffer),
+          GetBytes(buffer),
+          Get(buffer),
+          Get<CommandId>(buffer),
+          Get<Oid>(buffer),
+          Get<SubTransactionId>(buffer)};
 }
 
 void ForgetRows(bool commits) {

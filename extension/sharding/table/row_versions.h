@@ -10,6 +10,10 @@ struct RowVersion {
   int group = 0;             // of a reference table's row; otherwise the key tells
   ItemPointerData tid = {};  // in the chunk
   std::string_view row;
+  int lock = kNoRowLock;                 // the LockTupleMode that it was read with
+  CommandId read_by = InvalidCommandId;  // if a scan or an upsert has found it
+  Oid inserted_into = InvalidOid;        // if it is a new row
+  SubTransactionId subtransaction = GetCurrentSubTransactionId();
 };
 
 // Of a row that nothing will ask for. PostgreSQL asserts that it has a valid offset.
@@ -18,6 +22,13 @@ inline constexpr ItemPointerData kUnkeptRow = {{0xffff, 0xffff}, FirstOffsetNumb
 ItemPointerData KeepRow(const RowVersion& version);
 // Its bytes are allocated in the current memory context.
 RowVersion KeptRow(const ItemPointerData& tid);
+
+// Positions rise in the order in which rows are kept.
+int64 PositionOf(const ItemPointerData& tid);
+int64 EndOfKeptRows();
+// Advances `position` to the next row. The bytes are in `buffer`.
+RowVersion ReadKeptRow(int64& position, StringInfo buffer);
+
 void ForgetRows(bool commits);
 
 }  // namespace pgquorum::sharding

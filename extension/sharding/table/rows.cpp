@@ -6,7 +6,10 @@
 #include "extension/sharding/session/snapshot.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/indexes.h"
-#include "extension/sharding/table/row_versions.h"
+#include "extension/sharding/shard/numbered_rows.h"
+#include "extension/sharding/table/parent_locks.h"
+#include "extension/sharding/table/row_locks.h"
+#include "extension/sharding/table/write_history.h"
 #include "pgcommon/compat_executor.h"
 
 extern "C" {
@@ -16,15 +19,21 @@ extern "C" {
 
 #include "pgcommon/compat_access.h"
 
+#include <algorithm>
 #include <bitset>
 #include <span>
 
 namespace pgquorum::sharding {
 namespace {
 
-// Until these, a group need not be asked what the transaction has done with a row.
-CommandId g_first_write = InvalidCommandId;
-bool g_replaced_rows = false;
+int g_numbered = 0;  // rows of this transaction
+
+struct ExpectedUpsert {
+  UpsertedRow row;
+  Oid relation = InvalidOid;
+  SubTransactionId subtransaction = InvalidSubTransactionId;
+};
+ExpectedUpsert g_expected;
 
 class TableWriter {
  public:
@@ -45,57 +54,85 @@ class TableWriter {
     if (rows.size() > 1) {
       PinChunks(LockKind::kAllChunks);
     }
-    GroupSet groups;
+    GroupSet asked;
+    bool flush = table_.is_reference();
+    const bool has_numbers = g_numbered <= kMaxNumberedRows - std::ssize(rows);
     for (TupleTableSlot* row : rows) {
       const int group = GroupOf(row);
-      StringInfo out = Begin(needs_tids ? Op::kInsert : Op::kAppend, group);
-      codec_.WriteSized(out, row);
-      groups = needs_tids || table_.is_reference() || out->len > kBatchBytes
-                   ? groups | GroupSet::Of(group)
-                   : groups;
       row->tts_tableOid = relation_->rd_id;
       row->tts_tid = kUnkeptRow;
+      StringInfo out = nullptr;
+      if (needs_tids && has_numbers && TakesBatches(group)) {
+        out = Begin(Op::kQueuedInsert, group);
+        Put(out, ++g_numbered);
+        row->tts_tid = KeepNew(group, NumberedTid(g_numbered), row);
+      } else {
+        out = Begin(needs_tids ? Op::kInsert : Op::kAppend, group);
+        asked = needs_tids ? asked | GroupSet::Of(group) : asked;
+      }
+      codec_.WriteSized(out, row);
+      flush = flush || out->len > kBatchBytes;
     }
-    Exchange(groups.empty() ? groups : Writers());
-    for (const int group : needs_tids ? groups : GroupSet()) {
+    if (flush || !asked.empty()) {
+      FlushInserts();
+    }
+    for (const int group : asked) {
       StringInfoData reply = At(group).link().Reply();
       for (TupleTableSlot* row : rows) {
-        row->tts_tid = GroupOf(row) == group ? Keep(group, GetTid(&reply), row) : row->tts_tid;
+        row->tts_tid = GroupOf(row) == group ? KeepNew(group, GetTid(&reply), row) : row->tts_tid;
       }
     }
     AfterInsert(rows);
   }
 
-  void Upsert(TupleTableSlot* row, const List* arbiters) {
+  UpsertedRow Upsert(TupleTableSlot* row, const List* arbiters) {
     const int group = GroupOf(row);
-    StringInfo out = Begin(Op::kUpsert, group);
-    codec_.WriteSized(out, row);
-    Put(out, list_length(arbiters));
-    for (int i = 0; i < list_length(arbiters); ++i) {
-      Put(out, list_nth_oid(arbiters, i));
+    PutUpsert(Begin(Op::kUpsert, group), row, arbiters);
+    StringInfoData reply = Call(group);
+    return AfterUpsert(row, {group, GetTid(&reply), GetBytes(&reply)});
+  }
+
+  Size UpsertAhead(std::span<UpsertedRow> rows, const List* arbiters, int lock) {
+    const int group = GroupOf(rows[0].row);
+    if (!TakesBatches(group)) {
+      return 1;
+    }
+    Size count = 0;
+    for (; count < rows.size() && GroupOf(rows[count].row) == group; ++count) {
+      StringInfo out = Begin(Op::kUpsertAndLock, group);
+      Put(out, lock);
+      PutUpsert(out, rows[count].row, arbiters);
     }
     StringInfoData reply = Call(group);
-    const RowVersion found = {group, GetTid(&reply), GetBytes(&reply)};
-    if (found.row.data() != nullptr) {
-      row->tts_tid = kUnkeptRow;
-      return ReportConflict(KeepRow(found));
+    auto* locked = NewArray<std::string_view>(static_cast<int>(count));
+    for (Size i = 0; i < count; ++i) {
+      const RowVersion found = {group, GetTid(&reply), GetBytes(&reply),
+                                Get<bool>(&reply) ? lock : kNoRowLock, command_};
+      locked[i] = found.lock == kNoRowLock ? std::string_view() : found.row;
+      // A second conflict with one row depends on what the first does with it.
+      if (locked[i].empty() || std::count(locked, locked + i, found.row) == 0) {
+        rows[i] = AfterUpsert(rows[i].row, found);
+      }
     }
-    row->tts_tid = Keep(group, found.tid, row);
-    AfterInsert({&row, 1});
+    return count;
   }
 
   // Deletes the row if there is no new one.
   TM_Result Change(ItemPointer tid, TupleTableSlot* row, bool crosscheck, TM_FailureData* failure,
                    LockTupleMode* mode) {
     const RowVersion old = Locate(*tid, row);
-    const auto put_new = [&](StringInfo out) {
-      row == nullptr ? PutBytes(out, {}) : codec_.WriteSized(out, row);
-    };
+    NoteNewVersion(relation_->rd_id, command_);
+    NoteReplacement(command_);
+    *mode = row == nullptr ? LockTupleExclusive : LockTupleNoKeyExclusive;
+    if (!crosscheck && IsStillLocked(old, *mode) && g_numbered < kMaxNumberedRows &&
+        TakesBatches(old.group)) {
+      QueueChange(old, row);
+      return TM_Ok;
+    }
     StringInfo out = Begin(Op::kChange, old.group);
     PutTid(out, old.tid);
     Put(out, crosscheck);
-    put_new(out);
-    g_replaced_rows = true;
+    PutRowOrNull(out, row);
     StringInfoData reply = Call(old.group);
     const TM_Result result = GetOutcome(&reply, tid, failure);
     *mode = Get<LockTupleMode>(&reply);
@@ -108,7 +145,7 @@ class TableWriter {
     for (const int group : OtherCopies()) {
       out = Begin(Op::kMirror, group);
       PutBytes(out, old.row);
-      put_new(out);
+      PutRowOrNull(out, row);
     }
     Exchange(OtherCopies());
     return result;
@@ -117,6 +154,11 @@ class TableWriter {
   TM_Result Lock(ItemPointer tid, TupleTableSlot* slot, LockTupleMode mode, LockWaitPolicy policy,
                  uint8 flags, TM_FailureData* failure) {
     const RowVersion old = Locate(*tid);
+    if (IsStillLocked(old, mode)) {
+      failure->traversed = false;
+      Fetch(*tid, slot);
+      return TM_Ok;
+    }
     StringInfo out = Begin(Op::kLock, old.group);
     PutTid(out, old.tid);
     Put(out, mode, policy, flags);
@@ -131,11 +173,19 @@ class TableWriter {
       *tid = KeepRow({old.group, GetTid(&reply), GetBytes(&reply)});
     }
     Fetch(*tid, slot);
-    return result;
+    const bool at_all_copies =
+        result == TM_Ok && table_.is_reference() && mode == LockTupleExclusive;
+    return at_all_copies && !LockOtherCopies(relation_, slot, command_, policy) ? TM_WouldBlock
+                                                                                : result;
   }
 
   void Fetch(ItemPointerData tid, TupleTableSlot* slot) {
-    codec_.Read(KeptRow(tid).row, slot);
+    const RowVersion version = KeptRow(tid);
+    // Only an AFTER trigger asks for a new row, and COPY gives no earlier sign of its end.
+    if (OidIsValid(version.inserted_into)) {
+      FlushInserts();
+    }
+    codec_.Read(version.row, slot);
     ExecMaterializeSlot(slot);
     slot->tts_tid = tid;
     slot->tts_tableOid = relation_->rd_id;
@@ -198,13 +248,53 @@ class TableWriter {
 
   StringInfo Begin(Op op, int group) {
     RequireTransactionSnapshot(GroupSet::Of(group));
-    g_first_write = Min(g_first_write, command_);
     StringInfo out = At(group).Queue(Access::kWrite);
     Put(out, op, table_.id, chunk_, command_);
     return out;
   }
 
+  // The first copy of a reference table must answer before the others are written.
+  bool TakesBatches(int group) const {
+    RequireTransactionSnapshot(GroupSet::Of(group));
+    return !table_.is_reference() && At(group).Supports(GroupLevel::kOperations);
+  }
+
+  void PutRowOrNull(StringInfo out, TupleTableSlot* row) {
+    row == nullptr ? PutBytes(out, {}) : codec_.WriteSized(out, row);
+  }
+
+  void QueueChange(const RowVersion& old, TupleTableSlot* row) {
+    const int number = row != nullptr && relation_->trigdesc != nullptr ? ++g_numbered : 0;
+    StringInfo out = Begin(Op::kQueuedChange, old.group);
+    Put(out, number);
+    PutTid(out, old.tid);
+    PutRowOrNull(out, row);
+    if (row != nullptr) {
+      row->tts_tid = number == 0 ? kUnkeptRow : Keep(old.group, NumberedTid(number), row);
+    }
+    if (out->len > kBatchBytes) {
+      FlushInserts();
+    }
+  }
+
+  void PutUpsert(StringInfo out, TupleTableSlot* row, const List* arbiters) {
+    codec_.WriteSized(out, row);
+    Put(out, list_length(arbiters));
+    for (int i = 0; i < list_length(arbiters); ++i) {
+      Put(out, list_nth_oid(arbiters, i));
+    }
+  }
+
+  UpsertedRow AfterUpsert(TupleTableSlot* row, const RowVersion& found) {
+    if (found.row.data() != nullptr) {
+      return {row, UpsertedRow::Outcome::kConflicts, KeepRow(found)};
+    }
+    AfterInsert({&row, 1});
+    return {row, UpsertedRow::Outcome::kInserted, KeepNew(found.group, found.tid, row)};
+  }
+
   void AfterInsert(std::span<TupleTableSlot*> rows) {
+    NoteNewVersion(relation_->rd_id, command_);
     for (const int group : OtherCopies()) {
       for (TupleTableSlot* row : rows) {
         codec_.WriteSized(Begin(Op::kAppend, group), row);
@@ -213,11 +303,16 @@ class TableWriter {
     pgstat_count_heap_insert(relation_, static_cast<PgStat_Counter>(rows.size()));
   }
 
-  ItemPointerData Keep(int group, ItemPointerData tid, TupleTableSlot* row) {
+  ItemPointerData Keep(int group, ItemPointerData tid, TupleTableSlot* row,
+                       Oid inserted_into = InvalidOid) {
     StringInfo bytes = makeStringInfo();
     codec_.Write(bytes, row);
     row->tts_tableOid = relation_->rd_id;
-    return KeepRow({group, tid, BytesOf(*bytes)});
+    return KeepRow(
+        {.group = group, .tid = tid, .row = BytesOf(*bytes), .inserted_into = inserted_into});
+  }
+  ItemPointerData KeepNew(int group, ItemPointerData tid, TupleTableSlot* row) {
+    return Keep(group, tid, row, relation_->rd_id);
   }
 
   static TM_Result GetOutcome(StringInfo reply, ItemPointer tid, TM_FailureData* failure) {
@@ -259,9 +354,24 @@ void InsertRows(Relation relation, TupleTableSlot** rows, int count, CommandId c
 void InsertUnlessConflict(Relation relation, TupleTableSlot* row, CommandId command,
                           int /*options*/, BulkInsertStateData* /*bulk*/, uint32 /*token*/) {
   List* arbiters = TakeArbiters();
-  WithWriter(relation, command, [&](TableWriter& writer) {
-    arbiters == NIL ? writer.Insert({&row, 1}) : writer.Upsert(row, arbiters);
-  });
+  const bool expected = g_expected.relation == relation->rd_id &&
+                        g_expected.subtransaction == GetCurrentSubTransactionId();
+  UpsertedRow done = expected ? std::exchange(g_expected, {}).row : UpsertedRow();
+  if (done.outcome == UpsertedRow::Outcome::kUnknown) {
+    WithWriter(relation, command, [&](TableWriter& writer) {
+      if (arbiters == NIL) {
+        return writer.Insert({&row, 1});
+      }
+      done = writer.Upsert(row, arbiters);
+    });
+  }
+  row->tts_tableOid = relation->rd_id;
+  if (done.outcome == UpsertedRow::Outcome::kInserted) {
+    row->tts_tid = done.kept;
+  } else if (done.outcome == UpsertedRow::Outcome::kConflicts) {
+    row->tts_tid = kUnkeptRow;
+    ReportConflict(done.kept);
+  }
   list_free(arbiters);
 }
 
@@ -296,7 +406,7 @@ Datum SystemColumn(TupleTableSlot* row, int number, bool* is_null) {
     RefuseSystemColumns();
   }
   *is_null = false;
-  const bool own = g_first_write < GetCurrentCommandId(false) && InspectRow(row).own;
+  const bool own = MayBeOwnVersion(row->tts_tableOid, row->tts_tid) && InspectRow(row).own;
   return TransactionIdGetDatum(own ? GetCurrentTransactionId() : FrozenTransactionId);
 }
 
@@ -313,7 +423,13 @@ void SetRowCallbacks(TableAmRoutine& routine) {
   };
   compat::DeriveOwnershipFromXmin(slot_ops);
   routine.slot_callbacks = [](Relation) -> const TupleTableSlotOps* { return &slot_ops; };
-  routine.multi_insert = InsertRows;
+  routine.multi_insert = [](Relation relation, auto... rest) {
+    InsertRows(relation, rest...);
+    // COPY fires these before it tells that it has ended.
+    if (relation->trigdesc != nullptr && relation->trigdesc->trig_insert_after_statement) {
+      FlushInserts();
+    }
+  };
   routine.tuple_insert = [](Relation relation, TupleTableSlot* row, auto... rest) {
     InsertRows(relation, &row, 1, rest...);
   };
@@ -336,9 +452,11 @@ void SetRowCallbacks(TableAmRoutine& routine) {
     return result;
   };
   routine.tuple_fetch_row_version = FetchRow;
-  // The group has checked a conflicting row against the transaction's snapshot.
+  // The group has checked a conflicting row against the transaction's snapshot. Only the check of a
+  // foreign key asks with SnapshotSelf, and it skips a row for which the answer is no.
   routine.tuple_satisfies_snapshot = [](Relation, TupleTableSlot* row, Snapshot snapshot) {
-    return snapshot != SnapshotSelf || !g_replaced_rows || InspectRow(row).live;
+    return snapshot != SnapshotSelf || (!HasLockedParents(row->tts_tableOid, row->tts_tid) &&
+                                        (!MayBeReplaced(row->tts_tid) || InspectRow(row).live));
   };
   routine.index_fetch_tuple = [](IndexFetchTableData* fetch, ItemPointer tid, Snapshot dirty,
                                  TupleTableSlot* slot, bool*, bool*) {
@@ -347,13 +465,28 @@ void SetRowCallbacks(TableAmRoutine& routine) {
   };
 }
 
+Size UpsertAhead(const ResultRelInfo* target, CommandId command, int lock,
+                 std::span<UpsertedRow> rows) {
+  Size count = 0;
+  WithWriter(target->ri_RelationDesc, command, [&](TableWriter& writer) {
+    count = writer.UpsertAhead(rows, target->ri_onConflictArbiterIndexes, lock);
+  });
+  return count;
+}
+
+void ExpectUpsert(const UpsertedRow& row) {
+  g_expected = {row, row.row->tts_tableOid, GetCurrentSubTransactionId()};
+}
+
 void FlushInserts() {
   Exchange(Writers());
 }
 
 void ResetRowState() {
-  g_first_write = InvalidCommandId;
-  g_replaced_rows = false;
+  g_numbered = 0;
+  g_expected = {};
+  ForgetWrites();
+  ForgetLockedParents();
 }
 
 }  // namespace pgquorum::sharding

@@ -14,7 +14,8 @@ def damaged_requests_crash_nothing(test):
                    SELECT system.distribute_table('t', 'id', 1)""")
     group.sql("ALTER DATABASE postgres SET log_statement = 'all'")
     cluster.sql("""INSERT INTO t VALUES (1, 1, '{a}'), (2, 2, NULL); UPDATE t SET n = random(); UPDATE t SET n = 1 WHERE id = 1;
-                   INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET s = NULL; SELECT count(*) FROM t JOIN few USING (n)""")
+                   INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET s = NULL; SELECT count(*) FROM t JOIN few USING (n);
+                   UPDATE t SET id = id, n = random(); SELECT FROM t, few FOR UPDATE OF t""")
     group.sql("ALTER DATABASE postgres RESET ALL")
     samples = [bytes.fromhex(text) for text in re.findall(r"\$1 = '\\x(\w+)'", group.log_since("node1"))]
     assert len(samples) > 8

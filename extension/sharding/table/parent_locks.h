@@ -1,0 +1,15 @@
+// Checks the foreign keys of inserted rows in batches. A batch never waits and never refuses a row:
+// one whose parents it could not lock gets PostgreSQL's own check, with its waits and errors.
+#pragma once
+
+#include "extension/sharding/nodes.h"
+
+namespace pgquorum::sharding {
+
+// Whether all rows that this kept row refers to are locked FOR KEY SHARE. Locks those of the rows
+// that were inserted after it too.
+bool HasLockedParents(Oid relation, const ItemPointerData& row);
+// At the end of the transaction.
+void ForgetLockedParents();
+
+}  // namespace pgquorum::sharding
