@@ -9,3 +9,4 @@ demo-sharding:
 .PHONY: bench-sharding
 bench-sharding: temp-install
 	@/usr/bin/python3 bench/sharding.py $(BUILD) $(if $(JSON),--json)
+	@/usr/bin/python3 bench/tenant_statements.py $(BUILD) $(if $(JSON),--json)
