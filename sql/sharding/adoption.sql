@@ -91,7 +91,8 @@ $$;
 CREATE FUNCTION system.adopt_shard_groups(force boolean) RETURNS void SECURITY DEFINER
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  PERFORM pgquorum_internal.begin_chunk_change();
+  PERFORM pgquorum_internal.lock_layout();
+  UPDATE pgquorum_internal.shard_move SET status = 'pending', progress = 0 WHERE status = 'moving' AND chunk IS NOT NULL;
   PERFORM pgquorum_internal.check_adoption(g, force) FROM pgquorum_internal.shard_group g WHERE active;
   PERFORM pgquorum_internal.bind_group(g), pgquorum_internal.forget_commit_position(id), pgquorum_internal.reset_group(id, false)
   FROM pgquorum_internal.shard_group g WHERE active;

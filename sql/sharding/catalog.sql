@@ -66,7 +66,7 @@ CREATE TABLE pgquorum_internal.shard_residency (
 ) USING heap;
 CREATE INDEX ON pgquorum_internal.shard_residency (chunk);
 
--- The latest rebalancing. An EXCLUSIVE lock on it orders all changes of groups, chunks and their definitions.
+-- The latest rebalancing. Its lock is the layout lock: EXCLUSIVE for changes of groups and placements, ROW SHARE for schema changes.
 CREATE TABLE pgquorum_internal.shard_move (
   id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   chunk integer,  -- NULL: the copy of a follower
@@ -79,7 +79,7 @@ CREATE TABLE pgquorum_internal.shard_move (
   capturing boolean NOT NULL DEFAULT false,  -- the source logs its changes
   staged boolean NOT NULL DEFAULT false,     -- the target has a copy that it does not own
   marks text,                                -- of both groups, when the copy began
-  copied jsonb NOT NULL DEFAULT '{}',        -- by table: the first block that is not
+  copied jsonb NOT NULL DEFAULT '{}',        -- by table: the first block that is not; under "marks", see refresh_move()
   pending_changes bigint NOT NULL DEFAULT 0,
   error text,
   failing_since timestamptz,
@@ -149,7 +149,7 @@ CREATE FUNCTION pgquorum_internal.member_conninfo(node text) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp
 AS $$ SELECT conninfo FROM pgquorum_internal.block_sources() WHERE node_id = node $$;
 
-CREATE FUNCTION pgquorum_internal.lock_layout() RETURNS void
+CREATE FUNCTION pgquorum_internal.lock_layout_in(mode text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.coordinator_state();
@@ -157,9 +157,14 @@ BEGIN
     RAISE feature_not_supported USING MESSAGE = 'distributed tables and shard groups can be changed only at READ COMMITTED',
       HINT = 'Use BEGIN ISOLATION LEVEL READ COMMITTED.';
   END IF;
-  LOCK TABLE pgquorum_internal.shard_move IN EXCLUSIVE MODE;
+  EXECUTE format('LOCK TABLE pgquorum_internal.shard_move IN %s MODE', mode);
 END
 $$;
+REVOKE ALL ON FUNCTION pgquorum_internal.lock_layout_in FROM PUBLIC;
+
+-- A caller that changes shard_move must be in PL/pgSQL. An SQL function would lock it earlier, in a weaker mode, and deadlock.
+CREATE FUNCTION pgquorum_internal.lock_layout() RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT pgquorum_internal.lock_layout_in('EXCLUSIVE') $$;
 
 -- A marked database gets a resolver on every new primary.
 CREATE FUNCTION pgquorum_internal.mark_database(marked boolean) RETURNS void

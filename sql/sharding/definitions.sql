@@ -79,12 +79,9 @@ SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings
   FROM pg_attribute a WHERE attrelid = target AND attnum > 0 AND NOT attisdropped
 $$;
 
--- A running move starts over: its copy would miss the change.
+-- Keeps groups and chunks where they are. The lock of the table orders its own changes.
 CREATE FUNCTION pgquorum_internal.begin_chunk_change() RETURNS void
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.lock_layout();
-  UPDATE pgquorum_internal.shard_move SET status = 'pending', progress = 0 WHERE status = 'moving' AND chunk IS NOT NULL;
-$$;
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT pgquorum_internal.lock_layout_in('ROW SHARE') $$;
 
 CREATE FUNCTION pgquorum_internal.define_at(group_id integer, chunks integer[], name text, old jsonb, new jsonb) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -130,7 +127,8 @@ $$;
 -- A rewrite fills new chunks under the name of its transient table. Their indexes follow with sync_chunks().
 CREATE FUNCTION pgquorum_internal.begin_rewrite(transient oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.lock_layout(), pgquorum_internal.check_distributable(relrewrite), pgquorum_internal.check_residency_kept(relrewrite)
+  SELECT pgquorum_internal.begin_chunk_change();
+  SELECT pgquorum_internal.check_distributable(relrewrite), pgquorum_internal.check_residency_kept(relrewrite)
   FROM pg_class WHERE oid = transient;
   INSERT INTO pgquorum_internal.shard_table
   SELECT transient, nextval('pgquorum_internal.shard_table_id'), key, chunks

@@ -14,10 +14,12 @@ BEGIN
 END
 $$;
 
+-- Locks the chunk's tables at both groups. Changes when the whole copy must start over: chunk 256 has no tables, so its mark
+-- shows only a group's timeline and release.
 CREATE FUNCTION pgquorum_internal.move_marks(chunk integer, source integer, target integer)
 RETURNS text LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.at_group(source, statement) || pgquorum_internal.at_group(target, statement)
-  FROM format('SELECT pgquorum_internal.shard_mark(%s)', chunk) statement
+  FROM format('SELECT pgquorum_internal.shard_mark(256), pgquorum_internal.shard_mark(%s)', chunk) statement
 $$;
 
 CREATE FUNCTION pgquorum_internal.start_move(m pgquorum_internal.shard_move, source_id integer, target_id integer) RETURNS void
@@ -25,14 +27,56 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   -- This move takes over what earlier ones of the chunk have left.
   UPDATE pgquorum_internal.shard_move SET capturing = false, staged = staged AND target <> m.target WHERE chunk = m.chunk;
   SELECT pgquorum_internal.at_group(target_id, format('SELECT pgquorum_internal.shard_create_chunk(%s)', m.chunk));
-  SELECT pgquorum_internal.define_at(target_id, ARRAY[m.chunk], pgquorum_internal.chunk_name(t), NULL, definition)
-  FROM pgquorum_internal.shard_table t WHERE m.chunk < chunks;
-  SELECT pgquorum_internal.at_group(source_id, format('SELECT pgquorum_internal.shard_capture(%s, true)', m.chunk));
   UPDATE pgquorum_internal.shard_move
   SET status = 'moving', capturing = true, staged = true, copied = '{}', progress = 0, pending_changes = 0,
       marks = pgquorum_internal.move_marks(chunk, source_id, target_id), started_at = coalesce(started_at, now())
   WHERE id = m.id;
 $$;
+
+-- By table. Changes with each schema change, and when rows have gone to other blocks.
+CREATE FUNCTION pgquorum_internal.table_marks(chunk integer, source integer, target integer) RETURNS jsonb
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT coalesce(jsonb_object_agg(name, concat_ws(' ', t.xmin, original ->> name, copy ->> name)), '{}')
+  FROM format('SELECT jsonb_object_agg(relname, relfilenode) FROM pg_class WHERE oid IN (SELECT pgquorum_internal.shard_tables(%s))', chunk) files,
+       CAST(pgquorum_internal.at_group(source, files) AS jsonb) original, CAST(pgquorum_internal.at_group(target, files) AS jsonb) copy,
+       pgquorum_internal.shard_table t, pgquorum_internal.chunk_name(t) name
+  WHERE chunk < chunks
+$$;
+
+-- Starts the copy of each table that is new or has changed, and drops that of each that is gone. The others keep their progress.
+-- True if there was one: its writers then wait until the step ends.
+CREATE FUNCTION pgquorum_internal.refresh_move(m pgquorum_internal.shard_move, source_id integer, target_id integer) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  stale record;
+BEGIN
+  FOR stale IN
+    SELECT name, format('%I.%I', pgquorum_internal.shard_schema(m.chunk), name) AS relation, definition
+    FROM jsonb_each(m.copied -> 'marks') old (name, mark)
+    FULL JOIN jsonb_each(pgquorum_internal.table_marks(m.chunk, source_id, target_id)) new (name, mark) USING (name)
+    LEFT JOIN pgquorum_internal.shard_table ON 't' || id = name WHERE old.mark IS DISTINCT FROM new.mark
+    ORDER BY id NULLS FIRST
+  LOOP
+    m.copied := m.copied - stale.name;
+    PERFORM pgquorum_internal.at_group(target_id, 'DROP TABLE IF EXISTS ' || stale.relation);
+    CONTINUE WHEN stale.definition IS NULL;
+    PERFORM pgquorum_internal.define_at(target_id, ARRAY[m.chunk], stale.name, NULL, stale.definition);
+    -- shard_capture() would empty the logs of the other tables too.
+    PERFORM pgquorum_internal.at_group(source_id, format(
+      'CREATE OR REPLACE TRIGGER move AFTER INSERT OR UPDATE OR DELETE ON %s FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.shard_log_change(); '
+      'ALTER TABLE %1$s ENABLE ALWAYS TRIGGER move; DELETE FROM pgquorum_internal.shard_change WHERE chunk_table = %1$L::regclass', stale.relation));
+  END LOOP;
+  IF FOUND THEN
+    PERFORM pgquorum_internal.at_group(source_id,
+      'DELETE FROM pgquorum_internal.shard_change WHERE NOT EXISTS (SELECT FROM pg_class WHERE oid = chunk_table)');
+    UPDATE pgquorum_internal.shard_move
+    SET copied = jsonb_set(m.copied, '{marks}', pgquorum_internal.table_marks(m.chunk, source_id, target_id)), progress = least(progress, 98)
+    WHERE id = m.id;
+  END IF;
+  RETURN FOUND;
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.table_marks, pgquorum_internal.refresh_move FROM PUBLIC;
 
 -- Copies the changes of all tables, and more rows of the first that is not finished.
 CREATE FUNCTION pgquorum_internal.advance_move(INOUT m pgquorum_internal.shard_move, source_id integer, target_id integer)
@@ -171,7 +215,14 @@ DECLARE
   target_id integer;
   blocked boolean := false;
 BEGIN
-  PERFORM pgquorum_internal.lock_layout();
+  -- Other schema changes queue behind a step that waits for one.
+  PERFORM set_config('lock_timeout', '200', true);
+  BEGIN
+    PERFORM pgquorum_internal.lock_layout();
+  EXCEPTION WHEN lock_not_available THEN
+    PERFORM pgquorum_internal.move_failed(SQLSTATE, 'a schema change is in progress');
+    RETURN 0;
+  END;
   m := pgquorum_internal.current_move();
   IF pgquorum_internal.tidy_groups() THEN
     RETURN 100;
@@ -192,7 +243,8 @@ BEGIN
     FROM unnest(ARRAY[source_id, target_id]) id));
   IF m.status = 'pending' OR m.marks <> pgquorum_internal.move_marks(m.chunk, source_id, target_id) THEN
     PERFORM pgquorum_internal.start_move(m, source_id, target_id);
-  ELSE
+    PERFORM pgquorum_internal.refresh_move(pgquorum_internal.current_move(), source_id, target_id);
+  ELSIF NOT pgquorum_internal.refresh_move(m, source_id, target_id) THEN
     m := pgquorum_internal.advance_move(m, source_id, target_id);
     blocked := m.progress = 99 AND m.pending_changes = 0 AND NOT pgquorum_internal.switch_chunk(m, source_id, target_id);
   END IF;

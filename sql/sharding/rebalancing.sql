@@ -130,10 +130,12 @@ $$;
 COMMENT ON FUNCTION system.move_chunk(integer, text, text) IS 'starts to move one chunk to a shard group';
 
 CREATE FUNCTION system.cancel_rebalancing() RETURNS void SECURITY DEFINER
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  SELECT pgquorum_internal.lock_layout();
-  SELECT pgquorum_internal.pace_copies(0);
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM pgquorum_internal.lock_layout();
+  PERFORM pgquorum_internal.pace_copies(0);
   UPDATE pgquorum_internal.shard_move SET status = 'failed', error = 'canceled', finished_at = now() WHERE status IN ('pending', 'moving');
+END
 $$;
 COMMENT ON FUNCTION system.cancel_rebalancing() IS 'stops the moves that are not complete; their chunks stay where they are';
 

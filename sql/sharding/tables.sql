@@ -1,12 +1,39 @@
 -- Distributed tables: what a table's owner calls.
 
+-- Makes an empty chunk at the candidate that has the fewest, and returns that group.
+CREATE FUNCTION pgquorum_internal.place_chunk(number integer, candidates text[]) RETURNS integer
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  place integer;
+BEGIN
+  PERFORM pgquorum_internal.check_residency(number, candidates);
+  INSERT INTO pgquorum_internal.shard_chunk
+  SELECT number, id FROM pgquorum_internal.shard_group WHERE name = ANY (candidates) AND pgquorum_internal.may_hold(name, number)
+  ORDER BY (SELECT count(*) FROM pgquorum_internal.shard_chunk WHERE group_id = id), id LIMIT 1 RETURNING group_id INTO place;
+  PERFORM pgquorum_internal.at_group(place, format(
+    'SELECT pgquorum_internal.shard_create_chunk(%s); INSERT INTO pgquorum_internal.shard_owned VALUES (%1$s)', number));
+  RETURN place;
+END
+$$;
+
+-- Those below this number that no table has needed yet.
+CREATE FUNCTION pgquorum_internal.create_chunks(chunks integer) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF (SELECT count(*) FROM pgquorum_internal.shard_chunk WHERE chunk < chunks) < chunks THEN
+    LOCK TABLE pgquorum_internal.shard_chunk IN SHARE ROW EXCLUSIVE MODE;
+    PERFORM pgquorum_internal.place_chunk(number, ARRAY(SELECT name FROM pgquorum_internal.shard_group WHERE active))
+    FROM generate_series(0, chunks - 1) number WHERE number NOT IN (SELECT chunk FROM pgquorum_internal.shard_chunk);
+  END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.place_chunk, pgquorum_internal.create_chunks FROM PUBLIC;
+
 -- `key` is NULL for a reference table.
 CREATE FUNCTION pgquorum_internal.register_distribution(target regclass, reference boolean, key name, chunks integer)
 RETURNS regclass SECURITY DEFINER LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   key_number integer;
-  number integer;
-  place integer;
 BEGIN
   IF target IS NULL OR NOT reference AND (key IS NULL OR chunks IS NULL OR chunks NOT BETWEEN 1 AND 256) THEN
     RAISE invalid_parameter_value USING MESSAGE = 'a distribution needs a table, a key, and 1 to 256 chunks';
@@ -28,13 +55,7 @@ BEGIN
   END IF;
   INSERT INTO pgquorum_internal.shard_table VALUES (target, nextval('pgquorum_internal.shard_table_id'), coalesce(key_number, 0), chunks);
   PERFORM pgquorum_internal.check_distributable(target);
-  FOR number IN SELECT generate_series(0, chunks - 1) EXCEPT SELECT chunk FROM pgquorum_internal.shard_chunk ORDER BY 1 LOOP
-    INSERT INTO pgquorum_internal.shard_chunk
-    SELECT number, id FROM pgquorum_internal.shard_group WHERE active
-    ORDER BY (SELECT count(*) FROM pgquorum_internal.shard_chunk WHERE group_id = id), id LIMIT 1 RETURNING group_id INTO place;
-    PERFORM pgquorum_internal.at_group(place, format(
-      'SELECT pgquorum_internal.shard_create_chunk(%s); INSERT INTO pgquorum_internal.shard_owned VALUES (%1$s)', number));
-  END LOOP;
+  PERFORM pgquorum_internal.create_chunks(chunks);
   RETURN target;
 END
 $$;
