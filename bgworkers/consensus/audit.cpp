@@ -8,6 +8,11 @@
 namespace pgquorum::consensus {
 namespace {
 
+// It names another command, and has that one's arguments as one text.
+bool IsReport(const shared::RequestArguments& request) {
+  return request.function.view() == "audit";
+}
+
 std::string ActionOf(const shared::RequestArguments& request) {
   switch (request.verb) {
     case shared::Verb::kFailover:
@@ -21,7 +26,8 @@ std::string ActionOf(const shared::RequestArguments& request) {
     case shared::Verb::kRestartNode:
       return "restart_node";
     default:
-      return std::string(request.function.view());
+      return IsReport(request) ? CallOf(request).Text("action").value_or("")
+                               : std::string(request.function.view());
   }
 }
 
@@ -33,6 +39,9 @@ bool IsSecret(const std::string& argument) {
 std::string ArgumentsOf(const shared::RequestArguments& request) {
   std::string text = request.accept_loss != 0 ? "accept_loss=t" : "";
   const FunctionCall call = CallOf(request);
+  if (IsReport(request)) {
+    return call.Text("arguments").value_or("");
+  }
   for (const auto& [name, value] : call.arguments()) {
     if (name != "timeout" && name != "dry_run") {
       text.append(text.empty() ? "" : ", ").append(name).append("=");
@@ -41,6 +50,15 @@ std::string ArgumentsOf(const shared::RequestArguments& request) {
   }
   return text;
 }
+
+// pgquorum_internal.audit() changes nothing else.
+Result<CommandPlan> NoteSqlCommand(const FunctionCall& call, const NodeState& /*state*/) {
+  CommandPlan plan;
+  plan.change.object = call.Text("object").value_or("");
+  return plan;
+}
+
+const RegisteredCommand kAuditCommand("audit", NoteSqlCommand);
 
 }  // namespace
 

@@ -20,3 +20,8 @@ COMMENT ON COLUMN system.audit_log.object IS 'node, setting or rule that was cha
 COMMENT ON COLUMN system.audit_log.arguments IS 'of the call, without secrets; for a change of the primary, its cause';
 REVOKE ALL ON system.audit_log FROM PUBLIC;
 GRANT SELECT ON system.audit_log TO pgquorum_monitor;
+
+-- For a command that is written in SQL.
+CREATE FUNCTION pgquorum_internal.audit(action text, object text, arguments text) RETURNS void
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_command';
+REVOKE ALL ON FUNCTION pgquorum_internal.audit FROM PUBLIC;

@@ -166,6 +166,13 @@ REVOKE ALL ON FUNCTION pgquorum_internal.lock_layout_in FROM PUBLIC;
 CREATE FUNCTION pgquorum_internal.lock_layout() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT pgquorum_internal.lock_layout_in('EXCLUSIVE') $$;
 
+-- The last step of a command. Arguments have the form name=value; those that are NULL are left out.
+CREATE FUNCTION pgquorum_internal.audit_shard_command(action text, object text, VARIADIC arguments text[] DEFAULT '{}') RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT pgquorum_internal.audit(action, object, left(array_to_string('database=' || current_database() || arguments, ', '), 512))
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.audit_shard_command FROM PUBLIC;
+
 -- A marked database gets a resolver on every new primary.
 CREATE FUNCTION pgquorum_internal.mark_database(marked boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

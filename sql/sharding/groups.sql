@@ -132,6 +132,8 @@ BEGIN
     END LOOP;
   END LOOP;
   PERFORM pgquorum_internal.check_copy(-1, source, g.id);
+  PERFORM pgquorum_internal.audit_shard_command('add_shard_group', name, 'name=' || name, 'hosts=' || (facts ->> 'hosts'),
+                                                'ports=' || (facts ->> 'ports'), 'accept_loss=' || accept_loss);
 END
 $$;
 COMMENT ON FUNCTION system.add_shard_group(text, text, boolean, boolean) IS
@@ -177,6 +179,8 @@ BEGIN
   END IF;
   PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.reset_group(g.id, false);
   UPDATE pgquorum_internal.shard_group SET conninfo = g.conninfo WHERE id = g.id;
+  PERFORM pgquorum_internal.audit_shard_command('alter_shard_group', name, 'name=' || name, 'hosts=' || (facts ->> 'hosts'),
+                                                'ports=' || (facts ->> 'ports'), 'force=' || force);
 END
 $$;
 COMMENT ON FUNCTION system.alter_shard_group(text, text, boolean) IS 'with force, also to a copy of a group that still answers';
@@ -215,7 +219,7 @@ BEGIN
   IF force THEN
     PERFORM pgquorum_internal.forget_group(g);
   END IF;
-  RAISE LOG 'pgquorum: "%" removes shard group "%"', session_user, name;
+  PERFORM pgquorum_internal.audit_shard_command('remove_shard_group', name, 'name=' || name, 'force=' || force);
 END
 $$;
 COMMENT ON FUNCTION system.remove_shard_group(text, boolean) IS
@@ -224,13 +228,13 @@ COMMENT ON FUNCTION system.remove_shard_group(text, boolean) IS
 CREATE VIEW system.shard_groups AS
 SELECT name AS shard_group, CASE WHEN active THEN pgquorum_internal.group_status(id) ELSE 'leaving' END AS status,
        coalesce(chunks, 0) AS chunks, primary_node, nodes, hosts, ports,
-       CASE pgquorum_internal.group_status(id) WHEN 'unavailable' THEN refusal END AS refusal
+       CASE pgquorum_internal.group_status(id) WHEN 'unavailable' THEN coalesce(refusal, 'it does not answer') END AS reason
 FROM pgquorum_internal.shard_group LEFT JOIN pgquorum_internal.shard_contact USING (key)
 LEFT JOIN (SELECT group_id, count(*) AS chunks FROM pgquorum_internal.shard_chunk GROUP BY 1) counts ON group_id = id;
 COMMENT ON VIEW system.shard_groups IS 'the shard groups of this database; their members are read every 10 seconds';
 COMMENT ON COLUMN system.shard_groups.status IS
   'available, unavailable, resolving (it has yet to finish a commit), leaving, or unknown (on a standby, or without a resolver)';
-COMMENT ON COLUMN system.shard_groups.refusal IS 'why a group that answers does not serve this coordinator';
+COMMENT ON COLUMN system.shard_groups.reason IS 'why it is unavailable: its refusal, or the error of the connection';
 
 REVOKE ALL ON FUNCTION pgquorum_internal.find_group, pgquorum_internal.ask_group_alone, pgquorum_internal.inspect_group,
   pgquorum_internal.record_shard_facts, pgquorum_internal.bind_group, pgquorum_internal.lock_reference_tables,

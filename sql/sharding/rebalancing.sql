@@ -91,6 +91,8 @@ BEGIN
     PERFORM pgquorum_internal.plan_moves(ARRAY(SELECT pgquorum_internal.group_of_node(unnest(coalesce(from_nodes, groups)))),
       CASE WHEN to_node IS NULL THEN groups ELSE ARRAY[pgquorum_internal.group_of_node(to_node)] END, false, strategy);
   END IF;
+  PERFORM pgquorum_internal.audit_shard_command('rebalance_data', to_node, 'from_nodes=' || from_nodes::text, 'to_node=' || to_node,
+                                                'strategy=' || strategy);
 END
 $$;
 COMMENT ON FUNCTION system.rebalance_data(text[], text, text) IS
@@ -109,6 +111,7 @@ BEGIN
       HINT = 'Add one, or call system.undistribute_table().';
   END IF;
   PERFORM pgquorum_internal.plan_moves(ARRAY[source], others, true, strategy);
+  PERFORM pgquorum_internal.audit_shard_command('drain_shard_group', source, 'name=' || name, 'strategy=' || strategy);
 END
 $$;
 COMMENT ON FUNCTION system.drain_shard_group(text, text) IS 'starts to move all chunks of a shard group to the others';
@@ -125,6 +128,7 @@ BEGIN
   SELECT chunk, name, target, strategy
   FROM pgquorum_internal.shard_chunk JOIN pgquorum_internal.shard_group ON id = group_id, pgquorum_internal.group_of_node(to_node) target
   WHERE chunk = chunk_id AND name <> target;
+  PERFORM pgquorum_internal.audit_shard_command('move_chunk', to_node, 'chunk_id=' || chunk_id, 'to_node=' || to_node, 'strategy=' || strategy);
 END
 $$;
 COMMENT ON FUNCTION system.move_chunk(integer, text, text) IS 'starts to move one chunk to a shard group';
@@ -135,6 +139,7 @@ BEGIN
   PERFORM pgquorum_internal.lock_layout();
   PERFORM pgquorum_internal.pace_copies(0);
   UPDATE pgquorum_internal.shard_move SET status = 'failed', error = 'canceled', finished_at = now() WHERE status IN ('pending', 'moving');
+  PERFORM pgquorum_internal.audit_shard_command('cancel_rebalancing', NULL);
 END
 $$;
 COMMENT ON FUNCTION system.cancel_rebalancing() IS 'stops the moves that are not complete; their chunks stay where they are';

@@ -54,7 +54,8 @@ BEGIN
       RAISE WARNING 'the rows of key % are at another shard group', quote_literal(key) USING HINT = 'system.rebalance_data() moves them.';
     END IF;
   END IF;
-  RAISE LOG 'pgquorum: "%" sets the residency of key % of % to %', session_user, quote_literal(key), relation, allowed;
+  PERFORM pgquorum_internal.audit_shard_command('set_residency', relation::text, 'relation=' || relation, 'key=' || key,
+                                                'shard_groups=' || allowed::text);
 END
 $$;
 COMMENT ON FUNCTION system.set_residency(regclass, text, text[]) IS

@@ -30,7 +30,7 @@ BEGIN
   END IF;
   INSERT INTO pgquorum_internal.shard_decision
   VALUES (('x' || lpad(id, 16, '0'))::bit(64)::bigint, (SELECT bit_or(1::bigint << g.id) FROM pgquorum_internal.shard_group g), outcome = 'commit');
-  RAISE LOG 'pgquorum: "%" decides on % for distributed transaction %', session_user, outcome, id;
+  PERFORM pgquorum_internal.audit_shard_command('resolve_transaction', id, 'id=' || id, 'outcome=' || outcome);
 END
 $$;
 COMMENT ON FUNCTION system.resolve_transaction(text, text) IS 'decides an undecided distributed transaction: commit or rollback';

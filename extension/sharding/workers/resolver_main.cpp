@@ -8,6 +8,7 @@
 
 extern "C" {
 #include "executor/spi.h"
+#include "mb/pg_wchar.h"
 #include "replication/message.h"
 #include "utils/timestamp.h"
 }
@@ -171,7 +172,7 @@ class Resolver final : public ResolverHost {
   }
 
   // False if the link was open.
-  bool Open(int group) {
+  bool Open(int group, StringInfo failures) {
     Link& link = links_[group];
     bool attempted = false;
     std::ignore = InTransaction([&] {
@@ -180,7 +181,8 @@ class Resolver final : public ResolverHost {
         return;
       }
       attempted = true;
-      if (StringInfo failures = makeStringInfo(); link.OpenGroup(group, failures)) {
+      resetStringInfo(failures);
+      if (link.OpenGroup(group, failures)) {
         SlotOfGroup(group).timeline = link.timeline();
       } else if (!GroupSet{OwnSlot().unreachable}.Has(group)) {
         ereport(WARNING, (errmsg("could not reach shard group \"%s\"", address.name),
@@ -192,15 +194,19 @@ class Resolver final : public ResolverHost {
 
   void Connect(int group) {
     const Link& link = links_[group];
-    if (!Open(group) || !has_contacts_) {
+    StringInfo failures = makeStringInfo();
+    if (!Open(group, failures) || !has_contacts_) {
       return;
     }
     served_ = served_ - GroupSet::Of(group);
     if (link.refused() && AskHere("SELECT pgquorum_internal.adopt_after_switchover(" +
                                   std::to_string(group) + ")") == "t") {
-      Open(group);
+      Open(group, failures);
     }
-    RecordContact(group, nullptr, link.refused() ? remote::ErrorMessage(link.result()) : nullptr);
+    const char* reason = link.refused() ? remote::ErrorMessage(link.result()) : pchomp(failures->data);
+    // A server reports a failed login in its own encoding.
+    const bool readable = *reason != '\0' && pg_verifymbstr(reason, static_cast<int>(strlen(reason)), true);
+    RecordContact(group, nullptr, link.timeline() == 0 && readable ? reason : nullptr);
   }
 
   static bool RecordContact(int group, const char* watermark, const char* refusal) {

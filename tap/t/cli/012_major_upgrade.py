@@ -235,7 +235,7 @@ def a_sharded_system_is_upgraded(test):
     assert "far; they come first" in upgrade(coordinator, "--check").stderr
     assert "not upgraded: far" in refusal(upgrade(coordinator, check=False))
     upgrade(group)
-    coordinator.await_value("SELECT count(*) FROM system.shard_groups WHERE refusal IS NOT NULL", 1)
+    coordinator.await_value("SELECT count(*) FROM system.shard_groups WHERE reason ~ '^the .*shard group'", 1)
     assert "adopt_shard_groups" not in upgrade(coordinator).stderr
     query = "SELECT count(*), sum(added), max(orders.id) FROM orders JOIN rates ON rates.id = rate WHERE mood = 'bad'"
     assert coordinator.sql("ALTER TABLE orders ADD later int", "INSERT INTO orders (mood) VALUES ('bad')", query) == "101|707|101"

@@ -38,7 +38,7 @@ def write_and_await_watermark(cluster):
 
 
 def await_refusal(cluster, text):
-    cluster.await_true("SELECT bool_or(refusal ~ %s) FROM system.shard_groups", (text,))
+    cluster.await_true("SELECT bool_or(reason ~ %s) FROM system.shard_groups", (text,))
     assert text in AdminSession(cluster).fails(COUNT, "55000").message_primary
 
 

@@ -45,7 +45,8 @@ def a_forced_promotion_needs_adoption(test):
              "the standby cluster has caught up")
     first.stop("node1")
     wait_for(lambda: dr(pair, "standby/node1", "promote", "--force", check=False).returncode == 0, "the promotion")
-    wait_for(lambda: second.value("SELECT bool_and(refusal IS NOT NULL) FROM system.shard_groups"), "refusals", errors=NOT_YET)
+    wait_for(lambda: second.value("SELECT bool_and(concat(reason) ~ '^the .*shard group') FROM system.shard_groups"),
+             "refusals", errors=NOT_YET)
     assert "adopt_shard_groups" in Session(second).fails("TABLE accounts", "55000").message_hint
     second.sql("SELECT system.adopt_shard_groups()")
     bank.cluster = second
