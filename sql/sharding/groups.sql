@@ -116,7 +116,7 @@ BEGIN
   -- No resolver knows the branch of an earlier attempt that did not commit.
   PERFORM pgquorum_internal.ask_group_alone(g, format('ROLLBACK PREPARED %L', branch))
   FROM string_to_table(pgquorum_internal.ask_group_alone(g, 'SELECT pgquorum_internal.shard_branches()'), ' ') branch;
-  source := (SELECT min(id) FROM pgquorum_internal.shard_group WHERE active);
+  source := (SELECT id FROM pgquorum_internal.shard_group WHERE active ORDER BY pgquorum_internal.group_status(id) = 'unavailable', id LIMIT 1);
   INSERT INTO pgquorum_internal.shard_group SELECT g.*;
   PERFORM pgquorum_internal.mark_database(true);
   PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.forget_commit_position(g.id),
@@ -195,7 +195,7 @@ BEGIN
   DELETE FROM pgquorum_internal.shard_group WHERE id = g.id;
   DELETE FROM pgquorum_internal.shard_contact WHERE key = g.key;
   UPDATE pgquorum_internal.shard_decision SET groups = groups & ~(1::bigint << g.id) WHERE groups & (1::bigint << g.id) <> 0;
-  UPDATE pgquorum_internal.shard_move SET staged = false WHERE target = g.name;
+  UPDATE pgquorum_internal.shard_move SET staged = staged AND target <> g.name, capturing = capturing AND source <> g.name;
   UPDATE pgquorum_internal.shard_residency SET groups = array_remove(groups, g.name) WHERE g.name = ANY (groups);
 END
 $$;
@@ -205,25 +205,32 @@ CREATE FUNCTION system.remove_shard_group(name text, force boolean DEFAULT false
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   g CONSTANT pgquorum_internal.shard_group := pgquorum_internal.find_group(name);
+  is_lost CONSTANT boolean := CASE WHEN force AND EXISTS (SELECT FROM pgquorum_internal.tables_needing(g))
+                                   THEN pgquorum_internal.is_unreachable(g) ELSE false END;
+  lost_chunks integer[];
 BEGIN
   PERFORM pgquorum_internal.lock_reference_tables('ACCESS EXCLUSIVE');
   IF EXISTS (SELECT FROM pgquorum_internal.shard_move WHERE status IN ('pending', 'moving') AND chunk IS NOT NULL) THEN
     RAISE object_in_use USING MESSAGE = 'chunks are moving', HINT = 'Wait for system.rebalancing_status, or call system.cancel_rebalancing().';
-  ELSIF EXISTS (SELECT FROM pgquorum_internal.shard_table t, pgquorum_internal.placements(t) p WHERE group_id = g.id
-                AND (key <> 0 OR (SELECT count(*) FROM pgquorum_internal.shard_group WHERE active) = 1)) THEN
-    RAISE object_in_use USING MESSAGE = format('shard group "%s" holds rows', name),
-      HINT = format('Empty it with system.drain_shard_group(%L), or undistribute the tables.', name);
+  ELSIF EXISTS (SELECT FROM pgquorum_internal.tables_needing(g)) THEN
+    IF NOT is_lost OR pgquorum_internal.group_status(g.id) <> 'unavailable' THEN
+      RAISE object_in_use USING MESSAGE = format('shard group "%s" holds rows', name),
+        HINT = format('Empty it with system.drain_shard_group(%L), or undistribute the tables. '
+                      'If it is unavailable for good, force => true gives up its rows.', name);
+    END IF;
+    lost_chunks := pgquorum_internal.give_up_rows(g);
   END IF;
   DELETE FROM pgquorum_internal.shard_chunk WHERE group_id = g.id;  -- which no table uses
   UPDATE pgquorum_internal.shard_group SET active = false WHERE id = g.id;
   IF force THEN
     PERFORM pgquorum_internal.forget_group(g);
   END IF;
-  PERFORM pgquorum_internal.audit_shard_command('remove_shard_group', name, 'name=' || name, 'force=' || force);
+  PERFORM pgquorum_internal.audit_shard_command('remove_shard_group', name, 'name=' || name, 'force=' || force,
+                                                'lost_chunks=' || lost_chunks::text);
 END
 $$;
 COMMENT ON FUNCTION system.remove_shard_group(text, boolean) IS
-  'removes a shard group that holds no chunks; with force, at once and without cleaning its database';
+  'removes a shard group that holds no chunks; with force, at once and without cleaning its database, and also one that cannot be reached, whose rows are then lost';
 
 CREATE VIEW system.shard_groups AS
 SELECT name AS shard_group, CASE WHEN active THEN pgquorum_internal.group_status(id) ELSE 'leaving' END AS status,
