@@ -26,7 +26,10 @@ std::vector<Verb> ShardVerbs() {
       CallVerb("shard cancel", "Stop the moves that are not complete", "cancel_rebalancing", {},
                "canceled"),
       CallVerb("shard remove", "Remove a group that has no chunks", "remove_shard_group",
-               {name, FlagParameter("--force", "Do not clean its database; if it cannot be reached, give up its rows")}, "{} is leaving"),
+               {name, FlagParameter(
+                          "--force",
+                          "Do not clean its database; if it cannot be reached, give up its rows")},
+               "{} is leaving"),
   };
 }
 

@@ -51,7 +51,7 @@ struct Orders {
     ORDER(before_plan, api, router, fusion, replication, member);
     // Sharding plans the parts that stay here, and fusion's hint applies to those.
     ORDER(plan, sharding, fusion);
-    ORDER(describe_relation, fusion);
+    ORDER(describe_relation, sharding, fusion);
     ORDER(set_paths, sharding);
     ORDER(before_table_write, replication, router);
     // The router redirects a write before the gate refuses it. The wait for other sites replaces
@@ -91,7 +91,7 @@ struct Orders {
     // commit when it has released the signals.
     ORDER(end_transaction, replication, fusion, member, router, sharding);
     ORDER(subtransaction, replication, fusion, sharding, router);
-    ORDER(before_decode, replication, member);  // a refusal need not wait for the quorum
+    ORDER(before_decode, replication, member, sharding);  // a refusal need not wait for the quorum
     ORDER(after_decode, fusion);
   }
 

@@ -19,6 +19,7 @@ namespace {
 
 struct Catalog {
   List* tables = NIL;
+  List* partitioned = NIL;
   std::array<int, kMaxChunks> chunk_groups = {};
   std::array<GroupAddress, kMaxGroups> addresses = {};
   GroupSet known;
@@ -27,7 +28,7 @@ struct Catalog {
 
 Catalog g_catalog;
 MemoryContext g_catalog_memory = nullptr;
-Oid g_watched = InvalidOid;  // the relation whose invalidation stands for all three tables
+Oid g_watched = InvalidOid;  // the relation whose invalidation stands for all of them
 uint64 g_invalidations = 1;
 uint64 g_loaded_at = 0;
 
@@ -58,6 +59,9 @@ void LoadCatalog() {
     *table = {DatumGetObjectId(row[0]), DatumGetInt32(row[1]), DatumGetInt32(row[2]),
               DatumGetInt32(row[3])};
     g_catalog.tables = lappend(g_catalog.tables, table);
+  });
+  ForEachRow("shard_partitioned", [](const Datum* row) {
+    g_catalog.partitioned = lappend_oid(g_catalog.partitioned, DatumGetObjectId(row[0]));
   });
   ForEachRow("shard_chunk", [](const Datum* row) {
     g_catalog.chunk_groups[DatumGetUInt32(row[0])] = DatumGetInt32(row[1]);
@@ -131,6 +135,10 @@ List* DistributedRelations() {
     relations = lappend_oid(relations, table->relation);
   }
   return relations;
+}
+
+List* PartitionedRelations() {
+  return list_copy(Current().partitioned);
 }
 
 GroupSet ActiveGroups() {

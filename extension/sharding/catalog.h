@@ -38,6 +38,8 @@ std::optional<Table> FindTable(Oid relation);
 // InvalidOid if there is none.
 Oid RelationOfTable(int id);
 List* DistributedRelations();
+// The partitioned tables whose partitions are distributed. FindTable() knows only the partitions.
+List* PartitionedRelations();
 
 GroupSet ActiveGroups();
 // With those that are being removed.

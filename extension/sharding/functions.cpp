@@ -75,6 +75,38 @@ PGQUORUM_FUNCTION(pgquorum_at_group) {
                                    PG_GETARG_BOOL(2) ? Access::kWrite : Access::kRead));
 }
 
+// The groups work at once, each on one chunk at a time.
+PGQUORUM_FUNCTION(pgquorum_at_chunks_alone) {
+  const std::optional<Table> table = FindTable(PG_GETARG_OID(0));
+  if (!table) {
+    elog(ERROR, "relation %u is not distributed", PG_GETARG_OID(0));
+  }
+  GroupSet busy;
+  // An error is raised when all have answered, so that its handler finds no statement running.
+  const auto finish = [&busy] {
+    for (const int group : busy) {
+      At(group).AwaitAnswer();
+    }
+    for (const int group : std::exchange(busy, {})) {
+      At(group).Receive();
+    }
+  };
+  for (int chunk = table->is_reference() ? kReferenceChunk : 0; chunk < table->chunks; ++chunk) {
+    for (const int group :
+         table->is_reference() ? ActiveGroups() : GroupSet::Of(GroupOfChunk(chunk))) {
+      if (busy.Has(group)) {
+        finish();
+      }
+      At(group).AwaitSettled();
+      At(group).Send(psprintf("%s %s.%s", TextArgument(fcinfo, 1), ChunkSchema(chunk),
+                              TextArgument(fcinfo, 2)));
+      busy.Add(group);
+    }
+  }
+  finish();
+  PG_RETURN_VOID();
+}
+
 PGQUORUM_FUNCTION(pgquorum_ask_group) {
   RequirePrimary();
   static Link link;  // the next call closes what an error leaves

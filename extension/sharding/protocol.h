@@ -47,7 +47,7 @@ enum class Op {
   kAppend = 16,   // row
   kInsert = 17,   // row -> tid
   kUpsert = 18,   // row, arbiters -> tid, the conflicting row or null
-  kChange = 19,   // tid, crosscheck, new row or null -> outcome, lock mode, tid
+  kChange = 19,   // tid, flags, new row or null -> outcome, lock mode, tid
   kLock = 20,     // tid, mode, wait policy, flags -> outcome, tid, row
   kMirror = 21,   // old row, new row or null
   kInspect = 22,  // tid -> is live, is the transaction's own
@@ -58,6 +58,10 @@ enum class Op {
   // Snapshots, from GroupLevel::kOperations on.
   kAwaitBranches = 32,  // timeout, chunks
 };
+
+// The flags of kChange.
+inline constexpr int kCrosscheck = 1;
+inline constexpr int kLeavesPartition = 2;  // from GroupLevel::kOperations on
 
 inline constexpr int kNoRowLock = -1;  // below each LockTupleMode
 

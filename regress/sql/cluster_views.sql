@@ -45,6 +45,7 @@ WHERE pronamespace IN ('system'::regnamespace, 'pgquorum_internal'::regnamespace
     'fusion_indexes_size', 'pg_relation_size', 'pg_table_size', 'pg_indexes_size', 'pg_total_relation_size', 'fusion_nextval',
     'fusion_currval', 'fusion_lastval', 'fusion_next_identity', 'fusion_arbitrate', 'fusion_advisory_void', 'fusion_advisory_bool',
     'chunk_of', 'create_reference_table', 'distribute_table', 'undistribute_table', 'register_distribution', 'rewrite_table',
+    'end_distribution',
     'is_enforced_foreign_key', 'session_may_act_as', 'advisory_lock_value', 'set_advisory_lock_value', 'exact_text',
     'folded_sites', 'nextval', 'next_identity', 'publication_tables', 'shard_group_binding',
     'builtin_index_method', 'pg_get_constraintdef', 'pg_get_indexdef', 'gin_clean_pending_list',

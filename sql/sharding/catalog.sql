@@ -11,7 +11,7 @@ BEGIN
 END
 $$;
 
--- C++ reads the leading columns of the next four tables by position.
+-- C++ reads the leading columns of the next five tables by position.
 CREATE TABLE pgquorum_internal.shard_group (
   id integer PRIMARY KEY CHECK (id BETWEEN 0 AND 63),
   active boolean NOT NULL,  -- false: it is being removed
@@ -37,6 +37,13 @@ CREATE TABLE pgquorum_internal.shard_table (
   definition jsonb          -- that the chunks have; NULL: there are none yet
 ) USING heap;
 CREATE SEQUENCE pgquorum_internal.shard_table_id AS integer;
+
+-- A partitioned table has no chunks. Each of its partitions gets this distribution.
+CREATE TABLE pgquorum_internal.shard_partitioned (
+  relid oid PRIMARY KEY,
+  key integer NOT NULL,
+  chunks integer NOT NULL
+) USING heap;
 
 CREATE TABLE pgquorum_internal.shard_decision (
   transaction bigint PRIMARY KEY,
@@ -95,9 +102,17 @@ CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.sha
 FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.shard_catalog_changed();
 CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.shard_table
 FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.shard_catalog_changed();
+CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.shard_partitioned
+FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.shard_catalog_changed();
+ALTER TABLE pgquorum_internal.shard_partitioned ENABLE ALWAYS TRIGGER changed;
 ALTER TABLE pgquorum_internal.shard_group ENABLE ALWAYS TRIGGER changed;
 ALTER TABLE pgquorum_internal.shard_chunk ENABLE ALWAYS TRIGGER changed;
 ALTER TABLE pgquorum_internal.shard_table ENABLE ALWAYS TRIGGER changed;
+
+CREATE VIEW pgquorum_internal.distributions AS
+SELECT relid, key, chunks, attname AS key_name, atttypid AS key_type
+FROM (SELECT relid, key, chunks FROM pgquorum_internal.shard_table UNION ALL TABLE pgquorum_internal.shard_partitioned) d
+LEFT JOIN pg_catalog.pg_attribute ON attrelid = relid AND attnum = key;
 
 CREATE FUNCTION pgquorum_internal.distributed_handler(internal) RETURNS table_am_handler
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_distributed_handler';

@@ -10,7 +10,7 @@ $$;
 -- and a reference to the whole row would be printed with the table's name.
 CREATE FUNCTION pgquorum_internal.is_portable(i pg_index) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  WITH uses AS (SELECT * FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = i.indexrelid)
+  WITH uses AS (SELECT * FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = i.indexrelid AND deptype <> 'P')
   SELECT NOT EXISTS (SELECT FROM uses WHERE refobjid >= 16384 AND refobjid <> i.indrelid AND refclassid <> 'pg_constraint'::regclass)
      AND concat(i.indexprs, i.indpred) NOT LIKE '%:varattno 0 %'
      AND NOT EXISTS (SELECT FROM pg_attribute a
@@ -21,19 +21,26 @@ $$;
 CREATE FUNCTION pgquorum_internal.check_distributable(target oid) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  t CONSTANT pgquorum_internal.shard_table := (SELECT s FROM pgquorum_internal.shard_table s WHERE relid = target);
+  t CONSTANT pgquorum_internal.distributions := (SELECT d FROM pgquorum_internal.distributions d WHERE relid = target);
   problem record;
 BEGIN
   WITH columns AS MATERIALIZED (SELECT a, a.* FROM pg_attribute a WHERE attrelid = target AND attnum > 0 AND NOT attisdropped),
   indexes AS (SELECT i, i.* FROM pg_index i WHERE indrelid = target AND (indisunique OR indisexclusion))
   SELECT 'It is not an ordinary logged table.' AS detail, 'Copy its rows into one.' AS hint INTO problem
   FROM pg_class c LEFT JOIN pg_am m ON m.oid = relam
-  WHERE c.oid = target AND (relkind <> 'r' OR relpersistence <> 'p' OR amname NOT IN ('heap', 'distributed') OR target < 16384
+  WHERE c.oid = target AND (relkind NOT IN ('r', 'p') OR relpersistence <> 'p' OR amname NOT IN ('heap', 'distributed') OR target < 16384
                             OR relnamespace = 'pgquorum_internal'::regnamespace)
-  UNION ALL SELECT 'It takes part in partitioning or inheritance.', 'Use a table without parents and children.'
-  FROM pg_inherits WHERE target IN (inhrelid, inhparent)
+  UNION ALL SELECT 'It takes part in inheritance.', 'Use partitions, or a table without parents and children.'
+  FROM pg_inherits JOIN pg_class ON oid = inhrelid WHERE target IN (inhrelid, inhparent) AND NOT relispartition
+  UNION ALL SELECT 'A reference table cannot be partitioned.', 'Distribute it by a key.'
+  FROM pg_partitioned_table WHERE partrelid = target AND t.key = 0
+  UNION ALL SELECT format('Foreign key "%s" joins it with fusion table %s.', conname, c.oid::regclass),
+                   'No transaction can lock rows of both. Drop the foreign key, or use a reference table in place of the fusion table.'
+  FROM pg_constraint JOIN pg_class c ON c.oid IN (conrelid, confrelid) JOIN pg_am m ON m.oid = relam
+  WHERE contype = 'f' AND target IN (conrelid, confrelid) AND amname = 'fusion'
   UNION ALL SELECT 'Logical replication would miss its rows.', 'Keep it out of publications, subscriptions and multi-master groups.'
   WHERE EXISTS (SELECT FROM pg_publication, pg_get_publication_tables(pubname) p WHERE p.relid = target)
+     OR EXISTS (SELECT FROM pg_publication_rel WHERE prrelid = target)
      OR EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = target)
      OR EXISTS (SELECT FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
                 WHERE tgrelid = target AND pronamespace = 'pgquorum_internal'::regnamespace)
@@ -57,7 +64,8 @@ BEGIN
 END
 $$;
 
--- An index is named by its file too, so that REINDEX rebuilds it at the groups.
+-- An index is named by its file too, so that REINDEX rebuilds it at the groups. While "invalid" lists an index, the chunks
+-- may have what an interrupted sync_indexes() has left.
 CREATE FUNCTION pgquorum_internal.table_definition(target oid, key integer) RETURNS jsonb
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET datestyle = ISO SET intervalstyle = postgres SET timezone = UTC
 SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings = on SET quote_all_identifiers = off AS $$
@@ -76,6 +84,8 @@ SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings
         'using', substr(pg_get_indexdef(c.oid), 1 + length(format('%s %I ON %s ', verb, relname, target::regclass))))), '{}')
       FROM pg_index i JOIN pg_class c ON c.oid = indexrelid, concat('CREATE ', CASE WHEN indisunique THEN 'UNIQUE ' END, 'INDEX') verb
       WHERE indrelid = target AND indisready AND pgquorum_internal.is_portable(i)))
+    || (SELECT jsonb_strip_nulls(jsonb_build_object('invalid', jsonb_agg(indexrelid ORDER BY indexrelid)))
+        FROM pg_index WHERE indrelid = target AND NOT indisvalid)
   FROM pg_attribute a WHERE attrelid = target AND attnum > 0 AND NOT attisdropped
 $$;
 
@@ -110,6 +120,8 @@ BEGIN
     new := pgquorum_internal.table_definition(target, t.key);
     -- A rewrite sets these. The empty file must not hold freezing back.
     UPDATE pg_class SET relfrozenxid = '0', relminmxid = '0' WHERE oid = target AND relfrozenxid <> '0';
+  ELSIF t.definition IS NOT NULL THEN
+    PERFORM pgquorum_internal.refuse_undistributed_partition(target);
   END IF;
   DELETE FROM pgquorum_internal.shard_residency WHERE relid = target AND NOT EXISTS (SELECT FROM pg_class WHERE oid = target);
   PERFORM pgquorum_internal.check_residency_kept(target);
@@ -119,6 +131,7 @@ BEGIN
     RAISE feature_not_supported USING MESSAGE = 'this change of a column''s type needs a rewrite of the distributed table',
       HINT = 'Add USING coalesce(the column, NULL).';
   ELSIF new IS DISTINCT FROM t.definition OR t.id IS NULL THEN  -- an old snapshot lacks the row, and is refused
+    PERFORM pgquorum_internal.prepare_indexes(t, new) WHERE new IS NOT NULL;
     PERFORM pgquorum_internal.define_chunks(target, new);
   END IF;
 END

@@ -56,6 +56,7 @@ BEGIN
     -- The update discards their cached plans.
     UPDATE pg_class SET reltuples = -1 WHERE oid IN (SELECT relid FROM pgquorum_internal.shard_table);
     DELETE FROM pgquorum_internal.shard_table;
+    DELETE FROM pgquorum_internal.shard_partitioned;
     DELETE FROM pgquorum_internal.shard_residency;
     RAISE WARNING USING MESSAGE = message, DETAIL = format('It was the last group, so these tables cannot be used any more: %s.', tables),
       HINT = 'Drop them.';

@@ -21,8 +21,10 @@ $$;
 CREATE FUNCTION pgquorum_internal.check_residency_kept(target regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET datestyle = 'ISO, YMD' SET timezone = UTC AS $$
 BEGIN
-  IF EXISTS (SELECT FROM pgquorum_internal.shard_residency WHERE relid = target AND (chunk <> system.chunk_of(relid, key) OR EXISTS (
-       SELECT FROM pg_class c JOIN pg_am m ON m.oid = relam WHERE target IN (c.oid, relrewrite) AND amname <> 'distributed'))) THEN
+  IF EXISTS (SELECT FROM pgquorum_internal.shard_residency
+             WHERE relid IN (SELECT target UNION SELECT pg_partition_ancestors(target)) AND (chunk <> system.chunk_of(relid, key) OR EXISTS (
+       SELECT FROM pg_class c JOIN pg_am m ON m.oid = relam WHERE target IN (c.oid, relrewrite) AND relkind = 'r' AND amname <> 'distributed'
+         AND EXISTS (SELECT FROM pgquorum_internal.shard_table t WHERE t.relid = target AND definition IS NOT NULL)))) THEN
     RAISE check_violation USING MESSAGE = format('this change would break the residency rules of table %s', target),
       HINT = 'Remove them first: system.set_residency(relation, key, NULL).';
   END IF;

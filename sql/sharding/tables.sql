@@ -29,45 +29,76 @@ END
 $$;
 REVOKE ALL ON FUNCTION pgquorum_internal.place_chunk, pgquorum_internal.create_chunks FROM PUBLIC;
 
+-- With its partitions.
+CREATE FUNCTION pgquorum_internal.lock_own_table(target regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_class WHERE oid = target
+                 AND (pg_has_role(session_user, relowner, 'USAGE') OR pgquorum_internal.session_may_act_as(relowner))) THEN
+    RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', target);
+  END IF;
+  EXECUTE format('LOCK TABLE %s', target);
+  PERFORM pgquorum_internal.begin_chunk_change();
+  IF EXISTS (SELECT FROM pg_inherits WHERE inhdetachpending AND inhparent IN (SELECT pgquorum_internal.partition_tree(target))) THEN
+    RAISE object_not_in_prerequisite_state USING MESSAGE = format('a partition of table %s is being detached', target),
+      HINT = 'Run ALTER TABLE ... DETACH PARTITION ... FINALIZE.';
+  END IF;
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.lock_own_table FROM PUBLIC;
+
 -- `key` is NULL for a reference table.
 CREATE FUNCTION pgquorum_internal.register_distribution(target regclass, reference boolean, key name, chunks integer)
 RETURNS regclass SECURITY DEFINER LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  key_number integer;
 BEGIN
   IF target IS NULL OR NOT reference AND (key IS NULL OR chunks IS NULL OR chunks NOT BETWEEN 1 AND 256) THEN
     RAISE invalid_parameter_value USING MESSAGE = 'a distribution needs a table, a key, and 1 to 256 chunks';
-  ELSIF NOT EXISTS (SELECT FROM pg_class WHERE oid = target
-                    AND (pg_has_role(session_user, relowner, 'USAGE') OR pgquorum_internal.session_may_act_as(relowner))) THEN
-    RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', target);
   END IF;
-  EXECUTE format('LOCK TABLE ONLY %s', target);
-  PERFORM pgquorum_internal.begin_chunk_change();
-  key_number := (SELECT attnum FROM pg_attribute WHERE attrelid = target AND attname = key AND attnum > 0);
-  IF NOT reference AND key_number IS NULL THEN
+  PERFORM pgquorum_internal.lock_own_table(target);
+  IF NOT reference AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = target AND attname = key AND attnum > 0) THEN
     RAISE undefined_column USING MESSAGE = format('table %s has no column "%s"', target, key);
-  ELSIF EXISTS (SELECT FROM pgquorum_internal.shard_table WHERE relid = target) THEN
+  ELSIF EXISTS (SELECT FROM pgquorum_internal.distributions WHERE relid = target) THEN
     RAISE duplicate_object USING MESSAGE = format('table %s is distributed already', target),
       HINT = 'Call system.undistribute_table() first.';
-  ELSIF NOT EXISTS (SELECT FROM pgquorum_internal.shard_group WHERE active) THEN
-    RAISE object_not_in_prerequisite_state USING MESSAGE = 'this database has no shard groups',
-      HINT = 'Add one with system.add_shard_group().';
   END IF;
-  INSERT INTO pgquorum_internal.shard_table VALUES (target, nextval('pgquorum_internal.shard_table_id'), coalesce(key_number, 0), chunks);
-  PERFORM pgquorum_internal.check_distributable(target);
-  PERFORM pgquorum_internal.create_chunks(chunks);
+  PERFORM pgquorum_internal.register_tree(target, key, chunks);
+  -- extension/sharding/preload/decoding.cpp warns the readers of the same slots.
+  IF EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database() AND plugin !~ '^(pgoutput$|pgquorum_)') THEN
+    RAISE WARNING 'logical decoding will skip the rows of table %', target USING HINT = 'See pg_replication_slots for who decodes this database.';
+  END IF;
   RETURN target;
 END
 $$;
 
+-- Forgets the partitioned tables. Those with chunks are forgotten when they are rewritten.
+CREATE FUNCTION pgquorum_internal.end_distribution(target regclass) RETURNS regclass SECURITY DEFINER
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pgquorum_internal.distributions WHERE relid = target) THEN
+    RAISE wrong_object_type USING MESSAGE = format('%s is not a distributed table', coalesce(target::text, 'NULL'));
+  END IF;
+  PERFORM pgquorum_internal.lock_own_table(target);
+  PERFORM pgquorum_internal.refuse_undistributed_partition(target);
+  IF EXISTS (SELECT FROM pgquorum_internal.shard_residency WHERE relid IN (SELECT pgquorum_internal.partition_tree(target))) THEN
+    RAISE check_violation USING MESSAGE = format('this change would break the residency rules of table %s', target),
+      HINT = 'Remove them first: system.set_residency(relation, key, NULL).';
+  END IF;
+  DELETE FROM pgquorum_internal.shard_partitioned WHERE relid IN (SELECT pgquorum_internal.partition_tree(target));
+  RETURN target;
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.end_distribution FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.end_distribution TO PUBLIC;
+
 -- With the caller's rights.
 CREATE FUNCTION pgquorum_internal.rewrite_table(target regclass, distributed boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  leaf regclass;
 BEGIN
-  IF NOT distributed AND NOT EXISTS (SELECT FROM pg_class c JOIN pg_am m ON m.oid = relam WHERE c.oid = target AND amname = 'distributed') THEN
-    RAISE wrong_object_type USING MESSAGE = format('%s is not a distributed table', coalesce(target::text, 'NULL'));
-  END IF;
-  EXECUTE format('ALTER TABLE %s SET ACCESS METHOD %s', target, CASE WHEN distributed THEN 'distributed' ELSE 'heap' END);
+  FOR leaf IN SELECT oid FROM pg_class WHERE oid IN (SELECT target UNION SELECT relid FROM pg_partition_tree(target)) AND relkind <> 'p' ORDER BY 1 LOOP
+    EXECUTE format('ALTER TABLE %s SET ACCESS METHOD %s', leaf, CASE WHEN distributed THEN 'distributed' ELSE 'heap' END);
+  END LOOP;
   EXECUTE format('ANALYZE %s', target);
 END
 $$;
@@ -83,15 +114,15 @@ RETURN pgquorum_internal.rewrite_table(pgquorum_internal.register_distribution(r
 COMMENT ON FUNCTION system.create_reference_table(regclass) IS 'for the owner: keeps a copy of all of a table''s rows at every shard group';
 
 CREATE FUNCTION system.undistribute_table(relation regclass) RETURNS void LANGUAGE sql
-RETURN pgquorum_internal.rewrite_table(relation, false);
+RETURN pgquorum_internal.rewrite_table(pgquorum_internal.end_distribution(relation), false);
 COMMENT ON FUNCTION system.undistribute_table(regclass) IS 'for the owner: moves the rows of a distributed or reference table back here';
 
 CREATE FUNCTION system.chunk_of(relation regclass, key text) RETURNS integer STABLE SECURITY DEFINER
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   query CONSTANT text := (
-    SELECT format('SELECT pgquorum_internal.chunk_of_key($1::%s, %s)', format_type(pgquorum_internal.storage_type(atttypid), -1), chunks)
-    FROM pgquorum_internal.shard_table t JOIN pg_attribute ON attrelid = relid AND attnum = t.key WHERE relid = relation);
+    SELECT format('SELECT pgquorum_internal.chunk_of_key($1::%s, %s)', format_type(pgquorum_internal.storage_type(key_type), -1), chunks)
+    FROM pgquorum_internal.distributions WHERE relid = relation AND chunks > 0);
   chunk integer;
 BEGIN
   IF query IS NULL THEN
@@ -111,12 +142,12 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 CREATE VIEW system.distributed_tables AS
-SELECT relid::regclass AS table_name, attname AS distribution_key, nullif(chunks, 0) AS chunks, bytes
-FROM pgquorum_internal.shard_table LEFT JOIN pg_catalog.pg_attribute ON attrelid = relid AND attnum = key
+SELECT relid::regclass AS table_name, key_name AS distribution_key, nullif(d.chunks, 0) AS chunks, bytes
+FROM pgquorum_internal.distributions d LEFT JOIN pgquorum_internal.shard_table USING (relid)
 LEFT JOIN (SELECT table_id, sum(bytes)::bigint AS bytes FROM pgquorum_internal.chunk_sizes() GROUP BY 1) sizes ON table_id = id;
 COMMENT ON VIEW system.distributed_tables IS 'the distributed and reference tables of this database';
 COMMENT ON COLUMN system.distributed_tables.distribution_key IS 'NULL for a reference table';
-COMMENT ON COLUMN system.distributed_tables.bytes IS 'with indexes, at the groups that are available';
+COMMENT ON COLUMN system.distributed_tables.bytes IS 'with indexes, at the groups that are available; NULL for a partitioned table';
 
 CREATE VIEW system.chunks AS
 SELECT chunk AS chunk_id, name AS shard_group, bytes

@@ -243,6 +243,13 @@ void RefuseWhatNeedsBlocks(const PlannerInfo* root, const RelOptInfo* rel, Range
                   "Identify rows by their primary key.");
     }
   }
+  // For a partition, the table that the query names has the list of used columns.
+  for (Index index = rel->relid; root->append_rel_array != nullptr &&
+                                 root->append_rel_array[index] != nullptr &&
+                                 OidIsValid(root->append_rel_array[index]->parent_reloid);) {
+    index = root->append_rel_array[index]->parent_relid;
+    entry = planner_rt_fetch(index, root);
+  }
   RefuseUseOfSystemColumns(root->parse, entry);
 }
 

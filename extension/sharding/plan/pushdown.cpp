@@ -15,6 +15,7 @@ extern "C" {
 #include "optimizer/optimizer.h"
 #include "parser/parsetree.h"
 #include "rewrite/rewriteManip.h"
+#include "utils/partcache.h"
 }
 
 namespace pgquorum::sharding {
@@ -139,6 +140,7 @@ bool ChangesRowsAlone(const Query* query, Relation relation, const Table& table)
   const bool updates = query->commandType == CMD_UPDATE;
   const auto bit = [](int column) { return column - FirstLowInvalidHeapAttributeNumber; };
   Bitmapset* watched = bms_make_singleton(bit(table.key));
+  pull_varattnos(AsNode(RelationGetPartitionQual(relation)), 1, &watched);
   for (int i = 0; relation->trigdesc != nullptr && i < relation->trigdesc->numtriggers; ++i) {
     const Trigger& trigger = relation->trigdesc->triggers[i];
     const int kind = RI_FKey_trigger_type(trigger.tgfoid);
@@ -293,6 +295,11 @@ PlannedStmt* PlanWithFragments(Query* query, const PlanRequest& request) {
   // During ALTER TABLE, only a table scan brings the chunks up to date.
   if (ValidatesRows()) {
     return request.Plan(query);
+  }
+  if (RangeTblEntry* parent =
+          query->returningList == NIL ? nullptr : rt_fetch(query->resultRelation, query->rtable);
+      parent != nullptr && list_member_oid(PartitionedRelations(), parent->relid)) {
+    RefuseUseOfSystemColumns(query, parent);
   }
   if (!HasTables() || Census(query).tables == 0) {
     return request.parallel > 1 && !AnyInTree(query, -1, BarsFragments)

@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include "extension/member/commit_gate.h"
+#include "extension/sharding/preload/decoding.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/dump_session.h"
@@ -119,6 +120,17 @@ PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char
   return g_bridge.module != nullptr ? g_bridge.module->plan(query, request) : request.Plan(query);
 }
 
+// An index build plans a query without a FROM clause. Its workers would have nothing to scan.
+void BuildIndexesAlone(PlannerInfo* root, Oid id, RelOptInfo* rel) {
+  if (root->parse->jointree == nullptr) {
+    Relation table = table_open(id, NoLock);
+    if (table->rd_rel->relam == get_am_oid(sharding::kAccessMethod, true)) {
+      rel->rel_parallel_workers = 0;
+    }
+    table_close(table, NoLock);
+  }
+}
+
 // True: the module is to be called when the statement has run.
 bool BeforeDistributedDdl(UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
@@ -180,6 +192,8 @@ Handlers ShardingHandlers() {
   g_parallel_workers = compat::FindSetting("pgquorum.parallel_workers");
   Handlers handlers = {};
   handlers.plan = PlanDistributed;
+  handlers.describe_relation = BuildIndexesAlone;
+  handlers.before_decode = WarnOfDistributedRows;
   handlers.set_paths = Forward<&ModuleHooks::set_paths>;
   handlers.after_query_start = [](const QueryStart& start) {
     Forward<&ModuleHooks::after_start>(start.query);

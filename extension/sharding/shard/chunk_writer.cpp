@@ -170,9 +170,14 @@ void ChunkWriter::RunQueued(Op op, StringInfo in) {
 }
 
 TM_Result ChunkWriter::Change(ItemPointerData tid, std::string_view row, Snapshot crosscheck,
-                              TM_FailureData& failure, LockTupleMode& mode) {
+                              TM_FailureData& failure, LockTupleMode& mode, bool leaves_partition) {
   if (row.data() == nullptr) {
-    return compat::DeleteRow(target_, &tid, executor_, command_, crosscheck, &failure);
+    const TM_Result result = table_tuple_delete(relation_, &tid, command_, GetActiveSnapshot(),
+                                                crosscheck, true, &failure, leaves_partition);
+    if (result == TM_Ok) {
+      ExecARDeleteTriggers(executor_, target_, &tid, nullptr, nullptr, false);
+    }
+    return result;
   }
   codec_.Read(row, new_);
   return compat::UpdateRow(target_, &tid, new_, executor_, command_, crosscheck, &failure, &mode);
@@ -263,10 +268,15 @@ void ChunkWriter::Run(Op op, StringInfo in, StringInfo out, Snapshot transaction
       return RunQueued(op, in);
     case Op::kChange: {
       const ItemPointerData tid = FetchVersion(GetTid(in));
-      Snapshot crosscheck = Get<bool>(in) && !IsOwnVersion(old_) ? transaction_snapshot : nullptr;
+      const int flags = Get(in);
+      Snapshot crosscheck =
+          (flags & kCrosscheck) != 0 && !IsOwnVersion(old_) ? transaction_snapshot : nullptr;
       TM_FailureData failure = {};
       LockTupleMode mode = LockTupleExclusive;
-      PutOutcome(out, Change(tid, GetBytes(in), crosscheck, failure, mode), failure);
+      PutOutcome(
+          out,
+          Change(tid, GetBytes(in), crosscheck, failure, mode, (flags & kLeavesPartition) != 0),
+          failure);
       Put(out, mode);
       return PutTid(out, new_->tts_tid);
     }

@@ -31,7 +31,7 @@ class ChunkWriter {
   void RunQueued(Op op, StringInfo in);
   // Deletes the row if `row` is null.
   TM_Result Change(ItemPointerData tid, std::string_view row, Snapshot crosscheck,
-                   TM_FailureData& failure, LockTupleMode& mode);
+                   TM_FailureData& failure, LockTupleMode& mode, bool leaves_partition = false);
   void Lock(StringInfo in, StringInfo out);
   void Mirror(StringInfo in);
   // Into old_.

@@ -3,6 +3,7 @@
 #include "extension/sharding/session/fragment.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/table/ddl.h"
+#include "extension/sharding/table/indexes.h"
 #include "extension/sharding/table/rows.h"
 #include "extension/sharding/table/scan.h"
 #include "pgcommon/compat_executor.h"
@@ -60,8 +61,6 @@ void EstimateSize(Relation relation, int32* widths, BlockNumber* pages, double* 
   *pages = static_cast<BlockNumber>(Min(
       1 + *rows * (get_rel_data_width(relation, widths) + kRowOverhead) / BLCKSZ, MaxBlockNumber));
   *all_visible = 0;
-  // Without widths an index build is asking, and would start workers to scan the table.
-  *pages = widths == nullptr ? 1 : *pages;
 }
 
 // What is here: an empty heap, with empty indexes.
@@ -95,6 +94,7 @@ TableAmRoutine MakeRoutine() {
   };
   routine.index_fetch_begin = [](Relation relation) {
     TableOf(relation);
+    PreparePartition(relation);
     return GetHeapamTableAmRoutine()->index_fetch_begin(relation);
   };
   routine.relation_copy_for_cluster = CopyForVacuumFull;

@@ -18,6 +18,10 @@ namespace {
 
 const Node* g_altering = nullptr;  // the outermost ALTER TABLE or ALTER DOMAIN
 int g_altering_level = 0;
+bool g_nested = false;  // other statements have run inside it
+// A statement about indexes that may commit several times.
+const Node* g_indexing = nullptr;
+bool g_concurrently = false;
 Oid g_rewriting = InvalidOid;  // its chunks keep the old columns until the rows are copied
 bool g_rewritten = false;
 int64 g_copied_rows = 0;
@@ -38,17 +42,52 @@ bool HoldsDdlLock(Oid relation) {
   return false;
 }
 
-// `all`: the statement concerns tables that it need not lock.
-void SyncTables(bool all) {
-  CommandCounterIncrement();
-  g_rewritten = false;
-  const List* relations = DistributedRelations();
+// False until ALTER EXTENSION UPDATE from release 0.2.0.
+bool HasCurrentObjects() {
+  return OidIsValid(InternalTable("shard_partitioned"));
+}
+
+void CallForLocked(const char* function, const List* relations) {
   for (int i = 0; i < list_length(relations); ++i) {
     if (const Oid relation = list_nth_oid(relations, i);
-        relation != g_rewriting && (all || HoldsDdlLock(relation))) {
-      CallInternal(all ? "check_distributable" : "sync_chunks", relation);
+        relation != g_rewriting && HoldsDdlLock(relation)) {
+      CallInternal(function, relation);
     }
   }
+}
+
+void SyncTables(bool concurrently) {
+  CommandCounterIncrement();
+  g_rewritten = false;
+  CallForLocked(concurrently ? "sync_indexes" : "sync_chunks", DistributedRelations());
+}
+
+// For a statement that concerns tables that it need not lock.
+void CheckAllTables() {
+  const List* relations = list_concat(DistributedRelations(), PartitionedRelations());
+  for (int i = 0; i < list_length(relations); ++i) {
+    CallInternal("check_distributable", list_nth_oid(relations, i));
+  }
+}
+
+const AlterTableCmd* FindSubcommand(Node* statement, AlterTableType type) {
+  for (const AlterTableCmd* command : Each<AlterTableCmd>(
+           IsA(statement, AlterTableStmt) ? castNode(AlterTableStmt, statement)->cmds : NIL)) {
+    if (command->subtype == type) {
+      return command;
+    }
+  }
+  return nullptr;
+}
+
+bool IsConcurrent(Node* statement) {
+  bool concurrent = (IsA(statement, IndexStmt) && castNode(IndexStmt, statement)->concurrent) ||
+                    (IsA(statement, DropStmt) && castNode(DropStmt, statement)->concurrent);
+  for (DefElem* option : Each<DefElem>(
+           IsA(statement, ReindexStmt) ? castNode(ReindexStmt, statement)->params : NIL)) {
+    concurrent = strcmp(option->defname, "concurrently") == 0 ? defGetBoolean(option) : concurrent;
+  }
+  return concurrent;
 }
 
 // A null name stands for a schema or database.
@@ -57,7 +96,7 @@ void RefuseConcurrently(const RangeVar* name) {
   if (name == nullptr ? HasTables()
                       : FindTable(relation) || FindTable(IndexGetRelation(relation, true))) {
     Unsupported("cannot build an index of a distributed table concurrently",
-                "Leave out CONCURRENTLY.");
+                "Run ALTER EXTENSION pgquorum UPDATE first.");
   }
 }
 
@@ -78,6 +117,32 @@ void RefuseChangeOfStoredType(Node* statement) {
   }
   if (OidIsValid(type)) {
     CallInternal("refuse_change_of_stored_type", type);
+  }
+}
+
+void SyncAfter(Node* statement) {
+  CommandCounterIncrement();
+  RefuseChangeOfStoredType(statement);
+  const AlterTableCmd* method = FindSubcommand(statement, AT_SetAccessMethod);
+  if (method != nullptr && list_length(castNode(AlterTableStmt, statement)->cmds) == 1 &&
+      !g_nested) {
+    // Partitions are distributed one by one, while all are locked.
+    g_rewritten = false;
+    if (const Oid relation =
+            RangeVarGetRelid(castNode(AlterTableStmt, statement)->relation, NoLock, true);
+        FindTable(relation)) {
+      CallInternal("sync_chunks", relation);
+    }
+  } else {
+    SyncTables(statement == g_indexing && g_concurrently);
+    CallForLocked("sync_partitions", PartitionedRelations());
+  }
+  if (FindSubcommand(statement, AT_AttachPartition) != nullptr && HasCurrentObjects()) {
+    pg::AskAsSuperuser("SELECT pgquorum_internal.check_partitions()");
+  }
+  if (IsA(statement, CreatePublicationStmt) || IsA(statement, AlterPublicationStmt) ||
+      (method != nullptr && (method->name == nullptr || strcmp(method->name, "fusion") == 0))) {
+    CheckAllTables();
   }
 }
 
@@ -116,15 +181,18 @@ bool ValidatesRows() {
 }
 
 void BeforeDdl(Node* statement) {
-  if (IsA(statement, IndexStmt) && castNode(IndexStmt, statement)->concurrent) {
-    RefuseConcurrently(castNode(IndexStmt, statement)->relation);
-  }
-  for (DefElem* option : Each<DefElem>(
-           IsA(statement, ReindexStmt) ? castNode(ReindexStmt, statement)->params : NIL)) {
-    if (strcmp(option->defname, "concurrently") == 0 && defGetBoolean(option)) {
-      RefuseConcurrently(castNode(ReindexStmt, statement)->relation);
+  const bool concurrent = IsConcurrent(statement);
+  if (concurrent && !HasCurrentObjects()) {
+    if (!IsA(statement, DropStmt)) {
+      RefuseConcurrently(IsA(statement, IndexStmt) ? castNode(IndexStmt, statement)->relation
+                                                   : castNode(ReindexStmt, statement)->relation);
     }
+  } else if ((concurrent || IsA(statement, ReindexStmt)) && g_indexing == nullptr &&
+             !IsSubTransaction()) {
+    g_indexing = statement;
+    g_concurrently = concurrent;
   }
+  g_nested = g_altering != nullptr;
   if (g_altering == nullptr &&
       (IsA(statement, AlterTableStmt) || IsA(statement, AlterDomainStmt))) {
     g_altering = statement;
@@ -135,19 +203,20 @@ void BeforeDdl(Node* statement) {
 void AfterDdl(Node* statement) {
   g_altering = g_altering == statement ? nullptr : g_altering;
   // An event trigger's statements must not send half a change.
-  if (g_altering == nullptr && HasTables()) {
-    RefuseChangeOfStoredType(statement);
-    SyncTables(IsA(statement, CreatePublicationStmt) || IsA(statement, AlterPublicationStmt));
+  if (g_altering == nullptr && (HasTables() || PartitionedRelations() != NIL)) {
+    SyncAfter(statement);
   }
+  g_indexing = g_indexing == statement ? nullptr : g_indexing;
 }
 
 void SyncRewrittenTables() {
-  if (g_rewritten) {
-    SyncTables(false);
+  if (g_rewritten || g_indexing != nullptr) {
+    SyncTables(g_indexing != nullptr && g_concurrently);
   }
 }
 
 void AbortDdl() {
+  g_indexing = IsSubTransaction() ? g_indexing : nullptr;
   if (GetCurrentTransactionNestLevel() <= Max(g_altering_level, 1)) {
     g_altering = nullptr;
     g_rewriting = InvalidOid;

@@ -16,7 +16,8 @@ bool ValidatesRows();
 
 void BeforeDdl(Node* statement);
 void AfterDdl(Node* statement);
-// For VACUUM FULL, which commits by itself.
+// Before each commit, for the statements that commit by themselves: VACUUM FULL, REINDEX, and
+// those with CONCURRENTLY.
 void SyncRewrittenTables();
 // The transaction or a subtransaction has failed.
 void AbortDdl();

@@ -55,6 +55,7 @@ void KeepIndexesEmpty(Relation table) {
     }
     index_close(index, NoLock);
   }
+  list_free(indexes);
 }
 
 void PrepareUpserts(EState* executor) {
@@ -65,6 +66,12 @@ void PrepareUpserts(EState* executor) {
         KeepIndexesEmpty(target->ri_RelationDesc);
       });
     }
+  }
+}
+
+void PreparePartition(Relation table) {
+  if (table->rd_rel->relispartition) {
+    KeepIndexesEmpty(table);
   }
 }
 

@@ -13,6 +13,8 @@ namespace pgquorum::sharding {
 void KeepIndexesEmpty(Relation table);
 // When the executor has started.
 void PrepareUpserts(EState* executor);
+// The executor opens a partition only when a row goes there.
+void PreparePartition(Relation table);
 
 // The caller frees the list.
 List* TakeArbiters();

@@ -50,7 +50,10 @@ class TableWriter {
   void Insert(std::span<TupleTableSlot*> rows) {
     const TriggerDesc* triggers = relation_->trigdesc;
     const bool needs_tids =
-        triggers != nullptr && (triggers->trig_insert_after_row || triggers->trig_insert_new_table);
+        triggers != nullptr &&
+        (triggers->trig_insert_after_row || triggers->trig_insert_new_table ||
+         // for the foreign keys that refer to a row that changes its partition
+         (relation_->rd_rel->relispartition && triggers->trig_update_after_row));
     if (rows.size() > 1) {
       PinChunks(LockKind::kAllChunks);
     }
@@ -119,19 +122,23 @@ class TableWriter {
 
   // Deletes the row if there is no new one.
   TM_Result Change(ItemPointer tid, TupleTableSlot* row, bool crosscheck, TM_FailureData* failure,
-                   LockTupleMode* mode) {
+                   LockTupleMode* mode, bool leaves_partition = false) {
     const RowVersion old = Locate(*tid, row);
+    if (leaves_partition && !At(old.group).Supports(GroupLevel::kOperations)) {
+      Unsupported("this shard group cannot move a row to another partition",
+                  "Upgrade pgquorum there.");
+    }
     NoteNewVersion(relation_->rd_id, command_);
     NoteReplacement(command_);
     *mode = row == nullptr ? LockTupleExclusive : LockTupleNoKeyExclusive;
-    if (!crosscheck && IsStillLocked(old, *mode) && g_numbered < kMaxNumberedRows &&
-        TakesBatches(old.group)) {
+    if (!crosscheck && !leaves_partition && IsStillLocked(old, *mode) &&
+        g_numbered < kMaxNumberedRows && TakesBatches(old.group)) {
       QueueChange(old, row);
       return TM_Ok;
     }
     StringInfo out = Begin(Op::kChange, old.group);
     PutTid(out, old.tid);
-    Put(out, crosscheck);
+    Put(out, (crosscheck ? kCrosscheck : 0) | (leaves_partition ? kLeavesPartition : 0));
     PutRowOrNull(out, row);
     StringInfoData reply = Call(old.group);
     const TM_Result result = GetOutcome(&reply, tid, failure);
@@ -354,6 +361,7 @@ void InsertRows(Relation relation, TupleTableSlot** rows, int count, CommandId c
 void InsertUnlessConflict(Relation relation, TupleTableSlot* row, CommandId command,
                           int /*options*/, BulkInsertStateData* /*bulk*/, uint32 /*token*/) {
   List* arbiters = TakeArbiters();
+  PreparePartition(relation);
   const bool expected = g_expected.relation == relation->rd_id &&
                         g_expected.subtransaction == GetCurrentSubTransactionId();
   UpsertedRow done = expected ? std::exchange(g_expected, {}).row : UpsertedRow();
@@ -436,13 +444,15 @@ void SetRowCallbacks(TableAmRoutine& routine) {
   routine.tuple_insert_speculative = InsertUnlessConflict;
   routine.tuple_complete_speculative = [](auto...) {};
   routine.tuple_update = ChangeRow;
-  routine.tuple_delete = [](Relation relation, ItemPointer tid, CommandId command,
-                            Snapshot snapshot, Snapshot crosscheck, bool wait,
-                            TM_FailureData* failure, bool) {
+  routine.tuple_delete = [](Relation relation, ItemPointer tid, CommandId command, Snapshot,
+                            Snapshot crosscheck, bool, TM_FailureData* failure,
+                            bool leaves_partition) {
+    TM_Result result = TM_Ok;
     LockTupleMode mode = LockTupleExclusive;
-    compat::UpdatedIndexes indexes = {};
-    return ChangeRow(relation, tid, nullptr, command, snapshot, crosscheck, wait, failure, &mode,
-                     &indexes);
+    WithWriter(relation, command, [&](TableWriter& writer) {
+      result = writer.Change(tid, nullptr, crosscheck != nullptr, failure, &mode, leaves_partition);
+    });
+    return result;
   };
   routine.tuple_lock = [](Relation relation, ItemPointer tid, Snapshot, TupleTableSlot* slot,
                           CommandId command, auto... rest) {

@@ -203,9 +203,11 @@ class Resolver final : public ResolverHost {
                                   std::to_string(group) + ")") == "t") {
       Open(group, failures);
     }
-    const char* reason = link.refused() ? remote::ErrorMessage(link.result()) : pchomp(failures->data);
+    const char* reason =
+        link.refused() ? remote::ErrorMessage(link.result()) : pchomp(failures->data);
     // A server reports a failed login in its own encoding.
-    const bool readable = *reason != '\0' && pg_verifymbstr(reason, static_cast<int>(strlen(reason)), true);
+    const bool readable =
+        *reason != '\0' && pg_verifymbstr(reason, static_cast<int>(strlen(reason)), true);
     RecordContact(group, nullptr, link.timeline() == 0 && readable ? reason : nullptr);
   }
 

@@ -112,6 +112,11 @@ def a_table_is_of_one_kind(test, shared):
                       "SELECT system.add_replicated_table('shop', 'spread')",
                       "SELECT system.add_replicated_table('shop', 'shared')"):
         assert error_of(sql, url, "shop", statement).pgcode in ("0A000", "55000"), statement
+    for statement in ("ALTER TABLE spread ADD FOREIGN KEY (id) REFERENCES shared",
+                      "ALTER TABLE shared ADD FOREIGN KEY (id) REFERENCES spread",
+                      "CREATE TABLE child (id int REFERENCES shared); SELECT system.distribute_table('child', 'id', 2)",
+                      "CREATE TABLE child (id int REFERENCES spread); ALTER TABLE child SET ACCESS METHOD fusion"):
+        assert "with fusion table" in error_of(sql, url, "shop", statement).pgerror, statement
     change = "INSERT INTO {} VALUES (1), (2); UPDATE stock SET n = n + 1"
     sql(url, "shop", f"BEGIN; {change.format('spread')}; ROLLBACK", change.format("spread"), user=OWNER)
     shop.count += 1

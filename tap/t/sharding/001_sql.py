@@ -213,7 +213,6 @@ def what_cannot_be_done_is_refused(test, cluster):
             "SELECT * FROM orders TABLESAMPLE SYSTEM (5)", "CREATE UNIQUE INDEX ON orders (id)",
             "CREATE UNIQUE INDEX ON customer (id, home)", "ALTER TABLE orders ADD UNIQUE (customer_id, id) DEFERRABLE",
             "ALTER TABLE orders DROP customer_id CASCADE", "ALTER TABLE orders SET UNLOGGED", "CLUSTER orders USING orders_pkey",
-            "CREATE INDEX CONCURRENTLY ON orders (id)", "REINDEX INDEX CONCURRENTLY orders_pkey",
             "CREATE TABLE child () INHERITS (orders)", "CREATE PUBLICATION p FOR TABLE orders",
             "ALTER TYPE place ADD ATTRIBUTE zip text", "ALTER TYPE state RENAME VALUE 'new' TO 'fresh'",
             "CREATE TABLE t (id int) USING distributed", "ALTER TABLE odd SET ACCESS METHOD distributed",
