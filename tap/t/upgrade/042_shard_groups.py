@@ -44,12 +44,27 @@ def rare_documents_are_refused(cluster):
     assert cluster.sql("TABLE documents") == []
 
 
+def batches_and_locks_hold(cluster):
+    holder, other = Session(cluster), Session(cluster)
+    holder("""BEGIN; INSERT INTO jobs SELECT generate_series(2, 9), 1 ON CONFLICT (id) DO UPDATE SET tries = 1;
+              INSERT INTO jobs SELECT generate_series(10, 20), 1; UPDATE jobs SET tries = tries + 1""")
+    assert holder("SELECT sum(tries) FROM jobs") == [(21,)]
+    holder.fails("INSERT INTO jobs VALUES (21, 1), (22, 2)", "23503")
+    holder("ROLLBACK; BEGIN; SELECT FROM jobs WHERE id = 1 FOR UPDATE")
+    assert other("SELECT id FROM jobs FOR UPDATE SKIP LOCKED") == [(2,)]
+    holder("SELECT FROM queues FOR UPDATE; ROLLBACK")
+
+
 def upgrade_in_order(test, *names):
     cluster = test.cluster(UpgradableSharded)
     servers = [cluster.groups.get(name, cluster) for name in names]
     bank = Bank(cluster)
     cluster.sql("CREATE TABLE rates AS SELECT generate_series(1, 200) id, 2 rate; SELECT system.create_reference_table('rates')")
     cluster.sql("CREATE TABLE documents (id int, body xml, words tsquery); SELECT system.distribute_table('documents', 'id', 1)")
+    cluster.sql("""CREATE TABLE queues (id int PRIMARY KEY); INSERT INTO queues VALUES (1);
+                   CREATE TABLE jobs (id int PRIMARY KEY, queue int REFERENCES queues, tries int DEFAULT 0 CHECK (tries < 9));
+                   INSERT INTO jobs VALUES (1, 1), (2, 1);
+                   SELECT system.create_reference_table('queues'), system.distribute_table('jobs', 'id', 2)""")
     with bank.running(writers=1):
         for server in servers:
             with chunk_on_the_move(bank):
@@ -58,6 +73,7 @@ def upgrade_in_order(test, *names):
                 server.await_healthy()
                 assert not server.runs_release("node1")
             documents_pass(cluster)
+            batches_and_locks_hold(cluster)
             if server is cluster and server is servers[0]:
                 rare_documents_are_refused(cluster)
         for name, server in zip(names, servers):
