@@ -37,7 +37,7 @@ KEYS = dict.fromkeys(("tickets", "events", "lines", "articles", "members", "invi
 STATEMENTS = {
     "page under row security": "SELECT * FROM tickets ORDER BY id DESC LIMIT 20",
     "page with a formatted date": "SELECT id, to_char(happened, 'DD Mon') FROM events WHERE tenant = 1 ORDER BY id DESC LIMIT 20",
-    "text search": "SELECT id FROM articles WHERE tenant = 1 AND to_tsvector('english', body) @@ to_tsquery('english', 'topic77')",
+    "text search": "SELECT id FROM articles WHERE tenant = 1 AND to_tsvector('english', body) @@ to_tsquery('english', 'topic7')",
     "join by citext": "SELECT id FROM invitations JOIN members USING (tenant, address) ORDER BY id",
     "10 rows with SKIP LOCKED": "SELECT id FROM events WHERE tenant = 1 ORDER BY id LIMIT 10 FOR UPDATE SKIP LOCKED",
     "1,000 inserts with a foreign key": "INSERT INTO lines SELECT 1, generate_series(1, 1000)",

@@ -4,6 +4,8 @@
 #include "extension/sharding/table/row_locks.h"
 
 extern "C" {
+#include "optimizer/appendinfo.h"
+#include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/paths.h"
 #include "optimizer/prep.h"
@@ -13,8 +15,17 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
+// In the columns of a partition, or of a branch of UNION ALL.
+Node* ForMember(PlannerInfo* root, Index member, Node* expression) {
+  AppendRelInfo* link =
+      root->append_rel_array == nullptr ? nullptr : root->append_rel_array[member];
+  return link == nullptr ? expression
+                         : adjust_appendrel_attrs(
+                               root, ForMember(root, link->parent_relid, expression), 1, &link);
+}
+
 // Null if a chunk cannot apply them.
-const char* OrderAndLimit(const PlannerInfo* root, Oid relation, Shipment& shipment) {
+const char* OrderAndLimit(PlannerInfo* root, Oid relation, Shipment& shipment) {
   const Query* query = root->parse;
   Node* limit = LimitOfChunk(query);
   if (query->hasAggs || query->groupClause != NIL || query->groupingSets != NIL ||
@@ -26,6 +37,10 @@ const char* OrderAndLimit(const PlannerInfo* root, Oid relation, Shipment& shipm
   StringInfo text = makeStringInfo();
   for (SortGroupClause* clause : Each<SortGroupClause>(query->sortClause)) {
     Node* key = get_sortgroupclause_expr(clause, root->processed_tlist);
+    if (contain_subplans(key)) {
+      return nullptr;
+    }
+    key = ForMember(root, shipment.relation, key);
     const TypeCacheEntry* type =
         lookup_type_cache(exprType(key), TYPECACHE_LT_OPR | TYPECACHE_GT_OPR);
     if (!shipment.Accepts(key) || clause->sortop >= FirstGenbkiObjectId ||
@@ -83,7 +98,9 @@ void LockRowsToChange(const PlannerInfo* root, const Table& table, ScanPlan& pla
 void AddScanClauses(PlannerInfo* root, RelOptInfo* rel, const Table& table, Shipment& shipment,
                     ScanPlan& plan) {
   const Query* query = root->parse;
-  if (rel->reloptkind != RELOPT_BASEREL || !bms_equal(root->all_baserels, rel->relids)) {
+  const bool is_member = IS_OTHER_REL(rel);
+  if (!bms_equal(root->all_baserels, is_member ? rel->top_parent_relids : rel->relids) ||
+      (is_member && plan.spec.keeps_rows)) {
     return;
   }
   const bool limited = query->limitCount != nullptr;

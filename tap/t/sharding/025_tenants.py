@@ -62,8 +62,9 @@ def groups_send_only_the_page(test, cluster):
             (5, "SELECT to_char(opened, 'DD Mon') FROM tickets WHERE tenant = 1 ORDER BY id DESC LIMIT 5 OFFSET 3"),
             (10, "SELECT to_char(opened, 'DD Mon') FROM tickets ORDER BY id, tenant LIMIT 5"),
             (5, "SELECT opened::text FROM tickets JOIN notes USING (tenant, id) WHERE tenant = 1 ORDER BY id LIMIT 5"),
-            (3, "SELECT concat(id % 3, max(opened), rank() OVER (ORDER BY id % 3)) FROM tickets WHERE tenant = 1 GROUP BY id % 3"),
+            (3, "SELECT concat(id % 3, max(id), rank() OVER (ORDER BY id % 3)) FROM tickets WHERE tenant = 1 GROUP BY id % 3"),
             (7, "SELECT t FROM tickets t WHERE tenant = (SELECT 2) ORDER BY title NULLS FIRST LIMIT 5 OFFSET 2"),
+            (12, "SELECT * FROM (SELECT -id n FROM tickets UNION ALL SELECT id FROM notes) u ORDER BY abs(n), n LIMIT 3"),
             (300, "SELECT t FROM tickets t WHERE tenant = 1 ORDER BY votes FETCH FIRST 2 ROWS WITH TIES"),
             (300, "SELECT id FROM tickets WHERE tenant = 1 AND to_char(opened, 'DD') = '09' ORDER BY id LIMIT 2")):
         assert rows_sent(twins, query) <= most, query
@@ -213,7 +214,8 @@ def text_search_runs_at_the_groups(test, cluster):
 def extensions_run_where_the_groups_have_them(test, cluster):
     AdminSession(cluster)("CREATE EXTENSION citext; CREATE EXTENSION pg_trgm")
     twins = Twins(cluster, "mailer", """SELECT set_config('search_path', current_schema || ', public', false);
-        CREATE TABLE members AS SELECT 1 tenant, id, ('Member' || id)::citext address, md5(id::text) FROM generate_series(1, 3000) id;
+        CREATE TABLE members AS SELECT 1 tenant, id, ('Member' || id)::citext address, md5(id::text)
+          FROM generate_series(1, 3000) id;
         CREATE INDEX ON members (tenant, address DESC);
         CREATE TABLE invited AS SELECT tenant, upper(address)::citext address FROM members WHERE id < 6""",
                   {"members": "tenant", "invited": "tenant"}, chunks=2)
