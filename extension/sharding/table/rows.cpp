@@ -28,13 +28,6 @@ namespace {
 
 int g_numbered = 0;  // rows of this transaction
 
-struct ExpectedUpsert {
-  UpsertedRow row;
-  Oid relation = InvalidOid;
-  SubTransactionId subtransaction = InvalidSubTransactionId;
-};
-ExpectedUpsert g_expected;
-
 class TableWriter {
  public:
   TableWriter(Relation relation, CommandId command)
@@ -362,9 +355,7 @@ void InsertUnlessConflict(Relation relation, TupleTableSlot* row, CommandId comm
                           int /*options*/, BulkInsertStateData* /*bulk*/, uint32 /*token*/) {
   List* arbiters = TakeArbiters();
   PreparePartition(relation);
-  const bool expected = g_expected.relation == relation->rd_id &&
-                        g_expected.subtransaction == GetCurrentSubTransactionId();
-  UpsertedRow done = expected ? std::exchange(g_expected, {}).row : UpsertedRow();
+  UpsertedRow done = TakeExpectedUpsert(relation->rd_id);
   if (done.outcome == UpsertedRow::Outcome::kUnknown) {
     WithWriter(relation, command, [&](TableWriter& writer) {
       if (arbiters == NIL) {
@@ -484,17 +475,13 @@ Size UpsertAhead(const ResultRelInfo* target, CommandId command, int lock,
   return count;
 }
 
-void ExpectUpsert(const UpsertedRow& row) {
-  g_expected = {row, row.row->tts_tableOid, GetCurrentSubTransactionId()};
-}
-
 void FlushInserts() {
   Exchange(Writers());
 }
 
 void ResetRowState() {
   g_numbered = 0;
-  g_expected = {};
+  ForgetExpectedUpsert();
   ForgetWrites();
   ForgetLockedParents();
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "extension/sharding/protocol.h"
+#include "extension/sharding/table/upserted_row.h"
 
 extern "C" {
 #include "access/tableam.h"
@@ -14,19 +15,10 @@ namespace pgquorum::sharding {
 
 void SetRowCallbacks(TableAmRoutine& routine);
 
-struct UpsertedRow {
-  enum class Outcome : uint8_t { kUnknown, kInserted, kConflicts };
-
-  TupleTableSlot* row = nullptr;
-  Outcome outcome = Outcome::kUnknown;
-  ItemPointerData kept = {};  // the new row, or the one that it conflicts with
-};
 // Sends the leading rows that belong to one group, so that locks are taken in the statement's
 // order. Returns their number. `lock` is for the conflicting rows.
 Size UpsertAhead(const ResultRelInfo* target, CommandId command, int lock,
                  std::span<UpsertedRow> rows);
-// The executor's next speculative insert is that of this row.
-void ExpectUpsert(const UpsertedRow& row);
 
 // Sends the writes that are still queued. Call it before a statement ends.
 void FlushInserts();
