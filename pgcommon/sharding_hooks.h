@@ -30,6 +30,13 @@ struct PlanRequest {
 struct ModuleHooks {
   PlannedStmt* (*plan)(Query*, const PlanRequest&);
   set_rel_pathlist_hook_type set_paths;
+  // Of a REPEATABLE READ transaction. A utility statement has no executor.
+  void (*first_snapshot)(Snapshot, EState*);
+  void (*import_snapshot)(const char* name);
+  Datum (*export_snapshot)(PGFunction export_here, FunctionCallInfo);
+  bool (*may_read_groups)(Oid function);
+  // At READ COMMITTED, if nothing has read with the active snapshot.
+  void (*before_stable_function)(Oid);
   void (*after_start)(QueryDesc*);
   void (*before_full_run)(QueryDesc*);
   void (*after_run)();

@@ -1,12 +1,13 @@
-# Atomic commit and deadlock detection across shard groups, without their I/O.
-set(sharding_sources branch.cpp commit.cpp deadlocks.cpp resolver.cpp)
+# Atomic commit, common snapshots and deadlock detection across shard groups, without their I/O.
+set(sharding_sources barrier.cpp branch.cpp commit.cpp common_snapshot.cpp deadlocks.cpp resolver.cpp)
 pgquorum_pure_library(pgquorum_sharding_core ${sharding_sources} LIBS pgquorum_base)
-pgquorum_pure_library(pgquorum_sharding_sim sim/world.cpp LIBS pgquorum_sharding_core pgquorum_fibers)
+pgquorum_pure_library(pgquorum_sharding_sim sim/snapshots.cpp sim/world.cpp LIBS pgquorum_sharding_core pgquorum_fibers)
 pgquorum_program(sharding_sim sim/main.cpp LIBS pgquorum_sharding_sim)
 pgquorum_test(sharding_test test/sharding_test.cpp LIBS pgquorum_sharding_sim)
 pgquorum_fuzzer(branch_fuzzer fuzz/branch_fuzzer.cpp LIBS pgquorum_sharding_core)
 
 if(NOT PGQUORUM_SANITIZE)
-  pgquorum_defective_twin(pgquorum_sharding_defective PGQUORUM_SHARDING_BUGS sim/world.cpp ${sharding_sources} LIBS pgquorum_fibers)
+  pgquorum_defective_twin(pgquorum_sharding_defective PGQUORUM_SHARDING_BUGS sim/snapshots.cpp sim/world.cpp ${sharding_sources}
+                          LIBS pgquorum_fibers)
   pgquorum_test(sharding_sim_bugs_test test/sim_bugs_test.cpp LIBS pgquorum_sharding_defective)
 endif()

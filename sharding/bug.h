@@ -16,6 +16,17 @@ enum class Bug : uint8_t {
   kNoGroupWrite,      // the resolver believes a group's deposed primary
   kLateDecisions,     // a decision is forgotten because of a listing that is older than it
   kLossIgnored,       // a missing decision means rollback after an accepted loss
+  // Of snapshots.
+  kCommitsNotHeld,      // a common snapshot is taken during a two-phase commit
+  kNotValidated,        // a group has committed since its snapshot
+  kOwnSnapshotKept,     // the coordinator's snapshot is older than the groups'
+  kOwnCommitsIgnored,   // the only group is not asked again, although the coordinator has committed
+  kBarrierIgnored,      // commits pass a closed barrier
+  kBarrierNotDrained,   // an admitted commit becomes visible after the snapshot
+  kBarrierStaysClosed,  // a lost reader holds commits back for ever
+  kBranchesNotAwaited,  // a read at one group misses a commit that is visible at another
+  kOwnerNotChecked,     // a group serves a chunk that is elsewhere
+  kArrivalNotChecked,   // a snapshot is older than its chunk
   kCount,
 };
 

@@ -64,18 +64,19 @@ struct Orders {
   }
 
   void OfUtilityStatements() const {
-    ORDER(take_utility, router);
+    ORDER(take_utility, sharding, router);  // both import snapshots
     ORDER(expand_utility, settings);
     ORDER(rewrite_utility, settings);
     // ALTER SYSTEM passes a closed gate, which it may have to repair.
-    ORDER(before_utility, settings, member, replication, fusion);
+    ORDER(before_utility, settings, member, replication, sharding, fusion);
     // Other groups and sites get the statement as the user wrote it; fusion then rewrites it.
     ORDER(run_utility, sharding, member, replication, fusion);
     ORDER(after_utility, settings, router, member);
     ORDER(end_utility, router);
-    ORDER(access_object, router, member, replication, fusion);  // redirected before it is refused
-    ORDER(watches_function, router, fusion);
-    ORDER(before_function, router, fusion);
+    // Redirected before it is refused.
+    ORDER(access_object, router, member, replication, sharding, fusion);
+    ORDER(watches_function, router, sharding, fusion);
+    ORDER(before_function, router, sharding, fusion);
   }
 
   void OfTransactions() const {

@@ -3,9 +3,11 @@
 #include "extension/sharding/plan/paths.h"
 #include "extension/sharding/plan/pushdown.h"
 #include "extension/sharding/plan/scan_node.h"
+#include "extension/sharding/session/function_reach.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/snapshot.h"
 #include "extension/sharding/session/transaction.h"
+#include "extension/sharding/shard/barrier.h"
 #include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/server.h"
 #include "extension/sharding/table/ddl.h"
@@ -20,6 +22,8 @@ namespace {
 bool BeforeGate(XactEvent event) {
   if (event == XACT_EVENT_PRE_PREPARE) {
     MarkBranch();
+  } else {
+    EnterBarrier();
   }
   EndServedTransaction(true);
   SyncRewrittenTables();
@@ -30,9 +34,11 @@ bool BeforeGate(XactEvent event) {
 void AfterGate(XactEvent event) {
   if (event == XACT_EVENT_PRE_COMMIT) {
     CommitSoleWriter();
-  } else if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT) {
+  } else if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT ||
+             event == XACT_EVENT_PREPARE) {
+    LeaveBarrier();
     EndParticipants(event == XACT_EVENT_COMMIT);
-    ResetTransactionSnapshot();
+    GroupSnapshot::EndTransaction();
     ResetRowState();
   }
   if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE) {
@@ -59,8 +65,17 @@ void AtSubtransaction(SubXactEvent event) {
   }
 }
 
+bool MayReadGroups(Oid function) {
+  return ReachOfFunction(function) == FunctionReach::kDistributedTables;
+}
+
 constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,
                                       .set_paths = SetDistributedPaths,
+                                      .first_snapshot = GroupSnapshot::AtFirstSnapshot,
+                                      .import_snapshot = ImportTransactionSnapshot,
+                                      .export_snapshot = GroupSnapshot::Export,
+                                      .may_read_groups = MayReadGroups,
+                                      .before_stable_function = GroupSnapshot::BeforeStableFunction,
                                       .after_start = AfterExecutorStart,
                                       .before_full_run = BeforeFullRun,
                                       .after_run = FlushInserts,

@@ -56,7 +56,11 @@ enum class Op {
   kQueuedChange = 49,   // number, tid of a locked row, new row or null
   kUpsertAndLock = 50,  // lock mode or kNoRowLock, then as kUpsert -> the same, is locked
   // Snapshots, from GroupLevel::kOperations on.
-  kAwaitBranches = 32,  // timeout, chunks
+  kAwaitBranches = 32,   // timeout, chunks
+  kWatchCommits = 33,    // how long to close the barrier, or 0; kSnapshot follows
+  kValidate = 34,        // snapshot -> whether nothing has committed since; opens the barrier
+  kExportSnapshot = 35,  // snapshot -> its name
+  kKeepImported = 36,    // snapshot, which is that of SET TRANSACTION SNAPSHOT
 };
 
 // The flags of kChange.

@@ -3,7 +3,7 @@
 #include <iostream>
 #include <string_view>
 
-#include "sharding/sim/world.h"
+#include "sharding/sim/snapshots.h"
 
 int main(int count, char** words) {
   if (count < 3 || !std::string_view(words[1]).starts_with("--seed")) {
@@ -14,12 +14,14 @@ int main(int count, char** words) {
   uint64_t seed = std::string_view(words[1]) == "--seeds" ? 0 : number;
   long commits = 0;
   do {
-    const auto outcome = pgquorum::sharding::sim::Simulate(seed);
-    if (!outcome.violation.empty()) {
-      std::cout << "seed " << seed << ": " << outcome.violation << "\n";
-      return 1;
+    namespace sim = pgquorum::sharding::sim;
+    for (const sim::Outcome& outcome : {sim::Simulate(seed), sim::SimulateSnapshots(seed)}) {
+      if (!outcome.violation.empty()) {
+        std::cout << "seed " << seed << ": " << outcome.violation << "\n";
+        return 1;
+      }
+      commits += outcome.commits;
     }
-    commits += outcome.commits;
   } while (++seed < number);
   std::cout << commits << " commits\n";
   return 0;

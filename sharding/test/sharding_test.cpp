@@ -3,7 +3,7 @@
 #include "sharding/branch.h"
 #include "sharding/commit.h"
 #include "sharding/deadlocks.h"
-#include "sharding/sim/world.h"
+#include "sharding/sim/snapshots.h"
 
 namespace pgquorum::sharding {
 
@@ -53,6 +53,16 @@ TEST(ShardingSim, CommitsAreAtomic) {
     busy += outcome.commits > 0 && outcome.reads > 0 && outcome.resolved > 0 ? 1 : 0;
   }
   EXPECT_GT(busy, 250);
+}
+
+TEST(ShardingSim, SnapshotsAreOnePointInTime) {
+  int reads = 0;
+  for (uint64_t seed = 0; seed < 300; ++seed) {
+    const sim::Outcome outcome = sim::SimulateSnapshots(seed);
+    ASSERT_EQ(outcome.violation, "") << "seed " << seed;
+    reads += outcome.reads;
+  }
+  EXPECT_GT(reads, 3000);
 }
 
 }  // namespace pgquorum::sharding

@@ -1,16 +1,18 @@
 #include <gtest/gtest.h>
 
 #include "sharding/bug.h"
-#include "sharding/sim/world.h"
+#include "sharding/sim/snapshots.h"
 
 namespace pgquorum::sharding {
 
 TEST(ShardingSim, CatchesEveryDefect) {
   for (int bug = 1; bug < static_cast<int>(Bug::kCount); ++bug) {
     g_injected_bug = static_cast<Bug>(bug);
+    const auto simulate =
+        g_injected_bug < Bug::kCommitsNotHeld ? sim::Simulate : sim::SimulateSnapshots;
     bool caught = false;
     for (uint64_t seed = 0; seed < 20'000 && !caught; ++seed) {
-      caught = !sim::Simulate(seed).violation.empty();
+      caught = !simulate(seed).violation.empty();
     }
     EXPECT_TRUE(caught) << "defect " << bug;
   }

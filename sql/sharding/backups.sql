@@ -32,6 +32,27 @@ LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_hold_all_commits';
 CREATE FUNCTION pgquorum_internal.wake_backup_check() RETURNS void
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_wake_backup_check';
 
+-- `closures` has what shard_close_barrier() returned, by the key of the group. False unless all were still closed.
+CREATE FUNCTION pgquorum_internal.open_barriers(groups pgquorum_internal.shard_group[], closures jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  g pgquorum_internal.shard_group;
+  held boolean := true;
+BEGIN
+  FOR g IN SELECT * FROM unnest(groups) WHERE closures ? key LOOP
+    BEGIN
+      IF pgquorum_internal.ask_group_alone(g, format('SELECT pgquorum_internal.shard_open_barrier(%L)', closures ->> g.key), 3000) <> 't' THEN
+        held := false;
+      END IF;
+    EXCEPTION WHEN OTHERS THEN
+      held := false;
+    END;
+  END LOOP;
+  RETURN held;
+END
+$$;
+REVOKE ALL ON FUNCTION pgquorum_internal.open_barriers FROM PUBLIC;
+
 -- Here first, while nothing commits at a group: then the points agree on every distributed transaction, and the sequences here are
 -- not behind the rows there. The records after them tell a restore where each cluster has its point (cli/backup/common_point.h).
 CREATE FUNCTION pgquorum_internal.mark_restore_point(point text, pinned boolean) RETURNS pg_lsn
@@ -40,6 +61,8 @@ DECLARE
   call CONSTANT text := format('pgquorum_internal.shard_restore_point(%L, %L, ', point, pinned);
   points jsonb;
   own pg_lsn;
+  with_barrier pgquorum_internal.shard_group[];
+  closures jsonb := '{}';
   member record;
 BEGIN
   -- A group that also coordinates does not pass the point on: it could come back.
@@ -47,14 +70,30 @@ BEGIN
      OR (SELECT count(*) FROM pgquorum_internal.ask_all_groups('SELECT ' || call || 'true)')) = 0 THEN
     RETURN pg_create_restore_point(point);
   END IF;
-  PERFORM pgquorum_internal.hold_all_commits(true), pgquorum_internal.fusion_cut();
-  own := pg_create_restore_point(point);
-  points := (SELECT jsonb_build_object(cluster_id, own) FROM system.node_status);
-  FOR member IN SELECT g FROM pgquorum_internal.ask_all_groups(NULL) LOOP
-    points := pgquorum_internal.ask_group_alone(member.g, format(
-      $q$SELECT jsonb_build_object(id, CASE WHEN NOT %L::jsonb ? id THEN %s false) END)
-         FROM split_part(pgquorum_internal.shard_facts() ->> 'database', '/', 1) id$q$, points, call), 3000)::jsonb || points;
-  END LOOP;
+  -- For the commits that standbys coordinate. A group of release 0.2.0 has none.
+  with_barrier := ARRAY(SELECT g FROM pgquorum_internal.ask_all_groups($q$SELECT to_regproc('pgquorum_internal.shard_close_barrier')$q$)
+                        WHERE answer IS NOT NULL);
+  PERFORM pgquorum_internal.hold_all_commits(true);
+  BEGIN
+    FOR member IN SELECT g FROM unnest(with_barrier) g LOOP
+      closures[(member.g).key] := to_jsonb(pgquorum_internal.ask_group_alone(member.g, 'SELECT pgquorum_internal.shard_close_barrier()', 3000));
+    END LOOP;
+    PERFORM pgquorum_internal.fusion_cut();
+    own := pg_create_restore_point(point);
+    points := (SELECT jsonb_build_object(cluster_id, own) FROM system.node_status);
+    FOR member IN SELECT g FROM pgquorum_internal.ask_all_groups(NULL) LOOP
+      points := pgquorum_internal.ask_group_alone(member.g, format(
+        $q$SELECT jsonb_build_object(id, CASE WHEN NOT %L::jsonb ? id THEN %s false) END)
+           FROM split_part(pgquorum_internal.shard_facts() ->> 'database', '/', 1) id$q$, points, call), 3000)::jsonb || points;
+    END LOOP;
+  EXCEPTION WHEN OTHERS OR query_canceled THEN
+    PERFORM pgquorum_internal.open_barriers(with_barrier, closures);
+    RAISE;
+  END;
+  IF NOT pgquorum_internal.open_barriers(with_barrier, closures) THEN
+    RAISE lock_not_available USING MESSAGE = 'a shard group did not hold back its commits until the restore point was complete',
+      HINT = 'Try again with another name.';
+  END IF;
   PERFORM pgquorum_internal.hold_all_commits(false);
   PERFORM pg_create_restore_point(format('shard:%s %s %s %s', own, count(*) OVER (), replace(key, cluster_id, 'coordinator'), value))
   FROM jsonb_each_text(points), system.node_status;

@@ -19,6 +19,15 @@ BEGIN
 END
 $$;
 
+-- Holds back the one-phase commits of all coordinators at this server, for 10 s at most (sharding/barrier.h).
+CREATE FUNCTION pgquorum_internal.shard_close_barrier() RETURNS bigint
+LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_close_barrier';
+-- In any session. False if it has opened by itself.
+CREATE FUNCTION pgquorum_internal.shard_open_barrier(closure bigint) RETURNS boolean STRICT
+LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_open_barrier';
+REVOKE ALL ON FUNCTION pgquorum_internal.shard_close_barrier, pgquorum_internal.shard_open_barrier FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_close_barrier, pgquorum_internal.shard_open_barrier TO pgquorum_shard;
+
 -- The scheduled restore points of a coordinator have names of this form.
 CREATE FUNCTION pgquorum_internal.scheduled_points(coordinator_cluster text) RETURNS SETOF system.restore_points
 LANGUAGE sql SET search_path = pg_catalog, pg_temp

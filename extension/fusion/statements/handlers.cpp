@@ -80,6 +80,7 @@ void AdaptPlanState(const QueryStart& start) {
   if (server::Memory() == nullptr) {
     return;
   }
+  server::NoteSnapshot(start.query->snapshot);  // distributed tables may have advanced it
   server::StopReadingAhead(start.query->planstate, nullptr);
   if (start.query->operation == CMD_INSERT || start.query->plannedstmt->hasModifyingCTE) {
     server::PrepareConflictChecks(start.query);

@@ -12,6 +12,7 @@ extern "C" {
 
 #include "extension/member/commit_gate.h"
 #include "extension/sharding/preload/decoding.h"
+#include "extension/sharding/preload/snapshots.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/dump_session.h"
@@ -186,6 +187,14 @@ void RefuseFusionChanges(const Commit& /*commit*/) {
 
 }  // namespace
 
+const sharding::ModuleHooks* CoordinatorModule() {
+  if (g_bridge.module == nullptr && MyBackendType == B_BACKEND && !IsBinaryUpgrade &&
+      MayHaveShardGroups()) {
+    load_file(sharding::kModule, false);
+  }
+  return g_bridge.module;
+}
+
 Handlers ShardingHandlers() {
   using sharding::ModuleHooks;
   *find_rendezvous_variable(sharding::kModule) = &g_bridge;
@@ -196,7 +205,9 @@ Handlers ShardingHandlers() {
   handlers.before_decode = WarnOfDistributedRows;
   handlers.set_paths = Forward<&ModuleHooks::set_paths>;
   handlers.after_query_start = [](const QueryStart& start) {
+    CoverFirstSnapshot(start.query->snapshot, start.query->estate);
     Forward<&ModuleHooks::after_start>(start.query);
+    NoteSnapshotRead(start.query);
   };
   handlers.run_query = AnnounceFullRun;
   handlers.finish_query = SendQueuedInserts;
@@ -208,9 +219,13 @@ Handlers ShardingHandlers() {
   handlers.decide_commit = [](const Commit& commit) {
     Forward<&ModuleHooks::on_transaction>(commit.event());
   };
-  handlers.end_transaction = Forward<&ModuleHooks::on_transaction>;
+  handlers.end_transaction = [](XactEvent event) {
+    ForgetFirstSnapshot();
+    Forward<&ModuleHooks::on_transaction>(event);
+  };
   handlers.subtransaction = Forward<&ModuleHooks::on_subtransaction>;
   handlers.changes_distributed_tables = Forward<&ModuleHooks::has_changes>;
+  AddSnapshotHandlers(handlers);
   return handlers;
 }
 

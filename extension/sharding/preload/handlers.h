@@ -2,9 +2,13 @@
 #pragma once
 
 #include "extension/hooks/events.h"
+#include "pgcommon/sharding_hooks.h"
 
 namespace pgquorum::hooks {
 
 Handlers ShardingHandlers();
+
+// Loads it if a client's database may have shard groups. Null if it is not loaded then.
+const sharding::ModuleHooks* CoordinatorModule();
 
 }  // namespace pgquorum::hooks

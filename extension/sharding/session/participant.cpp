@@ -112,14 +112,25 @@ bool Participant::Supports(GroupLevel level) {
 bool Participant::TryBegin() {
   // The first attempt may find a connection that the group has closed.
   for (int attempts = link_.is_open() ? 2 : 1; !in_block() && attempts > 0; --attempts) {
-    depth_ = Open(makeStringInfo()) && link_.Run(BeginStatement(), kRollbackMs) ? 1 : 0;
+    if (!GroupSet{OwnSlot().unreachable}.Has(group_) && Open(makeStringInfo())) {
+      link_.Send(BeginStatement());
+      depth_ = TryReceive() ? 1 : 0;
+    }
   }
   return in_block();
 }
 
-void Participant::Abandon() {
+bool Participant::TryReceive() {
+  const Stopwatch waited = Stopwatch::Started();
+  while (!link_.Await(kDeadlockPollMs) && !waited.HasRun(kRollbackMs) &&
+         !GroupSet{OwnSlot().unreachable}.Has(group_)) {
+  }
+  if (link_.succeeded()) {
+    return true;
+  }
   link_.Disconnect();
   depth_ = wrote() ? depth_ : 0;
+  return false;
 }
 
 void Participant::RaiseLost() {
@@ -163,6 +174,11 @@ StringInfo Participant::Queue(Access access) {
     part_ = Part::kWriter;
   }
   queue_level_ = level;
+  return &queue_;
+}
+
+StringInfo Participant::QueueWithoutSavepoint() {
+  queue_level_ = GetCurrentTransactionNestLevel();
   return &queue_;
 }
 

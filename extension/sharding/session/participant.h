@@ -13,6 +13,8 @@ class Participant {
  public:
   // The buffer for operations of the current subtransaction.
   StringInfo Queue(Access access);
+  // For operations that leave nothing to roll back. Does not raise.
+  StringInfo QueueWithoutSavepoint();
   bool has_queue() const { return queue_.len > 0; }
   // Goes with the next request, if there is one. Does not raise.
   void Release(int number);
@@ -32,8 +34,9 @@ class Participant {
   bool Supports(GroupLevel level);
   // Connects and begins the block without waiting for a failover. False if that fails.
   bool TryBegin();
-  // After TryBegin() or a lost answer, for a transaction that can do without the group.
-  void Abandon();
+  // For a transaction that can do without the group. Unless it succeeds before the resolver finds
+  // the group unreachable, it disconnects and returns false.
+  bool TryReceive();
 
   // Raises unless all that was sent can still commit.
   void RequireIntact();

@@ -2,29 +2,23 @@
 
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/commit_lanes.h"
+#include "extension/sharding/session/common_snapshot.h"
+#include "extension/sharding/session/exported_snapshot.h"
+#include "extension/sharding/session/function_reach.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/table/ddl.h"
-
-extern "C" {
-#include "access/xlog.h"
-}
+#include "pgcommon/sharding_snapshot.h"
 
 namespace pgquorum::sharding {
 namespace {
 
 GroupSnapshot* g_snapshots = nullptr;
-GroupSet g_in_transaction_snapshot;
 List* g_read_chunks = NIL;
-
-// A row lock that this transaction got may come from a commit that is still under way elsewhere.
-bool MayDependOnCommit() {
-  return !Writers().empty() || TransactionIdIsValid(GetTopTransactionIdIfAny());
-}
 
 // So that the group's next snapshot has every commit that is visible anywhere now.
 void AwaitCommitsAt(int group) {
-  const bool waits = *Preloaded().atomic_reads || MayDependOnCommit();
-  if (waits && RecoveryInProgress()) {
+  const bool waits = ReadsAtomically();
+  if (waits && TransactionStartedDuringRecovery()) {
     StringInfo out = At(group).Queue(Access::kRead);
     Put(out, Op::kAwaitBranches, *Preloaded().timeout_ms, list_length(g_read_chunks));
     for (int i = 0; i < list_length(g_read_chunks); ++i) {
@@ -36,78 +30,30 @@ void AwaitCommitsAt(int group) {
   At(group).AwaitSettled();
 }
 
-// False if a group was in doubt or silent. The lock is never held while waiting for either.
-bool TryTakeTogether(int number, GroupSet required, GroupSet& optional) {
-  const GroupSet groups = required | optional;
-  Exchange(groups);  // queued writes could wait for locks
-  for (const int group : groups) {
-    Put(At(group).Queue(Access::kRead), Op::kSnapshot, number);
-    At(group).RequireIntact();
-    At(group).Connect();
-  }
-  const LOCKTAG lock = TagOf(LockKind::kCommit);
-  SetLock(lock, ShareLock, *Preloaded().atomic_reads || MayDependOnCommit());
-  GroupSet failed;
-  for (const int group : groups) {
-    failed = IsSettled(group) ? failed : failed | GroupSet::Of(group);
-    At(group).Send();
-  }
-  const Stopwatch held = Stopwatch::Started();
-  for (const int group : groups) {
-    if (Link& link = At(group).link();
-        !link.Await(Max(held.LeftOf(kSilenceMs), 2)) || !link.succeeded()) {
-      failed.Add(group);
+bool ReadsOrdinaryTables(const EState& executor) {
+  for (const RangeTblEntry* entry : Each<RangeTblEntry>(executor.es_range_table)) {
+    if (entry->rtekind == RTE_RELATION && RELKIND_HAS_STORAGE(entry->relkind) &&
+        entry->relid >= FirstNormalObjectId && !FindTable(entry->relid) &&
+        get_rel_persistence(entry->relid) != RELPERSISTENCE_TEMP) {
+      return true;
     }
   }
-  SetLock(lock, ShareLock, false);
-  for (const int group : groups) {
-    (failed & optional).Has(group) ? At(group).Abandon() : At(group).Receive();
-  }
-  optional = optional - failed;
-  return (failed & required).empty();
+  return NoteOf(executor.es_snapshot) == kUnreadWithFunction;
 }
 
-GroupSet TakeTogether(int number, GroupSet required, GroupSet optional) {
-  do {
-    for (const int group : required) {
-      At(group).AwaitSettled();
-    }
-  } while (!TryTakeTogether(number, required, optional));
-  return required | optional;
+// The query's snapshot at this server, if it has to be of the same time as those at the groups.
+Snapshot OwnSnapshotOf(const EState* executor) {
+  const bool matters = executor != nullptr && !IsolationUsesXactSnapshot() &&
+                       *Preloaded().atomic_reads && IsUnread(executor->es_snapshot) &&
+                       !TransactionStartedDuringRecovery() && !IsInParallelMode() &&
+                       ReadsOrdinaryTables(*executor);
+  return matters ? executor->es_snapshot : nullptr;
 }
 
 }  // namespace
 
-void RequireTransactionSnapshot(GroupSet groups) {
-  if (!IsolationUsesXactSnapshot() || (groups - g_in_transaction_snapshot).empty()) {
-    return;
-  }
-  for (const int group : groups - g_in_transaction_snapshot) {
-    if (const char* name = At(group).name(); !g_in_transaction_snapshot.empty()) {
-      ereport(ERROR,
-              (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-               errmsg("shard group \"%s\" was not available when the transaction took its snapshot",
-                      name),
-               errhint("Run the transaction again.")));
-    }
-  }
-  PinChunks(LockKind::kAllChunks);
-  GroupSet others;
-  for (const int group : ActiveGroups() - groups - GroupSet{OwnSlot().unreachable}) {
-    if (!IsolationIsSerializable() && At(group).TryBegin()) {
-      others.Add(group);
-    }
-  }
-  g_in_transaction_snapshot = TakeTogether(kTransactionSnapshot, groups, others);
-}
-
-void ResetTransactionSnapshot() {
-  g_in_transaction_snapshot = {};
-  g_read_chunks = NIL;
-}
-
 void NoteReadChunk(int chunk) {
-  if (RecoveryInProgress()) {
+  if (TransactionStartedDuringRecovery()) {
     InContext(TopTransactionContext,
               [chunk] { g_read_chunks = list_append_unique_int(g_read_chunks, chunk); });
   }
@@ -115,14 +61,97 @@ void NoteReadChunk(int chunk) {
 
 GroupSnapshot* GroupSnapshot::Make(bool latest) {
   RequirePrimary();
+  return WithNumber(IsolationUsesXactSnapshot() && !latest && !ValidatesRows()
+                        ? kTransactionSnapshot
+                        : NextNumber());
+}
+
+GroupSnapshot* GroupSnapshot::WithNumber(int number) {
   auto* snapshot = New<GroupSnapshot>();
-  snapshot->number_ = IsolationUsesXactSnapshot() && !latest && !ValidatesRows()
-                          ? kTransactionSnapshot
-                          : NextNumber();
+  snapshot->number_ = number;
   snapshot->next_ = std::exchange(g_snapshots, snapshot);
   snapshot->cleanup_ = {Forget, snapshot, nullptr};
   MemoryContextRegisterResetCallback(CurrentMemoryContext, &snapshot->cleanup_);
   return snapshot;
+}
+
+GroupSnapshot* GroupSnapshot::FindShared(uint64 note) {
+  GroupSnapshot* oldest = nullptr;
+  for (GroupSnapshot* each = g_snapshots; each != nullptr; each = each->next_) {
+    oldest = each->shared_ && static_cast<uint64>(each->number_) == note ? each : oldest;
+  }
+  return oldest;
+}
+
+void GroupSnapshot::ShareActive() {
+  Snapshot own = GetActiveSnapshot();
+  if (!IsUnread(own) || !TakesSnapshotsAhead() ||
+      !(TransactionStartedDuringRecovery() || Preloaded().gate_is_open())) {
+    return;
+  }
+  GroupSnapshot* snapshot = WithNumber(NextNumber());
+  snapshot->shared_ = true;
+  NoteIfUnread(own, static_cast<uint64>(snapshot->number_));
+  // A standby's transaction has one group, whose snapshot the first reader takes.
+  if (!TransactionStartedDuringRecovery()) {
+    PinChunks(LockKind::kAllChunks);
+    snapshot->needed_ = TakeCommonSnapshot(snapshot->number_, Writers(),
+                                           BeginWhereAvailable(ActiveGroups() - Writers()), own);
+  }
+}
+
+void GroupSnapshot::BeforeStableFunction(Oid function) {
+  const FunctionReach reach = ReachOfFunction(function);
+  if (reach == FunctionReach::kDistributedTables && HasTables()) {
+    ShareActive();
+  } else if (reach == FunctionReach::kOrdinaryTables) {
+    NoteIfUnread(GetActiveSnapshot(), kUnreadWithFunction);
+  }
+}
+
+void GroupSnapshot::AtFirstSnapshot(Snapshot copy, EState* executor) {
+  const GroupSnapshot* snapshot = executor == nullptr ? nullptr : Of(executor, false);
+  BeginTransactionSnapshot(copy, snapshot == nullptr ? GroupSet() : snapshot->needed_);
+}
+
+Datum GroupSnapshot::Export(PGFunction export_here, FunctionCallInfo call) {
+  if (!IsolationUsesXactSnapshot()) {
+    ShareActive();
+  }
+  const Datum name = export_here(call);
+  if (const GroupSnapshot* shared = FindShared(NoteOf(GetActiveSnapshot()))) {
+    ExportAtGroups(TextDatumGetCString(name), shared->number_, shared->needed_);
+  } else if (XactIsoLevel == XACT_REPEATABLE_READ && !ActiveGroups().empty()) {
+    if (!*Preloaded().atomic_reads) {
+      RequireTransactionSnapshot({});
+    }
+    ExportAtGroups(TextDatumGetCString(name), kTransactionSnapshot, TransactionSnapshotGroups());
+  }
+  return name;
+}
+
+void GroupSnapshot::EndTransaction() {
+  g_read_chunks = NIL;
+  RemoveExports();
+  ResetTransactionSnapshot();
+}
+
+void GroupSnapshot::Borrow(GroupSnapshot& shared) {
+  for (const int group : needed_ - shared.needed_) {
+    if (!TransactionStartedDuringRecovery() || !shared.needed_.empty()) {
+      RaiseNotInSnapshot(group);
+    }
+    for (int chunk = 0; chunk < kMaxChunks; ++chunk) {
+      NoteReadChunk(chunk);
+    }
+    AwaitCommitsAt(group);
+    Put(At(group).Queue(Access::kRead), Op::kSnapshot, shared.number_);
+    Call(group);
+    shared.needed_.Add(group);
+  }
+  shared_ = true;
+  number_ = shared.number_;
+  needed_ = shared.needed_;
 }
 
 void GroupSnapshot::Forget(void* argument) {
@@ -132,6 +161,9 @@ void GroupSnapshot::Forget(void* argument) {
     place = &(*place)->next_;
   }
   *place = snapshot->next_;
+  if (snapshot->shared_ && FindShared(static_cast<uint64>(snapshot->number_)) != nullptr) {
+    return;
+  }
   for (const int group : snapshot->number_ > 0 ? snapshot->needed_ & Participants() : GroupSet()) {
     At(group).Release(snapshot->number_);
   }
@@ -158,8 +190,13 @@ void GroupSnapshot::Take(bool read_once) {
   if (number_ == kTransactionSnapshot || needed_.empty()) {
     return;
   }
-  if (needed_.size() > 1) {
-    TakeTogether(number_, needed_, {});
+  if (GroupSnapshot* shared = executor_ == nullptr || ValidatesRows()
+                                  ? nullptr
+                                  : FindShared(NoteOf(executor_->es_snapshot))) {
+    return Borrow(*shared);
+  }
+  if (Snapshot own = OwnSnapshotOf(executor_); own != nullptr || needed_.size() > 1) {
+    TakeCommonSnapshot(number_, needed_, {}, own);
     return;
   }
   Participant& only = At(needed_.front());
@@ -175,8 +212,8 @@ void GroupSnapshot::Take(bool read_once) {
 int GroupSnapshot::AnyGroup() const {
   const GroupSet active = ActiveGroups();
   GroupSet choice = active;
-  for (const GroupSet better : {active - GroupSet{OwnSlot().unreachable}, g_in_transaction_snapshot,
-                                needed_, Writers(), Participants()}) {
+  for (const GroupSet better : {active - GroupSet{OwnSlot().unreachable},
+                                TransactionSnapshotGroups(), needed_, Writers(), Participants()}) {
     choice = (choice & better).empty() ? choice : choice & better;
   }
   for (int skipped = MyProcPid % choice.size(); skipped > 0; --skipped) {

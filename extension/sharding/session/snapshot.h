@@ -1,7 +1,7 @@
 // A statement's snapshots at the groups that it reads.
 #pragma once
 
-#include "extension/sharding/catalog.h"
+#include "extension/sharding/session/transaction_snapshot.h"
 
 namespace pgquorum::sharding {
 
@@ -16,7 +16,7 @@ class GroupSnapshot {
     needed_ = needed_ | groups;
     ++scans_;
   }
-  // Takes them, so that a distributed commit is in all or none. `read_once`: the first scan runs
+  // Takes them, at one point in time with the query's own. `read_once`: the first scan runs
   // once and at once, so its own request may take the snapshot.
   void Take(bool read_once);
   int number() const { return number_; }
@@ -24,7 +24,18 @@ class GroupSnapshot {
   // Where to read a reference table.
   int AnyGroup() const;
 
+  // For ModuleHooks.
+  static void AtFirstSnapshot(Snapshot copy, EState* executor);
+  static void BeforeStableFunction(Oid function);
+  static Datum Export(PGFunction export_here, FunctionCallInfo call);
+  static void EndTransaction();
+
  private:
+  static GroupSnapshot* WithNumber(int number);
+  // At READ COMMITTED: takes one at all groups, for all queries with the active snapshot.
+  static void ShareActive();
+  static GroupSnapshot* FindShared(uint64 note);
+  void Borrow(GroupSnapshot& shared);
   static void Forget(void* argument);
 
   const EState* executor_ = nullptr;
@@ -33,13 +44,10 @@ class GroupSnapshot {
   GroupSet needed_;
   int scans_ = 0;
   int number_ = kNewSnapshot;
+  bool shared_ = false;  // the last one with its number releases it
 };
 
 // A standby's snapshots wait for the prepared branches on the chunks that its transaction reads.
 void NoteReadChunk(int chunk);
-
-// Above READ COMMITTED, before the first use of a group. Raises if the snapshot lacks one of these.
-void RequireTransactionSnapshot(GroupSet groups);
-void ResetTransactionSnapshot();
 
 }  // namespace pgquorum::sharding

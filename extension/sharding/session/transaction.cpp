@@ -5,6 +5,7 @@
 #include "extension/sharding/session/commit_lanes.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/remote_error.h"
+#include "extension/sharding/session/transaction_snapshot.h"
 #include "sharding/commit.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/guard.h"
@@ -145,7 +146,7 @@ GroupSet Committers() {
 }  // namespace
 
 bool PrepareParticipants(XactEvent event) {
-  if (event == XACT_EVENT_PRE_PREPARE && !Participants().empty()) {
+  if (event == XACT_EVENT_PRE_PREPARE && HasUsedGroups()) {
     Unsupported("cannot prepare a transaction that has used distributed tables",
                 "Use COMMIT, which is atomic across shard groups.");
   }

@@ -1,6 +1,7 @@
 #include "extension/sharding/shard/server.h"
 
 #include "extension/sharding/coordinator.h"
+#include "extension/sharding/shard/barrier.h"
 #include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/chunk_writer.h"
 #include "extension/sharding/shard/cursor.h"
@@ -159,6 +160,15 @@ class Request {
       case Op::kAwaitBranches:
         ExpectMovedChunks();
         return AwaitBranches(number, in_);
+      case Op::kWatchCommits:
+        return WatchCommits(number);
+      case Op::kValidate:
+        return Put(out_, EndWatch());
+      case Op::kExportSnapshot:
+        return PutBytes(out_, ExportSnapshot(HeldAs(number, &Held::snapshot)));
+      case Op::kKeepImported:
+        DistrustEarlierChecks();
+        return Hold(number, GetTransactionSnapshot(), nullptr);
       case Op::kImport:
         return Import(static_cast<Oid>(number));
       case Op::kInput:
@@ -277,6 +287,7 @@ bytea* ServeRequest(const bytea* request) {
   GetUserIdAndSecContext(&user, &security);
   const int lock_timeout = std::exchange(LockTimeout, GetBetween(&in, 0, INT_MAX));
   g_serving = true;
+  NoteServedTransaction();
   pg::Finally([&] { Request(&in, &out).Run(); },
               [&] {
                 g_serving = false;
