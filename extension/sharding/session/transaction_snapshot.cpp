@@ -6,6 +6,7 @@
 #include "extension/sharding/session/participant.h"
 
 extern "C" {
+#include "tcop/pquery.h"
 #include "utils/guc.h"
 #include "utils/snapmgr.h"
 }
@@ -23,12 +24,19 @@ struct TransactionSnapshot {
 
 TransactionSnapshot g_kept;
 
+// These scan with snapshots of their own, and need their groups outside a transaction block.
+bool RunsMaintenance() {
+  const CommandTag tag = ActivePortal == nullptr ? CMDTAG_UNKNOWN : ActivePortal->commandTag;
+  return !IsTransactionBlock() && (tag == CMDTAG_CREATE_INDEX || tag == CMDTAG_DROP_INDEX ||
+                                   tag == CMDTAG_REINDEX || tag == CMDTAG_VACUUM);
+}
+
 }  // namespace
 
 // A group that also coordinates does not pass a snapshot on: it could come back.
 bool TakesSnapshotsAhead() {
   return *Preloaded().atomic_reads && MyBackendType == B_BACKEND && !IsInParallelMode() &&
-         !std::string_view(application_name).starts_with("pgquorum shard ") &&
+         !RunsMaintenance() && !std::string_view(application_name).starts_with("pgquorum shard ") &&
          !ActiveGroups().empty();
 }
 

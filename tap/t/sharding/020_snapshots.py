@@ -90,7 +90,7 @@ def a_group_serves_only_its_own_chunks(test, cluster):
 
 def no_snapshot_has_only_the_later_commit(test, cluster):
     first, second = counters(cluster)
-    one, two, own = (f"(SELECT n FROM {rows})" for rows in (f"counters WHERE id = {first}", f"counters WHERE id = {second}", "ordinary"))
+    one, two, own = *(f"(SELECT n FROM counters WHERE id = {key})" for key in (first, second)), "(TABLE ordinary)"
     reader, seen = Session(cluster), 0
     with repeating(cluster, *(f"UPDATE counters SET n = n + 1 WHERE id = {key}" for key in (first, second)),
                    "UPDATE ordinary SET n = n + 1") as writer:
@@ -98,7 +98,7 @@ def no_snapshot_has_only_the_later_commit(test, cluster):
             reader(f"{REPEATABLE}; SELECT 1")
             rows = [[reader(read)[0][0] for read in (one, two, own)]]
             reader("COMMIT")
-            for row in rows + reader(f"SELECT {one}, {two}, {own}") + reader(f"SELECT {one}, {two}") + reader(f"SELECT {one}, {own}"):
+            for row in rows + [reader(f"SELECT {one}, {rest}")[0] for rest in (f"{two}, {own}", two, own)]:
                 assert list(row) == sorted(row, reverse=True) and row[0] - row[-1] <= 1, row
                 seen = row[0]
 
@@ -121,7 +121,8 @@ def the_first_statement_fixes_the_time(test, cluster):
 def an_exported_snapshot_covers_the_groups(test, cluster):
     counters(cluster)
     exporter, importer = Session(cluster), Session(cluster)
-    for begin, change, outcome in ((REPEATABLE, RAISE_ALL, [(0,)]), ("BEGIN", RAISE_ALL, [(1,)]), (REPEATABLE, "VACUUM FULL counters", "40001"),
+    for begin, change, outcome in ((REPEATABLE, RAISE_ALL, [(0,)]), ("BEGIN", RAISE_ALL, [(1,)]),
+                                   (REPEATABLE, "VACUUM FULL counters", "40001"),
                                    ("BEGIN ISOLATION LEVEL SERIALIZABLE", RAISE_ALL, "0A000")):
         (name,), = exporter(f"{begin}; SELECT pg_export_snapshot()")
         importer(change)
@@ -145,7 +146,8 @@ def stable_functions_share_the_snapshot(test, cluster):
                DECLARE n int; BEGIN FOR key IN 0..1 LOOP n := growth(key); END LOOP; RETURN n; END$$;
                CREATE FUNCTION opened() RETURNS refcursor STABLE LANGUAGE plpgsql AS $$
                DECLARE c refcursor := 'c'; BEGIN OPEN c FOR SELECT DISTINCT n FROM counters; RETURN c; END$$""")
-    for query in ("SELECT growth(1)", "SELECT twice()", f"SELECT growth(1) + counter({second}) - n FROM counters WHERE id = {first}"):
+    for query in ("SELECT growth(1)", "SELECT twice()",
+                  f"SELECT growth(1) + counter({second}) - n FROM counters WHERE id = {first}"):
         writer(f"BEGIN; SELECT pg_advisory_xact_lock(1); {RAISE_ALL}")
         waiting = in_background(reader, query)
         await_lock_waits(cluster)
@@ -167,7 +169,7 @@ def a_barrier_holds_commits_and_opens_by_itself(test, cluster):
     assert not any(bytes(group(request(validate, 0))[0][0]))
     (closure,), = group("COMMIT; SELECT pgquorum_internal.shard_close_barrier()")
     waiting = in_background(writer, write)
-    wait_for(lambda: group("SELECT 1 FROM pg_stat_activity WHERE query = 'COMMIT' AND wait_event = 'Extension'"), "the commit waits")
+    wait_for(lambda: group("SELECT 1 FROM pg_stat_activity WHERE query = 'COMMIT' AND wait_event = 'Extension'"), "it waits")
     for held in (True, False):
         assert group("SELECT pgquorum_internal.shard_open_barrier(%s)", (closure,)) == [(held,)]
     waiting.result(60)
@@ -188,7 +190,7 @@ def ordinary_tables_depend_on_no_group(test, cluster):
     assert reader("TABLE ordinary") == [(2,)]
 
 
-main(what_was_seen_stays_seen, a_group_waits_for_the_branches_on_a_chunk, a_rewrite_hides_no_rows, a_group_serves_only_its_own_chunks,
-     no_snapshot_has_only_the_later_commit, the_first_statement_fixes_the_time, an_exported_snapshot_covers_the_groups,
-     stable_functions_share_the_snapshot, a_barrier_holds_commits_and_opens_by_itself, ordinary_tables_depend_on_no_group,
-     shared=lambda test: test.cluster(Sharded, settings=PREPARES))
+main(what_was_seen_stays_seen, a_group_waits_for_the_branches_on_a_chunk, a_rewrite_hides_no_rows,
+     a_group_serves_only_its_own_chunks, no_snapshot_has_only_the_later_commit, the_first_statement_fixes_the_time,
+     an_exported_snapshot_covers_the_groups, stable_functions_share_the_snapshot, a_barrier_holds_commits_and_opens_by_itself,
+     ordinary_tables_depend_on_no_group, shared=lambda test: test.cluster(Sharded, settings=PREPARES))
