@@ -382,6 +382,7 @@ char* PrintQuery(Query* query, Shipment& shipment) {
     }
     return psprintf("%s%s%s", verb, FindTable(target->relid)->ChunkName(), text);
   }
+  query->isReturn = false;  // of the body of an SQL function
   // The printer qualifies columns only if there are several entries. In ORDER BY and DISTINCT ON, a
   // bare name would mean an output of that name.
   RangeTblEntry* unused = makeNode(RangeTblEntry);
