@@ -35,7 +35,7 @@ def events_in(cluster, schema, distributed=True):
 
 def statements_agree_with_an_ordinary_table(test, cluster):
     plain, spread = events_in(cluster, "plain", False), events_in(cluster, "spread")
-    for statement in """
+    script = """
         CREATE TABLE rest PARTITION OF events DEFAULT
         INSERT INTO events VALUES (1, '2030-03-05', 1) RETURNING tableoid::regclass, *
         !CREATE TABLE mar PARTITION OF events FOR VALUES FROM ('2030-03-01') TO ('2030-04-01')
@@ -72,7 +72,8 @@ def statements_agree_with_an_ordinary_table(test, cluster):
         ALTER TABLE events DETACH PARTITION jan CONCURRENTLY
         DROP TABLE feb; CREATE TABLE feb PARTITION OF events FOR VALUES FROM ('2030-02-01') TO ('2030-03-01')
         REINDEX INDEX CONCURRENTLY events_n_idx
-        TRUNCATE later""".strip().splitlines():
+        TRUNCATE later"""
+    for statement in script.strip().splitlines():
         query = statement.lstrip(" !")
         expected = plain.outcome(query) if "!" in statement else plain(query)
         assert (spread.outcome(query) if "!" in statement else spread(query)) == expected, query
