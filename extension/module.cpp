@@ -17,7 +17,8 @@ extern "C" {
 #include "extension/backup/handlers.h"
 #include "extension/boot/boot.h"
 #include "extension/boot/reexec.h"
-#include "extension/fusion/statements/access_mode.h"
+#include "extension/member/access_mode.h"
+#include "extension/member/standby_sequences.h"
 #include "extension/fusion/statements/handlers.h"
 #include "extension/hooks/hooks.h"
 #include "extension/member/handlers.h"
@@ -87,17 +88,18 @@ void _PG_init(void) {
                   .settings = hooks::SettingsHandlers(),
                   .router = hooks::RouterHandlers(member),
                   .replication = hooks::ReplicationHandlers(),
-                  .sharding = hooks::ShardingHandlers(),
+                  .sharding = hooks::ShardingHandlers(member),
                   .fusion = hooks::FusionHandlers(),
                   .backup = hooks::BackupHandlers()});
   member_tls::Install();
   if (member) {
+    hooks::InstallAccessMode();
+    standby_sequences::Install();
     hooks::InstallNameGuard();
     hooks::InstallSubscriberGate();
     hooks::stream_compression::InstallReceiver();
   }
   if (member && fusion::server::Configured()) {
-    hooks::InstallAccessMode();
     hooks::WrapFunctionsOfInstance();
   }
 }

@@ -3,19 +3,22 @@
 #pragma once
 
 #include "pgcommon/pg.h"
+#include "pgcommon/sharding_names.h"
 #include "pgcommon/version.h"
 
 extern "C" {
 #include "access/xact.h"
+#include "catalog/pg_am.h"
 #include "executor/execdesc.h"
+#include "miscadmin.h"
 #include "optimizer/paths.h"
 #include "optimizer/planner.h"
+#include "storage/lock.h"
 }
 
 namespace pgquorum::sharding {
 
 inline constexpr char kModule[] = "$libdir/pgquorum_sharding";
-inline constexpr char kAccessMethod[] = "distributed";
 
 struct PlanRequest {
   planner_hook_type planner;
@@ -25,6 +28,25 @@ struct PlanRequest {
   int parallel;  // processes that the user asked for; 0: did not ask
 
   PlannedStmt* Plan(Query* query) const { return planner(query, text, options, parameters); }
+};
+
+// Of a catalog change.
+enum class ChangeReach { kNone, kDatabase, kServer };
+
+// Shared by the changes; the announcement of a catalog version excludes them.
+inline constexpr uint16 kCatalogChangeLock = 16;
+inline LOCKTAG CatalogChangeTag(ChangeReach reach) {
+  LOCKTAG tag;
+  const Oid database = reach == ChangeReach::kServer ? InvalidOid : MyDatabaseId;
+  SET_LOCKTAG_OBJECT(tag, database, AccessMethodRelationId, 0, kCatalogChangeLock);
+  return tag;
+}
+
+// The invalidations that this process has got for new catalog versions.
+struct Announcements {
+  static constexpr Oid kRelation = AccessMethodRelationId;  // known without a look-up
+  uint64 count = 0;                                         // 0: it is no session of a standby
+  bool in_transaction = false;  // one came after the start of the present transaction
 };
 
 struct ModuleHooks {
@@ -42,6 +64,8 @@ struct ModuleHooks {
   void (*after_run)();
   void (*before_ddl)(Node*);
   void (*after_ddl)(Node*);
+  void (*before_catalog_change)(ChangeReach);
+  int64_t (*draw_value)(Oid sequence);
   bool (*has_changes)();
   // Before the write gate. True: the local commit decides for several groups.
   bool (*prepare)(XactEvent);
@@ -58,6 +82,9 @@ struct Bridge {
   void (*redirect_to_primary)();
   bool (*is_routed)();
   bool (*serves_primary)();  // the session runs shares of the primary's queries
+  void (*enter_standby_scope)();
+  void (*refuse_on_standby)(const char* action);  // raises
+  Announcements announcements;
   const bool* distributed_query;
   const bool* atomic_reads;
   const bool* adaptive_dop;

@@ -28,6 +28,7 @@ struct CoordinatorSlot {
   std::atomic<int32_t> victim_pid;  // of a deadlock, with the start of its transaction
   std::atomic<int64_t> victim_began_us;
   std::atomic<uint64_t> unreachable;  // a GroupSet
+  std::atomic<uint64_t> revoked;      // a GroupSet: no standby knows their catalog versions
   std::array<GroupSlot, kMaxGroups> groups;
 
   // For metrics and alerts.
@@ -42,6 +43,12 @@ struct CoordinatorSlot {
   std::atomic<int64_t> deadlocks;
 };
 
+// A database that is a shard group (extension/sharding/standby/admission.h).
+struct AdmissionSlot {
+  std::atomic<uint64_t> version;
+  std::atomic<int64_t> written_us;  // the last commit that a standby coordinated
+};
+
 // A verdict on the groups' backups is empty if all is well, this, or a problem.
 inline constexpr char kBackupsStarting[] = "starting";
 
@@ -50,8 +57,10 @@ struct SharedMemory {
   // The consensus worker's: Coordinator::lossless_since, and then the epoch for which that holds.
   std::atomic<uint64_t> lossless_since;
   std::atomic<uint64_t> judged_epoch;
+  std::atomic<bool> standbys_coordinate;
   std::atomic<int> copy_percent;  // the share of time in which a joining follower copies; 0: all
   std::array<CoordinatorSlot, 16> coordinators;
+  std::array<AdmissionSlot, 61> admissions;
 
   // The check of the groups' backups. Its worker writes `backup_verdict` while `has_backup_verdict`
   // is false, and the consensus worker reads it while that is true.

@@ -4,6 +4,7 @@
 
 #include "router/bug.h"
 #include "router/client_errors.h"
+#include "router/redirect.h"
 
 #include "base/pure.h"
 
@@ -209,6 +210,9 @@ void Lease::OnReport(std::string_view report) {
   }
   if (topic == Topic::kRedirect) {
     redirect_ = Decode<Workload>(report).value_or(Workload::kAuto);
+    if (attempt_ && RedirectsOnce(report)) {
+      attempt_->text_key = 0;  // no text is remembered
+    }
   } else if (topic == Topic::kParseContext) {
     exchange_.OnParseContext(report);
   } else if (topic == Topic::kResume) {

@@ -4,6 +4,8 @@
 #include <iterator>
 #include <vector>
 
+#include "sharding/standby_bug.h"
+
 #include "base/pure.h"
 
 namespace pgquorum::sharding {
@@ -25,6 +27,24 @@ bool Reaches(const std::vector<WaitEdge>& sorted, Waiter from, Waiter to) {
 }
 
 }  // namespace
+
+GroupWaits BypassStandbys(const GroupWaits& waits) {
+  GroupWaits reached;
+  for (std::vector open(waits.begin(), waits.end()); !open.empty();) {
+    const auto [waiter, holder] = open.back();
+    open.pop_back();
+    if (waiter < 0 || !reached.emplace(waiter, holder).second || holder > 0 ||
+        PGQUORUM_STANDBY_BUG(kWaitsDropped)) {
+      continue;
+    }
+    for (auto next = waits.lower_bound({holder, INT32_MIN});
+         next != waits.end() && next->first == holder; ++next) {
+      open.emplace_back(waiter, next->second);
+    }
+  }
+  std::erase_if(reached, [](const auto& wait) { return wait.second < 0; });
+  return reached;
+}
 
 std::optional<Waiter> ChooseVictim(const WaitGraph& first, const WaitGraph& second) {
   std::vector<WaitEdge> lasting;

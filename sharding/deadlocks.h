@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <set>
+#include <utility>
 
 namespace pgquorum::sharding {
 
@@ -26,6 +27,12 @@ struct WaitEdge {
   auto operator<=>(const WaitEdge&) const = default;
 };
 using WaitGraph = std::set<WaitEdge>;
+
+// Waiter and holder at one group. The sessions of standbys are negative.
+using GroupWaits = std::set<std::pair<int32_t, int32_t>>;
+// Who of the primary's sessions waits for whom, also through standbys. Those stay at one group, so
+// a cycle that PostgreSQL does not see there has a victim among the primary's.
+GroupWaits BypassStandbys(const GroupWaits& waits);
 
 // The youngest transaction that waits at a group and lies on a cycle. Servers are asked one after
 // another, so only edges of two successive readings count. PostgreSQL ends purely local cycles.

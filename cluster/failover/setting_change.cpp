@@ -166,11 +166,6 @@ Status CheckCombination(const Settings& before, const Settings& after) {
     return Status::Error("22023", "ha_mode \"" + mode + "\" needs synchronous replication")
         .WithHint("Set replication_mode to quorum, or ha_mode to active_active.");
   }
-  if (after.query_routing == Settings::QueryRouting::kAllInstances &&
-      after.ha_mode != Settings::HaMode::kRac) {
-    return Status::Error("22023", "query_routing \"all_instances\" needs ha_mode \"rac\"")
-        .WithHint("Set query_routing to read_write_split, or ha_mode to rac.");
-  }
   return CheckRaftTimings(after);
 }
 

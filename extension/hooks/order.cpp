@@ -41,8 +41,8 @@ struct Orders {
     ORDER(before_redo, member);
     ORDER(before_replay, fusion, router);  // replay does not wait for a lock that it skips
     ORDER(identify, router);
-    ORDER(login, member, replication);     // a refused login needs no restrictions
-    ORDER(report, api, settings, router);  // secrets are removed from what is left
+    ORDER(login, member, replication, sharding);  // a refused login needs no restrictions
+    ORDER(report, api, settings, router);         // secrets are removed from what is left
     ORDER(admit, member, api, settings);
   }
 
@@ -53,11 +53,11 @@ struct Orders {
     ORDER(plan, sharding, fusion);
     ORDER(describe_relation, sharding, fusion);
     ORDER(set_paths, sharding);
-    ORDER(before_table_write, replication, router);
+    ORDER(before_table_write, replication, router, sharding);
     // The router redirects a write before the gate refuses it. The wait for other sites replaces
     // the snapshot, so fusion numbers it last.
     ORDER(before_query, settings, router, member, replication, fusion);
-    ORDER(start_query, fusion);
+    ORDER(start_query, sharding, fusion);
     ORDER(after_query_start, sharding, fusion);
     ORDER(run_query, member, router, settings, sharding, fusion);  // the latency covers everything
     ORDER(finish_query, sharding, fusion);  // queued inserts go after the AFTER triggers
@@ -99,14 +99,14 @@ struct Orders {
   void OfQuestions() const {
     ORDER(changes_fusion_tables, fusion);
     ORDER(changes_distributed_tables, sharding);
-    ORDER(writes_on_standby, fusion);
+    ORDER(writes_on_standby, sharding, fusion);
     ORDER(is_open_instance, fusion);
     ORDER(changed_page, router);
     ORDER(is_routed, router);
     ORDER(retries_on_primary, router);
     ORDER(serves_primary, router);
     ORDER(needs_primary, router);
-    ORDER(discard_sequences, fusion);
+    ORDER(discard_sequences, member, fusion);
     ORDER(drew_value, router);
     ORDER(find_value, router);
     ORDER(set_value, router);

@@ -13,6 +13,7 @@ extern "C" {
 
 #include "extension/boot/archive_module.h"
 #include "extension/boot/boot.h"
+#include "extension/member/access_mode.h"
 #include "extension/member/admission.h"
 #include "extension/member/commit_gate.h"
 #include "extension/member/decoding_gate.h"
@@ -25,6 +26,7 @@ extern "C" {
 #include "extension/member/rewind_source.h"
 #include "extension/member/sender_reserve.h"
 #include "extension/member/stream_compression.h"
+#include "extension/member/standby_sequences.h"
 #include "extension/member/tablespace_guard.h"
 #include "extension/member/vacate_database.h"
 #include "extension/resources.h"
@@ -193,7 +195,12 @@ Handlers MemberHandlers(bool member) {
   handlers.run_utility = GatePrepared;
   handlers.after_utility = [](Node*) { query_latency::NoteWork(); };
   handlers.prepare_commit = GateCommit;
-  handlers.end_transaction = LeaveGate;
+  handlers.end_transaction = [](XactEvent event) {
+    LeaveGate(event);
+    ResetAccessMode();
+    standby_sequences::EndTransaction();
+  };
+  handlers.discard_sequences = standby_sequences::ForgetDrawnValues;
   if (member) {
     handlers.run_utility = GuardStatement;
     handlers.access_object = GuardFunction;

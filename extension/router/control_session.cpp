@@ -33,6 +33,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/login_setting.h"
+#include "pgcommon/sharding_standby.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::router::server {
@@ -91,7 +92,8 @@ NodeStatus ReadNodeStatus() {
   status.paused = memory.paused.load();
   status.connection_slots = static_cast<uint32_t>(compat::UnreservedConnections());
   status.vacate = memory.vacate.load();
-  status.instance = hooks::Any<&hooks::Handlers::is_open_instance>();
+  status.instance = hooks::Any<&hooks::Handlers::is_open_instance>() ||
+                    (status.standby && sharding::StandbysCoordinate());
   status.allowance = AllowanceOfOwnRouter();
   return status;
 }

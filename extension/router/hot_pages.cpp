@@ -13,6 +13,7 @@ extern "C" {
 #include "extension/router/client_identity.h"
 #include "extension/router/router_channel.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/sharding_standby.h"
 #include "pgcommon/router_memory.h"
 
 namespace pgquorum::router::server {
@@ -37,7 +38,8 @@ void NoteChangedPage(Oid table, uint32 block) {
 }
 
 void NoteSchemaChange() {
-  g_changed_schema = CurrentClient() != 0 && hooks::Any<&hooks::Handlers::is_open_instance>();
+  g_changed_schema = CurrentClient() != 0 && (hooks::Any<&hooks::Handlers::is_open_instance>() ||
+                                              sharding::StandbysCoordinate());
 }
 
 void ReportChanges() {

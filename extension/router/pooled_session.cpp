@@ -40,6 +40,8 @@ extern "C" {
 #include "extension/router/transaction_move.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/sharding_standby.h"
+#include "router/redirect.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -66,14 +68,18 @@ bool MayRedirect() {
   return g_purpose && Redirects(*g_purpose) && !g_committed;
 }
 
-void ReportRedirect(Workload target) {
+bool Coordinates() {
+  return g_purpose == Purpose::kInstance && sharding::StandbysCoordinate();
+}
+
+void ReportRedirect(Workload target, bool once = false) {
   g_redirected = true;
-  Report(Topic::kRedirect, target);
+  Report(Topic::kRedirect, RedirectReport{target, once});
 }
 
 // WHEN OTHERS does not catch this SQLSTATE. The report tells it from a cancel.
-void Redirect(Workload target = Workload::kAuto) {
-  ReportRedirect(target);
+void Redirect(Workload target = Workload::kAuto, bool once = false) {
+  ReportRedirect(target, once);
   g_doomed = true;
   ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED),
                   errmsg("the router sends this statement to another node"), errhidestmt(true)));
@@ -238,6 +244,9 @@ void BeforeQuery(const QueryDesc* query, bool writes) {
   }
   if (g_purpose == Purpose::kReadOnly) {
     XactReadOnly = true;
+  } else if (Coordinates() && MayRedirect() &&
+             sharding::Uses(query->plannedstmt, sharding::Storage::kOrdinary)) {
+    Redirect();  // its rows may be older than what the client has seen at a shard group
   } else if (g_purpose == Purpose::kInstance && ReadsWhatDiffersOnStandby(query->plannedstmt)) {
     MayRedirect() && g_repeatable ? Redirect() : TieTransaction();
   } else if (g_purpose == Purpose::kReadAttempt) {
@@ -407,7 +416,8 @@ void OnSubtransaction(SubXactEvent event) {
   AbortChannelChangesOfSubtransaction();
   DoubtRecord();
   // A function has caught an error, which the primary might not have raised.
-  if (g_purpose == Purpose::kReadAttempt && error_context_stack != nullptr && !g_redirected) {
+  if ((g_purpose == Purpose::kReadAttempt || (Coordinates() && MayRedirect())) &&
+      error_context_stack != nullptr && !g_redirected) {
     ReportRedirect(Workload::kAuto);
   }
 }
@@ -449,7 +459,7 @@ void RefuseAsBehind() {
 
 void BeforeRefusalOfInstance() {
   if (MayRedirect()) {
-    Redirect();
+    Redirect(Workload::kAuto, Coordinates());
   }
 }
 
@@ -471,7 +481,9 @@ bool IsPooledWriter() {
 }
 
 void EndRequest(char transaction_status) {
-  if (g_purpose == Purpose::kInstance && hooks::Any<&hooks::Handlers::changes_fusion_tables>()) {
+  if (g_purpose == Purpose::kInstance &&
+      (hooks::Any<&hooks::Handlers::changes_fusion_tables>() ||
+       hooks::Any<&hooks::Handlers::changes_distributed_tables>())) {
     TieTransaction();
   }
   const bool reports =

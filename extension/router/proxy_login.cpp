@@ -27,6 +27,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat_login.h"
 #include "pgcommon/guc.h"
+#include "pgcommon/sharding_names.h"
 #include "pgcommon/shmem.h"
 
 namespace pgquorum::router::server {
@@ -136,6 +137,20 @@ bool AcceptQueryShares(Port& port) {
   return true;
 }
 
+// A member gains nothing by it: its router may log in as any role.
+bool AcceptSequenceSession(Port& port) {
+  if (port.application_name == nullptr ||
+      strcmp(port.application_name, sharding::kSequenceSessionName) != 0 ||
+      strcmp(static_cast<char*>(linitial(port.guc_options)), kLoginOption) == 0) {
+    return false;
+  }
+  if (am_walsender || RecoveryInProgress()) {
+    RefuseRouter(ERRCODE_CANNOT_CONNECT_NOW, "only the primary reserves values of sequences");
+  }
+  strlcpy(port.user_name, GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false), sizeof kRouterUser);
+  return true;
+}
+
 }  // namespace
 
 bool AcceptProxyLogin(Port& port) {
@@ -156,7 +171,7 @@ bool AcceptProxyLogin(Port& port) {
   } else if (!PeerIsOwnAccount(port.sock)) {
     RefuseRouter(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION, "it runs under another account");
   }
-  if (AcceptQueryShares(port)) {
+  if (AcceptQueryShares(port) || AcceptSequenceSession(port)) {
     return true;
   }
   TakeLoginOption(port);

@@ -34,6 +34,9 @@ constexpr std::array<std::string_view, 7> kHarmlessFunctions = {
 constexpr std::array<std::string_view, 4> kCarriedFunctions = {"currval", "lastval", "nextval",
                                                                "set_config"};
 
+// By which a coordinating standby finds its primary.
+constexpr std::string_view kPrimaryLookup = "block_sources";
+
 // Their volatile functions keep variables, or change the user, for the session.
 constexpr std::array<std::string_view, 5> kStatefulLibraries = {"hypopg", "orafce", "pg_variables",
                                                                 "session_variable", "set_user"};
@@ -101,7 +104,8 @@ FunctionTraits TraitsOf(Oid function) {
       IsUnfitForInstance(name),
       !compiled,
       row->provolatile == PROVOLATILE_IMMUTABLE,
-      is_volatile && compiled && !is_among(kHarmlessFunctions) && !is_among(kCarriedFunctions),
+      is_volatile && compiled && name != kPrimaryLookup && !is_among(kHarmlessFunctions) &&
+          !is_among(kCarriedFunctions),
       built_in && is_volatile && name.starts_with("pg_") && function != F_PG_NOTIFY};
   ReleaseSysCache(tuple);
   return traits;

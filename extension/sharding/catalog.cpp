@@ -1,10 +1,10 @@
 #include "extension/sharding/catalog.h"
 
 #include "extension/sharding/codec.h"
+#include "extension/sharding/catalog_scan.h"
 #include "pgcommon/ask.h"
 
 extern "C" {
-#include "access/genam.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_collation.h"
 #include "utils/inval.h"
@@ -31,25 +31,6 @@ MemoryContext g_catalog_memory = nullptr;
 Oid g_watched = InvalidOid;  // the relation whose invalidation stands for all of them
 uint64 g_invalidations = 1;
 uint64 g_loaded_at = 0;
-
-// The leading columns of these tables are not null.
-template <typename F>
-void ForEachRow(const char* name, F visit) {
-  const Oid id = InternalTable(name);
-  if (!OidIsValid(id)) {
-    return;
-  }
-  Relation table = table_open(id, AccessShareLock);
-  auto* values = NewArray<Datum>(table->rd_att->natts);
-  auto* nulls = NewArray<bool>(table->rd_att->natts);
-  SysScanDesc scan = systable_beginscan(table, InvalidOid, false, nullptr, 0, nullptr);
-  while (HeapTuple tuple = systable_getnext(scan)) {
-    heap_deform_tuple(tuple, table->rd_att, values, nulls);
-    visit(values);
-  }
-  systable_endscan(scan);
-  table_close(table, AccessShareLock);
-}
 
 void LoadCatalog() {
   g_catalog = {};

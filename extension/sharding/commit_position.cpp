@@ -66,6 +66,9 @@ bool HasCommit(uint64 timeline_tag, XLogRecPtr lsn) {
 
 // The timeline is stored first and read last: with a later one, an earlier position still holds.
 void NoteCommit(int group, const Link& link) {
+  if (OnStandby()) {
+    return;  // the group tells the resolver
+  }
   GroupSlot& slot = SlotOfGroup(group);
   if (const char* position = link.timeline() != 0 ? link.Parameter(kPositionParameter) : nullptr) {
     char* lsn = nullptr;

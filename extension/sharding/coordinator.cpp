@@ -23,12 +23,21 @@ const Bridge& Preloaded() {
   return *FindBridge();
 }
 
+void RefuseOnStandby(const char* action) {
+  if (OnStandby()) {
+    Preloaded().refuse_on_standby(action);
+  }
+}
+
 void RequirePrimary() {
+  RefuseOnStandby("manage distributed tables");
+  RequireCoordinator();
+}
+
+void RequireCoordinator() {
   const Bridge& preloaded = Preloaded();
-  if (RecoveryInProgress()) {
-    preloaded.redirect_to_primary();
-    Unsupported("cannot use distributed tables on a standby",
-                "Connect to the coordinator's primary.");
+  if (OnStandby()) {
+    preloaded.enter_standby_scope();
   }
   if (IsParallelWorker()) {
     Unsupported("cannot use distributed tables in a parallel worker",
@@ -39,15 +48,20 @@ void RequirePrimary() {
                     errmsg("a coordinator of shard groups must be a member of a cluster"),
                     errhint("Make this server one with \"pgquorum node init\".")));
   }
-  preloaded.refuse_writes();
+  if (!OnStandby()) {
+    preloaded.refuse_writes();
+  }
+}
+
+uint64 CoordinatorId(uint64 generation) {
+  return hash_combine64(hash_combine64(shmem::Attach()->boot.cluster_id, generation), MyDatabaseId);
 }
 
 Coordinator Self() {
   const shared::Root& root = *shmem::Attach();
   const uint64 epoch = root.gate.epoch_number;
-  return {hash_combine64(hash_combine64(root.boot.cluster_id, root.gate.epoch_generation),
-                         MyDatabaseId),
-          epoch, Shared().judged_epoch == epoch ? Shared().lossless_since.load() : epoch};
+  return {CoordinatorId(root.gate.epoch_generation), epoch,
+          Shared().judged_epoch == epoch ? Shared().lossless_since.load() : epoch};
 }
 
 CoordinatorSlot* ClaimSlot(Oid database) {

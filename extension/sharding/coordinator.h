@@ -16,6 +16,16 @@ const Bridge& Preloaded();
 
 // Raises unless this node is the primary of a cluster, with a lease.
 void RequirePrimary();
+// Also lets a transaction pass that a standby may coordinate.
+void RequireCoordinator();
+// The transaction began there; it stays a standby's through a promotion.
+inline bool OnStandby() {
+  return TransactionStartedDuringRecovery();
+}
+// Raises there, or redirects: "cannot ACTION on a standby".
+void RefuseOnStandby(const char* action);
+
+uint64 CoordinatorId(uint64 generation);
 Coordinator Self();
 
 // Takes a slot if the database has none. Null if all are taken.

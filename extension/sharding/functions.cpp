@@ -6,11 +6,13 @@
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/remote_error.h"
 #include "extension/sharding/shard/server.h"
+#include "extension/sharding/standby/revocation.h"
 #include "extension/sharding/table/access_method.h"
 #include "pgcommon/exact_text.h"
 
 extern "C" {
 #include "access/xlog.h"
+#include "commands/trigger.h"
 #include "utils/pg_lsn.h"
 }
 
@@ -71,6 +73,7 @@ PGQUORUM_FUNCTION(pgquorum_forget_commit_position) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_at_group) {
+  RefuseOnStandby("manage distributed tables");
   return TextOrNull(fcinfo, RunSql(GroupArgument(fcinfo), TextArgument(fcinfo, 1),
                                    PG_GETARG_BOOL(2) ? Access::kWrite : Access::kRead));
 }
@@ -177,6 +180,7 @@ PGQUORUM_FUNCTION(pgquorum_wake_backup_check) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_lock_chunk) {
+  BeginCatalogChange();
   for (const LOCKTAG& tag :
        {TagOf(LockKind::kAllChunks), TagOf(LockKind::kChunk, PG_GETARG_UINT32(0))}) {
     SetLock(tag, AccessExclusiveLock, true);
@@ -200,7 +204,12 @@ PGQUORUM_FUNCTION(pgquorum_pace_copies) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_shard_catalog_changed) {
-  static_cast<void>(fcinfo);
+  // The address of a group that does not answer can still be corrected.
+  if (CALLED_AS_TRIGGER(fcinfo) &&
+      reinterpret_cast<TriggerData*>(fcinfo->context)->tg_relation->rd_id !=
+          InternalTable("shard_group")) {
+    BeginCatalogChange();
+  }
   InvalidateCatalog();
   PG_RETURN_POINTER(nullptr);
 }

@@ -19,6 +19,8 @@ enum class LockKind : uint16 {
   kAnyCommit = 5,    // shared by the commits of all databases; a restore point excludes them
   kCommitLane = 32,  // session/commit_lanes.h
   kBranch = 33,      // at a group: shard/branches.h
+  // 16 is kCatalogChangeLock.
+  kAdmitted = 17,  // at a group: AdmissionHost::SetAdmitted
 };
 
 inline LOCKTAG TagOf(LockKind kind, uint32 number = 0) {

@@ -10,6 +10,9 @@
 #include "extension/sharding/shard/barrier.h"
 #include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/server.h"
+#include "extension/sharding/standby/admission.h"
+#include "extension/sharding/standby/revocation.h"
+#include "extension/sharding/standby/sequences.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/indexes.h"
 #include "extension/sharding/table/row_versions.h"
@@ -43,6 +46,7 @@ void AfterGate(XactEvent event) {
   }
   if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE) {
     ReportCommitPosition();
+    NoteCommitOfStandby();
   } else if (event == XACT_EVENT_ABORT) {
     EndServedTransaction(false);
     ForgetRows(false);
@@ -81,6 +85,8 @@ constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,
                                       .after_run = FlushInserts,
                                       .before_ddl = BeforeDdl,
                                       .after_ddl = AfterDdl,
+                                      .before_catalog_change = BeginCatalogChange,
+                                      .draw_value = DrawFromPrimary,
                                       .has_changes = [] { return !Writers().empty(); },
                                       .prepare = BeforeGate,
                                       .on_transaction = AfterGate,

@@ -43,6 +43,7 @@ enum class Op {
   // Release 0.2.0 has it as 3, without settings. Either refuses the other's, and the primary then
   // does the range itself.
   kImport = 9,  // role, timeline, WAL position, the primary's snapshot, the session's settings
+  kAdmit = 64,  // both halves of a catalog version; begins each request of a standby
   // These begin with table, chunk and command id.
   kAppend = 16,   // row
   kInsert = 17,   // row -> tid
@@ -73,6 +74,9 @@ inline bool IsChunkOperation(Op op) {
   return (op >= Op::kAppend && op <= Op::kInspect) ||
          (op >= Op::kQueuedInsert && op <= Op::kUpsertAndLock);
 }
+
+// A group's refusal of kAdmit. No client sees it.
+inline constexpr int kOutdatedStandby = ERRCODE_SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION;
 
 template <typename... Numbers>
 void Put(StringInfo out, Numbers... numbers) {

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "sharding/sim/snapshots.h"
+#include "sharding/sim/standby_world.h"
 
 int main(int count, char** words) {
   if (count < 3 || !std::string_view(words[1]).starts_with("--seed")) {
@@ -15,7 +16,8 @@ int main(int count, char** words) {
   long commits = 0;
   do {
     namespace sim = pgquorum::sharding::sim;
-    for (const sim::Outcome& outcome : {sim::Simulate(seed), sim::SimulateSnapshots(seed)}) {
+    for (const sim::Outcome& outcome :
+         {sim::Simulate(seed), sim::SimulateSnapshots(seed), sim::SimulateStandbys(seed)}) {
       if (!outcome.violation.empty()) {
         std::cout << "seed " << seed << ": " << outcome.violation << "\n";
         return 1;

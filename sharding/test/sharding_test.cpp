@@ -4,6 +4,7 @@
 #include "sharding/commit.h"
 #include "sharding/deadlocks.h"
 #include "sharding/sim/snapshots.h"
+#include "sharding/sim/standby_world.h"
 
 namespace pgquorum::sharding {
 
@@ -43,6 +44,16 @@ TEST(TwoPhaseCommitDeathTest, WhatIsNotPreparedCanOnlyAbort) {
   commit.Abort(host);
   EXPECT_EQ(commit.state(), TwoPhaseCommit::State::kIdle);
   EXPECT_DEATH(commit.Abort(host), "invariant violated");
+}
+
+TEST(ShardingSim, StandbysUseTheLatestCatalogs) {
+  int commits = 0;
+  for (uint64_t seed = 0; seed < 300; ++seed) {
+    const sim::Outcome outcome = sim::SimulateStandbys(seed);
+    ASSERT_EQ(outcome.violation, "") << "seed " << seed;
+    commits += outcome.commits;
+  }
+  EXPECT_GT(commits, 1000);
 }
 
 TEST(ShardingSim, CommitsAreAtomic) {

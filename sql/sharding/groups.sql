@@ -175,6 +175,7 @@ BEGIN
       RAISE object_in_use USING MESSAGE = format('the database is a copy of shard group "%s"', name),
         DETAIL = 'The original still answers at its address.', HINT = 'Stop the original, or pass force => true.';
     END IF;
+    PERFORM pgquorum_internal.withdraw_version(pgquorum_internal.find_group(name));
     RAISE NOTICE 'the database is a copy of shard group "%"', name USING HINT = 'It serves after system.adopt_shard_groups().';
   END IF;
   PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.reset_group(g.id, false);
@@ -209,6 +210,7 @@ DECLARE
                                    THEN pgquorum_internal.is_unreachable(g) ELSE false END;
   lost_chunks integer[];
 BEGIN
+  PERFORM pgquorum_internal.withdraw_version(g);
   PERFORM pgquorum_internal.lock_reference_tables('ACCESS EXCLUSIVE');
   IF EXISTS (SELECT FROM pgquorum_internal.shard_move WHERE status IN ('pending', 'moving') AND chunk IS NOT NULL) THEN
     RAISE object_in_use USING MESSAGE = 'chunks are moving', HINT = 'Wait for system.rebalancing_status, or call system.cancel_rebalancing().';

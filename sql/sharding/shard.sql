@@ -62,8 +62,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   FROM system.cluster_members LEFT JOIN pgquorum_internal.pair_partner() partner ON true WHERE role IS DISTINCT FROM 'witness'
 $$;
 
--- The sessions of coordinators. Their application name ends with "coordinator.epoch pid". `busy` leaves out the resolver,
--- whose statements begin with "SELECT pg".
+-- The sessions of coordinators. Their application name ends with "coordinator.epoch pid", and a standby adds "@node".
+-- `busy` leaves out the resolver, whose statements begin with "SELECT pg".
 CREATE FUNCTION pgquorum_internal.shard_sessions() RETURNS TABLE (pid integer, owner text, coordinator_pid text, waits boolean, busy boolean)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT pg_stat_clear_snapshot();
@@ -180,10 +180,11 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   WHERE database = current_database() AND owner = 'pgquorum_shard' AND gid ~ '^pgquorum-shard(-[0-9a-f]{1,16}){4}$'
 $$;
 
--- Pairs of the coordinator's process ids: waiter, holder.
+-- Pairs of the coordinator's process ids: waiter, holder. A standby's session has its process id here, negated.
 CREATE FUNCTION pgquorum_internal.shard_waits() RETURNS text SECURITY DEFINER
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  WITH s AS MATERIALIZED (SELECT * FROM pgquorum_internal.shard_sessions())
+  WITH s AS MATERIALIZED (SELECT pid, waits, CASE WHEN coordinator_pid LIKE '%@%' THEN '-' || pid ELSE coordinator_pid END AS coordinator_pid
+                          FROM pgquorum_internal.shard_sessions())
   SELECT string_agg(w.coordinator_pid || ' ' || h.coordinator_pid, ' ')
   FROM (SELECT coordinator_pid, unnest(pg_blocking_pids(pid)) AS pid FROM s WHERE waits) w JOIN s h USING (pid)
 $$;

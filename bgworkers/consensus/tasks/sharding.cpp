@@ -29,6 +29,10 @@ uint64_t LosslessSince(const failover::ClusterState& cluster) {
 class ShardingTask : public Task {
  public:
   failover::TimeNs Step(const NodeState& state, TaskHost& /*host*/) override {
+    const failover::Settings& settings = state.cluster.settings();
+    sharding::Shared().standbys_coordinate =
+        settings.query_routing == failover::Settings::QueryRouting::kAllInstances &&
+        settings.ha_mode != failover::Settings::HaMode::kRac;
     if (shmem::GateIsOpen() && state.Now() >= next_) {
       next_ = state.Now() + kInterval;
       sharding::SharedMemory& shared = sharding::Shared();

@@ -23,6 +23,7 @@ extern "C" {
 
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
+#include "pgcommon/sequence_range.h"
 #include "pgcommon/worker.h"
 
 namespace pgquorum::fusion::server {
@@ -64,22 +65,6 @@ void ServeNotifications(CallMailbox& mailbox) {
   g_notifier_mailbox = &mailbox;
 }
 
-// Raises. Ends where another session has drawn a value in between.
-ReservedValues DrawValues(Oid sequence, uint32_t count) {
-  ReservedValues values = {nextval_internal(sequence, false), 0, 1};
-  HeapTuple row = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
-  const FormData_pg_sequence form = *reinterpret_cast<Form_pg_sequence>(GETSTRUCT(row));
-  ReleaseSysCache(row);
-  values.increment = form.seqincrement;
-  for (int64_t next = values.first; values.count < count; ++values.count) {
-    if (__builtin_add_overflow(next, form.seqincrement, &next) || next > form.seqmax ||
-        next < form.seqmin || nextval_internal(sequence, false) != next) {
-      break;
-    }
-  }
-  return values;
-}
-
 // Raises.
 ReservedValues ServeSequence(const CallArguments& arguments) {
   const auto sequence = static_cast<Oid>(arguments[2]);
@@ -95,7 +80,10 @@ ReservedValues ServeSequence(const CallArguments& arguments) {
     OidFunctionCall3(F_SETVAL_REGCLASS_INT8_BOOL, ObjectIdGetDatum(sequence),
                      UInt64GetDatum(arguments[3]), BoolGetDatum(arguments[2] >> 32 != 0));
   } else {
-    values = DrawValues(sequence, static_cast<uint32_t>(arguments[3]));
+    const int64_t first = nextval_internal(sequence, false);
+    const FormData_pg_sequence form = pg::SequenceDefinition(sequence);
+    values = {first, form.seqincrement,
+              pg::ExtendRange(form, first, static_cast<uint32_t>(arguments[3]))};
   }
   AwaitAllWalAtQuorum();
   GetTopTransactionId();  // so the commit checks that this node is still the primary

@@ -4,25 +4,13 @@ extern "C" {
 #include "catalog/pg_type.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
-#include "parser/parse_coerce.h"
 }
 
-#include "pgcommon/internal_function.h"
+#include "extension/member/standby_sequences.h"
 #include "pgcommon/compat.h"
 
 namespace pgquorum::fusion::server {
 namespace {
-
-// The argument is of type internal, so SQL cannot call the function. Null without it.
-Node* CallOf(const char* name, Oid result, uint32_t argument) {
-  const Oid function = hooks::FindInternalFunction(name, 1);
-  Const* constant =
-      makeConst(INTERNALOID, -1, InvalidOid, sizeof(Datum), UInt32GetDatum(argument), false, true);
-  return OidIsValid(function)
-             ? reinterpret_cast<Node*>(makeFuncExpr(function, result, list_make1(constant),
-                                                    InvalidOid, InvalidOid, COERCE_EXPLICIT_CALL))
-             : nullptr;
-}
 
 // The executor evaluates these checks for each row just before it looks for a conflict.
 void AddArbitration(Query* query) {
@@ -31,7 +19,7 @@ void AddArbitration(Query* query) {
   WithCheckOption* check = makeNode(WithCheckOption);
   check->kind = WCO_RLS_INSERT_CHECK;
   check->relname = psprintf("%u", tag);
-  check->qual = CallOf("fusion_arbitrate", BOOLOID, tag);
+  check->qual = standby_sequences::InternalCall("fusion_arbitrate", BOOLOID, tag);
   if (check->qual != nullptr) {
     query->withCheckOptions = lappend(query->withCheckOptions, check);
   }
@@ -40,13 +28,6 @@ void AddArbitration(Query* query) {
 Node* RewriteWrites(Node* node, void* context) {
   if (node == nullptr) {
     return nullptr;
-  }
-  if (IsA(node, NextValueExpr)) {
-    const NextValueExpr* next = castNode(NextValueExpr, node);
-    Node* value = CallOf("fusion_next_identity", INT8OID, next->seqid);
-    return value == nullptr ? node
-                            : coerce_to_target_type(nullptr, value, INT8OID, next->typeId, -1,
-                                                    COERCION_ASSIGNMENT, COERCE_IMPLICIT_CAST, -1);
   }
   if (IsA(node, Query)) {
     Query* query =
@@ -62,6 +43,7 @@ Node* RewriteWrites(Node* node, void* context) {
 }  // namespace
 
 Query* RewriteForStandby(Query* query) {
+  query = standby_sequences::RewriteIdentities(query);
   return query->commandType == CMD_SELECT && !query->hasModifyingCTE
              ? query
              : castNode(Query, RewriteWrites(reinterpret_cast<Node*>(query), nullptr));

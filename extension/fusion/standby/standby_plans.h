@@ -9,12 +9,11 @@ extern "C" {
 
 namespace pgquorum::fusion::server {
 
-// Identity columns (sequences.cpp) and ON CONFLICT (upserts.h) call functions of ours, which behave
+// Identity columns and ON CONFLICT (upserts.h) call functions of ours, which behave
 // as PostgreSQL's if the plan outlives a promotion.
 Query* RewriteForStandby(Query* query);
 // In the postmaster.
 void WrapSequencesOfInstance();
-void EndTransactionOfSequences();
 // For DISCARD, and when a pooled session changes its client.
 void ForgetDrawnValues();
 

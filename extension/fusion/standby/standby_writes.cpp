@@ -2,8 +2,6 @@
 
 #include "extension/fusion/standby/standby_writes.h"
 
-#include <optional>
-
 #include "extension/fusion/engine/transaction.h"
 
 extern "C" {
@@ -12,9 +10,7 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "tcop/utility.h"
-#include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
 }
 
 #include "extension/fusion/standby/standby_plans.h"
@@ -24,7 +20,6 @@ extern "C" {
 namespace pgquorum::fusion::server {
 namespace {
 
-std::optional<bool> g_asked_read_only;  // by BEGIN or SET
 bool g_refused = false;
 
 void RequireFusion(Oid relation, LOCKMODE mode) {
@@ -57,10 +52,6 @@ bool WritesOnStandby() {
          Member().roster.standbys_join.load();
 }
 
-bool UserMayWrite() {
-  return !g_asked_read_only.value_or(DefaultXactReadOnly);
-}
-
 bool MayRunOnStandby(const PlannedStmt* plan) {
   bool writes = false;
   ListCell* cell = nullptr;
@@ -91,16 +82,6 @@ bool MayRunUtilityOnStandby(Node* statement) {
   return false;
 }
 
-bool NoteAccessMode(bool read_only) {
-  if (!read_only && !UserMayWrite() && (IsSubTransaction() || FirstSnapshotSet)) {
-    GUC_check_errcode(ERRCODE_ACTIVE_SQL_TRANSACTION);
-    GUC_check_errmsg("transaction read-write mode must be set before any query");
-    return false;
-  }
-  g_asked_read_only = read_only;
-  return true;
-}
-
 void RefusePartialCommit() {
   if (g_refused && HasChanges()) {
     ereport(ERROR,
@@ -111,9 +92,7 @@ void RefusePartialCommit() {
 }
 
 void EndStandbyTransaction() {
-  g_asked_read_only.reset();
   g_refused = false;
-  EndTransactionOfSequences();
 }
 
 }  // namespace pgquorum::fusion::server

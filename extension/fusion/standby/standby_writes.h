@@ -7,6 +7,7 @@
 // All but the last two functions are for a transaction with WritesOnStandby().
 #pragma once
 
+#include "extension/member/access_mode.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -19,15 +20,11 @@ namespace pgquorum::fusion::server {
 bool WritesOnStandby();
 // SQLSTATE 25006, "cannot ACTION on a standby instance".
 [[noreturn]] void RaiseNeedsPrimary(const char* action);
-// The transaction is not read-only by the user's choice.
-bool UserMayWrite();
+using hooks::UserMayWrite;
 
 // Whether the read-only flag is to be lifted. Each raises for what only the primary can do.
 bool MayRunOnStandby(const PlannedStmt* plan);
 bool MayRunUtilityOnStandby(Node* statement);
-
-// The check hook of transaction_read_only: notes what the user wants. False with an error message.
-bool NoteAccessMode(bool read_only);
 
 // At pre-commit of any transaction. Raises.
 void RefusePartialCommit();

@@ -142,7 +142,7 @@ void Run(RunUtility next, UtilityCall call) {
   }
   if (IsA(node, DiscardStmt) && (castNode(DiscardStmt, node)->target == DISCARD_ALL ||
                                  castNode(DiscardStmt, node)->target == DISCARD_SEQUENCES)) {
-    fusion::server::ForgetDrawnValues();
+    Notify<&Handlers::discard_sequences>();
   }
 }
 

@@ -3,22 +3,32 @@
 extern "C" {
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "commands/defrem.h"
 #include "optimizer/cost.h"
 #include "storage/bufmgr.h"
+#include "utils/acl.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 }
 
+#include "extension/hooks/builtin_table.h"
 #include "extension/member/commit_gate.h"
+#include "extension/member/standby_sequences.h"
+#include "extension/sharding/preload/catalog_changes.h"
 #include "extension/sharding/preload/decoding.h"
 #include "extension/sharding/preload/snapshots.h"
+#include "extension/sharding/preload/standby_scope.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/dump_session.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/query_hint.h"
+#include "pgcommon/sequence_state.h"
 #include "pgcommon/sharding_hooks.h"
+#include "pgcommon/sharding_standby.h"
 
 namespace pgquorum::hooks {
 namespace {
@@ -31,6 +41,9 @@ sharding::Bridge g_bridge = {.version = kVersion,
                              .redirect_to_primary = Notify<&Handlers::needs_primary>,
                              .is_routed = Any<&Handlers::is_routed>,
                              .serves_primary = Any<&Handlers::serves_primary>,
+                             .enter_standby_scope = sharding::EnterStandbyScope,
+                             .refuse_on_standby = sharding::RaiseOutOfScope,
+                             .announcements = {},
                              .distributed_query = &guc::distributed_query,
                              .atomic_reads = &guc::distributed_atomic_reads,
                              .adaptive_dop = &guc::adaptive_dop,
@@ -112,6 +125,9 @@ PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char
                              ParamListInfo parameters) {
   sharding::PlanRequest request = {planner, text, options, parameters,
                                    pg::HintedDop(pg::FindHint(query, text))};
+  if (sharding::CoordinatesOnStandby()) {
+    query = standby_sequences::RewriteIdentities(query);
+  }
   if (request.parallel == 0) {
     request.parallel = ParallelWorkers();
   }
@@ -147,6 +163,24 @@ bool BeforeDistributedDdl(UtilityCall& call) {
   return true;
 }
 
+bool MayReachStandbys(sharding::ChangeReach reach) {
+  return reach != sharding::ChangeReach::kNone && !TransactionStartedDuringRecovery() &&
+         (reach == sharding::ChangeReach::kServer
+              ? OidIsValid(get_role_oid("pgquorum_coordinator", true))
+              : HasShardingObjects());
+}
+
+// The lock is needed also without groups: they may come before the transaction ends.
+void ExcludeStandbys(sharding::ChangeReach reach) {
+  const LOCKTAG tag = sharding::CatalogChangeTag(reach);
+  LockAcquire(&tag, RowExclusiveLock, false, false);
+  if (reach == sharding::ChangeReach::kServer && sharding::StandbysCoordinate()) {
+    LoadSharding()->before_catalog_change(reach);
+  } else if (MayHaveShardGroups()) {
+    LoadSharding()->before_catalog_change(sharding::ChangeReach::kDatabase);
+  }
+}
+
 void RunDistributed(RunUtility next, UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (RestoreDropsGroups(node)) {
@@ -170,6 +204,76 @@ void AnnounceFullRun(RunQuery next, QueryRun run) {
   next(run);
 }
 
+void RunWithoutStandbys(RunUtility next, UtilityCall call) {
+  Node* node = call.statement->utilityStmt;
+  if (IsA(node, CopyStmt)) {
+    sharding::CheckStandbyCopy(castNode(CopyStmt, node));
+  }
+  const bool may_change = !IsA(node, TransactionStmt) && call.context != PROCESS_UTILITY_SUBCOMMAND;
+  const sharding::ChangeReach reach =
+      may_change ? sharding::ReachOfChange(node) : sharding::ChangeReach::kNone;
+  if (!MayReachStandbys(reach)) {
+    return RunDistributed(next, call);
+  }
+  ExcludeStandbys(reach);
+  if (call.context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()) {
+    return RunDistributed(next, call);
+  }
+  // The statement may commit in between. An error releases the session's lock too.
+  const LOCKTAG tag = sharding::CatalogChangeTag(reach);
+  LockAcquire(&tag, RowExclusiveLock, true, false);
+  RunDistributed(next, call);
+  LockAcquire(&tag, RowExclusiveLock, false, false);
+  LockRelease(&tag, RowExclusiveLock, true);
+}
+
+void BeforeCatalogWrite(Oid table) {
+  if (table < FirstUnpinnedObjectId && MayReachStandbys(sharding::ChangeReach::kServer)) {
+    ExcludeStandbys(sharding::ChangeReach::kServer);
+  }
+}
+
+void CountAnnouncement(Datum /*argument*/, Oid relation) {
+  if (relation == sharding::Announcements::kRelation || !OidIsValid(relation)) {
+    ++g_bridge.announcements.count;
+    g_bridge.announcements.in_transaction |= IsTransactionOrTransactionBlock();
+  }
+}
+
+void WatchAnnouncements(const Login& /*login*/) {
+  if (RecoveryInProgress() && std::exchange(g_bridge.announcements.count, 1) == 0) {
+    CacheRegisterRelcacheCallback(CountAnnouncement, 0);
+  }
+}
+
+int64_t DrawOnStandby(Oid sequence) {
+  sharding::CheckStandbyDraw();
+  return LoadSharding()->draw_value(sequence);
+}
+
+Datum VoidCachedValues(PGFunction next, FunctionCallInfo fcinfo) {
+  const Datum value = next(fcinfo);
+  if (pg::SequenceDefinition(PG_GETARG_OID(0)).seqcache > 1 &&
+      MayReachStandbys(sharding::ChangeReach::kDatabase)) {
+    ExcludeStandbys(sharding::ChangeReach::kDatabase);
+  }
+  return value;
+}
+
+void EndShardedTransaction(XactEvent event) {
+  ForgetFirstSnapshot();
+  Forward<&sharding::ModuleHooks::on_transaction>(event);
+  sharding::LeaveStandbyScope();
+  g_bridge.announcements.in_transaction = false;
+}
+
+void AtShardedSubtransaction(SubXactEvent event) {
+  Forward<&sharding::ModuleHooks::on_subtransaction>(event);
+  if (event == SUBXACT_EVENT_ABORT_SUB) {
+    sharding::NoteAbortedSubtransaction();
+  }
+}
+
 void SendQueuedInserts(FinishQuery next, QueryDesc* query) {
   next(query);
   if (Writes(query)) {
@@ -177,8 +281,12 @@ void SendQueuedInserts(FinishQuery next, QueryDesc* query) {
   }
 }
 
-void RefuseFusionChanges(const Commit& /*commit*/) {
-  if (Forward<&sharding::ModuleHooks::has_changes>() && Any<&Handlers::changes_fusion_tables>()) {
+void CheckShardedCommit(const Commit& /*commit*/) {
+  if (!Forward<&sharding::ModuleHooks::has_changes>()) {
+    return;
+  }
+  sharding::CheckStandbyCommit();
+  if (Any<&Handlers::changes_fusion_tables>()) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                     errmsg("a transaction cannot change both fusion tables and distributed tables"),
                     errhint("Use two transactions.")));
@@ -195,7 +303,7 @@ const sharding::ModuleHooks* CoordinatorModule() {
   return g_bridge.module;
 }
 
-Handlers ShardingHandlers() {
+Handlers ShardingHandlers(bool member) {
   using sharding::ModuleHooks;
   *find_rendezvous_variable(sharding::kModule) = &g_bridge;
   g_parallel_workers = compat::FindSetting("pgquorum.parallel_workers");
@@ -211,21 +319,26 @@ Handlers ShardingHandlers() {
   };
   handlers.run_query = AnnounceFullRun;
   handlers.finish_query = SendQueuedInserts;
-  handlers.run_utility = RunDistributed;
-  handlers.check_commit = RefuseFusionChanges;
+  handlers.run_utility = member ? RunWithoutStandbys : RunDistributed;
+  handlers.check_commit = CheckShardedCommit;
   handlers.prepare_commit = [](Commit& commit) {
     commit.needs_quorum |= Forward<&ModuleHooks::prepare>(commit.event());
   };
   handlers.decide_commit = [](const Commit& commit) {
     Forward<&ModuleHooks::on_transaction>(commit.event());
   };
-  handlers.end_transaction = [](XactEvent event) {
-    ForgetFirstSnapshot();
-    Forward<&ModuleHooks::on_transaction>(event);
-  };
-  handlers.subtransaction = Forward<&ModuleHooks::on_subtransaction>;
+  handlers.end_transaction = EndShardedTransaction;
+  handlers.subtransaction = AtShardedSubtransaction;
   handlers.changes_distributed_tables = Forward<&ModuleHooks::has_changes>;
   AddSnapshotHandlers(handlers);
+  if (member) {
+    sharding::SetStandbyHandlers(handlers);
+    handlers.before_table_write = BeforeCatalogWrite;
+    handlers.login = WatchAnnouncements;
+    standby_sequences::AddSource({sharding::CoordinatesOnStandby, DrawOnStandby});
+    AroundBuiltin<F_SETVAL_REGCLASS_INT8, VoidCachedValues>();
+    AroundBuiltin<F_SETVAL_REGCLASS_INT8_BOOL, VoidCachedValues>();
+  }
   return handlers;
 }
 

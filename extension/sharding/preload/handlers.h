@@ -6,7 +6,7 @@
 
 namespace pgquorum::hooks {
 
-Handlers ShardingHandlers();
+Handlers ShardingHandlers(bool member);
 
 // Loads it if a client's database may have shard groups. Null if it is not loaded then.
 const sharding::ModuleHooks* CoordinatorModule();

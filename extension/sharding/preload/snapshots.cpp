@@ -13,6 +13,7 @@ extern "C" {
 
 #include "extension/hooks/builtin_table.h"
 #include "extension/sharding/preload/handlers.h"
+#include "extension/sharding/preload/standby_scope.h"
 #include "pgcommon/sharding_snapshot.h"
 
 namespace pgquorum::hooks {
@@ -112,6 +113,7 @@ void AddSnapshotHandlers(Handlers& handlers) {
       earlier(access, catalog, object, part);
     }
     if (access == OAT_FUNCTION_EXECUTE) {
+      sharding::NoteAdvisoryLock(object);
       CoverFunction(object);
     }
   };

@@ -1,6 +1,7 @@
 #include "extension/sharding/session/link.h"
 
 #include "extension/sharding/commit_position.h"
+#include "pgcommon/shmem.h"
 
 #include <cinttypes>
 
@@ -38,10 +39,14 @@ bool Link::OpenServer(const char* conninfo, const char* application_name, const 
                  failures);
 }
 
-bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures) {
+bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures, const Coordinator& self) {
   // By this name a group ends the sessions of older primaries, and reports who waits for whom.
   const char* name =
-      psprintf("pgquorum shard %" PRIx64 ".%" PRIu64 " %d", Self().id, Self().epoch, MyProcPid);
+      psprintf("pgquorum shard %" PRIx64 ".%" PRIu64 " %d", self.id, self.epoch, MyProcPid);
+  if (OnStandby()) {
+    name = psprintf("%s@%.16s", name, shmem::Attach()->boot.node_name.data);
+  }
+  epoch_ = self.epoch;
   const auto open = [&](const char* hosts) {
     return OpenServer(psprintf("%s %s target_session_attrs=read-write", address.conninfo, hosts),
                       name, "-c role=pgquorum_shard", failures);
@@ -50,9 +55,9 @@ bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures) {
                       open(psprintf("host=%s port=%s hostaddr=''", address.hosts, address.ports)));
 }
 
-bool Link::OpenGroup(int group, StringInfo failures) {
+bool Link::OpenGroup(int group, StringInfo failures, const Coordinator& self) {
   const GroupAddress address = AddressOf(group);
-  if (!OpenPrimary(address, failures)) {
+  if (!OpenPrimary(address, failures, self)) {
     return false;
   }
   // In this order: the resolver records a watermark before it forgets the commit.
@@ -64,7 +69,7 @@ bool Link::OpenGroup(int group, StringInfo failures) {
           : psprintf(", pgquorum_internal.shard_check_watermark('%s', %s)", watermark,
                      latest == nullptr ? "NULL" : quote_literal_cstr(latest));
   if (!Run(psprintf("SELECT pgquorum_internal.shard_hello(%s, '%" PRIx64 "', %" PRIu64 ")%s",
-                    quote_literal_cstr(address.key), Self().id, Self().epoch, check),
+                    quote_literal_cstr(address.key), self.id, self.epoch, check),
            kGreetingMs)) {
     appendStringInfoString(failures, PQresultErrorMessage(result()));
     Disconnect();

@@ -17,9 +17,12 @@ class Link : public remote::Connection {
   bool OpenServer(const char* conninfo, const char* application_name, const char* options,
                   StringInfo failures);
   // To a group's primary, as pgquorum_shard.
-  bool OpenPrimary(const GroupAddress& address, StringInfo failures);
+  bool OpenPrimary(const GroupAddress& address, StringInfo failures,
+                   const Coordinator& self = Self());
   // The same, and the group accepts this coordinator. A refusal stays in result().
-  bool OpenGroup(int group, StringInfo failures);
+  bool OpenGroup(int group, StringInfo failures, const Coordinator& self = Self());
+  // Of the coordinator that it was opened for.
+  uint64 epoch() const { return epoch_; }
   bool refused() const;
   // Of the server, when OpenGroup() reached it; else 0.
   uint64 timeline() const { return is_open() ? timeline_ : 0; }
@@ -35,6 +38,7 @@ class Link : public remote::Connection {
 
  private:
   uint64 timeline_ = 0;
+  uint64 epoch_ = 0;
   Size fingerprint_ = 0;
 };
 

@@ -2,6 +2,7 @@
 
 #include "extension/sharding/codec.h"
 #include "extension/sharding/session/remote_error.h"
+#include "sharding/catalog_version.h"
 
 namespace pgquorum::sharding {
 namespace {
@@ -32,18 +33,32 @@ void RaiseIfVictim() {
   }
 }
 
+void RefuseSecondGroup(int group) {
+  GroupSet held;
+  for (const int other : g_joined) {
+    if (At(other).in_block() || At(other).has_queue() || At(other).wrote()) {
+      held.Add(other);
+    }
+  }
+  if (!StandbyMayUse(group, held)) {
+    RefuseOnStandby("use several shard groups at once");
+  }
+}
+
 }  // namespace
 
 void Participant::Join(int group) {
   PGQUORUM_CHECK(part_ == Part::kNone && !in_block() && !has_queue());
-  RequirePrimary();
+  RequireCoordinator();
   if (IsolationIsSerializable() && !g_joined.empty()) {
     Unsupported(
         "a SERIALIZABLE transaction cannot use several shard groups",
         "Use REPEATABLE READ, or restrict each statement to one value of the distribution key.");
   }
   const GroupAddress address = AddressOf(group);
-  if (!link_.LeadsTo(address) || link_.timeline() < SlotOfGroup(group).timeline) {
+  presented_ = OnStandby() ? VersionToPresent(group) : PublishedVersion();
+  if (!link_.LeadsTo(address) || link_.epoch() != (OnStandby() ? presented_.epoch : Self().epoch) ||
+      link_.timeline() < (OnStandby() ? presented_.timeline : SlotOfGroup(group).timeline.load())) {
     link_.Disconnect();
   }
   group_ = group;
@@ -58,7 +73,10 @@ void Participant::Join(int group) {
 
 // An interrupt can leave a connection that the group has not accepted yet.
 bool Participant::Open(StringInfo failures) {
-  return link_.timeline() != 0 || link_.OpenGroup(group_, failures);
+  return link_.timeline() != 0 ||
+         link_.OpenGroup(
+             group_, failures,
+             OnStandby() ? Coordinator{presented_.coordinator, presented_.epoch} : Self());
 }
 
 void Participant::Connect() {
@@ -66,6 +84,9 @@ void Participant::Connect() {
     StringInfo failures = makeStringInfo();
     if (Open(failures)) {
       return;
+    }
+    if (OnStandby()) {
+      RaiseOutdated();
     }
     if (link_.refused()) {
       // After a switchover of the pair, the resolver is about to adopt the group.
@@ -86,6 +107,9 @@ void Participant::Connect() {
 }
 
 void Participant::AwaitSettled() {
+  if (OnStandby()) {
+    return;  // the group itself waits for prepared branches
+  }
   for (const Stopwatch waited = Stopwatch::Started(); !IsSettled(group_); Nap(kRetryMs)) {
     WakeResolver();
     if (!in_block()) {
@@ -134,6 +158,9 @@ bool Participant::TryReceive() {
 }
 
 void Participant::RaiseLost() {
+  if (OnStandby()) {
+    Preloaded().redirect_to_primary();
+  }
   ereport(
       ERROR,
       (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -161,6 +188,9 @@ void Participant::OpenSavepoints(int level) {
 
 StringInfo Participant::Queue(Access access) {
   PGQUORUM_CHECK(part_ != Part::kNone);
+  if (OnStandby()) {
+    RefuseSecondGroup(group_);
+  }
   const int level = GetCurrentTransactionNestLevel();
   if (has_queue() && queue_level_ != level) {
     Call(group_);
@@ -192,6 +222,9 @@ void Participant::Transmit() {
   if (sent_sql_ != nullptr) {
     return link_.Send(sent_sql_);
   }
+  if (OnStandby()) {
+    Put(&releases_, Op::kAdmit, presented_.version >> 32, presented_.version);
+  }
   link_.SendRequest(BytesOf(releases_), BytesOf(sent_));
   resetStringInfo(&releases_);
 }
@@ -212,14 +245,24 @@ void Participant::Send(const char* sql) {
 
 void Participant::SendLast(const char* sql) {
   PGQUORUM_CHECK(!has_queue() && (wrote() || IsolationIsSerializable()));
+  // A catalog change may have ended the connection, and a COMMIT sent there would have an unknown
+  // outcome. The first read gets the group's last message, the second the end.
+  if (OnStandby() && !(link_.is_open() && link_.AwaitInput(0) && link_.AwaitInput(0))) {
+    RaiseLost();
+  }
   Send(sql);
+}
+
+bool Participant::IsDeposed() const {
+  return link_.timeline() < (OnStandby() ? ReadVersions()[static_cast<Size>(group_)].timeline
+                                         : SlotOfGroup(group_).timeline.load());
 }
 
 void Participant::AwaitAnswer() {
   while (!link_.Await(kDeadlockPollMs)) {
     RaiseIfVictim();
     // A frozen primary keeps its connections open.
-    if (link_.timeline() < SlotOfGroup(group_).timeline) {
+    if (IsDeposed()) {
       link_.Disconnect();
     }
   }
@@ -235,6 +278,9 @@ void Participant::Receive() {
     Transmit();
   }
   if (!link_.succeeded()) {
+    if (OnStandby() && remote::ErrorCode(link_.result()) == kOutdatedStandby) {
+      RaiseOutdated();
+    }
     RaiseRemoteError(link_.result(), name());
   }
   depth_ = link_.transaction_status() == PQTRANS_IDLE ? 0 : Max(depth_, 1);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "extension/sharding/session/link.h"
+#include "extension/sharding/standby/versions.h"
 
 namespace pgquorum::sharding {
 
@@ -63,12 +64,14 @@ class Participant {
 
   void Join(int group);
   bool Open(StringInfo failures);
+  bool IsDeposed() const;
   void Transmit();
   void OpenSavepoints(int level);
   [[noreturn]] void RaiseLost();
 
   Part part_ = Part::kNone;
   int group_ = 0;
+  PublishedVersion presented_;  // by a standby
   NameData name_ = {};
   Link link_;
   StringInfoData queue_ = {};

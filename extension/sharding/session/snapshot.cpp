@@ -60,7 +60,7 @@ void NoteReadChunk(int chunk) {
 }
 
 GroupSnapshot* GroupSnapshot::Make(bool latest) {
-  RequirePrimary();
+  RequireCoordinator();
   return WithNumber(IsolationUsesXactSnapshot() && !latest && !ValidatesRows()
                         ? kTransactionSnapshot
                         : NextNumber());
@@ -139,6 +139,7 @@ void GroupSnapshot::EndTransaction() {
 void GroupSnapshot::Borrow(GroupSnapshot& shared) {
   for (const int group : needed_ - shared.needed_) {
     if (!TransactionStartedDuringRecovery() || !shared.needed_.empty()) {
+      RefuseOnStandby("use several shard groups at once");
       RaiseNotInSnapshot(group);
     }
     for (int chunk = 0; chunk < kMaxChunks; ++chunk) {
@@ -189,6 +190,9 @@ void GroupSnapshot::Take(bool read_once) {
   RequireTransactionSnapshot(needed_);
   if (number_ == kTransactionSnapshot || needed_.empty()) {
     return;
+  }
+  if (needed_.size() > 1) {
+    RefuseOnStandby("use several shard groups at once");
   }
   if (GroupSnapshot* shared = executor_ == nullptr || ValidatesRows()
                                   ? nullptr

@@ -116,6 +116,13 @@ class SessionCommit final : public CommitHost {
 
 SessionCommit g_two_phase;
 
+// PostgreSQL checks a SERIALIZABLE reader at its commit too.
+GroupSet Committers() {
+  return IsolationIsSerializable() ? Participants() : Writers();
+}
+
+}  // namespace
+
 // A row may hold a sequence value whose WAL record another transaction wrote and has not flushed.
 // After a failover, the sequence would repeat it.
 void SecureSequences() {
@@ -138,13 +145,6 @@ void SecureSequences() {
   }
 }
 
-// PostgreSQL checks a SERIALIZABLE reader at its commit too.
-GroupSet Committers() {
-  return IsolationIsSerializable() ? Participants() : Writers();
-}
-
-}  // namespace
-
 bool PrepareParticipants(XactEvent event) {
   if (event == XACT_EVENT_PRE_PREPARE && HasUsedGroups()) {
     Unsupported("cannot prepare a transaction that has used distributed tables",
@@ -155,7 +155,10 @@ bool PrepareParticipants(XactEvent event) {
     return false;
   }
   Exchange(groups);
-  RequirePrimary();
+  RequireCoordinator();
+  if (OnStandby()) {
+    return false;  // it has one writer, and no WAL
+  }
   if (IsolationIsSerializable() &&
       pg::AskAsSuperuser("SELECT pgquorum_internal.used_ordinary_table()") != nullptr) {
     Unsupported("a SERIALIZABLE transaction cannot use both distributed and ordinary tables",

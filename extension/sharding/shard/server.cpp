@@ -8,6 +8,7 @@
 #include "extension/sharding/shard/ownership.h"
 #include "extension/sharding/shard/primary_settings.h"
 #include "extension/sharding/shard/primary_snapshot.h"
+#include "extension/sharding/standby/admission.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/installed_version.h"
 #include "pgcommon/port.h"
@@ -171,6 +172,8 @@ class Request {
         return Hold(number, GetTransactionSnapshot(), nullptr);
       case Op::kImport:
         return Import(static_cast<Oid>(number));
+      case Op::kAdmit:
+        return AdmitStandby(static_cast<uint64>(number) << 32 | Get<uint32>(in_));
       case Op::kInput:
         return CursorToFill(number)->AddInput(in_);
       case Op::kInputRow:

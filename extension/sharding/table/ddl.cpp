@@ -1,6 +1,7 @@
 #include "extension/sharding/table/ddl.h"
 
 #include "extension/sharding/coordinator.h"
+#include "extension/sharding/standby/revocation.h"
 #include "extension/sharding/table/access_method.h"
 #include "pgcommon/ask.h"
 
@@ -228,6 +229,7 @@ void OnNewStorage(Relation relation) {
   if (IsBinaryUpgrade) {
     return;
   }
+  BeginCatalogChange();
   if (FindTable(relation->rd_id)) {
     return CallInternal("truncate_chunks", relation->rd_id);
   }

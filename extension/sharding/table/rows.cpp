@@ -318,7 +318,9 @@ class TableWriter {
   static TM_Result GetOutcome(StringInfo reply, ItemPointer tid, TM_FailureData* failure) {
     const auto result = Get<TM_Result>(reply);
     // MERGE asks whether a self-modified row was changed by this transaction.
-    *failure = {*tid, result == TM_SelfModified ? GetCurrentTransactionId() : InvalidTransactionId,
+    *failure = {*tid,
+                result == TM_SelfModified && !OnStandby() ? GetCurrentTransactionId()
+                                                          : InvalidTransactionId,
                 Get<CommandId>(reply), Get<bool>(reply)};
     return result;
   }
@@ -406,6 +408,9 @@ Datum SystemColumn(TupleTableSlot* row, int number, bool* is_null) {
   }
   *is_null = false;
   const bool own = MayBeOwnVersion(row->tts_tableOid, row->tts_tid) && InspectRow(row).own;
+  if (own) {
+    RefuseOnStandby("change a row with a foreign key twice");
+  }
   return TransactionIdGetDatum(own ? GetCurrentTransactionId() : FrozenTransactionId);
 }
 

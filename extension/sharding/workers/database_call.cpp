@@ -54,9 +54,7 @@ char* ReceiveValue(shm_mq_handle* queue, const char* database) {
 
 }  // namespace
 
-PGQUORUM_FUNCTION(pgquorum_ask_database) {
-  const char* database = NameStr(*PG_GETARG_NAME(0));
-  const char* statement = text_to_cstring(PG_GETARG_TEXT_PP(1));
+const char* AskDatabase(const char* database, const char* statement) {
   const Size statement_bytes = strlen(statement) + 1;
   dsm_segment* segment = dsm_create(sizeof(DatabaseCall) + statement_bytes, 0);
   auto* call = static_cast<DatabaseCall*>(dsm_segment_address(segment));
@@ -89,6 +87,12 @@ PGQUORUM_FUNCTION(pgquorum_ask_database) {
       });
   WaitForBackgroundWorkerShutdown(handle);  // the next call may need its slot
   dsm_detach(segment);
+  return value;
+}
+
+PGQUORUM_FUNCTION(pgquorum_ask_database) {
+  const char* value =
+      AskDatabase(NameStr(*PG_GETARG_NAME(0)), text_to_cstring(PG_GETARG_TEXT_PP(1)));
   fcinfo->isnull = value == nullptr;
   return value == nullptr ? 0 : CStringGetTextDatum(value);
 }

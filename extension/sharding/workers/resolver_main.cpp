@@ -1,6 +1,7 @@
 // Drives sharding/resolver.h and deadlocks.h, and starts the mover when it has work.
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/link.h"
+#include "extension/sharding/standby/publisher.h"
 #include "extension/sharding/workers/worker.h"
 #include "sharding/deadlocks.h"
 #include "pgcommon/ask.h"
@@ -63,6 +64,7 @@ class Resolver final : public ResolverHost {
     RecordServed(result.reached);
     FindDeadlock(result.reached);
     RecordMembers(result.reached);
+    PublishVersions(result.reached);
     AdvanceWatermarks(result.reached);
     WatchMoves();
     return !groups.empty() || AskHere("SELECT pgquorum_internal.retire_resolver()") != "t";
@@ -257,7 +259,11 @@ class Resolver final : public ResolverHost {
     std::string remote;
     for (const int group : groups) {
       std::istringstream pids(Ask(group, "SELECT pgquorum_internal.shard_waits()").value_or(""));
+      GroupWaits waits;
       for (int waiter = 0, holder = 0; pids >> waiter >> holder;) {
+        waits.emplace(waiter, holder);
+      }
+      for (const auto& [waiter, holder] : BypassStandbys(waits)) {
         remote += (remote.empty() ? "{" : ",{") + std::to_string(waiter) + "," +
                   std::to_string(holder) + "}";
       }
@@ -274,6 +280,16 @@ class Resolver final : public ResolverHost {
     const Waiter victim = ChooseVictim(earlier, waits_).value_or(Waiter());
     OwnSlot().victim_began_us = victim.began_us;
     OwnSlot().victim_pid = victim.pid;
+  }
+
+  void PublishVersions(GroupSet reached) {
+    GroupSet groups;
+    for (const int group : reached) {
+      if (links_[group].level() >= GroupLevel::kObjects) {
+        groups.Add(group);
+      }
+    }
+    publisher_.RunRound(groups);
   }
 
   void RecordMembers(GroupSet groups) {
@@ -301,6 +317,8 @@ class Resolver final : public ResolverHost {
   }
 
   std::map<int, Link> links_;
+  VersionPublisher publisher_{
+      [this](int group, const std::string& sql) { return Ask(group, sql); }};
   GroupSet known_;
   GroupSet served_;  // whose present connection shard_contact knows
   uint64_t recorded_lossless_ = 0;

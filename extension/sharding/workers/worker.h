@@ -15,6 +15,8 @@ void StartWorker(const char* role, Oid database);
 void ConnectWorker(Oid database, const char* name = nullptr);
 // Connects, and exits if another process has the role.
 void BecomeWorker(Oid database, std::atomic<int32_t> CoordinatorSlot::*pid);
+// The first value of a statement that a worker runs there; null without the extension.
+const char* AskDatabase(const char* database, const char* statement);
 // Until the latch is set, at most.
 void IdleFor(long timeout_ms);
 

@@ -289,7 +289,6 @@ def modes_share_the_reads(_, cluster):
         wait_for(lambda: served_by(cluster, client, sum(shares.values())) == shares, f"the shares are {shares}")
     admin, client = cluster.client(), reader(cluster)
     admin.value("ALTER NODE 'node2' SET WEIGHT 3")
-    assert admin.value("ALTER SYSTEM SET query_routing = all_instances") == "22023"
     await_shares({"node2": 50, "node3": 50})
     cluster.configure(load_balance_mode="weighted")
     await_shares({"node2": 75, "node3": 25})
