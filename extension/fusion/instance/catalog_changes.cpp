@@ -196,6 +196,10 @@ bool HasOtherInstances() {
          Member().service.catalog.commits_everywhere.load() != UINT64_MAX;
 }
 
+bool IsJustPromoted() {
+  return Memory()->state.load() == OpenState::kOpen && !Catalog().owned();
+}
+
 uint64_t CatalogReign() {
   return Catalog().reign();
 }

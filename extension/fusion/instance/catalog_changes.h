@@ -32,6 +32,8 @@ bool HasOption(List* options, const char* name);
 
 // This primary has the storage open, and shares it. Raises nothing.
 bool HasOtherInstances();
+// It was open as a standby, and cannot reach the other instances' readers yet. Raises nothing.
+bool IsJustPromoted();
 // Grows with each primary that takes the catalogs over. Raises nothing.
 uint64_t CatalogReign();
 // Takes a lock from SHARE upward, which the next fence logs. False: it was held already.

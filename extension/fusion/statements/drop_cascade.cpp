@@ -6,9 +6,14 @@ extern "C" {
 #include "access/relation.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
+#include "catalog/pg_attrdef.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_policy.h"
+#include "catalog/pg_rewrite.h"
 #include "catalog/pg_shdepend.h"
+#include "catalog/pg_trigger.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/fmgroids.h"
@@ -38,6 +43,12 @@ void ScanDependencies(Oid catalog, Oid index, AttrNumber column, const ObjectAdd
   }
   systable_endscan(scan);
   relation_close(rel, AccessShareLock);
+}
+
+bool LocksItsTable(Oid catalog) {
+  return catalog == TriggerRelationId || catalog == AttrDefaultRelationId ||
+         catalog == ConstraintRelationId || catalog == PolicyRelationId ||
+         catalog == RewriteRelationId;
 }
 
 class DropCascade {
@@ -90,6 +101,9 @@ class DropCascade {
           if (cascades_ && row.objsubid == part.objectSubId &&
               (row.deptype == DEPENDENCY_INTERNAL || row.deptype == DEPENDENCY_EXTENSION)) {
             Add({row.refclassid, row.refobjid, row.refobjsubid});
+          } else if (cascades_ && row.deptype == DEPENDENCY_AUTO &&
+                     row.refclassid == RelationRelationId && LocksItsTable(part.classId)) {
+            relations_ = lappend_oid(relations_, row.refobjid);
           }
         });
   }

@@ -338,7 +338,7 @@ void TakeExclusiveLocks(Node* statement) {
                             ? castNode(LockStmt, statement)->mode >= ShareLock
                             : !XactReadOnly || IsA(statement, VacuumStmt) ||
                                   IsA(statement, ReindexStmt) || IsA(statement, ClusterStmt);
-  if (!may_lock || !HasOtherInstances() || IsInParallelMode()) {
+  if (!may_lock || !(IsJustPromoted() || HasOtherInstances()) || IsInParallelMode()) {
     return;
   }
   PromiseToLogLocks();

@@ -17,9 +17,11 @@ def await_queue(cluster, node, table, length=1):
 
 def a_cycle_through_a_queue_is_reordered(_, cluster):
     """The locker waits for the first writer, that for a row of the second, and that behind the locker."""
-    cluster.sql("CREATE TABLE queued (n int); CREATE TABLE one_row AS SELECT 0 AS n", user="app")
+    cluster.sql("""CREATE FUNCTION zero() RETURNS int RETURN 0; CREATE TABLE queued (n int DEFAULT zero());
+                   CREATE TABLE one_row AS SELECT 0 AS n""", user="app")
     for places, lock in (((0, 1, 1), "LOCK queued"), ((0, 1, 2), "LOCK queued"), ((0, 2, 1), "ALTER TABLE queued ADD m int"),
-                         ((0, 1, 0), "CREATE INDEX ON queued (n)"), ((1, 1, 0), "LOCK queued IN SHARE MODE")):
+                         ((0, 1, 0), "CREATE INDEX ON queued (n)"), ((1, 1, 0), "LOCK queued IN SHARE MODE"),
+                         ((0, 1, 0), "DROP FUNCTION zero CASCADE")):
         with clients(cluster, *places) as (locker, first, second):
             first("BEGIN; INSERT INTO queued VALUES (1)")
             second("BEGIN; UPDATE one_row SET n = n + 1")
@@ -64,6 +66,26 @@ def requests_from_before_and_after_a_promotion_do_not_deadlock(_, cluster):
     await_queue(cluster, near, "crossed", 2)
     reader("COMMIT")
     assert [outcome.result() for outcome in outcomes] == ["COMMIT"] * 2
+    cluster.await_instances()
+
+
+def a_change_just_after_a_promotion_waits_outside_replay(_, cluster):
+    cluster.sql("CREATE TABLE early ()", user="app")
+    slow, successor = cluster.standbys()
+    reader, changer = Client(cluster, slow), Client(cluster, successor)
+    reader("BEGIN; TABLE early")
+    cluster.sql("SELECT pg_wal_replay_pause()", node=slow)  # holds the takeover back
+    former = cluster.await_primary()
+    switched = pool.submit(pgquorum, "cluster", "switchover", successor, "--url", cluster.node_url(successor))
+    assert cluster.await_primary(other_than=former) == successor
+    outcome = pool.submit(changer.outcome, "ALTER TABLE early ADD n int")
+    wait_for(lambda: cluster.sql("SELECT 1 FROM pg_locks WHERE relation = 'early'::regclass", node=successor), "it has begun")
+    cluster.sql("SELECT pg_wal_replay_resume()", node=slow)
+    await_queue(cluster, slow, "early")
+    waiters = "SELECT backend_type FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted"
+    assert cluster.sql(waiters, node=slow) == [("pgquorum fusion lock",)]
+    reader("COMMIT")
+    assert outcome.result() == "ALTER TABLE" and switched.result()
     cluster.await_instances()
 
 
@@ -170,4 +192,5 @@ def a_full_call_queue_refuses_and_recovers(_, cluster):
 main(a_cycle_through_a_queue_is_reordered, a_waiter_passes_a_queue_whose_cycle_leaves_the_instance,
      a_cascading_drop_lets_a_writer_draw, locks_on_catalogs_wait_outside_replay, vacuum_truncates_only_what_nobody_reads,
      autovacuum_truncates_beside_instances, a_full_call_queue_refuses_and_recovers,
-     requests_from_before_and_after_a_promotion_do_not_deadlock, shared=three_instances)
+     requests_from_before_and_after_a_promotion_do_not_deadlock, a_change_just_after_a_promotion_waits_outside_replay,
+     shared=three_instances)
