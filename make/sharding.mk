@@ -5,8 +5,8 @@ demo-sharding:
 	@$(MAKE) --no-print-directory temp-install
 	@scripts/demo-sharding $(BUILD)
 
-# Distributed tables beside the same work sent straight to the groups; five minutes.
+# Distributed tables beside the same work sent straight to the groups, and beside one server; twenty minutes.
 .PHONY: bench-sharding
 bench-sharding: temp-install
-	@/usr/bin/python3 bench/sharding.py $(BUILD) $(if $(JSON),--json)
-	@/usr/bin/python3 bench/tenant_statements.py $(BUILD) $(if $(JSON),--json)
+	@status=0; for part in sharding tenant_statements shard_capacity; do \
+	/usr/bin/python3 bench/$$part.py $(BUILD) $(if $(JSON),--json) || status=1; done; exit $$status
