@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """shard_capacity.py BUILD [--rounds N] [--only LOAD]: how capacity grows with shard groups, predicted from processor time.
 
-Rates cannot grow on one host. So a "machine" is a one-node group, a member of the coordinator cluster and its router, and capacity
+Rates cannot grow on one host. A "machine" is a one-node group, a member of the coordinator cluster and its router, and capacity
 is transactions divided by the processor seconds of the busiest machine, less those of an idle interval. Each router gets an equal
 part of a fixed number of transactions, at a fixed rate, after a run that warms the pools. One, two and four machines and a plain
 server take turns; a figure is the median of the rounds. All commits are durable, and no client uses TLS.
