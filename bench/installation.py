@@ -4,4 +4,6 @@ import pathlib
 
 
 def use_installation(build: pathlib.Path) -> None:
-    os.environ.update(line.split("=", 1) for line in (build / "tmp_install" / "env").read_text().splitlines())
+    for line in (build / "tmp_install" / "env").read_text().splitlines():
+        name, value = line.split("=", 1)
+        os.environ[name] = value

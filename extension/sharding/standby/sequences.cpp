@@ -36,7 +36,7 @@ CachedRange& CachedRangeOf(Oid sequence) {
     list_free_deep(std::exchange(ranges, NIL));
     valid_for = TransactionVersions();
   }
-  if (valid_for == PublishedVersions()) {
+  if (const PublishedVersions none = {}; valid_for == none) {
     RaiseOutdated();
   }
   for (CachedRange* range : Each<CachedRange>(ranges)) {
