@@ -1,5 +1,6 @@
 """A sandbox cluster under test: the pgquorum command does the work, this class asks it to and looks."""
 import collections
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -366,14 +367,19 @@ class Cluster:
         asleep = "SELECT count(*) FROM pg_stat_activity WHERE pid = ANY (%s) AND wait_event_type IN ('Activity', 'Client')"
 
         def frozen_asleep():
-            pids = self.signal_processes(node, title, signal.SIGSTOP)
-            wait_for(lambda: all(map(is_stopped, pids)), "the WAL senders stop")
-            with contextlib.suppress(psycopg2.OperationalError):
-                if self.value(asleep, (pids,), node) == len(pids):
-                    return pids
-            self.signal_processes(node, title, signal.SIGCONT)
+            # Such a lock stops logins and queries too: so the session is there before, and gets only a moment.
+            with contextlib.closing(self.admin(node)) as session, concurrent.futures.ThreadPoolExecutor(1) as pool:
+                cursor = session.cursor()
+                cursor.execute(asleep, ([0],))
+                pids = self.signal_processes(node, title, signal.SIGSTOP)
+                wait_for(lambda: all(map(is_stopped, pids)), "the WAL senders stop")
+                with contextlib.suppress(TimeoutError, psycopg2.OperationalError):
+                    pool.submit(cursor.execute, asleep, (pids,)).result(timeout=0.1)
+                    if cursor.fetchone() == (len(pids),):
+                        return pids
+                self.signal_processes(node, title, signal.SIGCONT)
             return None
-        return wait_for(frozen_asleep, f"the WAL senders of {node} are frozen in their sleep")
+        return wait_for(frozen_asleep, f"the WAL senders of {node} are frozen in their sleep", 60, (psycopg2.OperationalError,))
 
     def write_without_standbys(self, node, statement):
         """A statement that is committed on this node alone: its walsenders are frozen before, so that nobody receives
