@@ -196,8 +196,12 @@ bool HasOtherInstances() {
          Member().service.catalog.commits_everywhere.load() != UINT64_MAX;
 }
 
+bool TakeoverIsPending() {
+  return Memory()->state.load() <= OpenState::kOpen && !Catalog().owned();
+}
+
 bool IsJustPromoted() {
-  return Memory()->state.load() == OpenState::kOpen && !Catalog().owned();
+  return Memory()->state.load() == OpenState::kOpen && TakeoverIsPending();
 }
 
 uint64_t CatalogReign() {

@@ -32,7 +32,9 @@ bool HasOption(List* options, const char* name);
 
 // This primary has the storage open, and shares it. Raises nothing.
 bool HasOtherInstances();
-// It was open as a standby, and cannot reach the other instances' readers yet. Raises nothing.
+// A new primary cannot reach the other instances' readers yet. Raises nothing.
+bool TakeoverIsPending();
+// The same, and its storage is open already, so the takeover is worth waiting for.
 bool IsJustPromoted();
 // Grows with each primary that takes the catalogs over. Raises nothing.
 uint64_t CatalogReign();

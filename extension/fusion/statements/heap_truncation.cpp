@@ -120,11 +120,6 @@ bool TruncateEverywhere(Relation table, BufferAccessStrategy strategy) {
   return false;
 }
 
-// A new primary cannot reach the readers of the other instances yet.
-bool TakeoverIsPending() {
-  return Memory()->state.load() <= OpenState::kOpen && !CatalogProtocol(Client()).owned();
-}
-
 void VacuumHeapOfInstance(Relation table, VacuumParams* params, BufferAccessStrategy strategy) {
   if (params->truncate == VACOPTVALUE_DISABLED || !RelationNeedsWAL(table) || !IsInstance() ||
       !(TakeoverIsPending() || HasOtherInstances()) || compat::HasOldSnapshotThreshold()) {
