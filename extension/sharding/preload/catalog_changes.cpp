@@ -4,12 +4,17 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "tcop/utility.h"
+#include "utils/acl.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 }
 
 #include <algorithm>
 #include <string_view>
 
+#include "extension/hooks/builtin_table.h"
+#include "extension/sharding/preload/handlers.h"
+#include "pgcommon/sequence_state.h"
 #include "pgcommon/sharding_standby.h"
 
 namespace pgquorum::sharding {
@@ -98,12 +103,75 @@ bool ChangesRoles(Node* statement) {
   }
 }
 
-}  // namespace
-
+// Whatever changes a catalog counts, unless it is known to be harmless.
 ChangeReach ReachOfChange(Node* statement) {
   return IsHarmlessToStandbys(statement) ? ChangeReach::kNone
          : ChangesRoles(statement)       ? ChangeReach::kServer
                                          : ChangeReach::kDatabase;
+}
+
+bool MayReachStandbys(ChangeReach reach) {
+  return reach != ChangeReach::kNone && !TransactionStartedDuringRecovery() &&
+         (reach == ChangeReach::kServer ? OidIsValid(get_role_oid("pgquorum_coordinator", true))
+                                        : hooks::HasShardingObjects());
+}
+
+// The lock is needed also without groups: they may come before the transaction ends.
+void ExcludeStandbys(ChangeReach reach) {
+  const LOCKTAG tag = CatalogChangeTag(reach);
+  LockAcquire(&tag, RowExclusiveLock, false, false);
+  if (reach == ChangeReach::kServer && StandbysCoordinate()) {
+    hooks::LoadSharding()->before_catalog_change(reach);
+  } else if (hooks::MayHaveShardGroups()) {
+    hooks::LoadSharding()->before_catalog_change(ChangeReach::kDatabase);
+  }
+}
+
+void BeforeCatalogWrite(Oid table) {
+  if (table < FirstUnpinnedObjectId && MayReachStandbys(ChangeReach::kServer)) {
+    ExcludeStandbys(ChangeReach::kServer);
+  }
+}
+
+Datum VoidCachedValues(PGFunction next, FunctionCallInfo fcinfo) {
+  const Datum value = next(fcinfo);
+  if (pg::SequenceDefinition(PG_GETARG_OID(0)).seqcache > 1 &&
+      MayReachStandbys(ChangeReach::kDatabase)) {
+    ExcludeStandbys(ChangeReach::kDatabase);
+  }
+  return value;
+}
+
+}  // namespace
+
+ChangeReach BeginChangingStatement(const hooks::UtilityCall& call) {
+  Node* node = call.statement->utilityStmt;
+  const bool may_change = !IsA(node, TransactionStmt) && call.context != PROCESS_UTILITY_SUBCOMMAND;
+  const ChangeReach reach = may_change ? ReachOfChange(node) : ChangeReach::kNone;
+  if (!MayReachStandbys(reach)) {
+    return ChangeReach::kNone;
+  }
+  ExcludeStandbys(reach);
+  if (call.context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()) {
+    return ChangeReach::kNone;
+  }
+  const LOCKTAG tag = CatalogChangeTag(reach);
+  LockAcquire(&tag, RowExclusiveLock, true, false);
+  return reach;
+}
+
+void EndChangingStatement(ChangeReach held) {
+  if (held != ChangeReach::kNone) {
+    const LOCKTAG tag = CatalogChangeTag(held);
+    LockAcquire(&tag, RowExclusiveLock, false, false);
+    LockRelease(&tag, RowExclusiveLock, true);
+  }
+}
+
+void WatchDirectChanges(hooks::Handlers& handlers) {
+  handlers.before_table_write = BeforeCatalogWrite;
+  hooks::AroundBuiltin<F_SETVAL_REGCLASS_INT8, VoidCachedValues>();
+  hooks::AroundBuiltin<F_SETVAL_REGCLASS_INT8_BOOL, VoidCachedValues>();
 }
 
 }  // namespace pgquorum::sharding

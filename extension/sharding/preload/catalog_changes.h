@@ -1,11 +1,17 @@
-// Which statements may change what a transaction on distributed tables does.
+// Keeps coordinating standbys out while the primary changes what their transactions would do.
 #pragma once
 
+#include "extension/hooks/events.h"
 #include "pgcommon/sharding_hooks.h"
 
 namespace pgquorum::sharding {
 
-// Whatever changes a catalog counts, unless it is known to be harmless.
-ChangeReach ReachOfChange(Node* statement);
+// Around a utility statement. One that may commit in between gets a lock for the session, whose
+// reach is returned. An error releases that lock too.
+ChangeReach BeginChangingStatement(const hooks::UtilityCall& call);
+void EndChangingStatement(ChangeReach held);
+
+// Writes to catalogs, and setval().
+void WatchDirectChanges(hooks::Handlers& handlers);
 
 }  // namespace pgquorum::sharding

@@ -8,13 +8,10 @@ extern "C" {
 #include "commands/defrem.h"
 #include "optimizer/cost.h"
 #include "storage/bufmgr.h"
-#include "utils/acl.h"
-#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 }
 
-#include "extension/hooks/builtin_table.h"
 #include "extension/member/commit_gate.h"
 #include "extension/member/standby_sequences.h"
 #include "extension/sharding/preload/catalog_changes.h"
@@ -26,7 +23,6 @@ extern "C" {
 #include "pgcommon/dump_session.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/query_hint.h"
-#include "pgcommon/sequence_state.h"
 #include "pgcommon/sharding_hooks.h"
 #include "pgcommon/sharding_standby.h"
 
@@ -57,37 +53,6 @@ template <auto kHook, typename... Arguments>
 auto Forward(Arguments... arguments) -> decltype((g_bridge.module->*kHook)(arguments...)) {
   using Returned = decltype((g_bridge.module->*kHook)(arguments...));
   return g_bridge.module != nullptr ? (g_bridge.module->*kHook)(arguments...) : Returned();
-}
-
-// Only the extension can have made the access method, and then it owns the schema.
-bool HasShardingObjects() {
-  return OidIsValid(get_am_oid(sharding::kAccessMethod, true));
-}
-
-bool MayHaveShardGroups() {
-  const Oid id =
-      HasShardingObjects()
-          ? get_relname_relid("shard_group", get_namespace_oid("pgquorum_internal", true))
-          : InvalidOid;
-  Relation groups = OidIsValid(id) ? try_table_open(id, AccessShareLock) : nullptr;
-  if (groups == nullptr) {
-    return false;
-  }
-  const bool used = RelationGetNumberOfBlocks(groups) > 0;
-  table_close(groups, AccessShareLock);
-  return used;
-}
-
-const sharding::ModuleHooks* LoadSharding() {
-  if (g_bridge.module == nullptr) {
-    load_file(sharding::kModule, false);
-  }
-  if (g_bridge.module == nullptr) {
-    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-                    errmsg("the installed pgquorum is not the version that this server runs"),
-                    errhint("Restart the server.")));
-  }
-  return g_bridge.module;
 }
 
 // The default of a role, database or server is meant for clients, not for background workers.
@@ -163,24 +128,6 @@ bool BeforeDistributedDdl(UtilityCall& call) {
   return true;
 }
 
-bool MayReachStandbys(sharding::ChangeReach reach) {
-  return reach != sharding::ChangeReach::kNone && !TransactionStartedDuringRecovery() &&
-         (reach == sharding::ChangeReach::kServer
-              ? OidIsValid(get_role_oid("pgquorum_coordinator", true))
-              : HasShardingObjects());
-}
-
-// The lock is needed also without groups: they may come before the transaction ends.
-void ExcludeStandbys(sharding::ChangeReach reach) {
-  const LOCKTAG tag = sharding::CatalogChangeTag(reach);
-  LockAcquire(&tag, RowExclusiveLock, false, false);
-  if (reach == sharding::ChangeReach::kServer && sharding::StandbysCoordinate()) {
-    LoadSharding()->before_catalog_change(reach);
-  } else if (MayHaveShardGroups()) {
-    LoadSharding()->before_catalog_change(sharding::ChangeReach::kDatabase);
-  }
-}
-
 void RunDistributed(RunUtility next, UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (RestoreDropsGroups(node)) {
@@ -197,40 +144,20 @@ void RunDistributed(RunUtility next, UtilityCall call) {
   }
 }
 
+void RunOnMember(RunUtility next, UtilityCall call) {
+  if (Node* node = call.statement->utilityStmt; IsA(node, CopyStmt)) {
+    sharding::CheckStandbyCopy(castNode(CopyStmt, node));
+  }
+  const sharding::ChangeReach held = sharding::BeginChangingStatement(call);
+  RunDistributed(next, call);
+  sharding::EndChangingStatement(held);
+}
+
 void AnnounceFullRun(RunQuery next, QueryRun run) {
   if (run.count == 0 && ScanDirectionIsForward(run.direction)) {
     Forward<&sharding::ModuleHooks::before_full_run>(run.query);
   }
   next(run);
-}
-
-void RunWithoutStandbys(RunUtility next, UtilityCall call) {
-  Node* node = call.statement->utilityStmt;
-  if (IsA(node, CopyStmt)) {
-    sharding::CheckStandbyCopy(castNode(CopyStmt, node));
-  }
-  const bool may_change = !IsA(node, TransactionStmt) && call.context != PROCESS_UTILITY_SUBCOMMAND;
-  const sharding::ChangeReach reach =
-      may_change ? sharding::ReachOfChange(node) : sharding::ChangeReach::kNone;
-  if (!MayReachStandbys(reach)) {
-    return RunDistributed(next, call);
-  }
-  ExcludeStandbys(reach);
-  if (call.context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()) {
-    return RunDistributed(next, call);
-  }
-  // The statement may commit in between. An error releases the session's lock too.
-  const LOCKTAG tag = sharding::CatalogChangeTag(reach);
-  LockAcquire(&tag, RowExclusiveLock, true, false);
-  RunDistributed(next, call);
-  LockAcquire(&tag, RowExclusiveLock, false, false);
-  LockRelease(&tag, RowExclusiveLock, true);
-}
-
-void BeforeCatalogWrite(Oid table) {
-  if (table < FirstUnpinnedObjectId && MayReachStandbys(sharding::ChangeReach::kServer)) {
-    ExcludeStandbys(sharding::ChangeReach::kServer);
-  }
 }
 
 void CountAnnouncement(Datum /*argument*/, Oid relation) {
@@ -249,15 +176,6 @@ void WatchAnnouncements(const Login& /*login*/) {
 int64_t DrawOnStandby(Oid sequence) {
   sharding::CheckStandbyDraw();
   return LoadSharding()->draw_value(sequence);
-}
-
-Datum VoidCachedValues(PGFunction next, FunctionCallInfo fcinfo) {
-  const Datum value = next(fcinfo);
-  if (pg::SequenceDefinition(PG_GETARG_OID(0)).seqcache > 1 &&
-      MayReachStandbys(sharding::ChangeReach::kDatabase)) {
-    ExcludeStandbys(sharding::ChangeReach::kDatabase);
-  }
-  return value;
 }
 
 void EndShardedTransaction(XactEvent event) {
@@ -295,6 +213,37 @@ void CheckShardedCommit(const Commit& /*commit*/) {
 
 }  // namespace
 
+// Only the extension can have made the access method, and then it owns the schema.
+bool HasShardingObjects() {
+  return OidIsValid(get_am_oid(sharding::kAccessMethod, true));
+}
+
+bool MayHaveShardGroups() {
+  const Oid id =
+      HasShardingObjects()
+          ? get_relname_relid("shard_group", get_namespace_oid("pgquorum_internal", true))
+          : InvalidOid;
+  Relation groups = OidIsValid(id) ? try_table_open(id, AccessShareLock) : nullptr;
+  if (groups == nullptr) {
+    return false;
+  }
+  const bool used = RelationGetNumberOfBlocks(groups) > 0;
+  table_close(groups, AccessShareLock);
+  return used;
+}
+
+const sharding::ModuleHooks* LoadSharding() {
+  if (g_bridge.module == nullptr) {
+    load_file(sharding::kModule, false);
+  }
+  if (g_bridge.module == nullptr) {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("the installed pgquorum is not the version that this server runs"),
+                    errhint("Restart the server.")));
+  }
+  return g_bridge.module;
+}
+
 const sharding::ModuleHooks* CoordinatorModule() {
   if (g_bridge.module == nullptr && MyBackendType == B_BACKEND && !IsBinaryUpgrade &&
       MayHaveShardGroups()) {
@@ -319,7 +268,7 @@ Handlers ShardingHandlers(bool member) {
   };
   handlers.run_query = AnnounceFullRun;
   handlers.finish_query = SendQueuedInserts;
-  handlers.run_utility = member ? RunWithoutStandbys : RunDistributed;
+  handlers.run_utility = member ? RunOnMember : RunDistributed;
   handlers.check_commit = CheckShardedCommit;
   handlers.prepare_commit = [](Commit& commit) {
     commit.needs_quorum |= Forward<&ModuleHooks::prepare>(commit.event());
@@ -333,11 +282,9 @@ Handlers ShardingHandlers(bool member) {
   AddSnapshotHandlers(handlers);
   if (member) {
     sharding::SetStandbyHandlers(handlers);
-    handlers.before_table_write = BeforeCatalogWrite;
+    sharding::WatchDirectChanges(handlers);
     handlers.login = WatchAnnouncements;
     standby_sequences::AddSource({sharding::CoordinatesOnStandby, DrawOnStandby});
-    AroundBuiltin<F_SETVAL_REGCLASS_INT8, VoidCachedValues>();
-    AroundBuiltin<F_SETVAL_REGCLASS_INT8_BOOL, VoidCachedValues>();
   }
   return handlers;
 }

@@ -8,6 +8,10 @@ namespace pgquorum::hooks {
 
 Handlers ShardingHandlers(bool member);
 
+bool HasShardingObjects();
+bool MayHaveShardGroups();
+// Raises if the module has another version.
+const sharding::ModuleHooks* LoadSharding();
 // Loads it if a client's database may have shard groups. Null if it is not loaded then.
 const sharding::ModuleHooks* CoordinatorModule();
 
