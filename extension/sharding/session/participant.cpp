@@ -56,9 +56,9 @@ void Participant::Join(int group) {
         "Use REPEATABLE READ, or restrict each statement to one value of the distribution key.");
   }
   const GroupAddress address = AddressOf(group);
-  presented_ = OnStandby() ? VersionToPresent(group) : PublishedVersion();
-  if (!link_.LeadsTo(address) || link_.epoch() != (OnStandby() ? presented_.epoch : Self().epoch) ||
-      link_.timeline() < (OnStandby() ? presented_.timeline : SlotOfGroup(group).timeline.load())) {
+  presented_ = VersionToPresent(group);
+  if (!link_.LeadsTo(address) || link_.epoch() != presented_.epoch ||
+      link_.timeline() < presented_.timeline) {
     link_.Disconnect();
   }
   group_ = group;
@@ -74,9 +74,7 @@ void Participant::Join(int group) {
 // An interrupt can leave a connection that the group has not accepted yet.
 bool Participant::Open(StringInfo failures) {
   return link_.timeline() != 0 ||
-         link_.OpenGroup(
-             group_, failures,
-             OnStandby() ? Coordinator{presented_.coordinator, presented_.epoch} : Self());
+         link_.OpenGroup(group_, failures, {presented_.coordinator, presented_.epoch});
 }
 
 void Participant::Connect() {
@@ -253,16 +251,11 @@ void Participant::SendLast(const char* sql) {
   Send(sql);
 }
 
-bool Participant::IsDeposed() const {
-  return link_.timeline() < (OnStandby() ? ReadVersions()[static_cast<Size>(group_)].timeline
-                                         : SlotOfGroup(group_).timeline.load());
-}
-
 void Participant::AwaitAnswer() {
   while (!link_.Await(kDeadlockPollMs)) {
     RaiseIfVictim();
     // A frozen primary keeps its connections open.
-    if (IsDeposed()) {
+    if (link_.timeline() < LatestTimeline(group_)) {
       link_.Disconnect();
     }
   }

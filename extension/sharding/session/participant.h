@@ -64,14 +64,13 @@ class Participant {
 
   void Join(int group);
   bool Open(StringInfo failures);
-  bool IsDeposed() const;
   void Transmit();
   void OpenSavepoints(int level);
   [[noreturn]] void RaiseLost();
 
   Part part_ = Part::kNone;
   int group_ = 0;
-  PublishedVersion presented_;  // by a standby
+  PublishedVersion presented_;
   NameData name_ = {};
   Link link_;
   StringInfoData queue_ = {};

@@ -15,10 +15,6 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
-PublishedVersion VersionOfSelf(int group, uint64 version) {
-  return {Self().id, Self().epoch, SlotOfGroup(group).timeline, version};
-}
-
 void WriteVersion(int group, const PublishedVersion& row) {
   pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.publish_version(%d, %" PRId64 ", %" PRId64
                               ", %" PRIu64 ", %" PRIu64 ", %" PRIu64 ")",

@@ -37,12 +37,23 @@ const PublishedVersions& TransactionVersions() {
   return versions;
 }
 
-const PublishedVersion& VersionToPresent(int group) {
+PublishedVersion VersionOfSelf(int group, uint64 version) {
+  return {Self().id, Self().epoch, SlotOfGroup(group).timeline, version};
+}
+
+PublishedVersion VersionToPresent(int group) {
+  if (!OnStandby()) {
+    return VersionOfSelf(group);
+  }
   const PublishedVersion& published = TransactionVersions()[static_cast<Size>(group)];
   if (published.version == 0) {
     RaiseOutdated();
   }
   return published;
+}
+
+uint64 LatestTimeline(int group) {
+  return (OnStandby() ? ReadVersions()[static_cast<Size>(group)] : VersionOfSelf(group)).timeline;
 }
 
 void RaiseOutdated() {

@@ -22,8 +22,12 @@ PublishedVersions ReadVersions();
 
 // On a standby: those that are no newer than the catalogs with which the transaction began.
 const PublishedVersions& TransactionVersions();
-// Raises if there is none.
-const PublishedVersion& VersionToPresent(int group);
+// The primary's own, which needs no version.
+PublishedVersion VersionOfSelf(int group, uint64 version = 0);
+// By either role. Raises if a standby has none.
+PublishedVersion VersionToPresent(int group);
+// Of the group's primary, as far as this server knows.
+uint64 LatestTimeline(int group);
 // A router takes the transaction to the primary; a direct client gets 40001.
 [[noreturn]] void RaiseOutdated();
 
