@@ -26,6 +26,7 @@ bool BeforeGate(XactEvent event) {
   if (event == XACT_EVENT_PRE_PREPARE) {
     MarkBranch();
   } else {
+    OrderCommitOfStandby();
     EnterBarrier();
   }
   EndServedTransaction(true);

@@ -43,7 +43,7 @@ enum class Op {
   // Release 0.2.0 has it as 3, without settings. Either refuses the other's, and the primary then
   // does the range itself.
   kImport = 9,  // role, timeline, WAL position, the primary's snapshot, the session's settings
-  kAdmit = 64,  // both halves of a catalog version; begins each request of a standby
+  kAdmit = 64,  // timeout, both halves of a catalog version; begins each request of a standby
   // These begin with table, chunk and command id.
   kAppend = 16,   // row
   kInsert = 17,   // row -> tid

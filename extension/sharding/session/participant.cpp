@@ -221,7 +221,8 @@ void Participant::Transmit() {
     return link_.Send(sent_sql_);
   }
   if (OnStandby()) {
-    Put(&releases_, Op::kAdmit, presented_.version >> 32, presented_.version);
+    Put(&releases_, Op::kAdmit, *Preloaded().timeout_ms, presented_.version >> 32,
+        presented_.version);
   }
   link_.SendRequest(BytesOf(releases_), BytesOf(sent_));
   resetStringInfo(&releases_);

@@ -8,7 +8,9 @@
 namespace pgquorum::sharding {
 namespace {
 
-std::bitset<kMaxChunks + 1> g_written_chunks;
+constexpr int kAnyChunk = kMaxChunks;
+
+std::bitset<kMaxChunks + 2> g_written_chunks;
 
 uint32 PlaceOfChunk(int chunk) {
   return static_cast<uint32>(chunk - kReferenceChunk);
@@ -35,7 +37,7 @@ void AwaitBranchesOf(int chunk, const Stopwatch& waited, int timeout_ms) {
 
 void NoteWrittenChunk(int chunk) {
   if (chunk >= kReferenceChunk && chunk < kMaxChunks) {
-    g_written_chunks.set(PlaceOfChunk(chunk));
+    g_written_chunks.set(PlaceOfChunk(chunk)).set(PlaceOfChunk(kAnyChunk));
   }
 }
 
@@ -61,6 +63,10 @@ void AwaitBranches(int timeout_ms, StringInfo in) {
   for (int left = GetBetween(in, 0, kMaxChunks); left > 0; --left) {
     AwaitBranchesOf(GetBetween(in, 0, kMaxChunks - 1), waited, timeout_ms);
   }
+}
+
+void AwaitAllBranches(int timeout_ms) {
+  AwaitBranchesOf(kAnyChunk, Stopwatch::Started(), timeout_ms);
 }
 
 }  // namespace pgquorum::sharding

@@ -14,5 +14,6 @@ void ForgetWrittenChunks();
 
 // Op::kAwaitBranches
 void AwaitBranches(int timeout_ms, StringInfo in);
+void AwaitAllBranches(int timeout_ms);
 
 }  // namespace pgquorum::sharding

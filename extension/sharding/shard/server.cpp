@@ -173,7 +173,7 @@ class Request {
       case Op::kImport:
         return Import(static_cast<Oid>(number));
       case Op::kAdmit:
-        return AdmitStandby(static_cast<uint64>(number) << 32 | Get<uint32>(in_));
+        return AdmitStandby(number, static_cast<uint64>(pq_getmsgint64(in_)));
       case Op::kInput:
         return CursorToFill(number)->AddInput(in_);
       case Op::kInputRow:

@@ -2,6 +2,7 @@
 
 #include "extension/sharding/coordinator.h"
 #include "extension/sharding/locks.h"
+#include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/server.h"
 #include "sharding/catalog_version.h"
 
@@ -13,6 +14,8 @@ extern "C" {
 
 namespace pgquorum::sharding {
 namespace {
+
+int g_standby_timeout_ms = 0;
 
 // Databases that share a slot only revoke each other's versions.
 AdmissionSlot& OwnAdmission() {
@@ -41,9 +44,14 @@ bool IsAdmitted() {
   return compat::HoldsLock(TagOf(LockKind::kAdmitted), AccessShareLock);
 }
 
+bool WritesForStandby() {
+  return TransactionIdIsValid(GetTopTransactionIdIfAny()) && IsAdmitted();
+}
+
 }  // namespace
 
-void AdmitStandby(uint64 version) {
+void AdmitStandby(int timeout_ms, uint64 version) {
+  g_standby_timeout_ms = timeout_ms;
   if (GroupAdmission host; !IsAdmitted() && !Admit(host, version)) {
     // Routine, so it stays out of the log.
     set_config_option("log_min_messages", "fatal", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true,
@@ -52,8 +60,14 @@ void AdmitStandby(uint64 version) {
   }
 }
 
+void OrderCommitOfStandby() {
+  if (WritesForStandby()) {
+    AwaitAllBranches(g_standby_timeout_ms);
+  }
+}
+
 void NoteCommitOfStandby() {
-  if (TransactionIdIsValid(GetTopTransactionIdIfAny()) && IsAdmitted()) {
+  if (WritesForStandby()) {
     OwnAdmission().written_us = GetCurrentTimestamp();
   }
 }

@@ -2,7 +2,7 @@
 """With query_routing = all_instances, standbys coordinate what stays at one group, and the rest goes to the primary."""
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.coordinators import Coordinators
-from pgquorum_tap.sharding import AdminSession, Session, await_lock_waits, in_background
+from pgquorum_tap.sharding import AdminSession, Bank, HeldTransfer, Session, await_lock_waits, in_background
 
 SCHEMA = """
 CREATE TABLE tenants (id int PRIMARY KEY, n int NOT NULL DEFAULT 0 CHECK (n >= 0));
@@ -89,6 +89,17 @@ def routers_spread_transactions(_, cluster):
     assert cluster.value(f"SELECT n FROM tenants WHERE id = {one}") == 8
 
 
+def a_commit_does_not_overtake_a_prepared_one(_, cluster):
+    bank = Bank(cluster)
+    session, transfer = standby(cluster), HeldTransfer(bank)
+    write = f"INSERT INTO probe VALUES ({cluster.key_at('probe', 'shard1')})"
+    session.fails(f"SET pgquorum.shard_timeout = 100; {write}", "08006")
+    transfer.release()
+    session(write)
+    transfer.done.result(60)
+    assert len(cluster.sql("DELETE FROM probe RETURNING id")) == 1
+
+
 def a_change_drains_the_standbys(_, cluster):
     key = cluster.keys[0]
     session, primary = standby(cluster), Session(cluster)
@@ -139,4 +150,5 @@ def the_setting_ends_it(_, cluster):
 
 
 main(a_standby_gives_the_primarys_results, the_rest_needs_the_primary, routers_spread_transactions, a_change_drains_the_standbys,
-     every_change_outdates_a_standby, a_deadlock_through_a_standby_ends, the_setting_ends_it, shared=coordinators)
+     every_change_outdates_a_standby, a_deadlock_through_a_standby_ends, a_commit_does_not_overtake_a_prepared_one,
+     the_setting_ends_it, shared=coordinators)
