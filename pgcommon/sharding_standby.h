@@ -8,6 +8,7 @@
 extern "C" {
 #include "access/htup_details.h"
 #include "access/transam.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/defrem.h"
 #include "nodes/plannodes.h"
@@ -48,6 +49,12 @@ inline bool Uses(const PlannedStmt* plan, Storage storage) {
     }
   }
   return false;
+}
+
+inline bool CopiesOrdinaryTable(const Node* statement) {
+  const RangeVar* name =
+      IsA(statement, CopyStmt) ? reinterpret_cast<const CopyStmt*>(statement)->relation : nullptr;
+  return name != nullptr && StorageOf(RangeVarGetRelid(name, NoLock, true)) == Storage::kOrdinary;
 }
 
 }  // namespace pgquorum::sharding

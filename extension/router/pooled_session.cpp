@@ -342,7 +342,8 @@ bool BeforeUtility(Node* statement) {
   }
   if (g_purpose == Purpose::kReadOnly) {
     XactReadOnly = true;
-  } else if (g_purpose == Purpose::kReadAttempt && !RunsOnStandby(statement)) {
+  } else if ((g_purpose == Purpose::kReadAttempt && !RunsOnStandby(statement)) ||
+             (Coordinates() && MayRedirect() && sharding::CopiesOrdinaryTable(statement))) {
     Redirect();
   }
   NotePins(statement);

@@ -145,9 +145,7 @@ void RunDistributed(RunUtility next, UtilityCall call) {
 }
 
 void RunOnMember(RunUtility next, UtilityCall call) {
-  if (Node* node = call.statement->utilityStmt; IsA(node, CopyStmt)) {
-    sharding::CheckStandbyCopy(castNode(CopyStmt, node));
-  }
+  sharding::CheckStandbyCopy(call.statement->utilityStmt);
   const sharding::ChangeReach held = sharding::BeginChangingStatement(call);
   RunDistributed(next, call);
   sharding::EndChangingStatement(held);

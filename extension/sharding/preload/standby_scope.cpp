@@ -2,7 +2,6 @@
 
 extern "C" {
 #include "access/xlog.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "executor/executor.h"
 #include "utils/fmgrtab.h"
@@ -111,10 +110,9 @@ void EnterStandbyScope() {
   RefuseMixedStorage();
 }
 
-void CheckStandbyCopy(const CopyStmt* copy) {
-  if (copy->relation != nullptr && CoordinatesOnStandby()) {
-    g_scope.ordinary |=
-        StorageOf(RangeVarGetRelid(copy->relation, NoLock, true)) == Storage::kOrdinary;
+void CheckStandbyCopy(const Node* statement) {
+  if (CoordinatesOnStandby() && CopiesOrdinaryTable(statement)) {
+    g_scope.ordinary = true;
     RefuseMixedStorage();
   }
 }

@@ -13,7 +13,7 @@ bool CoordinatesOnStandby();
 [[noreturn]] void RaiseOutOfScope(const char* action);
 // Before the transaction uses a group. Raises.
 void EnterStandbyScope();
-void CheckStandbyCopy(const CopyStmt* copy);
+void CheckStandbyCopy(const Node* statement);
 // Before nextval(). Raises.
 void CheckStandbyDraw();
 // Of a transaction that has written at a group. Raises.

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """With query_routing = all_instances, standbys coordinate what stays at one group, and the rest goes to the primary."""
+import io
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.coordinators import Coordinators
 from pgquorum_tap.sharding import AdminSession, Bank, HeldTransfer, Session, await_lock_waits, in_background
@@ -100,6 +102,15 @@ def a_commit_does_not_overtake_a_prepared_one(_, cluster):
     assert len(cluster.sql("DELETE FROM probe RETURNING id")) == 1
 
 
+def a_copy_of_an_ordinary_table_is_fresh(_, cluster):
+    client = Session(cluster.by_routers(), "node1")
+    with cluster.replay_paused("node2"):
+        cluster.sql("INSERT INTO plain VALUES (7)")
+        for _ in range(6):
+            client.connection.cursor().copy_expert("COPY plain TO STDOUT", copied := io.StringIO())
+            assert copied.getvalue() == "7\n"
+
+
 def a_change_drains_the_standbys(_, cluster):
     key = cluster.keys[0]
     session, primary = standby(cluster), Session(cluster)
@@ -151,4 +162,4 @@ def the_setting_ends_it(_, cluster):
 
 main(a_standby_gives_the_primarys_results, the_rest_needs_the_primary, routers_spread_transactions, a_change_drains_the_standbys,
      every_change_outdates_a_standby, a_deadlock_through_a_standby_ends, a_commit_does_not_overtake_a_prepared_one,
-     the_setting_ends_it, shared=coordinators)
+     a_copy_of_an_ordinary_table_is_fresh, the_setting_ends_it, shared=coordinators)
