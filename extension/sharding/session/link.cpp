@@ -1,7 +1,14 @@
 #include "extension/sharding/session/link.h"
 
 #include "extension/sharding/commit_position.h"
+#include "pgcommon/ask.h"
+#include "pgcommon/remote/conninfo.h"
 #include "pgcommon/shmem.h"
+#include "router/control.h"
+
+extern "C" {
+#include "commands/dbcommands.h"
+}
 
 #include <cinttypes>
 
@@ -37,6 +44,15 @@ bool Link::OpenServer(const char* conninfo, const char* application_name, const 
                   .setup = "PREPARE request(bytea) AS SELECT pgquorum_internal.shard_call($1)",
                   .ends_service = EndsService},
                  failures);
+}
+
+bool Link::OpenMember(const char* node, const char* application_name, const char* options) {
+  const char* member = pg::AskAsSuperuser(
+      psprintf("SELECT pgquorum_internal.member_conninfo(%s)", quote_literal_cstr(node)));
+  const char* database = remote::ConninfoOption("dbname", get_database_name(MyDatabaseId));
+  return member != nullptr && OpenServer(psprintf("%s %s user=%s connect_timeout=2", member,
+                                                  database, router::kRouterUser),
+                                         application_name, options, makeStringInfo());
 }
 
 bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures, const Coordinator& self) {

@@ -16,6 +16,8 @@ class Link : public remote::Connection {
   // To a server that takes requests. On failure, appends the reasons.
   bool OpenServer(const char* conninfo, const char* application_name, const char* options,
                   StringInfo failures);
+  // To another member of this cluster, which knows the purpose by `application_name`.
+  bool OpenMember(const char* node, const char* application_name, const char* options = "");
   // To a group's primary, as pgquorum_shard.
   bool OpenPrimary(const GroupAddress& address, StringInfo failures,
                    const Coordinator& self = Self());

@@ -1,16 +1,13 @@
 #include "extension/sharding/session/standby_cursor.h"
 
-#include "pgcommon/remote/conninfo.h"
 #include "extension/sharding/shard/cursor.h"
 #include "extension/sharding/shard/primary_settings.h"
 #include "extension/sharding/shard/primary_snapshot.h"
 #include "router/control.h"
-#include "pgcommon/ask.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/shmem.h"
 
 extern "C" {
-#include "commands/dbcommands.h"
 #include "storage/bufmgr.h"
 }
 
@@ -40,12 +37,7 @@ Standby* ConnectStandby(Standby& standby, const char* name) {
   if (standby.link.transaction_status() == PQTRANS_IDLE || !standby.since_failure.HasRun(kShunMs)) {
     return standby.link.is_open() ? &standby : nullptr;
   }
-  const char* member = pg::AskAsSuperuser(
-      psprintf("SELECT pgquorum_internal.member_conninfo(%s)", quote_literal_cstr(name)));
-  const char* database = remote::ConninfoOption("dbname", get_database_name(MyDatabaseId));
-  if (member != nullptr && standby.link.OpenServer(psprintf("%s %s user=%s connect_timeout=2",
-                                                            member, database, router::kRouterUser),
-                                                   router::kQueryShareName, "", makeStringInfo())) {
+  if (standby.link.OpenMember(name, router::kQueryShareName)) {
     return &standby;
   }
   standby.since_failure.Start();

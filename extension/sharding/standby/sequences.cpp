@@ -4,14 +4,8 @@
 #include "extension/sharding/session/transaction.h"
 #include "extension/sharding/standby/versions.h"
 #include "pgcommon/ask.h"
-#include "pgcommon/remote/conninfo.h"
 #include "pgcommon/sequence_range.h"
 #include "pgcommon/shmem.h"
-#include "router/control.h"
-
-extern "C" {
-#include "commands/dbcommands.h"
-}
 
 #include <cinttypes>
 
@@ -50,16 +44,9 @@ CachedRange& CachedRangeOf(Oid sequence) {
 
 bool OpenOwnPrimary(Link& link) {
   static shared::NodeView view;  // too large for the stack
-  const char* member =
-      shmem::Attach()->node.Read(view)
-          ? pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.member_conninfo(%s)",
-                                        quote_literal_cstr(view.primary_name.data)))
-          : nullptr;
-  const char* database = remote::ConninfoOption("dbname", get_database_name(MyDatabaseId));
-  return member != nullptr &&
-         link.OpenServer(
-             psprintf("%s %s user=%s connect_timeout=2", member, database, router::kRouterUser),
-             kSequenceSessionName, "-c idle_session_timeout=1min", makeStringInfo());
+  return shmem::Attach()->node.Read(view) &&
+         link.OpenMember(view.primary_name.data, kSequenceSessionName,
+                         "-c idle_session_timeout=1min");
 }
 
 void Reserve(CachedRange& range) {
