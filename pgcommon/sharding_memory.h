@@ -7,7 +7,17 @@
 #include "sharding/group_set.h"
 #include "pgcommon/attach.h"
 
+extern "C" {
+#include "storage/spin.h"
+}
+
 namespace pgquorum::sharding {
+
+struct GroupCommit {
+  uint64_t timeline = 0;
+  uint64_t lsn = 0;
+  int64_t time_us = 0;
+};
 
 struct GroupSlot {
   // Sessions use the group only while settled > doubts, which is false after a start.
@@ -18,6 +28,10 @@ struct GroupSlot {
   // Where the group's WAL has its latest commit (extension/sharding/commit_position.h).
   std::atomic<uint64_t> commit_timeline;
   std::atomic<uint64_t> commit_lsn;
+  // The latest commit that this server has coordinated as a standby, and its catalog version.
+  slock_t standby_mutex;
+  GroupCommit standby_commit;
+  uint64_t standby_version;
 };
 
 // A database that has shard groups.

@@ -28,8 +28,9 @@ uint64 OwnTimelineTag() {
   return uint64{GetWALInsertionTimeLine()} << kTimelineShift | static_cast<uint32>(PgStartTime);
 }
 
-void RaiseTo(std::atomic<uint64_t>& highest, uint64_t value) {
-  uint64_t seen = highest;
+template <typename T>
+void RaiseTo(std::atomic<T>& highest, T value) {
+  T seen = highest;
   while (seen < value && !highest.compare_exchange_weak(seen, value)) {
   }
 }
@@ -65,17 +66,43 @@ bool HasCommit(uint64 timeline_tag, XLogRecPtr lsn) {
 }
 
 // The timeline is stored first and read last: with a later one, an earlier position still holds.
-void NoteCommit(int group, const Link& link) {
-  if (OnStandby()) {
-    return;  // the group tells the resolver
-  }
+void DemandCommit(int group, const GroupCommit& commit) {
   GroupSlot& slot = SlotOfGroup(group);
+  RaiseTo(slot.commit_timeline, commit.timeline);
+  RaiseTo(slot.commit_lsn, commit.lsn);
+  RaiseTo(slot.written_us, commit.time_us);
+}
+
+void NoteCommit(int group, const Link& link, uint64 version) {
+  GroupCommit commit = {.time_us = GetCurrentTimestamp()};
   if (const char* position = link.timeline() != 0 ? link.Parameter(kPositionParameter) : nullptr) {
     char* lsn = nullptr;
-    RaiseTo(slot.commit_timeline, strtou64(position, &lsn, 10));
-    RaiseTo(slot.commit_lsn, strtou64(lsn, nullptr, 10));
+    commit.timeline = strtou64(position, &lsn, 10);
+    commit.lsn = strtou64(lsn, nullptr, 10);
   }
-  slot.written_us = GetCurrentTimestamp();
+  if (!OnStandby()) {
+    return DemandCommit(group, commit);
+  }
+  GroupSlot& slot = SlotOfGroup(group);
+  SpinLockAcquire(&slot.standby_mutex);
+  if (std::exchange(slot.standby_version, version) != version ||
+      commit.lsn > slot.standby_commit.lsn) {
+    slot.standby_commit = commit;
+  }
+  SpinLockRelease(&slot.standby_mutex);
+}
+
+PGQUORUM_FUNCTION(pgquorum_standby_commit) {
+  GroupSlot& slot = SlotOfGroup(static_cast<int>(PG_GETARG_UINT32(0) % kMaxGroups));
+  SpinLockAcquire(&slot.standby_mutex);
+  const GroupCommit commit = slot.standby_commit;
+  const uint64 version = slot.standby_version;
+  SpinLockRelease(&slot.standby_mutex);
+  if (version != DatumGetUInt64(PG_GETARG_DATUM(1))) {
+    PG_RETURN_NULL();
+  }
+  return CStringGetTextDatum(psprintf("%" PRIu64 " %" PRIu64 " %" PRId64, commit.timeline,
+                                      commit.lsn, GetCurrentTimestamp() - commit.time_us));
 }
 
 const char* UnrecordedCommit(int group) {

@@ -13,8 +13,11 @@ void ReportCommitPosition();
 // For a position that this server or an earlier primary has reported.
 bool HasCommit(uint64 timeline_tag, XLogRecPtr lsn);
 
-// At the coordinator, after a commit that wrote through `link`. Does not raise.
-void NoteCommit(int group, const Link& link);
+// At the coordinator, after a commit that wrote through `link`. A standby keeps it with its
+// catalog version, until the resolver asks. Does not raise.
+void NoteCommit(int group, const Link& link, uint64 version);
+// New connections to the group insist on it until the watermark covers it.
+void DemandCommit(int group, const GroupCommit& commit);
 // JSON for shard_check_watermark(); null if the recorded watermark covers all commits.
 const char* UnrecordedCommit(int group);
 

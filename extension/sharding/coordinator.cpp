@@ -74,7 +74,10 @@ CoordinatorSlot* ClaimSlot(Oid database) {
     }
   }
   if (found != nullptr && found->database != database) {
-    (new (found) CoordinatorSlot())->database = database;
+    for (GroupSlot& group : (new (found) CoordinatorSlot())->groups) {
+      SpinLockInit(&group.standby_mutex);
+    }
+    found->database = database;
   }
   LWLockRelease(AddinShmemInitLock);
   return found;

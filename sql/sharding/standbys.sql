@@ -37,6 +37,16 @@ $$;
 CREATE FUNCTION pgquorum_internal.reserve_values(sequence oid) RETURNS text STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_reserve_values';
 
+-- For the resolver: timeline, WAL position and age in microseconds of this standby's last commit under that version; or NULL.
+CREATE FUNCTION pgquorum_internal.standby_commit(group_id integer, version bigint) RETURNS text STRICT
+LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_standby_commit';
+
+-- For the resolver: each distributed table, and the rows that this server has inserted.
+CREATE FUNCTION pgquorum_internal.inserted_rows() RETURNS text
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT string_agg(concat_ws(' ', relid, pg_stat_get_tuples_inserted(relid)), ' ') FROM pgquorum_internal.shard_table
+$$;
+
 -- At a group: the version that it admits, and the time and age of a standby's last commit, in microseconds.
 CREATE FUNCTION pgquorum_internal.shard_admission(raises boolean) RETURNS text STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_admission';
@@ -68,5 +78,6 @@ END
 $$;
 
 REVOKE ALL ON FUNCTION pgquorum_internal.publish_version, pgquorum_internal.withdraw_version, pgquorum_internal.reserve_values,
+  pgquorum_internal.standby_commit, pgquorum_internal.inserted_rows,
   pgquorum_internal.shard_admission, pgquorum_internal.shard_revoke_version FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_admission, pgquorum_internal.shard_revoke_version TO pgquorum_shard;

@@ -49,6 +49,7 @@ class Participant {
 
   Link& link() { return link_; }
   const char* name() const { return NameStr(name_); }
+  uint64 catalog_version() const { return presented_.version; }
   bool wrote() const { return part_ == Part::kWriter; }
   bool in_block() const { return depth_ > 0; }
 

@@ -203,7 +203,7 @@ void EndParticipants(bool committed) {
     g_two_phase.End(committed);
   }
   for (const int group : committed ? Writers() : GroupSet()) {
-    NoteCommit(group, At(group).link());
+    NoteCommit(group, At(group).link(), At(group).catalog_version());
   }
   ResetParticipants();
 }

@@ -1,5 +1,6 @@
 #include "extension/sharding/standby/publisher.h"
 
+#include "extension/sharding/commit_position.h"
 #include "extension/sharding/workers/worker.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/shmem.h"
@@ -56,10 +57,7 @@ uint64_t VersionPublisher::UnpublishedVersion(int group) {
   // The watermark must cover the standbys' commits too.
   if (answer >> version >> written_us >> age_us && written_us != 0 &&
       std::exchange(written_us_[static_cast<Size>(group)], written_us) != written_us) {
-    const int64 time = GetCurrentTimestamp() - age_us;
-    if (int64 known = SlotOfGroup(group).written_us; known < time) {
-      SlotOfGroup(group).written_us.compare_exchange_strong(known, time);
-    }
+    DemandCommit(group, {.time_us = GetCurrentTimestamp() - age_us});
   }
   return published_[static_cast<Size>(group)] == VersionOfSelf(group, version) ? 0 : version;
 }

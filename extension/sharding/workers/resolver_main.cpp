@@ -2,9 +2,9 @@
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/link.h"
 #include "extension/sharding/standby/publisher.h"
+#include "extension/sharding/standby/reports.h"
 #include "extension/sharding/workers/worker.h"
 #include "sharding/deadlocks.h"
-#include "pgcommon/ask.h"
 #include "pgcommon/boundary.h"
 
 extern "C" {
@@ -25,19 +25,6 @@ namespace {
 constexpr long kRoundMs = 1000;
 constexpr long kAnswerMs = 3000;
 constexpr long kMembersMs = 10'000;
-
-// The first value of a statement here; empty for null.
-std::optional<std::string> AskHere(const std::string& sql) {
-  char* value = nullptr;
-  MemoryContext caller = CurrentMemoryContext;
-  const Status status =
-      InTransaction([&] { InContext(caller, [&] { value = pg::AskAsSuperuser(sql.c_str()); }); });
-  if (!status.ok()) {
-    ereport(LOG, (errmsg("the resolver's statement failed: %s", status.message().c_str())));
-    return std::nullopt;
-  }
-  return value == nullptr ? "" : value;
-}
 
 class Resolver final : public ResolverHost {
  public:
@@ -66,6 +53,7 @@ class Resolver final : public ResolverHost {
     RecordMembers(result.reached);
     PublishVersions(result.reached);
     AdvanceWatermarks(result.reached);
+    standbys_.CollectInserts();
     WatchMoves();
     return !groups.empty() || AskHere("SELECT pgquorum_internal.retire_resolver()") != "t";
   }
@@ -196,6 +184,9 @@ class Resolver final : public ResolverHost {
 
   void Connect(int group) {
     const Link& link = links_[group];
+    if (!link.is_open()) {
+      standbys_.CollectCommits(group);
+    }
     StringInfo failures = makeStringInfo();
     if (!Open(group, failures) || !has_contacts_) {
       return;
@@ -319,6 +310,7 @@ class Resolver final : public ResolverHost {
   std::map<int, Link> links_;
   VersionPublisher publisher_{
       [this](int group, const std::string& sql) { return Ask(group, sql); }};
+  StandbyReports standbys_;
   GroupSet known_;
   GroupSet served_;  // whose present connection shard_contact knows
   uint64_t recorded_lossless_ = 0;

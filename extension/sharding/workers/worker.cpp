@@ -1,5 +1,6 @@
 #include "extension/sharding/workers/worker.h"
 
+#include "pgcommon/ask.h"
 #include "pgcommon/login_setting.h"
 #include "pgcommon/worker.h"
 
@@ -108,6 +109,18 @@ void BecomeWorker(Oid database, std::atomic<int32_t> CoordinatorSlot::*pid) {
       PointerGetDatum(&(OwnSlot().*pid)));
   pg::PinWorkerSettings();
   MemoryContextSwitchTo(NewContext(TopMemoryContext));
+}
+
+std::optional<std::string> AskHere(const std::string& sql) {
+  char* value = nullptr;
+  MemoryContext caller = CurrentMemoryContext;
+  const Status status =
+      InTransaction([&] { InContext(caller, [&] { value = pg::AskAsSuperuser(sql.c_str()); }); });
+  if (!status.ok()) {
+    ereport(LOG, (errmsg("the resolver's statement failed: %s", status.message().c_str())));
+    return std::nullopt;
+  }
+  return value == nullptr ? "" : value;
 }
 
 void IdleFor(long timeout_ms) {

@@ -8,6 +8,9 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
+#include <optional>
+#include <string>
+
 namespace pgquorum::sharding {
 
 void StartWorker(const char* role, Oid database);
@@ -17,6 +20,8 @@ void ConnectWorker(Oid database, const char* name = nullptr);
 void BecomeWorker(Oid database, std::atomic<int32_t> CoordinatorSlot::*pid);
 // The first value of a statement that a worker runs there; null without the extension.
 const char* AskDatabase(const char* database, const char* statement);
+// The same here, in a transaction of its own: empty for null, and nothing after an error.
+std::optional<std::string> AskHere(const std::string& sql);
 // Until the latch is set, at most.
 void IdleFor(long timeout_ms);
 

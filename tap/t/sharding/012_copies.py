@@ -6,6 +6,7 @@ import psycopg2
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.coordinators import Coordinators
 from pgquorum_tap.pair import paired
 from pgquorum_tap.sharding import PREPARES, AdminSession, Sharded
 
@@ -126,6 +127,22 @@ def the_last_commit_counts_before_its_watermark(test):
     assert cluster.value(COUNT) == 3
 
 
+def a_standbys_commit_counts_before_its_watermark(test):
+    cluster = test.cluster(Coordinators, groups=1)
+    cluster.sql(TABLE)
+    write_and_await_watermark(cluster)
+    holder = AdminSession(cluster)
+    with reverted_afterwards(cluster.groups["shard1"]):
+        cluster.await_coordinating()
+        holder("BEGIN; SELECT FROM pgquorum_internal.shard_contact FOR UPDATE")
+        cluster.sql("INSERT INTO t SELECT generate_series(1, 1000)", node="node2")
+    holder("ROLLBACK")
+    await_refusal(cluster, "gone back in time")
+    holder(ADOPT % "force => true")
+    cluster.await_coordinating()
+    assert cluster.value(COUNT) == 2
+
+
 def new_wal_does_not_hide_a_lost_commit(test):
     cluster, group = with_a_table(test)
     write_and_await_watermark(cluster)
@@ -173,4 +190,4 @@ def a_standby_cluster_is_no_copy(test):
 
 main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
      a_group_moves_with_its_dump, a_standby_cluster_is_no_copy, the_last_commit_counts_before_its_watermark,
-     a_stopped_coordinator_keeps_its_groups, new_wal_does_not_hide_a_lost_commit)
+     a_stopped_coordinator_keeps_its_groups, new_wal_does_not_hide_a_lost_commit, a_standbys_commit_counts_before_its_watermark)

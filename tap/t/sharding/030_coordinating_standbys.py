@@ -111,6 +111,16 @@ def a_copy_of_an_ordinary_table_is_fresh(_, cluster):
             assert copied.getvalue() == "7\n"
 
 
+def inserts_lead_to_an_analysis(_, cluster):
+    admin = AdminSession(cluster)
+    admin("ALTER SYSTEM SET autovacuum_naptime = 1")
+    admin("SELECT pg_reload_conf()")
+    session = standby(cluster)
+    session(f"INSERT INTO notes (tenant, id) SELECT {cluster.keys[1]}, generate_series(1, 500)")
+    session.connection.close()
+    cluster.await_true("SELECT reltuples >= 500 FROM pg_class WHERE oid = 'notes'::regclass")
+
+
 def a_change_drains_the_standbys(_, cluster):
     key = cluster.keys[0]
     session, primary = standby(cluster), Session(cluster)
@@ -162,4 +172,4 @@ def the_setting_ends_it(_, cluster):
 
 main(a_standby_gives_the_primarys_results, the_rest_needs_the_primary, routers_spread_transactions, a_change_drains_the_standbys,
      every_change_outdates_a_standby, a_deadlock_through_a_standby_ends, a_commit_does_not_overtake_a_prepared_one,
-     a_copy_of_an_ordinary_table_is_fresh, the_setting_ends_it, shared=coordinators)
+     a_copy_of_an_ordinary_table_is_fresh, inserts_lead_to_an_analysis, the_setting_ends_it, shared=coordinators)

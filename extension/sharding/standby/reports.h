@@ -1,0 +1,34 @@
+// What the resolver asks the coordinating standbys about their writes.
+#pragma once
+
+#include "extension/sharding/session/link.h"
+
+#include <map>
+#include <string>
+
+namespace pgquorum::sharding {
+
+class StandbyReports {
+ public:
+  // Before a new connection to the group, which may have gone back in time.
+  void CollectCommits(int group);
+  // So that autovacuum analyzes the tables that standbys fill.
+  void CollectInserts();
+
+ private:
+  struct Member {
+    Link link;
+    std::string answer;
+    std::map<Oid, int64> inserted;  // as last reported
+  };
+
+  // Sets each member's answer: empty if it gives none.
+  void AskAll(const char* sql);
+  void Demand(int group, uint64 version, const std::string& report);
+
+  std::map<std::string, Member> members_;
+  std::map<int, std::pair<uint64, XLogRecPtr>> demanded_;  // by group, with the catalog version
+  Stopwatch since_inserts_ = Stopwatch::Started();
+};
+
+}  // namespace pgquorum::sharding
