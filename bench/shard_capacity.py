@@ -39,8 +39,8 @@ KEYS, SECONDS, CLIENTS = effort(100_000, 1000), effort(5, 1), 4
 GROUPS = (1, 2, 4)
 SETTINGS = {"autovacuum": "off", "jit": "off"}
 KEY = f"\\set k random(1, {KEYS})\n"
-LOADS = {"reads": Load({f"{KEY}SELECT n FROM counters WHERE k = :k": 1}, 600, 3.4),
-         "writes": Load({f"{KEY}UPDATE counters SET n = n + 1 WHERE k = :k": 1}, 320, 3.4),
+LOADS = {"reads": Load({f"{KEY}SELECT n FROM counters WHERE k = :k;": 1}, 600, 3.4),
+         "writes": Load({f"{KEY}UPDATE counters SET n = n + 1 WHERE k = :k;": 1}, 320, 3.4),
          "orders": Load(order_entry.MIX, 24, None),
          "orders-remote": Load(order_entry.MIX, 24, 2.5, remote=10)}
 
