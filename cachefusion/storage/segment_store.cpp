@@ -81,7 +81,15 @@ Status SegmentStore::WriteRun(PageId first, std::string_view pages) {
     return file.status();
   }
   written_.insert({first.segment, part});
-  return file.value()->Write(uint64_t{begin} * kPageBytes, pages);
+  // Linux caches a file in pieces as large as the writes that made it, and then walks through a
+  // whole piece for each later write of one page.
+  constexpr std::size_t kMaxWriteBytes = std::size_t{8} * kPageBytes;
+  Status status = Status::Ok();
+  for (std::size_t done = 0; status.ok() && done < pages.size(); done += kMaxWriteBytes) {
+    status = file.value()->Write(uint64_t{begin} * kPageBytes + done,
+                                 pages.substr(done, kMaxWriteBytes));
+  }
+  return status;
 }
 
 void SegmentStore::BeginSync() {
