@@ -1,5 +1,6 @@
 // The metrics of alerts, multi-master and fusion tables.
 #include "bgworkers/gateway/metrics_page.h"
+#include "pgcommon/sharding_barrier.h"
 #include "pgcommon/sharding_memory.h"
 #include "pgcommon/shmem.h"
 
@@ -173,6 +174,11 @@ void AddSharding(MetricsPage& page) {
                "Prepared branches that the resolver found without a session.");
   page.Counter("sharding_deadlocks_total", all.Sum(&Slot::deadlocks),
                "Deadlocks across shard groups.");
+  const sharding::BarrierCounters& barrier = sharding::SharedBarrierCounters();
+  page.Counter("sharding_barrier_waits_total", barrier.waits.load(),
+               "Commits at this shard group that waited for a common snapshot or restore point.");
+  page.Counter("sharding_barrier_wait_seconds_total", static_cast<double>(barrier.waited_us) / 1e6,
+               "Time that commits at this shard group spent at its barrier.");
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 
 #include "extension/sharding/coordinator.h"
 #include "extension/sharding/shard/server.h"
+#include "pgcommon/sharding_barrier.h"
 #include "sharding/barrier.h"
 #include "sharding/common_snapshot.h"
 
@@ -104,10 +105,17 @@ void EnterBarrier() {
   OpenBarrier(std::exchange(g_watch, {}).closure);
   const Closure closure = AtBarrier(&CommitBarrier::Enter, SteadyMs());
   g_entered = closure;
+  if (closure == 0) {
+    return;
+  }
+  ++SharedBarrierCounters().waits;
+  const auto began = std::chrono::steady_clock::now();
   while (const int64_t left_ms = TimeLeft(closure)) {
     ConditionVariableTimedSleep(&Barrier().opened, left_ms, PG_WAIT_EXTENSION);
   }
   ConditionVariableCancelSleep();
+  SharedBarrierCounters().waited_us +=
+      (std::chrono::steady_clock::now() - began) / std::chrono::microseconds(1);
 }
 
 void LeaveBarrier() {
