@@ -111,10 +111,11 @@ class SessionSnapshot final : public SnapshotHost {
   }
 
   void ReceiveLate() {
+    const Stopwatch waited = Stopwatch::Started();
     for (const int group : std::exchange(late_, {})) {
       if (required_.Has(group)) {
         At(group).Receive();
-      } else if (!At(group).TryReceive()) {
+      } else if (!At(group).TryReceive(waited)) {
         optional_ = optional_ - GroupSet::Of(group);
       }
     }
@@ -146,9 +147,15 @@ bool ReadsAtomically() {
 }
 
 GroupSet BeginWhereAvailable(GroupSet groups) {
+  groups = groups - GroupSet{OwnSlot().unreachable};
+  for (const int group : groups) {
+    At(group).SendBegin();
+  }
+  const Stopwatch since_sent = Stopwatch::Started();
   GroupSet begun;
-  for (const int group : groups - GroupSet{OwnSlot().unreachable}) {
-    if (At(group).TryBegin() && At(group).link().transaction_status() == PQTRANS_INTRANS) {
+  for (const int group : groups) {
+    if (At(group).TryBegin(since_sent) &&
+        At(group).link().transaction_status() == PQTRANS_INTRANS) {
       begun.Add(group);
     }
   }

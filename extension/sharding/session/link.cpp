@@ -34,6 +34,10 @@ bool EndsService(const PGresult* result) {
 
 }  // namespace
 
+void MarkUnreachable(int group) {
+  OwnSlot().unreachable |= GroupSet::Of(group).bits;
+}
+
 bool Link::OpenServer(const char* conninfo, const char* application_name, const char* options,
                       StringInfo failures) {
   timeline_ = 0;
@@ -55,7 +59,8 @@ bool Link::OpenMember(const char* node, const char* application_name, const char
                                          application_name, options, makeStringInfo());
 }
 
-bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures, const Coordinator& self) {
+bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures, const Coordinator& self,
+                       GroupSet watched) {
   // By this name a group ends the sessions of older primaries, and reports who waits for whom.
   const char* name =
       psprintf("pgquorum shard %" PRIx64 ".%" PRIu64 " %d", self.id, self.epoch, MyProcPid);
@@ -64,16 +69,23 @@ bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures, const C
   }
   epoch_ = self.epoch;
   const auto open = [&](const char* hosts) {
-    return OpenServer(psprintf("%s %s target_session_attrs=read-write", address.conninfo, hosts),
-                      name, "-c role=pgquorum_shard", failures);
+    char* all = psprintf("%s %s target_session_attrs=read-write", address.conninfo, hosts);
+    for (const char* conninfo :
+         Each<char>(watched.empty() ? list_make1(all) : remote::HostsOf(all).conninfos)) {
+      if ((watched.empty() || (watched & GroupSet{OwnSlot().unreachable}).empty()) &&
+          OpenServer(conninfo, name, "-c role=pgquorum_shard", failures)) {
+        return true;
+      }
+    }
+    return false;
   };
   return open("") || (*address.hosts != '\0' &&
                       open(psprintf("host=%s port=%s hostaddr=''", address.hosts, address.ports)));
 }
 
-bool Link::OpenGroup(int group, StringInfo failures, const Coordinator& self) {
+bool Link::OpenGroup(int group, StringInfo failures, const Coordinator& self, GroupSet watched) {
   const GroupAddress address = AddressOf(group);
-  if (!OpenPrimary(address, failures, self)) {
+  if (!OpenPrimary(address, failures, self, watched)) {
     return false;
   }
   // In this order: the resolver records a watermark before it forgets the commit.

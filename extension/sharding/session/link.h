@@ -9,6 +9,9 @@ namespace pgquorum::sharding {
 
 // How long a server may be silent while others wait for this process.
 inline constexpr long kSilenceMs = 1000;
+// A group that is silent for this long is unreachable, until the resolver reaches it again.
+inline constexpr long kUnreachableMs = 3000;
+void MarkUnreachable(int group);
 
 // Its functions raise only for an interrupt. It is lost when the server ceases to be the primary.
 class Link : public remote::Connection {
@@ -18,11 +21,15 @@ class Link : public remote::Connection {
                   StringInfo failures);
   // To another member of this cluster, which knows the purpose by `application_name`.
   bool OpenMember(const char* node, const char* application_name, const char* options = "");
-  // To a group's primary, as pgquorum_shard.
+  // To a group's primary, as pgquorum_shard. It tries no more hosts once `watched` is unreachable.
   bool OpenPrimary(const GroupAddress& address, StringInfo failures,
-                   const Coordinator& self = Self());
+                   const Coordinator& self = Self(), GroupSet watched = {});
   // The same, and the group accepts this coordinator. A refusal stays in result().
-  bool OpenGroup(int group, StringInfo failures, const Coordinator& self = Self());
+  bool OpenGroup(int group, StringInfo failures, const Coordinator& self = Self(),
+                 GroupSet watched = {});
+  bool OpenUnlessUnreachable(int group) {
+    return OpenGroup(group, makeStringInfo(), Self(), GroupSet::Of(group));
+  }
   // Of the coordinator that it was opened for.
   uint64 epoch() const { return epoch_; }
   bool refused() const;

@@ -131,21 +131,29 @@ bool Participant::Supports(GroupLevel level) {
   return link_.level() >= level;
 }
 
-bool Participant::TryBegin() {
-  // The first attempt may find a connection that the group has closed.
-  for (int attempts = link_.is_open() ? 2 : 1; !in_block() && attempts > 0; --attempts) {
-    if (!GroupSet{OwnSlot().unreachable}.Has(group_) && Open(makeStringInfo())) {
-      link_.Send(BeginStatement());
-      depth_ = TryReceive() ? 1 : 0;
-    }
+void Participant::SendBegin() {
+  if (!in_block() && link_.timeline() != 0) {
+    link_.Send(BeginStatement());
+  }
+}
+
+bool Participant::TryBegin(const Stopwatch& since_sent) {
+  if (!in_block() && link_.timeline() != 0) {
+    depth_ = TryReceive(since_sent) ? 1 : 0;
+  }
+  // There was no connection, or the group has closed it.
+  if (!in_block() && link_.OpenUnlessUnreachable(group_)) {
+    SendBegin();
+    depth_ = TryReceive() ? 1 : 0;
   }
   return in_block();
 }
 
-bool Participant::TryReceive() {
-  const Stopwatch waited = Stopwatch::Started();
-  while (!link_.Await(kDeadlockPollMs) && !waited.HasRun(kRollbackMs) &&
-         !GroupSet{OwnSlot().unreachable}.Has(group_)) {
+bool Participant::TryReceive(const Stopwatch& since_sent) {
+  while (!link_.Await(kDeadlockPollMs) && !GroupSet{OwnSlot().unreachable}.Has(group_)) {
+    if (since_sent.HasRun(kUnreachableMs)) {
+      MarkUnreachable(group_);
+    }
   }
   if (link_.succeeded()) {
     return true;

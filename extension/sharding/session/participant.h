@@ -33,11 +33,13 @@ class Participant {
   void AwaitSettled();
   // Connects if need be.
   bool Supports(GroupLevel level);
-  // Connects and begins the block without waiting for a failover. False if that fails.
-  bool TryBegin();
-  // For a transaction that can do without the group. Unless it succeeds before the resolver finds
-  // the group unreachable, it disconnects and returns false.
-  bool TryReceive();
+  // Begins the block, in two steps so that all groups do it at once. The second connects if need
+  // be, without waiting for a failover. False if that fails.
+  void SendBegin();
+  bool TryBegin(const Stopwatch& since_sent);
+  // For a transaction that can do without the group. Unless it succeeds before the group is found
+  // unreachable, it disconnects and returns false.
+  bool TryReceive(const Stopwatch& since_sent = Stopwatch::Started());
 
   // Raises unless all that was sent can still commit.
   void RequireIntact();

@@ -23,7 +23,6 @@ namespace pgquorum::sharding {
 namespace {
 
 constexpr long kRoundMs = 1000;
-constexpr long kAnswerMs = 3000;
 constexpr long kMembersMs = 10'000;
 
 class Resolver final : public ResolverHost {
@@ -113,6 +112,9 @@ class Resolver final : public ResolverHost {
   std::optional<std::vector<Branch>> ListBranches(int group) override {
     Connect(group);
     const std::optional<std::string> text = Ask(group, "SELECT pgquorum_internal.shard_branches()");
+    if (!text) {
+      MarkUnreachable(group);  // sessions need not wait for the rest of the round
+    }
     std::istringstream names(text.value_or(""));
     std::vector<Branch> branches;
     for (std::string name; names >> name;) {
@@ -239,7 +241,7 @@ class Resolver final : public ResolverHost {
 
   std::optional<std::string> Ask(int group, const std::string& sql) {
     Link& link = links_[group];
-    if (link.timeline() == 0 || !pg::Try([&] { link.Run(sql.c_str(), kAnswerMs); }).ok() ||
+    if (link.timeline() == 0 || !pg::Try([&] { link.Run(sql.c_str(), kUnreachableMs); }).ok() ||
         !link.succeeded()) {
       return std::nullopt;
     }
