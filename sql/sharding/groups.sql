@@ -209,8 +209,13 @@ DECLARE
   is_lost CONSTANT boolean := CASE WHEN force AND EXISTS (SELECT FROM pgquorum_internal.tables_needing(g))
                                    THEN pgquorum_internal.is_unreachable(g) ELSE false END;
   lost_chunks integer[];
+  set_aside jsonb;
 BEGIN
   PERFORM pgquorum_internal.withdraw_version(g);
+  -- Other groups that are unavailable cannot revoke their catalog versions, and need not: nothing changes for their chunks.
+  WITH versions AS (DELETE FROM pgquorum_internal.shard_catalog_version
+                    WHERE force AND pgquorum_internal.group_status(group_id) = 'unavailable' RETURNING *)
+  SELECT jsonb_agg(versions) INTO set_aside FROM versions;
   PERFORM pgquorum_internal.lock_reference_tables('ACCESS EXCLUSIVE');
   IF EXISTS (SELECT FROM pgquorum_internal.shard_move WHERE status IN ('pending', 'moving') AND chunk IS NOT NULL) THEN
     RAISE object_in_use USING MESSAGE = 'chunks are moving', HINT = 'Wait for system.rebalancing_status, or call system.cancel_rebalancing().';
@@ -227,6 +232,8 @@ BEGIN
   IF force THEN
     PERFORM pgquorum_internal.forget_group(g);
   END IF;
+  INSERT INTO pgquorum_internal.shard_catalog_version
+  SELECT * FROM jsonb_populate_recordset(NULL::pgquorum_internal.shard_catalog_version, set_aside);
   PERFORM pgquorum_internal.audit_shard_command('remove_shard_group', name, 'name=' || name, 'force=' || force,
                                                 'lost_chunks=' || lost_chunks::text);
 END
