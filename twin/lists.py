@@ -13,6 +13,8 @@ from .setups import SETUPS
 UNPROMISED = ("order", "plan", "gaps")
 # Not supported, needs another state or transaction, a read-only server, an option without meaning, a dependency, or a limit.
 REFUSALS = ("0A000", "55000", "25000", "25006", "22023", "2BP01", "54000")
+# Any other 40001 could hide a needless conflict. This one stands where PostgreSQL may show a rewritten table as empty.
+OLD_SNAPSHOT = ("40001", "^the snapshot is too old for a distributed table$")
 AREAS = ("failover", "router", "multi-master", "fusion", "sharding", "backup")
 LITERAL_WORDS = re.compile(r"[A-Za-z_ ]{8}")
 
@@ -56,7 +58,8 @@ class Accepted:
         _require(self.reason.strip(), self, "no reason")
         _require(_has_section(self.page), self, "no such section of the manual")
         if self.kind == "refusal":
-            _require(self.sqlstate in REFUSALS, self, f"a refusal has one of the SQLSTATEs {REFUSALS}")
+            _require(self.sqlstate in REFUSALS or (self.sqlstate, self.message) == OLD_SNAPSHOT, self,
+                     f"a refusal has one of the SQLSTATEs {REFUSALS}")
             _require(_is_narrow(self.message), self, "the message matches too much")
         else:
             _require(not (self.sqlstate or self.message or self.detail), self, "only a refusal has a SQLSTATE and a message")

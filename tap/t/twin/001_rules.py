@@ -87,6 +87,9 @@ def nothing_wrong_can_be_accepted(test):
     reasoned = lists.Accepted(**REFUSAL, detail="^It spans chunks")
     assert [reasoned.covers(Difference("error", "", "", said, detail)) for detail in ("It spans chunks.", "")] == [True, False]
     known = lists.load()
+    for detail, accepted in (("The table has been distributed or rewritten since.", True), ("One of its chunks has come", False)):
+        too_old = Difference("error", "", "", "40001 the snapshot is too old for a distributed table", detail)
+        assert known.accepts(too_old) == accepted
     assert {kind for kind in compare.KINDS if known.accepts(Difference(kind, "", "", said))} <= {"error", *lists.UNPROMISED}
     assert not lists.Lists([entry], []).of("sites").accepts(Difference("error", "", "", said))
 
