@@ -26,9 +26,13 @@ inline bool IsUnread(const SnapshotData* snapshot) {
   return NoteOf(snapshot) == kUnread || NoteOf(snapshot) == kUnreadWithFunction;
 }
 
+inline void SetNote(Snapshot snapshot, uint64 note) {
+  snapshot->snapXactCompletionCount = note;
+}
+
 inline void NoteIfUnread(Snapshot snapshot, uint64 note) {
   if (IsUnread(snapshot)) {
-    snapshot->snapXactCompletionCount = note;
+    SetNote(snapshot, note);
   }
 }
 

@@ -70,8 +70,9 @@ void AtSubtransaction(SubXactEvent event) {
   }
 }
 
+// One that reads ordinary tables fixes the time for those that follow it.
 bool MayReadGroups(Oid function) {
-  return ReachOfFunction(function) == FunctionReach::kDistributedTables;
+  return HasTables() && ReachOfFunction(function) != FunctionReach::kNoTable;
 }
 
 constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,

@@ -18,12 +18,14 @@ extern "C" {
 #include "extension/sharding/preload/decoding.h"
 #include "extension/sharding/preload/snapshots.h"
 #include "extension/sharding/preload/standby_scope.h"
+#include "extension/sharding/preload/undistributed.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/dump_session.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/query_hint.h"
 #include "pgcommon/sharding_hooks.h"
+#include "pgcommon/sharding_snapshot.h"
 #include "pgcommon/sharding_standby.h"
 
 namespace pgquorum::hooks {
@@ -99,7 +101,15 @@ PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char
   if (request.parallel > 1 && query->hasAggs && commit_gate::IsOpen() && HasShardingObjects()) {
     LoadSharding();
   }
-  return g_bridge.module != nullptr ? g_bridge.module->plan(query, request) : request.Plan(query);
+  // EXECUTE runs with the same snapshot. What functions read for an estimate does not count.
+  const bool unread = ActiveSnapshotSet() && sharding::IsUnread(GetActiveSnapshot());
+  const uint64 note = unread ? sharding::NoteOf(GetActiveSnapshot()) : sharding::kReadAlready;
+  PlannedStmt* plan =
+      g_bridge.module != nullptr ? g_bridge.module->plan(query, request) : request.Plan(query);
+  if (unread) {
+    sharding::SetNote(GetActiveSnapshot(), note);
+  }
+  return plan;
 }
 
 // An index build plans a query without a FROM clause. Its workers would have nothing to scan.
@@ -140,6 +150,7 @@ void RunDistributed(RunUtility next, UtilityCall call) {
   if (distributed) {
     g_bridge.module->after_ddl(node);
   } else if (IsA(node, CopyStmt)) {
+    sharding::CheckUndistributedCopy(castNode(CopyStmt, node));
     Forward<&sharding::ModuleHooks::after_run>();
   }
 }
@@ -259,9 +270,17 @@ Handlers ShardingHandlers(bool member) {
   handlers.describe_relation = BuildIndexesAlone;
   handlers.before_decode = WarnOfDistributedRows;
   handlers.set_paths = Forward<&ModuleHooks::set_paths>;
+  handlers.access_object = [](ObjectAccessType access, Oid, Oid object, int) {
+    if (access == OAT_FUNCTION_EXECUTE) {
+      sharding::NoteAdvisoryLock(object);
+      CoverFunction(object);
+    }
+  };
   handlers.after_query_start = [](const QueryStart& start) {
     CoverFirstSnapshot(start.query->snapshot, start.query->estate);
+    CoverStableTriggers(start.query->estate);
     Forward<&ModuleHooks::after_start>(start.query);
+    sharding::CheckUndistributedTables(start.query);
     NoteSnapshotRead(start.query);
   };
   handlers.run_query = AnnounceFullRun;

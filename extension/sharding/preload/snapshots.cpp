@@ -2,10 +2,11 @@
 
 extern "C" {
 #include "access/htup_details.h"
-#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/syscache.h"
 }
 
@@ -13,13 +14,16 @@ extern "C" {
 
 #include "extension/hooks/builtin_table.h"
 #include "extension/sharding/preload/handlers.h"
-#include "extension/sharding/preload/standby_scope.h"
+#include "extension/sharding/stable_functions.h"
+#include "pgcommon/guard.h"
 #include "pgcommon/sharding_snapshot.h"
+#include "pgcommon/sharding_standby.h"
 
 namespace pgquorum::hooks {
 namespace {
 
 bool g_saw_first_snapshot = false;
+const QueryDesc* g_starting_query = nullptr;  // the outermost one with its snapshot
 
 bool CoverUtilitySnapshot(UtilityCall& /*call*/) {
   if (ActiveSnapshotSet()) {
@@ -48,39 +52,92 @@ Datum ExportAtShardGroups(PGFunction next, FunctionCallInfo fcinfo) {
   return module != nullptr ? module->export_snapshot(next, fcinfo) : next(fcinfo);
 }
 
-// InvalidOid unless it is a user's STABLE function with a text.
-Oid LanguageIfStable(Oid function) {
+// Of a type, an operator or an index. It may run while a request to a group is half written.
+bool IsSupportFunction(const FormData_pg_proc& function) {
+  const Oid first = function.pronargs > 0 ? function.proargtypes.values[0] : InvalidOid;
+  return function.prolang == ClanguageId &&
+         (first == CSTRINGOID || first == INTERNALOID || function.prorettype == CSTRINGOID ||
+          (function.prorettype == BYTEAOID && function.pronargs == 1));
+}
+
+bool IsUsersStableFunction(Oid function) {
   HeapTuple row = function < FirstNormalObjectId
                       ? nullptr
                       : SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
   if (row == nullptr) {
-    return InvalidOid;
+    return false;
   }
-  const auto* form = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
-  const Oid language = form->provolatile == PROVOLATILE_STABLE ? form->prolang : InvalidOid;
+  const bool stable = sharding::MayQueryAsStable(row) &&
+                      !IsSupportFunction(*reinterpret_cast<Form_pg_proc>(GETSTRUCT(row)));
   ReleaseSysCache(row);
-  return language == ClanguageId || language == INTERNALlanguageId ? InvalidOid : language;
+  return stable;
 }
 
+bool MayShareActiveSnapshot() {
+  return !IsolationUsesXactSnapshot() && ActiveSnapshotSet() &&
+         sharding::IsUnread(GetActiveSnapshot());
+}
+
+// PL/pgSQL prepares a simple expression once, and then evaluates it with many snapshots. None
+// returns a set, so such functions can still be inlined.
+bool WatchesStableFunction(Oid function) {
+  const sharding::ModuleHooks* module =
+      IsUsersStableFunction(function) && !get_func_retset(function) ? CoordinatorModule() : nullptr;
+  return module != nullptr && module->may_read_groups(function);
+}
+
+// After one of its functions has run. Another one may not have been prepared yet.
+bool MayReadGroupsLater(const PlannedStmt* plan) {
+  for (int i = 1; i < list_length(plan->invalItems); ++i) {
+    if (list_nth_node(PlanInvalItem, plan->invalItems, i)->hashValue !=
+        linitial_node(PlanInvalItem, plan->invalItems)->hashValue) {
+      return true;
+    }
+  }
+  return sharding::Uses(plan, sharding::Storage::kDistributed);
+}
+
+}  // namespace
+
 void CoverFunction(Oid function) {
-  if (function >= FirstNormalObjectId && !IsolationUsesXactSnapshot() && ActiveSnapshotSet() &&
-      sharding::IsUnread(GetActiveSnapshot()) && OidIsValid(LanguageIfStable(function))) {
+  if ((sharding::IsQueryingBuiltin(function) || IsUsersStableFunction(function)) &&
+      MayShareActiveSnapshot()) {
     if (const sharding::ModuleHooks* module = CoordinatorModule()) {
       module->before_stable_function(function);
     }
   }
 }
 
-// PL/pgSQL prepares a simple expression once, and then evaluates it with many snapshots. A watched
-// SQL function would not be inlined.
-bool WatchesStableFunction(Oid function) {
-  const Oid language = LanguageIfStable(function);
-  const sharding::ModuleHooks* module =
-      OidIsValid(language) && language != SQLlanguageId ? CoordinatorModule() : nullptr;
-  return module != nullptr && module->may_read_groups(function);
+void StartCoveringEarlyReads(StartQuery next, QueryDesc* query, int flags) {
+  const QueryDesc* outer = g_starting_query;
+  const sharding::ModuleHooks* module = sharding::FindBridge()->module;
+  if (module != nullptr && outer != nullptr && outer->estate != nullptr &&
+      outer->snapshot == query->snapshot && query->plannedstmt->relationOids != NIL &&
+      MayShareActiveSnapshot() && MayReadGroupsLater(outer->plannedstmt)) {
+    MemoryContext caller = MemoryContextSwitchTo(outer->estate->es_query_cxt);
+    module->before_stable_function(InvalidOid);
+    MemoryContextSwitchTo(caller);
+  }
+  // The list has the users' functions that a plan calls.
+  if (query->plannedstmt->invalItems == NIL ||
+      (outer != nullptr && outer->snapshot == query->snapshot)) {
+    return next(query, flags);
+  }
+  g_starting_query = query;
+  pg::Finally([&] { next(query, flags); }, [outer] { g_starting_query = outer; });
 }
 
-}  // namespace
+void CoverStableTriggers(EState* executor) {
+  MemoryContext caller = MemoryContextSwitchTo(executor->es_query_cxt);
+  const List* targets = executor->es_opened_result_relations;
+  for (int i = 0; i < list_length(targets); ++i) {
+    const TriggerDesc* triggers = static_cast<ResultRelInfo*>(list_nth(targets, i))->ri_TrigDesc;
+    for (int k = 0; triggers != nullptr && k < triggers->numtriggers; ++k) {
+      CoverFunction(triggers->triggers[k].tgfoid);
+    }
+  }
+  MemoryContextSwitchTo(caller);
+}
 
 void CoverFirstSnapshot(Snapshot snapshot, EState* executor) {
   if (XactIsoLevel != XACT_REPEATABLE_READ || !FirstSnapshotSet ||
@@ -107,16 +164,6 @@ void AddSnapshotHandlers(Handlers& handlers) {
   AroundBuiltin<F_PG_EXPORT_SNAPSHOT, ExportAtShardGroups>();
   handlers.take_utility = ImportAtShardGroups;
   handlers.before_utility = CoverUtilitySnapshot;
-  static const auto earlier = handlers.access_object;
-  handlers.access_object = [](ObjectAccessType access, Oid catalog, Oid object, int part) {
-    if (earlier != nullptr) {
-      earlier(access, catalog, object, part);
-    }
-    if (access == OAT_FUNCTION_EXECUTE) {
-      sharding::NoteAdvisoryLock(object);
-      CoverFunction(object);
-    }
-  };
   handlers.watches_function = WatchesStableFunction;
   handlers.before_function = [](FmgrInfo* function) { CoverFunction(function->fn_oid); };
 }

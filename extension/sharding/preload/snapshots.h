@@ -5,10 +5,14 @@
 
 namespace pgquorum::hooks {
 
-// After the other handlers are set.
 void AddSnapshotHandlers(Handlers& handlers);
-// Before and after the module has seen the start of a query.
+// When an expression with the function is prepared, or a watched function is called.
+void CoverFunction(Oid function);
+// A function that chooses chunks or partitions runs before its query has taken any snapshot.
+void StartCoveringEarlyReads(StartQuery next, QueryDesc* query, int flags);
+// The first two come before the module sees the start of a query, and the third after it.
 void CoverFirstSnapshot(Snapshot snapshot, EState* executor);
+void CoverStableTriggers(EState* executor);
 void NoteSnapshotRead(const QueryDesc* query);
 // At the end of a transaction.
 void ForgetFirstSnapshot();

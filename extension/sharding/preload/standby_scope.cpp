@@ -9,6 +9,7 @@ extern "C" {
 }
 
 #include "extension/member/access_mode.h"
+#include "extension/sharding/preload/snapshots.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/sharding_standby.h"
 
@@ -61,7 +62,7 @@ void RefuseLocalConflictHandling(void* plan) {
 
 void StartInScope(hooks::StartQuery next, QueryDesc* query, int flags) {
   if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || !CoordinatesOnStandby()) {
-    return next(query, flags);
+    return hooks::StartCoveringEarlyReads(next, query, flags);
   }
   const PlannedStmt* plan = query->plannedstmt;
   g_scope.distributed = g_scope.distributed || Uses(plan, Storage::kDistributed);

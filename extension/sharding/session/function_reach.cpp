@@ -1,11 +1,18 @@
 #include "extension/sharding/session/function_reach.h"
 
 #include "extension/sharding/catalog.h"
+#include "extension/sharding/stable_functions.h"
 
 extern "C" {
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "catalog/pg_cast.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_depend.h"
 #include "catalog/pg_language.h"
+#include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
+#include "commands/proclang.h"
 #include "parser/scansup.h"
 #include "utils/catcache.h"
 #include "utils/inval.h"
@@ -36,54 +43,129 @@ bool IsNamePart(char letter) {
   return IS_HIGHBIT_SET(letter) != 0 || isalnum(letter) != 0 || letter == '_';
 }
 
+// `at` follows a double quote.
+char* QuotedName(const char* at) {
+  StringInfo name = makeStringInfo();
+  for (; *at != '\0' && name->len < 2 * NAMEDATALEN && (*at != '"' || *++at == '"'); ++at) {
+    appendStringInfoChar(name, *at);
+  }
+  truncate_identifier(name->data, name->len, false);
+  return name->data;
+}
+
+// Whether the object calls its function where a text does not name that.
+bool CallsImplicitly(const FormData_pg_depend& use) {
+  switch (use.classid) {
+    case OperatorRelationId:
+      return get_opcode(use.objid) == use.refobjid;  // and not an estimator
+    case ProcedureRelationId:
+      return SearchSysCacheExists1(AGGFNOID, ObjectIdGetDatum(use.objid));
+    default:
+      return use.classid == CastRelationId || use.classid == ConstraintRelationId;
+  }
+}
+
 // Names are looked up in all schemas, because the search path of a call is not known.
 class ReachSearch {
  public:
+  FunctionReach Run(Oid function) {
+    AddFunctionById(function);
+    if (has_text_ && !IsComplete()) {
+      AddImplicitCalls();
+    }
+    return reach_;
+  }
+
+ private:
+  void AddUnknown() { reach_ = FunctionReach::kDistributedTables; }
+  bool IsComplete() const { return reach_ == FunctionReach::kDistributedTables; }
+
+  void AddFunctionById(Oid function) {
+    HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+    if (row == nullptr) {
+      return AddUnknown();
+    }
+    AddFunction(row);
+    ReleaseSysCache(row);
+  }
+
   void AddFunction(HeapTuple row) {
     const auto* function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
-    if (function->provolatile == PROVOLATILE_VOLATILE || function->prolang == ClanguageId ||
-        function->prolang == INTERNALlanguageId || list_member_oid(visited_, function->oid) ||
-        !IsUsersObject(function->oid, function->pronamespace)) {
+    if (IsQueryingBuiltin(function->oid)) {
+      return AddUnknown();
+    }
+    if (!IsUsersObject(function->oid, function->pronamespace) ||
+        list_member_oid(visited_, function->oid)) {
       return;
     }
     check_stack_depth();
     visited_ = lappend_oid(visited_, function->oid);
-    bool is_null = false;
-    AddText(TextDatumGetCString(
-        heap_attisnull(row, Anum_pg_proc_prosqlbody, nullptr)
-            ? SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &is_null)
-            : DirectFunctionCall1(pg_get_function_sqlbody, ObjectIdGetDatum(function->oid))));
+    if (function->pronargdefaults > 0) {
+      AddPrinted(pg_get_function_arguments, function->oid);
+    }
+    if (function->provolatile == PROVOLATILE_VOLATILE) {
+      return;  // it takes snapshots of its own
+    }
+    if (!heap_attisnull(row, Anum_pg_proc_prosqlbody, nullptr)) {
+      AddPrinted(pg_get_function_sqlbody, function->oid);
+    } else if (function->prolang == SQLlanguageId ||
+               function->prolang == get_language_oid("plpgsql", true)) {
+      AddText(FunctionText(row, Anum_pg_proc_prosrc));
+    } else if (MayQueryAsStable(row)) {
+      AddUnknown();
+    }
   }
-  FunctionReach reach() const { return reach_; }
 
- private:
-  // Strings count too: in most languages, the queries are in them.
+  void AddPrinted(PGFunction print, Oid function) {
+    AddText(TextDatumGetCString(DirectFunctionCall1(print, ObjectIdGetDatum(function))));
+  }
+
+  // Any text may use any operator, cast, aggregate or domain.
+  void AddImplicitCalls() {
+    ScanKeyData key;
+    ScanKeyInit(&key, Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+                ObjectIdGetDatum(ProcedureRelationId));
+    Relation uses = table_open(DependRelationId, AccessShareLock);
+    SysScanDesc scan = systable_beginscan(uses, DependReferenceIndexId, true, nullptr, 1, &key);
+    while (HeapTuple row = systable_getnext(scan)) {
+      if (const auto* use = reinterpret_cast<Form_pg_depend>(GETSTRUCT(row));
+          CallsImplicitly(*use)) {
+        AddFunctionById(use->refobjid);
+      }
+    }
+    systable_endscan(scan);
+    table_close(uses, AccessShareLock);
+  }
+
+  // It takes every reading of the text, so that it need not know where strings and comments end:
+  // each double quote may open a name, and each dollar sign may end one or belong to it.
   void AddText(const char* text) {
+    has_text_ = true;
     bool has_query = false;
-    for (const char* at = text; *at != '\0' && reach_ != FunctionReach::kDistributedTables;) {
-      const char* begin = at++;
-      const char* end = *begin == '"' ? strchr(at, '"') : nullptr;
-      char* name = nullptr;
-      if (end != nullptr) {
-        name = pnstrdup(at, static_cast<Size>(end++ - at));
-        truncate_identifier(name, static_cast<int>(strlen(name)), false);
-      } else if (IsNamePart(*begin)) {
-        while (IsNamePart(*at)) {
-          ++at;
+    for (const char* at = text; *at != '\0' && !IsComplete(); ++at) {
+      if (pg_strncasecmp(at, "u&\"", 3) == 0) {
+        AddUnknown();
+      } else if (*at == '"') {
+        AddName(QuotedName(at + 1), has_query);
+      } else if (IsNamePart(*at) && (at == text || !IsNamePart(at[-1]))) {
+        for (int length = 1; IsNamePart(at[length - 1]) || at[length - 1] == '$'; ++length) {
+          if (!IsNamePart(at[length])) {
+            AddName(downcase_truncate_identifier(at, length, false), has_query);
+          }
         }
-        end = at;
-        name = downcase_truncate_identifier(begin, static_cast<int>(end - begin), false);
-      } else {
-        continue;
       }
-      has_query = has_query || strcmp(name, "from") == 0 || strcmp(name, "table") == 0;
-      if (strcmp(name, "execute") == 0) {
-        reach_ = FunctionReach::kDistributedTables;
-      } else if (end[strspn(end, " \t\r\n")] == '(') {
-        AddNamed(PROCNAMEARGSNSP, name, &ReachSearch::AddFunction);
-      } else if (has_query) {
-        AddNamed(RELNAMENSP, name, &ReachSearch::AddRelation);
-      }
+    }
+  }
+
+  // A call needs no parentheses: row.function is one.
+  void AddName(const char* name, bool& has_query) {
+    has_query = has_query || strcmp(name, "from") == 0 || strcmp(name, "table") == 0;
+    if (strcmp(name, "execute") == 0) {
+      return AddUnknown();
+    }
+    AddNamed(PROCNAMEARGSNSP, name, &ReachSearch::AddFunction);
+    if (has_query) {
+      AddNamed(RELNAMENSP, name, &ReachSearch::AddRelation);
     }
   }
 
@@ -107,6 +189,7 @@ class ReachSearch {
   }
 
   List* visited_ = NIL;
+  bool has_text_ = false;
   FunctionReach reach_ = FunctionReach::kNoTable;
 };
 
@@ -115,7 +198,7 @@ class ReachSearch {
 FunctionReach ReachOfFunction(Oid function) {
   if (g_name_changes == 0) {
     ++g_name_changes;
-    for (const int cache : {PROCOID, RELNAMENSP}) {
+    for (const int cache : {PROCOID, RELNAMENSP, OPEROID, CASTSOURCETARGET, CONSTROID}) {
       CacheRegisterSyscacheCallback(
           cache, [](Datum, int, uint32) { ++g_name_changes; }, 0);
     }
@@ -123,14 +206,9 @@ FunctionReach ReachOfFunction(Oid function) {
   KnownReach& known = g_known_reaches[function % g_known_reaches.size()];
   if (const uint64 changes = g_name_changes;
       known.function != function || known.changes != changes) {
-    ReachSearch search;
-    if (HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function))) {
-      MemoryContext scratch = NewContext(CurrentMemoryContext);
-      InContext(scratch, [&] { search.AddFunction(row); });
-      MemoryContextDelete(scratch);
-      ReleaseSysCache(row);
-    }
-    known = {function, search.reach(), changes};
+    MemoryContext scratch = NewContext(CurrentMemoryContext);
+    InContext(scratch, [&] { known = {function, ReachSearch().Run(function), changes}; });
+    MemoryContextDelete(scratch);
   }
   return known.reach;
 }

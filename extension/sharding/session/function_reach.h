@@ -1,5 +1,5 @@
-// Which tables a STABLE function may read, judged by the names in its text. A wrong guess upwards
-// only costs time.
+// An upper bound of the tables that a STABLE function reads with its caller's snapshot. What cannot
+// be told from its text counts as kDistributedTables, which only costs time.
 #pragma once
 
 #include "extension/sharding/nodes.h"
@@ -8,6 +8,7 @@ namespace pgquorum::sharding {
 
 enum class FunctionReach : uint8_t { kNoTable, kOrdinaryTables, kDistributedTables };
 
+// InvalidOid stands for an unknown function.
 FunctionReach ReachOfFunction(Oid function);
 
 }  // namespace pgquorum::sharding

@@ -9,11 +9,18 @@
 #include "extension/sharding/table/ddl.h"
 #include "pgcommon/sharding_snapshot.h"
 
+extern "C" {
+#include "tcop/pquery.h"
+}
+
 namespace pgquorum::sharding {
 namespace {
 
 GroupSnapshot* g_snapshots = nullptr;
 List* g_read_chunks = NIL;
+// PL/pgSQL keeps an expression for the transaction. Its later evaluations announce each function
+// only at its call, when another may have read ordinary tables already.
+bool g_functions_read_groups = false;
 
 // So that the group's next snapshot has every commit that is visible anywhere now.
 void AwaitCommitsAt(int group) {
@@ -48,6 +55,11 @@ Snapshot OwnSnapshotOf(const EState* executor) {
                        !TransactionStartedDuringRecovery() && !IsInParallelMode() &&
                        ReadsOrdinaryTables(*executor);
   return matters ? executor->es_snapshot : nullptr;
+}
+
+bool ActiveSnapshotIsOf(CommandTag command) {
+  return ActivePortal != nullptr && ActivePortal->commandTag == command &&
+         ActivePortal->portalSnapshot == GetActiveSnapshot();
 }
 
 }  // namespace
@@ -101,9 +113,14 @@ void GroupSnapshot::ShareActive() {
 }
 
 void GroupSnapshot::BeforeStableFunction(Oid function) {
-  const FunctionReach reach = ReachOfFunction(function);
-  if (reach == FunctionReach::kDistributedTables && HasTables()) {
-    ShareActive();
+  const FunctionReach reach = HasTables() ? ReachOfFunction(function) : FunctionReach::kNoTable;
+  g_functions_read_groups = g_functions_read_groups || reach == FunctionReach::kDistributedTables;
+  // EXECUTE evaluates its arguments before its query is known.
+  if (reach != FunctionReach::kNoTable &&
+      (g_functions_read_groups || ActiveSnapshotIsOf(CMDTAG_EXECUTE))) {
+    // COPY calls triggers with memory that lasts for one row.
+    InContext(ActiveSnapshotIsOf(CMDTAG_COPY) ? ActivePortal->portalContext : CurrentMemoryContext,
+              ShareActive);
   } else if (reach == FunctionReach::kOrdinaryTables) {
     NoteIfUnread(GetActiveSnapshot(), kUnreadWithFunction);
   }
@@ -132,6 +149,7 @@ Datum GroupSnapshot::Export(PGFunction export_here, FunctionCallInfo call) {
 
 void GroupSnapshot::EndTransaction() {
   g_read_chunks = NIL;
+  g_functions_read_groups = false;
   RemoveExports();
   ResetTransactionSnapshot();
 }

@@ -1,10 +1,15 @@
 #!/usr/bin/python3
 """A snapshot is one point in time for the shard groups and the coordinator's ordinary tables."""
 import contextlib
+import io
+import pathlib
 import struct
+import tempfile
 import threading
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import bindir, run
+from pgquorum_tap.metrics import await_metrics
 from pgquorum_tap.sharding import PREPARES, AdminSession, Bank, HeldTransfer, Session, Sharded, await_lock_waits, in_background
 
 REPEATABLE = "BEGIN ISOLATION LEVEL REPEATABLE READ"
@@ -79,6 +84,32 @@ def a_rewrite_hides_no_rows(test, cluster):
             reader("ROLLBACK")
 
 
+def an_undistributed_table_never_looks_empty(test, cluster):
+    cluster.sql("CREATE ROLE app LOGIN; GRANT CREATE ON SCHEMA public TO app")
+    owner = Session(cluster, user="app")
+    there, back = "SELECT system.distribute_table('moved', 'id', 1)", "SELECT system.undistribute_table('moved')"
+    owner(f"CREATE TABLE moved AS SELECT 1 id; {there}")
+    for begin, change in ((REPEATABLE, back), ("BEGIN ISOLATION LEVEL SERIALIZABLE", f"{there}; {back}")):
+        reader = Session(cluster, user="app")
+        reader(f"{begin}; SELECT 1; SAVEPOINT s")
+        owner(change)
+        cluster.sql("VACUUM pgquorum_internal.shard_table")
+        for statement in ("TABLE moved", "DELETE FROM moved", "ALTER TABLE moved ADD n int; TABLE moved"):
+            reader.fails(statement, "40001")
+            reader("ROLLBACK TO s")
+        reader(f"ROLLBACK; {begin}; SELECT 1")
+        owner("VACUUM FULL moved")
+        assert reader("TABLE moved") == [(1,)]
+        reader("COMMIT")
+    owner(there)
+    owner(f"BEGIN; {back}")
+    assert owner("TABLE moved") == [(1,)]
+    copy = in_background(reader.connection.cursor().copy_expert, "COPY moved TO STDOUT", io.StringIO())
+    await_lock_waits(cluster)
+    owner("COMMIT")
+    assert copy.exception(60).pgcode == "40001"
+
+
 def a_group_serves_only_its_own_chunks(test, cluster):
     key, _ = counters(cluster)
     chunk, group = cluster.value("SELECT system.chunk_of('counters', %s::text)", (key,)), cluster.groups["shard1"]
@@ -135,6 +166,19 @@ def an_exported_snapshot_covers_the_groups(test, cluster):
     assert not cluster.sql("SELECT pg_ls_dir('pg_snapshots')")
 
 
+def a_parallel_dump_has_one_point_in_time(test, cluster):
+    keys, writer = counters(cluster), Session(cluster)
+    writer(f"BEGIN; LOCK ordinary; {RAISE_ALL}")
+    with tempfile.TemporaryDirectory() as folder:
+        dump = in_background(run, bindir() / "pg_dump", "-d", cluster.url(), "--jobs=2", "-Fd", "-Z0", "-f", folder,
+                             "-t", "counters", "-t", "ordinary")
+        await_lock_waits(cluster)  # it has its snapshot, and no workers yet
+        writer("COMMIT")
+        dump.result(120)
+        lines = {line for path in pathlib.Path(folder).glob("[0-9]*.dat") for line in path.read_text().splitlines()}
+    assert lines - {"", "\\."} == {"0", *(f"{key}\t0" for key in keys)}, lines
+
+
 def stable_functions_share_the_snapshot(test, cluster):
     first, second = counters(cluster)
     reader, writer = Session(cluster), Session(cluster)
@@ -173,6 +217,8 @@ def a_barrier_holds_commits_and_opens_by_itself(test, cluster):
     for held in (True, False):
         assert group("SELECT pgquorum_internal.shard_open_barrier(%s)", (closure,)) == [(held,)]
     waiting.result(60)
+    await_metrics(cluster.groups["shard1"].nodes["node1"], lambda page: page.value("sharding_barrier_waits_total") > 0
+                  and page.value("sharding_barrier_wait_seconds_total") > 0, "the wait is counted")
 
 
 def ordinary_tables_depend_on_no_group(test, cluster):
@@ -193,4 +239,5 @@ def ordinary_tables_depend_on_no_group(test, cluster):
 main(what_was_seen_stays_seen, a_group_waits_for_the_branches_on_a_chunk, a_rewrite_hides_no_rows,
      a_group_serves_only_its_own_chunks, no_snapshot_has_only_the_later_commit, the_first_statement_fixes_the_time,
      an_exported_snapshot_covers_the_groups, stable_functions_share_the_snapshot, a_barrier_holds_commits_and_opens_by_itself,
+     an_undistributed_table_never_looks_empty, a_parallel_dump_has_one_point_in_time,
      ordinary_tables_depend_on_no_group, shared=lambda test: test.cluster(Sharded, settings=PREPARES))
