@@ -90,16 +90,17 @@ $$;
 REVOKE ALL ON FUNCTION pgquorum_internal.end_distribution FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.end_distribution TO PUBLIC;
 
--- With the caller's rights.
-CREATE FUNCTION pgquorum_internal.rewrite_table(target regclass, distributed boolean) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+-- With the caller's rights, and the caller's search_path, which the functions of indexes may need.
+CREATE FUNCTION pgquorum_internal.rewrite_table(target regclass, distributed boolean) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  leaf regclass;
+  leaf pg_catalog.regclass;
 BEGIN
-  FOR leaf IN SELECT oid FROM pg_class WHERE oid IN (SELECT target UNION SELECT relid FROM pg_partition_tree(target)) AND relkind <> 'p' ORDER BY 1 LOOP
-    EXECUTE format('ALTER TABLE %s SET ACCESS METHOD %s', leaf, CASE WHEN distributed THEN 'distributed' ELSE 'heap' END);
+  FOR leaf IN SELECT oid FROM pg_catalog.pg_class
+              WHERE oid OPERATOR(pg_catalog.=) ANY (SELECT target UNION SELECT relid FROM pg_catalog.pg_partition_tree(target))
+                AND relkind OPERATOR(pg_catalog.<>) 'p' ORDER BY 1 LOOP
+    EXECUTE pg_catalog.format('ALTER TABLE %s SET ACCESS METHOD %s', leaf, CASE WHEN distributed THEN 'distributed' ELSE 'heap' END);
   END LOOP;
-  EXECUTE format('ANALYZE %s', target);
+  EXECUTE pg_catalog.format('ANALYZE %s', target);
 END
 $$;
 

@@ -54,6 +54,18 @@ def a_move_copies_only_the_changed_tables_anew(test, cluster):
         assert not group.sql("SELECT 1 FROM pgquorum_internal.shard_tables(0) UNION SELECT 1 FROM pgquorum_internal.shard_change")
 
 
+def the_functions_of_indexes_keep_their_search_path(test, cluster):
+    app = Session(cluster, user="app")
+    schema = "" if app.connection.server_version < 170000 else "public."  # then PostgreSQL itself demands it
+    app(f"""CREATE FUNCTION half(int) RETURNS int IMMUTABLE RETURN $1 / 2;
+            CREATE FUNCTION bucket(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN {schema}half($1); END';
+            CREATE TABLE indexed AS SELECT 4 id; CREATE INDEX ON indexed (bucket(id))""")
+    for call in ("distribute_table('indexed', 'id', 1)", "undistribute_table('indexed')"):
+        app(f"SELECT system.{call}")
+        assert app("SELECT id FROM indexed WHERE bucket(id) = 2") == [(4,)]
+    app("DROP TABLE indexed")
+
+
 def logical_decoding_warns(test, cluster):
     reader, app = AdminSession(cluster), Session(cluster, user="app")
     reader("SELECT pg_create_logical_replication_slot('changes', 'test_decoding', true)")
@@ -105,4 +117,4 @@ def a_lost_group_is_removed(test, cluster):
 
 
 main(schema_changes_do_not_wait_for_each_other, a_move_copies_only_the_changed_tables_anew, logical_decoding_warns,
-     a_lost_group_is_removed, shared=with_roles)
+     the_functions_of_indexes_keep_their_search_path, a_lost_group_is_removed, shared=with_roles)
