@@ -1,9 +1,13 @@
 #include "extension/sharding/session/remote_error.h"
 
 #include "extension/sharding/catalog.h"
+#include "extension/sharding/codec.h"
 
 extern "C" {
+#include "access/htup_details.h"
 #include "utils/rls.h"
+#include "utils/ruleutils.h"
+#include "utils/syscache.h"
 }
 
 namespace pgquorum::sharding {
@@ -29,6 +33,73 @@ const char* WithOwnName(const char* message) {
              : psprintf("%.*s%s%s", static_cast<int>(open + 1), message, name, message + close);
 }
 
+// The text of a value that a chunk stores as bytea or oid. Null if `stored` is no such value.
+char* DecodedText(const char* stored, Oid type) {
+  const Size size = strlen(stored);
+  Datum value = ObjectIdGetDatum(atooid(stored));
+  if (StorageType(type) == OIDOID) {
+    if (strspn(stored, "0123456789") != size || !SearchSysCacheExists1(ENUMOID, value)) {
+      return nullptr;
+    }
+  } else if (strncmp(stored, "\\x", 2) == 0 && size % 2 == 0 &&
+             strspn(stored + 2, "0123456789abcdef") == size - 2) {
+    char* bytes = pstrdup(stored);
+    StringInfo in = makeStringInfo();
+    PutBytes(in, {bytes, hex_decode(stored + 2, size - 2, bytes)});
+    bool is_null = false;
+    value = ValueCodec(type).Read(in, &is_null);
+  } else {
+    return nullptr;
+  }
+  Oid output = InvalidOid;
+  bool varlena = false;
+  getTypeOutputInfo(type, &output, &varlena);
+  return OidOutputFunctionCall(output, value);
+}
+
+// The values are not quoted, so a comma in a text makes the places of the later ones uncertain.
+const char* WithOwnValues(char* values, const FormData_pg_index& index, bool has_bytes) {
+  List* parts = list_make1(values);
+  for (char* comma = strstr(values, ", "); comma != nullptr; comma = strstr(comma + 2, ", ")) {
+    *comma = '\0';
+    parts = lappend(parts, comma + 2);
+  }
+  for (int key = 0, place = 0; key < index.indnkeyatts; ++key, ++place) {
+    const AttrNumber column = index.indkey.values[key];
+    const Oid type = column == 0 ? TEXTOID : getBaseType(get_atttype(index.indrelid, column));
+    const bool stored = StorageType(type) != type && (has_bytes || type_is_enum(type));
+    for (int i = place; stored && i <= key + list_length(parts) - index.indnkeyatts; ++i) {
+      if (char* text = DecodedText(static_cast<char*>(list_nth(parts, i)), type)) {
+        lfirst(list_nth_cell(parts, place = i)) = text;
+        break;
+      }
+    }
+  }
+  StringInfo text = makeStringInfo();
+  for (int i = 0; i < list_length(parts); ++i) {
+    appendStringInfo(text, "%s%s", i == 0 ? "" : ", ", static_cast<char*>(list_nth(parts, i)));
+  }
+  return text->data;
+}
+
+// In any language, the detail of a duplicate has "(columns)=(values)". An index whose name ends
+// with "x" has decoded the values.
+const char* WithOwnKey(const char* detail, const char* index_name) {
+  const char* open = strchr(detail, '(');
+  const char* middle = strstr(detail, ")=(");
+  const char* close = strrchr(detail, ')');
+  HeapTuple row = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(OwnRelation(index_name)));
+  if (row == nullptr || middle == nullptr || close == middle) {
+    return detail;
+  }
+  const auto& index = *reinterpret_cast<Form_pg_index>(GETSTRUCT(row));
+  return psprintf("%.*s(%s)=(%s%s", static_cast<int>(open - detail), detail,
+                  pg_get_indexdef_columns(index.indexrelid, true),
+                  WithOwnValues(pnstrdup(middle + 3, static_cast<Size>(close - middle - 3)), index,
+                                !std::string_view(index_name).ends_with('x')),
+                  close);
+}
+
 int SetField(int field, const char* value) {
   return value == nullptr ? 0 : err_generic_string(field, value);
 }
@@ -46,6 +117,8 @@ void RaiseRemoteError(const PGresult* result, const char* group) {
   if (OidIsValid(table) && (pg_class_aclcheck(table, GetUserId(), ACL_SELECT) != ACLCHECK_OK ||
                             check_enable_rls(table, InvalidOid, true) == RLS_ENABLED)) {
     detail = nullptr;
+  } else if (detail != nullptr && code == ERRCODE_UNIQUE_VIOLATION) {
+    detail = WithOwnKey(detail, field(PG_DIAG_CONSTRAINT_NAME));
   }
   const char* hint = field(PG_DIAG_MESSAGE_HINT);
   ereport(ERROR, (errcode(code),
